@@ -160,6 +160,12 @@ static inline struct slice database_chunk_key(char to[CHUNK_KEY_BYTES], uint64_t
     return slice_make(to, CHUNK_KEY_BYTES);
 }
 
+/* Of a value, of a large change, or of a transaction; or an answer. */
+static inline bool database_is_draft(struct slice key)
+{
+    return database_is_piece(key) || (key.size == CHUNK_KEY_BYTES && database_is_catalog(key));
+}
+
 static inline bool database_is_answer(struct slice key)
 {
     return database_is_piece(key) && key.data[DATABASE_MARK_BYTES + 1] == 'a';

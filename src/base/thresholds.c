@@ -13,6 +13,7 @@ struct thresholds thresholds = {
     .overlay_requests = 512,
     .append_bytes = 6 << 20,
     .piece_bytes = EFFECTS_PIECE_BYTES,
+    .draft_bytes = STRING_BYTES_MAX,
     .step_cost = 1 << 20,
     .items_piece_bytes = 64 << 10,
     .whole_values_cost = 4 << 20,

@@ -16,7 +16,8 @@ struct thresholds {
     uint32_t gap_slice_items;   /* that such a reply grows by at a time */
     uint32_t overlay_requests;  /* that share one overlay */
     uint32_t append_bytes;      /* of effects in one append; more go ahead in pieces */
-    uint32_t piece_bytes;       /* of one such piece */
+    uint32_t piece_bytes;       /* of one such piece in cluster version 0.3 */
+    uint32_t draft_bytes;       /* of effects in one draft */
     uint32_t step_cost;         /* of the pieces of one turn (drafts_cost): about a millisecond */
     uint32_t items_piece_bytes; /* of a large collection in one effect, about */
     uint32_t whole_values_cost; /* that effects log at once; further values become drafts ... */

@@ -10,6 +10,7 @@
 #include "base/varint.h"
 #include "command/command.h"
 #include "command/prepared.h"
+#include "command/staged.h"
 #include "network/protocol/reply_check.h"
 #include "storage/collections/items_change.h"
 #include "storage/collections/items_large.h"
@@ -121,12 +122,6 @@ void effect_append_answer(struct buffer *body, struct slice resp)
     buffer_append_slice(body, resp);
 }
 
-void effect_append_piece(struct buffer *body, uint32_t number, struct slice piece, uint64_t now_ms)
-{
-    char room[PIECE_KEY_BYTES];
-    effect_append_put(body, database_piece_key(room, number), piece, now_ms, /* raw= */ true);
-}
-
 void effect_append_pieces(struct buffer *body, uint32_t count)
 {
     append_head(body, EFFECT_PIECES, (struct slice){ NULL, 0 });
@@ -205,9 +200,15 @@ void effect_append_ranges(struct buffer *body, const struct kv_entry *entry, str
 
 static void append_draft_head(struct buffer *body, enum effect_kind kind, struct effect_draft draft)
 {
-    char room[PIECE_KEY_BYTES];
-    append_head(body, kind, database_draft_key(room, draft.number));
-    buffer_append_varint(body, draft.now_ms);
+    append_head(body, kind, draft.key);
+    buffer_append_varint(body, draft.expire_ms);
+}
+
+size_t effect_draft_text_size(size_t whole_size, size_t offset, size_t wanted)
+{
+    size_t unit = whole_size > KV_INLINE_VALUE_MAX ? KV_PAGE_BYTES : 1;
+    size_t size = (wanted + unit - 1) / unit * unit;
+    return size < whole_size - offset ? size : whole_size - offset;
 }
 
 char *effect_append_draft_text(struct buffer *body, struct effect_draft draft, size_t whole_size,
@@ -342,8 +343,9 @@ static const char *read_draft_text(const char *at, const char *end, struct effec
     at = at == NULL ? NULL : varint_read(at, end, &out->size);
     at = at == NULL ? NULL : varint_read(at, end, &out->offset);
     at = at == NULL ? NULL : read_slice(at, end, &out->value);
-    bool is_good = database_is_piece(out->key) && out->size > KV_INLINE_VALUE_MAX &&
-                   out->size <= ELEMENT_BYTES_MAX && out->offset < out->size;
+    bool is_good = database_is_draft(out->key) && out->size <= ELEMENT_BYTES_MAX &&
+                   out->offset < out->size &&
+                   (out->size > KV_INLINE_VALUE_MAX || out->value.size <= out->size - out->offset);
     return is_good ? at : NULL;
 }
 
@@ -504,9 +506,29 @@ static bool run_place(struct kv *kv, const struct effect *effect, uint64_t hash,
     return entry != NULL;
 }
 
+/* A short text has no pages, and grows with its parts. */
+static bool run_short_draft(struct kv *kv, const struct effect *effect, uint64_t hash,
+                            uint64_t version)
+{
+    if (effect->offset == 0) {
+        kv_put_raw(kv, effect->key, hash, effect->value, effect->expire_ms, version);
+        return true;
+    }
+    const struct kv_entry *entry = kv_find(kv, effect->key, hash, /* now_ms= */ 0);
+    if (entry == NULL || kv_entry_type(entry) != KV_STRING ||
+        kv_entry_value_size(entry) != effect->offset) {
+        return false;
+    }
+    kv_write(kv, effect->key, hash, entry, effect->offset, effect->value, version);
+    return true;
+}
+
 static bool run_draft_text(struct kv *kv, const struct effect *effect, uint64_t hash,
                            uint64_t version)
 {
+    if (effect->size <= KV_INLINE_VALUE_MAX) {
+        return run_short_draft(kv, effect, hash, version);
+    }
     if (effect->offset == 0) {
         kv_put_blank(kv, effect->key, hash, effect->size, effect->expire_ms, version);
     }
@@ -703,7 +725,7 @@ static void run_checked(struct kv *kv, const struct effect *effect, uint64_t ver
     uint64_t hash = kv_hash(kv, effect->key);
     uint64_t broken = seals_broken;
     if (UNLIKELY(!effect_run(kv, effect, hash, version, taken))) {
-        if (database_is_piece(effect->key)) {
+        if (database_is_draft(effect->key)) {
             return; /* a flush has taken the draft; else its ADOPT will fail */
         }
         kv_put(kv, effect->key, hash, slice_from(""), KV_NO_EXPIRY, version);
@@ -718,23 +740,11 @@ static bool run_body(struct kv *kv, struct slice body, uint64_t version, bool is
 /* False also when one is missing or damaged: nothing can tell what they would have changed. */
 static bool run_pieces(struct kv *kv, uint32_t count, uint64_t version)
 {
-    struct buffer body = { 0 };
-    uint64_t broken = seals_broken;
-    bool is_good = true;
-    for (uint32_t i = 0; i < count && is_good; i++) {
-        char room[PIECE_KEY_BYTES];
-        struct kv_scratch scratch;
-        struct slice key = database_piece_key(room, i);
-        const struct kv_entry *piece = kv_find(kv, key, kv_hash(kv, key), /* now_ms= */ 0);
-        is_good = piece != NULL && kv_entry_type(piece) == KV_STRING;
-        if (is_good) {
-            buffer_append_slice(&body, kv_entry_value(piece, &scratch));
-            (void)kv_delete(kv, key, kv_hash(kv, key));
-        }
-    }
-    is_good = is_good && seals_broken == broken && body.size > 0 &&
-              run_body(kv, buffer_slice(&body), version, /* is_of_pieces= */ true);
-    buffer_free(&body);
+    char room[PIECE_KEY_BYTES];
+    struct staged staged = { 0 };
+    bool is_good = count > 0 && staged_take(kv, database_piece_key(room, 0), count, &staged) &&
+                   run_body(kv, staged.effects, version, /* is_of_pieces= */ true);
+    staged_free(&staged);
     return is_good;
 }
 
@@ -754,12 +764,12 @@ static bool run_adopt_messages(struct kv *kv, uint32_t number)
 
 static bool run_transaction(struct kv *kv, const struct effect *effect, uint64_t version)
 {
-    struct buffer due = { 0 };
+    struct staged due = { 0 };
     uint64_t broken = seals_broken;
     bool is_good =
         prepared_apply(kv, effect->key, effect->value, version, &due) && seals_broken == broken &&
-        (due.size == 0 || run_body(kv, buffer_slice(&due), version, /* is_of_pieces= */ true));
-    buffer_free(&due);
+        (due.effects.size == 0 || run_body(kv, due.effects, version, /* is_of_pieces= */ true));
+    staged_free(&due);
     return is_good;
 }
 

@@ -24,12 +24,12 @@
  * CLEAR_DATABASE (as key the mark, u8 bits, varint part) removes the keys of one database whose
  * hash begins with these bits.
  *
- * A body that is too large for an entry is cut into pieces, which earlier entries put under hidden
- * keys of the partition (base/database.h).  PIECES (no key, varint how many) removes them and
- * applies what they are together.  So a snapshot in between has them, and those of a leader that
- * never came to the end expire.
+ * What is too large for an entry is built beforehand under a hidden key of the partition
+ * (base/database.h), its draft.  So a snapshot in between has it, and that of a leader that never
+ * came to the end expires.  A body's draft is a string (staged.h): PIECES (no key, varint how many
+ * drafts) removes and applies it.
  *
- * A large value is rather built beforehand under such a key, its draft (overlay/drafts.h): a
+ * A large value has a draft of its own (overlay/drafts.h), which is built thus: a
  * collection by ITEMS and MORE_ITEMS, a string by DRAFT_TEXT (varint expiry, varint its whole size,
  * varint offset, varint size, bytes; offset 0 begins it anew).  A part of a draft that is gone does
  * nothing.  ADOPT (varint expiry, varint the draft's number) moves it to its key.
@@ -238,8 +238,6 @@ void effect_append_delete(struct buffer *body, struct slice key);
 void effect_append_evict(struct buffer *body, struct slice key, bool only_volatile,
                          uint8_t cluster_version);
 void effect_append_answer(struct buffer *body, struct slice resp);
-/* Nothing that may remove the piece must come between it and effect_append_pieces. */
-void effect_append_piece(struct buffer *body, uint32_t number, struct slice piece, uint64_t now_ms);
 void effect_append_pieces(struct buffer *body, uint32_t count);
 void effect_append_clear(struct buffer *body);
 /* As kv_clear_database.  A partition that holds database 0 alone is emptied whole, in words that

@@ -17,9 +17,11 @@ void effect_append_items(struct buffer *body, enum items_effect which, const str
 void effect_append_ranges(struct buffer *body, const struct kv_entry *entry, struct slice ranges);
 
 struct effect_draft {
-    uint32_t number;
-    uint64_t now_ms; /* when it expires, unless it is held */
+    struct slice key;
+    uint64_t expire_ms; /* it goes then, unless its partition is held (partition/pieces.h) */
 };
+/* Of the next part of a text, which is `wanted` bytes or a little more, or the rest. */
+size_t effect_draft_text_size(size_t whole_size, size_t offset, size_t wanted);
 /* Returns where the `size` bytes go. */
 char *effect_append_draft_text(struct buffer *body, struct effect_draft draft, size_t whole_size,
                                size_t offset, size_t size);

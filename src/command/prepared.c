@@ -4,13 +4,14 @@
 #include "command/prepared.h"
 
 #include "base/endian.h"
-#include "command/effect_internal.h"
+#include "command/staged.h"
+#include "command/staged_0_3.h"
 #include "storage/kv/kv_seal.h"
 
 /* Stand in the log: never renumber. */
 enum change { PREPARE = 1, COMMIT, ABORT, DECIDE, FORGET };
 
-enum { ID_BYTES = 16, FLAGS_END = PREPARED_INLINE << 1 };
+enum { ID_BYTES = 16, FLAGS_END = PREPARED_DRAFTED << 1 };
 
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
 
@@ -115,6 +116,28 @@ void prepared_append(struct buffer *body, const struct prepared *record, struct 
     append(body, record->id, &value);
 }
 
+size_t prepared_stage(struct buffer *body, struct prepared record, size_t done,
+                      uint8_t cluster_version)
+{
+    record.flags |= record.effects.size > 0 ? PREPARED_WRITES : 0;
+    if (!feature_is_on(cluster_version, FEATURE_STAGED_EFFECTS)) {
+        return staged_0_3_append_chunk(body, record, done);
+    }
+    if (record.effects.size <= PREPARED_INLINE_BYTES_MAX &&
+        record.effects.size <= thresholds.txn_step_bytes) {
+        record.flags |= record.effects.size > 0 ? PREPARED_INLINE : 0;
+        prepared_append(body, &record, record.effects);
+        return record.effects.size;
+    }
+    char room[CHUNK_KEY_BYTES];
+    struct effect_draft first = { database_chunk_key(room, record.id.process, record.id.number, 0),
+                                  KV_NO_EXPIRY };
+    record.flags |= PREPARED_DRAFTED;
+    record.chunks = staged_count(record.effects.size);
+    prepared_append(body, &record, slice_from(""));
+    return staged_append(body, first, record.effects, done, thresholds.txn_step_bytes);
+}
+
 static void append_word(struct buffer *body, struct txn_id id, enum change change)
 {
     char room[ID_BYTES];
@@ -203,7 +226,9 @@ static bool prepare(struct kv *kv, struct txn_id id, struct wire *value, uint64_
     struct slice chunk = wire_text(value);
     struct prepared before;
     uint32_t chunks = prepared_find(kv, id, /* is_decided= */ false, &before) ? before.chunks : 0;
-    if (value->has_failed || record.list.size % sizeof(uint64_t) != 0 || record.chunks != chunks ||
+    bool is_next =
+        record.chunks == chunks || (chunks == 0 && (record.flags & PREPARED_DRAFTED) != 0);
+    if (value->has_failed || record.list.size % sizeof(uint64_t) != 0 || !is_next ||
         (record.flags & PREPARED_DECIDED) != 0) {
         return false;
     }
@@ -217,28 +242,22 @@ static bool prepare(struct kv *kv, struct txn_id id, struct wire *value, uint64_
     return true;
 }
 
-/* due NULL: the chunks are dropped.  False: one is damaged or missing. */
-static bool finish(struct kv *kv, struct txn_id id, uint64_t version, struct buffer *due)
+/* due NULL: the effects are dropped.  False: they are damaged or missing. */
+static bool finish(struct kv *kv, struct txn_id id, uint64_t version, struct staged *due)
 {
-    uint32_t chunks = replace(kv, id, /* is_decided= */ false, NULL, version, due);
-    for (uint32_t i = 0; i < chunks; i++) {
-        char room[CHUNK_KEY_BYTES];
-        struct slice key = database_chunk_key(room, id.process, id.number, i);
-        if (due != NULL) {
-            struct slice chunk = value_of(kv, key).left;
-            if (chunk.size == 0) {
-                seals_broken += 1;
-                return false;
-            }
-            buffer_append_slice(due, chunk);
-        }
-        (void)kv_delete(kv, key, kv_hash(kv, key));
+    char room[CHUNK_KEY_BYTES];
+    struct slice first = database_chunk_key(room, id.process, id.number, 0);
+    uint32_t chunks =
+        replace(kv, id, /* is_decided= */ false, NULL, version, due != NULL ? &due->copy : NULL);
+    if (due != NULL && staged_take(kv, first, chunks, due)) {
+        return true;
     }
-    return true;
+    staged_drop(kv, first, chunks);
+    return due == NULL;
 }
 
 bool prepared_apply(struct kv *kv, struct slice id, struct slice value, uint64_t version,
-                    struct buffer *due)
+                    struct staged *due)
 {
     struct wire wire = wire_of(value);
     struct prepared record = { .id = id_read(id), .flags = PREPARED_DECIDED };

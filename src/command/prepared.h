@@ -4,8 +4,8 @@
  *   prepared   its keys are locked and its effects are kept, until its home has decided
  *   decided    at its home: it is committed, and not all other partitions have said that they know
  *
- * Both are records under one hidden key, and the effects stand in chunks under others
- * (base/database.h).  So they are in the log, in snapshots and in digests like any key, and go with
+ * Both are records under one hidden key, and the effects are staged under others
+ * (staged.h).  So they are in the log, in snapshots and in digests like any key, and go with
  * the partition through changes of leader, moves, splits and merges.
  *
  *   record   16 bytes id, varint flags, varint home, varint chunks, varint size and a list: of a
@@ -15,8 +15,9 @@
  * They change by the effect TRANSACTION (effect.h), whose key is the id.  Its value is a varint
  * and:
  *
- *   1 PREPARE   varint flags, varint home, the list, varint the chunk's number, the chunk
- *   2 COMMIT    applies the chunks, and removes them and the record
+ *   1 PREPARE   varint flags, varint home, the list, varint the chunk's number, the chunk.
+ *               With PREPARED_DRAFTED: how many drafts there will be, and an empty chunk
+ *   2 COMMIT    applies the effects, and removes them and the record
  *   3 ABORT     only removes them
  *   4 DECIDE    the list
  *   5 FORGET    removes a decided record
@@ -28,6 +29,8 @@
 #include "base/database.h"
 #include "base/wire.h"
 #include "storage/kv/kv_store.h"
+
+struct staged;
 
 struct txn_id {
     uint64_t process, number; /* of its coordinator */
@@ -44,6 +47,7 @@ enum prepared_flag {
     PREPARED_DECIDED = 1 << 2,
     PREPARED_INLINE =
         1 << 3, /* its effects are short, and stand in the record; cluster version 0.4 */
+    PREPARED_DRAFTED = 1 << 4, /* its chunks are drafts, which other effects build; likewise */
 };
 
 /* Each change of a partition's records copies all of them. */
@@ -64,8 +68,11 @@ struct wire prepared_all(const struct kv *kv);
 bool prepared_next(struct wire *records, struct prepared *out);
 bool prepared_find(const struct kv *kv, struct txn_id id, bool is_decided, struct prepared *out);
 
-/* One more effect at the end of a body.  record->chunks: how many were logged before; an empty
- * chunk does not count. */
+/* Appends a PREPARE, and stages record.effects from `done` on, as far as one entry takes them.
+ * Returns how many of their bytes are done then. */
+size_t prepared_stage(struct buffer *body, struct prepared record, size_t done,
+                      uint8_t cluster_version);
+/* One more effect at the end of a body. */
 void prepared_append(struct buffer *body, const struct prepared *record, struct slice chunk);
 void prepared_append_finish(struct buffer *body, struct txn_id id, bool is_committed);
 void prepared_append_decide(struct buffer *body, struct txn_id id, struct slice partitions);
@@ -74,7 +81,7 @@ void prepared_append_forget(struct buffer *body, struct txn_id id);
 /* The hashes of the keys that a body is going to write, if it begins with a COMMIT. */
 struct slice prepared_keys_committed(const struct kv *kv, struct slice body);
 
-/* For effect.c.  Effects that are to be applied now are appended to `due`.  False, or a broken seal
+/* For effect.c.  Effects that are to be applied now are put into `due`.  False, or a broken seal
  * was counted: it is not applied. */
 MUST_USE bool prepared_apply(struct kv *kv, struct slice id, struct slice value, uint64_t version,
-                             struct buffer *due);
+                             struct staged *due);

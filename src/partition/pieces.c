@@ -23,12 +23,9 @@ struct pieces {
     struct hash_set held;  /* of all of them */
     bool is_void;
 
-    struct drafts *drafts; /* owned; they go first.  NULL: none */
-    uint32_t at;           /* the part that is being logged, and how many of its pieces have been */
-    uint32_t logged;
+    struct drafts *drafts;      /* owned; NULL: none */
+    struct effects_part *parts; /* owned: the small bodies that adopt them */
     uint32_t count;
-    struct effects_part *parts; /* owned; behind its last piece a body is what applies them */
-    uint32_t *counts;           /* owned: of each part's pieces */
 
     struct buffer bodies; /* owned: of a step that the log has not taken yet */
     uint32_t records_count;
@@ -85,20 +82,17 @@ struct pieces *pieces_begin(struct shard *shard, struct effects *effects)
         .listener = { .on_change = on_change, .context = pieces },
         .first = effects->range.first,
         .width = effects->range.count != 0 ? effects->range.count : shard->keyspace.count,
-        .drafts = effects->drafts,
         .count = effects->count,
         .parts = mem_alloc(effects->count * sizeof(effects->parts[0])),
-        .counts = mem_zalloc(effects->count * sizeof(uint32_t)),
     };
     for (uint32_t i = 0; i < effects->count; i++) {
+        if (effects->parts[i].body.size > SMALL_BODY_BYTES) {
+            drafts_add_body(effects, &effects->parts[i]);
+        }
         pieces->parts[i] = effects->parts[i];
         effects->parts[i].body = (struct buffer){ 0 };
-        size_t size = pieces->parts[i].body.size;
-        if (size > SMALL_BODY_BYTES) {
-            pieces->counts[i] =
-                (uint32_t)((size + thresholds.piece_bytes - 1) / thresholds.piece_bytes);
-        }
     }
+    pieces->drafts = effects->drafts;
     effects->drafts = NULL;
     hold(pieces, effects);
     return pieces;
@@ -117,54 +111,10 @@ void pieces_end(struct pieces *pieces)
     buffer_free(&pieces->bodies);
     buffer_free(&pieces->held.hashes);
     mem_free(pieces->parts);
-    mem_free(pieces->counts);
     mem_free(pieces);
 }
 
 /* ── steps ───────────────────────────────────────────────────────────────────────────────────── */
-
-/* False: all have been taken. */
-static bool has_more(struct pieces *pieces)
-{
-    while (pieces->at < pieces->count && pieces->logged == pieces->counts[pieces->at]) {
-        pieces->at += 1;
-        pieces->logged = 0;
-    }
-    return pieces->at < pieces->count || !drafts_are_logged(pieces->drafts);
-}
-
-/* Appends the next piece to `bodies`, and returns its size. */
-static size_t piece_take(struct pieces *pieces, struct buffer *bodies, uint32_t *out_partition)
-{
-    struct buffer *body = &pieces->parts[pieces->at].body;
-    size_t offset = (size_t)pieces->logged * thresholds.piece_bytes;
-    size_t left = body->size - offset;
-    struct slice piece = slice_make(body->data + offset,
-                                    left < thresholds.piece_bytes ? left : thresholds.piece_bytes);
-    effect_append_piece(bodies, pieces->logged++, piece, pieces->shard->now_ms);
-    if (piece.size == left) {
-        buffer_free(body);
-        effect_append_pieces(body, pieces->logged);
-    }
-    *out_partition = pieces->parts[pieces->at].partition;
-    return piece.size;
-}
-
-/* A replica that lacks one could not go on. */
-static bool are_all_there(const struct pieces *pieces)
-{
-    for (uint32_t i = 0; i < pieces->count; i++) {
-        const struct kv *kv = pieces->shard->keyspace.partitions[pieces->parts[i].partition];
-        for (uint32_t number = 0; number < pieces->counts[i]; number++) {
-            char room[PIECE_KEY_BYTES];
-            struct slice key = database_piece_key(room, number);
-            if (kv_peek(kv, key, kv_hash(kv, key)) == NULL) {
-                return false;
-            }
-        }
-    }
-    return drafts_are_applied(pieces->drafts, &pieces->shard->keyspace);
-}
 
 static void step_make(struct pieces *pieces)
 {
@@ -172,14 +122,12 @@ static void step_make(struct pieces *pieces)
     struct effect_record *records = pieces->records;
     uint32_t count = 0;
     bodies->size = 0;
-    for (uint64_t cost = 0;
-         has_more(pieces) && count < STEP_RECORDS_MAX && cost < thresholds.step_cost;) {
+    for (uint64_t cost = 0; !drafts_are_logged(pieces->drafts) && count < STEP_RECORDS_MAX &&
+                            cost < thresholds.step_cost;) {
         size_t before = bodies->size;
         uint32_t partition = 0;
-        cost += drafts_are_logged(pieces->drafts)
-                    ? piece_take(pieces, bodies, &partition)
-                    : drafts_write(pieces->drafts, thresholds.step_cost - cost,
-                                   pieces->shard->now_ms, bodies, &partition);
+        cost += drafts_write(pieces->drafts, thresholds.step_cost - cost, pieces->shard->now_ms,
+                             bodies, &partition);
         records[count++] =
             (struct effect_record){ partition, NULL, { NULL, bodies->size - before } };
     }
@@ -191,8 +139,7 @@ static void step_make(struct pieces *pieces)
 
 bool pieces_need_drain(const struct pieces *pieces)
 {
-    return pieces->records_count > 0 ||
-           (pieces->at == pieces->count && drafts_are_logged(pieces->drafts));
+    return pieces->records_count > 0 || drafts_are_logged(pieces->drafts);
 }
 
 /* With some to spare: who finds none holds up all clients. */
@@ -219,7 +166,7 @@ enum pieces_state pieces_step(struct pieces *pieces, struct replica *replica)
         return PIECES_VOID;
     }
     if (pieces->records_count == 0) {
-        return are_all_there(pieces) ? PIECES_APPLIED : PIECES_VOID;
+        return drafts_are_applied(pieces->drafts, &shard->keyspace) ? PIECES_APPLIED : PIECES_VOID;
     }
     enum propose_result result =
         shard_propose_effects(shard, replica, pieces->records, pieces->records_count);
@@ -232,7 +179,7 @@ enum pieces_state pieces_step(struct pieces *pieces, struct replica *replica)
 
 uint32_t pieces_parts(const struct pieces *pieces, const struct effects_part **out)
 {
-    ASSERT(pieces->at == pieces->count);
+    ASSERT(drafts_are_logged(pieces->drafts));
     *out = pieces->parts;
     return pieces->count;
 }

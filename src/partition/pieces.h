@@ -1,5 +1,5 @@
 /*
- * pieces.h — effects that are too large for one entry go into the log piece by piece.
+ * pieces.h — the leader logs the drafts of a large change piece by piece, and then adopts them.
  *
  *   pieces_are_needed, pieces_begin     behind effects_finish
  *   pieces_step                         whenever the group is drained, until it is PIECES_APPLIED

@@ -8,6 +8,7 @@
  *   3  pairs of a number and a text: changes of the transaction with that id.  Whatever they were,
  *      the records can be read, and nothing is left when all transactions have ended
  */
+#include "command/staged.h"
 #include "request/exec/txn/step.h"
 
 #include "base/assert.h"
@@ -81,9 +82,9 @@ static bool try_records(struct wire records)
 static bool change(struct kv *kv, uint32_t number, struct slice value)
 {
     const char id[ID_BYTES] = { (char)number };
-    struct buffer due = { 0 };
+    struct staged due = { 0 };
     bool is_good = prepared_apply(kv, slice_make(id, sizeof(id)), value, /* version= */ 1, &due);
-    buffer_free(&due);
+    staged_free(&due);
     return is_good;
 }
 
@@ -96,8 +97,8 @@ static void try_changes(struct slice bytes)
         ASSERT(try_records(prepared_all(kv)));
     }
     for (uint32_t number = 0; number < IDS; number++) {
-        bool has_ended = change(kv, number, slice_from("\2")) && /* COMMIT */
-                         change(kv, number, slice_from("\5"));   /* FORGET */
+        (void)change(kv, number, slice_from("\2")); /* COMMIT, which may lack its drafts */
+        bool has_ended = change(kv, number, slice_from("\5")); /* FORGET */
         ASSERT(has_ended);
     }
     ASSERT(kv_stats(kv)->keys == 0);

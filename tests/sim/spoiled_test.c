@@ -5,6 +5,7 @@
 
 #include "base/thresholds.h"
 #include "command/prepared.h"
+#include "command/staged.h"
 
 static struct kv *kv_of(const struct machine *machine, const char *key)
 {
@@ -115,17 +116,17 @@ TEST(a_damaged_record_is_repaired_when_a_request_meets_it)
 
 enum { VALUE_BYTES = 3000 };
 
-/* Sends a script whose effects go in pieces, and damages the first one at the victim. */
-static void damage_piece(struct machine *asked, const struct machine *victim)
+/* Sends a script whose effects go in pieces, and damages their draft once it has `bytes`. */
+static void damage_piece(struct machine *asked, const struct machine *victim, size_t bytes)
 {
     const struct thresholds before = thresholds;
     char room[PIECE_KEY_BYTES];
     struct slice key = database_piece_key(room, /* number= */ 0);
     struct kv *kv = kv_of(victim, "k");
-    thresholds.append_bytes = thresholds.piece_bytes = thresholds.step_cost = 256;
+    thresholds.append_bytes = thresholds.step_cost = 256;
     asked->answer.size = 0;
     send_text(asked, "EVAL \"return redis.call('SET', KEYS[1], string.rep('x', 3000))\" 1 k\r\n");
-    for (uint32_t i = 0; i < 100000 && kv_peek(kv, key, kv_hash(kv, key)) == NULL; i++) {
+    for (uint32_t i = 0; i < 100000 && staged_size(kv, key, /* count= */ 1) < bytes; i++) {
         pass(asked, MS / 200, /* until_answer= */ false);
     }
     corrupt(kv, key);
@@ -137,10 +138,11 @@ TEST(a_large_change_is_committed_whichever_replica_has_lost_a_piece)
 {
     char value[VALUE_BYTES];
     memset(value, 'x', sizeof(value));
-    for (uint32_t i = 0; i < 2; i++) {
+    for (uint32_t i = 0; i < 4; i++) {
         struct several nodes = several_new(8 + i, 3);
         stop_background_reads(&nodes);
-        damage_piece(nodes.second, i == 0 ? nodes.leader : nodes.first);
+        damage_piece(nodes.second, i % 2 == 0 ? nodes.leader : nodes.first,
+                     i < 2 ? 1 : VALUE_BYTES);
         wait_ms(&nodes, 3000);
         check_repaired(&nodes, "k", slice_make(value, sizeof(value)));
         several_free(&nodes);
@@ -171,7 +173,7 @@ TEST(a_standalone_node_that_has_lost_a_piece_serves_the_rest_until_its_restart)
     struct machine *machine = machine_make(10);
     start(machine);
     CHECK(begins(ASK(machine, "SET", "k", "old"), "+OK"));
-    damage_piece(machine, machine);
+    damage_piece(machine, machine, VALUE_BYTES);
     CHECK(begins(ASK(machine, "GET", "k"), "-TRYAGAIN"));
     CHECK(begins(ASK(machine, "SET", "{k}other", "1"), "-TRYAGAIN"));
     CHECK(begins(ASK(machine, "SET", "other", "1"), "+OK"));

@@ -10,8 +10,9 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/thresholds.h"
-#include "command/effect_internal.h"
 #include "command/overlay/overlay.h"
+#include "command/staged.h"
+#include "command/staged_0_3.h"
 #include "storage/collections/items_large.h"
 #include "storage/kv/kv_block.h"
 
@@ -19,7 +20,10 @@ struct draft {
     uint32_t partition;
     struct kv_block *text;     /* a share; or NULL */
     struct items_large *items; /* owned; or NULL */
-    uint64_t size, logged;     /* in bytes of the text, or in items */
+    struct buffer body;        /* owned, until it is logged */
+    uint32_t body_keys;        /* that it is staged under; 0: the draft is a value */
+    bool is_of_0_3;
+    uint64_t size, logged; /* in bytes, or in items */
 };
 
 struct drafts {
@@ -76,6 +80,20 @@ uint32_t drafts_add(struct effects *effects, uint32_t partition, const struct kv
         (struct draft){ .partition = partition, .items = items, .size = items_large_count(items) });
 }
 
+void drafts_add_body(struct effects *effects, struct effects_part *part)
+{
+    struct draft draft = {
+        .partition = part->partition,
+        .body = part->body,
+        .is_of_0_3 = !feature_is_on(effects->keyspace->cluster_version, FEATURE_STAGED_EFFECTS),
+        .size = part->body.size,
+    };
+    draft.body_keys = draft.is_of_0_3 ? staged_0_3_count(draft.size) : staged_count(draft.size);
+    (void)add(effects, draft);
+    part->body = (struct buffer){ 0 };
+    effect_append_pieces(&part->body, draft.body_keys);
+}
+
 void drafts_detach(struct effects *effects)
 {
     struct drafts *drafts = effects->drafts;
@@ -105,9 +123,10 @@ void drafts_free(struct drafts *drafts)
     for (uint32_t i = 0; i < drafts->count; i++) {
         if (drafts->list[i].text != NULL) {
             kv_block_unref(drafts->list[i].text);
-        } else {
+        } else if (drafts->list[i].items != NULL) {
             items_large_unref(drafts->list[i].items);
         }
+        buffer_free(&drafts->list[i].body);
     }
     kv_free(drafts->trees);
     for (uint32_t i = 0; i < drafts->pins_count; i++) {
@@ -127,9 +146,7 @@ bool drafts_are_logged(const struct drafts *drafts)
 static uint64_t text_write(struct draft *draft, struct effect_draft to, uint64_t budget,
                            struct buffer *body)
 {
-    uint64_t left = draft->size - draft->logged;
-    uint64_t pages = (budget / KV_PAGE_BYTES + 1) * KV_PAGE_BYTES;
-    size_t size = left < pages ? left : pages;
+    size_t size = effect_draft_text_size(draft->size, draft->logged, budget);
     kv_block_read(draft->text, draft->logged, size,
                   effect_append_draft_text(body, to, draft->size, draft->logged, size));
     draft->logged += size;
@@ -147,33 +164,60 @@ static uint64_t items_write(struct draft *draft, struct effect_draft to, struct 
     return drafts_cost(part->size, count);
 }
 
+static uint64_t body_write(struct draft *draft, struct effect_draft to, uint64_t budget,
+                           struct buffer *body)
+{
+    struct slice effects = buffer_slice(&draft->body);
+    uint64_t before = draft->logged;
+    draft->logged = draft->is_of_0_3 ? staged_0_3_append_piece(body, effects, before, to.expire_ms)
+                                     : staged_append(body, to, effects, before, budget);
+    if (draft->logged == draft->size) {
+        buffer_free(&draft->body);
+    }
+    return draft->logged - before;
+}
+
+static struct slice key_of(char room[PIECE_KEY_BYTES], const struct drafts *drafts, uint32_t number)
+{
+    return drafts->list[number].body_keys > 0 ? database_piece_key(room, 0)
+                                              : database_draft_key(room, number);
+}
+
 uint64_t drafts_write(struct drafts *drafts, uint64_t budget, uint64_t now_ms, struct buffer *body,
                       uint32_t *out_partition)
 {
     ASSERT(!drafts_are_logged(drafts));
     struct draft *draft = &drafts->list[drafts->at];
-    struct effect_draft to = { .number = drafts->at, .now_ms = now_ms };
+    char room[PIECE_KEY_BYTES];
+    struct effect_draft to = { key_of(room, drafts, drafts->at), now_ms };
     uint64_t cost = 0;
     while (cost < budget && draft->logged < draft->size) {
-        cost += draft->text != NULL ? text_write(draft, to, budget, body)
-                                    : items_write(draft, to, &drafts->part, body);
+        cost += draft->text != NULL    ? text_write(draft, to, budget, body)
+                : draft->items != NULL ? items_write(draft, to, &drafts->part, body)
+                                       : body_write(draft, to, budget, body);
     }
     drafts->at += draft->logged == draft->size;
     *out_partition = draft->partition;
     return cost;
 }
 
+static bool is_applied(const struct draft *draft, const struct kv *kv, struct slice key)
+{
+    if (draft->body_keys > 0) {
+        return staged_size(kv, key, draft->body_keys) == draft->size;
+    }
+    const struct kv_entry *entry = kv_find(kv, key, kv_hash(kv, key), /* now_ms= */ 0);
+    const struct items_large *items = entry == NULL ? NULL : kv_entry_large(entry);
+    return entry != NULL &&
+           (items != NULL ? items_large_count(items) : kv_entry_value_size(entry)) == draft->size;
+}
+
 bool drafts_are_applied(const struct drafts *drafts, const struct keyspace *keyspace)
 {
     for (uint32_t i = 0; drafts != NULL && i < drafts->count; i++) {
         const struct draft *draft = &drafts->list[i];
-        const struct kv *kv = keyspace->partitions[draft->partition];
         char room[PIECE_KEY_BYTES];
-        struct slice key = database_draft_key(room, i);
-        const struct kv_entry *entry = kv_find(kv, key, kv_hash(kv, key), /* now_ms= */ 0);
-        const struct items_large *items = entry == NULL ? NULL : kv_entry_large(entry);
-        if (entry == NULL || (items != NULL ? items_large_count(items)
-                                            : kv_entry_value_size(entry)) != draft->size) {
+        if (!is_applied(draft, keyspace->partitions[draft->partition], key_of(room, drafts, i))) {
             return false;
         }
     }

@@ -1,7 +1,7 @@
 /*
- * drafts.h — large values that are logged part by part, and never encoded as a whole.
+ * drafts.h — what a large change logs part by part: its large values, and its effects.
  *
- * In the place of such a value, effects_finish keeps a copy-on-write share of it here, and writes
+ * In the place of a large value, effects_finish keeps a copy-on-write share of it here, and writes
  * an ADOPT (command/effect.h).  The parts are ordinary effects on a hidden key, the value's draft,
  * so each replica builds the value as they are committed.  ADOPT then gives it its name in constant
  * time.  The keyspace may change meanwhile.  The long text of an element is drafted like a string,
@@ -27,6 +27,9 @@ uint32_t drafts_add(struct effects *effects, uint32_t partition, const struct kv
 uint32_t drafts_add_text(struct effects *effects, uint32_t partition, struct kv_block *text);
 /* Behind the last one: takes from the overlay what has to outlive it. */
 void drafts_detach(struct effects *effects);
+/* After effects_finish: the part's body becomes a draft (command/staged.h), and a PIECES takes its
+ * place. */
+void drafts_add_body(struct effects *effects, struct effects_part *part);
 void drafts_free(struct drafts *drafts); /* NULL is allowed */
 
 bool drafts_are_logged(const struct drafts *drafts);

@@ -32,6 +32,7 @@ static void thresholds_draw(struct thresholds *out, struct prng *prng, uint32_t 
     lower(prng, &out->draft_cost, 0, 64);
     lower(prng, &out->travel_cost, 0, 64);
     lower(prng, &out->txn_step_bytes, 64 + padding, 512 + padding);
+    out->draft_bytes = 8 * out->piece_bytes;
     out->txn_shares_bytes = out->txn_step_bytes / 4;
     lower(prng, &out->atomic_flush_keys, 0, 4);
 }

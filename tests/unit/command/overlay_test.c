@@ -191,7 +191,9 @@ static void apply_pieces(struct kv *kv, struct slice whole, uint32_t from, uint3
     for (uint32_t i = from; i < count; i++) {
         struct buffer body = { 0 };
         size_t end = i + 1 < count ? (i + 1) * size : whole.size;
-        effect_append_piece(&body, i, slice_make(whole.data + i * size, end - i * size), 1);
+        char room[PIECE_KEY_BYTES];
+        effect_append_put(&body, database_piece_key(room, i),
+                          slice_make(whole.data + i * size, end - i * size), 1, /* raw= */ true);
         CHECK(effects_apply(kv, buffer_slice(&body), 1));
         buffer_free(&body);
     }

@@ -43,6 +43,7 @@ struct holder *holder_new(struct participant *participant, uint32_t partition, s
         .id = id,
         .own = { .holder = holder, .partition = partition },
         .term = consensus_replica(participant->shard->consensus, partition)->term,
+        .cluster_version = participant->shard->keyspace.cluster_version,
         .since_ms = participant->shard->timer_ms,
         .patience_ms = txn_patience_ms(participant->shard),
     };

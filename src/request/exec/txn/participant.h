@@ -55,7 +55,7 @@ struct holder {
     struct effects *effects; /* owned; NULL: no call has written */
     struct buffer body;      /* its effects; a long reply; the ranges to be told */
     size_t done;             /* of those bytes: logged, or sent */
-    uint32_t chunks;
+    uint8_t cluster_version; /* when it was made: its effects are staged in one way throughout */
 };
 
 struct job {

@@ -283,23 +283,20 @@ enum job_outcome write_begin(struct participant *participant, struct job *job)
                          : job_reply(participant, job, holder, STEP_DONE, slice_from(""));
 }
 
-/* bytes: of all its effects, of which `chunk` is the next part. */
-static void prepare_share(struct participant *participant, struct records *records,
-                          const struct share *share, size_t bytes, struct slice chunk)
+/* As prepared_stage. */
+static size_t prepare_share(struct participant *participant, struct records *records,
+                            const struct share *share, const struct buffer *effects, size_t done)
 {
-    bool is_inline =
-        bytes > 0 && bytes == chunk.size && bytes <= PREPARED_INLINE_BYTES_MAX &&
-        feature_is_on(participant->shard->keyspace.cluster_version, FEATURE_INLINE_PREPARED);
     struct prepared record = {
         .id = share->holder->id,
-        .flags = (bytes > 0 ? PREPARED_WRITES : 0) | (is_inline ? PREPARED_INLINE : 0) |
-                 (share->lock.keys.is_whole ? PREPARED_WHOLE : 0),
+        .flags = share->lock.keys.is_whole ? PREPARED_WHOLE : 0,
         .home = share->holder->home,
-        .chunks = share->holder->chunks,
         .list = buffer_slice(&share->lock.keys.hashes),
+        .effects = buffer_slice(effects),
     };
-    prepared_append(&records->bodies, &record, chunk);
+    done = prepared_stage(&records->bodies, record, done, share->holder->cluster_version);
     records_add(participant, records, share->partition, NULL);
+    return done;
 }
 
 /* The holder's first entry prepares its other partitions as well.  That holds for a decision too:
@@ -310,8 +307,8 @@ static void records_begin_with_shares(struct participant *participant, struct re
     records_begin(records);
     for (const struct share *share = holder->own.next;
          holder->state == HOLDER_ACTIVE && share != NULL; share = share->next) {
-        prepare_share(participant, records, share, share->effects.size,
-                      buffer_slice(&share->effects));
+        size_t done = prepare_share(participant, records, share, &share->effects, /* done= */ 0);
+        ASSERT(done == share->effects.size); /* take_shares */
     }
 }
 
@@ -334,20 +331,15 @@ static enum job_outcome log_chunk(struct participant *participant, struct job *j
                                   struct holder *holder)
 {
     ASSERT(is_open(holder));
-    size_t left = holder->body.size - holder->done;
-    struct slice chunk =
-        slice_make(left > 0 ? holder->body.data + holder->done : "",
-                   left < thresholds.txn_step_bytes ? left : thresholds.txn_step_bytes);
     struct records records;
     records_begin_with_shares(participant, &records, holder);
-    prepare_share(participant, &records, &holder->own, holder->body.size, chunk);
+    size_t done = prepare_share(participant, &records, &holder->own, &holder->body, holder->done);
     enum job_outcome outcome = log_with_shares(participant, job, holder, &records);
     if (outcome == JOB_BEGUN) {
         TXN_NOTE(participant->shard, "txn_preparing", job->partition);
         holder->state = HOLDER_PREPARED;
         holder->own.lock.hides = holder->body.size > 0;
-        holder->done += chunk.size;
-        holder->chunks += chunk.size > 0;
+        holder->done = done;
         holder->count++;
     }
     return outcome;
@@ -498,7 +490,7 @@ void decide_end(struct participant *participant, struct job *job)
     }
     if (!has_record && is_numbered_by_client(job)) { /* apply has found its number used */
         holder->state =
-            holder->chunks > 0 || holder->own.next != NULL ? HOLDER_PREPARED : HOLDER_ACTIVE;
+            holder->done > 0 || holder->own.next != NULL ? HOLDER_PREPARED : HOLDER_ACTIVE;
         if (!job_answer_again(participant, job, holder)) {
             fence(participant, holder);
             (void)job_say(participant, job, STEP_LOST);
