@@ -100,6 +100,24 @@ TEST(keys_that_do_not_depend_on_each_other_come_in_one_round)
     several_free(&scene.nodes);
 }
 
+TEST(a_script_that_finds_keys_on_its_own_node_lets_the_loop_turn)
+{
+    struct scene scene = scene_new(15);
+    char own[16], line[200];
+    key_find(scene.coordinator, NULL, own);
+    (void)snprintf(line, sizeof(line),
+                   "EVAL \"for i = 1, 1000 do redis.call('SET', '{%s}' .. i, i) end\" 1 %s", own,
+                   own);
+    CHECK(begins(counted(&scene, line), "$-1"));
+    (void)snprintf(line, sizeof(line),
+                   "EVAL_RO \"local s = 0 for i = 1, 1000 do s = s + "
+                   "redis.call('GET', '{%s}' .. i) end return s\" 2 %%h %%p",
+                   own);
+    CHECK(begins(counted(&scene, line), ":500500\r\n"));
+    CHECK(stats_of(&scene)->rounds > 10 && stats_of(&scene)->rounds < 30);
+    several_free(&scene.nodes);
+}
+
 TEST(calls_on_a_large_value_cost_no_further_runs)
 {
     struct scene scene = scene_with_list(3);
@@ -239,6 +257,19 @@ TEST(a_paused_script_that_loses_its_locks_is_done_once)
     CHECK(begins(heard(scene.coordinator, 3 * SETTLED_MS), ":1\r\n"));
     CHECK(stats_of(&scene)->repeats > 0);
     check_both(&scene, 1);
+    several_free(&scene.nodes);
+}
+
+TEST(a_paused_script_can_be_killed_once_it_has_taken_long)
+{
+    struct scene scene = scene_with_items(16);
+    pause_at_p(&scene, "EVAL \"" WORK "redis.call('INCR', '%p') redis.call('INCR', '%h')\" 1 %h");
+    check_beside(&scene, "SCRIPT KILL", "-NOTBUSY");
+    check_beside(&scene, "CONFIG SET busy-reply-threshold 10", "+OK");
+    check_beside(&scene, "FUNCTION KILL", "-NOTBUSY");
+    check_beside(&scene, "SCRIPT KILL", "+OK");
+    CHECK(strstr(heard(scene.coordinator, 500), "killed") != NULL); /* its run ends as a guess */
+    check_both(&scene, 0);
     several_free(&scene.nodes);
 }
 

@@ -28,6 +28,7 @@ struct remote {
     bool shares_table;
     bool is_guessing;       /* something was not there */
     bool is_halted;         /* not even a guess can go on: all further calls fail */
+    bool is_killed;         /* its script was, which counts also in a guess */
     bool is_reply_unused;   /* of a script's call: it notices only an error */
     bool is_full;           /* a node that holds one of the keys has no memory left */
     bool is_watch_broken;   /* the conditions of EXEC were looked at where their keys lie */

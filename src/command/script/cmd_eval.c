@@ -280,6 +280,10 @@ static void evaluate(struct command_ctx *ctx, struct evaluation *evaluation)
         if (ctx->effects != NULL && run->stop != SCRIPT_TOO_LARGE) {
             ctx->effects->is_abandoned = true;
         }
+        if (remote_of(ctx) != NULL) {
+            remote_of(ctx)->is_killed |=
+                run->stop == SCRIPT_KILLED || run->stop == SCRIPT_SHUT_DOWN;
+        }
     }
     if (UNLIKELY(engine->answer.capacity > ANSWER_KEPT_BYTES)) {
         buffer_free(&engine->answer);

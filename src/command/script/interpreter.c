@@ -398,6 +398,8 @@ struct script_paused *script_pause(struct script_engine *engine)
 {
     struct script_paused *paused = spare_take(engine);
     state_swap(engine, paused);
+    paused->next_paused = engine->paused;
+    engine->paused = paused;
     paused->since_ns = clock_ns(engine);
     paused->iteration = iteration(engine);
     paused->seals_broken = seals_broken;
@@ -412,12 +414,18 @@ bool script_resume(struct script_engine *engine, struct script_paused *paused, b
     ASSERT(engine->run == NULL);
     struct script_run *run = paused->run;
     uint64_t now_ns = clock_ns(engine);
+    struct script_paused **link = &engine->paused;
+    while (*link != paused) {
+        link = &(*link)->next_paused;
+    }
+    *link = paused->next_paused;
+    run->paused_ns += now_ns - paused->since_ns;
     run->began_ns += now_ns - paused->since_ns;
     if (paused->iteration != iteration(engine)) { /* else its key was here, and nobody got a turn */
         run->resumed_ns = now_ns;
         run->serve_at_ns = 0;
     }
-    must_stop |= paused->seals_broken != seals_broken;
+    must_stop |= paused->seals_broken != seals_broken || run->stop == SCRIPT_KILLED;
     if (run->user != NULL && !must_stop) {
         run->user = acl_users_find(&engine->node.host->acl->users, run->user_name);
         must_stop = run->user == NULL;
@@ -537,6 +545,20 @@ void script_kill(struct script_engine *engine)
     halt(engine, SCRIPT_KILLED);
 }
 
+/* Those that began busy-reply-threshold ago or earlier; they end when they are resumed. */
+static bool kill_paused(struct script_engine *engine, bool is_function)
+{
+    bool is_any = false;
+    for (struct script_paused *at = engine->paused; at != NULL; at = at->next_paused) {
+        uint64_t age_ms = (clock_ns(engine) - at->run->began_ns + at->run->paused_ns) / NS_PER_MS;
+        if (at->run->is_function == is_function && age_ms >= engine->limits.busy_ms) {
+            at->run->stop = SCRIPT_KILLED;
+            is_any = true;
+        }
+    }
+    return is_any;
+}
+
 const char *script_busy_error(bool is_function)
 {
     return is_function
@@ -549,7 +571,9 @@ const char *script_busy_error(bool is_function)
 static void kill_command(struct command_ctx *ctx, bool is_function)
 {
     struct script_engine *engine = ctx->keyspace->scripts;
-    if (engine == NULL || engine->run == NULL) {
+    if (engine != NULL && engine->run == NULL && kill_paused(engine, is_function)) {
+        reply_ok(ctx->reply);
+    } else if (engine == NULL || engine->run == NULL) {
         reply_error(ctx->reply, "NOTBUSY No scripts in execution right now.");
     } else if (engine->run->is_function != is_function) {
         reply_error(ctx->reply, script_busy_error(!is_function));

@@ -45,6 +45,7 @@ enum script_stop {
 /* One call of a script or a function, or one compilation. */
 struct script_run {
     struct command_ctx *ctx;     /* NULL: no command may be called */
+    uint64_t paused_ns;          /* in all */
     uint32_t argc;               /* that the client gave */
     struct slice name;           /* for errors: the SHA-1, or the function's */
     const struct acl_user *user; /* NULL: may do everything */
@@ -92,7 +93,7 @@ enum script_slot {
 
 /* An interpreter that is not the engine's now: its script has paused, or it is spare. */
 struct script_paused {
-    struct script_paused *next_spare;
+    struct script_paused *next_spare, *next_paused;
     lua_State *lua;
     struct script_run *run;
     uint64_t bytes, bytes_max, collect_at;
@@ -105,7 +106,8 @@ struct script_paused {
 struct script_engine {
     struct script_node node;
     struct script_limits limits;
-    struct script_paused *spare; /* owned list */
+    struct script_paused *spare;  /* owned list */
+    struct script_paused *paused; /* borrowed list */
     uint64_t spare_bytes, paused_bytes;
     lua_State *lua;         /* owned; NULL until it is needed */
     struct script_run *run; /* NULL: nothing runs */

@@ -27,6 +27,7 @@ enum {
     TOUCHES_IN_PATIENCE = 3,
     ATTEMPTS_AGELESS = 8,   /* see batch_attempt */
     ATTEMPTS_BY_KEY = 2,    /* the first may only have lacked the newest indexes */
+    FETCHES_IN_TURN = 64,   /* of keys that this node leads; then a step lets other clients in */
     ATTEMPT_MS_MAX = 60000, /* of fetching and running */
 };
 
@@ -372,7 +373,7 @@ static bool fetch(struct batch *batch)
         if (batch->is_confirmed) {
             part->read_index = known_index(batch->txns, part->partition);
         }
-        if (batch->has_locks || !read_here(part)) {
+        if (batch->has_locks || batch->fetches % FETCHES_IN_TURN == 0 || !read_here(part)) {
             part_send(part, batch->has_locks ? STEP_LOCK : STEP_READ,
                       buffer_slice(&part->operations), NULL);
         }

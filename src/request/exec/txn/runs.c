@@ -178,6 +178,20 @@ static void runner_go_on(struct runner *runner)
     io_standby_take_back(standby);
 }
 
+/* The attempt begins again without the request, for which it may have sent keys and calls. */
+static bool stop_if_killed(struct runner *runner)
+{
+    struct txn_request *request = runner->request;
+    if (LIKELY(!runner->workspace->remote.is_killed)) {
+        return false;
+    }
+    request->answer.size = 0;
+    buffer_append_slice(&request->answer, buffer_slice(&runner->answer));
+    request->is_stopped = runner->workspace->must_repeat = true;
+    request->spans = true; /* or it might be sent to its group, and run there */
+    return true;
+}
+
 /* ── pausing ─────────────────────────────────────────────────────────────────────────────────── */
 
 /* Before the first reply there is no time by which a run could count (clock.c). */
@@ -244,6 +258,7 @@ void run_drop(struct workspace *workspace)
         workspace->runner->is_dropped = true;
         runner_go_on(workspace->runner);
         ASSERT(!workspace->runner->is_paused);
+        (void)stop_if_killed(workspace->runner);
         runner_give_back(workspace);
     }
 }
@@ -283,6 +298,7 @@ static void preview_others(struct workspace *workspace)
             remote->is_halted = false;
             remote->calls = remote->calls_told = 0;
             runner_go_on(runner);
+            (void)stop_if_killed(runner);
         }
     }
     batch->running = guessed;
@@ -417,6 +433,10 @@ bool run_request(struct workspace *workspace, struct txn_request *request)
     runner_go_on(runner);
     request->calls_told = remote->calls_told;
     if (runner->is_paused) {
+        return false;
+    }
+    if (stop_if_killed(runner)) {
+        runner_give_back(workspace);
         return false;
     }
     request->answer = runner->answer;
