@@ -2,7 +2,8 @@
  * keyspace.c — KEYS, SCAN, DBSIZE and RANDOMKEY in a cluster of several groups: they cover
  * all of it, whatever this node holds.
  *
- * Each partition is asked by itself, at its leader, like any read of a key: linearizable, behind
+ * A strong KEYS or DBSIZE is a transaction (txn/survey.c).  For all others
+ * each partition is asked by itself, at its leader, like any read of a key: linearizable, behind
  * the connection's own writes.  The parts for one node leave in one frame.  With level ANY
  * this node's replicas answer, whatever they have applied.  gather.c makes one answer of the parts;
  * the whole is no snapshot of all partitions at one moment (nor is a SCAN anywhere).
@@ -23,10 +24,10 @@
 #include "config/config.h"
 #include "io/io.h"
 #include "meta/members.h"
+#include "partition/locks.h"
 #include "partition/snapshot/snapshots.h"
 #include "request/exec/executors.h"
 
-#include "partition/locks.h"
 enum { SCAN_PARTS_MAX = 256 }; /* partitions asked in one call, however few keys they hold */
 
 /* The partitions that are asked, in order. */

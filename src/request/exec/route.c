@@ -356,11 +356,12 @@ static bool needs_no_keys(const struct request *request)
 void route_read(struct dispatch *dispatch, struct request *request)
 {
     const struct command *command = request->command;
-    if ((command->flags & COMMAND_KEYSPACE) != 0 && !is_one_group(dispatch->shard)) {
+    enum consistency level = request_level(dispatch, request);
+    if ((command->flags & COMMAND_KEYSPACE) != 0 && !is_one_group(dispatch->shard) &&
+        !(level == CONSISTENCY_STRONG && txns_may_survey(dispatch->txns, request))) {
         route_keyspace(dispatch, request, /* shown= */ NULL);
         return;
     }
-    enum consistency level = request_level(dispatch, request);
     if (needs_no_keys(request) || MUTANT(MUT_READ_LOCAL) ||
         (level == CONSISTENCY_ANY && are_any_here(dispatch, request))) {
         read_now(dispatch, request);
@@ -496,6 +497,8 @@ void route_split_again(struct dispatch *dispatch, const struct request *request,
         route_one(dispatch, &whole);
     } else if (request->command->spread == SPREAD_SPLIT) {
         route_split(dispatch, &whole);
+    } else if (txns_may_survey(dispatch->txns, request)) {
+        span_strayed(dispatch, request);
     } else if (!request->is_write) {
         route_keyspace(dispatch, &whole, /* shown= */ NULL);
     } else if (!may_be_done && span_is_possible(dispatch, request)) {

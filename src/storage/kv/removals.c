@@ -5,6 +5,7 @@
  */
 #include "storage/kv/removals.h"
 
+#include "base/database.h"
 #include "base/mem.h"
 
 enum { BUCKETS = REMOVALS_MAX / 4 };
@@ -54,6 +55,14 @@ static void note(struct removals *removals, const struct key_change *change, uin
     *newest = removals->count;
 }
 
+/* Drafts and the records of transactions come and go all the time, and no request reads them. */
+static bool is_bookkeeping(struct slice key)
+{
+    char room[CATALOG_KEY_BYTES];
+    return database_is_catalog(key) &&
+           (database_is_draft(key) || slice_equal(key, database_transactions_key(room)));
+}
+
 static void on_change(void *context, const struct key_change *change)
 {
     struct removals *removals = context;
@@ -62,7 +71,8 @@ static void on_change(void *context, const struct key_change *change)
         *forgotten = change->version - 1;
     }
     uint64_t *removed = &removals->removed[change->partition];
-    if (change->kind != CHANGE_WRITTEN || UNLIKELY(*removed == UNKNOWN)) {
+    if ((change->kind != CHANGE_WRITTEN && !is_bookkeeping(change->key)) ||
+        UNLIKELY(*removed == UNKNOWN)) {
         *removed = change->kind == CHANGE_REPLACED ? UNKNOWN : change->version;
     }
     switch (change->kind) {

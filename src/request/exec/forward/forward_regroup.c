@@ -13,6 +13,7 @@
 
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "command/command_table.h"
 #include "partition/overlay.h"
 #include "request/exec/read/seen.h"
 
@@ -131,7 +132,10 @@ static void sort_anew(struct forward *forward, struct kept *kept)
         kept_fail(forward, kept, "TRYAGAIN the group was split while too many requests waited");
         return;
     }
-    bool spans = kept->doubts == 0 && kept->request.command->spread == SPREAD_EVERYWHERE;
+    /* These go to the coordinator as a whole. */
+    uint32_t id = request.command->id;
+    bool spans = (kept->doubts == 0 && request.command->spread == SPREAD_EVERYWHERE) ||
+                 id == COMMAND_ID_keys || id == COMMAND_ID_dbsize;
     forward->whole = kept;
     route_split_again(forward->dispatch, &request, kept->doubts > 0);
     forward->whole = NULL;

@@ -85,24 +85,25 @@ static void room_take(struct batch *batch, uint32_t room)
     uint32_t most = batch->txns->shard->keyspace.count;
     room = room < most ? room : most;
     ASSERT(room >= batch->room);
-    batch->txns->lanes[batch->is_wide].room_used += room - batch->room;
+    batch->txns->lanes[batch->lane].room_used += room - batch->room;
     batch->room = room;
 }
 
 static uint32_t room_wanted(const struct txn_request *request)
 {
-    return request->is_wide || request->takes_all_room ? PARTITIONS_MAX : request->record->argc;
+    return request->lane != LANE_KEYS || request->takes_all_room ? PARTITIONS_MAX
+                                                                 : request->record->argc;
 }
 
 /* False: the request has to wait, and so do the later ones of its lane. */
 static bool has_room(struct txns *txns, struct txn_request *request)
 {
-    struct lane *lane = &txns->lanes[request->is_wide];
+    struct lane *lane = &txns->lanes[request->lane];
     if (request->awaits_room && lane->moved_ms > request->since_ms) {
         request->since_ms = lane->moved_ms;
     }
-    request->awaits_room =
-        lane->pass == txns->passes || lane->room_used >= (request->is_wide ? 1 : TXN_PARTS_MAX);
+    request->awaits_room = lane->pass == txns->passes ||
+                           lane->room_used >= (request->lane != LANE_KEYS ? 1 : TXN_PARTS_MAX);
     lane->pass = request->awaits_room ? txns->passes : lane->pass;
     return !request->awaits_room;
 }
@@ -114,7 +115,7 @@ bool lanes_grow(struct batch *batch)
     if (LIKELY(parts <= batch->room)) {
         return true;
     }
-    if (batch->txns->lanes[batch->is_wide].room_used >= 2 * TXN_PARTS_MAX) {
+    if (batch->txns->lanes[batch->lane].room_used >= 2 * TXN_PARTS_MAX) {
         struct txn_request *first = batch_first(batch);
         (batch->running != NULL ? batch->running : first)->takes_all_room = true;
         return false;
@@ -174,7 +175,7 @@ struct needs {
 static struct needs needs_of(const struct txns *txns, const struct txn_request *first)
 {
     struct needs needs = { first->is_plain,
-                           first->record->is_write || first->is_first || first->is_wide,
+                           first->record->is_write || first->is_first || first->lane == LANE_WIDE,
                            first->is_apart };
     uint32_t count = 1;
     for (const struct txn_request *at = first->next;
@@ -232,7 +233,7 @@ void pool_leave_if_late(struct batch *batch)
 
 void batch_free(struct batch *batch)
 {
-    batch->txns->lanes[batch->is_wide].room_used -= batch->room;
+    batch->txns->lanes[batch->lane].room_used -= batch->room;
     pool_leave(batch);
     list_remove(&batch->in_list);
     buffer_free(&batch->failure);
@@ -278,7 +279,9 @@ static struct batch *batch_for(struct txns *txns, const struct txn_request *requ
         return NULL;
     }
     struct batch *batch = batch_new(txns, formed);
-    batch->is_wide = batch->fetches_all = request->is_wide;
+    batch->lane = request->lane;
+    batch->fetches_all = batch_is_wide(batch);
+    txns->surveys = batch->lane == LANE_SURVEYS ? batch : txns->surveys;
     batch->is_plain = needs.is_plain;
     batch->needs_locks = needs.has_locks;
     batch->pool = pool;
@@ -345,7 +348,7 @@ void lanes_split(struct batch *batch)
     list_push(&batch->requests, &before);
     list_remove(&batch->requests);
     list_init(&batch->requests);
-    txns->lanes[batch->is_wide].room_used -= batch->room;
+    txns->lanes[batch->lane].room_used -= batch->room;
     batch->room = batch->count = 0;
     batch->bytes = 0;
     while (!list_is_empty(&before)) {
@@ -482,12 +485,16 @@ void lanes_launch(struct txns *txns)
             request_route(txns, request);
             continue;
         }
-        if (!request->awaits_answers && has_room(txns, request) &&
-            keys_are_free(txns, request, &batch)) {
+        if (!request->awaits_answers && survey_may_join(txns->surveys, request)) {
+            request->since_ms = txns->shard->timer_ms;
+            batch_add(txns->surveys, request);
+        } else if (!request->awaits_answers && has_room(txns, request) &&
+                   keys_are_free(txns, request, &batch)) {
             join(txns, batch, request, &formed);
         }
     }
     txns->may_launch = false;
+    txns->surveys = NULL;
     for (uint32_t kind = 0; kind < POOL_KINDS; kind++) {
         txns->pools[kind].forming = NULL;
     }

@@ -87,6 +87,7 @@ static void round_begin(struct batch *batch)
 static void attempt_end(struct batch *batch)
 {
     ASSERT(batch->awaited == 0);
+    survey_end_attempt(batch);
     workspace_free(batch->workspace);
     batch->workspace = NULL;
     batch->home = NULL;
@@ -158,6 +159,14 @@ void batch_abort(struct batch *batch)
     if (batch->awaited == 0) {
         abort_end(batch);
     }
+}
+
+/* Its locks are gone, or what it has read has changed. */
+static void lose(struct batch *batch)
+{
+    batch->needs_locks = true;
+    survey_rest(batch);
+    batch_abort(batch);
 }
 
 static void stop_with(struct txn_request *request, struct slice resp)
@@ -392,6 +401,11 @@ static void check_all(struct batch *batch)
         succeed(batch);
         return;
     }
+    if (!batch->has_locks && workspace->names_due_ms != 0 &&
+        workspace->names_due_ms <= workspace->newest_ms) {
+        lose(batch); /* the key may have been renewed in time */
+        return;
+    }
     batch->phase = PHASE_CHECK;
     if (batch->home != NULL) { /* it may have failed only because it was carried out before */
         struct request_origin origin = batch_origin(batch);
@@ -412,8 +426,7 @@ static void check_all(struct batch *batch)
         buffer_append_slice(&workspace->parts[i]->operations,
                             buffer_slice(&workspace->parts[i]->checks));
         if (workspace->parts[i]->operations.size > 2 * (size_t)TXN_STEP_BYTES) {
-            batch->needs_locks = true;
-            batch_abort(batch);
+            lose(batch);
             return;
         }
     }
@@ -567,7 +580,8 @@ static bool gives_up(struct batch *batch)
         return false;
     }
     if (workspace->must_widen) {
-        batch->running->is_wide = batch->running->is_alone = true;
+        batch->running->lane = LANE_WIDE;
+        batch->running->is_alone = true;
     }
     batch->fetches_all |= workspace->must_fetch;
     batch->needs_locks |= needs_locks;
@@ -611,7 +625,7 @@ static void run_next(struct batch *batch)
         struct list *next = request->in_list.next;
         batch->running = next != &batch->requests ? request_at(next) : NULL;
     }
-    if (!has_run) { /* it needs further rounds */
+    if (!has_run && request->lane != LANE_SURVEYS) { /* it needs further rounds */
         request_keep_apart(batch->txns, request);
         batch->must_divide = batch->is_shared;
     }
@@ -641,13 +655,6 @@ void part_take(struct answer_taker *taker, struct slice resp)
     part->resp.size = 0;
     buffer_append_slice(&part->resp, resp);
     list_push(&part->batch->txns->replied, &part->in_replied);
-}
-
-/* Its locks are gone, or what it has read has changed. */
-static void lose(struct batch *batch)
-{
-    batch->needs_locks = true;
-    batch_abort(batch);
 }
 
 static bool says(struct slice resp, const char *error)

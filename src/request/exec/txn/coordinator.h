@@ -18,6 +18,9 @@ struct key_asked {
     uint32_t partition;
 };
 
+/* Requests of the last two look at partitions as a whole, and run one batch at a time. */
+enum lane_kind { LANE_KEYS, LANE_WIDE, LANE_SURVEYS, LANE_KINDS };
+
 struct txn_request {
     struct list in_list;                 /* of those that wait, or of its batch */
     struct request *record;              /* owned */
@@ -31,7 +34,7 @@ struct txn_request {
     bool is_plain;           /* its leader can run it as it is (plain.c) */
     bool is_apart;           /* its batch is not open to other connections */
     uint32_t batch_max;      /* requests, since a larger batch has failed; 0: no such bound */
-    bool is_wide;            /* a script that has turned out to look at partitions as a whole */
+    enum lane_kind lane;     /* a script may turn out to be wide */
     bool awaits_answers;     /* of its connection */
     bool awaits_room;        /* among the batches that run */
     bool takes_all_room;     /* a script that has turned out to use more partitions than it names */
@@ -120,7 +123,7 @@ struct workspace {
     struct workspace *next_spare;
     struct runner *runner; /* owned: of the run that is under way, or has paused */
     struct kv *kv;         /* owned: the copies of all partitions ... */
-    struct kv **kvs;       /* ... or, owned, one for each: batch->is_wide */
+    struct kv **kvs;       /* ... or, owned, one for each: batch_is_wide */
     uint32_t uses;         /* of `kv` */
     struct arena arena;
     struct part **parts; /* owned, and each of them: `parts_count` in use, then spare ones */
@@ -139,6 +142,7 @@ struct workspace {
     /* Times of leaders, and 0 until one has replied (clock.c): that of the request that runs, the
      * latest one, and the latest one at which keys were read. */
     uint64_t now_ms, newest_ms, fetched_ms;
+    uint64_t names_due_ms; /* the first expiry among the names that have come; 0: none */
     uint64_t flushes;
     uint64_t growth_bytes;                /* of the data, by the requests that have run */
     uint32_t names_allowed, names_wanted; /* partitions, in this run */
@@ -150,7 +154,7 @@ struct workspace {
     bool needs_more;                      /* room on the disks: it does more than remove */
     uint32_t depth;                       /* a command is running in parts */
     uint64_t unanswered;                  /* shipments that a run has gone on without */
-    /* The attempt has to begin again: as it is, with batch->fetches_all, with batch->is_wide. */
+    /* The attempt has to begin again: as it is, with batch->fetches_all, in LANE_WIDE. */
     bool must_repeat, must_fetch, must_widen;
     uint64_t furthest, stalls; /* calls that a run was sure of; runs since that got no further */
     uint64_t asks, guesses, calls_repeated; /* of the request that runs: operations, and runs */
@@ -181,10 +185,10 @@ struct batch {
     uint32_t room;               /* parts that it counts for in its lane */
     bool must_wait;              /* it needs more of those than there are */
     bool has_locks, needs_locks; /* this attempt; the next */
-    bool is_wide;                /* it looks at partitions as a whole */
-    bool must_part;              /* there is no room for what some of its requests write */
-    bool defers_nothing;         /* a deferred call has failed */
-    bool fetches_all;            /* no call is sent away */
+    enum lane_kind lane;
+    bool must_part;      /* there is no room for what some of its requests write */
+    bool defers_nothing; /* a deferred call has failed */
+    bool fetches_all;    /* no call is sent away */
     uint64_t stamp;
     uint64_t moved_ms; /* when it was formed, or last told that it is in a queue that moves */
     uint32_t attempts;
@@ -222,13 +226,23 @@ static inline struct txn_request *batch_first(const struct batch *batch)
     return request_at(batch->requests.next);
 }
 
+static inline bool batch_is_wide(const struct batch *batch)
+{
+    return batch->lane != LANE_KEYS;
+}
+
+static inline bool batch_surveys_unlocked(const struct batch *batch)
+{
+    return batch->lane == LANE_SURVEYS && !batch->has_locks;
+}
+
 struct claim {
     uint64_t hash;
     struct batch *batch;
     uint64_t pass; /* in which a request has had to wait that wants it */
 };
 
-/* Batches that share a bound on their parts.  Wide ones have a lane of their own. */
+/* Batches that share a bound on their parts. */
 struct lane {
     uint32_t room_used;
     uint64_t moved_ms; /* when one of them last succeeded */
@@ -248,10 +262,12 @@ struct txns {
 
     struct list waiting; /* requests, in the order in which they came */
     bool may_launch;
-    bool awaits_answers;    /* one of them waits for those of its connection */
-    bool awaits_forward;    /* all wait until forward.c has room */
-    struct lane lanes[2];   /* by batch->is_wide */
-    uint64_t request_bytes; /* of all that wait or run */
+    bool awaits_answers; /* one of them waits for those of its connection */
+    bool awaits_forward; /* all wait until forward.c has room */
+    struct lane lanes[LANE_KINDS];
+    struct batch *surveys;   /* that is formed in this pass; or NULL */
+    uint64_t survey_lock_ms; /* before this no survey takes locks */
+    uint64_t request_bytes;  /* of all that wait or run */
     uint64_t passes;
     struct claim *claims; /* owned: by hashes of keys; NULL until the first */
     struct pool pools[POOL_KINDS];
@@ -353,6 +369,14 @@ void clock_resume_run(struct workspace *workspace);
 bool clock_holds(struct workspace *workspace, const struct txn_request *request);
 /* The request has run; the next one gets a time of its own. */
 void clock_end_request(struct workspace *workspace);
+
+/* ── survey.c ────────────────────────────────────────────────────────────────────────────────── */
+
+/* batch may be NULL. */
+bool survey_may_join(const struct batch *batch, const struct txn_request *request);
+/* These two do nothing for other batches.  The second delays an attempt that is to take locks. */
+void survey_end_attempt(const struct batch *batch);
+void survey_rest(struct batch *batch);
 
 /* ── plain.c ─────────────────────────────────────────────────────────────────────────────────── */
 

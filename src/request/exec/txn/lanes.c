@@ -49,7 +49,9 @@ static struct txn_request *txn_request_new(struct txns *txns, const struct reque
         .arrived_ns = txns->shard->now_sampled_ns,
         .spans = spans,
         .is_alone = record->origin.node != 0 || answers_versions || is_wide(record),
-        .is_wide = is_wide(record),
+        .lane = !is_wide(record)                ? LANE_KEYS
+                : txns_may_survey(txns, record) ? LANE_SURVEYS
+                                                : LANE_WIDE,
         .answers_versions = answers_versions,
         .is_first = reads_versions || has_call(record, COMMAND_ID_watch),
         .seed = prng_next(&txns->shard->prng),
@@ -161,7 +163,7 @@ void request_end(struct txns *txns, struct txn_request *request, bool is_done)
         count_done(txns, request);
     }
     if (is_done) {
-        txns->lanes[request->batch->is_wide].moved_ms = txns->shard->timer_ms;
+        txns->lanes[request->batch->lane].moved_ms = txns->shard->timer_ms;
         lane_moves(txns, request);
     } else {
         request_keep_apart(txns, request);

@@ -33,6 +33,7 @@ struct running {
     struct buffer *results;
     struct kv *kv; /* of the step's own partition */
     uint32_t range;
+    bool surveys;         /* STEP_SURVEYS */
     uint64_t index;       /* of the step */
     const char *error;    /* why an operation has failed */
     struct growth growth; /* of its requests so far */
@@ -298,7 +299,8 @@ static bool may_match(struct slice *pattern, struct slice key)
     return match == TEXT_MATCHES || match == TEXT_UNDECIDED;
 }
 
-static void run_names(struct running *running, struct slice pattern)
+/* As in run_use, only a lock tells that a key has expired for good. */
+static bool run_names(struct running *running, struct slice pattern)
 {
     const struct kv_entry *entries[WALK_STEP + KV_SCAN_SLACK];
     struct buffer *names = &running->participant->scratch;
@@ -307,16 +309,22 @@ static void run_names(struct running *running, struct slice pattern)
     do {
         uint32_t count = kv_scan(running->kv, &position, WALK_STEP, entries, ARRAY_COUNT(entries));
         for (uint32_t i = 0; i < count; i++) {
-            if (!database_is_catalog(kv_entry_key(entries[i])) &&
-                may_match(&pattern, kv_entry_key(entries[i])) && kv_entry_check(entries[i]) &&
-                !kv_entry_is_gone(entries[i], running->participant->shard->now_ms)) {
+            if (database_is_catalog(kv_entry_key(entries[i])) ||
+                !may_match(&pattern, kv_entry_key(entries[i])) || !kv_entry_check(entries[i])) {
+                continue;
+            }
+            if (!kv_entry_is_gone(entries[i], running->participant->shard->now_ms)) {
                 buffer_append_sized(names, kv_entry_key(entries[i]));
                 buffer_append_varint(names, kv_entry_type(entries[i]));
                 buffer_append_varint(names, kv_entry_expire_ms(entries[i]));
+            } else if (running->holder == NULL) {
+                running->error = needs_locks;
+                return false;
             }
         }
     } while (position != 0);
     buffer_append_sized(running->results, buffer_slice(names));
+    return true;
 }
 
 /* False: see running->error. */
@@ -338,12 +346,12 @@ static bool run_one(struct running *running, const struct operation *operation)
         ctx.now_ms = running->participant->shard->now_ms;
         buffer_append_varint(running->results,
                              watch_holds(&ctx, operation->text, operation->number));
-    } else if (operation->kind == OPERATION_PARTITION && has_all) {
+    } else if (operation->kind == OPERATION_PARTITION && (has_all || running->surveys)) {
         for (uint32_t database = 0; database < DATABASES; database++) {
             buffer_append_varint(running->results, kv_database(running->kv, database).keys);
         }
-    } else if (operation->kind == OPERATION_NAMES && has_all) {
-        run_names(running, operation->text);
+    } else if (operation->kind == OPERATION_NAMES && (has_all || running->surveys)) {
+        return run_names(running, operation->text);
     } else if (operation->kind == OPERATION_READOUT && has_all) {
         buffer_append_varint(running->results,
                              readout_join(&keyspace->readouts, running->kv, running->ctx.partition,
@@ -365,6 +373,7 @@ const char *operations_run(struct participant *participant, uint32_t partition,
         .results = &participant->results,
         .kv = shard->keyspace.partitions[partition],
         .range = step_range(partition, step->shift),
+        .surveys = (step->flags & STEP_SURVEYS) != 0,
         .index = step->index,
         .error = step_malformed,
         .ctx = { .command = command_at(COMMAND_ID_get),
@@ -378,7 +387,10 @@ const char *operations_run(struct participant *participant, uint32_t partition,
     uint64_t broken = seals_broken;
     uint64_t assured_bytes = 0;
     participant->results.size = 0;
-    participant->are_results_newer = false;
+    participant->are_results_newer = running.surveys;
+    if (running.surveys) {
+        removals_begin(&shard->keyspace);
+    }
     while (operation_next(&wire, &operation) && seals_broken == broken) {
         if (ahead.left.size > wire.left.size) {
             fetch_keys(&shard->keyspace, &ahead);
@@ -410,22 +422,28 @@ const char *operations_run(struct participant *participant, uint32_t partition,
 
 /* ── reading without locks ───────────────────────────────────────────────────────────────────── */
 
-bool operations_are_hidden(const struct shard *shard, struct slice operations)
+static bool are_names_hidden(const struct shard *shard, uint32_t partition, const struct step *step)
+{
+    return (step->flags & STEP_SURVEYS) != 0 &&
+           locks_hold_any(shard, partition, /* is_write= */ false);
+}
+
+bool operations_are_hidden(const struct shard *shard, uint32_t partition, const struct step *step)
 {
     struct key_place place;
-    for (struct wire wire = wire_of(operations);
+    for (struct wire wire = wire_of(step->body);
          locks_may_be(shard) &&
          operations_next_key(&shard->keyspace, &wire, /* repeats= */ true, &place);) {
         if (locks_hold_key(shard, place.partition, place.hash, /* is_write= */ false)) {
             return true;
         }
     }
-    return false;
+    return are_names_hidden(shard, partition, step);
 }
 
 enum job_outcome read_begin(struct participant *participant, struct job *job)
 {
-    return operations_are_hidden(participant->shard, job->step.body)
+    return operations_are_hidden(participant->shard, job->partition, &job->step)
                ? JOB_WAITS
                : check_begin(participant, job);
 }
@@ -448,9 +466,18 @@ void read_end(struct participant *participant, struct job *job)
 
 enum job_outcome check_begin(struct participant *participant, struct job *job)
 {
-    (void)participant;
     job->index = job->replica->commit_index;
-    return JOB_BEGUN;
+    return are_names_hidden(participant->shard, job->partition, &job->step) ? JOB_WAITS : JOB_BEGUN;
+}
+
+/* Whether the partition has the same keys as at the step's index, where it had `count`. */
+static bool names_hold(struct shard *shard, const struct job *job, uint64_t count)
+{
+    const struct kv *kv = shard->keyspace.partitions[job->partition];
+    for (uint32_t database = 0; database < DATABASES; database++) {
+        count -= kv_database(kv, database).keys;
+    }
+    return count == 0 && !key_is_newer(shard, job->partition, /* entry= */ NULL, job->step.index);
 }
 
 /* Whether it is what it was at `index`, and nothing that is under way can say otherwise. */
@@ -493,6 +520,9 @@ void check_end(struct participant *participant, struct job *job)
     bool holds = job->step.grant == 0 || (holder != NULL && holder->state == HOLDER_ACTIVE);
     if (holder != NULL && holds) {
         holder_free(participant, holder);
+    }
+    if ((job->step.flags & STEP_SURVEYS) != 0) {
+        holds &= names_hold(participant->shard, job, wire_number(&wire));
     }
     while (holds && wire.left.size > 0) {
         struct slice key = wire_text(&wire);

@@ -362,7 +362,7 @@ bool participant_read(struct participant *participant, uint32_t partition, const
         !takes_steps(shard, replica) ||
         unfit_partition(shard, step_range(partition, step->shift), STEP_READ) != UINT32_MAX ||
         (confirms && !has_lease(participant, replica)) ||
-        operations_are_hidden(shard, step->body) ||
+        operations_are_hidden(shard, partition, step) ||
         operations_run(participant, partition, step, NULL) != NULL) {
         return false;
     }

@@ -183,7 +183,7 @@ bool operations_next_key(const struct keyspace *keyspace, struct wire *operation
 const char *operations_run(struct participant *participant, uint32_t partition,
                            const struct step *step, struct holder *holder);
 /* A prepared write stands in the way of reading them. */
-bool operations_are_hidden(const struct shard *shard, struct slice operations);
+bool operations_are_hidden(const struct shard *shard, uint32_t partition, const struct step *step);
 
 /* It may have been written or removed behind the index.  entry NULL: it is not there. */
 bool key_is_newer(struct shard *shard, uint32_t partition, const struct kv_entry *entry,

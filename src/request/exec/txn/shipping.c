@@ -450,7 +450,7 @@ static void run_in_parts(struct workspace *workspace, struct command_ctx *ctx, p
 static void run_readout(struct workspace *workspace, struct command_ctx *ctx)
 {
     struct remote *remote = &workspace->remote;
-    if (!readout_is_of_all(ctx->argc, ctx->argv) || !workspace->batch->is_wide) {
+    if (!readout_is_of_all(ctx->argc, ctx->argv) || !batch_is_wide(workspace->batch)) {
         reply_error(ctx->reply, "ERR READOUT cannot be a part of a transaction across groups");
         return;
     }
@@ -561,7 +561,7 @@ void shipping_run(struct remote *remote, struct command_ctx *ctx)
         ctx->command->run(ctx);
     } else if (UNLIKELY(ctx->command->id == COMMAND_ID_readout)) {
         run_readout(workspace, ctx);
-    } else if (UNLIKELY(ctx->command->id == COMMAND_ID_keys) && workspace->batch->is_wide) {
+    } else if (UNLIKELY(ctx->command->id == COMMAND_ID_keys) && batch_is_wide(workspace->batch)) {
         run_keys(workspace, ctx);
     } else {
         run_by_its_keys(workspace, ctx);

@@ -21,6 +21,7 @@
  *                                                    with a grant, the locks do, and are released
  *             with STEP_HAS_NUMBER first the    the answer, if the number was used before
  *             five numbers of an origin
+ *             with STEP_SURVEYS how many keys   -    none has come or gone since `index`
  *   WRITE     effects, of which more follow     -
  *   PREPARE   home, shares, effects             -
  *   DECIDE    digest, ranges, answer, shares,   the answer, if the number was used before
@@ -77,7 +78,8 @@ enum step_flag {
     STEP_TELLS_OTHERS = 1 << 3, /* a DECIDE whose coordinator sends the COMMITs */
     STEP_IS_SHARED = 1 << 4,    /* by unrelated clients; it locks in one round */
     STEP_GIVES_WAY = 1 << 5,    /* a LOCK that does not wait for a stuck one */
-    STEP_FLAGS_END = 1 << 6,
+    STEP_SURVEYS = 1 << 6,      /* a READ or CHECK of all names of its partition; version 0.4 */
+    STEP_FLAGS_END = 1 << 7,
 };
 
 enum { STEP_SHIFT_MAX = 6 }; /* the partitions of a range are the bits of one word */

@@ -38,6 +38,7 @@
  *   sending.c      the steps
  *   runs.c         running, guessing and pausing
  *   stranding.c    leaders that cannot be reached
+ *   survey.c       KEYS and DBSIZE
  *   clock.c        the time by which a request runs
  *
  * Read next: step.h (the messages), partition/locks.h, command/prepared.h.
@@ -71,6 +72,8 @@ enum txn_flag {
     TXN_IS_ALONE = 1 << 2,    /* it shares no transaction */
 };
 
+/* A client's KEYS or DBSIZE that can see one point in time (survey.c).  txns may be NULL. */
+bool txns_may_survey(const struct txns *txns, const struct request *record);
 /* Keeps a copy.  flags: enum txn_flag. */
 void txns_add(struct txns *txns, const struct request *record, uint32_t flags);
 /* True while so many requests wait or run that no client should be read. */

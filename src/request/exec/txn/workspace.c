@@ -38,7 +38,7 @@ static uint64_t need_partition(struct remote *remote, uint32_t partition, uint32
 static uint32_t shift_of(const struct batch *batch)
 {
     const struct shard *shard = batch->txns->shard;
-    if (batch->is_by_partition || batch->is_wide || batch_first(batch)->answers_versions ||
+    if (batch->is_by_partition || batch_is_wide(batch) || batch_first(batch)->answers_versions ||
         batch->bytes > TXN_STEP_BYTES ||
         !feature_is_on(shard->keyspace.cluster_version, FEATURE_GROUP_STEPS)) {
         return 0;
@@ -63,13 +63,13 @@ struct workspace *workspace_new(struct batch *batch)
         workspace->copies_capacity = COPIES_FIRST;
     }
     workspace->remote = (struct remote){ need_key, need_partition, .run = shipping_run,
-                                         .shares_table = !batch->is_wide };
+                                         .shares_table = !batch_is_wide(batch) };
     workspace->txns = txns;
     workspace->batch = batch;
     workspace->shift = shift_of(batch);
     workspace->names_allowed = 1;
-    workspace->kvs = batch->is_wide ? mem_alloc(keyspace->count * sizeof(struct kv *)) : NULL;
-    for (uint32_t p = 0; batch->is_wide && p < keyspace->count; p++) {
+    workspace->kvs = batch_is_wide(batch) ? mem_alloc(keyspace->count * sizeof(struct kv *)) : NULL;
+    for (uint32_t p = 0; batch_is_wide(batch) && p < keyspace->count; p++) {
         workspace->kvs[p] = kv_new(keyspace->hash_seed);
     }
     return workspace;
@@ -488,7 +488,8 @@ bool request_is_known_to_use(const struct txn_request *request, const struct par
     }
     const struct request *record = request->record;
     uint32_t range = step_range(part->partition, part->shift);
-    bool uses = request->stranded_at != 0 && group_owns(range, request->stranded_at - 1);
+    bool uses = request->lane == LANE_SURVEYS ||
+                (request->stranded_at != 0 && group_owns(range, request->stranded_at - 1));
     for (struct key_walk walk = { 0 };
          !uses && command_key_next(record->command, record->argc, record->argv, &walk);) {
         uses = is_of_part(part, record->argv[walk.at]);
@@ -637,6 +638,10 @@ static void take_names(struct workspace *workspace, struct part *part, struct wi
         uint64_t expire_ms = wire_number(&names);
         uint64_t hash = kv_hash(kv, key);
         const struct copy *copy = *copy_place(workspace, key, hash);
+        if (expire_ms != KV_NO_EXPIRY &&
+            (workspace->names_due_ms == 0 || expire_ms < workspace->names_due_ms)) {
+            workspace->names_due_ms = expire_ms;
+        }
         if (names.has_failed || key.size > KEY_FORM_BYTES_MAX) {
             wire_fail(results);
         } else if (copy != NULL && copy->state != COPY_WANTED) {
@@ -653,8 +658,13 @@ static void take_counts(struct workspace *workspace, struct part *part, struct w
 {
     part->counts = arena_alloc(&workspace->arena, DATABASES * sizeof(uint64_t));
     part->has_counts = true;
+    uint64_t keys = 0;
     for (uint32_t database = 0; database < DATABASES; database++) {
         part->counts[database] = wire_number(results);
+        keys += part->counts[database];
+    }
+    if (batch_surveys_unlocked(part->batch)) {
+        buffer_append_varint(&part->checks, keys);
     }
 }
 

@@ -1,0 +1,82 @@
+/*
+ * survey_test.c — KEYS and DBSIZE over several groups, while keys move between them
+ * (request/exec/txn/survey.c).
+ */
+#include "scene.h"
+
+static bool has_whole_lock(const struct machine *machine)
+{
+    const struct list *holders = &machine->minidb->cluster.txns->participant.holders;
+    for (struct list *at = holders->next; at != holders; at = at->next) {
+        if (OWNER_OF(at, struct holder, in_all)->own.lock.keys.is_whole) {
+            return true;
+        }
+    }
+    return false;
+}
+
+struct polling {
+    uint32_t polls, writes, locked_looks;
+};
+
+enum { LOOKS = 4000 };
+
+/* For a second the witness sends the writes in turn, and the coordinator polls. */
+static struct polling poll_beside(const struct scene *scene, const char *const writes[2],
+                                  const char *poll, const char *wanted)
+{
+    struct polling polling = { 0 };
+    (void)request(scene, scene->witness, writes[0], 0);
+    (void)request(scene, scene->coordinator, poll, 0);
+    for (uint32_t i = 0; i < LOOKS; i++) {
+        pass(scene->coordinator, MS / 4, /* until_answer= */ false);
+        polling.locked_looks += has_whole_lock(scene->part);
+        if (heard(scene->witness, 0)[0] != '\0') {
+            CHECK(begins(scene->witness->answer.data, "+OK"));
+            (void)request(scene, scene->witness, writes[++polling.writes % 2], 0);
+        }
+        if (heard(scene->coordinator, 0)[0] != '\0') {
+            CHECK(begins(scene->coordinator->answer.data, wanted));
+            (void)request(scene, scene->coordinator, poll, 0);
+            polling.polls++;
+        }
+    }
+    return polling;
+}
+
+TEST(a_key_that_keeps_moving_is_seen_once_and_polling_locks_seldom)
+{
+    for (uint32_t i = 0; i < 2; i++) {
+        struct scene scene = scene_of_groups(1 + i, "8", "readindex");
+        CHECK(begins(request(&scene, scene.witness, "DEL %p", 100), ":1"));
+        struct polling polling =
+            poll_beside(&scene, (const char *[]){ "RENAME %h %p", "RENAME %p %h" },
+                        i == 0 ? "DBSIZE" : "KEYS key*", i == 0 ? ":1\r\n" : "*1\r\n");
+        CHECK(polling.polls > 3 && polling.writes > 50);
+        CHECK(polling.locked_looks > 0 && polling.locked_looks < LOOKS / 20);
+        several_free(&scene.nodes);
+    }
+}
+
+TEST(nothing_is_locked_while_only_values_change)
+{
+    struct scene scene = scene_of_groups(3, "8", "readindex");
+    struct polling polling =
+        poll_beside(&scene, (const char *[]){ "MSET %h 1 %p 1", "SET %p 2" }, "DBSIZE", ":2\r\n");
+    CHECK(polling.polls > 50 && polling.writes > 50);
+    CHECK_EQ(polling.locked_looks, 0);
+    several_free(&scene.nodes);
+}
+
+TEST(a_later_write_is_not_seen_without_an_earlier_one)
+{
+    struct scene scene = scene_new(4);
+    delay(&scene, scene.coordinator, scene.part);
+    CHECK_EQ(request(&scene, scene.coordinator, "KEYS *new", 20)[0], '\0');
+    CHECK(begins(request(&scene, scene.witness, "SET {%h}new 1", 20), "+OK"));
+    CHECK(begins(request(&scene, scene.witness, "SET {%p}new 1", 20), "+OK"));
+    CHECK(begins(heard(scene.coordinator, 500), "*2\r\n"));
+    several_free(&scene.nodes);
+}
+
+TEST_MAIN
