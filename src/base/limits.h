@@ -82,7 +82,7 @@ enum {
     WINDOW_POOL_BYTES_MIN = 2 << 20,  /* of all connections: half of maxmemory-clients, ... */
     WINDOW_POOL_BYTES_MAX = 32 << 20, /* ... within these bounds */
 
-    /* Long replies (network/protocol/gap.h, request/exec/forward/loans.h). */
+    /* Long replies (network/protocol/gap.h, network/peer/loans.h). */
     GAP_ITEMS_MIN = 4096,       /* fewer are written at once: mostly within a millisecond */
     GAP_BYTES_MIN = 1 << 20,    /* likewise */
     GAP_SLICE_BYTES = 64 << 10, /* a slice ends with the item that reaches this */

@@ -53,7 +53,7 @@ struct request {
     /* For forwarding (exec/forward/forward.h). */
     bool is_pop;      /* a write whose reply must not be given up */
     bool is_resp;     /* its client does not speak JSON, so the reply needs no version */
-    bool is_step;     /* no command: argv[1] is a step of a transaction (exec/txn/step.h) */
+    bool is_step;     /* no command: argv[1] is a step of a transaction (wire/step.h) */
     bool frees_locks; /* a step that earlier requests may be waiting for, so it may pass them */
     uint16_t source;  /* tells most connections of a node apart; 0: it may be any of them */
     uint32_t home;    /* the partition that remembers a write; if it is none, any may */

@@ -3,7 +3,7 @@
  *
  * A message has one encoding: what is read gives the same bytes when it is written.
  */
-#include "request/exec/block/block_wire.h"
+#include "wire/block_wire.h"
 
 #include "base/assert.h"
 

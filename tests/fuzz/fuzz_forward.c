@@ -4,7 +4,7 @@
  * The first byte chooses: requests, answers, or one reply.  What is read says the same when it is
  * written and read again; a reply that was measured can be replayed in every protocol.
  */
-#include "request/exec/forward/forward_wire.h"
+#include "wire/forward_wire.h"
 
 #include "base/assert.h"
 #include "base/mem.h"

@@ -9,7 +9,7 @@
  *      the records can be read, and nothing is left when all transactions have ended
  */
 #include "command/staged.h"
-#include "request/exec/txn/step.h"
+#include "wire/step.h"
 
 #include "base/assert.h"
 #include "partition/locks.h"

@@ -23,8 +23,8 @@
 #include "replication/consensus.h"
 #include "request/exec/dispatch.h"
 #include "request/exec/forward/forward.h"
-#include "request/exec/forward/forward_wire.h"
 #include "test.h"
+#include "wire/forward_wire.h"
 
 enum {
     NODES = 3,

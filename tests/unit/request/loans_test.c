@@ -1,7 +1,7 @@
 /*
  * loans_test.c — a lender and a borrower with a made-up link between them.
  */
-#include "request/exec/forward/loans.h"
+#include "network/peer/loans.h"
 
 #include "../network/counting_gap.h"
 #include "base/limits.h"

@@ -2,7 +2,7 @@
  * quorum_wire_test.c — questions and answers of reads by quorum: what is written is read again, and
  * nothing that is cut or made up is taken.
  */
-#include "request/exec/read/quorum_wire.h"
+#include "wire/quorum_wire.h"
 
 #include "base/mem.h"
 #include "base/prng.h"

@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "request/exec/block/block_wire.h"
+#include "wire/block_wire.h"
 
 struct peers;
 struct wait_entry;

@@ -8,9 +8,9 @@
 #include "base/handles.h"
 #include "base/list.h"
 #include "command/command.h"
+#include "network/peer/loans.h"
 #include "request/exec/forward/forward.h"
-#include "request/exec/forward/forward_wire.h"
-#include "request/exec/forward/loans.h"
+#include "wire/forward_wire.h"
 
 enum {
     FORWARD_FRAME_BYTES = 256 << 10, /* a frame is closed when it has so much */

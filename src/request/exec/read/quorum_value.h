@@ -18,7 +18,7 @@
 #pragma once
 
 #include "partition/shard.h"
-#include "request/exec/read/quorum_wire.h"
+#include "wire/quorum_wire.h"
 
 /* Runs the read against what the replica has applied.  The reply in RESP3 replaces what is in
  * `captured`, and value.reply borrows it.  value.gaps are the caller's. */

@@ -15,10 +15,10 @@
 #include "network/protocol/gap.h"
 #include "partition/forecast.h"
 #include "partition/spoiled.h"
-#include "request/exec/forward/forward_wire.h"
 #include "storage/collections/items_large.h"
 #include "storage/kv/kv_seal.h"
 #include "storage/kv/removals.h"
+#include "wire/forward_wire.h"
 
 enum {
     ITEM_COST = 64, /* sending an element takes as long as sending so many bytes */

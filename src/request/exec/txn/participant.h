@@ -10,8 +10,8 @@
 #include "io/log.h"
 #include "partition/locks.h"
 #include "request/exec/executors.h"
-#include "request/exec/txn/step.h"
 #include "request/exec/txn/txn.h"
+#include "wire/step.h"
 
 enum holder_state {
     HOLDER_ACTIVE,    /* nothing of it is in the log */

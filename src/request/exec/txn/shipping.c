@@ -20,7 +20,7 @@
 #include "base/text.h"
 #include "command/push/key_messages.h"
 #include "command/types/stream_keys.h"
-#include "request/exec/forward/forward_wire.h"
+#include "wire/forward_wire.h"
 
 enum {
     CALL_BYTES_MAX = 1 << 20,

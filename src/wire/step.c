@@ -1,7 +1,7 @@
 /*
  * step.c — see step.h.
  */
-#include "request/exec/txn/step.h"
+#include "wire/step.h"
 
 #include "base/endian.h"
 

@@ -1,7 +1,7 @@
 /*
  * block_wire.c — see block_wire.h.
  */
-#include "request/exec/block/block_wire.h"
+#include "wire/block_wire.h"
 
 #include "base/varint.h"
 

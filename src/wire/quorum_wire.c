@@ -1,7 +1,7 @@
 /*
  * quorum_wire.c — see quorum_wire.h.
  */
-#include "request/exec/read/quorum_wire.h"
+#include "wire/quorum_wire.h"
 
 #include "base/endian.h"
 #include "base/hash.h"

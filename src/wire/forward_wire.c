@@ -1,7 +1,7 @@
 /*
  * forward_wire.c — see forward_wire.h.
  */
-#include "request/exec/forward/forward_wire.h"
+#include "wire/forward_wire.h"
 
 #include "base/assert.h"
 #include "base/endian.h"

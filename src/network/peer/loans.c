@@ -1,7 +1,7 @@
 /*
  * loans.c — see loans.h.  Order: lists, the lender, the borrower, both.
  */
-#include "request/exec/forward/loans.h"
+#include "network/peer/loans.h"
 
 #include "base/assert.h"
 #include "base/endian.h"

@@ -25,8 +25,8 @@
  */
 #pragma once
 
+#include "answer/answers.h"
 #include "command/command.h"
-#include "request/exec/forward/forward.h"
 
 /* ── requests ────────────────────────────────────────────────────────────────────────────────── */
 
@@ -35,10 +35,10 @@ struct forward_wire_request {
     uint32_t group; /* any 32 bits: the reader's caller knows which there are */
     uint64_t term;
     bool is_write, follows_writes;
-    bool is_resp;    /* request.is_resp; from cluster version 0.4 on */
-    uint16_t source; /* request.source */
-    bool is_renewed; /* the first of its group since one was refused or sent again */
-    bool is_step;    /* its call is EXEC with one argument, a step (request/exec/txn/step.h) */
+    bool is_resp;                 /* request.is_resp; from cluster version 0.4 on */
+    uint16_t source;              /* request.source */
+    bool is_renewed;              /* the first of its group since one was refused or sent again */
+    bool is_step;                 /* its call is EXEC with one argument, a step (wire/step.h) */
     struct request_origin origin; /* node 0: none; else floor <= seq */
 };
 

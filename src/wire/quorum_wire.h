@@ -20,7 +20,7 @@
 
 #include "base/varint.h"
 #include "cluster/raft/confchange.h"
-#include "request/exec/forward/forward_wire.h"
+#include "wire/forward_wire.h"
 
 enum quorum_word_flag {
     QUORUM_WORD_COUNTS = 1 << 0, /* its log has all that it ever acknowledged */
