@@ -78,7 +78,7 @@ enum step_flag {
     STEP_TELLS_OTHERS = 1 << 3, /* a DECIDE whose coordinator sends the COMMITs */
     STEP_IS_SHARED = 1 << 4,    /* by unrelated clients; it locks in one round */
     STEP_GIVES_WAY = 1 << 5,    /* a LOCK that does not wait for a stuck one */
-    STEP_SURVEYS = 1 << 6,      /* a READ or CHECK of all names of its partition; version 0.4 */
+    STEP_SURVEYS = 1 << 6,      /* it reads all names of its partition; cluster version 0.4 */
     STEP_FLAGS_END = 1 << 7,
 };
 

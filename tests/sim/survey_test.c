@@ -68,6 +68,27 @@ TEST(nothing_is_locked_while_only_values_change)
     several_free(&scene.nodes);
 }
 
+TEST(a_survey_waits_for_a_stuck_transaction_without_locks)
+{
+    struct scene scene = scene_new(5);
+    forbid_relays(&scene.nodes);
+    (void)request(&scene, scene.coordinator, transfer, 0);
+    await_holder(&scene, scene.home, HOLDER_DECIDING);
+    block(&scene.nodes, scene.home, scene.part, true);
+    wait_ms(&scene.nodes, 1500);
+    (void)request(&scene, scene.witness, "DBSIZE", 0);
+    uint32_t locked_looks = 0;
+    for (uint32_t i = 0; i < LOOKS; i++) {
+        pass(scene.witness, MS / 2, /* until_answer= */ false);
+        locked_looks += has_whole_lock(scene.witness);
+    }
+    CHECK(locked_looks < LOOKS / 20);
+    CHECK_EQ(heard(scene.witness, 0)[0], '\0');
+    block(&scene.nodes, scene.home, scene.part, false);
+    CHECK(begins(heard(scene.witness, 4000), ":2\r\n"));
+    several_free(&scene.nodes);
+}
+
 TEST(a_later_write_is_not_seen_without_an_earlier_one)
 {
     struct scene scene = scene_new(4);

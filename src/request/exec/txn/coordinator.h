@@ -375,7 +375,7 @@ void clock_end_request(struct workspace *workspace);
 /* batch may be NULL. */
 bool survey_may_join(const struct batch *batch, const struct txn_request *request);
 /* These two do nothing for other batches.  The second delays an attempt that is to take locks. */
-void survey_end_attempt(const struct batch *batch);
+void survey_end_attempt(struct batch *batch);
 void survey_rest(struct batch *batch);
 
 /* ── plain.c ─────────────────────────────────────────────────────────────────────────────────── */

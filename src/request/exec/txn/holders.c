@@ -271,7 +271,10 @@ static bool is_held_by_others(struct participant *participant, struct job *job, 
                           keys.is_whole ? 0 : *out_hash);
         }
     }
-    return is_held || records.has_failed || participant->shard->groups[partition].staged != NULL;
+    bool is_staging = participant->shard->groups[partition].staged != NULL;
+    /* A large change may take seconds, and a survey holds all other keys meanwhile. */
+    job->meets_stuck |= is_staging && (job->step.flags & STEP_SURVEYS) != 0;
+    return is_held || records.has_failed || is_staging;
 }
 
 static bool must_wait(struct participant *participant, struct job *job, uint64_t *out_hash)

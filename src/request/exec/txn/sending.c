@@ -29,9 +29,10 @@ struct step part_step(const struct part *part, enum step_kind kind, struct slice
 {
     const struct batch *batch = part->batch;
     bool has_number = kind == STEP_CHECK && part == batch->home;
+    bool surveys = batch->lane == LANE_SURVEYS && (!batch->has_locks || kind == STEP_LOCK);
     /* After later rounds it would have too much to repeat. */
     bool gives_way =
-        kind == STEP_LOCK && batch->fetches == 1 && !MUTANT(MUT_WAITS_WITH_LOCKS) &&
+        kind == STEP_LOCK && (batch->fetches == 1 || surveys) && !MUTANT(MUT_WAITS_WITH_LOCKS) &&
         feature_is_on(batch->txns->shard->keyspace.cluster_version, FEATURE_GROUP_STEPS);
     return (struct step){
         .kind = kind,
@@ -45,8 +46,7 @@ struct step part_step(const struct part *part, enum step_kind kind, struct slice
         .flags =
             (batch->workspace->needs_more ? 0 : STEP_ONLY_FREES) |
             (gives_way ? STEP_GIVES_WAY : 0) | (batch->is_shared ? STEP_IS_SHARED : 0) |
-            (has_number ? STEP_HAS_NUMBER : 0) |
-            (batch_surveys_unlocked(batch) ? STEP_SURVEYS : 0) |
+            (has_number ? STEP_HAS_NUMBER : 0) | (surveys ? STEP_SURVEYS : 0) |
             (kind == STEP_READ && batch->is_confirmed ? STEP_CONFIRMS : 0) |
             (kind == STEP_DECIDE && batch->workspace->versions.size > 0 ? STEP_TELLS_OTHERS : 0),
         .shift = kind == STEP_ABORT || kind == STEP_TOUCH ? 0 : part->shift,

@@ -30,13 +30,14 @@ bool survey_may_join(const struct batch *batch, const struct txn_request *reques
            batch->count < (is_list ? LISTS_MAX : TXN_BATCH_REQUESTS_MAX);
 }
 
-void survey_end_attempt(const struct batch *batch)
+void survey_end_attempt(struct batch *batch)
 {
     const struct shard *shard = batch->txns->shard;
     if (batch->lane == LANE_SURVEYS && batch->has_locks) {
         uint64_t rest_ms = REST_FACTOR * (shard->timer_ms - batch->attempt_ms + 1);
         uint64_t most_ms = shard->consensus->options.request_timeout_ms / RESTS_IN_TIMEOUT;
         batch->txns->survey_lock_ms = shard->timer_ms + (rest_ms < most_ms ? rest_ms : most_ms);
+        batch->needs_locks = false; /* a further attempt has to rest as well */
     }
 }
 
