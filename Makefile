@@ -23,15 +23,16 @@ deps_replication := answer meta sharding cluster command storage network io base
 deps_partition   := replication $(deps_replication) chaos
 deps_repair      := merkle partition $(deps_partition)
 deps_pubsub      := partition $(deps_partition)
-deps_request     := wire pubsub repair config rdb $(deps_repair)
+deps_changes     := partition config rdb $(deps_partition)
+deps_request     := wire changes pubsub repair config rdb $(deps_repair)
 deps_front       := request $(deps_request)
 deps_control     := front $(deps_front)
 deps_node        := control $(deps_control) tls
 deps_client      := tls base
 deps_judge       := base
 deps_cli         := client judge command rdb storage network tls base
-LAYERS := cli node control front request wire pubsub repair partition replication answer config meta \
-          command rdb merkle sharding cluster network storage io chaos client judge tls base
+LAYERS := cli node control front request wire changes pubsub repair partition replication answer \
+          config meta command rdb merkle sharding cluster network storage io chaos client judge tls base
 # A layer is the folder of its name in src/, with all below it; but repair/ and request/ hold two.
 dir_merkle       := repair/merkle
 dir_repair       := repair/anti_entropy repair/scrub

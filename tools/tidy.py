@@ -57,7 +57,7 @@ BANNED = [
 SEAM = {
     "src/partition/shard_propose.c": 3,
     "src/partition/shard_apply.c": 1,
-    "src/partition/shard.c": 1,
+    "src/partition/shard.c": 3,
     "src/partition/snapshot/snapshots.c": 1,
     "src/control/join.c": 1,
     "src/control/upgrade.c": 1,

@@ -313,6 +313,14 @@ enum {
     SYNCS_MAX = 4,             /* RDB files of the whole cluster that a node sends at a time */
     SYNC_HELD_BYTES = 8 << 20, /* of a group, which can be begun anew until they are sent */
 
+    /* The stream of changes. */
+    CURSORS_MAX = 16,          /* consumers at one node */
+    CURSORS_BYTES = 128 << 20, /* for all of them, beside commits as large as the backlog */
+    BACKLOG_MEMORY_SHARE = 20, /* of the node's memory, unless changes-backlog is set ... */
+    BACKLOG_DEFAULT_BYTES_MAX = 1 << 30, /* ... and at most so much */
+    CHANGES_PULL_BYTES = 1 << 20,        /* of records in one frame */
+    CHANGES_SLICE_BYTES = 1 << 20, /* for a consumer in one turn: more than clients write in one */
+
     /* Loop. */
     PIPELINE_BATCH = 32,           /* requests staged together for prefetching */
     RANGE_AT_ONCE_MAX = 256,       /* members of a sorted set; a longer range is swept later */

@@ -37,3 +37,11 @@ void cursor_close(struct cursor *cursor); /* NULL is allowed */
 enum cursor_result cursor_next(struct cursor *cursor, struct commit *out);
 /* It begins with TOOOLD if no node can go on from the position. */
 const char *cursor_error(const struct cursor *cursor);
+
+/* ── all cursors of a node, for changes.c ────────────────────────────────────────────────────── */
+
+void cursors_step(struct changes *changes);
+uint64_t cursors_deadline_ms(const struct changes *changes);
+/* A frame of RECORDS. */
+void cursors_take(struct changes *changes, struct slice answer);
+uint64_t cursors_bytes(const struct changes *changes);

@@ -174,6 +174,8 @@ struct config {
     uint32_t timeout; /* seconds */
     struct config_output_limit client_output_limit;
     uint64_t maxmemory_clients; /* read it with config_share_bytes */
+    uint64_t changes_backlog;
+    uint32_t changes_backlog_ttl;
     uint64_t client_query_buffer_limit;
     uint32_t tls_auto_reload_interval;
     uint64_t proto_max_bulk_len;

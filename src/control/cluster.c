@@ -189,6 +189,7 @@ int cluster_listen(struct cluster *cluster, char *error, size_t error_size)
     struct peers_options options = {
         .seed = io_random(cluster->io),
         .started_ns = cluster->started_ns,
+        .clock = &cluster->shard->clock,
         .secret = cluster->config->cluster_secret,
         .secret_also = cluster->config->cluster_secret_also,
     };

@@ -13,6 +13,7 @@
 
 #include "answer/ask.h"
 #include "answer/trace.h"
+#include "changes/changes.h"
 #include "control/census.h"
 #include "control/coordinator.h"
 #include "control/gossip.h"
@@ -136,7 +137,8 @@ static void on_peer_event(struct cluster *cluster, const struct peer_event *even
     if (event->channel == PEER_BULK && seek_on_event(cluster, event)) {
         return;
     }
-    if (poison_on_peer_event(cluster->dispatch, event)) {
+    if (poison_on_peer_event(cluster->dispatch, event) ||
+        changes_on_event(cluster->dispatch->changes, event)) {
         return;
     }
     if (event->channel == PEER_RAFT) {

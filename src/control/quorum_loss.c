@@ -9,6 +9,7 @@
 #include "base/endian.h"
 #include "base/features.h"
 #include "base/mem.h"
+#include "changes/changes.h"
 #include "control/cluster.h"
 #include "control/coordinator.h"
 #include "control/quorum_loss_plan.h"
@@ -17,6 +18,7 @@
 #include "network/protocol/reply.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
+#include "request/exec/dispatch.h"
 
 enum {
     REPORTS_MS = 5000,  /* the others have answered by then */
@@ -272,6 +274,7 @@ bool quorum_loss_begin(struct cluster *cluster, const struct node_set *named, st
     }
     loss->id = io_random(cluster->io);
     loss->state = LOSS_ASKING;
+    changes_break(cluster->dispatch->changes);
     loss->until_ms = cluster->consensus->now_ms + REPORTS_MS;
     loss->error.size = 0;
     loss->ask_ms = 0;
@@ -567,6 +570,7 @@ void quorum_loss_answer(const struct cluster *cluster, struct reply *reply)
 static bool frame_take(struct cluster *cluster, uint64_t from, uint8_t kind, struct slice body)
 {
     if (kind == PEER_FRAME_LOSS_ASK && body.size == ID_BYTES) {
+        changes_break(cluster->dispatch->changes);
         report_send(cluster, from, load_u64(body.data));
         return true;
     }

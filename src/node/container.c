@@ -4,6 +4,7 @@
 #include "node/container.h"
 
 #include "base/mem.h"
+#include "changes/changes.h"
 #include "io/linux/io_usage.h"
 #include "io/log.h"
 #include "network/peer/peer_memory.h"
@@ -128,6 +129,9 @@ void container_sample_budget(struct node *node)
     container->transit_bytes = clients.buffer_bytes + aof_buffer_bytes(node->shard.aof);
     if (node->cluster.peers != NULL) {
         container->transit_bytes += peers_buffer_bytes(node->cluster.peers);
+    }
+    if (node->dispatch.changes != NULL) {
+        container->transit_bytes += changes_bytes(node->dispatch.changes);
     }
     budget_sample(&node->evict.budget, minus(node->memory_used, container->transit_bytes),
                   clients.request_bytes + dispatch_held_bytes(&node->dispatch));

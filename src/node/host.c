@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "base/version.h"
+#include "changes/changes.h"
 #include "chaos/faults.h"
 #include "command/acl/acl.h"
 #include "command/push/push.h"
@@ -17,6 +18,7 @@
 #include "node/node.h"
 #include "node/node_load.h"
 #include "node/node_tls.h"
+#include "partition/backlog.h"
 #include "partition/snapshot/snapshot_transfer.h"
 #include "repair/anti_entropy/verify.h"
 #include "replication/consensus.h"
@@ -55,6 +57,16 @@ static void facts_of_build(const struct node *node, struct host_facts *out)
     out->allocator = mem_allocator_name();
 }
 
+static void facts_of_changes(const struct node *node, struct host_facts *out)
+{
+    const struct shard *shard = &node->shard;
+    uint64_t since_ms = shard->backlog != NULL ? backlog_since_ms(shard->backlog) : UINT64_MAX;
+    out->backlog.consumers = node->dispatch.changes->cursors_count;
+    out->backlog.bytes = changes_bytes(node->dispatch.changes);
+    out->backlog.limit_bytes = changes_backlog_limit(node->dispatch.changes);
+    out->backlog.kept_s = shard->now_ms > since_ms ? (shard->now_ms - since_ms) / 1000 : 0;
+}
+
 static void facts_of_process(const struct node *node, struct host_facts *out)
 {
     struct io_usage usage;
@@ -79,6 +91,7 @@ static void facts_of_process(const struct node *node, struct host_facts *out)
     out->memory_peak = node->memory_peak > out->memory_used ? node->memory_peak : out->memory_used;
     out->memory_counted =
         node->evict.budget.overhead + keyspace_stats(&node->shard.keyspace).data_bytes;
+    facts_of_changes(node, out);
     out->memory_in_transit = node->container.transit_bytes;
     out->memory_limit = node->config->maxmemory;
     out->memory_limit_effective = container_maxmemory(node);

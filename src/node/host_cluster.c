@@ -9,6 +9,7 @@
  */
 #include "base/assert.h"
 #include "base/version.h"
+#include "changes/feed.h"
 #include "control/census.h"
 #include "control/coordinator.h"
 #include "control/gossip.h"
@@ -272,6 +273,11 @@ static void host_report(struct host *host, struct buffer *out)
 
 /* ── facts ───────────────────────────────────────────────────────────────────────────────────── */
 
+static struct gap *host_feed_open(struct host *host, const struct position *from)
+{
+    return feed_open(node_of(host)->dispatch.changes, from);
+}
+
 static bool host_census_awaits(struct host *host, struct conn *conn)
 {
     return census_awaits(&node_of(host)->cluster, conn);
@@ -422,6 +428,7 @@ void host_cluster_init(struct host *host)
     host->member_count = host_member_count;
     host->member = host_member;
     host->partition = host_partition;
+    host->feed_open = host_feed_open;
     host->census_awaits = host_census_awaits;
     host->census_count = host_census_count;
     host->report = host_report;

@@ -6,6 +6,7 @@
 #include "answer/trace.h"
 #include "base/assert.h"
 #include "base/mem.h"
+#include "changes/changes.h"
 #include "chaos/faults.h"
 #include "command/acl/acl.h"
 #include "command/admin/admin.h"
@@ -119,6 +120,7 @@ int node_run_once(struct node *node)
         node->owes_expiry) {
         housekeeping(node, now_ns);
     }
+    changes_step(node->dispatch.changes, node->cluster.is_stopping);
     relief_step(&node->relief);
     defrag_step(&node->defrag);
     evict(node, now_ns);
@@ -237,7 +239,8 @@ static uint64_t next_deadline_ns(const struct node *node)
     if (may_evict(node)) {
         deadline_ns = earlier(deadline_ns, evict_deadline_ns(&node->evict));
     }
-    uint64_t resume_ms = front_deadline_ms(&node->dispatch);
+    uint64_t resume_ms =
+        earlier(front_deadline_ms(&node->dispatch), changes_deadline_ms(node->dispatch.changes));
     if (resume_ms != UINT64_MAX) {
         uint64_t now_ms = node->shard.timer_ms;
         uint64_t left_ms = resume_ms > now_ms ? resume_ms - now_ms : 0;
@@ -634,6 +637,7 @@ void node_deinit(struct node *node)
     if (node->server != NULL) {
         server_end_gaps(node->server);
     }
+    changes_free(node->dispatch.changes);
     if (node->has_shard) {
         if (node->shard.aof != NULL) {
             bool was_failed = aof_failure(node->shard.aof) != 0;

@@ -15,6 +15,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/version.h"
+#include "changes/changes.h"
 #include "command/push/push.h"
 #include "config/config_tls.h"
 #include "control/coordinator.h"
@@ -347,7 +348,9 @@ void node_open_pipeline(struct node *node)
             .members = &node->cluster.members,
             .host = &node->host,
             .push = push_new(&node->shard.keyspace, node->server),
+            .changes = changes_new(&node->shard, node->config, node->log),
         };
+        dispatch->changes->memory_bytes = container_memory(node);
         dispatch->push->tracked_keys_max = node->config->tracking_table_max_keys;
         dispatch->block = block_new(dispatch);
         catalog_peers_init(&node->front.catalog, &node->shard);
@@ -412,6 +415,7 @@ int node_loaded(struct node *node, int status, struct recovery_result *result, c
     snapshots_members_written(&node->snapshots, node->cluster.members.index);
     upgrade_start(&node->cluster);
     node_open_pipeline(node);
+    changes_break(node->dispatch.changes); /* all nodes may have lost the ends of their logs */
     node_sample_memory(node);
     node->is_serving = true;
     log_event(node->log, LOG_INFO, "ready", LOG_STR("node_id", node->cluster.meta.node_id),

@@ -56,6 +56,15 @@ static bool is_unfit_partition(const void *shard, uint32_t partition)
     return group_is_damaged(group) || group_is_disputed(group);
 }
 
+static struct position position_of(const void *context)
+{
+    const struct shard *shard = context;
+    bool is_on = feature_is_on(shard->keyspace.cluster_version, FEATURE_CHANGES);
+    bool has_one_log = width_of_groups(shard) == shard->keyspace.count;
+    uint64_t stamp = has_one_log ? shard_applied_stamp(shard, 0) : shard->clock.last;
+    return (struct position){ shard_history(shard), is_on ? stamp : 0 };
+}
+
 void shard_init(struct shard *shard, struct io *io, uint64_t node, uint32_t partitions,
                 uint64_t hash_seed, struct meter *meter)
 {
@@ -66,6 +75,7 @@ void shard_init(struct shard *shard, struct io *io, uint64_t node, uint32_t part
     shard->keyspace.applied.context = shard;
     shard->keyspace.groups.width = width_of_groups;
     shard->keyspace.groups.is_unfit = is_unfit_partition;
+    shard->keyspace.groups.position = position_of;
     shard->keyspace.groups.context = shard;
     shard->groups = mem_zalloc(partitions * sizeof(*shard->groups));
     shard->sessions = mem_zalloc(partitions * sizeof(*shard->sessions));
@@ -77,8 +87,10 @@ void shard_init(struct shard *shard, struct io *io, uint64_t node, uint32_t part
     answers_init(&shard->answers, meter);
     shard->answers.tracer = tracer_new(io, meter);
     prng_init(&shard->prng, io_random(io));
+    shard->own_history = hash_key(slice_make((char *)&shard->prng, sizeof(shard->prng)), hash_seed);
     shard->stage = shard_stage_new();
     clocks_read(io, &shard->now_sampled_ns, &shard->now_ms);
+    stamp_tick(&shard->clock, shard->now_ms, /* passed_ns= */ 0);
     shard->timer_ms = shard->now_ms;
     shard->timer_start_ms = shard->now_ms - shard->now_sampled_ns / NS_PER_MS;
     for (uint32_t i = 0; i < partitions; i++) {
@@ -157,6 +169,7 @@ void shard_exchange(struct shard *shard, struct shard *loaded)
     loaded->groups = groups;
     loaded->sessions = sessions;
     shard->damaged_count = loaded->damaged_count;
+    stamp_hear(&shard->clock, loaded->clock.last);
     shard_take_discarded(shard, loaded);
 }
 
@@ -191,6 +204,7 @@ void shard_tick(struct shard *shard)
         clocks_read(shard->io, &clock_ns, &wall_ms);
         step_ms = step_between(shard, clock_ns, wall_ms);
     }
+    stamp_tick(&shard->clock, wall_ms, clock_ns - shard->now_sampled_ns);
     shard->now_ms = wall_ms;
     shard->now_sampled_ns = clock_ns;
     shard->timer_ms = shard->timer_start_ms + clock_ns / NS_PER_MS;
@@ -414,6 +428,24 @@ uint64_t shard_applied(const struct shard *shard, uint32_t partition)
     uint64_t own = shard->groups[partition].applied;
     uint64_t group = consensus_replica(shard->consensus, partition)->applied;
     return own > group ? own : group;
+}
+
+uint64_t shard_applied_stamp(const struct shard *shard, uint32_t partition)
+{
+    const struct group *group = &shard->groups[partition];
+    const struct replica *replica = consensus_replica(shard->consensus, partition);
+    if (group->is_damaged || group->is_spoiled || replica->is_vacant) {
+        return 0;
+    }
+    if (shard->consensus->is_lone) {
+        return shard->clock.last;
+    }
+    return group->applied > replica->applied ? 0 : replica_applied_stamp(replica);
+}
+
+uint64_t shard_history(const struct shard *shard)
+{
+    return shard->consensus->is_lone ? shard->own_history : shard->consensus->options.cluster;
 }
 
 static ALWAYS_INLINE void run_read(struct shard *shard, const struct command *command,

@@ -30,6 +30,7 @@
 #include "answer/meter.h"
 #include "answer/pending.h"
 #include "base/prng.h"
+#include "base/stamp.h"
 #include "cluster/raft/quorum.h"
 #include "command/command.h"
 #include "command/effect.h"
@@ -75,6 +76,11 @@ struct shard {
     uint64_t clock_steps;   /* seen since the start */
     int64_t clock_step_ms;  /* the last one; < 0: back */
     int64_t clock_steps_ms; /* all of them */
+
+    struct stamp_clock clock;
+    struct backlog *backlog; /* borrowed; NULL: nobody wants the changes */
+    uint64_t own_history; /* a standalone node logs no stamps: its stream ends with its process */
+    uint64_t batch_stamp; /* a standalone node's, while it applies a batch; else 0 */
 
     struct consensus *consensus; /* `first`, or a member's, which is borrowed */
     struct consensus *first;     /* owned: the group of one that every node begins as */
@@ -192,6 +198,17 @@ bool shard_lacks_partition(const struct shard *shard, const struct replica *repl
 
 /* The index of its Raft group's log as of which the partition is. */
 uint64_t shard_applied(const struct shard *shard, uint32_t partition);
+
+/* Between two entries: the partition has all changes up to this stamp, and no later ones.  0: that
+ * is not known. */
+uint64_t shard_applied_stamp(const struct shard *shard, uint32_t partition);
+/* Of base/position.h. */
+uint64_t shard_history(const struct shard *shard);
+/* For a snapshot: no entry that this node has is above it. */
+static inline uint64_t shard_highest_stamp(const struct shard *shard)
+{
+    return feature_is_on(shard->keyspace.cluster_version, FEATURE_STAMPS) ? shard->clock.last : 0;
+}
 
 /* An entry as this origin's would be, for its sessions. */
 struct entry shard_entry_of_origin(const struct shard *shard, uint32_t partition,

@@ -22,6 +22,7 @@
 #include "io/io.h"
 #include "io/log.h"
 #include "meta/user_list.h"
+#include "partition/backlog.h"
 #include "partition/locks.h"
 #include "partition/settled.h"
 #include "partition/spoiled.h"
@@ -46,7 +47,7 @@ struct shard_stage {
     struct command_args args; /* owned */
     uint64_t hash;
     bool has_key;
-    bool is_part;    /* of the ENTRY_BATCH that follows */
+    bool is_part;    /* of the ENTRY_BATCH that follows; on a lone node: its batch goes on */
     bool is_metered; /* was timed by itself */
 };
 
@@ -79,6 +80,7 @@ static void apply_lone(struct shard *shard)
     while (aof_durable_next(shard->aof, &record)) {
         struct shard_stage *stage = &shard->stage[count];
         stage->position = record.sequence;
+        stage->is_part = record.more;
         stage->replica = replica;
         bool is_entry = entry_decode(record.body, &stage->entry);
         ASSERT(is_entry && stage->entry.group == record.group);
@@ -114,15 +116,18 @@ static bool is_repairing(const struct replica *replica)
     return UNLIKELY(replica->is_repairing) && !replica_is_leader(replica);
 }
 
-/* The entry takes the next stage; returns how many lie in the stages now. */
+/* The entry takes the next stage; returns how many lie in the stages now.  batch: of a part. */
 static inline uint32_t stage_add(struct shard *shard, struct replica *replica, struct slice bytes,
-                                 bool is_part, uint32_t count)
+                                 const struct entry *batch, uint32_t count)
 {
     struct shard_stage *stage = &shard->stage[count];
     stage->replica = replica;
-    stage->is_part = is_part;
+    stage->is_part = batch != NULL;
     bool is_entry = entry_decode(bytes, &stage->entry);
     ASSERT(is_entry);
+    if (batch != NULL) {
+        stage->entry.stamp = batch->stamp;
+    }
     stage->position = stage->entry.index;
     if (++count < PIPELINE_BATCH) {
         return count;
@@ -144,18 +149,17 @@ static uint32_t stage_replica(struct shard *shard, struct replica *replica, uint
     }
     for (uint64_t index = replica->applied + 1; index <= end && !is_repairing(replica); index++) {
         struct slice bytes = replica_bytes(replica, index);
-        struct slice left = { 0 };
+        struct entry batch;
         struct slice part;
         if (index + ENTRIES_AHEAD <= end) {
             prefetch(replica_window_slot(replica, index + ENTRIES_AHEAD)->bytes, USUAL_ENTRY_BYTES);
         }
-        if (bytes.data[ENTRY_KIND_AT] == ENTRY_BATCH) {
-            left = slice_make(bytes.data + ENTRY_HEADER_BYTES, bytes.size - ENTRY_HEADER_BYTES);
+        if (UNLIKELY(entry_kind_of(bytes.data) == ENTRY_BATCH) && entry_decode(bytes, &batch)) {
+            while (entry_next_part(&batch.body, &part)) {
+                count = stage_add(shard, replica, part, &batch, count);
+            }
         }
-        while (UNLIKELY(left.size > 0) && entry_next_part(&left, &part)) {
-            count = stage_add(shard, replica, part, /* is_part= */ true, count);
-        }
-        count = stage_add(shard, replica, bytes, /* is_part= */ false, count);
+        count = stage_add(shard, replica, bytes, /* batch= */ NULL, count);
     }
     return count;
 }
@@ -618,6 +622,10 @@ static ALWAYS_INLINE void apply_to_partition(struct shard *shard, struct shard_s
     ASSERT(entry->index >= group->applied);
     group->applied = entry->index;
     group->time_ms = entry->time_ms;
+    bool is_recorded = UNLIKELY(shard->backlog != NULL) && entry_is_of_keys(entry->kind);
+    if (is_recorded) {
+        backlog_begin(shard->backlog, entry, entry->kind == ENTRY_COMMAND ? &stage->decoded : NULL);
+    }
     keyspace_apply_begin(&shard->keyspace, entry->group, entry->index);
     if (entry->kind == ENTRY_COMMAND || entry->kind == ENTRY_EFFECT) {
         apply_owned(shard, stage);
@@ -626,6 +634,9 @@ static ALWAYS_INLINE void apply_to_partition(struct shard *shard, struct shard_s
         ASSERT(is_good);
     }
     keyspace_apply_end(&shard->keyspace);
+    if (is_recorded) {
+        backlog_end(shard->backlog, entry);
+    }
     push_entry_end(shard->keyspace.push, entry->group, entry->index);
     if (UNLIKELY(group->is_spoiled)) { /* who has cached its keys is not told of their changes */
         keyspace_report_replaced(&shard->keyspace, entry->group);
@@ -639,6 +650,9 @@ COLD static void pass_over(struct shard *shard, struct shard_stage *stage)
     struct group *group = &shard->groups[entry->group];
     struct pending owner;
     stage->is_metered = true;
+    if (shard->backlog != NULL) {
+        backlog_miss(shard->backlog, entry->group);
+    }
     if (group->is_damaged) {
         group->missed_index = entry->index;
     } else if (entry->term > group->base_term) { /* that snapshot is of another history */
@@ -682,6 +696,11 @@ static void apply_record(struct shard *shard, struct shard_stage *stage)
     ASSERT(stage->entry.index == shard->groups[stage->entry.group].applied + 1);
     shard->entries_applied++;
     replica->applied = replica->commit_index = stage->position;
+    if (UNLIKELY(shard->backlog != NULL)) {
+        stage->entry.stamp =
+            shard->batch_stamp != 0 ? shard->batch_stamp : stamp_next(&shard->clock);
+        shard->batch_stamp = stage->is_part ? stage->entry.stamp : 0;
+    }
     if (LIKELY(!shard->groups[stage->entry.group].is_spoiled)) {
         apply_to_partition(shard, stage);
     } else {
@@ -722,7 +741,8 @@ static void apply_entry(struct shard *shard, struct shard_stage *stage)
         apply_to_group(shard, replica, entry);
     }
     shard->entries_applied++;
-    replica->applied = entry->index;
+    replica->stamp = LIKELY(entry->stamp != 0) ? entry->stamp : replica_applied_stamp(replica);
+    replica->applied = replica->stamp_index = entry->index;
     replica->applied_term = entry->term;
     replica->applied_ms = entry->time_ms;
 }
@@ -908,6 +928,7 @@ void shard_adopt(struct shard *shard, uint32_t partition, struct kv *kv, struct 
     group->time_ms = meta->time_ms;
     shard->damaged_count -= group->is_damaged;
     group->is_damaged = group->is_spoiled = false;
+    replica->stamp = 0;
     replica->whole_index = meta->index > replica->whole_index ? meta->index : replica->whole_index;
     replica->any_floor = meta->index > replica->any_floor ? meta->index : replica->any_floor;
     keyspace_report_replaced(&shard->keyspace, partition);
@@ -932,51 +953,4 @@ void shard_set_disputed(struct shard *shard, uint32_t partition, uint64_t disput
     shard->disputed_count -= *now != 0;
     shard->disputed_count += disputed != 0;
     *now = disputed;
-}
-
-/* ── contents that nobody needs any more ─────────────────────────────────────────────────────── */
-
-void shard_discard(struct shard *shard, struct kv *kv)
-{
-    if (shard->discarded_count == shard->discarded_capacity) {
-        shard->discarded_capacity =
-            shard->discarded_capacity == 0 ? 4 : 2 * shard->discarded_capacity;
-        shard->discarded =
-            mem_realloc(shard->discarded, shard->discarded_capacity * sizeof(struct kv *));
-    }
-    kv_clear(kv); /* views go on with what was there */
-    shard->discarded[shard->discarded_count++] = kv;
-}
-
-void shard_take_discarded(struct shard *shard, struct shard *lane)
-{
-    for (uint32_t i = 0; i < lane->discarded_count; i++) {
-        shard_discard(shard, lane->discarded[i]);
-    }
-    lane->discarded_count = 0;
-}
-
-/* The first that nothing shows any more; discarded_count: none. */
-static uint32_t discarded_first(const struct shard *shard)
-{
-    uint32_t at = 0;
-    while (at < shard->discarded_count && kv_is_shown(shard->discarded[at])) {
-        at++;
-    }
-    return at;
-}
-
-bool shard_has_discarded(const struct shard *shard)
-{
-    return discarded_first(shard) < shard->discarded_count;
-}
-
-void shard_reclaim(struct shard *shard)
-{
-    uint32_t at = discarded_first(shard);
-    if (at == shard->discarded_count || kv_reclaim(shard->discarded[at], RECLAIM_BATCH)) {
-        return;
-    }
-    kv_free(shard->discarded[at]);
-    shard->discarded[at] = shard->discarded[--shard->discarded_count];
 }

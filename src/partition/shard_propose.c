@@ -96,6 +96,9 @@ static char *member_begin(struct append *append, struct entry *entry, size_t bod
     if (UNLIKELY(!entry_is_of_keys(entry->kind))) {
         entry->group = (uint16_t)append->replica->group;
     }
+    if (LIKELY(feature_is_on(entry->cluster_version, FEATURE_STAMPS))) {
+        entry->stamp = stamp_next(&append->shard->clock);
+    }
     append->body = consensus_propose_begin(append->shard->consensus, append->replica, entry,
                                            body_max, &result);
     if (append->body == NULL) {
@@ -112,7 +115,7 @@ static enum propose_result append_several(struct append *append, struct entry *b
         return PROPOSE_OK;
     }
     bytes += count * (ENTRY_PART_HEAD_BYTES + ENTRY_HEADER_BYTES + ENTRY_ORIGIN_BYTES);
-    if (ENTRY_HEADER_BYTES + bytes > ENTRY_BYTES_MAX) {
+    if (ENTRY_HEADER_BYTES + ENTRY_STAMP_BYTES + bytes > ENTRY_BYTES_MAX) {
         return PROPOSE_TOO_LARGE;
     }
     *batch = entry_new(append->shard, ENTRY_BATCH, append->replica->group);

@@ -204,7 +204,7 @@ void replica_window_append(struct replica *replica, char *bytes, uint32_t size, 
     *replica_window_slot(replica, replica->window_last) =
         (struct window_entry){ bytes, size, chunk_take(replica->chunk, bytes, size), 0 };
     replica->window_bytes += size;
-    if (size > ENTRY_KIND_AT && UNLIKELY(bytes[ENTRY_KIND_AT] == ENTRY_END)) {
+    if (size > ENTRY_KIND_AT && UNLIKELY(entry_kind_of(bytes) == ENTRY_END)) {
         end_note(replica, slice_make(bytes, size));
     }
     if (!queued) {

@@ -55,10 +55,11 @@ struct replica {
     uint64_t queued_first;      /* first index not yet given to raft; window_last + 1: none */
 
     uint64_t applied, applied_term;
-    uint64_t applied_ms;    /* the time of that entry */
-    uint64_t whole_index;   /* some partitions are ahead of the others until it is applied */
-    uint64_t halt_index;    /* nothing behind it is applied for now (verify.h); 0: no halt */
-    uint64_t hinted_commit; /* the commit index last written to the AOF */
+    uint64_t applied_ms;         /* the time of that entry */
+    uint64_t stamp, stamp_index; /* the highest stamp up to this index; see replica_applied_stamp */
+    uint64_t whole_index;        /* some partitions are ahead of the others until it is applied */
+    uint64_t halt_index;         /* nothing behind it is applied for now (verify.h); 0: no halt */
+    uint64_t hinted_commit;      /* the commit index last written to the AOF */
 
     struct pending_queue pending; /* by index */
     uint64_t next_read_id, confirmed_read_id, read_index;
@@ -196,6 +197,13 @@ static inline uint32_t replica_scale(const struct replica *replica)
 static inline bool replica_is_whole(const struct replica *replica)
 {
     return replica->applied >= replica->whole_index;
+}
+
+/* The highest stamp of what it has applied.  0: that is not known until it applies another, as
+ * after a start or a snapshot. */
+static inline uint64_t replica_applied_stamp(const struct replica *replica)
+{
+    return replica->stamp_index == replica->applied ? replica->stamp : 0;
 }
 
 /* Nothing is under way: what is applied is what the next entry will find. */

@@ -150,9 +150,11 @@ void acl_adopt(struct host *host, struct acl_users *users)
         const struct acl_user *was = info->user != NULL ? info->user : default_before;
         const struct acl_user *user = acl_users_find(&acl->users, slice_from(was->name));
         become(acl, info, user != NULL ? user : default_user);
-        if (user == NULL || !may_keep_listening(acl, was, user, info->subscriber)) {
+        const char *stream = info->stream_command;
+        if (user == NULL || !may_keep_listening(acl, was, user, info->subscriber) ||
+            (stream != NULL && !may_send(acl, user, stream, slice_from("")))) {
             info->authenticated = false; /* what it has sent already does not run */
-            (info->waiter != NULL ? conn_kill : conn_close_after_reply)(conn);
+            (info->waiter != NULL || stream != NULL ? conn_kill : conn_close_after_reply)(conn);
         }
     }
     acl_users_free(&before);

@@ -28,6 +28,7 @@
 
 #include "base/buffer.h"
 #include "base/node_set.h"
+#include "base/position.h"
 #include "base/slice.h"
 #include "command/stats/latency.h"
 #include "command/stats/slowlog.h"
@@ -146,6 +147,9 @@ struct host_facts {
     uint64_t raft_commit_lag;   /* entries logged and not committed yet */
     uint64_t raft_follower_lag; /* groups led: entries that the slowest follower lacks, the most */
     struct txn_stats txn;
+    struct {
+        uint64_t consumers, bytes, limit_bytes, kept_s;
+    } backlog; /* of changes */
     bool metrics_name_keys;
     uint64_t forward_sent, forward_answered, forward_repeated, forward_expired, forward_waiting;
     /* Reads at QUORUM and ALL, by partition: asked, handed on to the leader, failed, and those for
@@ -333,6 +337,7 @@ struct host {
     /* The keys of any partition, held here or not: see control/census.h. */
     bool (*census_awaits)(struct host *host, struct conn *conn);
     struct kv_database (*census_count)(struct host *host, uint32_t partition, uint32_t database);
+    struct gap *(*feed_open)(struct host *host, const struct position *from); /* changes/feed.h */
     /* Appends this node's report (stop_rule.h). */
     void (*report)(struct host *host, struct buffer *out);
     /* Hands leadership of a partition (or HOST_META, HOST_ALL) to a member; -1: to whoever is best

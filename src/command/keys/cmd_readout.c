@@ -14,7 +14,8 @@
  * GROUP answers no piece, but the `first` partition, their `count`, and a `ticket` under which each
  * of them is read from piece 0 on.  Those that are damaged or disputed have no pieces.  It needs no
  * cluster version: only a lone node has a group of several partitions before 0.3.  ALL answers
- * likewise; over several groups it is a transaction that locks all of them for a moment.
+ * likewise; over several groups it is a transaction that locks all of them for a moment.  It adds
+ * its `position` in the stream of changes, unless the leader has logged nothing since its start.
  *
  * It is answered like any read of the key: by the partition's leader, whichever node is asked, and
  * showing all that was acknowledged before.  A piece can be had once: when an answer was lost, or
@@ -49,15 +50,27 @@ bool readout_is_of_all(uint32_t argc, const struct slice *argv)
     return argc == ARGC_GROUP && slice_equal_nocase(argv[2], "ALL");
 }
 
-void readout_reply_begun(struct reply *reply, uint32_t first, uint32_t count, uint64_t ticket)
+void readout_reply_begun(const struct command_ctx *ctx, const struct keyspace *keyspace,
+                         uint32_t first, uint32_t count, uint64_t ticket)
 {
-    reply_map(reply, 3);
+    struct reply *reply = ctx->reply;
+    struct position position = { 0 };
+    if (readout_is_of_all(ctx->argc, ctx->argv) && count == keyspace->count &&
+        keyspace->groups.position != NULL) {
+        position = keyspace->groups.position(keyspace->groups.context);
+    }
+    reply_map(reply, position.stamp != 0 ? 4 : 3);
     reply_text(reply, "first");
     reply_integer(reply, first);
     reply_text(reply, "count");
     reply_integer(reply, count);
     reply_text(reply, "ticket");
     reply_integer(reply, (int64_t)ticket);
+    if (position.stamp != 0) {
+        char text[POSITION_TEXT_BYTES];
+        reply_text(reply, "position");
+        reply_bulk(reply, position_write(position, text));
+    }
 }
 
 int readout_prepare(struct command_ctx *ctx)
@@ -250,7 +263,7 @@ static void begin_group(struct command_ctx *ctx, uint32_t partition)
     if (fit == 0) {
         reply_error(ctx->reply, "CLUSTERDOWN no partition of this group is served");
     } else if (begun != NULL) {
-        readout_reply_begun(ctx->reply, first, count, begun->ticket);
+        readout_reply_begun(ctx, keyspace, first, count, begun->ticket);
     }
 }
 

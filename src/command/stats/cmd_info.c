@@ -86,6 +86,7 @@ static void info_latencystats(struct info *info);
 static void info_cluster(struct info *info);
 static void info_raft(struct info *info);
 static void info_transactions(struct info *info);
+static void info_changes(struct info *info);
 static void info_tls(struct info *info);
 static void info_gossip(struct info *info);
 static void info_partitions(struct info *info);
@@ -112,6 +113,7 @@ static const struct {
     { "raft", "Raft", info_raft, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
     { "transactions", "Transactions", info_transactions,
       INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
+    { "changes", "Changes", info_changes, INFO_ALL | INFO_EVERYTHING },
     { "gossip", "Gossip", info_gossip, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
     { "tls", "TLS", info_tls, INFO_ALL | INFO_EVERYTHING },
     { "partitions", "Partitions", info_partitions, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
@@ -735,6 +737,14 @@ static void info_gossip_packets(struct info *info)
     for (uint32_t i = 0; i < HOST_GOSSIP_DROPS; i++) {
         line_number(info, drops[i], facts->gossip_dropped[i]);
     }
+}
+
+static void info_changes(struct info *info)
+{
+    line_number(info, "changes_consumers", info->facts.backlog.consumers);
+    line_number(info, "changes_memory", info->facts.backlog.bytes);
+    line_number(info, "changes_backlog_limit", info->facts.backlog.limit_bytes);
+    line_number(info, "changes_backlog_seconds", info->facts.backlog.kept_s);
 }
 
 static void info_transactions(struct info *info)

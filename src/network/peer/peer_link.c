@@ -305,7 +305,7 @@ static enum link_received frame_take(struct peer_link *link, const struct peer_f
         }
         return LINK_RECEIVED_FRAME;
     }
-    if (frame->kind < PEER_KIND_INTERNAL || frame->kind > KIND_PATH_OFFER ||
+    if (frame->kind < PEER_KIND_INTERNAL || frame->kind > KIND_STAMP ||
         frame->body.size != INTERNAL_BYTES) {
         return frame_bad(link, "a frame of a kind that is unknown here");
     }
@@ -315,7 +315,11 @@ static enum link_received frame_take(struct peer_link *link, const struct peer_f
                    : frame_bad(link, "the cluster version has risen above this program's");
     }
     uint64_t word = load_u64(frame->body.data);
-    if (frame->kind == KIND_PONG) {
+    if (frame->kind == KIND_STAMP) {
+        if (link->peers->options.clock != NULL && link->channel != PEER_JOIN) {
+            stamp_hear(link->peers->options.clock, word);
+        }
+    } else if (frame->kind == KIND_PONG) {
         pong_take(link, word);
     } else if (frame->kind == KIND_PING) {
         link_send_word(link, KIND_PONG, word);
@@ -342,6 +346,24 @@ static size_t queue_max(const struct peer_link *link)
     return bytes_max[link->channel];
 }
 
+/* False: the queue is full. */
+static bool stamp_tell(struct peer_link *link)
+{
+    const struct peers_options *options = &link->peers->options;
+    if (options->clock == NULL || link->told_stamp >= options->clock->last ||
+        link->channel == PEER_JOIN ||
+        !feature_is_on((uint8_t)options->self.cluster_version, FEATURE_STAMPS)) {
+        return true;
+    }
+    char *body = link_frame_begin(link, KIND_STAMP, INTERNAL_BYTES);
+    if (body != NULL) {
+        link->told_stamp = options->clock->last;
+        store_u64(body, link->told_stamp);
+        link_frame_end(link, INTERNAL_BYTES);
+    }
+    return body != NULL;
+}
+
 char *link_frame_begin(struct peer_link *link, uint8_t kind, size_t body_max)
 {
     struct peers *peers = link->peers;
@@ -358,6 +380,9 @@ char *link_frame_begin(struct peer_link *link, uint8_t kind, size_t body_max)
     ASSERT_SLOW(version == 0 || version_allows(version, KIND_FRAME, kind));
     if (UNLIKELY(link->told_version < version)) {
         link_tell_version(link);
+    }
+    if (kind < PEER_KIND_INTERNAL && !stamp_tell(link)) {
+        return NULL;
     }
     if (link->output_at > output->size / 2) { /* moves less than was sent since the last time */
         buffer_consume(output, link->output_at);

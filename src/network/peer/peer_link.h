@@ -47,6 +47,7 @@ enum {
     KIND_PATH_PING,                 /* the member that has asked */
     KIND_PATH_PONG,                 /* the same */
     KIND_PATH_OFFER,                /* the member that has answered */
+    KIND_STAMP,                     /* the sender's highest (base/stamp.h) */
     INTERNAL_BYTES = 8,
 };
 
@@ -83,6 +84,7 @@ struct peer_link {
     bool is_send_blocked;
     bool has_tls_failed;   /* DOWN: one side has refused the other's TLS */
     uint16_t told_version; /* the cluster version that the other side has from us */
+    uint64_t told_stamp;   /* likewise */
     uint64_t number;       /* who is there, or has to be; 0: unknown */
     struct io_socket *socket;
     char host[64]; /* CONNECTING, while its name is looked up; with `port` */

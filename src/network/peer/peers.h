@@ -46,6 +46,7 @@
 #pragma once
 
 #include "base/slice.h"
+#include "base/stamp.h"
 #include "network/peer/protocol_peer.h"
 
 #include <stdbool.h>
@@ -66,6 +67,7 @@ struct peers_options {
     struct peer_hello self;      /* its channel is not used */
     uint64_t seed;               /* of the redial jitter */
     uint64_t started_ns;         /* the process, by io_clock_ns */
+    struct stamp_clock *clock;   /* borrowed: members tell each other their stamps; may be NULL */
     const char *secret;          /* that both sides must know; NULL, "": none.  Not kept */
     const char *secret_also;     /* likewise: see peers_set_secret */
     uint32_t hello_timeout_ms;   /* from dialing or accepting to the greeting's end (2000) */

@@ -312,9 +312,10 @@ struct conn_info {
     uint32_t publishing;           /* of `owed`: PUBLISHes that wait for other nodes */
     bool is_subscribed;            /* it is never idle */
     bool has_channels;             /* it is in the class pubsub of client-output-buffer-limit */
-    uint64_t stopped_ms;    /* since when its next request waits (request/front/order.h); or 0 */
-    uint64_t census_round;  /* that its INFO waits for (control/census.h); 0: none */
-    struct conn_seen *seen; /* owned; CONN_SEEN of them, or NULL: nothing yet */
+    uint64_t stopped_ms;   /* since when its next request waits (request/front/order.h); or 0 */
+    uint64_t census_round; /* that its INFO waits for (control/census.h); 0: none */
+    const char *stream_command; /* static: the name of one whose reply never ends; or NULL */
+    struct conn_seen *seen;     /* owned; CONN_SEEN of them, or NULL: nothing yet */
 };
 
 /* It is the first member of struct conn, since each request looks at it several times. */

@@ -181,6 +181,7 @@ static bool take_candidate(struct recovery *recovery, const struct snapshot_file
         return false;
     }
     group_take_snapshot(&shard->groups[file->group], meta);
+    stamp_hear(&shard->clock, meta->stamp);
     if (recovery->is_clustered) {
         struct group_place place = group_aux_place(buffer_slice(&recovery->aux));
         recovery_member_base(&recovery->member, meta, &config, &place);

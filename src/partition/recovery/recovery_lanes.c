@@ -224,6 +224,7 @@ static void gather_lane(struct recovery *whole, struct lane *lane)
     result->snapshots_rejected += lane->result.snapshots_rejected;
     result->records += lane->result.records;
     result->skipped += lane->result.skipped;
+    stamp_hear(&whole->shard->clock, lane->shard.clock.last);
     whole->member.applied += from->member.applied;
     whole->member.skipped += from->member.skipped;
     if (from->newest_sequence > whole->newest_sequence) {

@@ -475,6 +475,7 @@ static bool take_entry(struct recovery_member *member, struct group_log *log,
         log->newest_term = entry->term;
     }
     member->newest_ms = entry->time_ms;
+    stamp_hear(&member->shard->clock, entry->stamp);
     note_place(log, record->sequence, entry->index);
     if (log->conflict.size > 0 && entry->index > log->base_index) {
         member->skipped++; /* of the history that the snapshot's has replaced */

@@ -187,6 +187,7 @@ static bool fetch_on_begin(struct snapshot_transfers *transfers, struct fetch *f
         .index = load_u64(body.data + 2),
         .term = load_u64(body.data + 10),
         .time_ms = load_u64(body.data + 18),
+        .stamp = shard_highest_stamp(transfers->shard),
     };
     struct slice aux = slice_make(body.data + BEGIN_HEADER_BYTES, body.size - BEGIN_HEADER_BYTES);
     if (fetch->meta.index < fetch->asked_index || fetch->meta.index >= RAFT_WIRE_POSITION_LIMIT ||

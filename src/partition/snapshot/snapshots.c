@@ -320,6 +320,7 @@ static void view_begin(struct snapshots *snapshots, const struct group *group)
         .index = group->applied,
         .term = group->term,
         .time_ms = group->time_ms,
+        .stamp = shard_highest_stamp(shard),
         .sequence = aof_recorded(shard->aof),
     };
     rules_of(snapshots)->place(snapshots, &config);

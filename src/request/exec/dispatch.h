@@ -82,6 +82,7 @@ struct dispatch {
     struct push *push;
     struct verify *verify;
     struct block *block;
+    struct changes *changes;
     /* Likewise, but only a member of a cluster has them. */
     struct forward *forward;
     struct wait_replicas *acks;

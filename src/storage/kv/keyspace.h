@@ -9,6 +9,7 @@
 #include "base/features.h"
 #include "base/hash.h"
 #include "base/limits.h"
+#include "base/position.h"
 #include "storage/kv/changes.h"
 #include "storage/kv/kv_store.h"
 #include "storage/snapshot/readouts.h"
@@ -54,6 +55,8 @@ struct keyspace {
     struct { /* and how many partitions share a log, and whether one is damaged or disputed */
         uint32_t (*width)(const void *context);
         bool (*is_unfit)(const void *context, uint32_t partition);
+        /* Of all keys, for who leads or has locked them all.  Stamp 0: it is not known. */
+        struct position (*position)(const void *context);
         const void *context; /* NULL: one log, and all are fit */
     } groups;
     struct { /* the node measures its room for writes to a partition; NULL: there is no limit */

@@ -34,6 +34,10 @@ void entry_header_write(const struct entry *entry, char *to)
         store_u64(to + 48, entry->origin_seq);
         store_u64(to + 56, entry->origin_floor);
     }
+    if (entry->stamp != 0) {
+        to[ENTRY_KIND_AT] = (char)(entry->kind | (unsigned)ENTRY_STAMPED);
+        store_u64(to + entry_header_size(entry) - ENTRY_STAMP_BYTES, entry->stamp);
+    }
 }
 
 bool entry_decode(struct slice bytes, struct entry *out_entry)
@@ -42,7 +46,7 @@ bool entry_decode(struct slice bytes, struct entry *out_entry)
         return false;
     }
     const char *from = bytes.data;
-    uint8_t kind = (uint8_t)from[24];
+    enum entry_kind kind = entry_kind_of(from);
     uint8_t flags = (uint8_t)from[25] & ENTRY_HAS_ORIGIN;
     uint8_t named = (uint8_t)from[25] >> VERSION_SHIFT;
     uint64_t index = load_u64(from);
@@ -56,7 +60,7 @@ bool entry_decode(struct slice bytes, struct entry *out_entry)
         .index = index,
         .term = load_u64(from + 8),
         .time_ms = load_u64(from + 16),
-        .kind = (enum entry_kind)kind,
+        .kind = kind,
         .flags = flags,
         .cluster_version = named != 0 ? named : VERSION_0_2,
         .group = load_u16(from + 26),
@@ -72,6 +76,13 @@ bool entry_decode(struct slice bytes, struct entry *out_entry)
         entry.origin_seq = load_u64(from + 48);
         entry.origin_floor = load_u64(from + 56);
         if (entry.origin_floor > entry.origin_seq) {
+            return false;
+        }
+    }
+    if ((from[ENTRY_KIND_AT] & ENTRY_STAMPED) != 0) {
+        entry.stamp = bytes.size - header >= ENTRY_STAMP_BYTES ? load_u64(from + header) : 0;
+        header += ENTRY_STAMP_BYTES;
+        if (entry.stamp == 0 || !feature_is_on(entry.cluster_version, FEATURE_STAMPS)) {
             return false;
         }
     }

@@ -5,7 +5,8 @@
  * followers' AOFs and through apply.  Layout (little-endian, docs/internals/FORMAT-DISK.md):
  *
  *    0 u64 index     8 u64 term     16 u64 time_ms     24 u8 kind   25 u8 flags   26 u16 group
- *   28 u32 seed     [32 u64 node, u64 boot, u64 seq, u64 floor: ENTRY_HAS_ORIGIN]     body ...
+ *   28 u32 seed     [32 u64 node, u64 boot, u64 seq, u64 floor: ENTRY_HAS_ORIGIN]
+ *   [u64 stamp: the kind has the bit ENTRY_STAMPED]   body ...
  *
  * The upper seven bits of the flags are the cluster version (base/features.h); 0: 0.2 or before.
  *
@@ -36,12 +37,16 @@ enum entry_kind {
 };
 
 enum { ENTRY_HAS_ORIGIN = 1 << 0 };
-enum { ENTRY_HEADER_BYTES = 32, ENTRY_ORIGIN_BYTES = 32, ENTRY_KIND_AT = 24 };
+enum { ENTRY_HEADER_BYTES = 32, ENTRY_ORIGIN_BYTES = 32, ENTRY_STAMP_BYTES = 8 };
+enum { ENTRY_KIND_AT = 24, ENTRY_STAMPED = 128 };
 
 struct entry {
     uint64_t index; /* 1, 2, 3 ... within the group; 48 bits */
     uint64_t term;
     uint64_t time_ms; /* wall clock of the leader, monotonic within the group */
+    /* base/stamp.h.  0: none, as in a standalone node's log, in the parts of a batch, in Raft's own
+     * entries, and before cluster version 0.4. */
+    uint64_t stamp;
     enum entry_kind kind;
     uint8_t flags;
     uint8_t cluster_version; /* under which it was written; to the writer 0 is as good as 0.2 */
@@ -53,7 +58,13 @@ struct entry {
 
 static inline size_t entry_header_size(const struct entry *entry)
 {
-    return ENTRY_HEADER_BYTES + ((entry->flags & ENTRY_HAS_ORIGIN) != 0 ? ENTRY_ORIGIN_BYTES : 0u);
+    return ENTRY_HEADER_BYTES + ((entry->flags & ENTRY_HAS_ORIGIN) != 0 ? ENTRY_ORIGIN_BYTES : 0u) +
+           (entry->stamp != 0 ? ENTRY_STAMP_BYTES : 0u);
+}
+
+static inline enum entry_kind entry_kind_of(const char *encoded)
+{
+    return (enum entry_kind)(encoded[ENTRY_KIND_AT] & (ENTRY_STAMPED - 1));
 }
 
 /* Writes the header (entry_header_size bytes); the body follows it. */

@@ -18,6 +18,10 @@ static struct entry random_entry(struct prng *prng)
         .group = (uint16_t)prng_next(prng),
         .seed = (uint32_t)prng_next(prng),
     };
+    if (prng_chance(prng, 1, 2)) {
+        entry.cluster_version = VERSION_0_4;
+        entry.stamp = prng_next(prng) | 1;
+    }
     if (entry.flags != 0) {
         entry.origin_node = prng_next(prng);
         entry.origin_boot = prng_next(prng);
@@ -31,7 +35,7 @@ static bool entry_equal(const struct entry *a, const struct entry *b)
 {
     return a->index == b->index && a->term == b->term && a->time_ms == b->time_ms &&
            a->kind == b->kind && a->flags == b->flags && a->group == b->group &&
-           a->seed == b->seed && a->origin_node == b->origin_node &&
+           a->seed == b->seed && a->stamp == b->stamp && a->origin_node == b->origin_node &&
            a->origin_boot == b->origin_boot && a->origin_seq == b->origin_seq &&
            a->origin_floor == b->origin_floor;
 }
@@ -41,7 +45,7 @@ TEST(round_trips_and_every_length)
     struct prng prng;
     prng_init(&prng, 1);
     for (unsigned i = 0; i < 2000; i++) {
-        char bytes[ENTRY_HEADER_BYTES + ENTRY_ORIGIN_BYTES + 40];
+        char bytes[ENTRY_HEADER_BYTES + ENTRY_ORIGIN_BYTES + ENTRY_STAMP_BYTES + 40];
         struct entry entry = random_entry(&prng);
         size_t header = entry_header_size(&entry);
         size_t body = (size_t)prng_below(&prng, 40);

@@ -466,7 +466,8 @@ static void run_readout(struct workspace *workspace, struct command_ctx *ctx)
             workspace->is_incomplete = true;
         }
     }
-    readout_reply_begun(ctx->reply, 0, ctx->keyspace->count, ticket);
+    readout_reply_begun(ctx, &workspace->batch->txns->shard->keyspace, 0, ctx->keyspace->count,
+                        ticket);
 }
 
 static bool may_go_whole(const struct command_ctx *ctx)

@@ -1,0 +1,233 @@
+/*
+ * changes.c — see changes.h.  Order: keeping a backlog, answering, the loop.
+ */
+#include "changes/changes.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "changes/cursor.h"
+#include "config/config.h"
+#include "network/peer/peers.h"
+#include "partition/backlog.h"
+#include "partition/shard.h"
+#include "replication/consensus.h"
+
+enum {
+    TEND_MS = 50,
+    TELL_MS = 1000,
+    STOP_MS = 1000,
+    EMPTY_ENTRY_BYTES = 4096, /* for the disk's room */
+};
+
+struct changes *changes_new(struct shard *shard, const struct config *config, struct log *log)
+{
+    struct changes *changes = mem_alloc(sizeof(*changes));
+    *changes = (struct changes){ .shard = shard, .config = config, .log = log };
+    list_init(&changes->cursors);
+    return changes;
+}
+
+void changes_break(struct changes *changes)
+{
+    changes->floor = stamp_next(&changes->shard->clock);
+}
+
+static void backlog_drop(struct changes *changes)
+{
+    backlog_free(changes->shard->backlog);
+    changes->shard->backlog = NULL;
+}
+
+void changes_free(struct changes *changes)
+{
+    if (changes != NULL) {
+        ASSERT(changes->cursors_count == 0);
+        backlog_drop(changes);
+        mem_free(changes);
+    }
+}
+
+/* ── keeping a backlog ───────────────────────────────────────────────────────────────────────── */
+
+uint64_t changes_backlog_limit(const struct changes *changes)
+{
+    uint64_t share = changes->memory_bytes / BACKLOG_MEMORY_SHARE;
+    return changes->config->changes_backlog != 0 ? changes->config->changes_backlog
+           : share < BACKLOG_DEFAULT_BYTES_MAX   ? share
+                                                 : BACKLOG_DEFAULT_BYTES_MAX;
+}
+
+uint64_t changes_bytes(const struct changes *changes)
+{
+    const struct backlog *backlog = changes->shard->backlog;
+    return backlog != NULL ? backlog_bytes(backlog) + cursors_bytes(changes) : 0;
+}
+
+static void want_for(struct changes *changes, uint64_t ms)
+{
+    struct shard *shard = changes->shard;
+    uint64_t ttl_ms = (uint64_t)changes->config->changes_backlog_ttl * 1000;
+    uint64_t until_ms = shard->timer_ms + (ms < ttl_ms ? ms : ttl_ms);
+    if (until_ms > changes->wanted_until_ms) {
+        changes->wanted_until_ms = until_ms;
+    }
+    if (changes->history != shard_history(shard)) { /* a standalone node has begun a cluster */
+        changes->history = shard_history(shard);
+        backlog_drop(changes);
+    }
+    if (shard->backlog == NULL) {
+        (void)stamp_next(&shard->clock); /* a standalone node has not stamped its writes so far */
+        shard->backlog = backlog_new(shard);
+        backlog_tend(shard->backlog, changes_backlog_limit(changes));
+        changes->next_tell_ms = 0;
+    }
+}
+
+void changes_want(struct changes *changes)
+{
+    want_for(changes, UINT64_MAX);
+}
+
+/* Each node passes it on, so that it outlives the consumer's node.  It gets shorter on the way, or
+ * it would go round for ever. */
+static void tell_wanted(const struct changes *changes)
+{
+    const struct consensus *consensus = changes->shard->consensus;
+    uint64_t left_ms = changes->wanted_until_ms - changes->shard->timer_ms;
+    if (consensus->peers == NULL || left_ms <= TELL_MS) {
+        return;
+    }
+    char bytes[VARINT_BYTES_MAX];
+    struct slice body = { bytes, (size_t)(varint_write(bytes, left_ms - TELL_MS) - bytes) };
+    for (uint32_t i = 0; i < consensus->members->count; i++) {
+        uint64_t link =
+            peers_linked(consensus->peers, consensus->members->items[i].number, PEER_RAFT);
+        (void)peers_frame_send(consensus->peers, link, PEER_FRAME_CHANGES_WANTED, body);
+    }
+}
+
+/* ── answering ───────────────────────────────────────────────────────────────────────────────── */
+
+static void answer_partition(struct changes *changes, const struct backlog_read *read,
+                             struct buffer *out)
+{
+    struct change_marks marks = { 0 };
+    buffer_append_varint(out, read->partition);
+    (void)buffer_reserve(out, sizeof(uint32_t));
+    out->size += sizeof(uint32_t);
+    size_t begun = out->size;
+    enum backlog_status status = read->after < changes->floor
+                                     ? BACKLOG_GONE
+                                     : backlog_read(changes->shard->backlog, read, out, &marks);
+    store_u32(out->data + begun - sizeof(uint32_t), (uint32_t)(out->size - begun));
+    buffer_append_varint(out, status);
+    buffer_append_varint(out, marks.through);
+    buffer_append_varint(out, marks.settled);
+}
+
+void changes_answer(struct changes *changes, struct slice pull, size_t bytes_max,
+                    struct buffer *out)
+{
+    uint32_t partitions = changes->shard->keyspace.count;
+    struct wire wire = wire_of(pull);
+    changes_want(changes);
+    buffer_append_varint(out, wire_number(&wire));
+    changes->wanted_stamp = stamp_later(changes->wanted_stamp, wire_number(&wire));
+    for (uint32_t left = wire_below(&wire, partitions + 1); left > 0; left--) {
+        struct backlog_read read = { .partition = wire_below(&wire, partitions) };
+        read.after = wire_number(&wire);
+        read.skip = wire_number(&wire);
+        read.bytes_max = out->size < bytes_max ? bytes_max - out->size : 0;
+        read.bytes_fair = read.bytes_max / left / 2;
+        if (wire.has_failed) {
+            return;
+        }
+        answer_partition(changes, &read, out);
+    }
+}
+
+/* Forwarded requests share the link, and come first. */
+static void answer_peer(struct changes *changes, const struct peer_event *event)
+{
+    struct peers *peers = changes->shard->consensus->peers;
+    bool is_crowded = peers_queued_bytes(peers, event->link) > CHANGES_PULL_BYTES;
+    struct buffer answer = { 0 };
+    changes_answer(changes, event->body, is_crowded ? 0 : CHANGES_PULL_BYTES, &answer);
+    (void)peers_frame_send(peers, event->link, PEER_FRAME_CHANGES_RECORDS, buffer_slice(&answer));
+    buffer_free(&answer);
+}
+
+bool changes_on_event(struct changes *changes, const struct peer_event *event)
+{
+    if (event->kind == PEER_EVENT_UP) {
+        changes->next_tell_ms = 0;
+    }
+    if (LIKELY(event->kind != PEER_EVENT_FRAME || event->frame_kind < PEER_FRAME_CHANGES_WANTED ||
+               event->frame_kind > PEER_FRAME_CHANGES_RECORDS)) {
+        return false;
+    }
+    struct wire wire = wire_of(event->body);
+    if (!feature_is_on(changes->shard->keyspace.cluster_version, FEATURE_CHANGES)) {
+        return true;
+    }
+    if (event->frame_kind == PEER_FRAME_CHANGES_WANTED) {
+        want_for(changes, wire_number(&wire));
+    } else if (event->frame_kind == PEER_FRAME_CHANGES_PULL) {
+        answer_peer(changes, event);
+    } else {
+        cursors_take(changes, event->body);
+    }
+    return true;
+}
+
+/* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
+
+/* A group with entries under way needs no other: the consumer asks again. */
+static void stamp_idle_groups(struct changes *changes)
+{
+    struct shard *shard = changes->shard;
+    uint32_t width = keyspace_group_width(&shard->keyspace);
+    for (uint32_t first = 0; shard->consensus->peers != NULL && first < shard->keyspace.count;
+         first += width) {
+        struct replica *replica = consensus_replica(shard->consensus, first);
+        if (replica_is_leader(replica) && replica_is_drained(replica) &&
+            replica_applied_stamp(replica) < changes->wanted_stamp &&
+            aof_room(shard->aof, EMPTY_ENTRY_BYTES) == AOF_ROOM_READY) {
+            (void)shard_propose_entry(shard, replica->group, ENTRY_NOOP, slice_from(""));
+        }
+    }
+    changes->wanted_stamp = 0;
+}
+
+void changes_step(struct changes *changes, bool is_stopping)
+{
+    struct shard *shard = changes->shard;
+    if (LIKELY(shard->backlog == NULL)) {
+        return;
+    }
+    if (is_stopping && changes->stop_ms == 0) {
+        changes->stop_ms = shard->timer_ms + STOP_MS;
+    }
+    want_for(changes, changes->cursors_count > 0 ? UINT64_MAX : 0);
+    if (shard->timer_ms >= changes->wanted_until_ms) {
+        backlog_drop(changes);
+        return;
+    }
+    if (shard->timer_ms >= changes->next_tell_ms) {
+        changes->next_tell_ms = shard->timer_ms + TELL_MS;
+        tell_wanted(changes);
+    }
+    if (shard->timer_ms >= changes->next_tend_ms) {
+        changes->next_tend_ms = shard->timer_ms + TEND_MS;
+        backlog_tend(shard->backlog, changes_backlog_limit(changes));
+    }
+    cursors_step(changes);
+    if (changes->wanted_stamp != 0) {
+        stamp_idle_groups(changes);
+    }
+}
+
+uint64_t changes_deadline_ms(const struct changes *changes)
+{
+    return LIKELY(changes->cursors_count == 0) ? UINT64_MAX : cursors_deadline_ms(changes);
+}

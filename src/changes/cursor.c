@@ -1,0 +1,309 @@
+/*
+ * cursor.c — see cursor.h.  Order: life, the consumer's side, the loop's side.
+ */
+#include "changes/cursor.h"
+
+#include "base/mem.h"
+#include "changes/changes.h"
+#include "changes/pull.h"
+#include "io/log.h"
+#include "network/protocol/gap.h"
+#include "network/server/server.h"
+#include "partition/shard.h"
+
+enum {
+    HEARTBEAT_MS = 1000,
+    LATE_HEARTBEAT_MS = 2 * HEARTBEAT_MS,
+    STALLED_MS = 8000,
+    COPIES = 3, /* of the largest commit: a queue may be half empty, and the merge joins it */
+};
+
+static const char too_old[] = "TOOOLD no node keeps the changes after this position any more; "
+                              "take a new base (see changes-backlog)";
+static const char other_history[] = "TOOOLD this position is of another cluster, or of a "
+                                    "standalone node before its restart; take a new base";
+static const char not_reached[] = "ERR the stream has not reached this position";
+static const char stalled[] = "TRYAGAIN the stream has stalled: a group has no leader that this "
+                              "node reaches, or cannot write";
+static const char too_large[] = "TRYAGAIN the streams of this node hold too much memory";
+static const char stopping[] = "TRYAGAIN this node is stopping";
+
+struct cursor {
+    struct list in_changes;
+    struct changes *changes;
+    struct gap *gap;
+    struct puller puller;
+    struct position position;
+    struct {
+        uint64_t stamp; /* 0: none is awaited */
+        uint64_t time_ms;
+        bool is_last;
+    } beat; /* the next heartbeat */
+    const char *error;
+    bool is_from_now, has_begun, is_waiting, is_cut_off;
+    /* In the shard's timer_ms. */
+    uint64_t next_beat_ms;
+    uint64_t waits_since_ms; /* 0: it has just made progress */
+    uint64_t repeat_ms;      /* a stalled stream shows then that its node lives */
+};
+
+/* ── life ────────────────────────────────────────────────────────────────────────────────────── */
+
+/* What it has pulled stays until the consumer is done with the last commit. */
+static void fail(struct cursor *cursor, const char *error)
+{
+    if (cursor->error != NULL) {
+        return;
+    }
+    cursor->error = error;
+    gap_wake(cursor->gap);
+    if (error != stopping) {
+        log_event(cursor->changes->log, LOG_WARN, "changes_ended", LOG_SELDOM,
+                  LOG_STR("reason", error));
+    }
+}
+
+static void beat_begin(struct cursor *cursor)
+{
+    struct shard *shard = cursor->changes->shard;
+    cursor->beat.stamp = stamp_next(&shard->clock);
+    cursor->beat.time_ms = shard->now_ms;
+    cursor->beat.is_last = cursor->changes->stop_ms != 0;
+    cursor->next_beat_ms = shard->timer_ms + HEARTBEAT_MS;
+}
+
+static void begin(struct cursor *cursor)
+{
+    beat_begin(cursor);
+    if (cursor->is_from_now) {
+        cursor->position = (struct position){ cursor->changes->history, cursor->beat.stamp };
+    }
+    puller_init(&cursor->puller, cursor->changes, cursor->position.stamp);
+}
+
+struct cursor *cursor_open(struct changes *changes, const struct position *from, struct gap *gap)
+{
+    if (changes->cursors_count == CURSORS_MAX) {
+        return NULL;
+    }
+    changes_want(changes);
+    struct cursor *cursor = mem_alloc(sizeof(*cursor));
+    *cursor = (struct cursor){ .changes = changes, .gap = gap, .is_from_now = from == NULL };
+    if (from != NULL) {
+        cursor->position = *from;
+    }
+    list_push(&changes->cursors, &cursor->in_changes);
+    changes->cursors_count++;
+    begin(cursor);
+    return cursor;
+}
+
+void cursor_close(struct cursor *cursor)
+{
+    if (cursor != NULL) {
+        list_remove(&cursor->in_changes);
+        cursor->changes->cursors_count--;
+        puller_deinit(&cursor->puller);
+        mem_free(cursor);
+    }
+}
+
+const char *cursor_error(const struct cursor *cursor)
+{
+    return cursor->error;
+}
+
+/* ── the consumer's side ─────────────────────────────────────────────────────────────────────── */
+
+static enum cursor_result heartbeat(const struct cursor *cursor, uint64_t time_ms,
+                                    struct commit *out)
+{
+    *out = (struct commit){ cursor->position, time_ms, .commands = slice_from("") };
+    return CURSOR_HEARTBEAT;
+}
+
+/* Once all groups have reached a stamp of this node, it has heard every earlier position. */
+static enum cursor_result first_heartbeat(struct cursor *cursor, struct commit *out)
+{
+    uint64_t horizon = merge_horizon(cursor->puller.merge);
+    if (horizon >= cursor->position.stamp && horizon != 0) {
+        cursor->has_begun = true;
+        if (cursor->is_from_now) {
+            cursor->beat.stamp = 0;
+        }
+        return heartbeat(cursor, cursor->is_from_now ? cursor->beat.time_ms : 0, out);
+    }
+    if (horizon >= cursor->beat.stamp) {
+        beat_begin(cursor);
+        if (cursor->beat.stamp < cursor->position.stamp) {
+            fail(cursor, not_reached);
+        }
+    }
+    return CURSOR_WAITS;
+}
+
+static enum cursor_result advance(struct cursor *cursor, struct commit *out)
+{
+    uint64_t last = cursor->beat.stamp != 0 ? cursor->beat.stamp : UINT64_MAX;
+    if (LIKELY(merge_next(cursor->puller.merge, last, out))) {
+        cursor->position.stamp = out->position.stamp;
+        out->position.history = cursor->position.history;
+        return CURSOR_COMMIT;
+    }
+    if (merge_horizon(cursor->puller.merge) < last) {
+        return CURSOR_WAITS;
+    }
+    cursor->position.stamp = stamp_later(cursor->position.stamp, last);
+    cursor->beat.stamp = 0;
+    if (cursor->beat.is_last) {
+        fail(cursor, stopping);
+    }
+    return heartbeat(cursor, cursor->beat.time_ms, out);
+}
+
+static enum cursor_result wait(struct cursor *cursor, struct commit *out)
+{
+    uint64_t now_ms = cursor->changes->shard->timer_ms;
+    if (cursor->waits_since_ms == 0) {
+        cursor->waits_since_ms = now_ms;
+        cursor->repeat_ms = now_ms + LATE_HEARTBEAT_MS;
+        cursor->puller.due_ms = 0;
+    }
+    if (cursor->puller.is_too_late) {
+        fail(cursor, too_old);
+    } else if (now_ms >= cursor->waits_since_ms + STALLED_MS &&
+               now_ms >= cursor->puller.got_ms + STALLED_MS) {
+        fail(cursor, stalled);
+    } else if (cursor->has_begun && now_ms >= cursor->repeat_ms) {
+        cursor->repeat_ms = now_ms + HEARTBEAT_MS;
+        return heartbeat(cursor, /* time_ms= */ 0, out);
+    }
+    cursor->is_waiting = cursor->error == NULL;
+    return cursor->is_waiting ? CURSOR_WAITS : CURSOR_FAILED;
+}
+
+enum cursor_result cursor_next(struct cursor *cursor, struct commit *out)
+{
+    cursor->is_waiting = false;
+    if (UNLIKELY(cursor->position.history != cursor->changes->history)) {
+        fail(cursor, other_history);
+    }
+    if (UNLIKELY(cursor->error != NULL)) {
+        return CURSOR_FAILED;
+    }
+    if (UNLIKELY(!cursor->has_begun) && cursor->is_from_now && cursor->puller.is_late) {
+        puller_deinit(&cursor->puller); /* a backlog has begun only now */
+        begin(cursor);
+    }
+    enum cursor_result result =
+        LIKELY(cursor->has_begun) ? advance(cursor, out) : first_heartbeat(cursor, out);
+    if (result == CURSOR_WAITS) {
+        return wait(cursor, out);
+    }
+    cursor->waits_since_ms = 0;
+    return result;
+}
+
+/* ── the loop's side ─────────────────────────────────────────────────────────────────────────── */
+
+static struct cursor *cursor_at(struct list *at)
+{
+    return OWNER_OF(at, struct cursor, in_changes);
+}
+
+static void wake(struct cursor *cursor)
+{
+    if (cursor->is_waiting) {
+        cursor->is_waiting = false;
+        gap_wake(cursor->gap);
+    }
+}
+
+/* For a consumer that may never read its error.  The cursor may be gone afterwards. */
+static void cut_off(struct cursor *cursor, const char *error)
+{
+    fail(cursor, error);
+    if (!cursor->is_cut_off && cursor->gap->conn != NULL) {
+        cursor->is_cut_off = true;
+        conn_kill(cursor->gap->conn);
+    }
+}
+
+uint64_t cursors_bytes(const struct changes *changes)
+{
+    uint64_t bytes = 0;
+    for (struct list *at = changes->cursors.next; at != &changes->cursors; at = at->next) {
+        bytes += merge_bytes(cursor_at(at)->puller.merge);
+    }
+    return bytes;
+}
+
+/* The cursor that has to go now; NULL: none. */
+static struct cursor *too_many(const struct changes *changes)
+{
+    struct cursor *largest = NULL;
+    if (cursors_bytes(changes) <= CURSORS_BYTES + COPIES * changes_backlog_limit(changes)) {
+        return NULL;
+    }
+    for (struct list *at = changes->cursors.next; at != &changes->cursors; at = at->next) {
+        if (largest == NULL ||
+            merge_bytes(cursor_at(at)->puller.merge) > merge_bytes(largest->puller.merge)) {
+            largest = cursor_at(at);
+        }
+    }
+    return largest;
+}
+
+static void step(struct cursor *cursor)
+{
+    uint64_t now_ms = cursor->changes->shard->timer_ms;
+    if (cursor->beat.stamp == 0 &&
+        (now_ms >= cursor->next_beat_ms || cursor->changes->stop_ms != 0)) {
+        beat_begin(cursor);
+    }
+    if (cursor->is_waiting && now_ms >= cursor->puller.due_ms) {
+        puller_step(&cursor->puller,
+                    stamp_later(cursor->beat.stamp, merge_highest(cursor->puller.merge)));
+        wake(cursor);
+    }
+}
+
+void cursors_step(struct changes *changes)
+{
+    bool is_over = changes->stop_ms != 0 && changes->shard->timer_ms >= changes->stop_ms;
+    struct cursor *largest = too_many(changes);
+    if (largest != NULL) {
+        cut_off(largest, too_large);
+    }
+    for (struct list *at = changes->cursors.next, *next = NULL; at != &changes->cursors;
+         at = next) {
+        next = at->next;
+        if (is_over && !cursor_at(at)->is_cut_off) {
+            cut_off(cursor_at(at), stopping);
+            return; /* its connection may have had further cursors */
+        }
+        step(cursor_at(at));
+    }
+}
+
+uint64_t cursors_deadline_ms(const struct changes *changes)
+{
+    uint64_t first_ms = UINT64_MAX;
+    for (struct list *at = changes->cursors.next; at != &changes->cursors; at = at->next) {
+        const struct cursor *cursor = cursor_at(at);
+        if (cursor->is_waiting && cursor->puller.due_ms < first_ms) {
+            first_ms = cursor->puller.due_ms;
+        }
+    }
+    return first_ms;
+}
+
+void cursors_take(struct changes *changes, struct slice answer)
+{
+    for (struct list *at = changes->cursors.next; at != &changes->cursors; at = at->next) {
+        if (puller_take(&cursor_at(at)->puller, answer)) {
+            wake(cursor_at(at));
+            return;
+        }
+    }
+}

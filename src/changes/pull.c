@@ -1,0 +1,235 @@
+/*
+ * pull.c — see pull.h.  Order: whom to ask, answers, asking.
+ */
+#include "changes/pull.h"
+
+#include "base/mem.h"
+#include "changes/changes.h"
+#include "network/peer/peers.h"
+#include "partition/backlog.h"
+#include "partition/shard.h"
+#include "replication/consensus.h"
+
+enum {
+    POLL_MS = 20,
+    ANSWER_MS = 3000,
+    DOUBT_MS = 5000,       /* so long it waits for a node that may have what the leader lacks */
+    AHEAD_BYTES = 2 << 20, /* of all partitions: one that has its share waiting is not pulled */
+};
+
+/* Where one partition's records come from. */
+struct source {
+    uint32_t turn; /* 0: the leader's; else that of the member with this place, counted from 1 */
+    uint64_t node; /* that was asked last */
+    uint64_t pull; /* that is under way, ... */
+    uint64_t link; /* ... on this link; 0: none */
+    uint64_t until_ms;
+    uint64_t late_since_ms; /* its leader has lacked the records since then; 0: it has not */
+    bool is_late;           /* the leader has said so in this round of turns */
+    bool is_doubtful;       /* a node of this round may yet have them */
+    bool is_resting;        /* until the next poll */
+    bool is_due;            /* scratch of puller_step */
+};
+
+void puller_init(struct puller *puller, struct changes *changes, uint64_t after)
+{
+    uint32_t count = changes->shard->keyspace.count;
+    *puller = (struct puller){
+        .changes = changes,
+        .merge = merge_new(count, after),
+        .sources = mem_zalloc(count * sizeof(struct source)),
+    };
+}
+
+void puller_deinit(struct puller *puller)
+{
+    merge_free(puller->merge);
+    mem_free(puller->sources);
+    *puller = (struct puller){ 0 };
+}
+
+/* ── whom to ask ─────────────────────────────────────────────────────────────────────────────── */
+
+static uint32_t turns_of(const struct consensus *consensus)
+{
+    return 1 + (consensus->peers != NULL ? consensus->members->count : 0);
+}
+
+/* 0: nobody. */
+static uint64_t node_of(const struct puller *puller, uint32_t partition)
+{
+    const struct consensus *consensus = puller->changes->shard->consensus;
+    uint32_t turn = puller->sources[partition].turn;
+    return turn == 0                    ? consensus_replica(consensus, partition)->leader
+           : turn < turns_of(consensus) ? consensus->members->items[turn - 1].number
+                                        : 0;
+}
+
+static void pass_turn(struct puller *puller, uint32_t partition, bool is_doubtful)
+{
+    const struct shard *shard = puller->changes->shard;
+    struct source *source = &puller->sources[partition];
+    source->pull = 0;
+    source->is_doubtful |= is_doubtful;
+    puller->due_ms = 0;
+    if (++source->turn < turns_of(shard->consensus)) {
+        return;
+    }
+    if (source->is_late &&
+        (!source->is_doubtful || shard->timer_ms >= source->late_since_ms + DOUBT_MS)) {
+        puller->is_too_late = true;
+    }
+    *source = (struct source){ .late_since_ms = source->late_since_ms, .is_resting = true };
+}
+
+/* ── answers ─────────────────────────────────────────────────────────────────────────────────── */
+
+static void take_lack(struct puller *puller, uint32_t partition, enum backlog_status status)
+{
+    struct source *source = &puller->sources[partition];
+    if (source->turn == 0 && status == BACKLOG_GONE) {
+        source->is_late = puller->is_late = true;
+        if (source->late_since_ms == 0) {
+            source->late_since_ms = puller->changes->shard->timer_ms;
+        }
+    }
+    pass_turn(puller, partition, /* is_doubtful= */ false);
+}
+
+static void take_records(struct puller *puller, uint32_t partition, struct slice bytes,
+                         enum backlog_status status, const struct change_marks *marks)
+{
+    struct source *source = &puller->sources[partition];
+    bool is_behind = status == BACKLOG_ALL && source->turn != 0 &&
+                     marks->through <= merge_input(puller->merge, partition).after;
+    if (!merge_add(puller->merge, partition, bytes, status == BACKLOG_CUT ? NULL : marks) ||
+        is_behind) {
+        pass_turn(puller, partition, /* is_doubtful= */ true);
+    } else if (status == BACKLOG_ALL) {
+        *source = (struct source){ .is_resting = true };
+    } else {
+        *source = (struct source){ .turn = source->turn, .node = source->node };
+        puller->due_ms = 0;
+        puller->got_ms = bytes.size > 0 ? puller->changes->shard->timer_ms : puller->got_ms;
+    }
+}
+
+bool puller_take(struct puller *puller, struct slice answer)
+{
+    struct wire wire = wire_of(answer);
+    uint64_t pull = wire_number(&wire);
+    bool is_awaited = false;
+    while (pull != 0 && wire.left.size > 0) {
+        struct change_marks marks;
+        uint32_t partition = wire_below(&wire, puller->changes->shard->keyspace.count);
+        struct slice bytes = wire_bytes(&wire, wire_fixed(&wire, sizeof(uint32_t)));
+        enum backlog_status status = (enum backlog_status)wire_below(&wire, BACKLOG_STATUSES);
+        marks.through = wire_number(&wire);
+        marks.settled = wire_number(&wire);
+        if (wire.has_failed || puller->sources[partition].pull != pull) {
+            break;
+        }
+        is_awaited = true;
+        if (status == BACKLOG_GONE || status == BACKLOG_NONE) {
+            take_lack(puller, partition, status);
+        } else {
+            take_records(puller, partition, bytes, status, &marks);
+        }
+    }
+    return is_awaited;
+}
+
+/* ── asking ──────────────────────────────────────────────────────────────────────────────────── */
+
+/* Sets is_due, and the node to ask. */
+static void plan(struct puller *puller, uint32_t partition, bool is_poll)
+{
+    const struct shard *shard = puller->changes->shard;
+    struct source *source = &puller->sources[partition];
+    if (is_poll && source->pull != 0 &&
+        (shard->timer_ms >= source->until_ms ||
+         peers_linked(shard->consensus->peers, source->node, PEER_CLIENT) != source->link)) {
+        pass_turn(puller, partition, /* is_doubtful= */ true);
+    }
+    source->is_resting &= !is_poll;
+    struct merge_input input = merge_input(puller->merge, partition);
+    source->is_due = source->pull == 0 && !source->is_resting &&
+                     (input.waiting_bytes < AHEAD_BYTES / shard->keyspace.count ||
+                      input.settled == merge_horizon(puller->merge));
+    if (source->is_due && source->node != node_of(puller, partition)) {
+        source->node = node_of(puller, partition);
+        merge_drop_cut(puller->merge, partition);
+    }
+}
+
+/* For the due partitions from `first` on that have the same node.  Returns the pull's id. */
+static uint64_t pull_write(struct puller *puller, uint32_t first, uint64_t link,
+                           uint64_t wanted_stamp, struct buffer *out)
+{
+    const struct shard *shard = puller->changes->shard;
+    uint64_t pull = ++puller->changes->pulls;
+    struct buffer list = { 0 };
+    uint32_t count = 0;
+    for (uint32_t i = first; i < shard->keyspace.count; i++) {
+        struct source *source = &puller->sources[i];
+        if (source->is_due && source->node == puller->sources[first].node) {
+            struct merge_input input = merge_input(puller->merge, i);
+            buffer_append_varint(&list, i);
+            buffer_append_varint(&list, input.after);
+            buffer_append_varint(&list, input.cut);
+            count++;
+            source->is_due = false;
+            source->pull = pull;
+            source->link = link;
+            source->until_ms = shard->timer_ms + ANSWER_MS;
+        }
+    }
+    buffer_append_varint(out, pull);
+    buffer_append_varint(out, wanted_stamp);
+    buffer_append_varint(out, count);
+    buffer_append_slice(out, buffer_slice(&list));
+    buffer_free(&list);
+    return pull;
+}
+
+static void ask(struct puller *puller, uint32_t first, uint64_t wanted_stamp)
+{
+    const struct shard *shard = puller->changes->shard;
+    struct peers *peers = shard->consensus->peers;
+    uint64_t node = puller->sources[first].node;
+    bool is_here = peers == NULL || node == shard->consensus->options.node;
+    uint64_t link = is_here || node == 0 ? 0 : peers_link(peers, node, PEER_CLIENT);
+    struct buffer body = { 0 };
+    uint64_t pull = pull_write(puller, first, link, wanted_stamp, &body);
+    if (is_here) {
+        struct buffer answer = { 0 };
+        changes_answer(puller->changes, buffer_slice(&body), CHANGES_PULL_BYTES, &answer);
+        (void)puller_take(puller, buffer_slice(&answer));
+        buffer_free(&answer);
+    } else if (!peers_frame_send(peers, link, PEER_FRAME_CHANGES_PULL, buffer_slice(&body))) {
+        for (uint32_t i = first; i < shard->keyspace.count; i++) {
+            if (puller->sources[i].pull == pull) {
+                pass_turn(puller, i, /* is_doubtful= */ true);
+            }
+        }
+    }
+    buffer_free(&body);
+}
+
+void puller_step(struct puller *puller, uint64_t wanted_stamp)
+{
+    const struct shard *shard = puller->changes->shard;
+    bool is_poll = shard->timer_ms >= puller->poll_ms;
+    if (is_poll) {
+        puller->poll_ms = shard->timer_ms + POLL_MS;
+    }
+    puller->due_ms = puller->poll_ms;
+    for (uint32_t i = 0; i < shard->keyspace.count; i++) {
+        plan(puller, i, is_poll);
+    }
+    for (uint32_t i = 0; i < shard->keyspace.count; i++) {
+        if (puller->sources[i].is_due) {
+            ask(puller, i, wanted_stamp);
+        }
+    }
+}

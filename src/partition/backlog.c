@@ -1,0 +1,426 @@
+/*
+ * backlog.c — see backlog.h.  Order: chunks, open transactions, recording, reading, life.
+ */
+#include "partition/backlog.h"
+
+#include "base/list.h"
+#include "base/mem.h"
+#include "base/prefetch.h"
+#include "command/propagate/propagate.h"
+#include "partition/shard.h"
+#include "storage/kv/kv_seal.h"
+
+enum {
+    CHUNK_BYTES_MIN = 256,
+    CHUNK_BYTES_MAX = 16 << 10,
+    TAILS_BYTES_MAX = 4 << 20, /* of all partitions, unless chunks are at their least */
+    TAILS_SHARE = 4,           /* of the limit */
+    SLACK_SHARE = 8,           /* of a chunk: with less room it counts as full */
+};
+
+/* Records that are dropped together.  Those of one stamp are never parted. */
+struct chunk {
+    struct list in_track, by_age;
+    struct track *track;
+    struct buffer records;
+    struct change_marks marks;
+    uint64_t time_ms;
+};
+
+/* A record of command/prepared.h. */
+struct open {
+    struct txn_id id;
+    uint64_t before; /* a stamp below that of its decision */
+    bool is_decided, is_seen;
+};
+
+/* One partition's records: all above `from`, up to `through`. */
+struct track {
+    struct buffer tail; /* the newest records, which are in no chunk yet */
+    uint64_t from, through;
+    size_t counted; /* of the tail, in backlog->bytes */
+    bool is_recording;
+    uint32_t open_count, open_capacity;
+    struct open *open; /* owned */
+    struct list chunks;
+    uint64_t time_ms;    /* of the newest record */
+    uint64_t read_stamp; /* the last reader stopped here, ... */
+    size_t read_size;    /* ... at so many bytes of the tail */
+};
+
+struct backlog {
+    struct shard *shard;
+    struct propagator *propagator;
+    struct change_listener listener;
+    struct list chunks; /* the oldest first */
+    uint64_t bytes, limit_bytes, since_ms;
+    size_t chunk_bytes;
+    struct track *current; /* whose entry is being applied; NULL: it is not recorded */
+    size_t begun;          /* its record, in the tail */
+    uint64_t broken;       /* seals_broken before */
+    struct track tracks[]; /* by partition */
+};
+
+/* ── chunks ──────────────────────────────────────────────────────────────────────────────────── */
+
+static struct change_marks marks_of(const struct track *track)
+{
+    struct change_marks marks = { track->through, track->through };
+    for (uint32_t i = 0; i < track->open_count; i++) {
+        if (!track->open[i].is_decided && track->open[i].before < marks.settled) {
+            marks.settled = track->open[i].before;
+        }
+    }
+    return marks;
+}
+
+static void tail_count(struct backlog *backlog, struct track *track)
+{
+    backlog->bytes = backlog->bytes - track->counted + track->tail.capacity;
+    track->counted = track->tail.capacity;
+}
+
+/* No further record has the stamp `through`. */
+static void tail_close(struct backlog *backlog, struct track *track)
+{
+    struct buffer *tail = &track->tail;
+    if (tail->size == 0) {
+        buffer_free(tail);
+    } else {
+        if (tail->capacity - tail->size > backlog->chunk_bytes / SLACK_SHARE) {
+            tail->data = mem_realloc(tail->data, tail->size);
+            tail->capacity = tail->size;
+        }
+        struct chunk *chunk = mem_alloc(sizeof(*chunk));
+        *chunk = (struct chunk){
+            .track = track, .records = *tail, .marks = marks_of(track), .time_ms = track->time_ms
+        };
+        list_push(&track->chunks, &chunk->in_track);
+        list_push(&backlog->chunks, &chunk->by_age);
+        backlog->bytes += sizeof(*chunk) + tail->capacity;
+        *tail = (struct buffer){ 0 };
+    }
+    track->read_size = 0;
+    tail_count(backlog, track);
+}
+
+static bool tail_is_full(const struct backlog *backlog, const struct track *track)
+{
+    return track->tail.size >= backlog->chunk_bytes - backlog->chunk_bytes / SLACK_SHARE;
+}
+
+/* It is the oldest of its partition. */
+static void chunk_drop(struct backlog *backlog, struct chunk *chunk)
+{
+    chunk->track->from = chunk->marks.through;
+    backlog->since_ms = chunk->time_ms > backlog->since_ms ? chunk->time_ms : backlog->since_ms;
+    backlog->bytes -= sizeof(*chunk) + chunk->records.capacity;
+    list_remove(&chunk->in_track);
+    list_remove(&chunk->by_age);
+    buffer_free(&chunk->records);
+    mem_free(chunk);
+}
+
+static void track_clear(struct backlog *backlog, struct track *track)
+{
+    tail_close(backlog, track);
+    for (struct list *at = track->chunks.next, *next = NULL; at != &track->chunks; at = next) {
+        next = at->next;
+        chunk_drop(backlog, OWNER_OF(at, struct chunk, in_track));
+    }
+    track->from = track->through = 0;
+    track->open_count = 0;
+    track->is_recording = false;
+}
+
+/* Large records lie in tails, too.  Those of stamps from `open_from` on may get company. */
+static void tails_close(struct backlog *backlog, uint64_t open_from)
+{
+    for (uint32_t i = 0; i < backlog->shard->keyspace.count; i++) {
+        struct track *track = &backlog->tracks[i];
+        if (track->tail.capacity > backlog->chunk_bytes && track->through < open_from) {
+            tail_close(backlog, track);
+        }
+    }
+}
+
+static bool trim(struct backlog *backlog)
+{
+    for (struct list *at = backlog->chunks.next, *next = NULL;
+         backlog->bytes > backlog->limit_bytes && at != &backlog->chunks; at = next) {
+        next = at->next;
+        chunk_drop(backlog, OWNER_OF(at, struct chunk, by_age));
+    }
+    return backlog->bytes <= backlog->limit_bytes;
+}
+
+/* ── open transactions ───────────────────────────────────────────────────────────────────────── */
+
+/* Returns whether it is new. */
+static bool open_see(struct track *track, struct open seen)
+{
+    for (uint32_t i = 0; i < track->open_count; i++) {
+        struct open *open = &track->open[i];
+        if (txn_id_equal(open->id, seen.id) && open->is_decided == seen.is_decided) {
+            open->is_seen = true;
+            return false;
+        }
+    }
+    if (track->open_count == track->open_capacity) {
+        track->open_capacity = track->open_capacity == 0 ? 4 : 2 * track->open_capacity;
+        track->open = mem_realloc(track->open, track->open_capacity * sizeof(*track->open));
+    }
+    track->open[track->open_count++] = seen;
+    return true;
+}
+
+/* Compares the partition's prepared records with those before the entry, which so turns out to be
+ * a DECISION or a PART.  An entry with an origin is no PART: it commits a home's own effects. */
+static void open_follow(struct track *track, const struct kv *kv, bool has_origin,
+                        struct change_record *record)
+{
+    struct prepared prepared;
+    for (struct wire all = prepared_all(kv); prepared_next(&all, &prepared);) {
+        struct open seen = { .id = prepared.id,
+                             .before = record->stamp - 1,
+                             .is_decided = (prepared.flags & PREPARED_DECIDED) != 0,
+                             .is_seen = true };
+        if (open_see(track, seen) && seen.is_decided) {
+            record->flags |= RECORD_DECISION;
+            record->id = seen.id;
+        }
+    }
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < track->open_count; i++) {
+        struct open open = track->open[i];
+        if (open.is_seen) {
+            open.is_seen = false;
+            track->open[kept++] = open;
+        } else if (!open.is_decided && !has_origin && (record->count > 0 || record->flags != 0)) {
+            record->flags |= RECORD_PART;
+            record->id = open.id;
+        }
+    }
+    track->open_count = kept;
+}
+
+/* ── recording ───────────────────────────────────────────────────────────────────────────────── */
+
+/* Between two entries of its group: notes how far that has come, or begins to record. */
+static void track_follow(struct backlog *backlog, uint32_t partition)
+{
+    struct track *track = &backlog->tracks[partition];
+    uint64_t stamp = shard_applied_stamp(backlog->shard, partition);
+    if (stamp != 0 && !track->is_recording) {
+        struct change_record earlier = { .stamp = 1 };
+        uint64_t broken = seals_broken;
+        track_clear(backlog, track);
+        open_follow(track, backlog->shard->keyspace.partitions[partition], /* has_origin= */ false,
+                    &earlier);
+        track->from = stamp;
+        track->is_recording = seals_broken == broken;
+    }
+    track->through = stamp_later(track->through, stamp);
+}
+
+void backlog_miss(struct backlog *backlog, uint32_t partition)
+{
+    backlog->tracks[partition].is_recording = false;
+}
+
+static void on_change(void *backlog, const struct key_change *change)
+{
+    if (UNLIKELY(change->kind == CHANGE_REPLACED)) {
+        backlog_miss(backlog, change->partition);
+    }
+}
+
+void backlog_begin(struct backlog *backlog, const struct entry *entry,
+                   const struct command_decoded *decoded)
+{
+    struct track *track = &backlog->tracks[entry->group];
+    backlog->current = NULL;
+    if (UNLIKELY(!track->is_recording)) {
+        return;
+    }
+    if (UNLIKELY(entry->stamp < track->through)) { /* its leader has lost its clock */
+        track_clear(backlog, track);
+        return;
+    }
+    if (UNLIKELY(tail_is_full(backlog, track)) && entry->stamp > track->through) {
+        tail_close(backlog, track);
+    }
+    if (UNLIKELY(track->tail.capacity == 0)) {
+        track->tail.data = mem_alloc(backlog->chunk_bytes);
+        track->tail.capacity = backlog->chunk_bytes;
+    }
+    backlog->current = track;
+    backlog->begun = change_begin(&track->tail);
+    backlog->broken = seals_broken;
+    propagate_begin(backlog->propagator, entry, decoded, &track->tail,
+                    backlog->limit_bytes < INT32_MAX ? backlog->limit_bytes : INT32_MAX);
+}
+
+/* False: even all else is not enough. */
+static bool make_room(struct backlog *backlog, struct track *track)
+{
+    if (track->tail.capacity > 2 * backlog->chunk_bytes) {
+        track->tail.capacity = track->tail.size + CHANGE_HEAD_BYTES;
+        track->tail.data = mem_realloc(track->tail.data, track->tail.capacity);
+    }
+    tail_count(backlog, track);
+    if (!trim(backlog)) {
+        tails_close(backlog, track->through);
+    }
+    return trim(backlog);
+}
+
+void backlog_end(struct backlog *backlog, const struct entry *entry)
+{
+    struct track *track = backlog->current;
+    if (UNLIKELY(track == NULL)) {
+        return;
+    }
+    struct propagated propagated = propagate_end(backlog->propagator);
+    struct change_record record = {
+        .stamp = entry->stamp,
+        .time_ms = entry->time_ms,
+        .count = propagated.count,
+        .flags = propagated.flushed == PROPAGATE_ALL_DATABASES
+                     ? RECORD_FLUSHES_ALL
+                     : (uint32_t)propagated.flushed & RECORD_FLUSHED,
+    };
+    if (entry->kind == ENTRY_EFFECT) {
+        open_follow(track, backlog->shard->keyspace.partitions[entry->group],
+                    (entry->flags & ENTRY_HAS_ORIGIN) != 0, &record);
+    }
+    if (record.count == 0 && record.flags == 0) {
+        track->tail.size = backlog->begun;
+    } else {
+        change_end(&track->tail, backlog->begun, &record);
+        track->time_ms = entry->time_ms;
+    }
+    track->through = entry->stamp;
+    prefetch(track->tail.data + track->tail.size, 2 * (size_t)CACHE_LINE_BYTES);
+    if (UNLIKELY(propagated.is_lost || seals_broken != backlog->broken) ||
+        (UNLIKELY(track->counted != track->tail.capacity) && !make_room(backlog, track))) {
+        track_clear(backlog, track);
+    }
+}
+
+/* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
+
+/* Appends what is wanted of the records from `at` on.  False: it had to cut them. */
+static bool copy_records(const struct buffer *records, size_t at, struct backlog_read *left,
+                         struct buffer *out)
+{
+    while (at < records->size && change_stamp(records->data + at) <= left->after) {
+        at += change_size(records->data + at);
+    }
+    size_t skipped = left->skip < records->size - at ? left->skip : records->size - at;
+    left->skip -= skipped;
+    at += skipped;
+    size_t size = records->size - at < left->bytes_max ? records->size - at : left->bytes_max;
+    if (size > 0) {
+        buffer_append(out, records->data + at, size);
+    }
+    left->bytes_max -= size;
+    return at + size == records->size;
+}
+
+enum backlog_status backlog_read(struct backlog *backlog, const struct backlog_read *read,
+                                 struct buffer *out, struct change_marks *out_marks)
+{
+    struct track *track = &backlog->tracks[read->partition];
+    track_follow(backlog, read->partition);
+    if (!track->is_recording && read->after >= track->through) {
+        return BACKLOG_NONE;
+    }
+    if (read->after < track->from) {
+        return BACKLOG_GONE;
+    }
+    const struct list *at = &track->chunks;
+    while (at->previous != &track->chunks &&
+           OWNER_OF(at->previous, struct chunk, in_track)->marks.through > read->after) {
+        at = at->previous;
+    }
+    struct backlog_read left = *read;
+    for (; at != &track->chunks; at = at->next) {
+        const struct chunk *chunk = OWNER_OF((uintptr_t)at, struct chunk, in_track);
+        if (!copy_records(&chunk->records, 0, &left, out)) {
+            return BACKLOG_CUT;
+        }
+        if (read->bytes_max - left.bytes_max > read->bytes_fair ||
+            (read->skip > 0 && left.skip == 0)) {
+            *out_marks = chunk->marks;
+            return BACKLOG_MORE;
+        }
+    }
+    size_t known = read->after >= track->read_stamp ? track->read_size : 0;
+    if (!copy_records(&track->tail, known, &left, out)) {
+        return BACKLOG_CUT;
+    }
+    track->read_stamp = track->through;
+    track->read_size = track->tail.size;
+    *out_marks = marks_of(track);
+    return left.skip == 0 ? BACKLOG_ALL : BACKLOG_NONE;
+}
+
+/* ── life ────────────────────────────────────────────────────────────────────────────────────── */
+
+struct backlog *backlog_new(struct shard *shard)
+{
+    uint32_t count = shard->keyspace.count;
+    struct backlog *backlog = mem_zalloc(sizeof(*backlog) + count * sizeof(struct track));
+    backlog->shard = shard;
+    backlog->propagator = propagator_new(&shard->keyspace);
+    backlog->listener = (struct change_listener){ .on_change = on_change, .context = backlog };
+    backlog->since_ms = shard->now_ms;
+    changes_listen(&shard->keyspace.changes, &backlog->listener);
+    list_init(&backlog->chunks);
+    for (uint32_t i = 0; i < count; i++) {
+        list_init(&backlog->tracks[i].chunks);
+    }
+    return backlog;
+}
+
+void backlog_free(struct backlog *backlog)
+{
+    if (backlog == NULL) {
+        return;
+    }
+    for (uint32_t i = 0; i < backlog->shard->keyspace.count; i++) {
+        track_clear(backlog, &backlog->tracks[i]);
+        mem_free(backlog->tracks[i].open);
+    }
+    changes_unlisten(&backlog->shard->keyspace.changes, &backlog->listener);
+    propagator_free(backlog->propagator);
+    mem_free(backlog);
+}
+
+void backlog_tend(struct backlog *backlog, uint64_t limit_bytes)
+{
+    uint64_t count = backlog->shard->keyspace.count;
+    uint64_t least = TAILS_SHARE * count * CHUNK_BYTES_MIN;
+    backlog->limit_bytes = limit_bytes > least ? limit_bytes : least;
+    backlog->chunk_bytes = CHUNK_BYTES_MAX;
+    while (backlog->chunk_bytes * count > TAILS_BYTES_MAX ||
+           backlog->chunk_bytes * count > backlog->limit_bytes / TAILS_SHARE) {
+        backlog->chunk_bytes /= 2;
+    }
+    tails_close(backlog, UINT64_MAX);
+    (void)trim(backlog);
+    for (uint32_t i = 0; i < count; i++) {
+        track_follow(backlog, i);
+    }
+}
+
+uint64_t backlog_bytes(const struct backlog *backlog)
+{
+    return backlog->bytes;
+}
+
+uint64_t backlog_since_ms(const struct backlog *backlog)
+{
+    return backlog->since_ms;
+}
