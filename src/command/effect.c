@@ -44,6 +44,7 @@ enum effect_kind {
     EFFECT_ADOPT = 41,
     EFFECT_ADOPT_ITEMS = 42,
     EFFECT_ADOPT_MESSAGES = 43,
+    EFFECT_PARTIAL = 44,
 };
 
 struct effect {
@@ -74,6 +75,11 @@ static void append_head(struct buffer *body, enum effect_kind kind, struct slice
 void effect_append_clear(struct buffer *body)
 {
     append_head(body, EFFECT_CLEAR, (struct slice){ NULL, 0 });
+}
+
+void effect_append_partial(struct buffer *body)
+{
+    append_head(body, EFFECT_PARTIAL, (struct slice){ NULL, 0 });
 }
 
 void effect_append_delete(struct buffer *body, struct slice key)
@@ -395,6 +401,7 @@ static const char *effect_read(const char *at, const char *end, struct effect *o
     case EFFECT_CHANGE_ITEMS:
     case EFFECT_CHANGE_GROUPS:
         return read_items(at, end, out);
+    case EFFECT_PARTIAL:
     case EFFECT_CLEAR:
         return out->key.size == 0 ? at : NULL;
     case EFFECT_CLEAR_DATABASE:
@@ -666,6 +673,8 @@ static bool effect_run(struct kv *kv, const struct effect *effect, uint64_t hash
         break;
     case EFFECT_ANSWER:
         break; /* the session's */
+    case EFFECT_PARTIAL:
+        break;
     case EFFECT_PIECES:
     case EFFECT_ADOPT_MESSAGES:
     case EFFECT_TRANSACTION:
@@ -684,7 +693,7 @@ enum effect_reach effects_take_first(struct slice *body, struct slice *out_key)
     if (at == NULL || effect.kind == EFFECT_ANSWER || effect.kind == EFFECT_PIECES ||
         effect.kind == EFFECT_TRANSACTION || effect.kind == EFFECT_ADOPT ||
         effect.kind == EFFECT_ADOPT_ITEMS || effect.kind == EFFECT_ADOPT_MESSAGES ||
-        effect.kind == EFFECT_DRAFT_TEXT) {
+        effect.kind == EFFECT_DRAFT_TEXT || effect.kind == EFFECT_PARTIAL) {
         return REACH_TOO_FAR;
     }
     bool is_of_all = effect.kind == EFFECT_CLEAR || effect.kind == EFFECT_CLEAR_DATABASE ||
@@ -702,6 +711,11 @@ bool effects_read_transaction(struct slice body, struct slice *out_id, struct sl
     *out_id = first.key;
     *out_change = first.value;
     return true;
+}
+
+bool effects_are_partial(struct slice body)
+{
+    return body.size > 0 && body.data[0] == EFFECT_PARTIAL;
 }
 
 struct slice effects_read_answer(struct slice body)

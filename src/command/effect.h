@@ -22,7 +22,8 @@
  * CLEAR empties the partition.  Right behind a DELETE of the mark of database 0, which is no key
  * (base/database.h), it spares the other databases; programs without databases take both words.
  * CLEAR_DATABASE (as key the mark, u8 bits, varint part) removes the keys of one database whose
- * hash begins with these bits.
+ * hash begins with these bits.  A commit that clears a database leaves none of its old keys in any
+ * partition, unless PARTIAL (no key, since version 0.4) stands first in the body.
  *
  * What is too large for an entry is built beforehand under a hidden key of the partition
  * (base/database.h), its draft.  So a snapshot in between has it, and that of a leader that never
@@ -240,6 +241,8 @@ void effect_append_evict(struct buffer *body, struct slice key, bool only_volati
 void effect_append_answer(struct buffer *body, struct slice resp);
 void effect_append_pieces(struct buffer *body, uint32_t count);
 void effect_append_clear(struct buffer *body);
+void effect_append_partial(struct buffer *body);
+bool effects_are_partial(struct slice body);
 /* As kv_clear_database.  A partition that holds database 0 alone is emptied whole, in words that
  * programs without databases understand. */
 void effect_append_clear_database(struct buffer *body, const struct kv *kv, uint32_t database,

@@ -316,6 +316,9 @@ static struct slice clear_body(struct shard *shard, uint32_t partition,
 {
     struct flush_part flush;
     shard->captured.size = 0;
+    if (feature_is_on(shard->keyspace.cluster_version, FEATURE_PARTIAL_FLUSHES)) {
+        effect_append_partial(&shard->captured);
+    }
     if (proposal->command->id == COMMAND_ID_flushdb &&
         command_flush_part(proposal->argc, proposal->argv, &flush)) {
         effect_append_clear_database(&shard->captured, shard->keyspace.partitions[partition],

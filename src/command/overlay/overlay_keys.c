@@ -219,7 +219,10 @@ void effects_swap_databases(struct effects *effects, uint32_t one, uint32_t othe
     struct swapping swapping = { .effects = effects };
     char *room = mem_alloc(KEY_FORM_BYTES_MAX);
     for (uint32_t p = 0; p < effects->keyspace->count && !effects->is_too_large; p++) {
-        if (effects_count(effects, p, one) + effects_count(effects, p, other) == 0) {
+        uint64_t keys = effects_count(effects, p, one) + effects_count(effects, p, other);
+        /* Stored keys that the overlay hides are cleared too: a clear holds for all partitions. */
+        const struct layer *layer = layer_look(effects, p);
+        if (keys == 0 && (layer == NULL || layer->first == 0)) {
             continue;
         }
         swapping.partition = p;

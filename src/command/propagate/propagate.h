@@ -2,7 +2,23 @@
  * propagate.h — what a log entry changes, as the commands that change a Redis replica likewise.
  *
  * The commands depend only on the entry and on the partition's contents, so every replica writes
- * the same bytes.
+ * the same bytes.  They are made from the mutations of the store (storage/kv/kv_observer.h) and not
+ * from the request, so a new command or effect needs nothing here.  INCR reads as SET, SPOP as
+ * SREM, and whatever removes the last item as DEL.
+ *
+ * Each command names one key at most.  So RENAME, COPY, MOVE and SWAPDB write their values anew.
+ *
+ * No command of Redis 7.0 carries these over:
+ *
+ *   - versions of keys, their idle times and encodings, and the order within a hash or a set;
+ *   - when a stream's consumer was last seen or active, and a stream's idempotent ids (XCFGSET);
+ *   - a time of delivery that is ahead of the copy's clock: the copy takes its own time;
+ *   - a max-deleted-entry-id of 0-0 after trimming with ACKED has left a hole: it becomes 0-1;
+ *   - entries that XNACK has released: in Redis they belong to the consumer STREAM_NOBODY.
+ *
+ * Scripts are left out, as Redis leaves them out.
+ *
+ * Read next: types.h, emit.h.
  */
 #pragma once
 

@@ -581,9 +581,17 @@ bool tree_delete(struct tree_heap *heap, struct tree *tree, uint64_t order, stru
     return true;
 }
 
+static void report_splice(const struct tree_heap *heap, uint64_t rank, uint64_t gone, uint64_t come)
+{
+    if (UNLIKELY(heap->observer != NULL)) {
+        heap->observer->on_splice(heap->observer, rank, gone, come);
+    }
+}
+
 void tree_insert(struct tree_heap *heap, struct tree *tree, uint64_t rank, struct slice element)
 {
     ASSERT(tree->kind == TREE_LIST && rank <= tree_count(tree));
+    report_splice(heap, rank, /* gone= */ 0, /* come= */ 1);
     struct tree_item item = { .key = element };
     if (tree->root == NULL) {
         tree->root = tree_leaf_new(heap, tree->kind, &item);
@@ -598,6 +606,7 @@ void tree_insert(struct tree_heap *heap, struct tree *tree, uint64_t rank, struc
 void tree_replace(struct tree_heap *heap, struct tree *tree, uint64_t rank, struct slice element)
 {
     ASSERT(tree->kind == TREE_LIST && rank < tree_count(tree));
+    report_splice(heap, rank, /* gone= */ 1, /* come= */ 1);
     struct tree_item item = { .key = element };
     struct tree_walk way;
     way_to_rank(&way, tree, rank, /* before= */ 0);
@@ -672,7 +681,7 @@ static void node_remove(struct tree_heap *heap, struct tree_node *node, uint64_t
     tree_inner_splice(heap, inner, first, last - first + 1, &gone, &rest, out);
 }
 
-void tree_remove(struct tree_heap *heap, struct tree *tree, uint64_t rank, uint64_t count)
+static void remove_range(struct tree_heap *heap, struct tree *tree, uint64_t rank, uint64_t count)
 {
     ASSERT(rank <= tree_count(tree) && count <= tree_count(tree) - rank);
     if (count == 0) {
@@ -681,6 +690,12 @@ void tree_remove(struct tree_heap *heap, struct tree *tree, uint64_t rank, uint6
     struct tree_row row;
     node_remove(heap, tree->root, rank, rank + count, &row);
     tree_set_root(heap, tree, &row);
+}
+
+void tree_remove(struct tree_heap *heap, struct tree *tree, uint64_t rank, uint64_t count)
+{
+    report_splice(heap, rank, count, /* come= */ 0);
+    remove_range(heap, tree, rank, count);
 }
 
 /* ── sharing and freeing ─────────────────────────────────────────────────────────────────────── */
@@ -697,8 +712,8 @@ struct tree tree_share_range(struct tree_heap *heap, const struct tree *tree, ui
                              uint64_t count)
 {
     struct tree range = tree_share(tree);
-    tree_remove(heap, &range, rank + count, tree_count(tree) - rank - count);
-    tree_remove(heap, &range, 0, rank);
+    remove_range(heap, &range, rank + count, tree_count(tree) - rank - count);
+    remove_range(heap, &range, 0, rank);
     return range;
 }
 

@@ -41,6 +41,12 @@ struct spool;
 struct tree_node; /* tree.c */
 struct stale;     /* stale.c */
 
+/* Is told before `gone` items of a tree from this rank on make way for `come` others: by
+ * tree_insert, tree_replace and tree_remove, but not when a range is shared. */
+struct tree_observer {
+    void (*on_splice)(struct tree_observer *, uint64_t rank, uint64_t gone, uint64_t come);
+};
+
 /* Where nodes are allocated and counted.  Zeroed but for the pointer: ready. */
 struct tree_heap {
     uint64_t *memory_bytes;  /* what all nodes take is kept here; not owned */
@@ -52,8 +58,9 @@ struct tree_heap {
     struct spool *spool; /* borrowed, or NULL: long texts that lie in it are not copied at once */
     struct kv_block *const *lent; /* tree_lend */
     uint32_t lent_count;
-    bool has_long_texts;          /* from a draft, or in parts (items_long.h) */
-    struct kv_block *arriving[2]; /* owned (items_long.h) */
+    bool has_long_texts;            /* from a draft, or in parts (items_long.h) */
+    struct kv_block *arriving[2];   /* owned (items_long.h) */
+    struct tree_observer *observer; /* borrowed, while one list is edited; or NULL */
 };
 
 /* Until the next call, a long item that is put shares those of the blocks that are its texts. */
@@ -82,6 +89,12 @@ struct tree_item {
 static inline bool tree_text_is_long(struct slice text)
 {
     return UNLIKELY(text.size > TREE_LONG_BYTES);
+}
+
+/* Without reading long texts: they count as different unless they are one block. */
+static inline bool tree_text_is_same(struct slice one, struct slice other)
+{
+    return tree_text_is_long(one) ? one.data == other.data : slice_equal(one, other);
 }
 
 static inline bool tree_item_has_long_text(const struct tree_item *item)

@@ -6,7 +6,7 @@
 #include "base/assert.h"
 #include "base/endian.h"
 #include "base/varint.h"
-#include "storage/btree/tree_leaf.h"
+#include "storage/btree/tree_diff.h"
 #include "storage/collections/fields.h"
 #include "storage/collections/stream_text.h"
 #include "storage/kv/kv_block.h"
@@ -19,43 +19,10 @@ static const uint64_t LENT_FIRST = UINT64_C(1) << 32;
 
 /* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
 
-/* One of the two trees that are compared, with the item that was read and not yet used. */
-struct side {
-    struct tree_walk walk;
-    struct tree_item item;
-    bool has_item;
-};
-
 static void walk_begin(struct tree_walk *walk, const struct tree *tree, uint64_t rank)
 {
     tree_walk_begin(walk, tree, rank);
     walk->is_lazy = true;
-}
-
-/* Long ones count as different unless they are one: that costs only a row too many. */
-static bool is_same(struct slice one, struct slice other)
-{
-    return tree_text_is_long(one) ? one.data == other.data : slice_equal(one, other);
-}
-
-static void side_read(struct side *side)
-{
-    side->has_item = side->has_item || tree_next(&side->walk, &side->item);
-}
-
-/* < 0: the first one's item comes first, or the other one has none. */
-static int side_compare(const struct side *a, const struct side *b)
-{
-    if (!a->has_item || !b->has_item) {
-        return b->has_item - a->has_item;
-    }
-    uint64_t left = a->item.order;
-    uint64_t right = b->item.order;
-    if (left != right || a->item.key.data == b->item.key.data) {
-        return (left > right) - (left < right);
-    }
-    tree_text_check(b->item.key, a->item.key.size);
-    return tree_key_compare_lazy(a->item.key, b->item.key);
 }
 
 struct writing {
@@ -113,26 +80,12 @@ static void put_difference(const struct writing *writing, unsigned flags,
 static void write_sorted(const struct writing *writing, unsigned flags, const struct tree *from,
                          const struct tree *to)
 {
-    struct side old = { .has_item = false };
-    struct side new = { .has_item = false };
-    walk_begin(&old.walk, from, 0);
-    walk_begin(&new.walk, to, 0);
-    while (writing->out->size <= writing->size_max) {
-        while (!old.has_item && !new.has_item && tree_skip_shared(&old.walk, &new.walk) > 0) {
-        }
-        side_read(&old);
-        side_read(&new);
-        if (!old.has_item && !new.has_item) {
-            return;
-        }
-        int order = side_compare(&old, &new);
-        if (order < 0) {
-            put_difference(writing, flags | ROW_GOES, &old.item);
-        } else if (order > 0 || !is_same(old.item.value, new.item.value)) {
-            put_difference(writing, flags, &new.item);
-        }
-        old.has_item = old.has_item && order > 0;
-        new.has_item = new.has_item &&order < 0;
+    struct tree_diff diff;
+    struct tree_difference row;
+    tree_diff_begin(&diff, from, to);
+    while (writing->out->size <= writing->size_max && tree_diff_next(&diff, &row)) {
+        put_difference(writing, row.has_new ? flags : flags | ROW_GOES,
+                       row.has_new ? &row.new : &row.old);
     }
 }
 
@@ -150,7 +103,7 @@ static uint64_t count_same(const struct tree *from, uint64_t old_rank, const str
         bool are_there = is_forward
                              ? tree_next(&old, &items[0]) && tree_next(&new, &items[1])
                              : tree_previous(&old, &items[0]) && tree_previous(&new, &items[1]);
-        if (!are_there || !is_same(items[0].key, items[1].key)) {
+        if (!are_there || !tree_text_is_same(items[0].key, items[1].key)) {
             break;
         }
         same += 1;

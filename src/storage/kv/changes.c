@@ -46,6 +46,11 @@ void changes_detach(struct key_changes *changes)
     changes->is_attached = false;
 }
 
+void kv_observe(struct kv *kv, struct kv_observer *observer)
+{
+    kv->observer = observer;
+}
+
 void kv_report_key(const struct kv *kv, enum change_kind kind, struct slice key, uint64_t hash,
                    const struct kv_entry *removed)
 {
@@ -67,6 +72,9 @@ void kv_report_key(const struct kv *kv, enum change_kind kind, struct slice key,
 
 void kv_report_flush(const struct kv *kv, uint32_t database)
 {
+    if (UNLIKELY(kv->observer != NULL)) {
+        kv->observer->on_flush(kv->observer, database);
+    }
     const struct key_changes *to = kv->report_to;
     if (to != NULL) {
         struct key_change change = {

@@ -16,13 +16,15 @@
  *
  * Whoever changes an entry calls, in this order: kv_views_keep (while the old entry is still
  * there), then makes the change, then kv_expiry_entry_set or kv_expiry_entry_gone.  And it takes
- * the old entry's digest out of the sums, and puts the new one's in (kv_digest_add).
+ * the old entry's digest out of the sums, and puts the new one's in (kv_digest_add).  Before
+ * all that it tells the observer (kv_observer.h).
  */
 #pragma once
 
 #include "storage/btree/tree.h"
 #include "storage/kv/changes.h"
 #include "storage/kv/kv_digest.h"
+#include "storage/kv/kv_observer.h"
 #include "storage/kv/kv_walk.h"
 #include "storage/kv/kv_wheel.h"
 
@@ -32,6 +34,7 @@ struct kv {
     uint64_t changes;                    /* counts whatever may make a walk's group stale */
     uint64_t now_s, first_s;             /* of kv_set_time: the latest and the first; 0: none */
     const struct key_changes *report_to; /* while an entry is applied and somebody listens */
+    struct kv_observer *observer;        /* borrowed; or NULL */
     bool is_wheel_ahead; /* the clock was set back: `wheel` finds what is due too late */
     uint16_t generation; /* KV_ENTRY_GENERATION or 0: entries whose item is in `wheel` */
     uint32_t views_count;

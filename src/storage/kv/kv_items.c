@@ -64,6 +64,9 @@ struct items_large *kv_edit_found(struct kv *kv, struct slice key, uint64_t hash
                                   const struct kv_entry *found)
 {
     ASSERT(found != NULL);
+    if (UNLIKELY(kv->observer != NULL)) {
+        kv->observer->on_edit(kv->observer, found);
+    }
     kv->changes += 1;
     struct kv_entry *entry = LIKELY(kv->views_count == 0) ? (struct kv_entry *)(uintptr_t)found
                                                           : kv_entry_to_change(kv, key, hash);
@@ -90,6 +93,9 @@ void kv_edit_end(struct kv *kv, struct slice key, uint64_t hash, uint64_t versio
     struct kv_entry *entry = kv->edited;
     ASSERT(entry != NULL && kv_entry_has_key(entry, key));
     kv->edited = NULL;
+    if (UNLIKELY(kv->observer != NULL)) {
+        kv->observer->on_edited(kv->observer, entry);
+    }
     struct items_large *large = kv_entry_large(entry);
     if (version != 0) {
         kv_report(kv, CHANGE_WRITTEN, key, hash);

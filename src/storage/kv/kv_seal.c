@@ -51,6 +51,9 @@ void kv_entry_spoil(const struct kv_entry *entry)
 
 void kv_spoil(struct kv *kv, uint64_t hash)
 {
+    if (UNLIKELY(kv->observer != NULL)) {
+        kv->observer->on_spoil(kv->observer);
+    }
     struct kv_walk walk;
     kv_walk_begin(&walk, &kv->table, hash);
     uint32_t count = kv_walk_range(&walk, hash, hash);

@@ -165,6 +165,10 @@ void kv_put_plan(struct kv *kv, struct kv_entry_plan *plan, uint64_t hash)
     kv->changes += 1;
     kv_report(kv, CHANGE_WRITTEN, plan->key, hash);
     struct kv_place place = kv_table_find(&kv->table, plan->key, hash);
+    if (UNLIKELY(kv->observer != NULL)) {
+        kv->observer->on_put(kv->observer, place.bucket != NULL ? kv_place_entry(place) : NULL,
+                             plan);
+    }
     if (place.bucket != NULL) {
         plan->flags |= kv_entry_flags(kv_place_entry(place)) & KV_ENTRY_USES;
         kv_replace(kv, place, plan, hash);
@@ -238,6 +242,9 @@ bool kv_set_expiry(struct kv *kv, struct slice key, uint64_t hash, uint64_t expi
     }
     kv->changes += 1;
     kv_report(kv, CHANGE_WRITTEN, key, hash);
+    if (UNLIKELY(kv->observer != NULL)) {
+        kv->observer->on_expiry(kv->observer, kv_place_entry(place), clamp_expiry(expire_ms));
+    }
     struct items_large *large = kv_entry_large(kv_place_entry(place));
     if (large != NULL) {
         large->touched = 0;
@@ -286,6 +293,9 @@ void kv_remove_place(struct kv *kv, struct kv_place place, uint64_t hash, enum c
     if (UNLIKELY(kv->report_to != NULL) && why != CHANGE_FLUSHED) {
         kv_report_key(kv, why, kv_entry_key_slice(entry), hash, entry);
     }
+    if (UNLIKELY(kv->observer != NULL)) {
+        kv->observer->on_remove(kv->observer, entry, why);
+    }
     bool had_expiry = kv_entry_due_ms(entry) != KV_NO_EXPIRY;
     kv->changes += 1;
     stats_drop(kv, entry);
@@ -309,6 +319,9 @@ void kv_clear(struct kv *kv)
 /* The old entries are there until kv_reclaim: those of the catalog are copied from them. */
 void kv_remove_all(struct kv *kv)
 {
+    if (UNLIKELY(kv->observer != NULL)) {
+        kv->observer->on_empty(kv->observer);
+    }
     const struct kv_entry *kept[CATALOG_KEYS];
     uint32_t count = 0;
     for (uint32_t i = 0; kv->databases != NULL && i < CATALOG_KEYS; i++) {

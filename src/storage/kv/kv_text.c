@@ -72,8 +72,8 @@ bool kv_overwrite(struct kv *kv, struct slice key, uint64_t hash, size_t offset,
     return true;
 }
 
-void kv_write(struct kv *kv, struct slice key, uint64_t hash, const struct kv_entry *from,
-              size_t offset, struct slice part, uint64_t version)
+static void write_part(struct kv *kv, struct slice key, uint64_t hash, const struct kv_entry *from,
+                       size_t offset, struct slice part, uint64_t version)
 {
     struct kv_block *old = from == NULL ? NULL : kv_entry_block(from);
     bool may_change = old != NULL && (!kv_is_overlay(kv) ||
@@ -102,6 +102,18 @@ void kv_write(struct kv *kv, struct slice key, uint64_t hash, const struct kv_en
         kv_block_complete(block);
     }
     put_block(kv, key, hash, block, expire_ms, version);
+}
+
+void kv_write(struct kv *kv, struct slice key, uint64_t hash, const struct kv_entry *from,
+              size_t offset, struct slice part, uint64_t version)
+{
+    struct kv_observer *observer = kv->observer;
+    if (UNLIKELY(observer != NULL)) {
+        observer->on_write(observer, key, from, offset, part);
+    }
+    kv->observer = NULL; /* whether the value is put anew differs between replicas */
+    write_part(kv, key, hash, from, offset, part, version);
+    kv->observer = observer;
 }
 
 /* ── comparing ───────────────────────────────────────────────────────────────────────────────── */

@@ -1,0 +1,50 @@
+/*
+ * emit.h — writes commands about one key after another in RESP, with the SELECTs between them.
+ *
+ * A command stays open for more words until the next one begins, or until emit_close.
+ */
+#pragma once
+
+#include "base/buffer.h"
+#include "base/compiler.h"
+
+struct emitter {
+    struct buffer *out; /* borrowed */
+    size_t size_max;    /* of `out` */
+    uint32_t count;     /* of the commands */
+    uint32_t selected;  /* the copy's database */
+    bool is_lost;       /* a word was left out, and the commands are good for nothing */
+
+    struct slice key; /* borrowed; without the mark of its database */
+    uint32_t database;
+    uint64_t expire_ms; /* that the key has in the copy by now */
+
+    const char *name; /* of the open command; NULL: there is none */
+    size_t begun;     /* where it stands in `out` */
+    uint32_t words;
+};
+
+/* The following commands are about this stored key, which has this expiry in the copy. */
+void emit_about(struct emitter *emitter, struct slice key, uint64_t expire_ms);
+/* Whether so many bytes may follow.  If not, is_lost is set. */
+bool emit_has_room(struct emitter *emitter, uint64_t bytes);
+
+/* Begin a command: `name`, `name key` and `name subcommand key`. */
+void emit_keyless(struct emitter *emitter, const char *name);
+void emit_command(struct emitter *emitter, const char *name);
+void emit_subcommand(struct emitter *emitter, const char *name, const char *subcommand);
+/* Begins `name key`, unless such a command is open and has room for one more item.  True: begun. */
+bool emit_batch(struct emitter *emitter, const char *name);
+bool emit_is_full(const struct emitter *emitter);
+
+void emit_word(struct emitter *emitter, struct slice word);
+void emit_text(struct emitter *emitter, const char *word);
+void emit_number(struct emitter *emitter, int64_t number);
+void emit_close(struct emitter *emitter);
+
+/* Whole commands.  emit_select and emit_expiry write nothing if nothing would change. */
+void emit_select(struct emitter *emitter, uint32_t database);
+void emit_expiry(struct emitter *emitter, uint64_t expire_ms);
+void emit_delete(struct emitter *emitter);
+/* The fast path: it needs no emit_about, but the key's database selected and no command open. */
+void emit_plain_set(struct emitter *emitter, struct slice key, struct slice value);

@@ -1,0 +1,33 @@
+/*
+ * tree_diff.h — the items in which two sorted trees differ, in order.
+ *
+ * Nodes that the trees share are skipped, so comparing a tree with its changed copy costs as much
+ * as was changed.  Items are read lazily (tree.h).
+ */
+#pragma once
+
+#include "storage/btree/tree.h"
+
+struct tree_diff_side {
+    struct tree_walk walk;
+    struct tree_item item;
+    bool has_item; /* `item` has been read, and not yet been returned or passed */
+};
+
+struct tree_diff {
+    struct tree_diff_side old, new;
+};
+
+/* An item that only one tree has, or that has another value in each. */
+struct tree_difference {
+    struct tree_item old, new;
+    bool has_old, has_new;
+};
+
+void tree_diff_begin(struct tree_diff *diff, const struct tree *old, const struct tree *new);
+/* Goes on from this rank of the old tree: its items before that are left out. */
+void tree_diff_seek_old(struct tree_diff *diff, const struct tree *old, uint64_t rank);
+/* Long values count as different unless they are one block.  False: there are no more. */
+MUST_USE bool tree_diff_next(struct tree_diff *diff, struct tree_difference *out);
+/* Checks the long texts of a difference.  False: its values have the same bytes after all. */
+bool tree_difference_check(const struct tree_difference *difference);
