@@ -234,7 +234,18 @@ struct sim_options *sim_world_options(struct sim_world *world)
     return &world->options;
 }
 
-bool sim_world_step(struct sim_world *world, uint64_t until_ns, struct sim_turn *out_turn)
+void sim_world_guest_set(struct sim_world *world, void (*turn)(void *owner), void *owner,
+                         uint64_t interval_ns)
+{
+    world->guest = (struct sim_guest){ turn, owner, interval_ns, world->now_ns };
+}
+
+struct sim_node *sim_world_node_draw(const struct sim_world *world, struct prng *prng)
+{
+    return world->nodes[prng_below(prng, world->nodes_count)];
+}
+
+static bool world_step(struct sim_world *world, uint64_t until_ns, struct sim_turn *out_turn)
 {
     *out_turn = (struct sim_turn){ 0 };
     for (;;) {
@@ -266,6 +277,24 @@ bool sim_world_step(struct sim_world *world, uint64_t until_ns, struct sim_turn 
         sim_trace(world, node, "turn", node->turns, node_local_ns(node));
         out_turn->node = node;
         return true;
+    }
+}
+
+bool sim_world_step(struct sim_world *world, uint64_t until_ns, struct sim_turn *out_turn)
+{
+    struct sim_guest *guest = &world->guest;
+    for (;;) {
+        bool is_due = guest->turn != NULL && guest->due_ns < until_ns;
+        if (!world_step(world, is_due ? guest->due_ns : until_ns, out_turn)) {
+            if (!is_due) {
+                return false;
+            }
+            guest->due_ns = world->now_ns + guest->interval_ns;
+        } else if (guest->turn == NULL || out_turn->client == NULL ||
+                   sim_client_owner(out_turn->client) != guest->owner) {
+            return true;
+        }
+        guest->turn(guest->owner);
     }
 }
 

@@ -116,6 +116,12 @@ struct sim_turn {
 /* Lets time go on until somebody has a turn; false when `until_ns` was reached first. */
 bool sim_world_step(struct sim_world *world, uint64_t until_ns, struct sim_turn *out_turn);
 
+/* A guest is a program outside the nodes that needs nothing of the driver: sim_world_step calls
+ * `turn` at each interval, and instead of returning a client of this owner.  NULL: none. */
+void sim_world_guest_set(struct sim_world *world, void (*turn)(void *owner), void *owner,
+                         uint64_t interval_ns);
+struct sim_node *sim_world_node_draw(const struct sim_world *world, struct prng *prng);
+
 /* A fingerprint of everything that has happened so far. */
 uint64_t sim_trace_hash(const struct sim_world *world);
 /* Calls `line` with one line per event from now on; NULL: stops. */

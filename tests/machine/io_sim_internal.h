@@ -238,6 +238,11 @@ struct sim_world {
     uint64_t trace_hash;
     void (*trace_line)(void *context, const char *text);
     void *trace_context;
+    struct sim_guest {
+        void (*turn)(void *owner); /* NULL: there is none */
+        void *owner;
+        uint64_t interval_ns, due_ns;
+    } guest;
     struct prng prng_net;
     struct prng prng_turn;
     struct prng prng_datagram;

@@ -61,7 +61,7 @@
  *   I40  the meta file names a cluster version before the log holds anything of it
  *   I41  transfers between any accounts: the sum never changes, each is in both ledgers once or in
  *        none, and all ledgers and answers agree on one order
- *   I45 and I46 are those of isolation_sim.c
+ *   I45 and I46 are those of isolation_sim.c, I50 to I54 those of consumer/consumer.h
  *   starts, runs: a node starts after any crash, reports no damage, and does not end by itself
  *
  * usage: cluster_sim [first seed] [count] [--trace] [--nodes n] [--fixed] [--quiet] [--first]
@@ -255,8 +255,41 @@ static void form(struct sim *sim)
     }
 }
 
+static void consumer_begin(struct sim *sim)
+{
+    struct consumer_options options = {
+        .writes = true,
+        .pipelines = sim->plan.orders_pipelines && sim->plan.upgrade_ms == 0,
+        .is_traced = sim->is_traced,
+        .is_whole = sim->bank != NULL ? sim_bank_is_balanced : NULL,
+    };
+    sim->consumer = consumer_new(sim->world, sim->seed, options);
+}
+
+/* A cluster that has not risen to the newest version has no stream to catch up with. */
+static void consumer_end(struct sim *sim)
+{
+    const struct consumer_report *report = consumer_report(sim->consumer);
+    if (sim->plan.upgrade_ms == 0 || report->commits > 0) {
+        consumer_audit(sim->consumer);
+    }
+    while (sim->invariant == NULL && consumer_is_auditing(sim->consumer)) {
+        (void)run_until(sim, sim_now(sim) + 50 * SIM_MS, NULL);
+    }
+    if (report->invariant != NULL) {
+        sim_fail(sim, report->invariant, "%s", report->detail);
+    }
+    sim_say(sim, "the consumer ends: %u commits, %u comparisons, %u times too old", report->commits,
+            report->comparisons, report->losses);
+    consumer_free(sim->consumer);
+    sim->consumer = NULL;
+}
+
 static void safety(struct sim *sim)
 {
+    if (sim->plan.has_consumer) {
+        consumer_begin(sim);
+    }
     sim->phase = PHASE_SAFETY;
     sim->clients_may_ask = true;
     *sim_world_options(sim->world) = sim->plan.machine;
@@ -292,6 +325,9 @@ static void liveness(struct sim *sim)
         sim_bank_close(sim->bank);
     }
     sim_faults_end(sim);
+    if (sim->consumer != NULL) {
+        consumer_end(sim);
+    }
     if (!converge_within(sim, CONVERGE_WITHIN_S)) {
         say_why_not(sim, "I27 convergence");
     }
@@ -555,6 +591,7 @@ static void plan_extras(struct sim_plan *plan, uint64_t seed, const struct sim_k
     if (plan->begins_at_0_2 || (may && seed % 5 == 4)) {
         plan->upgrade_ms = 1 + (uint32_t)(seed * 997 % plan->safety_ms);
     }
+    plan->has_consumer = may && consumer_is_drawn(seed);
     plan->has_scrub = may && seed % 9 == 3;
     if (may) {
         sim_plan_groups(plan, seed);
@@ -644,6 +681,7 @@ static struct outcome run_seed(uint64_t seed, bool is_fixed, const struct sim_ki
     if (!arguments->is_quiet) {
         print_life(sim, &outcome);
     }
+    consumer_free(sim->consumer);
     sim_bank_free(sim->bank);
     sim_items_end(sim);
     sim_clients_free(sim);

@@ -25,6 +25,7 @@
  */
 #include "base/assert.h"
 #include "base/mem.h"
+#include "consumer/consumer.h"
 #include "crash_report.h"
 #include "io/linux/io_usage.h"
 #include "isolation/iso.h"
@@ -205,6 +206,36 @@ static void trace_summary(const struct iso *iso)
     printf("\n");
 }
 
+static void consumer_check(struct iso *iso, struct consumer *consumer)
+{
+    const struct consumer_report *report = consumer_report(consumer);
+    for (consumer_audit(consumer); consumer_is_auditing(consumer);) {
+        iso_run(iso, 50);
+    }
+    if (report->invariant != NULL) {
+        iso_report(iso, (struct iso_finding){ .symptom = ISO_CONSUMER }, "%s: %s",
+                   report->invariant, report->detail);
+    }
+}
+
+/* NULL: this life has none.  The kept seeds stay the lives they were. */
+static struct consumer *consumer_draw(struct iso *iso)
+{
+    bool has_one = consumer_is_drawn(iso->seed + 4); /* spares the seeds that kill mutants */
+    for (size_t i = 0; i < ARRAY_COUNT(kept_seeds); i++) {
+        has_one &= kept_seeds[i] != iso->seed;
+    }
+    if (!has_one) {
+        return NULL;
+    }
+    struct consumer_options options = { .stalls = true,
+                                        .is_passive = true,
+                                        .is_traced = iso->is_traced };
+    struct consumer *consumer = consumer_new(iso->world, iso->seed, options);
+    consumer_check(iso, consumer);
+    return consumer;
+}
+
 static void live(struct iso *iso)
 {
     if (!iso_nodes_start(iso)) {
@@ -214,6 +245,7 @@ static void live(struct iso *iso)
     if (iso->is_traced) {
         iso_plan_print(iso);
     }
+    struct consumer *consumer = consumer_draw(iso);
     iso_bystanders_store(iso);
     iso_culprits_store(iso);
     iso_bystanders_start(iso);
@@ -225,6 +257,10 @@ static void live(struct iso *iso)
     iso_fault_set(iso, false);
     iso_run(iso, 1000 + (iso->plan.trouble->fault == ISO_SLOW_DISK ? iso->plan.disk_delay_ms : 0));
     iso_bystanders_finish(iso);
+    if (consumer != NULL) {
+        consumer_check(iso, consumer);
+        consumer_free(consumer);
+    }
     if (iso->is_traced) {
         trace_summary(iso);
     }

@@ -28,6 +28,7 @@
 #include "base/buffer.h"
 #include "base/prng.h"
 #include "config/config.h"
+#include "consumer/consumer.h"
 #include "judge/linearizability.h"
 #include "machine/io_sim.h"
 #include "node/node.h"
@@ -116,6 +117,7 @@ struct sim_plan {
     bool has_spread_pairs;      /* ... which may lie in another partition */
     bool has_bank;              /* money moves between accounts of all partitions */
     bool has_items;             /* collections change beside them */
+    bool has_consumer;          /* of the stream of changes, until the core is healed */
     bool has_scrub;             /* nodes read their files again every second */
     bool begins_at_0_2;         /* where no request spans groups; only with upgrade_ms */
     uint32_t upgrade_ms;  /* the cluster begins at an earlier version, and rises by itself from so
@@ -346,6 +348,8 @@ uint64_t sim_bank_next_ns(const struct sim_bank *bank);
 void sim_bank_step(struct sim_bank *bank);
 /* What has no answer yet gets none. */
 void sim_bank_close(struct sim_bank *bank);
+/* Whether the accounts add up in the copy of a consumer. */
+bool sim_bank_is_balanced(struct copy *copy);
 /* At rest.  Returns how many transfers were carried out. */
 uint32_t sim_bank_check(struct sim_bank *bank, sim_run_fn *run);
 
@@ -455,8 +459,9 @@ struct sim {
     struct sim_connected clients[SIM_CLIENTS_MAX];
     bool clients_may_ask;
     struct sim_items items;
-    struct sim_bank *bank; /* NULL: none */
-    uint32_t transfers;    /* that it has carried out */
+    struct consumer *consumer; /* NULL: none */
+    struct sim_bank *bank;     /* NULL: none */
+    uint32_t transfers;        /* that it has carried out */
     uint64_t next_fault_ns;
     uint32_t faults_done[FAULT_KINDS];
     struct sim_history history;

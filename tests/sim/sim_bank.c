@@ -82,6 +82,17 @@ uint64_t sim_bank_next_ns(const struct sim_bank *bank)
     return bank->next_ns;
 }
 
+bool sim_bank_is_balanced(struct copy *copy)
+{
+    int64_t sum = 0;
+    for (uint32_t i = 0; i < ACCOUNTS; i++) {
+        char key[24];
+        (void)snprintf(key, sizeof(key), "{a%u}money", i);
+        sum += copy_number(copy, key);
+    }
+    return sum == 0;
+}
+
 /* ── tellers ─────────────────────────────────────────────────────────────────────────────────── */
 
 static void hang_up(struct teller *teller)

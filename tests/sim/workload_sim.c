@@ -16,6 +16,7 @@
  *   I47  time stands still within a request
  *   I48  a subscriber gets each message once, in its publisher's order
  *   I49  a caching client is told of each key that changes
+ *   I50 to I54 are those of consumer/consumer.h
  *
  * A round is not judged if the search gives up.  A run of a hundred lives or more fails if it gives
  * up often, or if a command has never succeeded.

@@ -203,6 +203,7 @@ enum iso_symptom {
     ISO_DEADLOCK,    /* a culprit that reads was neither answered nor closed */
     ISO_UNLOGGED,    /* a culprit was closed without a line in the log */
     ISO_NOT_CLOSED,  /* a subscriber outlived its limit */
+    ISO_CONSUMER,    /* an invariant of consumer/consumer.h */
     ISO_SETUP,       /* the cluster did not form, or a node ended */
     ISO_SYMPTOMS,
 };

@@ -19,6 +19,7 @@ static const char *const symptom_texts[ISO_SYMPTOMS] = {
     [ISO_DEADLOCK] = "I29 a request does not end",
     [ISO_UNLOGGED] = "I46 a culprit is closed silently",
     [ISO_NOT_CLOSED] = "I46 a subscriber outlives its limit",
+    [ISO_CONSUMER] = "the stream of changes",
     [ISO_SETUP] = "the cluster does not work",
 };
 

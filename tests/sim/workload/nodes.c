@@ -3,6 +3,7 @@
  */
 #include "workload/workload.h"
 
+#include "consumer/consumer.h"
 #include "many.h"
 
 enum { NODES_MAX = 5, PATIENCE_MS = 10000 };
@@ -10,8 +11,10 @@ enum { NODES_MAX = 5, PATIENCE_MS = 10000 };
 struct nodes {
     struct life *life;
     struct many *many;
+    struct consumer *consumer; /* NULL: none */
     char groups[12], timeout_ms[12];
     const char *options[16];
+    uint32_t losses; /* of the consumer, before this round */
     uint32_t crashes[NODES_MAX];
     struct connection operator; /* while its command is under way */
 };
@@ -284,6 +287,29 @@ void nodes_end(struct nodes *nodes, enum event event)
     settle(nodes);
 }
 
+void nodes_audit(struct nodes *nodes, enum event event)
+{
+    if (nodes->consumer == NULL || nodes->life->has_failed) {
+        return;
+    }
+    const struct consumer_report *report = consumer_report(nodes->consumer);
+    bool has_cause = event == EVENT_BLACKOUT || (event == EVENT_CRASH && nodes->many->count == 1);
+    consumer_audit(nodes->consumer);
+    for (uint32_t ms = 10; consumer_is_auditing(nodes->consumer); ms += 10) {
+        nodes_wait(nodes, 10);
+        /* Abandoned readouts lapse by the wall clock, which stands still here. */
+        for (uint32_t i = 0; ms % PATIENCE_MS == 0 && i < nodes->many->count; i++) {
+            readouts_end(&nodes->many->machines[i]->minidb->shard.keyspace.readouts);
+        }
+    }
+    if (report->invariant != NULL) {
+        life_fail(nodes->life, report->invariant, "%s", report->detail);
+    } else if (report->losses > nodes->losses && !has_cause) {
+        life_fail(nodes->life, "I54 TOOOLD has a cause", "event %u is none", event);
+    }
+    nodes->losses = report->losses;
+}
+
 struct nodes *nodes_new(struct life *life)
 {
     const struct plan *plan = &life->plan;
@@ -314,6 +340,11 @@ struct nodes *nodes_new(struct life *life)
     nodes_tick(nodes);
     nodes_wait(nodes, 100);
     settle(nodes);
+    if (consumer_is_drawn(life->seed)) {
+        struct consumer_options consumer = { .is_traced = life->is_traced };
+        nodes->consumer = consumer_new(nodes->many->world, life->seed, consumer);
+        nodes_audit(nodes, EVENT_NONE);
+    }
     return nodes;
 }
 
@@ -323,6 +354,7 @@ void nodes_free(struct nodes *nodes)
         life_fail(nodes->life, "starts", "see above");
         test_failures = 0;
     }
+    consumer_free(nodes->consumer);
     many_free(nodes->many);
     mem_free(nodes);
 }

@@ -268,5 +268,6 @@ void round_run(struct life *life, enum event event, enum mix mix)
         nodes_ask(life->nodes, (const char *[]){ "FLUSHALL", NULL }, NULL);
         model_flush(life->model);
     }
+    nodes_audit(life->nodes, event);
     arena_free(&round.arena);
 }

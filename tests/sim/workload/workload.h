@@ -261,6 +261,8 @@ void nodes_begin(struct nodes *nodes, enum event event);
 void nodes_heal(struct nodes *nodes);
 /* Heals, and waits until all that it has begun is over. */
 void nodes_end(struct nodes *nodes, enum event event);
+/* After a round: the consumer of the stream of changes, if there is one, equals the cluster. */
+void nodes_audit(struct nodes *nodes, enum event event);
 
 void connection_open(struct nodes *nodes, struct connection *connection, uint32_t node);
 void connection_close(struct connection *connection);

@@ -1,0 +1,122 @@
+/*
+ * consumer_test.c — I54: whatever an operator does to a healthy cluster, a consumer goes on without
+ * a new base.  SIM_SEED gives other lives, and SIM_LOG prints the stream.
+ */
+#include "consumer/consumer.h"
+#include "many.h"
+
+struct stage {
+    struct many *many;
+    struct consumer *consumer;
+    uint32_t commits;
+};
+
+/* The consumer has read more, is equal to the cluster, and was never told TOOOLD. */
+static bool follows(struct stage *stage)
+{
+    const struct consumer_report *report = consumer_report(stage->consumer);
+    uint32_t commits = stage->commits;
+    many_wait(stage->many, 1000);
+    for (consumer_audit(stage->consumer); consumer_is_auditing(stage->consumer);) {
+        many_wait(stage->many, 50);
+    }
+    if (report->invariant != NULL) {
+        printf("%s: %s\n", report->invariant, report->detail);
+    }
+    stage->commits = report->commits;
+    CHECK_EQ(report->losses, 0);
+    return report->invariant == NULL && report->losses == 0 && report->commits > commits;
+}
+
+static struct stage stage_new(uint32_t nodes, bool has_groups)
+{
+    static const char *const one[] = { "partitions", "16", "groups", "1", NULL };
+    static const char *const four[] = { "partitions", "16", "groups", "4", NULL };
+    const char *text = getenv("SIM_SEED");
+    uint64_t seed = text != NULL ? strtoull(text, NULL, 10) : 1;
+    struct consumer_options options = { .writes = true,
+                                        .pipelines = true,
+                                        .is_traced = getenv("SIM_LOG") != NULL };
+    struct stage stage = { .many = many_new(seed, nodes, has_groups ? four : one) };
+    stage.consumer = consumer_new(stage.many->world, seed, options);
+    CHECK(follows(&stage));
+    return stage;
+}
+
+static void stage_free(const struct stage *stage)
+{
+    consumer_free(stage->consumer);
+    many_free(stage->many);
+}
+
+TEST(each_node_fails_and_restarts_in_turn)
+{
+    for (uint32_t nodes = 3; nodes <= 4; nodes++) {
+        struct stage stage = stage_new(nodes, /* has_groups= */ nodes > 3);
+        for (uint32_t i = 0; i < nodes; i++) {
+            many_crash(stage.many, i, /* power_loss= */ i == 1);
+            many_wait(stage.many, i == 0 ? 3000 : 100);
+            many_boot(stage.many, i);
+            many_settle(stage.many, nodes);
+            many_wait(stage.many, 2000);
+        }
+        CHECK(follows(&stage));
+        stage_free(&stage);
+    }
+}
+
+TEST(leaders_hand_over_between_skewed_clocks)
+{
+    struct stage stage = stage_new(4, /* has_groups= */ true);
+    sim_node_wall_step(stage.many->machines[1]->node, 3600000);
+    sim_node_wall_step(stage.many->machines[2]->node, -3600000);
+    for (uint32_t i = 0; i < 3; i++) {
+        CHECK(ASK(connected(stage.many->machines[i]), "FAILOVER")[0] != '-');
+        CHECK(follows(&stage));
+    }
+    sim_node_wall_step(stage.many->machines[1]->node, -3600000);
+    CHECK(follows(&stage));
+    stage_free(&stage);
+}
+
+static void regroup(const struct stage *stage, const char *groups, uint32_t width)
+{
+    struct machine *machine = connected(stage->many->machines[0]);
+    const struct keyspace *keyspace = &machine->minidb->shard.keyspace;
+    CHECK(begins(ASK(machine, "CONFIG", "SET", "CLUSTER", "groups", groups), "+OK"));
+    for (uint32_t i = 0; i < 600 && keyspace_group_width(keyspace) != width; i++) {
+        many_wait(stage->many, 100);
+    }
+    CHECK_EQ(keyspace_group_width(keyspace), width);
+    many_settle(stage->many, stage->many->count);
+}
+
+TEST(groups_split_and_merge)
+{
+    struct stage stage = stage_new(5, /* has_groups= */ false);
+    regroup(&stage, "8", 2);
+    CHECK(follows(&stage));
+    regroup(&stage, "1", 16);
+    CHECK(follows(&stage));
+    stage_free(&stage);
+}
+
+TEST(new_nodes_join_and_all_old_ones_are_drained)
+{
+    struct stage stage = stage_new(3, /* has_groups= */ true);
+    struct many *many = stage.many;
+    while (many->count < 6) {
+        (void)many_add(many);
+    }
+    many_settle(many, 6);
+    CHECK(follows(&stage));
+    for (uint32_t i = 0; i < 3; i++) {
+        const char *name = sim_node_name(many->machines[i]->node);
+        CHECK(ASK(connected(many->machines[5]), "CLUSTER", "DRAIN", name)[0] != '-');
+        many_settle(many, 5 - i);
+        CHECK(follows(&stage));
+    }
+    stage_free(&stage);
+}
+
+TEST_MAIN
