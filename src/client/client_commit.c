@@ -76,32 +76,24 @@ static inline bool is_named(const struct minidb_change *change, const char *name
     return slice_equal(slice_from(name), slice_make(change->words->data, change->words->size));
 }
 
-static bool changes_all_keys(const struct minidb_change *change)
+static bool is_flush(const struct minidb_change *change)
 {
-    return is_named(change, "FLUSHALL") || is_named(change, "FLUSHDB") ||
-           is_named(change, "SWAPDB");
+    return is_named(change, "FLUSHALL") || is_named(change, "FLUSHDB");
 }
 
 static struct minidb_text key_of(const struct minidb_change *change)
 {
     size_t index = is_named(change, "XGROUP") ? 2 : 1;
-    bool has_key = index < change->count && !changes_all_keys(change) &&
-                   !is_named(change, "FUNCTION") && !is_named(change, "SCRIPT");
+    bool has_key = index < change->count && !is_flush(change) && !is_named(change, "FUNCTION");
     return has_key ? change->words[index] : (struct minidb_text){ NULL, 0 };
 }
 
 /* A match that is too costly to decide counts: a change too many is better than a gap. */
-static bool key_matches(struct slice key, const char *pattern)
-{
-    return key.data != NULL && text_glob_match(slice_from(pattern), key, false) != TEXT_DIFFERS;
-}
-
 static bool matches(const struct minidb_change *change, const char *pattern)
 {
-    return key_matches(slice_make(change->key.data, change->key.size), pattern) ||
-           changes_all_keys(change) ||
-           ((is_named(change, "RENAME") || is_named(change, "COPY")) &&
-            key_matches(word_at(change, 2), pattern));
+    struct slice key = slice_make(change->key.data, change->key.size);
+    return key.data != NULL ? text_glob_match(slice_from(pattern), key, false) != TEXT_DIFFERS
+                            : is_flush(change);
 }
 
 static bool changes_parse(struct client_commit *commit, struct slice body, uint64_t count,

@@ -15,7 +15,7 @@ import harness
 EXAMPLES = os.path.join(harness.ROOT, "examples")
 HEADER = os.path.join(harness.ROOT, "include")
 LIBRARY = os.path.join(harness.ROOT, "build", "release")
-NAMES = ("counter", "pipeline", "event_loop", "subscribe")
+NAMES = ("counter", "pipeline", "event_loop", "subscribe", "changes")
 COUNTERS, TIMES = 6, 50
 TIMEOUT_S = 9.9         # the library gives no request up before
 
@@ -151,6 +151,16 @@ class Library(harness.TestCase):
             self.assertEqual(nodes[1].command("PUBLISH", "c", "end"), 1)
             self.assertEqual((subscriber.stdout.read(), subscriber.wait()), ("end\n", 0))
             self.assertTrue(any('"PUBLISH" "c" "end"' in line for line in monitor.stdout))
+
+    def test_a_feed_resumes_from_its_position(self):
+        with harness.Server() as server:
+            node = f"127.0.0.1:{server.port}"
+            position = self.start("changes", node, "*").stdout.readline().split()[1]
+            for key in ("other", "user:1"):
+                server.command("SET", key, "1")
+            lines = self.start("changes", node, "user:*", position).stdout
+            said = (line for line, _ in zip(lines, range(60)) if not line.startswith("at "))
+            self.assertEqual(next(said), "SET user:1\n")
 
     def test_the_archive_shows_its_own_names_only(self):
         archive = os.path.join(LIBRARY, "libminidb.a")
