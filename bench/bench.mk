@@ -4,10 +4,10 @@ kv-bench: $(B)/bench/kv_bench     ## bytes a key and nanoseconds an operation of
 	$<
 client-bench: $(B)/bench/client_bench ## libminidb beside hiredis; it writes keys to the node at PORT
 	$< $(or $(PORT),$(error PORT is missing))
-$(B)/bench/client_bench: bench/client_bench.c $(B)/libminidb.a
+$(B)/bench/client_bench $(B)/bench/feed_lag: $(B)/bench/%: bench/%.c $(B)/libminidb.a
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(FLAGS) -Iinclude $^ $(LDFLAGS) -lhiredis -o $@
-$(B)/bench/cluster_load: LDLIBS += -lhiredis
+$(B)/bench/cluster_load $(B)/bench/application_load: LDLIBS += -lhiredis
 $(B)/bench/%: bench/%.c $(call link,storage) $(B)/flags
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(FLAGS) -I$(B)/inc/storage -MMD -MP $< $(call link,storage) $(LDFLAGS) $(LDLIBS) -o $@

@@ -15,6 +15,8 @@ brackets stands the median of minidb's figure divided by that one, in the slices
   mixed     one connection that sends reads, scripts, writes and pops in turn: on one node beside a
             log that is synced every second, and on three as above
   threads   minidb with io-threads, beside minidb without
+  applications  seven applications on one node and three, beside the first of the others
+  changes   a consumer of the stream of changes, and a point-in-time restore
   capacity  five and nine nodes beside three (capacity_bench.py); --plot also writes capacity.svg
 """
 import argparse
@@ -29,10 +31,12 @@ import sys
 import tempfile
 import threading
 import time
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Callable, Union
 
+import application_bench
 import capacity_bench
+import changes_bench
 import cluster_bench
 import plot
 import servers
@@ -300,8 +304,26 @@ def threads(run: Run) -> None:
     end(systems)
 
 
-PARTS = {part.__name__: part
-         for part in (strings, types, latency, memory, three, unlogged, mixed, threads)}
+def applications(run: Run) -> None:
+    run = replace(run, programs=run.programs[:1], keys=0)
+    name = name_of(run.programs[0])
+    systems = lone_nodes(run, "everysec")
+    application_bench.measure(["one node", "minidb", f"{name}, everysec"], systems, run.slices,
+                              run.scale)
+    end(systems)
+    systems = [*three_nodes(run, "always"), replicated(run, run.programs[0], "")]
+    wait_for("replicas", lambda: has_replicas(systems[-1][0]))
+    application_bench.measure(["three nodes", "minidb", f"{name}, always", f"{name}, no log"],
+                              systems, run.slices, run.scale)
+    end(systems)
+
+
+def changes(run: Run) -> None:
+    changes_bench.measure(run.slices, run.keys)
+
+
+PARTS = {part.__name__: part for part in (strings, types, latency, memory, three, unlogged, mixed,
+                                          threads, applications, changes)}
 
 
 def main() -> None:
@@ -315,7 +337,7 @@ def main() -> None:
     options = parser.parse_args()
     programs = [os.environ[name] for name in ("VALKEY_SERVER", "REDIS_8_SERVER")
                 if os.environ.get(name)] or [servers.REDIS]
-    for program in (servers.MINIDB, PACED_LOAD, *programs):
+    for program in (servers.MINIDB, PACED_LOAD, application_bench.LOAD, *programs):
         if shutil.which(program) is None:
             sys.exit(f"{program} is missing")
     names = [name_of(program) for program in programs]

@@ -11,10 +11,10 @@ import os
 import resource
 import socket
 import statistics
-import subprocess
 import tempfile
 import time
 
+import application_bench
 import cluster_bench
 import servers
 
@@ -26,10 +26,7 @@ IDLE_S = 3
 
 def jobs_a_second(server: servers.Server, queue: str = "bench") -> float:
     server.command("FLUSHALL")
-    return float(subprocess.run(
-        ["taskset", "-c", servers.LOAD_CORE, "node", os.path.join(servers.ROOT, "bench/bullmq.mjs"),
-         os.path.join(servers.ROOT, "build/node"), str(server.port), str(JOBS), queue],
-        check=True, capture_output=True, timeout=120).stdout)
+    return JOBS / application_bench.load(server, "bullmq", JOBS, queue=queue).seconds
 
 
 def bench_bullmq(ours: dict[str, servers.Server], home: str, slices: int) -> None:
