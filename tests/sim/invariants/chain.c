@@ -354,7 +354,10 @@ static void note_part(struct check_chain *check, struct slice bytes,
                       const struct check_place *place)
 {
     struct entry entry;
-    if (entry_decode(bytes, &entry) && (entry.flags & ENTRY_HAS_ORIGIN) != 0) {
+    if (!entry_decode(bytes, &entry)) {
+        return;
+    }
+    if ((entry.flags & ENTRY_HAS_ORIGIN) != 0) {
         const uint64_t origin[] = { entry.origin_node, entry.origin_boot, entry.origin_seq,
                                     entry.group };
         uint64_t key = hash_bytes(origin, sizeof(origin), 0) | UINT64_C(1) << 63;
@@ -362,7 +365,11 @@ static void note_part(struct check_chain *check, struct slice bytes,
         *first = first->key == key ? *first : (struct first_place){ key, *place };
         place = &first->place;
     }
-    note_effects(check, bytes, place);
+    if (entry.kind == ENTRY_EFFECT) { /* a header's random bytes may look like a PREPARE */
+        note_effects(check, entry.body, place);
+    } else {
+        note_values(check, entry.body, place, NULL);
+    }
 }
 
 static void note_entry(struct check_chain *check, struct slice bytes,
