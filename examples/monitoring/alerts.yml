@@ -143,3 +143,11 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} could not read its new certificates"
           description: It goes on with the old ones, but would not start again. Its log says which file is wrong.
+
+      - alert: MinidbStandbyBehind
+        expr: minidb_standby_lag_seconds > 60
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }}: the standby is over a minute behind its source"
+          description: A switch would lose the writes since. See whether the applier runs, and what it prints.

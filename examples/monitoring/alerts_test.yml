@@ -76,6 +76,22 @@ tests:
               summary: "a uses 101% of maxmemory"
               description: At the limit, writes that need more memory are refused.
 
+  - name: a standby whose applier stops
+    interval: 1m
+    input_series:
+      - series: minidb_standby_lag_seconds{instance="a"}
+        values: 1x10 61+60x9
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: MinidbStandbyBehind
+      - eval_time: 19m
+        alertname: MinidbStandbyBehind
+        exp_alerts:
+          - exp_labels: { severity: page, instance: a }
+            exp_annotations:
+              summary: "a: the standby is over a minute behind its source"
+              description: A switch would lose the writes since. See whether the applier runs, and what it prints.
+
   - name: a certificate that expires soon
     interval: 1m
     input_series:

@@ -33,6 +33,10 @@
  * and the answers that its sessions have no room for (storage/sessions/spill.h):
  *
  *   mark 0 {a n        number n, eight bytes
+ *
+ * and, in a standby cluster, its record (command/standby/standby.h):
+ *
+ *   mark 0 {t}s        tag t, two bytes, whose slot is the partition's
  */
 #pragma once
 
@@ -47,6 +51,7 @@ enum {
     DATABASE_CATALOG = DATABASES,
     CATALOG_KEYS = 8,
     CATALOG_KEY_BYTES = DATABASE_MARK_BYTES + 6,
+    STANDBY_KEY_BYTES = DATABASE_MARK_BYTES + 5,
     PIECE_KEY_BYTES = DATABASE_MARK_BYTES + 10,
     CHUNK_KEY_BYTES = DATABASE_MARK_BYTES + 26,
 };
@@ -114,6 +119,18 @@ static inline struct slice database_catalog_key(char to[CATALOG_KEY_BYTES], uint
     const char name[] = { '{', '0', '6', 'S', '}', (char)number };
     memcpy(database_mark(to, 0), name, sizeof(name));
     return slice_make(to, CATALOG_KEY_BYTES);
+}
+
+static inline struct slice database_standby_key(char to[STANDBY_KEY_BYTES], uint16_t tag)
+{
+    const char name[] = { '{', (char)(tag >> 8), (char)tag, '}', 's' };
+    memcpy(database_mark(to, 0), name, sizeof(name));
+    return slice_make(to, STANDBY_KEY_BYTES);
+}
+
+static inline bool database_is_standby(struct slice key)
+{
+    return key.size == STANDBY_KEY_BYTES && database_is_catalog(key);
 }
 
 static inline struct slice database_piece_key(char to[PIECE_KEY_BYTES], uint32_t number)

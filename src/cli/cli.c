@@ -105,6 +105,7 @@ static const char usage[] =
     "  --keep                keys that exist stay as they are\n"
     "  --databases numbers   take only these, as 0,3 [all]\n"
     "  --follow              of a running Redis: go on with what changes there, until Ctrl-C\n"
+    "  --standby             with --follow, of minidb: stay its standby until STANDBY PROMOTE\n"
     "  --no-compare          do not compare both sides at the end\n"
     "  --one-node            of a Redis Cluster: only the node that is named\n"
     "  --skip-functions      leave functions and scripts behind\n"
@@ -256,6 +257,8 @@ static bool plain_option(struct options *options, const char *name)
         options->move.existing = CLI_EXISTING_KEEP;
     } else if (is_one_of(name, "--follow", NULL)) {
         options->move.follows = true;
+    } else if (is_one_of(name, "--standby", NULL)) {
+        options->move.is_standby = true;
     } else if (is_one_of(name, "--no-compare", NULL)) {
         options->move.skips_compare = true;
     } else {
@@ -432,6 +435,9 @@ static int move_parse(struct options *options, int argc, char **argv)
     }
     if (options->mode == MODE_CHANGES) {
         return changes_check(options);
+    }
+    if (options->move.is_standby && (!options->move.follows || options->mode != MODE_IMPORT)) {
+        return usage_error("--standby needs ", "import --follow");
     }
     if (options->move.follows && options->move.existing == CLI_EXISTING_KEEP) {
         return usage_error("--follow does not go with ", "--keep");

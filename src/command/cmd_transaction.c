@@ -22,6 +22,7 @@
 #include "command/effect.h"
 #include "command/overlay/remote.h"
 #include "command/sizes.h"
+#include "command/standby/standby.h"
 #include "command/watch.h"
 #include "network/server/transaction.h"
 
@@ -95,6 +96,7 @@ static struct command_ctx call_ctx(const struct command_ctx *ctx, const struct c
         .now_ms = ctx->now_ms,
         .version = ctx->version,
         .logged_under = ctx->logged_under,
+        .keeps_expired = ctx->keeps_expired,
         .seed = ctx->seed + number * UINT64_C(0x9E3779B97F4A7C15),
         .effects = ctx->effects,
         .stats = ctx->stats,
@@ -143,6 +145,51 @@ COLD static void reply_aborted(struct reply *reply)
     buffer_free(&why);
 }
 
+/* The changes that a standby's applier has put after STANDBY APPLY.  The answer is OK, or the first
+ * error: the standby then differs from its source or is full, and nothing of them may stay. */
+COLD static void changes_run(struct command_ctx *ctx, uint32_t at,
+                             const struct catalog_calls *others)
+{
+    const struct remote *remote = remote_of(ctx);
+    struct buffer said = { 0 };
+    struct reply reply = { .is_error = false };
+    struct command_ctx quiet = *ctx;
+    struct call call;
+    quiet.reply = &reply;
+    quiet.keeps_expired = true;
+    while (!reply.is_error && calls_next(ctx->argc, ctx->argv, &at, &call)) {
+        said.size = 0;
+        reply_begin_kept(&reply, &said);
+        if (!is_condition(&call)) {
+            call_run(&quiet, &call, at, others);
+            reply_end(&reply);
+        }
+        reply.is_error &= remote == NULL || !remote->is_guessing || remote->is_halted;
+    }
+    if (reply.is_error) {
+        reply_replay(ctx->reply, buffer_slice(&said));
+    } else {
+        reply_ok(ctx->reply);
+    }
+    buffer_free(&said);
+}
+
+/* False: it is an ordinary transaction. */
+static bool applier_runs(struct command_ctx *ctx, const struct catalog_calls *others)
+{
+    struct call call;
+    uint32_t at = 1;
+    if (LIKELY(!calls_next(ctx->argc, ctx->argv, &at, &call) || call.command == NULL ||
+               call.command->run != standby_apply_command)) {
+        return false;
+    }
+    struct command_ctx first = call_ctx(ctx, &call, 0);
+    if (standby_advance(&first)) {
+        changes_run(ctx, at, others);
+    }
+    return true;
+}
+
 void exec_command(struct command_ctx *ctx)
 {
     struct call call;
@@ -162,6 +209,9 @@ void exec_command(struct command_ctx *ctx)
     }
     if (ctx->effects != NULL) {
         effects_mind_maxmemory(ctx->effects, ctx->argc, ctx->argv);
+        if (applier_runs(ctx, &others)) {
+            return;
+        }
     }
     reply_array(ctx->reply, answers);
     uint32_t number = 0;

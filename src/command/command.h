@@ -248,6 +248,7 @@ struct command_ctx {
     bool has_first_key_hash;
     uint8_t logged_under;    /* the cluster version of the entry that runs; 0: none does */
     bool is_scripted;        /* a script has called it */
+    bool keeps_expired;      /* for a standby: no key or field counts as expired */
     bool is_too_new;         /* command_lacks has answered */
     struct effects *effects; /* effects mode: collects instead of changing */
     struct command_stats_delta *stats;       /* hits and misses are counted here */
@@ -313,6 +314,11 @@ MUST_USE bool command_lacks(struct command_ctx *ctx, enum feature feature);
 
 /* ── data access ─────────────────────────────────────────────────────────────────────────────── */
 
+/* Keys and fields that expire by this time are gone. */
+static inline uint64_t db_expired_ms(const struct command_ctx *ctx)
+{
+    return UNLIKELY(ctx->keeps_expired) ? 0 : ctx->now_ms;
+}
 /* An entry to read.  NULL when missing or expired.  Counts a hit or a miss in reads. */
 const struct kv_entry *db_read(struct command_ctx *ctx, struct slice key);
 /* The same without counting (writes looking at what was there). */

@@ -18,8 +18,8 @@ static inline const struct kv_entry *look(const struct command_ctx *ctx, struct 
                                           struct db_place place)
 {
     return UNLIKELY(ctx->effects != NULL)
-               ? effects_find(ctx->effects, db_key(key, place), ctx->now_ms)
-               : kv_find(place.kv, key, place.hash, ctx->now_ms);
+               ? effects_find(ctx->effects, db_key(key, place), db_expired_ms(ctx))
+               : kv_find(place.kv, key, place.hash, db_expired_ms(ctx));
 }
 
 const struct kv_entry *db_look(const struct command_ctx *ctx, struct slice key)

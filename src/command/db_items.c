@@ -53,7 +53,7 @@ bool db_items(struct command_ctx *ctx, struct slice key, enum kv_type type, stru
         items_init(out_items, type, NULL);
     } else {
         items_of(out_items, entry);
-        out_items->now_ms = ctx->now_ms;
+        out_items->now_ms = db_expired_ms(ctx);
     }
     return true;
 }
@@ -78,7 +78,7 @@ bool db_items_edit(struct command_ctx *ctx, struct slice key, enum kv_type type,
         return true;
     }
     out_items->expire_ms = kv_entry_expire_ms(entry);
-    out_items->now_ms = ctx->now_ms;
+    out_items->now_ms = db_expired_ms(ctx);
     struct items_large *large = kv_entry_large(entry);
     if (large == NULL) {
         struct kv_scratch scratch;

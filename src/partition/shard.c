@@ -241,7 +241,7 @@ static bool propose_expire(struct shard *shard, uint32_t partition, const uint64
 
 /* Only the leader expires; what a follower holds expires when the leader's entry comes.  On a full
  * disk keys expire as long as they may be deleted. */
-bool shard_may_remove(const struct shard *shard, uint32_t partition)
+bool shard_may_tidy(const struct shard *shard, uint32_t partition)
 {
     if (UNLIKELY(aof_is_full(shard->aof)) && aof_room_to_free(shard->aof, 0) != AOF_ROOM_READY) {
         return false;
@@ -251,6 +251,12 @@ bool shard_may_remove(const struct shard *shard, uint32_t partition)
     }
     const struct replica *replica = consensus_replica(shard->consensus, partition);
     return replica_is_leader(replica) && !replica->has_transfer && locks_are_known(shard, replica);
+}
+
+bool shard_may_remove(const struct shard *shard, uint32_t partition)
+{
+    return !kv_is_standby(shard->keyspace.partitions[partition]) &&
+           shard_may_tidy(shard, partition);
 }
 
 bool shard_propose_expiry(struct shard *shard)

@@ -226,6 +226,8 @@ void shard_propose_floor(struct shard *shard, uint32_t partition,
                          const struct request_origin *origin);
 /* Whether this node decides which keys of a partition go (expired ones, the least used of a
  * cache). */
+bool shard_may_tidy(const struct shard *shard, uint32_t partition);
+/* The same for expiry and eviction, which a standby leaves to its source. */
 bool shard_may_remove(const struct shard *shard, uint32_t partition);
 /* Logs EXPIRE entries for what is due, up to a bound; true when more is due right now. */
 bool shard_propose_expiry(struct shard *shard);

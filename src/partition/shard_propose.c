@@ -356,7 +356,7 @@ void shard_propose_floor(struct shard *shard, uint32_t partition,
                          const struct request_origin *origin)
 {
     struct slice answer;
-    if (!shard_may_remove(shard, partition) ||
+    if (!shard_may_tidy(shard, partition) ||
         sessions_look(&shard->sessions[partition], origin->node, origin->boot, origin->seq,
                       &answer) != SESSION_NEW) {
         return;

@@ -118,7 +118,8 @@ enum step_reply_flag {
     STEP_IS_FULL = 1 << 0, /* a replica has no memory left */
     STEP_IS_CONFIRMED = 1 << 1,
     STEP_IS_QUEUED = 1 << 2, /* a shared LOCK waits for another shared batch, which will move */
-    STEP_REPLY_FLAGS_END = 1 << 3,
+    STEP_IS_STANDBY = 1 << 3,
+    STEP_REPLY_FLAGS_END = 1 << 4,
 };
 
 struct step_reply {

@@ -48,7 +48,7 @@ static void on_interrupt(int number)
 }
 
 /* The first one only takes its handler away, and so a second one ends the program. */
-static void interrupts_catch(void)
+void follow_catch_interrupts(void)
 {
     struct sigaction action = { .sa_handler = on_interrupt,
                                 .sa_flags = (int)(SA_RESETHAND | SA_RESTART) };
@@ -61,7 +61,7 @@ static void interrupts_catch(void)
     }
 }
 
-static bool has_come(int number)
+bool follow_has_signal(int number)
 {
     struct sigaction action;
     return sigaction(number, NULL, &action) == 0 && action.sa_handler == SIG_DFL;
@@ -69,7 +69,12 @@ static bool has_come(int number)
 
 static bool is_over(void)
 {
-    return has_come(SIGINT) || has_come(SIGTERM);
+    return follow_has_signal(SIGINT) || follow_has_signal(SIGTERM);
+}
+
+bool follow_is_interrupted(void)
+{
+    return is_over() || follow_has_signal(SIGHUP);
 }
 
 /* ── what has changed ────────────────────────────────────────────────────────────────────────── */
@@ -155,7 +160,7 @@ bool follow_note(struct redis *redis)
             return false;
         }
     }
-    return (!has_come(SIGHUP) && (redis->follow->is_copied || !is_over())) ||
+    return (!follow_has_signal(SIGHUP) && (redis->follow->is_copied || !is_over())) ||
            cli_fail(&redis->import.error, "interrupted");
 }
 
@@ -199,7 +204,7 @@ bool follow_begin(struct redis *redis)
     uint32_t count = redis->sources.count;
     follow->feeds = mem_zalloc(count * sizeof(*follow->feeds));
     follow->fds = mem_zalloc(count * sizeof(*follow->fds));
-    interrupts_catch();
+    follow_catch_interrupts();
     bool is_good = true;
     for (uint32_t i = 0; i < count; i++) {
         struct feed *feed = &follow->feeds[i];

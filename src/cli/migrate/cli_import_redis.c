@@ -14,6 +14,7 @@
 #include "base/database.h"
 #include "base/text.h"
 #include "cli/migrate/cli_files.h"
+#include "cli/standby/cli_standby.h"
 
 #include <unistd.h>
 
@@ -395,16 +396,34 @@ static bool sources_count(struct redis *redis)
     return true;
 }
 
-static bool run(struct redis *redis)
+static bool keys_import(struct redis *redis)
 {
     struct import *import = &redis->import;
     const struct cli_move_options *options = import->options;
-    import->load.is_live = true;
-    bool is_good = sources_open(&redis->sources, import) && sources_count(redis) &&
-                   import_begin(import, sources_stamp(&redis->sources)) &&
+    bool is_good = sources_count(redis) && import_begin(import, sources_stamp(&redis->sources)) &&
                    (!options->follows || follow_begin(redis)) && copy(redis) &&
                    (!options->follows || follow_run(redis));
-    if (!follow_end(redis) || !is_good || !sources_count(redis)) {
+    return follow_end(redis) && is_good;
+}
+
+static bool run(struct redis *redis, struct cli_move_options *options)
+{
+    struct import *import = &redis->import;
+    import->load.is_live = true;
+    if (!sources_open(&redis->sources, import)) {
+        return false;
+    }
+    enum cli_standby_end end =
+        options->follows ? cli_standby_run(import, &redis->sources.all[0]) : CLI_STANDBY_UNFIT;
+    options->skips_compare |= end == CLI_STANDBY_STOPPED;
+    if (end == CLI_STANDBY_FAILED || (end != CLI_STANDBY_UNFIT && options->skips_compare)) {
+        return end != CLI_STANDBY_FAILED;
+    }
+    if (end == CLI_STANDBY_MOVED) {
+        sources_free(&redis->sources); /* the stream outlives a restart of that node */
+    }
+    if (!(end == CLI_STANDBY_MOVED ? sources_open(&redis->sources, import) : keys_import(redis)) ||
+        !sources_count(redis)) {
         return false;
     }
     cli_progress_begin(&import->progress, "compare", 0);
@@ -414,8 +433,9 @@ static bool run(struct redis *redis)
 int import_redis_run(struct cli *cli, const struct cli_move_options *options, const char *from)
 {
     struct redis redis = { 0 };
-    import_init(&redis.import, cli, options, "import", from);
-    bool is_good = run(&redis);
+    struct cli_move_options own = *options;
+    import_init(&redis.import, cli, &own, "import", from);
+    bool is_good = run(&redis, &own);
     sources_free(&redis.sources);
     key_set_free(&redis.seen);
     key_set_free(&redis.imported);

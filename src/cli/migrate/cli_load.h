@@ -122,6 +122,11 @@ MUST_USE bool load_compare_large(struct cli_load *load, const struct rdb_record 
 
 /* As load_digest. */
 MUST_USE bool load_stream_digest(struct slice value, struct rdb_form form, struct load_digest *out);
+/* Hands on the commands that make the stream under this name, until `put` returns false. */
+typedef bool load_command_fn(void *context, const struct slice *words, uint32_t count);
+MUST_USE enum rdb_result load_stream_commands(struct slice name, struct slice value,
+                                              struct rdb_form form, load_command_fn *put,
+                                              void *context);
 /* Makes the stream under this name; false: conn->error, or its last reply, says why not. */
 MUST_USE bool load_stream_send(struct cli_conn *conn, struct slice name, struct slice value,
                                struct rdb_form form, enum rdb_result *out_read,

@@ -116,29 +116,18 @@ bool load_stream_digest(struct slice value, struct rdb_form form, struct load_di
 /* ── as commands ─────────────────────────────────────────────────────────────────────────────── */
 
 struct sending {
-    struct cli_conn *conn;
+    load_command_fn *put;
+    void *context;
     struct slice name; /* of the key */
     const struct items_large *stream;
     struct stream_id *gone; /* owned: pending, and no entries; ascending */
     size_t gone_count;
-    uint32_t waiting; /* requests without an answer */
     bool is_failed;
 };
 
-static void answers_take(struct sending *sending)
+static void command_put(struct sending *sending, const struct slice *words, uint32_t count)
 {
-    for (; sending->waiting > 0 && !sending->is_failed; sending->waiting--) {
-        sending->is_failed = cli_conn_answer(sending->conn) < 0 ||
-                             sending->conn->link.parser.reply.nodes[0].kind == CLI_ERROR;
-    }
-}
-
-static void request_end(struct sending *sending)
-{
-    sending->waiting += 1;
-    if (sending->conn->output.size > OUTPUT_BYTES) {
-        answers_take(sending);
-    }
+    sending->is_failed = sending->is_failed || !sending->put(sending->context, words, count);
 }
 
 /* One command over the key: `words` stands before it, with spaces between. */
@@ -153,10 +142,7 @@ static void send(struct sending *sending, const char *words, const struct slice 
     }
     args[at++] = sending->name;
     memcpy(&args[at], more, count * sizeof(*more));
-    if (!sending->is_failed) {
-        cli_request(&sending->conn->output, args, at + count);
-        request_end(sending);
-    }
+    command_put(sending, args, at + count);
 }
 
 static struct slice id_text(struct stream_id id, char out[ID_BYTES])
@@ -238,20 +224,17 @@ static void entries_send(struct sending *sending)
     stream_walk_begin(&walk, sending->stream, 0);
     while (!sending->is_failed && stream_next(&walk, &entry)) {
         char id[ID_BYTES];
-        struct buffer *out = &sending->conn->output;
+        uint32_t count = 3 + 2 * entry.fields;
+        struct slice *words = mem_alloc(count * sizeof(*words));
         gone_add(sending, &gone_at, entry.id);
-        buffer_printf(out, "*%u\r\n", 3 + 2 * entry.fields);
-        cli_request_arg(out, slice_from("XADD"));
-        cli_request_arg(out, sending->name);
-        cli_request_arg(out, id_text(entry.id, id));
-        for (uint32_t left = entry.fields; left > 0; left--) {
-            struct slice name;
-            struct slice value;
-            stream_entry_next(&entry, &name, &value);
-            cli_request_arg(out, name);
-            cli_request_arg(out, value);
+        words[0] = slice_from("XADD");
+        words[1] = sending->name;
+        words[2] = id_text(entry.id, id);
+        for (uint32_t at = 3; at < count; at += 2) {
+            stream_entry_next(&entry, &words[at], &words[at + 1]);
         }
-        request_end(sending);
+        command_put(sending, words, count);
+        mem_free(words);
     }
     gone_add(sending, &gone_at, STREAM_ID_MAX);
     if (stream_length(sending->stream) + sending->gone_count == 0) { /* an entry makes the key */
@@ -323,23 +306,54 @@ static void groups_send(struct sending *sending)
     }
 }
 
-bool load_stream_send(struct cli_conn *conn, struct slice name, struct slice value,
-                      struct rdb_form form, enum rdb_result *out_read, uint32_t *out_unanswered)
+enum rdb_result load_stream_commands(struct slice name, struct slice value, struct rdb_form form,
+                                     load_command_fn *put, void *context)
 {
     struct reading reading;
-    struct sending sending = { .conn = conn, .name = name };
-    *out_read = take(&reading, value, form);
-    if (*out_read == RDB_OK) {
+    struct sending sending = { .put = put, .context = context, .name = name };
+    enum rdb_result result = take(&reading, value, form);
+    if (result == RDB_OK) {
         sending.stream = reading.items.large;
         gone_find(&sending);
         entries_send(&sending);
         groups_send(&sending);
         gone_remove(&sending);
         head_send(&sending);
-        answers_take(&sending);
     }
     mem_free(sending.gone);
     drop(&reading);
-    *out_unanswered = sending.waiting;
-    return !sending.is_failed;
+    return result;
+}
+
+struct pipeline {
+    struct cli_conn *conn;
+    uint32_t waiting; /* requests without an answer */
+    bool is_failed;
+};
+
+static bool answers_take(struct pipeline *pipeline)
+{
+    for (; pipeline->waiting > 0 && !pipeline->is_failed; pipeline->waiting--) {
+        pipeline->is_failed = cli_conn_answer(pipeline->conn) < 0 ||
+                              pipeline->conn->link.parser.reply.nodes[0].kind == CLI_ERROR;
+    }
+    return !pipeline->is_failed;
+}
+
+static bool request_put(void *context, const struct slice *words, uint32_t count)
+{
+    struct pipeline *pipeline = context;
+    cli_request(&pipeline->conn->output, words, count);
+    pipeline->waiting += 1;
+    return pipeline->conn->output.size <= OUTPUT_BYTES || answers_take(pipeline);
+}
+
+bool load_stream_send(struct cli_conn *conn, struct slice name, struct slice value,
+                      struct rdb_form form, enum rdb_result *out_read, uint32_t *out_unanswered)
+{
+    struct pipeline pipeline = { .conn = conn };
+    *out_read = load_stream_commands(name, value, form, request_put, &pipeline);
+    bool is_good = answers_take(&pipeline);
+    *out_unanswered = pipeline.waiting;
+    return is_good;
 }

@@ -43,6 +43,11 @@ MUST_USE bool redis_mirror(struct redis *redis, uint32_t databases);
 
 /* ── cli_follow.c ────────────────────────────────────────────────────────────────────────────── */
 
+/* From now on the first SIGINT, SIGTERM or SIGHUP only shows in the next two functions. */
+void follow_catch_interrupts(void);
+bool follow_has_signal(int number);
+bool follow_is_interrupted(void);
+
 /* Notes from now on which keys change. */
 MUST_USE bool follow_begin(struct redis *redis);
 /* A file with the keys that redis->at had then, which is the caller's; -1: there is none. */

@@ -34,6 +34,8 @@ static const struct {
     { cluster_forget_command, "audit_members" },
     { cluster_recover_command, "audit_members" },
     { cluster_upgrade_command, "audit_members" },
+    { standby_begin_command, "audit_members" },
+    { standby_promote_command, "audit_members" },
     { failover_command, "audit_members" },
     { rebalance_command, "audit_members" },
     { shutdown_command, "audit_members" },

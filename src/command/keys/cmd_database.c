@@ -101,6 +101,6 @@ void swapdb_command(struct command_ctx *ctx)
         return;
     }
     ASSERT(ctx->effects != NULL);
-    effects_swap_databases(ctx->effects, databases[0], databases[1], ctx->now_ms);
+    effects_swap_databases(ctx->effects, databases[0], databases[1], db_expired_ms(ctx));
     reply_ok(ctx->reply);
 }

@@ -281,7 +281,7 @@ void restore_command(struct command_ctx *ctx)
         reply_error(ctx->reply, "BUSYKEY Target key name already exists.");
         return;
     }
-    if (expire_ms != KV_NO_EXPIRY && expire_ms <= ctx->now_ms) {
+    if (expire_ms != KV_NO_EXPIRY && expire_ms <= db_expired_ms(ctx)) {
         (void)notify_delete(ctx, ctx->argv[1]);
     } else {
         int old_type = notify_renewing(ctx, ctx->argv[1]);

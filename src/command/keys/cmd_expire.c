@@ -136,7 +136,7 @@ void pexpireat_command(struct command_ctx *ctx)
         reply_integer(ctx->reply, 0);
         return;
     }
-    if (expire_ms <= ctx->now_ms) {
+    if (expire_ms <= db_expired_ms(ctx)) {
         (void)notify_delete(ctx, ctx->argv[1]);
     } else {
         (void)db_set_expiry(ctx, ctx->argv[1], expire_ms);

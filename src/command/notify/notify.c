@@ -113,7 +113,7 @@ void notify_send_put(const struct command_ctx *ctx, struct slice key)
     struct command_ctx timeless = *ctx;
     timeless.now_ms = 0;
     const struct kv_entry *stored = db_look(&timeless, key);
-    if (stored != NULL && kv_entry_is_expired(stored, ctx->now_ms)) {
+    if (stored != NULL && kv_entry_is_expired(stored, db_expired_ms(ctx))) {
         notify_send(ctx, NOTIFY_EXPIRED, key);
     } else if (stored != NULL) {
         notify_send(ctx, NOTIFY_HEXPIRED, key);

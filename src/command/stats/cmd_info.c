@@ -14,6 +14,7 @@
 #include "command/catalog/catalog.h"
 #include "command/push/push.h"
 #include "command/script/engine.h"
+#include "command/standby/standby.h"
 #include "network/server/transaction.h"
 
 #include <inttypes.h>
@@ -88,6 +89,7 @@ static void info_raft(struct info *info);
 static void info_transactions(struct info *info);
 static void info_changes(struct info *info);
 static void info_tls(struct info *info);
+static void info_standby(struct info *info);
 static void info_gossip(struct info *info);
 static void info_partitions(struct info *info);
 static void info_keyspace(struct info *info);
@@ -116,6 +118,7 @@ static const struct {
     { "changes", "Changes", info_changes, INFO_ALL | INFO_EVERYTHING },
     { "gossip", "Gossip", info_gossip, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
     { "tls", "TLS", info_tls, INFO_ALL | INFO_EVERYTHING },
+    { "standby", "Standby", info_standby, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
     { "partitions", "Partitions", info_partitions, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
     { "sentinel", "Sentinel", info_sentinel, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
     { "keyspace", "Keyspace", info_keyspace, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
@@ -551,6 +554,17 @@ static void info_stats(struct info *info)
     line_number(info, "acl_access_denied_db", denied[ACL_DENIED_DATABASE]);
     line_number(info, "client_output_buffer_limit_disconnections", stats->output_closed);
     line_number(info, "protocol_errors", stats->protocol_errors);
+}
+
+static void info_standby(struct info *info)
+{
+    struct standby_record record = standby_here(info->ctx->host->keyspace);
+    char position[POSITION_TEXT_BYTES + 1] = "";
+    line_text(info, "standby_state", standby_state_name(record.state));
+    if (record.state != STANDBY_NONE) {
+        line_text(info, "standby_position", position_write(record.position, position).data);
+        line_number(info, "standby_lag_ms", standby_lag_ms(&record, info->facts.now_ms));
+    }
 }
 
 static void info_sentinel(struct info *info)

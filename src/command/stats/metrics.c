@@ -12,6 +12,7 @@
 #include "base/assert.h"
 #include "command/acl/acl.h"
 #include "command/admin/admin.h"
+#include "command/standby/standby.h"
 #include "command/stats/families.h"
 
 #include <inttypes.h>
@@ -248,6 +249,18 @@ static void certificates(struct buffer *out, const struct host_facts *facts)
     }
 }
 
+static void standby(struct buffer *out, const struct host *host, uint64_t now_ms)
+{
+    struct standby_record record = standby_here(host->keyspace);
+    heading(out, "standby", "gauge", "1 in a standby cluster.");
+    buffer_printf(out, "minidb_standby %d\n", record.state != STANDBY_NONE);
+    heading(out, "standby_consistent", "gauge", "1 in a standby that has a state of its source.");
+    buffer_printf(out, "minidb_standby_consistent %d\n", record.state == STANDBY_CONSISTENT);
+    heading(out, "standby_lag_seconds", "gauge", "Age of a standby's position.");
+    buffer_printf(out, "minidb_standby_lag_seconds %.3f\n",
+                  (double)standby_lag_ms(&record, now_ms) / MS);
+}
+
 static void calls(struct buffer *out, const struct command_stats *all)
 {
     heading(out, "command_calls_total", "counter", "Times that a command ran.");
@@ -413,6 +426,7 @@ void metrics_write(struct host *host, struct buffer *out)
         row_write(out, &rows[i], sources[rows[i].source]);
     }
     certificates(out, &facts);
+    standby(out, host, facts.now_ms);
     calls(out, host->command_stats);
     errors(out, host->error_stats);
     durations(out, host->command_stats);

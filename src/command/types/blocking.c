@@ -97,6 +97,10 @@ struct wait_offer blocking_offer(struct keyspace *keyspace, uint64_t now_ms,
     enum kv_type type = condition->kind == WAIT_LIST   ? KV_LIST
                         : condition->kind == WAIT_ZSET ? KV_ZSET
                                                        : KV_STREAM;
+    if (condition->kind != WAIT_STREAM &&
+        kv_is_standby(keyspace->partitions[keyspace_partition(keyspace, condition->key)])) {
+        return (struct wait_offer){ .count = UINT64_MAX, .needs_run = true }; /* READONLY */
+    }
     struct command_ctx ctx = { .keyspace = keyspace, .now_ms = now_ms };
     const struct kv_entry *entry = db_look(&ctx, condition->key);
     bool is_there = entry != NULL && kv_entry_type(entry) == type;

@@ -292,7 +292,7 @@ static bool condition_holds(const struct word *condition, uint64_t current_ms, u
 static void expire_at(struct command_ctx *ctx, struct items *hash, struct slice field,
                       uint64_t expire_ms)
 {
-    if (expire_ms <= ctx->now_ms) {
+    if (expire_ms <= db_expired_ms(ctx)) {
         (void)items_remove(hash, field);
     } else {
         items_set_expiry(hash, field, expire_ms);
@@ -301,7 +301,8 @@ static void expire_at(struct command_ctx *ctx, struct items *hash, struct slice 
 
 static void notify_expiry(const struct command_ctx *ctx, uint64_t expire_ms)
 {
-    notify_removal(ctx, expire_ms <= ctx->now_ms ? NOTIFY_HDEL : NOTIFY_HEXPIRE, ctx->argv[1]);
+    notify_removal(ctx, expire_ms <= db_expired_ms(ctx) ? NOTIFY_HDEL : NOTIFY_HEXPIRE,
+                   ctx->argv[1]);
 }
 
 void hpexpireat_command(struct command_ctx *ctx)
@@ -326,7 +327,7 @@ void hpexpireat_command(struct command_ctx *ctx)
         } else {
             expire_at(ctx, &hash, field, expire_ms);
             is_changed = true;
-            reply_integer(ctx->reply, expire_ms <= ctx->now_ms ? FIELD_DELETED : EXPIRY_SET);
+            reply_integer(ctx->reply, expire_ms <= db_expired_ms(ctx) ? FIELD_DELETED : EXPIRY_SET);
         }
     }
     db_items_end(ctx, ctx->argv[1], &hash);

@@ -214,7 +214,7 @@ void increx_command(struct command_ctx *ctx)
                        (request.at[ENX] == 0 || expire_ms == KV_NO_EXPIRY) &&
                        (expire_ms != KV_NO_EXPIRY || request.expire_ms != KV_NO_EXPIRY);
     expire_ms = sets_expiry ? request.expire_ms : expire_ms;
-    if (expire_ms != KV_NO_EXPIRY && expire_ms <= ctx->now_ms) {
+    if (expire_ms != KV_NO_EXPIRY && expire_ms <= db_expired_ms(ctx)) {
         (void)notify_delete(ctx, key);
         return;
     }

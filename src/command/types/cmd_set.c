@@ -51,7 +51,7 @@ static bool options_expire_ms(struct command_ctx *ctx, const struct set_options 
 static void put_until(struct command_ctx *ctx, struct slice key, struct slice value,
                       uint64_t expire_ms, bool keeps_expiry)
 {
-    if (expire_ms != KV_NO_EXPIRY && expire_ms <= ctx->now_ms) {
+    if (expire_ms != KV_NO_EXPIRY && expire_ms <= db_expired_ms(ctx)) {
         (void)notify_delete(ctx, key);
         return;
     }
@@ -385,7 +385,7 @@ void getex_command(struct command_ctx *ctx)
     if (!reply_old_value(ctx, entry) || entry == NULL || options.expiry == EXPIRY_NONE) {
         return;
     }
-    if (options.expiry != EXPIRY_PERSIST && expire_ms <= ctx->now_ms) {
+    if (options.expiry != EXPIRY_PERSIST && expire_ms <= db_expired_ms(ctx)) {
         (void)notify_delete(ctx, key);
         return;
     }

@@ -16,6 +16,7 @@
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "command/growth.h"
+#include "command/standby/standby.h"
 #include "meta/members.h"
 #include "partition/locks.h"
 #include "partition/memory/evict.h"
@@ -167,6 +168,11 @@ static ALWAYS_INLINE const char *write_refusal(const struct dispatch *dispatch,
                                                const struct request *request)
 {
     const struct consensus *consensus = dispatch->shard->consensus;
+    if (UNLIKELY(
+            kv_is_standby(dispatch->shard->keyspace.partitions[group_first(replica->group)])) &&
+        standby_refuses(request->command, request->argc, request->argv)) {
+        return standby_read_only;
+    }
     if (UNLIKELY(consensus->disks.unfit_count > 0) &&
         (request->command->flags & COMMAND_FREES) == 0 && disks_lack_majority(consensus, replica)) {
         return error_disk_full;

@@ -35,6 +35,10 @@ static bool strays(const struct request *request)
     if (command->id == COMMAND_ID_readout) {
         return readout_is_of_all(request->argc, request->argv);
     }
+    if (command->run == standby_begin_command || command->run == standby_promote_command ||
+        command->run == standby_apply_command) {
+        return true;
+    }
     /* SORT by patterns does, and the catalog's commands do not. */
     return (command->flags & (COMMAND_SCRIPT | COMMAND_TRANSACTION | COMMAND_OTHER_KEYS)) == 0 &&
            (command_effect(command, request->argc, request->argv) & COMMAND_OTHER_KEYS) != 0;

@@ -21,6 +21,10 @@ void kv_database_count(struct kv *kv, struct slice key, uint64_t expire_ms, int 
     struct kv_database *counts = &kv->databases[database_of(key)];
     ASSERT(add > 0 || counts->keys > 0);
     counts->keys += (uint64_t)(int64_t)add;
+    if (UNLIKELY(database_is_standby(key))) {
+        kv->standby_keys = (uint8_t)(kv->standby_keys + add);
+        memcpy(kv->standby_key, key.data, STANDBY_KEY_BYTES);
+    }
     if (expire_ms != KV_NO_EXPIRY) {
         counts->volatile_keys += (uint64_t)(int64_t)add;
         counts->expire_ms_sum += add > 0 ? expire_ms : -(unsigned __int128)expire_ms;
@@ -29,6 +33,7 @@ void kv_database_count(struct kv *kv, struct slice key, uint64_t expire_ms, int 
 
 void kv_databases_clear(struct kv *kv)
 {
+    kv->standby_keys = 0;
     if (kv->databases != NULL) {
         memset(kv->databases, 0, COUNTED * sizeof(*kv->databases));
     }
@@ -47,6 +52,17 @@ struct kv_database kv_database(const struct kv *kv, uint32_t database)
         rest.expire_ms_sum -= kv->databases[i].expire_ms_sum;
     }
     return rest;
+}
+
+bool kv_is_standby(const struct kv *kv)
+{
+    return kv->standby_keys > 0;
+}
+
+const struct kv_entry *kv_standby_record(const struct kv *kv)
+{
+    struct slice key = slice_make(kv->standby_key, STANDBY_KEY_BYTES);
+    return kv->standby_keys > 0 ? kv_peek(kv, key, kv_hash(kv, key)) : NULL;
 }
 
 void kv_clear_database(struct kv *kv, uint32_t database, uint32_t part, uint32_t bits)

@@ -322,8 +322,8 @@ void kv_remove_all(struct kv *kv)
     if (UNLIKELY(kv->observer != NULL)) {
         kv->observer->on_empty(kv->observer);
     }
-    const struct kv_entry *kept[CATALOG_KEYS];
-    uint32_t count = 0;
+    const struct kv_entry *kept[1 + CATALOG_KEYS] = { kv_standby_record(kv) };
+    uint32_t count = kept[0] != NULL;
     for (uint32_t i = 0; kv->databases != NULL && i < CATALOG_KEYS; i++) {
         char room[CATALOG_KEY_BYTES];
         struct slice key = database_catalog_key(room, i);

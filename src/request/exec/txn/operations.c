@@ -128,6 +128,7 @@ static void run_key(struct running *running, const struct operation *operation)
     uint64_t hash = kv_hash(kv, operation->text);
     uint64_t broken = seals_broken;
     ctx.now_ms = !operation->flag && now_ms > ctx.now_ms ? now_ms : ctx.now_ms;
+    ctx.keeps_expired = kv_is_standby(kv); /* the request may be the applier's */
     const struct kv_entry *entry = db_peek(&ctx, operation->text);
     const struct kv_entry *dead =
         entry == NULL && !operation->flag ? kv_peek(kv, operation->text, hash) : NULL;
@@ -270,11 +271,12 @@ static bool run_call(struct running *running, const struct operation *operation)
     ctx.reply = &reply;
     ctx.seed = operation->number;
     ctx.is_scripted = operation->flag;
+    ctx.keeps_expired = (ctx.command->flags & COMMAND_WRITE) != 0 && kv_is_standby(running->kv);
     ctx.stats = &participant->shard->delta;
     current_check_faults(&participant->shard->current, ctx.argc, ctx.argv);
     if (operation->kind == OPERATION_CALL) {
         run_sealed(&participant->shard->standby, &ctx);
-    } else if (!run_request(running, &ctx)) {
+    } else if (ctx.keeps_expired || !run_request(running, &ctx)) { /* a standby refuses it alone */
         running->error = txn_too_large;
         return false;
     }

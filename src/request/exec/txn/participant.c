@@ -175,6 +175,9 @@ enum job_outcome job_reply(struct participant *participant, const struct job *jo
     bool is_queued =
         status == STEP_AGAIN && job->is_behind_shared && (job->step.flags & STEP_IS_SHARED) != 0;
     reply.flags = (is_full ? STEP_IS_FULL : 0) | (is_queued ? STEP_IS_QUEUED : 0);
+    reply.flags |= kv_is_standby(participant->shard->keyspace.partitions[job->partition])
+                       ? STEP_IS_STANDBY
+                       : 0;
     return reply_now(participant, job, &reply);
 }
 

@@ -24,6 +24,7 @@
 #include "command/push/push.h"
 #include "command/room.h"
 #include "command/script/engine.h"
+#include "command/standby/standby.h"
 #include "io/linux/io_fiber.h"
 
 enum {
@@ -68,6 +69,7 @@ static void keyspace_fill(struct keyspace *keyspace, const struct workspace *wor
     keyspace->is_lfu = real->is_lfu;
     keyspace->event_classes = real->event_classes;
     keyspace->encodings = real->encodings;
+    keyspace->groups = real->groups;
     keyspace->room = real->room;
     keyspace->push = real->push;
     keyspace->scripts = real->scripts;
@@ -152,7 +154,9 @@ static void run(void *context)
     runner->effects.fills_versions = request->answers_versions;
     runner->effects.remote = remote;
     runner->effects.writer = push_writer(ctx.keyspace->push, record->conn, /* origin= */ 0, 0);
-    if (remote->is_full && request_needs_memory(record)) {
+    if (remote->is_standby && standby_refuses(ctx.command, ctx.argc, ctx.argv)) {
+        reply_error(&reply, standby_read_only);
+    } else if (remote->is_full && request_needs_memory(record)) {
         reply_error(&reply, error_out_of_memory);
     } else if (!record->is_write || !command_needs_prepare(ctx.command, ctx.argc) ||
                command_prepare(&ctx) == 0) {

@@ -1,0 +1,245 @@
+/*
+ * cli_apply.c — see cli_apply.h.
+ */
+#include "cli/standby/cli_apply.h"
+
+#include "base/text.h"
+#include "cli/migrate/cli_load.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <sys/random.h>
+
+enum {
+    BATCH_BYTES = 1 << 20, /* a batch ends with the commit that reaches one of these */
+    BATCH_WORDS = 16384,
+    APPLY_WORDS = 8,
+    CALL_WORDS = 5, /* that a command may add to its own: their count, a SELECT, and a scope */
+    /* What one transaction takes, with room for the record and for the marks of databases. */
+    EXEC_WORDS_MAX = REQUEST_ARGS_MAX - 64,
+    EXEC_BYTES_MAX = REQUEST_BYTES_MAX - 32 * REQUEST_ARGS_MAX,
+};
+
+void cli_apply_init(struct cli_apply *apply, struct cli_conn *target, struct buffer *error)
+{
+    *apply = (struct cli_apply){ .is_under_way = false };
+    cli_peer_init(&apply->target, target, error);
+}
+
+void cli_apply_deinit(struct cli_apply *apply)
+{
+    cli_peer_deinit(&apply->target);
+    buffer_free(&apply->calls);
+    buffer_free(&apply->pairs);
+}
+
+/* ── the record ──────────────────────────────────────────────────────────────────────────────── */
+
+static bool record_take(struct cli_apply *apply, const struct cli_reply *reply)
+{
+    if (!cli_peer_check(&apply->target, reply)) {
+        return false;
+    }
+    apply->record = (struct standby_record){
+        .state = standby_state_find(cli_field_text(reply, "state")),
+        .is_move = cli_field_number(reply, "move") != 0,
+        .applier = cli_field_number(reply, "applier"),
+        .sequence = cli_field_number(reply, "sequence"),
+        .offset = cli_field_number(reply, "offset"),
+        .time_ms = cli_field_number(reply, "time_ms"),
+    };
+    return apply->record.state == STANDBY_NONE ||
+           position_read(cli_field_text(reply, "position"), &apply->record.position) ||
+           cli_fail(apply->target.error, "the standby names no position");
+}
+
+bool cli_apply_status(struct cli_apply *apply)
+{
+    return record_take(apply, cli_peer_ask(&apply->target, "STANDBY STATUS"));
+}
+
+bool cli_apply_claim(struct cli_apply *apply, bool is_move)
+{
+    uint64_t id = 0;
+    if (getrandom(&id, sizeof(id), 0) != (ssize_t)sizeof(id)) {
+        return cli_fail(apply->target.error, "getrandom: %s", strerror(errno));
+    }
+    return record_take(apply, cli_peer_ask(&apply->target, "STANDBY %s %" PRIu64 "%s",
+                                           apply->record.state == STANDBY_NONE ? "BEGIN" : "CLAIM",
+                                           id >> 1 | 1, is_move ? " MOVE" : ""));
+}
+
+static bool says_promoted(const struct cli_reply *reply)
+{
+    return reply != NULL && reply->nodes[0].kind == CLI_ERROR &&
+           load_error_is(cli_text(reply, 0), standby_is_none);
+}
+
+bool cli_apply_promote(struct cli_apply *apply, bool is_forced)
+{
+    if (!cli_apply_wait(apply)) {
+        return false;
+    }
+    const struct cli_reply *reply =
+        cli_peer_ask(&apply->target, "STANDBY PROMOTE%s", is_forced ? " FORCE" : "");
+    return says_promoted(reply) || cli_peer_check(&apply->target, reply);
+}
+
+/* ── batches ─────────────────────────────────────────────────────────────────────────────────── */
+
+static void number_put(struct buffer *out, uint64_t number)
+{
+    char text[TEXT_I64_BYTES_MAX];
+    cli_request_arg(out, slice_make(text, text_from_u64(number, text)));
+}
+
+static void pairs_end(struct cli_apply *apply)
+{
+    if (apply->pairs_words > 0) {
+        number_put(&apply->calls, 1 + apply->pairs_words);
+        cli_request_arg(&apply->calls, slice_from("MSET"));
+        buffer_append_slice(&apply->calls, buffer_slice(&apply->pairs));
+        apply->calls_words += 2 + apply->pairs_words;
+        apply->pairs_words = 0;
+        apply->pairs.size = 0;
+    }
+}
+
+static void database_select(struct cli_apply *apply, uint32_t database)
+{
+    if (database != apply->database) {
+        pairs_end(apply);
+        number_put(&apply->calls, 2);
+        cli_request_arg(&apply->calls, slice_from("SELECT"));
+        number_put(&apply->calls, database);
+        apply->calls_words += 3;
+        apply->database = database;
+    }
+}
+
+/* Begins a command of so many words.  Returns where its arguments go. */
+static struct buffer *call_begin(struct cli_apply *apply, uint32_t database, struct slice name,
+                                 uint32_t count)
+{
+    database_select(apply, database);
+    if (count == 3 && slice_equal(name, slice_from("SET"))) {
+        apply->pairs_words += 2;
+        return &apply->pairs;
+    }
+    pairs_end(apply);
+    number_put(&apply->calls, count);
+    cli_request_arg(&apply->calls, name);
+    apply->calls_words += 1 + count;
+    return &apply->calls;
+}
+
+static bool is_full(const struct cli_apply *apply)
+{
+    return apply->calls_words + apply->pairs_words >= BATCH_WORDS ||
+           apply->calls.size + apply->pairs.size >= BATCH_BYTES;
+}
+
+bool cli_apply_wait(struct cli_apply *apply)
+{
+    if (!apply->is_under_way) {
+        return true;
+    }
+    apply->is_under_way = false;
+    const struct cli_reply *reply = cli_peer_reply(&apply->target);
+    if (says_promoted(reply)) {
+        return cli_fail(apply->target.error, "the standby was promoted, and takes no more changes");
+    }
+    return cli_peer_check(&apply->target, reply);
+}
+
+bool cli_apply_send(struct cli_apply *apply)
+{
+    struct standby_record *record = &apply->record;
+    struct buffer *out = &apply->target.request;
+    char position[POSITION_TEXT_BYTES];
+    if (!cli_apply_wait(apply)) {
+        return false;
+    }
+    database_select(apply, 0);
+    pairs_end(apply);
+    buffer_free(out); /* it may have held a gigabyte */
+    buffer_printf(out, "*%u\r\n", 2 + APPLY_WORDS + apply->calls_words);
+    cli_request_arg(out, slice_from("EXEC"));
+    number_put(out, APPLY_WORDS);
+    cli_request_arg(out, slice_from("STANDBY"));
+    cli_request_arg(out, slice_from("APPLY"));
+    number_put(out, record->applier);
+    number_put(out, ++record->sequence);
+    cli_request_arg(out, slice_from(standby_state_name(record->state)));
+    cli_request_arg(out, position_write(record->position, position));
+    number_put(out, record->offset);
+    number_put(out, record->time_ms);
+    buffer_append_slice(out, buffer_slice(&apply->calls));
+    buffer_free(&apply->calls);
+    buffer_free(&apply->pairs);
+    apply->calls_words = 0;
+    apply->is_under_way = true;
+    cli_peer_send(&apply->target);
+    return true;
+}
+
+bool cli_apply_command(struct cli_apply *apply, uint32_t database, const struct slice *words,
+                       uint32_t count)
+{
+    struct buffer *out = call_begin(apply, database, words[0], count);
+    for (uint32_t i = 1; i < count; i++) {
+        cli_request_arg(out, words[i]);
+    }
+    return !is_full(apply) || cli_apply_send(apply);
+}
+
+/* ── commits ─────────────────────────────────────────────────────────────────────────────────── */
+
+static struct slice word_of(const struct minidb_change *change, size_t at)
+{
+    return slice_make(change->words[at].data, change->words[at].size);
+}
+
+static bool has_room(const struct cli_apply *apply, const struct minidb_change *change)
+{
+    size_t bytes = apply->calls.size + apply->pairs.size;
+    for (size_t i = 0; i < change->count; i++) {
+        bytes += change->words[i].size;
+    }
+    return bytes <= EXEC_BYTES_MAX &&
+           apply->calls_words + apply->pairs_words + CALL_WORDS + change->count <= EXEC_WORDS_MAX;
+}
+
+/* Every node yields the same commands for a commit, so a later applier can skip `offset`. */
+bool cli_apply_commit(struct cli_apply *apply, const struct minidb_commit *commit)
+{
+    struct standby_record *record = &apply->record;
+    if (commit->count == 0 && record->state == STANDBY_PARTIAL) {
+        return true;
+    }
+    if (commit->raw.size > BATCH_BYTES && !cli_apply_send(apply)) {
+        return false;
+    }
+    for (size_t at = record->offset; at < commit->count; at++) {
+        const struct minidb_change *change = &commit->changes[at];
+        if (at > 0 && !has_room(apply, change)) {
+            record->state = STANDBY_PARTIAL;
+            record->offset = at;
+            if (!cli_apply_send(apply)) {
+                return false;
+            }
+        }
+        struct buffer *out =
+            call_begin(apply, change->database, word_of(change, 0), (uint32_t)change->count);
+        for (size_t i = 1; i < change->count; i++) {
+            cli_request_arg(out, word_of(change, i));
+        }
+    }
+    record->state = STANDBY_CONSISTENT;
+    record->offset = 0;
+    record->time_ms = commit->time_ms > 0 ? (uint64_t)commit->time_ms : record->time_ms;
+    if (!position_read(slice_from(commit->position), &record->position)) {
+        return cli_fail(apply->target.error, "the source names no position");
+    }
+    return !is_full(apply) || cli_apply_send(apply);
+}

@@ -1,0 +1,47 @@
+/*
+ * cli_apply.h — the applier: it writes commands to a standby, exactly once and in order.
+ *
+ * Commands are gathered into a batch, which becomes one transaction together with the standby's
+ * record.  The standby takes a batch only from the applier that claimed it last, and only as the
+ * next in sequence, so a batch in doubt is simply sent again.  One batch is under way while the
+ * next is gathered.
+ *
+ * A function that returns false has said why in the error buffer, and the applier is then useless.
+ *
+ * Read next: command/standby/standby.h.
+ */
+#pragma once
+
+#include "cli/standby/cli_peer.h"
+#include "command/standby/standby.h"
+
+#include <minidb/minidb.h>
+
+struct cli_apply {
+    struct cli_peer target;
+    struct standby_record record; /* as it will be after the batch */
+    struct buffer calls;          /* the batch, as arguments of EXEC */
+    struct buffer pairs;          /* of the SETs that follow those calls, which become one MSET */
+    uint32_t calls_words, pairs_words;
+    uint32_t database; /* at the end of the batch */
+    bool is_under_way;
+};
+
+void cli_apply_init(struct cli_apply *apply, struct cli_conn *target, struct buffer *error);
+void cli_apply_deinit(struct cli_apply *apply);
+
+/* Reads apply->record from the target. */
+MUST_USE bool cli_apply_status(struct cli_apply *apply);
+/* After that: makes the target a standby unless it is one, and fences out its earlier applier. */
+MUST_USE bool cli_apply_claim(struct cli_apply *apply, bool is_move);
+MUST_USE bool cli_apply_promote(struct cli_apply *apply, bool is_forced);
+
+/* Adds a command of a base.  The batch may end after any of these. */
+MUST_USE bool cli_apply_command(struct cli_apply *apply, uint32_t database,
+                                const struct slice *words, uint32_t count);
+/* Adds the commit or heartbeat that follows the position.  It stays in one batch if it can. */
+MUST_USE bool cli_apply_commit(struct cli_apply *apply, const struct minidb_commit *commit);
+/* Waits for the batch that is under way, and sends this one, even if only the record is new. */
+MUST_USE bool cli_apply_send(struct cli_apply *apply);
+/* Waits for the batch that is under way. */
+MUST_USE bool cli_apply_wait(struct cli_apply *apply);

@@ -1,0 +1,272 @@
+/*
+ * cli_base.c — see cli_base.h.
+ */
+#include "cli/standby/cli_base.h"
+
+#include "base/hash.h"
+#include "base/text.h"
+#include "cli/migrate/cli_redis.h"
+#include "rdb/rdb_payload.h"
+
+#include <inttypes.h>
+
+enum { TRIES = 10, PAUSE_MS = 500, ITEMS_BYTES = 64 << 10, ITEMS_WORDS = 512 };
+
+struct base {
+    struct import *import;
+    struct cli_peer *source;
+    struct cli_apply *apply;
+    uint64_t ticket;
+    uint32_t partitions;
+    struct buffer file, scratch;
+    /* The value that is being written, and those of its items that wait for a command. */
+    const struct rdb_record *record;
+    enum kv_type type;
+    struct buffer items; /* as keys_add writes them */
+    uint32_t items_words;
+};
+
+static bool is_good(const struct base *base)
+{
+    return base->import->error.size == 0;
+}
+
+/* ── values ──────────────────────────────────────────────────────────────────────────────────── */
+
+static bool put(void *context, const struct slice *words, uint32_t count)
+{
+    struct base *base = context;
+    uint32_t database = base->record != NULL ? base->record->database : 0;
+    return is_good(base) && cli_apply_command(base->apply, database, words, count);
+}
+
+static void items_put(struct base *base)
+{
+    static const char *const commands[] = {
+        [KV_LIST] = "RPUSH", [KV_SET] = "SADD", [KV_ZSET] = "ZADD", [KV_HASH] = "HSET"
+    };
+    struct slice words[2 + ITEMS_WORDS] = { slice_from(commands[base->type]), base->record->key };
+    struct slice rest = buffer_slice(&base->items);
+    for (uint32_t i = 0; i < base->items_words; i++) {
+        words[2 + i] = keys_next(&rest);
+    }
+    if (base->items_words > 0) {
+        (void)put(base, words, 2 + base->items_words);
+    }
+    base->items.size = 0;
+    base->items_words = 0;
+}
+
+static void item_put(void *context, const struct item *item)
+{
+    struct base *base = context;
+    char score[TEXT_DOUBLE_BYTES_MAX];
+    char time[TEXT_I64_BYTES_MAX];
+    if (base->type == KV_HASH && item->expire_ms != 0) {
+        struct slice at = slice_make(time, text_from_u64(item->expire_ms, time));
+        struct slice words[] = { slice_from("HSETEX"), base->record->key,
+                                 slice_from("PXAT"),   at,
+                                 slice_from("FIELDS"), slice_from("1"),
+                                 item->member,         item->value };
+        (void)put(base, words, ARRAY_COUNT(words));
+        return;
+    }
+    if (base->type == KV_ZSET) {
+        keys_add(&base->items, slice_make(score, text_from_double(item->score, score)));
+    }
+    keys_add(&base->items, item->member);
+    if (base->type == KV_HASH) {
+        keys_add(&base->items, item->value);
+    }
+    base->items_words += base->type == KV_ZSET || base->type == KV_HASH ? 2 : 1;
+    if (base->items_words == ITEMS_WORDS || base->items.size >= ITEMS_BYTES) {
+        items_put(base);
+    }
+}
+
+static enum rdb_result value_put(struct base *base, const struct rdb_record *record)
+{
+    struct rdb_reader reader = { .rest = record->value, .bytes_left = UINT64_MAX };
+    struct rdb_form form;
+    enum rdb_result result = load_form(record, &form);
+    if (result != RDB_OK) {
+        return result;
+    }
+    if (form.type == KV_STRING) {
+        struct slice words[3] = { slice_from("SET"), record->key };
+        result = rdb_take_text(&reader, &base->scratch, &words[2]);
+        (void)(result == RDB_OK && put(base, words, ARRAY_COUNT(words)));
+    } else if (!load_is_large(record)) {
+        base->scratch.size = 0;
+        buffer_append_byte(&base->scratch, (char)record->form);
+        buffer_append_slice(&base->scratch, record->value);
+        rdb_payload_end(&base->scratch, 0);
+        struct slice words[] = { slice_from("RESTORE"), record->key, slice_from("0"),
+                                 buffer_slice(&base->scratch) };
+        (void)put(base, words, ARRAY_COUNT(words));
+    } else if (form.type == KV_STREAM) {
+        result = load_stream_commands(record->key, record->value, form, put, base);
+    } else {
+        base->type = form.type;
+        result = rdb_visit_items(&reader, form, item_put, base);
+        items_put(base);
+    }
+    return result;
+}
+
+static bool record_put(struct base *base, const struct rdb_record *record)
+{
+    base->record = record;
+    if (value_put(base, record) != RDB_OK) {
+        char key[LOAD_SAMPLE_BYTES * 4];
+        load_show_key(record->key, key);
+        (void)cli_fail(&base->import->error, "the value of %s cannot be read", key);
+    } else if (record->expire_ms != 0) {
+        char time[TEXT_I64_BYTES_MAX];
+        struct slice words[] = { slice_from("PEXPIREAT"), record->key,
+                                 slice_make(time, text_from_u64(record->expire_ms, time)) };
+        (void)put(base, words, ARRAY_COUNT(words));
+    }
+    base->record = NULL;
+    base->import->load.written++;
+    return is_good(base);
+}
+
+static bool code_put(struct base *base, const char *command, struct slice texts)
+{
+    struct slice words[3] = { slice_from(command), slice_from("LOAD") };
+    while (rdb_texts_next(&texts, &words[2]) && put(base, words, ARRAY_COUNT(words))) {
+    }
+    return is_good(base);
+}
+
+/* ── partitions ──────────────────────────────────────────────────────────────────────────────── */
+
+/* A number that, as a key, lies in the partition. */
+static uint64_t key_in(uint32_t partition, uint32_t partitions)
+{
+    for (uint64_t number = 0;; number++) {
+        char text[TEXT_I64_BYTES_MAX];
+        uint32_t slot = hash_slot(slice_make(text, text_from_u64(number, text)));
+        if (slot * partitions / HASH_SLOTS == partition) {
+            return number;
+        }
+    }
+}
+
+/* Here and below, false without an error means that the base has to begin anew. */
+static bool is_answer(struct base *base, const struct cli_reply *reply)
+{
+    if (follow_is_interrupted()) {
+        return cli_fail(&base->import->error, "interrupted before the standby had all keys");
+    }
+    bool is_lost = reply != NULL && reply->nodes[0].kind == CLI_ERROR &&
+                   load_error_is(cli_text(reply, 0), "NOREADOUT ");
+    return !is_lost && cli_peer_check(base->source, reply);
+}
+
+static bool partition_read(struct base *base, uint32_t partition)
+{
+    uint64_t key = key_in(partition, base->partitions);
+    base->file.size = 0;
+    rdb_put_head(&base->file, &rdb_own_dialect);
+    for (uint64_t piece = 0, ticket = base->ticket; ticket != 0; piece++) {
+        const struct cli_reply *reply = cli_peer_ask(
+            base->source, "READOUT %" PRIu64 " %" PRIu64 " %" PRIu64, key, ticket, piece);
+        if (!is_answer(base, reply)) {
+            return false;
+        }
+        buffer_append_slice(&base->file, cli_field_text(reply, "data"));
+        ticket = cli_field_number(reply, "ticket");
+    }
+    rdb_put_end(&base->file, 0);
+    return true;
+}
+
+static bool partition_put(struct base *base)
+{
+    struct rdb_file file = { 0 };
+    struct rdb_record record;
+    enum rdb_file_result result = RDB_FILE_DAMAGED;
+    if (rdb_file_begin(&file, buffer_slice(&base->file))) {
+        do {
+            result = rdb_file_next(&file, &record);
+        } while (result == RDB_FILE_RECORD && record_put(base, &record));
+    }
+    if (result == RDB_FILE_DAMAGED) {
+        (void)cli_fail(&base->import->error, "the source's keys cannot be read: %s", file.wrong);
+    }
+    bool is_put = code_put(base, "FUNCTION", buffer_slice(&file.libraries)) &&
+                  code_put(base, "SCRIPT", buffer_slice(&file.scripts));
+    rdb_file_free(&file);
+    return is_put;
+}
+
+/* The standby keeps what it has until the source has granted a readout. */
+static bool readout_start(struct base *base)
+{
+    struct standby_record *record = &base->apply->record;
+    const struct cli_reply *reply = cli_peer_ask(base->source, "READOUT 0 ALL");
+    if (!is_answer(base, reply) ||
+        !position_read(cli_field_text(reply, "position"), &record->position)) {
+        return false;
+    }
+    uint64_t partitions = cli_field_number(reply, "count");
+    base->ticket = cli_field_number(reply, "ticket");
+    if (base->ticket == 0 || partitions == 0 || partitions > PARTITIONS_MAX) {
+        return cli_fail(&base->import->error, "the source does not name its partitions");
+    }
+    base->partitions = (uint32_t)partitions;
+    base->import->load.written = 0;
+    record->state = STANDBY_LOADING;
+    record->offset = 0;
+    record->time_ms = cli_wall_ms();
+    const struct slice keys = slice_from("FLUSHALL");
+    const struct slice libraries[] = { slice_from("FUNCTION"), slice_from("FLUSH") };
+    return put(base, &keys, 1) && put(base, libraries, 2) && cli_apply_send(base->apply);
+}
+
+static void feed_drain(struct minidb_feed *feed)
+{
+    const struct minidb_commit *commit = NULL;
+    while (minidb_feed_next(feed, 0, &commit) == MINIDB_FEED_COMMIT) {
+    }
+}
+
+static bool copy_once(struct base *base, struct minidb_feed *feed)
+{
+    struct import *import = base->import;
+    bool goes_on = readout_start(base);
+    for (uint32_t i = 0; goes_on && i < base->partitions; i++) {
+        goes_on = partition_read(base, i) && partition_put(base);
+        feed_drain(feed);
+        cli_progress_show(&import->progress, (double)i / base->partitions, import->load.written);
+    }
+    return goes_on;
+}
+
+bool cli_base_copy(struct import *import, struct cli_peer *source, struct minidb_feed *feed,
+                   struct cli_apply *apply)
+{
+    struct base base = { .import = import, .source = source, .apply = apply };
+    bool is_whole = false;
+    cli_progress_begin(&import->progress, import->what, 0);
+    for (uint32_t i = 0; i < TRIES && !is_whole && is_good(&base); i++) {
+        cli_sleep_ms(i * PAUSE_MS);
+        is_whole = copy_once(&base, feed);
+    }
+    buffer_free(&base.file);
+    buffer_free(&base.scratch);
+    buffer_free(&base.items);
+    if (!is_whole) {
+        return cli_fail(&import->error,
+                        "leaders or too many keys of the source changed during each of %d copies",
+                        TRIES);
+    }
+    apply->record.state = STANDBY_CONSISTENT;
+    if (!cli_apply_send(apply) || !cli_apply_wait(apply)) {
+        return false;
+    }
+    import_say_written(import, 0);
+    return true;
+}

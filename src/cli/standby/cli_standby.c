@@ -1,0 +1,273 @@
+/*
+ * cli_standby.c — see cli_standby.h.
+ */
+#include "cli/standby/cli_standby.h"
+
+#include "cli/changes/cli_changes.h"
+#include "cli/migrate/cli_redis.h"
+#include "cli/standby/cli_base.h"
+
+#include <inttypes.h>
+#include <signal.h>
+
+enum { WAIT_MS = 100, SILENCE_MS = 5000 };
+
+struct follower {
+    struct import *import;
+    struct cli_peer source;
+    struct cli_apply apply;
+    struct minidb_feed *feed; /* owned */
+    bool is_too_old;          /* the source does not have the changes after the position */
+    bool has_caught_up, is_silent;
+    uint64_t heard_ms; /* when the stream last moved */
+    uint64_t changes;
+};
+
+/* ── the source's stream ─────────────────────────────────────────────────────────────────────── */
+
+/* NULL: nothing came in time, or import->error. */
+static const struct minidb_commit *commit_next(struct follower *follower, struct minidb_feed *feed,
+                                               int timeout_ms)
+{
+    struct import *import = follower->import;
+    const struct minidb_commit *commit = NULL;
+    enum minidb_feed_event event = minidb_feed_next(feed, timeout_ms, &commit);
+    follower->is_too_old = event == MINIDB_FEED_TOO_OLD;
+    if (follower->is_too_old) {
+        (void)cli_fail(&import->error,
+                       "%s: the standby's position is too old, or of another cluster (TOOOLD); the "
+                       "standby keeps its keys, and --replace copies all anew",
+                       import->from);
+    } else if (event == MINIDB_FEED_FAILED) {
+        (void)cli_fail(&import->error, "%s: %s", import->from, minidb_feed_error(feed));
+    }
+    return commit;
+}
+
+/* Replaces follower->feed once the source has accepted the new one.  from: NULL is now, and
+ * *out_first then says where that is; it may be NULL. */
+static bool feed_start(struct follower *follower, const struct position *from,
+                       struct position *out_first)
+{
+    struct buffer *error = &follower->import->error;
+    char text[MINIDB_POSITION_SIZE] = "";
+    if (cli_peer_ask(&follower->source, "PING") == NULL) { /* finds a node that is up */
+        return false;
+    }
+    struct minidb_feed *feed = cli_changes_open(
+        &follower->source.conn, from != NULL ? position_write(*from, text).data : NULL, NULL);
+    const struct minidb_commit *first = NULL;
+    uint64_t end_ms = client_now_ms() + CLI_PATIENCE_MS;
+    while (feed != NULL && first == NULL && error->size == 0 && client_now_ms() < end_ms) {
+        first = commit_next(follower, feed, WAIT_MS);
+    }
+    minidb_feed_close(follower->feed);
+    follower->feed = feed;
+    follower->heard_ms = client_now_ms();
+    if (first == NULL ||
+        (out_first != NULL && !position_read(slice_from(first->position), out_first))) {
+        const char *why = feed != NULL ? minidb_feed_error(feed) : NULL;
+        return cli_fail(error, "%s: %s", follower->import->from,
+                        why != NULL ? why : "its changes do not come");
+    }
+    return true;
+}
+
+static void silence_report(struct follower *follower)
+{
+    bool is_silent = client_now_ms() - follower->heard_ms > SILENCE_MS;
+    const char *why = minidb_feed_error(follower->feed);
+    if (is_silent && !follower->is_silent) {
+        printf("waits for the source: %s\n", why != NULL ? why : "its stream has stalled");
+    } else if (!is_silent && follower->is_silent) {
+        printf("follows again\n");
+    }
+    follower->is_silent = is_silent;
+    (void)fflush(stdout);
+}
+
+/* Applies what has arrived.  More arrives while the standby commits, so batches grow with the load.
+ */
+static bool step(struct follower *follower)
+{
+    struct cli_apply *apply = &follower->apply;
+    uint64_t end_ms = client_now_ms() + SILENCE_MS / 10;
+    bool is_current = false;
+    const struct minidb_commit *commit = commit_next(follower, follower->feed, WAIT_MS);
+    bool has_news = commit != NULL;
+    while (commit != NULL) {
+        uint64_t now_ms = client_now_ms();
+        follower->changes += commit->count;
+        follower->heard_ms = commit->time_ms > 0 ? now_ms : follower->heard_ms;
+        is_current |= commit->count == 0 && commit->time_ms > 0;
+        if (!cli_apply_commit(apply, commit)) {
+            return false;
+        }
+        commit = now_ms < end_ms ? commit_next(follower, follower->feed, 0) : NULL;
+    }
+    silence_report(follower);
+    if (has_news && !(cli_apply_send(apply) && cli_apply_wait(apply))) {
+        follower->is_too_old = false; /* a new base would not help */
+        return false;
+    }
+    if (is_current && !follower->has_caught_up) {
+        follower->has_caught_up = true;
+        printf("follows: all is here; %s\n",
+               apply->record.is_move ? "stop the clients of the old server, then press Ctrl-C"
+                                     : "the cluster is a standby until STANDBY PROMOTE");
+        (void)fflush(stdout);
+    }
+    return follower->import->error.size == 0;
+}
+
+/* ── the beginning ───────────────────────────────────────────────────────────────────────────── */
+
+static bool target_is_empty(struct follower *follower)
+{
+    struct import *import = follower->import;
+    struct cli_peer *target = &follower->apply.target;
+    const struct slice size = slice_from("DBSIZE");
+    const struct cli_reply *reply = cli_peer_ask(target, "FUNCTION LIST");
+    bool is_empty = cli_peer_check(target, reply) && reply->nodes[0].count == 0;
+    for (uint32_t i = 0; is_empty && i < DATABASES; i++) {
+        reply = load_ask(&import->load, i, &size, 1);
+        is_empty = cli_peer_check(target, reply) && reply->nodes[0].integer == 0;
+    }
+    return is_empty || cli_fail(&import->error, "the cluster has keys or functions, and a standby "
+                                                "begins empty (FLUSHALL, FUNCTION FLUSH)");
+}
+
+/* Changes nothing on either side. */
+static bool is_possible(struct follower *follower)
+{
+    struct import *import = follower->import;
+    if (!cli_apply_status(&follower->apply)) {
+        return false;
+    }
+    if (import->options->databases != UINT32_MAX || import->options->skips_functions) {
+        return cli_fail(&import->error, "a standby takes all databases and functions");
+    }
+    return (follower->apply.record.state != STANDBY_NONE || target_is_empty(follower)) &&
+           feed_start(follower, NULL, NULL);
+}
+
+/* Clears the error if the user has allowed a new base. */
+static bool may_begin_anew(struct follower *follower)
+{
+    if (!follower->is_too_old || follower->import->options->existing != CLI_EXISTING_REPLACE) {
+        return false;
+    }
+    follower->is_too_old = false;
+    follower->import->error.size = 0;
+    return true;
+}
+
+/* An applier that cannot follow its source does not fence out one that can. */
+static bool claim(struct follower *follower)
+{
+    struct cli_apply *apply = &follower->apply;
+    bool is_new = apply->record.state == STANDBY_NONE;
+    if (apply->record.state > STANDBY_LOADING &&
+        !feed_start(follower, &apply->record.position, NULL) && !may_begin_anew(follower)) {
+        return false;
+    }
+    if (!cli_apply_claim(apply, !follower->import->options->is_standby)) {
+        return false;
+    }
+    const struct cli_reply *reply = cli_peer_ask(&follower->source, "STANDBY STATUS");
+    if (reply != NULL && cli_field_number(reply, "applier") == apply->record.applier) {
+        return (!is_new || cli_apply_promote(apply, /* is_forced= */ true)) &&
+               cli_fail(&follower->import->error, "a cluster cannot follow itself");
+    }
+    return reply != NULL;
+}
+
+/* ── following, and its end ──────────────────────────────────────────────────────────────────── */
+
+/* True: a signal has come. */
+static bool follow(struct follower *follower, bool needs_base)
+{
+    struct cli_apply *apply = &follower->apply;
+    char text[MINIDB_POSITION_SIZE] = "";
+    follower->has_caught_up = false;
+    if (needs_base &&
+        !(feed_start(follower, NULL, NULL) &&
+          cli_base_copy(follower->import, &follower->source, follower->feed, apply))) {
+        return false;
+    }
+    bool is_good = feed_start(follower, &apply->record.position, NULL);
+    if (is_good) {
+        printf("goes on from %s\n", position_write(apply->record.position, text).data);
+    }
+    while (is_good && !follow_is_interrupted()) {
+        is_good = step(follower);
+    }
+    return is_good;
+}
+
+/* Applies all that the source has committed by now, and promotes the cluster. */
+static bool move_finish(struct follower *follower)
+{
+    struct cli_apply *apply = &follower->apply;
+    struct position end = { 0 };
+    bool is_good =
+        feed_start(follower, NULL, &end) && feed_start(follower, &apply->record.position, NULL);
+    follower->has_caught_up = true;
+    while (is_good && apply->record.position.stamp < end.stamp) {
+        is_good = step(follower) &&
+                  (client_now_ms() - follower->heard_ms < CLI_PATIENCE_MS ||
+                   cli_fail(&follower->import->error, "the source's last changes do not come"));
+    }
+    return is_good && cli_apply_promote(apply, /* is_forced= */ false);
+}
+
+static enum cli_standby_end run(struct follower *follower)
+{
+    struct buffer *error = &follower->import->error;
+    const struct standby_record *record = &follower->apply.record;
+    if (!is_possible(follower)) {
+        if (follower->import->options->is_standby || record->state != STANDBY_NONE) {
+            return CLI_STANDBY_FAILED;
+        }
+        printf("follows key by key, and not as a standby: %.*s\n", (int)error->size, error->data);
+        error->size = 0;
+        return CLI_STANDBY_UNFIT;
+    }
+    follow_catch_interrupts();
+    bool is_good = claim(follower) && follow(follower, record->state == STANDBY_LOADING);
+    while (!is_good && may_begin_anew(follower)) {
+        printf("begins anew: the standby's position is too old, or of another cluster\n");
+        is_good = follow(follower, /* needs_base= */ true);
+    }
+    if (is_good && record->is_move) {
+        is_good = follow_has_signal(SIGINT)
+                      ? move_finish(follower)
+                      : cli_fail(error, "interrupted; the cluster stays a standby until the same "
+                                        "command ends with Ctrl-C, or until STANDBY PROMOTE");
+    }
+    if (!is_good) {
+        return CLI_STANDBY_FAILED;
+    }
+    printf("followed: %" PRIu64 " changes%s\n", follower->changes,
+           record->is_move ? "" : "; the cluster stays a standby");
+    return record->is_move ? CLI_STANDBY_MOVED : CLI_STANDBY_STOPPED;
+}
+
+enum cli_standby_end cli_standby_run(struct import *import, struct source *source)
+{
+    if (source_field(source, "minidb_version").size == 0) {
+        if (!import->options->is_standby) {
+            return CLI_STANDBY_UNFIT;
+        }
+        (void)source_fail(source, slice_from("the source of a standby has to be minidb"));
+        return CLI_STANDBY_FAILED;
+    }
+    struct follower follower = { .import = import };
+    cli_peer_init(&follower.source, &source->conn, &import->error);
+    cli_apply_init(&follower.apply, &import->cli->conn, &import->error);
+    enum cli_standby_end end = run(&follower);
+    minidb_feed_close(follower.feed);
+    cli_apply_deinit(&follower.apply);
+    cli_peer_deinit(&follower.source);
+    return end;
+}
