@@ -7,6 +7,7 @@
  * SREM, and whatever removes the last item as DEL.
  *
  * Each command names one key at most.  So RENAME, COPY, MOVE and SWAPDB write their values anew.
+ * So does a change of a stream that Redis has no command for, such as XNACK of a deleted entry.
  *
  * No command of Redis 7.0 carries these over:
  *
@@ -14,6 +15,7 @@
  *   - when a stream's consumer was last seen or active, and a stream's idempotent ids (XCFGSET);
  *   - a time of delivery that is ahead of the copy's clock: the copy takes its own time;
  *   - a max-deleted-entry-id of 0-0 after trimming with ACKED has left a hole: it becomes 0-1;
+ *   - a group's entries-read above the stream's entries-added, which newer servers cap;
  *   - entries that XNACK has released: in Redis they belong to the consumer STREAM_NOBODY.
  *
  * Scripts are left out, as Redis leaves them out.
