@@ -3,7 +3,77 @@
  */
 #include "storage/btree/tree_diff.h"
 
-#include "storage/btree/tree_leaf.h"
+#include "storage/btree/tree_leaf_bytes.h"
+
+/* ── runs of equal items ─────────────────────────────────────────────────────────────────────── */
+
+/* Where a walk stands in its leaf. */
+struct spot {
+    const struct tree_leaf *leaf;
+    uint32_t at, offset;
+};
+
+static struct spot spot_of(const struct tree_walk *walk)
+{
+    uint32_t last = walk->depth - 1;
+    return (struct spot){ tree_leaf_of(walk->nodes[last]), walk->at[last], walk->offset };
+}
+
+static bool column_is_equal(struct spot a, struct spot b, unsigned column, uint32_t count)
+{
+    size_t width = a.leaf->node.widths[column];
+    if (width != b.leaf->node.widths[column]) { /* of sizes: all orders have one width */
+        uint32_t i = 0;
+        while (i < count &&
+               leaf_size(a.leaf, column, a.at + i) == leaf_size(b.leaf, column, b.at + i)) {
+            i++;
+        }
+        return i == count;
+    }
+    if (width == 0) {
+        return leaf_common_size(a.leaf, column) == leaf_common_size(b.leaf, column);
+    }
+    return memcmp(a.leaf->columns + leaf_column(a.leaf, column) + a.at * width,
+                  b.leaf->columns + leaf_column(b.leaf, column) + b.at * width, count * width) == 0;
+}
+
+/* The size of the next `count` items if both leaves have the same ones; else 0. */
+static uint32_t equal_size(struct spot a, struct spot b, uint32_t count)
+{
+    for (unsigned column = 0; column < LEAF_COLUMNS; column++) {
+        if (!column_is_equal(a, b, column, count)) {
+            return 0;
+        }
+    }
+    uint32_t size = tree_leaf_offset(a.leaf, a.at + count) - a.offset;
+    const char *one = (const char *)a.leaf + leaf_data(a.leaf, a.offset + size);
+    const char *other = (const char *)b.leaf + leaf_data(b.leaf, b.offset + size);
+    return memcmp(one, other, size) == 0 ? size : 0;
+}
+
+/* A changed leaf has hundreds of items that are as they were: they are passed by bisection, without
+ * being read.  The last item of a leaf is left to tree_next, and with it every long one. */
+static void skip_equal(struct tree_walk *a, struct tree_walk *b)
+{
+    if (a->depth == 0 || b->depth == 0) {
+        return;
+    }
+    uint32_t left_a = spot_of(a).leaf->node.count - spot_of(a).at - 1;
+    uint32_t left_b = spot_of(b).leaf->node.count - spot_of(b).at - 1;
+    uint32_t most = left_a < left_b ? left_a : left_b;
+    for (uint32_t count = most; most > 0; count = (most + 1) / 2) {
+        uint32_t size = equal_size(spot_of(a), spot_of(b), count);
+        most = size > 0 ? most - count : count - 1;
+        if (size > 0) {
+            a->at[a->depth - 1] += count;
+            b->at[b->depth - 1] += count;
+            a->offset += size;
+            b->offset += size;
+        }
+    }
+}
+
+/* ── item by item ────────────────────────────────────────────────────────────────────────────── */
 
 static void side_begin(struct tree_diff_side *side, const struct tree *tree, uint64_t rank)
 {
@@ -57,6 +127,9 @@ bool tree_diff_next(struct tree_diff *diff, struct tree_difference *out)
         if (order != 0 || !tree_text_is_same(a->item.value, b->item.value)) {
             *out = (struct tree_difference){ a->item, b->item, order <= 0, order >= 0 };
             return true;
+        }
+        if (a->walk.offset > 0 || b->walk.offset > 0) { /* else the next leaves may be shared */
+            skip_equal(&a->walk, &b->walk);
         }
     }
 }
