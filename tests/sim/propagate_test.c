@@ -534,6 +534,29 @@ TEST(a_small_change_is_a_small_command)
     }
 }
 
+TEST(streams_that_go_back_or_are_made_anew)
+{
+    static const char *const lines[] = {
+        "xadd x 9-0 f v; xreadgroup group g c streams x >; xdel x 9-0",
+        "xadd x 9-0 f v; xreadgroup group g c streams x >; xtrim x maxlen 0; xsetid x 0-0",
+        "xdel x 3-0; xsetid x 3-0 maxdeletedid 1-0; xsetid x 2-0",
+        "xtrim x maxlen 0; xsetid x 1-0; xadd x 2-0 f other",
+        "xack x g 2-0; xtrim x maxlen 0 acked",
+        "xgroup delconsumer x g c; xclaim x g c 0 2-0 force",
+        "xgroup destroy x g; xgroup create x g 0; xreadgroup group g c streams x >",
+        "del x; xadd x 1-0 e v; xadd x 2-0 e v; xadd x 3-0 e v; xgroup create x h 0",
+    };
+    for (size_t i = 0; i < 2 * ARRAY_COUNT(lines); i++) {
+        struct model *model = setup(i);
+        fill(model, 3, 3);
+        (void)commit_line(model, ENTRY_COMMAND,
+                          "xgroup create x g 0; xreadgroup group g c streams x >; expire x 9");
+        CHECK(*commit_line(model, i % 2 == 0 ? ENTRY_COMMAND : ENTRY_EFFECT, lines[i / 2]) != '\0');
+        (void)commit_line(model, ENTRY_COMMAND, "copy x y; xtrim x maxlen 0; xsetid x 0-0");
+        teardown(model);
+    }
+}
+
 TEST(commands_beyond_the_bound_are_lost)
 {
     struct model *model = setup(1);
