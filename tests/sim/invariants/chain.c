@@ -338,12 +338,13 @@ static void note_effects(struct check_chain *check, struct slice bytes,
         int kind = !wire.has_failed && change.size > 0 ? change.data[0] : 0;
         if (kind == PREPARE) {
             note_values(check, slice_make(plain, (size_t)(at - plain)), place, NULL);
-            note_values(check, change, place, id);
-            plain = change.data + change.size;
-        } else if (kind == COMMIT || kind == ABORT || kind == DECIDE) {
+            note_values(check, slice_make(at, (size_t)(end - at)), place, id); /* with its drafts */
+            return;
+        }
+        if (kind == COMMIT || kind == ABORT || kind == DECIDE) {
             note_finish(check, place, id, kind != ABORT);
         }
-        at = kind == PREPARE ? plain : at + 1;
+        at++;
     }
     note_values(check, slice_make(plain, (size_t)(end - plain)), place, NULL);
 }
