@@ -8,6 +8,7 @@
 #include "base/mutant.h"
 #include "command/calls.h"
 #include "command/command_table.h"
+#include "command/keys/readout.h"
 #include "command/prepared.h"
 #include "sharding/group_number.h"
 
@@ -204,11 +205,16 @@ static bool minds_any_lock(const struct shard *shard, bool is_write, struct effe
 bool locks_hold(const struct shard *shard, const struct access *access)
 {
     const struct keyspace *keyspace = &shard->keyspace;
-    if (access->command->id == COMMAND_ID_readout && access->argc > 3) {
+    bool is_readout = access->command->id == COMMAND_ID_readout;
+    if (is_readout && access->argc > 3) {
         return false; /* it goes on with what it has seen */
     }
+    uint32_t scope = access->scope;
+    if (is_readout && readout_is_of_all(access->argc, access->argv)) {
+        scope = group_number(0, keyspace->count); /* a merge may have left prepared writes */
+    }
     bool is_wide = uses_all_keys(access);
-    for (uint32_t p = group_first(access->scope); is_wide && group_owns(access->scope, p); p++) {
+    for (uint32_t p = group_first(scope); is_wide && group_owns(scope, p); p++) {
         if (is_held(shard, p, NULL, access->is_write)) {
             return true;
         }

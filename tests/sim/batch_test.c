@@ -113,6 +113,26 @@ TEST(a_pipeline_takes_two_entries_in_each_group)
     several_free(&scene.nodes);
 }
 
+/* As after a merge, the one group has a write that is prepared and not yet committed. */
+TEST(a_backup_of_one_group_waits_for_prepared_writes_in_any_partition)
+{
+    struct scene scene = scene_grouped(5);
+    (void)request(&scene, scene.witness, "CONFIG SET CLUSTER groups 1", 1000);
+    wait_ms(&scene.nodes, 10000);
+    for (uint32_t i = 0; i < scene.nodes.count; i++) {
+        if (consensus_leads_whole(scene.nodes.machines[i]->minidb->shard.consensus)) {
+            scene.part = scene.nodes.machines[i];
+        }
+    }
+    CHECK(consensus_leads_whole(scene.part->minidb->shard.consensus));
+    struct holder *prepared = lock_for_ever(&scene);
+    prepared->own.lock.hides = true;
+    CHECK_EQ(strlen(request(&scene, scene.witness, "READOUT %h ALL", 100)), 0);
+    holder_free(&scene.part->minidb->cluster.txns->participant, prepared);
+    CHECK(strstr(heard(scene.witness, 100), "ticket") != NULL);
+    several_free(&scene.nodes);
+}
+
 TEST(a_prepared_batch_outlives_a_split_a_merge_and_a_leader)
 {
     static const char *const changes[] = { "CONFIG SET CLUSTER groups 32",
