@@ -209,7 +209,11 @@ static void trace_summary(const struct iso *iso)
 static void consumer_check(struct iso *iso, struct consumer *consumer)
 {
     const struct consumer_report *report = consumer_report(consumer);
-    for (consumer_audit(consumer); consumer_is_auditing(consumer);) {
+    bool is_whole = true; /* killed nodes stay down, and their group has no majority */
+    for (uint32_t i = 0; i < iso->plan.nodes; i++) {
+        is_whole &= sim_node_is_up(iso->nodes[i].machine);
+    }
+    for (consumer_audit(consumer); is_whole && consumer_is_auditing(consumer);) {
         iso_run(iso, 50);
     }
     if (report->invariant != NULL) {
