@@ -43,7 +43,7 @@ struct load {
 
 struct application {
     const char *name;
-    /* Sends the user's next round, or nothing.  is_null: so was the last reply of the one before. */
+    /* Sends the next round, or nothing.  is_null: so was the last reply of the one before. */
     void (*send_round)(struct load *load, struct user *user, bool is_null);
     const char *script;
     bool has_workers; /* an operation ends when one of them has its job */
