@@ -313,6 +313,12 @@ enum {
     SYNCS_MAX = 4,             /* RDB files of the whole cluster that a node sends at a time */
     SYNC_HELD_BYTES = 8 << 20, /* of a group, which can be begun anew until they are sent */
 
+    /* Redis and Valkey as replicas. */
+    PSYNC_IDS_MAX = 128,          /* of which a node keeps checkpoints */
+    PSYNC_CHECKPOINTS_MAX = 64,   /* of each */
+    PSYNC_PINGS_MAX = 1 << 20,    /* in a row: stamps that jump by twelve days */
+    PSYNC_INPUT_BYTES_MAX = 1024, /* of a command that a replica sends */
+
     /* The stream of changes. */
     CURSORS_MAX = 16,          /* consumers at one node */
     CURSORS_BYTES = 128 << 20, /* for all of them, beside commits as large as the backlog */

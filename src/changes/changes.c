@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "changes/cursor.h"
+#include "changes/psync/psync.h"
 #include "config/config.h"
 #include "network/peer/peers.h"
 #include "partition/backlog.h"
@@ -24,6 +25,7 @@ struct changes *changes_new(struct shard *shard, const struct config *config, st
     struct changes *changes = mem_alloc(sizeof(*changes));
     *changes = (struct changes){ .shard = shard, .config = config, .log = log };
     list_init(&changes->cursors);
+    changes->psync = psync_new(changes);
     return changes;
 }
 
@@ -42,6 +44,7 @@ void changes_free(struct changes *changes)
 {
     if (changes != NULL) {
         ASSERT(changes->cursors_count == 0);
+        psync_free(changes->psync);
         backlog_drop(changes);
         mem_free(changes);
     }
@@ -161,6 +164,10 @@ bool changes_on_event(struct changes *changes, const struct peer_event *event)
 {
     if (event->kind == PEER_EVENT_UP) {
         changes->next_tell_ms = 0;
+    }
+    if (event->kind == PEER_EVENT_FRAME && event->frame_kind == PEER_FRAME_PSYNC_CHECKPOINT) {
+        psync_on_checkpoint(changes->psync, event->body);
+        return true;
     }
     if (LIKELY(event->kind != PEER_EVENT_FRAME || event->frame_kind < PEER_FRAME_CHANGES_WANTED ||
                event->frame_kind > PEER_FRAME_CHANGES_RECORDS)) {

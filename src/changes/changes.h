@@ -36,6 +36,7 @@ struct changes {
     struct shard *shard;
     const struct config *config;
     struct log *log;
+    struct psync *psync;   /* owned */
     uint64_t memory_bytes; /* the node's; set by the node */
     struct list cursors;
     uint32_t cursors_count;

@@ -64,6 +64,9 @@ static const struct config_word groups_words[] = { { "auto", GROUPS_AUTO },
                                                    { "2048", 2048 },
                                                    { "4096", 4096 },
                                                    { NULL, 0 } };
+static const struct config_word psync_dialect_words[] = {
+    { "auto", 0 }, { "redis-7.0", 70 }, { "redis-7.4", 74 }, { "redis-8.8", 88 }, { NULL, 0 }
+};
 static const struct config_word strong_reads_words[] = { { "lease", STRONG_READS_LEASE },
                                                          { "readindex", STRONG_READS_READINDEX },
                                                          { NULL, 0 } };

@@ -176,6 +176,8 @@ struct config {
     uint64_t maxmemory_clients; /* read it with config_share_bytes */
     uint64_t changes_backlog;
     uint32_t changes_backlog_ttl;
+    uint32_t psync_dialect; /* Redis's version, 74 for 7.4; 0: guessed */
+    uint32_t psync_timeout;
     uint64_t client_query_buffer_limit;
     uint32_t tls_auto_reload_interval;
     uint64_t proto_max_bulk_len;

@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "base/version.h"
 #include "changes/changes.h"
+#include "changes/psync/psync.h"
 #include "chaos/faults.h"
 #include "command/acl/acl.h"
 #include "command/push/push.h"
@@ -61,6 +62,7 @@ static void facts_of_changes(const struct node *node, struct host_facts *out)
 {
     const struct shard *shard = &node->shard;
     uint64_t since_ms = shard->backlog != NULL ? backlog_since_ms(shard->backlog) : UINT64_MAX;
+    out->psync_replicas = psync_replicas(node->dispatch.changes->psync, &out->psync_lag_ms);
     out->backlog.consumers = node->dispatch.changes->cursors_count;
     out->backlog.bytes = changes_bytes(node->dispatch.changes);
     out->backlog.limit_bytes = changes_backlog_limit(node->dispatch.changes);

@@ -9,7 +9,9 @@
  */
 #include "base/assert.h"
 #include "base/version.h"
+#include "changes/changes.h"
 #include "changes/feed.h"
+#include "changes/psync/psync.h"
 #include "control/census.h"
 #include "control/coordinator.h"
 #include "control/gossip.h"
@@ -278,6 +280,17 @@ static struct gap *host_feed_open(struct host *host, const struct position *from
     return feed_open(node_of(host)->dispatch.changes, from);
 }
 
+static struct gap *host_psync_open(struct host *host, struct conn *conn, const struct slice *id,
+                                   int64_t next)
+{
+    return psync_open(node_of(host)->dispatch.changes->psync, conn, id, next);
+}
+
+static void host_psync_describe(struct host *host, struct buffer *out)
+{
+    psync_describe(node_of(host)->dispatch.changes->psync, out);
+}
+
 static bool host_census_awaits(struct host *host, struct conn *conn)
 {
     return census_awaits(&node_of(host)->cluster, conn);
@@ -429,6 +442,8 @@ void host_cluster_init(struct host *host)
     host->member = host_member;
     host->partition = host_partition;
     host->feed_open = host_feed_open;
+    host->psync_open = host_psync_open;
+    host->psync_describe = host_psync_describe;
     host->census_awaits = host_census_awaits;
     host->census_count = host_census_count;
     host->report = host_report;

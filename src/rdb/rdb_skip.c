@@ -101,8 +101,7 @@ static bool skip_one(struct slice *rest, char what)
     }
 }
 
-/* Behind the bracket that closes the one before `at`. */
-static const char *shape_close(const char *at)
+const char *rdb_shape_close(const char *at)
 {
     for (uint32_t open = 1; open > 0; at++) {
         open += *at == '[';
@@ -126,7 +125,7 @@ bool rdb_skip(struct slice *rest, const char *shape)
             }
             shape += 1;
             if (count == 0) {
-                shape = shape_close(shape);
+                shape = rdb_shape_close(shape);
                 continue;
             }
             ASSERT(depth < SHAPE_DEPTH_MAX);

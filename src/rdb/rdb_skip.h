@@ -16,3 +16,5 @@
 
 /* False: it is malformed, or cut short. */
 MUST_USE bool rdb_skip(struct slice *rest, const char *shape);
+/* What follows the bracket that closes the one before `at`. */
+const char *rdb_shape_close(const char *at);

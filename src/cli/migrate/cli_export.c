@@ -19,7 +19,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { WRITE_BYTES = 1 << 20, FORM_PLAIN_MAX = 4 };
+enum { WRITE_BYTES = 1 << 20 };
 
 /* Keys that the server cannot hold as they are. */
 struct loss {
@@ -37,8 +37,6 @@ struct export
     uint64_t crc, keys;
     uint32_t database;
     struct loss streams, expiries, libraries;
-    uint64_t memory_bytes;
-    struct tree_heap heap;
     struct buffer error;
 };
 
@@ -62,8 +60,7 @@ static bool flush(struct export *export)
     return fwrite(export->out.data, 1, size, export->file) == size || file_failed(export);
 }
 
-static void record_put(struct export *export, const struct rdb_record *record, char form,
-                       struct slice value)
+static void record_put(struct export *export, const struct rdb_record *record)
 {
     if (record->database != export->database) {
         rdb_put_database(&export->out, record->database);
@@ -72,50 +69,27 @@ static void record_put(struct export *export, const struct rdb_record *record, c
     if (record->expire_ms != 0) {
         rdb_put_expiry(&export->out, record->expire_ms);
     }
-    buffer_append_byte(&export->out, form);
+    buffer_append_byte(&export->out, (char)record->form);
     rdb_put_string(&export->out, record->key);
-    buffer_append_slice(&export->out, value);
+    buffer_append_slice(&export->out, record->value);
     export->keys += 1;
-}
-
-/* A collection in a form that not every server reads. */
-static bool items_put(struct export *export, const struct rdb_record *record, struct rdb_form form)
-{
-    struct rdb_reader reader = { .rest = record->value, .bytes_left = UINT64_MAX };
-    struct items items;
-    items_init(&items, form.type, &export->heap);
-    bool is_read = rdb_take_items(&reader, form, &items) == RDB_OK;
-    items.now_ms = cli_wall_ms(); /* without their expiries, fields that are gone would be back */
-    if (is_read && (form.type == KV_STREAM || items_count(&items) > 0)) {
-        if (items_first_expiry(&items) != KV_NO_EXPIRY &&
-            export->dialect->fields == RDB_FIELDS_NONE) {
-            lose(&export->expiries, record->key);
-        }
-        export->value.size = 0;
-        rdb_put_items_for(&export->value, &items, export->dialect);
-        record_put(export, record, export->value.data[0],
-                   slice_make(export->value.data + 1, export->value.size - 1));
-    }
-    items_drop(&items);
-    while (tree_reclaim(&export->heap, UINT32_MAX)) {
-    }
-    return is_read;
 }
 
 static bool put_one(void *context, const struct rdb_record *record, uint64_t position)
 {
     struct export *export = context;
-    struct rdb_form form;
+    struct rdb_record converted = *record;
     (void)position;
     if (!cli_move_wants(export->databases, record->database)) {
         return true;
     }
-    bool is_read = load_unfit(record) == NULL && load_form(record, &form) == RDB_OK;
-    if (is_read && record->form <= FORM_PLAIN_MAX) {
-        record_put(export, record, (char)record->form, record->value);
-    } else if (is_read && form.type == KV_STREAM && export->dialect->streams == RDB_STREAM_NONE) {
-        lose(&export->streams, record->key);
-    } else if (!is_read || !items_put(export, record, form)) {
+    enum load_conversion result = load_convert(export->dialect, &converted, &export->value);
+    if (result == LOAD_FITS || result == LOAD_WITHOUT_EXPIRIES) {
+        record_put(export, &converted);
+    }
+    if (result == LOAD_WITHOUT_EXPIRIES || result == LOAD_NO_STREAMS) {
+        lose(result == LOAD_NO_STREAMS ? &export->streams : &export->expiries, record->key);
+    } else if (result == LOAD_UNREADABLE) {
         char key[LOAD_SAMPLE_BYTES * 4];
         load_show_key(record->key, key);
         return cli_fail(&export->error, "the value of %s is none that minidb writes", key);
@@ -228,7 +202,6 @@ int cli_export_run(struct cli *cli, const struct cli_move_options *options, cons
     struct export export = {
         .dialect = rdb_dialect_of(slice_from(options->server)),
         .databases = options->databases,
-        .heap.memory_bytes = &export.memory_bytes,
     };
     (void)signal(SIGXFSZ, SIG_IGN);
     (void)snprintf(parts, sizeof(parts), "%s.parts", path);

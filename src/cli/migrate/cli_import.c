@@ -193,6 +193,13 @@ bool import_say_left(const struct import *import)
         printf("not taken: %" PRIu64 " keys%s%s: %s\n", refusal->keys,
                refusal->key[0] != '\0' ? ", the first is " : "", refusal->key, refusal->why);
     }
+    if (load->lost_expiries.count > 0) {
+        char key[LOAD_SAMPLE_BYTES * 4];
+        load_show_key(slice_make(load->lost_expiries.key, load->lost_expiries.key_size), key);
+        printf("the target cannot hold %" PRIu64 " keys as they are, the first is %s: their fields "
+               "will not expire\n",
+               load->lost_expiries.count, key);
+    }
     bool has_all_code = cli_catalog_say(&import->catalog);
     const char *hint = options->skips_modules ? "" : "; --skip-module-data leaves it behind";
     if (import->modules > 0) {
@@ -202,7 +209,7 @@ bool import_say_left(const struct import *import)
         printf("not taken: what modules keep about %" PRIu64 " keys%s\n",
                import->keys_with_metadata, hint);
     }
-    return load->refusals_count == 0 && has_all_code &&
+    return load->refusals_count == 0 && load->lost_expiries.count == 0 && has_all_code &&
            (import->modules + import->keys_with_metadata == 0 || options->skips_modules);
 }
 

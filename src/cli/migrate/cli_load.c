@@ -89,6 +89,7 @@ void cli_load_free(struct cli_load *load)
     cli_conn_deinit(&load->large);
     buffer_free(&load->room);
     buffer_free(&load->payload);
+    buffer_free(&load->converted);
 }
 
 uint64_t cli_load_position(const struct cli_load *load)
@@ -536,7 +537,11 @@ bool cli_load_write(struct cli_load *load, const struct rdb_record *record, uint
 {
     struct slice text = { NULL, 0 };
     bool is_text = record->form == 0;
-    if (record->expire_ms != 0 && record->expire_ms <= cli_wall_ms()) {
+    struct rdb_record converted = *record;
+    enum load_conversion conversion = load_convert_for_target(load, &converted);
+    record = &converted;
+    if (conversion == LOAD_EXPIRED ||
+        (record->expire_ms != 0 && record->expire_ms <= cli_wall_ms())) {
         load->expired += 1;
         return !load->is_mirror || cli_load_delete(load, record);
     }
@@ -548,6 +553,9 @@ bool cli_load_write(struct cli_load *load, const struct rdb_record *record, uint
         cli_load_refuse(load, slice_from("a string of more than 512 MiB, or malformed"),
                         record->key);
         return true;
+    }
+    if (conversion == LOAD_WITHOUT_EXPIRIES) {
+        rdb_tally_add(&load->lost_expiries, record->key);
     }
     if (is_text ? text.size > VALUE_BYTES_MAX : load_is_large(record)) {
         return load_large(load, record);
@@ -611,6 +619,10 @@ bool cli_load_compare(struct cli_load *load, const struct rdb_record *record)
         .expire_ms = record->expire_ms,
         .position = UINT64_MAX,
     };
+    struct rdb_record converted = *record;
+    if (load_convert_for_target(load, &converted) == LOAD_WITHOUT_EXPIRIES) {
+        record = &converted;
+    }
     if (!check_of(load, record, &sent, &digest)) {
         return true;
     }

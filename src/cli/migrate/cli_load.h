@@ -14,6 +14,7 @@
 
 #include "cli/cli_nodes.h"
 #include "cli/migrate/cli_move.h"
+#include "rdb/rdb_convert.h"
 #include "rdb/rdb_file.h"
 #include "rdb/rdb_value.h"
 
@@ -52,7 +53,11 @@ struct cli_load {
     char example[LOAD_SAMPLE_BYTES * 4]; /* of the first that is not equal */
     struct load_refusal refusals[LOAD_REFUSALS_MAX];
     uint32_t refusals_count;
-    struct buffer *error; /* borrowed; empty: it goes on */
+    bool knows_dialect;
+    const struct rdb_dialect *dialect; /* of the target; NULL: it is a minidb, or does not say */
+    struct buffer converted;           /* scratch */
+    struct rdb_tally lost_expiries;    /* hashes whose fields cannot expire there */
+    struct buffer *error;              /* borrowed; empty: it goes on */
 };
 
 void cli_load_init(struct cli_load *load, struct cli_nodes *nodes, enum cli_existing existing,
@@ -102,6 +107,23 @@ MUST_USE enum rdb_result load_form(const struct rdb_record *record, struct rdb_f
 /* Whether the value is more than a RESTORE takes. */
 bool load_is_large(const struct rdb_record *record);
 MUST_USE bool load_large(struct cli_load *load, const struct rdb_record *record);
+
+/* ── cli_load_convert.c ──────────────────────────────────────────────────────────────────────── */
+
+enum load_conversion {
+    LOAD_FITS,
+    LOAD_WITHOUT_EXPIRIES, /* of its fields */
+    LOAD_EXPIRED,          /* all its fields have */
+    LOAD_NO_STREAMS,       /* in that dialect */
+    LOAD_UNREADABLE,
+};
+
+/* Gives the record a value that such a server reads, in `room`.  With the last three results the
+ * record stays as it is. */
+enum load_conversion load_convert(const struct rdb_dialect *dialect, struct rdb_record *record,
+                                  struct buffer *room);
+/* The same for the target, which is asked for its version when that first matters. */
+enum load_conversion load_convert_for_target(struct cli_load *load, struct rdb_record *record);
 
 /* ── cli_load_compare.c ──────────────────────────────────────────────────────────────────────── */
 

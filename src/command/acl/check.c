@@ -126,7 +126,8 @@ static bool reads_other_keys(const struct call *call)
 {
     const struct command *command = call->command;
     return command->id == COMMAND_ID_readout || command->id == COMMAND_ID_readcopy ||
-           command->id == COMMAND_ID_sync || command->id == COMMAND_ID_changes ||
+           command->id == COMMAND_ID_sync || command->id == COMMAND_ID_psync ||
+           command->id == COMMAND_ID_changes ||
            ((command->flags & COMMAND_MOVABLE_KEYS) != 0 &&
             sort_reach(command, call->argc, call->argv) != SORT_NAMED_KEYS);
 }
@@ -171,7 +172,7 @@ static bool runs_in_allowed_database(const struct acl_table *table,
 {
     uint32_t id = call->command->id;
     if (id == COMMAND_ID_flushall || id == COMMAND_ID_readout || id == COMMAND_ID_readcopy ||
-        id == COMMAND_ID_sync || id == COMMAND_ID_changes ||
+        id == COMMAND_ID_sync || id == COMMAND_ID_psync || id == COMMAND_ID_changes ||
         command_container(call->command)->id == COMMAND_ID_debug) {
         return false; /* these reach all databases */
     }

@@ -18,7 +18,7 @@ static const char unknown_name[] = "Unknown command or category name in ACL";
 /* Commands and categories that minidb lacks.  A rule may name them, so that the files of Redis and
  * Valkey load.  A name that ends with a dot stands for all commands of a module. */
 static const char absent_names[] =
-    " bgrewriteaof pfdebug pfselftest psync restore-asking client|capa client|import-source"
+    " bgrewriteaof pfdebug pfselftest restore-asking client|capa client|import-source"
     " clusterscan cluster|cancelslotmigrations cluster|flushslot cluster|getslotmigrations"
     " cluster|migrateslots cluster|migration cluster|slot-stats cluster|syncslots commandlog"
     " hotkeys trimslots xidmprecord arcount ardel ardelrange arget argetrange argrep arinfo"

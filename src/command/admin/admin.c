@@ -133,7 +133,8 @@ enum reserve_claim admin_reserve_claim(const struct command *command)
     uint32_t id = command->id;
     if ((command->flags & (COMMAND_READ | COMMAND_WRITE | COMMAND_PUBSUB | COMMAND_TRANSACTION)) !=
             0 ||
-        id == COMMAND_ID_ping || id == COMMAND_ID_echo || id == COMMAND_ID_sync) {
+        id == COMMAND_ID_ping || id == COMMAND_ID_echo || id == COMMAND_ID_sync ||
+        id == COMMAND_ID_psync) {
         return RESERVE_NONE;
     }
     /* Applications send these two to find their master. */

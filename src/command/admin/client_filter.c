@@ -213,6 +213,9 @@ static bool holds(enum client_field field, const struct client_condition *condit
     case CLIENT_BY_ID:
         return has_id(condition, info->id);
     case CLIENT_BY_TYPE:
+        if (info->handshake.is_replica) {
+            return slice_equal_nocase(text, "replica") || slice_equal_nocase(text, "slave");
+        }
         return slice_equal_nocase(text,
                                   subscriber_has_channels(info->subscriber) ? "pubsub" : "normal");
     case CLIENT_BY_ADDR:

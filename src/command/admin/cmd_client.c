@@ -197,6 +197,7 @@ void admin_client_flags(struct buffer *out, const struct conn_info *info)
 {
     size_t flags_at = out->size;
     append_push_flags(out, info->subscriber);
+    buffer_append_text(out, info->handshake.is_replica ? "S" : "");
     buffer_append_text(out, info->is_blocked ? "b" : "");
     buffer_append_text(out, info->read_only ? "r" : "");
     buffer_append_text(out, transaction_is_open(info) ? "x" : "");

@@ -173,46 +173,6 @@ void waitaof_command(struct command_ctx *ctx)
     ctx->wait_until_ms = timeout_ms == 0 ? 0 : ctx->now_ms + timeout_ms;
 }
 
-static const char no_replicas[] = "ERR minidb takes no replicas; redis-cli --rdb (6.2 or later) "
-                                  "and minidb-cli backup get its keys";
-
-/* What `redis-cli --rdb` and `--functions-rdb` say before SYNC. */
-void replconf_command(struct command_ctx *ctx)
-{
-    if (ctx->argc % 2 == 0) {
-        reply_error(ctx->reply, "ERR syntax error");
-        return;
-    }
-    for (uint32_t i = 1; i < ctx->argc; i += 2) {
-        if (admin_word(ctx, i, "rdb-filter-only") && ctx->conn != NULL) {
-            if (!admin_word(ctx, i + 1, "functions")) {
-                reply_errorf(ctx->reply, "ERR Unrecognized rdb-filter-only option: %.*s",
-                             ADMIN_QUOTED(ctx->argv[i + 1]));
-                return;
-            }
-            if (command_lacks(ctx, FEATURE_KEPT_FUNCTIONS)) {
-                return;
-            }
-            conn_info(ctx->conn)->wants_no_keys = true;
-        } else if (!admin_word(ctx, i, "capa") && !admin_word(ctx, i, "rdb-only")) {
-            reply_error(ctx->reply, no_replicas);
-            return;
-        }
-        if (admin_word(ctx, i, "rdb-only") && ctx->conn != NULL) {
-            struct conn_info *info = conn_info(ctx->conn);
-            info->wants_rdb = admin_word(ctx, i + 1, "1") && info->protocol != PROTOCOL_JSON;
-        }
-    }
-    reply_ok(ctx->reply);
-}
-
-/* Behind REPLCONF rdb-only it does not come here (request/front/sync.c).  A replica would get
- * the file, and then believe that nothing changes any more. */
-void sync_command(struct command_ctx *ctx)
-{
-    reply_error(ctx->reply, no_replicas);
-}
-
 /* REPLICAOF NO ONE is what a master may be told; anything else is another system's replication. */
 void replicaof_command(struct command_ctx *ctx)
 {

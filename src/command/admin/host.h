@@ -150,6 +150,7 @@ struct host_facts {
     struct {
         uint64_t consumers, bytes, limit_bytes, kept_s;
     } backlog; /* of changes */
+    uint64_t psync_replicas, psync_lag_ms;
     bool metrics_name_keys;
     uint64_t forward_sent, forward_answered, forward_repeated, forward_expired, forward_waiting;
     /* Reads at QUORUM and ALL, by partition: asked, handed on to the leader, failed, and those for
@@ -338,6 +339,10 @@ struct host {
     bool (*census_awaits)(struct host *host, struct conn *conn);
     struct kv_database (*census_count)(struct host *host, uint32_t partition, uint32_t database);
     struct gap *(*feed_open)(struct host *host, const struct position *from); /* changes/feed.h */
+    /* See changes/psync/psync.h. */
+    struct gap *(*psync_open)(struct host *host, struct conn *conn, const struct slice *id,
+                              int64_t next);
+    void (*psync_describe)(struct host *host, struct buffer *out);
     /* Appends this node's report (stop_rule.h). */
     void (*report)(struct host *host, struct buffer *out);
     /* Hands leadership of a partition (or HOST_META, HOST_ALL) to a member; -1: to whoever is best

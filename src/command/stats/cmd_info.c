@@ -599,6 +599,10 @@ static void info_replication(struct info *info)
     line_number(info, "repl_backlog_size", 0);
     line_number(info, "repl_backlog_first_byte_offset", 0);
     line_number(info, "repl_backlog_histlen", 0);
+    line_number(info, "psync_replicas", info->facts.psync_replicas);
+    if (info->facts.psync_replicas > 0) {
+        info->ctx->host->psync_describe(info->ctx->host, &info->text);
+    }
 }
 
 static void info_cpu(struct info *info)

@@ -139,6 +139,8 @@ static const struct row rows[] = {
     FACT(backlog.consumers, "changes_consumers", "gauge", 1, "Streams of changes that it serves."),
     FACT(backlog.bytes, "changes_memory_bytes", "gauge", 1, "Memory of them and of the backlog."),
     FACT(backlog.kept_s, "changes_backlog_seconds", "gauge", 1, "How far the backlog goes back."),
+    FACT(psync_replicas, "psync_replicas", "gauge", 1, "Redis and Valkey replicas that it serves."),
+    FACT(psync_lag_ms, "psync_lag_seconds", "gauge", MS, "How far the slowest of them is behind."),
     FACT(txn.writes, "txn_writes_total", "counter", 1,
          "Writes of this node's clients that were transactions across groups."),
     FACT(txn.reads, "txn_reads_total", "counter", 1, "Likewise reads."),

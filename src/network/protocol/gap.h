@@ -28,6 +28,9 @@ struct gap {
     enum gap_result (*fill)(struct gap *gap, struct buffer *out);
     void (*release)(struct gap *gap); /* at any time; it is gone then */
     uint64_t bytes;                   /* of the value, about */
+    /* Gets what the client sends while the gap is being filled, which then is no request.  It must
+     * not close the connection.  May be NULL. */
+    void (*hear)(struct gap *gap, struct slice bytes);
     /* The rest is up to whoever has the gap. */
     enum protocol protocol; /* stays from the first slice on */
     bool is_after;          /* in a slot: it belongs to an answer that follows the slot's own */

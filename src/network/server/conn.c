@@ -221,12 +221,18 @@ void conn_end(struct conn *conn)
 
 /* ── holding back ────────────────────────────────────────────────────────────────────────────── */
 
+static bool has_listening_gap(const struct conn *conn)
+{
+    return conn->gaps != NULL && conn->gaps->hear != NULL;
+}
+
 void conn_steer(struct conn *conn)
 {
     struct server *server = conn->server;
     /* A client that only waits for its requests to be carried out cannot deadlock. */
     bool may_deadlock = conn->sends_first && conn_queued_weight(conn) >= conn->output_room / 2;
     bool is_read = !conn->is_blocked || (may_deadlock && !server->is_held) ||
+                   has_listening_gap(conn) ||
                    (conn->info.waiter != NULL && conn_input_bytes(conn) < COMMAND_BYTES_MAX) ||
                    (conn->info.stopped_ms != 0 && conn_input_bytes(conn) < server->owed_room);
     bool is_paused = conn->is_ended || conn->awaits_turn || !is_read;
@@ -407,6 +413,10 @@ bool conn_receive(struct conn *conn, struct slice data)
     conn->info.bytes_in += data.size;
     conn->info.active_ms = server->now_ms;
     if (UNLIKELY(conn->is_closing)) {
+        return false;
+    }
+    if (UNLIKELY(has_listening_gap(conn))) {
+        conn->gaps->hear(conn->gaps, data);
         return false;
     }
     if (UNLIKELY(conn->is_blocked || server->is_held || server->is_stopping)) {

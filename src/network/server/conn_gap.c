@@ -91,6 +91,9 @@ void conn_gap_fill(struct conn *conn)
     conn_list_remove(&conn->server->filling, CONN_LIST_FILLING, conn);
     conn->is_filling = false;
     conn->info.active_ms = conn->server->now_ms;
+    if (conn->gaps->hear != NULL) {
+        conn_steer(conn);
+    }
     enum gap_result result = conn->gaps->fill(conn->gaps, &conn->slice);
     if (conn->gaps->is_pushed) {
         uint64_t filled =

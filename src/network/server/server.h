@@ -268,6 +268,20 @@ enum conn_reply_mode { CONN_REPLY_ON, CONN_REPLY_OFF, CONN_REPLY_SKIP_NEXT, CONN
 /* forward_regroup.c */
 enum conn_parking { CONN_PARKS_NOTHING, CONN_PARKS, CONN_UNPARKS, CONN_HANDS_OVER };
 
+/* What an RDB file is to hold. */
+enum rdb_filter { RDB_FILTER_ALL, RDB_FILTER_FUNCTIONS, RDB_FILTER_NOTHING };
+
+/* What REPLCONF has said. */
+struct conn_handshake {
+    char version[12];
+    enum rdb_filter filter;
+    uint16_t port;
+    bool has_port, has_eof, has_rdb_channel;
+    bool has_lone_psync2; /* that capability came in a command by itself */
+    bool is_rdb_only;
+    bool is_replica; /* PSYNC or SYNC has followed */
+};
+
 struct conn_info {
     uint64_t id;
     enum protocol protocol; /* HELLO changes it: takes effect with the reply to HELLO itself */
@@ -280,8 +294,6 @@ struct conn_info {
     bool by_slots;        /* came by the slot port: wants to be told where a key's leader is */
     uint8_t port_kind;    /* enum port_kind */
     uint8_t parking;      /* enum conn_parking */
-    bool wants_rdb;       /* REPLCONF rdb-only: SYNC is for a file, and no replica */
-    bool wants_no_keys;   /* REPLCONF rdb-filter-only functions */
     uint8_t database;     /* SELECT */
     uint64_t subscribing; /* the tickets up to its last SUBSCRIBE, which others must know of */
     uint64_t writing;     /* the tickets up to its last write */
@@ -314,6 +326,7 @@ struct conn_info {
     bool has_channels;             /* it is in the class pubsub of client-output-buffer-limit */
     uint64_t stopped_ms;   /* since when its next request waits (request/front/order.h); or 0 */
     uint64_t census_round; /* that its INFO waits for (control/census.h); 0: none */
+    struct conn_handshake handshake;
     const char *stream_command; /* static: the name of one whose reply never ends; or NULL */
     struct conn_seen *seen;     /* owned; CONN_SEEN of them, or NULL: nothing yet */
 };

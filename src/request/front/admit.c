@@ -107,9 +107,7 @@ static ALWAYS_INLINE void run(struct dispatch *dispatch, struct request *request
         catalog_runs(dispatch, request)) {
         return;
     }
-    if (LIKELY(command->id != COMMAND_ID_sync) || !sync_takes(dispatch, request)) {
-        dispatch_run(dispatch, request);
-    }
+    dispatch_run(dispatch, request);
 }
 
 void front_run(struct dispatch *dispatch, struct request *request)

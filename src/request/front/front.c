@@ -4,7 +4,10 @@
 #include "request/front/front_internal.h"
 
 #include "base/mem.h"
+#include "changes/changes.h"
+#include "changes/psync/psync.h"
 #include "request/exec/block/block.h"
+#include "request/exec/script_code.h"
 #include "request/exec/txn/txn.h"
 
 void front_deinit(struct dispatch *dispatch)
@@ -19,7 +22,6 @@ void front_deinit(struct dispatch *dispatch)
     arena_free(&dispatch->front->names);
     mem_free(dispatch->front->reads);
     flush_free(dispatch);
-    sync_free(dispatch);
     catalog_free(dispatch);
     rates_deinit(&dispatch->front->rates);
     poison_deinit(&dispatch->poison);
@@ -32,6 +34,29 @@ void front_pause(struct dispatch *dispatch, uint64_t until_ms, bool writes_only)
     backpressure_hold(dispatch, HOLD_PAUSE, until_ms != 0 && !writes_only);
     if (until_ms == 0) {
         server_wake_all(dispatch->server);
+    }
+}
+
+static void ask_for_copy(void *context, struct conn *conn, uint32_t argc, struct slice *argv,
+                         struct answer_taker *taker)
+{
+    struct dispatch *dispatch = context;
+    const struct keyspace *keyspace = &dispatch->shard->keyspace;
+    struct request request = {
+        .conn = conn,
+        .argv = argv,
+        .argc = argc,
+        .command = command_resolve(argc, argv),
+        .place = { .partition = keyspace_partition(keyspace, argv[1]),
+                   .hash = keyspace_hash(keyspace, argv[1]),
+                   .is_known = true },
+        .has_asker = true,
+        .asker = { .kind = ASKER_TAKER, .taker = taker },
+    };
+    if (request.command->id == COMMAND_ID_readout) {
+        front_run(dispatch, &request);
+    } else {
+        catalog_ask(dispatch, &(struct words){ .argc = argc, .argv = argv }, taker);
     }
 }
 
@@ -48,7 +73,7 @@ void front_resume(struct dispatch *dispatch)
         txns_step(dispatch->txns);
     }
     queues_resume(dispatch);
-    sync_resume(dispatch);
+    psync_step(dispatch->changes->psync, ask_for_copy, dispatch);
 }
 
 uint64_t front_deadline_ms(const struct dispatch *dispatch)
@@ -61,7 +86,7 @@ uint64_t front_deadline_ms(const struct dispatch *dispatch)
         dispatch->pause_until_ms != 0 ? dispatch->pause_until_ms : UINT64_MAX,
         dispatch->txns != NULL ? txns_deadline_ms(dispatch->txns) : UINT64_MAX,
         waiting_deadline_ms(dispatch),
-        sync_deadline_ms(dispatch),
+        psync_deadline_ms(dispatch->changes->psync),
         block_deadline_ms(dispatch->block),
         queues_deadline_ms(dispatch),
         catalog_deadline_ms(dispatch),

@@ -33,7 +33,6 @@ struct front {
     struct lookup *lookups;       /* owned list: requests that catalog.c holds back */
     struct catalog_peers catalog; /* owned */
     struct script_uses script_uses;
-    struct sync *syncs; /* list: RDB files on their way to clients */
 };
 
 /* Frees what the front and the executors own. */

@@ -117,14 +117,6 @@ static inline bool pubsub_takes(struct dispatch *dispatch, struct request *reque
 /* A request that came by the slot port: false when it has been answered, as it may not run here. */
 MUST_USE bool slots_admit(struct dispatch *dispatch, struct request *request);
 
-/* ── sync.c ──────────────────────────────────────────────────────────────────────────────────── */
-
-/* False: its client wants to be a replica, and the command is to say that it cannot. */
-bool sync_takes(struct dispatch *dispatch, struct request *request);
-void sync_resume(struct dispatch *dispatch);
-uint64_t sync_deadline_ms(const struct dispatch *dispatch);
-void sync_free(struct dispatch *dispatch);
-
 /* ── version.c ───────────────────────────────────────────────────────────────────────────────── */
 
 static inline bool version_is_behind(const struct dispatch *dispatch)

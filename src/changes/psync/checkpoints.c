@@ -1,0 +1,121 @@
+/*
+ * checkpoints.c — see checkpoints.h.
+ */
+#include "changes/psync/checkpoints.h"
+
+#include "base/limits.h"
+#include "base/mem.h"
+
+#include <inttypes.h>
+
+enum { HISTORY_DIGITS = 16, POSITION_DIGITS = 32 };
+
+/* The end of an id, without and with the expiries of fields.  A build whose encoder or propagator
+ * writes other bytes needs other ends. */
+static const char *const formats[] = { "db000100", "db000101" };
+
+struct checkpoint_row {
+    struct replication_id id;
+    uint64_t used; /* checkpoints.additions at its last one */
+    uint32_t count;
+    struct checkpoint points[PSYNC_CHECKPOINTS_MAX]; /* by ascending stamp */
+};
+
+void replication_id_write(const struct replication_id *id, struct buffer *out)
+{
+    buffer_printf(out, "%016" PRIx64 "%016" PRIx64 "%s", id->start.history, id->start.stamp,
+                  formats[id->has_field_expiries]);
+}
+
+bool replication_id_read(struct slice text, struct replication_id *out)
+{
+    char position[POSITION_TEXT_BYTES];
+    if (text.size != REPLICATION_ID_BYTES) {
+        return false;
+    }
+    memcpy(position, text.data, HISTORY_DIGITS);
+    position[HISTORY_DIGITS] = '-';
+    memcpy(position + HISTORY_DIGITS + 1, text.data + HISTORY_DIGITS, HISTORY_DIGITS);
+    struct slice format = slice_make(text.data + POSITION_DIGITS, text.size - POSITION_DIGITS);
+    out->has_field_expiries = slice_equal(format, slice_from(formats[1]));
+    return slice_equal(format, slice_from(formats[out->has_field_expiries])) &&
+           position_read(slice_make(position, sizeof(position)), &out->start);
+}
+
+void checkpoints_deinit(struct checkpoints *checkpoints)
+{
+    mem_free(checkpoints->rows);
+}
+
+static struct checkpoint_row *row_find(const struct checkpoints *checkpoints,
+                                       const struct replication_id *id)
+{
+    for (uint32_t i = 0; checkpoints->rows != NULL && i < PSYNC_IDS_MAX; i++) {
+        struct checkpoint_row *row = &checkpoints->rows[i];
+        if (row->id.start.stamp == id->start.stamp && row->id.start.history == id->start.history &&
+            row->id.has_field_expiries == id->has_field_expiries) {
+            return row;
+        }
+    }
+    return NULL;
+}
+
+static struct checkpoint_row *row_begin(struct checkpoints *checkpoints,
+                                        const struct replication_id *id)
+{
+    if (checkpoints->rows == NULL) {
+        checkpoints->rows = mem_zalloc(PSYNC_IDS_MAX * sizeof(*checkpoints->rows));
+    }
+    struct checkpoint_row *oldest = checkpoints->rows;
+    for (uint32_t i = 1; i < PSYNC_IDS_MAX; i++) {
+        oldest = checkpoints->rows[i].used < oldest->used ? &checkpoints->rows[i] : oldest;
+    }
+    *oldest = (struct checkpoint_row){ .id = *id };
+    return oldest;
+}
+
+/* Drops the checkpoint that leaves the smallest hole for its age.  So there is one shortly before
+ * a recent offset, and still one for a replica that restarts from an older file. */
+static void row_thin(struct checkpoint_row *row)
+{
+    struct checkpoint *points = row->points;
+    uint32_t last = row->count - 1;
+    uint32_t dropped = 1;
+    double least = 1;
+    for (uint32_t i = 1; i < last; i++) {
+        double hole = (double)(points[i + 1].stamp - points[i - 1].stamp) /
+                      (double)(points[last].stamp - points[i - 1].stamp);
+        if (hole < least) {
+            least = hole;
+            dropped = i;
+        }
+    }
+    memmove(points + dropped, points + dropped + 1, (last - dropped) * sizeof(*points));
+    row->count--;
+}
+
+void checkpoints_add(struct checkpoints *checkpoints, const struct replication_id *id,
+                     struct checkpoint point)
+{
+    struct checkpoint_row *row = row_find(checkpoints, id);
+    row = row != NULL ? row : row_begin(checkpoints, id);
+    row->used = ++checkpoints->additions;
+    if (row->count > 0 && point.stamp <= row->points[row->count - 1].stamp) {
+        return;
+    }
+    row->points[row->count++] = point;
+    if (row->count == PSYNC_CHECKPOINTS_MAX) {
+        row_thin(row);
+    }
+}
+
+struct checkpoint checkpoints_find(const struct checkpoints *checkpoints,
+                                   const struct replication_id *id, uint64_t offset)
+{
+    const struct checkpoint_row *row = row_find(checkpoints, id);
+    struct checkpoint found = { .stamp = id->start.stamp };
+    for (uint32_t i = 0; row != NULL && i < row->count && row->points[i].offset <= offset; i++) {
+        found = row->points[i];
+    }
+    return found;
+}

@@ -1,0 +1,104 @@
+/*
+ * encoder.c — see encoder.h.
+ */
+#include "changes/psync/encoder.h"
+
+#include "base/limits.h"
+#include "base/text.h"
+#include "base/wire.h"
+
+enum { STAMPS_PER_PING = 1000000000 };
+
+void encoder_init(struct encoder *encoder, const struct replication_id *id, struct checkpoint from)
+{
+    *encoder = (struct encoder){
+        .has_field_expiries = id->has_field_expiries,
+        .at = from,
+        .changes_end = from.offset,
+        .run = slice_from(from.offset == 0 ? "*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n" : ""),
+    };
+}
+
+bool encoder_put(struct encoder *encoder, const struct commit *commit)
+{
+    encoder->pings = commit->position.stamp / STAMPS_PER_PING - encoder->at.stamp / STAMPS_PER_PING;
+    encoder->at.stamp = commit->position.stamp;
+    encoder->commands = commit->commands;
+    encoder->owes_multi = encoder->owes_exec = commit->count > 1;
+    return encoder->pings <= PSYNC_PINGS_MAX;
+}
+
+/* The number in a line such as "*3" or "$5". */
+static uint64_t take_count(struct wire *wire)
+{
+    uint64_t count = 0;
+    const char *end = wire->has_failed ? NULL : memchr(wire->left.data, '\r', wire->left.size);
+    size_t size = end != NULL ? (size_t)(end - wire->left.data) : 0;
+    if (size == 0 || !text_to_u64(slice_make(wire->left.data + 1, size - 1), &count)) {
+        wire_fail(wire);
+    }
+    (void)wire_bytes(wire, size + 2);
+    return count;
+}
+
+/* The next command, or nothing in its place if it is about the expiry of fields. */
+static struct slice next_filtered(struct encoder *encoder)
+{
+    struct slice all = encoder->commands;
+    struct wire wire = wire_of(all);
+    struct slice words[2] = { slice_from(""), slice_from("") };
+    for (uint64_t i = 0, count = take_count(&wire); i < count && !wire.has_failed; i++) {
+        struct slice word = wire_bytes(&wire, take_count(&wire));
+        (void)wire_bytes(&wire, 2);
+        if (i < ARRAY_COUNT(words)) {
+            words[i] = word;
+        }
+    }
+    encoder->commands = wire.has_failed ? slice_from("") : wire.left;
+    bool expires = slice_equal(words[0], slice_from("HPEXPIREAT"));
+    if (expires) {
+        rdb_tally_add(&encoder->lost_expiries, words[1]);
+    }
+    bool is_dropped = expires || slice_equal(words[0], slice_from("HPERSIST"));
+    return slice_make(all.data, is_dropped ? 0 : all.size - encoder->commands.size);
+}
+
+static bool next_run(struct encoder *encoder)
+{
+    encoder->is_ping = encoder->pings > 0;
+    if (encoder->is_ping) {
+        encoder->pings--;
+        encoder->run = slice_from("*1\r\n$4\r\nPING\r\n");
+    } else if (encoder->owes_multi) {
+        encoder->owes_multi = false;
+        encoder->run = slice_from("*1\r\n$5\r\nMULTI\r\n");
+    } else if (encoder->commands.size > 0 && !encoder->has_field_expiries) {
+        encoder->run = next_filtered(encoder);
+    } else if (encoder->commands.size > 0) {
+        encoder->run = encoder->commands;
+        encoder->commands.size = 0;
+    } else if (encoder->owes_exec) {
+        encoder->owes_exec = false;
+        encoder->run = slice_from("*1\r\n$4\r\nEXEC\r\n");
+    } else {
+        return false;
+    }
+    return true;
+}
+
+struct slice encoder_take(struct encoder *encoder, uint64_t bytes_max)
+{
+    while (encoder->run.size == 0) {
+        if (!next_run(encoder)) {
+            return slice_from("");
+        }
+    }
+    struct slice run = encoder->run;
+    size_t size = run.size < bytes_max ? run.size : bytes_max;
+    encoder->run = slice_make(run.data + size, run.size - size);
+    encoder->at.offset += size;
+    if (!encoder->is_ping) {
+        encoder->changes_end = encoder->at.offset;
+    }
+    return slice_make(run.data, size);
+}

@@ -1,0 +1,222 @@
+/*
+ * full_copy.c — see full_copy.h.
+ */
+#include "changes/psync/full_copy.h"
+
+#include "base/crc64.h"
+#include "base/mem.h"
+#include "base/text.h"
+#include "partition/shard.h"
+#include "rdb/rdb_file.h"
+#include "rdb/rdb_payload.h"
+
+enum { PAUSE_MS = 200, FAILURES_MAX = 300, SLOW_FAILURE = 30 };
+
+/* ── towards the client ──────────────────────────────────────────────────────────────────────── */
+
+enum gap_result full_copy_fill(struct full_copy *copy, struct buffer *out)
+{
+    if (copy->is_lost) {
+        return GAP_LOST;
+    }
+    copy->is_wanted = copy->ready.size == 0;
+    if (copy->is_wanted) {
+        return GAP_WAITS;
+    }
+    struct buffer empty = *out;
+    *out = copy->ready;
+    copy->ready = empty;
+    return copy->partition == copy->partitions ? GAP_DONE : GAP_MORE;
+}
+
+static void held_let_go(struct full_copy *copy)
+{
+    const struct rdb_dialect *dialect = copy->converter.dialect;
+    if (!copy->has_head) {
+        copy->has_head = true;
+        rdb_put_head(&copy->ready, dialect != NULL ? dialect : &rdb_own_dialect);
+    }
+    buffer_append_slice(&copy->ready, buffer_slice(&copy->held));
+    copy->crc = crc64(copy->crc, copy->ready.data, copy->ready.size);
+    if (copy->partition == copy->partitions) {
+        rdb_put_end(&copy->ready, copy->crc);
+    }
+    copy->held.size = 0;
+    copy->is_wanted = false;
+    gap_wake(copy->gap);
+}
+
+/* ── pieces ──────────────────────────────────────────────────────────────────────────────────── */
+
+/* The line behind a name of READOUT's map, without its first byte; *rest goes on behind it. */
+static bool line_behind(struct slice *rest, const char *name, uint64_t *out_number)
+{
+    const char *at = memmem(rest->data, rest->size, name, strlen(name));
+    const char *end = rest->data + rest->size;
+    at = at != NULL ? at + strlen(name) : end;
+    const char *line_end = memchr(at, '\r', (size_t)(end - at));
+    if (line_end == NULL || end - line_end < 2) {
+        return false;
+    }
+    *rest = slice_make(line_end + 2, (size_t)(end - line_end) - 2);
+    return text_to_u64(slice_make(at, (size_t)(line_end - at)), out_number);
+}
+
+static void failure_take(struct full_copy *copy, struct slice resp)
+{
+    /* Who has no majority has waited for one; a partition that others read is free soon. */
+    copy->failures += resp.size > 5 && memcmp(resp.data, "-BUSY", 5) == 0 ? 1 : SLOW_FAILURE;
+    copy->is_lost = copy->is_begun || copy->failures > FAILURES_MAX;
+    bool is_abandoned = resp.data[0] == '%'; /* it keeps its place for a while */
+    copy->not_before_ms = copy->shard->timer_ms + (is_abandoned ? READOUT_LEFT_MS : PAUSE_MS);
+    rdb_converter_reset(&copy->converter);
+    copy->partition = copy->first;
+    copy->ticket = 0;
+    copy->piece = 0;
+    copy->held.size = 0;
+    gap_wake(copy->gap);
+}
+
+static bool group_take(struct full_copy *copy, struct slice resp)
+{
+    uint64_t first = 0;
+    uint64_t count = 0;
+    bool is_good = line_behind(&resp, "first\r\n:", &first) &&
+                   line_behind(&resp, "count\r\n:", &count) &&
+                   line_behind(&resp, "ticket\r\n:", &copy->ticket);
+    copy->end = (uint32_t)(first + count);
+    if (is_good && copy->converter.dialect != NULL) {
+        uint64_t size = 0;
+        is_good = line_behind(&resp, "position\r\n$", &size) && size <= resp.size &&
+                  position_read(slice_make(resp.data, size), &copy->position);
+    }
+    return is_good && copy->end > copy->partition && copy->end <= copy->partitions;
+}
+
+static bool piece_take(struct full_copy *copy, struct slice resp)
+{
+    uint64_t ticket = 0; /* of the partition's last piece */
+    uint64_t size = 0;
+    if (!line_behind(&resp, "ticket\r\n:", &ticket) || !line_behind(&resp, "data\r\n$", &size) ||
+        size > resp.size) {
+        return false;
+    }
+    if (copy->ticket == 0) { /* a partition by itself */
+        copy->ticket = ticket;
+        copy->end = copy->partition + 1;
+    }
+    if (copy->piece++ == 0) {
+        rdb_put_database(&copy->held, 0);
+    }
+    if (copy->converter.dialect == NULL) {
+        buffer_append(&copy->held, resp.data, size);
+    } else if (!rdb_convert(&copy->converter, slice_make(resp.data, size), &copy->held) ||
+               (ticket == 0 && !rdb_converter_is_between_records(&copy->converter))) {
+        return false;
+    }
+    if (ticket == 0) {
+        copy->piece = 0;
+        copy->partition += 1;
+    }
+    bool is_whole = copy->partition == copy->end;
+    if (is_whole || copy->is_begun || copy->held.size >= SYNC_HELD_BYTES) {
+        held_let_go(copy);
+        copy->is_begun = !is_whole;
+    }
+    if (is_whole) {
+        copy->first = copy->partition;
+        copy->ticket = 0;
+        copy->failures = 0;
+    }
+    return true;
+}
+
+static bool functions_take(struct full_copy *copy, struct slice resp)
+{
+    uint64_t size = 0;
+    if (!line_behind(&resp, "$", &size) || size > resp.size || size < RDB_FOOTER_BYTES) {
+        return false;
+    }
+    buffer_append(&copy->held, resp.data, size - RDB_FOOTER_BYTES);
+    copy->partition = copy->partitions;
+    held_let_go(copy);
+    return true;
+}
+
+static void answer_take(struct answer_taker *taker, struct slice resp)
+{
+    struct full_copy *copy = (struct full_copy *)taker;
+    bool has_keys = copy->filter == RDB_FILTER_ALL;
+    bool (*take)(struct full_copy *, struct slice) = !has_keys          ? functions_take
+                                                     : copy->asks_group ? group_take
+                                                                        : piece_take;
+    copy->is_asking = false;
+    if (copy->gap == NULL) {
+        full_copy_close(copy);
+    } else if (resp.size > 0 && (resp.data[0] != (has_keys ? '%' : '$') || !take(copy, resp))) {
+        failure_take(copy, resp);
+    }
+}
+
+void full_copy_ask(struct full_copy *copy, psync_ask_fn *ask, void *context)
+{
+    const struct keyspace *keyspace = &copy->shard->keyspace;
+    copy->is_asking = true;
+    if (copy->filter == RDB_FILTER_FUNCTIONS) {
+        struct slice dump[] = { slice_from("function"), slice_from("dump") };
+        ask(context, copy->gap->conn, ARRAY_COUNT(dump), dump, &copy->taker);
+        return;
+    }
+    char texts[3][TEXT_I64_BYTES_MAX];
+    struct slice argv[4] = { slice_from("READOUT") };
+    uint64_t number = 0;
+    do { /* a key that lies in the partition */
+        argv[1] = slice_make(texts[0], text_from_u64(number++, texts[0]));
+    } while (keyspace_partition(keyspace, argv[1]) != copy->partition);
+    argv[2] = slice_make(texts[1], text_from_u64(copy->ticket, texts[1]));
+    argv[3] = slice_make(texts[2], text_from_u64(copy->piece, texts[2]));
+    bool has_all = feature_is_on(keyspace->cluster_version, FEATURE_TRANSACTIONS);
+    copy->asks_group = copy->ticket == 0 && (has_all || keyspace_group_width(keyspace) > 1);
+    if (copy->asks_group) {
+        argv[2] = slice_from(has_all ? "ALL" : "GROUP");
+    }
+    uint32_t argc = copy->ticket != 0 ? 4 : copy->asks_group ? 3 : 2;
+    ask(context, copy->gap->conn, argc, argv, &copy->taker);
+}
+
+uint64_t full_copy_due_ms(const struct full_copy *copy)
+{
+    return copy->is_wanted && !copy->is_asking && !copy->is_lost ? copy->not_before_ms : UINT64_MAX;
+}
+
+/* ── life ────────────────────────────────────────────────────────────────────────────────────── */
+
+struct full_copy *full_copy_open(const struct shard *shard, struct gap *gap, enum rdb_filter filter,
+                                 const struct rdb_dialect *dialect)
+{
+    struct full_copy *copy = mem_alloc(sizeof(*copy));
+    *copy = (struct full_copy){
+        .taker = { .take = answer_take },
+        .shard = shard,
+        .gap = gap,
+        .filter = filter,
+        .converter = { .dialect = dialect },
+        .partitions = filter == RDB_FILTER_NOTHING ? 0 : shard->keyspace.count,
+    };
+    if (copy->partitions == 0) {
+        held_let_go(copy);
+    }
+    return copy;
+}
+
+void full_copy_close(struct full_copy *copy)
+{
+    if (copy != NULL && copy->is_asking) {
+        copy->gap = NULL;
+    } else if (copy != NULL) {
+        rdb_converter_reset(&copy->converter);
+        buffer_free(&copy->held);
+        buffer_free(&copy->ready);
+        mem_free(copy);
+    }
+}

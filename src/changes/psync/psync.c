@@ -1,0 +1,590 @@
+/*
+ * psync.c — see psync.h.  Order: the log, checkpoints, a session's states, life, the loop, INFO.
+ */
+#include "changes/psync/psync.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "base/wire.h"
+#include "changes/changes.h"
+#include "changes/psync/acks.h"
+#include "changes/psync/encoder.h"
+#include "changes/psync/full_copy.h"
+#include "config/config.h"
+#include "io/log.h"
+#include "network/peer/peers.h"
+#include "partition/shard.h"
+#include "replication/consensus.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+enum {
+    MARK_BYTES = 40,
+    CHECKPOINT_MS = 250,
+    NEWLINE_MS = 1000,
+    /* The first heartbeat may be earlier than what a node with a faster clock has sent. */
+    SEEK_HEARTBEATS = 3,
+};
+
+enum state {
+    SEEKING,   /* counts the bytes from a checkpoint to the replica's offset */
+    PREPARING, /* waits for the backlog, then for the first bytes of the copy */
+    COPYING,
+    LOADING, /* a replica finds the mark only at the end of its input, so nothing may follow yet */
+    ONLINE,
+};
+
+struct psync {
+    struct changes *changes;
+    struct list sessions;
+    uint32_t copies;
+    struct checkpoints checkpoints;
+};
+
+/* One reply.  It is freed by the loop, after its connection has released it. */
+struct session {
+    struct gap gap;
+    struct list in_psync;
+    struct psync *psync;
+    enum state state;
+    bool is_psync, is_replica, is_guessed, is_released;
+    bool is_waiting; /* for the cluster, and not for its client */
+    bool has_named_loss;
+    enum rdb_filter filter;
+    const char *error; /* static: why it ends */
+    char address[64], server[32], mark[MARK_BYTES + 1];
+    const struct rdb_dialect *dialect;
+    struct replication_id id;
+    struct cursor *cursor;
+    struct full_copy *copy;
+    struct encoder encoder;
+    struct replica_acks acks;
+    bool has_cursor_begun;
+    uint32_t heartbeats;
+    uint64_t sought;                                         /* the replica's offset */
+    uint64_t lost_expiries;                                  /* in the copy */
+    uint64_t opened_ms, alive_ms, newline_ms, checkpoint_ms; /* in the shard's timer_ms */
+};
+
+static uint64_t timer_ms(const struct session *session)
+{
+    return session->psync->changes->shard->timer_ms;
+}
+
+/* ── the log ─────────────────────────────────────────────────────────────────────────────────── */
+
+static void log_converted(const struct session *session, const struct rdb_tally *tally,
+                          const char *what)
+{
+    const struct changes *changes = session->psync->changes;
+    if (tally->count > 0) {
+        log_event(changes->log, LOG_WARN, "psync_converted", LOG_STR("replica", session->address),
+                  LOG_STR("dialect", session->server), LOG_STR("what", what),
+                  LOG_U64("count", tally->count),
+                  changes->config->hide_user_data_from_log
+                      ? LOG_SKIP
+                      : LOG_SLICE("first_key", slice_make(tally->key, tally->key_size)));
+    }
+}
+
+static void log_begun(const struct session *session, const char *how, const char *reason)
+{
+    log_event(session->psync->changes->log, LOG_INFO, "psync_begun",
+              LOG_STR("replica", session->address), LOG_STR("dialect", session->server),
+              LOG_STR("how", how), reason != NULL ? LOG_STR("reason", reason) : LOG_SKIP);
+}
+
+static const char without_expiries[] = "fields are sent without their expiries";
+
+/* ── checkpoints ─────────────────────────────────────────────────────────────────────────────── */
+
+static void tell_checkpoint(struct session *session)
+{
+    const struct consensus *consensus = session->psync->changes->shard->consensus;
+    struct buffer frame = { 0 };
+    session->checkpoint_ms = timer_ms(session) + CHECKPOINT_MS;
+    checkpoints_add(&session->psync->checkpoints, &session->id, session->encoder.at);
+    replication_id_write(&session->id, &frame);
+    buffer_append_varint(&frame, session->encoder.at.offset);
+    buffer_append_varint(&frame, session->encoder.at.stamp);
+    for (uint32_t i = 0; consensus->peers != NULL && i < consensus->members->count; i++) {
+        uint64_t link =
+            peers_linked(consensus->peers, consensus->members->items[i].number, PEER_RAFT);
+        (void)peers_frame_send(consensus->peers, link, PEER_FRAME_PSYNC_CHECKPOINT,
+                               buffer_slice(&frame));
+    }
+    buffer_free(&frame);
+}
+
+void psync_on_checkpoint(struct psync *psync, struct slice frame)
+{
+    struct wire wire = wire_of(frame);
+    struct replication_id id;
+    struct slice text = wire_bytes(&wire, REPLICATION_ID_BYTES);
+    struct checkpoint point = { .offset = wire_number(&wire) };
+    point.stamp = wire_number(&wire);
+    if (!wire.has_failed && replication_id_read(text, &id)) {
+        checkpoints_add(&psync->checkpoints, &id, point);
+    }
+}
+
+/* ── a session's states ──────────────────────────────────────────────────────────────────────── */
+
+static const char clock_jumped[] = "a node's clock has jumped far ahead";
+static const char copy_lost[] = "the keys cannot be read: a group has lost or changed its leader";
+
+/* After any other word than NOMASTERLINK a replica forgets its offset, and tries SYNC. */
+static enum gap_result fail(struct session *session, const char *error, struct buffer *out)
+{
+    session->error = error;
+    if (session->state > PREPARING) {
+        return GAP_LOST;
+    }
+    buffer_printf(out, "-NOMASTERLINK %s\r\n", error);
+    return GAP_DONE;
+}
+
+/* A session that had a cursor gets one again. */
+static void open_cursor(struct session *session, const struct position *from)
+{
+    cursor_close(session->cursor);
+    session->cursor = cursor_open(session->psync->changes, from, &session->gap);
+}
+
+static void stream_from(struct session *session, uint64_t offset)
+{
+    struct checkpoint from = checkpoints_find(&session->psync->checkpoints, &session->id, offset);
+    encoder_init(&session->encoder, &session->id, from);
+    open_cursor(session, &(struct position){ session->id.start.history, from.stamp });
+}
+
+static enum gap_result start_over(struct session *session, const char *reason)
+{
+    session->state = PREPARING;
+    session->encoder = (struct encoder){ 0 };
+    open_cursor(session, NULL);
+    log_begun(session, "full", reason);
+    return GAP_MORE;
+}
+
+static enum gap_result seek(struct session *session, struct buffer *out)
+{
+    struct encoder *encoder = &session->encoder;
+    uint64_t pause_at = encoder->at.offset + CHANGES_SLICE_BYTES;
+    while (encoder->at.offset < session->sought || !session->has_cursor_begun) {
+        struct commit commit;
+        if (encoder->at.offset >= pause_at) {
+            return GAP_MORE;
+        }
+        if (encoder_take(encoder, session->sought - encoder->at.offset).size > 0) {
+            continue;
+        }
+        if (session->heartbeats == SEEK_HEARTBEATS) {
+            return start_over(session, "the stream has not reached its offset");
+        }
+        enum cursor_result result = cursor_next(session->cursor, &commit);
+        if (result == CURSOR_WAITS) {
+            return GAP_WAITS;
+        }
+        if (result == CURSOR_FAILED) {
+            const char *error = cursor_error(session->cursor);
+            bool passes = strncmp(error, "TRYAGAIN", strlen("TRYAGAIN")) == 0;
+            return passes ? fail(session, error, out) : start_over(session, error);
+        }
+        if (!encoder_put(encoder, &commit)) {
+            return start_over(session, clock_jumped);
+        }
+        session->has_cursor_begun = true;
+        session->heartbeats += result == CURSOR_HEARTBEAT && commit.time_ms != 0;
+    }
+    buffer_append_text(out, "+CONTINUE ");
+    replication_id_write(&session->id, out);
+    buffer_append_text(out, "\r\n");
+    log_begun(session, "continued", NULL);
+    session->acks.offset = session->sought;
+    session->state = ONLINE;
+    return GAP_MORE;
+}
+
+static void open_copy(struct session *session)
+{
+    session->copy = full_copy_open(session->psync->changes->shard, &session->gap, session->filter,
+                                   session->is_replica ? session->dialect : NULL);
+    session->psync->copies++;
+}
+
+static void close_copy(struct session *session)
+{
+    session->psync->copies -= session->copy != NULL;
+    full_copy_close(session->copy);
+    session->copy = NULL;
+}
+
+static enum gap_result prepare(struct session *session, struct buffer *out)
+{
+    if (session->copy == NULL) {
+        struct commit first;
+        enum cursor_result result = cursor_next(session->cursor, &first);
+        if (result == CURSOR_WAITS) {
+            return GAP_WAITS;
+        }
+        if (result == CURSOR_FAILED) {
+            return fail(session, cursor_error(session->cursor), out);
+        }
+        if (session->psync->copies == SYNCS_MAX) {
+            return fail(session, "too many RDB files are being sent", out);
+        }
+        open_copy(session);
+        session->copy->position = first.position; /* stays if it has no keys */
+    }
+    if (session->is_replica && session->copy->ready.size == 0) {
+        return full_copy_fill(session->copy, out) == GAP_LOST ? fail(session, copy_lost, out)
+                                                              : GAP_WAITS;
+    }
+    session->id = (struct replication_id){ session->copy->position,
+                                           session->dialect->fields != RDB_FIELDS_NONE };
+    if (session->is_psync) {
+        buffer_append_text(out, "+FULLRESYNC ");
+        replication_id_write(&session->id, out);
+        buffer_append_text(out, " 0\r\n");
+    }
+    buffer_printf(out, "$EOF:%s\r\n", session->mark);
+    session->state = COPYING;
+    return GAP_MORE;
+}
+
+static enum gap_result send_copy(struct session *session, struct buffer *out)
+{
+    const struct rdb_converter *converter = &session->copy->converter;
+    enum gap_result result = full_copy_fill(session->copy, out);
+    if (result != GAP_DONE) {
+        return result == GAP_LOST ? fail(session, copy_lost, out) : result;
+    }
+    buffer_append(out, session->mark, MARK_BYTES);
+    session->lost_expiries = converter->lost_expiries.count;
+    log_converted(session, &converter->lost_expiries, without_expiries);
+    if (session->is_guessed) {
+        log_converted(session, &converter->back_lengths,
+                      "streams are readable only if the dialect is right; see psync-dialect");
+    }
+    close_copy(session);
+    session->acks.has_any = false;
+    session->state = LOADING;
+    return session->is_replica ? GAP_MORE : GAP_DONE;
+}
+
+static enum gap_result await_ack(struct session *session)
+{
+    if (!session->acks.has_any) {
+        return GAP_WAITS;
+    }
+    stream_from(session, 0);
+    session->state = ONLINE;
+    return GAP_MORE;
+}
+
+static enum gap_result send_commits(struct session *session, struct buffer *out)
+{
+    struct encoder *encoder = &session->encoder;
+    while (out->size < CHANGES_SLICE_BYTES) {
+        struct commit commit;
+        struct slice bytes = encoder_take(encoder, CHANGES_SLICE_BYTES);
+        if (bytes.size > 0) {
+            buffer_append_slice(out, bytes);
+            continue;
+        }
+        if (session->is_psync && timer_ms(session) >= session->checkpoint_ms) {
+            tell_checkpoint(session);
+        }
+        if (encoder->lost_expiries.count > 0 && !session->has_named_loss) {
+            session->has_named_loss = true;
+            log_converted(session, &encoder->lost_expiries, without_expiries);
+        }
+        enum cursor_result result = cursor_next(session->cursor, &commit);
+        if (result == CURSOR_WAITS || result == CURSOR_FAILED) {
+            return out->size > 0            ? GAP_MORE
+                   : result == CURSOR_WAITS ? GAP_WAITS
+                                            : fail(session, cursor_error(session->cursor), out);
+        }
+        if (!encoder_put(encoder, &commit)) {
+            return fail(session, clock_jumped, out);
+        }
+        if (result == CURSOR_HEARTBEAT && commit.time_ms != 0) {
+            replica_acks_await(&session->acks, encoder->changes_end, commit.time_ms);
+        }
+    }
+    return GAP_MORE;
+}
+
+static enum gap_result advance(struct session *session, struct buffer *out)
+{
+    switch (session->state) {
+    case SEEKING:
+        return seek(session, out);
+    case PREPARING:
+        return prepare(session, out);
+    case COPYING:
+        return send_copy(session, out);
+    case LOADING:
+        return await_ack(session);
+    case ONLINE:
+        return send_commits(session, out);
+    }
+    UNREACHABLE();
+}
+
+/* Otherwise a client shows that it lives by reading. */
+static bool must_speak(const struct session *session)
+{
+    return session->state == LOADING || (session->state == ONLINE && session->is_psync);
+}
+
+static bool owes_newline(const struct session *session)
+{
+    return session->is_replica && session->state <= PREPARING &&
+           timer_ms(session) >= session->newline_ms;
+}
+
+static enum gap_result fill(struct gap *gap, struct buffer *out)
+{
+    struct session *session = (struct session *)gap;
+    if (!must_speak(session)) {
+        session->alive_ms = timer_ms(session);
+    }
+    enum gap_result result = advance(session, out);
+    if (out->size == 0 && owes_newline(session)) {
+        session->newline_ms = timer_ms(session) + NEWLINE_MS;
+        buffer_append_byte(out, '\n');
+        result = GAP_MORE;
+    }
+    session->is_waiting = result == GAP_WAITS && !must_speak(session);
+    return result;
+}
+
+static void hear(struct gap *gap, struct slice bytes)
+{
+    struct session *session = (struct session *)gap;
+    session->alive_ms = timer_ms(session);
+    if (session->error == NULL && !replica_acks_hear(&session->acks, bytes)) {
+        session->error = "it sends something else than acknowledgements";
+    }
+    if (session->state == LOADING) {
+        gap_wake(gap);
+    }
+}
+
+/* ── life ────────────────────────────────────────────────────────────────────────────────────── */
+
+static void release(struct gap *gap)
+{
+    struct session *session = (struct session *)gap;
+    if (session->is_replica) {
+        log_event(session->psync->changes->log, LOG_INFO, "psync_ended",
+                  LOG_STR("replica", session->address), LOG_U64("offset", session->acks.offset),
+                  LOG_STR("reason", session->error != NULL ? session->error : "disconnected"));
+    }
+    close_copy(session);
+    cursor_close(session->cursor);
+    buffer_free(&session->acks.input);
+    session->is_released = true;
+}
+
+/* Valkey tells its version since 8.0.  Redis does not, but offers an RDB channel since 8.0. */
+static void choose_dialect(struct session *session, const struct conn_handshake *handshake)
+{
+    enum { REDIS_7_0 = 70, REDIS_8_8 = 88 }; /* as in the option */
+    (void)snprintf(session->server, sizeof(session->server), "valkey-%s", handshake->version);
+    if (rdb_dialect_of(slice_from(session->server)) == NULL) {
+        uint32_t option = session->psync->changes->config->psync_dialect;
+        uint32_t guess = handshake->has_rdb_channel ? REDIS_8_8 : REDIS_7_0;
+        bool only_watches = handshake->filter == RDB_FILTER_NOTHING;
+        uint32_t version = only_watches ? REDIS_8_8 : option != 0 ? option : guess;
+        session->is_guessed = option == 0;
+        (void)snprintf(session->server, sizeof(session->server), "redis-%u.%u", version / 10,
+                       version % 10);
+    }
+    session->dialect = rdb_dialect_of(slice_from(session->server));
+}
+
+/* With the port at which the replica listens, if it has told one. */
+static void choose_address(struct session *session, const struct conn_info *info)
+{
+    const char *colon = strrchr(info->address, ':');
+    if (colon != NULL && info->handshake.port != 0) {
+        (void)snprintf(session->address, sizeof(session->address), "%.*s:%u",
+                       (int)(colon - info->address), info->address, info->handshake.port);
+    } else {
+        (void)snprintf(session->address, sizeof(session->address), "%s", info->address);
+    }
+}
+
+static void begin(struct session *session, const struct slice *id, int64_t next)
+{
+    if (!session->is_replica) {
+        session->state = PREPARING;
+        open_copy(session);
+    } else if (id == NULL || next < 1 || !replication_id_read(*id, &session->id)) {
+        (void)start_over(session, "it has no copy of this cluster");
+    } else if (session->id.has_field_expiries != (session->dialect->fields != RDB_FIELDS_NONE)) {
+        (void)start_over(session, "its copy is of another dialect");
+    } else {
+        session->sought = (uint64_t)next - 1;
+        stream_from(session, session->sought);
+    }
+}
+
+struct gap *psync_open(struct psync *psync, const struct conn *conn, const struct slice *id,
+                       int64_t next)
+{
+    struct shard *shard = psync->changes->shard;
+    const struct conn_handshake *handshake = &conn_state(conn)->handshake;
+    bool is_replica = !handshake->is_rdb_only;
+    if (is_replica ? psync->changes->cursors_count == CURSORS_MAX : psync->copies == SYNCS_MAX) {
+        return NULL;
+    }
+    struct session *session = mem_alloc(sizeof(*session));
+    *session = (struct session){
+        .gap = { fill, release, .bytes = SYNC_HELD_BYTES, .hear = is_replica ? hear : NULL },
+        .psync = psync,
+        .is_psync = id != NULL,
+        .is_replica = is_replica,
+        .is_waiting = true,
+        .filter = handshake->filter,
+        .opened_ms = shard->timer_ms,
+        .newline_ms = shard->timer_ms + NEWLINE_MS,
+    };
+    for (size_t at = 0; at < MARK_BYTES; at += 8) {
+        (void)snprintf(session->mark + at, 9, "%08" PRIx32, (uint32_t)prng_next(&shard->prng));
+    }
+    list_push(&psync->sessions, &session->in_psync);
+    choose_dialect(session, handshake);
+    choose_address(session, conn_state(conn));
+    begin(session, id, next);
+    return &session->gap;
+}
+
+struct psync *psync_new(struct changes *changes)
+{
+    struct psync *psync = mem_alloc(sizeof(*psync));
+    *psync = (struct psync){ .changes = changes };
+    list_init(&psync->sessions);
+    return psync;
+}
+
+static struct session *session_at(struct list *at)
+{
+    return OWNER_OF(at, struct session, in_psync);
+}
+
+static void free_released(struct psync *psync)
+{
+    for (struct list *at = psync->sessions.next, *next = NULL; at != &psync->sessions; at = next) {
+        next = at->next;
+        if (session_at(at)->is_released) {
+            list_remove(at);
+            mem_free(session_at(at));
+        }
+    }
+}
+
+void psync_free(struct psync *psync)
+{
+    free_released(psync);
+    ASSERT(list_is_empty(&psync->sessions));
+    checkpoints_deinit(&psync->checkpoints);
+    mem_free(psync);
+}
+
+/* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
+
+static void watch_replica(struct session *session)
+{
+    uint64_t timeout_ms = (uint64_t)session->psync->changes->config->psync_timeout * 1000;
+    if (!session->is_waiting && timer_ms(session) > session->alive_ms + timeout_ms) {
+        session->error = "it was silent for psync-timeout";
+        conn_kill(session->gap.conn);
+    } else if (conn_is_gone(session->gap.conn) ||
+               (session->error != NULL && session->state > PREPARING)) {
+        conn_kill(session->gap.conn);
+    } else if (owes_newline(session)) {
+        gap_wake(&session->gap);
+    }
+}
+
+static uint64_t due_ms(const struct session *session)
+{
+    return session->copy != NULL ? full_copy_due_ms(session->copy) : UINT64_MAX;
+}
+
+void psync_step(struct psync *psync, psync_ask_fn *ask, void *context)
+{
+    for (struct list *at = psync->sessions.next; at != &psync->sessions; at = at->next) {
+        struct session *session = session_at(at);
+        if (session->is_replica && !session->is_released && session->gap.conn != NULL) {
+            watch_replica(session);
+        }
+        if (due_ms(session) <= timer_ms(session)) {
+            full_copy_ask(session->copy, ask, context);
+        }
+    }
+    free_released(psync);
+}
+
+uint64_t psync_deadline_ms(const struct psync *psync)
+{
+    uint64_t first_ms = UINT64_MAX;
+    for (struct list *at = psync->sessions.next; at != &psync->sessions; at = at->next) {
+        first_ms = due_ms(session_at(at)) < first_ms ? due_ms(session_at(at)) : first_ms;
+    }
+    return first_ms;
+}
+
+/* ── INFO ────────────────────────────────────────────────────────────────────────────────────── */
+
+/* The clients of SYNC confirm nothing. */
+static bool is_shown(const struct session *session)
+{
+    return session->is_replica && session->is_psync && !session->is_released;
+}
+
+static uint64_t lag_ms(const struct session *session)
+{
+    uint64_t now_ms = session->psync->changes->shard->now_ms;
+    if (session->acks.complete_ms == 0) {
+        return timer_ms(session) - session->opened_ms;
+    }
+    return now_ms > session->acks.complete_ms ? now_ms - session->acks.complete_ms : 0;
+}
+
+uint64_t psync_replicas(const struct psync *psync, uint64_t *out_lag_ms)
+{
+    uint64_t count = 0;
+    *out_lag_ms = 0;
+    for (struct list *at = psync->sessions.next; at != &psync->sessions; at = at->next) {
+        const struct session *session = session_at(at);
+        if (is_shown(session)) {
+            count++;
+            *out_lag_ms = lag_ms(session) > *out_lag_ms ? lag_ms(session) : *out_lag_ms;
+        }
+    }
+    return count;
+}
+
+void psync_describe(const struct psync *psync, struct buffer *out)
+{
+    static const char *const states[] = { "seeking", "preparing", "copying", "loading", "online" };
+    uint32_t number = 0;
+    for (struct list *at = psync->sessions.next; at != &psync->sessions; at = at->next) {
+        const struct session *session = session_at(at);
+        if (is_shown(session)) {
+            buffer_printf(
+                out,
+                "psync_replica%u:address=%s,dialect=%s,state=%s,sent=%" PRIu64 ",offset=%" PRIu64
+                ",complete_ms=%" PRIu64 ",lag_ms=%" PRIu64 ",lost_expiries=%" PRIu64 "\r\n",
+                number++, session->address, session->server, states[session->state],
+                session->encoder.at.offset, session->acks.offset, session->acks.complete_ms,
+                lag_ms(session), session->lost_expiries + session->encoder.lost_expiries.count);
+        }
+    }
+}

@@ -1,0 +1,257 @@
+/*
+ * rdb_convert.c — see rdb_convert.h.  A record is walked by its shape, one letter at a time.  Each
+ * function for a letter returns false, and has written nothing, if its bytes have not all come.
+ */
+#include "rdb/rdb_convert.h"
+
+#include "base/assert.h"
+#include "rdb/rdb_listpack.h"
+#include "rdb/rdb_packed.h"
+#include "rdb/rdb_skip.h"
+#include "rdb/rdb_string.h"
+
+enum {
+    FORM_HASH = 4,
+    FORM_FIELDS_VALKEY = 22,
+    FORM_FIELDS_REDIS = 24,
+    FIRST_EDGE_BYTES = 16383, /* shorter entries have the same back length everywhere */
+};
+
+/* Beside the letters of rdb_skip.h: k the key, n a node of a stream, F the first expiry of a hash,
+ * < a field's expiry as Redis has it, > its place for Valkey. */
+static const char *const shapes[UINT8_MAX + 1] = {
+    [0] = "ss",
+    [1] = "s[s]",
+    [2] = "s[s]",
+    [3] = "s[sd]",
+    [FORM_HASH] = "s[ss]",
+    [19] = "k[sn]llllllll[slll[R8l][s8[R]]]",
+    [FORM_FIELDS_REDIS] = "s8[lss]",
+    [0xf5] = "s",  /* a library */
+    [0xfa] = "ss", /* a script */
+    [0xfc] = "8",  /* the next key's expiry */
+    [0xfe] = "l",  /* a database */
+};
+static const char converted_fields[] = "kF[<ss>]";
+
+void rdb_tally_add(struct rdb_tally *tally, struct slice key)
+{
+    if (tally->count++ == 0 && key.size > 0) {
+        tally->key_size = key.size < sizeof(tally->key) ? key.size : sizeof(tally->key);
+        memcpy(tally->key, key.data, tally->key_size);
+    }
+}
+
+static bool begin_record(struct rdb_converter *converter, struct slice *rest, struct buffer *out)
+{
+    struct slice byte;
+    if (!rdb_take(rest, 1, &byte)) {
+        return false;
+    }
+    unsigned char form = (unsigned char)byte.data[0];
+    converter->shape = shapes[form];
+    converter->has_failed = converter->shape == NULL;
+    if (form == FORM_FIELDS_REDIS && converter->dialect->fields != RDB_FIELDS_REDIS) {
+        form = converter->dialect->fields == RDB_FIELDS_VALKEY ? FORM_FIELDS_VALKEY : FORM_HASH;
+        converter->shape = converted_fields;
+    }
+    buffer_append_byte(out, (char)form);
+    return true;
+}
+
+static bool copy(struct slice *rest, char letter, struct buffer *out)
+{
+    struct slice after = *rest;
+    if (!rdb_skip(&after, (const char[]){ letter, '\0' })) {
+        return false;
+    }
+    buffer_append(out, rest->data, rest->size - after.size);
+    *rest = after;
+    return true;
+}
+
+static bool copy_length(struct slice *rest, uint64_t *out_length, struct buffer *out)
+{
+    uint64_t length = 0;
+    if (!rdb_take_length(rest, &length)) {
+        return false;
+    }
+    rdb_put_length(out, length);
+    *out_length = length;
+    return true;
+}
+
+static bool copy_key(struct rdb_converter *converter, struct slice *rest, struct buffer *out)
+{
+    struct rdb_reader reader = { .rest = *rest, .bytes_left = UINT32_MAX };
+    struct slice key;
+    if (!rdb_take_string(&reader, &converter->room, &key)) {
+        return false;
+    }
+    converter->key.size = 0;
+    buffer_append_slice(&converter->key, key);
+    return copy(rest, 's', out);
+}
+
+static bool shorten_back_lengths(struct slice node, struct buffer *out)
+{
+    struct rdb_packed packed;
+    struct slice text;
+    char number[TEXT_I64_BYTES_MAX];
+    if (!rdb_packed_begin(&packed, RDB_LISTPACK, node)) {
+        return false;
+    }
+    size_t begin = rdb_listpack_begin(out);
+    for (struct slice was = packed.rest; rdb_packed_next(&packed, number, &text);
+         was = packed.rest) {
+        if (was.size - packed.rest.size < FIRST_EDGE_BYTES) {
+            buffer_append(out, was.data, was.size - packed.rest.size);
+        } else {
+            rdb_listpack_put(out, text, /* has_short_back_length= */ true);
+        }
+    }
+    rdb_listpack_end(out, begin, packed.seen);
+    return rdb_packed_is_over(&packed);
+}
+
+static bool convert_node(struct rdb_converter *converter, struct slice *rest, struct buffer *out)
+{
+    uint64_t size = 0;
+    struct slice node;
+    struct buffer shortened = { 0 };
+    if (!rdb_take_length(rest, &size) || !rdb_take(rest, size, &node)) {
+        return false;
+    }
+    if (size > FIRST_EDGE_BYTES) {
+        converter->has_failed = !shorten_back_lengths(node, &shortened);
+        if (shortened.size != size) {
+            rdb_tally_add(&converter->back_lengths, buffer_slice(&converter->key));
+            node = converter->dialect->has_short_back_lengths ? buffer_slice(&shortened) : node;
+        }
+    }
+    rdb_put_length(out, node.size);
+    buffer_append_slice(out, node);
+    buffer_free(&shortened);
+    return true;
+}
+
+static bool take_first_expiry(struct rdb_converter *converter, struct slice *rest)
+{
+    int64_t first_ms = 0;
+    if (!rdb_take_integer(rest, sizeof(first_ms), &first_ms)) {
+        return false;
+    }
+    converter->first_ms = (uint64_t)first_ms;
+    if (converter->dialect->fields == RDB_FIELDS_NONE) {
+        rdb_tally_add(&converter->lost_expiries, buffer_slice(&converter->key));
+    }
+    return true;
+}
+
+static bool take_expiry(struct rdb_converter *converter, struct slice *rest)
+{
+    uint64_t later_ms = 0;
+    bool is_read = rdb_take_length(rest, &later_ms);
+    converter->expire_ms = later_ms == 0 ? UINT64_MAX : converter->first_ms + later_ms - 1;
+    return is_read;
+}
+
+static bool begin_loop(struct rdb_converter *converter, struct slice *rest, struct buffer *out)
+{
+    uint64_t count = 0;
+    if (!copy_length(rest, &count, out)) {
+        return false;
+    }
+    if (count == 0) {
+        converter->shape = rdb_shape_close(converter->shape);
+    } else {
+        ASSERT(converter->depth < RDB_CONVERT_DEPTH);
+        converter->loops[converter->depth].begin = converter->shape;
+        converter->loops[converter->depth++].left = count;
+    }
+    return true;
+}
+
+static bool convert_letter(struct rdb_converter *converter, struct slice *rest, struct buffer *out)
+{
+    char letter = *converter->shape++;
+    switch (letter) {
+    case '[':
+        return begin_loop(converter, rest, out);
+    case ']':
+        if (--converter->loops[converter->depth - 1].left > 0) {
+            converter->shape = converter->loops[converter->depth - 1].begin;
+        } else {
+            converter->depth--;
+        }
+        return true;
+    case 's':
+        return copy(rest, letter, out) || copy_length(rest, &converter->passing, out);
+    case 'k':
+        return copy_key(converter, rest, out);
+    case 'n':
+        return convert_node(converter, rest, out);
+    case 'F':
+        return take_first_expiry(converter, rest);
+    case '<':
+        return take_expiry(converter, rest);
+    case '>':
+        if (converter->dialect->fields == RDB_FIELDS_VALKEY) {
+            buffer_append(out, &converter->expire_ms, sizeof(converter->expire_ms));
+        }
+        return true;
+    default:
+        return copy(rest, letter, out);
+    }
+}
+
+static bool is_shape_over(const struct rdb_converter *converter)
+{
+    return converter->shape == NULL || *converter->shape == '\0';
+}
+
+static bool advance(struct rdb_converter *converter, struct slice *rest, struct buffer *out)
+{
+    struct slice was = *rest;
+    if (converter->passing > 0) {
+        size_t size = converter->passing < was.size ? converter->passing : was.size;
+        buffer_append(out, was.data, size);
+        converter->passing -= size;
+        *rest = slice_make(was.data + size, was.size - size);
+        return size > 0;
+    }
+    if (is_shape_over(converter)) {
+        return begin_record(converter, rest, out);
+    }
+    if (convert_letter(converter, rest, out)) {
+        return true;
+    }
+    converter->shape--;
+    *rest = was;
+    return false;
+}
+
+bool rdb_convert(struct rdb_converter *converter, struct slice piece, struct buffer *out)
+{
+    buffer_append_slice(&converter->input, piece);
+    struct slice rest = buffer_slice(&converter->input);
+    while (piece.size > 0 && !converter->has_failed && advance(converter, &rest, out)) {
+    }
+    if (rest.size < converter->input.size) {
+        buffer_consume(&converter->input, converter->input.size - rest.size);
+    }
+    return !converter->has_failed;
+}
+
+bool rdb_converter_is_between_records(const struct rdb_converter *converter)
+{
+    return is_shape_over(converter) && converter->passing == 0;
+}
+
+void rdb_converter_reset(struct rdb_converter *converter)
+{
+    buffer_free(&converter->input);
+    buffer_free(&converter->key);
+    buffer_free(&converter->room);
+    *converter = (struct rdb_converter){ .dialect = converter->dialect };
+}

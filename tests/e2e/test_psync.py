@@ -1,0 +1,207 @@
+#!/usr/bin/python3
+"""Redis and Valkey as replicas, and as the targets of `import`.  What they hold is compared with
+what minidb answers its clients (sources.py)."""
+
+import os
+import re
+import subprocess
+import tempfile
+import time
+import unittest
+from typing import Any
+
+import cluster
+import harness
+import sources
+import wire
+from certificates import Authority
+from harness import await_true
+from sources import Source, lines, send, state
+
+NODES = cluster.Calm(3, "--partitions", "16", "--groups", "4", "--request-timeout", "60000")
+NODE = harness.Server("--appendfsync", "everysec", "--partitions", "16")
+NAMES = ["redis-7.0", *(name for name, path in sources.VARIABLES.items() if os.environ.get(path))]
+TIMED = lines("HSET timed a 1 b 2 c 3; HPEXPIREAT timed FAR FIELDS 2 a b")
+
+
+def setUpModule() -> None:
+    unittest.enterModuleContext(NODE)
+
+
+def listed(node: Any) -> list[dict[str, str]]:
+    with wire.Client(node.port) as client:
+        text = client.call("INFO", "replication").decode()
+    return [dict(field.split("=") for field in line.split(","))
+            for line in re.findall(r"psync_replica\d+:(\S+)", text)]
+
+
+def await_complete(node: Any, *replicas: Source) -> None:
+    now_ms = time.time() * 1000
+    await_true("the replicas have everything", lambda: {each.address for each in replicas} <= {
+        row["address"] for row in listed(node) if int(row["complete_ms"]) > now_ms}, pause_s=0.1)
+
+
+class Raw(wire.Client):
+    """A replica that shows its bytes."""
+
+    def __init__(self, port: int, name: bytes = b"?", offset: int = -2) -> None:
+        super().__init__(port)
+        self.call("REPLCONF", "capa", "eof")
+        self.head = [b"-NOMASTERLINK"]
+        while self.head[0] == b"-NOMASTERLINK":
+            self.send(wire.encode("PSYNC", name, offset + 1))
+            self.head = next(line for line in self.file if line != b"\n").split()
+
+    def load(self) -> None:
+        self.until(self.file.readline()[5:-2])
+        self.send(b"\n" + wire.encode("REPLCONF", "ACK", 0))
+
+    def until(self, end: bytes) -> bytes:
+        data = bytearray()
+        while not data.endswith(end):
+            data.append(self.file.read(1)[0])
+        return bytes(data)
+
+
+class Case(harness.TestCase):
+    def replica(self, name: str, port: int, *options: str) -> Source:
+        return self.enterContext(Source(name, "--replicaof", "127.0.0.1", str(port),
+                                        "--propagation-error-behavior", "panic", *options))
+
+    def assert_same(self, node: Any, name: str, replica: Source) -> None:
+        expected = state(node.port)
+        if name == "redis-7.0":
+            expected["0 timed"] = expected["0 timed"].replace(str(sources.FAR_MS), "-1")
+        self.assertEqual(state(replica.port), expected, name)
+
+
+class Sharded(Case):
+    def test_replicas_follow_and_continue_at_another_node(self) -> None:
+        nodes = self.enterContext(NODES)
+        send(nodes[0].port, [*sources.first_writes("redis-7.0"), *TIMED,
+                             ("FUNCTION", "LOAD", sources.LIBRARY)])
+        replicas = [self.replica(name, nodes[0].port) for name in NAMES]
+        await_complete(nodes[0], *replicas)
+        for name, replica in zip(NAMES, replicas):
+            self.assert_same(nodes[0], name, replica)
+        self.assertRegex(nodes[0].log(), "psync_converted.*redis-7.0.*expiries.*timed")
+        self.assertRegex(nodes[0].command("INFO", "replication"), "connected_slaves:[0-2]\r")
+        names = [replica.info("master_replid") for replica in replicas]
+        send(nodes[1].port, [*sources.later_writes("valkey-9.1"), *TIMED,
+                             ("HPERSIST", "timed", "FIELDS", 1, "b")])
+
+        # Only a checkpoint lets another node continue once the copy's position is too old.
+        send(nodes[0].port, lines("CONFIG SET changes-backlog 4mb ON ALL"))
+        for _ in range(4):
+            send(nodes[1].port, [("SET", f"filler{i}", "x" * 50000) for i in range(30)])
+            await_complete(nodes[0], *replicas)
+        await_complete(nodes[0], *replicas)
+        with Raw(nodes[2].port, names[0].encode(), 0) as raw:
+            self.assertEqual(raw.head[0], b"+FULLRESYNC")
+        nodes[0].kill()
+        cluster.ask_until_node(nodes[1], "MSET", *range(64), timeout_s=harness.WAIT_S)
+        for replica in replicas:
+            replica.command("REPLICAOF", "127.0.0.1", nodes[2].port)
+        await_complete(nodes[2], *replicas)
+        self.assertEqual([replica.info("master_replid") for replica in replicas], names)
+        for name, replica in zip(NAMES, replicas):
+            replica.command("REPLICAOF", "NO", "ONE")
+            self.assert_same(nodes[2], name, replica)
+            self.assertEqual(replica.command("FCALL", "f", 0), 1)
+
+
+class Standalone(Case):
+    def setUp(self) -> None:
+        NODE.command("FLUSHALL")
+
+    def test_an_offset_names_the_same_bytes_or_is_refused(self) -> None:
+        with Raw(NODE.port) as raw:
+            name = raw.head[1]
+            send(NODE.port, lines("MULTI; SET a 1; SET b 2; EXEC"))
+            raw.load()
+            data = raw.until(b"EXEC\r\n") + raw.until(b"PING\r\n")
+        self.assertRegex(data, rb"(?s)MULTI.*\na\r.*EXEC")
+        self.assertRegex(data, rb"(?s)MULTI.*\nb\r.*EXEC")
+        for offset in 0, 5, 23, 60, len(data) - 14:
+            with Raw(NODE.port, name, offset) as raw:
+                self.assertEqual(raw.head, [b"+CONTINUE", name])
+                self.assertEqual(raw.file.read(len(data) - offset), data[offset:])
+        for other, offset in ((name, 10 ** 9), (b"1" * 16 + name[16:], 0), (name[:-1] + b"1", 0),
+                              (name[:16] + b"7" + name[17:], 0), (b"z" * 40, 0)):
+            with Raw(NODE.port, other, offset) as raw:
+                self.assertEqual(raw.head[0], b"+FULLRESYNC", other)
+
+    def test_a_replica_that_babbles_or_is_silent_is_dropped(self) -> None:
+        self.addCleanup(NODE.command, "CONFIG", "SET", "psync-timeout", 60)
+        with Raw(NODE.port) as raw:
+            raw.send(b"x" * 2000)
+            await_true("it is dropped", lambda: "else than acknowledgements" in NODE.log())
+        with Raw(NODE.port) as raw:
+            raw.load()
+            NODE.command("CONFIG", "SET", "psync-timeout", 2)
+            await_true("it is dropped", lambda: "silent for psync-timeout" in NODE.log())
+
+    def test_the_way_out_and_back(self) -> None:
+        send(NODE.port, [*TIMED, ("SET", "long", os.urandom(9 << 20))])
+        replica = self.replica("redis-7.0", NODE.port)
+        await_complete(NODE, replica)
+        self.addCleanup(NODE.command, "CLIENT", "UNPAUSE")
+        self.assertGreater(NODE.command("CLIENT", "KILL", "TYPE", "replica"), 0)
+        send(NODE.port, lines("SET last 1; CLIENT PAUSE 600000 WRITE ON ALL"))
+        await_complete(NODE, replica)
+        send(replica.port, lines("REPLICAOF NO ONE; RENAME last stray"))
+        replica.command("REPLICAOF", "127.0.0.1", NODE.port)
+        await_true("it has a new copy", lambda: replica.command("EXISTS", "stray") == 0)
+        self.assert_same(NODE, "redis-7.0", replica)
+
+    def test_the_operator_names_the_dialect(self) -> None:
+        self.addCleanup(NODE.command, "CONFIG", "SET", "psync-dialect", "auto")
+        NODE.command("CONFIG", "SET", "psync-dialect", "redis-7.4")
+        with Raw(NODE.port) as raw:
+            raw.load()
+            send(NODE.port, [*TIMED, ("SET", "end", "over")])
+            self.assertIn(b"HPEXPIREAT", raw.until(b"over"))
+
+    def test_tls_and_rights(self) -> None:
+        files = Authority(self.enterContext(tempfile.TemporaryDirectory()) + "/tls").for_node()
+        port = harness.free_port()
+        node = self.enterContext(harness.Server("--tls-port", str(port), *files))
+        send(node.port, lines("SET k v; ACL SETUSER copy on >secret +psync +replconf +ping %R~*"))
+        replica = self.replica("redis-7.0", port, *files, "--tls-replication", "yes",
+                               "--masteruser", "copy", "--masterauth", "secret")
+        await_true("it is online", lambda: [row["state"] for row in listed(node)] == ["online"])
+        self.assertEqual(replica.command("GET", "k"), b"v")
+        send(node.port, lines("ACL SETUSER copy resetkeys ~some:*"))
+        await_true("it is refused", lambda: "NOPERM" in replica.log() and not listed(node))
+
+    def test_redis_cli_watches(self) -> None:
+        process = self.enterContext(subprocess.Popen(
+            ["timeout", str(harness.WAIT_S), "stdbuf", "-oL", "redis-cli", "-p", str(NODE.port),
+             "--replica"], text=True, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL))
+        self.addCleanup(process.terminate)
+        assert process.stdout
+        self.assertIn('"PING"\n', process.stdout)
+        NODE.command("SET", "k", "v")
+        self.assertIn('"SET","k","v"\n', process.stdout)
+
+    def test_the_released_import_is_sent_to_keyspace_events(self) -> None:
+        with wire.Client(NODE.port) as client:
+            client.send(wire.encode("REPLCONF", "ACK", 0))      # has no reply
+            replies = client.pipeline(lines("REPLCONF capa eof; REPLCONF capa psync2; PSYNC ? -1"))
+        self.assertIn("listening-port", str(replies[2]))
+
+    def test_import_converts_for_its_target(self) -> None:
+        send(NODE.port, [*sources.first_writes("redis-7.0"), *TIMED])
+        for name in NAMES:
+            with Source(name) as target:
+                result = subprocess.run(
+                    [harness.MINIDB_CLI, "-p", str(target.port), "import",
+                     f"127.0.0.1:{NODE.port}"], capture_output=True, text=True, check=False,
+                    env={**os.environ, "XDG_STATE_HOME": target.directory}, timeout=harness.WAIT_S)
+                self.assertEqual([result.returncode, '"timed": their fields' in result.stdout],
+                                 [name == "redis-7.0"] * 2, result)
+                self.assert_same(NODE, name, target)
+
+
+if __name__ == "__main__":
+    harness.main()
