@@ -4,6 +4,7 @@ what minidb answers its clients (sources.py)."""
 
 import os
 import re
+import socket
 import subprocess
 import tempfile
 import time
@@ -87,8 +88,19 @@ class Sharded(Case):
         self.assertRegex(nodes[0].log(), "psync_converted.*redis-7.0.*expiries.*timed")
         self.assertRegex(nodes[0].command("INFO", "replication"), "connected_slaves:[0-2]\r")
         names = [replica.info("master_replid") for replica in replicas]
-        send(nodes[1].port, [*sources.later_writes("valkey-9.1"), *TIMED,
-                             ("HPERSIST", "timed", "FIELDS", 1, "b")])
+        send(nodes[1].port, [*sources.later_writes("valkey-9.1"), *TIMED])
+
+        # The replicas learn only after a deadline that it was lifted or moved.
+        deaf = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        for replica in replicas:
+            replica.command("REPLICAOF", "127.0.0.1", deaf.getsockname()[1])
+        for words in lines("""HPEXPIRE timed 500 FIELDS 2 a b; HPERSIST timed FIELDS 1 b
+                              HPEXPIREAT timed FAR FIELDS 1 a"""):
+            send(nodes[1].port, [words])
+        time.sleep(0.5)
+        for replica in replicas:
+            replica.command("REPLICAOF", "127.0.0.1", nodes[0].port)
+        await_complete(nodes[0], *replicas)
 
         # Only a checkpoint lets another node continue once the copy's position is too old.
         send(nodes[0].port, lines("CONFIG SET changes-backlog 4mb ON ALL"))

@@ -41,7 +41,7 @@ static uint64_t take_count(struct wire *wire)
     return count;
 }
 
-/* The next command, or nothing in its place if it is about the expiry of fields. */
+/* The next command, or nothing in its place if it sets the expiry of fields. */
 static struct slice next_filtered(struct encoder *encoder)
 {
     struct slice all = encoder->commands;
@@ -59,8 +59,7 @@ static struct slice next_filtered(struct encoder *encoder)
     if (expires) {
         rdb_tally_add(&encoder->lost_expiries, words[1]);
     }
-    bool is_dropped = expires || slice_equal(words[0], slice_from("HPERSIST"));
-    return slice_make(all.data, is_dropped ? 0 : all.size - encoder->commands.size);
+    return slice_make(all.data, expires ? 0 : all.size - encoder->commands.size);
 }
 
 static bool next_run(struct encoder *encoder)

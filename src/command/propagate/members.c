@@ -33,12 +33,8 @@ static void emit_put(struct emitter *emitter, enum kv_type type, const struct it
 
 static void emit_deadline(struct emitter *emitter, const struct item *field)
 {
-    if (field->expire_ms == KV_NO_EXPIRY) {
-        emit_command(emitter, "HPERSIST");
-    } else {
-        emit_command(emitter, "HPEXPIREAT");
-        emit_number(emitter, (int64_t)field->expire_ms);
-    }
+    emit_command(emitter, "HPEXPIREAT");
+    emit_number(emitter, (int64_t)field->expire_ms);
     emit_text(emitter, "FIELDS");
     emit_number(emitter, 1);
     emit_word(emitter, field->member);
@@ -89,7 +85,8 @@ static void update_field(struct update *update, const struct item *was, const st
     if (was_due) {
         update_remove(update, now->member);
     }
-    if (was_due || !is_same) {
+    /* A replica of Redis 8.8 ignores an HPERSIST that comes after the old deadline. */
+    if (was_due || !is_same || now->expire_ms == KV_NO_EXPIRY) {
         update_put(update, now);
     } else {
         buffer_append(&update->deadlines, now, sizeof(*now));

@@ -7,8 +7,8 @@
 
 #define BYTES(text) slice_make(text, sizeof(text) - 1)
 #define PING "*1\r\n$4\r\nPING\r\n"
-#define DEL "*2\r\n$3\r\nDEL\r\n$8\r\nHPERSIST\r\n"
-#define PERSIST "*2\r\n$8\r\nHPERSIST\r\n$1\r\nh\r\n"
+#define DEL "*2\r\n$3\r\nDEL\r\n$10\r\nHPEXPIREAT\r\n"
+#define EXPIRE "*2\r\n$10\r\nHPEXPIREAT\r\n$1\r\nh\r\n"
 
 static const uint64_t second = 1000000000;
 
@@ -30,7 +30,7 @@ TEST(heartbeats_do_not_change_the_bytes)
         for (uint64_t stamp = 0; stamp < 3 * second; stamp += step) {
             encode(&encoder, (struct commit){ .position.stamp = stamp }, &out);
         }
-        encode(&encoder, (struct commit){ { 0, 3 * second }, 0, 3, BYTES(DEL PERSIST DEL) }, &out);
+        encode(&encoder, (struct commit){ { 0, 3 * second }, 0, 3, BYTES(DEL EXPIRE DEL) }, &out);
         CHECK(slice_equal(buffer_slice(&out), BYTES(PING PING PING "*1\r\n$5\r\nMULTI\r\n" DEL DEL
                                                                    "*1\r\n$4\r\nEXEC\r\n")));
         CHECK(encoder.at.offset == 7 + out.size);
