@@ -210,8 +210,10 @@ static bool move_finish(struct follower *follower)
 {
     struct cli_apply *apply = &follower->apply;
     struct position end = { 0 };
-    bool is_good =
-        feed_start(follower, NULL, &end) && feed_start(follower, &apply->record.position, NULL);
+    /* A node's "now" may precede a commit of a leader whose clock is ahead.  By its first heartbeat
+     * the node has heard from all leaders, so the second "now" follows all commits. */
+    bool is_good = feed_start(follower, NULL, NULL) && feed_start(follower, NULL, &end) &&
+                   feed_start(follower, &apply->record.position, NULL);
     follower->has_caught_up = true;
     while (is_good && apply->record.position.stamp < end.stamp) {
         is_good = step(follower) &&
