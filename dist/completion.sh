@@ -29,7 +29,7 @@ _minidb()
 _minidb_names()
 {
     local program=$1 word=$2 before=${3^^} names
-    if [[ $word != -* && " BACKUP RESTORE IMPORT " == *" $before "* ]]; then
+    if [[ $word != -* && " BACKUP RESTORE IMPORT --FOLLOW --LIST " == *" $before "* ]]; then
         mapfile -t COMPREPLY < <(compgen -f -- "$word")
         return
     fi

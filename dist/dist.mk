@@ -16,7 +16,7 @@ BUILD    ?= pgo
 to_bin   = $(DESTDIR)$(PREFIX)/bin
 to_man   = $(DESTDIR)$(PREFIX)/share/man/man1
 to_words = $(DESTDIR)$(PREFIX)/share/bash-completion/completions
-to_unit  = $(DESTDIR)$(UNITDIR)/minidb.service
+to_units = $(DESTDIR)$(UNITDIR)
 to_users = $(DESTDIR)$(PREFIX)/lib/sysusers.d/minidb.conf
 to_files = $(DESTDIR)$(PREFIX)/lib/tmpfiles.d/minidb.conf
 to_conf  = $(DESTDIR)$(CONFDIR)/minidb.conf
@@ -41,7 +41,7 @@ programs:
 	@$(is_trained) || { [ '$(BUILD)' = pgo ] && $(MAKE) --no-print-directory pgo; } || \
 	  $(MAKE) --no-print-directory all
 	@$(MAKE) --no-print-directory lib
-install: programs                  ## install programs, client library, manual, a systemd unit ... (PREFIX, DESTDIR)
+install: programs                  ## install programs, client library, manual, systemd units ... (PREFIX, DESTDIR)
 	@from=build; what="release build"; \
 	if $(is_trained); then from=build/pgo; what="profile-guided build"; fi; \
 	for name in minidb minidb-cli; do \
@@ -60,7 +60,8 @@ install: programs                  ## install programs, client library, manual, 
 	@ln -sf libminidb.so.0 '$(to_lib)'/libminidb.so
 	@sed 's|@PREFIX@|$(PREFIX)|; s|@LIBDIR@|$(LIBDIR)|; s|@VERSION@|$(VERSION)|' dist/libminidb.pc.in \
 	  | $(write) '$(to_lib)'/pkgconfig/libminidb.pc
-	@$(with_paths) dist/minidb.service.in | $(write) '$(to_unit)'
+	@$(with_paths) dist/minidb.service.in | $(write) '$(to_units)'/minidb.service
+	@$(with_paths) dist/minidb-backup.service.in | $(write) '$(to_units)'/minidb-backup.service
 	@$(with_paths) dist/sysusers.conf.in | $(write) '$(to_users)'
 	@$(with_paths) dist/tmpfiles.conf.in | $(write) '$(to_files)'
 	@[ -e '$(to_conf)' ] || $(write_conf) | $(write) '$(to_conf)'
@@ -70,8 +71,8 @@ uninstall:                         ## remove what was installed, but for the dat
 	  if $(write_conf) | cmp -s - '$(to_conf)'; then rm '$(to_conf)'; else echo 'kept: $(to_conf)'; fi; \
 	fi
 	@rm -f '$(to_bin)'/minidb{,-cli} '$(to_man)'/minidb{,-cli}.1 '$(to_words)'/minidb{,-cli} \
-	  '$(to_unit)' '$(to_users)' '$(to_files)' '$(to_api)' '$(to_lib)'/libminidb.{so,so.0,a} \
-	  '$(to_lib)'/pkgconfig/libminidb.pc
+	  '$(to_users)' '$(to_files)' '$(to_api)' '$(to_lib)'/libminidb.{so,so.0,a} \
+	  '$(to_lib)'/pkgconfig/libminidb.pc '$(to_units)'/minidb{,-backup}.service
 	@rm -rf '$(to_doc)'
 
 # ── container image ─────────────────────────────────────────────────────────────────────────────

@@ -130,6 +130,29 @@ groups:
           summary: "{{ $labels.instance }} gets too little processor time, or loses packets"
           description: The others may take it for dead.
 
+      - alert: MinidbBackupBehind
+        expr: minidb_backup_lag_seconds > 60 or up{job="minidb-backup"} == 0
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: The continuous backup is behind, or does not run
+          description: Recent writes could not be restored. Its log says why.
+
+      - alert: MinidbBackupGap
+        expr: time() - (minidb_backup_last_gap_timestamp_seconds > 0) < 3600
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }}: the continuous backup has missed changes"
+          description: minidb-cli backup --list shows the times that cannot be restored.
+
+      - alert: MinidbBackupBaseFails
+        expr: minidb_backup_base_failing == 1
+        for: 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }}: the continuous backup cannot take or drop a base"
+          description: Its directory grows, and a restore takes longer. Its log says why.
+
       - alert: MinidbCertificateExpires
         expr: minidb_tls_certificate_expiry_days < 21
         labels: { severity: ticket }

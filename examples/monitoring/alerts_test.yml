@@ -3,6 +3,24 @@ rule_files:
   - alerts.yml
 
 tests:
+  - name: the continuous backup falls behind, and then dies
+    interval: 1m
+    input_series:
+      - series: up{job="minidb-backup", instance="z"}
+        values: 1x20 0x10
+      - series: minidb_backup_lag_seconds{job="minidb-backup", instance="z"}
+        values: 1x9 61+60x10 stale
+    alert_rule_test:
+      - { eval_time: 9m, alertname: MinidbBackupBehind }
+      - eval_time: 18m
+        alertname: MinidbBackupBehind
+        exp_alerts: &behind
+          - exp_labels: { severity: page, job: minidb-backup, instance: z }
+            exp_annotations:
+              summary: The continuous backup is behind, or does not run
+              description: Recent writes could not be restored. Its log says why.
+      - { eval_time: 30m, alertname: MinidbBackupBehind, exp_alerts: *behind }
+
   - name: two of three nodes are lost
     interval: 15s
     input_series:

@@ -14,3 +14,8 @@ scrape_configs:
   - job_name: minidb
     static_configs:
       - targets: ["10.0.0.1:9121", "10.0.0.2:9121", "10.0.0.3:9121"]
+
+  # minidb-cli backup --follow --metrics 10.0.0.9:9122.  A fixed target is missed when it is gone.
+  - job_name: minidb-backup
+    static_configs:
+      - targets: ["10.0.0.9:9122"]

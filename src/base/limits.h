@@ -300,6 +300,15 @@ enum {
     DELTA_KEYS_MAX = 32 << 20,            /* of a partition: a larger one is fetched whole */
     DELTA_OUTLINE_BYTES_MAX = 32 << 20,   /* that its sender holds; a key takes 0.54 */
 
+    /* Continuous backups (cli/archive/archive.h). */
+    ARCHIVE_RETAIN_MS = 7 * 86400000,   /* unless --retain says otherwise */
+    ARCHIVE_INCREMENT_MS = 60000,       /* then an increment is finished ... */
+    ARCHIVE_INCREMENT_BYTES = 64 << 20, /* ... or when it has this size */
+    ARCHIVE_BASE_AGE_MS_MAX = 86400000, /* then a new base is due ... */
+    ARCHIVE_REPLAY_BYTES = 1 << 30,     /* ... or after such changes, if twice the base's size */
+    ARCHIVE_STALL_S = 600,              /* a base without progress is given up */
+    ARCHIVE_PASSES_MAX = 256,           /* of a restore over the changes */
+
     /* Backups: partitions that are read out piece by piece (storage/snapshot/readouts.h). */
     READOUTS_MAX = 8,                   /* at a time on a node, each of a partition or a group */
     READOUTS_SHARING_MAX = 4,           /* of the same partition */

@@ -8,6 +8,8 @@
  * status: 0; 1 when the server cannot be reached or answered with an error; 2 for wrong usage.
  */
 #include "cli/cli.h"
+#include "cli/archive/archive.h"
+#include "cli/archive/options.h"
 #include "cli/changes/cli_changes.h"
 #include "cli/cli_certificates.h"
 #include "cli/cli_login.h"
@@ -95,12 +97,24 @@ static const char usage[] =
     "  --match glob          only the changes of keys that match, and flushes\n\n"
     "Moving data.  What is interrupted goes on with the same command.\n\n"
     "  backup DIR            write all keys of the cluster into files, while it serves\n"
-    "  restore DIR           bring them into a cluster of any size\n"
+    "  backup --follow DIR   keep a base and all changes since, until Ctrl-C\n"
+    "  backup --list DIR     check the files, and show the times that can be restored\n"
+    "  restore DIR           bring a backup into a cluster of any size\n"
     "  import FILE           bring in an RDB file, an append-only file or an appendonlydir\n"
     "  import HOST:PORT      bring in the keys of a running Redis or Valkey, or of its cluster\n\n"
     "  --for server          backup as one RDB file, for redis-7.0, valkey-9.1 ...\n"
     "  --from backup         with --for: make it of this backup, not of the cluster\n"
     "  --local               backup of this node's own copy: needs no majority, and may be old\n"
+    "  --retain time         with --follow: how far back a restore can go [7d]\n"
+    "  --metrics address     with --follow: serve /metrics at PORT or HOST:PORT\n"
+    "  --list                see backup --list\n"
+    "  --until time          restore the state of 2026-12-26T14:02:59Z, 14:02, '10 minutes ago',\n"
+    "                        or of a position [the latest]\n"
+    "  --match glob          restore only the keys that match\n"
+    "  --with-users          restore the users, too\n"
+    "  --with-settings       restore the settings of the cluster, too\n"
+    "  --allow-eviction      restore a continuous backup even if the cluster evicts for it\n"
+    "  --memory size         about how much the replay of changes may hold [half of all]\n"
     "  --replace             keys that exist get the new value [no key may exist]\n"
     "  --keep                keys that exist stay as they are\n"
     "  --databases numbers   take only these, as 0,3 [all]\n"
@@ -262,7 +276,8 @@ static bool plain_option(struct options *options, const char *name)
     } else if (is_one_of(name, "--no-compare", NULL)) {
         options->move.skips_compare = true;
     } else {
-        return mode_option(options, name) || tls_option(options, name, NULL);
+        return mode_option(options, name) || archive_flag(&options->move, name) ||
+               tls_option(options, name, NULL);
     }
     return true;
 }
@@ -301,6 +316,19 @@ static int url_option(struct options *options, char *text)
     options->user = url->user != NULL ? url->user : options->user;
     options->database = url->has_database ? url->database : options->database;
     return 0;
+}
+
+/* The options of other files; as value_option. */
+static int other_option(struct options *options, const char *name, const char *value)
+{
+    const char *why = NULL;
+    if (!archive_option(&options->move, name, value, &why)) {
+        return tls_option(options, name, value) ? 0 : -1;
+    }
+    if (why != NULL) {
+        (void)fprintf(stderr, "minidb-cli: %s \"%s\": %s\n", name, value, why);
+    }
+    return why != NULL ? EXIT_USAGE : 0;
 }
 
 /* Options with a value.  0: taken; -1: unknown; else the exit status. */
@@ -353,8 +381,8 @@ static int value_option(struct options *options, const char *name, char *value)
         options->move.from = value;
     } else if (is_one_of(name, "--match", NULL)) {
         options->move.match = value;
-    } else if (!tls_option(options, name, value)) {
-        return -1;
+    } else {
+        return other_option(options, name, value);
     }
     return ok ? 0 : usage_error("not a valid value of ", name);
 }
@@ -467,8 +495,14 @@ static int options_check(const struct options *options)
     if ((options->stop.waits || options->stop.is_for_any) && options->mode != MODE_STOP) {
         return usage_error("--wait and --any go only with ", "safe-to-stop");
     }
-    if (options->move.match != NULL && options->mode != MODE_CHANGES) {
-        return usage_error("--match goes only with ", "changes");
+    if (options->move.match != NULL && options->mode != MODE_CHANGES &&
+        options->mode != MODE_RESTORE) {
+        return usage_error("--match goes only with ", "changes and restore");
+    }
+    const char *why = archive_options_check(&options->move, options->mode == MODE_BACKUP,
+                                            options->mode == MODE_RESTORE);
+    if (why != NULL || (options->is_json && options->move.lists)) {
+        return usage_error(why != NULL ? why : "--json does not go with --list", "");
     }
     if (options->is_json && options->mode == MODE_STOP) {
         return usage_error("--json does not go with ", "safe-to-stop");
@@ -767,6 +801,9 @@ static int cli_run(struct cli *cli, const struct options *options, int argc, cha
     if (is_shell) {
         return cli_shell_run(cli); /* opens the connection itself, and again when it is lost */
     }
+    if (options->move.lists) {
+        return archive_list_run(options->operand);
+    }
     bool needs_none = options->mode == MODE_BACKUP && options->move.from != NULL;
     if (!needs_none && options->mode != MODE_STOP && cli_conn_open(&cli->conn) < 0) {
         (void)fprintf(stderr, "minidb-cli: %s\n", cli->conn.error);
@@ -786,6 +823,9 @@ static int cli_run(struct cli *cli, const struct options *options, int argc, cha
     case MODE_STAT:
         return cli_stat_run(cli, options->interval_ms);
     case MODE_BACKUP:
+        if (options->move.follows) {
+            return archive_follow_run(cli, &options->move, options->operand);
+        }
         return options->move.server != NULL ? cli_export_run(cli, &options->move, options->operand)
                                             : cli_backup_run(cli, &options->move, options->operand);
     case MODE_STOP:
@@ -820,7 +860,9 @@ int main(int argc, char **argv)
         .port = CLIENT_PORT_DEFAULT,
         .repeat = 1,
         .keys = { .pattern = "*", .count = SCAN_COUNT_DEFAULT },
-        .move = { .databases = UINT32_MAX },
+        .move = { .databases = UINT32_MAX,
+                  .until_ms = UINT64_MAX,
+                  .until_position.stamp = UINT64_MAX },
     };
     int status = options_parse(&options, argc, argv);
     status = status < 0 ? options_check(&options) : status;

@@ -65,6 +65,16 @@ class Rendering(harness.TestCase):
             self.assertEqual(sorted(one["kind"] for one in yaml.safe_load_all(done.stdout)
                                     if "26379" in str(one)), kinds)
 
+    def test_the_command_of_the_backup_is_understood(self):
+        done = helm("template", "db", CHART, "--set", "backup.enabled=true,tls.secret=db-tls",
+                    "--show-only", "templates/backup.yaml")
+        _, pods = yaml.safe_load_all(done.stdout)
+        command = pods["spec"]["template"]["spec"]["containers"][0]["command"]
+        done = subprocess.run([harness.MINIDB_CLI, *command[1:], "--host", "127.0.0.1"],
+                              capture_output=True, text=True, check=False)
+        self.assertEqual(done.returncode, 1, done.stderr)
+        self.assertIn("/run/tls/", done.stderr)
+
     def test_host_names_fit(self):
         for release, namespace in (("db", "n" * 63), ("r" * 19, "default")):
             name = self.command_of(release, "--namespace", namespace)[2].split(",")[0]

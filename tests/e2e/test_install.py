@@ -17,6 +17,7 @@ BIN, SHARE = "usr/local/bin/", "usr/local/share/"
 FILES = {
     BIN + "minidb", BIN + "minidb-cli", "etc/minidb/minidb.conf",
     "usr/local/lib/systemd/system/minidb.service",
+    "usr/local/lib/systemd/system/minidb-backup.service",
     "usr/local/lib/sysusers.d/minidb.conf", "usr/local/lib/tmpfiles.d/minidb.conf",
     SHARE + "man/man1/minidb.1", SHARE + "man/man1/minidb-cli.1",
     SHARE + "bash-completion/completions/minidb", SHARE + "bash-completion/completions/minidb-cli",
@@ -28,6 +29,7 @@ MANUAL = {"README.md", "CHANGELOG.md", "examples/monitoring/alerts.yml",
           *glob.glob("docs/**/*.*", root_dir=harness.ROOT, recursive=True)}
 SERVER_FILES = {
     "etc/minidb/minidb.conf", "lib/systemd/system/minidb.service", "usr/bin/minidb",
+    "lib/systemd/system/minidb-backup.service",
     "usr/lib/sysusers.d/minidb.conf", "usr/lib/tmpfiles.d/minidb.conf",
     "usr/share/bash-completion/completions/minidb", "usr/share/man/man1/minidb.1.gz",
 }
@@ -149,15 +151,15 @@ class Files(Installed):
             self.assertIn("usage: counter", run(program, env=env).stderr)
 
     @harness.needs("systemd-analyze")
-    def test_the_unit_is_valid(self):
-        text = self.read("usr/local/lib/systemd/system/minidb.service")
-        with tempfile.TemporaryDirectory() as home:
-            os.symlink(self.path(BIN + "minidb"), os.path.join(home, "minidb"))
-            unit = os.path.join(home, "minidb.service")
-            with open(unit, "w", encoding="utf-8") as file:
-                file.write(text.replace("/usr/local/bin", home))
-            self.assertNotIn("minidb.service", run("systemd-analyze", "verify", "--man=no",
-                                                   unit).stderr)
+    def test_the_units_are_valid(self):
+        for name, program in ("minidb.service", "minidb"), ("minidb-backup.service", "minidb-cli"):
+            text = self.read("usr/local/lib/systemd/system/" + name)
+            with tempfile.TemporaryDirectory() as home:
+                os.symlink(self.path(BIN + program), os.path.join(home, program))
+                unit = os.path.join(home, name)
+                with open(unit, "w", encoding="utf-8") as file:
+                    file.write(text.replace("/usr/local/bin", home))
+                self.assertNotIn(name, run("systemd-analyze", "verify", "--man=no", unit).stderr)
 
     def complete(self, program, *words):
         result = run("bash", "-c", COMPLETE, "bash",

@@ -340,14 +340,16 @@ class Interrupted(harness.TestCase):
         self.check(NODES[1].port)
         NODES[0].start()
         NODES.wait_settled()
-        with Relay(NODES[1].port, allowance=120) as relay:      # a few partitions a connection
-            process = begin(relay.port, "backup", backup)
-            relay.await_stuck()
-            NODES[1].kill()
-        out, err = process.communicate(timeout=harness.WAIT_S * 2)
-        self.assertEqual((process.returncode, err), (0, ""), out)
-        NODES[1].start()
-        NODES.wait_settled()
+        # While the settings are read, and after a few partitions a connection.
+        for allowance, directory in (120, backup + "-early"), (220, backup):
+            with Relay(NODES[1].port, allowance=allowance) as relay:
+                process = begin(relay.port, "backup", directory)
+                relay.await_stuck()
+                NODES[1].kill()
+            out, err = process.communicate(timeout=harness.WAIT_S * 2)
+            self.assertEqual((process.returncode, err), (0, ""), out)
+            NODES[1].start()
+            NODES.wait_settled()
         with harness.Server() as server:
             status, out, err = run(server.port, "restore", backup)
             self.assertEqual((status, err), (0, ""), out)

@@ -43,6 +43,20 @@ storage:
   # Empty: the cluster's default.
   className: ""
 
+# A pod that keeps a continuous backup on a volume of its own, with metrics on port 9122.
+backup:
+  enabled: false
+  retain: 7d
+  # A base for each day, and all changes.
+  storage:
+    size: 32Gi
+    className: ""
+  resources:
+    requests: {cpu: 100m, memory: 128Mi}
+  podAnnotations: {}
+  # Further containers, such as one that copies the volume `backup` to another place.
+  sidecars: []
+
 service:
   type: ClusterIP
   port: 6379

@@ -21,6 +21,8 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/text.h"
+#include "cli/archive/archive.h"
+#include "cli/archive/sidecar.h"
 #include "cli/cli_nodes.h"
 #include "cli/cli_progress.h"
 #include "cli/migrate/cli_backup_files.h"
@@ -36,12 +38,13 @@
 #include <stdlib.h>
 #include <sys/file.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 enum { LANES = 4, PATH_BYTES = 4096, KEY_BYTES = 24, PAUSE_MS = 200, SYNC_MS = 2000 };
 enum { OUTAGE_MS = 15000 }; /* nothing was read for so long: it is no election */
 enum { GROUP_TRIES = 5, SETTLE_MS = 1000 };
+
+enum purpose { FOR_USER, FOR_RESCUE, FOR_EXPORT, FOR_BASE };
 
 /* The group that is being read. */
 struct group_readout {
@@ -76,7 +79,7 @@ struct backup {
     uint32_t next, done; /* partitions */
     uint32_t width;      /* partitions under one ticket; 1: each is read by itself */
     uint32_t group_width;
-    bool asks_all, is_local;
+    bool asks_all, is_local, is_base;
     bool is_torn; /* it should have been one moment */
     struct group_readout group;
     uint32_t losses; /* of groups that had to begin anew */
@@ -103,6 +106,11 @@ static bool fail_file(struct backup *backup, const char *name)
 /* Opens the manifest of a backup that was begun here, or begins one. */
 static bool manifest_open(struct backup *backup)
 {
+    if (archive_is_one(backup->dir)) {
+        return cli_fail(&backup->error,
+                        "%s: a continuous backup is there; add --follow, or name another directory",
+                        backup->dir);
+    }
     if (mkdir(backup->dir, 0700) < 0 && errno != EEXIST) {
         return cli_fail(&backup->error, "%s: %s", backup->dir, strerror(errno));
     }
@@ -261,17 +269,9 @@ static bool lane_write(struct backup *backup, struct lane *lane, struct slice by
     lane->crc = crc64(lane->crc, bytes.data, bytes.size);
     backup_sums_add(&lane->sums, bytes);
     lane->bytes += bytes.size;
-    while (bytes.size > 0) {
-        ssize_t size = write(lane->file, bytes.data, bytes.size);
-        if (size < 0 && errno != EINTR) {
-            char name[BACKUP_NAME_BYTES];
-            backup_name(lane->partition, name);
-            return fail_file(backup, name);
-        }
-        size = size < 0 ? 0 : size;
-        bytes = slice_make(bytes.data + size, bytes.size - (size_t)size);
-    }
-    return true;
+    char name[BACKUP_NAME_BYTES];
+    backup_name(lane->partition, name);
+    return cli_write_all(lane->file, bytes) || fail_file(backup, name);
 }
 
 static void lane_close(struct lane *lane)
@@ -280,13 +280,6 @@ static void lane_close(struct lane *lane)
         (void)close(lane->file);
         lane->file = -1;
     }
-}
-
-static uint64_t wall_ms(void)
-{
-    struct timespec now;
-    (void)clock_gettime(CLOCK_REALTIME, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
 /* From the first piece on. */
@@ -308,7 +301,7 @@ static bool partition_begin(struct backup *backup, struct lane *lane)
     lane->sums.text.size = 0;
     lane->sums.crc = 0;
     lane->sums.filled = 0;
-    lane->at_ms = backup->group.ticket != 0 ? backup->group.at_ms : wall_ms();
+    lane->at_ms = backup->group.ticket != 0 ? backup->group.at_ms : cli_wall_ms();
     rdb_put_head(&head, &rdb_own_dialect);
     bool is_written = lane_write(backup, lane, buffer_slice(&head));
     buffer_free(&head);
@@ -466,6 +459,10 @@ static bool partition_again(struct backup *backup, struct lane *lane, struct sli
 {
     bool is_out = is_outage(error) &&
                   (backup->left_out > 0 || client_now_ms() - backup->moved_ms > OUTAGE_MS);
+    if (backup->is_base &&
+        (is_out || !cli_error_passes(error) || backup->losses + 1 == GROUP_TRIES)) {
+        return cli_fail_text(&backup->error, error);
+    }
     if (backup->asks_all && lacks_ticket(backup) && (is_out || load_error_is(error, "ERR "))) {
         bool tears = is_out && backup->group_width < backup->manifest.partitions;
         narrow(backup, tears);
@@ -492,6 +489,15 @@ static bool partition_again(struct backup *backup, struct lane *lane, struct sli
     return lane_rewind(backup, lane);
 }
 
+static bool position_take(struct backup *backup, const struct cli_reply *reply)
+{
+    struct position position;
+    uint32_t at = cli_map_find(reply, 0, "position");
+    return at != 0 && position_read(cli_text(reply, at), &position)
+               ? sidecar_write_position(backup->dir, position, &backup->error)
+               : cli_fail(&backup->error, "the server names no position for its keys");
+}
+
 /* Groups may have been split or merged since the backup began. */
 static bool ticket_take(struct backup *backup, struct lane *lane)
 {
@@ -502,6 +508,12 @@ static bool ticket_take(struct backup *backup, struct lane *lane)
     if (ticket <= 0 || first < 0 || first > lane->partition || count <= lane->partition - first ||
         count > backup->manifest.partitions - first) {
         return cli_fail(&backup->error, "the server does not answer with the partition's group");
+    }
+    if (backup->is_base && !position_take(backup, reply)) {
+        return false;
+    }
+    if (backup->is_base) { /* the retention relies on a time that is not before the position */
+        lane->at_ms = cli_wall_ms();
     }
     backup->width = (uint32_t)count;
     backup->group = (struct group_readout){
@@ -534,6 +546,9 @@ static bool piece_take(struct backup *backup, struct lane *lane)
         return cli_fail(&backup->error, "the server does not answer with a piece of the partition");
     }
     backup->moved_ms = client_now_ms();
+    if (backup->is_base) {
+        (void)alarm(ARCHIVE_STALL_S);
+    }
     lane->ticket = (uint64_t)ticket;
     lane->piece += 1;
     lane->keys += (uint64_t)keys;
@@ -721,20 +736,25 @@ static void summary_print(struct backup *backup)
     }
 }
 
-static bool run(struct cli *cli, const char *dir, bool is_local, bool tells)
+/* `error`: NULL if a failure is to be printed. */
+static bool run(struct cli *cli, const char *dir, enum purpose purpose, struct buffer *error)
 {
+    bool is_local = purpose == FOR_RESCUE;
     struct backup *backup = mem_zalloc(sizeof(*backup));
     (void)signal(SIGXFSZ, SIG_IGN); /* `ulimit -f` is an error of write like any other */
     backup->cli = cli;
     backup->dir = dir;
     backup->is_local = is_local;
+    backup->is_base = purpose == FOR_BASE;
     backup->dir_fd = -1;
     cli_nodes_init(&backup->nodes, &cli->conn);
     for (uint32_t i = 0; i < LANES; i++) {
         backup->lanes[i].file = -1;
         cli_conn_init_like(&backup->lanes[i].conn, &cli->conn);
     }
-    bool is_good = manifest_open(backup) && partitions_learn(backup);
+    bool is_good = manifest_open(backup) && partitions_learn(backup) &&
+                   (purpose == FOR_EXPORT || sidecars_save(is_local ? NULL : &backup->nodes,
+                                                           &cli->conn, dir, &backup->error));
     if (is_good && is_local && !backup->manifest.is_possibly_old) {
         is_good = backup->manifest.is_possibly_old = manifest_add(backup, "possibly old\n");
     }
@@ -743,8 +763,10 @@ static bool run(struct cli *cli, const char *dir, bool is_local, bool tells)
         is_good = partitions_read(backup);
         backup_warn_if_old(&backup->manifest, dir);
     }
-    if (is_good && tells) {
+    if (is_good && (purpose == FOR_USER || is_local)) {
         summary_print(backup);
+    } else if (!is_good && error != NULL) {
+        (void)cli_fail_text(error, buffer_slice(&backup->error));
     } else if (!is_good) {
         (void)fprintf(stderr, "minidb-cli: %.*s%s\n", (int)backup->error.size, backup->error.data,
                       is_local && backup->left_out > 0
@@ -759,10 +781,16 @@ static bool run(struct cli *cli, const char *dir, bool is_local, bool tells)
 
 int cli_backup_run(struct cli *cli, const struct cli_move_options *options, const char *dir)
 {
-    return run(cli, dir, options->is_local, /* tells= */ true) ? EXIT_SUCCESS : EXIT_FAILURE;
+    return run(cli, dir, options->is_local ? FOR_RESCUE : FOR_USER, NULL) ? EXIT_SUCCESS
+                                                                          : EXIT_FAILURE;
 }
 
 bool cli_backup_write(struct cli *cli, const char *dir)
 {
-    return run(cli, dir, /* is_local= */ false, /* tells= */ false);
+    return run(cli, dir, FOR_EXPORT, NULL);
+}
+
+bool cli_backup_write_base(struct cli *cli, const char *dir, struct buffer *error)
+{
+    return run(cli, dir, FOR_BASE, error);
 }

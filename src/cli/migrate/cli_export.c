@@ -7,6 +7,8 @@
  * Read next: rdb/rdb_dialect.h, cli_backup.c.
  */
 #include "base/crc64.h"
+#include "cli/archive/archive.h"
+#include "cli/archive/moment.h"
 #include "cli/cli_progress.h"
 #include "cli/migrate/cli_files.h"
 #include "cli/migrate/cli_load.h"
@@ -33,6 +35,7 @@ struct export
     uint32_t databases;
     char path[CLI_PATH_BYTES]; /* until it is whole */
     FILE *file;
+    struct moment *moment; /* owned: of a continuous backup, in place of files */
     struct buffer out, value;
     uint64_t crc, keys;
     uint32_t database;
@@ -114,6 +117,18 @@ static void code_put(struct export *export, const struct rdb_file *rdb)
     }
 }
 
+static bool moment_put(struct export *export)
+{
+    const struct moment_facts *facts = moment_facts(export->moment);
+    bool is_good = true;
+    code_put(export, &(struct rdb_file){ .libraries = facts->catalog.libraries,
+                                         .scripts = facts->catalog.scripts });
+    for (uint32_t i = 0; is_good && i < facts->parts; i++) {
+        is_good = moment_walk(export->moment, i, put_one, export);
+    }
+    return is_good;
+}
+
 static bool files_put(struct export *export, struct files *files)
 {
     bool is_good = true;
@@ -130,7 +145,7 @@ static bool files_put(struct export *export, struct files *files)
         is_good = is_good && mapped_walk(&files->file, put_one, export, &export->error);
         rdb_file_free(&rdb);
     }
-    is_good = is_good && flush(export);
+    is_good = is_good && (export->moment == NULL || moment_put(export)) && flush(export);
     rdb_put_end(&export->out, export->crc);
     return is_good && flush(export);
 }
@@ -187,6 +202,15 @@ static bool source_open(struct cli *cli, const char *from, const char *parts, st
     return cli_backup_write(cli, parts) && files_of_backup(files, parts, error);
 }
 
+static bool moment_take(struct export *export, const struct cli_move_options *options)
+{
+    if (options->from == NULL || !archive_is_one(options->from)) {
+        return options->from == NULL || moment_is_not_asked(options->from, options, &export->error);
+    }
+    export->moment = moment_open(options->from, options, &export->error);
+    return export->moment != NULL;
+}
+
 static void loss_print(const struct loss *loss, const char *server, const char *what)
 {
     if (loss->keys > 0) {
@@ -205,10 +229,12 @@ int cli_export_run(struct cli *cli, const struct cli_move_options *options, cons
     };
     (void)signal(SIGXFSZ, SIG_IGN);
     (void)snprintf(parts, sizeof(parts), "%s.parts", path);
-    bool is_good = (access(path, F_OK) < 0 ||
-                    cli_fail(&export.error, "%s: it exists already; name another file", path)) &&
-                   source_open(cli, options->from, parts, &files, &export.error) &&
-                   file_write(&export, &files, path);
+    bool is_good =
+        (access(path, F_OK) < 0 ||
+         cli_fail(&export.error, "%s: it exists already; name another file", path)) &&
+        moment_take(&export, options) &&
+        (export.moment != NULL || source_open(cli, options->from, parts, &files, &export.error)) &&
+        file_write(&export, &files, path);
     if (is_good) {
         printf("%s: %" PRIu64 " keys for %s\n", path, export.keys, options->server);
         loss_print(&export.streams, options->server, "streams are left out");
@@ -223,6 +249,8 @@ int cli_export_run(struct cli *cli, const struct cli_move_options *options, cons
     if (is_good && options->from == NULL) {
         parts_remove(&files);
     }
+    is_good = is_good && (export.moment == NULL || !moment_facts(export.moment)->is_short);
+    moment_free(export.moment);
     files_free(&files);
     buffer_free(&export.out);
     buffer_free(&export.value);

@@ -20,6 +20,19 @@ static const char way_around[] = "import from the running server instead";
 
 /* ── one file ────────────────────────────────────────────────────────────────────────────────── */
 
+bool cli_write_all(int fd, struct slice bytes)
+{
+    while (bytes.size > 0) {
+        ssize_t size = write(fd, bytes.data, bytes.size);
+        if (size < 0 && errno != EINTR) {
+            return false;
+        }
+        size = size < 0 ? 0 : size;
+        bytes = slice_make(bytes.data + size, bytes.size - (size_t)size);
+    }
+    return true;
+}
+
 /* The kernel's word for a mapped file that became shorter, or whose disk does not answer. */
 static void on_bus_error(int number)
 {

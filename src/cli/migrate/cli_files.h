@@ -8,6 +8,9 @@
 
 enum { CLI_PATH_BYTES = 4096 };
 
+/* False: errno. */
+MUST_USE bool cli_write_all(int fd, struct slice bytes);
+
 /* Zeroed it is closed. */
 struct mapped {
     struct slice bytes;

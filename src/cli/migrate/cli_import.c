@@ -45,12 +45,40 @@ static bool still_there(struct import *import)
     return args[1].size == 0 || ask_number(import, import->resume.database, args, 2) > 0;
 }
 
+static bool has_no_match(struct import *import, uint32_t database)
+{
+    char digits[TEXT_I64_BYTES_MAX];
+    struct slice args[] = { slice_from("SCAN"),  { 0 },
+                            slice_from("MATCH"), slice_from(import->options->match),
+                            slice_from("COUNT"), slice_from("10000") };
+    uint64_t cursor = 0;
+    do {
+        args[1] = slice_make(digits, text_from_u64(cursor, digits));
+        const struct cli_reply *reply = load_ask(&import->load, database, args, ARRAY_COUNT(args));
+        if (reply == NULL || reply->count < 3 || !text_to_u64(cli_text(reply, 1), &cursor)) {
+            return reply != NULL && cli_fail_text(&import->error, cli_text(reply, 0));
+        }
+        if (reply->count > 3) {
+            char key[LOAD_SAMPLE_BYTES * 4];
+            load_show_key(cli_text(reply, 3), key);
+            return cli_fail(&import->error,
+                            "database %u has keys that match already, such as %s; --replace or "
+                            "--keep says what becomes of those that are on both sides",
+                            database, key);
+        }
+    } while (cursor != 0);
+    return true;
+}
+
+/* With --match only the keys that match count. */
 static bool cluster_is_empty(struct import *import)
 {
     struct slice size = slice_from("DBSIZE");
     for (uint32_t i = 0; i < DATABASES; i++) {
         int64_t keys = import_wants(import, i) ? ask_number(import, i, &size, 1) : 0;
-        if (keys > 0) {
+        if (keys > 0 && import->options->match != NULL) {
+            keys = has_no_match(import, i) ? 0 : -1;
+        } else if (keys > 0) {
             (void)cli_fail(&import->error,
                            "database %u has %" PRId64
                            " keys already; --replace or --keep says what "
@@ -259,9 +287,16 @@ int import_end(struct import *import, bool is_good)
         }
         is_good = import_say_left(import);
         is_good = compared_print(import) && is_good;
+        if (!sidecars_restore(&import->sidecars, &import->load)) {
+            (void)cli_fail(&import->error, "some users or settings were not restored");
+            (void)fprintf(stderr, "minidb-cli: %.*s\n", (int)import->error.size,
+                          import->error.data);
+            is_good = false;
+        }
         cli_resume_remove(&import->resume);
     }
     buffer_free(&import->error);
+    sidecars_free(&import->sidecars);
     cli_catalog_free(&import->catalog);
     cli_resume_free(&import->resume);
     cli_load_free(&import->load);

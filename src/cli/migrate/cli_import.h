@@ -7,6 +7,7 @@
  */
 #pragma once
 
+#include "cli/archive/sidecar.h"
 #include "cli/cli_progress.h"
 #include "cli/migrate/cli_catalog.h"
 #include "cli/migrate/cli_load.h"
@@ -26,6 +27,7 @@ struct import {
     uint64_t keys;  /* given to the loader in this run */
     uint64_t total; /* keys that there are to be taken, about */
     struct cli_catalog catalog;
+    struct sidecars sidecars;
     /* Of the source, and left behind: */
     uint32_t modules;
     uint64_t keys_with_metadata;

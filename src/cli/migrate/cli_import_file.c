@@ -8,9 +8,13 @@
  * Read next: cli_import.h, cli_files.h, cli_aof.h.
  */
 #include "base/hash.h"
+#include "cli/archive/archive.h"
+#include "cli/archive/headroom.h"
+#include "cli/archive/moment.h"
 #include "cli/migrate/cli_aof.h"
 #include "cli/migrate/cli_import.h"
 
+#include <stdlib.h>
 #include <sys/stat.h>
 
 enum { LOOK_KEYS = 1024 }; /* between two looks at the clock */
@@ -19,10 +23,12 @@ struct reading {
     struct import import;
     struct files files;
     struct replay *replay; /* owned: what an append-only file came to; NULL: it is none */
+    struct moment *moment; /* owned: of a continuous backup, in place of files */
     uint64_t stamp;        /* other files have another */
     uint32_t at;           /* the file that is being read */
     uint64_t first;        /* the position in it before which an earlier run has written all */
     uint64_t position;
+    uint64_t credit_bytes; /* headroom.h */
 };
 
 /* Everything before this place, or before the first key without an answer, is written. */
@@ -33,11 +39,21 @@ static void save(struct reading *reading)
                 first < reading->position ? first : reading->position);
 }
 
+static bool is_wanted(const struct import *import, const struct rdb_record *record)
+{
+    return import_wants(import, record->database) && cli_move_matches(import->options, record->key);
+}
+
+static uint32_t parts_of(const struct reading *reading)
+{
+    return reading->moment != NULL ? moment_facts(reading->moment)->parts : reading->files.count;
+}
+
 static bool write_one(void *context, const struct rdb_record *record, uint64_t position)
 {
     struct reading *reading = context;
     struct import *import = &reading->import;
-    if (!import_wants(import, record->database)) {
+    if (!is_wanted(import, record)) {
         return true;
     }
     if (position < reading->first) {
@@ -48,23 +64,26 @@ static bool write_one(void *context, const struct rdb_record *record, uint64_t p
     if (import->keys % LOOK_KEYS == 0 && import_is_due(import)) {
         save(reading);
     }
-    return import_write(import, record, position);
+    bool may_evict = reading->moment == NULL || import->options->allows_eviction;
+    return (may_evict || headroom_take(&reading->credit_bytes, &import->load, record)) &&
+           import_write(import, record, position);
 }
 
 static bool compare_one(void *context, const struct rdb_record *record, uint64_t position)
 {
     struct import *import = &((struct reading *)context)->import;
     (void)position;
-    return !import_wants(import, record->database) || import_compare(import, record);
+    return !is_wanted(import, record) || import_compare(import, record);
 }
 
 static bool walk(struct reading *reading, record_fn *fn)
 {
     struct files *files = &reading->files;
     struct buffer *error = &reading->import.error;
-    bool is_good = reading->replay != NULL ? replay_walk(reading->replay, fn, reading)
-                                           : files_open(files, reading->at, error) &&
-                                                 mapped_walk(&files->file, fn, reading, error);
+    bool is_good = reading->moment != NULL ? moment_walk(reading->moment, reading->at, fn, reading)
+                   : reading->replay != NULL ? replay_walk(reading->replay, fn, reading)
+                                             : files_open(files, reading->at, error) &&
+                                                   mapped_walk(&files->file, fn, reading, error);
     return is_good && cli_load_finish(&reading->import.load);
 }
 
@@ -74,7 +93,7 @@ static bool write_all(struct reading *reading)
     uint64_t before = import->load.written;
     cli_progress_begin(&import->progress, import->what, 0);
     reading->first = import->resume.position;
-    for (uint64_t i = import->resume.part; i < reading->files.count; i++) {
+    for (uint64_t i = import->resume.part; i < parts_of(reading); i++) {
         reading->at = (uint32_t)i;
         reading->position = reading->first;
         if (!walk(reading, write_one)) {
@@ -92,7 +111,7 @@ static bool compare_all(struct reading *reading)
     bool is_good = true;
     reading->import.keys = 0;
     cli_progress_begin(&reading->import.progress, "compare", 0);
-    for (reading->at = 0; is_good && reading->at < reading->files.count; reading->at++) {
+    for (reading->at = 0; is_good && reading->at < parts_of(reading); reading->at++) {
         is_good = walk(reading, compare_one);
     }
     return is_good;
@@ -122,18 +141,49 @@ static int run(struct reading *reading, bool is_good)
     struct import *import = &reading->import;
     is_good = is_good && import_begin(import, reading->stamp) && write_all(reading) &&
               (import->options->skips_compare || compare_all(reading));
+    moment_free(reading->moment);
     replay_free(reading->replay);
     files_free(&reading->files);
     return import_end(import, is_good);
 }
 
+static bool backup_read(struct reading *reading)
+{
+    struct import *import = &reading->import;
+    bool goes_on = false;
+    return moment_is_not_asked(import->from, import->options, &import->error) &&
+           files_of_backup(&reading->files, import->from, &import->error) &&
+           sidecars_read(&import->sidecars, import->from, import->options, &import->error) &&
+           check_all(reading, &goes_on);
+}
+
+static bool moment_read(struct reading *reading)
+{
+    struct import *import = &reading->import;
+    reading->moment = moment_open(import->from, import->options, &import->error);
+    if (reading->moment == NULL) {
+        return false;
+    }
+    const struct moment_facts *facts = moment_facts(reading->moment);
+    reading->stamp = facts->fingerprint;
+    import->total = facts->keys;
+    cli_catalog_add_all(&import->catalog, buffer_slice(&facts->catalog.libraries));
+    buffer_append_slice(&import->catalog.scripts, buffer_slice(&facts->catalog.scripts));
+    return sidecars_read(&import->sidecars, facts->base, import->options, &import->error);
+}
+
 int cli_restore_run(struct cli *cli, const struct cli_move_options *options, const char *dir)
 {
     struct reading reading = { 0 };
-    bool goes_on = false;
     import_init(&reading.import, cli, options, "restore", dir);
-    return run(&reading, files_of_backup(&reading.files, dir, &reading.import.error) &&
-                             check_all(&reading, &goes_on));
+    bool is_good = archive_is_one(dir) ? moment_read(&reading) : backup_read(&reading);
+    bool is_short = reading.moment != NULL && moment_facts(reading.moment)->is_short;
+    if (options->match != NULL) { /* only keys match */
+        cli_catalog_free(&reading.import.catalog);
+        reading.stamp = hash_key(slice_from(options->match), reading.stamp);
+    }
+    int status = run(&reading, is_good);
+    return is_short ? EXIT_FAILURE : status;
 }
 
 /* An RDB file or an append-only one, whatever its name. */

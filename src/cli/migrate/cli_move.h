@@ -3,6 +3,7 @@
  *
  *   minidb-cli backup DIR               cli_backup.c
  *   minidb-cli backup --for SERVER FILE cli_export.c
+ *   minidb-cli backup --follow DIR      cli/archive/archive.h
  *   minidb-cli restore DIR              cli_import_file.c: the files of a backup are RDB files
  *   minidb-cli import FILE | HOST:PORT  cli_import.h
  *
@@ -13,6 +14,8 @@
  */
 #pragma once
 
+#include "base/position.h"
+#include "base/text.h"
 #include "cli/cli.h"
 
 enum cli_existing {
@@ -35,7 +38,22 @@ struct cli_move_options {
     const char *server;                        /* that a backup is for; NULL: minidb */
     const char *from;                          /* a backup to make that one of; NULL: the cluster */
     const char *match;                         /* a pattern for keys; NULL: all */
+
+    /* cli/archive/options.h; 0 is the default. */
+    bool lists, with_users, with_settings, allows_eviction;
+    uint16_t metrics_port;
+    struct slice metrics_host;
+    uint64_t retain_ms, memory_bytes;
+    const char *until;              /* as typed; NULL: the latest */
+    uint64_t until_ms;              /* UINT64_MAX: it is no time */
+    struct position until_position; /* stamp UINT64_MAX: it is no position */
 };
+
+static inline bool cli_move_matches(const struct cli_move_options *options, struct slice key)
+{
+    return options->match == NULL ||
+           text_glob(slice_from(options->match), key, /* ignore_case= */ false);
+}
 
 /* Of all databases also those that have no place here: their keys are refused, and named. */
 static inline bool cli_move_wants(uint32_t databases, uint32_t database)
@@ -53,8 +71,11 @@ bool cli_fail_text(struct buffer *error, struct slice text);
 
 /* The cluster is cli->conn, and open. */
 int cli_backup_run(struct cli *cli, const struct cli_move_options *options, const char *dir);
-/* The same without a word at the end, unless it fails. */
+/* The same without users and settings, and without a word at the end, unless it fails. */
 bool cli_backup_write(struct cli *cli, const char *dir);
+/* The same as the base of a continuous backup: of one moment with its position, or not at all.
+ * Progress renews an alarm(ARCHIVE_STALL_S). */
+bool cli_backup_write_base(struct cli *cli, const char *dir, struct buffer *error);
 /* The same as one file for options->server.  With options->from it needs no cluster. */
 int cli_export_run(struct cli *cli, const struct cli_move_options *options, const char *path);
 int cli_restore_run(struct cli *cli, const struct cli_move_options *options, const char *dir);

@@ -1,0 +1,361 @@
+/*
+ * follow.c — `backup --follow`: records the stream of changes until a signal ends it.
+ *
+ * A session recovers the directory, resumes the stream where the files end, and records.  When the
+ * disk fails, the next session begins after a pause.  When the cluster no longer has the position,
+ * the next session marks a gap, and the upkeep takes a new base.
+ *
+ * Read next: writer.h, upkeep.h.
+ */
+#include "cli/archive/cli_time.h"
+#include "cli/archive/metrics.h"
+#include "cli/archive/upkeep.h"
+#include "cli/archive/writer.h"
+#include "cli/changes/cli_changes.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <sys/file.h>
+#include <sys/prctl.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+enum { TICK_MS = 100, SYNC_MS = 1000, RETRY_MS = 1000, WARN_MS = 60000, BACKOFF_STEPS = 9 };
+
+enum outcome { GOES_ON, RETRIES, HAS_GAP, STOPS, FAILS };
+
+struct follower {
+    struct cli *cli;
+    struct cli_nodes nodes;
+    struct writer writer;
+    struct backup_metrics metrics;
+    int lock_fd;
+    sigset_t stops;     /* blocked while an increment may be open */
+    uint64_t period_ms; /* between increments, and between upkeeps */
+    bool is_after_gap;  /* the stream has to begin anew */
+    struct upkeep upkeep;
+    pid_t child;             /* runs the upkeep; 0: none */
+    uint32_t failures;       /* of upkeeps in a row */
+    uint64_t synced_time_ms; /* in the stream */
+    /* When each is due, by client_now_ms: */
+    uint64_t tick_ms, sync_ms, finish_ms, upkeep_ms, warn_ms;
+    struct buffer error;
+};
+
+static void warn(struct follower *follower, struct slice why)
+{
+    if (client_now_ms() >= follower->warn_ms) {
+        follower->warn_ms = client_now_ms() + WARN_MS;
+        (void)fprintf(stderr, "minidb-cli: nothing is recorded: %.*s; it keeps trying\n",
+                      (int)why.size, why.data);
+    }
+}
+
+/* ── the upkeep ──────────────────────────────────────────────────────────────────────────────── */
+
+static void upkeep_ended(struct follower *follower, int result)
+{
+    bool has_failed = (result & UPKEEP_FAILED) != 0;
+    follower->child = 0;
+    follower->upkeep.is_covered |= (result & UPKEEP_COVERED) != 0;
+    follower->metrics.is_upkeep_failing = has_failed;
+    follower->failures = has_failed ? follower->failures + (follower->failures < BACKOFF_STEPS) : 0;
+    follower->upkeep_ms = client_now_ms() + (has_failed || !follower->upkeep.is_covered
+                                                 ? (uint64_t)RETRY_MS << follower->failures
+                                                 : follower->period_ms);
+}
+
+static void upkeep_start(struct follower *follower)
+{
+    pid_t parent = getpid();
+    follower->upkeep.is_recording = follower->writer.fd >= 0;
+    follower->upkeep.id = writer_next_id(&follower->writer);
+    follower->child = fork();
+    if (follower->child == 0) {
+        closefrom(STDERR_FILENO + 1);
+        (void)pthread_sigmask(SIG_BLOCK, &follower->stops, NULL);
+        bool is_tied = prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent;
+        _exit(is_tied ? upkeep_run(&follower->upkeep) : UPKEEP_FAILED);
+    }
+    if (follower->child < 0) {
+        (void)fprintf(stderr, "minidb-cli: no new base: fork: %s\n", strerror(errno));
+        upkeep_ended(follower, UPKEEP_FAILED);
+    }
+}
+
+static void upkeep_step(struct follower *follower)
+{
+    int status = 0;
+    if (follower->child != 0 && waitpid(follower->child, &status, WNOHANG) > 0) {
+        if (!WIFEXITED(status)) {
+            (void)fprintf(stderr, "minidb-cli: no new base: %s\n",
+                          WTERMSIG(status) == SIGALRM ? "it has made no progress for too long"
+                                                      : strsignal(WTERMSIG(status)));
+        }
+        upkeep_ended(follower, WIFEXITED(status) ? WEXITSTATUS(status) : UPKEEP_FAILED);
+    } else if (follower->child == 0 && client_now_ms() >= follower->upkeep_ms) {
+        upkeep_start(follower);
+    }
+}
+
+/* Forgets what the upkeep has found, and makes it due. */
+static void upkeep_reset(struct follower *follower)
+{
+    if (follower->child != 0) {
+        (void)kill(follower->child, SIGKILL);
+        (void)waitpid(follower->child, NULL, 0);
+    }
+    follower->child = 0;
+    follower->upkeep.is_covered = false;
+    follower->upkeep_ms = 0;
+}
+
+/* ── a session ───────────────────────────────────────────────────────────────────────────────── */
+
+static bool sync_now(struct follower *follower)
+{
+    if (!writer_sync(&follower->writer)) {
+        return false;
+    }
+    if (follower->warn_ms != 0 && follower->writer.state.time_ms > follower->synced_time_ms) {
+        printf("%s: records again\n", follower->writer.dir);
+        follower->warn_ms = 0;
+    }
+    follower->sync_ms = client_now_ms() + SYNC_MS;
+    follower->synced_time_ms = follower->writer.state.time_ms;
+    follower->upkeep.position = follower->writer.state.position;
+    return true;
+}
+
+static bool increment_begin(struct follower *follower)
+{
+    follower->finish_ms = client_now_ms() + follower->period_ms;
+    return writer_begin(&follower->writer, follower->is_after_gap) && sync_now(follower);
+}
+
+/* The first line of the stream names the position from which it goes on. */
+static bool recording_begin(struct follower *follower, struct position position, uint64_t time_ms)
+{
+    struct writer *writer = &follower->writer;
+    if (!writer->has_position || follower->is_after_gap) {
+        writer->state.position = position;
+        writer->state.time_ms = time_ms != 0 ? time_ms : cli_wall_ms();
+        upkeep_reset(follower);
+    }
+    if (!increment_begin(follower)) {
+        return false;
+    }
+    follower->is_after_gap = false;
+    printf("%s: records the changes after %s\n", writer->dir,
+           cli_time_show(writer->state.time_ms).text);
+    return true;
+}
+
+static bool commit_take(struct follower *follower, const struct minidb_commit *commit)
+{
+    struct position position;
+    if (!position_read(slice_from(commit->position), &position)) {
+        return cli_fail(&follower->error, "the stream has no valid position");
+    }
+    if (follower->writer.fd < 0) {
+        return recording_begin(follower, position, (uint64_t)commit->time_ms);
+    }
+    struct increment_record record = {
+        .kind = commit->raw_count > 0 ? INCREMENT_COMMIT : INCREMENT_HEARTBEAT,
+        .stamp = position.stamp,
+        .time_ms = (uint64_t)commit->time_ms,
+        .commands = slice_make(commit->raw.data, commit->raw.size),
+    };
+    if (record.kind == INCREMENT_COMMIT) {
+        return writer_add(&follower->writer, &record, /* is_transaction= */ commit->raw_count > 1);
+    }
+    return record.time_ms == 0 || /* the stream is stalled */
+           (writer_add(&follower->writer, &record, /* is_transaction= */ false) &&
+            sync_now(follower));
+}
+
+static enum outcome tick(struct follower *follower, uint64_t now_ms)
+{
+    struct writer *writer = &follower->writer;
+    follower->tick_ms = now_ms + TICK_MS;
+    if (sigtimedwait(&follower->stops, NULL, &(struct timespec){ 0 }) > 0) {
+        return STOPS;
+    }
+    if (writer->fd < 0) {
+        return GOES_ON;
+    }
+    bool is_good = now_ms >= follower->finish_ms || writer->bytes >= ARCHIVE_INCREMENT_BYTES
+                       ? writer_finish(writer) && increment_begin(follower)
+                       : now_ms < follower->sync_ms || sync_now(follower);
+    if (!is_good) {
+        return RETRIES;
+    }
+    upkeep_step(follower);
+    if (follower->upkeep.is_covered) {
+        follower->metrics.restorable_ms = follower->synced_time_ms;
+    }
+    return GOES_ON;
+}
+
+static enum outcome step(struct follower *follower, struct minidb_feed *feed)
+{
+    const struct minidb_commit *commit = NULL;
+    switch (minidb_feed_next(feed, TICK_MS, &commit)) {
+    case MINIDB_FEED_COMMIT:
+    case MINIDB_FEED_HEARTBEAT:
+        if (!commit_take(follower, commit)) {
+            return RETRIES;
+        }
+        break;
+    case MINIDB_FEED_TIMEOUT:
+        if (minidb_feed_error(feed) != NULL) {
+            warn(follower, slice_from(minidb_feed_error(feed)));
+        }
+        break;
+    case MINIDB_FEED_TOO_OLD:
+        (void)fprintf(stderr, "minidb-cli: %s has a gap from %s until its next base: %s\n",
+                      follower->writer.dir, cli_time_show(follower->writer.state.time_ms).text,
+                      minidb_feed_error(feed));
+        follower->is_after_gap = true;
+        follower->metrics.gap_ms = cli_wall_ms();
+        upkeep_reset(follower);
+        return HAS_GAP;
+    case MINIDB_FEED_FAILED:
+        (void)cli_fail(&follower->error, "%s", minidb_feed_error(feed));
+        return FAILS;
+    }
+    uint64_t now_ms = client_now_ms();
+    return now_ms >= follower->tick_ms ? tick(follower, now_ms) : GOES_ON;
+}
+
+static struct minidb_feed *feed_open(struct follower *follower)
+{
+    struct cli_conn *conn = &follower->cli->conn;
+    char from[POSITION_TEXT_BYTES + 1] = "";
+    bool resumes = follower->writer.has_position && !follower->is_after_gap;
+    (void)position_write(follower->writer.state.position, from);
+    struct minidb_feed *feed = NULL;
+    if (cli_nodes_open(&follower->nodes, conn) == 0) {
+        feed = cli_changes_open(conn, resumes ? from : NULL, NULL);
+    }
+    if (feed == NULL) {
+        (void)cli_fail(&follower->error, "no node can be followed: %s", conn->error);
+    }
+    cli_conn_close(conn);
+    return feed;
+}
+
+static enum outcome session(struct follower *follower)
+{
+    struct writer *writer = &follower->writer;
+    bool is_recovered = writer_recover(writer);
+    if (writer->has_position && writer->state.time_ms < follower->metrics.restorable_ms) {
+        follower->metrics.restorable_ms = writer->state.time_ms;
+    }
+    struct minidb_feed *feed = is_recovered ? feed_open(follower) : NULL;
+    enum outcome outcome = feed != NULL ? GOES_ON : RETRIES;
+    (void)pthread_sigmask(SIG_BLOCK, &follower->stops, NULL);
+    while (outcome == GOES_ON) {
+        outcome = step(follower, feed);
+    }
+    minidb_feed_close(feed);
+    if (outcome != RETRIES && writer->fd >= 0 && !writer_finish(writer)) {
+        outcome = outcome == HAS_GAP ? RETRIES : FAILS;
+    }
+    writer_close(writer);
+    (void)pthread_sigmask(SIG_UNBLOCK, &follower->stops, NULL);
+    return outcome;
+}
+
+/* ── life ────────────────────────────────────────────────────────────────────────────────────── */
+
+/* Between sessions nothing is left to write. */
+static void on_stop(int number)
+{
+    (void)number;
+    _exit(EXIT_SUCCESS);
+}
+
+static void signals_set(sigset_t *stops)
+{
+    (void)sigemptyset(stops);
+    (void)sigaddset(stops, SIGINT);
+    (void)sigaddset(stops, SIGTERM);
+    (void)pthread_sigmask(SIG_BLOCK, stops, NULL); /* the thread of the metrics inherits that */
+    (void)signal(SIGINT, on_stop);
+    (void)signal(SIGTERM, on_stop);
+    (void)signal(SIGCHLD, SIG_DFL);
+    (void)signal(SIGPIPE, SIG_IGN);
+    (void)signal(SIGXFSZ, SIG_IGN);
+}
+
+static bool directory_take(struct follower *follower, const char *dir)
+{
+    struct buffer *error = &follower->error;
+    int *dir_fd = &follower->writer.dir_fd;
+    if (mkdir(dir, 0700) == 0 || errno == EEXIST) {
+        *dir_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    }
+    if (*dir_fd < 0) {
+        return cli_fail(error, "%s: %s", dir, strerror(errno));
+    }
+    if (faccessat(*dir_fd, "manifest", F_OK, 0) == 0) {
+        return cli_fail(error, "%s: an ordinary backup is there; name another directory", dir);
+    }
+    follower->lock_fd = openat(*dir_fd, "lock", O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    return (follower->lock_fd >= 0 && flock(follower->lock_fd, LOCK_EX | LOCK_NB) == 0) ||
+           cli_fail(error, "%s: %s", dir,
+                    errno == EWOULDBLOCK ? "another backup is being written there"
+                                         : strerror(errno));
+}
+
+static bool sessions_run(struct follower *follower)
+{
+    for (;;) {
+        enum outcome outcome = session(follower);
+        if (outcome == STOPS || outcome == FAILS) {
+            return outcome == STOPS;
+        }
+        if (outcome == RETRIES) {
+            warn(follower, buffer_slice(&follower->error));
+            follower->error.size = 0;
+            upkeep_step(follower); /* it may make room */
+        }
+        cli_sleep_ms(outcome == RETRIES ? RETRY_MS : TICK_MS);
+    }
+}
+
+int archive_follow_run(struct cli *cli, const struct cli_move_options *options, const char *dir)
+{
+    uint64_t retain_ms = options->retain_ms != 0 ? options->retain_ms : ARCHIVE_RETAIN_MS;
+    struct follower follower = {
+        .cli = cli,
+        .writer = { .dir = dir, .dir_fd = -1, .fd = -1, .error = &follower.error },
+        .upkeep = { .dir = dir, .nodes = &follower.nodes, .retain_ms = retain_ms },
+        .lock_fd = -1,
+        .period_ms = retain_ms / 4 < ARCHIVE_INCREMENT_MS ? retain_ms / 4 : ARCHIVE_INCREMENT_MS,
+    };
+    follower.metrics.restorable_ms = cli_wall_ms();
+    (void)setvbuf(stdout, NULL, _IOLBF, 0);
+    cli->conn.greeting_ms = cli->conn.connect_ms; /* a frozen node is passed over */
+    cli_nodes_init(&follower.nodes, &cli->conn);
+    signals_set(&follower.stops);
+    bool is_good = directory_take(&follower, dir) &&
+                   (options->metrics_port == 0 ||
+                    backup_metrics_open(&follower.metrics, options->metrics_host,
+                                        options->metrics_port, &follower.error)) &&
+                   sessions_run(&follower);
+    if (!is_good) {
+        (void)fprintf(stderr, "minidb-cli: %.*s\n", (int)follower.error.size, follower.error.data);
+    }
+    upkeep_reset(&follower);
+    backup_metrics_close(&follower.metrics);
+    (void)close(follower.lock_fd);
+    (void)close(follower.writer.dir_fd);
+    cli_nodes_deinit(&follower.nodes);
+    buffer_free(&follower.error);
+    return is_good ? EXIT_SUCCESS : EXIT_FAILURE;
+}

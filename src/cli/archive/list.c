@@ -1,0 +1,128 @@
+/*
+ * list.c — `backup --list`: the spans that can be restored, with their bases and flushes.  It reads
+ * all that a restore would, so it also verifies a copy.
+ */
+#include "cli/archive/archive.h"
+#include "cli/archive/cli_time.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+struct listing {
+    struct archive archive;
+    struct increment_command command;
+    uint64_t history;
+    struct archive_span span; /* the last one */
+    struct buffer notes;      /* its flushes, and why it ends */
+    uint32_t spans, faults;
+};
+
+/* Flushes stand at the front of their commit. */
+static bool flushes_note(void *context, const struct increment_record *commit)
+{
+    struct listing *listing = context;
+    struct increment_command *command = &listing->command;
+    struct slice database = slice_from("0");
+    for (struct slice rest = commit->commands; increment_command_next(&rest, command);) {
+        bool is_all = slice_equal_nocase(command->argv[0], "flushall");
+        if (command->argc == 2 && slice_equal_nocase(command->argv[0], "select")) {
+            database = command->argv[1];
+        } else if (is_all || slice_equal_nocase(command->argv[0], "flushdb")) {
+            char before[POSITION_TEXT_BYTES];
+            (void)position_write((struct position){ listing->history, commit->stamp - 1 }, before);
+            buffer_printf(&listing->notes, "  %s  %s%.*s; just before it: --until %.*s\n",
+                          cli_time_show(commit->time_ms).text, is_all ? "FLUSHALL" : "FLUSHDB ",
+                          is_all ? 0 : (int)database.size, database.data, POSITION_TEXT_BYTES,
+                          before);
+        } else {
+            break;
+        }
+    }
+    return true;
+}
+
+static void notes_print(struct listing *listing)
+{
+    if (listing->notes.size > 0) {
+        (void)fwrite(listing->notes.data, 1, listing->notes.size, stdout);
+    }
+    buffer_free(&listing->notes);
+}
+
+static void span_begin(struct listing *listing, const struct archive_base *base)
+{
+    struct archive_span *span = &listing->span;
+    notes_print(listing);
+    *span = (struct archive_span){
+        .until_ms = UINT64_MAX,
+        .until_stamp = UINT64_MAX,
+        .on_commit = flushes_note,
+        .context = listing,
+    };
+    listing->history = base->position.history;
+    archive_walk(&listing->archive, base, span);
+    printf("restorable from %s to %s, %" PRIu64 " commits\n", cli_time_show(span->begin_ms).text,
+           cli_time_show(span->end_ms).text, span->commits);
+    if (span->end != SPAN_LATEST) {
+        buffer_printf(&listing->notes, "%s\n", span->fault);
+    }
+    listing->spans += 1;
+    listing->faults += span->end == SPAN_MISSING || span->end == SPAN_DAMAGED;
+}
+
+static bool spans_print(const char *dir, struct buffer *error)
+{
+    struct listing listing = { 0 };
+    bool is_open = archive_open(&listing.archive, dir, /* is_reader= */ true, error);
+    for (uint32_t i = 0; is_open && i < listing.archive.bases.count; i++) {
+        struct archive_base base;
+        if (!archive_base_read(&listing.archive, i, &base, error) ||
+            !archive_base_check(base.path.text, error)) {
+            buffer_printf(&listing.notes, "a base is not whole: %.*s\n", (int)error->size,
+                          error->data);
+            error->size = 0;
+            listing.faults += 1;
+            continue;
+        }
+        if (listing.spans == 0 || base.position.history != listing.history ||
+            base.position.stamp > listing.span.end_stamp ||
+            (listing.span.end == SPAN_GAP && base.id > listing.span.end_id)) {
+            span_begin(&listing, &base);
+        }
+        printf("  %s  base, %" PRIu64 " keys, %.1f MB\n", cli_time_show(base.at_ms).text, base.keys,
+               (double)base.bytes / 1e6);
+    }
+    notes_print(&listing);
+    increment_command_free(&listing.command);
+    archive_close(&listing.archive);
+    return listing.spans > 0
+               ? listing.faults == 0
+               : cli_fail(error, "%s: it has no whole base, so nothing can be restored", dir);
+}
+
+static bool backup_print(const char *dir, struct buffer *error)
+{
+    struct files files;
+    uint64_t keys = 0;
+    bool is_good = files_of_backup(&files, dir, error) && archive_base_check(dir, error);
+    for (uint32_t i = 0; is_good && i < files.count; i++) {
+        keys += files.manifest->parts[i].keys;
+    }
+    if (is_good) {
+        printf("restorable as of %s, %" PRIu64 " keys\n",
+               cli_time_show(files.manifest->parts[0].at_ms).text, keys);
+    }
+    files_free(&files);
+    return is_good;
+}
+
+int archive_list_run(const char *dir)
+{
+    struct buffer error = { 0 };
+    bool is_good = archive_is_one(dir) ? spans_print(dir, &error) : backup_print(dir, &error);
+    if (error.size > 0) {
+        (void)fprintf(stderr, "minidb-cli: %.*s\n", (int)error.size, error.data);
+    }
+    buffer_free(&error);
+    return is_good ? EXIT_SUCCESS : EXIT_FAILURE;
+}

@@ -1,0 +1,97 @@
+/*
+ * options.c — see options.h.
+ */
+#include "cli/archive/options.h"
+
+#include "base/duration.h"
+#include "base/limits.h"
+#include "cli/archive/cli_time.h"
+
+bool archive_flag(struct cli_move_options *options, const char *name)
+{
+    bool *flag = strcmp(name, "--list") == 0             ? &options->lists
+                 : strcmp(name, "--with-users") == 0     ? &options->with_users
+                 : strcmp(name, "--with-settings") == 0  ? &options->with_settings
+                 : strcmp(name, "--allow-eviction") == 0 ? &options->allows_eviction
+                                                         : NULL;
+    if (flag != NULL) {
+        *flag = true;
+    }
+    return flag != NULL;
+}
+
+static const char *until_take(struct cli_move_options *options, const char *value)
+{
+    struct position position;
+    if (options->until != NULL) {
+        return "the option is given twice";
+    }
+    options->until = value;
+    if (position_read(slice_from(value), &position)) {
+        options->until_position = position;
+        return NULL;
+    }
+    return cli_time_parse(value, cli_wall_ms(), &options->until_ms);
+}
+
+static bool metrics_take(struct cli_move_options *options, struct slice text)
+{
+    uint64_t port = 0;
+    if (text_to_u64(text, &port)) {
+        options->metrics_port = (uint16_t)port;
+        return port > 0 && port <= UINT16_MAX;
+    }
+    return cli_address_split(text, &options->metrics_host, &options->metrics_port) &&
+           options->metrics_port != 0;
+}
+
+bool archive_option(struct cli_move_options *options, const char *name, const char *value,
+                    const char **out_why)
+{
+    struct slice text = slice_from(value);
+    if (strcmp(name, "--until") == 0) {
+        *out_why = until_take(options, value);
+    } else if (strcmp(name, "--retain") == 0) {
+        /* A bare 7 that was meant as days would delete nearly everything. */
+        bool is_good = duration_parse(text, DURATION_S, DURATION_MS, &options->retain_ms) &&
+                       value[text.size - 1] > '9' && options->retain_ms >= 1000;
+        *out_why = is_good ? NULL : "it takes 1s or more, with a unit, such as 7d or 36h";
+    } else if (strcmp(name, "--memory") == 0) {
+        bool is_good = text_to_bytes(text, &options->memory_bytes) && options->memory_bytes >= 1024;
+        *out_why = is_good ? NULL : "it takes a size, such as 4gb";
+    } else if (strcmp(name, "--metrics") == 0) {
+        *out_why = metrics_take(options, text) ? NULL : "it takes PORT or HOST:PORT";
+    } else {
+        return false;
+    }
+    return true;
+}
+
+_Static_assert(TEXT_GLOB_SURE_BYTES == 256, "the text says so");
+
+const char *archive_options_check(const struct cli_move_options *options, bool is_backup,
+                                  bool is_restore)
+{
+    bool follows = is_backup && options->follows;
+    bool reads = is_restore || (is_backup && options->from != NULL);
+    if (options->lists && (!is_backup || follows)) {
+        return "--list goes only with backup DIR";
+    }
+    if ((follows || options->lists) &&
+        (options->is_local || options->server != NULL || options->databases != UINT32_MAX)) {
+        return "backup --follow and --list do not go with --local, --for or --databases";
+    }
+    if (!follows && (options->retain_ms != 0 || options->metrics_port != 0)) {
+        return "--retain and --metrics go only with backup --follow";
+    }
+    if (!reads && (options->until != NULL || options->memory_bytes != 0)) {
+        return "--until and --memory go only with restore, and with backup --for --from";
+    }
+    if (!is_restore &&
+        (options->with_users || options->with_settings || options->allows_eviction)) {
+        return "--with-users, --with-settings and --allow-eviction go only with restore";
+    }
+    return is_restore && options->match != NULL && strlen(options->match) > TEXT_GLOB_SURE_BYTES
+               ? "the pattern of --match has more than 256 bytes"
+               : NULL;
+}

@@ -1,0 +1,33 @@
+/*
+ * sidecar.h — the small text files beside the keys of a backup: users, settings, and the position
+ * of a base.
+ *
+ * Each ends with a line that has its checksum.  The manifest does not name them, so that earlier
+ * releases can read the backup.
+ */
+#pragma once
+
+#include "base/position.h"
+#include "cli/migrate/cli_load.h"
+
+MUST_USE bool sidecar_write_position(const char *dir, struct position position,
+                                     struct buffer *error);
+MUST_USE bool sidecar_read_position(const char *dir, struct position *out, struct buffer *error);
+
+/* Saves users and settings.  What the server refuses to tell is left out, with a warning.
+ * `nodes`: where to go on if the connection breaks; NULL: nowhere. */
+MUST_USE bool sidecars_save(struct cli_nodes *nodes, struct cli_conn *conn, const char *dir,
+                            struct buffer *error);
+
+/* Zeroed it is empty. */
+struct sidecars {
+    struct buffer users, settings;
+};
+
+/* Reads those that the options ask for. */
+MUST_USE bool sidecars_read(struct sidecars *sidecars, const char *dir,
+                            const struct cli_move_options *options, struct buffer *error);
+/* The last step of a restore, since its own login may end with it.  False: load->error, or
+ * something was refused and has been named. */
+MUST_USE bool sidecars_restore(const struct sidecars *sidecars, struct cli_load *load);
+void sidecars_free(struct sidecars *sidecars);

@@ -1,0 +1,171 @@
+/*
+ * upkeep.c — see upkeep.h.
+ */
+#include "cli/archive/upkeep.h"
+
+#include "cli/archive/cli_time.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* Where a base lies while it is written or deleted, so that none is ever there in part. */
+static struct archive_path scratch_path(const char *dir)
+{
+    struct archive_path path;
+    (void)snprintf(path.text, sizeof(path.text), "%s/base.open", dir);
+    return path;
+}
+
+static void scratch_remove(const char *dir)
+{
+    DIR *list = opendir(scratch_path(dir).text);
+    if (list != NULL) {
+        for (const struct dirent *entry = readdir(list); entry != NULL; entry = readdir(list)) {
+            (void)unlinkat(dirfd(list), entry->d_name, 0);
+        }
+        (void)closedir(list);
+        (void)rmdir(scratch_path(dir).text);
+    }
+}
+
+static bool base_is_whole(const struct archive *archive, uint32_t at, struct archive_base *out)
+{
+    struct buffer why = { 0 };
+    bool is_whole =
+        archive_base_read(archive, at, out, &why) && archive_base_check(out->path.text, &why);
+    if (!is_whole) {
+        (void)fprintf(stderr, "minidb-cli: a base is not whole: %.*s\n", (int)why.size, why.data);
+    }
+    buffer_free(&why);
+    return is_whole;
+}
+
+/* ── dropping ────────────────────────────────────────────────────────────────────────────────── */
+
+/* The newest whole base that is older than the retention stays, with everything after it. */
+static void old_drop(const struct archive *archive, uint64_t retain_ms, struct buffer *error)
+{
+    const struct archive_ids *bases = &archive->bases;
+    const struct archive_ids *increments = &archive->increments;
+    struct archive_base base;
+    uint32_t kept = bases->count > 0 ? bases->count - 1 : 0;
+    uint64_t now_ms = cli_wall_ms();
+    while (kept > 0 && (bases->at[kept] + retain_ms > now_ms ||
+                        !base_is_whole(archive, kept, &base) || base.at_ms + retain_ms > now_ms)) {
+        kept -= 1;
+    }
+    if (kept == 0 || (flock(archive->dir_fd, LOCK_EX | LOCK_NB) < 0 && errno == EWOULDBLOCK)) {
+        return;
+    }
+    for (uint32_t i = 0; i < kept && error->size == 0; i++) {
+        struct archive_path path = archive_path(archive->dir, bases->at[i], ARCHIVE_BASE);
+        if (rename(path.text, scratch_path(archive->dir).text) < 0) {
+            (void)cli_fail(error, "%s: %s", path.text, strerror(errno));
+        }
+        scratch_remove(archive->dir);
+    }
+    for (uint32_t i = 1;
+         i < increments->count && increments->at[i] < bases->at[kept] && error->size == 0; i++) {
+        (void)unlink(archive_path(archive->dir, increments->at[i - 1], ARCHIVE_FINISHED).text);
+        (void)unlink(archive_path(archive->dir, increments->at[i - 1], ARCHIVE_OPEN).text);
+    }
+    (void)flock(archive->dir_fd, LOCK_UN);
+    if (error->size == 0) {
+        printf("%s: dropped what is before %s\n", archive->dir, cli_time_show(base.at_ms).text);
+    }
+}
+
+/* ── bases ───────────────────────────────────────────────────────────────────────────────────── */
+
+static bool newest_leads_to(const struct archive *archive, struct position position)
+{
+    struct archive_base base;
+    struct archive_span span = { .until_ms = UINT64_MAX, .until_stamp = UINT64_MAX };
+    if (archive->bases.count == 0 || !base_is_whole(archive, archive->bases.count - 1, &base) ||
+        base.position.history != position.history) {
+        return false;
+    }
+    archive_walk(archive, &base, &span);
+    if (span.end == SPAN_MISSING || span.end == SPAN_DAMAGED) {
+        (void)fprintf(stderr, "minidb-cli: %s\n", span.fault);
+    }
+    return span.end == SPAN_LATEST && span.end_stamp >= position.stamp;
+}
+
+/* By age, so that old files can go, and by the changes since, so that a restore stays quick. */
+static bool base_is_due(const struct archive *archive, const struct upkeep *upkeep)
+{
+    struct archive_base base;
+    struct buffer why = { 0 };
+    uint32_t count = archive->bases.count;
+    bool is_there = count > 0 && archive_base_read(archive, count - 1, &base, &why);
+    buffer_free(&why);
+    if (!is_there) {
+        return true;
+    }
+    uint64_t id = archive->bases.at[count - 1];
+    uint64_t bytes = 0;
+    for (uint32_t i = archive->increments.count; i-- > 0 && archive->increments.at[i] > id;) {
+        struct stat about;
+        uint64_t later = archive->increments.at[i];
+        if (stat(archive_path(archive->dir, later, ARCHIVE_FINISHED).text, &about) == 0) {
+            bytes += (uint64_t)about.st_size;
+        }
+    }
+    uint64_t age_ms = upkeep->id - id;
+    return age_ms >= ARCHIVE_BASE_AGE_MS_MAX || age_ms >= upkeep->retain_ms / 2 ||
+           (bytes > ARCHIVE_REPLAY_BYTES && bytes > 2 * base.bytes);
+}
+
+static bool base_take(const struct archive *archive, const struct upkeep *upkeep,
+                      struct buffer *error)
+{
+    struct archive_path scratch = scratch_path(upkeep->dir);
+    struct archive_path path = archive_path(upkeep->dir, upkeep->id, ARCHIVE_BASE);
+    struct cli cli = { 0 };
+    cli_conn_init_like(&cli.conn, upkeep->nodes->like);
+    (void)alarm(ARCHIVE_STALL_S); /* a node that hangs ends this process; progress renews it */
+    bool is_good =
+        (cli_nodes_open(upkeep->nodes, &cli.conn) == 0 || cli_fail(error, "%s", cli.conn.error)) &&
+        cli_backup_write_base(&cli, scratch.text, error) &&
+        ((rename(scratch.text, path.text) == 0 && fsync(archive->dir_fd) == 0) ||
+         cli_fail(error, "%s: %s", path.text, strerror(errno)));
+    cli_conn_deinit(&cli.conn);
+    scratch_remove(upkeep->dir);
+    if (is_good) {
+        printf("%s: took a base\n", path.text);
+    }
+    return is_good;
+}
+
+static int failure_say(const char *what, struct buffer *error)
+{
+    if (error->size == 0) {
+        return 0;
+    }
+    (void)fprintf(stderr, "minidb-cli: %s: %.*s\n", what, (int)error->size, error->data);
+    buffer_free(error);
+    return UPKEEP_FAILED;
+}
+
+int upkeep_run(const struct upkeep *upkeep)
+{
+    struct archive archive;
+    struct buffer error = { 0 };
+    bool is_covered = upkeep->is_covered;
+    scratch_remove(upkeep->dir);
+    bool is_open = archive_open(&archive, upkeep->dir, /* is_reader= */ false, &error);
+    old_drop(&archive, upkeep->retain_ms, &error);
+    int result = failure_say("old files stay", &error);
+    if (is_open && upkeep->is_recording) {
+        is_covered = is_covered || newest_leads_to(&archive, upkeep->position);
+        if (!is_covered || base_is_due(&archive, upkeep)) {
+            is_covered |= base_take(&archive, upkeep, &error);
+        }
+    }
+    archive_close(&archive);
+    return result | failure_say("no new base", &error) | (is_covered ? UPKEEP_COVERED : 0);
+}

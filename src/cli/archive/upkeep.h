@@ -1,0 +1,23 @@
+/*
+ * upkeep.h — the slow work of a continuous backup: it takes a base when one is due, and drops what
+ * is too old.  A child process does that, so that the follower goes on reading the stream.
+ */
+#pragma once
+
+#include "cli/archive/archive.h"
+#include "cli/cli_nodes.h"
+
+struct upkeep {
+    const char *dir;
+    struct cli_nodes *nodes;
+    uint64_t retain_ms;
+    bool is_recording;        /* else no base would fit, and files are only dropped */
+    bool is_covered;          /* a whole base is known to lead to ... */
+    struct position position; /* ... the end of the increments on disk */
+    uint64_t id;              /* for a new base */
+};
+
+/* Bits of the result. */
+enum { UPKEEP_FAILED = 1, UPKEEP_COVERED = 2 };
+
+int upkeep_run(const struct upkeep *upkeep);

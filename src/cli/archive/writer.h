@@ -1,0 +1,34 @@
+/*
+ * writer.h — appends the stream of changes to the increments of a directory.
+ *
+ * After a failure nothing in memory counts: the writer is closed, and recovers from the files as it
+ * does after a crash.
+ */
+#pragma once
+
+#include "cli/archive/archive.h"
+
+struct writer {
+    const char *dir; /* borrowed, as the next two */
+    int dir_fd;
+    struct buffer *error;
+    int fd;            /* of the open increment; -1: none */
+    uint64_t id;       /* of that, or of the last one */
+    uint64_t last_id;  /* of all increments and bases */
+    uint64_t bytes;    /* written to it */
+    bool has_position; /* the directory has an increment, and `state` is its end */
+    struct increment_state state;
+    struct buffer out;
+};
+
+/* Finds where the increments end, and finishes one that was left open. */
+MUST_USE bool writer_recover(struct writer *writer);
+/* Greater than all before, even if the clock has stepped back. */
+uint64_t writer_next_id(struct writer *writer);
+/* Opens an increment at writer->state. */
+MUST_USE bool writer_begin(struct writer *writer, bool is_gap);
+MUST_USE bool writer_add(struct writer *writer, const struct increment_record *record,
+                         bool is_transaction);
+MUST_USE bool writer_sync(struct writer *writer);
+MUST_USE bool writer_finish(struct writer *writer);
+void writer_close(struct writer *writer);

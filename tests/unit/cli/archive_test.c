@@ -1,0 +1,109 @@
+/*
+ * archive_test.c — times as people type them, and increments that are cut or damaged anywhere.
+ */
+#include "cli/archive/cli_time.h"
+#include "cli/archive/increment.h"
+#include "test.h"
+
+#include <stdlib.h>
+
+TEST(times_are_understood_or_refused_with_a_reason)
+{
+    static const char *const rows[][2] = {
+        { "2026-12-26T14:02:59Z", "2026-12-26T14:02:59.000Z" },
+        { "2026-12-26t14:02:59.123987z", "2026-12-26T14:02:59.123Z" },
+        { "2026-12-26 14:02:59,5+05:30", "2026-12-26T08:32:59.500Z" },
+        { "2026-12-26 14:02 -0800", "2026-12-26T22:02:00.000Z" },
+        { "2026-12-26 14:02 UTC+2", "2026-12-26T12:02:00.000Z" },
+        { "20261226T140259Z", "2026-12-26T14:02:59.000Z" },
+        { " 2026/07/01 14:02 ", "2026-07-01T12:02:00.000Z" },
+        { "26.12.2026 14:02", "2026-12-26T13:02:00.000Z" },
+        { "12/26/2026 12:02 am", "2026-12-25T23:02:00.000Z" },
+        { "Sat Dec 26 14:02:59 CET 2026", "2026-12-26T13:02:59.000Z" },
+        { "Sat, 26 Dec 2026 14:02:59 GMT", "2026-12-26T14:02:59.000Z" },
+        { "14:02", "2026-12-27T13:02:00.000Z" },
+        { "14:02Z", "2026-12-26T14:02:00.000Z" },
+        { "yesterday at 2:02pm", "2026-12-26T13:02:00.000Z" },
+        { "now", "2026-12-26T23:30:00.000Z" },
+        { "10 minutes ago", "2026-12-26T23:20:00.000Z" },
+        { "an hour ago", "2026-12-26T22:30:00.000Z" },
+        { "1d 1.5h ago", "2026-12-25T22:00:00.000Z" },
+        { "1000000000", "2001-09-09T01:46:40.000Z" },
+        { "@1000000000.25", "2001-09-09T01:46:40.250Z" },
+        { "1000000000001", "2001-09-09T01:46:40.001Z" },
+        { "2026-10-25 02:30 CEST", "2026-10-25T00:30:00.000Z" },
+        { "2026-10-25 03:00", "2026-10-25T02:00:00.000Z" },
+        { "2026-10-25 02:30", "showed it twice" },
+        { "2026-03-29 02:30", "skipped" },
+        { "03/04/2026", "the day or the month" },
+        { "26-12-25 14:02", "which number is the year" },
+        { "2026-12-26", "a day alone" },
+        { "14:02 IST", "names of zones" },
+        { "2026-02-29 14:02", "no such date" },
+        { "14:60", "no such date" },
+        { "25:00", "no such date" },
+        { "1969-12-31 12:00", "before 1970" },
+        { "monday 14:02", "write it as" },
+        { "14:02 15:02", "write it as" },
+        { "1 month ago", "write it as" },
+        { "10 minutes", "write it as" },
+        { "1402", "write it as" },
+        { "", "write it as" },
+    };
+    uint64_t now_ms = 0;
+    CHECK(setenv("TZ", "CET-1CEST,M3.5.0,M10.5.0/3", 1) == 0);
+    CHECK(cli_time_parse("2026-12-26T23:30:00Z", 0, &now_ms) == NULL);
+    for (size_t i = 0; i < ARRAY_COUNT(rows); i++) {
+        uint64_t time_ms = 0;
+        const char *why = cli_time_parse(rows[i][0], now_ms, &time_ms);
+        struct cli_time_text shown = cli_time_show(time_ms);
+        const char *said = why != NULL ? why : shown.text;
+        if (strstr(said, rows[i][1]) == NULL) {
+            printf("%s: %s\n", rows[i][0], said);
+        }
+        CHECK(strstr(said, rows[i][1]) != NULL);
+    }
+}
+
+/* The records that can be read, the first one included. */
+static size_t records_count(struct slice bytes, enum increment_result *out_result)
+{
+    struct increment_reader reader;
+    struct increment_record record;
+    size_t count = 0;
+    for (*out_result = increment_take_head(&reader, bytes, &record); *out_result == INCREMENT_GOOD;
+         *out_result = increment_take(&reader, &record)) {
+        count += 1;
+    }
+    return count;
+}
+
+TEST(an_increment_is_good_up_to_the_record_before_a_cut_or_a_flipped_bit)
+{
+    struct buffer file = { 0 };
+    struct increment_state state = { .position = { 0xabc, 10 }, .time_ms = 5000 };
+    size_t ends[5];
+    increment_put_head(&file, &state, /* is_gap= */ false);
+    ends[0] = file.size;
+    for (size_t i = 1; i < ARRAY_COUNT(ends); i++) {
+        struct increment_record record = { INCREMENT_COMMIT, 10 + i, 5000 + 600 * i,
+                                           slice_from("*2\r\n$3\r\nDEL\r\n$1\r\nk\r\n") };
+        increment_put(&file, &state, &record, /* is_transaction= */ i % 2 == 0);
+        ends[i] = file.size;
+    }
+    for (size_t at = 0, whole = 0; at < file.size; at++) {
+        enum increment_result result = INCREMENT_GOOD;
+        whole += at == ends[whole];
+        CHECK(records_count(slice_make(file.data, at), &result) == whole);
+        CHECK(result == INCREMENT_CUT_SHORT);
+        char byte = file.data[at];
+        for (int bit = 0; bit < 8; bit++) {
+            file.data[at] = (char)(byte ^ 1 << bit);
+            CHECK(records_count(buffer_slice(&file), &result) == whole);
+        }
+        file.data[at] = byte;
+    }
+    buffer_free(&file);
+}
+
+TEST_MAIN
