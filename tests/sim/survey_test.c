@@ -89,6 +89,44 @@ TEST(a_survey_waits_for_a_stuck_transaction_without_locks)
     several_free(&scene.nodes);
 }
 
+TEST(a_slow_group_keeps_no_other_group_locked)
+{
+    struct scene scene = scene_of_groups(6, "8", "readindex");
+    delay(&scene, scene.coordinator, scene.part);
+    (void)request(&scene, scene.coordinator, "DBSIZE", 20);
+    CHECK(begins(request(&scene, scene.witness, "SET {%h}new 1", 20), "+OK"));
+    const struct list *batches = &scene.coordinator->minidb->cluster.txns->batches;
+    for (uint32_t i = 0; !OWNER_OF(batches->next, struct batch, in_list)->has_locks; i++) {
+        pass(scene.coordinator, MS / 200, /* until_answer= */ false);
+        CHECK(i < 100000 && !list_is_empty(batches));
+    }
+    delay(&scene, scene.part, scene.coordinator);
+    uint32_t locked_ms = 0;
+    for (uint32_t ms = 0; ms < 1000 && heard(scene.coordinator, 1)[0] == '\0'; ms++) {
+        locked_ms += has_whole_lock(scene.home);
+    }
+    CHECK(locked_ms > 0 && locked_ms < SURVEY_LOCK_MS + 10);
+    CHECK(begins(heard(scene.coordinator, 0), ":3\r\n"));
+    several_free(&scene.nodes);
+}
+
+TEST(a_large_keyspace_is_listed_without_locks_and_in_order)
+{
+    struct scene scene = scene_of_groups(7, "8", "readindex");
+    const char *fill = "EVAL \"for i = 1, 21000 do redis.call('SET', KEYS[1] .. i, 1) end\" 1 {%p}";
+    CHECK(begins(request(&scene, scene.part, fill, 2000), "$-1"));
+    delay(&scene, scene.coordinator, scene.home);
+    (void)request(&scene, scene.coordinator, "KEYS *}21000\r\nDEL {%p}21000", 20);
+    CHECK(begins(request(&scene, scene.witness, "DEL %p", 20), ":1"));
+    for (uint32_t i = 0; i < LOOKS; i++) {
+        pass(scene.coordinator, MS / 20, /* until_answer= */ false);
+        CHECK(!has_whole_lock(scene.part));
+    }
+    CHECK(begins(heard(scene.coordinator, 500), "*1\r\n"));
+    CHECK(strstr(scene.coordinator->answer.data, "}21000\r\n:1\r\n") != NULL);
+    several_free(&scene.nodes);
+}
+
 TEST(a_later_write_is_not_seen_without_an_earlier_one)
 {
     struct scene scene = scene_new(4);

@@ -412,7 +412,7 @@ static bool is_open(const struct round *round, const struct query *query, const 
            value_cluster_error(&step->reply) != NULL ||
            (step_is_among(step, " get getv ") && step_has_word(step, "ANY") &&
             nodes_count(round->life->nodes) > 1) ||
-           (step_is_among(step, " scan randomkey ") && sees_moments) ||
+           (step_is_among(step, " keys scan dbsize randomkey ") && sees_moments) ||
            (step_is_among(step, " publish spublish ") && !round_is_healthy(round));
 }
 

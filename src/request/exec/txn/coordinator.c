@@ -54,6 +54,10 @@ void batch_touch(struct batch *batch)
             return;
         }
     }
+    if (UNLIKELY(batch_surveys_locked(batch)) && batch->phase == PHASE_RUN) {
+        batch_abort(batch);
+        return;
+    }
     pool_leave_if_late(batch);
     strand_if_unheard(batch, touch_interval_ms(shard));
     /* The decision of a pop may stay in doubt for long.  The prepared parts then ask the home, and
@@ -135,9 +139,10 @@ static void abort_end(struct batch *batch)
     bool must_dissolve =
         batch->workspace->must_widen || batch->must_part || batch->must_wait || batch->must_divide;
     attempt_end(batch);
-    if (batch->failure.size == 0) {
+    batch->must_fall_back = batch->lane == LANE_SURVEYS && survey_falls_back(batch);
+    if (batch->failure.size == 0 || batch->must_fall_back) {
         batch->txns->stats.repeats++;
-        (must_dissolve ? lanes_dissolve : batch_attempt)(batch);
+        (must_dissolve || batch->must_fall_back ? lanes_dissolve : batch_attempt)(batch);
         return;
     }
     while (!list_is_empty(&batch->requests)) {
@@ -290,7 +295,9 @@ void batch_attempt(struct batch *batch)
     batch->round_ms = txns->shard->timer_ms;
     pool_leave_if_late(batch);
     batch->attempt_ms = txns->shard->timer_ms;
-    batch->touch_ms = batch->attempt_ms + touch_interval_ms(txns->shard);
+    batch->touch_ms =
+        batch->attempt_ms +
+        (batch_surveys_locked(batch) ? SURVEY_LOCK_MS : touch_interval_ms(txns->shard));
     txns->touch_ms = batch->touch_ms < txns->touch_ms ? batch->touch_ms : txns->touch_ms;
     batch->workspace = workspace_new(batch);
     for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
@@ -667,7 +674,7 @@ static bool says(struct slice resp, const char *error)
 /* An error that concerns a whole group. */
 static bool is_of_group(struct slice resp)
 {
-    return resp.size > 9 && memcmp(resp.data, "-NOQUORUM", 9) == 0;
+    return resp_begins(resp, "-NOQUORUM");
 }
 
 /* When several groups have no majority, they all say so at about the same time. */
@@ -703,7 +710,7 @@ static void on_error(struct part *part)
     struct batch *batch = part->batch;
     struct slice resp = buffer_slice(&part->resp);
     bool is_error = resp.size > 0 && resp.data[0] == '-';
-    bool is_doubt = is_error && resp.size > 8 && memcmp(resp.data, "-UNKNOWN", 8) == 0;
+    bool is_doubt = resp_begins(resp, "-UNKNOWN");
     batch->may_be_decided &= is_doubt || !is_error;
     batch->must_part = says(resp, error_disk_full) && batch->count > 1;
     if (says(resp, consensus_not_done) || batch->must_part) {

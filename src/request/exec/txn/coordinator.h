@@ -36,6 +36,7 @@ struct txn_request {
     uint32_t batch_max;      /* requests, since a larger batch has failed; 0: no such bound */
     enum lane_kind lane;     /* a script may turn out to be wide */
     bool awaits_answers;     /* of its connection */
+    bool falls_back;         /* a survey that has given up */
     bool awaits_room;        /* among the batches that run */
     bool takes_all_room;     /* a script that has turned out to use more partitions than it names */
     bool has_failed;         /* it is stopped, and `answer` is an error of the transaction */
@@ -181,6 +182,7 @@ struct batch {
     bool is_shared;              /* a second connection has joined it by the pool */
     bool is_plain;               /* all its requests are */
     bool is_by_partition;        /* a step for several partitions has failed */
+    bool must_fall_back;         /* survey.c */
     bool must_divide;            /* into smaller batches */
     uint32_t room;               /* parts that it counts for in its lane */
     bool must_wait;              /* it needs more of those than there are */
@@ -219,6 +221,7 @@ struct batch {
 enum {
     ATTEMPTS_LEAST = 3,   /* of a batch, however long they take */
     SHARED_PATIENCES = 3, /* for which a shared batch waits for locks that are not stuck */
+    SURVEY_LOCK_MS = 50,  /* then a survey releases its locks */
 };
 
 static inline struct txn_request *batch_first(const struct batch *batch)
@@ -234,6 +237,16 @@ static inline bool batch_is_wide(const struct batch *batch)
 static inline bool batch_surveys_unlocked(const struct batch *batch)
 {
     return batch->lane == LANE_SURVEYS && !batch->has_locks;
+}
+
+static inline bool batch_surveys_locked(const struct batch *batch)
+{
+    return batch->lane == LANE_SURVEYS && batch->has_locks;
+}
+
+static inline bool resp_begins(struct slice resp, const char *text)
+{
+    return resp.size > strlen(text) && memcmp(resp.data, text, strlen(text)) == 0;
 }
 
 struct claim {
@@ -293,7 +306,7 @@ struct txns {
 void lanes_expire(struct txns *txns, const char *error);
 /* Gives request->answer, and frees the request. */
 void request_end(struct txns *txns, struct txn_request *request, bool is_done);
-/* Sends it to its one group like any other request, and frees it. */
+/* Sends it on like a request that needs no transaction, and frees it. */
 void request_route(struct txns *txns, struct txn_request *request);
 void lanes_deinit(struct txns *txns);
 
@@ -374,6 +387,9 @@ void clock_end_request(struct workspace *workspace);
 
 /* batch may be NULL. */
 bool survey_may_join(const struct batch *batch, const struct txn_request *request);
+uint64_t survey_deadline_ms(const struct txns *txns, const struct txn_request *request);
+/* After an attempt that has failed.  False also for an error that a plain read would get too. */
+bool survey_falls_back(const struct batch *batch);
 /* These two do nothing for other batches.  The second delays an attempt that is to take locks. */
 void survey_end_attempt(struct batch *batch);
 void survey_rest(struct batch *batch);

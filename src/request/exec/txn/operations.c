@@ -23,6 +23,7 @@
 enum {
     ITEM_COST = 64, /* sending an element takes as long as sending so many bytes */
     WALK_STEP = 256,
+    SURVEY_KEYS_MAX = 20000, /* on one node; listing more would outlast the locks of a survey */
 };
 
 static const char needs_locks[] = "TRYAGAIN it can be read only under locks";
@@ -307,6 +308,10 @@ static bool run_names(struct running *running, struct slice pattern)
     const struct kv_entry *entries[WALK_STEP + KV_SCAN_SLACK];
     struct buffer *names = &running->participant->scratch;
     uint64_t position = 0;
+    if (running->surveys && keyspace_stats(running->ctx.keyspace).keys > SURVEY_KEYS_MAX) {
+        running->error = txn_too_large;
+        return false;
+    }
     names->size = 0;
     do {
         uint32_t count = kv_scan(running->kv, &position, WALK_STEP, entries, ARRAY_COUNT(entries));
