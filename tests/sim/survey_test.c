@@ -15,6 +15,13 @@ static bool has_whole_lock(const struct machine *machine)
     return false;
 }
 
+/* The network may deliver a reply in parts. */
+static bool is_answered(struct machine *machine)
+{
+    (void)heard(machine, 0);
+    return is_whole(&machine->answer);
+}
+
 struct polling {
     uint32_t polls, writes, locked_looks;
 };
@@ -31,11 +38,11 @@ static struct polling poll_beside(const struct scene *scene, const char *const w
     for (uint32_t i = 0; i < LOOKS; i++) {
         pass(scene->coordinator, MS / 4, /* until_answer= */ false);
         polling.locked_looks += has_whole_lock(scene->part);
-        if (heard(scene->witness, 0)[0] != '\0') {
+        if (is_answered(scene->witness)) {
             CHECK(begins(scene->witness->answer.data, "+OK"));
             (void)request(scene, scene->witness, writes[++polling.writes % 2], 0);
         }
-        if (heard(scene->coordinator, 0)[0] != '\0') {
+        if (is_answered(scene->coordinator)) {
             CHECK(begins(scene->coordinator->answer.data, wanted));
             (void)request(scene, scene->coordinator, poll, 0);
             polling.polls++;
@@ -106,7 +113,7 @@ TEST(a_slow_group_keeps_no_other_group_locked)
         locked_ms += has_whole_lock(scene.home);
     }
     CHECK(locked_ms > 0 && locked_ms < SURVEY_LOCK_MS + 10);
-    CHECK(begins(heard(scene.coordinator, 0), ":3\r\n"));
+    CHECK(begins(heard(scene.coordinator, 20), ":3\r\n"));
     several_free(&scene.nodes);
 }
 
