@@ -143,6 +143,7 @@ static bool orders_take(struct cluster *cluster, struct slice body)
     for (uint32_t i = 0; i < count; i++, at += LOST_BYTES) {
         loss->fenced.items[i] = (struct member_gone){ load_u64(at), load_u64(at + 8) };
     }
+    changes_break(cluster->dispatch->changes);
     loss->orders.size = 0;
     buffer_append(&loss->orders, at, body.size - (size_t)(at - body.data));
     loss->orders_until_ms = cluster->consensus->now_ms + ORDERS_MS;
@@ -274,7 +275,6 @@ bool quorum_loss_begin(struct cluster *cluster, const struct node_set *named, st
     }
     loss->id = io_random(cluster->io);
     loss->state = LOSS_ASKING;
-    changes_break(cluster->dispatch->changes);
     loss->until_ms = cluster->consensus->now_ms + REPORTS_MS;
     loss->error.size = 0;
     loss->ask_ms = 0;
@@ -566,11 +566,24 @@ void quorum_loss_answer(const struct cluster *cluster, struct reply *reply)
 
 /* ── frames ──────────────────────────────────────────────────────────────────────────────────── */
 
+/* A group may go on before this node has its orders, which may also get lost.  A healthy cluster
+ * refuses the command, and keeps its stream. */
+static void changes_break_if_leaderless(const struct cluster *cluster)
+{
+    for (uint32_t slot = 0; slot < cluster->consensus->count; slot++) {
+        const struct replica *replica = cluster->consensus->replicas[slot];
+        if (!replica->is_vacant && replica->leader == 0) {
+            changes_break(cluster->dispatch->changes);
+            return;
+        }
+    }
+}
+
 /* False: malformed. */
 static bool frame_take(struct cluster *cluster, uint64_t from, uint8_t kind, struct slice body)
 {
     if (kind == PEER_FRAME_LOSS_ASK && body.size == ID_BYTES) {
-        changes_break(cluster->dispatch->changes);
+        changes_break_if_leaderless(cluster);
         report_send(cluster, from, load_u64(body.data));
         return true;
     }

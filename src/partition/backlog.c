@@ -43,6 +43,7 @@ struct track {
     uint32_t open_count, open_capacity;
     struct open *open; /* owned */
     struct list chunks;
+    uint64_t floor;      /* stamps below it may have been given twice */
     uint64_t time_ms;    /* of the newest record */
     uint64_t read_stamp; /* the last reader stopped here, ... */
     size_t read_size;    /* ... at so many bytes of the tail */
@@ -223,15 +224,20 @@ static void track_follow(struct backlog *backlog, uint32_t partition)
     track->through = stamp_later(track->through, stamp);
 }
 
-void backlog_miss(struct backlog *backlog, uint32_t partition)
+void backlog_miss(struct backlog *backlog, const struct entry *entry)
 {
-    backlog->tracks[partition].is_recording = false;
+    struct track *track = &backlog->tracks[entry->group];
+    if (entry->stamp == track->through && entry_is_of_keys(entry->kind)) {
+        track_clear(backlog, track); /* it has only the beginning of this batch */
+    }
+    track->is_recording = false;
 }
 
-static void on_change(void *backlog, const struct key_change *change)
+static void on_change(void *context, const struct key_change *change)
 {
+    struct backlog *backlog = context;
     if (UNLIKELY(change->kind == CHANGE_REPLACED)) {
-        backlog_miss(backlog, change->partition);
+        backlog->tracks[change->partition].is_recording = false;
     }
 }
 
@@ -244,6 +250,7 @@ void backlog_begin(struct backlog *backlog, const struct entry *entry,
         return;
     }
     if (UNLIKELY(entry->stamp < track->through)) { /* its leader has lost its clock */
+        track->floor = stamp_later(track->floor, track->through + 1);
         track_clear(backlog, track);
         return;
     }
@@ -336,7 +343,7 @@ enum backlog_status backlog_read(struct backlog *backlog, const struct backlog_r
     if (!track->is_recording && read->after >= track->through) {
         return BACKLOG_NONE;
     }
-    if (read->after < track->from) {
+    if (read->after < stamp_later(track->from, track->floor)) {
         return BACKLOG_GONE;
     }
     const struct list *at = &track->chunks;

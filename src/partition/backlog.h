@@ -33,7 +33,7 @@ void backlog_begin(struct backlog *backlog, const struct entry *entry,
                    const struct command_decoded *decoded);
 void backlog_end(struct backlog *backlog, const struct entry *entry);
 /* In their place: the entry is passed over. */
-void backlog_miss(struct backlog *backlog, uint32_t partition);
+void backlog_miss(struct backlog *backlog, const struct entry *entry);
 
 /* Stand in frames: never renumber. */
 enum backlog_status {

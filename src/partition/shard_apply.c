@@ -651,7 +651,7 @@ COLD static void pass_over(struct shard *shard, struct shard_stage *stage)
     struct pending owner;
     stage->is_metered = true;
     if (shard->backlog != NULL) {
-        backlog_miss(shard->backlog, entry->group);
+        backlog_miss(shard->backlog, entry);
     }
     if (group->is_damaged) {
         group->missed_index = entry->index;

@@ -4,6 +4,7 @@
  */
 #include "consumer/consumer.h"
 #include "many.h"
+#include "partition/backlog.h"
 
 struct stage {
     struct many *many;
@@ -76,6 +77,58 @@ TEST(leaders_hand_over_between_skewed_clocks)
     }
     sim_node_wall_step(stage.many->machines[1]->node, -3600000);
     CHECK(follows(&stage));
+    stage_free(&stage);
+}
+
+TEST(only_a_recovery_that_is_carried_out_ends_the_stream)
+{
+    struct stage stage = stage_new(3, /* has_groups= */ false);
+    struct machine *last = stage.many->machines[0];
+    const char *second = sim_node_name(stage.many->machines[1]->node);
+    const char *third = sim_node_name(stage.many->machines[2]->node);
+    many_crash(stage.many, 2, /* power_loss= */ false);
+    await_all_know(stage.many);
+    many_wait(stage.many, 3000);
+    CHECK(begins(ASK(connected(last), "CLUSTER", "RECOVER", third), "-ERR every partition has"));
+    CHECK(follows(&stage));
+    many_crash(stage.many, 1, /* power_loss= */ false);
+    many_wait(stage.many, 20000);
+    CHECK(begins(ASK(connected(last), "CLUSTER", "RECOVER", second, third), "*6"));
+    for (uint32_t i = 0; i < 600 && consumer_report(stage.consumer)->losses == 0; i++) {
+        many_wait(stage.many, 100);
+    }
+    CHECK(consumer_report(stage.consumer)->losses > 0);
+    stage_free(&stage);
+}
+
+static enum backlog_status status_after(const struct shard *shard, uint32_t partition,
+                                        uint64_t stamp)
+{
+    struct backlog_read read = { partition, stamp, .bytes_fair = SIZE_MAX, .bytes_max = SIZE_MAX };
+    struct buffer records = { 0 };
+    struct change_marks marks;
+    enum backlog_status status = backlog_read(shard->backlog, &read, &records, &marks);
+    buffer_free(&records);
+    return status;
+}
+
+TEST(a_backlog_hides_neither_a_stamp_that_goes_back_nor_half_a_batch)
+{
+    struct stage stage = stage_new(3, /* has_groups= */ false);
+    struct shard *shard = &stage.many->machines[0]->minidb->shard;
+    uint64_t stamp = shard_applied_stamp(shard, 0);
+    struct entry entry = { .kind = ENTRY_EFFECT, .stamp = stamp - 1 };
+    CHECK_EQ(status_after(shard, 0, stamp), BACKLOG_ALL);
+    backlog_begin(shard->backlog, &entry, NULL);
+    backlog_end(shard->backlog, &entry);
+    CHECK_EQ(status_after(shard, 0, stamp), BACKLOG_GONE);
+
+    CHECK_EQ(status_after(shard, 1, stamp - 1), BACKLOG_ALL);
+    shard->groups[1].is_damaged = true;
+    backlog_miss(shard->backlog,
+                 &(struct entry){ .kind = ENTRY_EFFECT, .group = 1, .stamp = stamp });
+    CHECK_EQ(status_after(shard, 1, stamp - 1), BACKLOG_NONE);
+    shard->groups[1].is_damaged = false;
     stage_free(&stage);
 }
 
