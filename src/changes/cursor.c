@@ -15,6 +15,7 @@ enum {
     HEARTBEAT_MS = 1000,
     LATE_HEARTBEAT_MS = 2 * HEARTBEAT_MS,
     STALLED_MS = 8000,
+    MEMORY_SHARE = 10, /* of a small node, in the place of CURSORS_BYTES */
     COPIES = 3, /* of the largest commit: a queue may be half empty, and the merge joins it */
 };
 
@@ -25,7 +26,8 @@ static const char other_history[] = "TOOOLD this position is of another cluster,
 static const char not_reached[] = "ERR the stream has not reached this position";
 static const char stalled[] = "TRYAGAIN the stream has stalled: a group has no leader that this "
                               "node reaches, or cannot write";
-static const char too_large[] = "TRYAGAIN the streams of this node hold too much memory";
+static const char too_large[] = "TRYAGAIN the streams of this node hold too much memory "
+                                "(see changes-backlog)";
 static const char stopping[] = "TRYAGAIN this node is stopping";
 
 struct cursor {
@@ -43,6 +45,7 @@ struct cursor {
     bool is_from_now, has_begun, is_waiting, is_cut_off;
     /* In the shard's timer_ms. */
     uint64_t next_beat_ms;
+    uint64_t asked_ms;       /* the last cursor_next */
     uint64_t waits_since_ms; /* 0: it has just made progress */
     uint64_t repeat_ms;      /* a stalled stream shows then that its node lives */
 };
@@ -185,6 +188,7 @@ static enum cursor_result wait(struct cursor *cursor, struct commit *out)
 enum cursor_result cursor_next(struct cursor *cursor, struct commit *out)
 {
     cursor->is_waiting = false;
+    cursor->asked_ms = cursor->changes->shard->timer_ms;
     if (UNLIKELY(cursor->position.history != cursor->changes->history)) {
         fail(cursor, other_history);
     }
@@ -238,16 +242,24 @@ uint64_t cursors_bytes(const struct changes *changes)
     return bytes;
 }
 
+/* Bytes times seconds: a consumer that has stopped reading must not crowd out one that reads. */
+static uint64_t burden_of(const struct cursor *cursor)
+{
+    uint64_t idle_s = (cursor->changes->shard->timer_ms - cursor->asked_ms) / 1000;
+    return merge_bytes(cursor->puller.merge) * (1 + idle_s);
+}
+
 /* The cursor that has to go now; NULL: none. */
 static struct cursor *too_many(const struct changes *changes)
 {
     struct cursor *largest = NULL;
-    if (cursors_bytes(changes) <= CURSORS_BYTES + COPIES * changes_backlog_limit(changes)) {
+    uint64_t share = changes->memory_bytes / MEMORY_SHARE;
+    uint64_t usual = share < CURSORS_BYTES ? share : CURSORS_BYTES;
+    if (cursors_bytes(changes) <= usual + COPIES * changes_backlog_limit(changes)) {
         return NULL;
     }
     for (struct list *at = changes->cursors.next; at != &changes->cursors; at = at->next) {
-        if (largest == NULL ||
-            merge_bytes(cursor_at(at)->puller.merge) > merge_bytes(largest->puller.merge)) {
+        if (largest == NULL || burden_of(cursor_at(at)) > burden_of(largest)) {
             largest = cursor_at(at);
         }
     }

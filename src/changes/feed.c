@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "network/protocol/gap.h"
+#include "network/server/server.h"
 
 enum { LINE_BYTES_MAX = POSITION_TEXT_BYTES + 4 * TEXT_I64_BYTES_MAX };
 
@@ -43,6 +44,7 @@ static enum gap_result fill(struct gap *gap, struct buffer *out)
             }
             if (result == CURSOR_FAILED) {
                 buffer_printf(out, "-%s\r\n", cursor_error(feed->cursor));
+                conn_info(gap->conn)->stream_command = NULL;
                 return GAP_DONE;
             }
             put_line(out, &commit);

@@ -308,11 +308,18 @@ bool merge_next(struct merge *merge, uint64_t last, struct commit *out)
         out->position.stamp = merge->heap[0].stamp;
         out->time_ms = gather(merge);
         uint32_t flags = 0;
+        size_t size = 0;
         for (size_t i = 0; i < merge->places_count; i++) {
-            flags |= record_of(merge, merge->places[i]).flags;
+            struct change_record record = record_of(merge, merge->places[i]);
+            flags |= record.flags;
+            size += record.commands.size;
         }
         merge->commands.size = 0;
         out->count = put_flushes(&merge->commands, flags);
+        if (UNLIKELY(size > KEPT_BYTES)) { /* doubling could exceed the cursors' bound */
+            merge->commands.capacity = merge->commands.size + size;
+            merge->commands.data = mem_realloc(merge->commands.data, merge->commands.capacity);
+        }
         for (size_t i = 0; i < merge->places_count; i++) {
             struct change_record record = record_of(merge, merge->places[i]);
             buffer_append_slice(&merge->commands, record.commands);

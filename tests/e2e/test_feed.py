@@ -12,6 +12,7 @@ import threading
 
 import cluster
 import harness
+import wire
 from certificates import Authority, run
 
 TOO_OLD = 3
@@ -198,6 +199,21 @@ class Served(harness.TestCase):
             server.command("SET", "hidden", "1")
             status, lines, errors = feed.end()
             self.assertEqual((status, commands_of(lines)), (1, []))
+
+    def test_a_connection_has_one_stream_which_ends_with_it(self):
+        with harness.Server() as server:
+            for requests in ("CHANGES," * 20, "HELLO 3,SUBSCRIBE c,CHANGES,RESET",
+                             "CLIENT REPLY OFF,CHANGES,CLIENT REPLY ON,CHANGES",
+                             f"MULTI,CHANGES,EXEC,CHANGES ON ALL,CHANGES {position(1)},CHANGES"):
+                with socket.create_connection(("127.0.0.1", server.port)) as connection:
+                    connection.sendall(requests.replace(",", "\r\n").encode() + b"\r\n")
+                    harness.await_true(requests, lambda: info(server, "changes_consumers") == 1)
+                harness.await_true("no consumer", lambda: info(server, "changes_consumers") == 0)
+
+            with wire.Client(server.port) as client:
+                self.assertIn("TOOOLD", str(client.call("CHANGES", position(1))))
+                server.command("ACL", "SETUSER", "default", "-changes")
+                self.assertEqual(client.call("PING"), b"PONG")
 
     def test_a_consumer_that_does_not_read_costs_nothing_and_is_too_old_afterwards(self):
         with harness.Server("--changes-backlog", "2mb", "--appendfsync", "no") as server:

@@ -144,6 +144,23 @@ TEST(flushes_stand_once_at_the_front)
     merge_free(merge);
 }
 
+TEST(a_large_commit_takes_at_most_three_times_its_size)
+{
+    enum { SIZE = (1 << 20) + 1 };
+    struct merge *merge = merge_new(1, 0);
+    struct commit commit;
+    struct buffer bytes = { 0 };
+    size_t begun = change_begin(&bytes);
+    memset(buffer_reserve(&bytes, SIZE), 'x', SIZE);
+    bytes.size += SIZE;
+    change_end(&bytes, begun, &(struct change_record){ .stamp = 5, .count = 1 });
+    CHECK(merge_add(merge, 0, buffer_slice(&bytes), &(struct change_marks){ 5, 5 }));
+    CHECK(merge_next(merge, 5, &commit) && commit.commands.size == SIZE);
+    CHECK(merge_bytes(merge) <= 3 * bytes.size);
+    buffer_free(&bytes);
+    merge_free(merge);
+}
+
 TEST(bad_records_are_refused_whole)
 {
     struct merge *merge = merge_new(1, 4);
