@@ -12,10 +12,8 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 /* As apply walks through it. */
-static void batch_check(struct slice bytes, uint32_t number)
+static void batch_check(struct slice left, uint32_t number)
 {
-    struct slice left =
-        slice_make(bytes.data + ENTRY_HEADER_BYTES, bytes.size - ENTRY_HEADER_BYTES);
     struct slice part;
     while (entry_next_part(&left, &part)) {
         struct entry entry;
@@ -42,7 +40,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     if (entry_decode(bytes, &entry) && entry_belongs(&entry, entry.group) &&
         entry.kind == ENTRY_BATCH) {
-        batch_check(bytes, entry.group);
+        batch_check(entry.body, entry.group);
     }
     return 0;
 }
