@@ -32,6 +32,7 @@ OWN_COMMANDS = [
     ("Monitor", "MONITORING.md", "stats, slowlog parts, topkeys"),
     ("Limit rates", "RATE-LIMITS.md", "ratelimit"),
     ("Back up", "BACKUP.md", "snapshot, readout, readcopy"),
+    ("Follow changes", "CHANGES.md#on-the-wire", "changes"),
     ("Keep a standby", "STANDBY.md", "standby"),
     ("Recover", "RECOVERY.md#partitions-have-lost-their-majority", "cluster recover"),
     ("Check and repair", "REPAIR.md", "scrub, verify, repair, merkle"),
