@@ -153,12 +153,19 @@ class Standalone(Case):
             NODE.command("CONFIG", "SET", "psync-timeout", 2)
             await_true("it is dropped", lambda: "silent for psync-timeout" in NODE.log())
 
+    def test_a_replica_that_reconnects_in_a_loop_is_slowed_down(self) -> None:
+        begun = time.monotonic()
+        for _ in range(4):
+            with Raw(NODE.port) as raw:
+                self.assertEqual(raw.head[0], b"+FULLRESYNC")
+        self.assertGreater(time.monotonic() - begun, 1)      # a stall only adds to it
+
     def test_the_way_out_and_back(self) -> None:
         send(NODE.port, [*TIMED, ("SET", "long", os.urandom(9 << 20))])
         replica = self.replica("redis-7.0", NODE.port)
         await_complete(NODE, replica)
         self.addCleanup(NODE.command, "CLIENT", "UNPAUSE")
-        self.assertGreater(NODE.command("CLIENT", "KILL", "TYPE", "replica"), 0)
+        await_true("it is cut off", lambda: NODE.command("CLIENT", "KILL", "TYPE", "replica") > 0)
         send(NODE.port, lines("SET last 1; CLIENT PAUSE 600000 WRITE ON ALL"))
         await_complete(NODE, replica)
         send(replica.port, lines("REPLICAOF NO ONE; RENAME last stray"))

@@ -23,6 +23,9 @@ enum {
     MARK_BYTES = 40,
     CHECKPOINT_MS = 250,
     NEWLINE_MS = 1000,
+    /* A readout locks all keys for a moment, and keeps its place for a while if it is abandoned.
+     * At this pace replicas that reconnect in a loop leave a place to backups. */
+    READOUT_PAUSE_MS = 2 * READOUT_LEFT_MS / READOUTS_SHARING_MAX,
     /* The first heartbeat may be earlier than what a node with a faster clock has sent. */
     SEEK_HEARTBEATS = 3,
 };
@@ -39,6 +42,7 @@ struct psync {
     struct changes *changes;
     struct list sessions;
     uint32_t copies;
+    uint64_t next_readout_ms; /* for a replica; in the shard's timer_ms */
     struct checkpoints checkpoints;
 };
 
@@ -512,9 +516,16 @@ static void watch_replica(struct session *session)
     }
 }
 
+static bool is_paced(const struct session *session)
+{
+    return session->is_replica && session->copy != NULL && session->copy->ticket == 0;
+}
+
 static uint64_t due_ms(const struct session *session)
 {
-    return session->copy != NULL ? full_copy_due_ms(session->copy) : UINT64_MAX;
+    uint64_t copy_ms = session->copy != NULL ? full_copy_due_ms(session->copy) : UINT64_MAX;
+    uint64_t pace_ms = is_paced(session) ? session->psync->next_readout_ms : 0;
+    return copy_ms > pace_ms ? copy_ms : pace_ms;
 }
 
 void psync_step(struct psync *psync, psync_ask_fn *ask, void *context)
@@ -525,6 +536,9 @@ void psync_step(struct psync *psync, psync_ask_fn *ask, void *context)
             watch_replica(session);
         }
         if (due_ms(session) <= timer_ms(session)) {
+            if (is_paced(session)) {
+                psync->next_readout_ms = timer_ms(session) + READOUT_PAUSE_MS;
+            }
             full_copy_ask(session->copy, ask, context);
         }
     }
