@@ -241,8 +241,7 @@ static void on_change(void *context, const struct key_change *change)
     }
 }
 
-void backlog_begin(struct backlog *backlog, const struct entry *entry,
-                   const struct command_decoded *decoded)
+void backlog_begin(struct backlog *backlog, const struct entry *entry)
 {
     struct track *track = &backlog->tracks[entry->group];
     backlog->current = NULL;
@@ -264,7 +263,7 @@ void backlog_begin(struct backlog *backlog, const struct entry *entry,
     backlog->current = track;
     backlog->begun = change_begin(&track->tail);
     backlog->broken = seals_broken;
-    propagate_begin(backlog->propagator, entry, decoded, &track->tail,
+    propagate_begin(backlog->propagator, entry, &track->tail,
                     backlog->limit_bytes < INT32_MAX ? backlog->limit_bytes : INT32_MAX);
 }
 

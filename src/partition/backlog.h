@@ -15,7 +15,6 @@
 #include "partition/change_record.h"
 
 struct backlog;
-struct command_decoded;
 struct entry;
 struct shard;
 
@@ -29,8 +28,7 @@ uint64_t backlog_bytes(const struct backlog *backlog);
 uint64_t backlog_since_ms(const struct backlog *backlog);
 
 /* Around applying an entry of keys.  The stamp of a batch's part is that of the batch. */
-void backlog_begin(struct backlog *backlog, const struct entry *entry,
-                   const struct command_decoded *decoded);
+void backlog_begin(struct backlog *backlog, const struct entry *entry);
 void backlog_end(struct backlog *backlog, const struct entry *entry);
 /* In their place: the entry is passed over. */
 void backlog_miss(struct backlog *backlog, const struct entry *entry);

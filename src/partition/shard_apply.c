@@ -624,7 +624,7 @@ static ALWAYS_INLINE void apply_to_partition(struct shard *shard, struct shard_s
     group->time_ms = entry->time_ms;
     bool is_recorded = UNLIKELY(shard->backlog != NULL) && entry_is_of_keys(entry->kind);
     if (is_recorded) {
-        backlog_begin(shard->backlog, entry, entry->kind == ENTRY_COMMAND ? &stage->decoded : NULL);
+        backlog_begin(shard->backlog, entry);
     }
     keyspace_apply_begin(&shard->keyspace, entry->group, entry->index);
     if (entry->kind == ENTRY_COMMAND || entry->kind == ENTRY_EFFECT) {

@@ -122,7 +122,8 @@ class Fed(harness.TestCase):
 
     def commit(self) -> list[list[bytes]]:
         head = self.stream.readline()
-        if head.startswith(b"-TRYAGAIN"):      # the machine has stalled
+        deadline = time.monotonic() + 120
+        while head.startswith(b"-TRYAGAIN") and time.monotonic() < deadline:      # after a stall
             self.connect()
             head = self.stream.readline()
         self.assertEqual(head[:1], b"+", head)
@@ -145,7 +146,7 @@ class Fed(harness.TestCase):
             commands += self.commit()
         for name, copy in self.copies.items():
             known = [words for words in commands
-                     if name != "redis-7.0" or words[0] not in (b"HPEXPIREAT", b"HPERSIST")]
+                     if name != "redis-7.0" or words[0] != b"HPEXPIREAT"]
             for words, reply in zip(known, copy.pipeline(known)):
                 self.assertNotIsInstance(reply, wire.Error, (name, words))
         return commands[:-1]

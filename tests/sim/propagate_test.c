@@ -9,7 +9,9 @@
  */
 #include "command/propagate/propagate.h"
 
+#include "base/crc64.h"
 #include "base/text.h"
+#include "changes/psync/encoder.h"
 #include "storage/collections/stream.h"
 #include "unit/command/test_lines.h"
 #include "unit/test.h"
@@ -278,7 +280,7 @@ static void apply(struct model *model, struct replica *replica, const struct ent
 {
     replica->out.size = 0;
     replica->db.index = entry->index;
-    propagate_begin(replica->propagator, entry, NULL, &replica->out, model->bytes_max);
+    propagate_begin(replica->propagator, entry, &replica->out, model->bytes_max);
     if (entry->kind == ENTRY_COMMAND) {
         run_steps(replica, entry, steps, count);
     } else if (entry->kind == ENTRY_EFFECT) {
@@ -532,6 +534,60 @@ TEST(a_small_change_is_a_small_command)
                  i < 2 ? "" : "ZREMRANGEBYRANK z 100 398"));
         teardown(model);
     }
+}
+
+/* Each LINSERT would search the list, both here and in the copy. */
+TEST(writes_among_equal_elements_are_no_insertions)
+{
+    struct model *model = setup(1);
+    const char *calls = "LSET l 2000 a; LSET l 2002 b; LSET l 2004 c";
+    fill(model, LONG_COUNT, /* kinds= */ 1);
+    CHECK(is(commit_line(model, ENTRY_EFFECT, calls), calls));
+    teardown(model);
+}
+
+static uint64_t crc_of_commit(uint64_t crc, const struct model *model, struct encoder *encoder)
+{
+    struct commit last = { .position.stamp = encoder->at.stamp + 300000000,
+                           .count = model->result.count,
+                           .commands = buffer_slice(&model->source.out) };
+    CHECK(encoder_put(encoder, &last));
+    for (struct slice run = encoder_take(encoder, UINT64_MAX); run.size > 0;
+         run = encoder_take(encoder, UINT64_MAX)) {
+        crc = crc64(crc, run.data, run.size);
+    }
+    return crc;
+}
+
+/* A replica continues by counting bytes, also at a node of another build.  If the same calls give
+ * other bytes than a release, those need a cluster version and new `formats` in checkpoints.c. */
+TEST(the_replication_id_names_these_bytes)
+{
+    struct replication_id id = { .has_field_expiries = true };
+    struct buffer text = { 0 };
+    struct encoder encoder;
+    uint64_t crc = 0;
+    encoder_init(&encoder, &id, (struct checkpoint){ 0 });
+    for (uint32_t count = 40; count <= 600; count += 560) {
+        struct model *model = setup(1);
+        fill(model, count, /* kinds= */ 30);
+        for (size_t at = 0; at < ARRAY_COUNT(examples) + 200; at++) {
+            struct step step;
+            if (at < ARRAY_COUNT(examples)) {
+                (void)commit_line(model, ENTRY_COMMAND, examples[at].calls);
+            } else {
+                draw_deep(model, &step);
+                (void)commit(model, ENTRY_COMMAND, &step, 1);
+            }
+            crc = crc_of_commit(crc, model, &encoder);
+        }
+        teardown(model);
+    }
+    replication_id_write(&id, &text);
+    buffer_printf(&text, " %016" PRIx64, crc);
+    buffer_append_byte(&text, '\0');
+    CHECK(is(text.data + strspn(text.data, "0"), "db000101 e1463e93961c98b0"));
+    buffer_free(&text);
 }
 
 TEST(streams_that_go_back_or_are_made_anew)

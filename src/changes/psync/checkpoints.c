@@ -11,7 +11,7 @@
 enum { HISTORY_DIGITS = 16, POSITION_DIGITS = 32 };
 
 /* The end of an id, without and with the expiries of fields.  A build whose encoder or propagator
- * writes other bytes needs other ends. */
+ * writes other bytes needs other ends; propagate_test.c has a checksum of them. */
 static const char *const formats[] = { "db000100", "db000101" };
 
 struct checkpoint_row {

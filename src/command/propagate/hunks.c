@@ -9,6 +9,7 @@
 enum {
     COMPARED_MAX = 4096, /* elements of a hunk, old and new, that are searched for common ones */
     SKIPPED_MAX = 16,    /* elements, old and new, between two common ones */
+    DEEP_RANK = 256,     /* from here on an insertion costs more than to overwrite an element */
 };
 
 /* Adds a hunk after the others, or joins it to the last one. */
@@ -99,6 +100,13 @@ static struct hunk first_difference(struct hunk rest, const struct slice *was,
 static void add_differences(struct hunks *hunks, struct hunk rest, const struct slice *was,
                             const struct slice *now)
 {
+    if (rest.gone == rest.come && rest.rank >= DEEP_RANK) {
+        for (uint64_t i = 0; i < rest.gone; i++) {
+            uint64_t differs = !slice_equal(was[i], now[i]);
+            hunks_add(hunks, (struct hunk){ rest.rank + i, differs, differs });
+        }
+        return;
+    }
     uint64_t least = rest.gone < rest.come ? rest.gone : rest.come;
     uint64_t same = 0;
     while (same < least && slice_equal(was[same], now[same])) {

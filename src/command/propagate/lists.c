@@ -29,16 +29,18 @@ static struct slice element_at(const struct items *list, uint64_t rank)
     return items_at(list, rank, &item) ? item.member : slice_from("");
 }
 
-static uint64_t occurrences(const struct items *list, uint64_t rank, uint64_t end,
-                            struct slice element)
+/* Whether the element is in this range exactly so many times. */
+static bool occurs(const struct items *list, uint64_t rank, uint64_t end, struct slice element,
+                   uint64_t times)
 {
     struct items_walk walk;
     struct item item;
     uint64_t count = 0;
-    for (items_walk_begin(&walk, list, rank); rank < end && items_next(&walk, &item); rank++) {
+    items_walk_begin(&walk, list, rank);
+    for (; rank < end && count <= times && items_next(&walk, &item); rank++) {
         count += slice_equal(item.member, element);
     }
-    return count;
+    return count == times;
 }
 
 static struct slice marker_make(char room[MARKER_BYTES_MAX], struct slice name, uint64_t nonce)
@@ -126,13 +128,13 @@ static bool remove_by_value(struct emitter *emitter, const struct items *before,
     struct slice element = element_at(before, first);
     for (size_t i = 0; i < hunks_count(hunks); i++) {
         const struct hunk *hunk = hunks_at(hunks, i);
-        if (occurrences(before, hunk->rank, hunk->rank + hunk->gone, element) != hunk->gone) {
+        if (!occurs(before, hunk->rank, hunk->rank + hunk->gone, element, hunk->gone)) {
             return false;
         }
     }
     bool from_head = end <= length - first; /* the shorter search comes first */
     for (int tries = 0; tries < 2; tries++, from_head = !from_head) {
-        if (occurrences(before, from_head ? 0 : first, from_head ? end : length, element) == gone) {
+        if (occurs(before, from_head ? 0 : first, from_head ? end : length, element, gone)) {
             emit_lrem(emitter, gone, from_head, element);
             return true;
         }
@@ -147,7 +149,7 @@ static void insert(struct rewrite *rewrite, uint64_t count)
     uint64_t rank = rewrite->done - 1;
     struct slice previous = element_at(rewrite->after, rank);
     struct slice pivot = previous;
-    bool is_ambiguous = occurrences(rewrite->after, 0, rank, previous) > 0;
+    bool is_ambiguous = !occurs(rewrite->after, 0, rank, previous, /* times= */ 0);
     if (is_ambiguous) {
         pivot = marker_make(room, slice_from("minidb-pivot-"), rewrite->nonce);
         emit_lset(emitter, rank + rewrite->marked, pivot);

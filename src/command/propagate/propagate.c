@@ -19,9 +19,8 @@
 #include "storage/kv/kv_seal.h"
 
 enum {
-    COMPARED_ITEMS_MAX =
-        1024,             /* of a collection that replaces a small one; more are written whole */
-    RECLAIMED_NODES = 64, /* after an edit: more than a usual one has copied */
+    COMPARED_ITEMS_MAX = 1024, /* in the place of a small collection; more are written whole */
+    RECLAIMED_NODES = 64,      /* after an edit: more than a usual one has copied */
     SCAN_STEP = 256,
 };
 
@@ -366,10 +365,9 @@ void propagator_free(struct propagator *propagator)
     }
 }
 
-void propagate_begin(struct propagator *propagator, const struct entry *entry,
-                     const struct command_decoded *decoded, struct buffer *out, size_t bytes_max)
+void propagate_begin(struct propagator *propagator, const struct entry *entry, struct buffer *out,
+                     size_t bytes_max)
 {
-    (void)decoded;
     propagator->entry = entry;
     propagator->kv = propagator->keyspace->partitions[entry->group];
     propagator->flushed = 0;

@@ -42,9 +42,9 @@ struct propagated {
 struct propagator *propagator_new(struct keyspace *keyspace);
 void propagator_free(struct propagator *propagator); /* NULL is allowed */
 
-/* Before keyspace_apply_begin, for an entry of keys.  decoded: of an ENTRY_COMMAND, else NULL.
- * Until propagate_end the commands are appended to `out`, in RESP, and about bytes_max at most. */
-void propagate_begin(struct propagator *propagator, const struct entry *entry,
-                     const struct command_decoded *decoded, struct buffer *out, size_t bytes_max);
+/* Before keyspace_apply_begin, for an entry of keys.  Until propagate_end the commands are
+ * appended to `out`, in RESP, and about bytes_max at most. */
+void propagate_begin(struct propagator *propagator, const struct entry *entry, struct buffer *out,
+                     size_t bytes_max);
 /* After keyspace_apply_end.  The entry may have been skipped as a repetition. */
 struct propagated propagate_end(struct propagator *propagator);
