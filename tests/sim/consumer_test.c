@@ -119,7 +119,7 @@ TEST(a_backlog_hides_neither_a_stamp_that_goes_back_nor_half_a_batch)
     uint64_t stamp = shard_applied_stamp(shard, 0);
     struct entry entry = { .kind = ENTRY_EFFECT, .stamp = stamp - 1 };
     CHECK_EQ(status_after(shard, 0, stamp), BACKLOG_ALL);
-    backlog_begin(shard->backlog, &entry, NULL);
+    backlog_begin(shard->backlog, &entry);
     backlog_end(shard->backlog, &entry);
     CHECK_EQ(status_after(shard, 0, stamp), BACKLOG_GONE);
 
