@@ -164,6 +164,9 @@ bool changes_on_event(struct changes *changes, const struct peer_event *event)
 {
     if (event->kind == PEER_EVENT_UP) {
         changes->next_tell_ms = 0;
+        if (event->channel == PEER_CLIENT && !event->is_outgoing) {
+            psync_on_link(changes->psync, event->link);
+        }
     }
     if (event->kind == PEER_EVENT_FRAME && event->frame_kind == PEER_FRAME_PSYNC_CHECKPOINT) {
         psync_on_checkpoint(changes->psync, event->body);

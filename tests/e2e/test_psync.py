@@ -111,6 +111,9 @@ class Sharded(Case):
         with Raw(nodes[2].port, names[0].encode(), 0) as raw:
             self.assertEqual(raw.head[0], b"+FULLRESYNC")
         nodes[0].kill()
+        nodes[0].start()        # it has the checkpoints from the others
+        await_complete(nodes[0], *replicas)
+        nodes[0].kill()
         cluster.ask_until_node(nodes[1], "MSET", *range(64), timeout_s=harness.WAIT_S)
         for replica in replicas:
             replica.command("REPLICAOF", "127.0.0.1", nodes[2].port)

@@ -5,6 +5,7 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/wire.h"
 
 #include <inttypes.h>
 
@@ -100,10 +101,15 @@ void checkpoints_add(struct checkpoints *checkpoints, const struct replication_i
     struct checkpoint_row *row = row_find(checkpoints, id);
     row = row != NULL ? row : row_begin(checkpoints, id);
     row->used = ++checkpoints->additions;
-    if (row->count > 0 && point.stamp <= row->points[row->count - 1].stamp) {
+    uint32_t at = row->count;
+    while (at > 0 && row->points[at - 1].stamp > point.stamp) {
+        at--;
+    }
+    if (at > 0 && row->points[at - 1].stamp == point.stamp) {
         return;
     }
-    row->points[row->count++] = point;
+    memmove(row->points + at + 1, row->points + at, (row->count++ - at) * sizeof(point));
+    row->points[at] = point;
     if (row->count == PSYNC_CHECKPOINTS_MAX) {
         row_thin(row);
     }
@@ -118,4 +124,34 @@ struct checkpoint checkpoints_find(const struct checkpoints *checkpoints,
         found = row->points[i];
     }
     return found;
+}
+
+void checkpoint_write(const struct replication_id *id, struct checkpoint point, struct buffer *out)
+{
+    replication_id_write(id, out);
+    buffer_append_varint(out, point.offset);
+    buffer_append_varint(out, point.stamp);
+}
+
+void checkpoints_write(const struct checkpoints *checkpoints, struct buffer *out)
+{
+    for (uint32_t i = 0; checkpoints->rows != NULL && i < PSYNC_IDS_MAX; i++) {
+        const struct checkpoint_row *row = &checkpoints->rows[i];
+        for (uint32_t at = 0; at < row->count; at++) {
+            checkpoint_write(&row->id, row->points[at], out);
+        }
+    }
+}
+
+void checkpoints_read(struct checkpoints *checkpoints, struct slice bytes)
+{
+    for (struct wire wire = wire_of(bytes); wire.left.size > 0;) {
+        struct replication_id id;
+        struct slice text = wire_bytes(&wire, REPLICATION_ID_BYTES);
+        struct checkpoint point = { .offset = wire_number(&wire) };
+        point.stamp = wire_number(&wire);
+        if (!wire.has_failed && replication_id_read(text, &id)) {
+            checkpoints_add(checkpoints, &id, point);
+        }
+    }
 }

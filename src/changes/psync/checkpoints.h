@@ -37,3 +37,9 @@ void checkpoints_add(struct checkpoints *checkpoints, const struct replication_i
 /* The latest at or before the offset; at worst that of the full copy. */
 struct checkpoint checkpoints_find(const struct checkpoints *checkpoints,
                                    const struct replication_id *id, uint64_t offset);
+
+/* For other nodes, one after the other: the id, then offset and stamp as varints. */
+void checkpoint_write(const struct replication_id *id, struct checkpoint point, struct buffer *out);
+void checkpoints_write(const struct checkpoints *checkpoints, struct buffer *out);
+/* Adds those in untrusted bytes. */
+void checkpoints_read(struct checkpoints *checkpoints, struct slice bytes);

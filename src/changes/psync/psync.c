@@ -5,7 +5,6 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
-#include "base/wire.h"
 #include "changes/changes.h"
 #include "changes/psync/acks.h"
 #include "changes/psync/encoder.h"
@@ -109,9 +108,7 @@ static void tell_checkpoint(struct session *session)
     struct buffer frame = { 0 };
     session->checkpoint_ms = timer_ms(session) + CHECKPOINT_MS;
     checkpoints_add(&session->psync->checkpoints, &session->id, session->encoder.at);
-    replication_id_write(&session->id, &frame);
-    buffer_append_varint(&frame, session->encoder.at.offset);
-    buffer_append_varint(&frame, session->encoder.at.stamp);
+    checkpoint_write(&session->id, session->encoder.at, &frame);
     for (uint32_t i = 0; consensus->peers != NULL && i < consensus->members->count; i++) {
         uint64_t link =
             peers_linked(consensus->peers, consensus->members->items[i].number, PEER_RAFT);
@@ -123,14 +120,18 @@ static void tell_checkpoint(struct session *session)
 
 void psync_on_checkpoint(struct psync *psync, struct slice frame)
 {
-    struct wire wire = wire_of(frame);
-    struct replication_id id;
-    struct slice text = wire_bytes(&wire, REPLICATION_ID_BYTES);
-    struct checkpoint point = { .offset = wire_number(&wire) };
-    point.stamp = wire_number(&wire);
-    if (!wire.has_failed && replication_id_read(text, &id)) {
-        checkpoints_add(&psync->checkpoints, &id, point);
+    checkpoints_read(&psync->checkpoints, frame);
+}
+
+void psync_on_link(const struct psync *psync, uint64_t link)
+{
+    struct buffer frame = { 0 };
+    checkpoints_write(&psync->checkpoints, &frame);
+    if (frame.size > 0) {
+        (void)peers_frame_send(psync->changes->shard->consensus->peers, link,
+                               PEER_FRAME_PSYNC_CHECKPOINT, buffer_slice(&frame));
     }
+    buffer_free(&frame);
 }
 
 /* ── a session's states ──────────────────────────────────────────────────────────────────────── */
@@ -172,6 +173,21 @@ static enum gap_result start_over(struct session *session, const char *reason)
     return GAP_MORE;
 }
 
+/* The nodes that the cursor has asked in vain have told their checkpoints before they answered. */
+static enum gap_result seek_again(struct session *session, const char *error, struct buffer *out)
+{
+    if (strncmp(error, "TRYAGAIN", strlen("TRYAGAIN")) == 0) {
+        return fail(session, error, out);
+    }
+    if (checkpoints_find(&session->psync->checkpoints, &session->id, session->sought).stamp <=
+        session->encoder.at.stamp) {
+        return start_over(session, error);
+    }
+    session->has_cursor_begun = false;
+    stream_from(session, session->sought);
+    return GAP_MORE;
+}
+
 static enum gap_result seek(struct session *session, struct buffer *out)
 {
     struct encoder *encoder = &session->encoder;
@@ -192,9 +208,7 @@ static enum gap_result seek(struct session *session, struct buffer *out)
             return GAP_WAITS;
         }
         if (result == CURSOR_FAILED) {
-            const char *error = cursor_error(session->cursor);
-            bool passes = strncmp(error, "TRYAGAIN", strlen("TRYAGAIN")) == 0;
-            return passes ? fail(session, error, out) : start_over(session, error);
+            return seek_again(session, cursor_error(session->cursor), out);
         }
         if (!encoder_put(encoder, &commit)) {
             return start_over(session, clock_jumped);

@@ -18,7 +18,7 @@ struct changes;
 struct conn;
 struct psync;
 
-enum { PEER_FRAME_PSYNC_CHECKPOINT = 175 }; /* RAFT channel: the id's text, varints offset, stamp */
+enum { PEER_FRAME_PSYNC_CHECKPOINT = 175 }; /* one or more, as in checkpoints.h */
 
 /* Runs READOUT or FUNCTION DUMP for a connection. */
 typedef void psync_ask_fn(void *context, struct conn *conn, uint32_t argc, struct slice *argv,
@@ -35,6 +35,8 @@ struct gap *psync_open(struct psync *psync, const struct conn *conn, const struc
 void psync_step(struct psync *psync, psync_ask_fn *ask, void *context);
 uint64_t psync_deadline_ms(const struct psync *psync); /* in the shard's timer_ms */
 void psync_on_checkpoint(struct psync *psync, struct slice frame);
+/* A node has dialed this CLIENT link.  It may have just started, and gets all checkpoints. */
+void psync_on_link(const struct psync *psync, uint64_t link);
 
 /* Counts the replicas, and finds the largest lag. */
 uint64_t psync_replicas(const struct psync *psync, uint64_t *out_lag_ms);
