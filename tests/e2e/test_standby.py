@@ -157,6 +157,22 @@ class Standby(harness.TestCase):
             self.assertIn("not a standby", apply(port, 3, ("INCR", "a")))
             self.assertEqual(ask(port, "MSET", "a", 5, "b", 5), b"OK")
 
+    def test_wrong_calls_and_other_users_change_nothing(self) -> None:
+        port = self.lone.port
+        step = ("STANDBY", "APPLY", 7, 1, "consistent", f"{1:016x}-{1:016x}", 0, 0)
+        ask(port, "STANDBY", "BEGIN", 7)
+        self.assertIn("STANDBY PROMOTE", ask(port, "REPLICAOF", "NO", "ONE"))
+        for at in range(1, len(step)):
+            for wrong in step[:at], (*step[:at], -1, *step[at + 1:]):
+                self.assertIsInstance(ask(port, *calls(wrong, ("SET", "a", 1))), str, wrong)
+        ask(port, "ACL", "SETUSER", "app", "on", ">p", "~*", "+@all", "-@admin")
+        with wire.Client(port) as client:
+            client.call("AUTH", "app", "p")
+            for words in (step, calls(step, ("SET", "a", 1)), ("STANDBY", "BEGIN", 7),
+                          ("STANDBY", "CLAIM", 8), ("STANDBY", "PROMOTE", "FORCE")):
+                self.assertIn("NOPERM", str(client.call(*words)), words)
+        self.assertEqual((state(port), ask(port, "DBSIZE")), (b"loading", 0))
+
     def test_any_node_begins_and_promotes(self) -> None:
         for node in NODES.nodes:
             self.assertEqual(ask(node.port, "STANDBY", "BEGIN", 7)[:2], [b"state", b"loading"])
@@ -250,8 +266,8 @@ class Standby(harness.TestCase):
         login = "--source-user", "u", "--source-pass", "p", "--user", "u", "--pass", "p"
         ask(source, "SET", "old", 1)
         applier = self.follow(source, target, *login)
-        applier.terminate()
-        self.ends(applier, 1, "stays a standby")
+        applier.kill()
+        applier.wait()
         ask(source, "RENAME", "old", "new")
         self.lone.stop()
         self.lone.start()
@@ -259,7 +275,7 @@ class Standby(harness.TestCase):
         self.assertEqual((state(target), ask(target, "KEYS", "*")), (b"consistent", [b"old"]))
         applier = self.follow(source, target, "--replace", *login)
         ask(source, "SET", "last", 1)
-        applier.send_signal(signal.SIGINT)
+        applier.terminate()
         self.ends(applier, 0, "compared: 2 keys are equal\n")
         self.assertEqual(ask(target, "DEL", "old", "new", "last"), 2)
 

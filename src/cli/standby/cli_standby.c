@@ -133,8 +133,12 @@ static bool target_is_empty(struct follower *follower)
         reply = load_ask(&import->load, i, &size, 1);
         is_empty = cli_peer_check(target, reply) && reply->nodes[0].integer == 0;
     }
-    return is_empty || cli_fail(&import->error, "the cluster has keys or functions, and a standby "
-                                                "begins empty (FLUSHALL, FUNCTION FLUSH)");
+    char name[128];
+    cli_conn_name(&import->cli->conn, name, sizeof(name));
+    return is_empty ||
+           cli_fail(&import->error,
+                    "the target %s (-h, -p) has keys or functions, and a standby begins empty",
+                    name);
 }
 
 /* Changes nothing on either side. */
@@ -178,6 +182,11 @@ static bool claim(struct follower *follower)
     if (reply != NULL && cli_field_number(reply, "applier") == apply->record.applier) {
         return (!is_new || cli_apply_promote(apply, /* is_forced= */ true)) &&
                cli_fail(&follower->import->error, "a cluster cannot follow itself");
+    }
+    /* A client may have written since the first look, and the base would flush that. */
+    if (reply != NULL && is_new && !target_is_empty(follower)) {
+        (void)cli_peer_ask(&apply->target, "STANDBY PROMOTE FORCE");
+        return false;
     }
     return reply != NULL;
 }
@@ -242,7 +251,7 @@ static enum cli_standby_end run(struct follower *follower)
         is_good = follow(follower, /* needs_base= */ true);
     }
     if (is_good && record->is_move) {
-        is_good = follow_has_signal(SIGINT)
+        is_good = !follow_has_signal(SIGHUP)
                       ? move_finish(follower)
                       : cli_fail(error, "interrupted; the cluster stays a standby until the same "
                                         "command ends with Ctrl-C, or until STANDBY PROMOTE");

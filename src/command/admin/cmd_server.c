@@ -8,6 +8,7 @@
 #include "base/prng.h"
 #include "base/text.h"
 #include "command/admin/admin.h"
+#include "command/standby/standby.h"
 
 #include <errno.h>
 #include <string.h>
@@ -178,7 +179,12 @@ void replicaof_command(struct command_ctx *ctx)
 {
     int64_t port = 0;
     if (admin_word(ctx, 1, "no") && admin_word(ctx, 2, "one")) {
-        reply_ok(ctx->reply);
+        if (standby_here(ctx->host->keyspace).state == STANDBY_NONE) {
+            reply_ok(ctx->reply);
+        } else {
+            reply_error(ctx->reply,
+                        "ERR this cluster is a standby; STANDBY PROMOTE makes it take writes");
+        }
     } else if (!text_to_i64(ctx->argv[2], &port) || port < 0 || port > UINT16_MAX) {
         reply_error(ctx->reply, "ERR Invalid master port");
     } else {
