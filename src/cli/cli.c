@@ -113,7 +113,7 @@ static const char usage[] =
     "  --match glob          restore only the keys that match\n"
     "  --with-users          restore the users, too\n"
     "  --with-settings       restore the settings of the cluster, too\n"
-    "  --allow-eviction      restore a continuous backup even if the cluster evicts for it\n"
+    "  --allow-eviction      restore even if the cluster evicts for it\n"
     "  --memory size         about how much the replay of changes may hold [half of all]\n"
     "  --replace             keys that exist get the new value [no key may exist]\n"
     "  --keep                keys that exist stay as they are\n"
@@ -379,8 +379,6 @@ static int value_option(struct options *options, const char *name, char *value)
         }
     } else if (is_one_of(name, "--from", NULL)) {
         options->move.from = value;
-    } else if (is_one_of(name, "--match", NULL)) {
-        options->move.match = value;
     } else {
         return other_option(options, name, value);
     }

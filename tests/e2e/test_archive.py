@@ -183,6 +183,7 @@ class Moments(Case):
 
     def test_some_keys_come_back_among_others(self):
         self.refuses("256 bytes", "--match", "*" * 257, status=2)
+        self.refuses("twice", "--match", "a", "--match", "b", status=2)
         self.target.command("SET", "cart:1:s", "newer")
         state = all_of(self.target.port)
         state.update(one for one in self.states[2].items() if one[0][1].startswith(b"user:"))
@@ -291,6 +292,21 @@ class Following(Case):
         self.restore("--until", begin)
         self.restores(all_of(self.source.port))
 
+    def test_a_clock_that_has_jumped_ahead_drops_nothing(self):
+        follower = self.follow()
+        follower.catches_up()
+        follower.stop()
+        base, = self.directory.glob("*.base")
+        manifest = base / "manifest"
+        manifest.write_text(re.sub(r" at \d+", " at 1600000000000", manifest.read_text()))
+        for path in list(self.directory.glob("2*")):
+            path.rename(path.with_name("2020" + path.name[4:]))
+        base, = self.directory.glob("*.base")
+        older = shutil.copytree(base, base.with_name("20190101T000000.000Z.base"))
+        (self.directory / "base.open").symlink_to(older)
+        self.follow()
+        self.assertTrue((older / "manifest").exists())
+
     def test_an_expiry_that_was_lifted_in_time_does_not_count(self):
         follower = self.follow()
         soon = now_ms() + 1000
@@ -312,11 +328,16 @@ class Following(Case):
         with harness.Server(*SMALL, "--maxmemory-policy", "allkeys-lru") as cache:
             used, = re.findall(rb"maxmemory_used:(\d+)", cache.command("INFO", "memory"))
             cache.command("CONFIG", "SET", "maxmemory", int(used) + 6000000)
+            self.assertEqual(run(self.source.port, "backup", f"{self.directory}2")[0], 0)
+            self.assertIn("about to evict", run(cache.port, "restore", f"{self.directory}2")[2])
+            cache.command("FLUSHALL")
             self.assertIn("about to evict", run(cache.port, *words)[2])
             cache.command("CONFIG", "SET", "maxmemory", "1gb")
             self.assertEqual(run(cache.port, *words)[0], 0)
             self.assertEqual(cache.command("DBSIZE"), 600)
             self.assertIn(b"evicted_keys:0", cache.command("INFO", "stats"))
+            cache.command("ACL", "SETUSER", "default", "-info")
+            self.assertIn("without INFO", run(cache.port, *words, "--replace")[2])
 
     def test_a_user_with_the_rights_of_the_manual_is_told_what_is_left_out(self):
         page = Path(harness.ROOT, "docs/operations/USERS.md").read_text("utf-8")

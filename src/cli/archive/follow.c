@@ -37,9 +37,10 @@ struct follower {
     uint64_t period_ms; /* between increments, and between upkeeps */
     bool is_after_gap;  /* the stream has to begin anew */
     struct upkeep upkeep;
-    pid_t child;             /* runs the upkeep; 0: none */
-    uint32_t failures;       /* of upkeeps in a row */
-    uint64_t synced_time_ms; /* in the stream */
+    pid_t child;                      /* runs the upkeep; 0: none */
+    uint32_t failures;                /* of upkeeps in a row */
+    uint64_t synced_time_ms;          /* in the stream */
+    uint64_t heard_time_ms, heard_ms; /* the stream's time at an upkeep, and since when it stands */
     /* When each is due, by client_now_ms: */
     uint64_t tick_ms, sync_ms, finish_ms, upkeep_ms, warn_ms;
     struct buffer error;
@@ -68,11 +69,22 @@ static void upkeep_ended(struct follower *follower, int result)
                                                  : follower->period_ms);
 }
 
+/* It goes on while nothing is recorded, so that a full disk gets room in the end. */
+static uint64_t cluster_time_ms(struct follower *follower)
+{
+    if (follower->heard_time_ms != follower->writer.state.time_ms) {
+        follower->heard_time_ms = follower->writer.state.time_ms;
+        follower->heard_ms = client_now_ms();
+    }
+    return follower->heard_time_ms + (client_now_ms() - follower->heard_ms);
+}
+
 static void upkeep_start(struct follower *follower)
 {
     pid_t parent = getpid();
     follower->upkeep.is_recording = follower->writer.fd >= 0;
     follower->upkeep.id = writer_next_id(&follower->writer);
+    follower->upkeep.cluster_ms = cluster_time_ms(follower);
     follower->child = fork();
     if (follower->child == 0) {
         closefrom(STDERR_FILENO + 1);

@@ -3,6 +3,8 @@
  */
 #include "cli/archive/headroom.h"
 
+#include <stdio.h>
+
 enum {
     KEY_COST_BYTES = 128,
     COLLECTION_FACTOR = 4, /* bytes in memory for one in a file, about */
@@ -39,6 +41,12 @@ static bool room_ask(struct cli_load *load, uint64_t *out)
     const struct cli_reply *reply = load_ask(load, 0, args, 4);
     if (reply != NULL && reply->nodes[0].kind == CLI_ERROR) {
         reply = load_ask(load, 0, args, 2);
+    }
+    if (reply != NULL && reply->nodes[0].kind == CLI_ERROR) {
+        (void)fprintf(
+            stderr,
+            "minidb-cli: without INFO, the restore cannot stop before the cluster evicts: %.*s\n",
+            (int)cli_text(reply, 0).size, cli_text(reply, 0).data);
     }
     *out = UINT64_MAX;
     for (uint32_t i = 0; reply != NULL && i < reply->count; i++) {

@@ -51,6 +51,9 @@ bool archive_option(struct cli_move_options *options, const char *name, const ch
     struct slice text = slice_from(value);
     if (strcmp(name, "--until") == 0) {
         *out_why = until_take(options, value);
+    } else if (strcmp(name, "--match") == 0) {
+        *out_why = options->match == NULL ? NULL : "the option is given twice";
+        options->match = value;
     } else if (strcmp(name, "--retain") == 0) {
         /* A bare 7 that was meant as days would delete nearly everything. */
         bool is_good = duration_parse(text, DURATION_S, DURATION_MS, &options->retain_ms) &&

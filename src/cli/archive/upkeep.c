@@ -21,6 +21,7 @@ static struct archive_path scratch_path(const char *dir)
 
 static void scratch_remove(const char *dir)
 {
+    (void)unlink(scratch_path(dir).text); /* of a symbolic link, only the link is ours */
     DIR *list = opendir(scratch_path(dir).text);
     if (list != NULL) {
         for (const struct dirent *entry = readdir(list); entry != NULL; entry = readdir(list)) {
@@ -45,16 +46,31 @@ static bool base_is_whole(const struct archive *archive, uint32_t at, struct arc
 
 /* ── dropping ────────────────────────────────────────────────────────────────────────────────── */
 
+/* By this machine's clock and by the cluster's, since either may be wrong. */
+static bool base_is_old(const struct archive *archive, uint32_t at, const struct upkeep *upkeep)
+{
+    struct archive_base base;
+    struct buffer why = { 0 };
+    bool is_read = archive_base_read(archive, at, &base, &why);
+    buffer_free(&why);
+    if (!is_read || base.at_ms + upkeep->retain_ms > cli_wall_ms()) {
+        return false;
+    }
+    struct archive_span span = { .until_ms = UINT64_MAX, .until_stamp = base.position.stamp };
+    archive_walk(archive, &base, &span);
+    return span.begin_ms + upkeep->retain_ms <= upkeep->cluster_ms;
+}
+
 /* The newest whole base that is older than the retention stays, with everything after it. */
-static void old_drop(const struct archive *archive, uint64_t retain_ms, struct buffer *error)
+static void old_drop(const struct archive *archive, const struct upkeep *upkeep,
+                     struct buffer *error)
 {
     const struct archive_ids *bases = &archive->bases;
     const struct archive_ids *increments = &archive->increments;
     struct archive_base base;
     uint32_t kept = bases->count > 0 ? bases->count - 1 : 0;
-    uint64_t now_ms = cli_wall_ms();
-    while (kept > 0 && (bases->at[kept] + retain_ms > now_ms ||
-                        !base_is_whole(archive, kept, &base) || base.at_ms + retain_ms > now_ms)) {
+    while (kept > 0 &&
+           !(base_is_old(archive, kept, upkeep) && base_is_whole(archive, kept, &base))) {
         kept -= 1;
     }
     if (kept == 0 || (flock(archive->dir_fd, LOCK_EX | LOCK_NB) < 0 && errno == EWOULDBLOCK)) {
@@ -115,7 +131,8 @@ static bool base_is_due(const struct archive *archive, const struct upkeep *upke
             bytes += (uint64_t)about.st_size;
         }
     }
-    uint64_t age_ms = upkeep->id - id;
+    uint64_t now_ms = cli_wall_ms(); /* ids stand still after the clock was set back */
+    uint64_t age_ms = now_ms > base.at_ms ? now_ms - base.at_ms : base.at_ms - now_ms;
     return age_ms >= ARCHIVE_BASE_AGE_MS_MAX || age_ms >= upkeep->retain_ms / 2 ||
            (bytes > ARCHIVE_REPLAY_BYTES && bytes > 2 * base.bytes);
 }
@@ -158,7 +175,7 @@ int upkeep_run(const struct upkeep *upkeep)
     bool is_covered = upkeep->is_covered;
     scratch_remove(upkeep->dir);
     bool is_open = archive_open(&archive, upkeep->dir, /* is_reader= */ false, &error);
-    old_drop(&archive, upkeep->retain_ms, &error);
+    old_drop(&archive, upkeep, &error);
     int result = failure_say("old files stay", &error);
     if (is_open && upkeep->is_recording) {
         is_covered = is_covered || newest_leads_to(&archive, upkeep->position);

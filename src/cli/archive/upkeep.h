@@ -11,6 +11,7 @@ struct upkeep {
     const char *dir;
     struct cli_nodes *nodes;
     uint64_t retain_ms;
+    uint64_t cluster_ms;      /* the cluster's clock shows at least this time */
     bool is_recording;        /* else no base would fit, and files are only dropped */
     bool is_covered;          /* a whole base is known to lead to ... */
     struct position position; /* ... the end of the increments on disk */

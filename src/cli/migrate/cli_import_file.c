@@ -28,7 +28,8 @@ struct reading {
     uint32_t at;           /* the file that is being read */
     uint64_t first;        /* the position in it before which an earlier run has written all */
     uint64_t position;
-    uint64_t credit_bytes; /* headroom.h */
+    bool keeps_headroom; /* headroom.h */
+    uint64_t credit_bytes;
 };
 
 /* Everything before this place, or before the first key without an answer, is written. */
@@ -64,8 +65,8 @@ static bool write_one(void *context, const struct rdb_record *record, uint64_t p
     if (import->keys % LOOK_KEYS == 0 && import_is_due(import)) {
         save(reading);
     }
-    bool may_evict = reading->moment == NULL || import->options->allows_eviction;
-    return (may_evict || headroom_take(&reading->credit_bytes, &import->load, record)) &&
+    return (!reading->keeps_headroom ||
+            headroom_take(&reading->credit_bytes, &import->load, record)) &&
            import_write(import, record, position);
 }
 
@@ -178,6 +179,10 @@ int cli_restore_run(struct cli *cli, const struct cli_move_options *options, con
     import_init(&reading.import, cli, options, "restore", dir);
     bool is_good = archive_is_one(dir) ? moment_read(&reading) : backup_read(&reading);
     bool is_short = reading.moment != NULL && moment_facts(reading.moment)->is_short;
+    /* These options let a whole ordinary backup warm a cache that is full, or too small for it. */
+    bool warms = reading.moment == NULL && options->match == NULL &&
+                 (options->existing != CLI_EXISTING_NONE || options->skips_compare);
+    reading.keeps_headroom = !options->allows_eviction && !warms;
     if (options->match != NULL) { /* only keys match */
         cli_catalog_free(&reading.import.catalog);
         reading.stamp = hash_key(slice_from(options->match), reading.stamp);

@@ -352,11 +352,22 @@ static const char *command_run(struct replay *replay, uint32_t argc, struct slic
     return why != NULL ? why : write_run(replay, command, argc, argv);
 }
 
+/* The most common command needs no look at the table, and no reply. */
+static bool is_plain_set(const struct replay *replay, uint32_t argc, const struct slice *argv)
+{
+    return argc == 3 && slice_equal(argv[0], slice_from("SET")) && replay->database < DATABASES &&
+           replay->refused.count == 0 && argv[1].size <= KEY_BYTES_MAX &&
+           argv[2].size <= VALUE_BYTES_MAX;
+}
+
 bool replay_run(struct replay *replay, uint32_t argc, struct slice *argv, struct slice *out_why)
 {
     const char *why = NULL;
     arena_reset(&replay->arena);
-    if (!is_special(replay, argc, argv, &why)) {
+    if (is_plain_set(replay, argc, argv)) {
+        struct command_ctx ctx = context_of(replay, command_at(COMMAND_ID_set));
+        db_put(&ctx, placed(replay, replay->database, argv[1]), argv[2], KV_NO_EXPIRY);
+    } else if (!is_special(replay, argc, argv, &why)) {
         why = command_run(replay, argc, argv);
     }
     *out_why = slice_from(why != NULL ? why : "");
