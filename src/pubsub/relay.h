@@ -53,6 +53,9 @@ void relay_publish(struct relay *relay, const struct event *event, const struct 
 typedef void relay_answer_fn(struct reply *reply);
 void relay_confirm(struct relay *relay, const struct asker *asker, relay_answer_fn *answer);
 
+/* For the messages of a transaction across groups, before they are logged (reporter.c). */
+void relay_name_reporters(const struct shard *shard, struct buffer *messages);
+
 /* A forward_numbered_fn: so NOLOOP knows a write that another node has logged. */
 void relay_on_numbered(struct relay *relay, const struct asker *asker,
                        const struct request_origin *origin);

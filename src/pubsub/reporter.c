@@ -4,6 +4,9 @@
  * Every node receives every event, and cluster clients subscribe at all masters.  The node that
  * logged the write as leader reports it.  "The current leader" would not do: nodes deliver an event
  * at different times, so around a hand-over two of them would report it, or none.
+ *
+ * A transaction across groups logs all its events in one group.  So its coordinator names the
+ * leader of each event's key.  Where it knows none, the node that logged the events reports.
  */
 #include "pubsub/relay_internal.h"
 
@@ -28,6 +31,31 @@ static bool has_appended(const struct replica *replica, uint64_t index)
            (!raft_entry_at(replica->raft, index, &term, &kind) || term <= replica->led.term);
 }
 
+static const struct replica *replica_of(const struct shard *shard, struct slice key)
+{
+    return consensus_replica(shard->consensus, keyspace_partition(&shard->keyspace, key));
+}
+
+/* Names add less than half, so the messages stay within their bound. */
+void relay_name_reporters(const struct shard *shard, struct buffer *messages)
+{
+    if (!shard->keyspace.push->slots_per_node || messages->size > KEY_MESSAGES_BYTES_MAX / 2 ||
+        !feature_is_on(shard->keyspace.cluster_version, FEATURE_REPORTERS)) {
+        return;
+    }
+    struct buffer named = { 0 };
+    struct slice left = buffer_slice(messages);
+    for (struct event event; event_next(&left, &event);) {
+        struct key_message message;
+        if (key_message_read(&event, &message)) {
+            event.reporter = replica_of(shard, message.key)->leader;
+        }
+        event_append(&named, &event);
+    }
+    buffer_free(messages);
+    *messages = named;
+}
+
 bool relay_reports(struct push_router *router, const struct event *event)
 {
     const struct relay *relay = OWNER_OF(router, struct relay, router);
@@ -36,8 +64,7 @@ bool relay_reports(struct push_router *router, const struct event *event)
     if (!key_message_read(event, &message)) {
         return true;
     }
-    uint32_t partition = (uint32_t)hash_slot(message.key) >> shard->keyspace.slot_shift;
-    const struct replica *replica = consensus_replica(shard->consensus, partition);
+    const struct replica *replica = replica_of(shard, message.key);
     if (consensus_whole(shard->consensus) != NULL && !replica->is_vacant &&
         !is_removal_by_master(message.name)) {
         return true;
@@ -46,9 +73,16 @@ bool relay_reports(struct push_router *router, const struct event *event)
     if (leader != NULL && leader->slot_port == 0) {
         return true; /* every node shows these slots as its own */
     }
-    const struct relay_item *entry = relay->commits.delivering;
-    if (entry == NULL || entry->numbers[0] != replica->group) {
-        return replica_is_leader(replica); /* the event is not from the log of the key's group */
+    if (event->reporter != 0) {
+        return event->reporter == shard->consensus->options.node;
     }
-    return has_appended(replica, entry->numbers[1] >> RELAY_RECORD_BITS);
+    const struct relay_item *entry = relay->commits.delivering;
+    const struct replica *logger =
+        entry != NULL
+            ? consensus_replica(shard->consensus, group_first((uint32_t)entry->numbers[0]))
+            : NULL;
+    if (logger == NULL || logger->group != entry->numbers[0]) {
+        return replica_is_leader(replica); /* the event is not from the log of a present group */
+    }
+    return has_appended(logger, entry->numbers[1] >> RELAY_RECORD_BITS);
 }

@@ -163,7 +163,13 @@ static bool take_sized(struct slice *from, struct slice *out)
 
 void event_append(struct buffer *events, const struct event *event)
 {
-    buffer_append_byte(events, (char)event->kind);
+    if (UNLIKELY(event->reporter != 0)) {
+        buffer_append_byte(events, (char)(event->kind | (unsigned)EVENT_HAS_REPORTER));
+        store_u64(buffer_reserve(events, sizeof(uint64_t)), event->reporter);
+        events->size += sizeof(uint64_t);
+    } else {
+        buffer_append_byte(events, (char)event->kind);
+    }
     buffer_append_sized(events, event->name);
     buffer_append_sized(events, event->text);
 }
@@ -184,11 +190,14 @@ void event_borrow(struct event *event, struct spool *spool)
 
 bool event_next(struct slice *events, struct event *out)
 {
-    if (events->size == 0 || events->data[0] < EVENT_MESSAGE || events->data[0] > EVENT_GAP) {
+    int kind = events->size > 0 ? events->data[0] & ~EVENT_HAS_REPORTER : 0;
+    size_t head = events->size > 0 && events->data[0] != kind ? 1 + sizeof(uint64_t) : 1;
+    if (kind < EVENT_MESSAGE || kind > EVENT_GAP || events->size < head) {
         return false;
     }
-    struct slice rest = slice_make(events->data + 1, events->size - 1);
-    out->kind = (enum event_kind)events->data[0];
+    struct slice rest = slice_make(events->data + head, events->size - head);
+    out->kind = (enum event_kind)kind;
+    out->reporter = head > 1 ? load_u64(events->data + 1) : 0;
     out->block = NULL;
     if (!take_sized(&rest, &out->name) || !take_sized(&rest, &out->text)) {
         return false;

@@ -47,12 +47,15 @@ enum event_kind {
     EVENT_GAP = 10,         /* among messages: keyspace events are left out here (key_messages.h) */
 };
 
-/* Encoded: u8 kind, then each of the two with a varint size. */
+enum { EVENT_HAS_REPORTER = 64 };
+
+/* Encoded: u8 kind, [u64 reporter: the kind has that bit], name and text with varint sizes. */
 struct event {
     enum event_kind kind;
     struct slice name; /* the channel, or the key */
     struct slice text;
     struct kv_block *block; /* borrowed: the text is long and lies in it; else NULL */
+    uint64_t reporter;      /* a node (pubsub/reporter.c), from cluster version 0.4 on; 0: none */
 };
 
 static inline bool event_is_message(const struct event *event)

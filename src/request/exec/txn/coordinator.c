@@ -21,6 +21,7 @@
 #include "command/effect_internal.h"
 #include "io/io.h"
 #include "network/protocol/reply_check.h"
+#include "pubsub/relay.h"
 #include "request/exec/read/seen.h"
 
 enum {
@@ -552,6 +553,7 @@ static void commit(struct batch *batch)
         return;
     }
     if (workspace->messages.size > 0) {
+        relay_name_reporters(batch->txns->shard, &workspace->messages);
         effect_append_messages(&home->effects, buffer_slice(&workspace->messages));
     }
     batch->home = home;
