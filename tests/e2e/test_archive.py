@@ -184,6 +184,7 @@ class Moments(Case):
     def test_some_keys_come_back_among_others(self):
         self.refuses("256 bytes", "--match", "*" * 257, status=2)
         self.refuses("twice", "--match", "a", "--match", "b", status=2)
+        self.assertIn("no key matches", self.restore("--match", "nope*"))
         self.target.command("SET", "cart:1:s", "newer")
         state = all_of(self.target.port)
         state.update(one for one in self.states[2].items() if one[0][1].startswith(b"user:"))
@@ -338,6 +339,15 @@ class Following(Case):
             self.assertIn(b"evicted_keys:0", cache.command("INFO", "stats"))
             cache.command("ACL", "SETUSER", "default", "-info")
             self.assertIn("without INFO", run(cache.port, *words, "--replace")[2])
+
+    def test_an_ordinary_backup_that_fits_is_not_refused_by_an_estimate(self):
+        self.source.command("RPUSH", "list", *(random.randbytes(5000) for _ in range(1400)))
+        self.assertEqual(run(self.source.port, "backup", self.directory)[0], 0)
+        with harness.Server(*SMALL, "--maxmemory-policy", "allkeys-lru") as cache:
+            used, = re.findall(rb"maxmemory_used:(\d+)", cache.command("INFO", "memory"))
+            cache.command("CONFIG", "SET", "maxmemory", int(used) + 29000000)
+            status, out, err = run(cache.port, "restore", self.directory)
+            self.assertEqual(status, 0, out + err)
 
     def test_a_user_with_the_rights_of_the_manual_is_told_what_is_left_out(self):
         page = Path(harness.ROOT, "docs/operations/USERS.md").read_text("utf-8")

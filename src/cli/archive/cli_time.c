@@ -9,7 +9,7 @@
 #include <strings.h>
 #include <time.h>
 
-enum { DAY_S = 86400, DIGITS_MAX = 13 };
+enum { DAY_S = 86400, DIGITS_MAX = 13, ZONE_BYTES_MAX = 5 };
 
 static const char unknown[] = "write it as 2026-12-26T14:02:59Z, \"2026-12-26 14:02\", 14:02, "
                               "\"10 minutes ago\" or Unix seconds";
@@ -226,7 +226,8 @@ static bool name_take(struct typed *typed, bool *has_weekday)
         typed->has_offset = true;
         return typed->offset_s == 0;
     } else if (!slice_equal_nocase(word, "t") && !slice_equal_nocase(word, "at")) {
-        bool is_good = typed->has_clock && typed->zone.size == 0 && word.size >= 2;
+        bool is_good = typed->has_clock && typed->zone.size == 0 && word.size >= 2 &&
+                       word.size <= ZONE_BYTES_MAX;
         typed->zone = word;
         return is_good;
     }
@@ -263,7 +264,8 @@ static const char *parts_take(struct typed *typed)
     }
     return typed->has_clock ? NULL
            : has_date || typed->has_day_word
-               ? "a day alone is ambiguous: it may mean its start or its end; add a time of day"
+               ? "a day alone is ambiguous: it may mean its start or its end; add a time of day, "
+                 "and put both in one pair of quotes"
                : unknown;
 }
 

@@ -21,7 +21,7 @@ static struct slice field_of(struct slice info, const char *name)
 }
 
 /* UINT64_MAX: the node does not evict, or does not tell. */
-static uint64_t room_of(struct slice info)
+static uint64_t room_of(struct slice info, bool may_fill)
 {
     uint64_t limit = 0;
     uint64_t used = 0;
@@ -30,11 +30,11 @@ static uint64_t room_of(struct slice info)
         !text_to_u64(field_of(info, "\nmaxmemory_used:"), &used)) {
         return UINT64_MAX;
     }
-    limit -= limit / RESERVE_PART;
+    limit -= may_fill ? 0 : limit / RESERVE_PART;
     return limit > used ? limit - used : 0;
 }
 
-static bool room_ask(struct cli_load *load, uint64_t *out)
+static bool room_ask(struct cli_load *load, bool may_fill, uint64_t *out)
 {
     const struct slice args[] = { slice_from("INFO"), slice_from("memory"), slice_from("ON"),
                                   slice_from("ALL") };
@@ -50,28 +50,30 @@ static bool room_ask(struct cli_load *load, uint64_t *out)
     }
     *out = UINT64_MAX;
     for (uint32_t i = 0; reply != NULL && i < reply->count; i++) {
-        uint64_t room = room_of(cli_text(reply, i));
+        uint64_t room = room_of(cli_text(reply, i), may_fill);
         *out = room < *out ? room : *out;
     }
     return reply != NULL;
 }
 
-bool headroom_take(uint64_t *credit_bytes, struct cli_load *load, const struct rdb_record *record)
+bool headroom_take(struct headroom *headroom, struct cli_load *load,
+                   const struct rdb_record *record)
 {
     uint64_t cost = KEY_COST_BYTES + record->key.size +
                     record->value.size * (record->form == 0 ? 1 : COLLECTION_FACTOR);
     uint64_t room = 0;
-    if (cost <= *credit_bytes) {
-        *credit_bytes -= cost;
+    if (cost <= headroom->credit_bytes) {
+        headroom->credit_bytes -= cost;
         return true;
     }
-    if (!cli_load_finish(load) || !room_ask(load, &room)) {
+    if (!cli_load_finish(load) || !room_ask(load, headroom->may_fill, &room)) {
         return false;
     }
-    if (cost > room) {
+    uint64_t least = record->key.size + (record->form == 0 ? record->value.size : 0);
+    if ((headroom->may_fill ? least : cost) > room) {
         return cli_fail(load->error, "the cluster is about to evict keys: raise its maxmemory, or "
                                      "add --allow-eviction");
     }
-    *credit_bytes = (room - cost) / CREDIT_PART;
+    headroom->credit_bytes = room > cost ? (room - cost) / CREDIT_PART : 0;
     return true;
 }

@@ -8,6 +8,11 @@
 
 #include "cli/migrate/cli_load.h"
 
-/* Before a record is written.  *credit_bytes is 0 at first.  False: load->error. */
-MUST_USE bool headroom_take(uint64_t *credit_bytes, struct cli_load *load,
+struct headroom {
+    bool may_fill;         /* no reserve is kept, and a key that might fit is written */
+    uint64_t credit_bytes; /* 0 at first */
+};
+
+/* Before a record is written.  False: load->error. */
+MUST_USE bool headroom_take(struct headroom *headroom, struct cli_load *load,
                             const struct rdb_record *record);

@@ -28,8 +28,8 @@ struct reading {
     uint32_t at;           /* the file that is being read */
     uint64_t first;        /* the position in it before which an earlier run has written all */
     uint64_t position;
-    bool keeps_headroom; /* headroom.h */
-    uint64_t credit_bytes;
+    bool keeps_headroom;
+    struct headroom headroom;
 };
 
 /* Everything before this place, or before the first key without an answer, is written. */
@@ -65,8 +65,7 @@ static bool write_one(void *context, const struct rdb_record *record, uint64_t p
     if (import->keys % LOOK_KEYS == 0 && import_is_due(import)) {
         save(reading);
     }
-    return (!reading->keeps_headroom ||
-            headroom_take(&reading->credit_bytes, &import->load, record)) &&
+    return (!reading->keeps_headroom || headroom_take(&reading->headroom, &import->load, record)) &&
            import_write(import, record, position);
 }
 
@@ -104,6 +103,9 @@ static bool write_all(struct reading *reading)
         reading->first = 0;
     }
     import_say_written(import, before);
+    if (import->options->match != NULL && import->keys == 0 && import->resume.part == 0) {
+        (void)fprintf(stderr, "minidb-cli: no key matches '%s'\n", import->options->match);
+    }
     return true;
 }
 
@@ -179,8 +181,9 @@ int cli_restore_run(struct cli *cli, const struct cli_move_options *options, con
     import_init(&reading.import, cli, options, "restore", dir);
     bool is_good = archive_is_one(dir) ? moment_read(&reading) : backup_read(&reading);
     bool is_short = reading.moment != NULL && moment_facts(reading.moment)->is_short;
+    reading.headroom.may_fill = reading.moment == NULL && options->match == NULL;
     /* These options let a whole ordinary backup warm a cache that is full, or too small for it. */
-    bool warms = reading.moment == NULL && options->match == NULL &&
+    bool warms = reading.headroom.may_fill &&
                  (options->existing != CLI_EXISTING_NONE || options->skips_compare);
     reading.keeps_headroom = !options->allows_eviction && !warms;
     if (options->match != NULL) { /* only keys match */

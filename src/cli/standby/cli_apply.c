@@ -55,7 +55,12 @@ static bool record_take(struct cli_apply *apply, const struct cli_reply *reply)
 
 bool cli_apply_status(struct cli_apply *apply)
 {
-    return record_take(apply, cli_peer_ask(&apply->target, "STANDBY STATUS"));
+    const struct cli_reply *reply = cli_peer_ask(&apply->target, "STANDBY STATUS");
+    if (reply != NULL && reply->nodes[0].kind == CLI_ERROR &&
+        load_error_is(cli_text(reply, 0), "ERR unknown command")) {
+        return cli_fail(apply->target.error, "the target is not minidb 0.4 or later");
+    }
+    return record_take(apply, reply);
 }
 
 bool cli_apply_claim(struct cli_apply *apply, bool is_move)

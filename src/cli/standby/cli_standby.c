@@ -39,7 +39,7 @@ static const struct minidb_commit *commit_next(struct follower *follower, struct
                        "standby keeps its keys, and --replace copies all anew",
                        import->from);
     } else if (event == MINIDB_FEED_FAILED) {
-        (void)cli_fail(&import->error, "%s: %s", import->from, minidb_feed_error(feed));
+        (void)cli_fail(&import->error, "%s", minidb_feed_error(feed));
     }
     return commit;
 }
@@ -67,8 +67,8 @@ static bool feed_start(struct follower *follower, const struct position *from,
     if (first == NULL ||
         (out_first != NULL && !position_read(slice_from(first->position), out_first))) {
         const char *why = feed != NULL ? minidb_feed_error(feed) : NULL;
-        return cli_fail(error, "%s: %s", follower->import->from,
-                        why != NULL ? why : "its changes do not come");
+        return why != NULL ? cli_fail(error, "%s", why)
+                           : cli_fail(error, "%s: its changes do not come", follower->import->from);
     }
     return true;
 }

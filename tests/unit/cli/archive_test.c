@@ -47,6 +47,7 @@ TEST(times_are_understood_or_refused_with_a_reason)
         { "14:02 15:02", "write it as" },
         { "1 month ago", "write it as" },
         { "10 minutes", "write it as" },
+        { "14:02Z yesteday", "write it as" },
         { "1402", "write it as" },
         { "", "write it as" },
     };
