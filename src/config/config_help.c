@@ -58,13 +58,15 @@ static void values_append(struct buffer *out, const struct config_option *option
         return;
     }
     /* Words after the first round are other names for the same values. */
-    uint64_t seen = 0;
     for (const struct config_word *word = option->words; word != NULL && word->text != NULL;
          word++) {
-        if ((seen >> word->value & 1) == 0) {
+        const struct config_word *first = option->words;
+        while (first->value != word->value) {
+            first++;
+        }
+        if (first == word) {
             buffer_printf(out, "%s%s", word == option->words ? "" : "|", word->text);
         }
-        seen |= (uint64_t)1 << word->value;
     }
 }
 
