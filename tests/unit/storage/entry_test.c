@@ -71,6 +71,7 @@ TEST(unknown_kinds_flags_and_indexes_are_refused)
     char bytes[ENTRY_HEADER_BYTES + ENTRY_ORIGIN_BYTES] = { 0 };
     struct entry decoded;
     struct entry entry = random_entry(&prng);
+    entry.stamp = 0;
     entry_header_write(&entry, bytes);
     struct slice whole = slice_make(bytes, sizeof(bytes));
     CHECK(entry_decode(whole, &decoded));
@@ -91,6 +92,16 @@ TEST(unknown_kinds_flags_and_indexes_are_refused)
     CHECK(!entry_decode(whole, &decoded));
     memset(bytes, 0, 8);
     CHECK(!entry_decode(whole, &decoded));
+}
+
+TEST(a_stamp_needs_its_cluster_version)
+{
+    for (unsigned version = VERSION_0_2; version <= VERSION_NEWEST; version++) {
+        char bytes[ENTRY_HEADER_BYTES + ENTRY_STAMP_BYTES];
+        struct entry entry = { .index = 1, .stamp = 7, .cluster_version = (uint8_t)version };
+        entry_header_write(&entry, bytes);
+        CHECK_EQ(entry_decode(slice_make(bytes, sizeof(bytes)), &entry), version >= VERSION_0_4);
+    }
 }
 
 TEST(a_floor_above_its_own_write_is_refused)
