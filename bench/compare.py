@@ -319,7 +319,7 @@ def applications(run: Run) -> None:
 
 
 def changes(run: Run) -> None:
-    changes_bench.measure(run.slices, run.keys)
+    changes_bench.measure(run.slices)
 
 
 PARTS = {part.__name__: part for part in (strings, types, latency, memory, three, unlogged, mixed,
