@@ -497,12 +497,11 @@ void route_split_again(struct dispatch *dispatch, const struct request *request,
         route_one(dispatch, &whole);
     } else if (request->command->spread == SPREAD_SPLIT) {
         route_split(dispatch, &whole);
-    } else if (txns_may_survey(dispatch->txns, request)) {
+    } else if (request->is_write ? !may_be_done && span_is_possible(dispatch, request)
+                                 : txns_may_survey(dispatch->txns, request)) {
         span_strayed(dispatch, request);
     } else if (!request->is_write) {
         route_keyspace(dispatch, &whole, /* shown= */ NULL);
-    } else if (!may_be_done && span_is_possible(dispatch, request)) {
-        span_strayed(dispatch, request);
     } else if (!may_be_done) {
         route_each_partition(dispatch, &whole);
     } else { /* only one partition would know */
