@@ -127,7 +127,8 @@ void psync_on_link(const struct psync *psync, uint64_t link)
 {
     struct buffer frame = { 0 };
     checkpoints_write(&psync->checkpoints, &frame);
-    if (frame.size > 0) {
+    if (frame.size > 0 &&
+        feature_is_on(psync->changes->shard->keyspace.cluster_version, FEATURE_PSYNC)) {
         (void)peers_frame_send(psync->changes->shard->consensus->peers, link,
                                PEER_FRAME_PSYNC_CHECKPOINT, buffer_slice(&frame));
     }
