@@ -331,12 +331,13 @@ class Following(Case):
             cache.command("CONFIG", "SET", "maxmemory", int(used) + 6000000)
             self.assertEqual(run(self.source.port, "backup", f"{self.directory}2")[0], 0)
             self.assertIn("about to evict", run(cache.port, "restore", f"{self.directory}2")[2])
-            cache.command("FLUSHALL")
+            cache.command("FLUSHALL")       # an ordinary backup keeps no reserve, and may evict
+            evicted, = re.findall(rb"\nevicted_keys:\d+\r", cache.command("INFO", "stats"))
             self.assertIn("about to evict", run(cache.port, *words)[2])
             cache.command("CONFIG", "SET", "maxmemory", "1gb")
             self.assertEqual(run(cache.port, *words)[0], 0)
             self.assertEqual(cache.command("DBSIZE"), 600)
-            self.assertIn(b"evicted_keys:0", cache.command("INFO", "stats"))
+            self.assertIn(evicted, cache.command("INFO", "stats"))
             cache.command("ACL", "SETUSER", "default", "-info")
             self.assertIn("without INFO", run(cache.port, *words, "--replace")[2])
 

@@ -9,9 +9,9 @@
 #include "test.h"
 
 static const struct event events[] = {
-    { EVENT_MESSAGE, { "news", 4 }, { "a\0b", 3 }, NULL },
-    { EVENT_FLUSH, { "", 0 }, { "", 0 }, NULL },
-    { EVENT_CHANGE, { "key", 3 }, { "", 0 }, NULL },
+    { EVENT_MESSAGE, { "news", 4 }, { "a\0b", 3 }, NULL, 7 },
+    { EVENT_FLUSH, { "", 0 }, { "", 0 }, NULL, 0 },
+    { EVENT_CHANGE, { "key", 3 }, { "", 0 }, NULL, 0 },
 };
 
 static void stream_write(struct buffer *stream)
@@ -43,6 +43,7 @@ TEST(an_item_is_read_when_its_last_byte_is_there)
     for (size_t i = 0; i < ARRAY_COUNT(events); i++) {
         struct event event = { .kind = EVENT_MONITOR };
         CHECK(event_next(&item.bytes, &event) && event.kind == events[i].kind);
+        CHECK(event.reporter == events[i].reporter);
         CHECK(slice_equal(event.name, events[i].name) && slice_equal(event.text, events[i].text));
     }
     CHECK_EQ(item.bytes.size, 0);
