@@ -3,10 +3,11 @@
  *
  * Both a change that is too large for one entry (partition/pieces.h) and a prepared transaction
  * (prepared.h) stage their effects as a draft, like a long string (overlay/drafts.h).  Each replica
- * builds it under a hidden key, and later applies the effects where they lie, or drops them.
+ * builds it under a hidden key, and later applies the effects, or drops them.
  *
- * Effects that are longer than a string take several drafts.  The last four bytes of their keys
- * number them.  The pieces and chunks of cluster version 0.3 (staged_0_3.h) are such a series too.
+ * Long effects take several drafts, which are joined and freed before they are applied, so that the
+ * new values can have their memory.  The last four bytes of their keys number them.  The pieces and
+ * chunks of cluster version 0.3 (staged_0_3.h) are such a series too.
  */
 #pragma once
 
