@@ -69,7 +69,7 @@ struct pending {
     uint64_t position; /* waits for this sequence number or index */
     uint64_t term;     /* replicated: the leader's when it was proposed or asked */
     uint64_t until_ms; /* replicated: no longer than this (consensus_patience_ms) */
-    uint64_t behind;   /* PENDING_READ by read id: an index that must be applied as well */
+    uint64_t behind;   /* by read id: an index that must be applied as well */
     uint64_t logged;   /* likewise: the last index when it came */
     enum pending_kind kind;
     bool is_partial;            /* a part of a split command, and not its last one */

@@ -126,6 +126,12 @@ enum {
     EFFECTS_KEYS_SEEN_MAX = 4096,     /* that a large change holds; with more it holds all writes */
     EFFECTS_PIECE_BYTES = 1 << 20,    /* of effects that are too large for one entry */
 
+    /* What a leader keeps of a group's unapplied entries; with more, scripts wait for the drain. */
+    UNAPPLIED_KEYS_MAX = 1 << 15,
+    UNAPPLIED_BYTES_MAX = 1 << 20,   /* of values; the same again of answers */
+    UNAPPLIED_PINS_MAX = 512,        /* large collections that are held as they were ... */
+    UNAPPLIED_TREE_COMMITS_MAX = 64, /* ... for so many commits */
+
     /* Collections that are scanned in one page: those that Redis keeps in a listpack by default. */
     ONE_PAGE_FIELDS_MAX = 512,
     ONE_PAGE_MEMBERS_MAX = 128,
@@ -256,8 +262,8 @@ enum {
         REPLY_VALUES_BYTES_MAX + (64 << 20), /* for one node that does not take them: the largest
                                                 reply must pass; then its link is closed */
 
-    /* STRONG reads that wait for a read index (request/exec/read/local_reads.h); what is more goes to
-     * the leader. */
+    /* STRONG reads that wait for a read index (request/exec/read/local_reads.h); what is more goes
+     * to the leader. */
     LOCAL_READS_MAX = 1 << 15,
     LOCAL_READ_BYTES_MAX = 4 << 10, /* one request */
 

@@ -57,6 +57,7 @@
 #include "storage/kv/keyspace.h"
 
 struct remote;
+struct unapplied;
 
 /* Some of the requests with these numbers, for NOLOOP (push/push.h); zeros: anybody. */
 struct writer {
@@ -83,6 +84,9 @@ struct effects {
     } range;                   /* the partitions that may be looked at or changed */
     struct remote *remote;     /* borrowed: where the keys really are (overlay/remote.h); or NULL */
     struct effects_guard *guard; /* borrowed; NULL: no key is locked */
+    /* Borrowed: what lies between the overlay and the keyspace (overlay/unapplied.h); or NULL. */
+    const struct unapplied *unapplied;
+    bool needs_drain;  /* is_outside is set because `unapplied` cannot tell what was asked for */
     bool is_outside;   /* another partition or a locked key was asked for: nothing may be logged */
     bool is_abandoned; /* set by the command: its reply counts, what it did is to be dropped */
     bool is_too_large; /* more than effects_bytes_max: further puts are left out */
@@ -117,6 +121,7 @@ struct effects {
 
     /* Set by who sees to them: `drafts` (partition/pieces.h), and `versions`. */
     bool may_draft, fills_versions;
+    bool is_overlay_kept;   /* likewise, for unapplied_add_effects; effects_finish may clear it */
     struct drafts *drafts;  /* owned; after effects_finish.  NULL: none */
     struct buffer versions; /* owned: a struct effects_version for each one that was answered */
 
@@ -138,10 +143,10 @@ struct effects_version {
     uint32_t partition;
 };
 
+typedef uint64_t effects_version_fn(const void *context, uint32_t partition);
 /* `answer` with each of `versions` as the function says it. */
 void effects_fill_versions(struct buffer *answer, struct slice versions,
-                           uint64_t (*version_of)(const void *context, uint32_t partition),
-                           const void *context);
+                           effects_version_fn *version_of, const void *context);
 
 void effects_deinit(struct effects *effects);
 /* Forgets all, also the range, for the next use; `effects` may be all zeros. */
@@ -177,8 +182,15 @@ struct effects_guard {
                       const struct effects_key *key);
 };
 
-/* False: the partition is out of range or the key is locked, and is_outside has been set.  key
- * NULL: all keys of the partition. */
+/* The run is void, and has to be repeated when all earlier entries are applied. */
+static inline void effects_need_drain(struct effects *effects)
+{
+    effects->needs_drain |= !effects->is_outside;
+    effects->is_outside = true;
+}
+
+/* False: the partition is out of range, or the key is locked or unknown, and is_outside has been
+ * set.  key NULL: all keys of the partition. */
 bool effects_reach(struct effects *effects, uint32_t partition, const struct effects_key *key);
 
 /* The key as it is by now; NULL: missing, or expired at now_ms. */
@@ -187,7 +199,7 @@ const struct kv_entry *effects_find(struct effects *effects, struct effects_key 
 /* Above every index of a log: that of a key in the overlay. */
 #define EFFECTS_VERSION_LEAST (UINT64_C(1) << 47)
 /* It was changed in a way that WATCH sees. */
-bool effects_have_touched(const struct effects *effects, struct effects_key key);
+bool effects_have_touched(struct effects *effects, struct effects_key key);
 /* As kv_put, kv_write and kv_put_copy.  `value` may point into what effects_find returned, and
  * `from` and `entry` are what it did return. */
 void effects_put(struct effects *effects, struct effects_key key, struct slice value,

@@ -194,6 +194,14 @@ static bool uses_all_keys(const struct access *access)
            (command_effect(access->command, access->argc, access->argv) & flags) != 0;
 }
 
+bool locks_writes_only_named_keys(const struct command *command, uint32_t argc,
+                                  const struct slice *argv)
+{
+    struct access access = { .command = command, .argc = argc, .argv = argv, .is_write = true };
+    return command_first_key(command, argc, argv) != NULL && !has_unnamed_keys(&access) &&
+           !uses_all_keys(&access);
+}
+
 /* A read of a key that is due waits as a write does. */
 static bool minds_any_lock(const struct shard *shard, bool is_write, struct effects_key key)
 {

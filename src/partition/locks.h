@@ -91,6 +91,9 @@ static inline bool locks_hide(const struct shard *shard, uint32_t scope,
            locks_hold(shard, &(struct access){ scope, command, argc, argv, false, false });
 }
 
+/* Whether a write that runs from the log names keys, and changes no others. */
+bool locks_writes_only_named_keys(const struct command *command, uint32_t argc,
+                                  const struct slice *argv);
 /* Fills an empty set with the keys for which locks_hold may make the request wait. */
 void locks_wanted(const struct shard *shard, const struct access *access, struct hash_set *out);
 

@@ -14,6 +14,7 @@
 #include "command/push/push.h"
 #include "command/room.h"
 #include "io/io.h"
+#include "partition/speculation.h"
 #include "partition/spoiled.h"
 #include "replication/consensus.h"
 #include "storage/sessions/spill.h"
@@ -107,9 +108,15 @@ static void run_guarded(struct shard *shard, struct overlay_request *request,
     run_sealed(&shard->standby, ctx);
     shard->effects.guard = NULL;
     request->met = guard.met;
+    request->needs_drain = shard->effects.needs_drain;
 }
 
-/* False: it is abandoned or has met a lock, and has changed the overlay.  *clock_ns moves from its
+static bool is_put_back(const struct overlay_request *request)
+{
+    return UNLIKELY(request->met.kind != LOCKED_NOTHING || request->needs_drain);
+}
+
+/* False: it is abandoned or put back, and has changed the overlay.  *clock_ns moves from its
  * start to its end, which saves reading the clock twice between two requests. */
 static bool run_one(struct shard *shard, struct overlay_request *request, uint64_t *clock_ns)
 {
@@ -141,9 +148,9 @@ static bool run_one(struct shard *shard, struct overlay_request *request, uint64
     current_begin(&shard->current, &request->asker, &request->origin, request->argc, request->argv);
     run_guarded(shard, request, &ctx);
     *clock_ns = io_clock_ns(shard->io);
-    if (UNLIKELY(request->met.kind != LOCKED_NOTHING)) {
+    if (is_put_back(request)) {
         reply_end(&reply);
-        effects->is_abandoned = effects->is_outside = false;
+        effects->is_abandoned = effects->is_outside = effects->needs_drain = false;
         effects->versions.size = 0;
         push_soon_take_back(shard->keyspace.push, shown);
         return effects->steps == steps && effects->messages.size == messages_size &&
@@ -232,7 +239,7 @@ static uint32_t answers_record(const struct shard *shard, const struct overlay_r
     return made;
 }
 
-/* One append.  False: it is too large. */
+/* One append.  False: it is too large, by itself or beside the entries that are under way. */
 static bool log_parts(struct shard *shard, struct replica *replica,
                       const struct overlay_request *requests, uint32_t count,
                       const struct effects_part *parts, uint32_t parts_count, bool *out_is_logged)
@@ -246,7 +253,7 @@ static bool log_parts(struct shard *shard, struct replica *replica,
     }
     enum propose_result result =
         made > 0 ? shard_propose_effects(shard, replica, records, made) : PROPOSE_OK;
-    ASSERT(result == PROPOSE_OK || result == PROPOSE_TOO_LARGE);
+    ASSERT(result == PROPOSE_OK || result == PROPOSE_TOO_LARGE || !replica_is_drained(replica));
     buffer_free(&bodies);
     mem_free(records);
     *out_is_logged = made > 0;
@@ -305,7 +312,8 @@ static const char *log_effects(struct shard *shard, struct replica *replica,
         return not_alone;
     }
     if (UNLIKELY(pieces_are_needed(effects, answers_size(shard, requests, count)))) {
-        if (count > 1 || requests[0].is_beside_pieces || requests[0].is_guest) {
+        if (count > 1 || requests[0].is_beside_pieces || requests[0].is_guest ||
+            effects->unapplied != NULL) {
             return not_alone;
         }
         effects->has_seen_all |= requests[0].voided > 0; /* nobody gets in its way again */
@@ -323,7 +331,8 @@ static void answer(struct shard *shard, struct replica *replica, struct overlay_
 {
     bool is_sure =
         replica_may_read(replica, shard->consensus->now_ms) || MUTANT(MUT_OVERLAY_UNCONFIRMED);
-    if (!is_logged && is_sure) {
+    bool is_settled = replica_is_drained(replica) || MUTANT(MUT_SPECULATION_ANSWERED);
+    if (!is_logged && is_sure && is_settled) {
         answer_replay(&shard->answers, &request->asker, request->sent.command,
                       buffer_slice(&request->answer), 0);
         buffer_free(&request->answer);
@@ -331,6 +340,7 @@ static void answer(struct shard *shard, struct replica *replica, struct overlay_
     }
     struct pending pending = {
         .kind = is_logged ? PENDING_EFFECTS : PENDING_ANSWER,
+        .behind = is_settled ? 0 : replica->window_last,
         .asker = request->asker,
         .command = request->sent.command,
         .answer = mem_alloc(sizeof(struct buffer)),
@@ -338,7 +348,7 @@ static void answer(struct shard *shard, struct replica *replica, struct overlay_
     *pending.answer = request->answer;
     request->answer = (struct buffer){ 0 };
     trace_enter(shard->answers.tracer, &request->asker, is_logged ? PART_DISK : PART_MAJORITY);
-    if (is_logged) {
+    if (is_logged || is_sure) {
         shard_await(shard, replica, &pending);
     } else {
         consensus_confirm(shard->consensus, replica, pending);
@@ -369,7 +379,7 @@ static uint32_t fetch_keys(const struct effects *effects, const struct overlay_r
 
 /* Runs up to *count over an empty overlay, and says how many.  False: they have to run again. */
 static bool run_all(struct shard *shard, const struct replica *replica,
-                    struct overlay_request *requests, uint32_t *count)
+                    struct overlay_request *requests, uint32_t *count, bool is_tracked)
 {
     uint64_t clock_ns = io_clock_ns(shard->io);
     uint64_t until_ns = clock_ns + RUN_NS_MAX;
@@ -377,6 +387,10 @@ static bool run_all(struct shard *shard, const struct replica *replica,
     size_t bytes = 0;
     effects_reset(&shard->effects, &shard->keyspace);
     shard->effects.may_draft = requests[0].voided < 2; /* without them damage is found at once */
+    shard->effects.is_overlay_kept = is_tracked;
+    if (!replica_is_drained(replica) && !MUTANT(MUT_OVERLAY_UNDRAINED)) {
+        shard->effects.unapplied = speculation_table(shard, replica);
+    }
     if (replica->width < shard->keyspace.count) {
         shard->effects.range.first = replica->first;
         shard->effects.range.count = replica->width;
@@ -396,7 +410,7 @@ static bool run_all(struct shard *shard, const struct replica *replica,
         }
         request->is_answered = was_done_before(shard, request);
         bool is_clean = request->is_answered || run_one(shard, request, &clock_ns);
-        if (UNLIKELY(request->met.kind != LOCKED_NOTHING)) {
+        if (is_put_back(request)) {
             *count = i;
             return is_clean;
         }
@@ -418,6 +432,11 @@ static bool commit(struct shard *shard, struct replica *replica, struct overlay_
     const char *failure = *count > 0 ? log_effects(shard, replica, requests, *count, out) : NULL;
     if (failure == NULL) {
         return true;
+    }
+    if (shard->effects.unapplied != NULL) { /* whatever the trouble is, it is met without that */
+        requests[0].needs_drain = true;
+        *count = 0;
+        return false;
     }
     if (*count == 1 && (failure == not_alone || requests[0].is_guest)) {
         requests[0].is_postponed = true;
@@ -467,14 +486,26 @@ static struct overlay_rest *rest_new(struct shard *shard, struct pieces *pieces,
     return rest;
 }
 
+static void note_logged(struct speculation *speculation, const struct overlay_request *requests,
+                        uint32_t count)
+{
+    uint64_t answers_bytes = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        speculation_note_origin(speculation, &requests[i].origin);
+        answers_bytes += requests[i].answer.size;
+    }
+    speculation_note_effects(speculation, answers_bytes);
+}
+
 uint32_t overlay_run(struct shard *shard, struct replica *replica, struct overlay_request *requests,
                      uint32_t count, struct overlay_rest **out_rest)
 {
-    ASSERT(count > 0 && (replica_is_drained(replica) || MUTANT(MUT_OVERLAY_UNDRAINED)));
+    struct speculation *speculation = speculation_before_append(shard, replica);
+    ASSERT(count > 0);
     struct logged logged = { 0 };
     uint64_t began_ns = io_clock_ns(shard->io);
     uint64_t shown = push_soon_mark(shard->keyspace.push);
-    while (!run_all(shard, replica, requests, &count) ||
+    while (!run_all(shard, replica, requests, &count, /* is_tracked= */ speculation != NULL) ||
            !commit(shard, replica, requests, &count, &logged)) {
         push_soon_take_back(shard->keyspace.push, shown);
     }
@@ -488,6 +519,9 @@ uint32_t overlay_run(struct shard *shard, struct replica *replica, struct overla
                              .moved_bytes = shard->effects.has_moves ? STRING_BYTES_MAX : 0,
                              .has_moves = shard->effects.has_moves };
     *out_rest = logged.pieces != NULL ? rest_new(shard, logged.pieces, requests, growth) : NULL;
+    if (speculation != NULL && logged.is_any) {
+        note_logged(speculation, requests, count);
+    }
     effects_reset(&shard->effects, &shard->keyspace);
     if (*out_rest == NULL) {
         promises_make(shard, replica, &growth);

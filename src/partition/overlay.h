@@ -1,9 +1,10 @@
 /*
  * overlay.h — requests that run once, on the leader, and whose effects are logged.
  *
- * What spans partitions, or is not deterministic, cannot run at apply.  It runs while nothing is
- * under way in its group, over an overlay (command/effect.h).  Many requests run in order over the
- * same one and share one append, so each commit carries all that arrived during the last.
+ * What spans partitions, or is not deterministic, cannot run at apply.  It runs over an overlay
+ * (command/effect.h), which has to see all earlier entries of its group: they are applied, or it
+ * speculates on them (speculation.h).  Many requests run in order over the same overlay, and share
+ * one append.
  *
  * No answer leaves before what it has seen is committed.  Where nothing is logged, it waits for a
  * lease or a confirmed read point, like a read.
@@ -12,8 +13,8 @@
  * nothing behind.  The overlay is then dropped and the requests before it run again: nobody has
  * heard of their first run.
  *
- * A request that comes upon a locked key (locks.h) is dropped in the same way.  It is not answered,
- * and the run ends before it.
+ * A request that comes upon a locked key (locks.h), or turns out to need a drained log, is dropped
+ * in the same way.  It is not answered, and the run ends before it.
  *
  * Effects that no entry takes go ahead in pieces (pieces.h).  Such a request runs alone.  It then
  * stays unanswered, and nothing of it is done, until overlay_go_on has come to the end.
@@ -47,6 +48,7 @@ struct overlay_request {
     bool is_answered;      /* it had been carried out before */
     bool is_costly;        /* it has run long, or its answer is long */
     bool is_postponed;     /* nothing was done: it is a guest, or needs pieces beside others */
+    bool needs_drain;      /* likewise: it cannot run over unapplied entries */
     struct locked_key met; /* likewise, if it has come upon one */
 };
 
@@ -60,10 +62,10 @@ uint32_t overlay_home(const struct shard *shard, const struct command *command, 
                       const struct slice *argv);
 
 /* Runs the first of these requests, logs what they did and sees to their answers.  Returns how
- * many: 0 only if the first has met a lock.  Of the others some may be `is_answered` all the same,
- * and their `answer` is the caller's to free.  The group is drained and takes entries; no two
- * requests have the same origin.  *out_rest: NULL, or what remains to be done for the one that has
- * run. */
+ * many: 0 only if the first has met a lock or needs the drain.  Of the others some may be
+ * `is_answered` all the same, and their `answer` is the caller's to free.  The group takes entries,
+ * and is drained unless speculation admits the requests; no two of them have the same origin.
+ * *out_rest: NULL, or what remains to be done for the one that has run. */
 struct overlay_rest;
 uint32_t overlay_run(struct shard *shard, struct replica *replica, struct overlay_request *requests,
                      uint32_t count, struct overlay_rest **out_rest);

@@ -12,6 +12,7 @@
 #include "base/varint.h"
 #include "io/io.h"
 #include "partition/locks.h"
+#include "partition/speculation.h"
 #include "partition/spoiled.h"
 #include "replication/consensus.h"
 #include "storage/snapshot/snapshot.h"
@@ -108,6 +109,7 @@ static void parts_free(struct key_parts *parts)
 
 void shard_deinit(struct shard *shard)
 {
+    speculations_free(shard);
     readouts_end(&shard->keyspace.readouts);
     consensus_free(shard->first);
     shard_stage_free(shard->stage);
@@ -235,8 +237,14 @@ static bool propose_expire(struct shard *shard, uint32_t partition, const uint64
     char *to = varint_write(body, count);
     memcpy(to, hashes, count * sizeof(*hashes));
     to += count * sizeof(*hashes);
-    return shard_propose_entry(shard, partition, ENTRY_EXPIRE,
-                               slice_make(body, (size_t)(to - body)));
+    struct speculation *speculation =
+        speculation_before_append(shard, consensus_replica(shard->consensus, partition));
+    bool is_logged =
+        shard_propose_entry(shard, partition, ENTRY_EXPIRE, slice_make(body, (size_t)(to - body)));
+    if (speculation != NULL && is_logged) {
+        speculation_note_keys(speculation, hashes, count);
+    }
+    return is_logged;
 }
 
 /* Only the leader expires; what a follower holds expires when the leader's entry comes.  On a full

@@ -94,6 +94,11 @@ struct shard {
     uint32_t locks_count;
     uint64_t unlogged_answer_bytes; /* of requests whose effects go in pieces (overlay.h) */
     struct promises promises;
+    struct speculations {        /* speculation.h */
+        struct speculation **of; /* owned, by a group's first partition; NULL until there is one */
+        uint32_t *used;          /* owned: those partitions */
+        uint32_t count;
+    } speculations;
 
     struct effects effects; /* scratch of effects mode */
     struct buffer captured; /* scratch: a reply in RESP3 that is given later or elsewhere */

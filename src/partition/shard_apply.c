@@ -484,6 +484,9 @@ static void settle(struct shard *shard, struct replica *replica, uint64_t index,
         queue->head++;
         if (is_read) {
             answer_read(shard, replica, pending.read, pending.term);
+        } else if (pending.kind == PENDING_ANSWER && pending.position <= replica->applied &&
+                   pending.term == replica->applied_term) { /* all that it has seen is committed */
+            answer_pending(shard, replica, &pending);
         } else {
             pending_free(&pending);
             answer_error(&shard->answers, &pending.asker, pending.command, consensus_not_done);
@@ -496,9 +499,11 @@ static void settle(struct shard *shard, struct replica *replica, uint64_t index,
 static bool is_behind_its_writes(const struct shard *shard, const struct replica *replica,
                                  const struct pending *read)
 {
-    if (replica->applied_term > read->term || replica->applied >= read->logged ||
-        read->kind == PENDING_ANSWER) {
+    if (replica->applied_term > read->term || replica->applied >= read->logged) {
         return true;
+    }
+    if (read->kind == PENDING_ANSWER) {
+        return replica->applied >= read->behind;
     }
     const struct late_request *late = read->read;
     return replica->applied >= read->behind &&

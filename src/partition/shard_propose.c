@@ -15,6 +15,7 @@
 #include "base/endian.h"
 #include "command/command_table.h"
 #include "command/fingerprint.h"
+#include "partition/speculation.h"
 #include "replication/consensus.h"
 
 /* ── appending ───────────────────────────────────────────────────────────────────────────────── */
@@ -237,11 +238,30 @@ static ALWAYS_INLINE enum propose_result append_write(struct append *append, uin
     return PROPOSE_OK;
 }
 
+static ALWAYS_INLINE struct speculation *speculation_of(const struct append *append)
+{
+    return UNLIKELY(append->shard->speculations.count > 0)
+               ? speculation_before_append(append->shard, append->replica)
+               : NULL;
+}
+
+static ALWAYS_INLINE void note_write(struct speculation *speculation,
+                                     const struct proposal *proposal)
+{
+    if (UNLIKELY(speculation != NULL)) {
+        speculation_note_origin(speculation, proposal->origin);
+        speculation_note_command(speculation, proposal->command, proposal->argc, proposal->argv);
+    }
+}
+
 enum propose_result shard_propose_command(struct shard *shard, uint32_t partition,
                                           const struct proposal *proposal)
 {
     struct append append = append_to(shard, partition);
-    return append_write(&append, partition, proposal, /* more= */ false);
+    struct speculation *speculation = speculation_of(&append);
+    enum propose_result result = append_write(&append, partition, proposal, /* more= */ false);
+    note_write(result == PROPOSE_OK ? speculation : NULL, proposal);
+    return result;
 }
 
 enum propose_result shard_propose_split(struct shard *shard, struct replica *replica,
@@ -250,6 +270,7 @@ enum propose_result shard_propose_split(struct shard *shard, struct replica *rep
     const struct key_parts *parts =
         shard_split_keys(shard, proposal->command, proposal->argc, proposal->argv);
     struct append append = { .shard = shard, .replica = replica };
+    struct speculation *speculation = speculation_of(&append);
     struct entry batch;
     size_t bytes = command_encode_max(proposal->argc, proposal->argv) +
                    parts->count * command_encode_max(1, proposal->argv);
@@ -280,6 +301,7 @@ enum propose_result shard_propose_split(struct shard *shard, struct replica *rep
         };
         (void)append_write(&append, parts->partitions[i], &part, /* more= */ !is_last);
     }
+    note_write(speculation, proposal);
     return PROPOSE_OK;
 }
 

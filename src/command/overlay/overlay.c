@@ -8,6 +8,7 @@
 #include "base/prefetch.h"
 #include "command/overlay/drafts.h"
 #include "command/overlay/remote.h"
+#include "command/overlay/unapplied.h"
 #include "command/push/key_messages.h"
 #include "command/room.h"
 #include "storage/collections/items_large.h"
@@ -16,8 +17,7 @@
 
 enum {
     NOTES_FIRST = 64,
-    NOTES_KEPT = 4096,          /* tables for more are not kept for the next use */
-    BODY_KEPT_BYTES = 16 << 10, /* likewise */
+    BODY_KEPT_BYTES = 16 << 10, /* a larger buffer is not kept for the next use */
     SEEN_RECENT = 8,            /* a key is looked for among so many before it is added */
     NOTE_BYTES = 128,           /* with its places in tables, about */
 };
@@ -75,7 +75,7 @@ static uint32_t *index_place(const struct overlay *overlay, struct slice key, ui
 void overlay_release(struct effects *effects)
 {
     struct overlay *overlay = effects->overlay;
-    if (overlay == NULL || overlay->count > NOTES_KEPT) {
+    if (overlay == NULL || overlay->count > OVERLAY_NOTES_KEPT) {
         overlay_free(effects);
         return;
     }
@@ -183,7 +183,7 @@ void effects_mind_maxmemory(struct effects *effects, uint32_t argc, const struct
     effects->overdraft_bytes = bytes > effects->overdraft_bytes ? bytes : effects->overdraft_bytes;
 }
 
-static uint64_t held_bytes(const struct overlay *overlay)
+uint64_t overlay_held_bytes(const struct overlay *overlay)
 {
     return overlay->bytes + kv_heap(overlay->trees)->nodes_bytes;
 }
@@ -202,7 +202,7 @@ static bool may_grow(struct effects *effects, uint32_t partition, uint64_t more)
             refuse_for_room(effects);
         }
     }
-    uint64_t held = held_bytes(overlay);
+    uint64_t held = overlay_held_bytes(overlay);
     return effects_have_room(effects, held > growth ? held : growth);
 }
 
@@ -276,6 +276,14 @@ static void notes_grow(struct overlay *overlay)
     }
 }
 
+/* False: the keyspace has to be asked. */
+static bool find_unapplied(const struct effects *effects, struct effects_key key,
+                           const struct kv_entry **out_entry)
+{
+    return effects->unapplied != NULL &&
+           unapplied_find(effects->unapplied, key.name, key.hash, out_entry) == UNAPPLIED_KNOWN;
+}
+
 static struct note *note_new(struct effects *effects, struct layer *layer, struct effects_key key)
 {
     struct overlay *overlay = effects->overlay;
@@ -287,8 +295,10 @@ static struct note *note_new(struct effects *effects, struct layer *layer, struc
     if (key.name.size > 0) {
         memcpy(name, key.name.data, key.name.size);
     }
-    const struct kv_entry *stored =
-        kv_peek(effects->keyspace->partitions[key.partition], key.name, key.hash);
+    const struct kv_entry *stored = NULL;
+    if (!find_unapplied(effects, key, &stored)) {
+        stored = kv_peek(effects->keyspace->partitions[key.partition], key.name, key.hash);
+    }
     uint32_t database = database_of(key.name);
     note_seen(effects, key, /* stored= */ NULL);
     effects->has_seen_all |= database == DATABASE_CATALOG; /* its changes are not reported */
@@ -348,7 +358,7 @@ static void write_end(struct effects *effects, struct note *note, uint64_t bytes
     note->bytes = bytes;
     note->is_touched |= is_touched;
     layer_count_data(overlay, &overlay->layers[note->partition]);
-    effects->is_too_large |= held_bytes(overlay) > effects_bytes_max(effects);
+    effects->is_too_large |= overlay_held_bytes(overlay) > effects_bytes_max(effects);
     (void)may_grow(effects, note->partition, /* more= */ 0);
 }
 
@@ -395,6 +405,13 @@ bool effects_reach(struct effects *effects, uint32_t partition, const struct eff
     if (UNLIKELY(effects->guard != NULL) && is_inside) {
         is_inside = !effects->guard->is_locked(effects->guard, partition, key);
     }
+    const struct kv_entry *entry = NULL;
+    if (effects->unapplied != NULL && is_inside &&
+        (key == NULL ||
+         unapplied_find(effects->unapplied, key->name, key->hash, &entry) == UNAPPLIED_UNKNOWN)) {
+        effects_need_drain(effects);
+        return false;
+    }
     effects->is_outside |= !is_inside;
     return is_inside;
 }
@@ -413,14 +430,22 @@ const struct kv_entry *effects_find(struct effects *effects, struct effects_key 
     if (!is_known || (layer != NULL && layer_is_cleared(layer, database_of(key.name)))) {
         return NULL;
     }
-    const struct kv_entry *stored =
-        kv_find(effects->keyspace->partitions[key.partition], key.name, key.hash, now_ms);
+    const struct kv_entry *stored = NULL;
+    if (!find_unapplied(effects, key, &stored)) {
+        stored = kv_find(effects->keyspace->partitions[key.partition], key.name, key.hash, now_ms);
+    } else if (stored != NULL && (!kv_entry_check(stored) || kv_entry_is_gone(stored, now_ms))) {
+        stored = NULL;
+    }
     note_seen(effects, key, stored);
     return stored;
 }
 
-bool effects_have_touched(const struct effects *effects, struct effects_key key)
+bool effects_have_touched(struct effects *effects, struct effects_key key)
 {
+    const struct kv_entry *entry = NULL;
+    if (find_unapplied(effects, key, &entry)) { /* only the keyspace has the history of a key */
+        effects_need_drain(effects);
+    }
     const struct note *note =
         effects->overlay == NULL ? NULL : note_find(effects->overlay, key.name, key.hash);
     return note != NULL && note->is_touched;

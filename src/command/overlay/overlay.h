@@ -9,6 +9,7 @@
  * Each key that was changed has a *note*, and its value stands in the *layer* of its partition, a
  * kv of its own.  A key without a note is what the keyspace says, unless its database was emptied.
  * Large values share their memory with the keyspace, which must not change until they are gone.
+ * While entries are under way, "the keyspace" is what they will make of it (unapplied.h).
  *
  * The overlay grows only while the node has room (command/room.h): for what the data grows by, and
  * to build the values a second time when their effects are applied.
@@ -30,6 +31,7 @@ struct note {
     uint64_t hash;
     const struct kv_entry *stored; /* the keyspace's, whatever its expiry and seal; or NULL */
     const struct kv_entry *origin; /* the partition's entry that its value is most like; or NULL */
+    const struct kv_entry *entry;  /* its own, after effects_finish; NULL: it is deleted */
     uint64_t bytes;                /* that it takes and does not share, trees aside */
     struct writer writer;          /* of all its changes */
     uint32_t partition;
@@ -47,7 +49,10 @@ struct layer {
     uint32_t hidden[DATABASE_CATALOG + 1]; /* the keyspace's entries that have a note */
 };
 
-enum { ALL_DATABASES = (1 << DATABASES) - 1 };
+enum {
+    ALL_DATABASES = (1 << DATABASES) - 1,
+    OVERLAY_NOTES_KEPT = 4096, /* tables for more are not kept for the next use */
+};
 
 struct overlay {
     struct kv *trees;   /* owned: the heap of all layers, since a value moves between them */
@@ -103,6 +108,8 @@ const struct kv_entry *overlay_origin(const struct effects *effects, uint32_t pa
 /* effects_put_copy of a value with this origin. */
 void overlay_put_copy(struct effects *effects, struct effects_key key, const struct kv_entry *from,
                       const struct kv_entry *origin, uint64_t expire_ms);
+/* The memory of its keys and values. */
+uint64_t overlay_held_bytes(const struct overlay *overlay);
 /* Forgets all keys, and lets go of what they share with the keyspace. */
 void overlay_release(struct effects *effects);
 /* The same, and the caller gets the kv in whose heap the trees have lived. */

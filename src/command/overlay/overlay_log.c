@@ -17,6 +17,7 @@
 #include "base/varint.h"
 #include "command/effect_internal.h"
 #include "command/overlay/drafts.h"
+#include "command/overlay/unapplied.h"
 #include "command/push/push.h"
 #include "storage/collections/items_change.h"
 #include "storage/collections/items_large.h"
@@ -360,9 +361,9 @@ static void log_clears(struct logging *logging, const struct layer *layer, const
     }
 }
 
-static void log_key(struct logging *logging, const struct layer *layer, const struct note *note)
+static void log_key(struct logging *logging, const struct layer *layer, struct note *note)
 {
-    const struct kv_entry *entry = kv_peek(layer->kv, note->key, note->hash);
+    const struct kv_entry *entry = note->entry = kv_peek(layer->kv, note->key, note->hash);
     const struct kv_entry *origin = origin_of(note, entry);
     if (entry == NULL) { /* also one that was not there: WATCH has to learn of it */
         effect_append_delete(logging->body, note->key);
@@ -405,8 +406,8 @@ static void log_partition(struct logging *logging, uint32_t partition)
         log_clears(logging, layer, kv);
     }
     struct writer writer = { 0 };
-    for (const struct note *note = note_at(overlay, layer->first);
-         note != NULL && !effects->is_too_large; note = note_at(overlay, note->next)) {
+    for (struct note *note = note_at(overlay, layer->first); note != NULL && !effects->is_too_large;
+         note = note_at(overlay, note->next)) {
         if (UNLIKELY(!writer_equal(note->writer, writer))) {
             writer = note->writer;
             log_writer(logging->body, writer);
@@ -490,9 +491,12 @@ bool effects_finish(struct effects *effects)
     if (overlay != NULL && overlay->data_bytes > overlay->gone_bytes) {
         effects->growth_bytes = overlay->data_bytes - overlay->gone_bytes;
     }
+    effects->is_overlay_kept = effects->is_overlay_kept && unapplied_may_take(effects);
     if (effects->drafts != NULL) {
         drafts_detach(effects);
     }
-    overlay_release(effects);
+    if (!effects->is_overlay_kept) {
+        overlay_release(effects);
+    }
     return !effects->is_too_large;
 }

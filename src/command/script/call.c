@@ -404,6 +404,9 @@ static bool call_command(lua_State *lua)
     }
     reply_end(&reply);
     if (UNLIKELY(ctx->effects != NULL && ctx->effects->is_outside)) {
+        if (ctx->effects->needs_drain) { /* common, so it must not cost the interpreter's state */
+            (void)api_fail(lua, "TRYAGAIN the script has to run again");
+        }
         script_stop(lua, SCRIPT_RUNS_AGAIN);
     }
     if (audit_may_cover(call.command) && !reply.is_error &&

@@ -23,6 +23,7 @@
 enum {
     NS_PER_MS = 1000000,
     HOOK_INSTRUCTIONS = 256,
+    SPECULATION_MS = 20, /* that a script may run before earlier writes are applied */
     ALLOWANCE_BYTES = 1 << 20,
     COLLECT_SHARE = 4, /* of the limit of memory: so much garbage at most */
     GUESS_MS = 20,     /* that a run may go on which will be repeated, beyond what it has taken */
@@ -66,6 +67,12 @@ static void look_at_clock(struct script_engine *engine)
             halt(engine, SCRIPT_RUNS_AGAIN); /* on wrong data it may never end */
             return;
         }
+    }
+    struct effects *effects = run->ctx != NULL ? run->ctx->effects : NULL;
+    if (UNLIKELY(passed_ms >= SPECULATION_MS) && effects != NULL && effects->unapplied != NULL) {
+        effects_need_drain(effects); /* the writes that are under way are answered first */
+        halt(engine, SCRIPT_RUNS_AGAIN);
+        return;
     }
     bool is_busy = engine->limits.busy_ms != 0 &&
                    (now_ns - run->resumed_ns) / NS_PER_MS >= engine->limits.busy_ms;

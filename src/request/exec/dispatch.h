@@ -55,7 +55,7 @@ struct large_writes {
     uint64_t applied_before; /* entries_applied when it began */
 };
 
-/* Requests that wait for a group's log to drain (queue.c). */
+/* Requests that wait for their turn over an overlay (queue.c). */
 struct request_queues {
     struct request_queue *of; /* owned, by the slot of the group; NULL until one waits */
     uint32_t *busy;           /* owned: the slots with requests */

@@ -5,7 +5,7 @@
  *                        behind the writes that its connection sent before it
  *   a write              of one partition is logged as it is, and runs at apply
  *   MSET, DEL ...        likewise, a part for each partition, all in one append
- *   all other writes     run once over an overlay, when the log has drained (queue.c);
+ *   all other writes     run once over an overlay, when it is their turn (queue.c);
  *                        so does a write that may not fit into memory (partition/memory/promises.h)
  *
  * Order: what keeps a request from running, reads, writes.

@@ -1,20 +1,21 @@
 /*
- * queue.c — requests that wait until their group's log has drained.
+ * queue.c — requests that wait for their turn over an overlay.
  *
- * What runs over an overlay (partition/overlay.h) must find every earlier write applied. So it
- * waits here, and while one does, so do all later writes of the group, or the log would never
- * drain. Then, in one turn of the loop:
+ * What runs over an overlay (partition/overlay.h) must see every earlier write.  It waits here
+ * until the end of the turn if it can speculate on those (partition/speculation.h), and else until
+ * the log has drained.  While one waits, so do all later writes of the group.  Then, in one turn of
+ * the loop:
  *
  *   first    all that need the overlay run over one, and share an append. So does a plain request
  *            that a connection has sent before such a one: it is a guest of the overlay
  *   then     the other plain writes are logged after that, and reads that follow them wait there
  *
- * So under load one commit follows the other, and each carries all that came during the last.
  * Requests of different connections may change places, and those of one keep their order. A plain
- * request that cannot be a guest makes the next script of its connection wait for another commit.
+ * request that cannot be a guest makes the next script of its connection wait for another run.
  *
- * A run ends early when it has taken long, or its answers are long.  Every second run then leaves
- * out the connections that have caused that, so nobody waits for all of another's pipeline.
+ * A run ends early when it has taken long, or its answers are long.  The next one then waits for
+ * the drain, and every second one leaves out the connections that have caused that, so nobody waits
+ * for all of another's pipeline.
  *
  * A request times out when none that came before it has run for `request-timeout`.
  *
@@ -36,16 +37,19 @@
 #include "base/thresholds.h"
 #include "command/growth.h"
 #include "command/room.h"
+#include "config/config.h"
 #include "partition/forecast.h"
 #include "partition/locks.h"
 #include "partition/overlay.h"
+#include "partition/speculation.h"
 #include "request/exec/lock_wait.h"
 #include "request/exec/sources.h"
 #include "request/exec/txn/txn.h"
 
 enum {
-    GUEST_BYTES_MAX = 16 << 10,     /* of its request, and of its reply: an overlay copies both */
-    RETRY_MS = 2,                   /* when the group has no room */
+    GUEST_BYTES_MAX = 16 << 10,      /* of its request, and of its reply: an overlay copies both */
+    SPECULATED_BYTES_MAX = 64 << 10, /* of a request */
+    RETRY_MS = 2,                    /* when the group has no room */
     STARVED_NS = 100 * 1000 * 1000, /* a queue that stands still does not keep keys from expiring */
 };
 
@@ -75,6 +79,7 @@ struct request_queue {
     uint32_t direct;   /* came from their clients, not by way of forward.c */
     uint64_t term;     /* in which this node led when they came */
     uint64_t retry_ms;
+    bool must_drain; /* before the next overlay */
     bool has_locked; /* that is why it is tried again */
     /* The age of the requests that are not blocked; 0: it was not needed since the first of them
      * was served. */
@@ -560,13 +565,20 @@ static void costly_note(struct request_queue *queue, struct queued *const *items
     queue->spares_costly = queue->costly != NULL && !queue->spares_costly;
 }
 
-static void run_overlaid(struct dispatch *dispatch, struct replica *replica,
-                         struct request_queue *queue)
+static bool may_speculate(struct shard *shard, const struct replica *replica,
+                          const struct request *request)
 {
-    uint32_t wanted = queue->overlaid + guests_mark(dispatch, queue);
-    uint32_t most = wanted < thresholds.overlay_requests ? wanted : thresholds.overlay_requests;
-    struct overlay_request *requests = arena_alloc(&dispatch->arena, most * sizeof(*requests));
-    struct queued **items = arena_alloc(&dispatch->arena, most * sizeof(struct queued *));
+    return request->wire_bytes <= SPECULATED_BYTES_MAX && !request->may_not_fit &&
+           speculation_admits(shard, replica, &request->origin, request->command, request->argc,
+                              request->argv);
+}
+
+/* Finds up to `most` requests for the next overlay, and returns how many. */
+static uint32_t choose(struct dispatch *dispatch, const struct replica *replica,
+                       struct request_queue *queue, struct overlay_request *requests,
+                       struct queued **items, uint32_t most)
+{
+    bool speculates = !replica_is_drained(replica) && !MUTANT(MUT_OVERLAY_UNDRAINED);
     struct sources waiting = { 0 };
     uint32_t count = 0;
     uint64_t unpacked_bytes = 0;
@@ -578,7 +590,8 @@ static void run_overlaid(struct dispatch *dispatch, struct replica *replica,
             stays_locked(dispatch, replica, &waiting, item)) {
             continue;
         }
-        if (may_be_repeated(requests, count, &item->request->origin)) {
+        queue->must_drain = speculates && !may_speculate(dispatch->shard, replica, item->request);
+        if (queue->must_drain || may_be_repeated(requests, count, &item->request->origin)) {
             break;
         }
         enum admission admission = has_left(dispatch, item)
@@ -603,6 +616,27 @@ static void run_overlaid(struct dispatch *dispatch, struct replica *replica,
             break;
         }
     }
+    return count;
+}
+
+static void run_overlaid(struct dispatch *dispatch, struct replica *replica,
+                         struct request_queue *queue)
+{
+    uint32_t wanted = queue->overlaid + guests_mark(dispatch, queue);
+    uint32_t most = wanted < thresholds.overlay_requests ? wanted : thresholds.overlay_requests;
+    struct overlay_request *requests = arena_alloc(&dispatch->arena, most * sizeof(*requests));
+    struct queued **items = arena_alloc(&dispatch->arena, most * sizeof(struct queued *));
+    /* With a relaxed sync a log of its own drains within the turn, for less than the table
+     * costs. */
+    if (replica->has_others || dispatch->config->appendfsync == AOF_SYNC_ALWAYS) {
+        speculation_begin(dispatch->shard, replica);
+    }
+    queue->must_drain = false;
+    uint32_t count = choose(dispatch, replica, queue, requests, items, most);
+    for (struct queued *item = queue->first; wanted > queue->overlaid && item != NULL;
+         item = item->next) {
+        item->is_guest = false;
+    }
     struct overlay_rest *rest = NULL;
     uint32_t ran = count > 0 ? overlay_run(dispatch->shard, replica, requests, count, &rest) : 0;
     if (UNLIKELY(ran > 0 && requests[0].is_postponed && requests[0].is_guest)) {
@@ -610,10 +644,15 @@ static void run_overlaid(struct dispatch *dispatch, struct replica *replica,
         ran = 0;
     }
     costly_note(queue, items, requests, ran, /* has_ended_early= */ ran < count);
+    queue->must_drain |= ran < count || queue->costly != NULL;
     bool is_large = rest != NULL || (ran > 0 && requests[0].is_postponed);
     for (uint32_t i = 0; i < count; i++) {
         items[i]->is_done = (i < ran && !is_large) || requests[i].is_answered;
         buffer_free(&requests[i].answer);
+        queue->must_drain |= requests[i].needs_drain || requests[i].is_costly;
+        if (UNLIKELY(requests[i].needs_drain)) {
+            speculation_rest(dispatch->shard, replica);
+        }
         if (UNLIKELY(requests[i].met.kind != LOCKED_NOTHING)) {
             wait_begin(dispatch, replica, items[i]);
             lock_wait_meet(dispatch, &queue->waits, items[i]->wait, requests[i].met);
@@ -646,7 +685,6 @@ static void run_plain(struct dispatch *dispatch, struct replica *replica,
 {
     struct sources waiting = { 0 };
     for (struct queued *item = queue->first; item != NULL; item = item->next) {
-        item->is_guest = false;
         if (item->is_done || !takes_turn(&waiting, item, !item->needs_overlay) ||
             stays_locked(dispatch, replica, &waiting, item)) {
             continue;
@@ -683,7 +721,11 @@ static void run(struct dispatch *dispatch, struct replica *replica, struct reque
     if (is_rest_first) {
         run_rest(dispatch, replica, queue);
     } else if (queue->overlaid > 0) {
+        uint64_t last = replica->window_last;
         run_overlaid(dispatch, replica, queue);
+        if (queue->must_drain && replica->window_last == last && !replica_is_drained(replica)) {
+            return; /* more writes would only put the drain off */
+        }
     }
     run_plain(dispatch, replica, queue);
     if (!is_rest_first && UNLIKELY(rest_is_ready(queue, replica))) {
@@ -731,9 +773,12 @@ static bool is_ready(const struct dispatch *dispatch, uint32_t slot)
     if (replica->has_transfer) {
         return false;
     }
-    bool needs_drain =
-        (queue->overlaid > 0 && !MUTANT(MUT_OVERLAY_UNDRAINED)) || rest_needs_drain(queue);
-    return !needs_drain || replica_is_drained(replica);
+    if (replica_is_drained(replica) || rest_needs_drain(queue)) {
+        return replica_is_drained(replica);
+    }
+    return queue->overlaid == 0 || MUTANT(MUT_OVERLAY_UNDRAINED) ||
+           (!queue->must_drain && queue->rest == NULL &&
+            speculation_is_open(dispatch->shard, replica));
 }
 
 /* When a queue that is ready runs. */
@@ -746,6 +791,7 @@ static uint64_t run_ms(const struct dispatch *dispatch, uint32_t slot)
 void queues_resume(struct dispatch *dispatch)
 {
     struct request_queues *queues = &dispatch->queues;
+    speculations_step(dispatch->shard);
     if (LIKELY(queues->count == 0)) {
         return;
     }

@@ -70,6 +70,15 @@ static inline void tree_lend(struct tree_heap *heap, struct kv_block *const *blo
     heap->lent_count = count;
 }
 
+/* The nodes that `from` still counts are `to`'s from now on.  `from` has no trees and no trash. */
+static inline void tree_heap_hand_over(struct tree_heap *from, struct tree_heap *to)
+{
+    *to->memory_bytes += from->nodes_bytes;
+    to->nodes_bytes += from->nodes_bytes;
+    *from->memory_bytes -= from->nodes_bytes;
+    from->nodes_bytes = 0;
+}
+
 enum tree_kind { TREE_LIST, TREE_SORTED };
 
 /* Zeroed but for the kind: empty, and takes no memory. */

@@ -1,0 +1,279 @@
+/*
+ * speculation.c — see speculation.h.  Order: life, running, appends.
+ */
+#include "partition/speculation.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "command/overlay/unapplied.h"
+#include "partition/locks.h"
+#include "replication/consensus.h"
+
+enum {
+    IDLE_MS = 1000, /* without an overlay; then plain writes no longer pay for the table */
+    REST_MS = 1000,
+    BACKLOG_BYTES = 1 << 20, /* not yet committed: then requests gain nothing by running early */
+};
+
+/* The newest request of a node in the log. */
+struct sender {
+    uint64_t node, boot, seq;
+    uint64_t position;
+};
+
+struct speculation {
+    struct shard *shard;
+    uint32_t group;
+    uint64_t term;
+    uint64_t last;           /* the newest entry that it knows of */
+    uint64_t barrier;        /* it knows nothing of the entries up to here */
+    struct unapplied *table; /* owned */
+    struct buffer senders;   /* owned: struct sender */
+    uint64_t answers_bytes;  /* since the barrier */
+    uint64_t used_ms, rests_until_ms;
+};
+
+/* ── life ────────────────────────────────────────────────────────────────────────────────────── */
+
+static const struct replica *replica_of(const struct speculation *speculation)
+{
+    return consensus_replica(speculation->shard->consensus, group_first(speculation->group));
+}
+
+static bool is_of(const struct speculation *speculation, const struct replica *replica)
+{
+    return replica != NULL && replica_is_leader(replica) && replica->group == speculation->group &&
+           replica->term == speculation->term;
+}
+
+static struct speculation *find(const struct shard *shard, const struct replica *replica)
+{
+    struct speculation *speculation = shard->speculations.count > 0 && replica->width > 0
+                                          ? shard->speculations.of[replica->first]
+                                          : NULL;
+    return speculation != NULL && is_of(speculation, replica) ? speculation : NULL;
+}
+
+static void set_barrier(struct speculation *speculation, const struct replica *replica)
+{
+    unapplied_clear(speculation->table);
+    speculation->senders.size = 0;
+    speculation->answers_bytes = 0;
+    speculation->barrier = speculation->last = replica->window_last;
+}
+
+static void end(struct speculations *all, uint32_t place)
+{
+    struct speculation **at = &all->of[all->used[place]];
+    unapplied_free((*at)->table);
+    buffer_free(&(*at)->senders);
+    mem_free(*at);
+    *at = NULL;
+    all->used[place] = all->used[--all->count];
+}
+
+void speculations_step(struct shard *shard)
+{
+    struct speculations *all = &shard->speculations;
+    for (uint32_t place = all->count; place-- > 0;) {
+        struct speculation *speculation = all->of[all->used[place]];
+        const struct replica *replica = replica_of(speculation);
+        if (!is_of(speculation, replica) || shard->timer_ms > speculation->used_ms + IDLE_MS) {
+            end(all, place);
+        } else if (replica_is_drained(replica) && speculation->barrier != replica->window_last) {
+            set_barrier(speculation, replica);
+        }
+    }
+}
+
+void speculations_free(struct shard *shard)
+{
+    while (shard->speculations.count > 0) {
+        end(&shard->speculations, 0);
+    }
+    mem_free(shard->speculations.of);
+    mem_free(shard->speculations.used);
+}
+
+void speculation_begin(struct shard *shard, const struct replica *replica)
+{
+    struct speculations *all = &shard->speculations;
+    if (UNLIKELY(all->of == NULL)) {
+        all->of = mem_zalloc(shard->keyspace.count * sizeof(struct speculation *));
+        all->used = mem_alloc(shard->keyspace.count * sizeof(all->used[0]));
+    }
+    struct speculation *speculation = find(shard, replica);
+    if (speculation == NULL) {
+        if (all->of[replica->first] == NULL) {
+            all->used[all->count++] = replica->first;
+            all->of[replica->first] = mem_zalloc(sizeof(struct speculation));
+            all->of[replica->first]->table = unapplied_new();
+        }
+        speculation = all->of[replica->first];
+        speculation->shard = shard;
+        speculation->group = replica->group;
+        speculation->term = replica->term;
+        set_barrier(speculation, replica);
+    }
+    speculation->used_ms = shard->timer_ms;
+}
+
+void speculation_rest(struct shard *shard, const struct replica *replica)
+{
+    struct speculation *speculation = find(shard, replica);
+    if (speculation != NULL) {
+        speculation->rests_until_ms = shard->timer_ms + REST_MS;
+    }
+}
+
+/* ── running ─────────────────────────────────────────────────────────────────────────────────── */
+
+bool speculation_is_open(const struct shard *shard, const struct replica *replica)
+{
+    const struct speculation *speculation = find(shard, replica);
+    return speculation != NULL && speculation->last == replica->window_last &&
+           replica->applied >= speculation->barrier &&
+           shard->timer_ms >= speculation->rests_until_ms &&
+           shard->damaged_count + shard->disputed_count == 0 &&
+           raft_uncommitted_bytes(replica->raft) + replica->queued_bytes < BACKLOG_BYTES &&
+           !consensus_is_stuck(shard->consensus, replica);
+}
+
+const struct unapplied *speculation_table(struct shard *shard, const struct replica *replica)
+{
+    const struct speculation *speculation = find(shard, replica);
+    ASSERT(speculation != NULL && speculation->last == replica->window_last &&
+           replica->applied >= speculation->barrier);
+    unapplied_set_applied(speculation->table, replica->applied);
+    return speculation->table;
+}
+
+static struct sender *sender_find(const struct speculation *speculation, uint64_t node)
+{
+    struct sender *senders = (struct sender *)(void *)speculation->senders.data;
+    for (size_t i = 0; i < speculation->senders.size / sizeof(*senders); i++) {
+        if (senders[i].node == node) {
+            return &senders[i];
+        }
+    }
+    return NULL;
+}
+
+static bool is_new(const struct speculation *speculation, const struct replica *replica,
+                   const struct request_origin *origin)
+{
+    if (origin->node == 0 || MUTANT(MUT_SPECULATED_TWICE)) {
+        return true;
+    }
+    const struct sender *sender = sender_find(speculation, origin->node);
+    return !origin_is_of_client(origin) &&
+           (sender == NULL || sender->position <= replica->applied ||
+            (sender->boot == origin->boot && sender->seq < origin->seq));
+}
+
+bool speculation_admits(struct shard *shard, const struct replica *replica,
+                        const struct request_origin *origin, const struct command *command,
+                        uint32_t argc, const struct slice *argv)
+{
+    const struct speculation *speculation = find(shard, replica);
+    if (speculation == NULL || !is_new(speculation, replica, origin) ||
+        (command_effect(command, argc, argv) & COMMAND_KEYSPACE) != 0) {
+        return false;
+    }
+    unapplied_set_applied(speculation->table, replica->applied);
+    for (struct key_walk walk = { 0 }; command_key_next(command, argc, argv, &walk);) {
+        const struct kv_entry *entry = NULL;
+        if (unapplied_find(speculation->table, argv[walk.at],
+                           keyspace_hash(&shard->keyspace, argv[walk.at]),
+                           &entry) == UNAPPLIED_UNKNOWN) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* ── appends ─────────────────────────────────────────────────────────────────────────────────── */
+
+struct speculation *speculation_before_append(struct shard *shard, const struct replica *replica)
+{
+    struct speculation *speculation = find(shard, replica);
+    if (speculation == NULL || shard->timer_ms < speculation->rests_until_ms) {
+        return NULL;
+    }
+    if (speculation->last != replica->window_last) {
+        set_barrier(speculation, replica);
+    }
+    return speculation;
+}
+
+void speculation_note_origin(struct speculation *speculation, const struct request_origin *origin)
+{
+    if (origin == NULL || origin->node == 0 || origin_is_of_client(origin)) {
+        return;
+    }
+    struct sender *sender = sender_find(speculation, origin->node);
+    if (sender == NULL) {
+        struct sender first = { .node = origin->node };
+        buffer_append(&speculation->senders, &first, sizeof(first));
+        sender = sender_find(speculation, origin->node);
+    }
+    ASSERT(sender != NULL);
+    if (origin->boot > sender->boot ||
+        (origin->boot == sender->boot && origin->seq > sender->seq)) {
+        sender->boot = origin->boot;
+        sender->seq = origin->seq;
+    }
+    sender->position = replica_of(speculation)->window_last;
+}
+
+static void note_end(struct speculation *speculation, const struct replica *replica, bool is_known)
+{
+    if (is_known) {
+        speculation->last = replica->window_last;
+    } else {
+        set_barrier(speculation, replica);
+    }
+}
+
+void speculation_note_command(struct speculation *speculation, const struct command *command,
+                              uint32_t argc, const struct slice *argv)
+{
+    const struct replica *replica = replica_of(speculation);
+    bool is_known = locks_writes_only_named_keys(command, argc, argv);
+    for (struct key_walk walk = { 0 }; is_known && command_key_next(command, argc, argv, &walk);) {
+        is_known =
+            MUTANT(MUT_UNAPPLIED_UNSEEN) ||
+            unapplied_add_unknown(speculation->table,
+                                  keyspace_hash(&speculation->shard->keyspace, argv[walk.at]),
+                                  replica->window_last);
+    }
+    note_end(speculation, replica, is_known);
+}
+
+void speculation_note_keys(struct speculation *speculation, const uint64_t *hashes, uint32_t count)
+{
+    const struct replica *replica = replica_of(speculation);
+    bool is_known = true;
+    for (uint32_t i = 0; is_known && i < count; i++) {
+        is_known = unapplied_add_unknown(speculation->table, hashes[i], replica->window_last);
+    }
+    note_end(speculation, replica, is_known);
+}
+
+/* The effects are the last record of their partition. */
+static uint64_t logged_version(const void *context, uint32_t partition)
+{
+    const struct speculation *speculation = context;
+    return shard_next_index(speculation->shard, replica_of(speculation), partition, 0) - 1;
+}
+
+void speculation_note_effects(struct speculation *speculation, uint64_t answers_bytes)
+{
+    const struct replica *replica = replica_of(speculation);
+    speculation->answers_bytes += answers_bytes;
+    note_end(speculation, replica,
+             speculation->answers_bytes <= UNAPPLIED_BYTES_MAX &&
+                 unapplied_add_effects(speculation->table, &speculation->shard->effects,
+                                       replica->window_last, logged_version, speculation));
+}
