@@ -752,52 +752,67 @@ static void apply_entry(struct shard *shard, struct shard_stage *stage)
     replica->applied_ms = entry->time_ms;
 }
 
-/* The effects of an overlay are spread over the partitions, mostly with one key in each. */
-static void fetch_first_effect(const struct shard *shard, const struct entry *entry,
-                               struct fetch *fetch)
+static void fetch_written(struct fetch *fetch, const struct kv *kv, uint64_t hash)
 {
+    if (fetch->keys_count == KV_PREFETCH_MAX) {
+        fetch_run(fetch);
+        fetch_begin(fetch);
+    }
+    fetch_add_key(fetch, kv, hash);
+    kv_prefetch_sums(kv, hash);
+}
+
+/* The effects of an overlay are spread over the partitions, with a few keys in each. */
+static void fetch_effects(const struct shard *shard, const struct entry *entry, struct fetch *fetch)
+{
+    enum { KEYS_MAX = 8 };
     struct slice body = entry->body;
     struct slice key;
     const struct kv *kv = shard->keyspace.partitions[entry->group];
+    uint32_t keys = 0;
     prefetch(&shard->groups[entry->group], sizeof(struct group));
-    if (body.size > 0 && effects_take_first(&body, &key) == REACH_KEY) {
-        fetch_add_key(fetch, kv, keyspace_hash(&shard->keyspace, key));
-    } else if (shard->keyspace.may_have_prepared) {
+    kv_prefetch_sums(kv, /* hash= */ 0); /* also an answer alone sets its time */
+    for (; keys < KEYS_MAX && body.size > 0 && effects_take_first(&body, &key) == REACH_KEY;
+         keys++) {
+        fetch_written(fetch, kv, keyspace_hash(&shard->keyspace, key));
+    }
+    if (keys == 0 && shard->keyspace.may_have_prepared) {
         char room[CATALOG_KEY_BYTES];
-        fetch_add_key(fetch, kv, keyspace_hash(&shard->keyspace, database_transactions_key(room)));
+        fetch_written(fetch, kv, keyspace_hash(&shard->keyspace, database_transactions_key(room)));
     }
 }
 
 /* The keys that a COMMIT writes are known only from its prepared record. */
-static void fetch_prepared_keys(const struct shard *shard, uint32_t count)
+static void fetch_prepared_keys(const struct shard *shard, const struct entry *entry,
+                                struct fetch *fetch)
 {
-    struct kv_wanted wanted[KV_PREFETCH_MAX];
-    uint32_t wanted_count = 0;
+    const struct kv *kv = shard->keyspace.partitions[entry->group];
+    struct slice hashes = prepared_keys_committed(kv, entry->body);
+    for (size_t at = 0; at < hashes.size / sizeof(uint64_t) && at < KV_PREFETCH_MAX; at++) {
+        fetch_written(fetch, kv, load_u64(hashes.data + at * sizeof(uint64_t)));
+    }
+}
+
+static void fetch_for_effects(const struct shard *shard, uint32_t count,
+                              void (*add)(const struct shard *, const struct entry *,
+                                          struct fetch *))
+{
+    struct fetch fetch;
+    fetch_begin(&fetch);
     for (uint32_t i = 0; i < count; i++) {
         const struct entry *entry = &shard->stage[i].entry;
-        if (entry->kind != ENTRY_EFFECT || entry->group == GROUP_META) {
-            continue;
-        }
-        const struct kv *kv = shard->keyspace.partitions[entry->group];
-        struct slice hashes = prepared_keys_committed(kv, entry->body);
-        for (size_t at = 0; at < hashes.size / sizeof(uint64_t) && at < KV_PREFETCH_MAX; at++) {
-            wanted[wanted_count++] =
-                (struct kv_wanted){ kv, load_u64(hashes.data + at * sizeof(uint64_t)) };
-            if (wanted_count == KV_PREFETCH_MAX) {
-                kv_prefetch(wanted, wanted_count);
-                wanted_count = 0;
-            }
+        if (entry->kind == ENTRY_EFFECT && entry->group != GROUP_META) {
+            add(shard, entry, &fetch);
         }
     }
-    if (wanted_count > 0) {
-        kv_prefetch(wanted, wanted_count);
-    }
+    fetch_run(&fetch);
 }
 
 static ALWAYS_INLINE void apply_staged(struct shard *shard, uint32_t count,
                                        void (*apply_one)(struct shard *, struct shard_stage *))
 {
     uint64_t start_ns = io_clock_ns(shard->io);
+    bool has_effects = false;
     struct fetch fetch;
     fetch_begin(&fetch);
     for (uint32_t i = 0; i < count; i++) {
@@ -807,13 +822,16 @@ static ALWAYS_INLINE void apply_staged(struct shard *shard, uint32_t count,
             prefetch(&shard->groups[stage->entry.group], sizeof(struct group));
             fetch_add(&fetch, shard->keyspace.partitions[stage->entry.group], stage->hash,
                       stage->decoded.command, stage->decoded.argc, stage->decoded.argv);
-        } else if (stage->entry.kind == ENTRY_EFFECT && stage->entry.group != GROUP_META) {
-            fetch_first_effect(shard, &stage->entry, &fetch);
+        } else {
+            has_effects |= stage->entry.kind == ENTRY_EFFECT;
         }
     }
     fetch_run(&fetch);
-    if (shard->keyspace.may_have_prepared) {
-        fetch_prepared_keys(shard, count);
+    if (has_effects) {
+        fetch_for_effects(shard, count, fetch_effects);
+    }
+    if (has_effects && shard->keyspace.may_have_prepared) {
+        fetch_for_effects(shard, count, fetch_prepared_keys);
     }
     for (uint32_t i = 0; i < count; i++) {
         apply_one(shard, &shard->stage[i]);
