@@ -7,6 +7,7 @@
   - calls that belong to one place (the heap, the clock, the disk) occur nowhere else
   - no mutable statics at file scope
   - links between documents resolve, and their prose has at most 120 columns
+  - a page of docs/ that a program, a comment or an example names exists
 
 Exceptions are named in the tables below, each with its reason.
 """
@@ -204,6 +205,17 @@ def check_links(tidy, path):
                 tidy.report(path, number, f"link to #{place}, which {name or path} does not have")
 
 
+def check_named_pages(tidy, path):
+    with open(os.path.join(ROOT, path), encoding="utf-8", errors="replace") as file:
+        lines = file.readlines()
+    for number, line in enumerate(lines, 1):
+        for name, place in re.findall(r"\b(docs/[\w/-]+\.md)(?:#([\w-]+))?", line):
+            if not os.path.exists(os.path.join(ROOT, name)):
+                tidy.report(path, number, f"names {name}, which does not exist")
+            elif place and place not in places(name):
+                tidy.report(path, number, f"names #{place}, which {name} does not have")
+
+
 def check_prose(tidy, path):
     lines = [(is_prose, line) for is_prose, block in wrap.blocks(read(path)) for line in block]
     for number, (is_prose, line) in enumerate(lines, 1):
@@ -223,6 +235,8 @@ def main():
         elif path.endswith(".md"):
             check_links(tidy, path)
             check_prose(tidy, path)
+        if not path.endswith(".md"):
+            check_named_pages(tidy, path)
     print(f"tidy: {len(files)} files, {tidy.problems} problems")
     return 1 if tidy.problems else 0
 

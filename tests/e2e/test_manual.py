@@ -3,7 +3,8 @@
 
 A reader types each `console` block into a terminal, and saves each block that begins with a file's
 name.  Each reader has a network namespace of its own, so addresses and ports can be those of the
-pages.  `...` matches anything.  A command "after a few seconds" is repeated until its output fits.
+pages.  `...` matches anything.  A command "after a few seconds" is repeated until its output fits,
+and a `kill` has to end a node.
 """
 
 import contextlib
@@ -17,6 +18,7 @@ import tempfile
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from string import Template
 
 import harness
 
@@ -29,6 +31,8 @@ READERS = [
     ["docs/reference/CLI.md", "docs/operations/CLUSTER.md", "docs/applications/TRANSACTIONS.md",
      TROUBLESHOOTING, "docs/operations/RATE-LIMITS.md", "README.md"],
     ["docs/start/TUTORIAL.md"], ["docs/start/SIZING.md"], [PRODUCTION]]
+# Where the alert rules of 0.2.0 and 0.3.0 send their readers.
+RELEASED_LINKS = ["docs/OPERATIONS.md", "docs/EVENTS.md"]
 SETS_UP_THE_SHELL = r"export |umask |\w+\(\) "
 
 
@@ -49,6 +53,11 @@ def files(page):
 def fits(shown, output):
     pieces = re.split(r"(?: ?\.\.\. ?)+", " ".join(output.split()))
     return re.fullmatch(".*".join(map(re.escape, pieces)), shown) is not None
+
+
+def listening():
+    """The addresses at which the processes of this namespace accept connections."""
+    return set(re.findall(r"(?m)^ *\d+: (\S+) \S+ 0A ", read("/proc/net/tcp")))
 
 
 class Reader(contextlib.ExitStack):
@@ -128,10 +137,29 @@ class Reader(contextlib.ExitStack):
         harness.await_true(f"{name} is ready", lambda: event in log.read_text() or log.read_text())
         return ""
 
+    def as_on_vault(self, command):
+        """The recipe's backup machine shares the reader's directory, but not the login."""
+        if command == "systemctl enable --now minidb-backup":
+            subprocess.run(["ip", "address", "add", "10.0.0.9", "dev", "lo"], check=True)
+            values = dict(re.findall(r"(\w+)=(.*)", read(self.home / "backup.env")))
+            line = re.findall(r"ExecStart=@BINDIR@/(.*)", read("dist/minidb-backup.service.in"))[0]
+            command = Template(f"MINIDB_PASSWORD=$MINIDB_PASSWORD {line} &").substitute(
+                values, STATE_DIRECTORY="/var/lib/minidb-backup")
+        for old, new in {"/etc/minidb/backup": "backup", "/etc/minidb": "tls",
+                         "/var/lib/": ""}.items():
+            command = command.replace(old, new)
+        return f"env -u MINIDB_PASSWORD {command}"
+
     def follow(self, machine, command, output):
         shown = ""
+        if machine == "vault":
+            machine, command = "", self.as_on_vault(command)
         if machine:
             shown = self.on_machine(machine, command)
+        elif command.startswith("kill "):
+            before = listening()
+            shown = self.typed(command)
+            harness.await_true(f"{command} ends a node", lambda: bool(before - listening()))
         elif re.match(SETS_UP_THE_SHELL, command):
             self.profile += command + "\n"
         elif command.endswith(" &"):
@@ -186,10 +214,16 @@ class Manual(harness.TestCase):
                                      [one[1] for page in pages for one in examples(page)])
 
     def test_troubleshooting_has_every_error_and_alert(self):
-        sources = "".join(map(read, ROOT.glob("src/**/*.c")))
+        sources = "".join(map(read, ROOT.glob("src/**/*.[ch]")))
+        # Errors are made in many ways, so every text that begins with a word in capitals is one,
+        # unless that word belongs to a command or names a standard.
+        others = set(re.findall(r"\w+", read("src/command/command_table.def").upper()))
+        texts = re.sub(r'"(\w+) ', lambda m: "" if m[1] in others | {"HTTP", "JSON", "POSIX"}
+                       else m[0], sources)
         first_cells = "".join(re.findall(r"(?m)^\|[^|]*", read(TROUBLESHOOTING)))
         for pattern, text in (
                 (r'(?:"-|reply_errorf?\([\w>.&-]+,\s*")([A-Z]{3,}) ', sources),
+                (r'"([A-Z]{3,}) [A-Z]?[a-z%]', texts),
                 (r"(?m)^\| `(\w+)`",
                  read("docs/reference/PROTOCOL.md").split("## Errors")[1].split("## ")[0]),
                 (r"alert: (\w+)", read("examples/monitoring/alerts.yml")),
@@ -197,6 +231,22 @@ class Manual(harness.TestCase):
             names = set(re.findall(pattern, text))
             self.assertTrue(names, pattern)
             self.assertEqual({name for name in names if f"`{name}`" not in first_cells}, set())
+
+    def test_the_commands_for_a_full_disk_are_those_of_the_table(self):
+        rows = re.split(r"(?m)^(?=(?:SUB)?COMMAND\()", read("src/command/command_table.def"))[1:]
+        names = {" ".join(re.findall(r"\w+", row)[1:2 + row.startswith("SUB")]).upper()
+                 for row in rows if "COMMAND_FREES" in row}
+        section = read("docs/operations/DISK.md").split("| of | commands |")[1].split("\n\n")[0]
+        self.assertEqual(set(re.findall(r"`(.*?)`", section)), names)
+
+    def test_only_the_upgrade_page_and_the_formats_name_old_versions(self):
+        pages = {page.name for page in ROOT.glob("docs/*/*.md")
+                 if re.search(r"[Vv]ersion\s0\.\d|(?<![\d.])0\.[1-9]\.0\b", read(page))}
+        self.assertEqual(pages, {"UPGRADE.md", "FORMAT-DISK.md", "FORMAT-WIRE.md"})
+
+    def test_the_links_of_released_files_lead_to_troubleshooting(self):
+        for page in RELEASED_LINKS:
+            self.assertIn("(operations/TROUBLESHOOTING.md", read(page))
 
     def test_the_readme_leads_to_every_page(self):
         pages = {str(page.relative_to(ROOT)) for page in ROOT.glob("docs/*/*.md")}
