@@ -82,7 +82,8 @@ show_event() { # of node $1, its log's line in $line
     stopped)      say "$1 has stopped" ;;
     leader_changed)
         field group; local group=$value
-        field self; [ "$value" = true ] && [ "$group" = meta ] && say "$1 leads the cluster" ;;
+        field self
+        [ "$value" = true ] && [ "$group" = meta ] && say "$1 manages the list of members" ;;
     peer_refused | peer_lost | no_cluster_port) ;;
     *)
         field level

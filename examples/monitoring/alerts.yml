@@ -127,7 +127,7 @@ groups:
         for: 10m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }} gets too little processor time, or loses packets"
+          summary: "{{ $labels.instance }} gets too little CPU time, or loses packets"
           description: The others may take it for dead.
 
       - alert: MinidbBackupBehind

@@ -178,7 +178,7 @@ static const struct row rows[] = {
     FACT(snapshot_transfers_failed, "transfers_failed_total", "counter", 1,
          "Transfers of partitions that were begun in vain."),
     FACT(gossip_health, "gossip_health", "gauge", 1,
-         "Above 0 (up to 8): this node gets too little processor time, or loses packets."),
+         "Above 0 (up to 8): this node gets too little CPU time, or loses packets."),
 };
 
 /* ── text ────────────────────────────────────────────────────────────────────────────────────── */
@@ -230,7 +230,7 @@ static void about(struct buffer *out, const struct host_facts *facts)
     heading(out, "info", "gauge", "Always 1: which node this is, and of which version.");
     buffer_printf(out, "minidb_info{node=\"%s\",version=\"%s\",revision=\"%s\"} 1\n",
                   facts->node_id, facts->version, facts->git_revision);
-    heading(out, "cpu_seconds_total", "counter", "Processor time.");
+    heading(out, "cpu_seconds_total", "counter", "CPU time.");
     buffer_printf(out,
                   "minidb_cpu_seconds_total{mode=\"user\"} %.6f\n"
                   "minidb_cpu_seconds_total{mode=\"system\"} %.6f\n",
