@@ -33,6 +33,7 @@ READERS = [
     ["docs/start/TUTORIAL.md"], ["docs/start/SIZING.md"], [PRODUCTION]]
 # Where the alert rules of 0.2.0 and 0.3.0 send their readers.
 RELEASED_LINKS = ["docs/OPERATIONS.md", "docs/EVENTS.md"]
+NO_ERROR_WORDS = {"CPU", "HTTP", "JSON", "POSIX", "RDB", "RESP", "TCP", "TLS", "UDP"}
 SETS_UP_THE_SHELL = r"export |umask |\w+\(\) "
 
 
@@ -216,10 +217,10 @@ class Manual(harness.TestCase):
     def test_troubleshooting_has_every_error_and_alert(self):
         sources = "".join(map(read, ROOT.glob("src/**/*.[ch]")))
         # Errors are made in many ways, so every text that begins with a word in capitals is one,
-        # unless that word belongs to a command or names a standard.
-        others = set(re.findall(r"\w+", read("src/command/command_table.def").upper()))
-        texts = re.sub(r'"(\w+) ', lambda m: "" if m[1] in others | {"HTTP", "JSON", "POSIX"}
-                       else m[0], sources)
+        # unless that word belongs to a command or is among NO_ERROR_WORDS.
+        table = read("src/command/command_table.def").upper()
+        others = NO_ERROR_WORDS | set(re.findall(r"\w+", table))
+        texts = re.sub(r'"(\w+) ', lambda m: "" if m[1] in others else m[0], sources)
         first_cells = "".join(re.findall(r"(?m)^\|[^|]*", read(TROUBLESHOOTING)))
         for pattern, text in (
                 (r'(?:"-|reply_errorf?\([\w>.&-]+,\s*")([A-Z]{3,}) ', sources),
