@@ -7,9 +7,10 @@
  *   drafts.c         the large values among them
  *
  * Each key that was changed has a *note*, and its value stands in the *layer* of its partition, a
- * kv of its own.  A key without a note is what the keyspace says, unless its database was emptied.
- * Large values share their memory with the keyspace, which must not change until they are gone.
- * While entries are under way, "the keyspace" is what they will make of it (unapplied.h).
+ * kv of its own (one table for all is no faster, and cannot be scanned by partition).  A key
+ * without a note is what the keyspace says, unless its database was emptied.  Large values share
+ * their memory with the keyspace, which must not change until they are gone.  While entries are
+ * under way, "the keyspace" is what they will make of it (unapplied.h).
  *
  * The overlay grows only while the node has room (command/room.h): for what the data grows by, and
  * to build the values a second time when their effects are applied.
