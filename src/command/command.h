@@ -351,6 +351,10 @@ void db_clear_database(struct command_ctx *ctx, uint32_t database);
 
 /* Whether an entry holds this type, or is none.  False: WRONGTYPE was answered. */
 MUST_USE bool db_has_type(struct command_ctx *ctx, const struct kv_entry *entry, enum kv_type type);
+/* The same of the target of a move, which does not matter if there is no source.  Neither key has
+ * to be here (overlay/remote.h). */
+MUST_USE bool db_may_move(struct command_ctx *ctx, struct slice from, struct slice to,
+                          enum kv_type type);
 /* The text of a string, an empty one when there is no entry.  False: WRONGTYPE was answered. */
 MUST_USE bool db_text(struct command_ctx *ctx, const struct kv_entry *entry,
                       struct kv_scratch *scratch, struct slice *out_text);

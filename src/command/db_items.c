@@ -10,17 +10,40 @@
 #include "command/db_internal.h"
 #include "command/effect.h"
 #include "command/notify/notify.h"
+#include "command/overlay/remote.h"
 #include "storage/collections/items_large.h"
 #include "storage/kv/kv_seal.h"
+
+static const char wrong_type[] =
+    "WRONGTYPE Operation against a key holding the wrong kind of value";
 
 bool db_has_type(struct command_ctx *ctx, const struct kv_entry *entry, enum kv_type type)
 {
     bool is_right = entry == NULL || kv_entry_type(entry) == type;
     if (UNLIKELY(!is_right)) {
-        reply_error(ctx->reply,
-                    "WRONGTYPE Operation against a key holding the wrong kind of value");
+        reply_error(ctx->reply, wrong_type);
     }
     return is_right;
+}
+
+static int type_of(struct command_ctx *ctx, struct slice key)
+{
+    const struct remote_steps *there = remote_steps(ctx, key);
+    if (there != NULL) {
+        return there->type(ctx, key);
+    }
+    const struct kv_entry *entry = db_look(ctx, key);
+    return entry != NULL ? (int)kv_entry_type(entry) : REMOTE_NO_KEY;
+}
+
+bool db_may_move(struct command_ctx *ctx, struct slice from, struct slice to, enum kv_type type)
+{
+    int target = type_of(ctx, to);
+    if (target == REMOTE_NO_KEY || target == (int)type || type_of(ctx, from) == REMOTE_NO_KEY) {
+        return true;
+    }
+    reply_error(ctx->reply, wrong_type);
+    return false;
 }
 
 bool db_text_unchecked(struct command_ctx *ctx, const struct kv_entry *entry,

@@ -615,18 +615,40 @@ class Together(Case):
             lines = [monitor.reply() for _ in range(1 + len(keys))]
             self.assertEqual(re.findall(rb'lua\] "\w+" "(\w+)"', b"".join(lines)), keys)
 
-    def test_a_move_out_of_a_large_collection_is_no_keymiss(self):
-        client, listener = self.connect(self.nodes[0]), self.subscriber(
-            self.nodes[1], "__keyevent@0__:keymiss", "__keyevent@0__:set")
-        client.call("RPUSH", "long", *range(2000))
-        client.call("SADD", "many", *range(2000))
-        client.call("CONFIG", "SET", "notify-keyspace-events", "Em$")
-        self.addCleanup(client.call, "CONFIG", "SET", "notify-keyspace-events", "")
-        for at in range(4):
-            client.pipeline([("LMOVE", "long", f"list{at}", "LEFT", "LEFT"),
-                             ("SMOVE", "many", f"set{at}", at)])
-        client.call("SET", "end", 1)
-        self.assertEqual(listener.messages(1), [b"end"])
+    @harness.needs("redis-server")
+    def test_moves_have_the_replies_and_events_of_redis_at_any_size(self):
+        """Some values are too large to travel, and a move may leave such a one empty."""
+        long = "x" * 20000
+        script = "return redis.pcall(unpack(ARGV))"
+        moves = []
+        for number, (add, name, *rest) in enumerate([("RPUSH", "LMOVE", "RIGHT", "LEFT"),
+                                                     ("SADD", "SMOVE", long)]):
+            values = [("DEL",), (add, "a"), (add, long), (add, *range(600), long), ("SET", long)]
+            for at, (source, target) in enumerate(itertools.product(values, values)):
+                keys = f"from{number}.{at}", f"to{number}.{at}"
+                move = (name, *keys, *rest)
+                moves.append([(source[0], keys[0], *source[1:]), (target[0], keys[1], *target[1:]),
+                              move, ("EVAL", script, 2, *keys, *move), ("DEL", *keys[:1]),
+                              ("DEL", *keys[1:])])
+
+        def seen(node):
+            client, listener = self.connect(node), self.connect(node)
+            listener.call("PSUBSCRIBE", "__keyevent@0__:*")
+            client.call("CONFIG", "SET", "notify-keyspace-events", "EAmn")
+            try:
+                replies = [client.call(*words) for move in moves for words in move]
+                client.call("SET", "the end", 1)
+                events = []
+                while events[-1:] != [[b"__keyevent@0__:set", b"the end"]]:
+                    events.append(listener.reply()[2:])
+                return replies, events
+            finally:
+                client.call("CONFIG", "SET", "notify-keyspace-events", "")
+                client.call("DEL", "the end")
+
+        with harness.Server(kind="redis") as redis:
+            for ours, theirs in zip(seen(self.nodes[0]), seen(redis), strict=True):
+                self.assertEqual(ours, theirs)
 
     def test_a_large_message(self):
         subscriber = self.subscriber(self.nodes[0], "large")

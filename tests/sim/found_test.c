@@ -131,6 +131,36 @@ TEST(calls_on_a_large_value_cost_no_further_runs)
     several_free(&scene.nodes);
 }
 
+TEST(a_move_leaves_large_values_where_they_lie)
+{
+    static const char *const moves[][2] = {
+        { "LMOVE {%p}list {%h}new LEFT LEFT", "$1\r\n1\r\n" },
+        { "BRPOPLPUSH {%h}new {%p}list 0", "$1\r\n1\r\n" },
+        { "SMOVE {%p}set {%h}new 7", ":1\r\n" },
+        { "SMOVE {%h}new {%p}set 7", ":1\r\n" },
+    };
+    struct scene scene = scene_with_list(3);
+    CHECK(begins(counted(&scene, "EVAL \"for i = 1, 9000 do redis.call('SADD', KEYS[1], i) end "
+                                 "return 1\" 1 {%p}set"),
+                 ":1"));
+    for (size_t i = 0; i < ARRAY_COUNT(moves); i++) {
+        wait_ms(&scene.nodes, 100); /* no holder is left of the last one */
+        (void)request(&scene, scene.coordinator, moves[i][0], 0);
+        const struct workspace *workspace = NULL;
+        for (int us = 0; workspace == NULL; us += 10) {
+            CHECK(us < 1000 * 1000);
+            pass(scene.coordinator, 10 * 1000, /* until_answer= */ false);
+            const struct list *batches = &txns_of(&scene)->batches;
+            const struct batch *batch =
+                list_is_empty(batches) ? NULL : OWNER_OF(batches->next, struct batch, in_list);
+            workspace = batch != NULL && batch->phase == PHASE_PREPARE ? batch->workspace : NULL;
+        }
+        CHECK(workspace->remote.held_bytes < 2000);
+        CHECK(begins(heard(scene.coordinator, 200), moves[i][1]));
+    }
+    several_free(&scene.nodes);
+}
+
 TEST(keys_fetches_only_the_names_that_match)
 {
     struct scene scene = scene_with_items(4);

@@ -4,7 +4,6 @@
 #include "command/notify/notify.h"
 
 #include "base/text.h"
-#include "command/command_table.h"
 #include "command/push/push.h"
 #include "storage/kv/kv_entry.h"
 
@@ -120,21 +119,6 @@ void notify_send_put(const struct command_ctx *ctx, struct slice key)
         notify_send(ctx, NOTIFY_DEL, key);
     }
     notify_send(ctx, NOTIFY_NEW, key);
-}
-
-/* These look at their keys first, but in order to change them. */
-void notify_send_miss(const struct command_ctx *ctx, struct slice key)
-{
-    static const uint32_t movers[] = {
-        COMMAND_ID_lmove,      COMMAND_ID_blmove, COMMAND_ID_rpoplpush,
-        COMMAND_ID_brpoplpush, COMMAND_ID_smove,
-    };
-    for (size_t i = 0; i < ARRAY_COUNT(movers); i++) {
-        if (ctx->command->id == movers[i]) {
-            return;
-        }
-    }
-    notify_send(ctx, NOTIFY_KEYMISS, key);
 }
 
 /* ── of expiry and eviction ──────────────────────────────────────────────────────────────────── */

@@ -31,7 +31,6 @@ void notify_send_if_gone(const struct command_ctx *ctx, struct slice key);
 void notify_send_replaced(const struct command_ctx *ctx, struct slice key, int old_type,
                           enum kv_type type);
 void notify_send_put(const struct command_ctx *ctx, struct slice key);
-void notify_send_miss(const struct command_ctx *ctx, struct slice key);
 
 static inline void notify(const struct command_ctx *ctx, enum key_event event, struct slice key)
 {
@@ -79,9 +78,7 @@ static inline void notify_replaced(const struct command_ctx *ctx, struct slice k
 /* Of a key that was to be read; db_read and db_ask say so by themselves. */
 static inline void notify_miss(const struct command_ctx *ctx, struct slice key)
 {
-    if (notify_is_on(ctx)) {
-        notify_send_miss(ctx, key);
-    }
+    notify(ctx, NOTIFY_KEYMISS, key);
 }
 
 /* db_peek of a key that is read for another one. */

@@ -14,6 +14,24 @@
 #include "command/command.h"
 #include "command/effect.h"
 
+enum { REMOTE_NO_KEY = -1 }; /* in place of an enum kv_type */
+
+/* An element on its way from one key to another. */
+struct remote_move {
+    struct slice element;
+    struct slice events; /* of `take`: the command publishes them when it is their turn */
+    struct buffer kept;  /* owned: what those lie in */
+};
+
+/* What a command that moves an element does to a large key that has stayed where it lies.  `id` is
+ * a command of that one key, which runs there. */
+struct remote_steps {
+    int (*type)(struct command_ctx *ctx, struct slice key);
+    /* Takes move->element, or else pops one.  Its reply is the command's.  False: it got none. */
+    bool (*take)(struct command_ctx *ctx, uint32_t id, struct slice key, struct remote_move *move);
+    void (*put)(struct command_ctx *ctx, uint32_t id, struct slice key, struct slice element);
+};
+
 struct remote {
     /* False: it has not been fetched.  The keyspace may hold its name, but no value. */
     bool (*need_key)(struct remote *remote, struct effects_key key);
@@ -23,6 +41,7 @@ struct remote {
                                bool needs_names);
     /* In the place of ctx->command->run: the command may run where its key lies. */
     void (*run)(struct remote *remote, struct command_ctx *ctx);
+    const struct remote_steps *(*steps)(struct remote *remote, struct slice key);
 
     /* The copies of all partitions share one table, so no partition can be looked at as a whole. */
     bool shares_table;
@@ -63,6 +82,14 @@ static inline uint64_t remote_need_partition(const struct effects *effects, uint
 static inline bool remote_shares_table(const struct effects *effects)
 {
     return effects->remote != NULL && effects->remote->shares_table;
+}
+
+/* NULL: the key is here. */
+static inline const struct remote_steps *remote_steps(const struct command_ctx *ctx,
+                                                      struct slice key)
+{
+    struct remote *remote = remote_of(ctx);
+    return UNLIKELY(remote != NULL) ? remote->steps(remote, key) : NULL;
 }
 
 /* Runs a prepared call of a transaction or a script. */

@@ -28,6 +28,12 @@ bool key_messages_may_reach(const struct topic *topic);
 /* Adds any message, or a gap, to those that are logged with the effects.  This may drop the key
  * messages among them, or set is_too_large. */
 void effects_add_message(struct effects *effects, const struct event *event);
+static inline void effects_add_messages(struct effects *effects, struct slice messages)
+{
+    for (struct event event; messages.size > 0 && event_next(&messages, &event);) {
+        effects_add_message(effects, &event);
+    }
+}
 /* Puts a gap in the place of the key messages so far, and of all that follow.  False: there are
  * none, or the cluster's version has no gaps. */
 bool effects_drop_key_messages(struct effects *effects);

@@ -9,11 +9,12 @@
  * Read next: storage/collections/items.h, ranks.h.
  */
 #include "base/assert.h"
-#include "base/mem.h"
 #include "base/text.h"
 #include "command/args.h"
 #include "command/command_table.h"
 #include "command/notify/notify.h"
+#include "command/overlay/remote.h"
+#include "command/push/key_messages.h"
 #include "command/types/items_range.h"
 #include "command/types/items_reply.h"
 #include "command/types/ranks.h"
@@ -102,14 +103,35 @@ static void pop_many(struct command_ctx *ctx, struct items *list, enum end end, 
     items_remove_range(list, first, count);
 }
 
-static void pop_one(struct command_ctx *ctx, struct items *list, enum end end)
+struct move {
+    enum end from, to;
+    bool is_within; /* one list */
+    struct remote_move moved;
+    struct kv_block *block; /* a reference to that of a long element; or NULL */
+};
+
+/* move: NULL, or what keeps the element beyond the place that it is taken from. */
+static void pop_one(struct command_ctx *ctx, struct items *list, enum end end, struct move *move)
 {
+    if (items_count(list) == 0) {
+        reply_null(ctx->reply);
+        return;
+    }
     uint64_t rank = end == LEFT ? 0 : items_count(list) - 1;
     struct slice element = items_get_lazily(list, rank).member;
-    if (items_reply_fits_text(ctx, element)) {
-        items_reply_text(ctx->reply, list, element);
-        items_remove_range(list, rank, 1);
+    if (!items_reply_fits_text(ctx, element)) {
+        return;
     }
+    items_reply_text(ctx->reply, list, element);
+    if (move != NULL && tree_text_is_long(element)) {
+        move->moved.element = element;
+        move->block = tree_text_block(element);
+        move->block->shared.refs += 1;
+    } else if (move != NULL) {
+        char *copy = buffer_reserve(&move->moved.kept, element.size + 1);
+        move->moved.element = slice_make(memcpy(copy, element.data, element.size), element.size);
+    }
+    items_remove_range(list, rank, 1);
 }
 
 static bool pop_count(struct command_ctx *ctx, int64_t *out)
@@ -140,12 +162,12 @@ static void pop(struct command_ctx *ctx, enum end end)
         !db_items_edit(ctx, ctx->argv[1], KV_LIST, &list)) {
         return;
     }
-    if (items_count(&list) == 0) {
-        has_count ? reply_null_array(ctx->reply) : reply_null(ctx->reply);
-    } else if (has_count) {
-        pop_many(ctx, &list, end, (uint64_t)count, (struct slice){ 0 });
+    if (!has_count) {
+        pop_one(ctx, &list, end, NULL);
+    } else if (items_count(&list) == 0) {
+        reply_null_array(ctx->reply);
     } else {
-        pop_one(ctx, &list, end);
+        pop_many(ctx, &list, end, (uint64_t)count, (struct slice){ 0 });
     }
     bool is_changed = list.is_changed;
     db_items_end(ctx, ctx->argv[1], &list);
@@ -238,66 +260,68 @@ void lmpop_command(struct command_ctx *ctx)
 
 /* ── moving ──────────────────────────────────────────────────────────────────────────────────── */
 
-/* Takes the element at one end of a list, puts one to an end, or both at once: so a list of one
- * element that is turned around never is empty, and keeps its expiry. */
-static void take_and_put(struct command_ctx *ctx, struct slice key, const enum end *take,
-                         const enum end *put, struct slice element)
+static void push_moved(struct items *list, struct move *move)
 {
-    struct items list;
-    bool is_list = db_items_edit(ctx, key, KV_LIST, &list);
-    ASSERT(is_list); /* it was looked at */
-    if (take != NULL) {
-        items_remove_range(&list, *take == LEFT ? 0 : items_count(&list) - 1, 1);
-    }
-    if (put != NULL) {
-        struct kv_block *block = tree_text_is_long(element) ? tree_text_block(element) : NULL;
-        tree_lend(list.heap, &block, block != NULL);
-        push_one(&list, *put, element);
-        tree_lend(list.heap, NULL, 0);
-    }
-    db_items_end(ctx, key, &list);
+    tree_lend(list->heap, &move->block, move->block != NULL);
+    push_one(list, move->to, move->moved.element);
+    tree_lend(list->heap, NULL, 0);
 }
 
+/* A list that is turned around gets its element back at once.  So one of a single element never is
+ * empty, and keeps its expiry. */
+static bool take_here(struct command_ctx *ctx, struct move *move)
+{
+    struct items list;
+    if (!db_items_edit(ctx, ctx->argv[1], KV_LIST, &list)) {
+        return false;
+    }
+    pop_one(ctx, &list, move->from, move);
+    bool is_taken = list.is_changed;
+    if (is_taken && move->is_within) {
+        push_moved(&list, move);
+    }
+    db_items_end(ctx, ctx->argv[1], &list);
+    return is_taken;
+}
+
+static void put(struct command_ctx *ctx, struct move *move)
+{
+    struct slice key = ctx->argv[2];
+    const struct remote_steps *there = remote_steps(ctx, key);
+    struct items list;
+    if (there != NULL) {
+        there->put(ctx, move->to == LEFT ? COMMAND_ID_lpush : COMMAND_ID_rpush, key,
+                   move->moved.element);
+        return;
+    }
+    if (!move->is_within) {
+        bool is_list = db_items_edit(ctx, key, KV_LIST, &list);
+        ASSERT(is_list); /* it was looked at */
+        push_moved(&list, move);
+        db_items_end(ctx, key, &list);
+    }
+    notify(ctx, move->to == LEFT ? NOTIFY_LPUSH : NOTIFY_RPUSH, key);
+}
+
+/* Redis tells of the push first. */
 static void move(struct command_ctx *ctx, enum end from, enum end to)
 {
-    struct items source;
-    struct items target;
-    if (!db_items(ctx, ctx->argv[1], KV_LIST, &source)) {
+    struct slice source = ctx->argv[1];
+    if (!db_may_move(ctx, source, ctx->argv[2], KV_LIST)) {
         return;
     }
-    uint64_t count = items_count(&source);
-    if (count == 0) {
-        reply_null(ctx->reply);
-        return;
+    struct move move = { from, to, .is_within = slice_equal(source, ctx->argv[2]) };
+    const struct remote_steps *there = remote_steps(ctx, source);
+    uint32_t pop = from == LEFT ? COMMAND_ID_lpop : COMMAND_ID_rpop;
+    if (there != NULL ? there->take(ctx, pop, source, &move.moved) : take_here(ctx, &move)) {
+        put(ctx, &move);
+        there != NULL ? effects_add_messages(ctx->effects, move.moved.events)
+                      : notify_removal(ctx, from == LEFT ? NOTIFY_LPOP : NOTIFY_RPOP, source);
     }
-    if (!db_items(ctx, ctx->argv[2], KV_LIST, &target)) {
-        return;
+    if (move.block != NULL) {
+        kv_block_unref(move.block);
     }
-    struct slice element = items_get_lazily(&source, from == LEFT ? 0 : count - 1).member;
-    if (!items_reply_fits_text(ctx, element)) {
-        return;
-    }
-    items_reply_text(ctx->reply, &source, element);
-    /* It must outlive the place that it is taken from. */
-    char *copy = NULL;
-    if (tree_text_is_long(element)) {
-        tree_text_block(element)->shared.refs += 1;
-    } else {
-        copy = mem_alloc(element.size + 1);
-        element.data = memcpy(copy, element.data, element.size);
-    }
-    if (slice_equal(ctx->argv[1], ctx->argv[2])) {
-        take_and_put(ctx, ctx->argv[1], &from, &to, element);
-    } else {
-        take_and_put(ctx, ctx->argv[1], &from, NULL, element);
-        take_and_put(ctx, ctx->argv[2], NULL, &to, element);
-    }
-    notify(ctx, to == LEFT ? NOTIFY_LPUSH : NOTIFY_RPUSH, ctx->argv[2]);
-    notify_removal(ctx, from == LEFT ? NOTIFY_LPOP : NOTIFY_RPOP, ctx->argv[1]);
-    if (copy == NULL) {
-        kv_block_unref(tree_text_block(element));
-    }
-    mem_free(copy);
+    buffer_free(&move.moved.kept);
 }
 
 int lmove_prepare(struct command_ctx *ctx)

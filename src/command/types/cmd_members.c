@@ -12,6 +12,8 @@
 #include "command/args.h"
 #include "command/command_table.h"
 #include "command/notify/notify.h"
+#include "command/overlay/remote.h"
+#include "command/push/key_messages.h"
 #include "command/room.h"
 #include "command/types/items_range.h"
 #include "command/types/items_reply.h"
@@ -22,38 +24,43 @@ static const struct slice no_value = { "", 0 };
 
 /* ── one set ─────────────────────────────────────────────────────────────────────────────────── */
 
-void sadd_command(struct command_ctx *ctx)
+/* Returns how many members it has added or removed; -1: the error was answered. */
+static int64_t change(struct command_ctx *ctx, struct slice key, bool adds,
+                      const struct slice *members, uint32_t count)
 {
     struct items set;
-    if (!db_items_edit(ctx, ctx->argv[1], KV_SET, &set)) {
-        return;
+    if (!db_items_edit(ctx, key, KV_SET, &set)) {
+        return -1;
     }
-    int64_t added = 0;
-    for (uint32_t i = 2; i < ctx->argc; i++) {
-        added += items_set(&set, ctx->argv[i], no_value);
+    int64_t changed = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        changed += adds ? items_set(&set, members[i], no_value) : items_remove(&set, members[i]);
     }
-    db_items_end(ctx, ctx->argv[1], &set);
-    if (added > 0) {
-        notify(ctx, NOTIFY_SADD, ctx->argv[1]);
+    db_items_end(ctx, key, &set);
+    if (changed > 0) {
+        adds ? notify(ctx, NOTIFY_SADD, key) : notify_removal(ctx, NOTIFY_SREM, key);
     }
-    reply_integer(ctx->reply, added);
+    return changed;
+}
+
+/* In argv[1], with the members from argv[first] on.  False: there was no change. */
+static bool change_and_reply(struct command_ctx *ctx, bool adds, uint32_t first)
+{
+    int64_t changed = change(ctx, ctx->argv[1], adds, ctx->argv + first, ctx->argc - first);
+    if (changed >= 0) {
+        reply_integer(ctx->reply, changed);
+    }
+    return changed > 0;
+}
+
+void sadd_command(struct command_ctx *ctx)
+{
+    (void)change_and_reply(ctx, /* adds= */ true, 2);
 }
 
 void srem_command(struct command_ctx *ctx)
 {
-    struct items set;
-    if (!db_items_edit(ctx, ctx->argv[1], KV_SET, &set)) {
-        return;
-    }
-    int64_t removed = 0;
-    for (uint32_t i = 2; i < ctx->argc; i++) {
-        removed += items_remove(&set, ctx->argv[i]);
-    }
-    db_items_end(ctx, ctx->argv[1], &set);
-    if (removed > 0) {
-        notify_removal(ctx, NOTIFY_SREM, ctx->argv[1]);
-    }
-    reply_integer(ctx->reply, removed);
+    (void)change_and_reply(ctx, /* adds= */ false, 2);
 }
 
 static bool is_member(const struct items *set, struct slice member)
@@ -94,30 +101,27 @@ void smove_command(struct command_ctx *ctx)
 {
     struct slice from = ctx->argv[1];
     struct slice to = ctx->argv[2];
-    struct slice member = ctx->argv[3];
+    struct remote_move move = { .element = ctx->argv[3] };
     struct items set;
-    if (!db_items(ctx, from, KV_SET, &set)) {
-        return;
-    }
-    bool is_there = is_member(&set, member);
-    if (items_count(&set) > 0 && !db_items(ctx, to, KV_SET, &set)) {
-        return;
-    }
-    if (is_there && !slice_equal(from, to)) {
-        bool is_set = db_items_edit(ctx, from, KV_SET, &set);
-        ASSERT(is_set);
-        (void)items_remove(&set, member);
-        db_items_end(ctx, from, &set);
-        notify_removal(ctx, NOTIFY_SREM, from);
-        is_set = db_items_edit(ctx, to, KV_SET, &set);
-        ASSERT(is_set);
-        bool is_new = items_set(&set, member, no_value);
-        db_items_end(ctx, to, &set);
-        if (is_new) {
-            notify(ctx, NOTIFY_SADD, to);
+    if (slice_equal(from, to)) {
+        if (db_items_edit(ctx, from, KV_SET, &set)) {
+            reply_integer(ctx->reply, is_member(&set, move.element));
+            db_items_end(ctx, from, &set);
         }
+        return;
     }
-    reply_integer(ctx->reply, is_there);
+    if (!db_may_move(ctx, from, to, KV_SET)) {
+        return;
+    }
+    const struct remote_steps *there = remote_steps(ctx, from);
+    if (there != NULL ? there->take(ctx, COMMAND_ID_srem, from, &move)
+                      : change_and_reply(ctx, /* adds= */ false, 3)) {
+        effects_add_messages(ctx->effects, move.events);
+        there = remote_steps(ctx, to);
+        there != NULL ? there->put(ctx, COMMAND_ID_sadd, to, move.element)
+                      : (void)change(ctx, to, /* adds= */ true, &move.element, 1);
+    }
+    buffer_free(&move.kept);
 }
 
 /* ── SPOP ────────────────────────────────────────────────────────────────────────────────────── */

@@ -153,7 +153,7 @@ struct workspace {
     bool is_preview;                      /* it is not this request's turn yet */
     bool has_shipped_write;               /* the request that runs */
     bool needs_more;                      /* room on the disks: it does more than remove */
-    uint32_t depth;                       /* a command is running in parts */
+    bool is_splitting;                    /* a command is running in parts */
     uint64_t unanswered;                  /* shipments that a run has gone on without */
     /* The attempt has to begin again: as it is, with batch->fetches_all, in LANE_WIDE. */
     bool must_repeat, must_fetch, must_widen;
@@ -467,5 +467,13 @@ void runners_deinit(struct txns *txns);
 struct slice shipping_encode(struct txns *txns, const struct command *command, uint32_t argc,
                              const struct slice *argv, struct writer writer);
 void shipping_run(struct remote *remote, struct command_ctx *ctx);
+/* The run cannot go on without the next round. */
+void shipping_halt(struct workspace *workspace, struct reply *reply);
 /* The calls that were deferred go with the next round. */
 void shipping_send_deferred(struct workspace *workspace);
+
+/* ── splitting.c ─────────────────────────────────────────────────────────────────────────────── */
+
+/* False: the command needs all its values in one place, and nothing was done. */
+bool splitting_run(struct workspace *workspace, struct command_ctx *ctx);
+const struct remote_steps *splitting_steps(struct remote *remote, struct slice key);

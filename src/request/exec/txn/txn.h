@@ -33,6 +33,7 @@
  *   workspace.c    copies of keys                  operations.c    reading, and calls
  *   shipping.c     calls on keys that stay         two_phase.c     prepare, decide, finish
  *   by_key.c       MGET and its like, both sides   resolver.c      what the coordinator has left
+ *   splitting.c    commands in parts
  *   lanes.c        requests, by connection
  *   plain.c        commands that leaders run
  *   sending.c      the steps

@@ -62,7 +62,7 @@ struct workspace *workspace_new(struct batch *batch)
         workspace->copies = mem_zalloc(COPIES_FIRST * sizeof(struct copy *));
         workspace->copies_capacity = COPIES_FIRST;
     }
-    workspace->remote = (struct remote){ need_key, need_partition, .run = shipping_run,
+    workspace->remote = (struct remote){ need_key, need_partition, shipping_run, splitting_steps,
                                          .shares_table = !batch_is_wide(batch) };
     workspace->txns = txns;
     workspace->batch = batch;

@@ -1,0 +1,290 @@
+/*
+ * splitting.c — a command over a large key and keys that lie elsewhere (coordinator.h).
+ *
+ * What treats each key by itself runs once for each, and the replies are joined.  What moves an
+ * element runs as it is, and makes its calls on the large key through remote.h.
+ *
+ * Order: parts, commands by key, moves, the way in.
+ */
+#include "request/exec/txn/coordinator.h"
+
+#include "base/mem.h"
+#include "base/text.h"
+#include "command/keys/encoding.h"
+#include "command/push/key_messages.h"
+#include "command/types/blocking.h"
+#include "command/types/stream_keys.h"
+
+/* ── parts ───────────────────────────────────────────────────────────────────────────────────── */
+
+/* The replies of a command's parts, one behind the other. */
+struct parts {
+    struct workspace *workspace;
+    struct command_ctx *ctx;
+    struct buffer said;
+    uint64_t unanswered; /* the workspace's, when it began */
+};
+
+static struct parts parts_begin(struct command_ctx *ctx)
+{
+    struct workspace *workspace = (struct workspace *)ctx->effects->remote;
+    return (struct parts){ workspace, ctx, .unanswered = workspace->unanswered };
+}
+
+/* Valid until the next part. */
+static struct slice run_part(struct parts *parts, const struct command *command, uint32_t argc,
+                             const struct slice *argv)
+{
+    struct command_ctx inner = *parts->ctx;
+    struct reply reply;
+    size_t before = parts->said.size;
+    reply_begin_kept(&reply, &parts->said);
+    inner.command = command;
+    inner.argc = argc;
+    inner.argv = argv;
+    inner.reply = &reply;
+    inner.has_first_key_hash = false;
+    shipping_run(&parts->workspace->remote, &inner);
+    reply_end(&reply);
+    return slice_make(parts->said.data + before, parts->said.size - before);
+}
+
+static bool are_answered(const struct parts *parts)
+{
+    return parts->workspace->unanswered == parts->unanswered && !parts->workspace->remote.is_halted;
+}
+
+static bool is_error(struct slice resp)
+{
+    return resp.data[0] == '-';
+}
+
+static bool is_null(struct slice resp)
+{
+    return slice_equal(resp, slice_from("_\r\n")) || slice_equal(resp, slice_from("*-1\r\n"));
+}
+
+/* What follows the first line. */
+static struct slice behind_head(struct slice resp)
+{
+    const char *rest = (const char *)memchr(resp.data, '\n', resp.size) + 1;
+    return slice_make(rest, resp.size - (size_t)(rest - resp.data));
+}
+
+static int64_t integer_of(struct slice resp)
+{
+    int64_t number = 0;
+    return resp.data[0] == ':' && text_to_i64(slice_make(resp.data + 1, resp.size - 3), &number)
+               ? number
+               : 0;
+}
+
+/* ── commands by key ─────────────────────────────────────────────────────────────────────────── */
+
+/* Each of the following answers and returns true, unless it lacks a reply. */
+
+/* MGET, MSET, DEL ... */
+static bool run_by_key(struct parts *parts)
+{
+    const struct command_ctx *ctx = parts->ctx;
+    uint32_t step = (uint32_t)ctx->command->key_step;
+    struct buffer values = { 0 };
+    int64_t sum = 0;
+    bool is_sum = false;
+    for (uint32_t at = 1; at < ctx->argc; at += step) {
+        struct slice argv[] = { ctx->argv[0], ctx->argv[at], ctx->argv[at + step - 1] };
+        parts->said.size = 0;
+        struct slice said = run_part(parts, ctx->command, 1 + step, argv);
+        bool is_array = said.data[0] == '*' && values.size <= REPLY_VALUES_BYTES_MAX;
+        buffer_append_slice(&values, is_array ? behind_head(said) : slice_from("_\r\n"));
+        is_sum |= said.data[0] == ':';
+        sum += integer_of(said);
+    }
+    bool is_whole = are_answered(parts);
+    if (is_whole && values.size > REPLY_VALUES_BYTES_MAX) {
+        reply_error(ctx->reply, "ERR values exceed maximum allowed size of a reply");
+    } else if (is_whole && (ctx->command->flags & COMMAND_BY_KEY) != 0) {
+        reply_array(ctx->reply, ctx->argc - 1);
+        reply_replay(ctx->reply, buffer_slice(&values));
+    } else if (is_whole && is_sum) {
+        reply_integer(ctx->reply, sum);
+    } else if (is_whole) {
+        reply_ok(ctx->reply);
+    }
+    buffer_free(&values);
+    return is_whole;
+}
+
+/* LMPOP, BLPOP ...: with each key alone, until one has something. */
+static bool run_first(struct parts *parts)
+{
+    const struct command_ctx *ctx = parts->ctx;
+    struct key_walk keys = { 0 };
+    (void)command_key_run(ctx->command, ctx->argc, ctx->argv, &keys);
+    struct blocking pop = { .first_key = keys.at, .keys = keys.last - keys.at + 1 };
+    for (uint32_t nth = 0;; nth++) {
+        struct slice argv[BLOCKING_NARROWED_MAX];
+        uint32_t argc = blocking_narrow(&pop, nth, ctx->argc, ctx->argv, argv);
+        struct slice said = run_part(parts, ctx->command, argc, argv);
+        if (!are_answered(parts)) {
+            return false;
+        }
+        if (!is_null(said) || nth + 1 == pop.keys) {
+            reply_replay(ctx->reply, said);
+            return true;
+        }
+    }
+}
+
+/* XREAD, XREADGROUP. */
+static bool run_streams(struct parts *parts)
+{
+    struct command_ctx *ctx = parts->ctx;
+    uint32_t first = 0, count = 0, found = 0;
+    if (!stream_keys_find(ctx->argc, ctx->argv, &first, &count)) {
+        return false;
+    }
+    struct slice *argv = mem_alloc((first + 2) * sizeof(*argv));
+    struct slice error = { 0 };
+    memcpy(argv, ctx->argv, first * sizeof(*argv));
+    for (uint32_t i = 0; i < count && error.size == 0; i++) {
+        argv[first] = ctx->argv[first + i];
+        argv[first + 1] = ctx->argv[first + count + i];
+        struct slice said = run_part(parts, ctx->command, first + 2, argv);
+        /* Earlier parts may have written, and only the whole command knows whether they should. */
+        parts->workspace->must_fetch |= is_error(said) && i > 0 && are_answered(parts) &&
+                                        (ctx->command->flags & COMMAND_WRITE) != 0;
+        error = is_error(said) ? said : error;
+        parts->said.size -= is_null(said) ? said.size : 0;
+        found += !is_null(said);
+    }
+    mem_free(argv);
+    if (!are_answered(parts) || parts->workspace->must_fetch) {
+        return false;
+    }
+    if (error.size > 0 || found == 0) {
+        reply_replay(ctx->reply, error.size > 0 ? error : slice_from("*-1\r\n"));
+    } else {
+        reply_replay_named(ctx->reply, buffer_slice(&parts->said), found);
+    }
+    return true;
+}
+
+/* ── moves ───────────────────────────────────────────────────────────────────────────────────── */
+
+/* Its keyspace events are held back, and stand behind its reply.  word.data NULL: it has none. */
+static struct slice run_held(struct parts *parts, uint32_t id, struct slice key, struct slice word)
+{
+    struct effects *effects = parts->ctx->effects;
+    struct slice argv[] = { slice_from(command_at(id)->name), key, word };
+    size_t before = effects->messages.size;
+    size_t size = run_part(parts, command_at(id), word.data != NULL ? 3 : 2, argv).size;
+    if (!effects->has_gap && effects->messages.size > before) {
+        buffer_append(&parts->said, effects->messages.data + before,
+                      effects->messages.size - before);
+        effects->messages.size = before;
+    }
+    return slice_make(parts->said.data, size);
+}
+
+static int type_there(struct command_ctx *ctx, struct slice key)
+{
+    struct parts parts = parts_begin(ctx);
+    struct slice said = run_held(&parts, COMMAND_ID_type, key, (struct slice){ 0 });
+    struct slice name = slice_make(said.data + 1, said.size - 3);
+    int type = KV_TYPE_LAST;
+    while (type != REMOTE_NO_KEY && !slice_equal(name, slice_from(type_name(type)))) {
+        type--;
+    }
+    if (!are_answered(&parts)) {
+        parts.workspace->remote.is_guessing = parts.workspace->remote.is_halted = true;
+    }
+    buffer_free(&parts.said);
+    return type;
+}
+
+static bool take_there(struct command_ctx *ctx, uint32_t id, struct slice key,
+                       struct remote_move *move)
+{
+    struct parts parts = parts_begin(ctx);
+    struct slice said = run_held(&parts, id, key, move->element);
+    move->kept = parts.said;
+    if (!are_answered(&parts)) {
+        shipping_halt(parts.workspace, ctx->reply);
+        return false;
+    }
+    reply_replay(ctx->reply, said);
+    move->events = slice_make(said.data + said.size, move->kept.size - said.size);
+    if (said.data[0] == '$') {
+        move->element = behind_head(slice_make(said.data, said.size - 2));
+    }
+    return said.data[0] == '$' || integer_of(said) > 0;
+}
+
+static void put_there(struct command_ctx *ctx, uint32_t id, struct slice key, struct slice element)
+{
+    struct parts parts = parts_begin(ctx);
+    struct slice argv[] = { slice_from(command_at(id)->name), key, element };
+    (void)run_part(&parts, command_at(id), ARRAY_COUNT(argv), argv);
+    buffer_free(&parts.said);
+}
+
+const struct remote_steps *splitting_steps(struct remote *remote, struct slice key)
+{
+    static const struct remote_steps steps = { type_there, take_there, put_there };
+    const struct workspace *workspace = (struct workspace *)remote;
+    const struct copy *copy = workspace->is_splitting ? workspace_copy(workspace, key) : NULL;
+    return copy != NULL && copy_is_there(workspace, copy) ? &steps : NULL;
+}
+
+/* ── the way in ──────────────────────────────────────────────────────────────────────────────── */
+
+static bool run_itself(struct parts *parts)
+{
+    parts->ctx->command->run(parts->ctx);
+    return true;
+}
+
+typedef bool parts_fn(struct parts *parts);
+
+/* NULL: it cannot be split. */
+static parts_fn *parts_of(const struct command_ctx *ctx)
+{
+    switch (ctx->command->id) {
+    case COMMAND_ID_lmpop:
+    case COMMAND_ID_zmpop:
+    case COMMAND_ID_blpop:
+    case COMMAND_ID_brpop:
+    case COMMAND_ID_blmpop:
+    case COMMAND_ID_bzpopmin:
+    case COMMAND_ID_bzpopmax:
+    case COMMAND_ID_bzmpop:
+        return run_first;
+    case COMMAND_ID_lmove:
+    case COMMAND_ID_blmove:
+    case COMMAND_ID_rpoplpush:
+    case COMMAND_ID_brpoplpush:
+    case COMMAND_ID_smove:
+        return run_itself;
+    default:
+        return command_reads_streams(ctx->command)    ? run_streams
+               : ctx->command->spread == SPREAD_SPLIT ? run_by_key
+                                                      : NULL;
+    }
+}
+
+bool splitting_run(struct workspace *workspace, struct command_ctx *ctx)
+{
+    parts_fn *run = parts_of(ctx);
+    if (run == NULL || workspace->is_splitting) {
+        return false;
+    }
+    struct parts parts = parts_begin(ctx);
+    workspace->is_splitting = true;
+    if (!run(&parts)) {
+        shipping_halt(workspace, ctx->reply);
+    }
+    workspace->is_splitting = false;
+    buffer_free(&parts.said);
+    return true;
+}
