@@ -2,7 +2,7 @@
  * order_test.c — pipelines: what a connection's next request waits for, which requests share a
  * commit, and when a request times out.
  */
-#include "several.h"
+#include "scene.h"
 
 #include "request/front/order.h"
 
@@ -103,6 +103,28 @@ TEST(each_class_waits_for_what_the_table_says)
         }
     }
     several_free(&nodes);
+}
+
+/* The GETSET goes straight to its group, since nothing follows it yet.  Its reply shows that it ran
+ * after the witness's writes, so what follows it has to see them too. */
+TEST(neither_scan_nor_watch_overtakes_a_write_to_another_group)
+{
+    static const char *const laters[][2] = {
+        { "SCAN 0 MATCH *new COUNT 9999", "}new\r\n" },
+        { "WATCH {%p}new\r\nEXEC 2 GET {%p}new", "*1\r\n" },
+    };
+    struct scene scene = scene_new(55);
+    for (uint32_t i = 0; i < ARRAY_COUNT(laters); i++) {
+        CHECK(begins(request(&scene, scene.witness, "DEL {%p}new", 100), ":"));
+        delay(&scene, scene.coordinator, scene.home);
+        (void)request(&scene, scene.coordinator, "GETSET %h mine", 5);
+        (void)request(&scene, scene.coordinator, laters[i][0], 15);
+        CHECK(begins(request(&scene, scene.witness, "SET {%p}new 1", 30), "+OK"));
+        CHECK(begins(request(&scene, scene.witness, "SET %h theirs", 30), "+OK"));
+        CHECK(begins(heard(scene.coordinator, 500), "$6\r\ntheirs"));
+        CHECK(strstr(heard(scene.coordinator, 0), laters[i][1]) != NULL);
+    }
+    several_free(&scene.nodes);
 }
 
 TEST(a_write_waits_for_a_subscribe_and_is_dropped_if_its_client_leaves_meanwhile)

@@ -5,6 +5,7 @@
 
 #include "base/mutant.h"
 #include "command/admin/admin.h"
+#include "config/config.h"
 #include "network/server/transaction.h"
 #include "partition/memory/evict.h"
 #include "request/exec/block/block.h"
@@ -36,6 +37,15 @@ static ALWAYS_INLINE bool may_block(const struct dispatch *dispatch, const struc
            block_may_wait(dispatch->block, request);
 }
 
+/* These go to their groups by themselves, also in an ordered pipeline. */
+static bool might_overtake(const struct dispatch *dispatch, const struct request *request)
+{
+    uint32_t id = request->command->id;
+    return (id == COMMAND_ID_scan || id == COMMAND_ID_randomkey || id == COMMAND_ID_watch) &&
+           dispatch->config->ordered_pipelines && !request->by_slots &&
+           consensus_whole(dispatch->shard->consensus) == NULL;
+}
+
 static ALWAYS_INLINE bool must_be_alone(const struct dispatch *dispatch,
                                         const struct request *request)
 {
@@ -43,6 +53,10 @@ static ALWAYS_INLINE bool must_be_alone(const struct dispatch *dispatch,
     /* INFO, MEMORY USAGE and DEBUG look at the data in ways of their own. */
     if ((command->flags & (COMMAND_READ | COMMAND_WRITE | COMMAND_KEYSPACE | COMMAND_CONNECTION)) ==
         0) {
+        return true;
+    }
+    if (UNLIKELY((command->flags & (COMMAND_KEYSPACE | COMMAND_TRANSACTION)) != 0) &&
+        might_overtake(dispatch, request)) {
         return true;
     }
     /* A request that is larger than a frame leaves the order of its link (forward_long.c). */
