@@ -17,7 +17,7 @@ from pathlib import Path
 
 import cluster
 import harness
-from test_moving import all_of, run
+from test_moving import all_of, begin, run
 from wire import Client
 
 SMALL = ("--partitions", "16")
@@ -309,9 +309,15 @@ class Following(Case):
         self.assertTrue((older / "manifest").exists())
 
     def test_an_expiry_that_was_lifted_in_time_does_not_count(self):
-        follower = self.follow()
         soon = now_ms() + 1000
         with Client(self.source.port) as client:
+            # The base has deadlines that are over at the restore, unless this machine is too slow.
+            client.pipeline([line.split() for line in (
+                f"SET old 1 PXAT {soon}", f"HSETEX fields PXAT {soon} FIELDS 2 a 1 b 2")])
+            follower = self.follow()
+            client.pipeline([("PEXPIREAT", "old", FAR_MS),
+                             ("HPEXPIREAT", "fields", FAR_MS, "FIELDS", 1, "a")])
+            soon = now_ms() + 1000
             client.pipeline([line.split() for line in (
                 f"SET gone 1 PXAT {soon}", f"SET kept 1 PXAT {soon}", "HSET h a 1 b 2",
                 f"HPEXPIREAT h {soon} FIELDS 2 a b")])
@@ -340,6 +346,42 @@ class Following(Case):
             self.assertIn(evicted, cache.command("INFO", "stats"))
             cache.command("ACL", "SETUSER", "default", "-info")
             self.assertIn("without INFO", run(cache.port, *words, "--replace")[2])
+
+    def test_a_backup_that_is_larger_than_a_cache_tells_what_was_evicted(self):
+        with Client(self.source.port) as client:
+            client.pipeline([("SETRANGE", n, 20000, "x") for n in range(600)])
+        self.assertEqual(run(self.source.port, "backup", self.directory)[0], 0)
+        self.assertNotIn("evicted", self.restore("--no-compare"))
+        with harness.Server(*SMALL, "--maxmemory-policy", "allkeys-lru") as cache:
+            used, = re.findall(rb"maxmemory_used:(\d+)", cache.command("INFO", "memory"))
+            cache.command("CONFIG", "SET", "maxmemory", int(used) + 3000000)
+
+            def evicted():
+                return int(re.findall(rb"\nevicted_keys:(\d+)", cache.command("INFO", "stats"))[0])
+            for _ in range(2):      # the second run does not count what the first has lost
+                cache.command("FLUSHALL")
+                before = evicted()
+                status, out, err = run(cache.port, "restore", "--no-compare", self.directory)
+                self.assertEqual(status, 0, out + err)
+                told, = re.findall(r"evicted: (\d+) keys during the restore", out)
+                self.assertLessEqual(int(told), evicted() - before)
+
+    def test_a_key_that_expires_during_a_restore_is_counted(self):
+        soon = now_ms() + 1000
+        self.source.command("SET", "brief", 1, "PXAT", soon)
+        self.source.command("SET", "lasting", 1, "PXAT", FAR_MS)
+        saved = run(self.source.port, "backup", self.directory)[1]
+        self.target.command("CLIENT", "PAUSE", 600000, "WRITE")
+        self.addCleanup(self.target.command, "CLIENT", "UNPAUSE")
+        restores = [self.enterContext(begin(self.target.port, "restore", *options, self.directory))
+                    for options in (["--replace"], ["--keep", "--no-compare"])]
+        harness.await_true("it expires", lambda: now_ms() > soon, pause_s=0.1)
+        self.target.command("CLIENT", "UNPAUSE")
+        for restore in restores:    # on a slow machine its time is over before it is sent
+            out, err = restore.communicate(timeout=harness.WAIT_S)
+            self.assertEqual(restore.returncode, 0, out + err)
+            self.assertEqual(re.findall(r"expired(?: during the restore)?: (\d+) keys", out),
+                             ["1"] if ": 2 keys" in saved else [])
 
     def test_an_ordinary_backup_that_fits_is_not_refused_by_an_estimate(self):
         self.source.command("RPUSH", "list", *(random.randbytes(5000) for _ in range(1400)))

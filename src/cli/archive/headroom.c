@@ -3,6 +3,9 @@
  */
 #include "cli/archive/headroom.h"
 
+#include "base/hash.h"
+
+#include <inttypes.h>
 #include <stdio.h>
 
 enum {
@@ -34,23 +37,32 @@ static uint64_t room_of(struct slice info, bool may_fill)
     return limit > used ? limit - used : 0;
 }
 
-static bool room_ask(struct cli_load *load, bool may_fill, uint64_t *out)
+/* A text for each node, after its name if there are several.  NULL: load->error. */
+static const struct cli_reply *info_ask(struct headroom *headroom, struct cli_load *load,
+                                        const char *section)
 {
-    const struct slice args[] = { slice_from("INFO"), slice_from("memory"), slice_from("ON"),
+    const struct slice args[] = { slice_from("INFO"), slice_from(section), slice_from("ON"),
                                   slice_from("ALL") };
     const struct cli_reply *reply = load_ask(load, 0, args, 4);
     if (reply != NULL && reply->nodes[0].kind == CLI_ERROR) {
         reply = load_ask(load, 0, args, 2);
     }
-    if (reply != NULL && reply->nodes[0].kind == CLI_ERROR) {
+    if (reply != NULL && reply->nodes[0].kind == CLI_ERROR && !headroom->is_blind) {
+        headroom->is_blind = true;
         (void)fprintf(
             stderr,
-            "minidb-cli: without INFO, the restore cannot stop before the cluster evicts: %.*s\n",
+            "minidb-cli: without INFO, the restore cannot tell whether the cluster evicts: %.*s\n",
             (int)cli_text(reply, 0).size, cli_text(reply, 0).data);
     }
+    return reply;
+}
+
+static bool room_ask(struct headroom *headroom, struct cli_load *load, uint64_t *out)
+{
+    const struct cli_reply *reply = info_ask(headroom, load, "memory");
     *out = UINT64_MAX;
     for (uint32_t i = 0; reply != NULL && i < reply->count; i++) {
-        uint64_t room = room_of(cli_text(reply, i), may_fill);
+        uint64_t room = room_of(cli_text(reply, i), headroom->may_fill);
         *out = room < *out ? room : *out;
     }
     return reply != NULL;
@@ -66,14 +78,75 @@ bool headroom_take(struct headroom *headroom, struct cli_load *load,
         headroom->credit_bytes -= cost;
         return true;
     }
-    if (!cli_load_finish(load) || !room_ask(load, headroom->may_fill, &room)) {
+    if (!cli_load_finish(load) || !room_ask(headroom, load, &room)) {
         return false;
     }
     uint64_t least = record->key.size + (record->form == 0 ? record->value.size : 0);
     if ((headroom->may_fill ? least : cost) > room) {
-        return cli_fail(load->error, "the cluster is about to evict keys: raise its maxmemory, or "
+        return headroom_report(headroom, load) &&
+               cli_fail(load->error, "the cluster is about to evict keys: raise its maxmemory, or "
                                      "add --allow-eviction");
     }
     headroom->credit_bytes = room > cost ? (room - cost) / CREDIT_PART : 0;
     return true;
+}
+
+/* ── what is evicted all the same ────────────────────────────────────────────────────────────── */
+
+struct evictions {
+    uint64_t node; /* the hash of its name */
+    uint64_t keys;
+};
+
+/* False: that part of the reply is no node's text. */
+static bool evictions_read(const struct cli_reply *reply, uint32_t at, struct evictions *out)
+{
+    out->node = at > 0 ? hash_key(cli_text(reply, at - 1), 0) : 0;
+    return text_to_u64(field_of(cli_text(reply, at), "\nevicted_keys:"), &out->keys);
+}
+
+bool headroom_begin(struct headroom *headroom, struct cli_load *load)
+{
+    const struct cli_reply *reply = info_ask(headroom, load, "stats");
+    for (uint32_t i = 0; reply != NULL && i < reply->count; i++) {
+        struct evictions now;
+        if (evictions_read(reply, i, &now)) {
+            buffer_append(&headroom->before, &now, sizeof(now));
+        }
+    }
+    return reply != NULL;
+}
+
+/* A node that has restarted counts from 0.  One that did not answer at first is left out. */
+static uint64_t evictions_since(const struct headroom *headroom, struct evictions now)
+{
+    struct evictions then;
+    for (size_t at = 0; at < headroom->before.size; at += sizeof(then)) {
+        memcpy(&then, headroom->before.data + at, sizeof(then));
+        if (then.node == now.node) {
+            return now.keys >= then.keys ? now.keys - then.keys : now.keys;
+        }
+    }
+    return 0;
+}
+
+bool headroom_report(struct headroom *headroom, struct cli_load *load)
+{
+    const struct cli_reply *reply = info_ask(headroom, load, "stats");
+    uint64_t keys = 0;
+    for (uint32_t i = 0; reply != NULL && i < reply->count; i++) {
+        struct evictions now;
+        keys += evictions_read(reply, i, &now) ? evictions_since(headroom, now) : 0;
+    }
+    if (keys > 0) {
+        printf("evicted: %" PRIu64 " keys during the restore, which may be restored ones; a higher "
+               "maxmemory keeps them\n",
+               keys);
+    }
+    return reply != NULL;
+}
+
+void headroom_free(struct headroom *headroom)
+{
+    buffer_free(&headroom->before);
 }

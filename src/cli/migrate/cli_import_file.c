@@ -14,6 +14,7 @@
 #include "cli/migrate/cli_aof.h"
 #include "cli/migrate/cli_import.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 
@@ -28,8 +29,10 @@ struct reading {
     uint32_t at;           /* the file that is being read */
     uint64_t first;        /* the position in it before which an earlier run has written all */
     uint64_t position;
-    bool keeps_headroom;
+    bool is_restore, keeps_headroom;
     struct headroom headroom;
+    uint64_t soonest_ms; /* the first deadline that was still ahead when its key came; 0: none */
+    uint64_t expired;    /* keys whose time was over at the last reading */
 };
 
 /* Everything before this place, or before the first key without an answer, is written. */
@@ -57,6 +60,11 @@ static bool write_one(void *context, const struct rdb_record *record, uint64_t p
     if (!is_wanted(import, record)) {
         return true;
     }
+    if (record->expire_ms != 0 &&
+        (reading->soonest_ms == 0 || record->expire_ms < reading->soonest_ms) &&
+        record->expire_ms > cli_wall_ms()) {
+        reading->soonest_ms = record->expire_ms;
+    }
     if (position < reading->first) {
         import->keys += 1;
         return true;
@@ -71,9 +79,14 @@ static bool write_one(void *context, const struct rdb_record *record, uint64_t p
 
 static bool compare_one(void *context, const struct rdb_record *record, uint64_t position)
 {
-    struct import *import = &((struct reading *)context)->import;
+    struct reading *reading = context;
+    struct import *import = &reading->import;
     (void)position;
-    return !is_wanted(import, record) || import_compare(import, record);
+    if (!is_wanted(import, record)) {
+        return true;
+    }
+    reading->expired += record->expire_ms != 0 && record->expire_ms <= cli_wall_ms();
+    return import->options->skips_compare || import_compare(import, record);
 }
 
 static bool walk(struct reading *reading, record_fn *fn)
@@ -139,11 +152,36 @@ static bool check_all(struct reading *reading, bool *out_goes_on)
     return is_good;
 }
 
+static bool import_all(struct reading *reading)
+{
+    return write_all(reading) && (reading->import.options->skips_compare || compare_all(reading));
+}
+
+/* Whatever leaves the cluster meanwhile is reported, also without a comparison. */
+static bool restore_all(struct reading *reading)
+{
+    struct import *import = &reading->import;
+    if (!headroom_begin(&reading->headroom, &import->load) || !write_all(reading)) {
+        return false;
+    }
+    bool is_any_due = reading->soonest_ms != 0 && reading->soonest_ms <= cli_wall_ms();
+    if ((is_any_due || !import->options->skips_compare) && !compare_all(reading)) {
+        return false;
+    }
+    cli_progress_clear(&import->progress);
+    if (reading->expired > import->load.expired) {
+        printf("expired during the restore: %" PRIu64 " keys\n",
+               reading->expired - import->load.expired);
+    }
+    return headroom_report(&reading->headroom, &import->load);
+}
+
 static int run(struct reading *reading, bool is_good)
 {
     struct import *import = &reading->import;
-    is_good = is_good && import_begin(import, reading->stamp) && write_all(reading) &&
-              (import->options->skips_compare || compare_all(reading));
+    is_good = is_good && import_begin(import, reading->stamp) &&
+              (reading->is_restore ? restore_all(reading) : import_all(reading));
+    headroom_free(&reading->headroom);
     moment_free(reading->moment);
     replay_free(reading->replay);
     files_free(&reading->files);
@@ -177,7 +215,7 @@ static bool moment_read(struct reading *reading)
 
 int cli_restore_run(struct cli *cli, const struct cli_move_options *options, const char *dir)
 {
-    struct reading reading = { 0 };
+    struct reading reading = { .is_restore = true };
     import_init(&reading.import, cli, options, "restore", dir);
     bool is_good = archive_is_one(dir) ? moment_read(&reading) : backup_read(&reading);
     bool is_short = reading.moment != NULL && moment_facts(reading.moment)->is_short;
