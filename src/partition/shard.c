@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "base/varint.h"
+#include "command/standby/standby.h"
 #include "io/io.h"
 #include "partition/locks.h"
 #include "partition/speculation.h"
@@ -462,11 +463,28 @@ uint64_t shard_history(const struct shard *shard)
     return shard->consensus->is_lone ? shard->own_history : shard->consensus->options.cluster;
 }
 
+/* One of the group in which a read runs. */
+static ALWAYS_INLINE uint32_t read_partition(const struct shard *shard,
+                                             const struct command *command, uint32_t argc,
+                                             const struct slice *argv, struct key_place place)
+{
+    if (LIKELY(place.is_known)) {
+        return place.partition;
+    }
+    const struct slice *key = command_first_key(command, argc, argv);
+    return key != NULL ? keyspace_partition(&shard->keyspace, *key) : 0;
+}
+
 static ALWAYS_INLINE void run_read(struct shard *shard, const struct command *command,
                                    uint32_t argc, const struct slice *argv, struct key_place place,
                                    struct read_moment moment, struct command_stats_delta *stats,
                                    struct reply *reply)
 {
+    uint32_t partition = read_partition(shard, command, argc, argv, place);
+    if (standby_hides(shard->keyspace.partitions[partition], command, argc, argv)) {
+        reply_error(reply, standby_loading);
+        return;
+    }
     struct command_ctx *ctx = &shard->reading;
     ctx->command = command;
     ctx->argv = argv;

@@ -119,7 +119,8 @@ enum step_reply_flag {
     STEP_IS_CONFIRMED = 1 << 1,
     STEP_IS_QUEUED = 1 << 2, /* a shared LOCK waits for another shared batch, which will move */
     STEP_IS_STANDBY = 1 << 3,
-    STEP_REPLY_FLAGS_END = 1 << 4,
+    STEP_IS_TORN = 1 << 4, /* a standby that refuses reads */
+    STEP_REPLY_FLAGS_END = 1 << 5,
 };
 
 struct step_reply {

@@ -25,6 +25,7 @@ ACCOUNTS = [f"account{number}" for number in range(20)]
 LIBRARY = "#!lua name=%s\nredis.register_function('%s', function() return 1 end)"
 PASSING = ("-NOQUORUM", "-UNKNOWN", "-TRYAGAIN", "-CLUSTERDOWN", "-LOADING")
 READ_ONLY = "-READONLY You can't write against a standby cluster."
+TORN = "-LOADING the standby has only a part of its base or of a commit"
 
 
 def setUpModule() -> None:
@@ -39,7 +40,7 @@ def ask(port: int, *words: Any) -> Any:
         with wire.Client(port) as client:
             reply = client.call(*words)
         replies.append(str(reply) if isinstance(reply, wire.Error) else reply)
-        return not str(replies[-1]).startswith(PASSING)
+        return replies[-1] == TORN or not str(replies[-1]).startswith(PASSING)
     harness.await_true(f"{words[0]} is answered", is_answered)
     return replies[-1]
 
@@ -48,9 +49,10 @@ def calls(*commands: tuple[Any, ...]) -> list[Any]:
     return ["EXEC", *(word for command in commands for word in (len(command), *command))]
 
 
-def apply(port: int, sequence: int, *commands: tuple[Any, ...], applier: int = 7) -> Any:
+def apply(port: int, sequence: int, *commands: tuple[Any, ...], applier: int = 7,
+          to: str = "consistent") -> Any:
     position = f"{1:016x}-{sequence:016x}"
-    return ask(port, *calls(("STANDBY", "APPLY", applier, sequence, "consistent", position, 0,
+    return ask(port, *calls(("STANDBY", "APPLY", applier, sequence, to, position, 0,
                              sequence * 1000), *commands))
 
 
@@ -172,6 +174,63 @@ class Standby(harness.TestCase):
                           ("STANDBY", "CLAIM", 8), ("STANDBY", "PROMOTE", "FORCE")):
                 self.assertIn("NOPERM", str(client.call(*words)), words)
         self.assertEqual((state(port), ask(port, "DBSIZE")), (b"loading", 0))
+
+    def test_a_part_of_a_base_or_of_a_commit_is_not_read(self) -> None:
+        first, last = ACCOUNTS[0], ACCOUNTS[-1]
+        script = "return redis.call('mget', unpack(ARGV))"
+        reads = [*(("GET", key, level) for key in ACCOUNTS[:4]
+                   for level in ("ANY", "QUORUM", "ALL", "STRONG")),
+                 ("MGET", *ACCOUNTS), ("MGET", "{a}1", "{a}2"), ("EXISTS", *ACCOUNTS),
+                 ("SUNION", "x", "y", "z"), ("SORT_RO", "x", "BY", "w*"), ("KEYS", "*"),
+                 ("DBSIZE",), ("SCAN", 0), ("RANDOMKEY",), ("FUNCTION", "LIST"),
+                 ("FCALL_RO", "get", 1, last), ("READOUT", 0, "ALL"),
+                 ("EVAL_RO", script, 0, *ACCOUNTS), ("EVAL_RO", script, 1, first, first),
+                 ("EVAL_RO", script, 1, first, *ACCOUNTS), calls(("GET", last)),
+                 calls(*(("STRLEN", key) for key in ACCOUNTS)),
+                 calls(("GET", last), ("PUBLISH", "news", 1))]
+        library = ("#!lua name=lib\nredis.register_function{function_name='get', flags="
+                   "{'no-writes'}, callback=function(keys) return redis.call('get', keys[1]) end}")
+
+        def are_refused(port: int) -> None:
+            for words in reads:
+                if "ANY" in words:  # a follower may be behind
+                    harness.await_true("it hears", lambda: ask(port, *words) == TORN)
+                else:
+                    self.assertEqual(ask(port, *words), TORN, words)
+            with wire.Client(port) as client:
+                for reply in client.pipeline([("GET", key) for key in ACCOUNTS]):
+                    self.assertTrue(str(reply).startswith(PASSING), reply)
+
+        def are_answered(port: int, value: bytes) -> None:
+            self.assertEqual(ask(port, "MGET", *ACCOUNTS), [value] * len(ACCOUNTS))
+            for words in reads:
+                harness.await_true(str(words), lambda: not isinstance(ask(port, *words), str))
+
+        for ports in [self.lone.port], [node.port for node in NODES.nodes]:
+            port = ports[0]
+            ask(port, "STANDBY", "BEGIN", 7)
+            apply(port, 1, to="loading")
+            apply(port, 2, ("FLUSHALL",), ("FUNCTION", "LOAD", library), to="loading")
+            are_refused(ports[-1])
+            apply(port, 3, *(("SET", key, 1) for key in ACCOUNTS))
+            are_answered(ports[-1], b"1")
+            apply(port, 4, to="partial")
+            apply(port, 5, ("SET", first, 2), to="partial")
+            for each in ports:
+                are_refused(each)
+            victim = self.lone if len(ports) == 1 else NODES[1]
+            victim.kill()
+            if len(ports) > 1:
+                self.assertEqual([ask(port, "GET", key) for key in ACCOUNTS],
+                                 [TORN] * len(ACCOUNTS))
+            victim.start()
+            are_refused(victim.port)
+            self.assertEqual(state(port), b"partial")
+            apply(port, 6, *(("SET", key, 2) for key in ACCOUNTS[1:]))
+            are_answered(victim.port, b"2")
+            apply(port, 7, to="partial")
+            ask(port, "STANDBY", "PROMOTE", "FORCE")
+            are_answered(port, b"2")
 
     def test_any_node_begins_and_promotes(self) -> None:
         for node in NODES.nodes:
@@ -300,11 +359,18 @@ class Standby(harness.TestCase):
 
     def test_a_commit_that_no_transaction_holds(self) -> None:
         source, target = self.lone.port, self.enterContext(harness.Server()).port
+        ask(target, "STANDBY", "BEGIN", 7)
+        apply(target, 1, ("RPUSH", "list", "of an unfinished base"), to="loading")
         self.follow(source, target, "--standby")
         ask(source, "EVAL", "local t = {} for i = 1, 1000 do t[i] = 'x' end for i = 1, 1100 do "
             "t[1] = i redis.call('rpush', 'list', unpack(t)) end", 0)
-        catch_up(source, target)
-        self.assertEqual(ask(target, "LLEN", "list"), 1_100_000)
+        seen = set()
+
+        def is_whole() -> bool:
+            seen.add(ask(target, "LLEN", "list"))
+            return 1_100_000 in seen
+        harness.await_true("the commit arrives", is_whole, pause_s=0.002)
+        self.assertLessEqual(seen, {0, TORN, 1_100_000})
         self.assertEqual(ask(target, "LINDEX", "list", -1000), b"1100")
 
 

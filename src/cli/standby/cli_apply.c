@@ -157,7 +157,8 @@ bool cli_apply_wait(struct cli_apply *apply)
     return cli_peer_check(&apply->target, reply);
 }
 
-bool cli_apply_send(struct cli_apply *apply)
+/* The record, and calls of so many words. */
+static bool exec_send(struct cli_apply *apply, struct slice calls, uint32_t words)
 {
     struct standby_record *record = &apply->record;
     struct buffer *out = &apply->target.request;
@@ -165,10 +166,8 @@ bool cli_apply_send(struct cli_apply *apply)
     if (!cli_apply_wait(apply)) {
         return false;
     }
-    database_select(apply, 0);
-    pairs_end(apply);
     buffer_free(out); /* it may have held a gigabyte */
-    buffer_printf(out, "*%u\r\n", 2 + APPLY_WORDS + apply->calls_words);
+    buffer_printf(out, "*%u\r\n", 2 + APPLY_WORDS + words);
     cli_request_arg(out, slice_from("EXEC"));
     number_put(out, APPLY_WORDS);
     cli_request_arg(out, slice_from("STANDBY"));
@@ -179,13 +178,21 @@ bool cli_apply_send(struct cli_apply *apply)
     cli_request_arg(out, position_write(record->position, position));
     number_put(out, record->offset);
     number_put(out, record->time_ms);
-    buffer_append_slice(out, buffer_slice(&apply->calls));
-    buffer_free(&apply->calls);
-    buffer_free(&apply->pairs);
-    apply->calls_words = 0;
+    buffer_append_slice(out, calls);
     apply->is_under_way = true;
     cli_peer_send(&apply->target);
     return true;
+}
+
+bool cli_apply_send(struct cli_apply *apply)
+{
+    database_select(apply, 0);
+    pairs_end(apply);
+    buffer_free(&apply->pairs);
+    bool is_sent = exec_send(apply, buffer_slice(&apply->calls), apply->calls_words);
+    buffer_free(&apply->calls);
+    apply->calls_words = 0;
+    return is_sent;
 }
 
 bool cli_apply_command(struct cli_apply *apply, uint32_t database, const struct slice *words,
@@ -215,6 +222,19 @@ static bool has_room(const struct cli_apply *apply, const struct minidb_change *
            apply->calls_words + apply->pairs_words + CALL_WORDS + change->count <= EXEC_WORDS_MAX;
 }
 
+/* Sends the commands of a commit that lie before `offset`.  The first part waits until the standby
+ * refuses reads. */
+static bool part_send(struct cli_apply *apply, size_t offset)
+{
+    bool is_first = apply->record.state != STANDBY_PARTIAL;
+    apply->record.state = STANDBY_PARTIAL;
+    if (is_first && !exec_send(apply, slice_from(""), 0)) {
+        return false;
+    }
+    apply->record.offset = offset;
+    return cli_apply_send(apply);
+}
+
 /* Every node yields the same commands for a commit, so a later applier can skip `offset`. */
 bool cli_apply_commit(struct cli_apply *apply, const struct minidb_commit *commit)
 {
@@ -227,12 +247,8 @@ bool cli_apply_commit(struct cli_apply *apply, const struct minidb_commit *commi
     }
     for (size_t at = record->offset; at < commit->count; at++) {
         const struct minidb_change *change = &commit->changes[at];
-        if (at > 0 && !has_room(apply, change)) {
-            record->state = STANDBY_PARTIAL;
-            record->offset = at;
-            if (!cli_apply_send(apply)) {
-                return false;
-            }
+        if (at > 0 && !has_room(apply, change) && !part_send(apply, at)) {
+            return false;
         }
         struct buffer *out =
             call_begin(apply, change->database, word_of(change, 0), (uint32_t)change->count);

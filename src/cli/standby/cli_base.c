@@ -223,7 +223,8 @@ static bool readout_start(struct base *base)
     record->time_ms = cli_wall_ms();
     const struct slice keys = slice_from("FLUSHALL");
     const struct slice libraries[] = { slice_from("FUNCTION"), slice_from("FLUSH") };
-    return put(base, &keys, 1) && put(base, libraries, 2) && cli_apply_send(base->apply);
+    return cli_apply_send(base->apply) && /* reads are refused before the first change */
+           put(base, &keys, 1) && put(base, libraries, 2) && cli_apply_send(base->apply);
 }
 
 static void feed_drain(struct minidb_feed *feed)

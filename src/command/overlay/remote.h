@@ -51,6 +51,7 @@ struct remote {
     bool is_reply_unused;   /* of a script's call: it notices only an error */
     bool is_full;           /* a node that holds one of the keys has no memory left */
     bool is_standby;        /* the partition of one of the keys is a standby's */
+    bool is_torn;           /* ... which refuses reads */
     bool is_watch_broken;   /* the conditions of EXEC were looked at where their keys lie */
     bool has_told_time;     /* a script has called TIME ... */
     uint64_t time_us;       /* ... which answers this */

@@ -98,6 +98,18 @@ void standby_claim_command(struct command_ctx *ctx)
     }
 }
 
+/* A part of a commit writes all records again, so it is decided only when all leaders have applied
+ * that they are torn.  A base begins with FLUSHALL, which does the same. */
+static uint32_t stride_of(const struct keyspace *keyspace, const struct standby_record *last,
+                          const struct standby_record *next)
+{
+    if (next->state != last->state || next->state == STANDBY_PARTIAL || last->sequence == 0) {
+        return 1;
+    }
+    bool is_due = next->time_ms / SPREAD_MS != last->time_ms / SPREAD_MS;
+    return is_due ? keyspace_group_width(keyspace) : keyspace->count;
+}
+
 /* STANDBY APPLY applier sequence state position offset time-ms */
 bool standby_advance(struct command_ctx *ctx)
 {
@@ -124,9 +136,8 @@ bool standby_advance(struct command_ctx *ctx)
         reply_error(ctx->reply, "ERR these changes do not follow the standby's position");
         return false;
     }
-    bool spreads = next.state != last.state || next.time_ms / SPREAD_MS != last.time_ms / SPREAD_MS;
     next.is_move = last.is_move;
-    record_put(ctx, &next, spreads ? keyspace_group_width(ctx->keyspace) : ctx->keyspace->count);
+    record_put(ctx, &next, stride_of(ctx->keyspace, &last, &next));
     return true;
 }
 

@@ -11,6 +11,7 @@
 #include "storage/kv/kv_seal.h"
 
 const char standby_read_only[] = "READONLY You can't write against a standby cluster.";
+const char standby_loading[] = "LOADING the standby has only a part of its base or of a commit";
 const char standby_is_none[] = "ERR this cluster is not a standby";
 
 /* ── records ─────────────────────────────────────────────────────────────────────────────────── */
@@ -89,6 +90,21 @@ struct standby_record standby_here(const struct keyspace *keyspace)
     return newest;
 }
 
+bool standby_record_is_torn(const struct standby_record *record)
+{
+    return record->state != STANDBY_CONSISTENT && record->sequence > 0;
+}
+
+bool standby_is_torn(const struct kv *kv)
+{
+    const struct kv_entry *entry = kv_standby_record(kv);
+    if (entry == NULL || kv_entry_flaw(entry) != 0) {
+        return entry != NULL;
+    }
+    struct standby_record record = standby_record_read(entry);
+    return standby_record_is_torn(&record);
+}
+
 /* ── reports ─────────────────────────────────────────────────────────────────────────────────── */
 
 const char *standby_state_name(enum standby_state state)
@@ -130,7 +146,7 @@ void standby_reply(struct reply *reply, const struct standby_record *record, uin
     reply_field_integer(reply, "move", record->is_move);
 }
 
-/* ── who may write ───────────────────────────────────────────────────────────────────────────── */
+/* ── who may read and write ──────────────────────────────────────────────────────────────────── */
 
 /* Messages and the cache of scripts are not part of the source's state. */
 static bool changes_data(const struct command *command)
@@ -140,19 +156,38 @@ static bool changes_data(const struct command *command)
            id != COMMAND_ID_script && id != COMMAND_ID_standby;
 }
 
-bool standby_refuses(const struct command *command, uint32_t argc, const struct slice *argv)
+static bool shows_data(const struct command *command)
+{
+    uint32_t id = command_container(command)->id;
+    return (command->flags & (COMMAND_READ | COMMAND_WRITE | COMMAND_LOADING)) == COMMAND_READ &&
+           id != COMMAND_ID_script && id != COMMAND_ID_standby;
+}
+
+/* Whether the request is not the applier's, and is or has such a command. */
+static bool client_calls(bool (*is_such)(const struct command *), const struct command *command,
+                         uint32_t argc, const struct slice *argv)
 {
     if (command->id != COMMAND_ID_exec) {
-        return changes_data(command);
+        return is_such(command);
     }
     struct call call;
     for (uint32_t at = 1, number = 0; calls_next(argc, argv, &at, &call); number++) {
         if (call.command != NULL && number == 0 && call.command->run == standby_apply_command) {
             return false;
         }
-        if (call.command != NULL && changes_data(call.command)) {
+        if (call.command != NULL && is_such(call.command)) {
             return true;
         }
     }
     return false;
+}
+
+bool standby_refuses(const struct command *command, uint32_t argc, const struct slice *argv)
+{
+    return client_calls(changes_data, command, argc, argv);
+}
+
+bool standby_withholds(const struct command *command, uint32_t argc, const struct slice *argv)
+{
+    return client_calls(shows_data, command, argc, argv);
 }

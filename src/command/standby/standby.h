@@ -10,7 +10,12 @@
  * transaction runs over an overlay, so the log has only its effects, and neither apply nor recovery
  * knows of the mode.
  *
- * The other partitions' records may lag by a second.  They let each node report the position.
+ * The other partitions' positions may lag by a second.  They let each node report one.
+ *
+ * While a base or a large commit is there in part, the standby is *torn*, and refuses reads.  All
+ * records say so, and the applier lets them say it in a transaction of its own, before the first
+ * change.  The last changes mend them, and their keys stay locked until they are applied.  So any
+ * record of a group tells whether its keys may be read.
  *
  * Read next: cmd_standby.c, cli/standby/cli_apply.h.
  */
@@ -58,8 +63,21 @@ void standby_reply(struct reply *reply, const struct standby_record *record, uin
 
 /* Whether a standby answers this request with standby_read_only. */
 bool standby_refuses(const struct command *command, uint32_t argc, const struct slice *argv);
+/* Until its first STANDBY APPLY a cluster is what it was before, and is not torn. */
+bool standby_record_is_torn(const struct standby_record *record);
+bool standby_is_torn(const struct kv *kv);
+/* Whether a torn standby answers this request with standby_loading. */
+bool standby_withholds(const struct command *command, uint32_t argc, const struct slice *argv);
+/* Both, for a request that runs in this partition's group. */
+static inline bool standby_hides(const struct kv *kv, const struct command *command, uint32_t argc,
+                                 const struct slice *argv)
+{
+    return UNLIKELY(kv_is_standby(kv)) && standby_is_torn(kv) &&
+           standby_withholds(command, argc, argv);
+}
 /* For STANDBY APPLY.  True: the record has advanced, and nothing is answered yet. */
 MUST_USE bool standby_advance(struct command_ctx *ctx);
 
 extern const char standby_read_only[];
+extern const char standby_loading[];
 extern const char standby_is_none[];

@@ -168,10 +168,14 @@ static ALWAYS_INLINE const char *write_refusal(const struct dispatch *dispatch,
                                                const struct request *request)
 {
     const struct consensus *consensus = dispatch->shard->consensus;
-    if (UNLIKELY(
-            kv_is_standby(dispatch->shard->keyspace.partitions[group_first(replica->group)])) &&
-        standby_refuses(request->command, request->argc, request->argv)) {
-        return standby_read_only;
+    const struct kv *kv = dispatch->shard->keyspace.partitions[group_first(replica->group)];
+    if (UNLIKELY(kv_is_standby(kv))) {
+        if (standby_refuses(request->command, request->argc, request->argv)) {
+            return standby_read_only;
+        }
+        if (standby_hides(kv, request->command, request->argc, request->argv)) {
+            return standby_loading; /* a transaction that reads and publishes */
+        }
     }
     if (UNLIKELY(consensus->disks.unfit_count > 0) &&
         (request->command->flags & COMMAND_FREES) == 0 && disks_lack_majority(consensus, replica)) {
@@ -221,6 +225,11 @@ static ALWAYS_INLINE enum admission admits(struct dispatch *dispatch, const stru
 enum admission leader_admits(struct dispatch *dispatch, const struct replica *replica,
                              struct request *request)
 {
+    const struct kv *kv = dispatch->shard->keyspace.partitions[group_first(replica->group)];
+    if (!request->is_write && standby_hides(kv, request->command, request->argc, request->argv)) {
+        request_reject(dispatch, request, standby_loading);
+        return ADMISSION_ANSWERED;
+    }
     return admits(dispatch, replica, request);
 }
 

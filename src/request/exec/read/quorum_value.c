@@ -12,6 +12,9 @@
 /* Log indexes have 48 bits: a digest of several versions is told from one. */
 static const uint64_t OF_SEVERAL = 1ull << 63;
 
+/* A torn standby's, which the versions of the keys do not explain. */
+static const char refusal[] = "-LOADING ";
+
 /* Replicas that hold the same may answer differently: by how a table has grown, by what was used
  * lately, by how the allocator rounds. */
 static bool may_differ(const struct command *command)
@@ -58,8 +61,10 @@ struct quorum_value quorum_value_of(struct shard *shard, uint32_t group,
     reply.gaps_left = REPLY_GAPS_MAX;
     shard_run_read_as_of(shard, command, argc, argv, place, moment, stats, &reply);
     reply_end(&reply);
+    bool is_refused = reply.is_error && captured->size > strlen(refusal) &&
+                      memcmp(captured->data, refusal, strlen(refusal)) == 0;
     struct quorum_value value = {
-        .version = versions_of(shard, replica, command, argc, argv),
+        .version = is_refused ? QUORUM_NOT_READ : versions_of(shard, replica, command, argc, argv),
         .shown = reply.version,
         .reply = buffer_slice(captured),
         .gaps = reply.gaps,

@@ -351,6 +351,7 @@ static void take_reply(struct part *part, const struct step_reply *reply)
         part->grant = reply->grant != 0 ? reply->grant : part->grant;
         workspace->remote.is_full |= (reply->flags & STEP_IS_FULL) != 0;
         workspace->remote.is_standby |= (reply->flags & STEP_IS_STANDBY) != 0;
+        workspace->remote.is_torn |= (reply->flags & STEP_IS_TORN) != 0;
         workspace->newest_ms =
             reply->now_ms > workspace->newest_ms ? reply->now_ms : workspace->newest_ms;
     }

@@ -10,6 +10,7 @@
 #include "command/growth.h"
 #include "command/push/push.h"
 #include "command/room.h"
+#include "command/standby/standby.h"
 #include "command/watch.h"
 #include "io/io.h"
 #include "network/protocol/gap.h"
@@ -275,7 +276,9 @@ static bool run_call(struct running *running, const struct operation *operation)
     ctx.keeps_expired = (ctx.command->flags & COMMAND_WRITE) != 0 && kv_is_standby(running->kv);
     ctx.stats = &participant->shard->delta;
     current_check_faults(&participant->shard->current, ctx.argc, ctx.argv);
-    if (operation->kind == OPERATION_CALL) {
+    if (standby_hides(running->kv, ctx.command, ctx.argc, ctx.argv)) {
+        reply_error(&reply, standby_loading);
+    } else if (operation->kind == OPERATION_CALL) {
         run_sealed(&participant->shard->standby, &ctx);
     } else if (ctx.keeps_expired || !run_request(running, &ctx)) { /* a standby refuses it alone */
         running->error = txn_too_large;

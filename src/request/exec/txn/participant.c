@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "command/standby/standby.h"
 #include "io/io.h"
 #include "partition/spoiled.h"
 
@@ -138,8 +139,10 @@ static struct step_reply reply_of(const struct participant *participant, uint32_
                                   enum step_status status, struct slice body)
 {
     const struct shard *shard = participant->shard;
+    const struct kv *kv = shard->keyspace.partitions[partition];
     return (struct step_reply){
         .status = status,
+        .flags = UNLIKELY(kv_is_standby(kv)) && standby_is_torn(kv) ? STEP_IS_TORN : 0,
         .stamp = participant->clock,
         .now_ms = shard->now_ms,
         .applied = shard_applied(shard, partition),
@@ -174,7 +177,7 @@ enum job_outcome job_reply(struct participant *participant, const struct job *jo
     reply.logged = job->is_begun ? job->index : 0;
     bool is_queued =
         status == STEP_AGAIN && job->is_behind_shared && (job->step.flags & STEP_IS_SHARED) != 0;
-    reply.flags = (is_full ? STEP_IS_FULL : 0) | (is_queued ? STEP_IS_QUEUED : 0);
+    reply.flags |= (is_full ? STEP_IS_FULL : 0) | (is_queued ? STEP_IS_QUEUED : 0);
     reply.flags |= kv_is_standby(participant->shard->keyspace.partitions[job->partition])
                        ? STEP_IS_STANDBY
                        : 0;
@@ -192,7 +195,7 @@ enum job_outcome job_confirm(struct participant *participant, const struct job *
                              enum step_status status, struct slice body)
 {
     struct step_reply said = reply_of(participant, job->partition, status, body);
-    said.flags = STEP_IS_CONFIRMED;
+    said.flags |= STEP_IS_CONFIRMED;
     if (has_lease(participant, job->replica)) {
         return reply_now(participant, job, &said);
     }
@@ -370,7 +373,7 @@ bool participant_read(struct participant *participant, uint32_t partition, const
         return false;
     }
     *out = reply_of(participant, partition, STEP_DONE, buffer_slice(&participant->results));
-    out->flags = confirms && !participant->are_results_newer ? STEP_IS_CONFIRMED : 0;
+    out->flags |= confirms && !participant->are_results_newer ? STEP_IS_CONFIRMED : 0;
     return true;
 }
 

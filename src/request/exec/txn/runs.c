@@ -156,6 +156,8 @@ static void run(void *context)
     runner->effects.writer = push_writer(ctx.keyspace->push, record->conn, /* origin= */ 0, 0);
     if (remote->is_standby && standby_refuses(ctx.command, ctx.argc, ctx.argv)) {
         reply_error(&reply, standby_read_only);
+    } else if (remote->is_torn && standby_withholds(ctx.command, ctx.argc, ctx.argv)) {
+        reply_error(&reply, standby_loading);
     } else if (remote->is_full && request_needs_memory(record)) {
         reply_error(&reply, error_out_of_memory);
     } else if (!record->is_write || !command_needs_prepare(ctx.command, ctx.argc) ||
@@ -218,7 +220,7 @@ static bool may_pause(const struct workspace *workspace)
            script_may_pause(runner->keyspace.scripts);
 }
 
-/* Whether a node is out of memory decides how a script begins. */
+/* Whether a node is out of memory, or a standby is torn, decides how a script begins. */
 bool run_await(struct workspace *workspace)
 {
     struct runner *runner = workspace->runner;
@@ -227,6 +229,7 @@ bool run_await(struct workspace *workspace)
         return false;
     }
     bool was_full = remote->is_full;
+    bool was_torn = remote->is_torn;
     struct script_paused *script = script_pause(runner->keyspace.scripts);
     runner->is_paused = runner->has_paused = true;
     workspace->txns->paused++;
@@ -235,7 +238,8 @@ bool run_await(struct workspace *workspace)
     workspace->txns->paused--;
     runner->is_paused = false;
     if (!script_resume(runner->keyspace.scripts, script,
-                       runner->is_dropped || remote->is_full != was_full)) {
+                       runner->is_dropped || remote->is_full != was_full ||
+                           remote->is_torn != was_torn)) {
         remote->is_guessing = remote->is_halted = true;
         return false;
     }
