@@ -22,6 +22,7 @@ JOBS = 3000
 ROUNDS = 500
 WAITERS = 10_000
 IDLE_S = 3
+POPS = (("BLMOVE", "q", "taken", "RIGHT", "LEFT", "0"), ("BLPOP", "q", "0"))
 
 
 def jobs_a_second(server: servers.Server, queue: str = "bench") -> float:
@@ -62,17 +63,18 @@ def timed_us(writer: socket.socket, words: tuple[str, ...], reader: socket.socke
     return (time.perf_counter() - begun) * 1e6
 
 
-def bench_wake(what: str, pushed: servers.Server, waiting: servers.Server) -> None:
+def bench_wake(what: str, pushed: servers.Server, waiting: servers.Server,
+               pop: tuple[str, ...]) -> None:
     sets, wakes = [], []
     with pushed.connect() as producer, waiting.connect() as worker:
         for _ in range(ROUNDS):
             sets.append(timed_us(producer, ("SET", "k", "v"), producer))
-            worker.sendall(servers.encode(("BLPOP", "q", 0)))
+            worker.sendall(servers.encode(pop))
             wakes.append(timed_us(producer, ("LPUSH", "q", "v"), worker))
             producer.recv(100)
     wake, plain = statistics.median(wakes), statistics.median(sets)
-    print(f"LPUSH to BLPOP, {what}, beside SET: {wake / plain:.2f} ({wake:.0f} and {plain:.0f} us)",
-          flush=True)
+    print(f"LPUSH to {pop[0]}, {what}, beside SET: {wake / plain:.2f} "
+          f"({wake:.0f} and {plain:.0f} us)", flush=True)
 
 
 def print_costs(what: str, nodes: list[servers.Server], leader: servers.Server) -> None:
@@ -109,8 +111,10 @@ def main() -> None:
         [leader] = [node for node in nodes if node.name == name]
         first, second = [node for node in nodes if node is not leader]
         bench_bullmq({"leader": leader, "follower": first}, home, slices)
-        bench_wake("leader to follower", leader, first)
-        bench_wake("follower to follower", first, second)
+        for pop in POPS:
+            bench_wake("leader to leader", leader, leader, pop)
+            bench_wake("leader to follower", leader, first, pop)
+            bench_wake("follower to follower", first, second, pop)
         bench_waiters(nodes, leader)
         for node in nodes:
             node.stop()

@@ -98,7 +98,10 @@ enum {
     BLOCKED_BYTES_MAX = 256 << 20, /* their requests, on one node */
     BLOCKED_KEY_BYTES = 256,       /* what each of their keys counts beside its name */
     BLOCKED_KEYS_MAX = BLOCKED_BYTES_MAX / BLOCKED_KEY_BYTES,
-    BLOCK_GRANT_MS = 250, /* an element is kept so long for the client whose turn it is */
+    BLOCK_GRANT_MS = 250,    /* an element is kept so long for the client whose turn it is */
+    STANDING_POPS_MAX = 256, /* of one node in one partition (request/exec/block/standing.h) */
+    STANDING_CALL_BYTES_MAX = 4 << 10,  /* the command of each */
+    BLOCK_OUTCOME_BYTES_MAX = 64 << 10, /* a longer answer to one is fetched from its session */
 
     /* Keyspace. */
     SLOTS_COUNT = 16384,

@@ -297,6 +297,7 @@ static const char *log_effects(struct shard *shard, struct replica *replica,
 {
     struct effects *effects = &shard->effects;
     uint64_t broken = seals_broken;
+    changes_foretell(&shard->keyspace.changes, effects);
     io_standby_lend(&shard->standby);
     bool is_whole = effects_finish(effects);
     io_standby_take_back(&shard->standby);

@@ -5,7 +5,7 @@
 
 #include "base/varint.h"
 
-enum { FLAG_FIRST = 1, FLAG_AFTER_LAST = 2, FLAG_CLAIMS = 4, FLAGS_END = 8 };
+enum { FLAG_FIRST = 1, FLAG_AFTER_LAST = 2, FLAG_CLAIMS = 4, FLAG_STANDS = 8, FLAGS_END = 16 };
 
 static void put_id(struct buffer *to, struct stream_id id)
 {
@@ -18,13 +18,17 @@ void block_message_write(const struct block_message *message, struct buffer *to)
     const struct wait_condition *condition = &message->condition;
     buffer_append_varint(to, message->type);
     buffer_append_varint(to, message->id);
-    if (!block_is_for_leader(message)) {
+    if (message->type == BLOCK_OUTCOME) {
+        buffer_append_varint(to, message->index);
+        buffer_append_sized(to, message->resp);
+    } else if (!block_is_for_leader(message)) {
         put_id(to, message->after);
     } else if (message->type == BLOCK_ENTER) {
         buffer_append_varint(to, condition->kind);
         buffer_append_varint(to, (message->is_first ? FLAG_FIRST : 0u) |
                                      (condition->is_after_last ? FLAG_AFTER_LAST : 0u) |
-                                     (condition->claims ? FLAG_CLAIMS : 0u));
+                                     (condition->claims ? FLAG_CLAIMS : 0u) |
+                                     (message->call.size > 0 ? FLAG_STANDS : 0u));
         buffer_append_varint(to, condition->count);
         buffer_append_varint(to, condition->min_idle_ms);
         put_id(to, condition->after);
@@ -33,6 +37,12 @@ void block_message_write(const struct block_message *message, struct buffer *to)
         buffer_append_sized(to, condition->key);
         buffer_append_sized(to, condition->group);
         buffer_append_sized(to, condition->consumer);
+    }
+    if (message->call.size > 0) {
+        buffer_append_varint(to, message->sender);
+        buffer_append_varint(to, message->number);
+        buffer_append_varint(to, message->floor);
+        buffer_append_sized(to, message->call);
     }
 }
 
@@ -52,9 +62,9 @@ static uint64_t take_number(struct reader *reader, uint64_t max)
     return number;
 }
 
-static struct slice take_text(struct reader *reader)
+static struct slice take_text(struct reader *reader, size_t max)
 {
-    uint64_t size = take_number(reader, KEY_FORM_BYTES_MAX);
+    uint64_t size = take_number(reader, max);
     if (reader->at == NULL || size > (size_t)(reader->end - reader->at)) {
         reader->at = NULL;
         return slice_from("");
@@ -69,14 +79,26 @@ static struct stream_id take_id(struct reader *reader)
     return (struct stream_id){ ms, take_number(reader, UINT64_MAX) };
 }
 
+static bool take_standing(struct reader *reader, struct block_message *out)
+{
+    out->sender = take_number(reader, UINT64_MAX);
+    out->number = take_number(reader, INT64_MAX);
+    out->floor = take_number(reader, INT64_MAX);
+    out->call = take_text(reader, STANDING_CALL_BYTES_MAX);
+    return out->sender != 0 && out->floor < out->number && out->call.size > 0;
+}
+
 bool block_message_read(struct slice *bytes, struct block_message *out)
 {
     struct reader reader = { bytes->data, bytes->data + bytes->size };
     struct wait_condition *condition = &out->condition;
-    *out = (struct block_message){ .type =
-                                       (enum block_message_type)take_number(&reader, BLOCK_READY) };
+    *out = (struct block_message){ .type = (enum block_message_type)take_number(&reader,
+                                                                                BLOCK_OUTCOME) };
     out->id = take_number(&reader, UINT64_MAX);
-    if (!block_is_for_leader(out)) {
+    if (out->type == BLOCK_OUTCOME) {
+        out->index = take_number(&reader, UINT64_MAX);
+        out->resp = take_text(&reader, BLOCK_OUTCOME_BYTES_MAX);
+    } else if (!block_is_for_leader(out)) {
         out->after = take_id(&reader);
     } else if (out->type == BLOCK_ENTER) {
         condition->kind = (enum wait_kind)take_number(&reader, WAIT_GROUP);
@@ -89,9 +111,12 @@ bool block_message_read(struct slice *bytes, struct block_message *out)
         condition->after = take_id(&reader);
         out->client = take_number(&reader, UINT64_MAX);
         out->seq = take_number(&reader, UINT64_MAX);
-        condition->key = take_text(&reader);
-        condition->group = take_text(&reader);
-        condition->consumer = take_text(&reader);
+        condition->key = take_text(&reader, KEY_FORM_BYTES_MAX);
+        condition->group = take_text(&reader, KEY_FORM_BYTES_MAX);
+        condition->consumer = take_text(&reader, KEY_FORM_BYTES_MAX);
+        if ((flags & FLAG_STANDS) != 0 && !take_standing(&reader, out)) {
+            return false;
+        }
     }
     if (reader.at == NULL || out->type < BLOCK_ENTER || block_slot(out->id) >= BLOCKED_KEYS_MAX) {
         return false;

@@ -47,6 +47,9 @@ class Clients:
         self.addCleanup(client.close)
         return client
 
+    def leader_port(self, _key):
+        return self.ports[0]
+
     def waiter(self, *words, port=None, then=b""):
         """A new client that waits in this command."""
         client = self.connect(port)
@@ -127,6 +130,16 @@ class Waiting(Clients):
                              ("SELECT", 0)])
         self.other.call("RPUSH", "q", "y")
         self.assertEqual(waiter.reply(), [b"q", b"y"])
+
+    def test_a_push_and_the_pop_that_it_wakes_are_one_step(self):
+        script = "return redis.call('RPUSH', KEYS[1], 'x')"
+        pushes = ([("RPUSH", "q", "x")], [("MULTI",), ("RPUSH", "q", "x"), ("EXEC",)],
+                  [("EVAL", script, 1, "q")])
+        for push in pushes:
+            waiter = self.waiter("BLMOVE", "q", "{q}done", "LEFT", "LEFT", 0,
+                                 port=self.leader_port("q"))
+            answers = self.other.pipeline([*push, ("DEL", "q")])
+            self.assertEqual((answers[-1], waiter.reply()), (0, b"x"))
 
     def test_nothing_waits_in_a_transaction(self):
         answers = self.other.pipeline([("MULTI",), ("BLPOP", "q", 0),
@@ -277,6 +290,19 @@ class Ours(Waiting):
         admin.call("CLIENT", "UNPAUSE")
         self.assertEqual([paused.reply(), paused.reply()], [None, [b"q", b"x"]])
 
+    def test_a_changed_rule_holds_for_a_move_at_any_node(self):
+        self.addCleanup(self.other.call, "ACL", "DELUSER", "mover")
+        for port in self.ports:
+            admin, waiter = self.connect(port), self.connect(port)
+            admin.call("ACL", "SETUSER", "mover", "on", "nopass", "+@all", "~*")
+            waiter.call("AUTH", "mover", "any")
+            waiter.send(wire.encode("BRPOPLPUSH", "q", "done", 0))
+            await_blocked(port, 1)
+            admin.call("ACL", "SETUSER", "mover", "resetkeys")
+            admin.call("RPUSH", "q", "x")
+            self.assertRegex(waiter.reply().args[0], "^-NOPERM ")
+            self.assertEqual(admin.call("DEL", "q", "done"), 1)
+
     def test_too_many_keys_are_refused(self):
         answer = self.other.call("XREADGROUP", "GROUP", "g", "c" * 60000, "BLOCK", 0, "STREAMS",
                                  *["s"] * 5000, *[">"] * 5000)
@@ -310,6 +336,9 @@ class OnThreeNodes(Ours, harness.TestCase):
         cls.nodes = cls.enterClassContext(
             cluster.Calm(3, "--partitions", "16", "--strong-reads", "readindex", is_sharded=False))
         cls.ports = [node.port for node in cls.nodes.nodes]
+
+    def leader_port(self, key):
+        return self.nodes.leader_of(key).port
 
     def regroup(self, setting, count):
         self.assertEqual(self.other.call("CONFIG", "SET", "CLUSTER", "groups", setting), b"OK")

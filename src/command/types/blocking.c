@@ -91,8 +91,8 @@ static struct wait_offer offer_of_group(struct items_large *stream, uint64_t now
     return offer;
 }
 
-struct wait_offer blocking_offer(struct keyspace *keyspace, uint64_t now_ms,
-                                 const struct wait_condition *condition)
+struct wait_offer blocking_offer(struct keyspace *keyspace, struct effects *effects,
+                                 uint64_t now_ms, const struct wait_condition *condition)
 {
     enum kv_type type = condition->kind == WAIT_LIST   ? KV_LIST
                         : condition->kind == WAIT_ZSET ? KV_ZSET
@@ -101,7 +101,7 @@ struct wait_offer blocking_offer(struct keyspace *keyspace, uint64_t now_ms,
         kv_is_standby(keyspace->partitions[keyspace_partition(keyspace, condition->key)])) {
         return (struct wait_offer){ .count = UINT64_MAX, .needs_run = true }; /* READONLY */
     }
-    struct command_ctx ctx = { .keyspace = keyspace, .now_ms = now_ms };
+    struct command_ctx ctx = { .keyspace = keyspace, .effects = effects, .now_ms = now_ms };
     const struct kv_entry *entry = db_look(&ctx, condition->key);
     bool is_there = entry != NULL && kv_entry_type(entry) == type;
     if (condition->kind == WAIT_GROUP) {

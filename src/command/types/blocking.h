@@ -61,5 +61,6 @@ struct wait_offer {
     /* Of a command that has just come: it answers an error, or has to create its consumer. */
     bool needs_run;
 };
-struct wait_offer blocking_offer(struct keyspace *keyspace, uint64_t now_ms,
-                                 const struct wait_condition *condition);
+/* `effects`: an overlay to look through, or NULL. */
+struct wait_offer blocking_offer(struct keyspace *keyspace, struct effects *effects,
+                                 uint64_t now_ms, const struct wait_condition *condition);

@@ -95,6 +95,7 @@ struct dispatch {
     uint32_t holds;          /* enum dispatch_hold */
     struct log_need awaited; /* the room that HOLD_LOG waits for */
     uint64_t pause_until_ms; /* CLIENT PAUSE; 0: none */
+    bool is_handing_off;     /* pops follow their push into the log (block/handoff.h) */
     struct large_writes large;
     struct poison poison;
     struct request_queues queues;

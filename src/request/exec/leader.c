@@ -8,6 +8,8 @@
  *   all other writes     run once over an overlay, when it is their turn (queue.c);
  *                        so does a write that may not fit into memory (partition/memory/promises.h)
  *
+ * The pops that a push wakes follow it at once (block/handoff.h).
+ *
  * Order: what keeps a request from running, reads, writes.
  */
 #include "request/exec/executors.h"
@@ -23,6 +25,7 @@
 #include "partition/overlay.h"
 #include "partition/spoiled.h"
 #include "replication/leader_hints.h"
+#include "request/exec/block/handoff.h"
 
 enum {
     LARGE_WRITE_BYTES = 32 << 10,
@@ -438,22 +441,30 @@ enum propose_result leader_try(struct dispatch *dispatch, struct replica *replic
     if (UNLIKELY(admission != ADMISSION_RUNS)) {
         return admission == ADMISSION_WAITS ? PROPOSE_BUSY : PROPOSE_OK;
     }
+    uint64_t logged = replica->window_last;
     current_begin(current, &request->asker, &request->origin, request->argc, request->argv);
     enum propose_result result = UNLIKELY(bears_on_growth(request))
                                      ? run_growing(dispatch, replica, request)
                                      : run_admitted(dispatch, replica, request);
     current_end(current);
+    if (handoff_is_for(request->command) && replica->window_last != logged) {
+        handoff_behind_write(dispatch, request);
+    }
     return result;
 }
 
 void leader_run(struct dispatch *dispatch, struct replica *replica, struct request *request)
 {
     bool is_overlaid = needs_overlay(dispatch->shard, request);
+    if (handoff_is_for(request->command) && !is_overlaid &&
+        handoff_takes(dispatch, replica, request)) {
+        return;
+    }
     if (UNLIKELY(is_overlaid) ||
         (UNLIKELY(locks_may_be(dispatch->shard) || replica->applied_term != replica->term) &&
          leader_is_locked(dispatch, replica, request)) ||
         (UNLIKELY(dispatch->queues.count > 0) && queue_holds(dispatch, replica) &&
-         (request->is_write || request->follows_writes))) {
+         (request->is_write || request->follows_writes) && !dispatch->is_handing_off)) {
         if (!is_overlaid && bears_on_growth(request)) { /* those that need an overlay share one */
             (void)estimate(dispatch, replica, request);
         }

@@ -42,6 +42,7 @@
 #include "partition/locks.h"
 #include "partition/overlay.h"
 #include "partition/speculation.h"
+#include "request/exec/block/handoff.h"
 #include "request/exec/lock_wait.h"
 #include "request/exec/sources.h"
 #include "request/exec/txn/txn.h"
@@ -723,7 +724,9 @@ static void run(struct dispatch *dispatch, struct replica *replica, struct reque
     } else if (queue->overlaid > 0) {
         uint64_t last = replica->window_last;
         run_overlaid(dispatch, replica, queue);
-        if (queue->must_drain && replica->window_last == last && !replica_is_drained(replica)) {
+        if (replica->window_last != last) {
+            handoff_behind_effects(dispatch);
+        } else if (queue->must_drain && !replica_is_drained(replica)) {
             return; /* more writes would only put the drain off */
         }
     }

@@ -34,6 +34,15 @@ void changes_report(const struct key_changes *changes, const struct key_change *
     }
 }
 
+void changes_foretell(const struct key_changes *changes, struct effects *effects)
+{
+    for (const struct change_listener *at = changes->listeners; at != NULL; at = at->next) {
+        if (at->on_effects != NULL) {
+            at->on_effects(at->context, effects);
+        }
+    }
+}
+
 void changes_attach(struct key_changes *changes)
 {
     changes->kv->report_to = changes;

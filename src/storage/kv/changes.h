@@ -16,6 +16,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+struct effects;
 struct kv_block;
 
 enum change_kind {
@@ -44,6 +45,8 @@ struct change_listener {
     void *context;
     /* What the entry publishes (command/push/push.h); may be NULL. */
     void (*on_messages)(void *context, struct slice messages, struct kv_block *block);
+    /* A leader is about to log what this overlay holds, which may be looked at; may be NULL. */
+    void (*on_effects)(void *context, struct effects *effects);
     struct change_listener *next; /* the keyspace's */
 };
 
@@ -63,6 +66,7 @@ void changes_listen(struct key_changes *changes, struct change_listener *listene
 /* Nothing happens to one that does not listen. */
 void changes_unlisten(struct key_changes *changes, struct change_listener *listener);
 void changes_report(const struct key_changes *changes, const struct key_change *change);
+void changes_foretell(const struct key_changes *changes, struct effects *effects);
 /* For keyspace.h: `kv` reports from now on, or no more. */
 void changes_attach(struct key_changes *changes);
 void changes_detach(struct key_changes *changes);

@@ -4,15 +4,14 @@
 #include "request/exec/block/block.h"
 
 #include "base/assert.h"
-#include "base/handles.h"
 #include "base/mem.h"
 #include "base/text.h"
-#include "base/timers.h"
 #include "command/acl/acl.h"
 #include "command/admin/host.h"
 #include "config/config.h"
 #include "io/log.h"
-#include "request/exec/block/wait_queues.h"
+#include "network/protocol/reply_check.h"
+#include "request/exec/block/block_internal.h"
 #include "request/exec/executors.h"
 
 enum {
@@ -46,32 +45,16 @@ struct waiter {
     enum conn_interruption interruption;
     bool has_slept, has_tried;
     uint32_t tried; /* the place; with all keys at once: blocking.keys */
+    bool is_early;  /* the attempt follows a push that is not applied yet */
     bool has_answer;
     struct buffer answer;
+    struct standing standing; /* of its only place */
     struct place places[];
-};
-
-struct block {
-    struct dispatch *dispatch;
-    struct shard *shard;
-    struct block_links links;
-    struct block_link *self;
-    struct wait_queues queues;
-    struct list all;    /* waiters, in the order in which they came */
-    struct list due;    /* something has happened to them */
-    struct list parked; /* ready, while no write may begin */
-    struct timers timers;
-    struct handles slots;        /* places */
-    uint32_t entered;            /* the upper half of the last id */
-    size_t bytes;                /* of all waiters */
-    uint64_t leadership_changes; /* as of the last look at where places belong */
-    bool has_entered;            /* a waiter, since the last step */
-    bool have_links_changed;
-    bool is_stopping;
 };
 
 static void place_enter(struct block *block, struct place *place);
 static void waiter_free(struct waiter *waiter);
+static void on_standing_news(struct standing *standing);
 
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
 
@@ -81,7 +64,10 @@ struct block *block_new(struct dispatch *dispatch)
     block->dispatch = dispatch;
     block->shard = dispatch->shard;
     block->self = block_links_open(&block->links, BLOCK_LINK_SELF);
-    wait_queues_init(&block->queues, block->shard);
+    wait_queues_init(&block->queues, dispatch, &block->links);
+    block->standings = (struct standings){ .dispatch = dispatch,
+                                           .links = &block->links,
+                                           .on_news = on_standing_news };
     list_init(&block->all);
     list_init(&block->due);
     list_init(&block->parked);
@@ -107,6 +93,8 @@ void block_free(struct block *block)
         link_close(block, block->links.first);
     }
     wait_queues_deinit(&block->queues);
+    standings_deinit(&block->standings);
+    arena_free(&block->arena);
     timers_deinit(&block->timers);
     handles_deinit(&block->slots);
     mem_free(block);
@@ -161,18 +149,21 @@ static void on_answer(struct answer_taker *taker, struct slice resp)
     make_due(waiter);
 }
 
+static void timer_set_at(struct waiter *waiter, uint64_t at_ms)
+{
+    if (at_ms == UINT64_MAX) {
+        timers_cancel(&waiter->block->timers, &waiter->timer);
+    } else {
+        timers_set(&waiter->block->timers, &waiter->timer, at_ms);
+    }
+}
+
 /* The next time at which something is to be decided without news. */
 static void timer_set(struct waiter *waiter)
 {
-    struct block *block = waiter->block;
-    uint64_t at_ms = waiter->unanswered == 0
-                         ? waiter->until_ms
-                         : waiter->since_ms + block->dispatch->config->request_timeout;
-    if (at_ms == UINT64_MAX) {
-        timers_cancel(&block->timers, &waiter->timer);
-    } else {
-        timers_set(&block->timers, &waiter->timer, at_ms);
-    }
+    uint64_t timeout_ms = waiter->block->dispatch->config->request_timeout;
+    timer_set_at(waiter,
+                 waiter->unanswered == 0 ? waiter->until_ms : waiter->since_ms + timeout_ms);
 }
 
 static bool request_read(const struct block *block, const struct command *command, uint32_t argc,
@@ -246,7 +237,7 @@ static void waiter_begin(struct block *block, struct request *sent, const struct
     }
 }
 
-static bool is_in_one_group(const struct shard *shard, const struct request *request)
+bool block_is_in_one_group(const struct shard *shard, const struct request *request)
 {
     const struct replica *first = NULL;
     for (struct key_walk walk = { 0 };
@@ -267,7 +258,7 @@ static bool is_narrowed(const struct block *block, const struct request *request
                         uint64_t origin_node)
 {
     return blocking_chooses_key(request->command) && origin_node == 0 &&
-           is_in_one_group(block->shard, request);
+           block_is_in_one_group(block->shard, request);
 }
 
 /* Why the request cannot wait, or NULL. */
@@ -332,6 +323,9 @@ static void place_enter(struct block *block, struct place *place)
     if (link == place->link && term == place->term) {
         return;
     }
+    struct waiter *waiter = place->waiter;
+    bool is_new = waiter->standing.number == 0 && !place->is_answered;
+    standing_withdraw(&waiter->standing);
     place_send(block, place, BLOCK_LEAVE);
     place->link = link;
     place->term = term;
@@ -339,7 +333,6 @@ static void place_enter(struct block *block, struct place *place)
     if (link == BLOCK_LINK_NONE) {
         return;
     }
-    const struct waiter *waiter = place->waiter;
     uint32_t nth = (uint32_t)(place - waiter->places);
     place->id = block_slot(place->id) | (uint64_t)++block->entered << 32;
     struct block_message message = {
@@ -353,6 +346,10 @@ static void place_enter(struct block *block, struct place *place)
     if (place->is_answered) {
         message.condition.is_after_last = false;
         message.condition.after = place->after;
+    }
+    if (is_new && link != BLOCK_LINK_SELF && block_is_in_one_group(block->shard, waiter->request)) {
+        standing_place(&block->standings, &waiter->standing, waiter->request, &waiter->blocking,
+                       link, &message);
     }
     block_message_write(&message, &block_links_open(&block->links, link)->outbox);
 }
@@ -368,9 +365,31 @@ static void follow_leaders(struct block *block)
     }
 }
 
+/* What was kept for it has not been taken. */
+static void place_give_back(struct place *place)
+{
+    if (place->is_ready) {
+        place->is_ready = false;
+        place_send(place->waiter->block, place, BLOCK_AGAIN);
+    }
+}
+
+static void on_standing_news(struct standing *standing)
+{
+    struct waiter *waiter = OWNER_OF(standing, struct waiter, standing);
+    if (standing->state == STANDING_NONE && standing->answer.size == 0) {
+        place_give_back(&waiter->places[0]);
+    }
+    make_due(waiter);
+}
+
 static void place_told(struct block *block, uint64_t link, const struct block_message *message)
 {
     struct place *place = handles_find(&block->slots, block_slot(message->id));
+    if (place != NULL && message->type == BLOCK_OUTCOME) {
+        standing_told(&place->waiter->standing, link, message);
+        return;
+    }
     if (place == NULL || place->id != message->id || place->link != link) {
         return; /* it has left meanwhile */
     }
@@ -388,7 +407,8 @@ static bool messages_take(struct block *block, uint64_t link, struct slice bytes
 {
     struct block_message message;
     while (bytes.size > 0) {
-        if (!block_message_read(&bytes, &message)) {
+        if (!block_message_read(&bytes, &message) ||
+            (message.resp.size > 0 && reply_value_size(message.resp) != message.resp.size)) {
             return false;
         }
         if (!block_is_for_leader(&message)) {
@@ -436,6 +456,7 @@ static void waiter_free(struct waiter *waiter)
         place_send(block, &waiter->places[i], BLOCK_LEAVE);
         handles_release(&block->slots, block_slot(waiter->places[i].id));
     }
+    standing_deinit(&waiter->standing);
     conn_set_waiter(conn_of(waiter), NULL);
     list_remove(&waiter->in_all);
     list_remove(&waiter->in_turn);
@@ -506,11 +527,9 @@ static bool is_still_allowed(struct dispatch *dispatch, struct request *request)
     return true;
 }
 
-/* Runs the command for the n-th key; false: no write may begin right now. */
-static bool attempt(struct waiter *waiter, uint32_t nth)
+static struct request attempt_of(struct waiter *waiter, uint32_t nth,
+                                 struct slice narrowed[BLOCKING_NARROWED_MAX])
 {
-    struct dispatch *dispatch = waiter->block->dispatch;
-    struct slice narrowed[BLOCKING_NARROWED_MAX];
     struct request request = *waiter->request;
     request.consistency = CONSISTENCY_STRONG; /* no older than what the leader has seen */
     request.by_slots = false;                 /* the wait goes on when another node leads */
@@ -522,41 +541,88 @@ static bool attempt(struct waiter *waiter, uint32_t nth)
             blocking_narrow(&waiter->blocking, nth, request.argc, request.argv, narrowed);
         request.argv = narrowed;
     }
+    request.place =
+        (struct key_place){ .partition = waiter->places[waiter->tried == nth ? nth : 0].partition };
+    return request;
+}
+
+/* False: it is answered already. */
+static bool attempt_begins(struct waiter *waiter, struct request *request, bool is_early)
+{
+    waiter->of_conn.is_trying = waiter->has_tried = true;
+    waiter->is_early = is_early;
+    conn_info(request->conn)->is_blocked = false;
+    return is_still_allowed(waiter->block->dispatch, request);
+}
+
+/* Runs the command for the n-th key; false: no write may begin right now. */
+static bool attempt(struct waiter *waiter, uint32_t nth)
+{
+    struct dispatch *dispatch = waiter->block->dispatch;
+    struct slice narrowed[BLOCKING_NARROWED_MAX];
+    struct request request = attempt_of(waiter, nth, narrowed);
     if (!request_may_begin(dispatch, &request)) {
         return false;
     }
     if (waiter->blocking.condition.kind == WAIT_STREAM) {
         request.argv = resolved_argv(waiter, &dispatch->arena);
     }
-    request.place =
-        (struct key_place){ .partition = waiter->places[waiter->tried == nth ? nth : 0].partition };
-    waiter->of_conn.is_trying = waiter->has_tried = true;
-    conn_info(request.conn)->is_blocked = false;
-    if (is_still_allowed(dispatch, &request)) {
+    if (attempt_begins(waiter, &request, /* is_early= */ false)) {
         dispatch_run(dispatch, &request);
     }
     arena_reset(&dispatch->arena);
     return true;
 }
 
-/* False: the attempt has found nothing, and the wait goes on. */
+/* A numbered request must not use its number up on a guess. */
+bool block_early_pop(struct block *block, uint64_t id, struct early_pop *out)
+{
+    struct place *place = handles_find(&block->slots, block_slot(id));
+    if (place == NULL || place->id != id || place->link != BLOCK_LINK_SELF) {
+        return false;
+    }
+    struct waiter *waiter = place->waiter;
+    if (!conn_info(conn_of(waiter))->is_blocked || waiter->of_conn.is_trying ||
+        !list_is_empty(&waiter->in_turn) || conn_is_gone(conn_of(waiter)) ||
+        waiter->standing.state != STANDING_NONE || waiter->request->origin_node != 0) {
+        return false;
+    }
+    out->request = attempt_of(waiter, (uint32_t)(place - waiter->places), out->narrowed);
+    request_plan(block->dispatch, &out->request, /* is_write= */ true);
+    out->request.follows_writes = false;
+    return true;
+}
+
+bool block_early_pop_begins(struct block *block, uint64_t id, struct request *pop)
+{
+    struct place *place = handles_find(&block->slots, block_slot(id));
+    ASSERT(place != NULL);
+    place->is_ready = true;
+    return attempt_begins(place->waiter, pop, /* is_early= */ true);
+}
+
+static bool is_error(struct slice answer, const char *word)
+{
+    return answer.size > strlen(word) && memcmp(answer.data, word, strlen(word)) == 0;
+}
+
+/* False: the attempt has found nothing, and the wait goes on.  So it does when an early one has
+ * failed, since its push may have failed as well. */
 static bool attempt_is_final(struct waiter *waiter)
 {
     struct slice answer = buffer_slice(&waiter->answer);
-    if (!slice_equal(answer, slice_from("*-1\r\n")) && !slice_equal(answer, slice_from("_\r\n"))) {
+    bool is_null =
+        slice_equal(answer, slice_from("*-1\r\n")) || slice_equal(answer, slice_from("_\r\n"));
+    bool is_void = waiter->is_early && is_error(answer, "-") && !is_error(answer, "-UNKNOWN ");
+    if (!is_null && !is_void) {
         return true;
     }
     waiter->of_conn.is_trying = waiter->has_answer = false;
     waiter->answer.size = 0;
     for (uint32_t i = 0; i < waiter->blocking.keys; i++) {
-        struct place *place = &waiter->places[i];
-        if (waiter->tried != i && waiter->tried != waiter->blocking.keys) {
-            continue;
-        }
-        place->was_empty = true;
-        if (place->is_ready) {
-            place->is_ready = false;
-            place_send(waiter->block, place, BLOCK_AGAIN);
+        if (waiter->tried == i || waiter->tried == waiter->blocking.keys) {
+            waiter->places[i].was_empty |= is_null;
+            place_give_back(&waiter->places[i]);
         }
     }
     if (waiter->request->origin_node != 0) { /* its number is used up */
@@ -583,22 +649,70 @@ static uint32_t place_to_try(const struct waiter *waiter, bool is_late)
 
 /* ── the step ────────────────────────────────────────────────────────────────────────────────── */
 
+/* Its client has left, or the node stops.  Who has only closed his side gets what is there, as from
+ * any other command. */
+static bool is_deserted(const struct waiter *waiter)
+{
+    const struct conn *conn = conn_of(waiter);
+    uint64_t waited_ms = waiter->block->shard->timer_ms - waiter->since_ms;
+    return waiter->block->is_stopping ||
+           (waiter->has_slept ? conn_is_gone(conn) : conn_has_left(conn, waited_ms));
+}
+
+static bool lacks_leader(const struct waiter *waiter)
+{
+    const struct block *block = waiter->block;
+    return waiter->unanswered > 0 &&
+           block->shard->timer_ms - waiter->since_ms >= block->dispatch->config->request_timeout;
+}
+
+/* True: its standing pop has ended the wait, or nothing may happen until that is settled. */
+static bool waiter_settles(struct waiter *waiter)
+{
+    struct standing *standing = &waiter->standing;
+    const struct place *place = &waiter->places[0];
+    uint64_t now_ms = waiter->block->shard->timer_ms;
+    if (standing->answer.size > 0) {
+        waiter->has_tried = true;
+        buffer_free(&waiter->answer);
+        waiter->answer = standing->answer;
+        standing->answer = (struct buffer){ 0 };
+        waiter_end(waiter, buffer_slice(&waiter->answer));
+        return true;
+    }
+    bool is_over = is_deserted(waiter) || waiter->interruption != CONN_UNINTERRUPTED ||
+                   lacks_leader(waiter) || now_ms >= waiter->until_ms;
+    if (standing->state == STANDING_NONE ||
+        (standing->state == STANDING_PLACED && !is_over && !place->is_ready)) {
+        return false;
+    }
+    standing_withdraw(standing);
+    bool has_failed = standing->state == STANDING_IN_DOUBT && now_ms < standing->due_ms;
+    if (has_failed && is_deserted(waiter)) {
+        return false;
+    }
+    if (has_failed && is_over && now_ms - standing->since_ms >= POP_DOUBT_MS) {
+        waiter_end(waiter,
+                   slice_from("-UNKNOWN no leader for its key could be reached in time; the "
+                              "pop may or may not have taken effect\r\n"));
+        return true;
+    }
+    bool is_urgent = place->is_ready && place->link != standing->link;
+    timer_set_at(waiter, standing_advance(standing, waiter->of_conn.keys[0], is_urgent));
+    return true;
+}
+
 /* Ends a wait that is not to go on, whatever its keys hold. */
 static bool waiter_gives_up(struct waiter *waiter)
 {
-    const struct block *block = waiter->block;
-    struct conn *conn = conn_of(waiter);
-    uint64_t waited_ms = block->shard->timer_ms - waiter->since_ms;
-    /* Who has only closed his side gets what is there, as from any other command. */
-    bool is_gone = waiter->has_slept ? conn_is_gone(conn) : conn_has_left(conn, waited_ms);
-    if (is_gone || block->is_stopping) {
-        conn_kill(conn);
+    if (is_deserted(waiter)) {
+        conn_kill(conn_of(waiter));
         waiter_time_out(waiter);
     } else if (waiter->interruption == CONN_TIMED_OUT) {
         waiter_time_out(waiter);
     } else if (waiter->interruption == CONN_UNBLOCKED) {
         waiter_end(waiter, slice_from("-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n"));
-    } else if (waiter->unanswered > 0 && waited_ms >= block->dispatch->config->request_timeout) {
+    } else if (lacks_leader(waiter)) {
         waiter_end(waiter, slice_from("-NOQUORUM no leader for its keys could be reached in time; "
                                       "the request was not carried out\r\n"));
     } else {
@@ -619,7 +733,7 @@ static bool waiter_advance(struct waiter *waiter)
         waiter_end(waiter, buffer_slice(&waiter->answer));
         return true;
     }
-    if (waiter_gives_up(waiter)) {
+    if (waiter_settles(waiter) || waiter_gives_up(waiter)) {
         return true;
     }
     if (waiter->unanswered > 0) {
@@ -692,6 +806,7 @@ void block_step(struct block *block)
         follow_leaders(block);
     }
     block->has_entered = false;
+    standings_step(&block->standings);
     struct timer *timer = NULL;
     while ((timer = timers_take_due(&block->timers, block->shard->timer_ms)) != NULL) {
         make_due(OWNER_OF(timer, struct waiter, timer));
@@ -705,7 +820,7 @@ void block_step(struct block *block)
 
 uint64_t block_deadline_ms(const struct block *block)
 {
-    if (!list_is_empty(&block->due) || block->self->outbox.size > 0 || block->has_entered ||
+    if (!list_is_empty(&block->due) || block_links_have_news(&block->links) || block->has_entered ||
         (have_ways_changed(block) && !list_is_empty(&block->all))) {
         return 0;
     }

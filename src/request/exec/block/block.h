@@ -14,8 +14,11 @@
  *                    ── BLPOP k 0 ──>      logged and applied, exactly once
  *   answers k v      ── LEAVE ──>
  *
+ * Where it can, the leader saves that second commit: it logs the pop right behind the push
+ * (handoff.h), for its own waiters and for other nodes' standing pops (standing.h).
+ *
  * What holds:
- *   - A wait that finds nothing logs nothing.
+ *   - A wait that finds nothing logs nothing, unless its standing pop is in doubt.
  *   - A timeout is answered only when each key was seen empty, linearizably, during the wait.
  *   - The command does not run for a client that is known to be gone.  Once it runs, its answer is
  *     waited for, whatever the timeout or CLIENT UNBLOCK say.

@@ -69,9 +69,19 @@ static void link_flush(struct block_link *link, struct peers *peers)
         sent += size;
     }
     buffer_consume(&link->outbox, sent);
+    link->held_bytes = link->outbox.size;
     if (link->outbox.size == 0 && link->outbox.capacity > FRAME_BYTES) {
         buffer_free(&link->outbox);
     }
+}
+
+bool block_links_have_news(const struct block_links *links)
+{
+    const struct block_link *link = links->first;
+    while (link != NULL && link->outbox.size == link->held_bytes) {
+        link = link->next;
+    }
+    return link != NULL;
 }
 
 void block_links_flush(struct block_links *links, struct peers *peers)

@@ -18,6 +18,7 @@ struct block_link {
     struct block_link *next;
     uint64_t id; /* of peers.h, or BLOCK_LINK_SELF */
     struct buffer outbox;
+    size_t held_bytes;           /* of that: the link had no room for them */
     struct wait_entry **entries; /* owned array: the places that it has in our queues, by slot */
     uint32_t entries_capacity;
 };
@@ -31,5 +32,7 @@ struct block_link *block_links_find(const struct block_links *links, uint64_t id
 struct block_link *block_links_open(struct block_links *links, uint64_t id);
 /* With what it had not sent.  It has no entries any more. */
 void block_links_close(struct block_links *links, struct block_link *link);
+/* Something was written since the last flush, or is for this node. */
+bool block_links_have_news(const struct block_links *links);
 /* Puts what is for other nodes into frames, as far as their links have room. */
 void block_links_flush(struct block_links *links, struct peers *peers);

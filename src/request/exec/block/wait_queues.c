@@ -1,14 +1,17 @@
 /*
- * wait_queues.c — see wait_queues.h.  Order: the table of queues, entries, serving, the step.
+ * wait_queues.c — see wait_queues.h.  Order: queues, entries, serving, expecting, the step.
  */
 #include "request/exec/block/wait_queues.h"
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "command/overlay/overlay.h"
 #include "io/io.h"
 #include "partition/locks.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
+#include "request/exec/block/proxy.h"
+#include "request/exec/dispatch.h"
 
 enum {
     BUCKETS_FIRST = 64,
@@ -19,10 +22,12 @@ enum {
 /* Those who wait for the same thing: of one key, kind, group and idle time. */
 struct wait_queue {
     struct wait_queue *next_in_bucket;
-    struct list in_all, in_changed, in_polled;
+    struct list in_all, in_changed, in_polled, in_expecting;
     struct list waiting; /* entries, by `arrival` */
     uint64_t hash;
     uint64_t reserved; /* elements that are kept for its granted entries */
+    uint64_t handed;   /* of those: their pops did not wait for READY */
+    uint64_t expected; /* while in_expecting */
     uint32_t partition;
     uint32_t entries;                /* in any state */
     struct wait_condition condition; /* key and group lie in `names`; it has no consumer */
@@ -40,6 +45,8 @@ struct wait_entry {
     uint64_t id, arrival;
     uint64_t count; /* see struct wait_condition */
     struct stream_id after;
+    struct proxy *proxy; /* owned until it runs; NULL: none */
+    bool is_handed;
     uint64_t reserved; /* granted */
     uint64_t lapse_ms; /* of its grant, or of the doubt */
     /* arriving */
@@ -51,16 +58,21 @@ struct wait_entry {
 };
 
 static void on_change(void *context, const struct key_change *change);
+static void on_effects(void *context, struct effects *effects);
 
-void wait_queues_init(struct wait_queues *queues, struct shard *shard)
+void wait_queues_init(struct wait_queues *queues, struct dispatch *dispatch,
+                      struct block_links *links)
 {
     *queues = (struct wait_queues){
-        .shard = shard,
-        .listener = { .on_change = on_change, .context = queues },
+        .dispatch = dispatch,
+        .shard = dispatch->shard,
+        .links = links,
+        .listener = { .on_change = on_change, .on_effects = on_effects, .context = queues },
     };
     list_init(&queues->all);
     list_init(&queues->changed);
     list_init(&queues->polled);
+    list_init(&queues->expecting);
     list_init(&queues->arriving);
     list_init(&queues->granted);
     list_init(&queues->doubted);
@@ -113,6 +125,7 @@ static struct wait_queue *queue_new(const struct wait_condition *condition)
     queue->condition.consumer = slice_from("");
     list_init(&queue->in_changed);
     list_init(&queue->in_polled);
+    list_init(&queue->in_expecting);
     list_init(&queue->waiting);
     return queue;
 }
@@ -151,6 +164,7 @@ static void queue_close(struct wait_queues *queues, struct wait_queue *queue)
     list_remove(&queue->in_all);
     list_remove(&queue->in_changed);
     list_remove(&queue->in_polled);
+    list_remove(&queue->in_expecting);
     mem_free(queue);
     if (--queues->count == 0) {
         changes_unlisten(&queues->shard->keyspace.changes, &queues->listener);
@@ -235,13 +249,22 @@ static void entry_release(struct wait_queues *queues, struct wait_entry *entry)
     list_remove(&entry->in_doubted);
     if (entry->reserved > 0) {
         entry->queue->reserved -= entry->reserved;
+        entry->queue->handed -= entry->is_handed ? entry->reserved : 0;
+        entry->is_handed = false;
         entry->reserved = 0;
         queue_touch(queues, entry->queue);
     }
 }
 
+static void entry_return_pop(struct wait_entry *entry)
+{
+    proxy_return(entry->proxy);
+    entry->proxy = NULL;
+}
+
 static void entry_free(struct wait_queues *queues, struct wait_entry *entry)
 {
+    entry_return_pop(entry);
     entry_release(queues, entry);
     entry->link->entries[block_slot(entry->id)] = NULL;
     if (--entry->queue->entries == 0) {
@@ -264,6 +287,15 @@ static void entry_wait(struct wait_entry *entry)
     entry->state = ENTRY_WAITING;
 }
 
+static bool enter(struct wait_queues *queues, struct block_link *link,
+                  const struct block_message *message)
+{
+    struct wait_entry *entry = entry_new(queues, link, message);
+    link->entries[block_slot(message->id)] = entry;
+    entry->proxy = message->call.size > 0 ? proxy_new(queues, link, message) : NULL;
+    return message->call.size == 0 || entry->proxy != NULL;
+}
+
 bool wait_queues_take(struct wait_queues *queues, struct block_link *link,
                       const struct block_message *message)
 {
@@ -271,16 +303,17 @@ bool wait_queues_take(struct wait_queues *queues, struct block_link *link,
     link_make_room(link, slot);
     struct wait_entry *entry = link->entries[slot];
     if (message->type == BLOCK_ENTER) {
-        if (entry == NULL) {
-            link->entries[slot] = entry_new(queues, link, message);
-        }
-        return entry == NULL;
+        return entry == NULL && enter(queues, link, message);
     }
     if (entry == NULL || entry->id != message->id) {
         return false;
     }
     if (message->type == BLOCK_LEAVE) {
         entry_free(queues, entry);
+        return true;
+    }
+    if (message->type == BLOCK_WITHDRAW) {
+        entry_return_pop(entry);
         return true;
     }
     if (entry->state != ENTRY_GRANTED && entry->state != ENTRY_LAPSED) {
@@ -309,7 +342,7 @@ static void tell(const struct wait_entry *entry, enum block_message_type type)
     block_message_write(&message, &entry->link->outbox);
 }
 
-static void grant(struct wait_queues *queues, struct wait_entry *entry, uint64_t reserved)
+static void reserve(struct wait_queues *queues, struct wait_entry *entry, uint64_t reserved)
 {
     list_remove(&entry->in_list);
     list_remove(&entry->in_doubted);
@@ -318,7 +351,19 @@ static void grant(struct wait_queues *queues, struct wait_entry *entry, uint64_t
     entry->reserved = reserved;
     entry->lapse_ms = queues->shard->timer_ms + BLOCK_GRANT_MS;
     entry->queue->reserved += reserved;
+}
+
+static void grant(struct wait_queues *queues, struct wait_entry *entry, uint64_t reserved)
+{
+    reserve(queues, entry, reserved);
+    entry_return_pop(entry);
     tell(entry, BLOCK_READY);
+}
+
+/* What its pop takes of so many elements. */
+static uint64_t share_of(const struct wait_entry *entry, uint64_t count)
+{
+    return entry->count != 0 && entry->count < count ? entry->count : count;
 }
 
 static bool is_past(const struct wait_offer *offer, const struct wait_entry *entry)
@@ -343,8 +388,7 @@ static void serve_offer(struct wait_queues *queues, struct wait_queue *queue,
         } else if (offer->count == UINT64_MAX) {
             grant(queues, entry, 0);
         } else if (offer->count > queue->reserved) {
-            uint64_t left = offer->count - queue->reserved;
-            grant(queues, entry, entry->count != 0 && entry->count < left ? entry->count : left);
+            grant(queues, entry, share_of(entry, offer->count - queue->reserved));
         } else {
             return;
         }
@@ -357,9 +401,114 @@ static void serve(struct wait_queues *queues, struct wait_queue *queue)
     list_remove(&queue->in_changed);
     if (replica_is_leader(consensus_replica(shard->consensus, queue->partition))) {
         struct wait_offer offer =
-            blocking_offer(&shard->keyspace, shard->now_ms, &queue->condition);
+            blocking_offer(&shard->keyspace, /* effects= */ NULL, shard->now_ms, &queue->condition);
         serve_offer(queues, queue, &offer);
     }
+}
+
+/* ── expecting ───────────────────────────────────────────────────────────────────────────────── */
+
+/* Not while an earlier waiter is on its way to pop: a later one would take that one's element. */
+static bool may_expect(const struct wait_queue *queue, struct slice key, uint64_t hash)
+{
+    return queue->hash == hash && !list_is_empty(&queue->waiting) &&
+           queue->reserved == queue->handed && queue->condition.kind != WAIT_STREAM &&
+           slice_equal(queue->condition.key, key);
+}
+
+static void expect(struct wait_queues *queues, struct wait_queue *queue, uint64_t count)
+{
+    queue->expected = count;
+    if (list_is_empty(&queue->in_expecting)) {
+        list_push(&queues->expecting, &queue->in_expecting);
+    }
+}
+
+void wait_queues_expect(struct wait_queues *queues, struct slice key, enum wait_kind kind,
+                        uint64_t count)
+{
+    uint64_t hash = keyspace_hash(&queues->shard->keyspace, key);
+    for (struct wait_queue *at = *bucket_of(queues, hash); at != NULL; at = at->next_in_bucket) {
+        if (at->condition.kind == kind && may_expect(at, key, hash)) {
+            expect(queues, at, count);
+        }
+    }
+}
+
+static void expect_note(struct wait_queues *queues, struct effects *effects, struct slice key,
+                        uint64_t hash)
+{
+    struct shard *shard = queues->shard;
+    for (struct wait_queue *at = *bucket_of(queues, hash); at != NULL; at = at->next_in_bucket) {
+        if (may_expect(at, key, hash)) {
+            struct wait_offer offer =
+                blocking_offer(&shard->keyspace, effects, shard->now_ms, &at->condition);
+            if (offer.count > at->reserved && offer.count != UINT64_MAX) {
+                expect(queues, at, offer.count - at->reserved);
+            }
+        }
+    }
+}
+
+static void on_effects(void *context, struct effects *effects)
+{
+    const struct overlay *overlay = effects->overlay;
+    wait_queues_expect_nothing(context); /* of a run that was not logged */
+    for (uint32_t i = 0; overlay != NULL && i < overlay->count; i++) {
+        expect_note(context, effects, overlay->notes[i].key, overlay->notes[i].hash);
+    }
+}
+
+void wait_queues_pass(struct wait_queues *queues)
+{
+    list_remove(queues->expecting.next);
+}
+
+void wait_queues_expect_nothing(struct wait_queues *queues)
+{
+    while (!list_is_empty(&queues->expecting)) {
+        wait_queues_pass(queues);
+    }
+}
+
+bool wait_queues_turn(struct wait_queues *queues, struct wait_turn *out)
+{
+    for (; !list_is_empty(&queues->expecting); wait_queues_pass(queues)) {
+        struct wait_queue *queue =
+            OWNER_OF(queues->expecting.next, struct wait_queue, in_expecting);
+        if (queue->expected > 0 && !list_is_empty(&queue->waiting)) {
+            const struct wait_entry *entry = entry_of(queue->waiting.next);
+            *out = (struct wait_turn){ entry->link, entry->id, entry->proxy };
+            return true;
+        }
+    }
+    return false;
+}
+
+void wait_queues_hand(struct wait_queues *queues)
+{
+    struct wait_queue *queue = OWNER_OF(queues->expecting.next, struct wait_queue, in_expecting);
+    struct wait_entry *entry = entry_of(queue->waiting.next);
+    uint64_t share = share_of(entry, queue->expected);
+    queue->expected -= share;
+    queue->handed += share;
+    entry->is_handed = true;
+    entry->proxy = NULL;
+    reserve(queues, entry, share);
+}
+
+void wait_queues_handed(struct wait_queues *queues, uint64_t link, uint64_t id, bool has_taken)
+{
+    const struct block_link *found = block_links_find(queues->links, link);
+    struct wait_entry *entry = found != NULL ? found->entries[block_slot(id)] : NULL;
+    if (entry == NULL || entry->id != id) {
+        return;
+    }
+    if (has_taken) {
+        entry_release(queues, entry);
+        entry->state = ENTRY_LAPSED;
+    }
+    tell(entry, BLOCK_READY);
 }
 
 /* ── arriving ────────────────────────────────────────────────────────────────────────────────── */
@@ -405,7 +554,8 @@ static void admit(struct wait_queues *queues, struct wait_entry *entry)
     struct wait_queue *queue = entry->queue;
     struct wait_condition condition = queue->condition;
     condition.consumer = slice_make(entry->consumer, entry->consumer_size);
-    struct wait_offer offer = blocking_offer(&shard->keyspace, shard->now_ms, &condition);
+    struct wait_offer offer =
+        blocking_offer(&shard->keyspace, /* effects= */ NULL, shard->now_ms, &condition);
     if (entry->is_after_last) {
         entry->after = offer.last;
     }
@@ -465,6 +615,7 @@ static void admit_confirmed(struct wait_queues *queues)
 void wait_queues_step(struct wait_queues *queues)
 {
     uint64_t now_ms = queues->shard->timer_ms;
+    wait_queues_expect_nothing(queues);
     while (!list_is_empty(&queues->granted) && entry_of(queues->granted.next)->lapse_ms <= now_ms) {
         struct wait_entry *entry = entry_of(queues->granted.next);
         entry_release(queues, entry);

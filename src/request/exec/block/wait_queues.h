@@ -12,6 +12,9 @@
  * takes anything.  A grant lapses after BLOCK_GRANT_MS, so a node that stands still holds nothing
  * up for long.
  *
+ * When a push is logged its elements are *expected*.  The first entries may then be granted without
+ * a word, because their pops follow that push (handoff.h).
+ *
  * Nothing of this is logged.  When another node leads, the clients' nodes enter there anew.
  *
  * Read next: block_wire.h, block.h.
@@ -22,29 +25,35 @@
 #include "request/exec/block/block_links.h"
 #include "storage/kv/changes.h"
 
+struct dispatch;
+struct proxy;
 struct shard;
 
 struct wait_queues {
-    struct shard *shard;         /* borrowed */
+    struct dispatch *dispatch; /* borrowed, as the next two */
+    struct shard *shard;
+    struct block_links *links;
     struct wait_queue **buckets; /* owned, and the queues: by the hash of their key */
     uint32_t buckets_count, count;
-    struct list all;      /* queues */
-    struct list changed;  /* queues that are to be served */
-    struct list polled;   /* queues whose offer grows with time */
-    struct list arriving; /* entries */
-    struct list granted;  /* entries, the oldest grant first */
-    struct list doubted;  /* waiting entries whose number may be being used, likewise */
+    struct list all;       /* queues */
+    struct list changed;   /* queues that are to be served */
+    struct list polled;    /* queues whose offer grows with time */
+    struct list expecting; /* queues */
+    struct list arriving;  /* entries */
+    struct list granted;   /* entries, the oldest grant first */
+    struct list doubted;   /* waiting entries whose number may be being used, likewise */
     uint64_t arrivals;
     uint64_t poll_ms;
     bool are_all_changed;
     struct change_listener listener;
 };
 
-void wait_queues_init(struct wait_queues *queues, struct shard *shard);
+void wait_queues_init(struct wait_queues *queues, struct dispatch *dispatch,
+                      struct block_links *links);
 /* After wait_queues_drop of all links. */
 void wait_queues_deinit(struct wait_queues *queues);
 
-/* ENTER, AGAIN or LEAVE; false: it does not fit what came before. */
+/* A message for the leader; false: it does not fit what came before. */
 MUST_USE bool wait_queues_take(struct wait_queues *queues, struct block_link *link,
                                const struct block_message *message);
 /* All entries of the link leave. */
@@ -53,3 +62,22 @@ void wait_queues_drop(struct wait_queues *queues, struct block_link *link);
 void wait_queues_step(struct wait_queues *queues);
 /* In the shard's timer_ms; UINT64_MAX: never. */
 uint64_t wait_queues_deadline_ms(const struct wait_queues *queues);
+
+/* The entry that is first in line for an expected element. */
+struct wait_turn {
+    const struct block_link *link;
+    uint64_t id;
+    struct proxy *proxy; /* NULL: it has no standing pop */
+};
+
+/* The key is about to get so many elements.  What an overlay adds is expected without this. */
+void wait_queues_expect(struct wait_queues *queues, struct slice key, enum wait_kind kind,
+                        uint64_t count);
+void wait_queues_expect_nothing(struct wait_queues *queues);
+/* False: nothing more is expected for anybody. */
+bool wait_queues_turn(struct wait_queues *queues, struct wait_turn *out);
+/* That entry's pop runs now, and takes its proxy along; or its queue expects nothing any more. */
+void wait_queues_hand(struct wait_queues *queues);
+void wait_queues_pass(struct wait_queues *queues);
+/* A standing pop has been answered: its entry, if that is still there, is told READY. */
+void wait_queues_handed(struct wait_queues *queues, uint64_t link, uint64_t id, bool has_taken);

@@ -608,7 +608,7 @@ static size_t kept_write(struct forward *forward, struct kept *kept, char *to)
     return forward_wire_request_write(&request, slice_make(kept->call, kept->call_size), to);
 }
 
-static bool was_heard(const struct forward *forward, uint64_t number, uint64_t within_ms)
+bool forward_has_heard(const struct forward *forward, uint64_t number, uint64_t within_ms)
 {
     struct peer_link_info info;
     for (uint32_t at = 0; peers_link_next(forward->peers, &at, &info);) {
@@ -623,7 +623,7 @@ static bool was_heard(const struct forward *forward, uint64_t number, uint64_t w
 static bool route_is_silent(const struct forward *forward, const struct route *route)
 {
     return UNLIKELY(route->asked_ms != 0 && forward->now_ms >= route->asked_ms + SILENT_MS) &&
-           !was_heard(forward, route->number, SILENT_MS);
+           !forward_has_heard(forward, route->number, SILENT_MS);
 }
 
 bool forward_has_route(struct forward *forward, uint32_t group)
@@ -647,7 +647,7 @@ bool forward_hears_leader(struct forward *forward, uint32_t group, uint64_t with
         (void)peers_measure(forward->peers, leader);
     }
     return peers_linked(forward->peers, leader, PEER_CLIENT) != 0 &&
-           was_heard(forward, leader, within_ms);
+           forward_has_heard(forward, leader, within_ms);
 }
 
 /* Sends a frame; false when there is nothing to send, or no room for it. */
@@ -675,27 +675,55 @@ static bool route_send_frame(struct forward *forward, struct route *route)
     return true;
 }
 
+static void kept_run(struct forward *forward, struct kept *kept)
+{
+    ASSERT(forward->dispatch != NULL);
+    struct request request = forward_kept_request(forward, kept);
+    kept_begin(forward, kept);
+    request.asker = asker_remote(0, kept->id, request.scope);
+    request.term = kept->group->term;
+    request.origin = kept_origin(forward, kept);
+    forward->running_link = 0;
+    forward->running_id = kept->id;
+    forward->running_is_refused = false;
+    route_remote(forward->dispatch, &request);
+    forward->running_id = 0;
+    if (forward->running_is_refused) {
+        kept_refused(forward, kept->id);
+    }
+    group_place(forward, kept->group);
+}
+
 /* Runs what waited for a leader, now that we are it. */
 static void route_run(struct forward *forward, struct route *route)
 {
     struct kept *kept = NULL;
     while ((kept = route_next(forward, route)) != NULL) {
-        ASSERT(forward->dispatch != NULL);
-        struct request request = forward_kept_request(forward, kept);
-        kept_begin(forward, kept);
-        request.asker = asker_remote(0, kept->id, request.scope);
-        request.term = kept->group->term;
-        request.origin = kept_origin(forward, kept);
-        forward->running_link = 0;
-        forward->running_id = kept->id;
-        forward->running_is_refused = false;
-        route_remote(forward->dispatch, &request);
-        forward->running_id = 0;
-        if (forward->running_is_refused) {
-            kept_refused(forward, kept->id);
-        }
-        group_place(forward, kept->group);
+        kept_run(forward, kept);
     }
+}
+
+void forward_run_now(struct forward *forward, const struct answer_taker *taker)
+{
+    if (list_is_empty(&forward->ages) || slots_are_taken(forward)) {
+        return;
+    }
+    struct kept *kept = OWNER_OF(forward->ages.previous, struct kept, in_age);
+    if (kept->request.asker.kind != ASKER_TAKER || kept->request.asker.taker != taker ||
+        kept->group->list != &own_route(forward)->ready || kept->group->cursor != &kept->in_group) {
+        return;
+    }
+    /* Those of the request that is running. */
+    struct command_args args = forward->args;
+    uint64_t link = forward->running_link, id = forward->running_id;
+    bool is_refused = forward->running_is_refused;
+    forward->args = (struct command_args){ 0 };
+    kept_run(forward, kept);
+    mem_free(forward->args.argv);
+    forward->args = args;
+    forward->running_link = link;
+    forward->running_id = id;
+    forward->running_is_refused = is_refused;
 }
 
 /* Lets refused groups try again. */

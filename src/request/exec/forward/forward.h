@@ -81,6 +81,11 @@ void forward_set_relay(struct forward *forward, struct relay *relay,
 /* Keeps a copy, however many are kept; the asker is answered exactly once, not before this returns.
  * Callers that begin new work look at forward_is_full first.  Those that end work do not. */
 void forward_send(struct forward *forward, const struct request *request, uint64_t now_ms);
+/* If the newest request is this taker's, and is the next of a group that this node leads, it runs
+ * now and not in forward_flush.  Another request may be running. */
+void forward_run_now(struct forward *forward, const struct answer_taker *taker);
+/* The answer to one sending of a write says nothing of what has become of other ones. */
+bool forward_leaves_open(struct slice resp);
 /* True while so much is kept that no client should be read (FORWARD_BYTES_MAX). */
 bool forward_is_full(const struct forward *forward);
 /* True from a quarter of that on: the rest is kept for connections that hold little. */
@@ -98,6 +103,9 @@ bool forward_has_route(struct forward *forward, uint32_t group);
 /* Whether the group's leader was heard within so long.  It is pinged, so that an idle one is heard
  * by the next call. */
 bool forward_hears_leader(struct forward *forward, uint32_t group, uint64_t within_ms);
+
+/* Whether anything has come from that node within so long. */
+bool forward_has_heard(const struct forward *forward, uint64_t number, uint64_t within_ms);
 
 /* False when no pop of the connection with this request.source is kept. */
 bool forward_may_keep_pop(const struct forward *forward, uint16_t source);

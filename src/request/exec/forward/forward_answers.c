@@ -125,6 +125,11 @@ static bool is_turned_away(struct slice resp)
     return false;
 }
 
+bool forward_leaves_open(struct slice resp)
+{
+    return is_turned_away(resp) || error_begins(resp, "UNKNOWN") || error_begins(resp, "TRYAGAIN");
+}
+
 static bool error_is(struct slice resp, const char *error)
 {
     size_t size = strlen(error);

@@ -58,7 +58,10 @@ static struct request request_of(struct forward *forward, const struct kept *kep
 
 bool forward_has_strayed(struct forward *forward, struct kept *kept, struct slice resp)
 {
-    if (kept->request.is_step || !slice_equal(resp, slice_from(overlay_outside))) {
+    /* A standing pop (block/standing.h): only its partition knows its number. */
+    bool is_standing = kept->request.origin.node != 0 && !kept->is_numbered &&
+                       !origin_is_of_client(&kept->request.origin);
+    if (kept->request.is_step || is_standing || !slice_equal(resp, slice_from(overlay_outside))) {
         return false;
     }
     struct request request = request_of(forward, kept);

@@ -1,0 +1,246 @@
+/*
+ * standing.c — see standing.h.  Order: its end, the window of numbers, placing, withdrawing.
+ */
+#include "request/exec/block/standing.h"
+
+#include "base/mem.h"
+#include "meta/members.h"
+#include "request/exec/executors.h"
+#include "request/exec/read/seen.h"
+#include "wire/forward_wire.h"
+
+_Static_assert(2 * STANDING_POPS_MAX <= SESSION_RESULTS_MAX, "a session remembers the window");
+
+/* Of one partition. */
+struct standing_window {
+    struct list open; /* by number */
+    uint32_t count;
+    uint64_t last; /* number */
+};
+
+/* ── its end ─────────────────────────────────────────────────────────────────────────────────── */
+
+static uint64_t now_ms(const struct standing *standing)
+{
+    return standing->all->dispatch->shard->timer_ms;
+}
+
+static void set_state(struct standing *standing, enum standing_state state)
+{
+    if (standing->state == STANDING_PLACED) {
+        standing->all->placed--;
+        standing->since_ms = now_ms(standing);
+    }
+    if (state == STANDING_NONE) {
+        list_remove(&standing->in_window);
+        standing->all->windows[standing->partition].count--;
+    }
+    standing->state = state;
+}
+
+bool standing_has_taken(struct slice resp)
+{
+    return resp.data[0] != '-' && resp.data[0] != '_' && !slice_equal(resp, slice_from("*0\r\n")) &&
+           !slice_equal(resp, slice_from("*-1\r\n"));
+}
+
+/* An error of the pop itself is not kept: its waiter gets that from an attempt of its own. */
+static void settle(struct standing *standing, struct slice resp, uint64_t retry_ms)
+{
+    bool is_lost = slice_equal(resp, slice_from(SESSION_REPLY_TOO_LARGE));
+    if (resp.size == 0 || (!is_lost && forward_leaves_open(resp))) {
+        set_state(standing, STANDING_IN_DOUBT);
+        standing->due_ms = now_ms(standing) + retry_ms;
+    } else {
+        set_state(standing, STANDING_NONE);
+        if (is_lost || standing_has_taken(resp)) {
+            buffer_append_slice(&standing->answer, resp);
+        }
+    }
+    standing->all->on_news(standing);
+}
+
+static void on_answer(struct answer_taker *taker, struct slice resp)
+{
+    if (resp.size > 0) { /* else the node ends */
+        settle(OWNER_OF(taker, struct standing, taker), resp, BLOCK_GRANT_MS);
+    }
+}
+
+void standing_told(struct standing *standing, uint64_t link, const struct block_message *message)
+{
+    if (standing->state != STANDING_NONE && standing->state != STANDING_ASKING &&
+        standing->link == link && standing->id == message->id) {
+        struct asker asker = { .kind = ASKER_TAKER, .taker = &standing->taker };
+        seen_note(standing->all->dispatch->shard->consensus, &asker, standing->partition,
+                  message->index);
+        settle(standing, message->resp, /* retry_ms= */ 0);
+    }
+}
+
+void standing_deinit(struct standing *standing)
+{
+    if (standing->state != STANDING_NONE) {
+        set_state(standing, STANDING_NONE);
+    }
+    buffer_free(&standing->answer);
+}
+
+/* ── the window of numbers ───────────────────────────────────────────────────────────────────── */
+
+static struct standing_window *window_of(struct standings *all, uint32_t partition)
+{
+    if (all->windows == NULL) {
+        uint32_t count = all->dispatch->shard->keyspace.count;
+        all->windows = mem_zalloc(count * sizeof(*all->windows));
+        for (uint32_t i = 0; i < count; i++) {
+            list_init(&all->windows[i].open);
+            all->windows[i].last = 1; /* no floor is 0 */
+        }
+    }
+    return &all->windows[partition];
+}
+
+void standings_deinit(struct standings *all)
+{
+    mem_free(all->windows);
+    buffer_free(&all->call);
+}
+
+static struct standing *oldest_of(const struct standing_window *window)
+{
+    return OWNER_OF(window->open.next, struct standing, in_window);
+}
+
+static bool window_has_room(const struct standing_window *window)
+{
+    uint64_t width = window->count == 0 ? 0 : window->last + 1 - oldest_of(window)->number;
+    if (width - window->count >= STANDING_POPS_MAX / 2) { /* so many have passed it */
+        standing_withdraw(oldest_of(window));
+    }
+    return window->count < STANDING_POPS_MAX && width < 2 * (uint64_t)STANDING_POPS_MAX;
+}
+
+static struct request_origin origin_of(const struct standing *standing)
+{
+    const struct standings *all = standing->all;
+    uint64_t sender = all->dispatch->shard->consensus->options.start ^ 2; /* which is odd */
+    return standing_origin(sender, standing->number,
+                           oldest_of(&all->windows[standing->partition])->number - 1);
+}
+
+/* ── placing ─────────────────────────────────────────────────────────────────────────────────── */
+
+static bool keeps_job(const struct request *request, const struct blocking *blocking)
+{
+    for (uint32_t i = 1; i < blocking->first_key; i++) {
+        if (slice_equal_nocase(request->argv[i], "noack")) {
+            return false;
+        }
+    }
+    return standing_is_for(request->command) && blocking->keys == 1;
+}
+
+/* Messages for a client have to come before its answer, which only forward.h sees to. */
+static bool may_stand(struct standings *all, const struct request *request, uint32_t partition)
+{
+    struct dispatch *dispatch = all->dispatch;
+    return feature_is_on(dispatch->shard->keyspace.cluster_version, FEATURE_STANDING_POPS) &&
+           request->origin_node == 0 && conn_info(request->conn)->subscriber == NULL &&
+           !conn_is_gone(request->conn) && dispatch->pause_until_ms == 0 && !all->is_epoch_new &&
+           forward_has_route(dispatch->forward, partition);
+}
+
+void standing_place(struct standings *all, struct standing *standing, const struct request *request,
+                    const struct blocking *blocking, uint64_t link, struct block_message *enter)
+{
+    uint32_t partition = keyspace_partition(&all->dispatch->shard->keyspace, enter->condition.key);
+    size_t size = forward_wire_call_size(request->command, request->argc, request->argv);
+    if (!keeps_job(request, blocking) || size > STANDING_CALL_BYTES_MAX ||
+        !may_stand(all, request, partition) || !window_has_room(window_of(all, partition))) {
+        return;
+    }
+    struct standing_window *window = &all->windows[partition];
+    *standing = (struct standing){
+        .state = STANDING_PLACED,
+        .partition = partition,
+        .all = all,
+        .number = ++window->last,
+        .link = link,
+        .id = enter->id,
+        .taker = { .take = on_answer, .conn = request->conn },
+    };
+    list_push(&window->open, &standing->in_window);
+    window->count++;
+    all->placed++;
+
+    char *call = buffer_reserve(&all->call, size);
+    forward_wire_call_write(request->command, request->argc, request->argv, call);
+    struct request_origin origin = origin_of(standing);
+    enter->call = slice_make(call, size);
+    enter->sender = origin.node;
+    enter->number = origin.seq;
+    enter->floor = origin.floor;
+}
+
+/* ── withdrawing ─────────────────────────────────────────────────────────────────────────────── */
+
+void standing_withdraw(struct standing *standing)
+{
+    if (standing->state != STANDING_PLACED) {
+        return;
+    }
+    struct block_link *link = block_links_find(standing->all->links, standing->link);
+    if (link != NULL) {
+        struct block_message message = { .type = BLOCK_WITHDRAW, .id = standing->id };
+        block_message_write(&message, &link->outbox);
+    }
+    set_state(standing, STANDING_WITHDRAWN);
+    standing->due_ms = now_ms(standing) + (link != NULL ? BLOCK_GRANT_MS : 0);
+    standing->all->on_news(standing);
+}
+
+void standings_step(struct standings *all)
+{
+    const struct dispatch *dispatch = all->dispatch;
+    all->is_epoch_new = dispatch->members->epoch != all->epoch;
+    all->epoch = dispatch->members->epoch;
+    if (LIKELY(all->placed == 0 || (dispatch->pause_until_ms == 0 && !all->is_epoch_new))) {
+        return;
+    }
+    for (uint32_t i = 0; i < dispatch->shard->keyspace.count; i++) {
+        struct list *open = &all->windows[i].open;
+        for (struct list *at = open->next; at != open; at = at->next) {
+            standing_withdraw(OWNER_OF(at, struct standing, in_window));
+        }
+    }
+}
+
+static void ask(struct standing *standing, struct slice key)
+{
+    struct dispatch *dispatch = standing->all->dispatch;
+    const struct slice argv[] = { slice_from("LPOP"), key, slice_from("0") };
+    struct request request = {
+        .command = command_resolve(ARRAY_COUNT(argv), argv),
+        .argc = ARRAY_COUNT(argv),
+        .argv = argv,
+        .has_asker = true,
+        .asker = { .kind = ASKER_TAKER, .taker = &standing->taker },
+        .scope = standing->partition,
+        .origin = origin_of(standing),
+        .is_write = true,
+        .source = source_of(dispatch->shard, standing->taker.conn),
+    };
+    set_state(standing, STANDING_ASKING);
+    route_not_now(dispatch, &request);
+}
+
+uint64_t standing_advance(struct standing *standing, struct slice key, bool is_urgent)
+{
+    if (standing->state != STANDING_ASKING &&
+        (now_ms(standing) >= standing->due_ms ||
+         (is_urgent && standing->state == STANDING_WITHDRAWN))) {
+        ask(standing, key);
+    }
+    return standing->state == STANDING_ASKING ? UINT64_MAX : standing->due_ms;
+}
