@@ -19,9 +19,9 @@ struct io_standby_thread {
     void (*run)(void *context);
     void *context;
     uint32_t period_ms;
-    bool is_ending;
+    bool is_ending, is_parked;
     pthread_mutex_t mutex;
-    pthread_cond_t ends;
+    pthread_cond_t wakes;
     struct io_thread *thread;
 };
 
@@ -32,7 +32,7 @@ static void sleep_periods(struct io_standby_thread *thread, uint32_t periods)
     int64_t ns = until.tv_nsec + (int64_t)periods * thread->period_ms * NS_PER_MS;
     until.tv_sec += ns / NS_PER_S;
     until.tv_nsec = ns % NS_PER_S;
-    (void)pthread_cond_timedwait(&thread->ends, &thread->mutex, &until);
+    (void)pthread_cond_timedwait(&thread->wakes, &thread->mutex, &until);
 }
 
 static void watch(void *argument)
@@ -42,6 +42,11 @@ static void watch(void *argument)
     (void)pthread_mutex_lock(&thread->mutex);
     bool has_moved = true;
     while (!thread->is_ending) {
+        thread->is_parked = atomic_load(&standby->watched) == 0;
+        if (thread->is_parked) {
+            (void)pthread_cond_wait(&thread->wakes, &thread->mutex);
+            continue;
+        }
         unsigned before = atomic_load(&standby->iterations);
         unsigned expected = IO_STANDBY_NOBODY;
         sleep_periods(thread, has_moved ? 2 : 1);
@@ -55,6 +60,19 @@ static void watch(void *argument)
     (void)pthread_mutex_unlock(&thread->mutex);
 }
 
+void io_standby_wake(struct io_standby *standby)
+{
+    struct io_standby_thread *thread = standby->thread;
+    if (thread == NULL) {
+        return;
+    }
+    (void)pthread_mutex_lock(&thread->mutex);
+    if (thread->is_parked) { /* else the signal would cut a period short */
+        (void)pthread_cond_signal(&thread->wakes);
+    }
+    (void)pthread_mutex_unlock(&thread->mutex);
+}
+
 void io_standby_wait(struct io_standby *standby)
 {
     (void)pthread_mutex_lock(&standby->thread->mutex);
@@ -64,7 +82,7 @@ void io_standby_wait(struct io_standby *standby)
 
 static void thread_free(struct io_standby *standby)
 {
-    (void)pthread_cond_destroy(&standby->thread->ends);
+    (void)pthread_cond_destroy(&standby->thread->wakes);
     (void)pthread_mutex_destroy(&standby->thread->mutex);
     mem_free(standby->thread);
     standby->thread = NULL;
@@ -78,7 +96,7 @@ void io_standby_begin(struct io_standby *standby, uint32_t period_ms, void (*run
     pthread_condattr_t attributes;
     (void)pthread_condattr_init(&attributes);
     (void)pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
-    (void)pthread_cond_init(&thread->ends, &attributes);
+    (void)pthread_cond_init(&thread->wakes, &attributes);
     (void)pthread_condattr_destroy(&attributes);
     (void)pthread_mutex_init(&thread->mutex, NULL);
     atomic_store(&standby->holder, IO_STANDBY_LOOP);
@@ -97,7 +115,7 @@ void io_standby_end(struct io_standby *standby)
     }
     (void)pthread_mutex_lock(&thread->mutex);
     thread->is_ending = true;
-    (void)pthread_cond_signal(&thread->ends);
+    (void)pthread_cond_signal(&thread->wakes);
     (void)pthread_mutex_unlock(&thread->mutex);
     io_thread_end(thread->thread);
     thread_free(standby);
