@@ -204,7 +204,9 @@ enum io_file_flags {
     IO_FILE_UNCACHED = 1 << 6, /* OPEN, and each READ of that file: from the disk, not from the
                                   kernel's cache.  What has been written is read, synced or not */
     IO_FILE_UNREAD = 1 << 7,   /* advice: nobody reads this soon.  ZERO: the zeros pass the kernel's
-                                cache.  WRITE, THEN_SYNC: what lies well before it leaves that */
+                                cache.  WRITE, THEN_SYNC: what lies well before it leaves that.
+                                CLOSE: all that is synced leaves it */
+    IO_FILE_CACHED = 1 << 8,   /* advice, OPEN: the kernel begins to read the file into its cache */
 };
 enum { IO_UNCACHED_ALIGN_BYTES = 4096 }; /* of data, size and offset of such a READ */
 

@@ -26,8 +26,9 @@
 
 enum {
     ZERO_CHUNK_BYTES = 256 << 10,
-    FORGET_BYTES = 1 << 20, /* leave the kernel's cache at a time */
-    FILE_MODE = 0600,       /* users' data: the owner's alone */
+    FORGET_BYTES = 1 << 20,  /* leave the kernel's cache at a time */
+    FETCH_BYTES = 128 << 10, /* enter it: it may cut longer advice short */
+    FILE_MODE = 0600,        /* users' data: the owner's alone */
     DIR_MODE = 0700,
 };
 
@@ -35,6 +36,7 @@ static const int64_t NS_PER_S = 1000000000;
 
 static int64_t file_dispatch(struct io_file_op *op);
 static int64_t file_open(const struct io_file_op *op);
+static int64_t file_close(const struct io_file_op *op);
 static int64_t file_read(const struct io_file_op *op);
 static int64_t file_write(const struct io_file_op *op);
 static int64_t file_size(int file);
@@ -72,7 +74,7 @@ static int64_t file_dispatch(struct io_file_op *op)
     case IO_FILE_OPEN:
         return file_open(op);
     case IO_FILE_CLOSE:
-        return outcome(close(op->file));
+        return file_close(op);
     case IO_FILE_READ:
         return file_read(op);
     case IO_FILE_WRITE:
@@ -116,6 +118,13 @@ static void cache_avoid(int file)
     }
 }
 
+static void cache_fill(int file)
+{
+    for (int64_t at = 0, size = file_size(file); at < size; at += FETCH_BYTES) {
+        (void)posix_fadvise(file, at, FETCH_BYTES, POSIX_FADV_WILLNEED);
+    }
+}
+
 static int64_t file_open(const struct io_file_op *op)
 {
     int flags = O_CLOEXEC | ((op->flags & IO_FILE_RDWR) != 0 ? O_RDWR : O_RDONLY);
@@ -129,7 +138,18 @@ static int64_t file_open(const struct io_file_op *op)
     if (file >= 0 && (op->flags & IO_FILE_UNCACHED) != 0) {
         cache_avoid(file);
     }
+    if (file >= 0 && (op->flags & IO_FILE_CACHED) != 0) {
+        cache_fill(file);
+    }
     return file >= 0 ? file : -errno;
+}
+
+static int64_t file_close(const struct io_file_op *op)
+{
+    if ((op->flags & IO_FILE_UNREAD) != 0) {
+        (void)posix_fadvise(op->file, 0, 0, POSIX_FADV_DONTNEED);
+    }
+    return outcome(close(op->file));
 }
 
 static int64_t file_read(const struct io_file_op *op)

@@ -534,6 +534,16 @@ static void op_free(struct aof_segments *segments, struct io_file_op *op)
     }
 }
 
+/* A recycled file has left the kernel's cache.  Where the loop writes, it must not wait for the
+ * rest of a block to be read. */
+static uint32_t next_flags(const struct aof_segments *segments)
+{
+    if (!segments->next.recycled) {
+        return IO_FILE_CREATE | IO_FILE_TRUNC;
+    }
+    return segments->is_unread ? IO_FILE_CREATE : IO_FILE_CREATE | IO_FILE_CACHED;
+}
+
 static void start(struct aof_segments *segments, enum aof_step step)
 {
     struct io_file_op *op = &segments->op;
@@ -547,11 +557,9 @@ static void start(struct aof_segments *segments, enum aof_step step)
         path_of(segments, path, AOF_NAME_SPARE);
         op_rename(op, path, path_of(segments, segments->path_to, AOF_NAME_NEXT));
         break;
-    case AOF_STEP_OPEN_NEXT: {
-        uint32_t truncate = next->recycled ? 0 : (uint32_t)IO_FILE_TRUNC;
-        op_open(op, path_of(segments, path, AOF_NAME_NEXT), IO_FILE_CREATE | truncate);
+    case AOF_STEP_OPEN_NEXT:
+        op_open(op, path_of(segments, path, AOF_NAME_NEXT), next_flags(segments));
         break;
-    }
     case AOF_STEP_ZERO_NEXT: {
         uint64_t first = next_first(segments);
         uint64_t goal = next->prepared < first ? first : next_goal(segments);
@@ -570,6 +578,7 @@ static void start(struct aof_segments *segments, enum aof_step step)
         break;
     case AOF_STEP_CLOSE_RETIRED:
         op_close(op, segments->retired_file);
+        op->flags = IO_FILE_UNREAD; /* its pages serve the next segment */
         break;
     case AOF_STEP_OPEN_AHEAD:
         op_open(op, path_of_number(segments, path, current->number, ".log"), 0);

@@ -639,6 +639,31 @@ TEST(what_nobody_reads_leaves_the_cache_and_is_in_the_file)
     scratch_close(&scratch);
 }
 
+/* The kernel reads ahead in the background, so the last check waits for it. */
+TEST(a_file_leaves_the_cache_when_closed_and_enters_it_when_opened)
+{
+    enum { SIZE = 4 << 20, NAPS_MAX = 1000 };
+    struct scratch scratch;
+    scratch_open(&scratch);
+    struct io_file_op op = { .kind = IO_FILE_ZERO, .file = file_create(&scratch), .size = SIZE };
+    struct statfs system;
+    CHECK_EQ(fstatfs(op.file, &system), 0);
+    bool is_on_disk = system.f_type == EXT4_SUPER_MAGIC || system.f_type == XFS_SUPER_MAGIC;
+    int witness = dup(op.file);
+    CHECK_EQ(run(scratch.io, op), 0);
+    op = (struct io_file_op){ .kind = IO_FILE_CLOSE, .flags = IO_FILE_UNREAD, .file = op.file };
+    CHECK_EQ(run(scratch.io, op), 0);
+    CHECK(!is_on_disk || cached_bytes(witness, SIZE) < SIZE / 2);
+    op = (struct io_file_op){ .kind = IO_FILE_OPEN, .flags = IO_FILE_CACHED, .path = scratch.path };
+    CHECK_EQ(close((int)run(scratch.io, op)), 0);
+    for (uint32_t i = 0; i < NAPS_MAX && cached_bytes(witness, SIZE) <= SIZE / 2; i++) {
+        (void)usleep(10000);
+    }
+    CHECK(cached_bytes(witness, SIZE) > SIZE / 2);
+    CHECK_EQ(close(witness), 0);
+    scratch_close(&scratch);
+}
+
 /* It stays with the file under another name; what is made later has another one. */
 TEST(a_file_is_born_once)
 {
