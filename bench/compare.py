@@ -12,6 +12,7 @@ brackets stands the median of minidb's figure divided by that one, in the slices
   memory    bytes a key
   three     three nodes, beside a primary with two asynchronous replicas; all sync every write
   unlogged  the writes of three nodes, beside a primary and two replicas that keep nothing on disk
+  idle      three nodes without clients, empty and with keys, beside a primary with two replicas
   mixed     one connection that sends reads, scripts, writes and pops in turn: on one node beside a
             log that is synced every second, and on three as above
   threads   minidb with io-threads, beside minidb without
@@ -45,6 +46,7 @@ from servers import Server
 PACED_LOAD = os.path.join(servers.ROOT, "build/release/bench/paced_load")
 RATE = 20_000       # SETs a second
 MIXED_DEPTH = 100
+IDLE_KEYS, IDLE_S = 100_000, 7
 RATE_LIMITER = ("local n = redis.call('INCR', KEYS[1]) "
                 "if n == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end return n")
 Test = Union[str, list[str]]
@@ -241,6 +243,22 @@ def unlogged(run: Run) -> None:
     end(systems)
 
 
+def idle(run: Run) -> None:
+    """A slice covers a whole pass of the comparison of replicas."""
+    systems = three_nodes(replace(run, keys=0), "always")
+    for figure, keys in (("empty", 0), (f"{IDLE_KEYS:,} keys", IDLE_KEYS)):
+        filled(replace(run, keys=keys), systems)
+        time.sleep(2)
+        shares = []
+        for _ in range(run.slices // 2):
+            before, begun = [servers.cpu_of(system) for system in systems], time.monotonic()
+            time.sleep(IDLE_S)
+            shares.append([(servers.cpu_of(system) - used) * 100 / (time.monotonic() - begun)
+                           for system, used in zip(systems, before)])
+        run.say(f"three idle nodes, {figure}: % of a core", shares)
+    end(systems)
+
+
 def encoded(*words: str) -> bytes:
     return (f"*{len(words)}\r\n" + "".join(f"${len(w)}\r\n{w}\r\n" for w in words)).encode()
 
@@ -322,8 +340,8 @@ def changes(run: Run) -> None:
     changes_bench.measure(run.slices)
 
 
-PARTS = {part.__name__: part for part in (strings, types, latency, memory, three, unlogged, mixed,
-                                          threads, applications, changes)}
+PARTS = {part.__name__: part for part in (strings, types, latency, memory, three, unlogged, idle,
+                                          mixed, threads, applications, changes)}
 
 
 def main() -> None:
