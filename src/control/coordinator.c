@@ -8,6 +8,7 @@
 
 #include "base/assert.h"
 #include "base/endian.h"
+#include "base/grid.h"
 #include "base/mem.h"
 #include "config/config.h"
 #include "control/cluster.h"
@@ -295,7 +296,7 @@ void coordinator_step(struct cluster *cluster)
     if (LIKELY(consensus->now_ms < coordinator->next_ms)) {
         return;
     }
-    coordinator->next_ms = consensus->now_ms + STEP_MS;
+    coordinator->next_ms = grid_next(consensus->now_ms, STEP_MS);
     watches_follow(cluster);
     note_leading(cluster);
     settle(cluster);

@@ -4,6 +4,7 @@
 #include "control/readiness.h"
 
 #include "base/assert.h"
+#include "base/grid.h"
 #include "base/mem.h"
 #include "control/cluster.h"
 #include "control/coordinator.h"
@@ -362,7 +363,7 @@ void readiness_step(struct cluster *cluster)
     }
     uint64_t now_ms = clock_ms(cluster);
     bool is_first = readiness->watches == NULL;
-    if (cluster->is_stopping || (!is_first && now_ms < readiness->looked_ms + LOOK_MS)) {
+    if (cluster->is_stopping || (!is_first && now_ms < grid_next(readiness->looked_ms, LOOK_MS))) {
         return;
     }
     bool was_paused = is_stale(readiness, now_ms);

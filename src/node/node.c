@@ -5,6 +5,7 @@
 
 #include "answer/trace.h"
 #include "base/assert.h"
+#include "base/grid.h"
 #include "base/mem.h"
 #include "changes/changes.h"
 #include "chaos/faults.h"
@@ -489,7 +490,7 @@ static void housekeeping(struct node *node, uint64_t now_ns)
         return;
     }
     relief_look(&node->relief);
-    node->next_tick_ns = now_ns + 1000000000u / node->config->hz;
+    node->next_tick_ns = grid_next(now_ns, NS_PER_S / node->config->hz);
     note_clock(node);
     server_tick(node->server, shard->now_ms);
     if (node->http != NULL) {

@@ -437,6 +437,20 @@ static uint64_t on_grid(const struct consensus *consensus, uint64_t deadline_ms)
     return (deadline_ms + TICK_GRID_MS - 1) / TICK_GRID_MS * TICK_GRID_MS;
 }
 
+/* When a heartbeat puts off the earliest timer, the next tick finds the one that is earliest now.
+ * Otherwise the loop would wake up for an election that is not due. */
+static void deadline_set(struct consensus *consensus, const struct replica *replica,
+                         uint64_t deadline_ms)
+{
+    uint64_t before_ms = consensus->deadlines_ms[replica->slot];
+    consensus->deadlines_ms[replica->slot] = deadline_ms;
+    if (deadline_ms < consensus->deadline_ms) {
+        consensus->deadline_ms = deadline_ms;
+    } else if (before_ms == consensus->deadline_ms && deadline_ms > before_ms) {
+        consensus->deadline_ms = consensus->now_ms;
+    }
+}
+
 static void take_output(struct consensus *consensus, struct replica *replica, bool is_proposal)
 {
     const struct raft_output *output = consensus->output;
@@ -464,11 +478,7 @@ static void take_output(struct consensus *consensus, struct replica *replica, bo
     post_messages(consensus, replica);
     uphold_note(consensus, replica);
     replica_refresh(replica);
-    uint64_t deadline_ms = on_grid(consensus, output->deadline_ms);
-    consensus->deadlines_ms[replica->slot] = deadline_ms;
-    if (deadline_ms < consensus->deadline_ms) {
-        consensus->deadline_ms = deadline_ms;
-    }
+    deadline_set(consensus, replica, on_grid(consensus, output->deadline_ms));
     if (output->read_id_confirmed != 0) {
         bool is_told = role != RAFT_LEADER && !replica_is_leader(replica);
         replica->read_ms = is_told ? consensus->message->message.sent_ms : consensus->wall_ms;

@@ -4,6 +4,7 @@
 #include "replication/leader_hints.h"
 
 #include "base/assert.h"
+#include "base/grid.h"
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "network/peer/peers.h"
@@ -306,7 +307,7 @@ void leader_hints_step(struct leader_hints *hints, uint64_t written_epoch)
     }
     hints->changes_seen = consensus->leadership_changes;
     hints->changes_ms = now_ms + CHANGES_MS;
-    hints->look_ms = now_ms + LOOK_MS;
+    hints->look_ms = grid_next(now_ms, LOOK_MS);
     bool has_news = frame_write(hints, /* is_all= */ false);
     if (members_are_many(hints->members)) {
         if (has_news || abs(hints->memory_percent - hints->own_percent) >= MEMORY_STEP_PERCENT) {

@@ -4,6 +4,7 @@
 #include "replication/refuse.h"
 
 #include "base/assert.h"
+#include "base/grid.h"
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "command/command.h"
@@ -98,7 +99,7 @@ static void sweep_queue(struct consensus *consensus, struct pending_queue *queue
 
 void refuse_late(struct consensus *consensus)
 {
-    consensus->next_sweep_ms = consensus->now_ms + SWEEP_MS;
+    consensus->next_sweep_ms = grid_next(consensus->now_ms, SWEEP_MS);
     for (uint32_t i = 0; i < consensus->count; i++) {
         sweep_queue(consensus, &consensus->replicas[i]->pending);
         sweep_queue(consensus, &consensus->replicas[i]->reads);

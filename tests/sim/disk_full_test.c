@@ -10,14 +10,17 @@ static struct aof *log_of(const struct machine *machine)
     return machine->minidb->shard.aof;
 }
 
-/* Returns as soon as its log refuses records, which is before it has told anybody. */
+/* Returns as soon as its log refuses records, which is before it has told anybody: it does that at
+ * each quarter of a second on its clock. */
 static void fill(const struct several *nodes, struct machine *machine)
 {
+    wait_ms(nodes, 250 - io_clock_ns(machine->minidb->io) / 1000000 % 250);
     CHECK(begins(ASK(machine, "FAULT", "DISK", "FULL"), "+OK"));
     for (uint32_t ms = 0; aof_room(log_of(machine), SEGMENTS_BYTES) != AOF_ROOM_NONE; ms++) {
         ASSERT(ms < 5000);
         wait_ms(nodes, 1);
     }
+    CHECK_EQ(machine->minidb->cluster.disk.state, DISK_OK);
 }
 
 static void clear(const struct several *nodes, struct machine *machine)

@@ -19,6 +19,7 @@
 #include "cluster/raft/raft_internal.h"
 
 #include "base/assert.h"
+#include "base/grid.h"
 
 static void append_entries(struct raft *raft, uint64_t prev, const struct raft_entry *entries,
                            uint32_t count);
@@ -262,7 +263,7 @@ static bool send_append(struct raft *raft, uint32_t i, uint32_t entries_max)
 void raft_heartbeat(struct raft *raft)
 {
     ASSERT(raft->role == RAFT_LEADER);
-    raft->heartbeat_deadline_ms = raft->now_ms + raft->options.heartbeat_ms;
+    raft->heartbeat_deadline_ms = grid_next(raft->now_ms, raft->options.heartbeat_ms);
     uint64_t shared = raft_shared_index(raft);
     raft->reads.told_seq = raft->reads.seq;
     for (uint32_t i = 0; i < raft->config.config.members_count; i++) {

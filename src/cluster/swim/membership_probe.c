@@ -11,6 +11,7 @@
 #include "cluster/swim/membership_internal.h"
 
 #include "base/assert.h"
+#include "base/grid.h"
 
 enum {
     HELPERS_MAX = 3, /* SWIM's k */
@@ -56,7 +57,7 @@ static void probe_begin(struct membership *m)
         .token = ++m->token,
         .incarnation = peer->incarnation,
         .timeout_ms = m->now_ms + PROBE_TIMEOUT_MS * stretch,
-        .end_ms = m->now_ms + PROBE_MS * stretch,
+        .end_ms = grid_next(m->now_ms + PROBE_MS * stretch - PROBE_SHORT_MS, PROBE_GRID_MS),
     };
     if (is_sync) {
         m->next_sync_ms = m->now_ms + SYNC_MS;

@@ -13,6 +13,7 @@
 #include "network/peer/peers.h"
 
 #include "base/assert.h"
+#include "base/grid.h"
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "io/io_chaos.h"
@@ -624,6 +625,16 @@ uint64_t peers_deadline_ns(const struct peers *peers)
     return peers->deadline_ns;
 }
 
+/* Within the interval, on a grid.  The end that has dialed is a step earlier: its ping and the
+ * answer do for both. */
+static uint64_t link_ping_ns(const struct peer_link *link)
+{
+    const uint64_t STEPS = 10;
+    uint64_t step_ns = link->peers->options.ping_interval_ms * NS_PER_MS / STEPS;
+    return grid_next(link->spoke_ns, step_ns) +
+           (link->is_outgoing ? STEPS - 2 : STEPS - 1) * step_ns;
+}
+
 static void link_tick(struct peer_link *link)
 {
     struct peers *peers = link->peers;
@@ -646,7 +657,7 @@ static void link_tick(struct peer_link *link)
     if (now_ns >= link->heard_ns + options->silence_timeout_ms * NS_PER_MS) {
         peers->stats.silences += 1;
         link_down(link, "silent for too long");
-    } else if (now_ns >= link->spoke_ns + options->ping_interval_ms * NS_PER_MS) {
+    } else if (now_ns >= link_ping_ns(link)) {
         link_ping(link);
     }
 }
@@ -660,7 +671,7 @@ static uint64_t link_deadline_ns(const struct peer_link *link)
         return link->state == LINK_DOWN ? UINT64_MAX : due_ns;
     }
     uint64_t silence_ns = link->heard_ns + options->silence_timeout_ms * NS_PER_MS;
-    uint64_t ping_ns = link->spoke_ns + options->ping_interval_ms * NS_PER_MS;
+    uint64_t ping_ns = link_ping_ns(link);
     return silence_ns < ping_ns ? silence_ns : ping_ns;
 }
 

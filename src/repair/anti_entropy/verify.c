@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/endian.h"
+#include "base/grid.h"
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "io/log.h"
@@ -15,6 +16,7 @@
 #include "storage/kv/kv_seal.h"
 
 enum {
+    NS_PER_MS = 1000000,
     TICK_MS = 100,
     ROUND_TICKS = 10,        /* in so many each partition has its turn once */
     READ_MS = 5000,          /* between two times that all its keys are read */
@@ -327,14 +329,15 @@ void verify_step(struct verify *verify)
         verify_mend_send_gifts(verify);
     }
     verify_asks_step(verify);
-    if (verify->shard->timer_ms < verify->next_ms && !verify->is_hurried) {
+    uint64_t now_ms = verify->shard->now_sampled_ns / NS_PER_MS;
+    if (now_ms < verify->next_ms && !verify->is_hurried) {
         return;
     }
     verify->is_hurried = false;
     look_at_wanted(verify);
     tell_suspects(verify);
-    if (verify->shard->timer_ms >= verify->next_ms) {
-        verify->next_ms = verify->shard->timer_ms + TICK_MS;
+    if (now_ms >= verify->next_ms) {
+        verify->next_ms = grid_next(now_ms, TICK_MS);
         tell_restored(verify);
         read_on(verify);
         look_around(verify);

@@ -85,6 +85,8 @@ TEST(s5_2_leaders_send_heartbeats)
 {
     struct solo solo = solo_new(5);
     solo_lead(&solo);
+    CHECK(solo.node->deadline_ms <= world_clock_ms(solo.world, solo.node) + HEARTBEAT);
+    solo_timeout(&solo); /* the first period ends on the grid */
     for (int i = 0; i < 5; i++) {
         solo_tick(&solo, HEARTBEAT);
         CHECK_EQ(solo_sent_count(&solo, RAFT_MESSAGE_HEARTBEAT), 4);
@@ -716,6 +718,8 @@ TEST(a_leader_speaks_as_often_as_all_expect)
     struct solo solo = solo_new(3);
     raft_set_pace(solo.raft, 4, T);
     solo_lead(&solo);
+    CHECK(solo.node->deadline_ms <= world_clock_ms(solo.world, solo.node) + 4);
+    solo_timeout(&solo); /* the first period ends on the grid */
     solo_tick(&solo, 4);
     CHECK_EQ(solo_sent_count(&solo, RAFT_MESSAGE_HEARTBEAT), 2);
     solo_tick(&solo, 3);
