@@ -3,8 +3,9 @@
 
 The others are VALKEY_SERVER and REDIS_8_SERVER where these name programs, else redis-server.
 Servers share core 0, and the load has core 1.  All run at the same time, and short slices of load
-go to each in turn, since the speed of a machine drifts.  A cell is the median of the slices; in
-brackets stands the median of minidb's figure divided by that one, in the slices side by side.
+go to each in turn, since the speed of a machine drifts.  A cell is the mean of the slices, so that
+periodic work counts.  In brackets stand minidb's figure divided by that one, and its range over the
+slices.
 
   strings   GET and SET; the others keep nothing on disk, minidb writes its log
   types     one collection that grows; all write a log, and sync it every second
@@ -15,6 +16,7 @@ brackets stands the median of minidb's figure divided by that one, in the slices
   idle      three nodes without clients, empty and with keys, beside a primary with two replicas
   mixed     one connection that sends reads, scripts, writes and pops in turn: on one node beside a
             log that is synced every second, and on three as above
+  scripts   a rate limiter's script, likewise
   threads   minidb with io-threads, beside minidb without
   applications  seven applications on one node and three, beside the first of the others
   changes   a consumer of the stream of changes, and a point-in-time restore
@@ -46,6 +48,7 @@ from servers import Server
 PACED_LOAD = os.path.join(servers.ROOT, "build/release/bench/paced_load")
 RATE = 20_000       # SETs a second
 MIXED_DEPTH = 100
+LIMITED_KEYS = 10_000   # of the rate limiter
 IDLE_KEYS, IDLE_S = 100_000, 7
 RATE_LIMITER = ("local n = redis.call('INCR', KEYS[1]) "
                 "if n == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end return n")
@@ -67,11 +70,13 @@ class Run:
 
     def say(self, figure: str, rounds: list[list[float]], more_is_better: bool = False) -> None:
         """rounds: in each minidb's figure, then those of the others."""
-        medians = [statistics.median(column) for column in zip(*rounds)]
-        ratios = [statistics.median(each[0] / each[i] for each in rounds)
-                  for i in range(1, len(medians))]
-        cells = [f"{value:,.0f}" if value >= 100 else f"{value:#.3g}" for value in medians]
-        cells[1:] = [f"{cell} ({ratio:.2f})" for cell, ratio in zip(cells[1:], ratios)]
+        mean = statistics.harmonic_mean if more_is_better else statistics.mean     # of rates
+        means = [mean(column) for column in zip(*rounds)]
+        ratios = [means[0] / theirs for theirs in means[1:]]
+        cells = [f"{value:,.0f}" if value >= 100 else f"{value:#.3g}" for value in means]
+        for i, ratio in enumerate(ratios, 1):
+            spread = [each[0] / each[i] for each in rounds]
+            cells[i] += f" ({ratio:.2f}; {min(spread):.2f} to {max(spread):.2f})"
         is_behind = any(round(ratio, 2) < 1 if more_is_better else round(ratio, 2) > 1
                         for ratio in ratios)
         print("|", " | ".join([figure, *cells, "behind" if is_behind else ""]), "|", flush=True)
@@ -307,6 +312,20 @@ def mixed(run: Run) -> None:
     mixed_on(run, three_nodes(run, "always"), "three nodes, mixed", 8000)
 
 
+def scripts_on(run: Run, systems: list[System], figure: str, requests: tuple[int, int]) -> None:
+    sha = [server.command("SCRIPT", "LOAD", RATE_LIMITER).decode() for server, *_ in systems][0]
+    for pipeline, count in zip((1, 16), requests):
+        throughput(replace(run, keys=LIMITED_KEYS), systems, figure,
+                   ["EVALSHA", sha, "1", "rate:__rand_int__", "60000"], pipeline, count)
+    end(systems)
+
+
+def scripts(run: Run) -> None:
+    run = replace(run, keys=0)
+    scripts_on(run, lone_nodes(run, "everysec"), "a script", (25_000, 80_000))
+    scripts_on(run, three_nodes(run, "always"), "three nodes, a script", (10_000, 48_000))
+
+
 def threads(run: Run) -> None:
     systems = filled(run, [[servers.minidb(run.place(), "--io-threads", count)] for count in "21"])
     requests = int(25_000 * run.scale)
@@ -341,7 +360,7 @@ def changes(run: Run) -> None:
 
 
 PARTS = {part.__name__: part for part in (strings, types, latency, memory, three, unlogged, idle,
-                                          mixed, threads, applications, changes)}
+                                          mixed, scripts, threads, applications, changes)}
 
 
 def main() -> None:

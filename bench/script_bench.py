@@ -1,8 +1,6 @@
 #!/usr/bin/python3
 """script_bench.py [--slices N] - scripts beside Redis or Valkey ($REDIS_SERVER), 50 clients.
 
-  a rate limiter's script on a lone node, at pipeline 1 and 16: processor time, both with a log that
-    is synced each second
   reading 30,000 similar strings: processor time, against reading 3,000
   20 calls over 8 untagged keys on three nodes: throughput, against two replicas and a sync a write
 
@@ -18,9 +16,6 @@ import uuid
 import cluster_bench
 import servers
 
-LIMITER = """local n = redis.call('INCR', KEYS[1])
-if n == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end
-return n"""
 READER = "return #redis.call('LRANGE', KEYS[1], 0, -1)"
 TWENTY = """for i = 1, 4 do
     redis.call('INCR', KEYS[i])
@@ -34,16 +29,16 @@ Side = list[servers.Server]     # the first one is asked
 Measured = list[tuple[float, float]]
 
 
-def measure(sides: list[Side], script: str, words: list[str], requests: int, slices: int,
-            at: int, pipeline: int = 1) -> Measured:
-    """Pairs of requests a second (at 0), or of microseconds of processor a request (at 1)."""
+def measure(sides: list[Side], script: str, words: list[str], requests: int,
+            slices: int) -> Measured:
+    """Pairs of requests a second."""
     sha = [side[0].command("SCRIPT", "LOAD", script).decode() for side in sides][0]
     pairs = []
     for number in range(slices):
         figures = [0.0, 0.0]
         for side in (number % 2, 1 - number % 2):
-            figures[side] = servers.load(sides[side][0], ["EVALSHA", sha, *words], requests,
-                                         pipeline, keys=10_000, measured=sides[side])[at]
+            figures[side] = servers.load(sides[side][0], ["EVALSHA", sha, *words], requests, 1,
+                                         keys=10_000)[0]
         pairs.append((figures[0], figures[1]))
     for server in sides[0] + sides[1]:
         server.stop()
@@ -54,21 +49,6 @@ def logged(directory: str, sync: str, *more: str) -> servers.Server:
     os.mkdir(directory)
     return servers.redis("--save", "", "--appendonly", "yes", "--appendfsync", sync,
                          "--repl-diskless-sync-delay", "0", *more, directory=directory)
-
-
-def limiter(directory: str, slices: int, pipeline: int, requests: int) -> Measured:
-    sides = [[servers.minidb(directory + "/lone", "--appendfsync", "everysec")],
-             [logged(directory + "/other", "everysec")]]
-    return measure(sides, LIMITER, ["1", "hits:__rand_int__", "60000"], requests, slices, 1,
-                   pipeline)
-
-
-def lone(directory: str, slices: int) -> Measured:
-    return limiter(directory, slices, 1, 40_000)
-
-
-def pipelined(directory: str, slices: int) -> Measured:
-    return limiter(directory, slices, 16, 80_000)
 
 
 def read_similar(directory: str, count: int) -> float:
@@ -103,19 +83,17 @@ def three(directory: str, slices: int) -> Measured:
     if theirs[0].command("WAIT", 2, 30_000) != b":2":
         raise RuntimeError("the replicas have not connected")
     keys = [f"{name}:__rand_int__" for name in "abcdefgh"]
-    return measure([ours, theirs], TWENTY, ["8", *keys, "done"], 8000, slices, 0)
+    return measure([ours, theirs], TWENTY, ["8", *keys, "done"], 8000, slices)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser()
     parser.add_argument("--slices", type=int, default=10)
-    parser.add_argument("--only", choices=("lone", "pipelined", "similar", "three"))
+    parser.add_argument("--only", choices=("similar", "three"))
     options = parser.parse_args()
     table = servers.Table()
     table.print_row(table.HEAD)
     for run, figure, must, aim, unit in (
-            (lone, "a rate limiter's script: processor time", "1.2", "0.8", "us"),
-            (pipelined, "the same at pipeline 16", "1.0", "0.6", "us"),
             (similar, "30,000 similar strings against 3,000", "15", "10", "ms"),
             (three, "20 calls over 8 keys, three nodes: throughput", "0.6", "1.0", "scripts/s")):
         if options.only in (None, run.__name__):
