@@ -88,11 +88,6 @@ struct pending_queue {
     uint64_t head, tail;   /* counters; slot = counter & (capacity - 1) */
 };
 
-static inline bool pending_is_write(const struct pending *pending)
-{
-    return pending->kind == PENDING_WRITE || pending->kind == PENDING_EFFECTS;
-}
-
 /* Frees what it owns. */
 void pending_free(const struct pending *pending);
 

@@ -12,7 +12,7 @@
 
 enum {
     IDLE_MS = 1000, /* without an overlay; then plain writes no longer pay for the table */
-    REST_MS = 1000,
+    REST_MS = 250,
     BACKLOG_BYTES = 1 << 20, /* not yet committed: then requests gain nothing by running early */
 };
 
@@ -271,9 +271,11 @@ static uint64_t logged_version(const void *context, uint32_t partition)
 void speculation_note_effects(struct speculation *speculation, uint64_t answers_bytes)
 {
     const struct replica *replica = replica_of(speculation);
+    struct shard *shard = speculation->shard;
     speculation->answers_bytes += answers_bytes;
-    note_end(speculation, replica,
-             speculation->answers_bytes <= UNAPPLIED_BYTES_MAX &&
-                 unapplied_add_effects(speculation->table, &speculation->shard->effects,
-                                       replica->window_last, logged_version, speculation));
+    bool is_known = speculation->answers_bytes <= UNAPPLIED_BYTES_MAX &&
+                    unapplied_add_effects(speculation->table, &shard->effects, replica->window_last,
+                                          logged_version, speculation);
+    effects_reset(&shard->effects, &shard->keyspace); /* it may share nodes with the table */
+    note_end(speculation, replica, is_known);
 }

@@ -54,5 +54,5 @@ void speculation_note_origin(struct speculation *speculation, const struct reque
 void speculation_note_command(struct speculation *speculation, const struct command *command,
                               uint32_t argc, const struct slice *argv);
 void speculation_note_keys(struct speculation *speculation, const uint64_t *hashes, uint32_t count);
-/* Of shard->effects, whose requests hold so many bytes of answers until they are applied. */
+/* Of shard->effects, which it resets.  Their requests hold so many bytes of answers meanwhile. */
 void speculation_note_effects(struct speculation *speculation, uint64_t answers_bytes);

@@ -36,7 +36,7 @@ void refuse_queued(struct consensus *consensus, struct replica *replica, uint64_
     for (uint64_t at = queue->head; at != queue->tail; at++) {
         struct pending pending = *pending_at(queue, at);
         bool is_refused = pending.position >= from && pending.term == term;
-        if (is_refused && pending_is_write(&pending)) {
+        if (is_refused && pending.kind != PENDING_READ) {
             answer_pending(consensus, &pending, consensus_not_done);
             continue;
         }
@@ -46,6 +46,12 @@ void refuse_queued(struct consensus *consensus, struct replica *replica, uint64_
         *pending_at(queue, kept++) = pending;
     }
     queue->tail = kept;
+    for (uint64_t at = replica->reads.head; at != replica->reads.tail; at++) {
+        struct pending *read = pending_at(&replica->reads, at);
+        if (read->kind == PENDING_ANSWER && read->behind >= from) {
+            read->term = 0; /* it has seen them, and fails like an answer of an earlier term */
+        }
+    }
     consensus_touch(consensus, replica);
 }
 

@@ -25,6 +25,22 @@ static void delay_commits(const struct several *nodes, uint64_t ms)
     sim_node_pause(nodes->second->node, ms * (SECOND / 1000));
 }
 
+/* A comparison of replicas would end them. */
+static void allow_halts(const struct several *nodes)
+{
+    for (uint32_t p = 0; p < nodes->leader->minidb->shard.keyspace.count; p++) {
+        verify_on(nodes->leader)->groups[p].read_ms = UINT64_MAX;
+    }
+    put_off_comparing(nodes);
+}
+
+/* The leader applies nothing after this index; 0: everything. */
+static void halt_at(const struct several *nodes, uint64_t index)
+{
+    replica_on(nodes, nodes->leader)->halt_index = index;
+    consensus_touch(nodes->leader->minidb->shard.consensus, replica_on(nodes, nodes->leader));
+}
+
 /* Sends it to the leader, and returns how many entries that adds to the log at once. */
 static uint64_t logged_by(const struct several *nodes, const char *text)
 {
@@ -151,20 +167,16 @@ TEST(a_script_that_is_repeated_before_it_is_applied_runs_once)
     struct several nodes = warmed(8, "lease");
     struct replica *replica = replica_on(&nodes, nodes.leader);
     struct peers *peers = nodes.first->minidb->cluster.peers;
-    for (uint32_t p = 0; p < nodes.leader->minidb->shard.keyspace.count; p++) {
-        verify_on(nodes.leader)->groups[p].read_ms = UINT64_MAX; /* it would end the halt */
-    }
-    put_off_comparing(&nodes);
     uint64_t applied = replica->applied;
-    replica->halt_index = applied;
+    allow_halts(&nodes);
+    halt_at(&nodes, applied);
     send_text(nodes.first, INCR_K);
     wait_ms(&nodes, 20);
     CHECK_EQ(replica->window_last, applied + 1);
     peers_close(peers, peers_linked(peers, replica->leader, PEER_CLIENT));
     wait_ms(&nodes, 200);
     CHECK_EQ(replica->applied, applied);
-    replica->halt_index = 0;
-    consensus_touch(nodes.leader->minidb->shard.consensus, replica);
+    halt_at(&nodes, 0);
     CHECK(begins(answers(nodes.first, 500), ":1\r\n"));
     CHECK(begins(ASK(nodes.first, "GET", "k"), "$1\r\n1\r\n"));
     several_free(&nodes);
@@ -204,6 +216,36 @@ TEST(large_collections_change_through_many_commits)
     CHECK_EQ(number_of(ASK(nodes.second, "LLEN", "jobs")), ITEMS - MOVES);
     buffer_free(&wanted);
     several_free(&nodes);
+}
+
+/* The overlay that the table cannot take shares its trees with those that the table has. */
+TEST(a_table_that_reaches_a_bound_is_cleared)
+{
+    enum { COMMITS = UNAPPLIED_TREE_COMMITS_MAX + 1 };
+    static const char fill[] = "for i = 1, 5000 do redis.call('HSET', 'h', i, 0) end";
+    static const char *const last[] = { "3 SET a 1", "4 SETRANGE long 200000 x" };
+    for (uint32_t way = 0; way < ARRAY_COUNT(last); way++) {
+        struct several nodes = warmed(10, "lease");
+        uint32_t commits = way == 0 ? COMMITS : 2;
+        char text[96];
+        CHECK(begins(ASK(nodes.leader, "EVAL", fill, "0"), "$-1"));
+        allow_halts(&nodes);
+        halt_at(&nodes, replica_on(&nodes, nodes.leader)->applied);
+        for (uint32_t i = 1; i <= commits; i++) {
+            (void)snprintf(text, sizeof(text), "EXEC 4 HINCRBY h %u 1 4 HINCRBY h 1 1 %s\r\n",
+                           70 * i, last[i == commits ? way : 0]);
+            send_text(nodes.machines[i % nodes.count], text);
+            wait_ms(&nodes, 2);
+        }
+        const struct replica *replica = replica_on(&nodes, nodes.leader);
+        CHECK_EQ(replica->window_last - replica->applied, commits);
+        CHECK_EQ(logged_by(&nodes, INCR_K), 0);
+        halt_at(&nodes, 0);
+        wait_ms(&nodes, 100);
+        (void)answers(nodes.first, 1);
+        CHECK_EQ(number_of(ASK(nodes.first, "HINCRBY", "h", "1", "0")), commits);
+        several_free(&nodes);
+    }
 }
 
 TEST_MAIN

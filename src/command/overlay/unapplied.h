@@ -22,7 +22,7 @@
 struct unapplied;
 
 struct unapplied *unapplied_new(void);
-/* Before the keyspace is freed.  The same holds for unapplied_clear. */
+/* Before the keyspace is freed.  For this and the next, no overlay may be using the table. */
 void unapplied_free(struct unapplied *table);
 void unapplied_clear(struct unapplied *table);
 /* Entries up to this position are in the keyspace. */
