@@ -299,8 +299,10 @@ class Ours(Waiting):
             waiter.send(wire.encode("BRPOPLPUSH", "q", "done", 0))
             await_blocked(port, 1)
             admin.call("ACL", "SETUSER", "mover", "resetkeys")
+            admin.call("ACL", "LOG", "RESET")
             admin.call("RPUSH", "q", "x")
             self.assertRegex(waiter.reply().args[0], "^-NOPERM ")
+            self.assertEqual([entry[:2] for entry in admin.call("ACL", "LOG")], [[b"count", 1]])
             self.assertEqual(admin.call("DEL", "q", "done"), 1)
 
     def test_too_many_keys_are_refused(self):

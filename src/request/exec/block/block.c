@@ -509,22 +509,17 @@ static const struct slice *resolved_argv(const struct waiter *waiter, struct are
     return argv;
 }
 
-/* Its user's rules may have changed while it waited. False: it is answered. */
-static bool is_still_allowed(struct dispatch *dispatch, struct request *request)
+/* Its user's rules may have changed while it waited. */
+static bool is_still_allowed(const struct dispatch *dispatch, const struct request *request,
+                             struct acl_denial *out_denial)
 {
     const struct acl *acl = dispatch->host->acl;
     struct call call = { .command = request->command,
                          .argc = request->argc,
                          .argv = request->argv };
-    struct acl_denial denial;
-    if (conn_is_checked(request->conn) &&
-        !acl_allows(&acl->table, acl_user_of(acl, conn_info(request->conn)), &call,
-                    /* is_inner= */ false, &denial)) {
-        denial.is_in_transaction = false;
-        request_deny(dispatch, request, &denial);
-        return false;
-    }
-    return true;
+    return !conn_is_checked(request->conn) ||
+           acl_allows(&acl->table, acl_user_of(acl, conn_info(request->conn)), &call,
+                      /* is_inner= */ false, out_denial);
 }
 
 static struct request attempt_of(struct waiter *waiter, uint32_t nth,
@@ -546,13 +541,11 @@ static struct request attempt_of(struct waiter *waiter, uint32_t nth,
     return request;
 }
 
-/* False: it is answered already. */
-static bool attempt_begins(struct waiter *waiter, struct request *request, bool is_early)
+static void attempt_begins(struct waiter *waiter, bool is_early)
 {
     waiter->of_conn.is_trying = waiter->has_tried = true;
     waiter->is_early = is_early;
-    conn_info(request->conn)->is_blocked = false;
-    return is_still_allowed(waiter->block->dispatch, request);
+    conn_info(conn_of(waiter))->is_blocked = false;
 }
 
 /* Runs the command for the n-th key; false: no write may begin right now. */
@@ -567,8 +560,13 @@ static bool attempt(struct waiter *waiter, uint32_t nth)
     if (waiter->blocking.condition.kind == WAIT_STREAM) {
         request.argv = resolved_argv(waiter, &dispatch->arena);
     }
-    if (attempt_begins(waiter, &request, /* is_early= */ false)) {
+    attempt_begins(waiter, /* is_early= */ false);
+    struct acl_denial denial;
+    if (is_still_allowed(dispatch, &request, &denial)) {
         dispatch_run(dispatch, &request);
+    } else {
+        denial.is_in_transaction = false;
+        request_deny(dispatch, &request, &denial);
     }
     arena_reset(&dispatch->arena);
     return true;
@@ -590,15 +588,16 @@ bool block_early_pop(struct block *block, uint64_t id, struct early_pop *out)
     out->request = attempt_of(waiter, (uint32_t)(place - waiter->places), out->narrowed);
     request_plan(block->dispatch, &out->request, /* is_write= */ true);
     out->request.follows_writes = false;
-    return true;
+    struct acl_denial denial; /* it is told by an attempt of its own */
+    return is_still_allowed(block->dispatch, &out->request, &denial);
 }
 
-bool block_early_pop_begins(struct block *block, uint64_t id, struct request *pop)
+void block_early_pop_begins(struct block *block, uint64_t id)
 {
     struct place *place = handles_find(&block->slots, block_slot(id));
     ASSERT(place != NULL);
     place->is_ready = true;
-    return attempt_begins(place->waiter, pop, /* is_early= */ true);
+    attempt_begins(place->waiter, /* is_early= */ true);
 }
 
 static bool is_error(struct slice answer, const char *word)

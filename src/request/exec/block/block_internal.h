@@ -39,7 +39,6 @@ struct early_pop {
 };
 
 bool block_is_in_one_group(const struct shard *shard, const struct request *request);
-/* Of the place with this id.  False: its waiter does not just wait for that key. */
+/* Of the place with this id.  False: its waiter does not just wait for that key, or may not pop. */
 bool block_early_pop(struct block *block, uint64_t id, struct early_pop *out);
-/* False: it is answered already. */
-bool block_early_pop_begins(struct block *block, uint64_t id, struct request *pop);
+void block_early_pop_begins(struct block *block, uint64_t id);

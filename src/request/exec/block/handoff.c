@@ -73,7 +73,8 @@ static void pop_run(struct block *block, const struct wait_turn *turn, struct re
     wait_queues_hand(&block->queues);
     if (turn->link != block->self) {
         leader_run(dispatch, consensus_replica(block->shard->consensus, pop->scope), pop);
-    } else if (block_early_pop_begins(block, turn->id, pop)) {
+    } else {
+        block_early_pop_begins(block, turn->id);
         route_one(dispatch, pop);
         if (dispatch->forward != NULL) {
             forward_run_now(dispatch->forward, pop->asker.taker);
