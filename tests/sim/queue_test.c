@@ -476,4 +476,29 @@ TEST(a_job_that_is_too_long_for_an_outcome_is_fetched)
     several_free(&nodes);
 }
 
+/* With and without an older pop of the same node, whose number holds the floor. */
+TEST(replicas_do_not_keep_the_long_jobs_that_have_arrived)
+{
+    struct several nodes = several_new(1, 3);
+    size_t size = 100 << 10; /* the eleventh makes a MiB */
+    char *job = memset(mem_alloc(size), 'j', size);
+    struct sim_client *idle = NULL;
+    for (uint32_t i = 0; i <= 11; i++) {
+        idle = i == 1 ? waiter_at(nodes.first, "BLMOVE {k}idle done LEFT LEFT 0\r\n") : idle;
+        send_text(nodes.first, "BRPOPLPUSH k {k}done 0\r\n");
+        wait_ms(&nodes, 20);
+        const char *const push[] = { "RPUSH", "k" };
+        CHECK_EQ(number_of(ask_with(nodes.leader, push, 2, slice_make(job, size))), 1);
+        CHECK(strlen(answers(nodes.first, 200)) > size);
+        uint64_t kept = nodes.second->minidb->shard.sessions[nodes.partition].long_bytes;
+        CHECK_EQ(kept / size, i % 11);
+    }
+    CHECK_EQ(number_of(ASK(nodes.leader, "RPUSH", "{k}idle", "job")), 1);
+    wait_ms(&nodes, 20);
+    CHECK(has_got(idle, job_moved));
+    sim_client_close(idle);
+    mem_free(job);
+    several_free(&nodes);
+}
+
 TEST_MAIN

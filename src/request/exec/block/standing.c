@@ -11,11 +11,18 @@
 
 _Static_assert(2 * STANDING_POPS_MAX <= SESSION_RESULTS_MAX, "a session remembers the window");
 
+enum {
+    RELEASED_BYTES = 64 << 10, /* fewer bytes of long answers may stay in a partition */
+    URGENT_BYTES = 1 << 20,    /* more bytes do not wait until an older pop has ended */
+};
+
 /* Of one partition. */
 struct standing_window {
     struct list open; /* by number */
     uint32_t count;
-    uint64_t last; /* number */
+    uint64_t last;       /* number; they are SESSION_SEQ_STRIDE apart */
+    uint64_t long_bytes; /* of answers that have arrived, and are not released ... */
+    uint64_t long_last;  /* ... and the highest number among them */
 };
 
 /* ── its end ─────────────────────────────────────────────────────────────────────────────────── */
@@ -33,7 +40,9 @@ static void set_state(struct standing *standing, enum standing_state state)
     }
     if (state == STANDING_NONE) {
         list_remove(&standing->in_window);
-        standing->all->windows[standing->partition].count--;
+        struct standing_window *window = &standing->all->windows[standing->partition];
+        window->count--;
+        standing->all->may_release |= window->long_bytes >= RELEASED_BYTES;
     }
     standing->state = state;
 }
@@ -44,6 +53,16 @@ bool standing_has_taken(struct slice resp)
            !slice_equal(resp, slice_from("*-1\r\n"));
 }
 
+static void note_long(const struct standing *standing, size_t answer_bytes)
+{
+    struct standing_window *window = &standing->all->windows[standing->partition];
+    if (answer_bytes > SESSION_REPLY_BYTES_MAX) {
+        window->long_bytes += answer_bytes;
+        window->long_last =
+            standing->number > window->long_last ? standing->number : window->long_last;
+    }
+}
+
 /* An error of the pop itself is not kept: its waiter gets that from an attempt of its own. */
 static void settle(struct standing *standing, struct slice resp, uint64_t retry_ms)
 {
@@ -52,6 +71,7 @@ static void settle(struct standing *standing, struct slice resp, uint64_t retry_
         set_state(standing, STANDING_IN_DOUBT);
         standing->due_ms = now_ms(standing) + retry_ms;
     } else {
+        note_long(standing, resp.size);
         set_state(standing, STANDING_NONE);
         if (is_lost || standing_has_taken(resp)) {
             buffer_append_slice(&standing->answer, resp);
@@ -95,7 +115,6 @@ static struct standing_window *window_of(struct standings *all, uint32_t partiti
         all->windows = mem_zalloc(count * sizeof(*all->windows));
         for (uint32_t i = 0; i < count; i++) {
             list_init(&all->windows[i].open);
-            all->windows[i].last = 1; /* no floor is 0 */
         }
     }
     return &all->windows[partition];
@@ -112,21 +131,52 @@ static struct standing *oldest_of(const struct standing_window *window)
     return OWNER_OF(window->open.next, struct standing, in_window);
 }
 
+/* All numbers below this one are settled. */
+static uint64_t lowest_open(const struct standing_window *window)
+{
+    return window->count > 0 ? oldest_of(window)->number : window->last + SESSION_SEQ_STRIDE;
+}
+
 static bool window_has_room(const struct standing_window *window)
 {
-    uint64_t width = window->count == 0 ? 0 : window->last + 1 - oldest_of(window)->number;
+    uint64_t width = (window->last + SESSION_SEQ_STRIDE - lowest_open(window)) / SESSION_SEQ_STRIDE;
     if (width - window->count >= STANDING_POPS_MAX / 2) { /* so many have passed it */
         standing_withdraw(oldest_of(window));
     }
     return window->count < STANDING_POPS_MAX && width < 2 * (uint64_t)STANDING_POPS_MAX;
 }
 
+static uint64_t sender_of(const struct standings *all)
+{
+    return all->dispatch->shard->consensus->options.start ^ 2; /* which is odd */
+}
+
 static struct request_origin origin_of(const struct standing *standing)
 {
     const struct standings *all = standing->all;
-    uint64_t sender = all->dispatch->shard->consensus->options.start ^ 2; /* which is odd */
-    return standing_origin(sender, standing->number,
-                           oldest_of(&all->windows[standing->partition])->number - 1);
+    return standing_origin(sender_of(all), standing->number,
+                           lowest_open(&all->windows[standing->partition]) - 1);
+}
+
+/* A pop brings the floor of the moment when it was placed, so the replicas would keep a job for
+ * each waiter.  See forward_release.c. */
+static void window_release(struct standings *all, uint32_t partition)
+{
+    struct standing_window *window = &all->windows[partition];
+    uint64_t number = lowest_open(window) - 1;
+    if (window->long_bytes >= RELEASED_BYTES && number > window->long_last) {
+        struct request_origin origin = standing_origin(sender_of(all), number, number - 1);
+        if (forward_release(all->dispatch->forward, partition, &origin)) {
+            window->long_bytes = 0;
+        }
+    } else if (window->long_bytes >= URGENT_BYTES) {
+        for (struct list *at = window->open.next; at != &window->open; at = at->next) {
+            struct standing *standing = OWNER_OF(at, struct standing, in_window);
+            if (standing->number < window->long_last) {
+                standing_withdraw(standing);
+            }
+        }
+    }
 }
 
 /* ── placing ─────────────────────────────────────────────────────────────────────────────────── */
@@ -161,11 +211,12 @@ void standing_place(struct standings *all, struct standing *standing, const stru
         return;
     }
     struct standing_window *window = &all->windows[partition];
+    window->last += SESSION_SEQ_STRIDE;
     *standing = (struct standing){
         .state = STANDING_PLACED,
         .partition = partition,
         .all = all,
-        .number = ++window->last,
+        .number = window->last,
         .link = link,
         .id = enter->id,
         .taker = { .take = on_answer, .conn = request->conn },
@@ -205,6 +256,10 @@ void standings_step(struct standings *all)
     const struct dispatch *dispatch = all->dispatch;
     all->is_epoch_new = dispatch->members->epoch != all->epoch;
     all->epoch = dispatch->members->epoch;
+    for (uint32_t i = 0; UNLIKELY(all->may_release) && i < dispatch->shard->keyspace.count; i++) {
+        window_release(all, i);
+    }
+    all->may_release = false;
     if (LIKELY(all->placed == 0 || (dispatch->pause_until_ms == 0 && !all->is_epoch_new))) {
         return;
     }

@@ -13,7 +13,8 @@
  *
  * These numbers have a session of their own, so a long wait holds back no floor of forward.h.
  * Within a partition they lie in a window that a session surely remembers.  A pop that keeps the
- * window from moving is withdrawn, and a waiter that finds no room in it has no standing pop.
+ * window from moving, or long answers from being freed, is withdrawn.  A waiter that finds no room
+ * in the window has no standing pop.
  *
  * Read next: block.h, handoff.h.
  */
@@ -53,6 +54,7 @@ struct standings {
     struct buffer call;                         /* scratch */
     uint64_t epoch;                             /* of the members, at the last step */
     bool is_epoch_new; /* then its users count only from the next turn on */
+    bool may_release;  /* a pop has ended whose partition keeps many long answers */
     uint32_t placed;
 };
 
@@ -72,7 +74,7 @@ static inline struct request_origin standing_origin(uint64_t sender, uint64_t nu
 bool standing_has_taken(struct slice resp);
 
 void standings_deinit(struct standings *all);
-/* Withdraws those that a pause or a change of users may forbid. */
+/* Withdraws those that a pause or a change of users may forbid, and releases long answers. */
 void standings_step(struct standings *all);
 
 /* Adds the request to the first ENTER of its waiter, if it can stand. */

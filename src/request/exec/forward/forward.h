@@ -84,6 +84,10 @@ void forward_send(struct forward *forward, const struct request *request, uint64
 /* If the newest request is this taker's, and is the next of a group that this node leads, it runs
  * now and not in forward_flush.  Another request may be running. */
 void forward_run_now(struct forward *forward, const struct answer_taker *taker);
+/* Has the leader log an empty write, whose floor is just below its number (forward_release.c).
+ * False: there is no way to the leader. */
+bool forward_release(struct forward *forward, uint32_t partition,
+                     const struct request_origin *origin);
 /* The answer to one sending of a write says nothing of what has become of other ones. */
 bool forward_leaves_open(struct slice resp);
 /* True while so much is kept that no client should be read (FORWARD_BYTES_MAX). */

@@ -71,24 +71,22 @@ static struct request_origin origin_of(uint64_t node, uint64_t boot, uint64_t se
     return (struct request_origin){ .node = node, .boot = boot, .seq = seq, .floor = seq - 1 };
 }
 
-/* False: there is no way to the leader. */
-static bool release_send(struct forward *forward, uint32_t partition, uint64_t seq)
+bool forward_release(struct forward *forward, uint32_t partition,
+                     const struct request_origin *origin)
 {
     const struct replica *replica = consensus_replica(forward->consensus, partition);
-    uint64_t node = forward->consensus->options.start;
     if (replica->leader == 0) {
         return false;
     }
     if (replica->leader == forward->node) {
-        struct request_origin origin = origin_of(node, forward->boot, seq);
-        replies_release(forward->dispatch, partition, &origin);
+        replies_release(forward->dispatch, partition, origin);
         return true;
     }
     char body[RELEASE_BYTES];
     store_u32(body, partition);
-    store_u64(body + 4, node);
-    store_u64(body + 12, forward->boot);
-    store_u64(body + 20, seq);
+    store_u64(body + 4, origin->node);
+    store_u64(body + 12, origin->boot);
+    store_u64(body + 20, origin->seq);
     return peers_frame_send(forward->peers,
                             peers_link(forward->peers, replica->leader, PEER_CLIENT),
                             PEER_FRAME_RELEASE, slice_make(body, sizeof(body)));
@@ -107,7 +105,9 @@ void forward_release_step(struct forward *forward)
         }
         uint64_t unsettled = lowest_seq(&forward->parked, forward->seq + SESSION_SEQ_STRIDE);
         uint64_t seq = lowest_seq(forward_group(forward, i), unsettled) - 1;
-        if (seq > release->sent_seq && release_send(forward, i, seq)) {
+        struct request_origin origin =
+            origin_of(forward->consensus->options.start, forward->boot, seq);
+        if (seq > release->sent_seq && forward_release(forward, i, &origin)) {
             release->sent_seq = seq;
         }
         if (release->sent_seq > release->last_seq) {
