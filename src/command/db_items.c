@@ -39,11 +39,14 @@ static int type_of(struct command_ctx *ctx, struct slice key)
 bool db_may_move(struct command_ctx *ctx, struct slice from, struct slice to, enum kv_type type)
 {
     int target = type_of(ctx, to);
-    if (target == REMOTE_NO_KEY || target == (int)type || type_of(ctx, from) == REMOTE_NO_KEY) {
-        return true;
+    if (target == REMOTE_NO_KEY || target == (int)type || target == REMOTE_HALTED) {
+        return target != REMOTE_HALTED;
     }
-    reply_error(ctx->reply, wrong_type);
-    return false;
+    int source = type_of(ctx, from);
+    if (source != REMOTE_NO_KEY && source != REMOTE_HALTED) {
+        reply_error(ctx->reply, wrong_type);
+    }
+    return source == REMOTE_NO_KEY;
 }
 
 bool db_text_unchecked(struct command_ctx *ctx, const struct kv_entry *entry,

@@ -161,6 +161,25 @@ TEST(a_move_leaves_large_values_where_they_lie)
     several_free(&scene.nodes);
 }
 
+/* The first run sends a call to the set, and then fetches it.  The second moves in the place of that
+ * call, so it gets no type, and the set is here from then on. */
+TEST(a_move_ends_if_the_type_of_its_target_does_not_come)
+{
+    struct scene scene = scene_with_items(3);
+    CHECK(begins(counted(&scene, "EVAL \"for i = 1, 9000 do redis.call('SADD', KEYS[2], i) end "
+                                 "return redis.call('RPUSH', KEYS[1], 1)\" 2 {%h}list {%p}set"),
+                 ":1"));
+    CHECK(begins(counted(&scene, "FUNCTION LOAD \"#!lua name=lib\\nlocal has_run "
+                                 "redis.register_function('f', function(k) if has_run then "
+                                 "return redis.call('RPOPLPUSH', k[1], k[2]) end has_run = true "
+                                 "redis.call('SCARD', k[2]) redis.call('SUNION', k[2], k[3]) "
+                                 "for i = 1, 9 do redis.call('GET', 'item:' .. i) end end)\""),
+                 "$3"));
+    CHECK(begins(counted(&scene, "FCALL f 3 {%h}list {%p}set {%h}none"), "-WRONGTYPE"));
+    CHECK(begins(counted(&scene, "LLEN {%h}list"), ":1"));
+    several_free(&scene.nodes);
+}
+
 TEST(keys_fetches_only_the_names_that_match)
 {
     struct scene scene = scene_with_items(4);

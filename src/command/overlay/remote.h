@@ -14,7 +14,11 @@
 #include "command/command.h"
 #include "command/effect.h"
 
-enum { REMOTE_NO_KEY = -1 }; /* in place of an enum kv_type */
+/* In place of an enum kv_type. */
+enum {
+    REMOTE_NO_KEY = -1,
+    REMOTE_HALTED = -2, /* the type has not come, and the command was answered */
+};
 
 /* An element on its way from one key to another. */
 struct remote_move {

@@ -197,7 +197,8 @@ static int type_there(struct command_ctx *ctx, struct slice key)
         type--;
     }
     if (!are_answered(&parts)) {
-        parts.workspace->remote.is_guessing = parts.workspace->remote.is_halted = true;
+        shipping_halt(parts.workspace, ctx->reply);
+        type = REMOTE_HALTED;
     }
     buffer_free(&parts.said);
     return type;
