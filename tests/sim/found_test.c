@@ -161,8 +161,8 @@ TEST(a_move_leaves_large_values_where_they_lie)
     several_free(&scene.nodes);
 }
 
-/* The first run sends a call to the set, and then fetches it.  The second moves in the place of that
- * call, so it gets no type, and the set is here from then on. */
+/* The first run sends a call to the set, and then fetches it.  The second moves in the place of
+ * that call, so it gets no type, and the set is here from then on. */
 TEST(a_move_ends_if_the_type_of_its_target_does_not_come)
 {
     struct scene scene = scene_with_items(3);

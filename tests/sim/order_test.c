@@ -127,6 +127,29 @@ TEST(neither_scan_nor_watch_overtakes_a_write_to_another_group)
     several_free(&scene.nodes);
 }
 
+TEST(all_groups_take_writes_when_a_promotion_is_answered)
+{
+    struct scene scene = scene_new(56);
+    CHECK(begins(request(&scene, scene.coordinator, "STANDBY BEGIN 7", 500), "*"));
+    wait_ms(&scene.nodes, 100);
+    CHECK(begins(request(&scene, scene.coordinator, "SET %p 1", 100), "-READONLY"));
+    (void)request(&scene, scene.coordinator, "STANDBY PROMOTE FORCE", 0);
+    for (int us = 0; heard(scene.coordinator, 0)[0] == '\0'; us += 10) {
+        CHECK(us < 1000 * 1000);
+        pass(scene.coordinator, 10 * 1000, /* until_answer= */ true);
+    }
+    CHECK(begins(heard(scene.coordinator, 0), "+OK"));
+    const struct machine *machines[] = { scene.coordinator, scene.home, scene.part };
+    for (size_t m = 0; m < ARRAY_COUNT(machines); m++) {
+        const struct shard *shard = &machines[m]->minidb->shard;
+        for (uint32_t p = 0; p < shard->keyspace.count; p++) {
+            CHECK(!replica_is_leader(consensus_replica(shard->consensus, p)) ||
+                  !kv_is_standby(shard->keyspace.partitions[p]));
+        }
+    }
+    several_free(&scene.nodes);
+}
+
 TEST(a_write_waits_for_a_subscribe_and_is_dropped_if_its_client_leaves_meanwhile)
 {
     struct several nodes = several_new(5, 3);

@@ -6,7 +6,8 @@
  *   CHECK     nothing is to be logged: the leaders confirm what was read, unless they have
  *   PREPARE   all parts but the home
  *   DECIDE    the home
- *   COMMIT    only when the answer names versions: the others say which their keys have got
+ *   COMMIT    only when the answer names versions: the others say which their keys have got;
+ *             or when it promotes a standby, whose leaders refuse requests until they have heard
  *   ABORT     the replies that are still due come in; then the next attempt, or the error
  *
  * Order: touches, ends, phases, replies.
@@ -871,7 +872,7 @@ static void on_done(struct part *part, const struct step_reply *reply)
         run_on(batch);
     } else if (batch->phase == PHASE_PREPARE) {
         decide(batch);
-    } else if (batch->phase == PHASE_DECIDE && batch->workspace->versions.size > 0) {
+    } else if (batch->phase == PHASE_DECIDE && workspace_awaits_commits(batch->workspace)) {
         commit_others(batch);
     } else {
         succeed(batch);

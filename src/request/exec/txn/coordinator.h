@@ -30,6 +30,7 @@ struct txn_request {
     bool spans, keeps_order; /* enum txn_flag */
     bool is_first;           /* of its batch: it needs the versions that keys have in the log */
     bool answers_versions;   /* perhaps, of keys that it writes: it is alone */
+    bool promotes;           /* a standby: it is alone */
     bool is_alone;           /* in its batch */
     bool is_plain;           /* its leader can run it as it is (plain.c) */
     bool is_apart;           /* its batch is not open to other connections */
@@ -153,6 +154,7 @@ struct workspace {
     bool is_preview;                      /* it is not this request's turn yet */
     bool has_shipped_write;               /* the request that runs */
     bool needs_more;                      /* room on the disks: it does more than remove */
+    bool promotes;                        /* its one request does */
     bool is_splitting;                    /* a command is running in parts */
     uint64_t unanswered;                  /* shipments that a run has gone on without */
     /* The attempt has to begin again: as it is, with batch->fetches_all, in LANE_WIDE. */
@@ -360,6 +362,11 @@ void part_send_effects(struct part *part);
 /* That of its first request, with the digest. */
 struct request_origin batch_origin(const struct batch *batch);
 void workspace_fill_versions(const struct workspace *workspace, struct buffer *answer);
+/* Whether the coordinator sends the COMMITs, and answers after them. */
+static inline bool workspace_awaits_commits(const struct workspace *workspace)
+{
+    return workspace->versions.size > 0 || workspace->promotes;
+}
 
 /* ── stranding.c ─────────────────────────────────────────────────────────────────────────────── */
 

@@ -43,16 +43,18 @@ static struct txn_request *txn_request_new(struct txns *txns, const struct reque
     bool reads_versions = has_call(record, COMMAND_ID_getv);
     bool answers_versions =
         record->is_write && (reads_versions || has_call(record, COMMAND_ID_setv));
+    bool promotes = record->command->run == standby_promote_command;
     *request = (struct txn_request){
         .record = request_copy(record),
         .since_ms = txns->shard->timer_ms,
         .arrived_ns = txns->shard->now_sampled_ns,
         .spans = spans,
-        .is_alone = record->origin.node != 0 || answers_versions || is_wide(record),
+        .is_alone = record->origin.node != 0 || answers_versions || promotes || is_wide(record),
         .lane = !is_wide(record)                ? LANE_KEYS
                 : txns_may_survey(txns, record) ? LANE_SURVEYS
                                                 : LANE_WIDE,
         .answers_versions = answers_versions,
+        .promotes = promotes,
         .is_first = reads_versions || has_call(record, COMMAND_ID_watch),
         .seed = prng_next(&txns->shard->prng),
     };

@@ -48,7 +48,8 @@ struct step part_step(const struct part *part, enum step_kind kind, struct slice
             (gives_way ? STEP_GIVES_WAY : 0) | (batch->is_shared ? STEP_IS_SHARED : 0) |
             (has_number ? STEP_HAS_NUMBER : 0) | (surveys ? STEP_SURVEYS : 0) |
             (kind == STEP_READ && batch->is_confirmed ? STEP_CONFIRMS : 0) |
-            (kind == STEP_DECIDE && batch->workspace->versions.size > 0 ? STEP_TELLS_OTHERS : 0),
+            (kind == STEP_DECIDE && workspace_awaits_commits(batch->workspace) ? STEP_TELLS_OTHERS
+                                                                               : 0),
         .shift = kind == STEP_ABORT || kind == STEP_TOUCH ? 0 : part->shift,
         .body = body,
         .is_pop = kind == STEP_DECIDE && has_pop(batch),

@@ -39,7 +39,7 @@ static uint32_t shift_of(const struct batch *batch)
 {
     const struct shard *shard = batch->txns->shard;
     if (batch->is_by_partition || batch_is_wide(batch) || batch_first(batch)->answers_versions ||
-        batch->bytes > TXN_STEP_BYTES ||
+        batch_first(batch)->promotes || batch->bytes > TXN_STEP_BYTES ||
         !feature_is_on(shard->keyspace.cluster_version, FEATURE_GROUP_STEPS)) {
         return 0;
     }
@@ -66,6 +66,7 @@ struct workspace *workspace_new(struct batch *batch)
                                          .shares_table = !batch_is_wide(batch) };
     workspace->txns = txns;
     workspace->batch = batch;
+    workspace->promotes = batch_first(batch)->promotes;
     workspace->shift = shift_of(batch);
     workspace->names_allowed = 1;
     workspace->kvs = batch_is_wide(batch) ? mem_alloc(keyspace->count * sizeof(struct kv *)) : NULL;
