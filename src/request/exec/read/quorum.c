@@ -184,6 +184,13 @@ static bool has_voters(struct quorum *quorum, uint32_t partition)
     return !replica->is_vacant || leader_hints_of(quorum->ground.hints, partition) != NULL;
 }
 
+/* Voters run nothing that may look beyond their group, so ALL would have no replies to compare. */
+static bool is_beyond_voters(const struct quorum *quorum, const struct request *request)
+{
+    uint32_t effect = command_effect(request->command, request->argc, request->argv);
+    return (effect & COMMAND_OTHER_KEYS) != 0 && consensus_whole(quorum->ground.consensus) == NULL;
+}
+
 bool quorum_ask(struct quorum *quorum, const struct request *request)
 {
     struct conn *conn = asker_conn(&request->asker);
@@ -198,7 +205,8 @@ bool quorum_ask(struct quorum *quorum, const struct request *request)
     bool follows = !is_all && conn_awaits(conn, seen->asked);
     size_t size = forward_wire_call_size(request->command, request->argc, request->argv);
     if (follows || size > QUORUM_CALL_BYTES_MAX || quorum->bytes > QUORUM_BYTES_MAX ||
-        slots_are_full(quorum) || !has_voters(quorum, number)) {
+        slots_are_full(quorum) || !has_voters(quorum, number) ||
+        (is_all && is_beyond_voters(quorum, request))) {
         if (conn_awaits(conn, seen->compared) &&
             !MUTANT(MUT_QUORUM_OVERTAKEN)) { /* they go first */
             group_to_leader(quorum, asked_group_of(quorum, number, /* is_all= */ false));
