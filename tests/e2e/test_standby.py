@@ -60,6 +60,11 @@ def state(port: int) -> Any:
     return ask(port, "STANDBY", "STATUS")[1]
 
 
+def await_whole(port: int) -> None:
+    """The applier is answered before all groups have committed that the standby is whole."""
+    harness.await_true("all groups answer reads", lambda: ask(port, "DBSIZE") != TORN)
+
+
 def catch_up(source: int, target: int) -> None:
     mark = str(random.random()).encode()
     ask(source, "SET", "mark", mark)
@@ -115,6 +120,7 @@ class Standby(harness.TestCase):
 
     def sees_whole_transfers(self, port: int) -> None:
         counts = set()
+        await_whole(port)
 
         def has_moved() -> bool:
             values, length = ask(port, *calls(("MGET", "count", *ACCOUNTS), ("LLEN", "journal")))
@@ -213,6 +219,7 @@ class Standby(harness.TestCase):
             apply(port, 2, ("FLUSHALL",), ("FUNCTION", "LOAD", library), to="loading")
             are_refused(ports[-1])
             apply(port, 3, *(("SET", key, 1) for key in ACCOUNTS))
+            await_whole(port)
             are_answered(ports[-1], b"1")
             apply(port, 4, to="partial")
             apply(port, 5, ("SET", first, 2), to="partial")
@@ -227,6 +234,7 @@ class Standby(harness.TestCase):
             are_refused(victim.port)
             self.assertEqual(state(port), b"partial")
             apply(port, 6, *(("SET", key, 2) for key in ACCOUNTS[1:]))
+            await_whole(port)
             are_answered(victim.port, b"2")
             apply(port, 7, to="partial")
             ask(port, "STANDBY", "PROMOTE", "FORCE")
@@ -237,6 +245,15 @@ class Standby(harness.TestCase):
             self.assertEqual(ask(node.port, "STANDBY", "BEGIN", 7)[:2], [b"state", b"loading"])
             self.assertEqual(apply(node.port, 1), b"OK")
             self.promote(node.port)
+
+    def test_what_the_applier_asks_first_is_answered_at_any_level(self) -> None:
+        for node in NODES.nodes:
+            with wire.Client(node.port) as client:
+                for level in "ANY", "QUORUM", "ALL":
+                    client.call("CONSISTENCY", level)
+                    for words, reply in ((("STANDBY", "STATUS"), [b"state", b"none"]),
+                                         (("FUNCTION", "LIST"), [])):
+                        harness.await_true(level, lambda: client.call(*words) == reply)
 
     def test_what_has_expired_is_hidden_and_kept(self) -> None:
         for port in self.lone.port, NODES[1].port:
