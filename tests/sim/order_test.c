@@ -296,9 +296,12 @@ TEST(a_flushed_script_does_not_run_at_a_follower_that_is_behind)
 
 /* ── deadlines ───────────────────────────────────────────────────────────────────────────────── */
 
-/* OBJECT is no guest of an overlay, so each script takes a commit, and each commit a pause. */
+/* OBJECT is no guest of an overlay, and DBSIZE waits for the drain.  So each script takes a commit,
+ * and each commit a pause. */
 TEST(a_pipeline_that_makes_progress_does_not_time_out)
 {
+    static const char counting[] =
+        "EVAL \"redis.call('DBSIZE') return redis.call('INCR', KEYS[1])\" 1 k\r\n";
     enum { ROUNDS = 150, PAUSE_MS = 40 };
     struct several nodes =
         several_with(6, 3, (const char *const[]){ "request-timeout", "500", NULL });
@@ -309,7 +312,7 @@ TEST(a_pipeline_that_makes_progress_does_not_time_out)
         uint64_t waited_ms = 0;
         CHECK(begins(ASK(machines[m], "SET", "k", "0"), "+OK"));
         for (int i = 0; i < ROUNDS; i++) {
-            send_on(client, script);
+            send_on(client, counting);
             send_on(client, "OBJECT REFCOUNT k\r\n");
         }
         for (; waited_ms < 20000 && (got.size == 0 || !memmem(got.data, got.size, ":150\r\n", 6));

@@ -193,7 +193,7 @@ static int type_there(struct command_ctx *ctx, struct slice key)
     struct slice said = run_held(&parts, COMMAND_ID_type, key, (struct slice){ 0 });
     struct slice name = slice_make(said.data + 1, said.size - 3);
     int type = KV_TYPE_LAST;
-    while (type != REMOTE_NO_KEY && !slice_equal(name, slice_from(type_name(type)))) {
+    while (type != REMOTE_NO_KEY && !slice_equal(name, slice_from(type_name((enum kv_type)type)))) {
         type--;
     }
     if (!are_answered(&parts)) {
