@@ -70,8 +70,8 @@ class Run:
 
     def say(self, figure: str, rounds: list[list[float]], more_is_better: bool = False) -> None:
         """rounds: in each minidb's figure, then those of the others."""
-        mean = statistics.harmonic_mean if more_is_better else statistics.mean     # of rates
-        means = [mean(column) for column in zip(*rounds)]
+        means = [statistics.harmonic_mean(column) if more_is_better else statistics.mean(column)
+                 for column in zip(*rounds)]
         ratios = [means[0] / theirs for theirs in means[1:]]
         cells = [f"{value:,.0f}" if value >= 100 else f"{value:#.3g}" for value in means]
         for i, ratio in enumerate(ratios, 1):
