@@ -12,6 +12,7 @@
 #include "command/push/key_messages.h"
 #include "command/room.h"
 #include "storage/collections/items_large.h"
+#include "storage/collections/stale.h"
 #include "storage/kv/kv_block.h"
 #include "storage/kv/kv_seal.h"
 
@@ -45,6 +46,7 @@ struct kv *overlay_give_trees(struct effects *effects)
         kv_free(overlay->layers[i].kv);
     }
     effects_reclaim(effects);
+    stale_unpin_all(&overlay->pins);
     mem_free(overlay->notes);
     mem_free(overlay->index);
     mem_free(overlay->used);
@@ -89,6 +91,7 @@ void overlay_release(struct effects *effects)
         *layer = (struct layer){ .kv = layer->kv };
     }
     effects_reclaim(effects);
+    stale_unpin_all(&overlay->pins);
     arena_reset(&overlay->arena);
     overlay->script.body.size = 0;
     overlay->bytes = overlay->data_bytes = overlay->gone_bytes = 0;
@@ -230,6 +233,9 @@ static void note_seen(struct effects *effects, struct effects_key key,
 {
     const struct items_large *large = stored == NULL ? NULL : kv_entry_large(stored);
     uint32_t count = effects->seen_count;
+    if (large != NULL && UNLIKELY(large->stale != NULL) && effects->remote == NULL) {
+        stale_pin(&overlay_of(effects)->pins, large);
+    }
     for (uint32_t i = count; i > 0 && i + SEEN_RECENT > count; i--) {
         const struct effects_seen *seen = &effects->seen[i - 1];
         if (seen->hash == key.hash && seen->partition == key.partition &&

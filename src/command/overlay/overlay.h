@@ -56,8 +56,9 @@ enum {
 };
 
 struct overlay {
-    struct kv *trees;   /* owned: the heap of all layers, since a value moves between them */
-    struct note *notes; /* owned */
+    struct kv *trees;       /* owned: the heap of all layers, since a value moves between them */
+    struct stale_pin *pins; /* owned: sorted sets are swept even while their keys are locked */
+    struct note *notes;     /* owned */
     uint32_t count, capacity;
     uint32_t *index; /* owned: 2 * capacity places of notes, plus one, by hash */
     struct arena arena;

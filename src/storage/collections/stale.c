@@ -95,3 +95,43 @@ bool stale_sweep_any(struct tree_heap *heap, uint32_t budget)
     }
     return heap->stale != NULL;
 }
+
+struct stale_pin {
+    const struct items_large *zset; /* only its address is used */
+    struct tree_heap *heap;
+    struct tree tree;
+    struct stale_pin *next;
+};
+
+static void pin_tree(struct stale_pin **pins, const struct items_large *zset,
+                     const struct tree *tree)
+{
+    struct stale_pin *pin = mem_alloc(sizeof(*pin));
+    *pin = (struct stale_pin){ zset, zset->heap, tree_share(tree), *pins };
+    zset->heap->frozen += 1;
+    *pins = pin;
+}
+
+void stale_pin(struct stale_pin **pins, const struct items_large *zset)
+{
+    for (const struct stale_pin *pin = *pins; pin != NULL; pin = pin->next) {
+        if (pin->zset == zset) {
+            return;
+        }
+    }
+    pin_tree(pins, zset, &zset->members);
+    for (const struct stale *stale = zset->stale; stale != NULL; stale = stale->older) {
+        pin_tree(pins, zset, &stale->range);
+    }
+}
+
+void stale_unpin_all(struct stale_pin **pins)
+{
+    while (*pins != NULL) {
+        struct stale_pin *pin = *pins;
+        *pins = pin->next;
+        tree_free(pin->heap, &pin->tree);
+        pin->heap->frozen -= 1;
+        mem_free(pin);
+    }
+}

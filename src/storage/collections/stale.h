@@ -25,3 +25,11 @@ void stale_forget(struct items_large *zset);
 void stale_sweep(struct items_large *zset, uint32_t budget);
 /* The same for any sorted set of the heap; true while there are more. */
 bool stale_sweep_any(struct tree_heap *heap, uint32_t budget);
+
+/* A copy in another heap must not be the last to hold a node of this one, whose sweeping goes on.
+ * So a list of pins holds all that sweeping lets go of.  NULL is an empty list. */
+struct stale_pin;
+/* Nothing happens if the list has the sorted set already. */
+void stale_pin(struct stale_pin **pins, const struct items_large *zset);
+/* When the copies are gone, and their trash too. */
+void stale_unpin_all(struct stale_pin **pins);

@@ -4,6 +4,7 @@
 #include "test.h"
 
 #include "command/overlay/drafts.h"
+#include "command/overlay/overlay.h"
 #include "storage/kv/kv_block.h"
 #include "storage/kv/kv_seal.h"
 #include "test_lines.h"
@@ -149,6 +150,26 @@ TEST(a_text_in_a_spool_is_read_where_it_lies)
     mem_free(read);
     kv_block_unref(longer);
     buffer_free(&bytes);
+}
+
+/* At a leader, the overlay of a transaction across groups lives through many turns of the loop. */
+TEST(a_sorted_set_is_swept_under_an_overlay)
+{
+    struct test_db db;
+    test_db_init(&db);
+    for (uint32_t i = 0; i < 3000; i++) {
+        say(&db, "ZADD z %u member-%u", i, i);
+    }
+    say(&db, "ZREMRANGEBYRANK z 0 999");
+    db.keeps_overlay = true;
+    say(&db, "ZINCRBY z 1 member-2000");
+    for (uint32_t i = 0; i < db.keyspace.count; i++) {
+        while (kv_reclaim(db.keyspace.partitions[i], UINT32_MAX)) {
+        }
+    }
+    test_db_commit(&db);
+    CHECK_EQ(overlay_held_bytes(db.effects.overlay), 0);
+    test_db_deinit(&db);
 }
 
 TEST_MAIN
