@@ -65,14 +65,15 @@ class Clients(unittest.TestCase):
         with harness.Server() as server, wire.Client(server.port) as client:
             client.pipeline([("SET", f"k{i}", VALUE) for i in range(100)])
             for policy in ("noeviction", "allkeys-lru"):
-                limit = figure(client, "used_memory") + (2 << 20)
+                # A new limit is followed by a new sample of the memory in use.
+                client.call("CONFIG", "SET", "maxmemory", 1 << 30)
+                limit = figure(client, "maxmemory_used") + (2 << 20)
                 client.call("CONFIG", "SET", "maxmemory", limit, "maxmemory-policy", policy)
                 with wire.Client(server.port) as deaf, wire.Client(server.port) as halting:
                     halting.send(wire.encode("SET", "long", VALUE * 200)[:-1])
                     deaf.send(wire.encode("MGET", *["k0"] * 400))
                     await_true("both are held",
                                lambda: figure(client, "mem_clients_normal") > 12_000_000)
-                    # A new limit is followed by a new sample of the memory in use.
                     client.call("CONFIG", "SET", "maxmemory", limit + 1)
                     self.assertEqual(client.call("PING"), b"PONG")
                     self.assertEqual(client.call("SET", "k1", VALUE), b"OK")
