@@ -217,6 +217,10 @@ static void chaos_close(struct io *io, struct io_socket *socket)
     for (struct toward **at = &chaos->links; *at != NULL; at = &(*at)->next) {
         struct toward *link = *at;
         if (link->socket == socket) {
+            for (struct late_bytes *bytes = link->first; bytes != NULL; bytes = bytes->next) {
+                bytes->due_ns = 0;
+            }
+            toward_flush(chaos, link);
             *at = link->next;
             chaos->held -= link->held;
             while (link->first != NULL) {

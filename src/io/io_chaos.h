@@ -9,7 +9,8 @@
  * Connections.  Those of clients are never touched.  io_toward says which node is at the other end
  * of one; from then on
  *   - bytes that are late wait here, in order, and so do all behind them.  A connection on which
- *     something was lost is a slow one: none of its bytes is missing, or changed;
+ *     something was lost is a slow one: none of its bytes is missing, or changed.  When it is
+ *     closed they are sent at once;
  *   - while nothing may pass, bytes wait, nothing is received, and a new connection is not
  *     established.  No error tells anybody: what ends the connection is that it is silent for too
  *     long, as with a cable that was pulled.  When the partition ends before that, all that waited

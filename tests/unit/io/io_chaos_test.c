@@ -186,6 +186,23 @@ TEST(late_bytes_arrive_whole)
     world_deinit(&world);
 }
 
+/* As a seed closes the connection after its welcome. */
+TEST(late_bytes_outlive_their_connection)
+{
+    struct world world;
+    world_init(&world);
+    dial(&world);
+    run(&world, SECOND);
+    add(&world, (struct fault){ .kind = FAULT_DELAY, .delay_ms = 500 });
+    say(&world, 0, 100);
+    run(&world, 10 * MS);
+    io_close(world.programs[0].io, world.programs[0].socket);
+    world.programs[0].socket = NULL;
+    run(&world, SECOND);
+    check_heard(&world, 1, 100);
+    world_deinit(&world);
+}
+
 /* As the standby sends during a long command. */
 TEST(late_bytes_go_while_the_loop_is_away)
 {
