@@ -169,7 +169,8 @@ int node_run_once(struct node *node)
 /* A member's log is written when nothing more comes in right now: what its peers are about to send,
  * when they share its processor, or have sent already, goes to the disk with the same sync.  The
  * messages of this iteration leave all the same.  A timer instead would cost a wake-up each time,
- * and so would followers that sync later than others. */
+ * and so would followers that sync later than others.  Polling once more before reads and forwarded
+ * requests leave gains nothing. */
 static bool must_linger(struct node *node, uint32_t events)
 {
     size_t ready = aof_ready_bytes(node->shard.aof);
