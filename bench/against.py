@@ -5,7 +5,7 @@ usage: bench/against.py OTHER [--only lone|three] [--slices N]    OTHER: the bui
 
 Servers of both builds run all the time and get the same load in alternating slices, A B B A.  The
 servers that were started first take more, so all is done twice, and each build is first once.  Each
-row is the median of the ratios of neighbouring slices, with their quartiles.
+row is the ratio of the sums, so that periodic work counts, with the quartiles of the slices.
 """
 import argparse
 import os
@@ -16,6 +16,7 @@ import cluster_bench
 import servers
 
 REQUESTS = {1: 15_000, 16: 120_000}     # of a slice, by the depth of the pipeline
+Costs = list[list[float]]               # of each slice: the seconds of both sides
 
 
 def start(shape: str, program: str, directory: str) -> list[servers.Server]:
@@ -27,19 +28,17 @@ def start(shape: str, program: str, directory: str) -> list[servers.Server]:
 
 
 def compare(sides: list[list[servers.Server]], test: str, pipeline: int,
-            slices: int) -> list[float]:
-    ratios = []
+            slices: int) -> Costs:
+    costs = []
     for number in range(slices):
-        cost = [0.0, 0.0]
+        before = [servers.cpu_of(nodes) for nodes in sides]
         for side in (number % 2, 1 - number % 2):
-            nodes = sides[side]
-            cost[side] = servers.load(nodes[number % len(nodes)], test, REQUESTS[pipeline],
-                                      pipeline, measured=nodes)[1]
-        ratios.append(cost[0] / cost[1])
-    return ratios
+            servers.load(sides[side][number % len(sides[side])], test, REQUESTS[pipeline], pipeline)
+        costs.append([servers.cpu_of(nodes) - begun for nodes, begun in zip(sides, before)])
+    return costs
 
 
-def measure(shape: str, programs: list[str], slices: int) -> dict[str, list[float]]:
+def measure(shape: str, programs: list[str], slices: int) -> dict[str, Costs]:
     with tempfile.TemporaryDirectory(prefix="minidb-against-") as directory:
         sides = [start(shape, program, os.path.join(directory, str(number)))
                  for number, program in enumerate(programs)]
@@ -59,9 +58,11 @@ def main() -> None:
     for shape in [options.only] if options.only else ["lone", "three"]:
         first = measure(shape, [servers.MINIDB, options.other], options.slices)
         second = measure(shape, [options.other, servers.MINIDB], options.slices)
-        for row, ratios in first.items():
-            low, median, high = statistics.quantiles(ratios + [1 / one for one in second[row]])
-            print(f"{shape}, {row}: {median:.2f} ({low:.2f} to {high:.2f})", flush=True)
+        for row, costs in first.items():
+            costs += [pair[::-1] for pair in second[row]]
+            ours, theirs = map(sum, zip(*costs))
+            low, _, high = statistics.quantiles(one / other for one, other in costs)
+            print(f"{shape}, {row}: {ours / theirs:.2f} ({low:.2f} to {high:.2f})", flush=True)
 
 
 if __name__ == "__main__":
