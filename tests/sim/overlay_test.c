@@ -102,6 +102,11 @@ TEST(what_is_abandoned_leaves_the_others_of_its_overlay_whole)
               "EVAL \"return redis.call('INCR', KEYS[1])\" 1 k\r\n");
     const char *all = answers(nodes.leader, 1000);
     CHECK(begins(all, ":1\r\n$-1\r\n:3\r\n"));
+    /* A pipeline may be a transaction across groups from the start; a script alone is not. */
+    CHECK(begins(ASK(nodes.leader, "EVAL",
+                     "redis.call('INCR', KEYS[1]) redis.call('SET', 'a', 2) return 0", "1", "k"),
+                 ":0\r\n"));
+    CHECK(begins(ASK(nodes.leader, "GET", "k"), "$1\r\n4\r\n"));
     several_free(&nodes);
 }
 
