@@ -156,10 +156,11 @@ TEST(a_follower_that_lags_delivers_nothing_from_before_the_first_subscriber)
 
 TEST(either_follower_may_fall_silent)
 {
-    for (uint32_t i = 0; i < 2; i++) {
+    for (uint32_t i = 0; i < 6; i++) {
         struct several nodes = three(5);
+        wait_ms(&nodes, (uint64_t)(i / 2) * 17); /* the next heartbeat must not be what helps */
         (void)stream(&nodes);
-        cut_off(&nodes, i == 0 ? nodes.first : nodes.second);
+        cut_off(&nodes, i % 2 == 0 ? nodes.first : nodes.second);
         uint64_t took_ns = stream(&nodes);
         CHECK(took_ns < WRITES * MS);
         several_free(&nodes);
