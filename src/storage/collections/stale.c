@@ -97,31 +97,30 @@ bool stale_sweep_any(struct tree_heap *heap, uint32_t budget)
 }
 
 struct stale_pin {
-    const struct items_large *zset; /* only its address is used */
     struct tree_heap *heap;
     struct tree tree;
     struct stale_pin *next;
 };
 
-static void pin_tree(struct stale_pin **pins, const struct items_large *zset,
-                     const struct tree *tree)
+/* A root that is pinned never changes. */
+static void pin_tree(struct stale_pin **pins, struct tree_heap *heap, const struct tree *tree)
 {
+    for (const struct stale_pin *pin = *pins; pin != NULL; pin = pin->next) {
+        if (pin->tree.root == tree->root) {
+            return;
+        }
+    }
     struct stale_pin *pin = mem_alloc(sizeof(*pin));
-    *pin = (struct stale_pin){ zset, zset->heap, tree_share(tree), *pins };
-    zset->heap->frozen += 1;
+    *pin = (struct stale_pin){ heap, tree_share(tree), *pins };
+    heap->frozen += 1;
     *pins = pin;
 }
 
 void stale_pin(struct stale_pin **pins, const struct items_large *zset)
 {
-    for (const struct stale_pin *pin = *pins; pin != NULL; pin = pin->next) {
-        if (pin->zset == zset) {
-            return;
-        }
-    }
-    pin_tree(pins, zset, &zset->members);
+    pin_tree(pins, zset->heap, &zset->members);
     for (const struct stale *stale = zset->stale; stale != NULL; stale = stale->older) {
-        pin_tree(pins, zset, &stale->range);
+        pin_tree(pins, zset->heap, &stale->range);
     }
 }
 

@@ -29,7 +29,7 @@ bool stale_sweep_any(struct tree_heap *heap, uint32_t budget);
 /* A copy in another heap must not be the last to hold a node of this one, whose sweeping goes on.
  * So a list of pins holds all that sweeping lets go of.  NULL is an empty list. */
 struct stale_pin;
-/* Nothing happens if the list has the sorted set already. */
+/* As it is now, unless the list has it so already. */
 void stale_pin(struct stale_pin **pins, const struct items_large *zset);
 /* When the copies are gone, and their trash too. */
 void stale_unpin_all(struct stale_pin **pins);

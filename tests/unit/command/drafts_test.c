@@ -162,6 +162,9 @@ TEST(a_sorted_set_is_swept_under_an_overlay)
     }
     say(&db, "ZREMRANGEBYRANK z 0 999");
     db.keeps_overlay = true;
+    say(&db, "ZSCORE z member-2000");
+    (void)kv_reclaim(db.keyspace.partitions[keyspace_partition(&db.keyspace, slice_from("z"))],
+                     100);
     say(&db, "ZINCRBY z 1 member-2000");
     for (uint32_t i = 0; i < db.keyspace.count; i++) {
         while (kv_reclaim(db.keyspace.partitions[i], UINT32_MAX)) {
