@@ -294,6 +294,36 @@ TEST(a_flushed_script_does_not_run_at_a_follower_that_is_behind)
     several_free(&nodes);
 }
 
+/* The split sends the MSET to the coordinator, which has no room for it until after the merge. */
+TEST(a_write_stays_behind_a_transaction_through_a_split_and_a_merge)
+{
+    enum { ALL_ROOM = 1 << 20 };
+    const char *const ways[] = { "yes", "no" };
+    for (size_t i = 0; i < ARRAY_COUNT(ways); i++) {
+        struct several nodes =
+            several_with(11, 3, (const char *const[]){ "ordered-pipelines", ways[i], NULL });
+        struct txns *txns = nodes.first->minidb->cluster.txns;
+        struct sim_client *client = connect_to(&nodes, nodes.first);
+        txns->lanes[LANE_KEYS].room_used += ALL_ROOM;
+        CHECK(begins(ASK(nodes.leader, "CONFIG", "SET", "CLUSTER", "groups", "16"), "+OK"));
+        for (uint32_t k = 0; k < 100000 && !replica_on(&nodes, nodes.leader)->is_frozen; k++) {
+            pass(nodes.leader, SECOND / 20000, /* until_answer= */ false);
+        }
+        send_on(client, "MSET a 1 b 1\r\nAPPEND b 2\r\n");
+        wait_ms(&nodes, 1000);
+        CHECK(!list_is_empty(&txns->waiting));
+        CHECK(begins(ASK(nodes.leader, "CONFIG", "SET", "CLUSTER", "groups", "1"), "+OK"));
+        wait_ms(&nodes, 2000);
+        CHECK(consensus_whole(nodes.first->minidb->shard.consensus) != NULL);
+        txns->lanes[LANE_KEYS].room_used -= ALL_ROOM;
+        txns->may_launch = true;
+        wait_ms(&nodes, 500);
+        CHECK(begins(ASK(nodes.second, "GET", "b"), "$2\r\n12\r\n"));
+        sim_client_close(client);
+        several_free(&nodes);
+    }
+}
+
 /* ── deadlines ───────────────────────────────────────────────────────────────────────────────── */
 
 /* OBJECT is no guest of an overlay, and DBSIZE waits for the drain.  So each script takes a commit,

@@ -123,6 +123,10 @@ static void sort_anew(struct forward *forward, struct kept *kept)
         drop(forward, kept);
         return;
     }
+    /* What it was parked behind may be with the coordinator by now, and not among these. */
+    if (kept->group == &forward->parked) {
+        park_behind(forward, asker_conn(&kept->request.asker));
+    }
     kept->request.scope = kept->request.is_step ? kept->request.scope
                                                 : route_scope_again(forward->dispatch, &request);
     if (kept->request.scope != UINT32_MAX) {
