@@ -215,6 +215,7 @@ bool asker_has_its_turn(const struct asker *asker)
 {
     struct asker whole = asker_of_whole(asker);
     whole = whole.kind == ASKER_SELECTING ? selecting_client(whole.selecting) : whole;
+    whole = whole.kind == ASKER_WATCHING ? watching_client(whole.watching) : whole;
     return whole.kind != ASKER_CLIENT || asker_is_next(&whole);
 }
 

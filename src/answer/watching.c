@@ -111,6 +111,11 @@ struct conn *watching_conn(const struct watching *watching)
     return watching->client.client.conn;
 }
 
+struct asker watching_client(const struct watching *watching)
+{
+    return watching->client;
+}
+
 void watching_drop(struct watching *watching)
 {
     mem_free(watching);

@@ -22,4 +22,5 @@ struct asker watching_asker(struct conn *conn, uint64_t ticket, uint32_t argc,
 void watching_answered(struct answers *answers, struct watching *watching, struct slice resp,
                        const struct command *command);
 struct conn *watching_conn(const struct watching *watching);
+struct asker watching_client(const struct watching *watching);
 void watching_drop(struct watching *watching);

@@ -298,10 +298,16 @@ TEST(a_flushed_script_does_not_run_at_a_follower_that_is_behind)
 TEST(a_write_stays_behind_a_transaction_through_a_split_and_a_merge)
 {
     enum { ALL_ROOM = 1 << 20 };
-    const char *const ways[] = { "yes", "no" };
-    for (size_t i = 0; i < ARRAY_COUNT(ways); i++) {
-        struct several nodes =
-            several_with(11, 3, (const char *const[]){ "ordered-pipelines", ways[i], NULL });
+    static const struct {
+        const char *pipeline, *b;
+    } rows[] = {
+        { "MSET a 1 b 1\r\nAPPEND b 2\r\n", "$2\r\n12\r\n" },
+        { "MSET a 1 b 1\r\nWATCH x\r\nAPPEND b 2\r\n", "$2\r\n12\r\n" },
+        { "MSET a 1 b 1\r\nSET c 1\r\nFLUSHALL\r\nAPPEND b 2\r\n", "$1\r\n2\r\n" },
+    };
+    for (size_t i = 0; i < 2 * ARRAY_COUNT(rows); i++) {
+        struct several nodes = several_with(
+            11, 3, (const char *const[]){ "ordered-pipelines", i % 2 == 0 ? "yes" : "no", NULL });
         struct txns *txns = nodes.first->minidb->cluster.txns;
         struct sim_client *client = connect_to(&nodes, nodes.first);
         txns->lanes[LANE_KEYS].room_used += ALL_ROOM;
@@ -309,7 +315,7 @@ TEST(a_write_stays_behind_a_transaction_through_a_split_and_a_merge)
         for (uint32_t k = 0; k < 100000 && !replica_on(&nodes, nodes.leader)->is_frozen; k++) {
             pass(nodes.leader, SECOND / 20000, /* until_answer= */ false);
         }
-        send_on(client, "MSET a 1 b 1\r\nAPPEND b 2\r\n");
+        send_on(client, rows[i / 2].pipeline);
         wait_ms(&nodes, 1000);
         CHECK(!list_is_empty(&txns->waiting));
         CHECK(begins(ASK(nodes.leader, "CONFIG", "SET", "CLUSTER", "groups", "1"), "+OK"));
@@ -318,7 +324,7 @@ TEST(a_write_stays_behind_a_transaction_through_a_split_and_a_merge)
         txns->lanes[LANE_KEYS].room_used -= ALL_ROOM;
         txns->may_launch = true;
         wait_ms(&nodes, 500);
-        CHECK(begins(ASK(nodes.second, "GET", "b"), "$2\r\n12\r\n"));
+        CHECK(begins(ASK(nodes.second, "GET", "b"), rows[i / 2].b));
         sim_client_close(client);
         several_free(&nodes);
     }

@@ -228,8 +228,8 @@ void forward_regroup(struct forward *forward)
         list_push(&before, &kept->in_age);
     }
     groups_begin_anew(forward);
+    forward->unparks_singly &= !list_is_empty(&forward->parked.requests);
     list_init(&forward->parked.requests);
-    forward->unparks_singly = false;
     while (!list_is_empty(&before)) {
         struct kept *kept = OWNER_OF(before.next, struct kept, in_age);
         list_remove(&kept->in_age);
