@@ -58,13 +58,12 @@ static bool is_unfit_partition(const void *shard, uint32_t partition)
     return group_is_damaged(group) || group_is_disputed(group);
 }
 
+/* Asked only while all partitions are one group. */
 static struct position position_of(const void *context)
 {
     const struct shard *shard = context;
     bool is_on = feature_is_on(shard->keyspace.cluster_version, FEATURE_CHANGES);
-    bool has_one_log = width_of_groups(shard) == shard->keyspace.count;
-    uint64_t stamp = has_one_log ? shard_applied_stamp(shard, 0) : shard->clock.last;
-    return (struct position){ shard_history(shard), is_on ? stamp : 0 };
+    return (struct position){ shard_history(shard), is_on ? shard_applied_stamp(shard, 0) : 0 };
 }
 
 void shard_init(struct shard *shard, struct io *io, uint64_t node, uint32_t partitions,

@@ -50,15 +50,10 @@ bool readout_is_of_all(uint32_t argc, const struct slice *argv)
     return argc == ARGC_GROUP && slice_equal_nocase(argv[2], "ALL");
 }
 
-void readout_reply_begun(const struct command_ctx *ctx, const struct keyspace *keyspace,
-                         uint32_t first, uint32_t count, uint64_t ticket)
+void readout_reply_begun(const struct command_ctx *ctx, uint32_t first, uint32_t count,
+                         uint64_t ticket, struct position position)
 {
     struct reply *reply = ctx->reply;
-    struct position position = { 0 };
-    if (readout_is_of_all(ctx->argc, ctx->argv) && count == keyspace->count &&
-        keyspace->groups.position != NULL) {
-        position = keyspace->groups.position(keyspace->groups.context);
-    }
     reply_map(reply, position.stamp != 0 ? 4 : 3);
     reply_text(reply, "first");
     reply_integer(reply, first);
@@ -263,7 +258,11 @@ static void begin_group(struct command_ctx *ctx, uint32_t partition)
     if (fit == 0) {
         reply_error(ctx->reply, "CLUSTERDOWN no partition of this group is served");
     } else if (begun != NULL) {
-        readout_reply_begun(ctx, keyspace, first, count, begun->ticket);
+        bool has_position = readout_is_of_all(ctx->argc, ctx->argv) && count == keyspace->count &&
+                            keyspace->groups.position != NULL;
+        readout_reply_begun(ctx, first, count, begun->ticket,
+                            has_position ? keyspace->groups.position(context)
+                                         : (struct position){ 0 });
     }
 }
 

@@ -9,6 +9,6 @@ extern const char readout_busy[];
 
 /* READOUT key ALL. */
 bool readout_is_of_all(uint32_t argc, const struct slice *argv);
-/* keyspace: the node's own, which knows the position. */
-void readout_reply_begun(const struct command_ctx *ctx, const struct keyspace *keyspace,
-                         uint32_t first, uint32_t count, uint64_t ticket);
+/* A position without a stamp is left out. */
+void readout_reply_begun(const struct command_ctx *ctx, uint32_t first, uint32_t count,
+                         uint64_t ticket, struct position position);

@@ -175,8 +175,12 @@ static void run_readout(struct workspace *workspace, struct command_ctx *ctx)
             workspace->is_incomplete = true;
         }
     }
-    readout_reply_begun(ctx, &workspace->batch->txns->shard->keyspace, 0, ctx->keyspace->count,
-                        ticket);
+    /* The clock has heard of all that the views show.  What this node has applied may be less,
+     * also when the groups have meanwhile merged into one. */
+    const struct shard *shard = workspace->batch->txns->shard;
+    bool is_on = feature_is_on(shard->keyspace.cluster_version, FEATURE_CHANGES);
+    struct position position = { shard_history(shard), is_on ? shard->clock.last : 0 };
+    readout_reply_begun(ctx, 0, ctx->keyspace->count, ticket, position);
 }
 
 static bool may_go_whole(const struct command_ctx *ctx)
