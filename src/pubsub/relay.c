@@ -233,7 +233,7 @@ static void waiters_answer(struct relay *relay)
             }
         }
         if (node_set_is_empty(&waiter->nodes) &&
-            (waiter->answer == NULL || relay->waking_until_ms == 0)) {
+            (waiter->answer == NULL || (relay->waking_until_ms == 0 && !relay->awaits_path))) {
             waiter_answer(relay, waiter);
         } else {
             waiters[kept++] = *waiter;
@@ -580,6 +580,9 @@ bool relay_on_event(struct relay *relay, const struct peer_event *event)
     } else if (stream->link != event->link) {
         return is_frame;
     } else if (!is_frame) {
+        if (event->is_rerouted && stream->is_open) { /* the other end may not notice */
+            node->rerouted_until_ms = relay_now_ms(relay) + RELAY_LINKS_MS;
+        }
         stream_end(relay, node, stream);
     } else if (relay_begin(relay)) {
         stream->heard_ms = relay_now_ms(relay);
@@ -624,22 +627,27 @@ static void follow_links(struct relay *relay)
     bool are_many = members_are_many(relay->members);
     bool lacks_listener = false;
     bool lacks_speaker = false;
+    uint64_t now_ms = relay_now_ms(relay);
+    relay->awaits_path = false;
     for (uint32_t i = 0; i < relay->members->count; i++) {
         const struct member *member = &relay->members->items[i];
-        const struct relay_node *node = relay_node_of(relay, member->number, /* may_add= */ false);
+        struct relay_node *node = relay_node_of(relay, member->number, /* may_add= */ false);
         bool is_linked = node != NULL && node->to.is_open && node->from.is_open;
         bool is_there = member->state == MEMBER_ACTIVE || member->state == MEMBER_DRAINING;
         if (are_many && node != NULL) {
             is_linked = peers_is_there(relay->peers, member->number);
             lacks_listener |= is_there && relay_lacks_listener(node);
-            lacks_speaker |= is_linked && !node->from.is_open;
+            node->gone_ms = is_linked ? 0 : node->gone_ms != 0 ? node->gone_ms : now_ms;
+            lacks_speaker |=
+                !node->from.is_open && (is_linked || now_ms < node->gone_ms + RELAY_LINKS_MS);
         }
+        relay->awaits_path |=
+            node != NULL && !node->from.is_open && now_ms < node->rerouted_until_ms;
         linked += is_linked;
         expected += node != NULL && (is_linked || is_there);
         are_all_known &= node == NULL || !relay_lacks_listener(node);
     }
     push_keep_listening(relay->push, !are_all_known); /* the others may have subscribers */
-    uint64_t now_ms = relay_now_ms(relay);
     if (!lacks_speaker || now_ms >= relay->waking_until_ms) {
         relay->waking_until_ms = 0;
     }
@@ -714,6 +722,7 @@ void relay_flush(struct relay *relay)
         relay->is_due = false;
         return;
     }
+    relay_renew_lease(relay);
     if (LIKELY(!relay->is_due && !relay->is_waiting && relay->epoch == relay->members->epoch &&
                list_is_empty(&relay->push->topics.changed))) {
         return;
@@ -727,8 +736,8 @@ void relay_flush(struct relay *relay)
     relay_release(relay); /* first: what is only held is not missing */
     bool is_behind = commits_step(relay);
     relay_release(relay);
-    relay->is_waiting = is_behind || relay->waking_until_ms != 0 || relay->commits.is_behind ||
-                        relay->state != RELAY_READY ||
+    relay->is_waiting = is_behind || relay->waking_until_ms != 0 || relay->awaits_path ||
+                        relay->commits.is_behind || relay->state != RELAY_READY ||
                         relay_queue_size(&relay->nodes[RELAY_SELF].held) > 0;
     for (uint32_t i = RELAY_SELF + 1; i < relay->nodes_count; i++) {
         struct relay_node *node = &relay->nodes[i];

@@ -17,6 +17,9 @@
  * else on the next link.  Then the subscribers are disconnected.  So they are when their node
  * reaches less than half of the cluster; there nothing is published either.
  *
+ * A SUBSCRIBE does not wait for a node that has been given up.  So a node that was stopped or has
+ * heard too few others asks them before it answers a PUBLISH (relay_lease.c).
+ *
  * In a large cluster only a node that has subscribers dials all others; its first SUBSCRIBE waits
  * for that.  Reports (control/reports.h) say which nodes have some, and which are alive.
  *
@@ -47,6 +50,9 @@ enum relay_state {
 };
 enum relay_state relay_state(const struct relay *relay);
 
+/* To be asked before each relay_publish.  True: this node of a large cluster may have been given
+ * up, and those that have subscribers need a moment to dial it. */
+bool relay_publish_waits(struct relay *relay);
 /* The asker is a client of this node, and is answered with the number of subscribers. */
 void relay_publish(struct relay *relay, const struct event *event, const struct asker *asker);
 /* Calls `answer` when all nodes know this node's subscriptions as they are now. */

@@ -43,16 +43,24 @@ static struct audience send_event(struct relay *relay, const struct event *event
 void relay_publish(struct relay *relay, const struct event *event, const struct asker *asker)
 {
     bool is_missed = false;
-    for (uint32_t i = 0; i < relay->nodes_count; i++) {
-        if (relay_lacks_listener(&relay->nodes[i])) {
-            relay_note_missed(relay, &relay->nodes[i]);
+    struct node_set doubted = { 0 }; /* they may have ended the link that their counts came over */
+    for (uint32_t i = RELAY_SELF + 1; i < relay->nodes_count; i++) {
+        struct relay_node *node = &relay->nodes[i];
+        if (relay_lacks_listener(node)) {
+            relay_note_missed(relay, node);
             is_missed = true;
+        } else if (node->to.is_open && node->to.opened <= relay->lease.ended_round &&
+                   node->to.synced < relay->lease.ended_round) {
+            node_set_add(&doubted, i);
         }
     }
     struct audience audience = send_event(relay, event, /* follows_commits= */ true);
     struct relay_waiter waiter = {
         .asker = *asker, .round = relay->round, .nodes = audience.nodes, .count = audience.count
     };
+    NODE_SET_EACH (i, &doubted) {
+        node_set_add(&waiter.nodes, i);
+    }
     if (is_missed) {
         relay_add_listeners(relay, &waiter.nodes);
     }

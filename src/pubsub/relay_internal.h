@@ -4,6 +4,8 @@
  *   relay.c          nodes and their links, sending, who waits for an answer
  *   relay_events.c   events on their way out and in, and their order
  *   relay_commits.c  the messages of commits
+ *   relay_lease.c    whether this node knows all subscriptions
+ *   relay_many.c     the links of a large cluster
  */
 #pragma once
 
@@ -42,6 +44,8 @@ struct relay_node {
         uint64_t teller, round; /* teller 0: there is none */
     } missed;                   /* the MISSED that its next link begins with */
     bool is_quiet;              /* in a large cluster: it reports that it has no subscribers */
+    uint64_t gone_ms;           /* in a large cluster: since when it is not there; 0: it is */
+    uint64_t rerouted_until_ms; /* `from` was ended for another path, and is waited for */
     uint64_t told_heard;        /* commits.heard_count, as of the last AFTERs that it got */
     uint64_t told_round;        /* in which the others were last told that it misses something */
 };
@@ -110,10 +114,16 @@ struct relay {
     bool is_starting;
     bool was_listening;
     uint64_t waking_until_ms; /* its first subscribers wait for links; 0: they do not */
+    bool awaits_path;         /* a node's link is dialed on another path: SUBSCRIBE waits */
     struct node_index index;  /* of `nodes` */
     bool is_due;              /* relay_flush has something to do */
     bool is_waiting;          /* it may have: for the time, an entry, or room on a link */
     struct buffer scratch, selected;
+    struct {
+        uint64_t looked_ms, renewed_ms; /* of io_clock_ns, as doubted_until_ms */
+        uint64_t ended_round;           /* counts from before it may be out of date */
+        uint64_t doubted_until_ms;      /* and so may reports, until then */
+    } lease;
 };
 
 /* ── relay.c ─────────────────────────────────────────────────────────────────────────────────── */
@@ -126,6 +136,9 @@ static inline bool relay_lacks_listener(const struct relay_node *node)
 
 /* relay_many.c: the first subscribers of a node of a large cluster have it dial all others. */
 void relay_follow_listening(struct relay *relay);
+
+/* relay_lease.c: once per iteration. */
+void relay_renew_lease(struct relay *relay);
 
 uint64_t relay_now_ms(const struct relay *relay);
 /* Nothing happens on a link that is down. */

@@ -97,6 +97,7 @@ struct peer_link {
     struct peer_proofs proofs; /* PROVING */
     struct peer_proofs proofs_also; /* dialed: by the other secret that is good; has_also */
     bool has_also;
+    bool is_rerouted; /* it was ended for another path */
     struct link_tunnel tunnel;
 
     struct buffer input; /* a part of a line or of a frame */

@@ -154,6 +154,7 @@ static void path_change(struct peers *peers, struct peers_member *member, uint64
     for (uint32_t channel = 0; channel < MEMBER_DIALS; channel++) {
         struct peer_dial *dial = &member->dials[channel];
         if (dial->link != NULL) {
+            dial->link->is_rerouted = true;
             link_down(dial->link, reason);
         }
         dial->due_ns = peers->now_ns;

@@ -504,6 +504,7 @@ bool peers_next(struct peers *peers, struct peer_event *out_event)
             peers->handed_down = ended;
             event_make(ended, PEER_EVENT_DOWN, out_event);
             out_event->reason = ended->reason;
+            out_event->is_rerouted = ended->is_rerouted;
             return true;
         }
         struct peer_link *link = peers->current;

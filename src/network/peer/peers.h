@@ -169,6 +169,7 @@ struct peer_event {
     enum peer_event_kind kind;
     enum peer_channel channel;
     bool is_outgoing; /* we dialed it */
+    bool is_rerouted; /* DOWN: we have ended it, to dial on another path */
     uint64_t link;
     uint64_t number;                /* the member at the other end; 0: unknown (PEER_JOIN; DOWN of a
                                        dial without a number that failed) */

@@ -102,7 +102,7 @@ static inline bool pubsub_is_publish(const struct request *request)
     return request->command->run == publish_command && request->origin_node == 0;
 }
 /* The links to the other nodes are about to come up. */
-bool pubsub_is_linking(const struct dispatch *dispatch);
+bool pubsub_is_linking(const struct dispatch *dispatch, const struct request *request);
 bool pubsub_sees(struct dispatch *dispatch, struct request *request);
 /* Shows a checked request to subscribers, tracking and MONITOR. True: it is answered, or will be.
  * While nobody in the cluster subscribes, other commands pay one test. */

@@ -185,7 +185,7 @@ static bool waits_for_node(struct dispatch *dispatch, const struct request *requ
     }
     if (is_pubsub(request, info)) {
         info->has_rested = false; /* only a login may count a rest as its delay */
-        if (pubsub_is_linking(dispatch)) {
+        if (pubsub_is_linking(dispatch, request)) {
             conn_rest(request->conn, LINKING_REST_MS);
             return true;
         }

@@ -27,9 +27,11 @@ static enum relay_state state_of(const struct dispatch *dispatch)
     return dispatch->relay != NULL && is_on ? relay_state(dispatch->relay) : RELAY_READY;
 }
 
-bool pubsub_is_linking(const struct dispatch *dispatch)
+bool pubsub_is_linking(const struct dispatch *dispatch, const struct request *request)
 {
-    return state_of(dispatch) == RELAY_LINKING;
+    return state_of(dispatch) == RELAY_LINKING ||
+           (dispatch->relay != NULL && pubsub_is_publish(request) &&
+            relay_publish_waits(dispatch->relay));
 }
 
 /* ── the commands of its own ─────────────────────────────────────────────────────────────────── */

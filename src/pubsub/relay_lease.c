@@ -1,0 +1,65 @@
+/*
+ * relay_lease.c — whether the others may have confirmed a subscription without this node (relay.h).
+ *
+ * They do so only after they have missed it for RELAY_LINKS_MS.  A node that runs, and hears half
+ * of the nodes that it is linked to, knows sooner that it may be missed: its lease ends.
+ */
+#include "pubsub/relay_internal.h"
+
+#include "io/io.h"
+#include "meta/members.h"
+#include "network/peer/peers.h"
+#include "partition/shard.h"
+
+enum {
+    HEARD_MS = 750, /* a link is pinged three times in it */
+    LEASE_MS = 1000,
+    RENEW_MS = 100,
+    NS_PER_MS = 1000000,
+};
+_Static_assert(HEARD_MS + LEASE_MS < RELAY_LINKS_MS, "the lease ends before a node is given up");
+
+static bool hears_half(const struct relay *relay)
+{
+    uint32_t heard = 1;
+    uint32_t linked = 1;
+    for (uint32_t i = 0; i < relay->members->count; i++) {
+        uint64_t silent_ms = peers_silent_ms(relay->peers, relay->members->items[i].number);
+        linked += silent_ms != UINT64_MAX;
+        heard += silent_ms < HEARD_MS;
+    }
+    return 2 * heard >= linked;
+}
+
+static void lease_check(struct relay *relay, uint64_t now_ms)
+{
+    if (relay->lease.doubted_until_ms == 0) { /* it has been missed before its start */
+        relay->lease.renewed_ms = now_ms;
+        relay->lease.doubted_until_ms = now_ms + RELAY_LINKS_MS;
+    } else if (now_ms >= relay->lease.renewed_ms + LEASE_MS) {
+        relay->lease.ended_round = relay->round;
+        relay->lease.doubted_until_ms = now_ms + RELAY_LINKS_MS;
+    }
+}
+
+void relay_renew_lease(struct relay *relay)
+{
+    uint64_t now_ms = relay->shard->now_sampled_ns / NS_PER_MS;
+    if (LIKELY(now_ms < relay->lease.looked_ms + RENEW_MS)) {
+        return;
+    }
+    relay->lease.looked_ms = now_ms;
+    lease_check(relay, now_ms);
+    if (relay->state == RELAY_READY && hears_half(relay)) {
+        relay->lease.renewed_ms = now_ms;
+    }
+}
+
+bool relay_publish_waits(struct relay *relay)
+{
+    /* The loop's time will not do: the process may have been stopped since it was read. */
+    uint64_t now_ms = io_clock_ns(relay->shard->io) / NS_PER_MS;
+    lease_check(relay, now_ms);
+    return relay->state == RELAY_READY && members_are_many(relay->members) &&
+           now_ms < relay->lease.doubted_until_ms;
+}

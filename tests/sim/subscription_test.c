@@ -1,0 +1,117 @@
+/*
+ * subscription_test.c — a node that was given up on publishes to a subscriber that it has not heard
+ * of.  The subscriber gets the message or is disconnected, unless the PUBLISH fails.
+ */
+#include "many.h"
+
+enum { FEW = 3, MANY = 20 };
+
+static const char *const small[] = { "partitions", "16", NULL };
+
+static void cut(const struct many *many, const struct machine *one, const struct machine *other)
+{
+    sim_net_block(many->world, one->node, other->node, true);
+    sim_net_block(many->world, other->node, one->node, true);
+}
+
+static void isolate(const struct many *many, const struct machine *machine)
+{
+    for (uint32_t i = 0; i < many->count; i++) {
+        if (many->machines[i] != machine) {
+            cut(many, machine, many->machines[i]);
+        }
+    }
+}
+
+/* The seed moves the fault between two pings. */
+static struct many *cluster_new(uint64_t seed, uint32_t count)
+{
+    struct many *many = many_new(seed, count, small);
+    many_wait(many, 5000);
+    (void)connected(many->machines[count - 1]);
+    (void)connected(many->machines[1]);
+    many_wait(many, seed * 130);
+    return many;
+}
+
+static void subscribe_publish_check(struct many *many)
+{
+    struct machine *listener = many->machines[1];
+    struct machine *speaker = many->machines[many->count - 1];
+    CHECK(begins(ASK(listener, "SUBSCRIBE", "news"), "*3\r\n$9\r\nsubscribe"));
+    bool is_published = *ASK(speaker, "PUBLISH", "news", "late") == ':';
+    sim_net_heal(many->world);
+    many_wait(many, 5000);
+    listener->answer.size = 0;
+    (void)sim_client_recv(listener->client, &listener->answer);
+    CHECK(!is_published || sim_client_state(listener->client) != SIM_CLIENT_OPEN ||
+          slice_equal(buffer_slice(&listener->answer),
+                      slice_from("*3\r\n$7\r\nmessage\r\n$4\r\nnews\r\n$4\r\nlate\r\n")));
+    many_free(many);
+}
+
+static void pause_check(uint64_t seed, uint32_t count, uint64_t subscribe_after_ms)
+{
+    struct many *many = cluster_new(seed, count);
+    sim_node_pause(many->machines[count - 1]->node, 8000 * MS);
+    many_wait(many, subscribe_after_ms);
+    subscribe_publish_check(many);
+}
+
+static void cut_off_check(uint64_t seed, uint32_t count, uint64_t subscribe_after_ms)
+{
+    struct many *many = cluster_new(seed, count);
+    isolate(many, many->machines[count - 1]);
+    many_wait(many, subscribe_after_ms);
+    subscribe_publish_check(many);
+}
+
+TEST(one_of_few_nodes_wakes_and_publishes)
+{
+    for (uint64_t seed = 1; seed <= 4; seed++) {
+        pause_check(seed, FEW, 5000);
+    }
+}
+
+TEST(one_of_many_nodes_wakes_and_publishes)
+{
+    pause_check(1, MANY, 5000);
+}
+
+TEST(one_of_few_nodes_publishes_before_it_misses_its_links)
+{
+    for (uint64_t seed = 1; seed <= 8; seed++) {
+        cut_off_check(seed, FEW, 0);
+    }
+}
+
+TEST(one_of_many_nodes_publishes_before_it_misses_its_links)
+{
+    cut_off_check(1, MANY, 0);
+    cut_off_check(2, MANY, 1000);
+}
+
+TEST(a_node_publishes_while_a_link_changes_its_path)
+{
+    for (uint64_t seed = 1; seed <= 4; seed++) {
+        struct many *many = cluster_new(seed, FEW);
+        cut(many, many->machines[1], many->machines[FEW - 1]);
+        subscribe_publish_check(many);
+    }
+}
+
+TEST(a_node_that_hangs_holds_up_no_publish_to_others)
+{
+    struct many *many = cluster_new(1, FEW);
+    sim_node_pause(many->machines[0]->node, 8000 * MS);
+    for (uint32_t i = 0; i < 20; i++) {
+        many_wait(many, 100);
+        uint64_t sent_ns = sim_world_now_ns(many->world);
+        CHECK_EQ(number_of(ASK(many->machines[FEW - 1], "PUBLISH", "news", "quick")), 0);
+        CHECK(sim_world_now_ns(many->world) < sent_ns + 50 * MS);
+    }
+    many_wait(many, 8000);
+    many_free(many);
+}
+
+TEST_MAIN
