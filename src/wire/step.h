@@ -47,6 +47,7 @@
  *   USE        key, for the next RUN    without locks, 1 if it is there; else nothing
  *   RUN        as CALL                  as CALL.  It is a client's request: the leader prepares it,
  *                                       and runs it by its own time
+ *   CHANGED    key, a time              1 if it may have been written or removed after that time
  *
  * Read next: txn.h.
  */
@@ -154,6 +155,7 @@ enum operation_kind {
     OPERATION_READOUT,
     OPERATION_USE,
     OPERATION_RUN,
+    OPERATION_CHANGED, /* cluster version 0.4 */
     OPERATION_KINDS,
 };
 
@@ -161,7 +163,7 @@ enum operation_kind {
 struct operation {
     enum operation_kind kind;
     struct slice text; /* the key, or the call */
-    uint64_t number;   /* the cost, token, seed or ticket */
+    uint64_t number;   /* the cost, token, seed, ticket or time */
     bool flag;         /* KEY: it was asked for before; CALL: a script makes it */
 };
 

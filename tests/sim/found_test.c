@@ -364,4 +364,65 @@ TEST(time_is_not_before_what_a_script_has_paused_for)
     several_free(&scene.nodes);
 }
 
+/* Each script takes its time first, and finds p only after the witness has changed it.  It answers
+ * whether it has seen the change, and its time. */
+TEST(nothing_that_a_script_finds_is_later_than_its_time)
+{
+    static const char *const changes[] = { "redis.call('SET', KEYS[1], 'new')",
+                                           "redis.call('DEL', KEYS[1])",
+                                           "redis.call('PEXPIRE', KEYS[1], 1)" };
+    static const char *const looks[] = {
+        "local seen = redis.call('GET', '%p') ~= '0' ",
+        WORK "local seen = redis.call('GET', '%p') ~= '0' ",
+        "local n = redis.call('RPUSH', '{%h}list', 1) local seen = redis.call('GET', '%p') ~= '0' ",
+        "local seen = #redis.call('KEYS', '%p') == 0 or redis.call('GET', '%p') ~= '0' ",
+    };
+    struct scene scene = scene_with_items(12);
+    CHECK(begins(counted(&scene, "EVAL \"for i = 1, 30000 do redis.call('RPUSH', KEYS[1], i) end "
+                                 "return 1\" 1 {%h}list"),
+                 ":1"));
+    for (uint32_t i = 0; i < ARRAY_COUNT(changes) * ARRAY_COUNT(looks); i++) {
+        char line[1024];
+        CHECK(begins(request(&scene, scene.witness, "SET %p 0", 100), "+OK"));
+        wait_ms(&scene.nodes, 200);
+        delay(&scene, scene.coordinator, scene.part);
+        (void)snprintf(line, sizeof(line), "EVAL \"%s%sreturn seen and now or 0\" 2 %%h {%%h}list",
+                       NOW, looks[i / ARRAY_COUNT(changes)]);
+        CHECK_EQ(request(&scene, scene.coordinator, line, 30)[0], '\0');
+        (void)snprintf(line, sizeof(line), "EVAL \"%s%s return now\" 1 %%p", NOW,
+                       changes[i % ARRAY_COUNT(changes)]);
+        int64_t changed_ms = number_of(request(&scene, scene.part, line, 30));
+        CHECK(changed_ms > 0 && number_of(heard(scene.coordinator, 1000)) >= changed_ms);
+    }
+    CHECK_EQ(number_of(counted(&scene, "LLEN {%h}list")), 30000 + ARRAY_COUNT(changes));
+    several_free(&scene.nodes);
+}
+
+TEST(a_write_to_another_key_repeats_no_script)
+{
+    struct scene scene = scene_new(13);
+    const char *line = "EVAL \"" NOW "return redis.call('MSET', '%p', 1, '{%p}new', 1)\" 1 %h";
+    CHECK(begins(counted(&scene, line), "+OK"));
+    uint64_t runs = stats_of(&scene)->runs;
+    CHECK(begins(counted(&scene, "DEL {%p}new"), ":1"));
+    wait_ms(&scene.nodes, 10);
+    txns_reset_stats(scene.coordinator->minidb->cluster.txns);
+    delay(&scene, scene.coordinator, scene.part);
+    CHECK_EQ(request(&scene, scene.coordinator, line, 30)[0], '\0');
+    CHECK(begins(request(&scene, scene.part, "SET {%p}other 1", 20), "+OK"));
+    CHECK(begins(request(&scene, scene.part, "DEL {%p}other", 20), ":1"));
+    CHECK(begins(heard(scene.coordinator, 1000), "+OK"));
+    CHECK_EQ(stats_of(&scene)->runs, runs);
+    several_free(&scene.nodes);
+}
+
+TEST(a_pattern_may_be_made_of_the_time)
+{
+    struct scene scene = scene_new(14);
+    sim_world_options(scene.nodes.world)->latency_min_ns = MS;
+    CHECK(begins(counted(&scene, "EVAL \"" NOW "return #redis.call('KEYS', now .. '*')\" 1 %h"),
+                 ":0"));
+    several_free(&scene.nodes);
+}
+
 TEST_MAIN

@@ -117,14 +117,20 @@ TEST(a_slow_group_keeps_no_other_group_locked)
     several_free(&scene.nodes);
 }
 
-TEST(a_large_keyspace_is_listed_without_locks_and_in_order)
+static struct scene scene_with_many_keys(uint64_t seed)
 {
-    struct scene scene = scene_of_groups(7, "8", "readindex");
+    struct scene scene = scene_of_groups(seed, "8", "readindex");
     const char *fill = "EVAL \"for i = 1, 21000 do redis.call('SET', KEYS[1] .. i, 1) end\" 1 {%p}";
     CHECK(begins(request(&scene, scene.part, fill, 2000), "$-1"));
+    return scene;
+}
+
+TEST(a_large_keyspace_is_listed_without_locks_and_in_order)
+{
+    struct scene scene = scene_with_many_keys(7);
     delay(&scene, scene.coordinator, scene.home);
     (void)request(&scene, scene.coordinator, "KEYS *}21000\r\nDEL {%p}21000", 20);
-    CHECK(begins(request(&scene, scene.witness, "DEL %p", 20), ":1"));
+    CHECK(begins(request(&scene, scene.witness, "SET %p 1", 20), "+OK"));
     for (uint32_t i = 0; i < LOOKS; i++) {
         pass(scene.coordinator, MS / 20, /* until_answer= */ false);
         CHECK(!has_whole_lock(scene.part));
@@ -132,6 +138,32 @@ TEST(a_large_keyspace_is_listed_without_locks_and_in_order)
     CHECK(begins(heard(scene.coordinator, 500), "*1\r\n"));
     CHECK(strstr(scene.coordinator->answer.data, "}21000\r\n:1\r\n") != NULL);
     several_free(&scene.nodes);
+}
+
+/* p is looked at before it is there, and h after it has gone. */
+static void move_beside(const struct scene *scene, const char *poll, const char *wanted)
+{
+    delay(scene, scene->coordinator, scene->home);
+    CHECK_EQ(request(scene, scene->coordinator, poll, 20)[0], '\0');
+    CHECK(begins(request(scene, scene->witness, "RENAME %h %p", 50), "+OK"));
+    for (uint32_t i = 0; i < 100 && !is_answered(scene->coordinator); i++) {
+        wait_ms(&scene->nodes, 100);
+        delay(scene, scene->coordinator, scene->home);
+        CHECK(begins(
+            request(scene, scene->witness, i % 2 == 0 ? "RENAME %p %h" : "RENAME %h %p", 2000),
+            "+OK"));
+    }
+    CHECK(begins(heard(scene->coordinator, 0), wanted));
+}
+
+TEST(a_key_that_moves_is_seen_once_among_many_and_over_a_slow_link)
+{
+    for (uint32_t i = 0; i < 2; i++) {
+        struct scene scene = scene_with_many_keys(8 + i);
+        CHECK(begins(request(&scene, scene.witness, "DEL %p", 100), ":1"));
+        move_beside(&scene, i == 0 ? "DBSIZE" : "KEYS key*", i == 0 ? ":21001\r\n" : "*1\r\n");
+        several_free(&scene.nodes);
+    }
 }
 
 TEST(a_later_write_is_not_seen_without_an_earlier_one)

@@ -16,6 +16,7 @@ static const uint64_t UNKNOWN = UINT64_MAX;
 struct removal {
     uint64_t written : 48; /* the key was last written by this entry, or before */
     uint64_t partition : 16;
+    uint64_t left;  /* the entry that has removed it */
     uint32_t hash;  /* the bits that do not choose the bucket */
     uint32_t older; /* by how many places the one before it in its bucket; 0: there is none */
 };
@@ -26,6 +27,7 @@ struct removals {
     uint64_t forgotten[PARTITIONS_MAX]; /* keys written up to this entry may be gone unnoted */
     uint64_t written[PARTITIONS_MAX];   /* the last entry that has written any key */
     uint64_t removed[PARTITIONS_MAX];   /* likewise, that may have removed one */
+    uint64_t unnamed[PARTITIONS_MAX];   /* likewise, one that is not in the ring */
     uint64_t newest[BUCKETS];           /* its number; 0: none */
     struct removal ring[REMOVALS_MAX];
 };
@@ -45,10 +47,13 @@ static void note(struct removals *removals, const struct key_change *change, uin
 {
     uint64_t *newest = &removals->newest[change->hash % BUCKETS];
     struct removal *removal = &removals->ring[++removals->count % REMOVALS_MAX];
+    uint64_t *unnamed = &removals->unnamed[removal->partition];
+    *unnamed = removal->left > *unnamed ? removal->left : *unnamed;
     forget(removals, removal->partition, removal->written);
     *removal = (struct removal){
         .written = written & ((UINT64_C(1) << 48) - 1),
         .partition = change->partition & UINT16_MAX,
+        .left = change->version,
         .hash = (uint32_t)(change->hash >> 32),
         .older = is_kept(removals, *newest) ? (uint32_t)(removals->count - *newest) : 0,
     };
@@ -71,6 +76,9 @@ static void on_change(void *context, const struct key_change *change)
         *forgotten = change->version - 1;
     }
     uint64_t *removed = &removals->removed[change->partition];
+    if (UNLIKELY(*removed == UNKNOWN || change->kind == CHANGE_FLUSHED)) {
+        removals->unnamed[change->partition] = change->version;
+    }
     if ((change->kind != CHANGE_WRITTEN && !is_bookkeeping(change->key)) ||
         UNLIKELY(*removed == UNKNOWN)) {
         *removed = change->kind == CHANGE_REPLACED ? UNKNOWN : change->version;
@@ -102,11 +110,27 @@ void removals_begin(struct keyspace *keyspace)
     }
     struct removals *removals = mem_zalloc(sizeof(*removals));
     for (uint32_t i = 0; i < keyspace->count; i++) {
-        removals->forgotten[i] = removals->removed[i] = keyspace_applied(keyspace, i);
+        removals->forgotten[i] = removals->removed[i] = removals->unnamed[i] =
+            keyspace_applied(keyspace, i);
     }
     removals->listener = (struct change_listener){ .on_change = on_change, .context = removals };
     changes_listen(&keyspace->changes, &removals->listener);
     keyspace->removals = removals;
+}
+
+/* Whether a key with this hash has left behind `left`, that was written behind `written`. */
+static bool ring_has(const struct removals *removals, uint32_t partition, uint64_t hash,
+                     uint64_t written, uint64_t left)
+{
+    for (uint64_t number = removals->newest[hash % BUCKETS]; is_kept(removals, number);) {
+        const struct removal *removal = &removals->ring[number % REMOVALS_MAX];
+        if (removal->hash == hash >> 32 && removal->partition == partition &&
+            removal->written > written && removal->left > left) {
+            return true;
+        }
+        number = removal->older == 0 ? 0 : number - removal->older;
+    }
+    return false;
 }
 
 bool removals_since(struct keyspace *keyspace, uint32_t partition, uint64_t hash, uint64_t index)
@@ -116,18 +140,18 @@ bool removals_since(struct keyspace *keyspace, uint32_t partition, uint64_t hash
     if (removals->forgotten[partition] == UNKNOWN) {
         removals->forgotten[partition] = keyspace_applied(keyspace, partition);
     }
-    if (removals->forgotten[partition] > index) {
-        return true;
+    return removals->forgotten[partition] > index ||
+           ring_has(removals, partition, hash, /* written= */ index, /* left= */ 0);
+}
+
+bool removals_of_after(struct keyspace *keyspace, uint32_t partition, uint64_t hash, uint64_t index)
+{
+    if (!removals_after(keyspace, partition, index)) {
+        return false;
     }
-    for (uint64_t number = removals->newest[hash % BUCKETS]; is_kept(removals, number);) {
-        const struct removal *removal = &removals->ring[number % REMOVALS_MAX];
-        if (removal->hash == hash >> 32 && removal->partition == partition &&
-            removal->written > index) {
-            return true;
-        }
-        number = removal->older == 0 ? 0 : number - removal->older;
-    }
-    return false;
+    const struct removals *removals = keyspace->removals;
+    return removals->removed[partition] == UNKNOWN || removals->unnamed[partition] > index ||
+           ring_has(removals, partition, hash, /* written= */ 0, /* left= */ index);
 }
 
 bool removals_after(struct keyspace *keyspace, uint32_t partition, uint64_t index)

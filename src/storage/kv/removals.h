@@ -17,4 +17,7 @@ void removals_begin(struct keyspace *keyspace);
 bool removals_since(struct keyspace *keyspace, uint32_t partition, uint64_t hash, uint64_t index);
 /* False: no entry behind `index` has removed any key of the partition. */
 bool removals_after(struct keyspace *keyspace, uint32_t partition, uint64_t index);
+/* False: no entry behind `index` has removed a key with this hash. */
+bool removals_of_after(struct keyspace *keyspace, uint32_t partition, uint64_t hash,
+                       uint64_t index);
 void removals_free(struct keyspace *keyspace);

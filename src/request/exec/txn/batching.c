@@ -379,7 +379,6 @@ void lanes_dissolve(struct batch *batch)
         claims_set(txns, request, NULL);
         request->batch = NULL;
         request->is_alone |= batch->must_part;
-        request->falls_back = batch->must_fall_back;
         request->is_apart |= batch->must_divide;
         if (batch->must_divide && !batch->is_shared) {
             request->batch_max = batch->count / DIVISOR;
@@ -482,10 +481,7 @@ void lanes_launch(struct txns *txns)
         request->awaits_answers = request->previous == NULL && !follows &&
                                   (request->spans || request->keeps_order) && !is_its_turn(request);
         txns->awaits_answers |= request->awaits_answers;
-        request->falls_back |= request->awaits_room && request->lane == LANE_SURVEYS &&
-                               txns->shard->timer_ms > survey_deadline_ms(txns, request);
-        if (follows || request->falls_back ||
-            (!request->awaits_answers && goes_to_its_group(txns, request))) {
+        if (follows || (!request->awaits_answers && goes_to_its_group(txns, request))) {
             request_route(txns, request);
             continue;
         }

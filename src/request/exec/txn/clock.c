@@ -10,6 +10,9 @@
  * in between, the attempt begins again, and then asks for the found keys in its first round.
  *
  * A run that pauses keeps its time, and is judged in the same way when it has ended.
+ *
+ * The leader of a found key also tells whether it was written or removed after the run's time.  A
+ * run that has used such a key, or partitions that were listed later, is repeated at a new time.
  */
 #include "request/exec/txn/coordinator.h"
 
@@ -20,6 +23,7 @@
 /* The requests of a batch share a millisecond.  TIME tells them apart unless it would then be ahead
  * by so much. */
 enum { AHEAD_US_MAX = 10000 };
+enum { SHARED_ATTEMPTS = 3 }; /* then a batch is divided, if one of its requests is late again */
 
 static bool is_fixed(const struct workspace *workspace)
 {
@@ -104,7 +108,7 @@ static void judge_conditions(struct workspace *workspace, const struct request *
 uint64_t clock_begin_run(struct workspace *workspace, struct txn_request *request)
 {
     const struct txns *txns = workspace->txns;
-    workspace->remote.is_time_behind = false;
+    workspace->remote.is_time_behind = workspace->has_seen_later = false;
     if (is_fixed(workspace)) {
         if (is_outdated(workspace, request)) {
             keep_found_keys(workspace, request);
@@ -134,9 +138,20 @@ void clock_resume_run(struct workspace *workspace)
         !is_fixed(workspace) && workspace->newest_ms > workspace->now_ms;
 }
 
-bool clock_holds(struct workspace *workspace, const struct txn_request *request)
+bool clock_holds(struct workspace *workspace, struct txn_request *request, bool has_paused)
 {
-    return !is_outdated(workspace, request);
+    struct batch *batch = workspace->batch;
+    if (LIKELY(!workspace->has_seen_later && workspace->listed_ms <= workspace->now_ms) ||
+        MUTANT(MUT_LATER_WRITE_SEEN)) {
+        return !has_paused || !is_outdated(workspace, request);
+    }
+    workspace->remote.has_told_time = false;
+    if (is_fixed(workspace)) { /* its calls on large values have run by the old time */
+        keep_found_keys(workspace, request);
+        workspace->must_repeat = true;
+        batch->must_divide |= batch->count > 1 && batch->attempts >= SHARED_ATTEMPTS;
+    }
+    return false;
 }
 
 void clock_end_request(struct workspace *workspace)

@@ -46,6 +46,20 @@ static uint32_t touch_interval_ms(const struct shard *shard)
     return txn_patience_ms(shard) / TOUCHES_IN_PATIENCE;
 }
 
+/* A survey's locks have an end of their own. */
+static uint64_t locks_end_ms(const struct batch *batch)
+{
+    return UNLIKELY(batch_surveys_locked(batch)) && batch->phase == PHASE_RUN
+               ? batch->attempt_ms + survey_lock_ms(batch)
+               : UINT64_MAX;
+}
+
+static uint64_t next_touch_ms(const struct batch *batch)
+{
+    uint64_t touch_ms = batch->txns->shard->timer_ms + touch_interval_ms(batch->txns->shard);
+    return locks_end_ms(batch) < touch_ms ? locks_end_ms(batch) : touch_ms;
+}
+
 void batch_touch(struct batch *batch)
 {
     const struct shard *shard = batch->txns->shard;
@@ -56,7 +70,8 @@ void batch_touch(struct batch *batch)
             return;
         }
     }
-    if (UNLIKELY(batch_surveys_locked(batch)) && batch->phase == PHASE_RUN) {
+    if (shard->timer_ms >= locks_end_ms(batch)) {
+        batch->outlasted_ms = survey_lock_ms(batch);
         batch_abort(batch);
         return;
     }
@@ -79,7 +94,7 @@ void batch_touch(struct batch *batch)
             part_tell(part, STEP_TOUCH);
         }
     }
-    batch->touch_ms = shard->timer_ms + touch_interval_ms(shard);
+    batch->touch_ms = next_touch_ms(batch);
 }
 
 static void round_begin(struct batch *batch)
@@ -141,10 +156,9 @@ static void abort_end(struct batch *batch)
     bool must_dissolve =
         batch->workspace->must_widen || batch->must_part || batch->must_wait || batch->must_divide;
     attempt_end(batch);
-    batch->must_fall_back = batch->lane == LANE_SURVEYS && survey_falls_back(batch);
-    if (batch->failure.size == 0 || batch->must_fall_back) {
+    if (batch->failure.size == 0) {
         batch->txns->stats.repeats++;
-        (must_dissolve || batch->must_fall_back ? lanes_dissolve : batch_attempt)(batch);
+        (must_dissolve ? lanes_dissolve : batch_attempt)(batch);
         return;
     }
     while (!list_is_empty(&batch->requests)) {
@@ -297,9 +311,7 @@ void batch_attempt(struct batch *batch)
     batch->round_ms = txns->shard->timer_ms;
     pool_leave_if_late(batch);
     batch->attempt_ms = txns->shard->timer_ms;
-    batch->touch_ms =
-        batch->attempt_ms +
-        (batch_surveys_locked(batch) ? SURVEY_LOCK_MS : touch_interval_ms(txns->shard));
+    batch->touch_ms = next_touch_ms(batch);
     txns->touch_ms = batch->touch_ms < txns->touch_ms ? batch->touch_ms : txns->touch_ms;
     batch->workspace = workspace_new(batch);
     for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {

@@ -37,7 +37,6 @@ struct txn_request {
     uint32_t batch_max;      /* requests, since a larger batch has failed; 0: no such bound */
     enum lane_kind lane;     /* a script may turn out to be wide */
     bool awaits_answers;     /* of its connection */
-    bool falls_back;         /* a survey that has given up */
     bool awaits_room;        /* among the batches that run */
     bool takes_all_room;     /* a script that has turned out to use more partitions than it names */
     bool has_failed;         /* it is stopped, and `answer` is an error of the transaction */
@@ -70,9 +69,10 @@ struct copy {
     bool is_asked_for;                /* whole, in this round */
     uint32_t here_from;               /* calls before this one went to where it lay */
     const struct txn_request *finder; /* whose run has asked for it; NULL: it was declared */
-    uint64_t due_ms; /* when it or one of its fields expires, as it was read; 0: never */
-    uint64_t cost;   /* of fetching it whole */
-    uint64_t rent;   /* what the calls on it have cost so far */
+    uint64_t due_ms;           /* when it or one of its fields expires, as it was read; 0: never */
+    uint64_t changed_after_ms; /* it was changed after this time of a run; 0: that is not so */
+    uint64_t cost;             /* of fetching it whole */
+    uint64_t rent;             /* what the calls on it have cost so far */
 };
 
 /* A call that was sent to where its keys lie. */
@@ -142,8 +142,9 @@ struct workspace {
     struct buffer messages;
     struct buffer versions; /* that the answer has left open: struct effects_version */
     /* Times of leaders, and 0 until one has replied (clock.c): that of the request that runs, the
-     * latest one, and the latest one at which keys were read. */
-    uint64_t now_ms, newest_ms, fetched_ms;
+     * latest one, and the latest ones at which keys, and partitions as a whole, were read. */
+    uint64_t now_ms, newest_ms, fetched_ms, listed_ms;
+    bool has_seen_later;   /* this run has used a key that was changed after its time */
     uint64_t names_due_ms; /* the first expiry among the names that have come; 0: none */
     uint64_t flushes;
     uint64_t growth_bytes;                /* of the data, by the requests that have run */
@@ -184,7 +185,6 @@ struct batch {
     bool is_shared;              /* a second connection has joined it by the pool */
     bool is_plain;               /* all its requests are */
     bool is_by_partition;        /* a step for several partitions has failed */
-    bool must_fall_back;         /* survey.c */
     bool must_divide;            /* into smaller batches */
     uint32_t room;               /* parts that it counts for in its lane */
     bool must_wait;              /* it needs more of those than there are */
@@ -197,6 +197,8 @@ struct batch {
     uint64_t moved_ms; /* when it was formed, or last told that it is in a queue that moves */
     uint32_t attempts;
     uint32_t longest_run_ms;
+    /* Of a survey: the keys that it has to look at; how long it has held locks in vain. */
+    uint64_t listed_keys, outlasted_ms;
 
     struct txn_id id;
     struct workspace *workspace;
@@ -223,7 +225,7 @@ struct batch {
 enum {
     ATTEMPTS_LEAST = 3,   /* of a batch, however long they take */
     SHARED_PATIENCES = 3, /* for which a shared batch waits for locks that are not stuck */
-    SURVEY_LOCK_MS = 50,  /* then a survey releases its locks */
+    SURVEY_LOCK_MS = 50,  /* then a survey of few keys releases its locks */
 };
 
 static inline struct txn_request *batch_first(const struct batch *batch)
@@ -281,7 +283,7 @@ struct txns {
     bool awaits_forward; /* all wait until forward.c has room */
     struct lane lanes[LANE_KINDS];
     struct batch *surveys;   /* that is formed in this pass; or NULL */
-    uint64_t survey_lock_ms; /* before this no survey takes locks */
+    uint64_t survey_rest_ms; /* before this a survey takes no locks, if it can wait */
     uint64_t request_bytes;  /* of all that wait or run */
     uint64_t passes;
     struct claim *claims; /* owned: by hashes of keys; NULL until the first */
@@ -385,8 +387,9 @@ void strand_if_unheard(struct batch *batch, uint64_t interval_ms);
 uint64_t clock_begin_run(struct workspace *workspace, struct txn_request *request);
 /* Keys have come while it paused. */
 void clock_resume_run(struct workspace *workspace);
-/* When a run has ended that has paused.  False: keys have expired meanwhile, and it is repeated. */
-bool clock_holds(struct workspace *workspace, const struct txn_request *request);
+/* When a run has ended that was no guess.  False: it has seen what came after its time, and is
+ * repeated. */
+bool clock_holds(struct workspace *workspace, struct txn_request *request, bool has_paused);
 /* The request has run; the next one gets a time of its own. */
 void clock_end_request(struct workspace *workspace);
 
@@ -394,9 +397,8 @@ void clock_end_request(struct workspace *workspace);
 
 /* batch may be NULL. */
 bool survey_may_join(const struct batch *batch, const struct txn_request *request);
-uint64_t survey_deadline_ms(const struct txns *txns, const struct txn_request *request);
-/* After an attempt that has failed.  False also for an error that a plain read would get too. */
-bool survey_falls_back(const struct batch *batch);
+/* How long an attempt may keep its locks. */
+uint64_t survey_lock_ms(const struct batch *batch);
 /* These two do nothing for other batches.  The second delays an attempt that is to take locks. */
 void survey_end_attempt(struct batch *batch);
 void survey_rest(struct batch *batch);

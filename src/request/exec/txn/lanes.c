@@ -181,12 +181,8 @@ void request_route(struct txns *txns, struct txn_request *request)
 {
     lane_moves(txns, request);
     request_leave(txns, request);
-    if (UNLIKELY(request->falls_back)) {
-        route_keyspace(txns->dispatch, request->record, /* shown= */ NULL);
-    } else {
-        span_note_direct(txns->dispatch, request->record);
-        route_one(txns->dispatch, request->record);
-    }
+    span_note_direct(txns->dispatch, request->record);
+    route_one(txns->dispatch, request->record);
     txn_request_free(request);
 }
 

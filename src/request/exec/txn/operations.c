@@ -24,7 +24,6 @@
 enum {
     ITEM_COST = 64, /* sending an element takes as long as sending so many bytes */
     WALK_STEP = 256,
-    SURVEY_KEYS_MAX = 20000, /* on one node; listing more would outlast the locks of a survey */
 };
 
 static const char needs_locks[] = "TRYAGAIN it can be read only under locks";
@@ -153,6 +152,21 @@ static void run_key(struct running *running, const struct operation *operation)
     if (UNLIKELY(seals_broken != broken)) {
         kv_spoil(kv, hash);
     }
+}
+
+static bool has_changed_after(struct shard *shard, struct slice key, uint64_t time_ms)
+{
+    struct key_place place = place_of(&shard->keyspace, key);
+    const struct group *group = &shard->groups[place.partition];
+    removals_begin(&shard->keyspace);
+    uint64_t index = group_applied_at(group, time_ms, shard->now_ms);
+    if (index >= group->applied) {
+        return false;
+    }
+    const struct kv_entry *entry =
+        kv_peek(shard->keyspace.partitions[place.partition], key, place.hash);
+    return entry != NULL ? kv_entry_version(entry) > index
+                         : removals_of_after(&shard->keyspace, place.partition, place.hash, index);
 }
 
 /* A key that is due may be about to be renewed, which only a lock rules out. */
@@ -311,10 +325,6 @@ static bool run_names(struct running *running, struct slice pattern)
     const struct kv_entry *entries[WALK_STEP + KV_SCAN_SLACK];
     struct buffer *names = &running->participant->scratch;
     uint64_t position = 0;
-    if (running->surveys && keyspace_stats(running->ctx.keyspace).keys > SURVEY_KEYS_MAX) {
-        running->error = txn_too_large;
-        return false;
-    }
     names->size = 0;
     do {
         uint32_t count = kv_scan(running->kv, &position, WALK_STEP, entries, ARRAY_COUNT(entries));
@@ -342,7 +352,8 @@ static bool run_one(struct running *running, const struct operation *operation)
 {
     struct keyspace *keyspace = running->ctx.keyspace;
     bool has_all = running->holder != NULL && running->holder->own.lock.keys.is_whole;
-    bool has_key = operation->kind <= OPERATION_WATCH && may_touch(running, operation->text);
+    bool has_key = (operation->kind <= OPERATION_WATCH || operation->kind == OPERATION_CHANGED) &&
+                   may_touch(running, operation->text);
     if (operation->kind == OPERATION_CALL || operation->kind == OPERATION_RUN) {
         return run_call(running, operation);
     }
@@ -356,6 +367,10 @@ static bool run_one(struct running *running, const struct operation *operation)
         ctx.now_ms = running->participant->shard->now_ms;
         buffer_append_varint(running->results,
                              watch_holds(&ctx, operation->text, operation->number));
+    } else if (operation->kind == OPERATION_CHANGED && has_key) {
+        buffer_append_varint(
+            running->results,
+            has_changed_after(running->participant->shard, operation->text, operation->number));
     } else if (operation->kind == OPERATION_PARTITION && (has_all || running->surveys)) {
         for (uint32_t database = 0; database < DATABASES; database++) {
             buffer_append_varint(running->results, kv_database(running->kv, database).keys);

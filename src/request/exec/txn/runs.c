@@ -367,7 +367,7 @@ static bool judge(struct workspace *workspace, struct txn_request *request, bool
     if (effects->is_abandoned) {
         return abandon(workspace, request, /* is_stopped= */ true);
     }
-    if (workspace->runner->has_paused && !clock_holds(workspace, request)) {
+    if (!clock_holds(workspace, request, workspace->runner->has_paused)) {
         return false;
     }
     if (workspace->next_shipment != workspace->shipments_count && !effects->is_too_large) {

@@ -5,9 +5,8 @@
  * leader confirms that it has removed no key since, and has as many: so the names are the same.
  * Both rounds wait for prepared writes.  Only if keys have come or gone does it lock them all.
  *
- * That stops all writes, so the locks are brief, and a node rests many times as long afterwards.
- * A survey that cannot be had within these bounds falls back to a read of each partition by itself
- * (keyspace.c).
+ * That stops all writes, as the command does on one Redis.  So the locks are released when they
+ * last longer than the keys can explain, and a node rests many times as long afterwards.
  */
 #include "request/exec/txn/coordinator.h"
 
@@ -16,6 +15,9 @@
 enum {
     REST_FACTOR = 16, /* times the members, since clients may poll at all of them */
     WAIT_MS_MAX = 500,
+    NS_PER_MS = 1000000,
+    KEYS_IN_MS = 500,  /* that are listed and brought together, at the least */
+    PATIENCE_RISE = 4, /* after locks that were released too early */
     LISTS_MAX = 16, /* a batch of so many requests takes no further KEYS, whose replies are long */
 };
 
@@ -33,49 +35,58 @@ bool survey_may_join(const struct batch *batch, const struct txn_request *reques
            batch->count < (is_list ? LISTS_MAX : TXN_BATCH_REQUESTS_MAX);
 }
 
+uint64_t survey_lock_ms(const struct batch *batch)
+{
+    uint64_t least_ms = SURVEY_LOCK_MS + batch->txns->shard->consensus->timing.slack_ms +
+                        batch->listed_keys / KEYS_IN_MS;
+    return least_ms > batch->outlasted_ms * PATIENCE_RISE ? least_ms
+                                                          : batch->outlasted_ms * PATIENCE_RISE;
+}
+
+/* Of the partitions that have not replied, as many as of the others. */
+static uint64_t keys_listed(const struct workspace *workspace)
+{
+    uint64_t keys = 0;
+    uint32_t counted = 0;
+    for (uint32_t i = 0; workspace->patterns.size > 0 && i < workspace->parts_count; i++) {
+        const struct part *part = workspace->parts[i];
+        counted += part->has_counts;
+        for (uint32_t database = 0; part->has_counts && database < DATABASES; database++) {
+            keys += part->counts[database];
+        }
+    }
+    return counted > 0 ? keys / counted * workspace->parts_count : 0;
+}
+
 void survey_end_attempt(struct batch *batch)
 {
     const struct shard *shard = batch->txns->shard;
-    if (batch_surveys_locked(batch)) {
+    if (batch_surveys_unlocked(batch)) {
+        batch->listed_keys = keys_listed(batch->workspace);
+    } else if (batch_surveys_locked(batch)) {
         uint64_t held_ms = shard->timer_ms - batch->attempt_ms + 1;
-        held_ms = held_ms < SURVEY_LOCK_MS ? held_ms : SURVEY_LOCK_MS;
-        batch->txns->survey_lock_ms =
+        batch->txns->survey_rest_ms =
             shard->timer_ms + held_ms * REST_FACTOR * shard->consensus->members->count;
         batch->needs_locks = false; /* a further attempt has to rest as well */
     }
 }
 
-uint64_t survey_deadline_ms(const struct txns *txns, const struct txn_request *request)
-{
-    uint64_t wait_ms = txns->shard->consensus->options.request_timeout_ms / 4;
-    return request->since_ms + (wait_ms < WAIT_MS_MAX ? wait_ms : WAIT_MS_MAX);
-}
-
-static bool is_out_of_time(const struct batch *batch)
-{
-    const struct txns *txns = batch->txns;
-    uint64_t end_ms = survey_deadline_ms(txns, batch_first(batch));
-    return txns->shard->timer_ms > end_ms || txns->survey_lock_ms > end_ms;
-}
-
-bool survey_falls_back(const struct batch *batch)
-{
-    struct slice error = buffer_slice(&batch->failure);
-    for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
-        error = request_at(at)->is_stopped ? buffer_slice(&request_at(at)->answer) : error;
-    }
-    return error.size > 0 ? !resp_begins(error, "-NOQUORUM") && !resp_begins(error, "-UNKNOWN")
-                          : is_out_of_time(batch);
-}
-
+/* The rest ends when the oldest request has waited long enough, or their queue would grow. */
 void survey_rest(struct batch *batch)
 {
     struct txns *txns = batch->txns;
-    if (batch_surveys_unlocked(batch) && txns->shard->timer_ms < txns->survey_lock_ms &&
-        !is_out_of_time(batch)) {
+    const struct shard *shard = txns->shard;
+    if (!batch_surveys_unlocked(batch)) {
+        return;
+    }
+    uint64_t wait_ms = shard->consensus->options.request_timeout_ms / 4;
+    uint64_t end_ms = shard->timer_start_ms + batch_first(batch)->arrived_ns / NS_PER_MS +
+                      (wait_ms < WAIT_MS_MAX ? wait_ms : WAIT_MS_MAX);
+    end_ms = txns->survey_rest_ms < end_ms ? txns->survey_rest_ms : end_ms;
+    if (shard->timer_ms < end_ms) {
         batch->rests = true;
         batch->awaited++;
-        batch->touch_ms = txns->survey_lock_ms;
-        txns->touch_ms = batch->touch_ms < txns->touch_ms ? batch->touch_ms : txns->touch_ms;
+        batch->touch_ms = end_ms;
+        txns->touch_ms = end_ms < txns->touch_ms ? end_ms : txns->touch_ms;
     }
 }

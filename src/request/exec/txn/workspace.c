@@ -23,7 +23,8 @@ enum {
     PARTS_KEPT = 32,
     BUFFER_KEPT_BYTES = 4 << 10,
     PATTERN_BYTES_MAX = 1 << 10,   /* of KEYS; for a longer one all names are fetched ... */
-    PATTERNS_BYTES_MAX = 16 << 10, /* ... and after so many */
+    PATTERNS_BYTES_MAX = 16 << 10, /* ... and after so many, ... */
+    PATTERN_STALLS_MAX = 8,        /* ... or when each run has another one */
     KV_USES_MAX = 256,             /* deleted keys stay in its wheel of expiries */
 };
 
@@ -326,6 +327,11 @@ static struct copy *copy_want(struct workspace *workspace, struct slice key, uin
     if (!part_ask(part, &operation)) {
         return NULL;
     }
+    if (workspace->now_ms != 0 &&
+        feature_is_on(workspace->txns->shard->keyspace.cluster_version, FEATURE_CHANGED_KEYS)) {
+        operation_write(&part->operations,
+                        &(struct operation){ OPERATION_CHANGED, key, workspace->now_ms, false });
+    }
     struct copy *copy = *place = arena_alloc(&workspace->arena, sizeof(*copy));
     *copy = (struct copy){ .key = workspace_keep(workspace, key), .hash = hash, .part = part };
     if (++workspace->copies_count > workspace->copies_capacity / 2) {
@@ -378,6 +384,8 @@ static struct copy *copy_use(struct workspace *workspace, struct copy *copy)
         workspace->remote.is_guessing = true;
     } else if (!workspace->remote.is_guessing) {
         part_use(workspace, copy->part);
+        workspace->has_seen_later |=
+            copy->changed_after_ms != 0 && copy->changed_after_ms == workspace->now_ms;
     }
     return copy;
 }
@@ -525,6 +533,7 @@ bool workspace_need_matches(struct workspace *workspace, struct slice pattern)
 {
     const struct keyspace *keyspace = &workspace->txns->shard->keyspace;
     if (pattern.size > PATTERN_BYTES_MAX || workspace->patterns.size > PATTERNS_BYTES_MAX ||
+        workspace->stalls > PATTERN_STALLS_MAX ||
         !feature_is_on(keyspace->cluster_version, FEATURE_MATCHED_NAMES)) {
         pattern = slice_from("");
     }
@@ -687,14 +696,20 @@ bool workspace_take(struct workspace *workspace, struct part *part, struct slice
         case OPERATION_WATCH:
             workspace->remote.is_watch_broken |= wire_number(&results) == 0;
             break;
+        case OPERATION_CHANGED:
+            workspace_copy(workspace, operation.text)->changed_after_ms =
+                wire_number(&results) != 0 ? operation.number : 0;
+            break;
         case OPERATION_CALL:
             take_call(workspace, part, calls++, &results);
             break;
         case OPERATION_PARTITION:
             take_counts(workspace, part, &results);
+            workspace->listed_ms = workspace->newest_ms;
             break;
         case OPERATION_NAMES:
             take_names(workspace, part, &results);
+            workspace->listed_ms = workspace->newest_ms;
             part->has_names |= operation.text.size == 0;
             break;
         case OPERATION_READOUT:
