@@ -37,7 +37,7 @@ OWN_COMMANDS = [
     ("Recover", "RECOVERY.md#partitions-have-lost-their-majority", "cluster recover"),
     ("Check and repair", "REPAIR.md", "scrub, verify, repair, merkle"),
     ("Scripts", "SCRIPTS.md#where-scripts-are-kept",
-     "script cache, script touch, script revision, function show"),
+     "script cache, script touch, script revision, script suspend, script resume, function show"),
     ("Inject faults", "FAULTS.md", "fault"),
 ]
 TEXT = r'"(?:[^"\\]|\\.)*"'

@@ -16,6 +16,7 @@
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "base/seal.h"
+#include "command/calls.h"
 #include "command/script/engine.h"
 #include "io/io.h"
 #include "meta/members.h"
@@ -97,6 +98,7 @@ void catalog_peers_init(struct catalog_peers *peers, struct shard *shard)
 {
     *peers = (struct catalog_peers){ .shard = shard };
     peers->copy = catalog_copy_new(shard->keyspace.hash_seed);
+    shard->catalog = peers;
 }
 
 void catalog_peers_deinit(struct catalog_peers *peers)
@@ -154,7 +156,8 @@ bool catalog_peers_are_on(struct catalog_peers *peers)
 static void revision_raise(struct catalog_peers *peers, uint64_t revision)
 {
     if (revision > peers->revision) {
-        peers->revision = revision;
+        peers->revision = peers->shard->keyspace.catalog_revision = revision;
+        peers->resume_ms = peers->shard->timer_ms + CATALOG_SUSPENDED_MS;
         peers->revised_ns = now_ns(peers);
         peers->is_ahead = false;
         catalog_copy_clear(peers->copy);
@@ -224,6 +227,7 @@ void catalog_peers_learn(struct catalog_peers *peers, uint64_t revision, uint64_
     revision_raise(peers, revision);
     peers->leased_ns = later(peers->leased_ns, asked_ns);
     peers->is_informed |= asked_ns >= peers->roster_ns;
+    peers->must_read = false;
     peers->is_ahead |= revision < peers->revision && asked_ns > peers->revised_ns;
 }
 
@@ -233,6 +237,14 @@ void catalog_peers_add_repair(struct catalog_peers *peers, struct words *words)
     if (peers->is_ahead) {
         catalog_words_add_revise(words);
         peers->is_ahead = false;
+    }
+    if (peers->shard->timer_ms >= catalog_peers_resume_ms(peers)) {
+        peers->resume_ms = peers->shard->timer_ms + CATALOG_SUSPENDED_MS;
+        words_add_number(words, 3);
+        words_add(words, slice_from("script"));
+        words_add(words, slice_from("resume"));
+        words_add_number(words, peers->revision);
+        peers->must_read = true;
     }
 }
 

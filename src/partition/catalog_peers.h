@@ -9,7 +9,12 @@
  *   a change   is acknowledged when all members know its revision.  If some are silent, the others
  *              must be so many that every lease needs one of them, and the old leases must be over
  *
- * Nothing of this is on disk.  A member counts for leases only once it has read the revision from
+ * A library changes only while copies are suspended: its node first spreads a revision that says
+ * so.  FCALL carries the revision of its code, and whoever runs it and knows a later one reads the
+ * catalog instead.  So no call runs old code after another has run the new.  Any node ends a
+ * suspension whose own node has not, after CATALOG_SUSPENDED_MS.
+ *
+ * Leases are not on disk.  A member counts for leases only once it has read the revision from
  * partition 0, since its start and since a node last joined or left.
  *
  * CLUSTER RECOVER may take the catalog back to an older revision.  The first node that reads such a
@@ -33,7 +38,7 @@ struct peer_event;
 struct shard;
 
 enum { PEER_FRAME_CATALOG = 130 }; /* CLIENT channel */
-enum { CATALOG_LEASE_MS = 1000 };
+enum { CATALOG_LEASE_MS = 1000, CATALOG_SUSPENDED_MS = 15000 };
 
 /* Others may read the fields up to `is_awaited`. */
 struct catalog_peers {
@@ -41,11 +46,13 @@ struct catalog_peers {
     uint64_t revision;         /* the highest that this node knows */
     bool is_informed;          /* it counts for leases */
     bool is_ahead;             /* the catalog has lost that revision */
+    bool must_read;            /* it has asked for the end of a suspension */
     bool is_awaited;           /* somebody waits for the unsaved scripts */
 
     struct shard *shard; /* borrowed */
     uint64_t leased_ns;  /* the lease runs from here; 0: there was none */
     uint64_t revised_ns; /* since when this node knows `revision` */
+    uint64_t resume_ms;  /* of the shard's timer: when it ends a suspension of that one */
     uint64_t spread;     /* a revision whose change may be acknowledged */
 
     struct catalog_witness *witnesses; /* owned: the members, as they joined; NULL: not in use */
@@ -73,14 +80,19 @@ void catalog_peers_deinit(struct catalog_peers *peers);
  * The functions below need that, except for the loop's. */
 bool catalog_peers_are_on(struct catalog_peers *peers);
 
-/* This node does not count for leases before it has called the next function. */
+/* This node has to call the next function, above all to count for leases. */
 static inline bool catalog_peers_need_revision(const struct catalog_peers *peers)
 {
-    return peers->witnesses != NULL && !peers->is_informed;
+    return peers->witnesses != NULL && (!peers->is_informed || peers->must_read);
 }
 /* A linearizable read of partition 0 that began at asked_ns has shown this revision. */
 void catalog_peers_learn(struct catalog_peers *peers, uint64_t revision, uint64_t asked_ns);
-/* Adds a call to an EXEC for the catalog, if that has to raise its revision. */
+/* When the next function has a suspension to end, in the shard's timer_ms; UINT64_MAX: never. */
+static inline uint64_t catalog_peers_resume_ms(const struct catalog_peers *peers)
+{
+    return catalog_is_suspended(peers->revision) ? peers->resume_ms : UINT64_MAX;
+}
+/* Adds calls to an EXEC for the catalog, if that has to raise its revision. */
 void catalog_peers_add_repair(struct catalog_peers *peers, struct words *words);
 /* Whether a call that had arrived by then may use what this node has.  Keeps the lease going. */
 bool catalog_peers_lease(struct catalog_peers *peers, uint64_t arrived_ns);

@@ -43,6 +43,7 @@
 #include "storage/wal/aof.h"
 #include "storage/wal/entry.h"
 
+struct catalog_peers;
 struct consensus;
 struct replica;
 struct request_origin;
@@ -82,9 +83,10 @@ struct shard {
     uint64_t own_history; /* a standalone node logs no stamps: its stream ends with its process */
     uint64_t batch_stamp; /* a standalone node's, while it applies a batch; else 0 */
 
-    struct consensus *consensus; /* `first`, or a member's, which is borrowed */
-    struct consensus *first;     /* owned: the group of one that every node begins as */
-    struct io_standby standby;   /* a member's */
+    struct consensus *consensus;   /* `first`, or a member's, which is borrowed */
+    struct consensus *first;       /* owned: the group of one that every node begins as */
+    struct io_standby standby;     /* a member's */
+    struct catalog_peers *catalog; /* borrowed; NULL: there are no clients */
     struct current_request current;
     struct answers answers;
     uint32_t damaged_count;  /* groups with is_damaged */

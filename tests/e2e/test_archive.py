@@ -365,6 +365,7 @@ class Following(Case):
                 self.assertEqual(status, 0, out + err)
                 told, = re.findall(r"evicted: (\d+) keys during the restore", out)
                 self.assertLessEqual(int(told), evicted() - before)
+                self.assertGreater(2 * int(told), evicted() - before)  # a few may follow
 
     def test_a_key_that_expires_during_a_restore_is_counted(self):
         soon = now_ms() + 1000

@@ -196,15 +196,137 @@ TEST(a_restarted_node_gives_no_lease_before_it_has_read_the_revision)
     several_free(&nodes);
 }
 
-TEST(a_change_that_too_few_nodes_hear_of_is_in_doubt)
+TEST(a_change_that_too_few_nodes_hear_of_is_refused_or_in_doubt)
 {
     struct several nodes = sharded_plainly();
+    CHECK(begins(load(nodes.leader, 1), "$3"));
     cut_off(&nodes, nodes.outsider);
     cut_off(&nodes, nodes.first);
-    CHECK(begins(load(nodes.leader, 1), "-UNKNOWN the change was carried out"));
+    CHECK(begins(load(nodes.leader, 2), "-NOQUORUM too many nodes"));
+    CHECK(begins(ASK(nodes.leader, "SCRIPT", "FLUSH"), "-UNKNOWN the change was carried out"));
     sim_net_heal(nodes.world);
     wait_ms(&nodes, 3000);
     CHECK(begins(ASK(nodes.outsider, "FCALL", "f", "1", "k"), ":1"));
+    CHECK(!catalog_is_suspended((uint64_t)number_of(ASK(nodes.first, "SCRIPT", "REVISION"))));
+    several_free(&nodes);
+}
+
+/* f appends its version to each of its keys, and r answers it. */
+static void send_version(const struct machine *machine, uint32_t version)
+{
+    char line[512];
+    (void)snprintf(line, sizeof(line),
+                   "FUNCTION LOAD REPLACE \"#!lua name=lib\\nredis.register_function('f', "
+                   "function(keys) for _, key in ipairs(keys) do redis.call('APPEND', key, %u) end "
+                   "return %u end) redis.register_function{function_name='r', flags={'no-writes'}, "
+                   "callback=function() return %u end}\"\r\n",
+                   version, version, version);
+    send_text(machine, line);
+}
+
+static struct several sharded_with_version_1(void)
+{
+    struct several nodes = sharded_plainly();
+    send_version(nodes.leader, 1);
+    CHECK(begins(answers(nodes.leader, 200), "$3"));
+    for (uint32_t i = 0; i < nodes.count; i++) {
+        CHECK(begins(ASK(nodes.machines[i], "FCALL", "f", "1", "warm"), ":1"));
+    }
+    return nodes;
+}
+
+/* The outsider hears of the change late, and runs calls of its own keys by itself. */
+TEST(no_node_runs_old_code_once_another_has_run_the_new)
+{
+    static const char *const calls[][2] = { { "FCALL", "f" }, { "FCALL_RO", "r" } };
+    for (uint32_t variant = 0; variant < ARRAY_COUNT(calls); variant++) {
+        struct several nodes = sharded_with_version_1();
+        char near[16], far[16];
+        key_led(nodes.leader, near);
+        key_led(nodes.outsider, far);
+        sim_net_clog(nodes.world, nodes.second->node, nodes.outsider->node, SECOND / 5);
+        send_version(nodes.second, 2);
+        int64_t highest = 1;
+        uint64_t until_ms = now_ms(&nodes) + 500;
+        for (uint32_t i = 0; now_ms(&nodes) < until_ms; i++) {
+            int64_t version =
+                number_of(ASK(i % 2 == 0 ? nodes.leader : nodes.outsider, calls[variant][0],
+                              calls[variant][1], "1", i % 2 == 0 ? near : far));
+            CHECK(version >= highest);
+            highest = version;
+        }
+        CHECK(highest == 2 && begins(answers(nodes.second, 0), "$3"));
+        several_free(&nodes);
+    }
+}
+
+/* It gets its code, and is then held up on its way to a key's leader. */
+TEST(a_call_that_is_under_way_does_not_run_old_code_behind_new)
+{
+    for (uint32_t spans = 0; spans < 2; spans++) {
+        struct several nodes = sharded_with_version_1();
+        char key[16], own[16], line[64];
+        key_led(nodes.first, key);
+        key_led(nodes.outsider, own);
+        sim_net_clog(nodes.world, nodes.outsider->node, nodes.first->node, SECOND * 2 / 5);
+        (void)snprintf(line, sizeof(line), "FCALL f %u %s %s\r\n", 1 + spans, key, own);
+        send_text(nodes.outsider, line);
+        wait_ms(&nodes, 5);
+        send_version(nodes.leader, 2);
+        CHECK(begins(answers(nodes.leader, 100), "$3"));
+        CHECK(begins(ASK(nodes.first, "FCALL", "f", "1", key), ":2"));
+        CHECK(begins(answers(nodes.outsider, 1000), ":2"));
+        CHECK(begins(ASK(nodes.first, "GET", key), "$2\r\n22"));
+        several_free(&nodes);
+    }
+}
+
+static bool is_suspended_on(const struct machine *machine)
+{
+    return catalog_is_suspended(machine->minidb->front.catalog.revision);
+}
+
+TEST(calls_go_on_while_copies_are_suspended_and_that_ends_without_its_node)
+{
+    struct several nodes = sharded_with_version_1();
+    cut_off(&nodes, nodes.first); /* so the change waits for a lease to end */
+    send_version(nodes.outsider, 2);
+    wait_ms(&nodes, 500);
+    sim_node_crash(nodes.outsider->node, /* power_loss= */ false);
+    sim_net_heal(nodes.world);
+    restart(&nodes, nodes.outsider);
+    wait_ms(&nodes, 3000);
+    for (uint32_t i = 0; i < 4 * nodes.count; i++) {
+        struct machine *machine = nodes.machines[i % nodes.count];
+        char key[16];
+        (void)snprintf(key, sizeof(key), "k%u", i);
+        CHECK(begins(ASK(machine, "FCALL", "f", "1", key), ":1"));
+        CHECK(begins(ASK(machine, "FCALL_RO", "r", "1", key), ":1"));
+        CHECK(begins(ASK(machine, "FCALL_RO", "r", "0"), ":1"));
+        CHECK(begins(ASK(machine, "FCALL", "g", "1", key), "-ERR Function not found"));
+        CHECK(begins(ASK(machine, "GET", key), "$1\r\n1"));
+        CHECK(is_suspended_on(machine));
+    }
+    wait_ms(&nodes, CATALOG_SUSPENDED_MS + 1000);
+    for (uint32_t i = 0; i < nodes.count; i++) {
+        CHECK(!is_suspended_on(nodes.machines[i]));
+    }
+    several_free(&nodes);
+}
+
+TEST(a_change_that_ends_does_not_resume_copies_for_another)
+{
+    struct several nodes = sharded_with_version_1();
+    int64_t first = number_of(ASK(nodes.first, "SCRIPT", "SUSPEND"));
+    send_version(nodes.second, 2);
+    CHECK(begins(answers(nodes.second, 200), "$3"));
+    char stale[24];
+    (void)snprintf(stale, sizeof(stale), "%" PRId64, first);
+    CHECK(catalog_is_suspended((uint64_t)number_of(ASK(nodes.first, "SCRIPT", "RESUME", stale))));
+    CHECK(begins(ASK(nodes.outsider, "FCALL", "f", "1", "k"), ":2"));
+    int64_t last = number_of(ASK(nodes.first, "SCRIPT", "RESUME"));
+    CHECK(last > first && !catalog_is_suspended((uint64_t)last));
+    CHECK_EQ(number_of(ASK(nodes.first, "SCRIPT", "RESUME")), last);
     several_free(&nodes);
 }
 

@@ -18,10 +18,22 @@ bool catalog_is_attached(struct slice argument)
     return argument.size >= NAME_AT && database_is_catalog(argument);
 }
 
+static size_t revision_size(struct slice argument)
+{
+    return argument.data[SHA_AT - 1] != 0 ? sizeof(uint64_t) : 0;
+}
+
 static bool is_well_formed(struct slice argument)
 {
     return catalog_is_attached(argument) &&
-           load_u32(argument.data + SIZE_AT) <= argument.size - NAME_AT;
+           load_u32(argument.data + SIZE_AT) + revision_size(argument) <= argument.size - NAME_AT;
+}
+
+bool catalog_attached_revision(struct slice argument, uint64_t *out)
+{
+    bool has_one = is_well_formed(argument) && revision_size(argument) > 0;
+    *out = has_one ? load_u64(argument.data + argument.size - sizeof(*out)) : 0;
+    return has_one;
 }
 
 struct slice catalog_name(struct slice argument)
@@ -34,8 +46,11 @@ struct slice catalog_name(struct slice argument)
 /* Empty if the argument has no text of a code. */
 static struct slice code_of(struct slice argument)
 {
-    size_t at = is_well_formed(argument) ? NAME_AT + catalog_name(argument).size : argument.size;
-    return at < argument.size ? slice_make(argument.data + at, argument.size - at) : slice_from("");
+    if (!is_well_formed(argument)) {
+        return slice_from("");
+    }
+    size_t at = NAME_AT + catalog_name(argument).size;
+    return slice_make(argument.data + at, argument.size - at - revision_size(argument));
 }
 
 static struct slice shared_find(const struct catalog_calls *calls, const char *sha)
@@ -86,7 +101,7 @@ bool catalog_detach(const struct catalog_calls *calls, struct slice argument,
 /* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
 
 void catalog_attach(struct catalog_attaching *to, const struct call *call,
-                    const struct catalog_function *found)
+                    const struct catalog_function *found, const uint64_t *revision)
 {
     static const struct catalog_function none = { .code = { "", 0 } };
     if (to->argv == NULL) {
@@ -97,9 +112,9 @@ void catalog_attach(struct catalog_attaching *to, const struct call *call,
     bool is_shared = to->may_share && shared_find(&to->calls, found->sha).size > 0;
     struct slice name = call->argv[1];
     struct slice code = is_shared ? none.code : found->code;
-    size_t size = NAME_AT + name.size + code.size;
+    size_t size = NAME_AT + name.size + code.size + (revision != NULL ? sizeof(*revision) : 0);
     char *bytes = arena_alloc(to->arena, size);
-    (void)database_catalog_key(bytes, 0);
+    (void)database_catalog_key(bytes, revision != NULL);
     memcpy(bytes + SHA_AT, found->sha, CATALOG_SHA_DIGITS);
     store_u32(bytes + SIZE_AT, (uint32_t)name.size);
     if (name.size > 0) {
@@ -107,6 +122,9 @@ void catalog_attach(struct catalog_attaching *to, const struct call *call,
     }
     if (code.size > 0) {
         memcpy(bytes + NAME_AT + name.size, code.data, code.size);
+    }
+    if (revision != NULL) {
+        store_u64(bytes + size - sizeof(*revision), *revision);
     }
     struct slice *argument = &to->argv[call->argv + 1 - to->sent];
     *argument = slice_make(bytes, size);

@@ -5,7 +5,9 @@
  * code (zeros: there is none), u32 the size of the client's argument, that argument, the code.
  *
  * From cluster version 0.4 on, a transaction carries each of its first CATALOG_SHARED_MAX codes
- * once.  Later calls of such a code have its SHA-1 and no text.
+ * once.  Later calls of such a code have its SHA-1 and no text.  An argument of FCALL may then
+ * begin with the second key instead, and end with the u64 revision of the catalog that had this
+ * code.
  *
  * Read next: request/exec/script_code.h.
  */
@@ -35,6 +37,8 @@ bool catalog_is_command(const struct call *call);
 bool catalog_is_attached(struct slice argument);
 /* The argument as its client gave it, whether or not code is attached. */
 struct slice catalog_name(struct slice argument);
+/* False: it names none. */
+bool catalog_attached_revision(struct slice argument, uint64_t *out);
 /* Takes an attached argument apart.  `calls` is NULL outside a transaction.  False: no code. */
 MUST_USE bool catalog_detach(const struct catalog_calls *calls, struct slice argument,
                              struct catalog_function *out);
@@ -49,9 +53,10 @@ struct catalog_attaching {
     size_t code_bytes;
     struct catalog_calls calls;
 };
-/* `call` lies in `sent`.  `found` NULL attaches the fact that there is no code. */
+/* `call` lies in `sent`.  `found` NULL attaches the fact that there is no code.  `revision` may be
+ * NULL: the call then runs this code whatever has changed. */
 void catalog_attach(struct catalog_attaching *to, const struct call *call,
-                    const struct catalog_function *found);
+                    const struct catalog_function *found, const uint64_t *revision);
 
 /* The first names that a request calls, so that the catalog is asked for each of them once. */
 struct catalog_names {

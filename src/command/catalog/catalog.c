@@ -4,12 +4,14 @@
 #include "command/catalog/catalog_tables.h"
 
 #include "base/assert.h"
+#include "base/mutant.h"
 #include "base/seal.h"
 #include "base/text.h"
 #include "command/args.h"
 #include "command/catalog/attached.h"
 #include "command/effect.h"
 #include "command/overlay/overlay.h"
+#include "command/overlay/remote.h"
 
 _Static_assert((int)CATALOG_CACHE_USE < CATALOG_KEYS - 1, "each table has a key");
 
@@ -265,14 +267,21 @@ uint64_t catalog_revision(const struct command_ctx *ctx)
 }
 
 /* It follows the time, so that it also grows after CLUSTER RECOVER has lost the last changes. */
+void catalog_revise_to(struct command_ctx *ctx, uint64_t suspensions)
+{
+    const uint64_t step = CATALOG_SUSPENSIONS_MAX + 1;
+    uint64_t next = catalog_revision(ctx) / step + 1;
+    struct edit use;
+    edit_begin(ctx, CATALOG_CACHE_USE, &use);
+    counter_set(&use.items, revision_field,
+                (next > ctx->now_ms ? next : ctx->now_ms) * step + suspensions);
+    db_items_end(ctx, use.key, &use.items);
+}
+
 void catalog_revise(struct command_ctx *ctx)
 {
     if (command_has(ctx, FEATURE_CATALOG_REVISION)) {
-        uint64_t next = catalog_revision(ctx) + 1;
-        struct edit use;
-        edit_begin(ctx, CATALOG_CACHE_USE, &use);
-        counter_set(&use.items, revision_field, next > ctx->now_ms ? next : ctx->now_ms);
-        db_items_end(ctx, use.key, &use.items);
+        catalog_revise_to(ctx, catalog_revision(ctx) & CATALOG_SUSPENSIONS_MAX);
     }
 }
 
@@ -395,11 +404,29 @@ bool catalog_find_function(const struct command_ctx *ctx, struct slice name,
     return catalog_find(ctx, CATALOG_LIBRARIES, *out_library, &out->code);
 }
 
+/* Whether a library may have changed since the call got its code.  A coordinator looks once more
+ * when the call has all its keys (request/exec/txn/runs.c). */
+static bool is_outdated(const struct command_ctx *ctx, struct slice argument)
+{
+    struct remote *remote = remote_of(ctx);
+    uint64_t revision = 0;
+    if (!catalog_attached_revision(argument, &revision) || MUTANT(MUT_OLD_CODE_RUNS)) {
+        return false;
+    }
+    if (catalog_is_suspended(revision) || revision < ctx->keyspace->catalog_revision) {
+        return true;
+    }
+    if (remote != NULL) {
+        remote->has_attached_code = true;
+    }
+    return false;
+}
+
 bool catalog_function(struct command_ctx *ctx, struct slice argument, struct catalog_function *out)
 {
-    if (LIKELY(!catalog_is_attached(argument))) {
+    if (LIKELY(!catalog_is_attached(argument)) || is_outdated(ctx, argument)) {
         struct slice library;
-        return catalog_find_function(ctx, argument, out, &library);
+        return catalog_find_function(ctx, catalog_name(argument), out, &library);
     }
     return catalog_detach(ctx->other_calls, argument, out);
 }

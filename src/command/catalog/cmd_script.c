@@ -1,8 +1,9 @@
 /*
- * cmd_script.c — SCRIPT LOAD, CACHE, EXISTS, SHOW, TOUCH, REVISION, FLUSH and DEBUG.
+ * cmd_script.c — the subcommands of SCRIPT, but for KILL.
  *
  * They are data commands over the catalog: those that change it run once, in effects mode.
  */
+#include "base/text.h"
 #include "command/args.h"
 #include "command/catalog/catalog_tables.h"
 #include "command/command_table.h"
@@ -89,6 +90,37 @@ void script_revision_command(struct command_ctx *ctx)
     if (!command_lacks(ctx, FEATURE_CATALOG_REVISION)) {
         reply_integer(ctx->reply, (int64_t)catalog_revision(ctx));
     }
+}
+
+void script_suspend_command(struct command_ctx *ctx)
+{
+    if (command_lacks(ctx, FEATURE_SUSPENDED_COPIES)) {
+        return;
+    }
+    uint64_t suspensions = catalog_revision(ctx) & CATALOG_SUSPENSIONS_MAX;
+    if (suspensions == CATALOG_SUSPENSIONS_MAX) {
+        reply_error(ctx->reply, "TRYAGAIN too many changes of libraries are under way");
+        return;
+    }
+    catalog_revise_to(ctx, suspensions + 1);
+    reply_integer(ctx->reply, (int64_t)catalog_revision(ctx));
+}
+
+void script_resume_command(struct command_ctx *ctx)
+{
+    uint64_t named = 0;
+    if (command_lacks(ctx, FEATURE_SUSPENDED_COPIES)) {
+        return;
+    }
+    if (ctx->argc > 3 || (ctx->argc == 3 && !text_to_u64(ctx->argv[2], &named))) {
+        (void)args_syntax_error(ctx);
+        return;
+    }
+    uint64_t revision = catalog_revision(ctx);
+    if (catalog_is_suspended(revision) && (ctx->argc == 2 || named == revision)) {
+        catalog_revise_to(ctx, ctx->argc == 2 ? (revision & CATALOG_SUSPENSIONS_MAX) - 1 : 0);
+    }
+    reply_integer(ctx->reply, (int64_t)catalog_revision(ctx));
 }
 
 void script_flush_command(struct command_ctx *ctx)

@@ -15,7 +15,8 @@
  * of them is read from piece 0 on.  Those that are damaged or disputed have no pieces.  It needs no
  * cluster version: only a lone node has a group of several partitions before 0.3.  ALL answers
  * likewise; over several groups it is a transaction that locks all of them for a moment.  It adds
- * its `position` in the stream of changes, unless the leader has logged nothing since its start.
+ * its `position` in the stream of changes, unless it is of one group whose leader has logged
+ * nothing since its start.
  *
  * It is answered like any read of the key: by the partition's leader, whichever node is asked, and
  * showing all that was acknowledged before.  A piece can be had once: when an answer was lost, or

@@ -57,6 +57,7 @@ struct remote {
     bool is_standby;        /* the partition of one of the keys is a standby's */
     bool is_torn;           /* ... which refuses reads */
     bool is_watch_broken;   /* the conditions of EXEC were looked at where their keys lie */
+    bool has_attached_code; /* a function has run from a copy of its library */
     bool has_told_time;     /* a script has called TIME ... */
     uint64_t time_us;       /* ... which answers this */
     bool is_time_behind;    /* that is not fixed yet, and keys have come with a later one */

@@ -16,3 +16,9 @@
 MUST_USE size_t reply_value_size(struct slice resp);
 /* The same, and it may have up to REPLY_GAPS_MAX marks of gaps, which are counted. */
 MUST_USE size_t reply_value_size_gaps(struct slice resp, uint32_t *out_gaps);
+
+/* Whether an encoded reply begins with this text, such as "-NOQUORUM". */
+static inline bool reply_begins(struct slice resp, const char *text)
+{
+    return resp.size > strlen(text) && memcmp(resp.data, text, strlen(text)) == 0;
+}

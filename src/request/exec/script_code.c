@@ -96,12 +96,13 @@ void catalog_ask(struct dispatch *dispatch, const struct words *words, struct an
     }
 }
 
-uint64_t catalog_ask_revision(struct dispatch *dispatch, struct answer_taker *taker)
+uint64_t catalog_ask_revision(struct dispatch *dispatch, const char *subcommand,
+                              struct answer_taker *taker)
 {
     uint64_t asked_ns = io_clock_ns(dispatch->io);
     struct words words;
     words_begin(&words, &dispatch->arena, "script");
-    words_add(&words, slice_from("revision"));
+    words_add(&words, slice_from(subcommand));
     catalog_ask(dispatch, &words, taker);
     return asked_ns;
 }
@@ -188,6 +189,16 @@ static void argv_take(struct request *request, const struct slice *argv)
     }
 }
 
+/* The clients of the slot port cannot have transactions across groups, and reads at lower levels
+ * may be old anyway. */
+static bool is_fenced(const struct dispatch *dispatch, const struct request *request,
+                      const struct code_search *search, enum script_need need)
+{
+    return need == NEED_LIBRARY && search->has_copies && !request->by_slots &&
+           ((command_effect(request->command, request->argc, request->argv) & COMMAND_WRITE) != 0 ||
+            request_level(dispatch, request) == CONSISTENCY_STRONG);
+}
+
 /* `may_lack`: a script that is not found counts as unknown, and its client sends the body. */
 static bool attach_found(struct dispatch *dispatch, struct request *request,
                          const struct code_search *search, bool may_lack)
@@ -201,15 +212,21 @@ static bool attach_found(struct dispatch *dispatch, struct request *request,
         if (need == NEED_NOTHING) {
             continue;
         }
-        if (search->has_copies && !catalog_peers_lease(search->peers, search->arrived_ns)) {
-            return false;
+        const uint64_t *revision =
+            is_fenced(dispatch, request, search, need) ? &search->peers->revision : NULL;
+        bool has_lease =
+            !search->has_copies || catalog_peers_lease(search->peers, search->arrived_ns);
+        bool is_found = has_lease && code_find(dispatch, request, search, &call, &found);
+        if (revision != NULL && catalog_is_suspended(*revision)) {
+            catalog_attach(&to, &call, NULL, revision);
+            continue;
         }
-        bool is_found = code_find(dispatch, request, search, &call, &found);
-        if ((!is_found && !(may_lack && need == NEED_SCRIPT)) || to.code_bytes > VALUE_BYTES_MAX) {
+        if (!has_lease || (!is_found && !(may_lack && need == NEED_SCRIPT)) ||
+            to.code_bytes > VALUE_BYTES_MAX) {
             return false;
         }
         if (need != NEED_CACHE) {
-            catalog_attach(&to, &call, is_found ? &found : NULL);
+            catalog_attach(&to, &call, is_found ? &found : NULL, revision);
         }
     }
     argv_take(request, to.argv);
@@ -285,8 +302,8 @@ bool code_attach_fetched(struct dispatch *dispatch, struct request *request,
     }
     (void)line_take(&rest);
     bool is_current = !catalog_peers_are_on(peers);
+    uint64_t revision = 0;
     if (search->asked_ns != 0) {
-        uint64_t revision = 0;
         (void)catalog_take_revision(peers, rest, search->asked_ns);
         is_current = text_to_u64(line_take(&rest), &revision) && revision == peers->revision;
     }
@@ -312,7 +329,8 @@ bool code_attach_fetched(struct dispatch *dispatch, struct request *request,
                              search->fresh_until_ms);
         }
         if (need > NEED_CACHE) {
-            catalog_attach(&to, &call, found->code.data != NULL ? found : NULL);
+            catalog_attach(&to, &call, found->code.data != NULL ? found : NULL,
+                           is_fenced(dispatch, request, search, need) ? &revision : NULL);
         }
     }
     argv_take(request, to.argv);
@@ -339,6 +357,8 @@ void catalog_attach_own(struct dispatch *dispatch, struct request *request)
     struct keyspace *keyspace = &dispatch->shard->keyspace;
     struct catalog_attaching to = { &dispatch->arena, request->argc, .sent = request->argv };
     uint64_t broken = seals_broken;
+    uint64_t revision = catalog_revision(&(struct command_ctx){ .keyspace = keyspace });
+    struct code_search search = { .has_copies = catalog_peers_are_on(dispatch->shard->catalog) };
     struct call call;
     for (uint32_t at = 0;
          to.code_bytes <= VALUE_BYTES_MAX && request_call_next(request, &at, &call);) {
@@ -346,7 +366,8 @@ void catalog_attach_own(struct dispatch *dispatch, struct request *request)
         struct catalog_function found;
         if (need > NEED_CACHE && !catalog_is_attached(call.argv[1])) {
             bool is_there = catalog_code(keyspace, kind_of(need), call.argv[1], &found);
-            catalog_attach(&to, &call, is_there ? &found : NULL);
+            catalog_attach(&to, &call, is_there ? &found : NULL,
+                           is_fenced(dispatch, request, &search, need) ? &revision : NULL);
         }
     }
     bool fits = to.argv != NULL && command_encode_max(request->argc, to.argv) <= VALUE_BYTES_MAX;

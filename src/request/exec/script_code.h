@@ -47,8 +47,10 @@ void catalog_words_add(struct words *words, const char *container, const char *c
                        struct slice argument);
 /* Sends a request of this node's own to the group of partition 0. */
 void catalog_ask(struct dispatch *dispatch, const struct words *words, struct answer_taker *taker);
-/* Returns asked_ns for the second function, which is false if the answer is an error. */
-uint64_t catalog_ask_revision(struct dispatch *dispatch, struct answer_taker *taker);
+/* Sends a subcommand of SCRIPT that answers the revision.  Returns asked_ns for the second
+ * function, which is false if the answer is an error. */
+uint64_t catalog_ask_revision(struct dispatch *dispatch, const char *subcommand,
+                              struct answer_taker *taker);
 bool catalog_take_revision(struct catalog_peers *peers, struct slice answer, uint64_t asked_ns);
 
 /* A split has taken the request's keys away from the catalog, and this node has the catalog as it

@@ -10,7 +10,8 @@
  *
  *   a call without code or lease    SEEK, SEEK_AGAIN, FETCH, FETCHED; it runs as soon as it can
  *   SCRIPT EXISTS, SCRIPT SHOW      SETTLE
- *   a change that revises           SETTLE, CHANGED, REVISED, SPREAD
+ *   SCRIPT FLUSH                    SETTLE, CHANGED, REVISED, SPREAD
+ *   a change of libraries           SETTLE, SUSPENDED, ANNOUNCE, CHANGED, REVISED, SPREAD
  *
  * Before cluster version 0.4, and for EVAL_RO with one group, a call begins at FETCH.  It does
  * without if this node's replica has its script, or if the catalog has just shown that.
@@ -22,6 +23,7 @@
 #include "command/catalog/fan_out.h"
 #include "config/config.h"
 #include "io/io.h"
+#include "network/protocol/reply_check.h"
 #include "request/exec/replies.h"
 #include "request/exec/script_code.h"
 
@@ -32,8 +34,10 @@ enum stage {
     STAGE_FETCH,      /* it waits for earlier requests, which may load the code */
     STAGE_FETCHED,    /* the catalog has answered */
     STAGE_SETTLE,     /* the members save their scripts */
+    STAGE_SUSPENDED,  /* the catalog has suspended the copies of libraries */
+    STAGE_ANNOUNCE,   /* the members learn of that */
     STAGE_CHANGED,    /* the change has been answered */
-    STAGE_REVISED,    /* the catalog has told its revision */
+    STAGE_REVISED,    /* the catalog has told its revision, and resumed the copies */
     STAGE_SPREAD,     /* the members learn that revision */
 };
 
@@ -47,6 +51,8 @@ struct lookup {
     struct code_search search;
     uint32_t shift; /* of the groups when it began */
     uint64_t round_ns, asked_ns, until_ms;
+    uint64_t suspended_until_ms; /* others may end its suspension from then on; 0: it has none */
+    bool is_covered;             /* the change was answered before that */
     struct catalog_spreading spreading;
     struct buffer answer, reply; /* the latest answer; that to the change */
 };
@@ -161,11 +167,20 @@ static bool fetched(struct dispatch *dispatch, struct lookup *lookup)
 
 /* ── the catalog's own commands ──────────────────────────────────────────────────────────────── */
 
+static bool changes_libraries(const struct command *command)
+{
+    return command_container(command)->id == COMMAND_ID_function &&
+           (command->flags & COMMAND_WRITE) != 0;
+}
+
+static bool flushes_scripts(const struct command *command)
+{
+    return command->run == script_flush_command;
+}
+
 static bool revises(const struct command *command)
 {
-    return command->run == script_flush_command ||
-           (command_container(command)->id == COMMAND_ID_function &&
-            (command->flags & COMMAND_WRITE) != 0);
+    return flushes_scripts(command) || changes_libraries(command);
 }
 
 static bool sees_scripts(const struct command *command)
@@ -213,22 +228,94 @@ bool catalog_runs_any(struct dispatch *dispatch, struct request *request)
     return true;
 }
 
+/* Sends SCRIPT with a subcommand that answers the revision. */
+static bool ask(struct dispatch *dispatch, struct lookup *lookup, enum stage stage,
+                const char *subcommand)
+{
+    lookup->stage = stage;
+    lookup->until_ms =
+        dispatch->shard->timer_ms + dispatch->config->request_timeout + 2 * CATALOG_LEASE_MS;
+    lookup->taker.conn = NULL;
+    lookup->asked_ns = catalog_ask_revision(dispatch, subcommand, &lookup->taker);
+    return true;
+}
+
+static bool change(struct dispatch *dispatch, struct lookup *lookup)
+{
+    struct request request = *lookup->request;
+    request.asker = (struct asker){ .kind = ASKER_TAKER, .taker = &lookup->taker };
+    lookup->taker.conn = request.conn;
+    lookup->stage = STAGE_CHANGED;
+    dispatch_run(dispatch, &request);
+    return true;
+}
+
 static bool settle(struct dispatch *dispatch, struct lookup *lookup)
 {
-    if (lookup->round_ns != 0 &&
-        !catalog_peers_have_answered(&dispatch->front->catalog, lookup->round_ns, true)) {
+    struct catalog_peers *peers = &dispatch->front->catalog;
+    if (lookup->round_ns != 0 && !catalog_peers_have_answered(peers, lookup->round_ns, true)) {
         return false;
     }
     if (!has_call(lookup->request, revises)) {
         lookup_end(lookup, dispatch_run, slice_from(""));
         return true;
     }
-    struct request change = *lookup->request;
-    change.asker = (struct asker){ .kind = ASKER_TAKER, .taker = &lookup->taker };
-    lookup->taker.conn = change.conn;
-    lookup->stage = STAGE_CHANGED;
-    dispatch_run(dispatch, &change);
+    if (!catalog_peers_are_on(peers) || !has_call(lookup->request, changes_libraries) ||
+        MUTANT(MUT_COPIES_UNSUSPENDED)) {
+        return change(dispatch, lookup);
+    }
+    lookup->suspended_until_ms = dispatch->shard->timer_ms + CATALOG_SUSPENDED_MS;
+    return ask(dispatch, lookup, STAGE_SUSPENDED, "suspend");
+}
+
+/* A standby takes no write but its applier's, and the change may be one of those. */
+static bool suspended(struct dispatch *dispatch, struct lookup *lookup)
+{
+    struct catalog_peers *peers = &dispatch->front->catalog;
+    struct slice answer = buffer_slice(&lookup->answer);
+    if (catalog_take_revision(peers, answer, lookup->asked_ns)) {
+        lookup->stage = STAGE_ANNOUNCE;
+        lookup->spreading.revision = peers->revision;
+        lookup->round_ns = lookup->asked_ns = catalog_peers_ask(peers, /* settles= */ false);
+        return false;
+    }
+    lookup->suspended_until_ms = 0;
+    if (reply_begins(answer, "-READONLY")) {
+        return change(dispatch, lookup);
+    }
+    lookup_end(lookup, NULL,
+               reply_begins(answer, "-UNKNOWN")
+                   ? slice_from("-NOQUORUM partition 0 has not answered in time; nothing was "
+                                "changed\r\n")
+                   : answer);
     return true;
+}
+
+static bool ask_again_if_due(struct dispatch *dispatch, struct lookup *lookup)
+{
+    if (io_clock_ns(dispatch->io) >= lookup->asked_ns + ASK_AGAIN_NS) {
+        lookup->asked_ns = catalog_peers_ask(&dispatch->front->catalog, /* settles= */ false);
+    }
+    return false;
+}
+
+static bool announce(struct dispatch *dispatch, struct lookup *lookup)
+{
+    if (catalog_peers_have_spread(&dispatch->front->catalog, dispatch->hints, &lookup->spreading)) {
+        return change(dispatch, lookup);
+    }
+    if (dispatch->shard->timer_ms < lookup->until_ms) {
+        return ask_again_if_due(dispatch, lookup);
+    }
+    buffer_append_text(&lookup->reply,
+                       "-NOQUORUM too many nodes cannot be reached, and might go on "
+                       "running the old code; nothing was changed\r\n");
+    return ask(dispatch, lookup, STAGE_REVISED, "resume");
+}
+
+static bool is_outcome_sure(const struct lookup *lookup)
+{
+    return lookup->reply.data[0] != '-' || reply_begins(buffer_slice(&lookup->reply), "-ERR");
 }
 
 /* A refusal waits too: "already exists" may be the first word of a change that was in doubt. */
@@ -237,51 +324,62 @@ static bool changed(struct dispatch *dispatch, struct lookup *lookup)
     if (fans_out(dispatch, lookup->request)) {
         fan_out_forgive(&lookup->reply);
     }
-    struct slice reply = buffer_slice(&lookup->reply);
     bool is_on = catalog_peers_are_on(&dispatch->front->catalog);
     if (!is_on) {
         catalog_copy_clear(dispatch->front->catalog.copy);
     }
-    if (!is_on ||
-        (reply.data[0] == '-' && (reply.size < 4 || memcmp(reply.data, "-ERR", 4) != 0))) {
-        lookup_end(lookup, NULL, reply);
+    if (lookup->suspended_until_ms != 0) {
+        lookup->is_covered = dispatch->shard->timer_ms < lookup->suspended_until_ms;
+        return ask(dispatch, lookup, STAGE_REVISED, "resume");
+    }
+    if (is_on && is_outcome_sure(lookup)) {
+        return ask(dispatch, lookup, STAGE_REVISED, "revision");
+    }
+    lookup_end(lookup, NULL, buffer_slice(&lookup->reply));
+    return true;
+}
+
+static bool end_in_doubt(struct lookup *lookup)
+{
+    lookup_end(lookup, NULL,
+               slice_from("-UNKNOWN the change was carried out, but nodes that cannot be reached "
+                          "may still run the old code\r\n"));
+    return true;
+}
+
+/* What was changed under a suspension that all know of has nothing more to spread. */
+static bool revised(struct dispatch *dispatch, struct lookup *lookup)
+{
+    struct catalog_peers *peers = &dispatch->front->catalog;
+    bool is_told = catalog_take_revision(peers, buffer_slice(&lookup->answer), lookup->asked_ns);
+    bool is_covered = lookup->is_covered && !has_call(lookup->request, flushes_scripts);
+    if (is_told) { /* the replicas are to have the code, should partition 0's leader fail next */
+        lookup->round_ns = lookup->asked_ns = catalog_peers_ask(peers, /* settles= */ true);
+    }
+    if (!is_outcome_sure(lookup) || (!is_told && is_covered)) {
+        lookup_end(lookup, NULL, buffer_slice(&lookup->reply));
         return true;
     }
-    lookup->stage = STAGE_REVISED;
-    lookup->until_ms =
-        dispatch->shard->timer_ms + dispatch->config->request_timeout + 2 * CATALOG_LEASE_MS;
-    lookup->taker.conn = NULL;
-    lookup->asked_ns = catalog_ask_revision(dispatch, &lookup->taker);
-    return true;
+    if (!is_told) {
+        return end_in_doubt(lookup);
+    }
+    if (!is_covered) {
+        lookup->spreading = (struct catalog_spreading){ .revision = peers->revision };
+    }
+    lookup->stage = STAGE_SPREAD;
+    return false;
 }
 
 static bool spread(struct dispatch *dispatch, struct lookup *lookup)
 {
     struct catalog_peers *peers = &dispatch->front->catalog;
     bool is_late = dispatch->shard->timer_ms >= lookup->until_ms;
-    if (lookup->stage == STAGE_REVISED &&
-        catalog_take_revision(peers, buffer_slice(&lookup->answer), lookup->asked_ns)) {
-        lookup->stage = STAGE_SPREAD;
-        lookup->spreading.revision = peers->revision;
-        /* The replicas are to have the code, should the leader of partition 0 fail next. */
-        lookup->round_ns = lookup->asked_ns = catalog_peers_ask(peers, /* settles= */ true);
-    }
-    if (lookup->stage == STAGE_SPREAD &&
-        catalog_peers_have_spread(peers, dispatch->hints, &lookup->spreading) &&
-        catalog_peers_have_answered(peers, lookup->round_ns, /* settles= */ true)) {
+    if (catalog_peers_have_spread(peers, dispatch->hints, &lookup->spreading) &&
+        (is_late || catalog_peers_have_answered(peers, lookup->round_ns, /* settles= */ true))) {
         lookup_end(lookup, NULL, buffer_slice(&lookup->reply));
         return true;
     }
-    if (lookup->stage == STAGE_REVISED || is_late) {
-        lookup_end(lookup, NULL,
-                   slice_from("-UNKNOWN the change was carried out, but nodes that cannot be "
-                              "reached may still run the old code\r\n"));
-        return true;
-    }
-    if (io_clock_ns(dispatch->io) >= lookup->asked_ns + ASK_AGAIN_NS) {
-        lookup->asked_ns = catalog_peers_ask(peers, /* settles= */ false);
-    }
-    return false;
+    return is_late ? end_in_doubt(lookup) : ask_again_if_due(dispatch, lookup);
 }
 
 /* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
@@ -303,9 +401,14 @@ static bool lookup_step(struct dispatch *dispatch, struct lookup *lookup)
         return fetched(dispatch, lookup);
     case STAGE_SETTLE:
         return settle(dispatch, lookup);
+    case STAGE_SUSPENDED:
+        return suspended(dispatch, lookup);
+    case STAGE_ANNOUNCE:
+        return announce(dispatch, lookup);
     case STAGE_CHANGED:
         return changed(dispatch, lookup);
     case STAGE_REVISED:
+        return revised(dispatch, lookup);
     case STAGE_SPREAD:
         break;
     }
@@ -335,8 +438,8 @@ uint64_t catalog_deadline_ms(const struct dispatch *dispatch)
     uint64_t deadline_ms = script_uses_deadline_ms(dispatch);
     uint64_t look_ms = dispatch->shard->timer_ms + LOOK_MS;
     for (const struct lookup *at = dispatch->front->lookups; at != NULL; at = at->next) {
-        bool is_in_round =
-            at->round_ns != 0 && at->stage != STAGE_CHANGED && at->stage != STAGE_REVISED;
+        bool is_in_round = at->round_ns != 0 && at->stage != STAGE_SUSPENDED &&
+                           at->stage != STAGE_CHANGED && at->stage != STAGE_REVISED;
         uint64_t due_ms = !may_go_on(at) ? UINT64_MAX : is_in_round ? look_ms : 0;
         deadline_ms = due_ms < deadline_ms ? due_ms : deadline_ms;
     }

@@ -130,7 +130,10 @@ uint64_t script_uses_deadline_ms(const struct dispatch *dispatch)
         !catalog_copy_is_saved(peers->copy, UINT64_MAX)) {
         return peers->is_awaited && !uses->has_failed ? 0 : uses->rest_until_ms;
     }
-    return uses->shas.size > 0 ? uses->quiet_until_ms : UINT64_MAX;
+    uint64_t resume_ms = catalog_peers_resume_ms(peers);
+    resume_ms = resume_ms > uses->rest_until_ms ? resume_ms : uses->rest_until_ms;
+    return uses->shas.size > 0 && uses->quiet_until_ms < resume_ms ? uses->quiet_until_ms
+                                                                   : resume_ms;
 }
 
 void script_uses_send(struct dispatch *dispatch)
@@ -154,7 +157,7 @@ void script_uses_send(struct dispatch *dispatch)
     uses->asked_ns = 0;
     if (catalog_peers_need_revision(&dispatch->front->catalog)) {
         uses->asked_ns = io_clock_ns(dispatch->io);
-        (void)catalog_ask_revision(dispatch, &uses->taker);
+        (void)catalog_ask_revision(dispatch, "revision", &uses->taker);
     } else if (request_may_begin(dispatch, &write) &&
                write_refusal_here(dispatch, &write) == NULL) {
         uses_send(dispatch, uses);

@@ -7,6 +7,7 @@
  *   SCRIPT CACHE   for the unsaved bodies of its copy: a first one at once, and others in batches
  *   SCRIPT TOUCH   for the scripts that were used.  A node with a replica of partition 0 names only
  *                  those that a touch would move.  Any other names all, a few times a second
+ *   SCRIPT RESUME  for a suspension that has lasted too long
  *
  * A node that does not count for leases yet (partition/catalog_peers.h) reads the revision first.
  */

@@ -44,8 +44,9 @@ struct keyspace {
     uint32_t event_classes;     /* enum event_class: that are published; 0: none */
     struct keyspace_encodings encodings;
     struct readouts readouts;
-    bool may_have_prepared; /* false: no partition has a record of command/prepared.h */
-    uint64_t replacements;  /* keyspace_report_replaced */
+    bool may_have_prepared;    /* false: no partition has a record of command/prepared.h */
+    uint64_t replacements;     /* keyspace_report_replaced */
+    uint64_t catalog_revision; /* the highest that this node knows (command/catalog/catalog.h) */
     struct key_changes changes;
     struct removals *removals; /* owned; NULL until WATCH needs them (removals.h) */
     struct {                   /* whoever applies entries tells the index of a partition's latest */

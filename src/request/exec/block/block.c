@@ -600,11 +600,6 @@ void block_early_pop_begins(struct block *block, uint64_t id)
     attempt_begins(place->waiter, /* is_early= */ true);
 }
 
-static bool is_error(struct slice answer, const char *word)
-{
-    return answer.size > strlen(word) && memcmp(answer.data, word, strlen(word)) == 0;
-}
-
 /* False: the attempt has found nothing, and the wait goes on.  So it does when an early one has
  * failed, since its push may have failed as well. */
 static bool attempt_is_final(struct waiter *waiter)
@@ -612,7 +607,8 @@ static bool attempt_is_final(struct waiter *waiter)
     struct slice answer = buffer_slice(&waiter->answer);
     bool is_null =
         slice_equal(answer, slice_from("*-1\r\n")) || slice_equal(answer, slice_from("_\r\n"));
-    bool is_void = waiter->is_early && is_error(answer, "-") && !is_error(answer, "-UNKNOWN ");
+    bool is_void =
+        waiter->is_early && reply_begins(answer, "-") && !reply_begins(answer, "-UNKNOWN ");
     if (!is_null && !is_void) {
         return true;
     }

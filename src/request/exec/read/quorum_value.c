@@ -6,6 +6,7 @@
 #include "base/hash.h"
 #include "base/mutant.h"
 #include "command/command_table.h"
+#include "network/protocol/reply_check.h"
 #include "partition/settled.h"
 #include "replication/consensus.h"
 
@@ -61,8 +62,7 @@ struct quorum_value quorum_value_of(struct shard *shard, uint32_t group,
     reply.gaps_left = REPLY_GAPS_MAX;
     shard_run_read_as_of(shard, command, argc, argv, place, moment, stats, &reply);
     reply_end(&reply);
-    bool is_refused = reply.is_error && captured->size > strlen(refusal) &&
-                      memcmp(captured->data, refusal, strlen(refusal)) == 0;
+    bool is_refused = reply.is_error && reply_begins(buffer_slice(captured), refusal);
     struct quorum_value value = {
         .version = is_refused ? QUORUM_NOT_READ : versions_of(shard, replica, command, argc, argv),
         .shown = reply.version,

@@ -690,7 +690,7 @@ static bool says(struct slice resp, const char *error)
 /* An error that concerns a whole group. */
 static bool is_of_group(struct slice resp)
 {
-    return resp_begins(resp, "-NOQUORUM");
+    return reply_begins(resp, "-NOQUORUM");
 }
 
 /* When several groups have no majority, they all say so at about the same time. */
@@ -726,7 +726,7 @@ static void on_error(struct part *part)
     struct batch *batch = part->batch;
     struct slice resp = buffer_slice(&part->resp);
     bool is_error = resp.size > 0 && resp.data[0] == '-';
-    bool is_doubt = resp_begins(resp, "-UNKNOWN");
+    bool is_doubt = reply_begins(resp, "-UNKNOWN");
     batch->may_be_decided &= is_doubt || !is_error;
     batch->must_part = says(resp, error_disk_full) && batch->count > 1;
     if (says(resp, consensus_not_done) || batch->must_part) {

@@ -26,6 +26,7 @@
 #include "command/script/engine.h"
 #include "command/standby/standby.h"
 #include "io/linux/io_fiber.h"
+#include "partition/catalog_peers.h"
 
 enum {
     GUESSES_FREE = 2,  /* of a request in an attempt, whatever they repeat */
@@ -55,7 +56,8 @@ struct runner {
 /* ── runners ─────────────────────────────────────────────────────────────────────────────────── */
 
 /* The node's settings, with the workspace's keys. */
-static void keyspace_fill(struct keyspace *keyspace, const struct workspace *workspace)
+static void keyspace_fill(struct keyspace *keyspace, const struct workspace *workspace,
+                          const struct txn_request *request)
 {
     const struct keyspace *real = &workspace->txns->shard->keyspace;
     for (uint32_t p = 0; p < real->count; p++) {
@@ -73,6 +75,7 @@ static void keyspace_fill(struct keyspace *keyspace, const struct workspace *wor
     keyspace->room = real->room;
     keyspace->push = real->push;
     keyspace->scripts = real->scripts;
+    keyspace->catalog_revision = request->reads_catalog ? UINT64_MAX : real->catalog_revision;
 }
 
 static struct runner *runner_take(struct workspace *workspace, struct txn_request *request)
@@ -85,7 +88,7 @@ static struct runner *runner_take(struct workspace *workspace, struct txn_reques
     } else {
         runner = mem_zalloc(sizeof(*runner));
     }
-    keyspace_fill(&runner->keyspace, workspace);
+    keyspace_fill(&runner->keyspace, workspace, request);
     effects_reset(&runner->effects, &runner->keyspace);
     runner->workspace = workspace;
     runner->request = request;
@@ -357,6 +360,15 @@ static bool abandon(struct workspace *workspace, struct txn_request *request, bo
     return !workspace->has_shipped_write;
 }
 
+/* A library may have changed while the run has waited for keys, or this node may not hear of it. */
+static bool has_run_old_code(const struct workspace *workspace)
+{
+    const struct shard *shard = workspace->txns->shard;
+    return workspace->remote.has_attached_code &&
+           (workspace->runner->keyspace.catalog_revision != shard->keyspace.catalog_revision ||
+            !catalog_peers_lease(shard->catalog, shard->now_sampled_ns));
+}
+
 static bool judge(struct workspace *workspace, struct txn_request *request, bool is_error)
 {
     const struct effects *effects = &workspace->runner->effects;
@@ -366,6 +378,10 @@ static bool judge(struct workspace *workspace, struct txn_request *request, bool
     }
     if (effects->is_abandoned) {
         return abandon(workspace, request, /* is_stopped= */ true);
+    }
+    if (UNLIKELY(has_run_old_code(workspace))) {
+        request->reads_catalog = true;
+        return false;
     }
     if (!clock_holds(workspace, request, workspace->runner->has_paused)) {
         return false;
@@ -420,6 +436,7 @@ static bool run_begin(struct workspace *workspace, struct txn_request *request)
     workspace->names_wanted = 0;
     workspace->txns->stats.runs++;
     remote->is_guessing = remote->is_halted = workspace->is_incomplete = false;
+    remote->has_attached_code = false;
     remote->calls = remote->calls_sure = 0;
     remote->calls_told = request->calls_told;
     struct runner *runner = runner_take(workspace, request);
