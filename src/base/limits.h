@@ -114,7 +114,7 @@ enum {
     GROUPS_FEW = 1 << 17, /* ... a power of two: */
     GROUPS_FEW_LEAST = 16,   /* at least so many, */
     GROUPS_FEW_PER_NODE = 2, /* and so many for each node */
-    REMOVALS_MAX = 1 << 16,  /* keys whose removal a node remembers for WATCH: 1.2 MiB */
+    REMOVALS_MAX = 1 << 16,  /* keys whose removal a node remembers for WATCH: 1.7 MiB */
 
     /* Log. */
     AOF_SEGMENT_BYTES = 64 << 20, /* one log file; the simulator and tests use smaller ones */

@@ -268,6 +268,7 @@ void member_stand_in(void *context)
     timing_say_busy(cluster->consensus, cluster->shard->now_sampled_ns,
                     cluster->shard->keyspace.cluster_version);
     poison_watch(cluster->dispatch);
+    relay_stand_in(cluster->relay);
 }
 
 static bool has_work(const struct cluster *cluster)

@@ -30,6 +30,7 @@ enum {
     FLAG_INFORMED = 1 << 1, /* of an answer */
 };
 enum { PATIENCE_MS = 400 }; /* with a member that is linked and does not answer */
+enum { RESUME_MS = 2000 };
 
 static const uint64_t LEASE_NS = (uint64_t)CATALOG_LEASE_MS * NS_PER_MS;
 static const uint64_t LEASE_OVER_NS = LEASE_NS + LEASE_NS / 4; /* by any other node's clock */
@@ -156,8 +157,12 @@ bool catalog_peers_are_on(struct catalog_peers *peers)
 static void revision_raise(struct catalog_peers *peers, uint64_t revision)
 {
     if (revision > peers->revision) {
-        peers->revision = peers->shard->keyspace.catalog_revision = revision;
-        peers->resume_ms = peers->shard->timer_ms + CATALOG_SUSPENDED_MS;
+        uint64_t *known = &peers->shard->keyspace.catalog_revision;
+        if (!catalog_is_suspended(peers->revision)) {
+            peers->resume_ms = peers->shard->timer_ms + RESUME_MS;
+        }
+        peers->revision = revision;
+        *known = later(*known, revision);
         peers->revised_ns = now_ns(peers);
         peers->is_ahead = false;
         catalog_copy_clear(peers->copy);
@@ -239,11 +244,11 @@ void catalog_peers_add_repair(struct catalog_peers *peers, struct words *words)
         peers->is_ahead = false;
     }
     if (peers->shard->timer_ms >= catalog_peers_resume_ms(peers)) {
-        peers->resume_ms = peers->shard->timer_ms + CATALOG_SUSPENDED_MS;
+        peers->resume_ms = peers->shard->timer_ms + RESUME_MS;
         words_add_number(words, 3);
         words_add(words, slice_from("script"));
         words_add(words, slice_from("resume"));
-        words_add_number(words, peers->revision);
+        words_add_number(words, 0); /* no node's */
         peers->must_read = true;
     }
 }
@@ -256,6 +261,13 @@ bool catalog_peers_lease(struct catalog_peers *peers, uint64_t arrived_ns)
     }
     return peers->leased_ns != 0 &&
            (arrived_ns < peers->leased_ns + LEASE_NS || MUTANT(MUT_CATALOG_LEASE_ENDLESS));
+}
+
+void catalog_peers_keep_lease(struct catalog_peers *peers)
+{
+    if (peers != NULL && peers->leased_ns != 0 && now_ns(peers) < peers->leased_ns + LEASE_NS) {
+        (void)catalog_peers_lease(peers, now_ns(peers));
+    }
 }
 
 static void lease_extend(struct catalog_peers *peers, uint64_t round_ns)

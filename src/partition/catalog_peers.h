@@ -11,8 +11,8 @@
  *
  * A library changes only while copies are suspended: its node first spreads a revision that says
  * so.  FCALL carries the revision of its code, and whoever runs it and knows a later one reads the
- * catalog instead.  So no call runs old code after another has run the new.  Any node ends a
- * suspension whose own node has not, after CATALOG_SUSPENDED_MS.
+ * catalog instead.  So no call runs old code after another has run the new.  Any node
+ * ends a suspension whose time is over.
  *
  * Leases are not on disk.  A member counts for leases only once it has read the revision from
  * partition 0, since its start and since a node last joined or left.
@@ -38,7 +38,7 @@ struct peer_event;
 struct shard;
 
 enum { PEER_FRAME_CATALOG = 130 }; /* CLIENT channel */
-enum { CATALOG_LEASE_MS = 1000, CATALOG_SUSPENDED_MS = 15000 };
+enum { CATALOG_LEASE_MS = 1000 };
 
 /* Others may read the fields up to `is_awaited`. */
 struct catalog_peers {
@@ -46,13 +46,14 @@ struct catalog_peers {
     uint64_t revision;         /* the highest that this node knows */
     bool is_informed;          /* it counts for leases */
     bool is_ahead;             /* the catalog has lost that revision */
+    uint32_t changes;          /* of libraries, for which this node has suspended the copies */
     bool must_read;            /* it has asked for the end of a suspension */
     bool is_awaited;           /* somebody waits for the unsaved scripts */
 
     struct shard *shard; /* borrowed */
     uint64_t leased_ns;  /* the lease runs from here; 0: there was none */
     uint64_t revised_ns; /* since when this node knows `revision` */
-    uint64_t resume_ms;  /* of the shard's timer: when it ends a suspension of that one */
+    uint64_t resume_ms;  /* of the shard's timer: when it looks for suspensions that are over */
     uint64_t spread;     /* a revision whose change may be acknowledged */
 
     struct catalog_witness *witnesses; /* owned: the members, as they joined; NULL: not in use */
@@ -96,6 +97,8 @@ static inline uint64_t catalog_peers_resume_ms(const struct catalog_peers *peers
 void catalog_peers_add_repair(struct catalog_peers *peers, struct words *words);
 /* Whether a call that had arrived by then may use what this node has.  Keeps the lease going. */
 bool catalog_peers_lease(struct catalog_peers *peers, uint64_t arrived_ns);
+/* Only keeps it going, if there is one.  peers may be NULL. */
+void catalog_peers_keep_lease(struct catalog_peers *peers);
 /* In this node's replica, if that has the revision, or in its copy. */
 MUST_USE bool catalog_peers_find(struct catalog_peers *peers, enum catalog_kind kind,
                                  struct slice name, struct catalog_function *out);

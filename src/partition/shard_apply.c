@@ -625,8 +625,9 @@ static ALWAYS_INLINE void apply_to_partition(struct shard *shard, struct shard_s
     const struct entry *entry = &stage->entry;
     struct group *group = &shard->groups[entry->group];
     ASSERT(entry->index >= group->applied);
-    if (UNLIKELY(shard->keyspace.removals != NULL) && entry->time_ms != group->time_ms) {
-        group_note_moment(group); /* who asks for it asks for removals too */
+    if (UNLIKELY(shard->keyspace.removals != NULL)) { /* who asks for moments asks for those too */
+        moments_note(&group->earlier, (struct moment_of_log){ group->time_ms, group->applied },
+                     entry->time_ms);
     }
     group->applied = entry->index;
     group->time_ms = entry->time_ms;

@@ -12,7 +12,7 @@
 #include "partition/shard.h"
 
 enum {
-    HEARD_MS = 750, /* a link is pinged three times in it */
+    HEARD_MS = 750, /* a link's round trip is measured three times in it */
     LEASE_MS = 1000,
     RENEW_MS = 100,
     NS_PER_MS = 1000000,
@@ -50,7 +50,15 @@ void relay_renew_lease(struct relay *relay)
     }
     relay->lease.looked_ms = now_ms;
     lease_check(relay, now_ms);
-    if (relay->state == RELAY_READY && hears_half(relay)) {
+    if (relay->state == RELAY_READY && hears_half(relay) && now_ms > relay->lease.renewed_ms) {
+        relay->lease.renewed_ms = now_ms;
+    }
+}
+
+void relay_stand_in(struct relay *relay)
+{
+    uint64_t now_ms = io_clock_ns(relay->shard->io) / NS_PER_MS;
+    if (now_ms < relay->lease.renewed_ms + LEASE_MS) {
         relay->lease.renewed_ms = now_ms;
     }
 }

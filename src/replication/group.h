@@ -8,11 +8,11 @@
  */
 #pragma once
 
+#include "replication/moments.h"
 #include "storage/wal/entry.h"
 
 #include <stdbool.h>
 #include <stdint.h>
-#include <string.h>
 
 struct hash_set;
 
@@ -38,32 +38,10 @@ struct group {
     bool is_spoiled; /* it is damaged, but only in memory (partition/spoiled.h) */
     const struct hash_set *staged; /* borrowed: the keys that a large change has locked while it is
                                       logged; no key may be removed then (pieces.h).  NULL: none */
-    uint64_t disputed; /* ranges of hashes (bits) about which its replicas do not agree, and no
+    uint64_t disputed;      /* ranges of hashes (bits) about which its replicas do not agree, and no
                           majority does: nothing above ANY is read (repair/anti_entropy/verify.h) */
-    /* What `time_ms` and `applied` have been before, the latest first; zeros: not known. */
-    struct group_moment {
-        uint64_t time_ms, applied;
-    } earlier[4];
+    struct moments earlier; /* what `time_ms` and `applied` have been */
 };
-
-/* Before an entry of another time is applied. */
-static inline void group_note_moment(struct group *group)
-{
-    memmove(group->earlier + 1, group->earlier, sizeof(group->earlier) - sizeof(group->earlier[0]));
-    group->earlier[0] = (struct group_moment){ group->time_ms, group->applied };
-}
-
-/* No entry up to the result is of a later time.  Entries that are later than now_ms count as
- * earlier: the clock has been set back. */
-static inline uint64_t group_applied_at(const struct group *group, uint64_t time_ms,
-                                        uint64_t now_ms)
-{
-    struct group_moment moment = { group->time_ms, group->applied };
-    for (size_t i = 0; moment.time_ms > time_ms && moment.time_ms <= now_ms; i++) {
-        moment = i < ARRAY_COUNT(group->earlier) ? group->earlier[i] : (struct group_moment){ 0 };
-    }
-    return moment.applied;
-}
 
 static inline bool group_is_damaged(const struct group *group)
 {

@@ -109,7 +109,8 @@ enum step_status {
     STEP_DONE,
     STEP_AGAIN,    /* nothing was done: it would have to wait longer.  ASK: not decided yet */
     STEP_GO_ON,    /* done, and another one of its kind has to follow; of a reply: STEP_MORE */
-    STEP_LOST,     /* it holds nothing here, and is never going to commit */
+    STEP_LOST,     /* it holds nothing here, and is never going to commit.  For a READ with
+                      STEP_SURVEYS the body may be the u32 number of the node's keys */
     STEP_REPEATED, /* likewise: its client's number was used before */
     STEP_STUCK,    /* see STEP_GIVES_WAY.  The body is the u64 hash of the key, or 0 for all keys */
     STEP_STATUSES,

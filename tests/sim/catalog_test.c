@@ -6,6 +6,7 @@
 
 #include "command/command_table.h"
 #include "command/script/interpreter.h"
+#include "request/exec/txn/coordinator.h"
 
 static const char one_sha[] = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db"; /* of "return 1" */
 
@@ -307,26 +308,54 @@ TEST(calls_go_on_while_copies_are_suspended_and_that_ends_without_its_node)
         CHECK(begins(ASK(machine, "GET", key), "$1\r\n1"));
         CHECK(is_suspended_on(machine));
     }
-    wait_ms(&nodes, CATALOG_SUSPENDED_MS + 1000);
+    for (uint32_t i = 0; i <= CATALOG_SUSPENDED_MS / 1000; i++) { /* others do not prolong it */
+        send_version(nodes.second, 1);
+        CHECK(begins(answers(nodes.second, 1000), "$3"));
+    }
     for (uint32_t i = 0; i < nodes.count; i++) {
         CHECK(!is_suspended_on(nodes.machines[i]));
     }
+    cut_off(&nodes, nodes.first);
+    send_version(nodes.second, 2);
+    wait_ms(&nodes, 500);
+    sim_node_crash(nodes.second->node, /* power_loss= */ false);
+    sim_net_heal(nodes.world);
+    wait_ms(&nodes, CATALOG_SUSPENDED_MS + 3000);
+    CHECK(!is_suspended_on(nodes.leader) && !is_suspended_on(nodes.outsider));
+    restart(&nodes, nodes.second);
     several_free(&nodes);
 }
 
 TEST(a_change_that_ends_does_not_resume_copies_for_another)
 {
     struct several nodes = sharded_with_version_1();
-    int64_t first = number_of(ASK(nodes.first, "SCRIPT", "SUSPEND"));
-    send_version(nodes.second, 2);
-    CHECK(begins(answers(nodes.second, 200), "$3"));
-    char stale[24];
-    (void)snprintf(stale, sizeof(stale), "%" PRId64, first);
-    CHECK(catalog_is_suspended((uint64_t)number_of(ASK(nodes.first, "SCRIPT", "RESUME", stale))));
-    CHECK(begins(ASK(nodes.outsider, "FCALL", "f", "1", "k"), ":2"));
-    int64_t last = number_of(ASK(nodes.first, "SCRIPT", "RESUME"));
-    CHECK(last > first && !catalog_is_suspended((uint64_t)last));
-    CHECK_EQ(number_of(ASK(nodes.first, "SCRIPT", "RESUME")), last);
+    sim_net_clog(nodes.world, nodes.outsider->node, nodes.first->node, SECOND / 2);
+    send_version(nodes.outsider, 2);
+    wait_ms(&nodes, 50);
+    send_version(nodes.second, 3);
+    CHECK(begins(answers(nodes.second, 100), "$3"));
+    CHECK(catalog_is_suspended((uint64_t)number_of(ASK(nodes.leader, "SCRIPT", "REVISION"))));
+    CHECK(begins(ASK(nodes.leader, "SCRIPT", "RESUME", "1"), "-ERR only nodes"));
+    CHECK(begins(ASK(nodes.leader, "EXEC", "3", "SCRIPT", "SUSPEND", "1"), "-ERR only nodes"));
+    CHECK(begins(answers(nodes.outsider, 1000), "$3"));
+    CHECK(!catalog_is_suspended((uint64_t)number_of(ASK(nodes.leader, "SCRIPT", "REVISION"))));
+    CHECK(begins(ASK(nodes.first, "FCALL", "f", "1", "k"), ":2"));
+    several_free(&nodes);
+}
+
+/* Partition 0 is not asked, though the call waits for longer than a lease lasts. */
+TEST(a_slow_call_across_groups_keeps_its_code)
+{
+    struct several nodes = sharded_with_version_1();
+    char key[16], own[16], line[64];
+    key_led(nodes.first, key);
+    key_led(nodes.outsider, own);
+    uint64_t runs = nodes.outsider->minidb->cluster.txns->stats.runs;
+    sim_net_clog(nodes.world, nodes.outsider->node, nodes.first->node, SECOND * 11 / 10);
+    (void)snprintf(line, sizeof(line), "FCALL f 2 %s %s\r\n", key, own);
+    send_text(nodes.outsider, line);
+    CHECK(begins(answers(nodes.outsider, 2000), ":1"));
+    CHECK_EQ(nodes.outsider->minidb->cluster.txns->stats.runs - runs, 1);
     several_free(&nodes);
 }
 

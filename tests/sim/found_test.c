@@ -405,14 +405,49 @@ TEST(a_write_to_another_key_repeats_no_script)
     CHECK(begins(counted(&scene, line), "+OK"));
     uint64_t runs = stats_of(&scene)->runs;
     CHECK(begins(counted(&scene, "DEL {%p}new"), ":1"));
-    wait_ms(&scene.nodes, 10);
+    wait_ms(&scene.nodes, 1000);
     txns_reset_stats(scene.coordinator->minidb->cluster.txns);
     delay(&scene, scene.coordinator, scene.part);
     CHECK_EQ(request(&scene, scene.coordinator, line, 30)[0], '\0');
-    CHECK(begins(request(&scene, scene.part, "SET {%p}other 1", 20), "+OK"));
-    CHECK(begins(request(&scene, scene.part, "DEL {%p}other", 20), ":1"));
+    for (uint32_t i = 0; i < 15; i++) {
+        CHECK(begins(request(&scene, scene.part, "SET {%p}other 1", 20), "+OK"));
+        CHECK(begins(request(&scene, scene.part, "DEL {%p}other", 20), ":1"));
+        wait_ms(&scene.nodes, 1);
+    }
+    CHECK_EQ(heard(scene.coordinator, 0)[0], '\0');
     CHECK(begins(heard(scene.coordinator, 1000), "+OK"));
     CHECK_EQ(stats_of(&scene)->runs, runs);
+    several_free(&scene.nodes);
+}
+
+/* Each script of the pipeline finds its key just after the witness has written it. */
+TEST(a_pipeline_of_late_scripts_ends)
+{
+    enum { SCRIPTS = 60 };
+    struct scene scene = scene_with_items(15);
+    struct buffer lines = { 0 }, writes = { 0 };
+    CHECK(begins(counted(&scene, "EVAL \"for i = 1, 30000 do redis.call('RPUSH', KEYS[1], i) end "
+                                 "return 1\" 1 {%h}list"),
+                 ":1"));
+    sim_world_options(scene.nodes.world)->latency_min_ns = 5 * MS;
+    buffer_append_text(&writes, "MSET");
+    for (uint32_t i = 1; i <= SCRIPTS; i++) {
+        buffer_append_text(&lines, "EVAL \"local id = redis.call('LPOP', KEYS[1]) "
+                                   "redis.call('INCR', '{%p}' .. id) return 7\" 1 {%h}list\r\n");
+        buffer_printf(&writes, " {%%p}%u 1", i);
+    }
+    buffer_append_byte(&lines, '\0');
+    buffer_append_byte(&writes, '\0');
+    (void)request(&scene, scene.coordinator, lines.data, 0);
+    for (uint32_t i = 0; i < 5000 && scene.coordinator->answer.size < SCRIPTS * strlen(":7\r\n");
+         i++) {
+        (void)request(&scene, scene.part, writes.data, 50);
+        (void)heard(scene.coordinator, 0);
+    }
+    CHECK_EQ(scene.coordinator->answer.size, SCRIPTS * strlen(":7\r\n"));
+    CHECK_EQ(number_of(request(&scene, scene.home, "LLEN {%h}list", 1000)), 30000 - SCRIPTS);
+    buffer_free(&lines);
+    buffer_free(&writes);
     several_free(&scene.nodes);
 }
 

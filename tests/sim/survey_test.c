@@ -166,6 +166,29 @@ TEST(a_key_that_moves_is_seen_once_among_many_and_over_a_slow_link)
     }
 }
 
+TEST(those_that_wait_fail_together_when_a_group_has_no_majority)
+{
+    enum { CLIENTS = 60 };
+    struct scene scene = scene_of_groups(10, "8", "readindex");
+    struct machine clients[CLIENTS];
+    cut_off(&scene.nodes, scene.home);
+    cut_off(&scene.nodes, scene.part);
+    for (uint32_t i = 0; i < CLIENTS; i++) {
+        clients[i] = *scene.coordinator;
+        clients[i].client = sim_client_connect(scene.nodes.world, clients[i].node, PORT, NULL);
+        clients[i].answer = (struct buffer){ 0 };
+        wait_ms(&scene.nodes, 2);
+        (void)request(&scene, &clients[i], "KEYS *", 0);
+    }
+    wait_ms(&scene.nodes, scene.home->config.request_timeout + 1500);
+    for (uint32_t i = 0; i < CLIENTS; i++) {
+        CHECK(begins(heard(&clients[i], 0), "-NOQUORUM"));
+        sim_client_close(clients[i].client);
+        buffer_free(&clients[i].answer);
+    }
+    several_free(&scene.nodes);
+}
+
 TEST(a_later_write_is_not_seen_without_an_earlier_one)
 {
     struct scene scene = scene_new(4);

@@ -7,6 +7,7 @@
 #include "base/mutant.h"
 #include "base/seal.h"
 #include "base/text.h"
+#include "base/wire.h"
 #include "command/args.h"
 #include "command/catalog/attached.h"
 #include "command/effect.h"
@@ -228,14 +229,15 @@ void catalog_load_script(struct command_ctx *ctx, struct slice sha, struct slice
 /* ── the use of cached scripts ───────────────────────────────────────────────────────────────── */
 
 /* The clock advances by one for a new script, and for a large one by its share of the cache.
- * A script is fresh if it was added or moved in the present period.  CATALOG_CACHE_USE has at most
- * the revision until the cache has held a period's worth of scripts, and so long all are fresh. */
+ * A script is fresh if it was added or moved in the present period.  CATALOG_CACHE_USE has no clock
+ * until the cache has held a period's worth of scripts, and so long all are fresh. */
 enum {
+    CLOCKLESS_FIELDS_MAX = 2,
     PERIOD_TICKS = SCRIPTS_CACHED_MAX / 10,
     TICK_BYTES = SCRIPTS_CACHED_BYTES_MAX / SCRIPTS_CACHED_MAX,
 };
 static const char clock_field[] = "clock", evicted_field[] = "evicted",
-                  revision_field[] = "revision";
+                  revision_field[] = "revision", suspensions_field[] = "suspensions";
 
 static uint64_t counter_get(const struct command_ctx *ctx, const char *field)
 {
@@ -267,22 +269,63 @@ uint64_t catalog_revision(const struct command_ctx *ctx)
 }
 
 /* It follows the time, so that it also grows after CLUSTER RECOVER has lost the last changes. */
-void catalog_revise_to(struct command_ctx *ctx, uint64_t suspensions)
+static uint64_t next_revision(const struct command_ctx *ctx, bool is_suspended)
 {
-    const uint64_t step = CATALOG_SUSPENSIONS_MAX + 1;
-    uint64_t next = catalog_revision(ctx) / step + 1;
-    struct edit use;
-    edit_begin(ctx, CATALOG_CACHE_USE, &use);
-    counter_set(&use.items, revision_field,
-                (next > ctx->now_ms ? next : ctx->now_ms) * step + suspensions);
-    db_items_end(ctx, use.key, &use.items);
+    uint64_t next = catalog_revision(ctx) / 2 + 1;
+    return 2 * (next > ctx->now_ms ? next : ctx->now_ms) + is_suspended;
 }
 
 void catalog_revise(struct command_ctx *ctx)
 {
     if (command_has(ctx, FEATURE_CATALOG_REVISION)) {
-        catalog_revise_to(ctx, catalog_revision(ctx) & CATALOG_SUSPENSIONS_MAX);
+        uint64_t revision = next_revision(ctx, catalog_is_suspended(catalog_revision(ctx)));
+        struct edit use;
+        edit_begin(ctx, CATALOG_CACHE_USE, &use);
+        counter_set(&use.items, revision_field, revision);
+        db_items_end(ctx, use.key, &use.items);
     }
+}
+
+/* Pairs of varints: a node, and when its suspension has begun. */
+static struct slice suspensions_get(const struct command_ctx *ctx)
+{
+    struct slice text;
+    return catalog_find(ctx, CATALOG_CACHE_USE, slice_from(suspensions_field), &text)
+               ? text
+               : slice_from("");
+}
+
+bool catalog_suspend(struct command_ctx *ctx, uint64_t node, bool begins)
+{
+    struct buffer kept = { 0 };
+    uint32_t count = 0;
+    for (struct wire all = wire_of(suspensions_get(ctx)); all.left.size > 0 && !all.has_failed;) {
+        uint64_t other = wire_number(&all);
+        uint64_t since_ms = wire_number(&all);
+        uint64_t age_ms = since_ms < ctx->now_ms ? ctx->now_ms - since_ms : since_ms - ctx->now_ms;
+        if (other != node && age_ms < CATALOG_SUSPENDED_MS) {
+            buffer_append_varint(&kept, other);
+            buffer_append_varint(&kept, since_ms);
+            count++;
+        }
+    }
+    bool fits = count < NODES_KNOWN_MAX || !begins;
+    if (begins && fits) {
+        buffer_append_varint(&kept, node);
+        buffer_append_varint(&kept, ctx->now_ms);
+    }
+    struct slice text = kept.size > 0 ? buffer_slice(&kept) : slice_from("");
+    bool turns = catalog_is_suspended(catalog_revision(ctx)) != (kept.size > 0);
+    if (turns || !slice_equal(text, suspensions_get(ctx))) {
+        uint64_t revision = turns ? next_revision(ctx, kept.size > 0) : catalog_revision(ctx);
+        struct edit use;
+        edit_begin(ctx, CATALOG_CACHE_USE, &use);
+        counter_set(&use.items, revision_field, revision);
+        (void)items_set(&use.items, slice_from(suspensions_field), text);
+        db_items_end(ctx, use.key, &use.items);
+    }
+    buffer_free(&kept);
+    return fits;
 }
 
 /* The script has just been cached, and so many others have made way for it. */
@@ -297,6 +340,8 @@ static void clock_advance(struct command_ctx *ctx, struct slice sha, size_t size
     uint64_t after = before + 1 + size / TICK_BYTES;
     evicted += counter_get(ctx, evicted_field);
     uint64_t revision = catalog_revision(ctx);
+    struct buffer suspensions = { 0 };
+    buffer_append_slice(&suspensions, suspensions_get(ctx));
     if (after / PERIOD_TICKS != before / PERIOD_TICKS) {
         catalog_clear(ctx, CATALOG_CACHE_USE);
     }
@@ -305,8 +350,12 @@ static void clock_advance(struct command_ctx *ctx, struct slice sha, size_t size
     counter_set(&use.items, clock_field, after);
     counter_set(&use.items, evicted_field, evicted);
     counter_set(&use.items, revision_field, revision);
+    if (suspensions.size > 0) {
+        (void)items_set(&use.items, slice_from(suspensions_field), buffer_slice(&suspensions));
+    }
     (void)items_set(&use.items, sha, slice_from(""));
     db_items_end(ctx, use.key, &use.items);
+    buffer_free(&suspensions);
     ctx->effects->touched_script = 0;
 }
 
@@ -316,7 +365,7 @@ static bool is_stale(const struct command_ctx *ctx, struct slice text, char out[
     struct items use;
     struct item item;
     catalog_read(ctx, CATALOG_CACHE_USE, &use);
-    return items_count(&use) > 1 && sha_read(text, out) &&
+    return items_count(&use) > CLOCKLESS_FIELDS_MAX && sha_read(text, out) &&
            catalog_find(ctx, CATALOG_CACHED, sha, &item.value) && !items_find(&use, sha, &item);
 }
 
@@ -418,6 +467,8 @@ static bool is_outdated(const struct command_ctx *ctx, struct slice argument)
     }
     if (remote != NULL) {
         remote->has_attached_code = true;
+    } else { /* this leader may have heard nothing else of the change */
+        ctx->keyspace->catalog_revision = revision;
     }
     return false;
 }

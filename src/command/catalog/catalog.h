@@ -10,9 +10,9 @@
  * attached to the first argument (attached.h).
  *
  * Whatever replaces or removes code, except for an eviction, raises the revision.  By that a node
- * tells whether its copy is still good (catalog_copy.h).  The low bits of the revision count the
- * changes of libraries that are under way.  While there is one, copies of libraries are
- * *suspended*, and FCALL reads its code from here like any key.
+ * tells whether its copy is still good (catalog_copy.h).  A node that is about to change a library
+ * *suspends* all copies, until it resumes them or its time is over.  Meanwhile the revision is odd,
+ * and FCALL reads its code from here like any key.
  *
  * The cache of EVAL evicts the script that has been unused for longest.  Its order is replicated,
  * and must not change with every call.  So the cache has a clock that only new scripts advance, and
@@ -61,10 +61,10 @@ MUST_USE bool catalog_code(struct keyspace *keyspace, enum catalog_kind kind, st
                            struct catalog_function *out);
 /* 0 until the first change at cluster version 0.4. */
 uint64_t catalog_revision(const struct command_ctx *ctx);
-enum { CATALOG_SUSPENSIONS_MAX = (1 << 12) - 1 };
+enum { CATALOG_SUSPENDED_MS = 15000 };
 static inline bool catalog_is_suspended(uint64_t revision)
 {
-    return (revision & CATALOG_SUSPENSIONS_MAX) != 0;
+    return (revision & 1) != 0;
 }
 /* Adds a call to an EXEC that raises the revision, and changes no code. */
 void catalog_words_add_revise(struct words *words);

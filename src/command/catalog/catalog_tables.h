@@ -40,8 +40,8 @@ void catalog_load_script(struct command_ctx *ctx, struct slice sha, struct slice
 
 /* Code has been replaced or removed, or a function added. */
 void catalog_revise(struct command_ctx *ctx);
-/* The same, with another number of suspensions. */
-void catalog_revise_to(struct command_ctx *ctx, uint64_t suspensions);
+/* Begins or ends the node's suspension, and ends those whose time is over.  False: too many. */
+bool catalog_suspend(struct command_ctx *ctx, uint64_t node, bool begins);
 
 /* Appends it in lower case; returns all of `to`. */
 struct slice catalog_lower(struct buffer *to, struct slice name);

@@ -92,35 +92,29 @@ void script_revision_command(struct command_ctx *ctx)
     }
 }
 
-void script_suspend_command(struct command_ctx *ctx)
+static void suspension_change(struct command_ctx *ctx, bool begins)
 {
+    uint64_t node = 0;
     if (command_lacks(ctx, FEATURE_SUSPENDED_COPIES)) {
         return;
     }
-    uint64_t suspensions = catalog_revision(ctx) & CATALOG_SUSPENSIONS_MAX;
-    if (suspensions == CATALOG_SUSPENSIONS_MAX) {
+    if (!text_to_u64(ctx->argv[2], &node)) {
+        (void)args_syntax_error(ctx);
+    } else if (!catalog_suspend(ctx, node, begins)) {
         reply_error(ctx->reply, "TRYAGAIN too many changes of libraries are under way");
-        return;
+    } else {
+        reply_integer(ctx->reply, (int64_t)catalog_revision(ctx));
     }
-    catalog_revise_to(ctx, suspensions + 1);
-    reply_integer(ctx->reply, (int64_t)catalog_revision(ctx));
+}
+
+void script_suspend_command(struct command_ctx *ctx)
+{
+    suspension_change(ctx, /* begins= */ true);
 }
 
 void script_resume_command(struct command_ctx *ctx)
 {
-    uint64_t named = 0;
-    if (command_lacks(ctx, FEATURE_SUSPENDED_COPIES)) {
-        return;
-    }
-    if (ctx->argc > 3 || (ctx->argc == 3 && !text_to_u64(ctx->argv[2], &named))) {
-        (void)args_syntax_error(ctx);
-        return;
-    }
-    uint64_t revision = catalog_revision(ctx);
-    if (catalog_is_suspended(revision) && (ctx->argc == 2 || named == revision)) {
-        catalog_revise_to(ctx, ctx->argc == 2 ? (revision & CATALOG_SUSPENSIONS_MAX) - 1 : 0);
-    }
-    reply_integer(ctx->reply, (int64_t)catalog_revision(ctx));
+    suspension_change(ctx, /* begins= */ false);
 }
 
 void script_flush_command(struct command_ctx *ctx)

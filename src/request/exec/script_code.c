@@ -81,7 +81,7 @@ void catalog_ask(struct dispatch *dispatch, const struct words *words, struct an
         .argc = words->argc,
         .argv = words->argv,
         .has_asker = true,
-        .asker = { .kind = ASKER_TAKER, .taker = taker },
+        .asker = { .kind = taker != NULL ? ASKER_TAKER : ASKER_NOBODY, .taker = taker },
         .wire_bytes = command_encode_max(words->argc, words->argv),
         .scope = consensus_replica(dispatch->shard->consensus, 0)->group,
         .source = SOURCE_NODE,
@@ -96,13 +96,17 @@ void catalog_ask(struct dispatch *dispatch, const struct words *words, struct an
     }
 }
 
-uint64_t catalog_ask_revision(struct dispatch *dispatch, const char *subcommand,
+uint64_t catalog_ask_revision(struct dispatch *dispatch, enum revision_question question,
                               struct answer_taker *taker)
 {
+    static const char *const subcommands[] = { "revision", "suspend", "resume" };
     uint64_t asked_ns = io_clock_ns(dispatch->io);
     struct words words;
     words_begin(&words, &dispatch->arena, "script");
-    words_add(&words, slice_from(subcommand));
+    words_add(&words, slice_from(subcommands[question]));
+    if (question != REVISION_READ) {
+        words_add_number(&words, dispatch->shard->consensus->options.node);
+    }
     catalog_ask(dispatch, &words, taker);
     return asked_ns;
 }
@@ -195,7 +199,7 @@ static bool is_fenced(const struct dispatch *dispatch, const struct request *req
                       const struct code_search *search, enum script_need need)
 {
     return need == NEED_LIBRARY && search->has_copies && !request->by_slots &&
-           ((command_effect(request->command, request->argc, request->argv) & COMMAND_WRITE) != 0 ||
+           (request->command->id != COMMAND_ID_fcall_ro ||
             request_level(dispatch, request) == CONSISTENCY_STRONG);
 }
 

@@ -45,11 +45,12 @@ MUST_USE bool code_attach_fetched(struct dispatch *dispatch, struct request *req
 /* Adds SCRIPT or FUNCTION with one argument to an EXEC. */
 void catalog_words_add(struct words *words, const char *container, const char *command,
                        struct slice argument);
-/* Sends a request of this node's own to the group of partition 0. */
+/* Sends a request of this node's own to the group of partition 0.  taker may be NULL. */
 void catalog_ask(struct dispatch *dispatch, const struct words *words, struct answer_taker *taker);
-/* Sends a subcommand of SCRIPT that answers the revision.  Returns asked_ns for the second
- * function, which is false if the answer is an error. */
-uint64_t catalog_ask_revision(struct dispatch *dispatch, const char *subcommand,
+/* The last two begin or end this node's suspension of the copies first. */
+enum revision_question { REVISION_READ, REVISION_SUSPEND, REVISION_RESUME };
+/* Returns asked_ns for the second function, which is false if the answer is an error. */
+uint64_t catalog_ask_revision(struct dispatch *dispatch, enum revision_question question,
                               struct answer_taker *taker);
 bool catalog_take_revision(struct catalog_peers *peers, struct slice answer, uint64_t asked_ns);
 

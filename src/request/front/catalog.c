@@ -51,8 +51,7 @@ struct lookup {
     struct code_search search;
     uint32_t shift; /* of the groups when it began */
     uint64_t round_ns, asked_ns, until_ms;
-    uint64_t suspended_until_ms; /* others may end its suspension from then on; 0: it has none */
-    bool is_covered;             /* the change was answered before that */
+    bool has_suspended; /* it counts among catalog_peers.changes */
     struct catalog_spreading spreading;
     struct buffer answer, reply; /* the latest answer; that to the change */
 };
@@ -173,14 +172,9 @@ static bool changes_libraries(const struct command *command)
            (command->flags & COMMAND_WRITE) != 0;
 }
 
-static bool flushes_scripts(const struct command *command)
-{
-    return command->run == script_flush_command;
-}
-
 static bool revises(const struct command *command)
 {
-    return flushes_scripts(command) || changes_libraries(command);
+    return command->run == script_flush_command || changes_libraries(command);
 }
 
 static bool sees_scripts(const struct command *command)
@@ -228,15 +222,14 @@ bool catalog_runs_any(struct dispatch *dispatch, struct request *request)
     return true;
 }
 
-/* Sends SCRIPT with a subcommand that answers the revision. */
 static bool ask(struct dispatch *dispatch, struct lookup *lookup, enum stage stage,
-                const char *subcommand)
+                enum revision_question question)
 {
     lookup->stage = stage;
     lookup->until_ms =
         dispatch->shard->timer_ms + dispatch->config->request_timeout + 2 * CATALOG_LEASE_MS;
     lookup->taker.conn = NULL;
-    lookup->asked_ns = catalog_ask_revision(dispatch, subcommand, &lookup->taker);
+    lookup->asked_ns = catalog_ask_revision(dispatch, question, &lookup->taker);
     return true;
 }
 
@@ -264,8 +257,27 @@ static bool settle(struct dispatch *dispatch, struct lookup *lookup)
         MUTANT(MUT_COPIES_UNSUSPENDED)) {
         return change(dispatch, lookup);
     }
-    lookup->suspended_until_ms = dispatch->shard->timer_ms + CATALOG_SUSPENDED_MS;
-    return ask(dispatch, lookup, STAGE_SUSPENDED, "suspend");
+    lookup->has_suspended = true;
+    peers->changes++;
+    return ask(dispatch, lookup, STAGE_SUSPENDED, REVISION_SUSPEND);
+}
+
+/* The changes of one node share its suspension.  Returns how to ask for the next revision. */
+static enum revision_question suspension_leave(struct dispatch *dispatch, struct lookup *lookup)
+{
+    bool is_last = lookup->has_suspended && --dispatch->front->catalog.changes == 0;
+    lookup->has_suspended = false;
+    return is_last ? REVISION_RESUME : REVISION_READ;
+}
+
+/* There is nothing to spread, so the client does not wait for the catalog once more. */
+static bool end_at_once(struct dispatch *dispatch, struct lookup *lookup, struct slice reply)
+{
+    if (suspension_leave(dispatch, lookup) == REVISION_RESUME) {
+        (void)catalog_ask_revision(dispatch, REVISION_RESUME, /* taker= */ NULL);
+    }
+    lookup_end(lookup, NULL, reply);
+    return true;
 }
 
 /* A standby takes no write but its applier's, and the change may be one of those. */
@@ -279,16 +291,16 @@ static bool suspended(struct dispatch *dispatch, struct lookup *lookup)
         lookup->round_ns = lookup->asked_ns = catalog_peers_ask(peers, /* settles= */ false);
         return false;
     }
-    lookup->suspended_until_ms = 0;
     if (reply_begins(answer, "-READONLY")) {
+        (void)suspension_leave(dispatch, lookup);
         return change(dispatch, lookup);
     }
-    lookup_end(lookup, NULL,
-               reply_begins(answer, "-UNKNOWN")
-                   ? slice_from("-NOQUORUM partition 0 has not answered in time; nothing was "
-                                "changed\r\n")
-                   : answer);
-    return true;
+    return end_at_once(
+        dispatch, lookup,
+        reply_begins(answer, "-UNKNOWN")
+            ? slice_from("-NOQUORUM partition 0 has not answered in time; nothing was "
+                         "changed\r\n")
+            : answer);
 }
 
 static bool ask_again_if_due(struct dispatch *dispatch, struct lookup *lookup)
@@ -307,15 +319,10 @@ static bool announce(struct dispatch *dispatch, struct lookup *lookup)
     if (dispatch->shard->timer_ms < lookup->until_ms) {
         return ask_again_if_due(dispatch, lookup);
     }
-    buffer_append_text(&lookup->reply,
-                       "-NOQUORUM too many nodes cannot be reached, and might go on "
-                       "running the old code; nothing was changed\r\n");
-    return ask(dispatch, lookup, STAGE_REVISED, "resume");
-}
-
-static bool is_outcome_sure(const struct lookup *lookup)
-{
-    return lookup->reply.data[0] != '-' || reply_begins(buffer_slice(&lookup->reply), "-ERR");
+    return end_at_once(
+        dispatch, lookup,
+        slice_from("-NOQUORUM too many nodes cannot be reached, and might go on running "
+                   "the old code; nothing was changed\r\n"));
 }
 
 /* A refusal waits too: "already exists" may be the first word of a change that was in doubt. */
@@ -324,62 +331,41 @@ static bool changed(struct dispatch *dispatch, struct lookup *lookup)
     if (fans_out(dispatch, lookup->request)) {
         fan_out_forgive(&lookup->reply);
     }
+    struct slice reply = buffer_slice(&lookup->reply);
     bool is_on = catalog_peers_are_on(&dispatch->front->catalog);
     if (!is_on) {
         catalog_copy_clear(dispatch->front->catalog.copy);
     }
-    if (lookup->suspended_until_ms != 0) {
-        lookup->is_covered = dispatch->shard->timer_ms < lookup->suspended_until_ms;
-        return ask(dispatch, lookup, STAGE_REVISED, "resume");
+    if (!is_on || (reply.data[0] == '-' && !reply_begins(reply, "-ERR"))) {
+        return end_at_once(dispatch, lookup, reply);
     }
-    if (is_on && is_outcome_sure(lookup)) {
-        return ask(dispatch, lookup, STAGE_REVISED, "revision");
-    }
-    lookup_end(lookup, NULL, buffer_slice(&lookup->reply));
-    return true;
-}
-
-static bool end_in_doubt(struct lookup *lookup)
-{
-    lookup_end(lookup, NULL,
-               slice_from("-UNKNOWN the change was carried out, but nodes that cannot be reached "
-                          "may still run the old code\r\n"));
-    return true;
-}
-
-/* What was changed under a suspension that all know of has nothing more to spread. */
-static bool revised(struct dispatch *dispatch, struct lookup *lookup)
-{
-    struct catalog_peers *peers = &dispatch->front->catalog;
-    bool is_told = catalog_take_revision(peers, buffer_slice(&lookup->answer), lookup->asked_ns);
-    bool is_covered = lookup->is_covered && !has_call(lookup->request, flushes_scripts);
-    if (is_told) { /* the replicas are to have the code, should partition 0's leader fail next */
-        lookup->round_ns = lookup->asked_ns = catalog_peers_ask(peers, /* settles= */ true);
-    }
-    if (!is_outcome_sure(lookup) || (!is_told && is_covered)) {
-        lookup_end(lookup, NULL, buffer_slice(&lookup->reply));
-        return true;
-    }
-    if (!is_told) {
-        return end_in_doubt(lookup);
-    }
-    if (!is_covered) {
-        lookup->spreading = (struct catalog_spreading){ .revision = peers->revision };
-    }
-    lookup->stage = STAGE_SPREAD;
-    return false;
+    return ask(dispatch, lookup, STAGE_REVISED, suspension_leave(dispatch, lookup));
 }
 
 static bool spread(struct dispatch *dispatch, struct lookup *lookup)
 {
     struct catalog_peers *peers = &dispatch->front->catalog;
     bool is_late = dispatch->shard->timer_ms >= lookup->until_ms;
-    if (catalog_peers_have_spread(peers, dispatch->hints, &lookup->spreading) &&
-        (is_late || catalog_peers_have_answered(peers, lookup->round_ns, /* settles= */ true))) {
+    if (lookup->stage == STAGE_REVISED &&
+        catalog_take_revision(peers, buffer_slice(&lookup->answer), lookup->asked_ns)) {
+        lookup->stage = STAGE_SPREAD;
+        lookup->spreading = (struct catalog_spreading){ .revision = peers->revision };
+        /* The replicas are to have the code, should the leader of partition 0 fail next. */
+        lookup->round_ns = lookup->asked_ns = catalog_peers_ask(peers, /* settles= */ true);
+    }
+    if (lookup->stage == STAGE_SPREAD &&
+        catalog_peers_have_spread(peers, dispatch->hints, &lookup->spreading) &&
+        catalog_peers_have_answered(peers, lookup->round_ns, /* settles= */ true)) {
         lookup_end(lookup, NULL, buffer_slice(&lookup->reply));
         return true;
     }
-    return is_late ? end_in_doubt(lookup) : ask_again_if_due(dispatch, lookup);
+    if (lookup->stage == STAGE_REVISED || is_late) {
+        lookup_end(lookup, NULL,
+                   slice_from("-UNKNOWN the change was carried out, but nodes that cannot be "
+                              "reached may still run the old code\r\n"));
+        return true;
+    }
+    return ask_again_if_due(dispatch, lookup);
 }
 
 /* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
@@ -408,7 +394,6 @@ static bool lookup_step(struct dispatch *dispatch, struct lookup *lookup)
     case STAGE_CHANGED:
         return changed(dispatch, lookup);
     case STAGE_REVISED:
-        return revised(dispatch, lookup);
     case STAGE_SPREAD:
         break;
     }
@@ -468,6 +453,11 @@ bool catalog_takes_any(struct dispatch *dispatch, struct request *request)
         has_scripts |= need != NEED_NOTHING;
         if (need > NEED_CACHE && catalog_is_attached(call.argv[1])) { /* only nodes attach code */
             request_reject(dispatch, request, "ERR no script or function has such a name");
+            return true;
+        }
+        if (call.command != NULL && (call.command->run == script_suspend_command ||
+                                     call.command->run == script_resume_command)) {
+            request_reject(dispatch, request, "ERR only nodes send SCRIPT SUSPEND and RESUME");
             return true;
         }
         if (call.command != NULL && call.command->run == script_flush_command) {

@@ -157,7 +157,7 @@ void script_uses_send(struct dispatch *dispatch)
     uses->asked_ns = 0;
     if (catalog_peers_need_revision(&dispatch->front->catalog)) {
         uses->asked_ns = io_clock_ns(dispatch->io);
-        (void)catalog_ask_revision(dispatch, "revision", &uses->taker);
+        (void)catalog_ask_revision(dispatch, REVISION_READ, &uses->taker);
     } else if (request_may_begin(dispatch, &write) &&
                write_refusal_here(dispatch, &write) == NULL) {
         uses_send(dispatch, uses);

@@ -26,8 +26,6 @@ static bool call_is_too_new(struct dispatch *dispatch, const struct call *call, 
     };
     if (command_lacks(&ctx, feature_of(KIND_COMMAND, command_container(command)->opcode)) ||
         (command->run == script_touch_command && command_lacks(&ctx, FEATURE_SCRIPT_USES)) ||
-        ((command->run == script_suspend_command || command->run == script_resume_command) &&
-         command_lacks(&ctx, FEATURE_SUSPENDED_COPIES)) ||
         (command->run == script_revision_command &&
          command_lacks(&ctx, FEATURE_CATALOG_REVISION))) {
         return true;

@@ -486,7 +486,8 @@ void lanes_launch(struct txns *txns)
             continue;
         }
         if (!request->awaits_answers && survey_may_join(txns->surveys, request)) {
-            request->since_ms = txns->shard->timer_ms;
+            uint64_t moved_ms = txns->lanes[LANE_SURVEYS].moved_ms;
+            request->since_ms = moved_ms > request->since_ms ? moved_ms : request->since_ms;
             batch_add(txns->surveys, request);
         } else if (!request->awaits_answers && has_room(txns, request) &&
                    keys_are_free(txns, request, &batch)) {

@@ -23,7 +23,9 @@
 /* The requests of a batch share a millisecond.  TIME tells them apart unless it would then be ahead
  * by so much. */
 enum { AHEAD_US_MAX = 10000 };
-enum { SHARED_ATTEMPTS = 3 }; /* then a batch is divided, if one of its requests is late again */
+/* A script that is late again and again names keys by the very millisecond in which others write
+ * them.  No time would help it, so its last run stands. */
+enum { LATE_RUNS_MAX = 4 };
 
 static bool is_fixed(const struct workspace *workspace)
 {
@@ -66,11 +68,13 @@ static bool is_outdated(struct workspace *workspace, const struct txn_request *r
     return is_any && !MUTANT(MUT_LATE_KEY_TRUSTED);
 }
 
-static void keep_found_keys(const struct workspace *workspace, struct txn_request *request)
+/* The next attempt asks for them before any request of the batch has its time. */
+static void keep_found_keys(const struct workspace *workspace)
 {
     for (uint32_t i = 0; i < workspace->copies_capacity; i++) {
-        if (workspace->copies[i] != NULL && workspace->copies[i]->finder == request) {
-            buffer_append_sized(&request->found, workspace->copies[i]->key);
+        const struct copy *copy = workspace->copies[i];
+        if (copy != NULL && copy->finder != NULL) {
+            buffer_append_sized(&copy->finder->found, copy->key);
         }
     }
 }
@@ -111,7 +115,7 @@ uint64_t clock_begin_run(struct workspace *workspace, struct txn_request *reques
     workspace->remote.is_time_behind = workspace->has_seen_later = false;
     if (is_fixed(workspace)) {
         if (is_outdated(workspace, request)) {
-            keep_found_keys(workspace, request);
+            keep_found_keys(workspace);
             workspace->must_repeat = true;
             return 0;
         }
@@ -142,14 +146,15 @@ bool clock_holds(struct workspace *workspace, struct txn_request *request, bool 
 {
     struct batch *batch = workspace->batch;
     if (LIKELY(!workspace->has_seen_later && workspace->listed_ms <= workspace->now_ms) ||
-        MUTANT(MUT_LATER_WRITE_SEEN)) {
+        request->late_runs == LATE_RUNS_MAX || MUTANT(MUT_LATER_WRITE_SEEN)) {
         return !has_paused || !is_outdated(workspace, request);
     }
+    request->late_runs++;
     workspace->remote.has_told_time = false;
     if (is_fixed(workspace)) { /* its calls on large values have run by the old time */
-        keep_found_keys(workspace, request);
+        keep_found_keys(workspace);
         workspace->must_repeat = true;
-        batch->must_divide |= batch->count > 1 && batch->attempts >= SHARED_ATTEMPTS;
+        batch->must_divide |= batch->count > 1 && batch->attempts >= ATTEMPTS_LEAST - 1;
     }
     return false;
 }

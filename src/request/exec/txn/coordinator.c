@@ -22,6 +22,7 @@
 #include "command/effect_internal.h"
 #include "io/io.h"
 #include "network/protocol/reply_check.h"
+#include "partition/catalog_peers.h"
 #include "pubsub/relay.h"
 #include "request/exec/read/seen.h"
 
@@ -75,6 +76,7 @@ void batch_touch(struct batch *batch)
         batch_abort(batch);
         return;
     }
+    catalog_peers_keep_lease(shard->catalog); /* for the code of its calls (runs.c) */
     pool_leave_if_late(batch);
     strand_if_unheard(batch, touch_interval_ms(shard));
     /* The decision of a pop may stay in doubt for long.  The prepared parts then ask the home, and
@@ -233,16 +235,22 @@ static void abort_with(struct batch *batch, const struct part *part, const char 
     abort_some(batch, part);
 }
 
+/* Its requests have only their steps in common. */
+static bool has_strangers(const struct batch *batch)
+{
+    return batch->is_shared || batch->is_plain || (batch->lane == LANE_SURVEYS && batch->count > 1);
+}
+
 /* Whether a failure of the part may be that of only some of its requests or partitions. */
 static bool is_divisible(const struct part *part)
 {
-    return part->batch->is_shared || part->batch->is_plain || part->shift > 0;
+    return has_strangers(part->batch) || part->shift > 0;
 }
 
 /* The next attempts take smaller portions, until the failure concerns one request or partition. */
 static void abort_and_divide(struct batch *batch)
 {
-    batch->must_divide = batch->is_shared || batch->is_plain;
+    batch->must_divide = has_strangers(batch);
     batch->is_by_partition = true;
     batch_abort(batch);
 }
@@ -609,8 +617,8 @@ static bool gives_up(struct batch *batch)
     }
     batch->fetches_all |= workspace->must_fetch;
     batch->needs_locks |= needs_locks;
-    bool may_fit_divided = batch->is_shared || batch->is_plain ||
-                           (workspace->shift > 0 && workspace->error == calls_too_large);
+    bool may_fit_divided =
+        has_strangers(batch) || (workspace->shift > 0 && workspace->error == calls_too_large);
     if (workspace->error != NULL && may_fit_divided) {
         abort_and_divide(batch);
     } else if (workspace->error != NULL || is_slow) {
@@ -651,7 +659,7 @@ static void run_next(struct batch *batch)
     }
     if (!has_run && request->lane != LANE_SURVEYS) { /* it needs further rounds */
         request_keep_apart(batch->txns, request);
-        batch->must_divide = batch->is_shared;
+        batch->must_divide |= batch->is_shared;
     }
     if (!has_run || batch->running == NULL) {
         shipping_send_deferred(batch->workspace);
@@ -912,6 +920,9 @@ void part_on_reply(struct part *part)
     if (UNLIKELY(says(buffer_slice(&part->resp), poison_error)) && batch->phase != PHASE_COMMIT) {
         on_poison(part);
         return;
+    }
+    if (UNLIKELY(batch->lane == LANE_SURVEYS)) {
+        survey_note_reply(part);
     }
     if (batch->phase == PHASE_ABORT) {
         on_late_reply(part);

@@ -48,6 +48,7 @@ struct txn_request {
     struct buffer answer;    /* RESP3 */
     struct command_stats_delta delta;
     uint64_t seed, calls_told;
+    uint32_t late_runs;               /* that have seen what came after their time (clock.c) */
     uint32_t previews;                /* runs before its turn (runs.c) */
     struct key_asked *places;         /* in the workspace's arena: by argument */
     struct txn_request *next_in_part; /* plain.c */
@@ -66,14 +67,14 @@ struct copy {
     uint64_t hash;
     struct part *part;
     enum { COPY_WANTED, COPY_HERE, COPY_THERE } state;
-    bool was_there;                   /* in its partition, when it was read */
-    bool is_asked_for;                /* whole, in this round */
-    uint32_t here_from;               /* calls before this one went to where it lay */
-    const struct txn_request *finder; /* whose run has asked for it; NULL: it was declared */
-    uint64_t due_ms;           /* when it or one of its fields expires, as it was read; 0: never */
-    uint64_t changed_after_ms; /* it was changed after this time of a run; 0: that is not so */
-    uint64_t cost;             /* of fetching it whole */
-    uint64_t rent;             /* what the calls on it have cost so far */
+    bool was_there;             /* in its partition, when it was read */
+    bool is_asked_for;          /* whole, in this round */
+    uint32_t here_from;         /* calls before this one went to where it lay */
+    struct txn_request *finder; /* whose run has asked for it; NULL: it was declared */
+    uint64_t due_ms;            /* when it or one of its fields expires, as it was read; 0: never */
+    uint64_t changed_after_ms;  /* it was changed after this time of a run; 0: that is not so */
+    uint64_t cost;              /* of fetching it whole */
+    uint64_t rent;              /* what the calls on it have cost so far */
 };
 
 /* A call that was sent to where its keys lie. */
@@ -393,6 +394,8 @@ void clock_end_request(struct workspace *workspace);
 
 /* batch may be NULL. */
 bool survey_may_join(const struct batch *batch, const struct txn_request *request);
+/* Sees each reply, also a late one. */
+void survey_note_reply(const struct part *part);
 /* How long an attempt may keep its locks. */
 uint64_t survey_lock_ms(const struct batch *batch);
 /* These two do nothing for other batches.  The second delays an attempt that is to take locks. */

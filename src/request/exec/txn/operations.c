@@ -159,7 +159,9 @@ static bool has_changed_after(struct shard *shard, struct slice key, uint64_t ti
     struct key_place place = place_of(&shard->keyspace, key);
     const struct group *group = &shard->groups[place.partition];
     removals_begin(&shard->keyspace);
-    uint64_t index = group_applied_at(group, time_ms, shard->now_ms);
+    uint64_t index = moments_applied_at(&group->earlier,
+                                        (struct moment_of_log){ group->time_ms, group->applied },
+                                        time_ms, shard->now_ms);
     if (index >= group->applied) {
         return false;
     }
@@ -473,6 +475,16 @@ enum job_outcome read_begin(struct participant *participant, struct job *job)
                : check_begin(participant, job);
 }
 
+static void read_refuse(struct participant *participant, const struct job *job)
+{
+    char text[sizeof(uint32_t)];
+    bool surveys = (job->step.flags & STEP_SURVEYS) != 0;
+    uint64_t keys = surveys ? keyspace_stats(&participant->shard->keyspace).keys : 0;
+    store_u32(text, keys < UINT32_MAX ? (uint32_t)keys : UINT32_MAX);
+    (void)job_reply(participant, job, NULL, STEP_LOST,
+                    slice_make(text, surveys ? sizeof(text) : 0));
+}
+
 /* A write that is prepared only now was not decided when the step came. */
 void read_end(struct participant *participant, struct job *job)
 {
@@ -481,7 +493,7 @@ void read_end(struct participant *participant, struct job *job)
     if (error != NULL && error != needs_locks) {
         (void)job_fail(participant, job, error);
     } else if (error != NULL || results.size > TXN_STEP_BYTES) {
-        (void)job_say(participant, job, STEP_LOST); /* only a holder keeps the rest */
+        read_refuse(participant, job); /* only a holder keeps the rest */
     } else if ((job->step.flags & STEP_CONFIRMS) != 0 && !participant->are_results_newer) {
         (void)job_confirm(participant, job, STEP_DONE, results);
     } else {

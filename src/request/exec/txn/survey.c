@@ -10,7 +10,9 @@
  */
 #include "request/exec/txn/coordinator.h"
 
+#include "base/endian.h"
 #include "meta/members.h"
+#include "network/protocol/reply_check.h"
 
 enum {
     REST_FACTOR = 16, /* times the members, since clients may poll at all of them */
@@ -31,38 +33,71 @@ bool txns_may_survey(const struct txns *txns, const struct request *record)
 bool survey_may_join(const struct batch *batch, const struct txn_request *request)
 {
     bool is_list = request->record->command->id == COMMAND_ID_keys;
-    return batch != NULL && request->lane == LANE_SURVEYS &&
+    return batch != NULL && request->lane == LANE_SURVEYS && !request->is_apart &&
+           !batch_first(batch)->is_apart &&
            batch->count < (is_list ? LISTS_MAX : TXN_BATCH_REQUESTS_MAX);
 }
 
-uint64_t survey_lock_ms(const struct batch *batch)
+/* Those that wait behind the batch would each find that out in their turn. */
+static void stop_waiting(struct txns *txns, struct slice error)
 {
-    uint64_t least_ms = SURVEY_LOCK_MS + batch->txns->shard->consensus->timing.slack_ms +
-                        batch->listed_keys / KEYS_IN_MS;
-    return least_ms > batch->outlasted_ms * PATIENCE_RISE ? least_ms
-                                                          : batch->outlasted_ms * PATIENCE_RISE;
+    for (struct list *at = txns->waiting.next; at != &txns->waiting; at = at->next) {
+        struct txn_request *request = request_at(at);
+        if (request->lane == LANE_SURVEYS && request->awaits_room && !request->is_stopped) {
+            request->is_stopped = request->has_failed = true;
+            request->answer.size = 0;
+            buffer_append_slice(&request->answer, error);
+        }
+    }
 }
 
-/* Of the partitions that have not replied, as many as of the others. */
+static void note_keys(struct batch *batch, uint64_t keys)
+{
+    batch->listed_keys = keys > batch->listed_keys ? keys : batch->listed_keys;
+}
+
+/* A leader that cannot list its names without locks says how many keys its node has. */
+void survey_note_reply(const struct part *part)
+{
+    struct slice resp = buffer_slice(&part->resp);
+    struct step_reply reply;
+    if (reply_begins(resp, "-NOQUORUM")) {
+        stop_waiting(part->batch->txns, resp);
+    } else if (part->step == STEP_READ && step_reply_of(resp, &reply) &&
+               reply.status == STEP_LOST && reply.body.size == sizeof(uint32_t)) {
+        note_keys(part->batch, (uint64_t)load_u32(reply.body.data) *
+                                   part->batch->txns->shard->consensus->members->count);
+    }
+}
+
+/* Beyond a patience it is a slow group, and not the keys, that others would wait for. */
+uint64_t survey_lock_ms(const struct batch *batch)
+{
+    const struct shard *shard = batch->txns->shard;
+    uint64_t least_ms =
+        SURVEY_LOCK_MS + shard->consensus->timing.slack_ms + batch->listed_keys / KEYS_IN_MS;
+    uint64_t most_ms = least_ms + txn_patience_ms(shard);
+    uint64_t risen_ms = batch->outlasted_ms * PATIENCE_RISE;
+    return risen_ms < least_ms ? least_ms : risen_ms < most_ms ? risen_ms : most_ms;
+}
+
 static uint64_t keys_listed(const struct workspace *workspace)
 {
     uint64_t keys = 0;
-    uint32_t counted = 0;
     for (uint32_t i = 0; workspace->patterns.size > 0 && i < workspace->parts_count; i++) {
         const struct part *part = workspace->parts[i];
-        counted += part->has_counts;
         for (uint32_t database = 0; part->has_counts && database < DATABASES; database++) {
             keys += part->counts[database];
         }
     }
-    return counted > 0 ? keys / counted * workspace->parts_count : 0;
+    return keys;
 }
 
 void survey_end_attempt(struct batch *batch)
 {
     const struct shard *shard = batch->txns->shard;
     if (batch_surveys_unlocked(batch)) {
-        batch->listed_keys = keys_listed(batch->workspace);
+        note_keys(batch, keys_listed(batch->workspace));
     } else if (batch_surveys_locked(batch)) {
         uint64_t held_ms = shard->timer_ms - batch->attempt_ms + 1;
         batch->txns->survey_rest_ms =
@@ -71,7 +106,7 @@ void survey_end_attempt(struct batch *batch)
     }
 }
 
-/* The rest ends when the oldest request has waited long enough, or their queue would grow. */
+/* A first rest ends when the oldest request has waited long enough, or their queue would grow. */
 void survey_rest(struct batch *batch)
 {
     struct txns *txns = batch->txns;
@@ -80,7 +115,8 @@ void survey_rest(struct batch *batch)
         return;
     }
     uint64_t wait_ms = shard->consensus->options.request_timeout_ms / 4;
-    uint64_t end_ms = shard->timer_start_ms + batch_first(batch)->arrived_ns / NS_PER_MS +
+    uint64_t arrived_ms = shard->timer_start_ms + batch_first(batch)->arrived_ns / NS_PER_MS;
+    uint64_t end_ms = (batch->outlasted_ms == 0 ? arrived_ms : shard->timer_ms) +
                       (wait_ms < WAIT_MS_MAX ? wait_ms : WAIT_MS_MAX);
     end_ms = txns->survey_rest_ms < end_ms ? txns->survey_rest_ms : end_ms;
     if (shard->timer_ms < end_ms) {

@@ -23,8 +23,7 @@ enum {
     PARTS_KEPT = 32,
     BUFFER_KEPT_BYTES = 4 << 10,
     PATTERN_BYTES_MAX = 1 << 10,   /* of KEYS; for a longer one all names are fetched ... */
-    PATTERNS_BYTES_MAX = 16 << 10, /* ... and after so many, ... */
-    PATTERN_STALLS_MAX = 8,        /* ... or when each run has another one */
+    PATTERNS_BYTES_MAX = 16 << 10, /* ... and after so many */
     KV_USES_MAX = 256,             /* deleted keys stay in its wheel of expiries */
 };
 
@@ -533,7 +532,6 @@ bool workspace_need_matches(struct workspace *workspace, struct slice pattern)
 {
     const struct keyspace *keyspace = &workspace->txns->shard->keyspace;
     if (pattern.size > PATTERN_BYTES_MAX || workspace->patterns.size > PATTERNS_BYTES_MAX ||
-        workspace->stalls > PATTERN_STALLS_MAX ||
         !feature_is_on(keyspace->cluster_version, FEATURE_MATCHED_NAMES)) {
         pattern = slice_from("");
     }
