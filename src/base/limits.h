@@ -255,6 +255,7 @@ enum {
     TXN_PLAIN_REQUESTS_MAX = 1024,      /* the same, if their leaders run them ... */
     TXN_PLAIN_BYTES_MAX = 512 << 10,    /* ... and of these together, or of one leader's replies */
     TXN_SHARES_BYTES_MAX = 512 << 10,   /* that a step logs in other partitions than its own */
+    TXN_PATTERN_BYTES_MAX = 1 << 10,    /* of KEYS; for a longer one all names are fetched */
     TXN_PARTS_MAX = 32768,              /* parts of all that one node runs; further ones wait */
     TXN_PAUSED_MAX = 64,                /* scripts that wait for a key; further ones run again */
     TXN_REQUESTS_BYTES_MAX = 256 << 20, /* that wait or run; then no client is read any more */

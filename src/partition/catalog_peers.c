@@ -30,7 +30,7 @@ enum {
     FLAG_INFORMED = 1 << 1, /* of an answer */
 };
 enum { PATIENCE_MS = 400 }; /* with a member that is linked and does not answer */
-enum { RESUME_MS = 2000 };
+enum { CHANGING_MS = 500, RESUME_MS = 2000 };
 
 static const uint64_t LEASE_NS = (uint64_t)CATALOG_LEASE_MS * NS_PER_MS;
 static const uint64_t LEASE_OVER_NS = LEASE_NS + LEASE_NS / 4; /* by any other node's clock */
@@ -159,6 +159,7 @@ static void revision_raise(struct catalog_peers *peers, uint64_t revision)
     if (revision > peers->revision) {
         uint64_t *known = &peers->shard->keyspace.catalog_revision;
         if (!catalog_is_suspended(peers->revision)) {
+            peers->suspended_ms = peers->shard->timer_ms;
             peers->resume_ms = peers->shard->timer_ms + RESUME_MS;
         }
         peers->revision = revision;
@@ -234,6 +235,13 @@ void catalog_peers_learn(struct catalog_peers *peers, uint64_t revision, uint64_
     peers->is_informed |= asked_ns >= peers->roster_ns;
     peers->must_read = false;
     peers->is_ahead |= revision < peers->revision && asked_ns > peers->revised_ns;
+}
+
+/* Calls that read the catalog take turns at its locks, and would hold up the change itself. */
+bool catalog_peers_are_changing(const struct catalog_peers *peers)
+{
+    return catalog_is_suspended(peers->revision) &&
+           peers->shard->timer_ms < peers->suspended_ms + CHANGING_MS;
 }
 
 /* Should the call fail, the next read finds the old revision again. */

@@ -50,11 +50,12 @@ struct catalog_peers {
     bool must_read;            /* it has asked for the end of a suspension */
     bool is_awaited;           /* somebody waits for the unsaved scripts */
 
-    struct shard *shard; /* borrowed */
-    uint64_t leased_ns;  /* the lease runs from here; 0: there was none */
-    uint64_t revised_ns; /* since when this node knows `revision` */
-    uint64_t resume_ms;  /* of the shard's timer: when it looks for suspensions that are over */
-    uint64_t spread;     /* a revision whose change may be acknowledged */
+    struct shard *shard;   /* borrowed */
+    uint64_t leased_ns;    /* the lease runs from here; 0: there was none */
+    uint64_t revised_ns;   /* since when this node knows `revision` */
+    uint64_t resume_ms;    /* of the shard's timer: when it looks for suspensions that are over */
+    uint64_t suspended_ms; /* likewise: since when it has known only suspended ones */
+    uint64_t spread;       /* a revision whose change may be acknowledged */
 
     struct catalog_witness *witnesses; /* owned: the members, as they joined; NULL: not in use */
     uint32_t count;
@@ -88,6 +89,8 @@ static inline bool catalog_peers_need_revision(const struct catalog_peers *peers
 }
 /* A linearizable read of partition 0 that began at asked_ns has shown this revision. */
 void catalog_peers_learn(struct catalog_peers *peers, uint64_t revision, uint64_t asked_ns);
+/* Copies are suspended, and calls of functions had better wait for the end of that. */
+bool catalog_peers_are_changing(const struct catalog_peers *peers);
 /* When the next function has a suspension to end, in the shard's timer_ms; UINT64_MAX: never. */
 static inline uint64_t catalog_peers_resume_ms(const struct catalog_peers *peers)
 {

@@ -626,8 +626,8 @@ static ALWAYS_INLINE void apply_to_partition(struct shard *shard, struct shard_s
     struct group *group = &shard->groups[entry->group];
     ASSERT(entry->index >= group->applied);
     if (UNLIKELY(shard->keyspace.removals != NULL)) { /* who asks for moments asks for those too */
-        moments_note(&group->earlier, (struct moment_of_log){ group->time_ms, group->applied },
-                     entry->time_ms);
+        moments_note(&group->earlier, moments_last(&group->earlier, group->time_ms, group->applied),
+                     shard->now_ms);
     }
     group->applied = entry->index;
     group->time_ms = entry->time_ms;

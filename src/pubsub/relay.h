@@ -50,8 +50,8 @@ enum relay_state {
 };
 enum relay_state relay_state(const struct relay *relay);
 
-/* To be asked before each relay_publish.  True: this node of a large cluster may have been given
- * up, and those that have subscribers need a moment to dial it. */
+/* To be asked before each relay_publish.  True: this node may have been given up, and needs a
+ * moment to hear from the others. */
 bool relay_publish_waits(struct relay *relay);
 /* The asker is a client of this node, and is answered with the number of subscribers. */
 void relay_publish(struct relay *relay, const struct event *event, const struct asker *asker);

@@ -15,6 +15,7 @@ enum {
     HEARD_MS = 750, /* a link's round trip is measured three times in it */
     LEASE_MS = 1000,
     RENEW_MS = 100,
+    SETTLE_MS = 50, /* a message for a link that has ended would disconnect its subscribers */
     NS_PER_MS = 1000000,
 };
 _Static_assert(HEARD_MS + LEASE_MS < RELAY_LINKS_MS, "the lease ends before a node is given up");
@@ -38,6 +39,7 @@ static void lease_check(struct relay *relay, uint64_t now_ms)
         relay->lease.doubted_until_ms = now_ms + RELAY_LINKS_MS;
     } else if (now_ms >= relay->lease.renewed_ms + LEASE_MS) {
         relay->lease.ended_round = relay->round;
+        relay->lease.settled_ms = now_ms + SETTLE_MS;
         relay->lease.doubted_until_ms = now_ms + RELAY_LINKS_MS;
     }
 }
@@ -68,6 +70,7 @@ bool relay_publish_waits(struct relay *relay)
     /* The loop's time will not do: the process may have been stopped since it was read. */
     uint64_t now_ms = io_clock_ns(relay->shard->io) / NS_PER_MS;
     lease_check(relay, now_ms);
-    return relay->state == RELAY_READY && members_are_many(relay->members) &&
-           now_ms < relay->lease.doubted_until_ms;
+    return relay->state == RELAY_READY &&
+           now_ms < (members_are_many(relay->members) ? relay->lease.doubted_until_ms
+                                                      : relay->lease.settled_ms);
 }

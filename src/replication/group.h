@@ -40,7 +40,7 @@ struct group {
                                       logged; no key may be removed then (pieces.h).  NULL: none */
     uint64_t disputed;      /* ranges of hashes (bits) about which its replicas do not agree, and no
                           majority does: nothing above ANY is read (repair/anti_entropy/verify.h) */
-    struct moments earlier; /* what `time_ms` and `applied` have been */
+    struct moments earlier; /* what `applied` has been */
 };
 
 static inline bool group_is_damaged(const struct group *group)

@@ -73,6 +73,19 @@ TEST(one_of_few_nodes_wakes_and_publishes)
     }
 }
 
+TEST(a_node_that_wakes_and_publishes_disconnects_nobody)
+{
+    struct many *many = cluster_new(1, FEW);
+    struct machine *listener = many->machines[1];
+    CHECK(begins(ASK(listener, "SUBSCRIBE", "other"), "*3"));
+    sim_node_pause(many->machines[FEW - 1]->node, 8000 * MS);
+    many_wait(many, 100);
+    CHECK_EQ(number_of(ASK(many->machines[FEW - 1], "PUBLISH", "news", "late")), 0);
+    many_wait(many, 5000);
+    CHECK_EQ(sim_client_state(listener->client), SIM_CLIENT_OPEN);
+    many_free(many);
+}
+
 TEST(one_of_many_nodes_wakes_and_publishes)
 {
     pause_check(1, MANY, 5000);

@@ -222,6 +222,9 @@ static bool attach_found(struct dispatch *dispatch, struct request *request,
             !search->has_copies || catalog_peers_lease(search->peers, search->arrived_ns);
         bool is_found = has_lease && code_find(dispatch, request, search, &call, &found);
         if (revision != NULL && catalog_is_suspended(*revision)) {
+            if (!may_lack && catalog_peers_are_changing(search->peers)) {
+                return false;
+            }
             catalog_attach(&to, &call, NULL, revision);
             continue;
         }

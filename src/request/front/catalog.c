@@ -136,6 +136,22 @@ static bool may_go_on(const struct lookup *lookup)
 
 /* ── calls ───────────────────────────────────────────────────────────────────────────────────── */
 
+static bool has_call(const struct request *request, bool (*is_such)(const struct command *))
+{
+    struct call call;
+    for (uint32_t at = 0; request_call_next(request, &at, &call);) {
+        if (call.command != NULL && is_such(call.command)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_fcall(const struct command *command)
+{
+    return command->run == fcall_command;
+}
+
 /* Here and below, true: the lookup has ended, or waits for an answer. */
 static bool seek(struct dispatch *dispatch, struct lookup *lookup)
 {
@@ -145,7 +161,8 @@ static bool seek(struct dispatch *dispatch, struct lookup *lookup)
         lookup_end(lookup, front_run, slice_from(""));
         return true;
     }
-    if (catalog_peers_have_answered(peers, lookup->round_ns, is_again)) {
+    bool awaits_change = catalog_peers_are_changing(peers) && has_call(lookup->request, is_fcall);
+    if (!awaits_change && catalog_peers_have_answered(peers, lookup->round_ns, is_again)) {
         lookup->stage = is_again ? STAGE_FETCH : STAGE_SEEK_AGAIN;
         lookup->round_ns = is_again ? 0 : code_seek(lookup->request, peers, /* settles= */ true);
     }
@@ -181,17 +198,6 @@ static bool sees_scripts(const struct command *command)
 {
     return command->run == script_flush_command || command->run == script_exists_command ||
            command->run == script_show_command || command->run == evalsha_command;
-}
-
-static bool has_call(const struct request *request, bool (*is_such)(const struct command *))
-{
-    struct call call;
-    for (uint32_t at = 0; request_call_next(request, &at, &call);) {
-        if (call.command != NULL && is_such(call.command)) {
-            return true;
-        }
-    }
-    return false;
 }
 
 /* The client may send the same change to other masters. */

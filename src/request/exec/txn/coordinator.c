@@ -133,6 +133,9 @@ static void succeed(struct batch *batch)
     workspace_fill_versions(batch->workspace, &batch_first(batch)->answer);
     while (!list_is_empty(&batch->requests)) {
         struct txn_request *request = batch_first(batch);
+        if (batch->lane == LANE_SURVEYS && !request->is_stopped) {
+            listing_answer(batch->workspace, request);
+        }
         if (batch->phase != PHASE_BY_KEY &&
             (request->next == NULL || request->next->batch != batch)) {
             note_seen(batch, request);
@@ -325,13 +328,13 @@ void batch_attempt(struct batch *batch)
     for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
         struct txn_request *request = request_at(at);
         request->groups = 0;
-        if (batch->phase == PHASE_RUN && !batch->is_plain) {
+        if (batch->phase == PHASE_RUN && !batch->is_plain && batch->lane != LANE_SURVEYS) {
             workspace_want_declared(batch->workspace, request);
         }
     }
-    if (batch->is_plain) {
+    if (batch->is_plain || batch->lane == LANE_SURVEYS) {
         batch->running = NULL;
-        plain_plan(batch->workspace);
+        (batch->is_plain ? plain_plan : listing_plan)(batch->workspace);
     }
     (batch->phase == PHASE_RUN ? run_on : ask_by_key)(batch);
 }
@@ -427,6 +430,9 @@ static bool fetch(struct batch *batch)
 static void check_all(struct batch *batch)
 {
     struct workspace *workspace = batch->workspace;
+    if (batch->lane == LANE_SURVEYS) { /* they have had no run that took a time */
+        workspace->now_ms = workspace->newest_ms;
+    }
     if (batch->is_confirmed &&
         (!workspace_has_expired(workspace) || MUTANT(MUT_EXPIRED_CONFIRMED))) {
         succeed(batch);
@@ -657,7 +663,7 @@ static void run_next(struct batch *batch)
         struct list *next = request->in_list.next;
         batch->running = next != &batch->requests ? request_at(next) : NULL;
     }
-    if (!has_run && request->lane != LANE_SURVEYS) { /* it needs further rounds */
+    if (!has_run) { /* it needs further rounds */
         request_keep_apart(batch->txns, request);
         batch->must_divide |= batch->is_shared;
     }

@@ -53,6 +53,7 @@ struct txn_request {
     struct key_asked *places;         /* in the workspace's arena: by argument */
     struct txn_request *next_in_part; /* plain.c */
     struct slice messages;            /* likewise; in the workspace's arena */
+    uint32_t list;                    /* listing.c: which of each part's lists has its names */
     uint32_t groups;                  /* that it has used */
 };
 
@@ -118,6 +119,8 @@ struct part {
     uint64_t leader;                /* by_key.c: it stands for all partitions of this node; or 0 */
     struct wire said;               /* by_key.c: in `resp` */
     uint64_t *counts;               /* in the arena: keys by database */
+    struct slice *lists;            /* listing.c; in the arena, as their bytes */
+    uint32_t lists_count;
 };
 
 struct workspace {
@@ -127,7 +130,7 @@ struct workspace {
     struct workspace *next_spare;
     struct runner *runner; /* owned: of the run that is under way, or has paused */
     struct kv *kv;         /* owned: the copies of all partitions ... */
-    struct kv **kvs;       /* ... or, owned, one for each: batch_is_wide */
+    struct kv **kvs;       /* ... or, owned, one for each: LANE_WIDE */
     uint32_t uses;         /* of `kv` */
     struct arena arena;
     struct part **parts; /* owned, and each of them: `parts_count` in use, then spare ones */
@@ -147,6 +150,7 @@ struct workspace {
      * latest one, and the latest ones at which keys, and partitions as a whole, were read. */
     uint64_t now_ms, newest_ms, fetched_ms, listed_ms;
     bool has_seen_later;   /* this run has used a key that was changed after its time */
+    uint32_t lists_count;  /* listing.c: that each part is asked for */
     uint64_t names_due_ms; /* the first expiry among the names that have come; 0: none */
     uint64_t flushes;
     uint64_t growth_bytes;                /* of the data, by the requests that have run */
@@ -401,6 +405,15 @@ uint64_t survey_lock_ms(const struct batch *batch);
 /* These two do nothing for other batches.  The second delays an attempt that is to take locks. */
 void survey_end_attempt(struct batch *batch);
 void survey_rest(struct batch *batch);
+
+/* ── listing.c ───────────────────────────────────────────────────────────────────────────────── */
+
+/* Asks for all that the surveys of the batch need. */
+void listing_plan(struct workspace *workspace);
+/* The result of a NAMES. */
+void listing_take(struct part *part, struct wire *results);
+/* When the leaders have confirmed all: sets request->answer. */
+void listing_answer(const struct workspace *workspace, struct txn_request *request);
 
 /* ── plain.c ─────────────────────────────────────────────────────────────────────────────────── */
 

@@ -154,14 +154,15 @@ static void run_key(struct running *running, const struct operation *operation)
     }
 }
 
+/* It goes by when entries were applied: a script's TIME may be later than the time of its entry. */
 static bool has_changed_after(struct shard *shard, struct slice key, uint64_t time_ms)
 {
     struct key_place place = place_of(&shard->keyspace, key);
     const struct group *group = &shard->groups[place.partition];
     removals_begin(&shard->keyspace);
-    uint64_t index = moments_applied_at(&group->earlier,
-                                        (struct moment_of_log){ group->time_ms, group->applied },
-                                        time_ms, shard->now_ms);
+    uint64_t index = moments_applied_at(
+        &group->earlier, moments_last(&group->earlier, group->time_ms, group->applied), time_ms,
+        shard->now_ms);
     if (index >= group->applied) {
         return false;
     }

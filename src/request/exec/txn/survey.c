@@ -5,8 +5,9 @@
  * leader confirms that it has removed no key since, and has as many: so the names are the same.
  * Both rounds wait for prepared writes.  Only if keys have come or gone does it lock them all.
  *
- * That stops all writes, as the command does on one Redis.  So the locks are released when they
- * last longer than the keys can explain, and a node rests many times as long afterwards.
+ * That stops all writes until the names have come (listing.c), as the command does on one Redis.
+ * So the locks are released when they last longer than the keys can explain, and a node rests many
+ * times as long afterwards.
  */
 #include "request/exec/txn/coordinator.h"
 
@@ -66,7 +67,8 @@ void survey_note_reply(const struct part *part)
     } else if (part->step == STEP_READ && step_reply_of(resp, &reply) &&
                reply.status == STEP_LOST && reply.body.size == sizeof(uint32_t)) {
         note_keys(part->batch, (uint64_t)load_u32(reply.body.data) *
-                                   part->batch->txns->shard->consensus->members->count);
+                                   part->batch->txns->shard->consensus->members->count *
+                                   part->batch->workspace->lists_count);
     }
 }
 
@@ -84,13 +86,13 @@ uint64_t survey_lock_ms(const struct batch *batch)
 static uint64_t keys_listed(const struct workspace *workspace)
 {
     uint64_t keys = 0;
-    for (uint32_t i = 0; workspace->patterns.size > 0 && i < workspace->parts_count; i++) {
+    for (uint32_t i = 0; workspace->lists_count > 0 && i < workspace->parts_count; i++) {
         const struct part *part = workspace->parts[i];
         for (uint32_t database = 0; part->has_counts && database < DATABASES; database++) {
             keys += part->counts[database];
         }
     }
-    return keys;
+    return keys * workspace->lists_count;
 }
 
 void survey_end_attempt(struct batch *batch)

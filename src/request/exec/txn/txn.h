@@ -39,7 +39,8 @@
  *   sending.c      the steps
  *   runs.c         running, guessing and pausing
  *   stranding.c    leaders that cannot be reached
- *   survey.c       KEYS and DBSIZE
+ *   survey.c       KEYS and DBSIZE: when they lock
+ *   listing.c      their steps and answers
  *   clock.c        the time by which a request runs
  *
  * Read next: step.h (the messages), partition/locks.h, command/prepared.h.

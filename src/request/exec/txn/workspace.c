@@ -22,8 +22,7 @@ enum {
     COPIES_KEPT = 1024, /* a workspace that has had more is not kept for the next use */
     PARTS_KEPT = 32,
     BUFFER_KEPT_BYTES = 4 << 10,
-    PATTERN_BYTES_MAX = 1 << 10,   /* of KEYS; for a longer one all names are fetched ... */
-    PATTERNS_BYTES_MAX = 16 << 10, /* ... and after so many */
+    PATTERNS_BYTES_MAX = 16 << 10, /* of KEYS; then all names are fetched */
     KV_USES_MAX = 256,             /* deleted keys stay in its wheel of expiries */
 };
 
@@ -69,8 +68,9 @@ struct workspace *workspace_new(struct batch *batch)
     workspace->promotes = batch_first(batch)->promotes;
     workspace->shift = shift_of(batch);
     workspace->names_allowed = 1;
-    workspace->kvs = batch_is_wide(batch) ? mem_alloc(keyspace->count * sizeof(struct kv *)) : NULL;
-    for (uint32_t p = 0; batch_is_wide(batch) && p < keyspace->count; p++) {
+    workspace->kvs =
+        batch->lane == LANE_WIDE ? mem_alloc(keyspace->count * sizeof(struct kv *)) : NULL;
+    for (uint32_t p = 0; workspace->kvs != NULL && p < keyspace->count; p++) {
         workspace->kvs[p] = kv_new(keyspace->hash_seed);
     }
     return workspace;
@@ -138,8 +138,9 @@ void workspace_free(struct workspace *workspace)
     struct txns *txns = workspace->txns;
     run_drop(workspace);
     if (workspace->kvs != NULL || workspace->copies_capacity > COPIES_KEPT ||
-        workspace->parts_made > PARTS_KEPT || workspace->uses == KV_USES_MAX ||
-        workspace->shipments_capacity > COPIES_KEPT || txns->spare_count == SPARE_MAX) {
+        workspace->lists_count > 0 || workspace->parts_made > PARTS_KEPT ||
+        workspace->uses == KV_USES_MAX || workspace->shipments_capacity > COPIES_KEPT ||
+        txns->spare_count == SPARE_MAX) {
         workspace_destroy(workspace);
         return;
     }
@@ -531,7 +532,7 @@ static bool has_pattern(const struct workspace *workspace, struct slice pattern)
 bool workspace_need_matches(struct workspace *workspace, struct slice pattern)
 {
     const struct keyspace *keyspace = &workspace->txns->shard->keyspace;
-    if (pattern.size > PATTERN_BYTES_MAX || workspace->patterns.size > PATTERNS_BYTES_MAX ||
+    if (pattern.size > TXN_PATTERN_BYTES_MAX || workspace->patterns.size > PATTERNS_BYTES_MAX ||
         !feature_is_on(keyspace->cluster_version, FEATURE_MATCHED_NAMES)) {
         pattern = slice_from("");
     }
@@ -638,6 +639,10 @@ static void take_call(struct workspace *workspace, struct part *part, size_t nth
 /* Each stands there with its type and expiry, and no value, until it is fetched. */
 static void take_names(struct workspace *workspace, struct part *part, struct wire *results)
 {
+    if (part->batch->lane == LANE_SURVEYS) {
+        listing_take(part, results);
+        return;
+    }
     struct kv *kv = workspace->kvs[part->partition];
     struct wire names = wire_of(wire_text(results));
     while (names.left.size > 0) {
@@ -646,10 +651,6 @@ static void take_names(struct workspace *workspace, struct part *part, struct wi
         uint64_t expire_ms = wire_number(&names);
         uint64_t hash = kv_hash(kv, key);
         const struct copy *copy = *copy_place(workspace, key, hash);
-        if (expire_ms != KV_NO_EXPIRY &&
-            (workspace->names_due_ms == 0 || expire_ms < workspace->names_due_ms)) {
-            workspace->names_due_ms = expire_ms;
-        }
         if (names.has_failed || key.size > KEY_FORM_BYTES_MAX) {
             wire_fail(results);
         } else if (copy != NULL && copy->state != COPY_WANTED) {

@@ -1,0 +1,173 @@
+/*
+ * listing.c — what a survey asks of each partition, and the answers that it makes (coordinator.h).
+ *
+ * One round brings the counts, and a list of names for each pattern of the batch.  The lists stay
+ * as they came, and are looked at only when the locks are released.
+ */
+#include "request/exec/txn/coordinator.h"
+
+#include "base/text.h"
+#include "command/keys/scan_request.h"
+#include "command/standby/standby.h"
+#include "io/linux/io_standby.h"
+
+enum { KEY_FRAME_BYTES = 8 }; /* around a key in a reply, about */
+
+struct name {
+    struct slice key;
+    uint64_t expire_ms;
+};
+
+static bool name_next(struct wire *list, struct name *out)
+{
+    if (list->left.size == 0) {
+        return false;
+    }
+    out->key = wire_text(list);
+    (void)wire_number(list); /* its type */
+    out->expire_ms = wire_number(list);
+    return !list->has_failed;
+}
+
+/* ── asking ──────────────────────────────────────────────────────────────────────────────────── */
+
+static bool is_list(const struct txn_request *request)
+{
+    return !request->is_stopped && request->record->command->id == COMMAND_ID_keys;
+}
+
+/* The first request of the batch that has the same pattern. */
+static const struct txn_request *first_alike(const struct txn_request *request)
+{
+    const struct txn_request *at = batch_first(request->batch);
+    while (!is_list(at) || !slice_equal(at->record->argv[1], request->record->argv[1])) {
+        at = request_at(at->in_list.next);
+    }
+    return at;
+}
+
+static void ask_all(struct workspace *workspace, const struct operation *operation)
+{
+    for (uint32_t p = 0; p < workspace->txns->shard->keyspace.count; p++) {
+        struct part *part = workspace_part(workspace, p);
+        operation_write(&part->operations, operation);
+        part->is_wanted = part->is_used = true;
+    }
+}
+
+void listing_plan(struct workspace *workspace)
+{
+    const struct list *requests = &workspace->batch->requests;
+    for (struct list *at = requests->next; at != requests; at = at->next) {
+        struct txn_request *request = request_at(at);
+        request->groups = workspace->txns->shard->consensus->count - 1;
+        if (!request->is_stopped && workspace->parts_count == 0) {
+            ask_all(workspace, &(struct operation){ .kind = OPERATION_PARTITION });
+        }
+        if (is_list(request) && first_alike(request) != request) {
+            request->list = first_alike(request)->list;
+        } else if (is_list(request)) {
+            struct slice pattern = request->record->argv[1];
+            request->list = workspace->lists_count++;
+            ask_all(workspace, &(struct operation){ OPERATION_NAMES,
+                                                    .text = pattern.size <= TXN_PATTERN_BYTES_MAX
+                                                                ? pattern
+                                                                : slice_from("") });
+        }
+    }
+}
+
+void listing_take(struct part *part, struct wire *results)
+{
+    struct workspace *workspace = part->batch->workspace;
+    struct slice names = workspace_keep(workspace, wire_text(results));
+    struct wire list = wire_of(names);
+    if (part->lists_count == 0) {
+        part->lists = arena_alloc(&workspace->arena, workspace->lists_count * sizeof(names));
+    }
+    part->lists[part->lists_count++] = names;
+    for (struct name name; name_next(&list, &name);) {
+        if (name.expire_ms != KV_NO_EXPIRY &&
+            (workspace->names_due_ms == 0 || name.expire_ms < workspace->names_due_ms)) {
+            workspace->names_due_ms = name.expire_ms;
+        }
+    }
+    if (list.has_failed) {
+        wire_fail(results);
+    }
+}
+
+/* ── answering ───────────────────────────────────────────────────────────────────────────────── */
+
+/* A leader leaves out what does not match, unless that is too hard to tell.  Returns the error, or
+ * NULL. */
+static const char *names_find(const struct workspace *workspace, const struct txn_request *request,
+                              uint32_t database, struct buffer *found)
+{
+    struct slice pattern = request->record->argv[1];
+    bool matches_all = slice_equal(pattern, slice_from("*"));
+    size_t bytes = 0;
+    for (uint32_t i = 0; i < workspace->parts_count; i++) {
+        struct wire list = wire_of(workspace->parts[i]->lists[request->list]);
+        for (struct name name; name_next(&list, &name);) {
+            if (database_of(name.key) != database ||
+                (name.expire_ms != KV_NO_EXPIRY && name.expire_ms <= workspace->now_ms)) {
+                continue;
+            }
+            struct slice bare = database_bare(name.key);
+            enum text_match match =
+                matches_all ? TEXT_MATCHES : text_glob_match(pattern, bare, false);
+            bytes += match == TEXT_MATCHES ? name.key.size + KEY_FRAME_BYTES : 0;
+            if (match == TEXT_UNDECIDED || bytes > REPLY_VALUES_BYTES_MAX) {
+                return match == TEXT_UNDECIDED ? scan_pattern_too_costly : keyspace_too_large;
+            }
+            if (match == TEXT_MATCHES) {
+                buffer_append(found, &bare, sizeof(bare));
+            }
+        }
+    }
+    return NULL;
+}
+
+static void reply_names(const struct workspace *workspace, const struct txn_request *request,
+                        uint32_t database, struct reply *reply)
+{
+    struct buffer found = { 0 };
+    const char *error = names_find(workspace, request, database, &found);
+    const struct slice *names = (const void *)found.data;
+    uint32_t count = error == NULL ? (uint32_t)(found.size / sizeof(*names)) : 0;
+    if (error != NULL) {
+        reply_error(reply, error);
+    } else {
+        reply_array(reply, count);
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        reply_bulk(reply, names[i]);
+    }
+    buffer_free(&found);
+}
+
+void listing_answer(const struct workspace *workspace, struct txn_request *request)
+{
+    const struct request *record = request->record;
+    struct io_standby *standby = &workspace->txns->shard->standby;
+    struct reply reply;
+    uint32_t database = 0;
+    (void)command_scope(record->argc, record->argv, &database);
+    request->answer.size = 0;
+    reply_begin_kept(&reply, &request->answer);
+    if (workspace->remote.is_torn) {
+        reply_error(&reply, standby_loading);
+    } else if (is_list(request)) {
+        io_standby_lend(standby);
+        reply_names(workspace, request, database, &reply);
+        io_standby_take_back(standby);
+    } else {
+        uint64_t keys = 0;
+        for (uint32_t i = 0; i < workspace->parts_count; i++) {
+            keys += workspace->parts[i]->counts[database];
+        }
+        reply_integer(&reply, (int64_t)keys);
+    }
+    reply_end(&reply);
+}
