@@ -158,8 +158,9 @@ STAGES = [
           at_once=CPUS),
     Stage("sim", "programs", make(*PLAIN, "sim-list"), 1800, build=PLAIN_BUILD, env=ROUNDS | ZONE,
           at_once=CPUS, words={
-              # 1538: a base is taken while the groups merge.  `found_seeds` have no consumer.
-              "cluster_sim": [["1", lives(50)], ["1538", "1"], POINTS],
+              # `found_seeds` have no consumer.  1538: a base is taken while the groups merge.
+              # 2357: a node is cut off while the stream begins, and still at cluster version 0.2.
+              "cluster_sim": [["1", lives(50)], ["1538", "1"], ["2357", "1"], POINTS],
               "crash_sim": [["1", lives(60)]],
               "isolation_sim": [["1", lives(78)]],
               "workload_sim": [["1", lives(100)]],

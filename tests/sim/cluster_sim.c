@@ -260,6 +260,7 @@ static void consumer_begin(struct sim *sim)
     struct consumer_options options = {
         .writes = true,
         .pipelines = sim->plan.orders_pipelines && sim->plan.upgrade_ms == 0,
+        .may_meet_old = sim->plan.upgrade_ms != 0,
         .is_traced = sim->is_traced,
         .is_whole = sim->bank != NULL ? sim_bank_is_balanced : NULL,
     };

@@ -61,7 +61,7 @@ struct writer {
     struct channel channel;
     struct write *writes; /* owned */
     uint32_t count, answered, connection;
-    bool has_selected;
+    uint32_t greetings; /* replies that come before those of the writes */
 };
 
 struct consumer {

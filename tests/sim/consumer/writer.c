@@ -34,8 +34,11 @@ void writer_turn(struct consumer *consumer)
     if (channel_open(consumer, channel)) {
         writer->connection++;
         writer->answered = writer->count;
-        writer->has_selected = false;
+        writer->greetings = consumer->options.may_meet_old ? 2 : 1;
         buffer_printf(&channel->out, "SELECT %d\r\n", DATABASES - 1);
+        if (consumer->options.may_meet_old) { /* such a node refuses this, and splits an MSET */
+            buffer_append_text(&channel->out, "SCRIPT REVISION\r\n");
+        }
     }
     if (!channel_receive(consumer, channel)) {
         return;
@@ -45,12 +48,13 @@ void writer_turn(struct consumer *consumer)
             channel_close(consumer, channel);
             return;
         }
-        if (writer->has_selected) {
+        if (writer->greetings > 0) {
+            writer->greetings--;
+        } else {
             writer->writes[writer->answered++].is_acknowledged = true;
         }
-        writer->has_selected = true;
     }
-    if (!writer->has_selected || writer->answered < writer->count ||
+    if (writer->greetings > 0 || writer->answered < writer->count ||
         consumer->now_ms < channel->next_ms) {
         return;
     }
