@@ -953,6 +953,7 @@ void shard_adopt(struct shard *shard, uint32_t partition, struct kv *kv, struct 
     group->applied = group->base_index = group->last_index = meta->index;
     group->term = group->base_term = meta->term;
     group->time_ms = meta->time_ms;
+    group->earlier = (struct moments){ .last_ms = shard->now_ms };
     shard->damaged_count -= group->is_damaged;
     group->is_damaged = group->is_spoiled = false;
     replica->stamp = 0;

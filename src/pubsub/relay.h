@@ -76,5 +76,5 @@ bool relay_on_event(struct relay *relay, const struct peer_event *event);
 /* Once per iteration, behind apply: delivers, answers and sends. */
 void relay_flush(struct relay *relay);
 bool relay_has_work(const struct relay *relay);
-/* For who keeps the links alive during a long command: nobody gives this node up meanwhile. */
+/* For who keeps the links alive during a long command, which leaves the reports current. */
 void relay_stand_in(struct relay *relay);

@@ -123,7 +123,8 @@ struct relay {
         uint64_t looked_ms, renewed_ms; /* of io_clock_ns, as doubted_until_ms */
         uint64_t ended_round;           /* counts from before it may be out of date */
         uint64_t doubted_until_ms;      /* and so may reports, until then */
-        uint64_t settled_ms; /* by then it has seen the ends of links that came meanwhile */
+        uint64_t settled_ms;  /* by then it has seen the ends of links that came meanwhile */
+        uint64_t stood_in_ms; /* until then its links were kept alive in a long command */
     } lease;
 };
 

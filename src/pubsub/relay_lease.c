@@ -40,7 +40,9 @@ static void lease_check(struct relay *relay, uint64_t now_ms)
     } else if (now_ms >= relay->lease.renewed_ms + LEASE_MS) {
         relay->lease.ended_round = relay->round;
         relay->lease.settled_ms = now_ms + SETTLE_MS;
-        relay->lease.doubted_until_ms = now_ms + RELAY_LINKS_MS;
+        if (now_ms >= relay->lease.stood_in_ms + LEASE_MS) {
+            relay->lease.doubted_until_ms = now_ms + RELAY_LINKS_MS;
+        }
     }
 }
 
@@ -52,7 +54,7 @@ void relay_renew_lease(struct relay *relay)
     }
     relay->lease.looked_ms = now_ms;
     lease_check(relay, now_ms);
-    if (relay->state == RELAY_READY && hears_half(relay) && now_ms > relay->lease.renewed_ms) {
+    if (relay->state == RELAY_READY && hears_half(relay)) {
         relay->lease.renewed_ms = now_ms;
     }
 }
@@ -60,8 +62,10 @@ void relay_renew_lease(struct relay *relay)
 void relay_stand_in(struct relay *relay)
 {
     uint64_t now_ms = io_clock_ns(relay->shard->io) / NS_PER_MS;
-    if (now_ms < relay->lease.renewed_ms + LEASE_MS) {
-        relay->lease.renewed_ms = now_ms;
+    bool is_unbroken =
+        now_ms < relay->lease.renewed_ms + LEASE_MS || now_ms < relay->lease.stood_in_ms + LEASE_MS;
+    if (is_unbroken && now_ms < relay->lease.renewed_ms + RAFT_BUSY_MS_MAX) {
+        relay->lease.stood_in_ms = now_ms;
     }
 }
 
@@ -71,6 +75,6 @@ bool relay_publish_waits(struct relay *relay)
     uint64_t now_ms = io_clock_ns(relay->shard->io) / NS_PER_MS;
     lease_check(relay, now_ms);
     return relay->state == RELAY_READY &&
-           now_ms < (members_are_many(relay->members) ? relay->lease.doubted_until_ms
-                                                      : relay->lease.settled_ms);
+           (now_ms < relay->lease.settled_ms ||
+            (members_are_many(relay->members) && now_ms < relay->lease.doubted_until_ms));
 }

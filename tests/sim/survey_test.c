@@ -189,6 +189,43 @@ TEST(those_that_wait_fail_together_when_a_group_has_no_majority)
     several_free(&scene.nodes);
 }
 
+TEST(calls_of_one_batch_get_the_names_of_their_own_patterns_and_databases)
+{
+    static const char *const calls[][2] = {
+        { "KEYS a*", "*1\r\n$2\r\na1\r\n" },
+        { "KEYS b*", "*1\r\n$2\r\nb1\r\n" },
+        { "KEYS a*", "*1\r\n$2\r\na1\r\n" },
+        { "DBSIZE", ":4\r\n" },
+        { "KEYS *", "*4\r\n" },
+        { "KEYS ?1", "*2\r\n" },
+        { "KEYS \"\"", "*0\r\n" },
+        { "KEYS *", "*1\r\n$2\r\na2\r\n" },
+    };
+    struct scene scene = scene_of_groups(11, "8", "readindex");
+    struct machine clients[ARRAY_COUNT(calls)];
+    CHECK(begins(request(&scene, scene.witness, "MSET a1 1 b1 1", 100), "+OK"));
+    for (uint32_t i = 0; i < ARRAY_COUNT(calls); i++) {
+        clients[i] = *scene.coordinator;
+        clients[i].client = sim_client_connect(scene.nodes.world, clients[i].node, PORT, NULL);
+        clients[i].answer = (struct buffer){ 0 };
+    }
+    wait_ms(&scene.nodes, 10);
+    CHECK(begins(request(&scene, &clients[ARRAY_COUNT(calls) - 1], "SELECT 3", 20), "+OK"));
+    CHECK(begins(request(&scene, &clients[ARRAY_COUNT(calls) - 1], "SET a2 1", 20), "+OK"));
+    delay(&scene, scene.coordinator, scene.part);
+    (void)request(&scene, scene.coordinator, "DBSIZE", 5); /* the others gather behind it */
+    for (uint32_t i = 0; i < ARRAY_COUNT(calls); i++) {
+        (void)request(&scene, &clients[i], calls[i][0], 2);
+    }
+    wait_ms(&scene.nodes, 300);
+    for (uint32_t i = 0; i < ARRAY_COUNT(calls); i++) {
+        CHECK(begins(heard(&clients[i], 0), calls[i][1]));
+        sim_client_close(clients[i].client);
+        buffer_free(&clients[i].answer);
+    }
+    several_free(&scene.nodes);
+}
+
 TEST(a_later_write_is_not_seen_without_an_earlier_one)
 {
     struct scene scene = scene_new(4);

@@ -51,7 +51,8 @@ struct lookup {
     struct code_search search;
     uint32_t shift; /* of the groups when it began */
     uint64_t round_ns, asked_ns, until_ms;
-    bool has_suspended; /* it counts among catalog_peers.changes */
+    uint64_t suspended_ms; /* when it has last asked for a suspension */
+    bool has_suspended;    /* it counts among catalog_peers.changes */
     struct catalog_spreading spreading;
     struct buffer answer, reply; /* the latest answer; that to the change */
 };
@@ -232,6 +233,7 @@ static bool ask(struct dispatch *dispatch, struct lookup *lookup, enum stage sta
                 enum revision_question question)
 {
     lookup->stage = stage;
+    lookup->suspended_ms = question == REVISION_SUSPEND ? dispatch->shard->timer_ms : 0;
     lookup->until_ms =
         dispatch->shard->timer_ms + dispatch->config->request_timeout + 2 * CATALOG_LEASE_MS;
     lookup->taker.conn = NULL;
@@ -293,7 +295,7 @@ static bool suspended(struct dispatch *dispatch, struct lookup *lookup)
     struct slice answer = buffer_slice(&lookup->answer);
     if (catalog_take_revision(peers, answer, lookup->asked_ns)) {
         lookup->stage = STAGE_ANNOUNCE;
-        lookup->spreading.revision = peers->revision;
+        lookup->spreading = (struct catalog_spreading){ .revision = peers->revision };
         lookup->round_ns = lookup->asked_ns = catalog_peers_ask(peers, /* settles= */ false);
         return false;
     }
@@ -320,7 +322,9 @@ static bool ask_again_if_due(struct dispatch *dispatch, struct lookup *lookup)
 static bool announce(struct dispatch *dispatch, struct lookup *lookup)
 {
     if (catalog_peers_have_spread(&dispatch->front->catalog, dispatch->hints, &lookup->spreading)) {
-        return change(dispatch, lookup);
+        return dispatch->shard->timer_ms < lookup->suspended_ms + CATALOG_SUSPENDED_MS / 2
+                   ? change(dispatch, lookup)
+                   : ask(dispatch, lookup, STAGE_SUSPENDED, REVISION_SUSPEND);
     }
     if (dispatch->shard->timer_ms < lookup->until_ms) {
         return ask_again_if_due(dispatch, lookup);
@@ -341,6 +345,9 @@ static bool changed(struct dispatch *dispatch, struct lookup *lookup)
     bool is_on = catalog_peers_are_on(&dispatch->front->catalog);
     if (!is_on) {
         catalog_copy_clear(dispatch->front->catalog.copy);
+    }
+    if (reply_begins(reply, "-UNKNOWN")) { /* it may be still to come, so its suspension runs out */
+        (void)suspension_leave(dispatch, lookup);
     }
     if (!is_on || (reply.data[0] == '-' && !reply_begins(reply, "-ERR"))) {
         return end_at_once(dispatch, lookup, reply);

@@ -380,6 +380,7 @@ void lanes_dissolve(struct batch *batch)
         request->batch = NULL;
         request->is_alone |= batch->must_part;
         request->is_apart |= batch->must_divide;
+        request->is_divided |= batch->must_divide;
         if (batch->must_divide && !batch->is_shared) {
             request->batch_max = batch->count / DIVISOR;
             request->is_alone |= request->batch_max <= 1;

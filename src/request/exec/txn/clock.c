@@ -72,9 +72,10 @@ static bool is_outdated(struct workspace *workspace, const struct txn_request *r
 static void keep_found_keys(const struct workspace *workspace)
 {
     for (uint32_t i = 0; i < workspace->copies_capacity; i++) {
-        const struct copy *copy = workspace->copies[i];
+        struct copy *copy = workspace->copies[i];
         if (copy != NULL && copy->finder != NULL) {
             buffer_append_sized(&copy->finder->found, copy->key);
+            copy->finder = NULL;
         }
     }
 }
@@ -150,9 +151,9 @@ bool clock_holds(struct workspace *workspace, struct txn_request *request, bool 
         return !has_paused || !is_outdated(workspace, request);
     }
     request->late_runs++;
+    keep_found_keys(workspace); /* this attempt may be lost as well */
     workspace->remote.has_told_time = false;
     if (is_fixed(workspace)) { /* its calls on large values have run by the old time */
-        keep_found_keys(workspace);
         workspace->must_repeat = true;
         batch->must_divide |= batch->count > 1 && batch->attempts >= ATTEMPTS_LEAST - 1;
     }

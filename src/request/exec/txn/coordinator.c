@@ -677,11 +677,13 @@ static void run_next(struct batch *batch)
 static void run_on(struct batch *batch)
 {
     while (!gives_up(batch) && !fetch(batch)) {
-        if (batch->running == NULL) {
+        if (batch->running != NULL) {
+            run_next(batch);
+        } else if (LIKELY(batch->workspace->error ==
+                          NULL)) { /* or a read of this node has failed */
             commit(batch);
             return;
         }
-        run_next(batch);
     }
 }
 

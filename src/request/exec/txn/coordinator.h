@@ -41,6 +41,7 @@ struct txn_request {
     bool takes_all_room;     /* a script that has turned out to use more partitions than it names */
     bool has_failed;         /* it is stopped, and `answer` is an error of the transaction */
     bool is_stopped;         /* `answer` stands whatever the keys hold, and it does not run again */
+    bool is_divided;         /* a batch that it has shared has failed */
     bool reads_catalog;      /* the code that is attached to it may be outdated */
     bool is_stranded;        /* for lanes_split: it needs a partition that cannot be reached */
     uint32_t stranded_at;    /* such a partition plus one, if it has found it by running; or 0 */

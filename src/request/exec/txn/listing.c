@@ -36,11 +36,21 @@ static bool is_list(const struct txn_request *request)
     return !request->is_stopped && request->record->command->id == COMMAND_ID_keys;
 }
 
-/* The first request of the batch that has the same pattern. */
-static const struct txn_request *first_alike(const struct txn_request *request)
+/* What the leaders are told to match; empty: they list all names. */
+static struct slice pattern_of(const struct txn_request *request)
+{
+    struct slice pattern = request->record->argv[1];
+    return pattern.size <= TXN_PATTERN_BYTES_MAX && !slice_equal(pattern, slice_from("*"))
+               ? pattern
+               : slice_from("");
+}
+
+/* The first request of the batch whose list has all the names of this one. */
+static const struct txn_request *first_covering(const struct txn_request *request)
 {
     const struct txn_request *at = batch_first(request->batch);
-    while (!is_list(at) || !slice_equal(at->record->argv[1], request->record->argv[1])) {
+    while (!is_list(at) ||
+           (pattern_of(at).size > 0 && !slice_equal(pattern_of(at), pattern_of(request)))) {
         at = request_at(at->in_list.next);
     }
     return at;
@@ -64,15 +74,11 @@ void listing_plan(struct workspace *workspace)
         if (!request->is_stopped && workspace->parts_count == 0) {
             ask_all(workspace, &(struct operation){ .kind = OPERATION_PARTITION });
         }
-        if (is_list(request) && first_alike(request) != request) {
-            request->list = first_alike(request)->list;
+        if (is_list(request) && first_covering(request) != request) {
+            request->list = first_covering(request)->list;
         } else if (is_list(request)) {
-            struct slice pattern = request->record->argv[1];
             request->list = workspace->lists_count++;
-            ask_all(workspace, &(struct operation){ OPERATION_NAMES,
-                                                    .text = pattern.size <= TXN_PATTERN_BYTES_MAX
-                                                                ? pattern
-                                                                : slice_from("") });
+            ask_all(workspace, &(struct operation){ OPERATION_NAMES, .text = pattern_of(request) });
         }
     }
 }

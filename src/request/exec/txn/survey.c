@@ -34,8 +34,8 @@ bool txns_may_survey(const struct txns *txns, const struct request *record)
 bool survey_may_join(const struct batch *batch, const struct txn_request *request)
 {
     bool is_list = request->record->command->id == COMMAND_ID_keys;
-    return batch != NULL && request->lane == LANE_SURVEYS && !request->is_apart &&
-           !batch_first(batch)->is_apart &&
+    return batch != NULL && request->lane == LANE_SURVEYS && !request->is_divided &&
+           !batch_first(batch)->is_divided &&
            batch->count < (is_list ? LISTS_MAX : TXN_BATCH_REQUESTS_MAX);
 }
 
@@ -66,9 +66,8 @@ void survey_note_reply(const struct part *part)
         stop_waiting(part->batch->txns, resp);
     } else if (part->step == STEP_READ && step_reply_of(resp, &reply) &&
                reply.status == STEP_LOST && reply.body.size == sizeof(uint32_t)) {
-        note_keys(part->batch, (uint64_t)load_u32(reply.body.data) *
-                                   part->batch->txns->shard->consensus->members->count *
-                                   part->batch->workspace->lists_count);
+        note_keys(part->batch,
+                  (uint64_t)load_u32(reply.body.data) * part->batch->workspace->lists_count);
     }
 }
 
