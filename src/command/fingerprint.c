@@ -14,6 +14,21 @@ static bool is_script(const struct call *call)
     return (call->command->flags & COMMAND_SCRIPT) != 0 && call->argc > 1;
 }
 
+/* Cluster version 0.3 has hashed the code of a function without a revision. */
+static uint64_t hash_as_routed(const struct call *call, uint64_t hash)
+{
+    uint64_t revision = 0;
+    if (call->command->run != fcall_command ||
+        !catalog_attached_revision(call->argv[1], &revision)) {
+        return hash_key(call->argv[1], hash);
+    }
+    struct buffer argument = { 0 };
+    catalog_append_unrevised(&argument, call->argv[1]);
+    hash = hash_key(buffer_slice(&argument), hash);
+    buffer_free(&argument);
+    return hash;
+}
+
 /* Adds the call's arguments, without its name. */
 static uint64_t hash_call(const struct call *call, enum fingerprint_form form, uint64_t hash)
 {
@@ -24,7 +39,9 @@ static uint64_t hash_call(const struct call *call, enum fingerprint_form form, u
                       call->command->id != COMMAND_ID_eval_ro;
     uint32_t argc = caller.argc;
     for (uint32_t i = 1; i < argc; i++) {
-        hash = hash_key(i == 1 && drops_code ? catalog_name(call->argv[i]) : call->argv[i], hash);
+        hash = i > 1        ? hash_key(call->argv[i], hash)
+               : drops_code ? hash_key(catalog_name(call->argv[i]), hash)
+                            : hash_as_routed(call, hash);
     }
     if (form != FINGERPRINT_PLAIN && caller.tracker.size + caller.user.size > 0) {
         /* No form includes the address, which the repetition does not share. */

@@ -24,7 +24,7 @@ static struct several sharded(const char *option_name, const char *value)
           : nodes.first == NULL      ? &nodes.first
                                      : &nodes.second) = nodes.machines[i];
     }
-    ASSERT(nodes.outsider != NULL &&
+    ASSERT(nodes.outsider != NULL && nodes.leader != NULL &&
            consensus_whole(nodes.leader->minidb->shard.consensus) == NULL);
     return nodes;
 }

@@ -36,6 +36,13 @@ bool catalog_attached_revision(struct slice argument, uint64_t *out)
     return has_one;
 }
 
+void catalog_append_unrevised(struct buffer *to, struct slice argument)
+{
+    size_t at = to->size;
+    buffer_append(to, argument.data, argument.size - revision_size(argument));
+    (void)database_catalog_key(to->data + at, 0);
+}
+
 struct slice catalog_name(struct slice argument)
 {
     return is_well_formed(argument)

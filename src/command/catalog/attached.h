@@ -39,6 +39,8 @@ bool catalog_is_attached(struct slice argument);
 struct slice catalog_name(struct slice argument);
 /* False: it names none. */
 bool catalog_attached_revision(struct slice argument, uint64_t *out);
+/* Appends such an argument as it would be without that. */
+void catalog_append_unrevised(struct buffer *to, struct slice argument);
 /* Takes an attached argument apart.  `calls` is NULL outside a transaction.  False: no code. */
 MUST_USE bool catalog_detach(const struct catalog_calls *calls, struct slice argument,
                              struct catalog_function *out);
