@@ -46,6 +46,7 @@ static inline void many_boot(struct many *many, uint32_t at)
     struct machine *machine = many->machines[at];
     char error[512] = "";
     machine->io = sim_node_boot(machine->node);
+    machine->io = machine->config.chaos ? io_chaos_new(machine->io) : machine->io;
     CHECK_EQ(node_start(machine->minidb, &machine->config, machine->io, machine->log, error,
                         sizeof(error)),
              0);

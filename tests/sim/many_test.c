@@ -160,6 +160,43 @@ TEST(the_list_reaches_those_who_are_not_in_the_meta_group)
     many_free(many);
 }
 
+struct logged {
+    bool is_suspect, is_damaged;
+};
+
+static void logged_note(void *owner, const char *event, const struct log_field *fields)
+{
+    struct logged *logged = owner;
+    (void)fields;
+    logged->is_suspect |= strcmp(event, "replicas_suspect") == 0;
+    logged->is_damaged |= strcmp(event, "replica_damaged") == 0;
+}
+
+/* Its log has room for the word that it has taken the list, but there is none for the list. */
+TEST(a_list_that_a_full_disk_has_not_taken_is_no_damage)
+{
+    struct many *many =
+        many_new(8, NODES, (const char *const[]){ "partitions", "16", "chaos", "yes", NULL });
+    uint32_t at = bystander_find(many);
+    struct machine *full = many->machines[at];
+    CHECK(begins(ASK(connected(full), "FAULT", "DISK", "FULL"), "+OK"));
+    CHECK(begins(
+        ASK(connected(many->machines[0]), "CONFIG", "SET", "CLUSTER", "down-replace-after", "77"),
+        "+OK"));
+    many_wait(many, 500);
+    many_crash(many, at, /* power_loss= */ false);
+    struct logged logged = { false, false };
+    struct log_options options = { .fd = -1, .tap = logged_note, .tap_owner = &logged };
+    log_close(full->log);
+    CHECK_EQ(log_open(&options, &full->log), 0);
+    many_boot(many, at);
+    many_settle(many, NODES);
+    CHECK(logged.is_suspect);
+    CHECK(!logged.is_damaged);
+    CHECK(strstr(ASK(connected(full), "CONFIG", "GET", "CLUSTER", "down*"), "\r\n77\r\n") != NULL);
+    many_free(many);
+}
+
 TEST(both_sides_of_a_cut_miss_the_other_until_it_heals)
 {
     enum { ISLAND = 3 };

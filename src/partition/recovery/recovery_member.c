@@ -406,6 +406,7 @@ static void open_hole(struct group_log *log, uint64_t stands_at)
     if (!log->has_hole) {
         log->has_hole = !MUTANT(MUT_HOLE_FORGOTTEN);
         log->hole_end = stands_at;
+        log->lacks_list = false;
     }
 }
 
@@ -641,7 +642,10 @@ static bool take_reset(struct recovery_member *member, struct group_log *log,
     }
     bool is_other = reset.index == log->applied && reset.term != log->applied_term;
     if ((reset.index > log->applied && !bridge(member, log, reset.index)) || is_other) {
+        bool is_first = !log->has_hole;
         open_hole(log, reset.index + 1);
+        /* A node goes on with a later list although its disk is too full for the meta file. */
+        log->lacks_list |= is_first && !is_other && record->group == GROUP_META;
         return true;
     }
     close_hole(log, record->sequence);

@@ -85,6 +85,7 @@ struct group_log {
     uint64_t older_index;     /* of the oldest of those */
     struct log_end end;       /* the newest that is applied */
     bool has_hole;
+    bool lacks_list;   /* the hole is a list of members that was taken, and never written */
     uint64_t hole_end; /* what stands behind it */
 };
 

@@ -209,7 +209,7 @@ static struct replica_log finish_group(struct recovery_member *member, struct gr
     log->claimed = all.claimed;
     bool suspect = is_suspect(member, log, verdict);
     uint64_t last = group_log_last(log);
-    if (log->has_hole) {
+    if (log->has_hole && !log->lacks_list) {
         log_event(member->log, LOG_ERROR, "replica_damaged", LOG_GROUP(number),
                   LOG_U64("good_to_index", log->applied), LOG_U64("next_index", log->hole_end));
     }
