@@ -11,8 +11,8 @@
  *
  * A library changes only while copies are suspended: its node first spreads a revision that says
  * so.  FCALL carries the revision of its code, and whoever runs it and knows a later one reads the
- * catalog instead.  So no call runs old code after another has run the new.  Any node
- * ends a suspension whose time is over.
+ * catalog instead.  So no call runs old code after another has run the new.  Any node ends a
+ * suspension whose time is over.
  *
  * Leases are not on disk.  A member counts for leases only once it has read the revision from
  * partition 0, since its start and since a node last joined or left.

@@ -39,8 +39,9 @@ static void lease_check(struct relay *relay, uint64_t now_ms)
         relay->lease.doubted_until_ms = now_ms + RELAY_LINKS_MS;
     } else if (now_ms >= relay->lease.renewed_ms + LEASE_MS) {
         relay->lease.ended_round = relay->round;
-        relay->lease.settled_ms = now_ms + SETTLE_MS;
+        /* Long commands that follow each other must not hold a PUBLISH for ever. */
         if (now_ms >= relay->lease.stood_in_ms + LEASE_MS) {
+            relay->lease.settled_ms = now_ms + SETTLE_MS;
             relay->lease.doubted_until_ms = now_ms + RELAY_LINKS_MS;
         }
     }

@@ -38,8 +38,9 @@ struct group {
     bool is_spoiled; /* it is damaged, but only in memory (partition/spoiled.h) */
     const struct hash_set *staged; /* borrowed: the keys that a large change has locked while it is
                                       logged; no key may be removed then (pieces.h).  NULL: none */
-    uint64_t disputed;      /* ranges of hashes (bits) about which its replicas do not agree, and no
+    uint64_t disputed; /* ranges of hashes (bits) about which its replicas do not agree, and no
                           majority does: nothing above ANY is read (repair/anti_entropy/verify.h) */
+
     struct moments earlier; /* what `applied` has been */
 };
 

@@ -9,7 +9,7 @@
 #include <stdint.h>
 
 struct moment_of_log {
-    uint64_t time_ms, applied; /* an entry's index, and when it was applied */
+    uint64_t time_ms, applied; /* when an entry was applied, and its index */
 };
 
 enum { MOMENT_LEVELS = 9 }; /* the longest span has about a minute */

@@ -679,8 +679,7 @@ static void run_on(struct batch *batch)
     while (!gives_up(batch) && !fetch(batch)) {
         if (batch->running != NULL) {
             run_next(batch);
-        } else if (LIKELY(batch->workspace->error ==
-                          NULL)) { /* or a read of this node has failed */
+        } else if (batch->workspace->error == NULL) { /* a read at this node may have failed */
             commit(batch);
             return;
         }
