@@ -26,8 +26,7 @@
 enum {
     WALK_STEP = 1024, /* entries taken from a partition at once */
     WALK_ROOM = 2 * (WALK_STEP + KV_SCAN_SLACK),
-    OTHERS_MAX = 32768,  /* entries of other databases that one SCAN passes */
-    KEY_FRAME_BYTES = 8, /* around a key in a reply, about */
+    OTHERS_MAX = 32768, /* entries of other databases that one SCAN passes */
 };
 
 /* A walk over the keyspace that keeps the entries wanted.  Nothing changes meanwhile, so entries

@@ -39,6 +39,7 @@ extern const char scan_pattern_too_costly[];
 
 /* Answers to KEYS and SCAN over REPLY_VALUES_BYTES_MAX. */
 extern const char keyspace_too_large[];
+enum { KEY_FRAME_BYTES = 8 }; /* what counts for that around each key of a reply */
 
 _Static_assert((uint64_t)PARTITIONS_MAX << KV_POSITION_BITS <= 1ull << 53, "cursors fit a double");
 

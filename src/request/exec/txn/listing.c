@@ -11,8 +11,6 @@
 #include "command/standby/standby.h"
 #include "io/linux/io_standby.h"
 
-enum { KEY_FRAME_BYTES = 8 }; /* around a key in a reply, about */
-
 struct name {
     struct slice key;
     uint64_t expire_ms;
