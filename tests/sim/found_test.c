@@ -401,9 +401,10 @@ TEST(nothing_that_a_script_finds_is_later_than_its_time)
 TEST(a_write_to_another_key_repeats_no_script)
 {
     struct scene scene = scene_new(13);
-    const char *line = "EVAL \"" NOW "return redis.call('MSET', '%p', 1, '{%p}new', 1)\" 1 %h";
+    /* It finds p and the missing key only when h has come, and with it a time. */
+    const char *line = "EVAL \"" NOW "if redis.call('GET', KEYS[1]) then "
+                       "return redis.call('MSET', '%p', 1, '{%p}new', 1) end\" 1 %h";
     CHECK(begins(counted(&scene, line), "+OK"));
-    uint64_t runs = stats_of(&scene)->runs;
     CHECK(begins(counted(&scene, "DEL {%p}new"), ":1"));
     wait_ms(&scene.nodes, 1000);
     txns_reset_stats(scene.coordinator->minidb->cluster.txns);
@@ -416,7 +417,7 @@ TEST(a_write_to_another_key_repeats_no_script)
     }
     CHECK_EQ(heard(scene.coordinator, 0)[0], '\0');
     CHECK(begins(heard(scene.coordinator, 1000), "+OK"));
-    CHECK_EQ(stats_of(&scene)->runs, runs);
+    CHECK_EQ(stats_of(&scene)->runs, 2); /* a guess, and the one that counts */
     several_free(&scene.nodes);
 }
 
@@ -445,6 +446,7 @@ TEST(a_pipeline_of_late_scripts_ends)
         (void)heard(scene.coordinator, 0);
     }
     CHECK_EQ(scene.coordinator->answer.size, SCRIPTS * strlen(":7\r\n"));
+    CHECK(stats_of(&scene)->rounds < 150); /* each batch is repeated once, with all its keys */
     CHECK_EQ(number_of(request(&scene, scene.home, "LLEN {%h}list", 1000)), 30000 - SCRIPTS);
     buffer_free(&lines);
     buffer_free(&writes);

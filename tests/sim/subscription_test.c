@@ -91,11 +91,31 @@ TEST(one_of_many_nodes_wakes_and_publishes)
     pause_check(1, MANY, 5000);
 }
 
+/* It hears the others a moment longer than they hear it, and so keeps its links longer. */
 TEST(one_of_few_nodes_publishes_before_it_misses_its_links)
 {
     for (uint64_t seed = 1; seed <= 8; seed++) {
-        cut_off_check(seed, FEW, 0);
+        struct many *many = cluster_new(seed, FEW);
+        const struct machine *speaker = many->machines[FEW - 1];
+        for (uint32_t i = 0; i + 1 < FEW; i++) {
+            sim_net_block(many->world, speaker->node, many->machines[i]->node, true);
+        }
+        many_wait(many, 250);
+        isolate(many, speaker);
+        subscribe_publish_check(many);
     }
+}
+
+TEST(a_node_wakes_and_publishes_before_it_hears_that_its_links_have_ended)
+{
+    struct many *many = cluster_new(1, FEW);
+    const struct machine *speaker = many->machines[FEW - 1];
+    sim_node_pause(speaker->node, 8000 * MS);
+    for (uint32_t i = 0; i + 1 < FEW; i++) {
+        sim_net_clog(many->world, many->machines[i]->node, speaker->node, 8400 * MS);
+    }
+    many_wait(many, 5000);
+    subscribe_publish_check(many);
 }
 
 TEST(one_of_many_nodes_publishes_before_it_misses_its_links)

@@ -146,6 +146,7 @@ static void move_beside(const struct scene *scene, const char *poll, const char 
     delay(scene, scene->coordinator, scene->home);
     CHECK_EQ(request(scene, scene->coordinator, poll, 20)[0], '\0');
     CHECK(begins(request(scene, scene->witness, "RENAME %h %p", 50), "+OK"));
+    wait_ms(&scene->nodes, 300); /* until both have been looked at */
     for (uint32_t i = 0; i < 100 && !is_answered(scene->coordinator); i++) {
         wait_ms(&scene->nodes, 100);
         delay(scene, scene->coordinator, scene->home);
