@@ -6,9 +6,9 @@ import platform
 import subprocess
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-THIS = "0.4.0"               # what this build calls itself
-COMMITS = {"0.1.0": "8085b81", "0.2.0": "69aba6b", "0.3.0": "5e431ae"}
-BEFORE = "0.3.0"             # the release before this build
+THIS = "0.5.0"               # what this build calls itself
+COMMITS = {"0.1.0": "8085b81", "0.2.0": "69aba6b", "0.3.0": "5e431ae", "0.4.0": "d66197c"}
+BEFORE = "0.4.0"             # the release before this build
 OLDEST = "0.2.0"             # the oldest that runs in one cluster with this build
 X86_ONLY = ("0.1.0", "0.2.0")
 
