@@ -30,7 +30,7 @@ deps_control     := front $(deps_front)
 deps_node        := control $(deps_control) tls
 deps_client      := tls base
 deps_judge       := base
-deps_cli         := client judge command rdb storage network tls base
+deps_cli         := client judge command rdb storage network io tls base
 LAYERS := cli node control front request wire changes pubsub repair partition replication answer \
           config meta command rdb merkle sharding cluster network storage io chaos client judge tls base
 # A layer is the folder of its name in src/, with all below it; but repair/ and request/ hold two.
