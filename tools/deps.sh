@@ -1,38 +1,107 @@
 #!/bin/bash
-# deps.sh — installs the Debian packages that building (deps.sh build), installing (install),
-# packing (deb), testing (test, containers), measuring (bench) or building for arm64 on another
-# machine (arm64) needs and that are missing.  With nothing missing it does nothing and needs no
-# network.
+# deps.sh MODE — installs what is missing, and first says what that is.  With nothing missing it
+# does nothing and needs no network.  Without apt it only names the packages.
+#
+#   build                  compiler and libraries; all other modes but arm64 include these
+#   check                  Python
+#   install, deb           what writes manual pages, and packages
+#   test                   linters, sanitizers, Redis, clients, compilers for musl and arm64
+#   ci                     also what tests are skipped without: promtool, chromium, Go, newer peers
+#   containers, bench      for `make test-containers` and `make bench`
+#   arm64                  to build for arm64 on another machine
 #
 # The one list of what the project needs from outside:
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-libraries="libjansson-dev libxxhash-dev libjemalloc-dev libedit-dev libssl-dev liblzf-dev
-           liblua5.1-0-dev lua-bitop-dev"
-build_packages="gcc make libc6-dev $libraries"
-arm64_packages="make gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user"
-manual_packages="help2man python3"
+# What a user needs is looked for by trying it (libraries.sh), wherever it has come from.
+features="
+feature     apt-get          dnf                 apk              pacman
+compiler    gcc,libc6-dev    gcc                 gcc,musl-dev     gcc
+make        make             make                make             make
+pkg-config  pkgconf          pkgconf-pkg-config  pkgconf          pkgconf
+coreutils   coreutils        coreutils           coreutils        coreutils
+cmp         diffutils        diffutils           diffutils        diffutils
+jansson     libjansson-dev   jansson-devel       jansson-dev      jansson
+xxhash      libxxhash-dev    xxhash-devel        xxhash-dev       xxhash
+ssl         libssl-dev       openssl-devel       openssl-dev      openssl
+crypto      libssl-dev       openssl-devel       openssl-dev      openssl
+lzf         liblzf-dev       liblzf-devel        liblzf-dev       liblzf
+edit        libedit-dev      libedit-devel       libedit-dev      libedit
+lua         liblua5.1-0-dev  compat-lua-devel    lua5.1-dev       lua51
+jemalloc    libjemalloc-dev  jemalloc-devel      jemalloc-dev     jemalloc
+ucontext    libc6-dev        glibc-devel         libucontext-dev  glibc
+python3     python3          python3             python3          python
+help2man    help2man         help2man            help2man         help2man"
+
+# What only developers need goes by Debian's names.
+arm64_packages="make pkgconf gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user"
 deb_packages="help2man python3 debhelper"
 sandbox_packages="bubblewrap iproute2 python3-yaml"
-# Release 0.3.0, which the tests build from git, needs this as well.
-released_packages="lua-cjson-dev"
+# The releases that the tests build from git need these as well.
+released_packages="lua-cjson-dev lua-bitop-dev"
 test_packages="clang clang-format clang-tidy flake8 mypy python3-typeshed shellcheck
-               libclang-rt-dev libasan8 libubsan1 libtsan2
+               libclang-rt-dev libasan8 libubsan1 libtsan2 musl-tools
                man-db $deb_packages $released_packages
                git openssl strace redis-server redis-tools python3 python3-redis libhiredis-dev
                python3-django-redis python3-channels-redis python3-limits
                php-cli php-redis php-illuminate-queue php-illuminate-redis php-illuminate-events
                php-predis python3-celery python3-rq ruby-sidekiq
                $sandbox_packages"
+ci_packages="golang-gopkg-redis.v5-dev"
 container_packages="buildah mmdebstrap etcd-server openssl $sandbox_packages"
 bench_packages="redis-server redis-tools libhiredis-dev python3 etcd-server"
-# Node.js may come from elsewhere: looked for by command.
+# These may come from elsewhere: looked for by command.
 test_commands="node:nodejs npm:npm"
+ci_commands="promtool:prometheus chromium:chromium go:golang-go"
+# Newer than Debian's, from conda-forge: the folder in build/peers, and the package.
+peers="valkey:valkey-server=9.1 redis:redis-server=8.8"
 # Servers that Debian starts when their package is installed.  Ours is not to have them running.
-services="redis-server:redis-server etcd-server:etcd"
+services="redis-server:redis-server etcd-server:etcd prometheus:prometheus"
 
 say() { echo "deps: $*" >&2; }
+
+has() { command -v "$1" >/dev/null; }
+
+# Of the build, and of these commands.
+missing_features() {
+    local name
+    echo 'int main(void) { return 0; }' | ${CC:-gcc} -x c - -o /dev/null 2>/dev/null ||
+        echo compiler
+    [[ $(ln --help 2>&1) = *--relative* ]] || echo coreutils
+    has "${PKG_CONFIG:-pkg-config}" || echo pkg-config
+    for name in make cmp "$@"; do
+        has "$name" || echo "${name##*/}"
+    done
+    tools/libraries.sh missing
+}
+
+packages_of() { # MANAGER FEATURE...
+    local row column
+    while read -ra row; do
+        if [ "${row[0]:-}" = feature ]; then
+            for column in "${!row[@]}"; do
+                [ "${row[column]}" != "$1" ] || break
+            done
+        elif [[ " ${*:2} " = *" ${row[0]:-none} "* ]]; then
+            echo "${row[column]//,/$'\n'}"
+        fi
+    done <<<"$features" | sort -u
+}
+
+# For this machine's package manager, or else for each.
+name_packages() { # FEATURE...
+    local ways=("apt-get install" "dnf install" "apk add" "pacman -S") way
+    for way in "${ways[@]}"; do
+        if has "${way% *}"; then
+            ways=("$way")
+        fi
+    done
+    say "missing: $*.  Please run, as root:"
+    for way in "${ways[@]}"; do
+        echo "    $way" $(packages_of "${way% *}" "$@") >&2
+    done
+}
 
 missing_packages() {
     local name
@@ -44,7 +113,7 @@ missing_packages() {
 missing_commands() {
     local pair
     for pair in "$@"; do
-        command -v "${pair%%:*}" >/dev/null || echo "${pair##*:}"
+        has "${pair%%:*}" || echo "${pair##*:}"
     done
 }
 
@@ -58,11 +127,7 @@ as_root() {
 
 install_packages() {
     say "installing:" "$@"
-    if ! command -v apt-get >/dev/null; then
-        say "apt-get not found: please install these packages (Debian's names) by hand: $*"
-        exit 1
-    fi
-    if [ "$(id -u)" != 0 ] && ! command -v sudo >/dev/null; then
+    if [ "$(id -u)" != 0 ] && ! has sudo; then
         say "neither root nor sudo: please run  apt-get install $*"
         exit 1
     fi
@@ -80,11 +145,14 @@ install_packages() {
 stop_services() {
     local pair
     for pair in $services; do
-        if [ -d /run/systemd/system ] && [[ " $* " == *" ${pair%%:*} "* ]]; then
-            say "stopping and disabling the service ${pair##*:}"
-            as_root systemctl disable --quiet --now "${pair##*:}" </dev/null >&2 ||
-                say "could not: please look at  systemctl status ${pair##*:}"
-        fi
+        [[ " $* " == *" ${pair%%:*} "* ]] || continue
+        say "stopping and disabling the service ${pair##*:}"
+        if [ -d /run/systemd/system ]; then
+            as_root systemctl disable --quiet --now "${pair##*:}"
+        else
+            as_root invoke-rc.d --quiet "${pair##*:}" stop &&
+                as_root update-rc.d "${pair##*:}" disable
+        fi </dev/null >&2 || say "could not: please look at the service ${pair##*:}"
     done
 }
 
@@ -95,7 +163,7 @@ install_node_modules() {
     if cmp -s tests/e2e/package-lock.json $to/installed-lock.json; then
         return
     fi
-    say "installing Node.js clients into $to"
+    say "installing Node.js clients into $to: those of tests/e2e/package.json"
     mkdir -p $to
     cp tests/e2e/package.json tests/e2e/package-lock.json $to/
     (cd $to && npm ci --no-audit --no-fund --ignore-scripts --engine-strict=false \
@@ -109,11 +177,12 @@ install_node_modules() {
 # Debian's libraries for arm64, unpacked in build/foreign: the system's packages stay as they are.
 # The C library comes with the cross compiler.
 unpack_arm64() {
-    local to="$PWD/build/foreign/aarch64" file
+    local to="$PWD/build/foreign/aarch64" file libraries
+    libraries=$(packages_of apt-get jansson xxhash ssl lzf edit lua jemalloc)
     if [ "$(cat "$to/unpacked" 2>/dev/null)" = "$libraries" ]; then
         return
     fi
-    say "unpacking libraries for arm64 into build/foreign"
+    say "unpacking libraries for arm64 into build/foreign:" $libraries
     rm -rf "$to" && mkdir -p "$to"/apt/{lists,archives}/partial && touch "$to/apt/status"
     local apt=(apt-get -qq -o APT::Architecture=arm64 -o APT::Architectures=arm64
         -o Dir::State="$to/apt" -o Dir::State::status="$to/apt/status" -o Dir::Cache="$to/apt"
@@ -121,33 +190,77 @@ unpack_arm64() {
     "${apt[@]}" update </dev/null >&2 || say "apt-get update failed; trying with what is known"
     "${apt[@]}" install -y --download-only --no-install-recommends $libraries </dev/null >&2
     rm -f "$to"/apt/archives/{libc6,libc-dev,libcrypt,linux-libc-dev}*.deb
-    for file in "$to"/apt/archives/{lib,lua-}*.deb; do
+    for file in "$to"/apt/archives/lib*.deb; do
         dpkg-deb --fsys-tarfile "$file" |
             tar -x -C "$to" --no-same-owner --transform 's,^\./usr/,./,S'
     done
     rm -rf "$to/apt" "$to/share"
+    ln -s . "$to/usr" # pkg-config takes the folder for a root
     echo "$libraries" >"$to/unpacked"
 }
 
-case "${1:-}" in
-build) packages="$build_packages" commands="" ;;
-test) packages="$build_packages $test_packages" commands="$test_commands" ;;
-install) packages="$build_packages $manual_packages" commands="" ;;
-deb) packages="$build_packages $deb_packages" commands="" ;;
-bench) packages="$build_packages $bench_packages" commands="" ;;
-containers) packages="$build_packages $container_packages" commands="" ;;
-arm64) packages="$arm64_packages" commands="" ;;
-*) echo "usage: tools/deps.sh build|install|deb|test|containers|bench|arm64" >&2; exit 2 ;;
+install_peers() {
+    local pair to package
+    for pair in $peers; do
+        to=build/peers/${pair%%:*} package=${pair##*:}
+        if [[ $("$to/bin/${package%=*}" --version 2>/dev/null) = *" v=${package#*=}."* ]]; then
+            continue
+        elif ! has micromamba; then
+            say "no micromamba, so no $package: the tests that need it are skipped"
+            continue
+        fi
+        say "installing $package from conda-forge into $to"
+        rm -rf "$to"
+        micromamba create -q -y -p "$PWD/$to" --override-channels -c conda-forge "$package" \
+            </dev/null >&2 || {
+            say "could not install $package"
+            exit 1
+        }
+    done
+}
+
+mode=${1:-} tools=/usr/bin/python3 packages="" commands=""
+case $mode in
+build) tools="" ;;
+check) ;;
+install) tools+=" help2man" ;;
+deb) packages=$deb_packages ;;
+test) packages=$test_packages commands=$test_commands ;;
+ci) packages="$test_packages $ci_packages" commands="$test_commands $ci_commands" ;;
+bench) packages=$bench_packages ;;
+containers) packages=$container_packages ;;
+arm64) packages=$arm64_packages ;;
+*) echo "usage: tools/deps.sh build|check|install|deb|test|ci|containers|bench|arm64" >&2; exit 2 ;;
 esac
-wanted=$(missing_packages $packages; missing_commands $commands)
-if [ -n "$wanted" ]; then
-    install_packages $wanted
+
+lacking=$([ "$mode" = arm64 ] || missing_features $tools)
+if has apt-get && has dpkg-query; then
+    wanted=$({
+        missing_packages $(packages_of apt-get $lacking) $packages
+        missing_commands $commands
+    } | sort -u)
+    [ -z "$wanted" ] || install_packages $wanted
+    [ -z "$lacking" ] || lacking=$(missing_features $tools)
+    if [ -n "$lacking" ]; then
+        say "installed, but too old or not found with these settings:" $lacking
+        exit 1
+    fi
+elif [ -n "$lacking" ]; then
+    name_packages $lacking
+    exit 1
+elif [ -n "$packages" ]; then
+    say "without apt these are not looked for (Debian's names):" $packages \
+        $(missing_commands $commands)
+    [ "$mode" != arm64 ] || exit 1
 fi
-if [ "$1" = test ]; then
+
+case $mode in
+arm64) unpack_arm64 ;;
+test | ci)
     install_node_modules
-fi
-if [ "$1" = arm64 ]; then
-    unpack_arm64
-elif [ "$1" = test ] && [ "$(uname -m)" = x86_64 ]; then
-    tools/deps.sh arm64 || say "nothing is going to be built for arm64: that test is skipped"
-fi
+    if [ "$(uname -m)" = x86_64 ]; then
+        tools/deps.sh arm64 || say "nothing is going to be built for arm64: that test is skipped"
+    fi
+    [ "$mode" = test ] || install_peers
+    ;;
+esac

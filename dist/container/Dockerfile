@@ -5,7 +5,7 @@ ARG BASE=debian:12-slim
 
 FROM $BASE AS build
 WORKDIR /src
-COPY tools/deps.sh tools/
+COPY tools/deps.sh tools/libraries.sh tools/
 RUN tools/deps.sh build
 COPY . .
 # Id and time of the commit, for `minidb --version`: git log -1 --format='%H %ct'
