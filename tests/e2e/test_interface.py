@@ -56,6 +56,7 @@ class Interface(harness.TestCase):
                 "commands": lambda part: part["set"]["words"].remove("KEEPTTL"),
                 "replies": lambda part: part["NODES"]["data"][0].pop("zone"),
                 "exits": lambda part: part.update({"minidb --nosuch": 1}),
+                "feed": lambda part: part["commit"]["changes"][0].pop("db"),
                 "cluster": lambda part: part["no majority"].update(later="ERR")}
         self.assertEqual(gone.keys(), self.was.keys())
         for part, take_away in gone.items():

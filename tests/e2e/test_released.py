@@ -12,6 +12,8 @@ import tempfile
 import cluster
 import harness
 import wire
+from test_archive import Follower
+from test_moving import run
 
 sys.path.insert(0, os.path.join(harness.ROOT, "tests", "released"))
 
@@ -189,6 +191,55 @@ class ClusterOfTheThird(Cluster):
             self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
             self.assertEqual(released.read_keys(client), was["keys"])
             self.assertEqual(released.read_catalog(client, was["loads"]), was["catalog"])
+
+
+class LoneOfTheFourth(Lone):
+    release = "0.4.0"
+
+
+class ClusterOfTheFourth(ClusterOfTheThird):
+    release = "0.4.0"
+
+
+class Copies(DirectoryCase):
+    release = "0.4.0"
+
+    def restores(self, keys: dict, *options: str) -> None:
+        with harness.Server() as server, wire.Client(server.port) as client:
+            status, out, err = run(server.port, "restore", *options, f"{self.folder}/copies/backup")
+            self.assertEqual(status, 0, out + err)
+            self.assertEqual(released.read_keys(client), keys)
+
+    def test_a_continuous_backup_restores_a_time_a_position_of_the_feed_and_its_end(self) -> None:
+        self.unpack("copies")
+        earlier = self.contents["copies"]["earlier"]
+        self.restores(earlier["keys"], "--until", str(earlier["time_ms"]))
+        self.restores(earlier["keys"], "--until", earlier["position"])
+        self.restores(self.contents["copies"]["keys"])
+
+    def test_a_standby_stays_one_until_it_is_promoted(self) -> None:
+        directory, was = os.path.join(self.unpack("copies"), "standby"), self.contents["copies"]
+        with harness.Server(*was["options"], directory=directory) as server, \
+                wire.Client(server.port) as client:
+            status = released.ask_json(server.port, {"type": "CLIENT", "command": "STANDBY STATUS"})
+            self.assertLessEqual(was["standby"].items(), status["data"].items())
+            self.assertEqual(released.read_keys(client), was["keys"])
+            self.assertIn("READONLY", str(client.call("SET", "new", "value")))
+            self.assertEqual(client.call("STANDBY", "PROMOTE"), b"OK")
+            self.assertEqual(client.call("SET", "new", "value"), b"OK")
+
+    def test_after_a_restart_of_all_the_feed_tells_of_the_gap_and_the_backup_goes_on(self) -> None:
+        nodes, was = self.members("copies"), self.contents["copies"]
+        self.start(nodes, *was["options"], *MOVED)
+        self.assertEqual(cluster.ask_until(nodes, "SET", "new", "value"), "OK")
+        status, out, err = run(nodes[0].port, "changes", "--from", was["earlier"]["position"])
+        self.assertEqual((status, out), (3, ""), err)
+        with Follower(nodes[0].port, f"{self.folder}/copies/backup") as backup:
+            backup.says("took a base")
+            backup.catches_up()
+            backup.stop()
+        self.restores({**was["keys"], "new": ["value", -1]})
+        self.restores(was["earlier"]["keys"], "--until", was["earlier"]["position"])
 
 
 if __name__ == "__main__":

@@ -174,6 +174,46 @@ class Members(harness.TestCase):
             self.assertEqual(cluster.ask_until_node(nodes[1], "EVAL", "return 7", 0), 7)
             cluster.await_true("one step is left", lambda: info(nodes[1], "upgrade") == advice)
 
+    @needs_release(builds.BEFORE)
+    def test_a_position_of_the_feed_outlives_a_rolling_upgrade(self):
+        def read_on(node, *position):
+            """The first commit after the position; without one, the first heartbeat."""
+            with cluster.Connection(node, harness.WAIT_S) as feed:
+                feed.send("CHANGES", *position)
+                for _ in range(60):
+                    head = feed.reply()
+                    if isinstance(head, cluster.Error):
+                        self.assertRegex(head, "^TRYAGAIN")
+                        return None
+                    reached, _, count, _ = head.split()
+                    if count != "0" or not position:
+                        return reached, [feed.reply() for _ in range(int(count))]
+            return None
+
+        def goes_on_at(node):
+            value = str(len(read))
+            self.assertEqual(cluster.ask_until_node(node, "ONCE", "me", value, "SET", "k", value),
+                             "OK")
+            read.append(next(filter(None, (read_on(node, read[-1][0]) for _ in range(20)))))
+            self.assertEqual(read[-1][1], [["SET", "k", value]])
+        nodes = cluster.Cluster(3, *SMALL)
+        for node in nodes.nodes:
+            node.program = builds.server()
+        with nodes:
+            read = [read_on(nodes[0])]
+            for node in nodes.nodes:
+                node.await_dispensable()
+                self.assertEqual(node.stop(), 0)
+                node.program = harness.MINIDB
+                node.start()
+                cluster.await_true("it records again", lambda: "changes_memory:0\r" not in
+                                   node.command("INFO", "changes"))
+                for asked in nodes.nodes:
+                    goes_on_at(asked)
+            cluster.await_true("it is upgraded",
+                               lambda: nodes[2].command("CLUSTER", "UPGRADE") == "OK")
+            goes_on_at(nodes[0])
+
     @needs_release("0.2.0")
     def test_the_groups_of_the_second_release_stay_until_they_are_told_to_merge(self):
         def groups():

@@ -12,8 +12,10 @@ what is there more is fine, what is missing or different is a loss.
     commands   arity, places of keys, the words that arguments may be; subcommands likewise
     replies    requests, and the shape of their answers: fields and types, first words of errors
     exits      command lines and their exit statuses
+    feed       the lines of `minidb-cli changes`
 """
 
+import itertools
 import json
 import os
 import re
@@ -51,12 +53,13 @@ VALUES: dict[str, list[str]] = {
     "force-new-cluster": ["yes", "no"], "data-moved": ["yes", "no"], "chaos": ["yes", "no"],
     "scrub-interval": ["0", "60"], "scrub-rate": ["1mb"], "metrics-port": ["12004"],
     "enable-debug-command": ["no", "local", "yes"], "activedefrag": ["yes", "no"],
-    "maxmemory-clients": ["100mb"], "hash-max-listpack-entries": ["7"],
+    "maxmemory-clients": ["100mb", "10%"], "hash-max-listpack-entries": ["7"],
     "bind": ["127.0.0.1"], "dir": ["data"], "loglevel": ["debug"], "logfile": ["log"],
     # since 0.3.0
     "ordered-pipelines": ["yes"], "groups": ["auto", "4"], "sentinel-master-name": ["main"],
     "client-list": ["node", "cluster"], "rejoin": ["yes"], "auto-upgrade": ["yes"],
-    "initial-cluster-version": ["0.2", "0.3"], "aclfile": ["/dev/null"], "acl-rescue": ["yes"],
+    "initial-cluster-version": ["0.2", "0.3", "0.4"],
+    "aclfile": ["/dev/null"], "acl-rescue": ["yes"],
     "acl-pubsub-default": ["resetchannels", "allchannels"], "acllog-max-len": ["9"],
     "tls-port": ["0"], "tls-auth-clients": ["yes", "no", "optional"],
     "tls-auth-clients-user": ["off", "cn"], "tls-cluster": ["no"], "tls-replication": ["no"],
@@ -68,6 +71,16 @@ VALUES: dict[str, list[str]] = {
     "rate-limit-user": ["100000"], "rate-limit-node": ["100000"], "busy-reply-threshold": ["2s"],
     "script-time-limit": ["0", "900"], "script-memory-limit": ["64mb"],
     "metrics-name-keys": ["yes"], "notify-keyspace-events": ["KEA", "Ex"],
+    # since 0.4.0
+    "slot-port-per-node": ["yes"], "sentinel-port": ["12005"], "replica-port": ["12006"],
+    "tls-auto-reload-interval": ["60"], "tls-cluster-name": ["db.test"],
+    "client-query-buffer-limit": ["16mb"], "changes-backlog": ["8mb"],
+    "changes-backlog-ttl": ["60"], "psync-timeout": ["9"], "hide-user-data-from-log": ["yes"],
+    "psync-dialect": ["auto", "redis-7.0", "redis-7.4", "redis-8.8"],
+    "hash-max-listpack-value": ["7"], "set-max-intset-entries": ["7"],
+    "set-max-listpack-entries": ["7"], "set-max-listpack-value": ["7"],
+    "zset-max-listpack-entries": ["7"], "zset-max-listpack-value": ["7"],
+    "list-max-listpack-size": ["7", "-1"],
 }
 ALIASES = ("bind", "dir", "loglevel", "logfile")       # of the file and of CONFIG alone
 
@@ -95,6 +108,9 @@ REQUESTS = [
     "CLIENT TRACKINGINFO", "RPUSH q a", "BLPOP q 1", "BLPOP q 0.001", "MSETEX 1 e v EX 100",
     "INCREX i", "XNACK x g FAIL IDS 1 1-1", "XDELEX x IDS 1 9-9", "SENTINEL MASTERS",
     "SENTINEL GET-MASTER-ADDR-BY-NAME mymaster", "SLOWLOG PARTS", "TOPKEYS", "CLUSTER UPGRADE",
+    # since 0.4.0
+    "STANDBY STATUS", "STANDBY PROMOTE", "SCRIPT REVISION", "SENTINEL PRIMARIES", "TIME ON ALL",
+    "CLIENT LIST USER default", "CLIENT KILL NAME none", "CHANGES nonsense",
     # errors
     "NOSUCH", "GET", "SET k v NX XX", "INCR k", "SETEX k 0 v", "RESTORE r 0 x", "RENAME none other",
     "RESTORE k 0 x", "SELECT 7", "CONFIG SET port 1", "CONFIG SET nosuch 1", "AUTH wrong",
@@ -142,6 +158,13 @@ EXITS = [
     ["minidb-cli", "PORT", "--scan", "--pattern", "k*", "--count", "9"],
     ["minidb-cli", "PORT", "--bigkeys"], ["minidb-cli", "PORT", "--memkeys"],
     ["minidb-cli", "PORT", "--eval", "nosuch.lua"],
+    # since 0.4.0
+    ["minidb-cli", "PORT", "safe-to-stop", "--any"], ["minidb-cli", "backup", "--list", "nosuch"],
+    ["minidb-cli", "PORT", "changes", "--from", "nonsense"],
+    ["minidb-cli", "PORT", "changes", "--from", "0000000000000001-0000000000000001"],
+    ["minidb-cli", "PORT", "backup", "--local", "local"],
+    ["minidb-cli", "PORT", "restore", "--match", "k*", "--replace", "--allow-eviction", "local"],
+    ["minidb-cli", "PORT", "restore", "--until", "03/04/2026", "local"],
 ]
 
 
@@ -324,6 +347,22 @@ def exits(port: int) -> dict[str, int]:
     return found
 
 
+def feed(port: int) -> dict:
+    """A line of `minidb-cli changes` without changes, and one with."""
+    with subprocess.Popen([harness.MINIDB_CLI, "-p", str(port), "changes", "--match", "fed"],
+                          stdout=subprocess.PIPE) as process, wire.Client(port) as client:
+        try:
+            first = json.loads(process.stdout.readline())
+            client.call("SET", "fed", b"\xff")
+            lines = map(json.loads, itertools.islice(process.stdout, 10))
+            commit = next(line for line in lines if line["changes"])
+        finally:
+            process.terminate()
+    return {"first": shape(first), "commit": shape(commit),
+            "command": json.dumps(commit["changes"][0]["command"]),
+            "position": re.sub("[0-9a-f]", "x", commit["position"])}
+
+
 def of_cluster() -> dict:
     """Answers that only members give."""
     found: dict = {}
@@ -379,7 +418,7 @@ def take() -> dict:
             names = client.call("CONFIG", "GET", "*")[::2]
             return {"names": [name.decode() for name in names], "options": options(client),
                     "commands": commands(server.port), "replies": replies(server.port),
-                    "exits": exits(server.port), "cluster": of_cluster()}
+                    "exits": exits(server.port), "feed": feed(server.port), "cluster": of_cluster()}
 
 
 def main() -> None:

@@ -1,6 +1,7 @@
 """loads.py - what releases have written into their data directories beside strings (write.py):
-every command on collections, databases and transactions, and since 0.3.0 scripts, users and long
-strings.  The keys of a load share a tag, except for those that are to lie in several groups."""
+every command on collections, databases and transactions, since 0.3.0 scripts, users and long
+strings, and since 0.4.0 long elements and rules for databases.  The keys of a load share a tag,
+except for those that are to lie in several groups."""
 
 import hashlib
 from collections.abc import Iterator
@@ -108,6 +109,7 @@ def scripts(p: str) -> Iterator[tuple]:
     yield "SCRIPT", "LOAD", SCRIPT
     yield "EVALSHA", digest(SCRIPT), 1, f"{p}:script:set", f"{p}:script:count"
     yield "SCRIPT", "LOAD", f"{ECHO} --{p}"
+    yield "SCRIPT", "TOUCH", digest(SCRIPT)
     yield "FUNCTION", "LOAD", LIBRARY.replace("@", f"gone_{p}")
     yield "FUNCTION", "DELETE", f"gone_{p}"
     yield "FUNCTION", "LOAD", LIBRARY.replace("@", p)
@@ -117,8 +119,15 @@ def scripts(p: str) -> Iterator[tuple]:
 def users(p: str) -> Iterator[tuple]:
     yield ("ACL", "SETUSER", p, "on", f">secret-{p}", f"~{p}:*", "%R~shared:*", "&news.*", "+@read",
            "+set", "(~other:* +del)")
+    yield "ACL", "SETUSER", f"db-{p}", "on", "nopass", "~*", "+@all", "db=0,3"
     yield "ACL", "SETUSER", f"gone-{p}", "on", "nopass"
     yield "ACL", "DELUSER", f"gone-{p}"
+
+
+def many_users() -> Iterator[tuple]:
+    """More than the 120 KiB that the list of members took before cluster version 0.4."""
+    for i in range(20):
+        yield "ACL", "SETUSER", f"many-{i}", *(f"~{j}:{'x' * 200}" for j in range(40))
 
 
 def across(p: str) -> Iterator[tuple]:
@@ -136,14 +145,19 @@ def across(p: str) -> Iterator[tuple]:
     yield "EXPIREAT", f"{{{p}}}:large:s", FAR_S
     yield "RENAME", f"{{{p}}}:hcopy", f"{{{p}}}:hmoved"
     yield "EXEC",
+    yield "SELECT", 9
+    yield "MSET", *(word for i in range(20) for word in (f"{p}:flushed:{i}", i))
+    yield "FLUSHDB",
+    yield "SELECT", 0
     yield "RENAME", f"{p}:across:7", f"{p}:across:renamed"
     yield "SUNIONSTORE", f"{p}:across:union", f"{{{p}}}:s", f"{p}:elsewhere"
 
 
-def long_string(p: str) -> Iterator[tuple]:
-    """It is logged in chunks, and snapshots hold it in parts."""
+def long_values(p: str) -> Iterator[tuple]:
+    """They are logged in chunks, and snapshots hold them in parts."""
     yield "SET", f"{p}:long", b"0123456789abcdef" * (LONG_BYTES // 16)
     yield "SETRANGE", f"{p}:long", LONG_BYTES - 3, "longer"
+    yield "RPUSH", f"{p}:long:l", "first", b"e" * LONG_BYTES, "last"
 
 
 def again(p: str) -> Iterator[tuple]:

@@ -4,6 +4,7 @@ Each release has a folder here.  Its data.tar.xz has one folder a directory: lon
 appendfsync policy, some stopped and some killed, and the members of a cluster that a fourth node
 joined, and a fifth joined and left.  Since 0.3.0 there are also a cluster that is one group after a
 split and a merge, a backup of it, and a cluster that was killed amid transactions across groups.
+Since 0.4.0 there is a cluster with its continuous backup, its standby and positions of its feed.
 contents.json says for each what a client read before the end.
 write.py made both; test_released.py opens copies with the build under test.
 
@@ -28,7 +29,7 @@ import cluster                                                     # noqa: E402
 import wire                                                        # noqa: E402
 from loads import ECHO, digest                                     # noqa: E402
 
-RELEASES = ("0.1.0", "0.2.0", "0.3.0")
+RELEASES = ("0.1.0", "0.2.0", "0.3.0", "0.4.0")
 ARCHIVE, CONTENTS, INTERFACE = "data.tar.xz", "contents.json", "interface.json"
 
 FIRST_PORT = 11000           # of the members: below those that harness.py gives away
@@ -140,6 +141,10 @@ def read_users(port: int, loads: list[str]) -> dict[str, list]:
                 ("GET", "shared:none"), ("SET", "shared:none", "v"), ("GET", "none"),
                 ("DEL", f"{p}:none"), ("DEL", "other:none")])
             found[p] = [str(one).split()[0] for one in answers]
+            if f"db-{p}" in found["all"]:
+                answers = client.pipeline([("AUTH", f"db-{p}", "any"), ("SELECT", 3), ("SELECT", 4),
+                                           ("SELECT", 0)])
+                found[f"db-{p}"] = [str(one).split()[0] for one in answers]
     return found
 
 

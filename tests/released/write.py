@@ -7,7 +7,9 @@ It is run once for each release, with that build.  The directories of earlier re
 through the same, but for what those did not have.
 """
 
+import contextlib
 import hashlib
+import json
 import os
 import re
 import signal
@@ -16,6 +18,7 @@ import sys
 import tarfile
 import tempfile
 import threading
+import time
 from collections.abc import Callable, Iterator
 
 import released                                                    # first: it finds the others
@@ -114,7 +117,7 @@ def is_complete(client: wire.Client) -> None:
     """The load has every command that writes, so that the log has every opcode."""
     every = {row[0].decode() for row in client.call("COMMAND") if b"write" in row[2]}
     sent = [*strings("x"), *keys("x"), *loads.collections("x"), *loads.scripts("x"),
-            ("FLUSHALL",), ("FLUSHDB",), ("SWAPDB",)]
+            ("FLUSHALL",), ("FLUSHDB",), ("SWAPDB",), ("STANDBY",)]
     missing = every - {words[0].lower() for words in sent}
     if missing:
         raise RuntimeError(f"not in the load: {missing}")
@@ -146,11 +149,11 @@ class Writer:
         for request in (long_answer, across):
             self.sessions.append([request, released.ask_json(self.port, request)["data"]])
 
-    def load(self, p: str, has_long_string: bool = False) -> None:
+    def load(self, p: str, has_long_values: bool = False) -> None:
         with wire.Client(self.port) as client:
             run(client, [*strings(p), *keys(p), *loads.collections(p)])
             for command in (*loads.scripts(p), *loads.users(p), *loads.across(p),
-                            *(loads.long_string(p) if has_long_string else ())):
+                            *(loads.long_values(p) if has_long_values else ())):
                 run(client, [command])
             for earlier in self.loads:
                 run(client, [*again(earlier), *loads.again(earlier)])
@@ -197,11 +200,11 @@ def lone(directory: str, policy: str, how: signal.Signals, is_flushed: bool) -> 
             if is_flushed:
                 run(client, [("FLUSHDB",), ("SET", "between", "v"), ("FLUSHALL",)])
                 writer.flushed, writer.loads = writer.loads, []
-            writer.load("b", has_long_string=is_flushed)
+            writer.load("b", has_long_values=is_flushed)
             client.call("SAVE")
             if is_flushed:
                 evict(client)
-            writer.load("c", has_long_string=is_flushed)
+            writer.load("c", has_long_values=is_flushed)
             run(client, [("SWAPDB", 7, 8)])
             words = [word for pair in SETTINGS.items() for word in pair]
             if client.call("CONFIG", "SET", *words) != b"OK" or \
@@ -270,7 +273,10 @@ def one_group(directory: str) -> dict:
         regroup(nodes, "4", 4)
         writer.load("b")
         regroup(nodes, "auto", 1)
-        writer.load("c", has_long_string=True)
+        writer.load("c", has_long_values=True)
+        with wire.Client(writer.port) as client:
+            for command in loads.many_users():
+                run(client, [command])
         nodes[1].command("CONFIG", "SET", "notify-keyspace-events", "xE")
         contents = writer.contents()
         subprocess.run([harness.MINIDB_CLI, "-p", str(nodes[1].port), "backup",
@@ -315,6 +321,50 @@ def in_doubt(directory: str) -> dict:
     return {"options": OPTIONS, "members": 3, "acknowledged": done}
 
 
+@contextlib.contextmanager
+def following(port: int, *words: str) -> Iterator[Callable[[str], str]]:
+    """Runs minidb-cli, and gives a function that reads up to its next line with some text."""
+    with subprocess.Popen([harness.MINIDB_CLI, "-p", str(port), *words], text=True,
+                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as process:
+        try:
+            yield lambda text: next(line for line in process.stdout if text in line)
+        finally:
+            process.terminate()
+            process.communicate()
+
+
+def copies(directory: str) -> dict:
+    """Three nodes in four groups, and what has followed their changes."""
+    backup, moments = directory + "-backup", []
+    os.mkdir(directory + "-standby")
+    with released.Members(3, *OPTIONS) as nodes, \
+            harness.Server(*OPTIONS, directory=directory + "-standby") as standby:
+        writer = Writer(nodes[1].port)
+        regroup(nodes, "4", 4)
+        writer.load("a")
+        with following(writer.port, "backup", "--follow", backup) as backup_says, \
+                following(writer.port, "changes", "--match", "mark") as feed_says, \
+                following(standby.port, "import", "--follow", "--standby",
+                          f"127.0.0.1:{writer.port}") as applier_says:
+            backup_says("took a base")
+            feed_says("position")
+            applier_says("all is here")
+            for p in "bc":
+                writer.load(p)
+                nodes[1].command("SET", "mark", p)
+                line = json.loads(feed_says('"mark"'))
+                moments.append({"position": line["position"], "time_ms": line["time_ms"] + 1000,
+                                "keys": writer.contents()["keys"]})
+                time.sleep(4)                  # the backup is complete beyond that time
+        contents = writer.contents()
+        status = released.ask_json(standby.port, {"type": "CLIENT", "command": "STANDBY STATUS"})
+        keep(nodes, directory)
+    for name in ("backup", "standby"):
+        os.rename(f"{directory}-{name}", os.path.join(directory, name))
+    return {"options": OPTIONS, "members": 3, "earlier": moments[0], **contents,
+            "standby": {name: status["data"][name] for name in ("state", "position", "time_ms")}}
+
+
 def everywhere(nodes: cluster.Cluster, *words: str) -> None:
     for node in nodes.nodes:
         if isinstance(node.command(*words, timeout_s=60), cluster.Error):
@@ -328,6 +378,7 @@ DIRECTORIES: dict[str, Callable[[str], dict]] = {
     "cluster": members,
     "group": one_group,
     "doubt": in_doubt,
+    "copies": copies,
 }
 
 

@@ -58,8 +58,7 @@ void sim_machine_configure(const struct sim *sim, struct sim_machine *machine, c
     option_set_number(config, "snapshot-log-size", sim->plan.snapshot_log_bytes);
     option_set_number(config, "scrub-interval", sim->plan.has_scrub ? 1 : 0);
     if (sim->plan.upgrade_ms != 0) {
-        uint8_t version = sim->plan.begins_at_0_2 ? VERSION_0_2 : VERSION_NEWEST - 1;
-        option_set(config, "initial-cluster-version", version_name(version).text);
+        option_set(config, "initial-cluster-version", version_name(sim->plan.first_version).text);
         config->auto_upgrade = sim->machines[0].config.auto_upgrade;
     }
     if (sim->plan.nodes > 1) {

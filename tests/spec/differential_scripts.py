@@ -2,7 +2,7 @@
 """differential_scripts.py [SEED [ROUNDS]] - random scripts get the same replies from minidb and
 from redis-server, in RESP2 and RESP3: what they call and return, the language, patterns, struct,
 cmsgpack, cjson and bit.  Tables have at most one key that is no index, since the order of keys is
-open.  The release before this one is compared too, also with changed settings of cjson."""
+open.  Release 0.3.0 is compared too, also with changed settings of cjson."""
 
 import os
 import random
@@ -268,11 +268,11 @@ def main():
                            seed, rounds)
     else:
         skipped["random scripts beside Redis"] = "redis-server is not installed"
-    if builds.missing() is None:
-        failed += failures(harness.Server("--appendonly", "no", program=builds.server()),
+    if builds.missing("0.3.0") is None:         # the last release with Debian's lua-cjson
+        failed += failures(harness.Server("--appendonly", "no", program=builds.server("0.3.0")),
                            [*kinds, json_settings], seed, rounds)
     else:
-        skipped["random scripts beside the release before"] = builds.missing()
+        skipped["random scripts beside release 0.3.0"] = builds.missing("0.3.0")
     return summary.end(failed.count(False), failed.count(True), skipped)
 
 

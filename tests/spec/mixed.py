@@ -6,8 +6,8 @@ through the cluster.  A lone node of the earlier release gets the rows, too, and
 Whatever is added to the tables is so covered: it has to be refused by name, or to do what it did.
 Between these stages nodes are stopped, killed and started under a load whose history is judged.
 
-The release before goes through all of that, as one group and as several.  The oldest release that
-can be a member gets the tables once, in a cluster with a node of each release.
+The release before goes through all of that, as one group and as several.  Each older release that
+can be a member gets the tables once, beside a node of the release before and one of this build.
 """
 
 import glob
@@ -225,12 +225,20 @@ class Upgrade(harness.TestCase):
 
     @unittest.skipIf(builds.missing(builds.OLDEST), builds.missing(builds.OLDEST))
     def test_from_the_oldest_version_in_one_step(self):
-        self.begin_with(builds.OLDEST)
+        self.in_one_step_from(builds.OLDEST, seed=3)
+
+    def test_from_0_3_with_several_groups_in_one_step(self):
+        self.in_one_step_from("0.3.0", seed=4, is_split=True)
+
+    def in_one_step_from(self, release, seed, is_split=False):
+        self.begin_with(release)
         one, two, three = self.nodes.nodes
         self.restart(one, harness.MINIDB)()
         self.restart(two, builds.server())()
-        self.is_held_back(builds.BEFORE, builds.OLDEST)
-        self.run_everything(leader=one, seed=3, random_commands=RANDOM_COMMANDS // 5)
+        self.is_held_back(builds.BEFORE, release)
+        if is_split:
+            self.split()
+        self.run_everything(three if is_split else one, seed, RANDOM_COMMANDS // 5)
         self.under_load("a", self.restart(one, self.old),
                         *(self.restart(node, harness.MINIDB) for node in (one, two, three)),
                         self.upgrade)
