@@ -3,6 +3,7 @@
  */
 #include "node/sentinel.h"
 
+#include "base/features.h"
 #include "command/admin/roles.h"
 #include "command/push/push.h"
 #include "control/coordinator.h"
@@ -16,7 +17,8 @@ static struct sentinel_address address_of(const struct node *node, const struct 
     struct peer_ports more = coordinator_ports(&node->cluster, member->number);
     struct sentinel_address address = { .ports = { member->port,
                                                    more.tls != 0 ? more.tls : member->port } };
-    if (as_replica && more.replica != 0) {
+    bool has_one = feature_is_on(node->shard.keyspace.cluster_version, FEATURE_ONE_ADDRESS);
+    if ((as_replica || has_one) && more.replica != 0) {
         address.ports[0] = address.ports[1] = more.replica;
     }
     _Static_assert(sizeof(address.host) == sizeof(member->host), "a host fits");

@@ -70,7 +70,7 @@ class Case(harness.TestCase):
         """The node that is going to die comes first in the lists that allow it."""
         lists = [[node.ports[kind] for node in (self.master, *self.others)]
                  for kind in ("sentinel", "slot")]
-        lists.append([self.others[0].port] + [node.ports["replica"] for node in self.nodes])
+        lists.append([self.others[0].port] + [node.ports["replica"] for node in self.others])
         errors = self.enterContext(tempfile.TemporaryFile("a+"))
         process = self.enterContext(subprocess.Popen(
             [*line, *(",".join(map(str, ports)) for ports in lists)], stdin=subprocess.PIPE,
@@ -115,7 +115,7 @@ class Modes(Case):
                              ("tls", True)):
             client = self.connect(asked, kind, is_tls)
             self.assertEqual(client.command("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster"),
-                             ["127.0.0.1", str(self.master.ports["tls" if is_tls else "plain"])])
+                             ["127.0.0.1", str(self.master.ports["replica"])])
             for what, ports in (
                     ("REPLICAS", [node.ports["replica"] for node in self.others]),
                     ("SENTINELS", [node.ports[kind] for node in self.nodes if node is not asked])):
@@ -126,8 +126,9 @@ class Modes(Case):
         for node in self.nodes:
             slots = self.connect(node, "slot")
             for client, is_replica in (
-                    (self.connect(node, "plain"), False), (self.connect(node, "replica"), True),
-                    (self.connect(node, "replica", is_tls=True), True),
+                    (self.connect(node, "plain"), False),
+                    (self.connect(node, "replica"), node is not self.master),
+                    (self.connect(node, "replica", is_tls=True), node is not self.master),
                     (slots, "myself,slave" in slots.command("CLUSTER", "NODES"))):
                 self.assertEqual([client.command("ROLE")[0], info(client, "replication")["role"],
                                   fields(client.command("HELLO"))["role"]],
@@ -177,10 +178,11 @@ class Modes(Case):
         harness.await_true("the shares add up", lambda: total == sum(
             int(info(one, "partitions")["keys_led"]) for one in self.nodes))
 
-    def check_events(self, subscriber, kind):
-        switches = [f"mymaster 127.0.0.1 {self.master.ports[kind]} 127.0.0.1 {node.ports[kind]}"
+    def check_events(self, subscriber):
+        old = self.master.ports["replica"]
+        switches = [f"mymaster 127.0.0.1 {old} 127.0.0.1 {node.ports['replica']}"
                     for node in self.others]
-        dead = [str(self.master.ports["replica"]), "@", "mymaster"]
+        dead = [str(old), "@", "mymaster"]
         has_switched = False
         while True:     # a stall adds events about other nodes
             channel, text = subscriber.reply()[2:]
@@ -219,8 +221,8 @@ class Modes(Case):
         self.assertRegex(info(self.others[0], "keyspace")["db0"], f"^keys={keys},")
         self.kill_master()
         self.play_round("after", clients=12)
-        for kind, subscriber in subscribers.items():
-            self.check_events(subscriber, kind)
+        for subscriber in subscribers.values():
+            self.check_events(subscriber)
         self.check_wait(1)
         self.check_keyspace()
 

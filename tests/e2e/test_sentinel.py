@@ -69,7 +69,7 @@ class OneNode(harness.TestCase):
         ports = [harness.free_port(), harness.free_port()]
         with harness.Server("--requirepass", "secret", "--sentinel-port", str(ports[0]),
                             "--replica-port", str(ports[1])):
-            for port, role in zip(ports, (b"sentinel", b"slave")):
+            for port, role in zip(ports, (b"sentinel", b"master")):
                 client = self.enterContext(wire.Client(port))
                 self.assertIn("NOAUTH", str(client.call("ROLE")))
                 client.call("AUTH", "secret")
@@ -143,6 +143,45 @@ class ThreeNodes(harness.TestCase):
                            lambda: master_port(alive[0]) is None)
         self.assertIn("o_down", fields(alive[0].command("SENTINEL", "MASTER", "jobs"))["flags"])
         self.assertRegex(alive[0].command("SENTINEL", "CKQUORUM", "jobs"), "^NOQUORUM 1 usable")
+
+
+class ReplicaPorts(harness.TestCase):
+    def describes(self, nodes, master, port):
+        """Every Sentinel names `port` as the master, and each named port reports its role."""
+        for node in nodes:
+            with wire.Client(node.sentinel_port) as client:
+                self.assertEqual(client.call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster"),
+                                 [b"127.0.0.1", b"%d" % port])
+                named = map(fields, client.call("SENTINEL", "REPLICAS", "mymaster"))
+                self.assertCountEqual(
+                    [(int(one[b"port"]), int(one[b"master-port"])) for one in named],
+                    [(one.replica_port, port) for one in nodes if one is not master])
+            for at in node.port, node.replica_port:
+                role = b"master" if at in (node.port, port) else b"slave"
+                with wire.Client(at) as client:
+                    self.assertEqual(client.call("ROLE")[0], role)
+                    self.assertIn(b"\nrole:" + role, client.call("INFO", "replication"))
+                    self.assertEqual(client.call("SET", "k", at), b"OK")
+        return True
+
+    def test_a_node_has_one_address_in_both_roles(self):
+        """StackExchange.Redis keeps its old master beside one whose address it has not seen."""
+        three = cluster.Calm(3, "--partitions", "16", "--initial-cluster-version", "0.4")
+        nodes = three.nodes
+        for node in nodes:
+            node.sentinel_port, node.replica_port = harness.free_port(), harness.free_port()
+            node.options += ["--sentinel-port", str(node.sentinel_port),
+                             "--replica-port", str(node.replica_port)]
+        self.enterContext(three)
+
+        def leads(master, port):
+            three.hand_to(master)
+            harness.await_true("all name it", lambda: self.describes(nodes, master, port),
+                               despite=(AssertionError,), pause_s=0.2)
+        leads(nodes[0], nodes[0].port)  # the replica port of a 0.4.0 never says master
+        nodes[0].command("CLUSTER", "UPGRADE")
+        for master in nodes:
+            leads(master, master.replica_port)
 
 
 class BusyMaster(harness.TestCase):

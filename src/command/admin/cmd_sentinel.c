@@ -8,11 +8,13 @@
  * itself: it names nobody, and clients ask the next one.  All other members are both replicas and
  * sentinels.
  *
- * A member is named with the port that fits its part and the client: see port_of.  A client of the
+ * A member has one address as master and as replica, since some clients keep their old connections
+ * when they hear of a new address, and then write to two masters.  See port_of.  A client of the
  * slot port is told of this node alone.
  *
  * Read next: roles.h, node/sentinel.h (events).
  */
+#include "base/features.h"
 #include "base/text.h"
 #include "command/admin/roles.h"
 
@@ -27,6 +29,7 @@ struct view {
     uint32_t self, master;
     bool is_down; /* the master would be this node, which cannot serve */
     bool names_tls;
+    bool has_one_address; /* else the master's replica port says replica, and is not named */
     enum port_kind came_by;
     uint64_t term;
 };
@@ -75,7 +78,9 @@ static uint32_t port_of(const struct view *view, uint32_t at, enum part part)
     }
     /* Nodes without a plain port have their TLS port in the list of members. */
     bool is_listed = member->tls_port == 0 && self->port == self->tls_port;
-    return view->names_tls && !is_listed ? member->tls_port : member->port;
+    uint32_t port = view->names_tls && !is_listed ? member->tls_port : member->port;
+    bool is_by_role = part == PART_MASTER && view->has_one_address && member->replica_port != 0;
+    return port != 0 && is_by_role ? member->replica_port : port;
 }
 
 static uint32_t count_of(const struct view *view, enum part part)
@@ -96,6 +101,7 @@ static void view_take(const struct command_ctx *ctx, struct view *view)
                            .term = first.term,
                            .names_tls = sentinel_names_tls(ctx->conn),
                            .came_by = conn_port_kind(ctx->conn) };
+    view->has_one_address = feature_is_on(host->keyspace->cluster_version, FEATURE_ONE_ADDRESS);
     uint32_t count = host->member_count(host);
     for (uint32_t at = 0; at < count && view->count < HOST_REPLICAS_MAX; at++) {
         struct host_member *member = &view->members[view->count];
@@ -326,8 +332,10 @@ bool sentinel_master(const struct command_ctx *ctx, struct master_address *out)
     *out = (struct master_address){ .port = port_of(&view, view.master, PART_MASTER),
                                     .is_up = !view.is_down };
     memcpy(out->host, view.members[view.master].host, sizeof(out->host));
-    return view.came_by == PORT_REPLICA ||
-           (view.master != view.self && view.members[view.self].replica_port == 0);
+    if (view.came_by == PORT_REPLICA) {
+        return view.master != view.self || view.is_down || !view.has_one_address;
+    }
+    return view.master != view.self && view.members[view.self].replica_port == 0;
 }
 
 void sentinel_info(const struct command_ctx *ctx, struct buffer *out)

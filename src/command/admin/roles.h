@@ -3,7 +3,7 @@
  *
  * Every node takes writes, so the role depends on the port that a client came by.  Clients of one
  * address refuse to write to what INFO or HELLO calls a replica: on the plain port these two always
- * say master.  The replica port always says replica, and the slot port what CLUSTER NODES says.
+ * say master.  The replica port says what SENTINEL says, and the slot port what CLUSTER NODES does.
  *
  * Read next: cmd_sentinel.c, cmd_slots.c.
  */

@@ -53,6 +53,8 @@ for ($before = null; $value = trim(fgets(STDIN)); $before = $value) {
             retried($mode, "set", "$mode:$i", $value);
         }
     }
+    unset($clients["Predis sentinel"]["get"]); // its replica may have become the master
+    retried("Predis sentinel", "get", "any");
     $role = $clients["Predis sentinel"]["get"]->getConnection()->getCurrent()
         ->executeCommand(Predis\Command\RawCommand::create("ROLE"))[0];
     echo $role === "slave" ? "$value\n" : "Predis reads from a $role\n";
