@@ -3,7 +3,7 @@
  */
 #include "base/position.h"
 
-enum { NUMBER_DIGITS = 16 };
+enum { NUMBER_DIGITS = 16, SOURCE_DIGITS = 8 };
 
 static const char digits[] = "0123456789abcdef";
 
@@ -14,10 +14,10 @@ static void number_write(uint64_t number, char *to)
     }
 }
 
-static bool number_read(const char *from, uint64_t *out)
+static bool number_read(const char *from, int count, uint64_t *out)
 {
     *out = 0;
-    for (int i = 0; i < NUMBER_DIGITS; i++) {
+    for (int i = 0; i < count; i++) {
         bool is_letter = from[i] >= 'a' && from[i] <= 'f';
         if (!is_letter && (from[i] < '0' || from[i] > '9')) {
             return false;
@@ -38,6 +38,19 @@ struct slice position_write(struct position position, char to[POSITION_TEXT_BYTE
 bool position_read(struct slice text, struct position *out)
 {
     return text.size == POSITION_TEXT_BYTES && text.data[NUMBER_DIGITS] == '-' &&
-           number_read(text.data, &out->history) &&
-           number_read(text.data + NUMBER_DIGITS + 1, &out->stamp);
+           number_read(text.data, NUMBER_DIGITS, &out->history) &&
+           number_read(text.data + NUMBER_DIGITS + 1, NUMBER_DIGITS, &out->stamp);
+}
+
+bool position_source_read(struct slice text, uint32_t *out)
+{
+    uint64_t number = 0;
+    bool is_good = text.size == SOURCE_DIGITS && number_read(text.data, SOURCE_DIGITS, &number);
+    *out = (uint32_t)number;
+    return is_good;
+}
+
+uint64_t position_history_of_run(uint64_t cluster, uint64_t random)
+{
+    return cluster ^ ((uint32_t)random | 1);
 }

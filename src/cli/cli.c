@@ -120,6 +120,7 @@ static const char usage[] =
     "  --databases numbers   take only these, as 0,3 [all]\n"
     "  --follow              of a running Redis: go on with what changes there, until Ctrl-C\n"
     "  --standby             with --follow, of minidb: stay its standby until STANDBY PROMOTE\n"
+    "  --new-source id       with --follow: let a standby or backup go on with this other source\n"
     "  --no-compare          do not compare both sides at the end\n"
     "  --one-node            of a Redis Cluster: only the node that is named\n"
     "  --skip-functions      leave functions and scripts behind\n"
@@ -322,7 +323,10 @@ static int url_option(struct options *options, char *text)
 static int other_option(struct options *options, const char *name, const char *value)
 {
     const char *why = NULL;
-    if (!archive_option(&options->move, name, value, &why)) {
+    if (is_one_of(name, "--new-source", NULL)) {
+        bool is_good = position_source_read(slice_from(value), &options->move.new_source);
+        why = is_good ? NULL : "it takes the 8 hexadecimal digits that name a source";
+    } else if (!archive_option(&options->move, name, value, &why)) {
         return tls_option(options, name, value) ? 0 : -1;
     }
     if (why != NULL) {
@@ -464,6 +468,9 @@ static int move_parse(struct options *options, int argc, char **argv)
     }
     if (options->move.is_standby && (!options->move.follows || options->mode != MODE_IMPORT)) {
         return usage_error("--standby needs ", "import --follow");
+    }
+    if (options->move.new_source != 0 && !options->move.follows) {
+        return usage_error("--new-source needs ", "backup --follow or import --follow");
     }
     if (options->move.follows && options->move.existing == CLI_EXISTING_KEEP) {
         return usage_error("--follow does not go with ", "--keep");

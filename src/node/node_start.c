@@ -434,6 +434,7 @@ int node_serve(struct node *node, char *error, size_t error_size)
                config->latency_monitor_threshold);
     shard_init(&node->shard, node->io, members_number(node->cluster.meta.node_id),
                node->cluster.meta.partitions, node->cluster.meta.hash_seed, &node->meter);
+    node->shard.consensus->options.cluster = load_u64(node->cluster.meta.cluster_id);
     node->shard.consensus->members = &node->cluster.members;
     node->cluster.consensus = node->shard.consensus;
     node->cluster.role = &lone_role;

@@ -88,7 +88,7 @@ void shard_init(struct shard *shard, struct io *io, uint64_t node, uint32_t part
     answers_init(&shard->answers, meter);
     shard->answers.tracer = tracer_new(io, meter);
     prng_init(&shard->prng, io_random(io));
-    shard->own_history = hash_key(slice_make((char *)&shard->prng, sizeof(shard->prng)), hash_seed);
+    shard->run = hash_key(slice_make((char *)&shard->prng, sizeof(shard->prng)), hash_seed);
     shard->stage = shard_stage_new();
     clocks_read(io, &shard->now_sampled_ns, &shard->now_ms);
     stamp_tick(&shard->clock, shard->now_ms, /* passed_ns= */ 0);
@@ -459,7 +459,8 @@ uint64_t shard_applied_stamp(const struct shard *shard, uint32_t partition)
 
 uint64_t shard_history(const struct shard *shard)
 {
-    return shard->consensus->is_lone ? shard->own_history : shard->consensus->options.cluster;
+    uint64_t cluster = shard->consensus->options.cluster;
+    return shard->consensus->is_lone ? position_history_of_run(cluster, shard->run) : cluster;
 }
 
 /* One of the group in which a read runs. */

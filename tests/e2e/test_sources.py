@@ -473,6 +473,8 @@ class Doubts(Case):
         self.assertEqual(process.returncode, 1)
         self.assertRegex(err, r"^minidb-cli: [^\n]*restarted meanwhile[^\n]*\n$")
         self.assertEqual(NODE.command("GET", "k"), b"v")
+        self.stop(self.follow(source, "--replace"))
+        self.assertEqual(NODE.command("GET", "k"), b"v")
 
 
 class Comparison(Case):

@@ -28,9 +28,10 @@ struct cli_move_options {
     enum cli_existing existing;
     uint32_t databases; /* a bit for each that is taken */
     bool skips_compare;
-    bool is_local;   /* a backup of one node's own copy */
-    bool follows;    /* a running Redis: what changes there comes over, too, until Ctrl-C */
-    bool is_standby; /* with follows: Ctrl-C leaves the cluster a standby */
+    bool is_local;       /* a backup of one node's own copy */
+    bool follows;        /* a running Redis: what changes there comes over, too, until Ctrl-C */
+    bool is_standby;     /* with follows: Ctrl-C leaves the cluster a standby */
+    uint32_t new_source; /* with follows: cli/changes/cli_guard.h; 0: none */
     bool skips_functions, skips_modules;       /* to leave them behind is no failure */
     bool is_one_node;                          /* of a Redis Cluster, and not all */
     const char *source_user, *source_password; /* of the Redis; NULL: none */

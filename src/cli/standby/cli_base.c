@@ -5,6 +5,7 @@
 
 #include "base/hash.h"
 #include "base/text.h"
+#include "cli/changes/cli_guard.h"
 #include "cli/migrate/cli_redis.h"
 #include "rdb/rdb_payload.h"
 
@@ -202,13 +203,21 @@ static bool partition_put(struct base *base)
     return is_put;
 }
 
+bool cli_base_admits(struct import *import, const struct cli_apply *apply, struct position offered)
+{
+    return cli_guard_admits(apply->record.position, offered, import->options->new_source,
+                            "empty the standby and copy it; else send STANDBY PROMOTE",
+                            &import->error);
+}
+
 /* The standby keeps what it has until the source has granted a readout. */
 static bool readout_start(struct base *base)
 {
     struct standby_record *record = &base->apply->record;
     const struct cli_reply *reply = cli_peer_ask(base->source, "READOUT 0 ALL");
-    if (!is_answer(base, reply) ||
-        !position_read(cli_field_text(reply, "position"), &record->position)) {
+    struct position position;
+    if (!is_answer(base, reply) || !position_read(cli_field_text(reply, "position"), &position) ||
+        !cli_base_admits(base->import, base->apply, position)) {
         return false;
     }
     uint64_t partitions = cli_field_number(reply, "count");
@@ -219,6 +228,7 @@ static bool readout_start(struct base *base)
     base->partitions = (uint32_t)partitions;
     base->import->load.written = 0;
     record->state = STANDBY_LOADING;
+    record->position = position;
     record->offset = 0;
     record->time_ms = cli_wall_ms();
     const struct slice keys = slice_from("FLUSHALL");

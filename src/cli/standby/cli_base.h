@@ -9,6 +9,9 @@
 #include "cli/migrate/cli_import.h"
 #include "cli/standby/cli_apply.h"
 
+/* Whether the standby may take a base from the source of this position.  False: import->error. */
+MUST_USE bool cli_base_admits(struct import *import, const struct cli_apply *apply,
+                              struct position offered);
 /* Replaces the standby's keys and libraries, and leaves it consistent.  `feed` is open, so that the
  * source keeps its backlog; what arrives there is dropped.  False: import->error. */
 MUST_USE bool cli_base_copy(struct import *import, struct cli_peer *source,

@@ -25,6 +25,14 @@ struct follower {
 
 /* ── the source's stream ─────────────────────────────────────────────────────────────────────── */
 
+static bool too_old_fail(struct import *import)
+{
+    return cli_fail(&import->error,
+                    "%s: the standby's position is too old (TOOOLD); the standby keeps its keys, "
+                    "and --replace copies all anew",
+                    import->from);
+}
+
 /* NULL: nothing came in time, or import->error. */
 static const struct minidb_commit *commit_next(struct follower *follower, struct minidb_feed *feed,
                                                int timeout_ms)
@@ -34,10 +42,7 @@ static const struct minidb_commit *commit_next(struct follower *follower, struct
     enum minidb_feed_event event = minidb_feed_next(feed, timeout_ms, &commit);
     follower->is_too_old = event == MINIDB_FEED_TOO_OLD;
     if (follower->is_too_old) {
-        (void)cli_fail(&import->error,
-                       "%s: the standby's position is too old, or of another cluster (TOOOLD); the "
-                       "standby keeps its keys, and --replace copies all anew",
-                       import->from);
+        (void)too_old_fail(import);
     } else if (event == MINIDB_FEED_FAILED) {
         (void)cli_fail(&import->error, "%s", minidb_feed_error(feed));
     }
@@ -141,6 +146,12 @@ static bool target_is_empty(struct follower *follower)
                     name);
 }
 
+static bool source_is_admitted(struct follower *follower, struct position *out_now)
+{
+    return feed_start(follower, NULL, out_now) &&
+           cli_base_admits(follower->import, &follower->apply, *out_now);
+}
+
 /* Changes nothing on either side. */
 static bool is_possible(struct follower *follower)
 {
@@ -151,19 +162,25 @@ static bool is_possible(struct follower *follower)
     if (import->options->databases != UINT32_MAX || import->options->skips_functions) {
         return cli_fail(&import->error, "a standby takes all databases and functions");
     }
+    struct position now = { 0 };
     return (follower->apply.record.state != STANDBY_NONE || target_is_empty(follower)) &&
-           feed_start(follower, NULL, NULL);
+           source_is_admitted(follower, &now);
 }
 
-/* Clears the error if the user has allowed a new base. */
+/* Clears the error if the user has allowed a new base: of the same source by --replace, or of
+ * another by its name. */
 static bool may_begin_anew(struct follower *follower)
 {
-    if (!follower->is_too_old || follower->import->options->existing != CLI_EXISTING_REPLACE) {
+    struct import *import = follower->import;
+    struct position now = { 0 };
+    if (!follower->is_too_old) {
         return false;
     }
     follower->is_too_old = false;
-    follower->import->error.size = 0;
-    return true;
+    import->error.size = 0;
+    return source_is_admitted(follower, &now) &&
+           (position_source(now) != position_source(follower->apply.record.position) ||
+            import->options->existing == CLI_EXISTING_REPLACE || too_old_fail(import));
 }
 
 /* An applier that cannot follow its source does not fence out one that can. */
