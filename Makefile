@@ -66,6 +66,26 @@ AR      := $(MACHINE)-ar
 FOREIGN := build/foreign/$(CPU)
 TUNE    += -isystem $(FOREIGN)/include -isystem $(FOREIGN)/include/$(MACHINE)
 LDFLAGS += -L$(FOREIGN)/lib/$(MACHINE) -Wl,-rpath-link,$(FOREIGN)/lib/$(MACHINE)
+PKG_CONFIG_SYSROOT_DIR ?= $(wildcard $(FOREIGN))
+PKG_CONFIG_LIBDIR      ?= $(PKG_CONFIG_SYSROOT_DIR)/usr/lib/$(MACHINE)/pkgconfig
+endif
+# gcc 11 and glibc 2.34 warn of the third level.
+FORTIFY := $(shell $(CC) -O2 -Werror -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=3 -include features.h -E - </dev/null >/dev/null 2>&1 && echo 3 || echo 2)
+
+# ── libraries (docs/start/INSTALL.md) ───────────────────────────────────────────────────────────
+comma      := ,
+settings   := CC LDFLAGS ALLOCATOR WITH_LUA PKG_CONFIG PKG_CONFIG_PATH PKG_CONFIG_LIBDIR PKG_CONFIG_SYSROOT_DIR
+libraries  := $(foreach v,$(settings),$(if $($v),$v='$($v)')) CFLAGS='$(TUNE) $(CFLAGS)' tools/libraries.sh
+found      := $(shell $(libraries) flags)
+LIB_CFLAGS := $(patsubst -I%,-isystem %,$(filter -I% -D%,$(found)))
+LIB_DIRS   := $(filter -L%,$(found))
+LIB_RPATH  := $(if $(CROSS),,$(LIB_DIRS:-L%=-Wl$(comma)-rpath$(comma)%))
+# src/command/script/overrides.c replaces four of Lua's calls, which takes a static Lua.
+LIBS       := $(filter-out -I% -D% -L%,$(found)) -Wl,--wrap=lua_next
+ifeq ($(filter -llua%,$(LIBS)),)
+LIBS       += -Wl,--wrap=luaS_newlstr,--wrap=strcoll,--wrap=luaO_str2d
+else
+LIB_CFLAGS += -DMINIDB_LUA_SHARED
 endif
 
 # Warnings are errors for the project's checks (WERROR=1).  A tree that has passed their build stays
@@ -80,12 +100,11 @@ export WERROR
 VARIANT     ?= release
 opt_debug   := -Og -g3 -DMINIDB_SLOW_CHECKS
 # -O3 gains nothing, and the hardening flags cost nothing that can be measured.
-opt_release := -O2 -g -D_FORTIFY_SOURCE=3 -fstack-protector-strong -fstack-clash-protection $(hardening_$(CPU))
+opt_release := -O2 -g -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=$(FORTIFY) -fstack-protector-strong -fstack-clash-protection $(hardening_$(CPU))
 opt_asan    := -Og -g1 -Wno-format-truncation -fsanitize=address,undefined -fno-sanitize-recover=all -DMINIDB_SLOW_CHECKS -DMINIDB_LIBC_MALLOC
 opt_tsan    := -O1 -g -fsanitize=thread -DMINIDB_LIBC_MALLOC
 opt_pgo     := $(opt_release) -flto=auto $(if $(TRAIN),-fprofile-generate -fprofile-update=prefer-atomic,\
                -fprofile-use -fprofile-correction -fprofile-partial-training)
-comma       := ,
 fuzz_ubsan  := $(if $(if $(FUZZ_RUNS),$(SOAK),yes),$(comma)undefined)# two fifths of the time to compile
 opt_fuzz    := $(if $(FUZZ_RUNS),-O0,-O1) -g1 -fsanitize=fuzzer-no-link,address$(fuzz_ubsan) -fno-sanitize-recover=all -DMINIDB_SLOW_CHECKS -DMINIDB_LIBC_MALLOC
 ifndef opt_$(VARIANT)
@@ -111,14 +130,13 @@ COMMIT    := $(shell grep -sv Format dist/commit || git log -1 --format='%H %ct'
 REVISION  := $(shell echo $(COMMIT) | cut -c1-12 | cut -d' ' -f1)
 COMMITTED := $(lastword $(COMMIT))
 FLAGS  := -std=gnu17 $(opt_$(VARIANT)) $(WARN) -fno-common -fno-strict-aliasing -fno-omit-frame-pointer \
-          -ffp-contract=off $(TUNE) -D_GNU_SOURCE $(CFLAGS)
+          -ffp-contract=off $(TUNE) -D_GNU_SOURCE $(LIB_CFLAGS) $(CFLAGS)
 LDFLAGS += -Wl,-z,relro,-z,now,--as-needed
-# Lua is linked statically, so that src/command/script/overrides.c can replace four of its calls.
-LUA     := -l:liblua5.1-bitop.a -l:liblua5.1.a -Wl,--wrap=luaS_newlstr,--wrap=strcoll,--wrap=luaO_str2d,--wrap=lua_next
-LDLIBS  += -ljansson -lssl -lcrypto -llzf $(LUA) -lpthread -lm
-ifeq ($(findstring MINIDB_LIBC_MALLOC,$(FLAGS)),)
-LDLIBS  += -ljemalloc
+ifneq ($(findstring MINIDB_LIBC_MALLOC,$(FLAGS)),)
+LIBS    := $(filter-out -ljemalloc,$(LIBS))
 endif
+# Unless the program asks for glibc's 8 MiB, musl gives a thread a stack of 128 KiB.
+LDLIBS  += $(LIB_DIRS) $(LIB_RPATH) $(LIBS) -lpthread -lm -Wl,-z,stack-size=8388608
 B      := build/$(VARIANT)$(if $(findstring clang,$(CC)),-clang)$(CROSS:%=-%)
 
 SHELL := /bin/bash -eo pipefail
@@ -126,15 +144,12 @@ SHELL := /bin/bash -eo pipefail
 .PHONY: all FORCE
 all: $(addprefix $(if $(CROSS),$(B),build)/,minidb minidb-cli)   ## build the optimised build/minidb and build/minidb-cli
 
-# The first build says what is missing before the compiler does.
-headers   := jansson.h xxhash.h openssl/evp.h histedit.h jemalloc/jemalloc.h liblzf/lzf.h \
-             lua5.1/lua.h lua5.1/lua-bitop.h
-has_headers = $(shell printf '\043include <%s>\n' $(headers) | $(CC) $(TUNE) $(CFLAGS) -E - >/dev/null 2>&1 && echo yes)
-
-# Rebuild everything when compiler or flags change.
+# Rebuild everything when compiler, flags or libraries change; but first say what is missing.
+built_with = $(strip $(CC) $(FLAGS) $(LIB_DIRS) $(LIBS))
+refuse     = $(if $1,$(error cannot build with these libraries: $1; run tools/deps.sh $(if $(CROSS),arm64,build)))
 $(B)/flags: FORCE
-	$(if $(or $(wildcard $@),$(has_headers)),,$(error packages are missing: tools/deps.sh $(if $(CROSS),arm64,build) installs them))
-	@mkdir -p $(@D); echo '$(CC) $(FLAGS)' | cmp -s - $@ || echo '$(CC) $(FLAGS)' > $@
+	$(call refuse,$(shell echo '$(built_with)' | cmp -s - $@ || $(libraries) missing))
+	@mkdir -p $(@D); echo '$(built_with)' | cmp -s - $@ || echo '$(built_with)' > $@
 
 # One include farm per layer: it holds links to the layer itself and to what it may include.
 define layer
@@ -169,7 +184,7 @@ $(patsubst %,$(B)/src/%.o,node/main node/host cli/cli): DEFS := -DMINIDB_REVISIO
 $(B)/minidb: $(B)/src/node/main.o $(call link,node)
 	$(Q)$(CC) $(FLAGS) $^ $(LDFLAGS) $(LDLIBS) -o $@
 $(B)/minidb-cli: $(B)/src/cli/cli.o $(call link,cli)
-	$(Q)$(CC) $(FLAGS) $^ $(LDFLAGS) $(LDLIBS) -ledit -o $@
+	$(Q)$(CC) $(FLAGS) $^ $(LDFLAGS) $(LDLIBS) -o $@
 
 ifeq ($(B),build/release)
 build/minidb build/minidb-cli: build/%: build/release/%
@@ -188,7 +203,7 @@ $(B)/pic/%.o: %.c $(B)/flags
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(FLAGS) -DMINIDB_LIBC_MALLOC -fPIC -Iinclude -Isrc -MMD -MP -c $< -o $@
 $(B)/libminidb.so: $(lib_objs) dist/libminidb.map
-	$(Q)$(CC) $(FLAGS) -shared -Wl,-soname,libminidb.so.0 -Wl,--version-script=dist/libminidb.map $(lib_objs) $(LDFLAGS) -lssl -lcrypto -o $@
+	$(Q)$(CC) $(FLAGS) -shared -Wl,-soname,libminidb.so.0 -Wl,--version-script=dist/libminidb.map $(lib_objs) $(LDFLAGS) $(LIB_DIRS) $(LIB_RPATH) -lssl -lcrypto -o $@
 $(B)/libminidb.a: $(lib_objs)
 	@rm -f $@; ld -r $(filter-out $(lib_tls),$^) -o $(B)/pic/libminidb.o; ld -r $(lib_tls) $(lib_base) -o $(B)/pic/libminidb_tls.o
 	@for o in $(B)/pic/libminidb{,_tls}.o; do objcopy --wildcard --keep-global-symbol='minidb_*' $$o; $(AR) rcs $@ $$o; done

@@ -124,7 +124,7 @@ lint-new: $(LINT_C)
 	@$(if $(LINT_TYPED),MYPYPATH=bench:tests/e2e mypy --no-error-summary --cache-dir build/lint/mypy \
 	  --strict --allow-untyped-calls --follow-imports silent $(LINT_TYPED))
 	@$(if $(LINT_SH),shellcheck $(LINT_SH))
-LINT_FLAGS := -std=gnu17 -D_GNU_SOURCE -Iinclude -Isrc -Itests/unit -Itests/sim -Itests
+LINT_FLAGS := -std=gnu17 -D_GNU_SOURCE $(LIB_CFLAGS) -Iinclude -Isrc -Itests/unit -Itests/sim -Itests
 # The analyzer follows paths in full depth for what is about to be committed, and in a soak.
 LINT_DEPTH := $(if $(CHANGED)$(SOAK),,-Xclang -analyzer-config -Xclang max-nodes=4000)
 $(LINT_C): build/lint/%.clean: % .clang-tidy

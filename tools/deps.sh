@@ -194,7 +194,7 @@ unpack_arm64() {
         dpkg-deb --fsys-tarfile "$file" |
             tar -x -C "$to" --no-same-owner --transform 's,^\./usr/,./,S'
     done
-    rm -rf "$to/apt" "$to/share"
+    rm -rf "${to:?}"/{apt,share,usr}
     ln -s . "$to/usr" # pkg-config takes the folder for a root
     echo "$libraries" >"$to/unpacked"
 }

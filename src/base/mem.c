@@ -12,6 +12,9 @@
 
 #ifdef MINIDB_LIBC_MALLOC
 #include <malloc.h>
+#ifndef __GLIBC__
+#error "ALLOCATOR=libc needs glibc: no other C library tells how much is allocated"
+#endif
 #else
 #include <jemalloc/jemalloc.h>
 

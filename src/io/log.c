@@ -614,10 +614,9 @@ static void value_append(struct buffer *line, enum log_format format, const stru
         buffer_append_text(line, field->number != 0 ? "true" : "false");
         break;
     case LOG_FIELD_ERRNO: {
-        char text[128];
         int64_t number = (int64_t)field->number;
         int error = (int)(number < 0 ? -number : number);
-        text_append(line, format, slice_from(strerror_r(error, text, sizeof(text))));
+        text_append(line, format, slice_from(strerror(error)));
         break;
     }
     case LOG_FIELD_STR:

@@ -326,7 +326,7 @@ static void look_at_snapshots(struct check *check)
     struct snapshot_file *files = NULL;
     int64_t count = snapshot_list(check->io, check->dir, /* clean= */ false, &files);
     if (count < 0) {
-        failed(check, strerrordesc_np((int)-count));
+        failed(check, strerror((int)-count));
         return;
     }
     for (int64_t i = 0; i < count; i++) {
@@ -731,7 +731,7 @@ static void look_at_log(struct check *check)
     uint64_t identity = check->has_meta ? check->meta.identity : 0;
     int result = aof_reader_open(check->io, check->dir, identity, &reader);
     if (result < 0) {
-        failed(check, strerrordesc_np(-result));
+        failed(check, strerror(-result));
         return;
     }
     if (check->has_meta && data_dir_kept_power(check->io, &check->meta)) {
@@ -749,7 +749,7 @@ static void look_at_log(struct check *check)
         outcome = aof_reader_next(reader, &record);
     }
     if (outcome == AOF_READ_ERROR) {
-        failed(check, strerrordesc_np(-aof_reader_error(reader)));
+        failed(check, strerror(-aof_reader_error(reader)));
     } else {
         look_at_end(check, aof_reader_end(reader));
     }

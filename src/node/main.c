@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/version.h"
+#include "command/script/engine.h"
 #include "config/config_tls.h"
 #include "io/io.h"
 #include "io/io_chaos.h"
@@ -64,19 +65,32 @@ static void print_lines(const struct buffer *text)
 static void print_version(void)
 {
     printf("minidb %s (%s), cluster versions " VERSION_FORMAT " to " VERSION_FORMAT
-           ", Redis %s commands, allocator %s, compiler %s\n",
+           ", Redis %s commands, allocator %s, compiler %s, %s Lua\n",
            MINIDB_VERSION, MINIDB_REVISION, VERSION_OLDEST, VERSION_NEWEST, REDIS_COMPAT_VERSION,
-           mem_allocator_name(), __VERSION__);
+           mem_allocator_name(), __VERSION__, script_lua_linkage());
 }
 
 /* A huge page that a library's first allocation gets at start stays for good.  So this runs before
- * their constructors; defrag.c allows huge pages when there is something to put there. */
-static void begin_small(void)
+ * their constructors; defrag.c allows huge pages when there is something to put there.  musl
+ * runs no .preinit_array, so it is a constructor as well. */
+__attribute__((constructor)) static void begin_small(void)
 {
     io_huge_pages_allow(false);
 }
 __attribute__((section(".preinit_array"),
                used)) static void (*const before_libraries)(void) = begin_small;
+
+static bool lua_is_sound(void)
+{
+    const char *flaw = script_lua_flaw();
+    if (flaw != NULL) {
+        (void)fprintf(stderr,
+                      "minidb: scripts would go wrong with this program's Lua: %s; build with a "
+                      "plain Lua 5.1, made without LTO, or with WITH_LUA=shared\n",
+                      flaw);
+    }
+    return flaw == NULL;
+}
 
 static bool tls_load(const struct config *config, struct io_tls_policy *out_policy)
 {
@@ -134,11 +148,11 @@ int main(int argc, char **argv)
     case CONFIG_SERVE:
         passwords_hide(argc, argv);
         print(stderr, &config.warnings);
-        status = serve(&config);
+        status = lua_is_sound() ? serve(&config) : EXIT_FAILURE;
         break;
     case CONFIG_CHECK:
         print(stderr, &config.warnings);
-        status = check_config(&config);
+        status = lua_is_sound() ? check_config(&config) : EXIT_FAILURE;
         break;
     case CONFIG_HELP:
         config_help(&text);

@@ -7,7 +7,7 @@
 #include "base/endian.h"
 #include "base/text.h"
 
-#include <liblzf/lzf.h>
+#include <lzf.h>
 
 enum {
     /* The two high bits of a length's first byte say how it goes on. */

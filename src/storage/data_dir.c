@@ -105,7 +105,7 @@ static const char *path_of(const struct data_dir *dir, char *to, const char *nam
 static enum data_dir_result open_error(char *detail, size_t detail_size, const char *what,
                                        int64_t error)
 {
-    (void)snprintf(detail, detail_size, "%s: %s", what, strerrordesc_np((int)-error));
+    (void)snprintf(detail, detail_size, "%s: %s", what, strerror((int)-error));
     return DATA_DIR_ERROR;
 }
 

@@ -235,7 +235,7 @@ static void take_error(struct reread *reread, int error)
         (void)conclude(reread, REREAD_MISSING, "the file is missing");
     } else if (!is_damage || ++reread->failures == READ_TRIES) {
         reread->offset = reread->read_bytes;
-        (void)conclude(reread, is_damage ? REREAD_DAMAGED : REREAD_REFUSED, strerrordesc_np(error));
+        (void)conclude(reread, is_damage ? REREAD_DAMAGED : REREAD_REFUSED, strerror(error));
     }
 }
 

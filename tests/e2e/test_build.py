@@ -16,7 +16,7 @@ class Sources(harness.TestCase):
         home = tempfile.TemporaryDirectory(prefix="minidb-build-")
         self.addCleanup(home.cleanup)
         self.root = os.path.join(home.name, "my projects", "mini db (1)")
-        for name in ("Makefile", "dist", "include", "src", "tests"):
+        for name in ("Makefile", "dist", "include", "src", "tests", "tools"):
             path = os.path.join(harness.ROOT, name)
             copy = shutil.copytree if os.path.isdir(path) else shutil.copy
             os.makedirs(self.root, exist_ok=True)

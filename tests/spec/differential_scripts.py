@@ -130,11 +130,19 @@ def packing(rng):
     return [shown(code), 0, data, rng.randrange(-1, 4), rng.randrange(3)]
 
 
+def bits(rng):
+    name = rng.choice("tobit bnot band bor bxor lshift rshift arshift rol ror bswap tohex".split())
+    odd = ["2.5", "-3.5", "2^51+3", "2^53+2", "1e300", "1/0", "'0x1f'", "'a'", "nil", "{}"]
+    words = [rng.choice([rng.choice(NUMBERS + odd), str(rng.randrange(-2 ** 33, 2 ** 33))])
+             for _ in range(rng.choice([0, 1, 2, 2, 2, 4]))]
+    if name == "tohex" and len(words) > 1:      # -2^31 digits crash an older Redis
+        words[1] = rng.choice([str(rng.randrange(-10, 11)), rng.choice(["nil", "2.5", "'3'"])])
+    return [shown(f"return bit.{name}({', '.join(words)})"), 0]
+
+
 def arithmetic(rng):
-    one, other = rng.choice(NUMBERS), rng.choice(NUMBERS[:12])
-    name = rng.choice(["band", "bor", "bxor", "lshift", "rshift", "arshift", "rol", "tohex"])
+    other = rng.choice(NUMBERS[:12])
     return [shown(rng.choice([
-        f"return bit.{name}({one}, {other})",
         f"math.randomseed({other}) return math.random(), math.random(9), math.random({other}, 99)",
         f"return ('ab'):rep({other}):len(), unpack({{1, 2, 3}}, 2, {rng.randrange(-1, 6)})",
         "local t = {} for i = 1, 40 do t[i] = i * 7 % 41 end table.sort(t) "
@@ -261,7 +269,7 @@ def failures(other, kinds, seed, rounds):
 def main():
     seed = int(sys.argv[1]) if len(sys.argv) > 1 else 1
     rounds = int(sys.argv[2]) if len(sys.argv) > 2 else ROUNDS
-    kinds = [results, language, patterns, structs, packing, json_texts, arithmetic]
+    kinds = [results, language, patterns, structs, packing, json_texts, arithmetic, bits]
     failed, skipped = [], {}
     if shutil.which("redis-server"):
         failed += failures(harness.Server("--appendonly", "no", kind="redis"), [calls, *kinds],

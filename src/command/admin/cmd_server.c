@@ -68,7 +68,7 @@ static bool snapshot_begin(struct command_ctx *ctx, const char *busy)
     if (result == -EALREADY) {
         reply_error(ctx->reply, busy);
     } else if (result < 0) {
-        const char *why = strerrordesc_np(-result);
+        const char *why = strerror(-result);
         reply_errorf(ctx->reply, "ERR the snapshot could not be started: %s",
                      why == NULL ? "unknown error" : why);
     }

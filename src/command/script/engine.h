@@ -49,6 +49,11 @@ struct script_limits {
     uint64_t busy_ms, time_ms, memory_bytes;
 };
 
+/* How Lua is linked: "static" or "shared" (overrides.h). */
+const char *script_lua_linkage(void);
+/* Tries the Lua of this program.  NULL: it is sound; else what is wrong, and no script may run. */
+const char *script_lua_flaw(void);
+
 struct script_engine *script_engine_new(const struct script_node *node);
 void script_engine_free(struct script_engine *engine); /* NULL is allowed */
 void script_engine_limit(struct script_engine *engine, struct script_limits limits);

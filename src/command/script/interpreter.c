@@ -243,7 +243,6 @@ static void state_open(struct script_engine *engine)
     lua_State *lua = lua_newstate(allocate, engine);
     ASSERT(lua != NULL);
     (void)lua_atpanic(lua, on_panic);
-    overrides_check(lua);
     for (enum script_slot slot = 0; slot < SLOTS; slot++) {
         lua_newtable(lua);
         slot_set(lua, slot);

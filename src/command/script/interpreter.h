@@ -7,7 +7,7 @@
  *   api.c, call.c   the tables `redis` and `server`; redis.call
  *   convert.c       replies to Lua's values, and back
  *   library.c       what a library of functions registers
- *   lib_*.c         patterns, cjson (with json_*.c), cmsgpack, struct
+ *   lib_*.c         patterns, cjson (with json_*.c), cmsgpack, struct, bit
  *
  * Lua reports errors by a long jump, and any allocation may be the one that stops a script.  So Lua
  * is used only inside interpreter_call, and no function holds memory of its own across a use of it.
@@ -25,8 +25,8 @@
 #include "command/script/json.h"
 #include "command/stats/stats.h"
 
-#include <lua5.1/lauxlib.h>
-#include <lua5.1/lua.h>
+#include <lauxlib.h>
+#include <lua.h>
 
 struct acl_user;
 
@@ -190,11 +190,13 @@ static inline void script_work(struct script_engine *engine, lua_State *lua, siz
     }
 }
 
+enum { SCRIPT_UNKNOWN_SHARE = 256 };
+
 /* For a step that is mostly quick, but may pass over all that Lua holds.  It counts as a share of
  * that, so the limits are looked at before such steps can have passed over 256 MiB. */
 static inline void script_work_unknown(struct script_engine *engine, lua_State *lua)
 {
-    script_work(engine, lua, engine->bytes / 256);
+    script_work(engine, lua, engine->bytes / SCRIPT_UNKNOWN_SHARE);
 }
 
 /* These are for places where no error may be raised.  False: the script has to stop. */
@@ -220,6 +222,7 @@ void sandbox_make_strict(lua_State *lua);
 /* Each pushes a table.  name: "redis" or "server", a literal. */
 void api_open(lua_State *lua, const char *name);
 void api_open_loading(lua_State *lua, const char *name);
+void bit_open(lua_State *lua);
 void json_open(lua_State *lua);
 void msgpack_open(lua_State *lua);
 void struct_open(lua_State *lua);

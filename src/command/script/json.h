@@ -7,7 +7,7 @@
  */
 #pragma once
 
-#include <lua5.1/lua.h>
+#include <lua.h>
 
 /* In the order of cjson's options "off", "on" and "null". */
 enum json_switch { JSON_OFF, JSON_ON, JSON_AS_NULL };

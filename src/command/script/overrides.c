@@ -1,11 +1,13 @@
 /*
- * overrides.c — see overrides.h.  Order: making strings, comparing them, numbers, walking tables.
+ * overrides.c — see overrides.h.  Order: walking tables, making strings, slow steps, the proof.
  */
 #include "command/script/overrides.h"
 
-#include "base/assert.h"
 #include "base/hash.h"
+#include "base/mem.h"
 #include "command/script/interpreter.h"
+
+#include <lualib.h>
 
 enum {
     SHORT_STRING_BYTES = 31, /* Lua's own hash covers every byte of these */
@@ -14,7 +16,8 @@ enum {
     EXACT_DIGITS = 15, /* every integer of so many digits is a double */
     NUMBER_BYTES = 64, /* converting a longer text counts as work */
     DIGIT_WORK = 16,
-    WHITE_BITS = 3, /* the collector's two whites: one marks new objects, the other dead ones */
+    PROBE_BYTES = 4096, /* more work than all else that a probe does */
+    WHITE_BITS = 3,     /* the collector's two whites: one marks new objects, the other dead ones */
 };
 
 _Thread_local struct script_engine *overrides_engine;
@@ -75,26 +78,19 @@ static struct lua_shared *shared_of(lua_State *lua)
     return ((struct lua_thread *)(void *)lua)->shared;
 }
 
-void overrides_check(lua_State *lua)
-{
-    const struct lua_shared *shared = shared_of(lua);
-    void *engine = NULL;
-    lua_Alloc allocate = lua_getallocf(lua, &engine);
-    ASSERT(shared->allocate == allocate && shared->engine == engine);
-    const struct lua_thread *thread = (struct lua_thread *)(void *)lua;
-    ASSERT(thread->frame->base == thread->base);
-    /* Lua itself has marked its keywords, and reads the size from where override_string put it. */
-    const struct lua_string *keyword = override_string(lua, "and", strlen("and"));
-    lua_pushliteral(lua, "and");
-    ASSERT(keyword->keyword == 1 && lua_tostring(lua, -1) == keyword->bytes);
-    ASSERT(lua_objlen(lua, -1) == keyword->size);
-    lua_pop(lua, 1);
-}
-
 bool overrides_is_result_unused(lua_State *lua)
 {
     return ((struct lua_thread *)(void *)lua)->frame->results == 0;
 }
+
+/* One step may pass over all the slots of a table that has been emptied. */
+int override_next(lua_State *lua, int at)
+{
+    script_work_unknown(shared_of(lua)->engine, lua);
+    return lua_own_next(lua, at);
+}
+
+#ifndef MINIDB_LUA_SHARED
 
 /* ── making strings ──────────────────────────────────────────────────────────────────────────── */
 
@@ -209,9 +205,117 @@ int override_to_number(const char *text, lua_Number *out)
     return lua_own_to_number(text, out);
 }
 
-/* One step may pass over all the slots of a table that has been emptied. */
-int override_next(lua_State *lua, int at)
+/* ── the proof ───────────────────────────────────────────────────────────────────────────────── */
+
+/* One for each file of Lua that calls an overridden function with what a script gives it.  `digits`
+ * is a long string.  An override shows by the work that it counts, in units of that string. */
+static const struct probe {
+    const char *code; /* returns true */
+    int64_t work;
+    const char *flaw;
+} probes[] = {
+    { "return digits:sub(1) == digits", 1, "luaS_newlstr is not replaced in lapi" },
+    { "return '0' .. digits:sub(2) == digits", 2, "luaS_newlstr is not replaced in lvm" },
+    { "return loadstring('return [[' .. digits .. ']]', '')() == digits", 2,
+      "luaS_newlstr is not replaced in llex" },
+    { "return formatted(digits)", 2, "luaS_newlstr is not replaced in lobject" },
+    { "return digits <= digits", 1, "strcoll is not replaced in lvm" },
+    { "return digits + 1 == 1", DIGIT_WORK, "luaO_str2d is not replaced in lvm" },
+    { "return loadstring('return ' .. digits, '')() == 0", DIGIT_WORK,
+      "luaO_str2d is not replaced in llex" },
+    { "return next({}) == nil", 1, "lua_next is not replaced in lbaselib" },
+    { "return table.maxn({}) == 0", 1, "lua_next is not replaced in ltablib" },
+};
+
+/* Whether a string, taken for a format, gives the same string. */
+static int probe_formatted(lua_State *lua)
 {
-    script_work_unknown(shared_of(lua)->engine, lua);
-    return lua_own_next(lua, at);
+    (void)lua_pushfstring(lua, lua_tostring(lua, 1));
+    lua_pushboolean(lua, lua_rawequal(lua, 1, -1));
+    return 1;
+}
+
+static const char *overrides_flaw(lua_State *lua, struct script_engine *engine)
+{
+    /* Lua itself has marked its keywords, and reads the size from where override_string put it. */
+    const struct lua_string *keyword = override_string(lua, "and", strlen("and"));
+    lua_pushliteral(lua, "and");
+    if (keyword->keyword != 1 || lua_tostring(lua, -1) != keyword->bytes ||
+        lua_objlen(lua, -1) != keyword->size) {
+        return "its strings are not those of Lua 5.1";
+    }
+    char digits[PROBE_BYTES];
+    lua_pushlstring(lua, memset(digits, '0', sizeof(digits)), sizeof(digits));
+    lua_setglobal(lua, "digits");
+    lua_register(lua, "formatted", probe_formatted);
+    (void)lua_cpcall(lua, luaopen_base, NULL);
+    (void)lua_cpcall(lua, luaopen_string, NULL);
+    (void)lua_cpcall(lua, luaopen_table, NULL);
+    engine->bytes = (uint64_t)PROBE_BYTES * SCRIPT_UNKNOWN_SHARE;
+    for (size_t i = 0; i < ARRAY_COUNT(probes); i++) {
+        int status = luaL_loadstring(lua, probes[i].code);
+        engine->allowance = INT64_MAX;
+        if (status != 0 || lua_pcall(lua, 0, 1, 0) != 0 || !lua_toboolean(lua, -1) ||
+            INT64_MAX - engine->allowance < probes[i].work * (PROBE_BYTES - 1)) {
+            return probes[i].flaw;
+        }
+        lua_pop(lua, 1);
+    }
+    return NULL;
+}
+
+const char *script_lua_linkage(void)
+{
+    return "static";
+}
+
+#else
+
+static const char *overrides_flaw(lua_State *lua, struct script_engine *engine)
+{
+    (void)lua;
+    (void)engine;
+    return NULL;
+}
+
+const char *script_lua_linkage(void)
+{
+    return "shared";
+}
+
+#endif
+
+/* Unlike the interpreter's, it counts no work. */
+static void *probe_allocate(void *engine, void *memory, size_t old_size, size_t size)
+{
+    (void)engine;
+    (void)old_size;
+    if (size > 0) {
+        return mem_realloc(memory, size);
+    }
+    mem_free(memory);
+    return NULL;
+}
+
+static bool has_known_layout(lua_State *lua, const struct script_engine *engine)
+{
+    const struct lua_thread *thread = (struct lua_thread *)(void *)lua;
+    return thread->type == LUA_TTHREAD && thread->top == thread->base &&
+           thread->frame->base == thread->base && thread->shared->allocate == probe_allocate &&
+           thread->shared->engine == engine;
+}
+
+const char *script_lua_flaw(void)
+{
+    struct script_engine engine = { .lua = NULL };
+    lua_State *lua = lua_newstate(probe_allocate, &engine);
+    if (lua == NULL) {
+        return "it takes no allocator";
+    }
+    overrides_engine = &engine;
+    const char *flaw = has_known_layout(lua, &engine) ? overrides_flaw(lua, &engine)
+                                                      : "its state is not that of Lua 5.1";
+    overrides_engine = NULL;
+    lua_close(lua);
+    return flaw;
 }

@@ -10,8 +10,7 @@
  */
 #include "command/script/interpreter.h"
 
-#include <lua5.1/lua-bitop.h>
-#include <lua5.1/lualib.h>
+#include <lualib.h>
 #include <math.h>
 
 enum {
@@ -248,16 +247,6 @@ static int guard_collectgarbage(lua_State *lua)
     return call_guarded(lua);
 }
 
-/* The most negative count of digits has no positive one. */
-static int guard_tohex(lua_State *lua)
-{
-    if (lua_isnumber(lua, 2)) {
-        lua_pushnumber(lua, fmax(-8, fmin(8, lua_tonumber(lua, 2))));
-        lua_replace(lua, 2);
-    }
-    return call_guarded(lua);
-}
-
 /* Lua moves the arguments to the coroutine's stack before any call protects that coroutine. */
 static int guard_resume(lua_State *lua)
 {
@@ -463,7 +452,6 @@ static void add_others(lua_State *lua)
         { "concat", guard_slow },   { "foreachi", guard_foreachi }, { "insert", guard_insert },
         { "remove", guard_remove }, { "sort", guard_sort },         { NULL, NULL },
     };
-    static const luaL_Reg bit_guards[] = { { "tohex", guard_tohex }, { NULL, NULL } };
     open_stock(lua, luaopen_table, "table");
     guard_all(lua, table_guards);
     add_library(lua, "table");
@@ -471,8 +459,7 @@ static void add_others(lua_State *lua)
     set_function(lua, "random", math_random);
     set_function(lua, "randomseed", math_randomseed);
     add_library(lua, "math");
-    open_stock(lua, luaopen_bit, "bit");
-    guard_all(lua, bit_guards);
+    bit_open(lua);
     add_library(lua, "bit");
     lua_newtable(lua);
     set_function(lua, "clock", os_clock);

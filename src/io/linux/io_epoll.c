@@ -55,8 +55,14 @@
 #include <sys/eventfd.h>
 #include <sys/random.h>
 #include <sys/resource.h>
+#include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
+
+/* musl has no function for this call, nor has glibc before 2.35. */
+#ifndef SYS_epoll_pwait2
+#define SYS_epoll_pwait2 441
+#endif
 
 enum {
     EVENTS_MAX = 256,      /* ready sockets fetched at a time */
@@ -300,8 +306,8 @@ static void epoll_sleep(struct epoll_io *epoll, uint64_t deadline_ns)
     if (LIKELY(epoll->has_pwait2)) {
         struct timespec left = { .tv_sec = (time_t)(left_ns / NS_PER_S),
                                  .tv_nsec = (long)(left_ns % NS_PER_S) };
-        count = epoll_pwait2(epoll->epoll_fd, epoll->ready, EVENTS_MAX,
-                             deadline_ns == UINT64_MAX ? NULL : &left, NULL);
+        count = (int)syscall(SYS_epoll_pwait2, epoll->epoll_fd, epoll->ready, EVENTS_MAX,
+                             deadline_ns == UINT64_MAX ? NULL : &left, NULL, (size_t)0);
         /* ENOSYS: Linux before 5.11.  EPERM: a container's filter that is older than the call. */
         epoll->has_pwait2 = count >= 0 || errno == EINTR;
     }

@@ -22,6 +22,7 @@
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 enum {
@@ -234,12 +235,20 @@ static int64_t file_size(int file)
 /* Nanoseconds since 1970.  Unlike the times that copying tools keep, nobody can set it. */
 static int64_t file_birth(int file)
 {
-    struct statx status;
-    if (statx(file, "", AT_EMPTY_PATH, STATX_BTIME, &status) != 0) {
+    enum { BIRTH_BIT = 0x800 };
+    struct { /* the kernel's struct statx, which musl lacks before 1.2.5 */
+        uint32_t mask;
+        char before[76];
+        int64_t birth_s;
+        uint32_t birth_ns;
+        char behind[164];
+    } status = { 0 };
+    _Static_assert(sizeof(status) == 256, "the kernel writes so many bytes");
+    if (syscall(SYS_statx, file, "", AT_EMPTY_PATH, BIRTH_BIT, &status) != 0) {
         return errno == ENOSYS ? 0 : -errno;
     }
-    bool is_known = (status.stx_mask & STATX_BTIME) != 0 && status.stx_btime.tv_sec > 0;
-    return is_known ? status.stx_btime.tv_sec * NS_PER_S + status.stx_btime.tv_nsec : 0;
+    bool is_known = (status.mask & BIRTH_BIT) != 0 && status.birth_s > 0;
+    return is_known ? status.birth_s * NS_PER_S + status.birth_ns : 0;
 }
 
 static int64_t zeros_write(const struct io_file_op *op)

@@ -102,7 +102,7 @@ const char *link_error_text(const struct peer_link *link, int64_t result)
     if (failure != NULL) {
         return failure;
     }
-    const char *text = result == -ENXIO ? "nobody knows that name" : strerrordesc_np((int)-result);
+    const char *text = result == -ENXIO ? "nobody knows that name" : strerror((int)-result);
     return text != NULL ? text : "unknown error";
 }
 

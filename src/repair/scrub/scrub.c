@@ -91,7 +91,7 @@ static void list_take(struct scrub *scrub)
     uint32_t groups = shard_of(scrub)->keyspace.count;
     stage_begin(scrub, SCRUB_SNAPSHOTS, 0);
     if (scrub->list_op.result < 0) {
-        note_unread(scrub, scrub->mend.dir, strerrordesc_np((int)-scrub->list_op.result));
+        note_unread(scrub, scrub->mend.dir, strerror((int)-scrub->list_op.result));
         return;
     }
     size_t most = (size_t)scrub->list_op.result + (size_t)groups * SNAPSHOT_GENERATIONS;

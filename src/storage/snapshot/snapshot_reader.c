@@ -250,7 +250,7 @@ enum snapshot_check snapshot_load(struct io *io, const char *dir, const struct s
     buffer_free(&window.bytes);
     report.offset = decoder.offset;
     if (report.check == SNAPSHOT_UNREADABLE) {
-        decoder.detail = strerrordesc_np(-report.error);
+        decoder.detail = strerror(-report.error);
     }
     if (report.check != SNAPSHOT_GOOD && decoder.detail != NULL) {
         (void)snprintf(report.detail, sizeof(report.detail), "%s", decoder.detail);

@@ -13,11 +13,13 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <linux/magic.h>
 #include <pthread.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/vfs.h>
 #include <unistd.h>
 
@@ -673,6 +675,11 @@ TEST(a_file_is_born_once)
     struct io_file_op birth = { .kind = IO_FILE_BIRTH, .file = file_create(&scratch) };
     int64_t first = run(io, birth);
     CHECK(first >= 0); /* 0: this file system does not say */
+#ifdef STATX_BTIME
+    struct statx told = { 0 };
+    (void)statx(birth.file, "", AT_EMPTY_PATH, STATX_BTIME, &told);
+    CHECK_EQ(first, told.stx_btime.tv_sec * 1000000000 + told.stx_btime.tv_nsec);
+#endif
     CHECK_EQ(run(io, (struct io_file_op){ .kind = IO_FILE_RENAME,
                                           .path = scratch.path,
                                           .path_to = scratch.path_to }),
