@@ -17,11 +17,13 @@ from pathlib import Path
 
 import cluster
 import harness
+from test_cgroups import MOUNT
 from test_moving import all_of, begin, run
 from wire import Client
 
 SMALL = ("--partitions", "16")
 LIBRARY = "#!lua name=lib\nredis.register_function('which', function() return %d end)"
+HOUR_MS = 3600000
 FAR_MS = 4000000000000
 
 
@@ -40,11 +42,11 @@ def spans(directory):
 
 
 class Follower(contextlib.AbstractContextManager):
-    def __init__(self, port, directory, *options):
+    def __init__(self, port, directory, *options, prefix=()):
         self.directory, self.said, self.metrics_port = directory, "", harness.free_port()
         self.process = subprocess.Popen(
-            [harness.MINIDB_CLI, "-p", str(port), "backup", "--follow", directory, "--metrics",
-             str(self.metrics_port), *options],
+            [*prefix, harness.MINIDB_CLI, "-p", str(port), "backup", "--follow", directory,
+             "--metrics", str(self.metrics_port), *options],
             text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
         self.reader = threading.Thread(target=self.listen, args=(self.process.stdout,))
         self.reader.start()
@@ -163,6 +165,18 @@ class Moments(Case):
             self.assertEqual(self.target.command("FCALL", "which", 0), seed)
         self.restores(self.states[-1], "--with-users", "--with-settings")
 
+    @harness.needs("unshare")
+    def test_its_memory_goes_by_the_cgroup(self):
+        cgroup = self.directory.with_name("cgroup")
+        (cgroup / "memory").mkdir(parents=True)
+        for name in "memory.high", "memory/memory.limit_in_bytes":
+            (cgroup / name).write_text("16384\n")
+        if subprocess.run([*MOUNT, cgroup, "true"], capture_output=True, check=False).returncode:
+            self.skipTest("this user may not mount")
+        self.assertIn("passes", subprocess.check_output(
+            [*MOUNT, cgroup, harness.MINIDB_CLI, "-p", str(self.target.port), "restore",
+             "--replace", self.directory], text=True, timeout=harness.WAIT_S))
+
     def test_the_list_leads_to_the_state_before_a_flush(self):
         done = listing(self.directory)
         self.assertEqual((done.returncode, len(spans(self.directory))), (0, 1), done)
@@ -257,6 +271,19 @@ class Following(Case):
         self.assertEqual(len(spans(self.directory)), 1)
         alerts = Path(harness.ROOT, "examples/monitoring/alerts.yml").read_text("utf-8")
         self.assertEqual(set(re.findall(r"minidb_backup_(\w+)", alerts)), set(follower.metrics()))
+
+    @harness.needs("strace")
+    def test_heartbeats_and_bases_are_synced(self):
+        if subprocess.run(["strace", "true"], capture_output=True, check=False).returncode != 0:
+            self.skipTest("strace may not trace here")
+        prefix = ("strace", "-D", "-f", "-qq", "-y", "-e", "trace=/sync|rename|pwrite")
+        with Follower(self.source.port, self.directory, prefix=prefix) as follower:
+            follower.says("took a base")
+            follower.says("pwrite64(", 4)
+        self.assertRegex(follower.said, r"(?s)syncfs\(.*fsync\(\S*/manifest>.*rename\w*\(.*"
+                                        r"fsync\(\S*/backup>.*took a base")
+        calls = " ".join(re.findall(r"(\w+)\(\S*\.aof\.open>", follower.said))
+        self.assertRegex(calls, r"^(pwrite64 (fdatasync )+){3}")
 
     def test_a_gap_is_shown(self):
         follower = self.follow()
@@ -402,6 +429,60 @@ class Following(Case):
         self.source.command("SET", "k", "v")
         self.restores(all_of(self.source.port), "--until", follower.catches_up())
         self.refuses("users cannot be restored", "--with-users")
+
+
+class WrongClocks(Case):
+    def state(self, port, follower, name):
+        """Writes to all groups.  Returns the true time and the keys, once they are recorded."""
+        with Client(port) as client:
+            for n in range(40):     # a pipeline would be one commit
+                client.call("SET", n, name)
+        self.beats(follower, 1)
+        moment = now_ms()
+        self.beats(follower, 2)
+        return moment, all_of(port)
+
+    def beats(self, follower, more):
+        def count():
+            return sum(path.read_bytes().count(b"\n#H ") for path in self.directory.glob("*.aof*"))
+        wanted = count() + more
+        harness.await_true("heartbeats", lambda: count() >= wanted or follower.said, pause_s=0.1)
+
+    def test_a_jump_ahead_costs_only_its_own_times(self):
+        source = self.enterContext(harness.Server(*SMALL, "--chaos", "yes"))
+        source.command("FAULT", "CLOCK", -HOUR_MS)
+        with Follower(source.port, self.directory) as follower:
+            follower.says("took a base")
+            self.beats(follower, 2)
+            self.assertLess(follower.metrics()["lag_seconds"], 1800)
+            source.command("FAULT", "CLEAR")
+            before = self.state(source.port, follower, "before")
+            source.command("FAULT", "CLOCK", HOUR_MS)
+            unclear = self.state(source.port, follower, "during")[0]
+            source.command("FAULT", "CLEAR")
+            after = self.state(source.port, follower, "after")
+            source.command("FLUSHALL")
+            self.beats(follower, 2)
+        for moment, state in before, after:
+            self.restores(state, "--until", moment)
+        self.refuses("outside", "--until", unclear + HOUR_MS)
+        said = self.restores({}, "--until", unclear, status=1)
+        self.restores(before[1], "--until", *re.findall(r"first passed it: --until ([\w-]+)", said))
+        (begin, end), = spans(self.directory)
+        self.assertTrue(now_ms() - HOUR_MS < begin < before[0] < after[0] < end < now_ms())
+        self.assertIn("a node's clock is about", listing(self.directory).stdout)
+
+    def test_one_leader_of_several_is_ahead_while_the_base_is_taken(self):
+        nodes = self.enterContext(cluster.Cluster(3, *SMALL, "--chaos", "yes", is_sharded=True,
+                                                  is_steady=True))
+        nodes[1].command("FAULT", "CLOCK", HOUR_MS)
+        with Follower(nodes[0].port, self.directory) as follower:
+            follower.says("took a base")
+            states = [self.state(nodes[0].port, follower, "ahead")]
+            nodes[1].command("FAULT", "CLOCK", -HOUR_MS)
+            states.append(self.state(nodes[0].port, follower, "behind"))
+        for moment, state in states:
+            self.restores(state, "--until", moment)
 
 
 class Ledger(threading.Thread):

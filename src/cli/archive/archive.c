@@ -4,6 +4,7 @@
 #include "cli/archive/archive.h"
 
 #include "base/mem.h"
+#include "base/mutant.h"
 #include "cli/archive/cli_time.h"
 #include "cli/archive/sidecar.h"
 
@@ -169,8 +170,7 @@ bool archive_base_check(const char *path, struct buffer *error)
 
 /* ── spans ───────────────────────────────────────────────────────────────────────────────────── */
 
-/* The increment that was open when the base was begun, or else the first. */
-static uint32_t increment_find(const struct archive *archive, const struct archive_base *base)
+uint32_t archive_increment_of(const struct archive *archive, const struct archive_base *base)
 {
     uint32_t at = 0;
     while (at + 1 < archive->increments.count && archive->increments.at[at + 1] < base->id) {
@@ -183,15 +183,15 @@ static uint32_t increment_find(const struct archive *archive, const struct archi
 static bool record_take(struct archive_span *span, const struct increment_record *record)
 {
     bool is_commit = record->kind == INCREMENT_COMMIT;
-    if (!span->is_joined && record->stamp <= span->end_stamp && record->time_ms > span->begin_ms &&
+    if (!span->is_joined && record->stamp <= span->end_stamp &&
         (is_commit || record->stamp < span->end_stamp || span->begin_ms == 0)) {
-        span->begin_ms = span->end_ms = record->time_ms;
+        span->begin_ms = span->end_ms = archive_time_after(span->begin_ms, record->time_ms);
     }
     span->is_joined |= record->stamp >= span->end_stamp;
     if (record->stamp < span->end_stamp || (is_commit && record->stamp == span->end_stamp)) {
         return true; /* the base has it */
     }
-    if (record->time_ms > span->until_ms || record->stamp > span->until_stamp) {
+    if (record->stamp > span->until_stamp) {
         span->end = SPAN_LIMIT;
         return false;
     }
@@ -201,7 +201,7 @@ static bool record_take(struct archive_span *span, const struct increment_record
     }
     span->commits += is_commit;
     span->end_stamp = record->stamp;
-    span->end_ms = record->time_ms > span->end_ms ? record->time_ms : span->end_ms;
+    span->end_ms = archive_time_after(span->end_ms, record->time_ms);
     return true;
 }
 
@@ -243,7 +243,9 @@ static bool file_walk(const struct mapped *file, bool is_finished, const struct 
             return false;
         }
     }
-    if ((is_finished || result == INCREMENT_DAMAGED) && span->end == SPAN_LATEST) {
+    bool is_damaged = (is_finished && !MUTANT(MUT_BACKUP_CUT_ACCEPTED)) ||
+                      (result == INCREMENT_DAMAGED && !MUTANT(MUT_BACKUP_DAMAGE_ACCEPTED));
+    if (is_damaged && span->end == SPAN_LATEST) {
         span->end = SPAN_DAMAGED;
         (void)snprintf(span->fault, sizeof(span->fault), "%s: it is damaged%s at byte %zu",
                        file->path, result == INCREMENT_DAMAGED ? "" : " or cut short",
@@ -260,7 +262,7 @@ void archive_walk(const struct archive *archive, const struct archive_base *base
     bool goes_on = true;
     span->end_stamp = base->position.stamp;
     span->end = SPAN_LATEST;
-    for (uint32_t i = increment_find(archive, base); goes_on && i < archive->increments.count;
+    for (uint32_t i = archive_increment_of(archive, base); goes_on && i < archive->increments.count;
          i++) {
         bool is_finished = false;
         span->end_id = archive->increments.at[i];
@@ -280,8 +282,7 @@ void archive_walk(const struct archive *archive, const struct archive_base *base
         span->end = SPAN_MISSING;
         (void)snprintf(span->fault, sizeof(span->fault), "all files of changes are missing");
     }
-    if (span->end != SPAN_STOPPED &&
-        (span->until_ms <= span->end_ms || span->until_stamp <= span->end_stamp)) {
+    if (span->end != SPAN_STOPPED && span->until_stamp <= span->end_stamp) {
         span->end = SPAN_LIMIT;
         span->fault[0] = '\0';
     }

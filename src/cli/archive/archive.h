@@ -5,8 +5,8 @@
  *   20261226T140100.000Z.aof         a finished increment (increment.h)
  *   20261226T140200.000Z.aof.open    the increment that is being written
  *
- * There is no manifest, which a copy could hold in another state than the files.  Names only give
- * the order; positions say whether one file continues another.
+ * There is no manifest, which a copy could hold in another state than the files.  Names give the
+ * order; positions say whether one file continues another.
  *
  * Read next: follow.c writes it, upkeep.h takes bases and drops files, moment.h restores.
  */
@@ -19,6 +19,18 @@
 #define ARCHIVE_BASE ".base"
 #define ARCHIVE_FINISHED ".aof"
 #define ARCHIVE_OPEN ".aof.open"
+
+enum {
+    ARCHIVE_HEARTBEAT_MS = 1000, /* those of the stream are at least so far apart */
+    ARCHIVE_SKEW_MS = 2000,      /* clocks that differ by no more are taken to agree */
+};
+
+/* The time of a recording after one more record: it goes back only where a clock has jumped. */
+static inline uint64_t archive_time_after(uint64_t before_ms, uint64_t record_ms)
+{
+    return record_ms < before_ms && record_ms + ARCHIVE_SKEW_MS >= before_ms ? before_ms
+                                                                             : record_ms;
+}
 
 struct archive_path {
     char text[CLI_PATH_BYTES];
@@ -59,7 +71,7 @@ MUST_USE bool archive_base_read(const struct archive *archive, uint32_t at,
 MUST_USE bool archive_base_check(const char *path, struct buffer *error);
 
 enum span_end {
-    SPAN_LIMIT,   /* the time or stamp that was asked for */
+    SPAN_LIMIT,   /* the stamp that was asked for */
     SPAN_LATEST,  /* the end of the last file */
     SPAN_GAP,     /* the follower has missed changes */
     SPAN_MISSING, /* a file, or the end of one */
@@ -69,12 +81,12 @@ enum span_end {
 
 /* The states that a base and the commits after it lead through. */
 struct archive_span {
-    /* Set by the caller: the span ends before the first commit that is later than either. */
-    uint64_t until_ms, until_stamp;
+    /* Set by the caller: the span ends before the first commit that is later. */
+    uint64_t until_stamp;
     bool (*on_commit)(void *context, const struct increment_record *commit); /* NULL: none */
     void *context;
 
-    uint64_t begin_ms, end_ms;
+    uint64_t begin_ms, end_ms; /* by the nodes' clocks, right or wrong (dating.h) */
     uint64_t end_stamp, commits;
     uint64_t end_id; /* of the last increment that was looked at */
     bool is_joined;  /* the increments reach the base; else the span is the base's time alone */
@@ -82,6 +94,8 @@ struct archive_span {
     char fault[CLI_PATH_BYTES + 256]; /* for people; "" at the limit or the latest */
 };
 
+/* The increment that was open when the base was begun, or else the first. */
+uint32_t archive_increment_of(const struct archive *archive, const struct archive_base *base);
 void archive_walk(const struct archive *archive, const struct archive_base *base,
                   struct archive_span *span);
 

@@ -32,14 +32,15 @@ struct follower {
     struct cli_nodes nodes;
     struct writer writer;
     struct backup_metrics metrics;
-    int lock_fd;
+    int dir_fd, lock_fd;
     sigset_t stops;     /* blocked while an increment may be open */
     uint64_t period_ms; /* between increments, and between upkeeps */
     bool is_after_gap;  /* the stream has to begin anew */
     struct upkeep upkeep;
-    pid_t child;                      /* runs the upkeep; 0: none */
-    uint32_t failures;                /* of upkeeps in a row */
-    uint64_t synced_time_ms;          /* in the stream */
+    pid_t child;       /* runs the upkeep; 0: none */
+    uint32_t failures; /* of upkeeps in a row */
+    struct upkeep_clock clock;
+    uint64_t heartbeat_ms, complete_ms; /* by client_now_ms: when the last one came, and was made */
     uint64_t heard_time_ms, heard_ms; /* the stream's time at an upkeep, and since when it stands */
     /* When each is due, by client_now_ms: */
     uint64_t tick_ms, sync_ms, finish_ms, upkeep_ms, warn_ms;
@@ -84,6 +85,8 @@ static void upkeep_start(struct follower *follower)
     pid_t parent = getpid();
     follower->upkeep.is_recording = follower->writer.fd >= 0;
     follower->upkeep.id = writer_next_id(&follower->writer);
+    follower->upkeep.now_ms = upkeep_clock_read(&follower->clock, cli_wall_ms(), client_now_ms(),
+                                                follower->upkeep.retain_ms);
     follower->upkeep.cluster_ms = cluster_time_ms(follower);
     follower->child = fork();
     if (follower->child == 0) {
@@ -132,12 +135,12 @@ static bool sync_now(struct follower *follower)
     if (!writer_sync(&follower->writer)) {
         return false;
     }
-    if (follower->warn_ms != 0 && follower->writer.state.time_ms > follower->synced_time_ms) {
+    if (follower->warn_ms != 0 &&
+        follower->writer.state.position.stamp != follower->upkeep.position.stamp) {
         printf("%s: records again\n", follower->writer.dir);
         follower->warn_ms = 0;
     }
     follower->sync_ms = client_now_ms() + SYNC_MS;
-    follower->synced_time_ms = follower->writer.state.time_ms;
     follower->upkeep.position = follower->writer.state.position;
     return true;
 }
@@ -166,6 +169,15 @@ static bool recording_begin(struct follower *follower, struct position position,
     return true;
 }
 
+/* The lag needs no wall clock: a node makes a heartbeat when it has sent the one before, and a
+ * second has passed.  So one that comes later than that is as much behind. */
+static void heartbeat_note(struct follower *follower)
+{
+    uint64_t due_ms = follower->heartbeat_ms + ARCHIVE_HEARTBEAT_MS;
+    follower->heartbeat_ms = client_now_ms();
+    follower->complete_ms = due_ms < follower->heartbeat_ms ? due_ms : follower->heartbeat_ms;
+}
+
 static bool commit_take(struct follower *follower, const struct minidb_commit *commit)
 {
     struct position position;
@@ -175,18 +187,20 @@ static bool commit_take(struct follower *follower, const struct minidb_commit *c
     if (follower->writer.fd < 0) {
         return recording_begin(follower, position, (uint64_t)commit->time_ms);
     }
-    struct increment_record record = {
-        .kind = commit->raw_count > 0 ? INCREMENT_COMMIT : INCREMENT_HEARTBEAT,
-        .stamp = position.stamp,
-        .time_ms = (uint64_t)commit->time_ms,
-        .commands = slice_make(commit->raw.data, commit->raw.size),
-    };
-    if (record.kind == INCREMENT_COMMIT) {
-        return writer_add(&follower->writer, &record, /* is_transaction= */ commit->raw_count > 1);
+    if (commit->raw_count == 0 && commit->time_ms == 0) {
+        return true; /* the stream is stalled */
     }
-    return record.time_ms == 0 || /* the stream is stalled */
-           (writer_add(&follower->writer, &record, /* is_transaction= */ false) &&
-            sync_now(follower));
+    if (!writer_add(&follower->writer, position.stamp, (uint64_t)commit->time_ms,
+                    slice_make(commit->raw.data, commit->raw.size), commit->raw_count)) {
+        return false;
+    }
+    if (commit->raw_count == 0) {
+        if (!sync_now(follower)) {
+            return false;
+        }
+        heartbeat_note(follower);
+    }
+    return true;
 }
 
 static enum outcome tick(struct follower *follower, uint64_t now_ms)
@@ -207,7 +221,7 @@ static enum outcome tick(struct follower *follower, uint64_t now_ms)
     }
     upkeep_step(follower);
     if (follower->upkeep.is_covered) {
-        follower->metrics.restorable_ms = follower->synced_time_ms;
+        follower->metrics.restorable_ms = follower->complete_ms;
     }
     return GOES_ON;
 }
@@ -264,9 +278,6 @@ static enum outcome session(struct follower *follower)
 {
     struct writer *writer = &follower->writer;
     bool is_recovered = writer_recover(writer);
-    if (writer->has_position && writer->state.time_ms < follower->metrics.restorable_ms) {
-        follower->metrics.restorable_ms = writer->state.time_ms;
-    }
     struct minidb_feed *feed = is_recovered ? feed_open(follower) : NULL;
     enum outcome outcome = feed != NULL ? GOES_ON : RETRIES;
     (void)pthread_sigmask(SIG_BLOCK, &follower->stops, NULL);
@@ -307,7 +318,7 @@ static void signals_set(sigset_t *stops)
 static bool directory_take(struct follower *follower, const char *dir)
 {
     struct buffer *error = &follower->error;
-    int *dir_fd = &follower->writer.dir_fd;
+    int *dir_fd = &follower->dir_fd;
     if (mkdir(dir, 0700) == 0 || errno == EEXIST) {
         *dir_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     }
@@ -345,12 +356,13 @@ int archive_follow_run(struct cli *cli, const struct cli_move_options *options, 
     uint64_t retain_ms = options->retain_ms != 0 ? options->retain_ms : ARCHIVE_RETAIN_MS;
     struct follower follower = {
         .cli = cli,
-        .writer = { .dir = dir, .dir_fd = -1, .fd = -1, .error = &follower.error },
+        .writer = { .dir = dir, .fd = -1, .error = &follower.error },
         .upkeep = { .dir = dir, .nodes = &follower.nodes, .retain_ms = retain_ms },
+        .dir_fd = -1,
         .lock_fd = -1,
         .period_ms = retain_ms / 4 < ARCHIVE_INCREMENT_MS ? retain_ms / 4 : ARCHIVE_INCREMENT_MS,
     };
-    follower.metrics.restorable_ms = cli_wall_ms();
+    follower.metrics.restorable_ms = follower.complete_ms = follower.heartbeat_ms = client_now_ms();
     (void)setvbuf(stdout, NULL, _IOLBF, 0);
     cli->conn.greeting_ms = cli->conn.connect_ms; /* a frozen node is passed over */
     cli_nodes_init(&follower.nodes, &cli->conn);
@@ -366,7 +378,7 @@ int archive_follow_run(struct cli *cli, const struct cli_move_options *options, 
     upkeep_reset(&follower);
     backup_metrics_close(&follower.metrics);
     (void)close(follower.lock_fd);
-    (void)close(follower.writer.dir_fd);
+    (void)close(follower.dir_fd);
     cli_nodes_deinit(&follower.nodes);
     buffer_free(&follower.error);
     return is_good ? EXIT_SUCCESS : EXIT_FAILURE;

@@ -4,6 +4,7 @@
  */
 #include "cli/archive/archive.h"
 #include "cli/archive/cli_time.h"
+#include "cli/archive/dating.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -13,7 +14,7 @@ struct listing {
     struct increment_command command;
     uint64_t history;
     struct archive_span span; /* the last one */
-    struct buffer notes;      /* its flushes, and why it ends */
+    struct buffer notes;      /* its flushes and wrong clocks, and why it ends */
     uint32_t spans, faults;
 };
 
@@ -54,13 +55,13 @@ static void span_begin(struct listing *listing, const struct archive_base *base)
     struct archive_span *span = &listing->span;
     notes_print(listing);
     *span = (struct archive_span){
-        .until_ms = UINT64_MAX,
         .until_stamp = UINT64_MAX,
         .on_commit = flushes_note,
         .context = listing,
     };
     listing->history = base->position.history;
     archive_walk(&listing->archive, base, span);
+    dating_review(&listing->archive, base, span, &listing->notes);
     printf("restorable from %s to %s, %" PRIu64 " commits\n", cli_time_show(span->begin_ms).text,
            cli_time_show(span->end_ms).text, span->commits);
     if (span->end != SPAN_LATEST) {

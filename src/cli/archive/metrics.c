@@ -30,7 +30,7 @@ struct scraper {
 static void answer(const struct backup_metrics *metrics, int fd, const struct http_request *request)
 {
     char text[TEXT_BYTES];
-    uint64_t now_ms = cli_wall_ms();
+    uint64_t now_ms = client_now_ms();
     uint64_t restorable_ms = metrics->restorable_ms;
     uint64_t lag_ms = now_ms > restorable_ms ? now_ms - restorable_ms : 0;
     bool is_found = request->method != HTTP_OTHER && slice_equal_nocase(request->path, "/metrics");

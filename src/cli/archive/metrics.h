@@ -12,7 +12,7 @@
 
 /* Zeroed it has no port. */
 struct backup_metrics {
-    _Atomic uint64_t restorable_ms; /* the latest time that can be restored */
+    _Atomic uint64_t restorable_ms; /* of the latest state that can be restored, by client_now_ms */
     _Atomic uint64_t gap_ms;        /* when the last gap was found; 0: never */
     _Atomic bool is_upkeep_failing;
     bool is_open;

@@ -8,9 +8,11 @@
 #include "base/mem.h"
 #include "cli/archive/archive.h"
 #include "cli/archive/cli_time.h"
+#include "cli/archive/dating.h"
 #include "cli/migrate/cli_key_set.h"
 #include "cli/migrate/cli_replay.h"
 #include "command/command_table.h"
+#include "io/linux/io_machine.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -30,9 +32,11 @@ struct moment {
     const struct cli_move_options *options;
     struct buffer *error;
     struct archive archive;
+    struct dating dating; /* of --until */
     struct archive_base base;
     struct files files; /* of the base */
     struct archive_span span;
+    bool may_come; /* it was not found, but further records may change that */
 
     /* What the commits touch.  Keys count by name, whatever their database. */
     struct key_set changed;
@@ -53,10 +57,17 @@ struct moment {
 
 /* ── which base, and how far ─────────────────────────────────────────────────────────────────── */
 
-static bool outside_fail(const struct moment *moment, const char *side, uint64_t time_ms)
+/* Names the nearest end of the base's span. */
+static bool outside_fail(struct moment *moment, bool is_too_early)
 {
     const struct cli_move_options *options = moment->options;
-    const char *fault = moment->span.fault;
+    struct archive_span span = { .until_stamp = UINT64_MAX };
+    struct buffer notes = { 0 };
+    archive_walk(&moment->archive, &moment->base, &span);
+    dating_review(&moment->archive, &moment->base, &span, &notes);
+    buffer_free(&notes);
+    moment->may_come |= !is_too_early && span.end == SPAN_LATEST;
+    const char *fault = is_too_early ? "" : span.fault;
     bool has_time = options->until_ms != UINT64_MAX;
     struct cli_time_text asked = cli_time_show_local(has_time ? options->until_ms : 0);
     return cli_fail(moment->error,
@@ -66,7 +77,34 @@ static bool outside_fail(const struct moment *moment, const char *side, uint64_t
                     has_time                 ? asked.text
                     : options->until != NULL ? options->until
                                              : "the latest state",
-                    fault[0] != '\0' ? ": " : "", fault, side, cli_time_show(time_ms).text);
+                    fault[0] != '\0' ? ": " : "", fault, is_too_early ? "after" : "before",
+                    cli_time_show(is_too_early ? span.begin_ms : span.end_ms).text);
+}
+
+static void choice_put(struct buffer *out, const char *meaning, struct position position)
+{
+    char text[POSITION_TEXT_BYTES];
+    if (position.stamp != 0) {
+        buffer_printf(out, "; %s: --until ", meaning);
+        buffer_append_slice(out, position_write(position, text));
+    }
+}
+
+static bool unclear_fail(struct moment *moment)
+{
+    const struct dating *dating = &moment->dating;
+    (void)cli_fail(moment->error,
+                   "%s: a clock was wrong, so the state of %s is not certain; name another time "
+                   "(see backup --list) or a position",
+                   moment->archive.dir, cli_time_show_local(moment->options->until_ms).text);
+    choice_put(moment->error, "just before it by the backup's clock", dating->by_backup);
+    choice_put(moment->error, "when a node's clock first passed it", dating->by_nodes_first);
+    if (dating->by_nodes_last.stamp != dating->by_nodes_first.stamp) {
+        choice_put(moment->error, "when one last did", dating->by_nodes_last);
+    }
+    buffer_append_text(moment->error, " (nothing was written)");
+    moment->may_come = true;
+    return false;
 }
 
 static void base_pass_over(struct buffer *error)
@@ -75,48 +113,76 @@ static void base_pass_over(struct buffer *error)
     error->size = 0;
 }
 
+/* A base that no increment reaches is the state of its own time, and of no other. */
+static bool base_is_the_moment(struct moment *moment)
+{
+    struct archive_span span = { .until_stamp = moment->base.position.stamp };
+    if (moment->dating.result != DATING_OUTSIDE ||
+        moment->base.at_ms != moment->options->until_ms) {
+        return false;
+    }
+    archive_walk(&moment->archive, &moment->base, &span);
+    return !span.is_joined;
+}
+
 /* The newest whole base that is not after the moment. */
 static bool base_choose(struct moment *moment)
 {
     const struct cli_move_options *options = moment->options;
-    const struct position until = options->until_position;
+    const struct position *until = &moment->dating.position;
     struct archive_base *base = &moment->base;
     struct archive_span *span = &moment->span;
-    uint64_t later_ms = 0;
+    uint32_t later = UINT32_MAX;
     for (uint32_t i = moment->archive.bases.count; i-- > 0;) {
         if (!archive_base_read(&moment->archive, i, base, moment->error)) {
             base_pass_over(moment->error);
             continue;
         }
-        if (until.stamp != UINT64_MAX &&
-            (until.history != base->position.history || until.stamp < base->position.stamp)) {
-            continue;
+        if (base_is_the_moment(moment)) {
+            moment->dating = (struct dating){ .result = DATING_FOUND, .position = base->position };
         }
-        *span = (struct archive_span){ .until_ms = options->until_ms, .until_stamp = until.stamp };
-        archive_walk(&moment->archive, base, span);
-        if (span->begin_ms > options->until_ms) {
-            later_ms = span->begin_ms;
+        bool is_related = until->history == base->position.history;
+        if (until->stamp != UINT64_MAX && (!is_related || until->stamp < base->position.stamp)) {
+            later = is_related || until->stamp == 0 || base->id > options->until_ms ? i : later;
         } else if (!archive_base_check(base->path.text, moment->error)) {
             base_pass_over(moment->error);
-        } else if (options->until != NULL ? span->end != SPAN_LIMIT : span->end == SPAN_DAMAGED) {
-            return outside_fail(moment, "before", span->end_ms);
         } else {
-            return true;
+            *span = (struct archive_span){ .until_stamp = until->stamp };
+            archive_walk(&moment->archive, base, span);
+            bool is_reached =
+                options->until != NULL ? span->end == SPAN_LIMIT : span->end != SPAN_DAMAGED;
+            return (is_reached && moment->dating.result == DATING_FOUND) ||
+                   outside_fail(moment, /* is_too_early= */ false);
         }
     }
-    *span = (struct archive_span){ 0 };
-    return later_ms != 0
-               ? outside_fail(moment, "after", later_ms)
-               : cli_fail(moment->error, "%s: it has no whole base%s (nothing was written)",
-                          moment->archive.dir, options->until != NULL ? " before that moment" : "");
+    if (later != UINT32_MAX && options->until_ms != UINT64_MAX &&
+        archive_base_read(&moment->archive, later, base, moment->error)) {
+        moment->may_come = moment->dating.result == DATING_OUTSIDE && until->stamp != 0;
+        return outside_fail(moment, /* is_too_early= */ true);
+    }
+    return cli_fail(moment->error, "%s: it has no whole base%s (nothing was written)",
+                    moment->archive.dir, options->until != NULL ? " before that moment" : "");
+}
+
+static bool moment_try(struct moment *moment, const char *dir)
+{
+    const struct cli_move_options *options = moment->options;
+    moment->may_come = false;
+    if (!archive_open(&moment->archive, dir, /* is_reader= */ true, moment->error)) {
+        return false;
+    }
+    moment->dating =
+        options->until_ms != UINT64_MAX
+            ? dating_find(&moment->archive, options->until_ms)
+            : (struct dating){ .result = DATING_FOUND, .position = options->until_position };
+    return moment->dating.result == DATING_UNCLEAR ? unclear_fail(moment) : base_choose(moment);
 }
 
 static bool moment_find(struct moment *moment, const char *dir)
 {
-    while (!archive_open(&moment->archive, dir, /* is_reader= */ true, moment->error) ||
-           !base_choose(moment)) {
+    while (!moment_try(moment, dir)) {
         uint64_t now_ms = cli_wall_ms();
-        if (moment->span.end != SPAN_LATEST || moment->options->until_ms > now_ms ||
+        if (!moment->may_come || moment->options->until_ms > now_ms ||
             moment->options->until_ms + RECENT_MS < now_ms) {
             return false;
         }
@@ -129,6 +195,10 @@ static bool moment_find(struct moment *moment, const char *dir)
     printf("%s: the state of %s, from the base of %s and %" PRIu64 " commits\n", dir,
            cli_time_show_local(until_ms != UINT64_MAX ? until_ms : span->end_ms).text,
            cli_time_show(moment->base.at_ms).text, span->commits);
+    if (moment->dating.is_by_nodes_alone) {
+        (void)fprintf(stderr, "minidb-cli: that time is by the nodes' clocks; the backup's clock "
+                              "disagreed with them (see backup --list)\n");
+    }
     moment->facts.is_short = span->fault[0] != '\0';
     if (moment->facts.is_short) {
         printf("not taken: later changes: %s\n", span->fault);
@@ -157,7 +227,6 @@ static bool commit_take(void *context, const struct increment_record *commit)
 static bool commands_walk(struct moment *moment, change_fn *fn)
 {
     struct archive_span span = {
-        .until_ms = UINT64_MAX,
         .until_stamp = moment->span.end_stamp,
         .on_commit = commit_take,
         .context = moment,
@@ -239,19 +308,11 @@ static bool record_survey(void *context, const struct rdb_record *record, uint64
     return true;
 }
 
-/* Of the machine, or of the container. */
+/* Of the machine, or what the cgroup allows. */
 static uint64_t memory_bytes(void)
 {
-    uint64_t bytes = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
-    uint64_t limit = 0;
-    char text[32];
-    FILE *file = fopen("/sys/fs/cgroup/memory.max", "re");
-    if (file != NULL) {
-        struct slice rest = { text, fread(text, 1, sizeof(text), file) };
-        bytes = cli_number_next(&rest, &limit) && limit < bytes ? limit : bytes;
-        (void)fclose(file);
-    }
-    return bytes;
+    uint64_t limit = io_machine_quota().memory_bytes;
+    return limit != 0 ? limit : (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
 }
 
 static bool plan(struct moment *moment)

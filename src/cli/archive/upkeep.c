@@ -3,6 +3,7 @@
  */
 #include "cli/archive/upkeep.h"
 
+#include "base/mutant.h"
 #include "cli/archive/cli_time.h"
 
 #include <dirent.h>
@@ -46,6 +47,19 @@ static bool base_is_whole(const struct archive *archive, uint32_t at, struct arc
 
 /* ── dropping ────────────────────────────────────────────────────────────────────────────────── */
 
+uint64_t upkeep_clock_read(struct upkeep_clock *clock, uint64_t wall_ms, uint64_t timer_ms,
+                           uint64_t retain_ms)
+{
+    uint64_t passed_ms = timer_ms - clock->timer_ms;
+    uint64_t steady_ms = clock->wall_ms + passed_ms;
+    if (clock->wall_ms == 0 || passed_ms >= retain_ms ||
+        (wall_ms <= steady_ms + ARCHIVE_SKEW_MS && steady_ms <= wall_ms + ARCHIVE_SKEW_MS)) {
+        *clock = (struct upkeep_clock){ wall_ms, timer_ms };
+        return wall_ms;
+    }
+    return wall_ms < steady_ms ? wall_ms : steady_ms;
+}
+
 /* By this machine's clock and by the cluster's, since either may be wrong. */
 static bool base_is_old(const struct archive *archive, uint32_t at, const struct upkeep *upkeep)
 {
@@ -53,12 +67,15 @@ static bool base_is_old(const struct archive *archive, uint32_t at, const struct
     struct buffer why = { 0 };
     bool is_read = archive_base_read(archive, at, &base, &why);
     buffer_free(&why);
-    if (!is_read || base.at_ms + upkeep->retain_ms > cli_wall_ms()) {
+    /* Names do not go back with the clock.  One from the future tells nothing. */
+    uint64_t taken_ms = base.id > base.at_ms && base.id <= upkeep->now_ms ? base.id : base.at_ms;
+    if (!is_read ||
+        (taken_ms + upkeep->retain_ms > upkeep->now_ms && !MUTANT(MUT_BACKUP_DROPS_YOUNG))) {
         return false;
     }
-    struct archive_span span = { .until_ms = UINT64_MAX, .until_stamp = base.position.stamp };
+    struct archive_span span = { .until_stamp = base.position.stamp };
     archive_walk(archive, &base, &span);
-    return span.begin_ms + upkeep->retain_ms <= upkeep->cluster_ms;
+    return span.begin_ms + upkeep->retain_ms <= upkeep->cluster_ms || MUTANT(MUT_BACKUP_ONE_CLOCK);
 }
 
 /* The newest whole base that is older than the retention stays, with everything after it. */
@@ -70,7 +87,8 @@ static void old_drop(const struct archive *archive, const struct upkeep *upkeep,
     struct archive_base base;
     uint32_t kept = bases->count > 0 ? bases->count - 1 : 0;
     while (kept > 0 &&
-           !(base_is_old(archive, kept, upkeep) && base_is_whole(archive, kept, &base))) {
+           !(base_is_old(archive, kept, upkeep) &&
+             (base_is_whole(archive, kept, &base) || MUTANT(MUT_BACKUP_KEEPS_BROKEN)))) {
         kept -= 1;
     }
     if (kept == 0 || (flock(archive->dir_fd, LOCK_EX | LOCK_NB) < 0 && errno == EWOULDBLOCK)) {
@@ -83,10 +101,10 @@ static void old_drop(const struct archive *archive, const struct upkeep *upkeep,
         }
         scratch_remove(archive->dir);
     }
-    for (uint32_t i = 1;
-         i < increments->count && increments->at[i] < bases->at[kept] && error->size == 0; i++) {
-        (void)unlink(archive_path(archive->dir, increments->at[i - 1], ARCHIVE_FINISHED).text);
-        (void)unlink(archive_path(archive->dir, increments->at[i - 1], ARCHIVE_OPEN).text);
+    uint32_t needed = archive_increment_of(archive, &base) + MUTANT(MUT_BACKUP_DROPS_NEEDED);
+    for (uint32_t i = 0; i < needed && error->size == 0; i++) {
+        (void)unlink(archive_path(archive->dir, increments->at[i], ARCHIVE_FINISHED).text);
+        (void)unlink(archive_path(archive->dir, increments->at[i], ARCHIVE_OPEN).text);
     }
     (void)flock(archive->dir_fd, LOCK_UN);
     if (error->size == 0) {
@@ -99,7 +117,7 @@ static void old_drop(const struct archive *archive, const struct upkeep *upkeep,
 static bool newest_leads_to(const struct archive *archive, struct position position)
 {
     struct archive_base base;
-    struct archive_span span = { .until_ms = UINT64_MAX, .until_stamp = UINT64_MAX };
+    struct archive_span span = { .until_stamp = UINT64_MAX };
     if (archive->bases.count == 0 || !base_is_whole(archive, archive->bases.count - 1, &base) ||
         base.position.history != position.history) {
         return false;

@@ -3,9 +3,8 @@
  */
 #include "cli/archive/writer.h"
 
-#include <errno.h>
-#include <fcntl.h>
-#include <unistd.h>
+#include "base/mutant.h"
+#include "io/linux/io_file.h"
 
 enum { WRITE_BYTES = 256 << 10 };
 
@@ -14,15 +13,38 @@ static struct archive_path open_path(const struct writer *writer)
     return archive_path(writer->dir, writer->id, ARCHIVE_OPEN);
 }
 
-static bool fail(struct writer *writer)
+static int64_t file_run(const struct writer *writer, struct io_file_op op)
 {
-    const char *why = strerror(errno);
-    return cli_fail(writer->error, "%s: %s", open_path(writer).text, why);
+    struct archive_path path = open_path(writer);
+    op.file = writer->fd;
+    op.path = op.kind == IO_FILE_SYNC_DIR ? writer->dir : path.text;
+    return writer->io != NULL ? io_file_run(writer->io, &op) : io_file_execute(&op);
+}
+
+/* An operation on the open increment, or on its directory. */
+static bool file_do(struct writer *writer, struct io_file_op op)
+{
+    int64_t result = file_run(writer, op);
+    if (result < 0) {
+        return cli_fail(writer->error, "%s: %s", open_path(writer).text, strerror((int)-result));
+    }
+    writer->fd = op.kind == IO_FILE_OPEN ? (int)result : writer->fd;
+    return true;
+}
+
+static bool names_sync(struct writer *writer)
+{
+    return MUTANT(MUT_BACKUP_NAME_UNSYNCED) ||
+           file_do(writer, (struct io_file_op){ .kind = IO_FILE_SYNC_DIR });
 }
 
 static bool flush(struct writer *writer)
 {
-    bool is_good = cli_write_all(writer->fd, buffer_slice(&writer->out)) || fail(writer);
+    struct io_file_op op = { .kind = IO_FILE_WRITE,
+                             .data = writer->out.data,
+                             .size = writer->out.size,
+                             .offset = writer->bytes };
+    bool is_good = op.size == 0 || file_do(writer, op);
     writer->bytes += writer->out.size;
     writer->out.size = 0;
     return is_good;
@@ -40,32 +62,29 @@ bool writer_begin(struct writer *writer, bool is_gap)
     writer->id = writer_next_id(writer);
     writer->bytes = 0;
     writer->has_position = true;
-    writer->fd = open(open_path(writer).text, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (writer->fd < 0 || fsync(writer->dir_fd) < 0) {
-        return fail(writer);
+    uint32_t flags = IO_FILE_RDWR | IO_FILE_CREATE | IO_FILE_EXCLUSIVE;
+    if (!file_do(writer, (struct io_file_op){ .kind = IO_FILE_OPEN, .flags = flags }) ||
+        !names_sync(writer)) {
+        return false;
     }
     increment_put_head(&writer->out, &writer->state, is_gap);
     return flush(writer);
 }
 
-bool writer_add(struct writer *writer, const struct increment_record *record, bool is_transaction)
+bool writer_add(struct writer *writer, uint64_t stamp, uint64_t time_ms, struct slice commands,
+                size_t count)
 {
-    increment_put(&writer->out, &writer->state, record, is_transaction);
+    struct increment_record record = { count > 0 ? INCREMENT_COMMIT : INCREMENT_HEARTBEAT, stamp,
+                                       time_ms, commands };
+    bool is_transaction = count > 1 && !MUTANT(MUT_BACKUP_MULTI_LOST);
+    increment_put(&writer->out, &writer->state, &record, is_transaction);
     return writer->out.size < WRITE_BYTES || flush(writer);
 }
 
 bool writer_sync(struct writer *writer)
 {
-    if (!flush(writer)) {
-        return false;
-    }
-    if (fdatasync(writer->fd) == 0) {
-        return true;
-    }
-    (void)fail(writer);
-    /* Recovery must read what the disk has, and not pages that the kernel gave up writing. */
-    (void)posix_fadvise(writer->fd, 0, 0, POSIX_FADV_DONTNEED);
-    return false;
+    return flush(writer) && (MUTANT(MUT_BACKUP_UNSYNCED) ||
+                             file_do(writer, (struct io_file_op){ .kind = IO_FILE_SYNC }));
 }
 
 bool writer_finish(struct writer *writer)
@@ -76,10 +95,11 @@ bool writer_finish(struct writer *writer)
         .stamp = writer->state.position.stamp,
         .time_ms = writer->state.time_ms,
     };
+    increment_put(&writer->out, &writer->state, &end, /* is_transaction= */ false);
     bool is_good =
-        writer_add(writer, &end, /* is_transaction= */ false) && writer_sync(writer) &&
-        ((rename(open_path(writer).text, finished.text) == 0 && fsync(writer->dir_fd) == 0) ||
-         fail(writer));
+        writer_sync(writer) &&
+        file_do(writer, (struct io_file_op){ .kind = IO_FILE_RENAME, .path_to = finished.text }) &&
+        names_sync(writer);
     writer_close(writer);
     return is_good;
 }
@@ -87,7 +107,9 @@ bool writer_finish(struct writer *writer)
 void writer_close(struct writer *writer)
 {
     if (writer->fd >= 0) {
-        (void)close(writer->fd);
+        /* Recovery must read what the disk has, and not pages that the kernel gave up writing. */
+        (void)file_run(writer,
+                       (struct io_file_op){ .kind = IO_FILE_CLOSE, .flags = IO_FILE_UNREAD });
     }
     writer->fd = -1;
     buffer_free(&writer->out);
@@ -115,12 +137,12 @@ static bool increment_recover(struct writer *writer)
         return true;
     }
     if (!writer->has_position) {
-        return unlink(file.path) == 0 || fail(writer);
+        return file_do(writer, (struct io_file_op){ .kind = IO_FILE_UNLINK });
     }
-    writer->fd = open(file.path, O_WRONLY | O_APPEND | O_CLOEXEC);
-    return writer->fd >= 0 && ftruncate(writer->fd, (off_t)writer->bytes) == 0
-               ? writer_finish(writer)
-               : fail(writer);
+    return file_do(writer, (struct io_file_op){ .kind = IO_FILE_OPEN, .flags = IO_FILE_RDWR }) &&
+           file_do(writer,
+                   (struct io_file_op){ .kind = IO_FILE_TRUNCATE, .offset = writer->bytes }) &&
+           writer_finish(writer);
 }
 
 static void last_id_raise(struct writer *writer, const struct archive_ids *ids)

@@ -7,10 +7,11 @@
 #pragma once
 
 #include "cli/archive/archive.h"
+#include "io/io.h"
 
 struct writer {
     const char *dir; /* borrowed, as the next two */
-    int dir_fd;
+    struct io *io;   /* takes all writes; NULL: this machine, which needs no loop for them */
     struct buffer *error;
     int fd;            /* of the open increment; -1: none */
     uint64_t id;       /* of that, or of the last one */
@@ -27,8 +28,9 @@ MUST_USE bool writer_recover(struct writer *writer);
 uint64_t writer_next_id(struct writer *writer);
 /* Opens an increment at writer->state. */
 MUST_USE bool writer_begin(struct writer *writer, bool is_gap);
-MUST_USE bool writer_add(struct writer *writer, const struct increment_record *record,
-                         bool is_transaction);
+/* A commit of so many commands; of none: a heartbeat. */
+MUST_USE bool writer_add(struct writer *writer, uint64_t stamp, uint64_t time_ms,
+                         struct slice commands, size_t count);
 MUST_USE bool writer_sync(struct writer *writer);
 MUST_USE bool writer_finish(struct writer *writer);
 void writer_close(struct writer *writer);

@@ -1,5 +1,5 @@
 /*
- * io_file.h — one file operation on the real machine, executed now.  Private to src/io.
+ * io_file.h — one file operation on the real machine, executed now.  Nodes use io.h.
  */
 #pragma once
 

@@ -1,7 +1,7 @@
 /*
  * io_machine.h — what Linux says of the machine.
  *
- * Private to src/io.
+ * A node asks through io.h, so that it can be simulated.
  */
 #pragma once
 

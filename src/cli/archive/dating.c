@@ -1,0 +1,264 @@
+/*
+ * dating.c — see dating.h.  Order: where times pass a time, finding a position, reviewing a span.
+ */
+#include "cli/archive/dating.h"
+
+#include "cli/archive/cli_time.h"
+#include "cli/archive/timeline.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+/* ── where times pass a time ─────────────────────────────────────────────────────────────────── */
+
+/* From an early record, which is not after the time, to a late one. */
+struct crossing {
+    enum dating_result result;
+    struct position position;
+    int64_t early_ms, late_ms;
+};
+
+struct search {
+    int64_t time_ms;
+    bool is_past;             /* a late record has followed the last early one */
+    struct dated early, late; /* the last early one, and the first late one after it */
+    struct {
+        bool has_break, has_doubt;
+        uint64_t unsure_stamp; /* of the first doubted commit that may be late; 0: none */
+    } between;
+    uint64_t shown_ms; /* the latest time of the early records */
+    uint64_t crossings;
+    struct crossing narrowest;
+    struct position first, last; /* of the crossings */
+    bool has_aim, has_two_aims;  /* of the records that show about the time */
+    int64_t aim_ms;
+};
+
+static bool is_close(int64_t one_ms, int64_t other_ms)
+{
+    return llabs(one_ms - other_ms) <= ARCHIVE_SKEW_MS;
+}
+
+/* The stamp, in ms, at which the clock of this record shows the time. */
+static int64_t aim_of(const struct search *search, const struct dated *record)
+{
+    return timeline_stamp_ms(record->position.stamp) + search->time_ms - record->time_ms;
+}
+
+/* No late record continues the early one. */
+static struct crossing crossing_open(const struct search *search)
+{
+    bool is_reached =
+        search->early.position.stamp != 0 && search->shown_ms == (uint64_t)search->time_ms;
+    return (struct crossing){
+        .result = is_reached                  ? DATING_FOUND
+                  : search->between.has_doubt ? DATING_UNCLEAR
+                                              : DATING_OUTSIDE,
+        .position = search->early.position,
+        .early_ms = search->early.time_ms,
+    };
+}
+
+static void crossing_add(struct search *search, const struct dated *late)
+{
+    struct crossing crossing = crossing_open(search);
+    const struct crossing *best = &search->narrowest;
+    crossing.late_ms = late->time_ms;
+    if (!search->between.has_break) {
+        uint64_t unsure = search->between.unsure_stamp;
+        int64_t from_ms = aim_of(search, &search->early);
+        int64_t to_ms = aim_of(search, late);
+        /* Stamps may have leapt between the two.  The other way round, a clock is wrong. */
+        bool is_sure = is_close(from_ms, to_ms) ||
+                       (from_ms < to_ms && (unsure == 0 || timeline_stamp_ms(unsure) > to_ms));
+        crossing.result = is_sure ? DATING_FOUND : DATING_UNCLEAR;
+        crossing.position.stamp = unsure != 0 ? unsure - 1 : late->position.stamp - late->is_commit;
+        search->first = search->first.stamp != 0 ? search->first : crossing.position;
+        search->last = crossing.position;
+    }
+    if (search->crossings++ == 0 ||
+        crossing.late_ms - crossing.early_ms < best->late_ms - best->early_ms) {
+        search->narrowest = crossing;
+    }
+    search->late = *late;
+    search->is_past = true;
+}
+
+static void search_pass_over(struct search *search, const struct dated *record)
+{
+    search->between.has_break |= record->follows_break;
+    search->between.has_doubt = true;
+    if (record->is_commit && search->between.unsure_stamp == 0 &&
+        timeline_stamp_ms(record->position.stamp) > aim_of(search, &search->early)) {
+        search->between.unsure_stamp = record->position.stamp;
+    }
+}
+
+static void search_take(struct search *search, const struct dated *record)
+{
+    int64_t aim_ms = aim_of(search, record);
+    search->between.has_break |= record->follows_break;
+    if (is_close(record->time_ms, search->time_ms)) {
+        search->aim_ms = search->has_aim ? search->aim_ms : aim_ms;
+        search->has_aim = true;
+        search->has_two_aims |= !is_close(search->aim_ms, aim_ms);
+    }
+    if (record->time_ms <= search->time_ms) {
+        if (!search->is_past || !is_close(aim_ms, aim_of(search, &search->late))) {
+            search->is_past = false;
+            search->early = *record;
+            search->shown_ms = archive_time_after(search->shown_ms, (uint64_t)record->time_ms);
+            memset(&search->between, 0, sizeof(search->between));
+        }
+    } else if (!search->is_past) {
+        crossing_add(search, record);
+    } else if (record->time_ms + ARCHIVE_SKEW_MS < search->narrowest.late_ms) {
+        search->narrowest.result = DATING_UNCLEAR; /* a clock has leapt over the time, and back */
+    }
+}
+
+/* Of several crossings, one counts at which a clock ran through the time, if none did elsewhere. */
+static struct crossing search_end(const struct search *search)
+{
+    struct crossing crossing = search->narrowest;
+    bool has_run_through =
+        is_close(crossing.early_ms, search->time_ms) && is_close(crossing.late_ms, search->time_ms);
+    if (search->crossings == 0 || (!search->is_past && !has_run_through && !search->has_two_aims)) {
+        return crossing_open(search);
+    }
+    if (!search->is_past || (search->crossings > 1 && (!has_run_through || search->has_two_aims))) {
+        crossing.result = DATING_UNCLEAR;
+    }
+    return crossing;
+}
+
+/* ── finding a position ──────────────────────────────────────────────────────────────────────── */
+
+struct finding {
+    struct timeline timeline;
+    struct search undoubted, all;
+    struct position by_backup;
+};
+
+static void finding_take(void *context, const struct dated *record)
+{
+    struct finding *finding = context;
+    search_take(&finding->all, record);
+    if (record->is_doubted) {
+        search_pass_over(&finding->undoubted, record);
+    } else {
+        search_take(&finding->undoubted, record);
+    }
+    if (record->bounds.latest_ms <= finding->all.time_ms) {
+        finding->by_backup = record->position;
+    }
+}
+
+static struct crossing finding_run(struct finding *finding, const struct archive *archive,
+                                   uint64_t time_ms, bool reads_all)
+{
+    *finding = (struct finding){
+        .timeline = { .archive = archive, .on_record = finding_take, .context = finding },
+        .undoubted.time_ms = (int64_t)time_ms,
+        .all.time_ms = (int64_t)time_ms,
+    };
+    for (uint32_t i = 0; i < archive->increments.count; i++) {
+        /* A backup that was away has recorded the time later. */
+        bool is_awaited = archive->increments.at[i] > time_ms && !finding->undoubted.is_past;
+        if (reads_all || is_awaited || timeline_is_near(archive, i, time_ms)) {
+            timeline_read(&finding->timeline, i);
+        }
+    }
+    return search_end(&finding->undoubted);
+}
+
+struct dating dating_find(const struct archive *archive, uint64_t time_ms)
+{
+    struct finding finding;
+    struct crossing crossing = finding_run(&finding, archive, time_ms, /* reads_all= */ false);
+    bool lacks_early = crossing.position.stamp == 0 && archive->increments.count > 0 &&
+                       !timeline_is_near(archive, 0, time_ms);
+    if (crossing.result == DATING_UNCLEAR || lacks_early) {
+        crossing = finding_run(&finding, archive, time_ms, /* reads_all= */ true);
+    }
+    bool is_by_nodes_alone = crossing.result == DATING_UNCLEAR && !finding.timeline.has_jumped;
+    if (is_by_nodes_alone) {
+        crossing = search_end(&finding.all);
+    }
+    return (struct dating){
+        .result = crossing.result,
+        .position = crossing.position,
+        .is_by_nodes_alone = is_by_nodes_alone,
+        .by_backup = finding.by_backup,
+        .by_nodes_first = finding.all.first,
+        .by_nodes_last = finding.all.last,
+    };
+}
+
+/* ── reviewing a span ────────────────────────────────────────────────────────────────────────── */
+
+struct review {
+    struct position begin;
+    uint64_t end_stamp;
+    uint64_t begin_ms, end_ms; /* of the records that are not doubted; 0: none */
+    struct time_bounds period; /* of doubted records that are not noted yet */
+    int64_t ahead_ms;          /* of the first of them; 0: there are none */
+    struct buffer *notes;
+};
+
+static void period_note(struct review *review)
+{
+    if (review->ahead_ms != 0) {
+        buffer_printf(review->notes,
+                      "  %s  a node's clock is about %lld s %s the backup's, until %s\n",
+                      cli_time_show((uint64_t)review->period.earliest_ms).text,
+                      llabs(review->ahead_ms) / 1000, review->ahead_ms > 0 ? "ahead of" : "behind",
+                      cli_time_show((uint64_t)review->period.latest_ms).text);
+    }
+    review->ahead_ms = 0;
+}
+
+static void review_take(void *context, const struct dated *record)
+{
+    struct review *review = context;
+    int64_t at_ms = record->bounds.latest_ms;
+    if (record->position.history != review->begin.history ||
+        record->position.stamp < review->begin.stamp ||
+        record->position.stamp > review->end_stamp) {
+        return;
+    }
+    if (!record->is_doubted) {
+        review->end_ms = archive_time_after(review->end_ms, (uint64_t)record->time_ms);
+        if (review->begin_ms == 0 || review->begin_ms > review->end_ms) {
+            review->begin_ms = review->end_ms;
+        }
+        return;
+    }
+    if (review->ahead_ms == 0 || at_ms > review->period.latest_ms + ARCHIVE_INCREMENT_MS) {
+        period_note(review);
+        review->period.earliest_ms = at_ms;
+        review->ahead_ms = record->time_ms - at_ms;
+    }
+    review->period.latest_ms = at_ms;
+}
+
+void dating_review(const struct archive *archive, const struct archive_base *base,
+                   struct archive_span *span, struct buffer *notes)
+{
+    struct review review = { .begin = base->position,
+                             .end_stamp = span->end_stamp,
+                             .notes = notes };
+    struct timeline timeline = { .archive = archive, .on_record = review_take, .context = &review };
+    size_t size = notes->size;
+    for (uint32_t i = archive_increment_of(archive, base);
+         i < archive->increments.count && archive->increments.at[i] <= span->end_id; i++) {
+        timeline_read(&timeline, i);
+    }
+    period_note(&review);
+    if (timeline.has_jumped && review.begin_ms != 0) {
+        span->begin_ms = review.begin_ms;
+        span->end_ms = review.end_ms;
+    } else if (!timeline.has_jumped && timeline.doubted < timeline.records / 2) {
+        notes->size = size; /* a record that has reached the backup late is doubted, too */
+    }
+}

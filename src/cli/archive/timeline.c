@@ -1,0 +1,157 @@
+/*
+ * timeline.c — see timeline.h.
+ */
+#include "cli/archive/timeline.h"
+
+#include <sys/stat.h>
+
+enum { STANDING_MS = 100 }; /* closer names were counted up, after the clock was set back */
+
+/* What the backup's clock tells of one increment. */
+struct witness {
+    bool is_usable;
+    int64_t begin_ms, end_ms;
+    uint64_t first_stamp;
+    struct buffer heartbeats; /* their stamps */
+    int64_t count, passed;    /* of heartbeats */
+};
+
+static int64_t earlier(int64_t one, int64_t other)
+{
+    return one < other ? one : other;
+}
+
+static int64_t later(int64_t one, int64_t other)
+{
+    return one > other ? one : other;
+}
+
+static bool names_stand_still(const struct archive_ids *ids, uint32_t at)
+{
+    return (at > 0 && ids->at[at] - ids->at[at - 1] < STANDING_MS) ||
+           (at + 1 < ids->count && ids->at[at + 1] - ids->at[at] < STANDING_MS);
+}
+
+bool timeline_is_near(const struct archive *archive, uint32_t at, uint64_t time_ms)
+{
+    const struct archive_ids *ids = &archive->increments;
+    return names_stand_still(ids, at) ||
+           ((at == 0 || ids->at[at - 1] <= time_ms + ARCHIVE_SKEW_MS) &&
+            (at + 2 >= ids->count || ids->at[at + 2] + ARCHIVE_SKEW_MS > time_ms));
+}
+
+static struct witness witness_of(const struct archive_ids *ids, uint32_t at, const char *path,
+                                 struct increment_reader reader)
+{
+    struct witness witness = { .begin_ms = (int64_t)ids->at[at],
+                               .first_stamp = reader.state.position.stamp };
+    struct increment_record record;
+    while (increment_take(&reader, &record) == INCREMENT_GOOD) {
+        if (record.kind == INCREMENT_HEARTBEAT) {
+            buffer_append(&witness.heartbeats, &record.stamp, sizeof(record.stamp));
+            witness.count += 1;
+        }
+    }
+    int64_t least_end_ms =
+        witness.begin_ms + (witness.count - 1) * ARCHIVE_HEARTBEAT_MS - ARCHIVE_SKEW_MS;
+    witness.end_ms = earlier(witness.begin_ms + ARCHIVE_INCREMENT_MS + ARCHIVE_HEARTBEAT_MS,
+                             at + 1 < ids->count ? (int64_t)ids->at[at + 1] : TIMELINE_NEVER_MS);
+    witness.is_usable = witness.end_ms >= least_end_ms && !names_stand_still(ids, at);
+    /* No name tells when a recording has stopped.  A copy may have any time of modification. */
+    struct stat about;
+    if (stat(path, &about) == 0 && about.st_mtime >= least_end_ms / 1000 &&
+        about.st_mtime < witness.end_ms / 1000) {
+        witness.end_ms = (about.st_mtime + 1) * 1000;
+    }
+    return witness;
+}
+
+/* Of the next heartbeat, or of a record before it.  `before`: the last heartbeat; NULL: none. */
+static struct time_bounds bounds_of(const struct witness *witness, const struct dated *before,
+                                    uint64_t stamp)
+{
+    struct time_bounds bounds = { 0, TIMELINE_NEVER_MS };
+    if (!witness->is_usable) {
+        return bounds;
+    }
+    int64_t stamp_ms = timeline_stamp_ms(stamp);
+    int64_t left = witness->count - witness->passed;
+    bounds.latest_ms =
+        earlier(witness->end_ms - later(left - 1, 0) * ARCHIVE_HEARTBEAT_MS,
+                witness->begin_ms + stamp_ms - timeline_stamp_ms(witness->first_stamp));
+    if (left > 0) {
+        uint64_t next = 0;
+        memcpy(&next, witness->heartbeats.data + (size_t)witness->passed * sizeof(next),
+               sizeof(next));
+        bounds.earliest_ms = witness->begin_ms + witness->passed * ARCHIVE_HEARTBEAT_MS -
+                             (timeline_stamp_ms(next) - stamp_ms);
+    }
+    if (before != NULL) {
+        int64_t since_ms = stamp_ms - timeline_stamp_ms(before->position.stamp);
+        bounds.earliest_ms = later(bounds.earliest_ms, before->bounds.earliest_ms);
+        bounds.latest_ms = earlier(bounds.latest_ms, before->bounds.latest_ms + since_ms);
+    }
+    return bounds;
+}
+
+static void record_date(struct timeline *timeline, const struct witness *witness, uint64_t history,
+                        const struct increment_record *record)
+{
+    struct dated dated = {
+        .position = { history, record->stamp },
+        .time_ms = (int64_t)record->time_ms,
+        .is_commit = record->kind == INCREMENT_COMMIT,
+        .follows_break = record->kind == INCREMENT_MARK || record->kind == INCREMENT_GAP,
+    };
+    dated.bounds =
+        bounds_of(witness, dated.is_commit ? &timeline->last_heartbeat : NULL, record->stamp);
+    dated.is_doubted = dated.time_ms + ARCHIVE_SKEW_MS < dated.bounds.earliest_ms ||
+                       dated.time_ms - ARCHIVE_SKEW_MS > dated.bounds.latest_ms;
+    if (timeline->records > 0) {
+        int64_t step_ms = dated.time_ms - timeline->last.time_ms;
+        int64_t most_ms = later(dated.bounds.latest_ms - timeline->last.bounds.earliest_ms, 0);
+        timeline->has_jumped |= step_ms < -ARCHIVE_SKEW_MS || step_ms > most_ms + ARCHIVE_SKEW_MS;
+    }
+    timeline->records += 1;
+    timeline->doubted += dated.is_doubted;
+    timeline->last = dated;
+    if (!dated.is_commit) {
+        timeline->last_heartbeat = dated;
+    }
+    timeline->on_record(timeline->context, &dated);
+}
+
+static void file_read(struct timeline *timeline, uint32_t at, const struct mapped *file)
+{
+    struct increment_reader reader;
+    struct increment_record record;
+    if (increment_take_head(&reader, file->bytes, &record) != INCREMENT_GOOD) {
+        return;
+    }
+    struct witness witness = witness_of(&timeline->archive->increments, at, file->path, reader);
+    const struct position *last = &timeline->last.position;
+    uint64_t history = reader.state.position.history;
+    if (history != last->history || record.stamp > last->stamp || record.kind == INCREMENT_GAP) {
+        record_date(timeline, &witness, history, &record);
+    }
+    while (increment_take(&reader, &record) == INCREMENT_GOOD && record.kind != INCREMENT_END) {
+        if (record.stamp >= last->stamp) { /* files may overlap */
+            record_date(timeline, &witness, history, &record);
+        }
+        witness.passed += record.kind == INCREMENT_HEARTBEAT;
+    }
+    buffer_free(&witness.heartbeats);
+}
+
+void timeline_read(struct timeline *timeline, uint32_t at)
+{
+    const struct archive *archive = timeline->archive;
+    struct mapped file = { 0 };
+    struct buffer why = { 0 }; /* archive_walk tells it, if the file is needed */
+    bool is_finished = false;
+    if (archive_map(archive->dir, archive->increments.at[at], &file, &is_finished, &why)) {
+        file_read(timeline, at, &file);
+    }
+    mapped_close(&file);
+    buffer_free(&why);
+}
