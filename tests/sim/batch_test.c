@@ -290,4 +290,19 @@ TEST(a_long_reply_leaves_its_batch_and_nothing_is_done_twice)
     several_free(&scene.nodes);
 }
 
+/* Most requests queue behind it at the coordinator.  These go to their groups by themselves. */
+TEST(watch_and_scan_wait_for_their_connections_transaction)
+{
+    struct scene scene = scene_new(70);
+    CHECK(
+        begins(request(&scene, scene.coordinator, "CONFIG SET ordered-pipelines no", 100), "+OK"));
+    (void)request(&scene, scene.coordinator,
+                  "MSET %h 1 %p 1\r\nWATCH %h %p\r\nMULTI\r\nINCR %p\r\nEXEC", 0);
+    CHECK(begins(heard(scene.coordinator, 1000), "+OK\r\n+OK\r\n+OK\r\n+QUEUED\r\n*1\r\n:2\r\n"));
+    (void)request(&scene, scene.coordinator, "RENAME %h {%p}new\r\nSCAN 0 MATCH {%p}n* COUNT 1000",
+                  0);
+    CHECK(strstr(heard(scene.coordinator, 1000), "}new") != NULL);
+    several_free(&scene.nodes);
+}
+
 TEST_MAIN

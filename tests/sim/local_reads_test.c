@@ -85,14 +85,21 @@ TEST(a_slow_disk_delays_no_read_and_a_follower_that_is_behind_asks_the_leader)
     several_free(&nodes);
 }
 
+/* The large values keep the write from arriving together with the index. */
 TEST(an_index_counts_for_the_reads_that_came_before_it_was_asked_for)
 {
+    static char large[200 << 10];
+    const char *const words[] = { "SET", "{k}large" };
     struct several nodes = warmed(4, 3);
     struct sim_client *early = sim_client_connect(nodes.world, nodes.first->node, PORT, NULL);
     wait_ms(&nodes, 100);
-    sim_net_clog(nodes.world, nodes.leader->node, nodes.first->node, SECOND / 50);
+    sim_net_clog(nodes.world, nodes.leader->node, nodes.first->node, SECOND / 5);
     CHECK_EQ(sim_client_send(early, slice_from("GET k\r\n")), 7);
     wait_ms(&nodes, 2);
+    for (uint32_t i = 0; i < 5; i++) {
+        CHECK(begins(ask_with(nodes.leader, words, 2, slice_make(large, sizeof(large))), "+OK"));
+    }
+    CHECK_EQ(reads_on(nodes.first)->count, 1);
     CHECK(begins(ASK(nodes.leader, "SET", "k", "new"), "+OK"));
     CHECK(begins(ASK(nodes.first, "GET", "k"), "$3\r\nnew"));
     CHECK_EQ(reads_on(nodes.first)->answered, 3);

@@ -2,6 +2,7 @@
  * psync_test.c — a replica's bytes depend neither on heartbeats nor on where pieces end, and its
  * checkpoints stay close to every offset.
  */
+#include "changes/psync/acks.h"
 #include "changes/psync/encoder.h"
 #include "test.h"
 
@@ -37,6 +38,39 @@ TEST(heartbeats_do_not_change_the_bytes)
         CHECK(!encoder_put(&encoder, &(struct commit){ .position.stamp = second * second }));
         buffer_free(&out);
     }
+}
+
+TEST(two_commands_are_a_transaction_and_one_is_not)
+{
+    struct encoder encoder;
+    struct buffer out = { 0 };
+    encoder_init(&encoder, &(struct replication_id){ 0 }, (struct checkpoint){ .offset = 7 });
+    encode(&encoder, (struct commit){ { 0, 1 }, 0, 1, BYTES(DEL) }, &out);
+    encode(&encoder, (struct commit){ { 0, 2 }, 0, 2, BYTES(DEL DEL) }, &out);
+    CHECK(slice_equal(buffer_slice(&out),
+                      BYTES(DEL "*1\r\n$5\r\nMULTI\r\n" DEL DEL "*1\r\n$4\r\nEXEC\r\n")));
+    buffer_free(&out);
+}
+
+/* Each second has ten bytes.  Of the seconds that find no room, only the last is remembered. */
+TEST(a_replica_is_complete_only_as_far_as_it_has_confirmed)
+{
+    const uint64_t last = ACKS_AWAITED + 4;
+    struct replica_acks acks = { 0 };
+    for (uint64_t i = 1; i <= last; i++) {
+        replica_acks_await(&acks, 10 * i, 1000 * i);
+    }
+    for (unsigned offset = 0; offset <= 10 * last; offset++) {
+        char line[32];
+        uint64_t whole = offset / 10;
+        (void)snprintf(line, sizeof(line), "REPLCONF ACK %u\r\n", offset);
+        CHECK(replica_acks_hear(&acks, slice_from(line)));
+        CHECK_EQ(acks.complete_ms / 1000,
+                 whole < ACKS_AWAITED || whole == last ? whole : ACKS_AWAITED - 1);
+    }
+    replica_acks_await(&acks, 10 * last, 99000);
+    CHECK_EQ(acks.complete_ms, 99000);
+    buffer_free(&acks.input);
 }
 
 TEST(a_checkpoint_is_at_most_twice_as_old_as_the_offset)
