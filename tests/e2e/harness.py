@@ -30,6 +30,13 @@ import summary
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 MINIDB = os.path.join(ROOT, os.environ.get("MINIDB", "build/minidb"))
 MINIDB_CLI = os.path.join(ROOT, os.environ.get("MINIDB_CLI", "build/minidb-cli"))
+# Real servers that are newer than Debian's: the variable that names each, and where
+# `tools/deps.sh ci` puts it.
+PEERS = {"valkey-9.1": ("VALKEY_SERVER", "build/peers/valkey/bin/valkey-server"),
+         "redis-8.8": ("REDIS_8_SERVER", "build/peers/redis/bin/redis-server")}
+for _variable, _path in PEERS.values():
+    if os.path.exists(os.path.join(ROOT, _path)):
+        os.environ.setdefault(_variable, os.path.join(ROOT, _path))
 START_S = 30
 WAIT_S = 60
 # Below the ports that the kernel gives to outgoing connections, which could take one meanwhile.
@@ -98,10 +105,10 @@ def read_log(process, path):
 
 
 class Server:
-    """One server process.  kind "minidb" or "redis" (Debian's redis-server, to compare with)."""
+    """One server process.  kind "minidb" or "redis" (a real one, to compare with)."""
 
     def __init__(self, *options, kind="minidb", directory=None, env=None, program=None):
-        self.program = program or MINIDB
+        self.program = program or ("redis-server" if kind == "redis" else MINIDB)
         self.kind = kind
         self.options = list(options)
         self.port = free_port()
@@ -112,7 +119,7 @@ class Server:
 
     def command_line(self):
         if self.kind == "redis":
-            return ["redis-server", "--port", str(self.port), "--bind", "127.0.0.1", "--save", "",
+            return [self.program, "--port", str(self.port), "--bind", "127.0.0.1", "--save", "",
                     "--dir", self.directory, *self.options]
         return [self.program, "--port", str(self.port), "--data-dir",
                 os.path.join(self.directory, "data"), *self.options]

@@ -19,7 +19,7 @@ import wire
 
 FAR_MS = 4102444800000
 FILES = os.path.join(harness.ROOT, "tests", "e2e", "sources")
-VARIABLES = {"valkey-9.1": "VALKEY_SERVER", "redis-8.8": "REDIS_8_SERVER"}
+VARIABLES = {name: variable for name, (variable, _) in harness.PEERS.items()}
 EDGES = 16378, 2097146      # with their headers they just fill a back length
 LIBRARY = "#!lua name=mine\nredis.register_function('f', function() return 1 end)"
 

@@ -56,8 +56,8 @@ class Counting(harness.TestCase):
         with tempfile.TemporaryDirectory() as empty:
             for suite in ("../spec/differential.py", "../spec/command_table.py", "test_hosts.py"):
                 with self.subTest(suite):
-                    passed, failed, skipped = summary.read(*run(os.path.join(HERE, suite),
-                                                                PATH=empty))
+                    passed, failed, skipped = summary.read(*run(
+                        os.path.join(HERE, suite), PATH=empty, VALKEY_SERVER="", REDIS_8_SERVER=""))
                     self.assertEqual((passed, failed, bool(skipped)), (0, 0, True))
 
     def test_a_row_is_one_test_in_all_protocols(self):

@@ -25,6 +25,7 @@ RECORDED = os.path.join(HERE, "categories", "valkey-9.1.txt")
 OWN = os.path.join(HERE, "categories", "own.txt")
 NEWER_THAN_REDIS_7_0 = {"wait"}     # it is @blocking since 7.2
 
+SKIPPED = {} if os.environ.get("VALKEY_SERVER") else {"beside valkey-9.1": "it is not installed"}
 Table = dict[str, list[str]]
 
 
@@ -68,7 +69,7 @@ def main() -> int:
     wrong = [check for check in checks if ours.get(check[0]) != check[2]]
     for name, source, wanted in sorted(wrong):
         print(f"{name}: minidb has {ours.get(name)}, {source} {wanted or 'no row: see own.txt'}")
-    return summary.end(len(checks) - len(wrong), len(wrong))
+    return summary.end(len(checks) - len(wrong), len(wrong), SKIPPED)
 
 
 if __name__ == "__main__":

@@ -12,7 +12,6 @@ commands alone and against a server, in RESP2 and RESP3; there also whether WATC
 import argparse
 import os
 import random
-import shutil
 import struct
 import sys
 import time
@@ -486,27 +485,27 @@ def main():
     parser.add_argument("--protocol", default="all")
     parser.add_argument("--on", default="all")
     options = parser.parse_args()
-    if not shutil.which("redis-server"):
-        return summary.end(0, 0, {"random commands": "redis-server is not installed"})
     protocols = ("resp2", "resp3") if options.protocol == "all" else (options.protocol,)
     results, skipped = [], {}
-    with harness.Server("--appendonly", "no", kind="redis") as server:
-        redis = run_spec.witness(server.port)
+
+    def compare(name, redis):
+        nonlocal results
         program = run_spec.in_process_program()
         if options.on in ("all", "in-process") and not os.path.exists(program):
             skipped["in-process"] = f"{os.path.relpath(program)} is not built"
         elif options.on in ("all", "in-process"):
             for effects in (False, True):
                 target = wire.InProcess(program, effects=effects)
-                label = "in-process by effects" if effects else "in-process"
+                label = f"in-process{' by effects' if effects else ''}, {name}"
                 results += [attempt(label, target, redis, p, options.seed, options.commands)
                             for p in protocols]
                 results.append(target.stop() == 0)
         if options.on in ("all", "minidb"):
             with harness.Server() as minidb:
                 target = wire.Tcp(minidb.port, "minidb")
-                results += [attempt("minidb", target, redis, p, options.seed, options.commands)
+                results += [attempt(name, target, redis, p, options.seed, options.commands)
                             for p in protocols]
+    run_spec.with_each_witness(skipped, compare)
     return summary.end(sum(results), len(results) - sum(results), skipped)
 
 

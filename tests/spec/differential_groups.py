@@ -151,7 +151,7 @@ def main():
     drop_tags()
     with harness.Server("--appendonly", "no", kind="redis") as server, \
             cluster.Calm(5, "--partitions", "16") as nodes:
-        redis = run_spec.witness(server.port)
+        redis = run_spec.witness(server)
         ours = Spanning(wire.Tcp(nodes[1].port, "minidb").connect("resp2"), random.Random(seed))
         try:
             run(differential.Pair(ours, redis.connect("resp2"), redis), seed, commands)

@@ -12,7 +12,6 @@ What may differ is listed in `comparable`, with reasons.
 import argparse
 import glob
 import os
-import shutil
 import sys
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -89,6 +88,10 @@ def comparable(witness: wire.Tcp, argv: list[bytes], has_failed: bool, ours: lis
     has_failed |= b"BLOCK" in map(bytes.upper, argv)    # who waits misses nothing
     if name in CONSUMERS and not witness.is_at_least("redis>=7.2"):
         ignored.append(b"xgroup-createconsumer")        # 7.0 makes one only when it gets an entry
+    if witness.is_at_least("valkey>=9") and (name == b"GETEX" or b"EXPIRE" in name) and ours:
+        # A key that is given a past time is deleted in Redis, and expires in Valkey.
+        theirs = [(channel.replace(b":expired", b":del"), b"del" if text == b"expired" else text)
+                  for channel, text in theirs]
 
     def plain(events: list[Event]) -> list[Event]:
         """Each looks for a key as often as it likes, and before an error or not."""
@@ -196,21 +199,21 @@ def main() -> int:
     parser.add_argument("--commands", type=int, default=2000)
     parser.add_argument("--on", default="all")
     options = parser.parse_args()
-    if not shutil.which("redis-server"):
-        return summary.end(0, 0, {"keyspace events": "redis-server is not installed"})
-    results = []
-    with harness.Server("--appendonly", "no", kind="redis") as server:
-        redis = run_spec.witness(server.port)
+    results, skipped = [], {}
+
+    def compare(name: str, redis: wire.Tcp) -> None:
+        print(f"beside {name}")
         for label in "alone", "effects":
             if options.on in ("all", label):
                 with harness.Server("--appendfsync", "no") as node:
                     ours = Watched(node.port, node.port, wraps=label == "effects")
                     results.append(attempt(label, ours, redis, options))
-        if options.on in ("all", "three"):
+        if options.on in ("all", "three") and name == "redis-server":
             with cluster.Calm(3, "--appendfsync", "no", is_sharded=False) as nodes:
                 results.append(attempt("three", Watched(nodes[1].port, nodes[2].port), redis,
                                        options))
-    return summary.end(sum(results), len(results) - sum(results), {})
+    run_spec.with_each_witness(skipped, compare)
+    return summary.end(sum(results), len(results) - sum(results), skipped)
 
 
 if __name__ == "__main__":

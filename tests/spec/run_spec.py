@@ -5,7 +5,7 @@
                 [table ...]
 
 The same tables run over the commands alone (in-process: the only place where time can be moved),
-over a minidb server, over three that are one database, and over Debian's redis-server, which checks
+over a minidb server, over three that are one database, and over Redis and Valkey, which check
 the tables themselves.  Without arguments: everything that is there.  README.md has the notation.
 """
 
@@ -15,6 +15,7 @@ import itertools
 import os
 import re
 import shutil
+import subprocess
 import sys
 import time
 
@@ -74,13 +75,25 @@ def in_process_program():
                           os.path.join(folder, "tests", "command", "spec_stdio_test"))
 
 
-def witness(port):
-    """The redis-server of $PATH on this port.  Valkey comes under that name, too."""
-    text = os.popen("redis-server --version").read()
+def witness(server):
+    """A real server as a target."""
+    port, text = server.port, subprocess.check_output([server.program, "--version"], text=True)
     version = tuple(int(part) for part in re.search(r"v=(\d+)\.(\d+)\.(\d+)", text).groups())
     if text.startswith("Valkey"):
         return wire.Tcp(port, "redis", {"redis": (7, 2, 4), "valkey": version})
     return wire.Tcp(port, "redis", {"redis": version})
+
+
+def with_each_witness(skipped, compare):
+    """Calls compare(name, target) for each real server that is installed, and notes the others."""
+    programs = {"redis-server": "redis-server",
+                **{name: os.environ.get(variable) for name, (variable, _) in harness.PEERS.items()}}
+    for name, program in programs.items():
+        if program and shutil.which(program):
+            with harness.Server("--appendonly", "no", kind="redis", program=program) as server:
+                compare(name, witness(server))
+        else:
+            skipped[f"beside {name}"] = "it is not installed"
 
 
 # ── running rows ────────────────────────────────────────────────────────────────────────────────
@@ -174,9 +187,19 @@ def run_cluster(paths, protocols, tally):
 
 
 def run_redis(paths, protocols, tally):
-    with harness.Server("--appendonly", "no", kind="redis") as server:
-        target = witness(server.port)
-        run_tables(paths, target, protocols, tally, "redis")
+    """With all of them there, only rows that are tagged [minidb] may lack a witness."""
+    missing, targets = {}, []
+
+    def compare(name, target):
+        targets.append(target)
+        run_tables(paths, target, protocols, tally, name)
+    with_each_witness(missing, compare)
+    tally.skipped.update(missing)
+    for row in rows_of(paths):
+        if not missing and not {"minidb", "json"} & set(row.tags):
+            tally.add("witnessed", any(table.applies(row, target, protocol) for target in targets
+                                       for protocol in ("resp2", "resp3")),
+                      f"{name_of(row)}: no real server checks this row: {row.text}")
 
 
 # ── coverage ────────────────────────────────────────────────────────────────────────────────────
@@ -215,10 +238,8 @@ def main():
     tally = Tally()
     if options.on in ("all", "in-process"):
         run_in_process([p for p in paths if is_data(p)], protocols, tally)
-    if options.on in ("all", "redis") and shutil.which("redis-server"):
+    if options.on in ("all", "redis"):
         run_redis(paths, protocols, tally)
-    elif options.on in ("all", "redis"):
-        tally.skipped["the tables over redis-server"] = "it is not installed"
     if options.on in ("all", "minidb"):
         run_minidb(paths, protocols, tally)
     if options.on in ("all", "cluster"):

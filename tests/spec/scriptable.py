@@ -73,7 +73,7 @@ def main() -> int:
                for name in REFUSED_HERE]
     wrong = sorted(text for is_right, text in checks if not is_right)
     print("\n".join(wrong))
-    return summary.end(len(checks) - len(wrong), len(wrong))
+    return summary.end(len(checks) - len(wrong), len(wrong), categories.SKIPPED)
 
 
 if __name__ == "__main__":
