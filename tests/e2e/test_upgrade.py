@@ -196,20 +196,24 @@ class Members(harness.TestCase):
                              "OK")
             read.append(next(filter(None, (read_on(node, read[-1][0]) for _ in range(20)))))
             self.assertEqual(read[-1][1], [["SET", "k", value]])
+
+        def is_recorded_by_all():
+            for node in nodes.nodes:
+                harness.await_true("it records", lambda: goes_on_at(node) or
+                                   "changes_memory:0\r" not in node.command("INFO", "changes"))
+                goes_on_at(node)
         nodes = cluster.Cluster(3, *SMALL)
         for node in nodes.nodes:
             node.program = builds.server()
         with nodes:
             read = [read_on(nodes[0])]
+            is_recorded_by_all()
             for node in nodes.nodes:
                 node.await_dispensable()
                 self.assertEqual(node.stop(), 0)
                 node.program = harness.MINIDB
                 node.start()
-                cluster.await_true("it records again", lambda: "changes_memory:0\r" not in
-                                   node.command("INFO", "changes"))
-                for asked in nodes.nodes:
-                    goes_on_at(asked)
+                is_recorded_by_all()
             cluster.await_true("it is upgraded",
                                lambda: nodes[2].command("CLUSTER", "UPGRADE") == "OK")
             goes_on_at(nodes[0])
