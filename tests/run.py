@@ -46,7 +46,7 @@ sys.path.insert(0, os.path.join(ROOT, "tests", "e2e"))
 
 import summary                                                     # noqa: E402
 
-PYTHON = "/usr/bin/python3"
+PYTHON = sys.executable
 IS_SOAK = bool(os.environ.get("SOAK"))
 FUZZ_RUNS = 10_000 if IS_SOAK else 1500
 BUILD_TIMEOUT_S = 1800
@@ -55,6 +55,7 @@ JOBS = f"-j{CPUS}"
 LANES_MAX = 4               # harness.py has ports for so many
 NICE = 10                   # a tenth of a contested processor: it gives way, and never starves
 SLOWEST_SHOWN = 10
+PROGRESS_S = 30             # between two lines of progress, where there is no terminal
 
 
 @dataclasses.dataclass
@@ -190,15 +191,14 @@ STAGES = [
           has_nodes=True),
 ]
 
-# For the work between commits: three minutes, and nothing is built with a sanitizer.
+# For a newcomer: it needs only the build's own packages and Python.
 CHECK_BUILD = make("CC=gcc", "unit-build", "lives-build")
 CHECK = [
     Stage("unit", "programs", make("unit-list"), 600, build=CHECK_BUILD, env=ROUNDS, at_once=CPUS),
     Stage("sim", "programs", make("lives-list"), 600, build=CHECK_BUILD, at_once=CPUS,
           words={"*_sim": [["2", "4"]]}),
-    *(stage for stage in STAGES if stage.name in ("lint", "purity")),
     Stage("spec", "suites", SPECS, 300, build=CHECK_BUILD, env=servers("release"),
-          at_once=CPUS, has_nodes=True),
+          without=SPECS_ONLY_SANITIZED, at_once=CPUS, has_nodes=True),
 ]
 
 EMULATED = "build/release-aarch64/emulated"
@@ -241,15 +241,29 @@ def total(results):
     return [sum(column) for column in zip((0, 0, 0), *map(summary.distinct, programs.values()))]
 
 
-def progress(text):
-    """A line that the next one overwrites, on a terminal only."""
-    if IS_TERMINAL:
-        print(f"\r\033[K{text[:110]}", end="", flush=True)
+DOING = {}          # name of a stage that has begun -> how far it is; None: it has ended
+PRINTING = threading.RLock()
 
 
 def say(text):
-    progress("")
-    print(text, flush=True)
+    with PRINTING:
+        print(("\r\033[K" if IS_TERMINAL else "") + text, flush=True)
+
+
+def show_progress(start, stages):
+    """On a terminal, the next line overwrites this one."""
+    while True:
+        time.sleep(1 if IS_TERMINAL else PROGRESS_S)
+        with PRINTING:
+            begun = DOING.copy()
+            doing = [f"{name} {how_far}" for name, how_far in begun.items() if how_far]
+            minutes, seconds = divmod(int(time.monotonic() - start), 60)
+            text = (f"{minutes:>3}:{seconds:02} {len(begun) - len(doing)} of {stages} stages done; "
+                    + ", ".join(doing))
+            if doing and IS_TERMINAL:
+                print(f"\r\033[K{text[:79]}", end="", flush=True)
+            elif doing:
+                say(text)
 
 
 RUNNING = set()     # processes that lead a group
@@ -337,7 +351,7 @@ def run_tests(stage, commands, result):
                    for one in sorted(commands, key=rank)}
         for number, future in enumerate(concurrent.futures.as_completed(futures), 1):
             label = futures[future]
-            progress(f"{stage.name} [{number}/{len(commands)}] after {label}")
+            DOING[stage.name] = f"{number}/{len(commands)}"
             seconds, status, output = future.result()
             _, failed, _ = result.runs[label] = summary.read(status, output)
             result.tests.append((seconds, f"{stage.name}: {label}"))
@@ -368,7 +382,6 @@ def suites(stage, result):
 
 
 def check(stage, result):
-    progress(stage.name)
     status, output = run(stage.command, stage.timeout_s, stage.env, stage.name, result)
     result.add_check(stage.name, status == 0)
     if status != 0:
@@ -379,17 +392,19 @@ def run_stage(stage):
     start = time.monotonic()
     result = Result(stage.name)
     if stage.build:
-        progress(f"{stage.name}: building")
+        DOING[stage.name] = "builds"
         with BUILDS[" ".join(stage.build)]:
             status, output = run(stage.build, BUILD_TIMEOUT_S, {}, f"{stage.name}: build", result)
         result.tests.append((time.monotonic() - start, f"{stage.name}: build"))
         if status != 0:
             show_failure(f"{stage.name}: build", status, output)
             result.add_check(f"{stage.name}: build", False)
+    DOING[stage.name] = "runs"
     if not result.runs:
         {"check": check, "programs": programs, "suites": suites}[stage.kind](stage, result)
     result.seconds = time.monotonic() - start
     passed, failed, skipped = total([result])
+    DOING[stage.name] = None
     say(f"{'FAILED' if failed else 'ok    '} {stage.name:<12} {passed:>6} passed "
         f"{failed:>4} failed {skipped:>4} skipped {result.seconds:>7.1f} s"
         f"{result.processor_s:>8.1f} s of processor")
@@ -429,25 +444,32 @@ def show_skipped(results):
 
 
 def main():
+    if sys.version_info < (3, 11):
+        sys.exit("the tests need Python 3.11 or later: name it, as in make check PYTHON=python3.11")
     words = sys.argv[1:]
     stages = [s for s in STAGES if not words or any(word in s.name for word in words)]
-    stages += CHECK if words == ["check"] else []
+    stages += CHECK if "check" in words else []
     stages += [s for s in ON_REQUEST if {s.name, s.name.split()[0]} & set(words)]
     if not stages:
         sys.exit(f"no such stage; there are: {', '.join(s.name for s in STAGES + ON_REQUEST)}")
     os.chdir(ROOT)
-    os.environ["WERROR"] = "1"
+    if words != ["check"]:      # another compiler's warnings are no reason for that to fail
+        os.environ["WERROR"] = "1"
     start = time.monotonic()
+    threading.Thread(target=show_progress, args=(start, len(stages) + 1), daemon=True).start()
     results = [run_stage(FIRST), *run_stages(stages)]
     show_most("slowest", (test for result in results for test in result.tests))
     show_most("most processor time", (cost for result in results for cost in result.costs))
-    show_skipped(results)
+    with open(os.path.join(ROOT, "build", "log", "processor-time"), "w", encoding="utf-8") as file:
+        file.writelines(f"{seconds:7.1f}  {what}\n" for seconds, what in sorted(
+            (cost for result in results for cost in result.costs), reverse=True))
     print(f"\n{'stage':<14}{'passed':>8}{'failed':>8}{'skipped':>8}{'seconds':>9}{'processor':>11}")
     for result in results:
         counts = "".join(f"{count:>8}" for count in total([result]))
         print(f"{result.name:<14}{counts}{result.seconds:>9.1f}{result.processor_s:>11.1f}")
     print(f"{'all':<38}{time.monotonic() - start:>9.1f}"
           f"{sum(result.processor_s for result in results):>11.1f}")
+    show_skipped(results)
     passed, failed, skipped = total(results)
     print(summary.line(passed, failed, skipped), flush=True)
     return 1 if failed or not passed else 0

@@ -34,7 +34,7 @@ UNIT_TESTS := $(call chosen,$(UNIT_TESTS))
 QUICK_LINKER := $(if $(CROSS)$(findstring clang,$(CC)),,$(if $(shell command -v ld.gold),-fuse-ld=gold))
 $(B)/tests/% $(B)/sim/% $(B)/mutants/%: LDFLAGS += $(QUICK_LINKER)
 
-.PHONY: run test soak check unit unit-build unit-list purity lint lint-new docs format fuzz fuzz-build fuzz-list fuzz-run
+.PHONY: run test soak check precommit unit unit-build unit-list purity lint lint-new docs format fuzz fuzz-build fuzz-list fuzz-run
 
 # ── a cluster to try ────────────────────────────────────────────────────────────────────────────
 NODES ?= 3
@@ -56,9 +56,12 @@ test:                              ## install what is missing, build and run eve
 soak:                              ## the same with more seeds and sanitizers, on the build of `make pgo`: before a release
 	@tools/deps.sh test
 	@SOAK=1 $(PYTHON) tests/run.py $(ONLY)
-check:                             ## build, lint, unit tests, tables of commands and a few simulated lives: between commits
+check:                             ## unit tests, tables of commands and a few simulated lives; needs only Python
+	@tools/deps.sh check
+	@$(PYTHON) tests/run.py check
+precommit:                         ## the same with warnings as errors, and the linters: between commits
 	@tools/deps.sh test
-	@CHANGED=1 $(PYTHON) tests/run.py check
+	@CHANGED=1 $(PYTHON) tests/run.py check lint purity
 .PHONY: test-arm64 test-containers
 test-containers:                   ## build the image, and run the Helm chart (root; helm and Kubernetes's programs on the PATH)
 	@tools/deps.sh containers
