@@ -91,6 +91,20 @@ bool answers_take_passed(struct answers *answers, size_t *at, struct passed_answ
     return true;
 }
 
+/* A client that is gone does not learn that its write has timed out, so the rest of its pipeline
+ * must not run without it. */
+COLD static void note_error(const struct asker *asker, const struct command *command,
+                            const struct reply *reply)
+{
+    struct slice text = reply_error_text(reply);
+    const char *space = memchr(text.data, ' ', text.size);
+    struct slice word = slice_make(text.data, space != NULL ? (size_t)(space - text.data) : 0);
+    if (command != NULL && (command->flags & COMMAND_WRITE) != 0 &&
+        (slice_equal(word, slice_from("NOQUORUM")) || slice_equal(word, slice_from("UNKNOWN")))) {
+        (void)asker_drops(asker, (struct conn_wait){ .is_write = true, .stalled_ms = UINT64_MAX });
+    }
+}
+
 /* Ends the answer of an asker that is no part. */
 static ALWAYS_INLINE void answer_close(struct answers *answers, const struct asker *asker,
                                        const struct command *command)
@@ -101,6 +115,7 @@ static ALWAYS_INLINE void answer_close(struct answers *answers, const struct ask
     if (LIKELY(asker->kind == ASKER_CLIENT)) {
         if (UNLIKELY(reply->is_error)) {
             meter_error(answers->meter, command, reply);
+            note_error(asker, command, reply);
         }
         conn_deferred_end(asker->client.conn, asker->client.ticket);
         return;
@@ -211,18 +226,29 @@ bool asker_is_next(const struct asker *asker)
     return whole.kind == ASKER_CLIENT && conn_is_next(whole.client.conn, whole.client.ticket);
 }
 
-bool asker_has_its_turn(const struct asker *asker)
+static struct asker asker_outermost(const struct asker *asker)
 {
     struct asker whole = asker_of_whole(asker);
     whole = whole.kind == ASKER_SELECTING ? selecting_client(whole.selecting) : whole;
-    whole = whole.kind == ASKER_WATCHING ? watching_client(whole.watching) : whole;
+    return whole.kind == ASKER_WATCHING ? watching_client(whole.watching) : whole;
+}
+
+bool asker_has_its_turn(const struct asker *asker)
+{
+    struct asker whole = asker_outermost(asker);
     return whole.kind != ASKER_CLIENT || asker_is_next(&whole);
 }
 
-bool asker_has_left(const struct asker *asker, uint64_t waited_ms)
+bool asker_drops(const struct asker *asker, struct conn_wait wait)
 {
-    const struct conn *conn = asker_conn(asker);
-    return conn != NULL && conn_has_left(conn, waited_ms);
+    struct conn *conn = asker_conn(asker);
+    if (LIKELY(conn == NULL || !conn_is_gone(conn))) {
+        return false;
+    }
+    struct asker whole = asker_outermost(asker);
+    /* A taker works for a barrier, which is its connection's last request. */
+    uint64_t ticket = whole.kind == ASKER_CLIENT ? whole.client.ticket : conn_tickets(conn) - 1;
+    return conn_drops(conn, ticket, wait);
 }
 
 void answer_drop(const struct asker *asker)

@@ -122,8 +122,7 @@ struct conn *asker_conn(const struct asker *asker);
 bool asker_is_next(const struct asker *asker);
 /* The same of any asker; one that is no client's has nothing before it. */
 bool asker_has_its_turn(const struct asker *asker);
-/* True when the client behind the request waits for no answer any more (conn_has_left).  Of another
- * node's requests that node knows. */
-bool asker_has_left(const struct asker *asker, uint64_t waited_ms);
+/* conn_drops for the client behind the request.  Another node decides that for its own. */
+bool asker_drops(const struct asker *asker, struct conn_wait wait);
 /* The asker gets no answer: the node ends.  Frees what only the answer would have freed. */
 void answer_drop(const struct asker *asker);

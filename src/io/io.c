@@ -184,6 +184,11 @@ int io_socket_descriptor(struct io *io, struct io_socket *socket)
     return io->backend->socket_descriptor(io, socket);
 }
 
+bool io_socket_has_unacked(struct io *io, struct io_socket *socket)
+{
+    return io->backend->socket_has_unacked != NULL && io->backend->socket_has_unacked(io, socket);
+}
+
 uint32_t io_socket_silent_ms(struct io *io, struct io_socket *socket)
 {
     return io->backend->socket_silent_ms == NULL ? 0 : io->backend->socket_silent_ms(io, socket);

@@ -117,6 +117,8 @@ MUST_USE int64_t io_send(struct io *io, struct io_socket *socket, struct slice d
 /* True when the kernel has all that io_send took, so that closing loses none of it.  Else
  * IO_EVENT_SEND_READY follows once. */
 bool io_socket_is_drained(struct io *io, struct io_socket *socket);
+/* True while the other side's kernel has not acknowledged all that this one has taken. */
+bool io_socket_has_unacked(struct io *io, struct io_socket *socket);
 /* Closes at once.  No event about this socket is handed out afterwards. */
 void io_close(struct io *io, struct io_socket *socket);
 /* Writes "ip:port" of the local or the remote end (NUL-terminated, cut to size). */

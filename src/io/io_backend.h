@@ -60,6 +60,7 @@ struct io_backend {
     uint16_t (*socket_port)(struct io *io, struct io_socket *socket);
     int (*socket_descriptor)(struct io *io, struct io_socket *socket);
     uint32_t (*socket_silent_ms)(struct io *io, struct io_socket *socket); /* NULL: 0 */
+    bool (*socket_has_unacked)(struct io *io, struct io_socket *socket);   /* NULL: false */
     uint32_t (*connections_limit)(struct io *io, uint32_t wanted);
     int64_t (*file_run)(struct io *io, struct io_file_op *op);
     void (*file_submit)(struct io *io, struct io_file_op *op);

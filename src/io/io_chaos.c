@@ -697,6 +697,11 @@ static int chaos_socket_descriptor(struct io *io, struct io_socket *socket)
     return io_socket_descriptor(io->inner, socket);
 }
 
+static bool chaos_socket_has_unacked(struct io *io, struct io_socket *socket)
+{
+    return io_socket_has_unacked(io->inner, socket);
+}
+
 static uint32_t chaos_socket_silent_ms(struct io *io, struct io_socket *socket)
 {
     return io_socket_silent_ms(io->inner, socket);
@@ -739,6 +744,7 @@ static const struct io_backend chaos_backend = {
     .socket_port = chaos_socket_port,
     .socket_descriptor = chaos_socket_descriptor,
     .socket_silent_ms = chaos_socket_silent_ms,
+    .socket_has_unacked = chaos_socket_has_unacked,
     .connections_limit = chaos_connections_limit,
     .file_run = chaos_file_run,
     .file_submit = chaos_file_submit,

@@ -42,6 +42,8 @@ enum {
     NS_PER_MS = 1000000,
     NS_PER_S = 1000000000,
     STOP_WAIT_MS = 10000,     /* a clean stop waits this long for clients to take their answers */
+    STOP_READERS_MS = 1000,   /* and this long for those that have not written */
+    STOP_LOOK_MS = 10,        /* between two looks at them */
     LINGER_MAX = 8,           /* iterations that the log's write waits for more */
     LINGER_BYTES = 256 << 10, /* so much is worth a write at once */
     EVENTS_MAX = 1024,        /* taken in one iteration, so that the disk is served in between */
@@ -236,6 +238,7 @@ static uint64_t next_deadline_ns(const struct node *node)
     }
     uint64_t deadline_ns = earlier(node->next_tick_ns, aof_deadline_ns(node->shard.aof));
     deadline_ns = earlier(deadline_ns, member_deadline_ns(&node->cluster));
+    deadline_ns = earlier(deadline_ns, node->stop_look_ns != 0 ? node->stop_look_ns : UINT64_MAX);
     deadline_ns = earlier(deadline_ns, defrag_deadline_ns(&node->defrag));
     deadline_ns = earlier(deadline_ns, scrub_deadline_ns(&node->scrub));
     if (may_evict(node)) {
@@ -559,7 +562,7 @@ void node_stop(struct node *node)
         return;
     }
     node->cluster.is_stopping = true;
-    node->stop_deadline_ns = io_clock_ns(node->io) + (uint64_t)STOP_WAIT_MS * NS_PER_MS;
+    node->stop_began_ns = io_clock_ns(node->io);
     if (node->server != NULL) { /* none yet while joining */
         server_stop_accepting(node->server);
     }
@@ -579,14 +582,31 @@ bool node_name_crash(struct node *node)
     return poison_name_current(&node->dispatch);
 }
 
+/* Connections are closed only after leadership is handed over: Sentinel's clients hear of that. */
 static bool stop_is_complete(struct node *node)
 {
     if (node->stop_waits_snapshot && node->snapshots.is_running) {
         return false;
     }
-    bool is_idle = !server_has_work(node->server) && node->cluster.role->may_stop(&node->cluster) &&
-                   !server_has_gaps(node->server) && !block_has_waiters(node->dispatch.block);
-    return is_idle || io_clock_ns(node->io) >= node->stop_deadline_ns;
+    uint64_t now_ns = io_clock_ns(node->io);
+    uint64_t waited_ms = (now_ns - node->stop_began_ns) / NS_PER_MS;
+    bool is_free = node->cluster.role->may_stop(&node->cluster);
+    if ((is_free || node->stop_look_ns != 0) && now_ns >= node->stop_look_ns) {
+        node->stop_look_ns = now_ns + (uint64_t)STOP_LOOK_MS * NS_PER_MS;
+        server_close_all(node->server);
+        server_flush(node->server);
+    }
+    if (waited_ms < STOP_WAIT_MS) {
+        return is_free && !server_has_gaps(node->server) &&
+               !block_has_waiters(node->dispatch.block) &&
+               (waited_ms < STOP_READERS_MS ? server_stats(node->server)->clients
+                                            : server_unanswered_writers(node->server)) == 0;
+    }
+    uint32_t writers = server_unanswered_writers(node->server);
+    if (writers > 0) {
+        log_event(node->log, LOG_WARN, "stop_unanswered", LOG_U64("clients", writers));
+    }
+    return true;
 }
 
 /* Waits until no operation of the snapshot writer, of relief or of the scrub is under way: their

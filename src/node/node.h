@@ -95,7 +95,8 @@ struct node {
     bool is_joining;          /* no member yet: nothing but `join` runs */
     bool rejoins;             /* it was found to be no member any more, and shall ask anew */
     bool stop_waits_snapshot; /* SHUTDOWN SAVE */
-    uint64_t stop_deadline_ns;
+    uint64_t stop_look_ns;    /* when connections are next closed for the stop; 0: not yet */
+    uint64_t stop_began_ns;
     uint64_t next_tick_ns;
     uint64_t started_ms;
     uint64_t memory_used, memory_peak;

@@ -150,7 +150,7 @@ TEST(all_groups_take_writes_when_a_promotion_is_answered)
     several_free(&scene.nodes);
 }
 
-TEST(a_write_waits_for_a_subscribe_and_is_dropped_if_its_client_leaves_meanwhile)
+TEST(a_write_waits_for_a_subscribe_and_runs_even_if_its_client_leaves_meanwhile)
 {
     struct several nodes = several_new(5, 3);
     for (uint32_t stays = 0; stays < 2; stays++) {
@@ -162,7 +162,7 @@ TEST(a_write_waits_for_a_subscribe_and_is_dropped_if_its_client_leaves_meanwhile
         wait_ms(&nodes, stays * 2000);
         sim_client_close(client);
         wait_ms(&nodes, 3000);
-        CHECK_EQ(number_of(ASK(nodes.leader, "EXISTS", "k")), stays);
+        CHECK_EQ(number_of(ASK(nodes.leader, "DEL", "k")), 1);
     }
     several_free(&nodes);
 }

@@ -48,11 +48,13 @@
 #include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <sched.h>
 #include <stdatomic.h>
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
+#include <sys/ioctl.h>
 #include <sys/random.h>
 #include <sys/resource.h>
 #include <sys/syscall.h>
@@ -826,6 +828,14 @@ static int epoll_socket_descriptor(struct io *io, struct io_socket *socket)
     return socket->fd;
 }
 
+static bool epoll_socket_has_unacked(struct io *io, struct io_socket *socket)
+{
+    int bytes = 0;
+    struct pollfd state = { .fd = socket->fd }; /* a reset leaves the count as it was */
+    (void)io;
+    return ioctl(socket->fd, TIOCOUTQ, &bytes) == 0 && bytes > 0 && poll(&state, 1, 0) <= 0;
+}
+
 static uint32_t epoll_socket_silent_ms(struct io *io, struct io_socket *socket)
 {
     enum { JIFFY_MS_MAX = 10 }; /* the kernel counts in these */
@@ -949,6 +959,7 @@ static const struct io_backend epoll_backend = {
     .socket_port = epoll_socket_port,
     .socket_descriptor = epoll_socket_descriptor,
     .socket_silent_ms = epoll_socket_silent_ms,
+    .socket_has_unacked = epoll_socket_has_unacked,
     .connections_limit = epoll_connections_limit,
     .file_run = epoll_file_run,
     .file_submit = epoll_file_submit,

@@ -40,6 +40,7 @@ void conn_open(struct server *server, struct io_socket *socket, enum port_kind k
     conn->info.active_ms = server->now_ms;
     conn->info.descriptor = io_socket_descriptor(server->io, socket);
     conn->output_room = CONN_OUTPUT_PAUSE_BYTES;
+    conn->dropped_from = UINT64_MAX;
     conn->probe_depth = WINDOW_FIRST_DEPTH;
     io_socket_name(server->io, socket, /* remote= */ true, conn->info.address,
                    sizeof(conn->info.address));
@@ -161,7 +162,7 @@ static void leave_lists(struct conn *conn)
     server->stats.clients -= 1;
 }
 
-static void tell_waiter(const struct conn *conn)
+void conn_tell_waiter(const struct conn *conn)
 {
     if (UNLIKELY(conn->info.waiter != NULL)) {
         (void)conn->info.waiter->interrupt(conn->info.waiter, CONN_GONE);
@@ -176,7 +177,7 @@ void conn_kill(struct conn *conn)
     struct server *server = conn->server;
     io_close(server->io, conn->socket);
     conn->socket = NULL;
-    tell_waiter(conn);
+    conn_tell_waiter(conn);
     leave_lists(conn);
     conn_list_push(&server->detached, CONN_LIST_LIFE, conn);
     if (conn->info.subscriber != NULL) {
@@ -204,21 +205,6 @@ void conn_close_after_reply(struct conn *conn)
     }
 }
 
-void conn_end(struct conn *conn)
-{
-    conn->is_ended = true;
-    tell_waiter(conn);
-    bool may_be_json = conn->is_json || conn->info.protocol == PROTOCOL_UNKNOWN;
-    if (may_be_json && conn_input_bytes(conn) > 0 && !conn->is_closing) {
-        /* The end ends a line as well: `printf '{...}' | nc` is answered. */
-        buffer_append_byte(&conn->input, '\n');
-        conn_block(conn);
-        conn_unblock(conn);
-    }
-    conn_steer(conn);
-    conn_mark_dirty(conn); /* closed at the next flush if nothing is owed */
-}
-
 /* ── holding back ────────────────────────────────────────────────────────────────────────────── */
 
 static bool has_listening_gap(const struct conn *conn)
@@ -232,7 +218,7 @@ void conn_steer(struct conn *conn)
     /* A client that only waits for its requests to be carried out cannot deadlock. */
     bool may_deadlock = conn->sends_first && conn_queued_weight(conn) >= conn->output_room / 2;
     bool is_read = !conn->is_blocked || (may_deadlock && !server->is_held) ||
-                   has_listening_gap(conn) ||
+                   has_listening_gap(conn) || conn->is_closing ||
                    (conn->info.waiter != NULL && conn_input_bytes(conn) < COMMAND_BYTES_MAX) ||
                    (conn->info.stopped_ms != 0 && conn_input_bytes(conn) < server->owed_room);
     bool is_paused = conn->is_ended || conn->awaits_turn || !is_read;

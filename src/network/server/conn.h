@@ -5,6 +5,7 @@
  *
  *   open        in server->open, has a socket
  *   ended       the peer has closed its side; what it sent is still answered
+ *   reset       the peer takes nothing; what it sent still runs, and the output is discarded
  *   closing     nothing more is read; closed when all is answered and sent
  *   detached    has no socket any more; waits until its last ticket is answered, then is freed
  *
@@ -154,6 +155,7 @@ struct conn {
     size_t owed_bytes;               /* the size of their requests */
     uint64_t rest_until_ms;          /* conn_rest; 0: it does not */
     uint64_t answers_first;          /* nothing is taken while one with a lower ticket is owed */
+    uint64_t dropped_from;           /* conn_drops: the ticket of the first dropped write */
     uint64_t pushed_behind;          /* a push waits in `later` for the tickets below this */
     size_t early_bytes;              /* in the slots' own buffers */
     size_t early_capacity;           /* of those buffers */
@@ -280,8 +282,8 @@ void conn_release(struct conn *conn);
 void conn_free(struct conn *conn);
 /* Something arrived; true when a pass has begun. */
 bool conn_receive(struct conn *conn, struct slice data);
-/* The peer closed its side: what it sent is still answered. */
-void conn_end(struct conn *conn);
+/* Its client is gone. */
+void conn_tell_waiter(const struct conn *conn);
 /* Begins a pass over input that was held back. */
 void conn_resume(struct conn *conn);
 /* Stops reading until server_next_resumable. */
@@ -301,6 +303,15 @@ static inline size_t conn_input_bytes(const struct conn *conn)
 {
     return conn->input.size - conn->input_at;
 }
+
+/* ── conn_end.c ──────────────────────────────────────────────────────────────────────────────── */
+
+/* Nothing more arrives: what the peer has sent is still answered. */
+void conn_end(struct conn *conn);
+/* Sending or receiving has failed.  True: by a reset.  False: the caller is to kill it. */
+bool conn_survives(struct conn *conn, int64_t error);
+/* Whether closing the socket now loses nothing of what it has taken. */
+bool conn_has_delivered(const struct conn *conn);
 
 /* ── server_memory.c ─────────────────────────────────────────────────────────────────────────── */
 
@@ -360,5 +371,7 @@ void conn_gaps_release(struct conn *conn, struct gap **list);
 uint64_t conn_gaps_stalled_bytes(const struct conn *conn);
 /* Sends what it can up to the end of the last gap; false when the connection broke. */
 bool conn_gaps_send(struct conn *conn);
+/* Releases those that stand in the output, unfilled. */
+void conn_gaps_discard(struct conn *conn);
 /* Its turn in server->filling has come.  It may be gone behind this. */
 void conn_gap_fill(struct conn *conn);

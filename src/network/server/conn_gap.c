@@ -52,6 +52,16 @@ void conn_gaps_release(struct conn *conn, struct gap **list)
     }
 }
 
+void conn_gaps_discard(struct conn *conn)
+{
+    if (conn->is_filling) {
+        conn_list_remove(&conn->server->filling, CONN_LIST_FILLING, conn);
+        conn->is_filling = false;
+    }
+    buffer_free(&conn->slice);
+    conn_gaps_release(conn, &conn->gaps);
+}
+
 uint64_t conn_gaps_stalled_bytes(const struct conn *conn)
 {
     bool is_stalled =

@@ -15,7 +15,6 @@
 
 enum {
     DROP_BYTES = 64 << 10, /* sent bytes at the front of a buffer are worth dropping */
-    LEFT_MS = 250,         /* somebody who sends nothing more reads on for so long */
     SILENT_TICKS = 2,      /* so often it was looked at and had taken nothing: it sends first */
 };
 
@@ -339,14 +338,10 @@ void conn_deferred_cancel(struct conn *conn, uint64_t ticket)
     buffer_free(&slot_at(conn, ticket)->bytes);
 }
 
-bool conn_is_gone(const struct conn *conn)
+void conn_close_instead(struct conn *conn, uint64_t ticket)
 {
-    return conn->socket == NULL || conn->is_ended;
-}
-
-bool conn_has_left(const struct conn *conn, uint64_t waited_ms)
-{
-    return conn->socket == NULL || (conn->is_ended && waited_ms >= LEFT_MS);
+    slot_at(conn, ticket)->is_silent = true;
+    conn_close_after_reply(conn);
 }
 
 bool conn_is_next(const struct conn *conn, uint64_t ticket)
@@ -484,6 +479,7 @@ bool conn_send(struct conn *conn, const char *data, size_t end, size_t *sent)
     struct server *server = conn->server;
     int64_t taken = io_send(server->io, conn->socket, slice_make(data + *sent, unsent));
     if (taken < 0) {
+        (void)conn_survives(conn, taken);
         return false;
     }
     ASSERT((size_t)taken <= unsent);
@@ -506,6 +502,18 @@ static bool output_send(struct conn *conn)
     }
     return conn->gaps != NULL ||
            conn_send(conn, conn->output.data, conn->output.size, &conn->output_sent);
+}
+
+/* Once a turn, as if the client read everything: so its requests still give way to others.  False:
+ * the connection is over. */
+COLD static bool output_discard(struct conn *conn)
+{
+    if (!conn->info.is_reset || conn->info.stream_command != NULL) {
+        return false;
+    }
+    conn_gaps_discard(conn);
+    conn->output_sent = conn->output.size;
+    return true;
 }
 
 /* Notes whether more output waits than is good. */
@@ -547,7 +555,8 @@ void conn_flush(struct conn *conn)
         conn_overrun(conn, conn->overrun_of);
         return;
     }
-    if (!output_send(conn) || UNLIKELY(conn->is_dropped)) {
+    bool has_sent = LIKELY(!conn->info.is_reset) && output_send(conn);
+    if ((!has_sent && !output_discard(conn)) || UNLIKELY(conn->is_dropped)) {
         conn_kill(conn);
         return;
     }
@@ -556,8 +565,7 @@ void conn_flush(struct conn *conn)
         return;
     }
     bool is_over = conn->is_closing || (conn->is_ended && !conn->is_blocked);
-    if (UNLIKELY(is_over && conn->info.owed == 0 && queued == 0) &&
-        io_socket_is_drained(server->io, conn->socket)) {
+    if (UNLIKELY(is_over && conn->info.owed == 0 && queued == 0) && conn_has_delivered(conn)) {
         conn_kill(conn);
         return;
     }

@@ -160,7 +160,7 @@ struct conn *server_on_event(struct server *server, const struct io_event *event
         struct slice data = { event->data, (size_t)event->result };
         return conn_receive(conn, data) ? conn : NULL;
     }
-    if (event->result < 0) {
+    if (event->result < 0 && !conn_survives(conn, event->result)) {
         conn_kill(conn);
     } else {
         conn_end(conn);

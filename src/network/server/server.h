@@ -137,6 +137,12 @@ bool server_has_gaps(const struct server *server);
 void server_end_gaps(struct server *server);
 /* Stops accepting and reading; used by a clean stop. */
 void server_stop_accepting(struct server *server);
+bool server_is_stopping(const struct server *server);
+/* After that: closes each connection that has got all its replies.  No event tells when a client
+ * has them, so call it again and again. */
+void server_close_all(struct server *server);
+/* Connections that have written, and may lack a reply. */
+uint32_t server_unanswered_writers(const struct server *server);
 
 /* ── requests ────────────────────────────────────────────────────────────────────────────────── */
 
@@ -202,9 +208,19 @@ void conn_deferred_end(struct conn *conn, uint64_t ticket);
 void conn_deferred_cancel(struct conn *conn, uint64_t ticket);
 /* True when its client has closed the connection, or at least sends nothing more. */
 bool conn_is_gone(const struct conn *conn);
-/* True when nobody waits for an answer any more, so that what has waited for `waited_ms` need not
- * begin.  Who only says that he sends nothing more may still read, but not for long. */
+/* True when a reply that comes after so long would reach nobody.  A client that has only ended its
+ * input may still read, but is not trusted to do so for long. */
 bool conn_has_left(const struct conn *conn, uint64_t waited_ms);
+/* A request that has not begun, and how long it has waited. */
+struct conn_wait {
+    bool is_write, is_pop;
+    uint64_t ms;
+    uint64_t stalled_ms; /* for the end of a pause, or for a leader */
+};
+/* Decides whether it is dropped, because its client is gone: a pop, whose job would be lost; what
+ * has stalled, since the client may have repeated it elsewhere and gone on; and everything behind a
+ * dropped write.  The caller still answers it. */
+bool conn_drops(struct conn *conn, uint64_t ticket, struct conn_wait wait);
 /* Where a request of more than VALUE_BYTES_MAX lies that was taken in this pass.  Borrowed. */
 struct spool *conn_spool(struct conn *conn);
 /* True when every answer before this deferred one has been given. */
@@ -324,6 +340,8 @@ struct conn_info {
     uint32_t publishing;           /* of `owed`: PUBLISHes that wait for other nodes */
     bool is_subscribed;            /* it is never idle */
     bool has_channels;             /* it is in the class pubsub of client-output-buffer-limit */
+    bool is_reset;                 /* by its client, whom no reply reaches any more */
+    bool has_met_pause;            /* since stopped_ms */
     uint64_t stopped_ms;   /* since when its next request waits (request/front/order.h); or 0 */
     uint64_t census_round; /* that its INFO waits for (control/census.h); 0: none */
     struct conn_handshake handshake;
@@ -399,5 +417,7 @@ struct conn *server_find_conn(struct server *server, uint64_t id);
 void server_number_from(struct server *server, uint64_t id);
 /* Closes after the output written so far has been sent (QUIT, errors). */
 void conn_close_after_reply(struct conn *conn);
+/* The same, but the answer to its last ticket is not sent. */
+void conn_close_instead(struct conn *conn, uint64_t ticket);
 /* Closes at once (CLIENT KILL); safe also for the connection being parsed. */
 void conn_kill(struct conn *conn);

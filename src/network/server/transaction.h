@@ -20,6 +20,7 @@ struct transaction {
     bool is_open;        /* between MULTI and EXEC or DISCARD */
     bool is_broken;      /* a command could not be queued: EXEC will be refused */
     bool has_lost_watch; /* a key could not be watched: it counts as changed */
+    bool has_pop;        /* among the queued commands */
     uint8_t database;    /* of the next command that is queued */
     uint32_t calls;      /* queued */
     uint32_t keys;       /* watched */

@@ -127,6 +127,10 @@ static void answer_waiting(struct dispatch *dispatch, const struct waiting_answe
 /* Who waits without a limit may be gone for good. */
 static bool waiting_is_late(const struct dispatch *dispatch, const struct waiting_answer *waiting)
 {
+    if (waiting->acks != 0 &&
+        (server_is_stopping(dispatch->server) || conn_has_left(waiting->asker.client.conn, 0))) {
+        return true; /* replies and requests wait behind it */
+    }
     if (waiting->until_ms == 0) {
         return waiting->acks != 0 && conn_is_gone(waiting->asker.client.conn);
     }

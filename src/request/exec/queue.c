@@ -483,10 +483,14 @@ void queue_unblock(struct dispatch *dispatch, uint32_t partition)
 static bool has_left(struct dispatch *dispatch, struct queued *item)
 {
     struct request *request = item->request;
-    bool is_gone = is_direct(item)
-                       ? asker_has_left(&request->asker, dispatch->shard->timer_ms - item->since_ms)
-                       : forward_client_has_left(dispatch->forward, &request->asker);
-    if (LIKELY(!item->request->is_write || !is_gone)) {
+    if (!request->is_write) {
+        return false;
+    }
+    struct conn_wait wait = { .is_write = true,
+                              .is_pop = request_is_pop(request),
+                              .ms = dispatch->shard->timer_ms - item->since_ms };
+    if (LIKELY(is_direct(item) ? !asker_drops(&request->asker, wait)
+                               : !forward_drops(dispatch->forward, &request->asker))) {
         return false;
     }
     request_reject(dispatch, request, error_client_gone);

@@ -191,7 +191,8 @@ static uint32_t batch_run(struct dispatch *dispatch, struct request *batch, uint
             admit_and_run(dispatch, &batch[i], start_ns, /* traced_batch= */ 0);
             conn_await_answers(conn);
         } else if (verdict == ORDER_DROP) {
-            multi_note_refused(&batch[i]);
+            conn_untake(conn, count - i - 1);
+            count = i + 1;
             request_reject(dispatch, &batch[i], error_client_gone);
         } else {
             conn_untake(conn, count - i);

@@ -95,6 +95,7 @@ static bool keep_call(struct shard *shard, struct transaction *transaction,
     char text[TEXT_I64_BYTES_MAX];
     struct slice count = slice_make(text, text_from_u64(request->argc, text));
     transaction->calls++;
+    transaction->has_pop |= (request->command->flags & COMMAND_POPS) != 0;
     io_standby_lend(&shard->standby); /* it may be half a gigabyte */
     bool fits = transaction_add(transaction, &transaction->queue, 1, &count) &&
                 transaction_add(transaction, &transaction->queue, request->argc, request->argv);

@@ -165,6 +165,7 @@ static bool waits_for_connection(const struct dispatch *dispatch, const struct r
 static bool write_waits(struct dispatch *dispatch, const struct request *request)
 {
     if (UNLIKELY(dispatch->pause_until_ms != 0)) {
+        conn_info(request->conn)->has_met_pause = true;
         conn_suspend(request->conn);
         return true;
     }
@@ -193,15 +194,32 @@ static bool waits_for_node(struct dispatch *dispatch, const struct request *requ
     return (flags & COMMAND_WRITE) != 0 && write_waits(dispatch, request);
 }
 
-/* A client that has given up may have repeated its write elsewhere, and gone on from there. */
-COLD static bool is_abandoned(const struct dispatch *dispatch, const struct request *request,
-                              struct conn_info *info)
+/* A request that has waited, or whose client is gone.  The wait of a client that has left counts
+ * for the rest of its pipeline, too. */
+COLD static bool is_dropped(const struct dispatch *dispatch, const struct request *request,
+                            struct conn_info *info)
 {
-    if (!conn_has_left(request->conn, dispatch->shard->timer_ms - info->stopped_ms)) {
+    const struct command *command = request->command;
+    uint64_t waited_ms = info->stopped_ms != 0 ? dispatch->shard->timer_ms - info->stopped_ms : 0;
+    if (!conn_has_left(request->conn, waited_ms)) {
         info->stopped_ms = 0;
+        info->has_met_pause = false;
         return false;
     }
-    return request->command != NULL && (request->command->flags & COMMAND_WRITE) != 0;
+    if (command == NULL || (command->flags & COMMAND_WRITE) == 0) {
+        return false;
+    }
+    bool is_exec = command->id == COMMAND_ID_exec;
+    uint32_t flags =
+        is_exec ? command_effect(command, request->argc, request->argv) : command->flags;
+    struct conn_wait wait = {
+        .is_write = true,
+        .is_pop = (flags & COMMAND_POPS) != 0 ||
+                  (is_exec && transaction_is_open(info) && info->transaction->has_pop),
+        .ms = waited_ms,
+        .stalled_ms = info->has_met_pause ? waited_ms : 0,
+    };
+    return conn_drops(request->conn, conn_tickets(request->conn), wait);
 }
 
 enum order_verdict order_decide(struct dispatch *dispatch, const struct request *request)
@@ -215,7 +233,7 @@ enum order_verdict order_decide(struct dispatch *dispatch, const struct request 
         info->stopped_ms = info->stopped_ms != 0 ? info->stopped_ms : dispatch->shard->timer_ms;
         return ORDER_WAIT;
     }
-    if (UNLIKELY(info->stopped_ms != 0) && is_abandoned(dispatch, request, info)) {
+    if (UNLIKELY(info->stopped_ms != 0 || info->is_reset) && is_dropped(dispatch, request, info)) {
         return ORDER_DROP;
     }
     return may_block(dispatch, request, info) ? ORDER_START_BARRIER : ORDER_START;

@@ -331,7 +331,8 @@ TEST(clients_max)
     server_tick(world->server, 1000 + RESERVE_SILENCE_MS);
     CHECK(c->is_closed && sent_is(c, "-ERR max number of clients reached\r\n"));
     CHECK_EQ(server_stats(world->server)->connections_rejected, 1);
-    deliver_end(world, a, -104);
+    deliver_end(world, a, -ECONNRESET);
+    server_flush(world->server);
     CHECK(a->is_closed);
     struct io_socket *d = dial(world);
     server_tick(world->server, 1000 + 2 * RESERVE_SILENCE_MS);
@@ -406,7 +407,7 @@ TEST(detached_until_the_last_ticket)
     struct io_socket *socket = dial(world);
     deliver_text(world, socket, "LATER 1\nNOW 2\nLATER 3\nLATER 4\n");
     answer_later(world, 1);
-    deliver_end(world, socket, -104);
+    deliver_end(world, socket, -ETIMEDOUT);
     CHECK(socket->is_closed);
     CHECK_EQ(server_stats(world->server)->clients, 0);
     CHECK(world->server->detached.first != NULL);
@@ -424,7 +425,7 @@ TEST(server_freed_while_answers_are_owed)
     deliver_text(world, dial(world), "LATER 1\nNOW 2\nLATER 3\n*2\r\n$1\r\nx\r\n");
     deliver_text(world, dial(world), "{\"id\":5,\"command\":\"LATER 1\"}\n");
     answer_later(world, 1);
-    deliver_end(world, world->sockets[1], -104);
+    deliver_end(world, world->sockets[1], -ETIMEDOUT);
     world_free(world);
 }
 
@@ -446,15 +447,24 @@ TEST(killed_in_its_own_pass)
     world_free(world);
 }
 
-TEST(broken_at_send)
+TEST(after_a_reset_what_has_arrived_still_runs)
 {
     struct world *world = world_new(10);
     struct io_socket *socket = dial(world);
     deliver_text(world, socket, "NOW 1\nLATER 2\n");
     socket->is_broken = true;
     server_flush(world->server);
-    CHECK(socket->is_closed);
+    server_hold(world->server, true);
+    deliver_text(world, socket, "NOW 3\nNOW 4\n");
+    deliver_end(world, socket, -ECONNRESET);
+    server_flush(world->server);
+    server_hold(world->server, false);
+    resume(world);
+    CHECK_EQ(world->requests, 4);
     answer_all(world);
+    server_flush(world->server);
+    CHECK(socket->is_closed && socket->sent.size == 0);
+    CHECK_EQ(server_stats(world->server)->output_buffer_bytes, 0);
     world_free(world);
 }
 

@@ -121,6 +121,12 @@ uint32_t io_socket_silent_ms(struct io *io, struct io_socket *socket)
     return 0;
 }
 
+bool io_socket_has_unacked(struct io *io, struct io_socket *socket)
+{
+    (void)io, (void)socket;
+    return false;
+}
+
 bool io_socket_is_drained(struct io *io, struct io_socket *socket)
 {
     (void)io, (void)socket;

@@ -585,12 +585,12 @@ struct conn *asker_conn(const struct asker *asker)
     return (struct conn *)(uintptr_t)asker;
 }
 
-bool asker_has_left(const struct asker *asker, uint64_t waited_ms)
+bool asker_drops(const struct asker *asker, struct conn_wait wait)
 {
     const struct world *world = (const struct world *)(void *)asker->client.conn;
     const struct op *op = &world->ops[asker->client.ticket];
     bool has_moved = world->now_ms - world->done_ms[op->node][op->group] <= TIMEOUT_MS;
-    CHECK(waited_ms <= TIMEOUT_MS || has_moved || world->has_long_call);
+    CHECK(wait.ms <= TIMEOUT_MS || has_moved || world->has_long_call);
     return world->ops[asker->client.ticket].has_left;
 }
 

@@ -701,7 +701,7 @@ static bool waiter_settles(struct waiter *waiter)
 static bool waiter_gives_up(struct waiter *waiter)
 {
     if (is_deserted(waiter)) {
-        conn_kill(conn_of(waiter));
+        conn_close_instead(conn_of(waiter), waiter->request->asker.client.ticket);
         waiter_time_out(waiter);
     } else if (waiter->interruption == CONN_TIMED_OUT) {
         waiter_time_out(waiter);

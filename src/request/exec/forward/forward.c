@@ -329,11 +329,11 @@ const struct asker *forward_first_asker(const struct forward *forward, const str
     return kept != NULL ? &kept->request.asker : asker;
 }
 
-bool forward_client_has_left(const struct forward *forward, const struct asker *asker)
+bool forward_drops(const struct forward *forward, const struct asker *asker)
 {
     const struct kept *kept = kept_of_asker(forward, asker);
     return kept != NULL && kept->doubts == 1 && kept->id == asker->remote.request &&
-           asker_has_left(&kept->request.asker, forward->now_ms - kept->arrived_ms);
+           kept_drops(forward, kept);
 }
 
 /* ── routes ──────────────────────────────────────────────────────────────────────────────────── */
@@ -407,6 +407,7 @@ static void group_restart(struct forward *forward, struct kept_group *group)
         doubts_settle(forward, group);
     }
     group->cursor = group->requests.next;
+    group->stalled_ms = forward->now_ms;
     group->is_refused = false;
     group->is_renewed = true;
     group_place(forward, group);
@@ -578,7 +579,7 @@ static struct kept *route_next(struct forward *forward, struct route *route)
                 kept_fail(forward, kept, poison_error);
                 continue;
             }
-            if (LIKELY(!asker_has_left(&kept->request.asker, forward->now_ms - kept->arrived_ms))) {
+            if (LIKELY(!kept_drops(forward, kept))) {
                 return kept;
             }
             kept_abandon(forward, kept);
@@ -777,6 +778,9 @@ void forward_flush(struct forward *forward, uint64_t now_ms)
             route_refresh(forward, route, peers_link(forward->peers, route->number, PEER_CLIENT));
             while (route->link != 0 && !route_is_silent(forward, route) &&
                    route_send_frame(forward, route)) {
+            }
+            if (route_is_silent(forward, route)) {
+                route->silent_ms = now_ms;
             }
         }
     }

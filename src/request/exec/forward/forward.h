@@ -35,7 +35,7 @@
  * leader, whoever asked: it runs when there is room, in order with what its connection sends.  When
  * the term ends first, another node's request goes back to that node.
  *
- * Clients that have gone.  A request whose client waits for no answer any more is not sent, nor
+ * Clients that have gone.  Their pops, and what has waited for a leader, are neither sent nor
  * run.  What was sent cannot be taken back, so that a node of which nothing is heard is sent no
  * more: it may stand still, and would carry out all of it later.
  *
@@ -113,9 +113,9 @@ bool forward_has_heard(const struct forward *forward, uint64_t number, uint64_t 
 
 /* False when no pop of the connection with this request.source is kept. */
 bool forward_may_keep_pop(const struct forward *forward, uint16_t source);
-/* True for a request that runs here after it was kept, for the first time, and whose client waits
- * for no answer any more. */
-bool forward_client_has_left(const struct forward *forward, const struct asker *asker);
+/* True for a request that runs here after it was kept, for the first time, and that is dropped
+ * because its client is gone (asker_drops). */
+bool forward_drops(const struct forward *forward, const struct asker *asker);
 
 /* The leader has named the request with this id, or withdraws the name.  Id 0 is no request. */
 void forward_set_poison(struct forward *forward, uint64_t id, bool is_poison);

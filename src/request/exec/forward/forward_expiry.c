@@ -4,6 +4,7 @@
 #include "request/exec/forward/forward_internal.h"
 
 #include "base/mutant.h"
+#include "replication/consensus.h"
 #include "sharding/group_number.h"
 
 #include <stdio.h>
@@ -16,6 +17,25 @@ void kept_fail(struct forward *forward, struct kept *kept, const char *message)
     const struct command *command = kept->request.command;
     forward_settle(forward, kept);
     answer_error(forward->answers, &asker, command, message);
+}
+
+bool kept_drops(const struct forward *forward, const struct kept *kept)
+{
+    const struct kept_group *group = kept->group;
+    const struct consensus *consensus = forward->consensus;
+    bool is_leaderless =
+        group->route == NULL ||
+        (group->route == forward->routes[0] &&
+         consensus_is_stuck(consensus, consensus_replica(consensus, group->number)));
+    uint64_t silent_ms = is_leaderless ? forward->now_ms : group->route->silent_ms;
+    uint64_t until_ms = silent_ms > group->stalled_ms ? silent_ms : group->stalled_ms;
+    struct conn_wait wait = {
+        .is_write = kept->request.is_write,
+        .is_pop = kept->request.is_pop,
+        .ms = forward->now_ms - kept->arrived_ms,
+        .stalled_ms = until_ms > kept->arrived_ms ? until_ms - kept->arrived_ms : 0,
+    };
+    return asker_drops(&kept->request.asker, wait);
 }
 
 void kept_abandon(struct forward *forward, struct kept *kept)
@@ -94,7 +114,7 @@ static void overdue_check(struct forward *forward)
         for (struct list *at = overdue->next, *next = NULL; at != overdue; at = next) {
             struct kept *kept = OWNER_OF(at, struct kept, in_writes);
             next = at->next;
-            if (asker_has_left(&kept->request.asker, forward->now_ms - kept->arrived_ms)) {
+            if (kept_drops(forward, kept)) {
                 kept_abandon(forward, kept);
             } else if (!may_ask_on(forward, kept)) {
                 kept_expire(forward, kept);

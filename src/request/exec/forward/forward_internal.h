@@ -52,6 +52,7 @@ struct kept_group {
     uint64_t writes; /* kept so far */
     uint32_t reads;  /* among the requests */
     uint64_t retry_ms;
+    uint64_t stalled_ms;                  /* when its leader, or the link to it, last changed */
     uint64_t progress_ms, next_notice_ms; /* of something long (forward_long.c); 0: none */
     uint64_t moved_ms;                    /* when its oldest request was last carried out */
     struct list in_list;
@@ -61,9 +62,10 @@ struct kept_group {
 /* The way to a node. */
 struct route {
     uint64_t number;
-    uint64_t link;     /* 0: down, or our own node's */
-    uint64_t asked_ms; /* when it was first asked something since its last answer; 0: nothing */
-    struct list ready; /* groups with something to send */
+    uint64_t link;      /* 0: down, or our own node's */
+    uint64_t silent_ms; /* when requests were last held back because nothing was heard of it */
+    uint64_t asked_ms;  /* when it was first asked something since its last answer; 0: nothing */
+    struct list ready;  /* groups with something to send */
 };
 
 /* Answers that leave together. */
@@ -205,6 +207,8 @@ void forward_long_deinit(struct forward *forward);
 void kept_fail(struct forward *forward, struct kept *kept, const char *message);
 /* Its client waits no more; if it reads after all, this is what became of the request. */
 void kept_abandon(struct forward *forward, struct kept *kept);
+/* Whether it is to be abandoned (asker_drops). */
+bool kept_drops(const struct forward *forward, const struct kept *kept);
 void kept_expire_due(struct forward *forward);
 /* The request is about to leave `ages`; it counts as overdue no more. */
 void kept_leave_ages(struct forward *forward, struct kept *kept);

@@ -267,10 +267,10 @@ static void drop_late_requests(struct batch *batch)
     for (struct list *at = batch->requests.next, *next = NULL; at != &batch->requests; at = next) {
         struct txn_request *request = request_at(at);
         uint64_t waited_ms = shard->timer_ms - request->since_ms;
-        /* A client may close without reading: what its pipeline has left runs while that moves. */
-        bool is_moving = request->keeps_order && waited_ms < touch_interval_ms(shard) &&
-                         !request_is_pop(request->record);
-        bool has_left = !is_moving && asker_has_left(&request->record->asker, waited_ms);
+        struct conn_wait wait = { .is_write = request->record->is_write,
+                                  .is_pop = request_is_pop(request->record),
+                                  .ms = waited_ms };
+        bool has_left = asker_drops(&request->record->asker, wait);
         next = at->next;
         if (has_left || (!is_patient && waited_ms >= shard->consensus->options.request_timeout_ms +
                                                          batch->longest_run_ms)) {

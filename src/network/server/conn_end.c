@@ -1,0 +1,109 @@
+/*
+ * conn_end.c — what is still done when a client leaves, or the node stops.
+ *
+ * A client may send a pipeline and close without reading, so what has arrived is carried out.  The
+ * exceptions are in conn_drops.  A node that stops begins nothing more, and stays until its clients
+ * have the replies to what it has begun: the reply to a pop is the only copy of a job.
+ *
+ * Read next: conn.h (a connection's life).
+ */
+#include "network/server/conn.h"
+
+#include <errno.h>
+
+/* A closed connection looks like one whose client has only ended its input, and reads on.  After a
+ * wait of this length, the client has more likely given up. */
+enum { GIVEN_UP_MS = 250 };
+
+/* ── the client leaves ───────────────────────────────────────────────────────────────────────── */
+
+void conn_end(struct conn *conn)
+{
+    conn->is_ended = true;
+    conn_tell_waiter(conn);
+    bool may_be_json = conn->is_json || conn->info.protocol == PROTOCOL_UNKNOWN;
+    if (may_be_json && conn_input_bytes(conn) > 0 && !conn->is_closing) {
+        /* The end ends a line as well: `printf '{...}' | nc` is answered. */
+        buffer_append_byte(&conn->input, '\n');
+        conn_block(conn);
+        conn_unblock(conn);
+    }
+    conn_steer(conn);
+    conn_mark_dirty(conn); /* closed at the next flush if nothing is owed */
+}
+
+bool conn_survives(struct conn *conn, int64_t error)
+{
+    if (error != -EPIPE && error != -ECONNRESET) {
+        return false; /* its input might never end */
+    }
+    conn->info.is_reset = true;
+    conn->is_send_blocked = false;
+    conn->sends_first = false;
+    conn_tell_waiter(conn);
+    return true;
+}
+
+bool conn_is_gone(const struct conn *conn)
+{
+    return conn->socket == NULL || conn->is_ended || conn->info.is_reset;
+}
+
+bool conn_has_left(const struct conn *conn, uint64_t waited_ms)
+{
+    return conn->socket == NULL || conn->info.is_reset ||
+           (conn->is_ended && waited_ms >= GIVEN_UP_MS);
+}
+
+bool conn_drops(struct conn *conn, uint64_t ticket, struct conn_wait wait)
+{
+    if (LIKELY(!conn_is_gone(conn))) {
+        return false;
+    }
+    if (conn->socket == NULL || ticket >= conn->dropped_from) {
+        return true;
+    }
+    bool drops = wait.stalled_ms >= GIVEN_UP_MS || (wait.is_pop && conn_has_left(conn, wait.ms));
+    if (drops && wait.is_write) {
+        conn->dropped_from = ticket;
+        conn_close_after_reply(conn);
+    }
+    return drops;
+}
+
+/* ── the node stops ──────────────────────────────────────────────────────────────────────────── */
+
+bool server_is_stopping(const struct server *server)
+{
+    return server->is_stopping;
+}
+
+void server_close_all(struct server *server)
+{
+    for (struct conn *at = server->open.first; at != NULL; at = at->links[CONN_LIST_LIFE].next) {
+        if (at->info.stream_command == NULL) { /* a stream ends by itself, and listens until then */
+            conn_close_after_reply(at);
+            conn_steer(at);
+        }
+    }
+}
+
+/* A closed socket answers further requests with a reset, and its kernel then discards the replies
+ * that have not got through. */
+bool conn_has_delivered(const struct conn *conn)
+{
+    struct io *io = conn->server->io;
+    return conn->info.is_reset ||
+           (io_socket_is_drained(io, conn->socket) &&
+            (!conn->server->is_stopping || !io_socket_has_unacked(io, conn->socket)));
+}
+
+uint32_t server_unanswered_writers(const struct server *server)
+{
+    uint32_t count = 0;
+    for (struct conn *at = server->open.first; at != NULL; at = at->links[CONN_LIST_LIFE].next) {
+        count += at->info.writing != 0 && (conn_awaits(at, at->info.writing) ||
+                                           conn_queued_weight(at) > 0 || !conn_has_delivered(at));
+    }
+    return count;
+}

@@ -1,0 +1,103 @@
+#!/usr/bin/python3
+"""One side goes away: a node that stops answers all that it has done, and the pipeline of a client
+that closes is carried out.  tests/sim/leaving_test.c has what is dropped."""
+
+import concurrent.futures
+import contextlib
+import socket
+import struct
+
+import cluster
+import harness
+import wire
+
+JOBS = [b"job%d" % i for i in range(20000)]
+POPS = ([("LPOP", "q")], [("BRPOP", "q", 1)], [("LPOP", "q")] * 5,
+        [("EVAL", "return redis.call('RPOP', KEYS[1])", 1, "q")],
+        [("MULTI",), ("LPOP", "q"), ("INCR", "a"), ("INCR", "b"), ("EXEC",)],
+        [("LPOP", "q"), ("BRPOP", "none", 0.001)])
+
+
+def work(port, commands, got):
+    with contextlib.suppress(ConnectionError), wire.Client(port) as client:
+        for _ in JOBS:
+            client.send(b"".join(wire.encode(*words) for words in commands))
+            for _ in commands:
+                reply = client.reply()
+                got += [one for one in (reply if isinstance(reply, list) else [reply])
+                        if isinstance(one, bytes) and one.startswith(b"job")]
+
+
+class Stop(harness.TestCase):
+    def loses_no_job(self, nodes, stopped):
+        other = next(node for node in nodes.nodes if node is not stopped)
+        other.command("DEL", "q")
+        self.assertEqual(other.command("RPUSH", "q", *map(bytes.decode, JOBS)), len(JOBS))
+        self.assertEqual(stopped.command("FAULT", "DELAY", 10), "OK")
+        got = [[] for _ in POPS]
+        with concurrent.futures.ThreadPoolExecutor(len(POPS)) as pool:
+            workers = pool.map(work, [stopped.port] * len(POPS), POPS, got)
+            try:
+                harness.await_true("all have jobs", lambda: all(got))
+            finally:
+                self.assertEqual(stopped.stop(), 0)
+            list(workers)
+        left = [job.encode() for job in cluster.ask_until_node(other, "LRANGE", "q", 0, -1)]
+        self.assertCountEqual(sum(got, left), JOBS)
+        self.assertNotIn("stop_unanswered", stopped.log())
+
+    def test_every_popped_job_reaches_its_worker(self):
+        for is_sharded in (False, True):
+            with cluster.Cluster(3, "--partitions", "16", "--chaos", "yes",
+                                 is_sharded=is_sharded) as nodes:
+                for is_leader in (False, True):
+                    leader = nodes.leader_of("q")
+                    stopped = next(node for node in nodes.nodes if (node is leader) == is_leader)
+                    self.loses_no_job(nodes, stopped)
+                    stopped.start()
+                    nodes.wait_settled()
+
+    def test_replies_outlast_a_worker_that_reads_late_and_sends_on(self):
+        """They lie in the server's kernel, where a request to a closed socket would end them."""
+        job = b"x" * 4000
+        with harness.Server() as server, wire.Client(server.port) as idle, \
+                socket.socket() as worker:
+            worker.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+            worker.settimeout(harness.WAIT_S)
+            worker.connect(("127.0.0.1", server.port))
+            idle.call("RPUSH", "q", *[job] * 8)
+            worker.sendall(wire.encode("LPOP", "q") * 8 + wire.encode("BRPOP", "none", 0))
+            harness.await_true("it waits", lambda: b"blocked_clients:1" in idle.call("INFO"))
+            server.process.terminate()
+            self.assertEqual(idle.rest(), b"")
+            worker.sendall(wire.encode("PING"))
+            with worker.makefile("rb") as replies:
+                wanted = b"$4000\r\n%s\r\n" % job * 8
+                self.assertEqual(replies.read(len(wanted)), wanted)
+            self.assertEqual(server.process.wait(harness.WAIT_S), 0)
+
+    def test_shutdown_comes_after_the_replies_before_it(self):
+        with harness.Server() as server, wire.Client(server.port) as client:
+            client.send(b"RPUSH q job\r\nLPOP q\r\nSLOWLOG RESET\r\nSHUTDOWN\r\n")
+            self.assertEqual(client.rest(), b":1\r\n$3\r\njob\r\n+OK\r\n")
+            self.assertEqual(server.process.wait(harness.WAIT_S), 0)
+
+
+class Close(harness.TestCase):
+    def test_a_pipeline_that_has_arrived_is_carried_out(self):
+        pipeline = b"PING\r\nLRANGE long 0 -1\r\n" + b"MULTI\r\nINCR n\r\nEXEC\r\nROLE\r\n" * 100
+        with harness.Server() as server, wire.Client(server.port) as admin:
+            admin.call("RPUSH", "long", *JOBS * 5)
+            for is_reset in (0, 1):
+                with wire.Client(server.port) as client:
+                    client.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER,
+                                             struct.pack("ii", is_reset, 0))
+                    client.call("PING")
+                    client.send(pipeline)
+                harness.await_true("its connection ends",
+                                   lambda: b"connected_clients:1\r" in admin.call("INFO"))
+                self.assertEqual(admin.call("GETDEL", "n"), b"100")
+
+
+if __name__ == "__main__":
+    harness.main()
