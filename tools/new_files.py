@@ -3,7 +3,7 @@
 
     tools/new_files.py [--changed] [suffix ...]   # .c .h .py .sh; without: all
 
-With --changed only those that differ from the last commit: `make check` looks at no others.
+With --changed only those that differ from the last commit: `make precommit` looks at no others.
 
 Git's history tells.  A file that was moved, or split off an older one, is not new; one that is not
 committed yet may be.
