@@ -28,11 +28,11 @@ const struct kv_entry *db_look(const struct command_ctx *ctx, struct slice key)
 }
 
 /* For eviction. An overlay may have a copy of the key, but the use counts for the stored one. */
-static void note_stored_use(struct slice key, struct db_place place)
+static void note_stored_use(const struct command_ctx *ctx, struct slice key, struct db_place place)
 {
     const struct kv_entry *entry = kv_peek(place.kv, key, place.hash);
     if (entry != NULL && kv_entry_flaw(entry) == 0) { /* damage is left to who reads the key */
-        kv_note_use(entry);
+        kv_note_use(entry, ctx->keyspace->is_lfu);
     }
 }
 
@@ -45,9 +45,9 @@ const struct kv_entry *db_find(const struct command_ctx *ctx, struct slice key,
     }
     kv_entry_stamp(entry, ctx->now_ms / 1000);
     if (UNLIKELY(ctx->keyspace->counts_uses) && ctx->effects == NULL) {
-        kv_note_use(entry);
+        kv_note_use(entry, ctx->keyspace->is_lfu);
     } else if (UNLIKELY(ctx->keyspace->counts_uses)) {
-        note_stored_use(key, *place);
+        note_stored_use(ctx, key, *place);
     }
     return entry;
 }
@@ -128,7 +128,7 @@ void db_put(struct command_ctx *ctx, struct slice key, struct slice value, uint6
 void db_replace(struct command_ctx *ctx, struct slice key, struct slice value)
 {
     if (UNLIKELY(ctx->keyspace->counts_uses)) {
-        note_stored_use(key, db_place_of(ctx, key));
+        note_stored_use(ctx, key, db_place_of(ctx, key));
     }
     db_put(ctx, key, value, KV_NO_EXPIRY);
 }

@@ -265,7 +265,7 @@ static void restore_hint(const struct command_ctx *ctx, const struct restore_opt
     }
     if (options->has_idle) {
         kv_set_idle(entry, ctx->now_ms, hint);
-    } else {
+    } else if (ctx->keyspace->is_lfu) {
         kv_set_uses(entry, hint);
     }
 }

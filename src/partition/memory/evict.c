@@ -1,5 +1,5 @@
 /*
- * evict.c — see evict.h.  Order: the hand, volatile-ttl, rounds, being full.
+ * evict.c — see evict.h.  Order: the hand, the cutoff, rounds, being full.
  */
 #include "partition/memory/evict.h"
 
@@ -12,13 +12,15 @@
 #include <stdlib.h>
 
 enum {
-    LOOKS_MAX = 64,      /* calls of kv_evict_next an iteration */
+    LOOKS_MAX = 256,     /* calls of kv_evict_next an iteration ... */
+    VICTIMS_MAX = 4096,  /* ... or until they have named so many keys */
     ROUND_TURNS = 5,     /* the most used key goes in the fourth */
     PAUSE_NS = 10000000, /* between rounds that other leaders have a part in */
     HASTE_MAX = 6,       /* such a round takes at most all data; without haste a 64th of it */
-    SAMPLES_MAX = 1024,  /* keys that volatile-ttl finds its cutoff by ... */
-    CUTOFF_LOOKS = 1024, /* ... anew after so many looks, or a quarter of a turn */
+    SAMPLES_MAX = 1024,  /* keys that volatile-ttl and LRU find their cutoff by ... */
+    CUTOFF_LOOKS = 1024, /* ... anew after so many looks, a quarter of a turn, or a second */
     SOONEST_SHARE = 16,  /* of the keys, at least, lie before the cutoff */
+    OLDEST_SHARE = 5,    /* the same for LRU */
     ALLOWANCE_SHARE = 8, /* of the limit: so much more while deletions are under way */
     ALLOWANCE_MIN = 24 << 20,
     PAUSED_EXCESS_MAX = ALLOWANCE_MIN / 3,
@@ -99,46 +101,50 @@ static void let_go(struct evict *evict, uint32_t partition, const struct kv_entr
     buffer_free(&body);
 }
 
-/* ── volatile-ttl ────────────────────────────────────────────────────────────────────────────── */
+/* ── the cutoff ──────────────────────────────────────────────────────────────────────────────── */
 
 struct sample {
-    uint64_t expire_ms;
+    uint64_t rank;
     double bytes; /* of the keys that it stands for */
 };
 
 static int sample_compare(const void *one, const void *other)
 {
-    uint64_t a = ((const struct sample *)one)->expire_ms;
-    uint64_t b = ((const struct sample *)other)->expire_ms;
+    uint64_t a = ((const struct sample *)one)->rank;
+    uint64_t b = ((const struct sample *)other)->rank;
     return (a > b) - (a < b);
 }
 
-/* Keys with an expiry that lie just ahead of the hand, of each partition by its size. */
+/* Keys that may go and lie just ahead of the hand, of each partition by its size. */
 static uint32_t samples_take(const struct evict *evict, struct sample *samples)
 {
     const struct keyspace *keyspace = &evict->budget.shard->keyspace;
     const struct kv_entry *entries[KV_EVICT_LOOKS + KV_SCAN_SLACK];
-    uint64_t step = evict->budget.held.volatile_keys / SAMPLES_MAX + 1;
+    bool only_volatile = evict->how.only_volatile;
+    uint64_t step =
+        (only_volatile ? evict->budget.held.volatile_keys : evict->budget.held.keys) / SAMPLES_MAX +
+        1;
     uint64_t passed = evict->cutoff_place / (TURN / SAMPLES_MAX) % step;
     uint32_t count = 0;
     for (uint32_t i = 0; i < keyspace->count; i++) {
         const struct kv_stats *stats = kv_stats(keyspace->partitions[i]);
-        passed += evict->partitions[i].is_in_round ? stats->volatile_keys : 0;
+        uint64_t candidates = only_volatile ? stats->volatile_keys : stats->keys;
+        passed += evict->partitions[i].is_in_round ? candidates : 0;
         uint64_t share = passed / step;
         passed %= step;
         if (share == 0) {
             continue;
         }
-        uint64_t looks = share * stats->keys / stats->volatile_keys;
+        uint64_t looks = share * stats->keys / candidates;
         uint64_t position = place_of(evict, i) << POSITION_SHIFT;
         uint32_t seen = kv_scan(keyspace->partitions[i], &position,
                                 looks < KV_EVICT_LOOKS ? (uint32_t)looks : KV_EVICT_LOOKS, entries,
                                 ARRAY_COUNT(entries));
         uint32_t first = count;
         for (uint32_t e = 0; e < seen && count - first < share && count < SAMPLES_MAX; e++) {
-            if (kv_entry_expire_ms(entries[e]) != KV_NO_EXPIRY) {
-                samples[count++] = (struct sample){ kv_entry_expire_ms(entries[e]),
-                                                    (double)kv_entry_data_bytes(entries[e]) };
+            uint64_t rank = kv_evict_rank(keyspace->partitions[i], &evict->how, entries[e]);
+            if (rank != KV_EVICT_NEVER) {
+                samples[count++] = (struct sample){ rank, (double)kv_entry_data_bytes(entries[e]) };
             }
         }
         for (uint32_t s = first; s < count; s++) {
@@ -163,28 +169,52 @@ static uint64_t mean_expiry_ms(const struct evict *evict)
     return keys > 0 ? (uint64_t)(sum / keys) : 0;
 }
 
-/* The time by which half of what the round still needs expires. */
-static uint64_t cutoff_ms(const struct evict *evict)
+/* The rank up to which half of what the round still needs is found. */
+static uint64_t quantile(const struct evict *evict, struct sample *samples, uint32_t count,
+                         uint32_t share)
 {
-    struct sample samples[SAMPLES_MAX];
-    uint32_t count = samples_take(evict, samples);
-    if (count == 0) {
-        return mean_expiry_ms(evict);
-    }
     qsort(samples, count, sizeof(samples[0]), sample_compare);
     uint32_t at = 0;
     double bytes = samples[0].bytes;
-    while (at + 1 < count &&
-           (at < count / SOONEST_SHARE || bytes < (double)evict->owed_bytes / 2)) {
+    while (at + 1 < count && (at < count / share || bytes < (double)evict->owed_bytes / 2)) {
         bytes += samples[++at].bytes;
     }
-    return samples[at].expire_ms;
+    return samples[at].rank;
 }
 
+static uint64_t cutoff_find(const struct evict *evict)
+{
+    struct sample samples[SAMPLES_MAX];
+    uint32_t count = samples_take(evict, samples);
+    if (evict->how.order == KV_EVICT_SOONEST) {
+        return count > 0 ? quantile(evict, samples, count, SOONEST_SHARE) : mean_expiry_ms(evict);
+    }
+    if (count == 0) {
+        return 0;
+    }
+    /* Each by itself: a fresh key that the hand has passed once ranks below an old one that it has
+     * not come to. */
+    uint64_t level = quantile(evict, samples, count, OLDEST_SHARE) & ~KV_EVICT_RECENCY;
+    for (uint32_t i = 0; i < count; i++) {
+        samples[i].rank &= KV_EVICT_RECENCY;
+    }
+    return level | quantile(evict, samples, count, OLDEST_SHARE);
+}
+
+/* LRU needs it while the hand has not aged the keys: when a cache first fills, or has a new leader.
+ * Keys that others lead look older here than they are, which only makes fewer due. */
 static void cutoff_follow(struct evict *evict)
 {
-    if (evict->cutoff_looks == 0 || !is_before(evict->hand, evict->cutoff_place)) {
-        evict->how.latest_ms = cutoff_ms(evict);
+    const struct shard *shard = evict->budget.shard;
+    bool is_new_second = evict->how.now_ms / 1000 != shard->now_ms / 1000;
+    evict->how.now_ms = shard->now_ms;
+    evict->how.is_lfu = shard->keyspace.is_lfu;
+    if (evict->how.order == KV_EVICT_ANY || evict->how.is_lfu) {
+        evict->how.cutoff = 0;
+        return;
+    }
+    if (evict->cutoff_looks == 0 || is_new_second || !is_before(evict->hand, evict->cutoff_place)) {
+        evict->how.cutoff = cutoff_find(evict);
         evict->cutoff_looks = CUTOFF_LOOKS;
         evict->cutoff_place = evict->hand + TURN / 4;
     }
@@ -276,8 +306,8 @@ static void round_begin(struct evict *evict, uint64_t now_ns, uint64_t excess_ma
 }
 
 /* Moves the hand over some dozens of keys.  A round ends before it comes to a key again whose
- * deletion is under way. */
-static void look(struct evict *evict)
+ * deletion is under way.  Returns how many are to go. */
+static uint32_t look(struct evict *evict)
 {
     const struct shard *shard = evict->budget.shard;
     const struct kv_entry *entries[KV_EVICT_LOOKS + KV_SCAN_SLACK];
@@ -285,11 +315,9 @@ static void look(struct evict *evict)
     evict->hand = place_of(evict, partition);
     if (!is_before(evict->hand, evict->end_place)) {
         evict->owed_bytes = 0;
-        return;
+        return 0;
     }
-    if (evict->how.order == KV_EVICT_SOONEST) {
-        cutoff_follow(evict);
-    }
+    cutoff_follow(evict);
     uint64_t position = evict->hand << POSITION_SHIFT;
     uint32_t count = kv_evict_next(shard->keyspace.partitions[partition], &evict->how, &position,
                                    &evict->owed_bytes, entries, ARRAY_COUNT(entries));
@@ -301,6 +329,7 @@ static void look(struct evict *evict)
     if (count > 0 && shard_may_remove(shard, partition)) {
         let_go(evict, partition, entries, count);
     }
+    return count;
 }
 
 void evict_step(struct evict *evict, uint64_t now_ns, bool is_paused)
@@ -316,8 +345,9 @@ void evict_step(struct evict *evict, uint64_t now_ns, bool is_paused)
     if (evict->owed_bytes == 0 && now_ns >= evict->next_round_ns) {
         round_begin(evict, now_ns, excess_max);
     }
-    for (uint32_t i = 0; i < LOOKS_MAX && evict->owed_bytes > 0; i++) {
-        look(evict);
+    uint32_t victims = 0;
+    for (uint32_t i = 0; i < LOOKS_MAX && victims < VICTIMS_MAX && evict->owed_bytes > 0; i++) {
+        victims += look(evict);
     }
 }
 

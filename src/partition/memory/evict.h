@@ -37,7 +37,7 @@ struct evict {
     uint32_t haste;            /* each step doubles what a round beside other leaders may take */
     bool wants_round;          /* something was too much when the last one began */
     uint64_t hand;             /* a place: turns, and below them a position among hashes */
-    uint64_t cutoff_place;     /* volatile-ttl: how.latest_ms is good up to here ... */
+    uint64_t cutoff_place;     /* how.cutoff is good up to here ... */
     uint32_t cutoff_looks;     /* ... and for so many looks */
     struct evict_partition partitions[PARTITIONS_MAX];
 };

@@ -56,7 +56,7 @@ enum {
     KV_ENTRY_STAMPED = 1 << 11,    /* the version shares its bits with a time */
     KV_ENTRY_GENERATION = 1 << 12, /* kv_expiry.c: which wheel holds its item */
     KV_ENTRY_COLLECTED = 1 << 13,  /* kv_expiry.c: handed out, a retry item is in the wheel */
-    KV_ENTRY_USES_SHIFT = 14,      /* 2 bits: how often it was used since kv_evict came by */
+    KV_ENTRY_USES_SHIFT = 14,      /* 2 bits: its uses, or its age (kv_evict.c) */
     KV_ENTRY_USES = 3 << KV_ENTRY_USES_SHIFT,
     KV_ENTRY_MARKS = KV_ENTRY_GENERATION | KV_ENTRY_COLLECTED,
     KV_ENTRY_LAYOUT = KV_ENTRY_KEY_WIDTH | KV_ENTRY_VALUE_FORM | KV_ENTRY_EXPIRES | KV_ENTRY_SHARED,

@@ -1,23 +1,36 @@
 /*
  * kv_evict.c — which entries of a cache go.
  *
- * A hand goes round in the order of hashes.  An entry counts its uses, up to three, and each pass
- * of the hand takes one away; who has none left goes.  So what is used often stays for several
- * rounds, and what came once and was never asked for again is gone with the first.  This needs two
- * bits an entry and no list.
+ * A hand goes round in the order of hashes, and looks at some dozens of entries at a time.  Those
+ * whose rank is low enough are due.  LRU and LFU rank by two bits of the entry, and need no list:
+ *
+ *   LRU   how often the hand has passed since the last use.  After three times the entry is due.
+ *   LFU   its uses, up to three.  Without any it is due.  The hand takes one away if the entry has
+ *         been idle for a minute, or if too few are due; so keys that come once displace no others.
+ *
+ * Among equal bits the second of the last use decides, and then the order of writes.  The second
+ * alone would not do: it gets coarse as versions grow (kv_entry.h).  Only the lowest quarter of a
+ * look goes, so the hand passes an entry about four times while the cache is renewed once.
  */
 #include "base/assert.h"
 #include "base/database.h"
 #include "storage/kv/kv_internal.h"
 
-enum { USES_MAX = 3 };
+enum {
+    USES_MAX = 3,
+    GOING_SHARE = 4,
+    DECAY_IDLE_S = 60, /* Redis's default for lfu-decay-time */
+    LEVEL_SHIFT = 62,  /* a rank by use: the level, the recency, the version */
+    RECENCY_SHIFT = LEVEL_SHIFT - KV_STAMP_BITS,
+    RECENCY_MAX = (1 << KV_STAMP_BITS) - 1,
+    LOOK_MAX = KV_EVICT_LOOKS + KV_SCAN_SLACK,
+};
 
-void kv_note_use(const struct kv_entry *entry)
+static const uint64_t VERSION_MASK = (UINT64_C(1) << RECENCY_SHIFT) - 1;
+
+void kv_note_use(const struct kv_entry *entry, bool is_lfu)
 {
-    unsigned uses = kv_entry_uses(entry);
-    if (uses < USES_MAX) {
-        kv_entry_set_uses((struct kv_entry *)(uintptr_t)entry, uses + 1);
-    }
+    kv_set_uses(entry, is_lfu ? kv_entry_uses(entry) + 1 : 0);
 }
 
 void kv_set_uses(const struct kv_entry *entry, uint64_t uses)
@@ -26,35 +39,91 @@ void kv_set_uses(const struct kv_entry *entry, uint64_t uses)
                       uses < USES_MAX ? (unsigned)uses : USES_MAX);
 }
 
-static bool may_go(const struct kv_evict *how, const struct kv_entry *entry)
+uint64_t kv_evict_rank(const struct kv *kv, const struct kv_evict *how,
+                       const struct kv_entry *entry)
 {
     if ((how->only_volatile && kv_entry_expiry(entry) == KV_NO_EXPIRY) ||
         database_is_catalog(kv_entry_key_slice(entry))) {
-        return false;
+        return KV_EVICT_NEVER;
     }
-    if (how->order == KV_EVICT_SOONEST) {
-        return kv_entry_expiry(entry) <= how->latest_ms;
+    if (how->order != KV_EVICT_UNUSED) {
+        return how->order == KV_EVICT_SOONEST ? kv_entry_expiry(entry) : 0;
     }
+    uint64_t level = how->is_lfu ? kv_entry_uses(entry) : USES_MAX - kv_entry_uses(entry);
+    uint64_t idle_s = kv_idle_s(kv, entry, how->now_ms);
+    uint64_t recency = idle_s < RECENCY_MAX ? RECENCY_MAX - idle_s : 0;
+    return level << LEVEL_SHIFT | recency << RECENCY_SHIFT;
+}
+
+struct look {
+    uint64_t due[LOOK_MAX]; /* their ranks */
+    uint32_t due_count;
+    uint32_t candidates; /* entries that the policy may ever take */
+};
+
+static bool is_due(const struct kv_evict *how, uint64_t rank)
+{
+    if (how->order != KV_EVICT_UNUSED) {
+        return rank <= how->cutoff;
+    }
+    return rank >> LEVEL_SHIFT == 0 ||
+           (rank <= how->cutoff && (rank & KV_EVICT_RECENCY) <= (how->cutoff & KV_EVICT_RECENCY));
+}
+
+/* Versions can be compared only within a partition, so the cutoff has none. */
+static uint64_t with_version(uint64_t rank, const struct kv_entry *entry)
+{
+    return rank | (kv_word_version(entry->word) & VERSION_MASK);
+}
+
+/* Under LFU an entry is due from the start, so the newer half of the due ones always stays. */
+static bool is_among_lowest(const struct look *look, const struct kv_evict *how, uint64_t rank)
+{
+    uint32_t lower = 0;
+    for (uint32_t i = 0; i < look->due_count; i++) {
+        lower += look->due[i] < rank;
+    }
+    return lower * GOING_SHARE < look->candidates && (!how->is_lfu || lower * 2 < look->due_count);
+}
+
+static void pass_over(const struct kv *kv, const struct kv_evict *how, const struct look *look,
+                      const struct kv_entry *entry)
+{
     unsigned uses = kv_entry_uses(entry);
-    if (how->order != KV_EVICT_UNUSED || uses == 0) {
-        return true;
+    if (!how->is_lfu) {
+        kv_set_uses(entry, uses + 1);
+    } else if (uses > 0 && (look->due_count * GOING_SHARE < look->candidates ||
+                            kv_idle_s(kv, entry, how->now_ms) >= DECAY_IDLE_S)) {
+        kv_set_uses(entry, uses - 1);
     }
-    kv_entry_set_uses((struct kv_entry *)(uintptr_t)entry, uses - 1);
-    return false;
 }
 
 uint32_t kv_evict_next(struct kv *kv, const struct kv_evict *how, uint64_t *position,
                        uint64_t *wanted_bytes, const struct kv_entry **out, uint32_t out_max)
 {
+    ASSERT(out_max >= LOOK_MAX);
     const unsigned shift = 64 - KV_POSITION_BITS;
-    uint32_t seen = kv_scan(kv, position, KV_EVICT_LOOKS, out, out_max);
+    bool is_by_use = how->order == KV_EVICT_UNUSED;
+    uint32_t seen = kv_scan(kv, position, KV_EVICT_LOOKS, out, LOOK_MAX);
+    uint64_t ranks[LOOK_MAX];
+    struct look look;
+    look.due_count = look.candidates = 0;
+    for (uint32_t i = 0; i < seen; i++) {
+        ranks[i] = kv_evict_rank(kv, how, out[i]);
+        look.candidates += ranks[i] != KV_EVICT_NEVER;
+        look.due[look.due_count] = with_version(ranks[i], out[i]);
+        look.due_count += is_due(how, ranks[i]);
+    }
     uint32_t count = 0;
     uint32_t at = 0;
-    for (; *wanted_bytes != 0 && at != seen; at++) {
-        if (may_go(how, out[at])) {
+    for (; *wanted_bytes != 0 && at < seen; at++) {
+        if (is_due(how, ranks[at]) &&
+            (!is_by_use || is_among_lowest(&look, how, with_version(ranks[at], out[at])))) {
             uint64_t bytes = kv_entry_data_bytes(out[at]);
             *wanted_bytes -= bytes < *wanted_bytes ? bytes : *wanted_bytes;
             out[count++] = out[at];
+        } else if (is_by_use && ranks[at] != KV_EVICT_NEVER) {
+            pass_over(kv, how, &look, out[at]);
         }
     }
     if (at < seen) {

@@ -182,10 +182,18 @@ uint32_t kv_defrag(struct kv *kv, uint64_t *position, uint32_t count);
 struct kv_evict {
     enum { KV_EVICT_UNUSED, KV_EVICT_ANY, KV_EVICT_SOONEST } order;
     bool only_volatile;
-    uint64_t latest_ms; /* KV_EVICT_SOONEST: what expires later stays */
+    bool is_lfu;     /* KV_EVICT_UNUSED: used least often, not least recently */
+    uint64_t cutoff; /* entries up to this rank are due */
+    uint64_t now_ms;
 };
+/* The lower, the sooner it should go.  For KV_EVICT_SOONEST it is the expiry.  For
+ * KV_EVICT_UNUSED it is a level and a recency, and each has to be within the cutoff's. */
+#define KV_EVICT_RECENCY (UINT64_MAX >> 2)
+#define KV_EVICT_NEVER UINT64_MAX
+uint64_t kv_evict_rank(const struct kv *kv, const struct kv_evict *how,
+                       const struct kv_entry *entry);
 /* The entry was used; a hint, no contents: replicas differ in it. */
-void kv_note_use(const struct kv_entry *entry);
+void kv_note_use(const struct kv_entry *entry, bool is_lfu);
 /* What is written from now on was used at this time.  What was written before the first call, at
  * that one's. */
 void kv_set_time(struct kv *kv, uint64_t now_ms);
@@ -195,8 +203,7 @@ void kv_set_idle(const struct kv_entry *entry, uint64_t now_ms, uint64_t idle_s)
 void kv_set_uses(const struct kv_entry *entry, uint64_t uses);
 /* Looks at the next entries with hash >= *position, some dozens, and moves *position on (0: all
  * were seen).  Returns how many of them are to go, in out[]; out_max >= KV_SCAN_SLACK +
- * KV_EVICT_LOOKS.  Their bytes are taken from *wanted_bytes, and it stops when none are left.  Each
- * use of an entry since the last time saves it once. */
+ * KV_EVICT_LOOKS.  Their bytes are taken from *wanted_bytes, and it stops when none are left. */
 enum { KV_EVICT_LOOKS = 64 };
 uint32_t kv_evict_next(struct kv *kv, const struct kv_evict *how, uint64_t *position,
                        uint64_t *wanted_bytes, const struct kv_entry **out, uint32_t out_max);

@@ -56,24 +56,64 @@ static uint32_t round_of(struct kv *kv, const struct kv_evict *how)
     return gone;
 }
 
-TEST(each_use_saves_an_entry_once)
+static uint32_t kept_of(const struct kv *kv, uint32_t first, uint32_t count)
+{
+    uint32_t kept = 0;
+    for (uint32_t i = first; i < first + count; i++) {
+        kept += find(kv, i) != NULL;
+    }
+    return kept;
+}
+
+/* No time passes here, as in a cache whose stamps have become coarse. */
+TEST(lru_needs_no_clock)
 {
     struct kv *kv = filled();
     struct kv_evict how = { .order = KV_EVICT_UNUSED };
-    for (uint32_t i = 0; i < KEYS; i++) {
-        for (uint32_t uses = 0; uses < i % 5; uses++) { /* none to four; three count */
-            kv_note_use(find(kv, i));
+    for (uint32_t i = 0; i < 3; i++) {
+        CHECK_EQ(round_of(kv, &how), 0);
+    }
+    for (uint32_t i = 0; i < KEYS / 10; i++) {
+        kv_note_use(find(kv, i), /* is_lfu= */ false);
+    }
+    CHECK(round_of(kv, &how) + round_of(kv, &how) > KEYS * 2 / 5);
+    CHECK_EQ(kept_of(kv, 0, KEYS / 10), KEYS / 10);
+    CHECK_EQ(kept_of(kv, KEYS / 10, KEYS / 10), 0);
+    CHECK_EQ(kept_of(kv, KEYS - KEYS / 10, KEYS / 10), KEYS / 10);
+    kv_free(kv);
+}
+
+TEST(lfu_forgets_uses_only_of_idle_keys_while_others_can_go)
+{
+    for (uint64_t idle_s = 59; idle_s <= 60; idle_s++) {
+        struct kv *kv = filled();
+        struct kv_evict how = { .order = KV_EVICT_UNUSED, .is_lfu = true, .now_ms = 1000000 };
+        for (uint32_t i = 0; i < KEYS / 10; i++) {
+            kv_note_use(find(kv, i), /* is_lfu= */ true);
+            kv_set_idle(find(kv, i), how.now_ms, idle_s);
         }
+        for (uint32_t i = 0; i < 3; i++) {
+            CHECK(round_of(kv, &how) > 0);
+        }
+        CHECK_EQ(kept_of(kv, 0, KEYS / 10), idle_s < 60 ? KEYS / 10 : 0);
+        kv_free(kv);
+    }
+}
+
+TEST(lfu_finds_victims_when_all_are_used)
+{
+    struct kv *kv = filled();
+    struct kv_evict how = { .order = KV_EVICT_UNUSED, .is_lfu = true };
+    for (uint32_t i = 0; i < 4 * KEYS; i++) { /* three count */
+        kv_note_use(find(kv, i % KEYS), /* is_lfu= */ true);
     }
     char name[16];
-    struct slice key = key_of(1, name); /* used once; a new value does not make it a new entry */
+    struct slice key = key_of(1, name); /* a new value does not make it a new entry */
     kv_put(kv, key, kv_hash(kv, key), key, KV_NO_EXPIRY, 2);
-    CHECK_EQ(round_of(kv, &how), KEYS / 5);
-    CHECK_EQ(round_of(kv, &how), KEYS / 5);
-    CHECK(find(kv, 1) == NULL);
-    CHECK_EQ(round_of(kv, &how), KEYS / 5);
-    CHECK_EQ(round_of(kv, &how), 2 * KEYS / 5);
-    CHECK_EQ(kv_stats(kv)->keys, 0);
+    for (uint32_t i = 0; i < 3; i++) {
+        CHECK_EQ(round_of(kv, &how), 0);
+    }
+    CHECK(round_of(kv, &how) >= KEYS / 4);
     kv_free(kv);
 }
 
@@ -90,7 +130,7 @@ TEST(only_what_expires)
 TEST(what_expires_first)
 {
     struct kv *kv = filled();
-    struct kv_evict how = { KV_EVICT_SOONEST, .only_volatile = true, .latest_ms = 1000 + KEYS / 4 };
+    struct kv_evict how = { KV_EVICT_SOONEST, .only_volatile = true, .cutoff = 1000 + KEYS / 4 };
     CHECK_EQ(round_of(kv, &how), KEYS / 8);
     for (uint32_t i = 0; i < KEYS; i++) {
         CHECK_EQ(find(kv, i) == NULL, i % 2 == 1 && i <= KEYS / 4);
