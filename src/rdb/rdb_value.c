@@ -77,13 +77,18 @@ enum { QUICKLIST_PLAIN = 1, QUICKLIST_PACKED = 2 }; /* what a node of LAYOUT_NOD
 
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
 
+bool rdb_form_is_module(unsigned char number)
+{
+    enum { MODULE_OLD = 6, MODULE = 7 };
+    return number == MODULE_OLD || number == MODULE;
+}
+
 const char *rdb_form_lack(unsigned char number)
 {
-    enum { MODULE_OLD = 6, MODULE = 7, ARRAY = 28 };
-    return number == MODULE_OLD || number == MODULE || number == RDB_KEY_METADATA
-               ? "modules are not supported"
-           : number == ARRAY ? "arrays are not supported"
-                             : NULL;
+    enum { ARRAY = 28 };
+    return rdb_form_is_module(number) || number == RDB_KEY_METADATA ? "modules are not supported"
+           : number == ARRAY                                        ? "arrays are not supported"
+                                                                    : NULL;
 }
 
 enum rdb_result rdb_take_form(struct rdb_reader *reader, struct rdb_form *out)

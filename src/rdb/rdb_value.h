@@ -38,6 +38,7 @@ struct rdb_form {
 };
 /* Since Redis 8.6 this byte and what modules keep about the key may stand before it. */
 enum { RDB_KEY_METADATA = 0xf3 };
+bool rdb_form_is_module(unsigned char number);
 /* Why there is no place for such a value; NULL: there is, or the form is not known at all. */
 const char *rdb_form_lack(unsigned char number);
 MUST_USE enum rdb_result rdb_take_form(struct rdb_reader *reader, struct rdb_form *out);

@@ -143,7 +143,8 @@ void import_save(struct import *import, uint64_t part, uint64_t position)
     resume->written = import->load.written;
     resume->kept = import->load.kept;
     resume->expired = import->load.expired;
-    resume->refused = cli_load_refused(&import->load);
+    resume->refused = cli_load_refused(&import->load) +
+                      (import->options->skips_modules ? 0 : import->load.module_keys.count);
     resume->saved_ms = client_now_ms();
     cli_resume_save(resume);
 }
@@ -212,6 +213,16 @@ void import_say_written(struct import *import, uint64_t before)
     (void)fflush(stdout);
 }
 
+static void modules_say(const struct rdb_tally *tally, const char *what)
+{
+    if (tally->count > 0) {
+        char first[LOAD_SAMPLE_BYTES * 4];
+        load_show_key(slice_make(tally->key, tally->key_size), first);
+        printf("not taken: %" PRIu64 " %s, the first is %s: modules are not supported\n",
+               tally->count, what, first);
+    }
+}
+
 bool import_say_left(const struct import *import)
 {
     const struct cli_load *load = &import->load;
@@ -230,6 +241,8 @@ bool import_say_left(const struct import *import)
     }
     bool has_all_code = cli_catalog_say(&import->catalog);
     const char *hint = options->skips_modules ? "" : "; --skip-module-data leaves it behind";
+    modules_say(&load->module_keys, "keys");
+    modules_say(&import->module_commands, "commands");
     if (import->modules > 0) {
         printf("not taken: data of %u modules%s\n", import->modules, hint);
     }
@@ -238,7 +251,8 @@ bool import_say_left(const struct import *import)
                import->keys_with_metadata, hint);
     }
     return load->refusals_count == 0 && load->lost_expiries.count == 0 && has_all_code &&
-           (import->modules + import->keys_with_metadata == 0 || options->skips_modules);
+           (import->modules + import->keys_with_metadata + load->module_keys.count == 0 ||
+            options->skips_modules);
 }
 
 /* True when both sides are the same, but for what was there before. */

@@ -30,6 +30,7 @@ struct import {
     struct sidecars sidecars;
     /* Of the source, and left behind: */
     uint32_t modules;
+    struct rdb_tally module_commands; /* of an append-only file, by their names */
     uint64_t keys_with_metadata;
     uint64_t foreign;    /* keys that the cluster had before, and the source has not */
     struct buffer error; /* empty: none */

@@ -53,6 +53,7 @@ struct cli_load {
     char example[LOAD_SAMPLE_BYTES * 4]; /* of the first that is not equal */
     struct load_refusal refusals[LOAD_REFUSALS_MAX];
     uint32_t refusals_count;
+    struct rdb_tally module_keys; /* left behind, too, which --skip-module-data allows */
     bool knows_dialect;
     const struct rdb_dialect *dialect; /* of the target; NULL: it is a minidb, or does not say */
     struct buffer converted;           /* scratch */
@@ -74,7 +75,7 @@ MUST_USE bool cli_load_compare(struct cli_load *load, const struct rdb_record *r
 MUST_USE bool cli_load_finish(struct cli_load *load);
 /* The first that may not have been written; UINT64_MAX: all have. */
 uint64_t cli_load_position(const struct cli_load *load);
-/* Keys that were not taken, for whatever reasons. */
+/* Keys that were not taken, but for those of modules. */
 uint64_t cli_load_refused(const struct cli_load *load);
 /* One more that cannot be taken. */
 void cli_load_refuse(struct cli_load *load, struct slice why, struct slice key);

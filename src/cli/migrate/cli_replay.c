@@ -20,6 +20,7 @@ struct replay {
     /* Under which number the keys of each database are kept: SWAPDB changes only this. */
     uint32_t places[DATABASES];
     struct key_set refused; /* by place */
+    bool lacks_keys;        /* those of modules were skipped */
     uint64_t steps;
     uint64_t now_ms;
     struct arena arena; /* of one command */
@@ -111,9 +112,24 @@ static enum rdb_result value_put(struct replay *replay, const struct rdb_record 
     return result;
 }
 
+/* To later commands such a key does not exist.  They have succeeded in the source, so those that
+ * name it have deleted, replaced or moved it, or changed its expiry. */
+static bool skips_module_key(struct replay *replay, const struct rdb_record *record)
+{
+    bool skips = replay->import->options->skips_modules && rdb_form_is_module(record->form);
+    if (skips && import_wants(replay->import, record->database)) {
+        rdb_tally_add(&replay->import->load.module_keys, record->key);
+    }
+    replay->lacks_keys |= skips;
+    return skips;
+}
+
 void replay_put(struct replay *replay, const struct rdb_record *record)
 {
     arena_reset(&replay->arena);
+    if (skips_module_key(replay, record)) {
+        return;
+    }
     const char *why = load_unfit(record);
     if (why == NULL && value_put(replay, record) != RDB_OK) {
         why = "a value that is too large, or malformed";
@@ -329,6 +345,53 @@ static bool is_too_large(const struct command *command, uint32_t argc, const str
            sizes_trouble(command, argc, argv, VERSION_NEWEST) != NULL;
 }
 
+/* Modules name their commands like JSON.SET, but for Redis's own vector sets. */
+static bool is_of_module(struct slice name)
+{
+    return (name.size > 0 && memchr(name.data, '.', name.size) != NULL) ||
+           slice_equal_nocase(name, "vadd") || slice_equal_nocase(name, "vrem") ||
+           slice_equal_nocase(name, "vsetattr");
+}
+
+static const char *module_command_skip(struct replay *replay, struct slice name)
+{
+    if (!replay->import->options->skips_modules) {
+        return "it is unknown and a module's, which --skip-module-data leaves out";
+    }
+    rdb_tally_add(&replay->import->module_commands, name);
+    replay->lacks_keys = true;
+    return NULL;
+}
+
+/* True: the command puts a skipped value under a name, and what stood there is deleted. */
+static bool places_module_key(struct replay *replay, const struct command *command, uint32_t argc,
+                              const struct slice *argv)
+{
+    bool is_restore = command->id == COMMAND_ID_restore;
+    if (!is_restore && command->id != COMMAND_ID_rename && command->id != COMMAND_ID_renamenx &&
+        command->id != COMMAND_ID_copy) {
+        return false;
+    }
+    struct command_ctx ctx = context_of(replay, command);
+    struct rdb_record record = { .database = replay->database, .key = argv[is_restore ? 1 : 2] };
+    bool is_skipped =
+        is_restore
+            ? load_take_payload(argv[3], &record) && skips_module_key(replay, &record)
+            : replay->lacks_keys &&
+                  !key_set_has(&replay->refused, replay->places[replay->database], argv[1]) &&
+                  db_look(&ctx, placed(replay, replay->database, argv[1])) == NULL;
+    uint64_t database = replay->database;
+    for (uint32_t i = 4; command->id == COMMAND_ID_copy && i < argc; i++) {
+        if (slice_equal_nocase(argv[i - 1], "db") && !text_to_u64(argv[i], &database)) {
+            return false;
+        }
+    }
+    if (is_skipped && database < DATABASES) {
+        (void)db_delete(&ctx, placed(replay, (uint32_t)database, record.key));
+    }
+    return is_skipped;
+}
+
 static const char *command_run(struct replay *replay, uint32_t argc, struct slice *argv)
 {
     const struct command *command = command_resolve(argc, argv);
@@ -336,6 +399,9 @@ static const char *command_run(struct replay *replay, uint32_t argc, struct slic
         bool stays =
             command == NULL || (command->id != COMMAND_ID_move && command->id != COMMAND_ID_copy);
         return stays && !import_wants(replay->import, replay->database) ? NULL : few_databases;
+    }
+    if (command == NULL && is_of_module(argv[0])) {
+        return module_command_skip(replay, argv[0]);
     }
     if (command == NULL || command_container(command)->opcode == 0 ||
         strcmp(command_container(command)->group, "scripting") == 0) {
@@ -347,6 +413,9 @@ static const char *command_run(struct replay *replay, uint32_t argc, struct slic
     }
     if ((command->flags & COMMAND_WRITE) == 0) {
         return (command->flags & COMMAND_READ) != 0 ? NULL : "it is unknown"; /* PFCOUNT */
+    }
+    if (places_module_key(replay, command, argc, argv)) {
+        return NULL;
     }
     const char *why = arguments_place(replay, command, argc, argv);
     return why != NULL ? why : write_run(replay, command, argc, argv);
