@@ -8,6 +8,7 @@
 #include "command/script/engine.h"
 #include "io/io.h"
 #include "io/log.h"
+#include "node/monitor.h"
 #include "node/node.h"
 #include "partition/spoiled.h"
 #include "replication/consensus.h"
@@ -49,6 +50,7 @@ static void scripts_serve_busy(void *context, struct slice name, bool is_first)
     }
     io_standby_take_back(&node->shard.standby);
     front_serve_busy(&node->dispatch);
+    monitor_serve_busy(node);
     if (busy_script_is_killed(&node->cluster, script_is_function(engine))) {
         script_kill(engine);
     } else if (node->cluster.is_stopping) {

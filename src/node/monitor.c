@@ -120,6 +120,24 @@ static void answer(struct node *node, struct slice path)
     buffer_free(&body);
 }
 
+static void answer_busy(struct http *http, struct slice path)
+{
+    bool is_health = slice_equal(path, slice_from("/healthz"));
+    struct http_answer answer = {
+        .status = is_health ? 200 : 503,
+        .type = TEXT,
+        .body = slice_from(is_health ? "ok\n" : "busy: a script is running\n"),
+    };
+    http_answer(http, &answer);
+}
+
+void monitor_serve_busy(struct node *node)
+{
+    if (node->http != NULL) {
+        http_serve_aside(node->http, answer_busy);
+    }
+}
+
 bool monitor_owns(const struct node *node, const struct io_event *event)
 {
     return node->http != NULL && http_owns(node->http, event);

@@ -3,7 +3,7 @@
  * page that shows its cluster.  It reads, and changes nothing.
  *
  *   /metrics       for Prometheus (command/stats/metrics.h)
- *   /healthz       200: the loop turns
+ *   /healthz       200: the loop turns, or a script runs that can be killed
  *   /readyz        200: the node is ready (control/readiness.h); 503: the body says why not
  *   /              page.html, which reads
  *   /status.json   (command/stats/status.h), /recent.json and /history.json (monitor_history.c)
@@ -29,6 +29,8 @@ MUST_USE int monitor_listen(struct node *node, char *error, size_t error_size);
 /* After monitor_owns. */
 void monitor_on_event(struct node *node, const struct io_event *event);
 bool monitor_owns(const struct node *node, const struct io_event *event);
+/* From within a script that runs long, where no data may be touched: all but /healthz is 503. */
+void monitor_serve_busy(struct node *node);
 
 /* monitor_history.c: each appends a reply in JSON. */
 void monitor_recent_write(struct node *node, struct buffer *out);

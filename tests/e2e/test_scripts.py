@@ -2,6 +2,7 @@
 """Scripts on real nodes: the sandbox, limits, BUSY and KILL, users, transactions, restarts, and a
 cluster.  (tests/spec has what they answer.)"""
 
+import http.client
 import json
 import os
 import socket
@@ -527,6 +528,46 @@ class ThreeNodes(harness.TestCase):
                                in client.call("INFO", "raft"))
             self.assertEqual(client.call("EVAL", each % "'INCR', key", 1, keys[0], *keys), 32)
         self.assertEqual(client.call("MGET", *keys), [b"3"] * 32)
+
+
+class Impatient(harness.TestCase):
+    def test_what_has_reached_a_busy_leader_gets_its_reply(self):
+        """The script outlasts request-timeout, and ends before anybody is told BUSY."""
+        slow = ("redis.log(redis.LOG_WARNING, 'has-begun') local since = os.clock() "
+                "while os.clock() < since + 2.5 do end return redis.call('INCR', KEYS[1])")
+        nodes = self.enterContext(cluster.Cluster(
+            3, "--partitions", "16", "--request-timeout", "1500", "--busy-reply-threshold", "0",
+            is_steady=True))
+        leader = nodes.leader_of("k")
+        port = next(node.port for node in nodes.nodes if node is not leader)
+        runner, writer, reader = (self.enterContext(wire.Client(port)) for _ in range(3))
+        runner.send(wire.encode("EVAL", slow, 1, "k"))
+        harness.await_true("it runs", lambda: "has-begun" in leader.log())
+        writer.send(wire.encode("INCR", "k"))
+        reader.send(wire.encode("GET", "{k}other"))
+        self.assertEqual([runner.reply(), writer.reply(), reader.reply()], [1, 2, None])
+
+    def test_a_busy_node_is_healthy_but_not_ready(self):
+        port = harness.free_port()
+        server = self.enterContext(
+            harness.Server("--busy-reply-threshold", "50", "--metrics-port", str(port)))
+        runner, other = (self.enterContext(wire.Client(server.port)) for _ in range(2))
+        probe = http.client.HTTPConnection("127.0.0.1", port, timeout=harness.WAIT_S)
+        self.addCleanup(probe.close)
+
+        def status(path):
+            probe.request("GET", path)
+            response = probe.getresponse()
+            response.read()
+            return response.status
+
+        paths = "/healthz", "/readyz", "/metrics"
+        runner.send(wire.encode("EVAL", FOREVER, 0))
+        await_busy(other)
+        self.assertEqual([status(path) for path in paths], [200, 503, 503])
+        self.assertEqual(other.call("SCRIPT", "KILL"), b"OK")
+        self.assertRegex(says(runner.reply()), "killed")
+        self.assertEqual([status(path) for path in paths], [200, 200, 200])
 
 
 if __name__ == "__main__":

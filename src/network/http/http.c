@@ -283,6 +283,26 @@ bool http_on_event(struct http *http, const struct io_event *event,
     return conn_read(http, conn, slice_make(event->data, (size_t)event->result), out_request);
 }
 
+void http_serve_aside(struct http *http, void (*answer)(struct http *http, struct slice path))
+{
+    struct buffer room = { 0 };
+    struct io_event event;
+    for (uint32_t i = 0; i < http->listeners_count; i++) {
+        if (io_poll(http->io, http->listeners[i], &room, &event)) {
+            conn_accept(http, &event);
+        }
+    }
+    for (uint32_t i = 0; i < HTTP_CONNS_MAX; i++) {
+        struct http_conn *conn = &http->conns[i];
+        struct http_request request;
+        if (conn->state == STATE_READING && io_poll(http->io, conn->socket, &room, &event) &&
+            http_on_event(http, &event, &request)) {
+            answer(http, request.path);
+        }
+    }
+    buffer_free(&room);
+}
+
 void http_tick(struct http *http, uint64_t now_ns)
 {
     for (uint32_t i = 0; i < HTTP_CONNS_MAX; i++) {

@@ -40,5 +40,8 @@ bool http_owns(const struct http *http, const struct io_event *event);
 MUST_USE bool http_on_event(struct http *http, const struct io_event *event,
                             struct http_request *out_request);
 void http_answer(struct http *http, const struct http_answer *answer);
+/* From within a command that runs long: asks each socket once, apart from the loop.  `answer` has
+ * to call http_answer. */
+void http_serve_aside(struct http *http, void (*answer)(struct http *http, struct slice path));
 /* Ends what takes too long; a few times a second. */
 void http_tick(struct http *http, uint64_t now_ns);

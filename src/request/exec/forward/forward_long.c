@@ -205,6 +205,14 @@ static uint64_t due_ms(const struct forward *forward, const struct kept *kept)
         kept->group->moved_ms < kept->arrived_ms + SESSION_KEPT_MS / 3) {
         progress_ms = kept->group->moved_ms;
     }
+    /* A leader that runs a long command will answer, and what it has cannot be taken back. */
+    const struct replica *replica = kept->group != &forward->parked
+                                        ? consensus_replica(forward->consensus, kept->group->number)
+                                        : NULL;
+    if (replica != NULL && replica->leader_busy_ms > progress_ms &&
+        replica->leader_busy_ms <= kept->arrived_ms + RAFT_BUSY_MS_MAX) {
+        progress_ms = replica->leader_busy_ms;
+    }
     return (kept->arrived_ms > progress_ms ? kept->arrived_ms : progress_ms) + forward->timeout_ms;
 }
 
