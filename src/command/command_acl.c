@@ -60,6 +60,11 @@ struct command_view command_view_of(const struct command *command)
     if ((command->flags & (COMMAND_PUBSUB | COMMAND_SCRIPT)) != 0) { /* it changes no key itself */
         view.flags &= ~(uint32_t)COMMAND_WRITE;
     }
+    if (command->id == COMMAND_ID_spublish || command->id == COMMAND_ID_ssubscribe ||
+        command->id == COMMAND_ID_sunsubscribe) { /* clients route by shard channels as by keys */
+        view.first_key = view.key_step = 1;
+        view.last_key = command->id == COMMAND_ID_spublish ? 1 : -1;
+    }
     if (command->parent != NULL && (command->flags & COMMAND_OTHER_KEYS) != 0) {
         /* To clients the catalog is no data, and only libraries are written. */
         bool is_library = command->parent->id == COMMAND_ID_function;

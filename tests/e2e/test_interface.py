@@ -23,6 +23,11 @@ CORRECTED = {
         "/debug/subcommands/debug|object/keys was 0 0 0, is 2 2 1": "it names a key",
         "/debug/subcommands/debug|digest-value/keys was 0 0 0, is 2 -1 1": "likewise",
     },
+    **{(release, "commands"): {
+        "/spublish/keys was 0 0 0, is 1 1 1": "as in Redis, clients route by the shard channel",
+        "/ssubscribe/keys was 0 0 0, is 1 -1 1": "likewise",
+        "/sunsubscribe/keys was 0 0 0, is 1 -1 1": "likewise",
+    } for release in ("0.3.0", "0.4.0")},
     ("0.1.0", "replies"): {
         "/SELECT 7 was ERR, is {'data': 'str', 'success': 'bool'}": "there are sixteen databases",
     },

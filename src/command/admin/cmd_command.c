@@ -294,7 +294,7 @@ static void getkeys(struct command_ctx *ctx, bool with_flags)
     struct command_view view = command_view_of(command);
     /* A last key without its value is a key, too. */
     struct command fits = { .arity = view.arity };
-    if (view.first_key == 0 && (view.flags & COMMAND_MOVABLE_KEYS) == 0) {
+    if (command->first_key == 0 && (view.flags & COMMAND_MOVABLE_KEYS) == 0) {
         reply_error(ctx->reply, "ERR The command has no key arguments");
     } else if (!command_arity_ok(&fits, argc)) {
         reply_error(ctx->reply, "ERR Invalid number of arguments specified for command");

@@ -47,7 +47,14 @@ void save_command(struct command_ctx *ctx)
 /* BGSAVE [SCHEDULE], SNAPSHOT */
 void bgsave_command(struct command_ctx *ctx)
 {
-    if (ctx->argc > 2 || (ctx->argc == 2 && !admin_word(ctx, 1, "schedule"))) {
+    if (ctx->argc == 2 && admin_word(ctx, 1, "cancel")) {
+        struct host_facts facts = { .now_ms = 0 };
+        ctx->host->facts(ctx->host, &facts);
+        reply_error(ctx->reply,
+                    facts.snapshot_running
+                        ? "ERR a snapshot cannot be cancelled: it is what shortens the log"
+                        : "ERR Background saving is currently not in progress or scheduled");
+    } else if (ctx->argc > 2 || (ctx->argc == 2 && !admin_word(ctx, 1, "schedule"))) {
         reply_syntax_error(ctx->reply);
     } else if (snapshot_begin(ctx, "ERR Background save already in progress")) {
         reply_status(ctx->reply, "Background saving started");

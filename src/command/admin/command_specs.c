@@ -70,6 +70,7 @@ static const struct key_use key_uses[] = {
     { .names = " smove lmove rpoplpush blmove brpoplpush ",
       .first = { "RW", "access", "delete" },
       .second = { "RW", "insert" } },
+    { .names = " spublish ssubscribe sunsubscribe ", .first = { "not_key" } },
     { .names = " zcard ", .first = { "RO" } },
     { .names = " zincrby move increx hgetex ", .first = { "RW", "access", "update" } },
     { .names = " zrem zremrangebyrank zremrangebyscore zremrangebylex ",
