@@ -140,6 +140,7 @@ LDLIBS  += $(LIB_DIRS) $(LIB_RPATH) $(LIBS) -lpthread -lm -Wl,-z,stack-size=8388
 B      := build/$(VARIANT)$(if $(findstring clang,$(CC)),-clang)$(CROSS:%=-%)
 
 SHELL := /bin/bash -eo pipefail
+MAKEFLAGS += --no-builtin-rules
 .DEFAULT_GOAL := all
 .PHONY: all FORCE
 all: $(addprefix $(if $(CROSS),$(B),build)/,minidb minidb-cli)   ## build the optimised build/minidb and build/minidb-cli

@@ -1,4 +1,4 @@
-# Installing: `make install`, `make uninstall` and `make deb`.
+# Installing: `make install`, `make uninstall`, `make deb` and `make dist`.
 #
 #   PREFIX    /usr/local; configuration and data lie in /etc and /var/lib, for other prefixes than
 #             /usr and /usr/local below them
@@ -27,9 +27,13 @@ to_doc   = $(DESTDIR)$(PREFIX)/share/doc/minidb
 manual = README.md CHANGELOG.md CONTRIBUTING.md LICENSE \
          $(wildcard docs/*.* docs/*/*.* examples/*.* examples/*/*.*)
 
-with_paths = sed 's|@BINDIR@|$(PREFIX)/bin|g; s|@CONFDIR@|$(CONFDIR)|g; s|@STATEDIR@|$(STATEDIR)|g'
+in_home    = $(filter /home/% /root/%,$(PREFIX)/ $(CONFDIR) $(STATEDIR))
+with_paths = sed 's|@BINDIR@|$(PREFIX)/bin|g; s|@CONFDIR@|$(CONFDIR)|g; s|@STATEDIR@|$(STATEDIR)|g; \
+                  s|@PROTECT_HOME@|$(if $(in_home),read-only,yes)|'
 write      = install -D -m 644 /dev/stdin
 write_conf = '$(to_bin)'/minidb --help=conf | sed 's|^\#data-dir .*|data-dir $(STATEDIR)|'
+write_manual = install -d '$1' && cp --parents $(manual) '$1' && chmod -R a-x,u=rwX,go=rX '$1' && \
+               $(PYTHON) tools/manual.py '$1'
 
 # build/pgo/trained is there when all of `make pgo` went well; it counts while no source is newer.
 is_trained = { [ '$(BUILD)' = pgo ] && [ -f build/pgo/trained ] && \
@@ -52,8 +56,7 @@ install: programs                  ## install programs, client library, manual, 
 	  install -D -m 644 dist/completion.sh '$(to_words)'/$$name; \
 	done; \
 	echo "installed the $$what: $(to_bin)/minidb, $(to_bin)/minidb-cli"
-	@for file in $(manual); do install -D -m 644 $$file '$(to_doc)'/$$file; done
-	@$(PYTHON) tools/manual.py '$(to_doc)'
+	@$(call write_manual,$(to_doc))
 	@install -D -m 644 include/minidb/minidb.h '$(to_api)'
 	@install -D -m 644 build/release/libminidb.so '$(to_lib)'/libminidb.so.0
 	@install -m 644 build/release/libminidb.a '$(to_lib)'
@@ -97,3 +100,25 @@ deb:                               ## build Debian packages in build/deb: server
 	  >$(package)/debian/changelog
 	@cd $(package) && dpkg-buildpackage --build=binary --no-sign >../log 2>&1 || { cat ../log; exit 1; }
 	@ls build/deb/*.deb
+
+# ── tarball ─────────────────────────────────────────────────────────────────────────────────────
+# Its programs look in ../lib, also for what their libraries need (DT_RPATH).  jemalloc is linked in
+# where it can be: the shared one brings libstdc++, which wants the newest glibc.
+tarball    := build/dist/minidb-$(VERSION)-linux-$(CPU)
+jemalloc    = $(or $(firstword $(wildcard $(LIB_DIRS:-L%=%/libjemalloc_pic.a) $(shell $(CC) -print-file-name=libjemalloc_pic.a))),-ljemalloc)
+packed_libs = $(patsubst -ljemalloc,$(jemalloc),$(filter-out $(LIB_RPATH),$(LDLIBS)))
+xxhash_h    = $(filter %/xxhash.h,$(shell $(CC) $(FLAGS) -M -include xxhash.h -x c /dev/null))
+$(tarball)/bin/minidb: $(B)/src/node/main.o $(call link,node)
+$(tarball)/bin/minidb-cli: $(B)/src/cli/cli.o $(call link,cli)
+$(tarball)/bin/minidb $(tarball)/bin/minidb-cli: dist/no_unwinder.c
+	@mkdir -p $(@D)
+	$(Q)$(CC) $(FLAGS) $^ -Wl,--strip-debug,--disable-new-dtags,-rpath,'$$ORIGIN/../lib' $(LDFLAGS) $(packed_libs) -o $@
+.PHONY: dist
+with_libs = $(if $(LIB_DIRS),LD_LIBRARY_PATH=$(subst $() ,:,$(LIB_DIRS:-L%=%)))
+dist: programs                     ## build a tarball in build/dist that runs where it is unpacked
+	@rm -rf build/dist
+	@$(MAKE) --no-print-directory VARIANT=$$($(is_trained) && echo pgo || echo release) CC=gcc $(tarball)/bin/minidb{,-cli}
+	@$(call write_manual,$(tarball)/doc)
+	@install -m 644 LICENSE $(tarball)
+	@$(with_libs) $(tarball)/bin/minidb --help=conf >$(tarball)/minidb.conf
+	@$(with_libs) dist/tarball.sh $(tarball) $(COMMITTED) $(filter %.a,$(packed_libs)) $(xxhash_h)

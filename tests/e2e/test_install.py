@@ -1,9 +1,10 @@
 #!/usr/bin/python3
-"""What `make install` and `make deb` make: programs, manual, completion, service, packages."""
+"""What `make install`, `make deb` and `make dist` make: programs, manual, service, packages."""
 
 import glob
 import os
 import re
+import shlex
 import shutil
 import signal
 import socket
@@ -56,7 +57,8 @@ def run(*words, **options):
 
 
 def make(*words):
-    result = run("make", "--no-print-directory", "BUILD=release", *words)
+    known = ["--assume-old=programs"] if Installed.said else []     # to look again takes seconds
+    result = run("make", "--no-print-directory", "BUILD=release", *known, *words)
     if result.returncode != 0:
         raise RuntimeError(result.stdout + result.stderr)
     return result.stdout
@@ -65,6 +67,10 @@ def make(*words):
 def files_below(root):
     return {os.path.relpath(os.path.join(folder, name), root)
             for folder, _, names in os.walk(root) for name in names}
+
+
+def settings(unit, name):
+    return re.findall(rf"(?m)^{name}=(.*)", unit)
 
 
 def setUpModule():
@@ -161,6 +167,11 @@ class Files(Installed):
                     file.write(text.replace("/usr/local/bin", home))
                 self.assertNotIn(name, run("systemd-analyze", "verify", "--man=no", unit).stderr)
 
+    def test_the_chart_has_the_version_of_the_programs(self):
+        version = run(self.path(BIN + "minidb"), "--version").stdout.split()[1]
+        self.assertIn(f'version: {version}\nappVersion: "{version}"\n',
+                      self.read(os.path.join(harness.ROOT, "dist/helm/minidb/Chart.yaml")))
+
     def complete(self, program, *words):
         result = run("bash", "-c", COMPLETE, "bash",
                      self.path(f"{SHARE}bash-completion/completions/{program}"),
@@ -227,6 +238,13 @@ class Service(Installed):
         self.assertEqual(self.told("STOPPING=1"), ["STOPPING=1\nSTATUS=stopping"])
         self.assertEqual(node.wait(harness.WAIT_S), 0)
 
+    def test_a_reload_needs_only_the_shell(self):
+        node = self.start("a", harness.free_port(), socket_name=self.manager.getsockname())
+        self.told("READY=1")
+        line, = settings(self.read("usr/local/lib/systemd/system/minidb.service"), "ExecReload")
+        run(*shlex.split(line.replace("${MAINPID}", str(node.pid))), env={"PATH": self.home})
+        harness.await_true("it reloads", lambda: "log_reopened" in self.read(f"{self.home}/a.log"))
+
     def test_who_cannot_serve_is_never_ready(self):
         with socket.create_server(("127.0.0.1", 0)) as other:
             node = self.start("a", other.getsockname()[1], socket_name=self.manager.getsockname())
@@ -263,11 +281,73 @@ class Service(Installed):
         self.assertNotIn("STOPPING", "".join(messages))
 
 
+class Confined(harness.Server):
+    """In a root that has glibc and what the mounts add."""
+
+    def __init__(self, mounts, *command):
+        super().__init__(*command)
+        glibc = re.findall(r"/\S*/(?:ld-linux|lib[cm]\.so)\S*", run("ldd", "build/minidb").stdout)
+        self.root = ["bwrap", "--die-with-parent", "--clearenv", "--proc", "/proc", *mounts,
+                     *(word for path in glibc for word in ("--ro-bind", path, path))]
+
+    def command_line(self):
+        return [*self.root, *self.options, "--port", str(self.port)]
+
+    def __exit__(self, *why):
+        self.kill()     # bwrap passes no signal on
+        super().__exit__(*why)
+
+
+@harness.needs("bwrap")
+class Elsewhere(harness.TestCase):
+    def setUp(self):
+        if run("bwrap", "--ro-bind", "/", "/", "--proc", "/proc", "true").returncode != 0:
+            self.skipTest("namespaces are not permitted here")
+        self.home = self.enterContext(tempfile.TemporaryDirectory(prefix="minidb elsewhere-"))
+
+    def test_the_unit_lets_a_node_in_another_prefix_write(self):
+        """The mounts are those that systemd makes of the unit."""
+        prefix = "/home/db/minidb"
+        make("install", f"PREFIX={prefix}", f"DESTDIR={self.home}")
+        os.makedirs(f"{self.home}{prefix}/var/lib/minidb")
+        with open(f"{self.home}{prefix}/lib/systemd/system/minidb.service") as file:
+            unit = file.read()
+        mounts = ["--ro-bind", "/usr", "/usr", "--ro-bind", self.home + prefix, prefix]
+        for path in re.findall(r"/\S+", *settings(unit, "ReadWritePaths")):
+            mounts += ["--bind", self.home + path, path]
+        with Confined(mounts, *settings(unit, "ExecStart")[0].split()) as server:
+            self.assertEqual(server.command("SET", "k", "v"), b"OK")
+            self.assertEqual(server.command("CONFIG", "REWRITE"), b"OK")
+        self.assertEqual(settings(unit, "ProtectHome"), ["read-only"])
+
+    @harness.needs("dpkg-query")
+    def test_the_tarball_runs_with_glibc_alone(self):
+        tarball = os.path.join(harness.ROOT, re.search(r"(\S+) needs glibc 2", make("dist"))[1])
+        subprocess.run(["sha256sum", "--quiet", "-c", tarball + ".sha256"], check=True,
+                       cwd=os.path.dirname(tarball))
+        run("tar", "-xf", tarball, "-C", self.home, "--strip-components=1")
+        with Confined(["--bind", self.home, "/a b"], "/a b/bin/minidb", "/a b/minidb.conf",
+                      "--data-dir", "/a b/data") as server:
+            result = run(*server.root, "/a b/bin/minidb-cli", str(server.port), "EVAL",
+                         "return redis.call('SET', 'k', bit.tohex(255))", "0")
+            self.assertEqual((result.stdout, result.stderr), ("OK\n", ""))
+            self.assertEqual(server.command("GET", "k"), b"000000ff")
+        if os.confstr("CS_GNU_LIBC_VERSION") == "glibc 2.36":       # as INSTALL.md says
+            self.assertIn("glibc 2.34 or later", run("cat", f"{self.home}/README").stdout)
+        licences = "\n".join(files_below(f"{self.home}/licenses"))
+        shipped = {name.split(".")[0] for name in os.listdir(f"{self.home}/lib")}
+        for name in shipped - {"libcrypto"} | {"liblua", "libjemalloc", "libxxhash"}:
+            self.assertRegex(licences, rf"{name.removeprefix('lib')}.*/copyright")
+        self.assertRegex(licences, r"libssl.*/Apache-2.0")
+        self.assertLessEqual(MANUAL, files_below(f"{self.home}/doc"))
+
+
 @harness.needs("dpkg-deb")
 @harness.needs("dh")
 class Packages(harness.TestCase):
     def test_contents(self):
-        packages = [path for path in make("deb").split() if path.endswith(".deb")]
+        said = make("deb", "DPKG_DEB_COMPRESSOR_TYPE=none")
+        packages = [path for path in said.split() if path.endswith(".deb")]
         server = packages[2]
         for package, files in zip(packages, (DEVELOPMENT_FILES, LIBRARY_FILES, SERVER_FILES,
                                              TOOLS_FILES), strict=True):
