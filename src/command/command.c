@@ -257,6 +257,11 @@ bool command_arity_ok(const struct command *command, uint32_t argc)
     return (argc - first) % step == 0; /* MSET: a value for each key */
 }
 
+bool command_lacks_value(const struct command *command, uint32_t argc)
+{
+    return arity_fits(command->arity, argc) && !command_arity_ok(command, argc);
+}
+
 /* Keys in the places that the row names. */
 static bool fixed_key_run(const struct command *command, uint32_t argc, struct key_walk *walk)
 {

@@ -139,6 +139,9 @@ const struct command *command_lookup(struct slice name);
 const struct command *command_by_opcode(uint64_t opcode);
 /* True when argc fits. */
 bool command_arity_ok(const struct command *command, uint32_t argc);
+/* The arity fails only because the last key has no value.  Redis finds that when the command runs,
+ * so it does not discard a transaction. */
+bool command_lacks_value(const struct command *command, uint32_t argc);
 /* A walk over a command's keys; zeroed it begins.  A key is argv[walk.at]. */
 struct key_walk {
     uint32_t at, last, step;  /* of the run of keys that the walk is in */

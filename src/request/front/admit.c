@@ -47,7 +47,8 @@ static bool admit(struct dispatch *dispatch, struct request *request)
                    (command != NULL && (command->flags & COMMAND_NOAUTH) != 0);
     enum command_fault fault = COMMAND_FITS;
     if (may_run && command != NULL && command->id != COMMAND_ID_exec) { /* it has its own checks */
-        fault = command_check(command, request->argc, request->argv);
+        fault = multi_fails_later(request) ? COMMAND_FITS
+                                           : command_check(command, request->argc, request->argv);
     }
     if (may_run && command != NULL && fault == COMMAND_FITS && conn_is_checked(request->conn) &&
         !acl_admits(dispatch, request)) {

@@ -82,6 +82,8 @@ bool database_selected(const struct command *command, uint32_t argc, const struc
 
 /* True when the request was queued, or was EXEC or WATCH: it is answered, or will be. */
 bool multi_takes(struct dispatch *dispatch, struct request *request);
+/* It does not pass command_check, but is queued: its error is one of EXEC's replies. */
+bool multi_fails_later(const struct request *request);
 /* A request was refused before it could be queued: so will be EXEC. */
 void multi_note_refused(const struct request *request);
 /* What the connection's EXEC will log beyond its own arguments. */

@@ -65,6 +65,12 @@ static bool may_stand_inside(const struct command *command, uint32_t argc, const
              !command_may_wait(command, argv, argc)));
 }
 
+bool multi_fails_later(const struct request *request)
+{
+    return transaction_is_open(conn_info(request->conn)) &&
+           command_lacks_value(request->command, request->argc);
+}
+
 static bool has_keys(const struct request *request)
 {
     return command_first_key(request->command, request->argc, request->argv) != NULL;
@@ -163,6 +169,17 @@ static void add_answer(struct dispatch *dispatch, const struct request *exec,
     buffer_free(&said);
 }
 
+static void add_arity_error(const struct command *command, struct words *words)
+{
+    struct buffer said = { 0 };
+    struct reply reply;
+    reply_begin_kept(&reply, &said);
+    command_reply_arity(&reply, command);
+    reply_end(&reply);
+    words_add_reply(words, buffer_slice(&said));
+    buffer_free(&said);
+}
+
 /* Adds a call as the partition's leader takes it; false when it cannot stand there. */
 static bool add_call(struct dispatch *dispatch, const struct request *request,
                      const struct call *call, struct exec *exec)
@@ -180,6 +197,10 @@ static bool add_call(struct dispatch *dispatch, const struct request *request,
         }
         exec->selecting = exec->selecting != NULL ? exec->selecting : selecting_new(request->conn);
         add_answer(dispatch, request, call, &exec->words);
+        return true;
+    }
+    if (command_lacks_value(command, call->argc)) {
+        add_arity_error(command, &exec->words);
         return true;
     }
     if (audit_may_cover(command)) {
