@@ -138,6 +138,14 @@ groups:
           summary: The continuous backup is behind, or does not run
           description: Recent writes could not be restored. Its log says why.
 
+      - alert: MinidbBackupSourceChanged
+        expr: minidb_backup_source_refused == 1
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }}: the backup's source has lost its data, or is another cluster"
+          description: The backup may be the last copy, and records nothing. Its log says what to do.
+
       - alert: MinidbBackupGap
         expr: time() - (minidb_backup_last_gap_timestamp_seconds > 0) < 3600
         labels: { severity: ticket }

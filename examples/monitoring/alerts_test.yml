@@ -21,6 +21,21 @@ tests:
               description: Recent writes could not be restored. Its log says why.
       - { eval_time: 30m, alertname: MinidbBackupBehind, exp_alerts: *behind }
 
+  - name: another source answers the continuous backup
+    interval: 1m
+    input_series:
+      - series: minidb_backup_source_refused{instance="z"}
+        values: 0x4 1x4
+    alert_rule_test:
+      - { eval_time: 4m, alertname: MinidbBackupSourceChanged }
+      - eval_time: 7m
+        alertname: MinidbBackupSourceChanged
+        exp_alerts:
+          - exp_labels: { severity: page, instance: z }
+            exp_annotations:
+              summary: "z: the backup's source has lost its data, or is another cluster"
+              description: The backup may be the last copy, and records nothing. Its log says what to do.
+
   - name: two of three nodes are lost
     interval: 15s
     input_series:

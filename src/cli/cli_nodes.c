@@ -29,6 +29,12 @@ void cli_nodes_deinit(struct cli_nodes *nodes)
     client_nodes_free(&nodes->known);
 }
 
+void cli_nodes_pass(struct cli_nodes *nodes)
+{
+    struct client_nodes *known = &nodes->known;
+    known->at = known->count > 0 ? (known->at + 1) % known->count : 0;
+}
+
 /* A node at maxclients greets everybody, since it lets operators in, but refuses PING. */
 static bool has_room(struct cli_conn *conn)
 {

@@ -17,6 +17,8 @@ struct cli_nodes {
 /* `first` is open, and stays the caller's. */
 void cli_nodes_init(struct cli_nodes *nodes, struct cli_conn *first);
 void cli_nodes_deinit(struct cli_nodes *nodes);
+/* The next cli_nodes_open begins with another node. */
+void cli_nodes_pass(struct cli_nodes *nodes);
 /* Connects to a node that answers; tries all of them for CLI_PATIENCE_MS.  < 0: conn->error. */
 MUST_USE int cli_nodes_open(struct cli_nodes *nodes, struct cli_conn *conn);
 /* Whether an error says that the same request may do better in a moment: a leader has gone, a node

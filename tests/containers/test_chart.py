@@ -67,9 +67,11 @@ class Rendering(harness.TestCase):
 
     def test_the_command_of_the_backup_is_understood(self):
         done = helm("template", "db", CHART, "--set", "backup.enabled=true,tls.secret=db-tls",
+                    "--set-string", "backup.newSource=01234567",
                     "--show-only", "templates/backup.yaml")
         _, pods = yaml.safe_load_all(done.stdout)
         command = pods["spec"]["template"]["spec"]["containers"][0]["command"]
+        self.assertIn("--new-source 01234567", " ".join(command))
         done = subprocess.run([harness.MINIDB_CLI, *command[1:], "--host", "127.0.0.1"],
                               capture_output=True, text=True, check=False)
         self.assertEqual(done.returncode, 1, done.stderr)

@@ -4,13 +4,14 @@
 import os
 import re
 import shutil
+import signal
 import subprocess
 import sys
 from typing import Any
 
 import cluster
 import harness
-from test_archive import SMALL
+from test_archive import SMALL, Case, Follower, listing
 from test_moving import all_of, begin, run
 from test_standby import ask, catch_up
 
@@ -139,6 +140,94 @@ class Standby(harness.TestCase):
             status, _, said = run(harness.free_port(), "backup", "--new-source", *words, "dir")
             self.assertEqual(status, 2)
             self.assertRegex(said, "--new-source (needs|.*8 hexadecimal digits)")
+
+
+class Backup(Case):
+    def setUp(self) -> None:
+        super().setUp()
+        self.source = self.enterContext(cluster.Cluster(1, *SMALL))
+        self.port = self.source[0].port
+
+    def follow(self, *options: str) -> Follower:
+        follower: Follower = self.enterContext(Follower(self.port, self.directory, *options))
+        return follower
+
+    def record(self, follower: Follower, key: str) -> tuple[Any, int]:
+        """Returns a state that needs an increment, and its time."""
+        follower.says("took a base")
+        ask(self.port, "SET", key, 1)
+        return all_of(self.port), follower.catches_up()
+
+    def refusal(self, follower: Follower, bases: int = 0) -> list[str]:
+        harness.await_true("it decides", lambda: (
+            "--new-source" in follower.said or follower.said.count("took a base") > bases))
+        word = word_in(follower.said)
+        self.assertEqual(follower.metrics()["source_refused"], 1)
+        return word
+
+    def test_it_waits_for_its_own_source(self) -> None:
+        follower, node = self.follow(), self.source[0]
+        state, _ = self.record(follower, "order")
+        own, node.directory = node.directory, node.directory + "-empty"
+        restart(self.source)
+        word = self.refusal(follower, bases=1)
+        follower.stop()
+        files = sorted(self.directory.iterdir())
+        follower = self.follow("--new-source", "0123abcd")
+        self.assertEqual(self.refusal(follower), word)
+        self.assertEqual(sorted(self.directory.iterdir()), files)
+        self.restores(state)
+
+        node.directory = own
+        restart(self.source)
+        self.restores(self.record(follower, "later")[0])
+        self.assertEqual(follower.metrics()["source_refused"], 0)
+        follower.stop()
+        for increment in self.directory.glob("*.aof"):
+            increment.unlink()
+        restart(self.source, loses_disks=True)
+        self.refusal(self.follow(*word))
+
+    def test_the_last_state_of_each_source_outlasts_the_retention(self) -> None:
+        word: list[str] = []
+        moments = []
+        for key in "first", "second":
+            follower = self.follow(*word)
+            moments.append(self.record(follower, key))
+            restart(self.source, loses_disks=True)
+            word = self.refusal(follower, bases=1)
+            follower.stop()
+        first = min(self.directory.glob("*.base"))
+        follower = self.follow("--retain", "1s", *word)
+        follower.says("dropped", times=2)
+        follower.stop()
+        for state, moment in moments:
+            self.restores(state, "--until", moment)
+        done = listing(self.directory)
+        self.assertEqual((done.returncode, done.stdout.count("the source changes")), (0, 2), done)
+
+        oldest = min(self.directory.glob("*.aof"))
+        shutil.rmtree(first)
+        self.follow("--retain", "1s").says("dropped")
+        self.restores(moments[1][0], "--until", moments[1][1])
+        shutil.rmtree(min(self.directory.glob("*.base")))
+        harness.await_true("the increments go too", lambda: not oldest.exists())
+
+    def test_no_base_comes_from_a_stranger_while_the_stream_goes_on(self) -> None:
+        """The node that the backup was given comes back alone and empty, beside the others."""
+        three = self.enterContext(cluster.Cluster(3, *SMALL))
+        self.port = three[0].port
+        follower = self.follow("--retain", "4s")
+        state, _ = self.record(follower, "order")
+        follower.process.send_signal(signal.SIGSTOP)
+        three[0].kill()
+        shutil.rmtree(three[0].directory)
+        three[0].cluster_port = harness.free_port()
+        three[0].start()
+        follower.process.send_signal(signal.SIGCONT)
+        follower.says("took a base", times=follower.said.count("took a base") + 2)
+        follower.stop()
+        self.restores(state)
 
 
 if __name__ == "__main__":

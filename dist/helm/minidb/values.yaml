@@ -30,6 +30,7 @@ preStop:
 
 # Options of minidb, such as {maxmemory-policy: allkeys-lru}.
 # The chart's defaults are sentinel-port 26379, replica-port 6380 and slot-port-per-node yes.
+# Sentinel names every pod by its replica-port, also the master.
 options: {}
 
 # A node refuses writes, or evicts, at three quarters of its limit.
@@ -47,6 +48,8 @@ storage:
 backup:
   enabled: false
   retain: 7d
+  # Lets it go on with another cluster than the one that it has copied.  Its log gives the id.
+  newSource: ""
   # A base for each day, and all changes.
   storage:
     size: 32Gi

@@ -3,7 +3,8 @@
  *
  * A session recovers the directory, resumes the stream where the files end, and records.  When the
  * disk fails, the next session begins after a pause.  When the cluster no longer has the position,
- * the next session marks a gap, and the upkeep takes a new base.
+ * the next session marks a gap, and the upkeep takes a new base.  But if another source answers,
+ * nothing is recorded or dropped, and later sessions try the old position again.
  *
  * Read next: writer.h, upkeep.h.
  */
@@ -12,6 +13,7 @@
 #include "cli/archive/upkeep.h"
 #include "cli/archive/writer.h"
 #include "cli/changes/cli_changes.h"
+#include "cli/changes/cli_guard.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -36,6 +38,8 @@ struct follower {
     sigset_t stops;     /* blocked while an increment may be open */
     uint64_t period_ms; /* between increments, and between upkeeps */
     bool is_after_gap;  /* the stream has to begin anew */
+    struct buffer gap;  /* why, until that is reported */
+    uint32_t new_source;
     struct upkeep upkeep;
     pid_t child;       /* runs the upkeep; 0: none */
     uint32_t failures; /* of upkeeps in a row */
@@ -64,6 +68,9 @@ static void upkeep_ended(struct follower *follower, int result)
     follower->child = 0;
     follower->upkeep.is_covered |= (result & UPKEEP_COVERED) != 0;
     follower->metrics.is_upkeep_failing = has_failed;
+    if (has_failed) {
+        cli_nodes_pass(&follower->nodes); /* the node may be of another source by now */
+    }
     follower->failures = has_failed ? follower->failures + (follower->failures < BACKOFF_STEPS) : 0;
     follower->upkeep_ms = client_now_ms() + (has_failed || !follower->upkeep.is_covered
                                                  ? (uint64_t)RETRY_MS << follower->failures
@@ -111,7 +118,8 @@ static void upkeep_step(struct follower *follower)
                                                       : strsignal(WTERMSIG(status)));
         }
         upkeep_ended(follower, WIFEXITED(status) ? WEXITSTATUS(status) : UPKEEP_FAILED);
-    } else if (follower->child == 0 && client_now_ms() >= follower->upkeep_ms) {
+    } else if (follower->child == 0 && client_now_ms() >= follower->upkeep_ms &&
+               !follower->metrics.is_source_refused) {
         upkeep_start(follower);
     }
 }
@@ -151,6 +159,45 @@ static bool increment_begin(struct follower *follower)
     return writer_begin(&follower->writer, follower->is_after_gap) && sync_now(follower);
 }
 
+/* Of the increments, or else of the newest base; zeroed if there is neither. */
+static struct position position_held(const struct writer *writer)
+{
+    if (writer->has_position) {
+        return writer->state.position;
+    }
+    struct archive archive;
+    struct archive_base base = { 0 };
+    struct buffer ignored = { 0 };
+    bool is_open = archive_open(&archive, writer->dir, /* is_reader= */ false, &ignored);
+    for (uint32_t i = archive.bases.count;
+         is_open && i-- > 0 && !archive_base_read(&archive, i, &base, &ignored);) {
+    }
+    archive_close(&archive);
+    buffer_free(&ignored);
+    return base.position;
+}
+
+static bool source_admit(struct follower *follower, struct position position)
+{
+    struct writer *writer = &follower->writer;
+    bool is_admitted =
+        cli_guard_admits(position_held(writer), position, follower->new_source,
+                         "record it; else restore this backup first", &follower->error);
+    if (!is_admitted) {
+        follower->warn_ms = follower->metrics.is_source_refused ? follower->warn_ms : 0;
+        follower->is_after_gap = false;
+        cli_nodes_pass(&follower->nodes);
+    } else if (follower->gap.size > 0) {
+        follower->metrics.gap_ms = cli_wall_ms();
+        (void)fprintf(stderr, "minidb-cli: %s has a gap from %s until its next base: %.*s\n",
+                      writer->dir, cli_time_show(writer->state.time_ms).text,
+                      (int)follower->gap.size, follower->gap.data);
+    }
+    follower->gap.size = 0;
+    follower->metrics.is_source_refused = !is_admitted;
+    return is_admitted;
+}
+
 /* The first line of the stream names the position from which it goes on. */
 static bool recording_begin(struct follower *follower, struct position position, uint64_t time_ms)
 {
@@ -185,7 +232,8 @@ static bool commit_take(struct follower *follower, const struct minidb_commit *c
         return cli_fail(&follower->error, "the stream has no valid position");
     }
     if (follower->writer.fd < 0) {
-        return recording_begin(follower, position, (uint64_t)commit->time_ms);
+        return source_admit(follower, position) &&
+               recording_begin(follower, position, (uint64_t)commit->time_ms);
     }
     if (commit->raw_count == 0 && commit->time_ms == 0) {
         return true; /* the stream is stalled */
@@ -242,11 +290,8 @@ static enum outcome step(struct follower *follower, struct minidb_feed *feed)
         }
         break;
     case MINIDB_FEED_TOO_OLD:
-        (void)fprintf(stderr, "minidb-cli: %s has a gap from %s until its next base: %s\n",
-                      follower->writer.dir, cli_time_show(follower->writer.state.time_ms).text,
-                      minidb_feed_error(feed));
+        (void)cli_fail(&follower->gap, "%s", minidb_feed_error(feed));
         follower->is_after_gap = true;
-        follower->metrics.gap_ms = cli_wall_ms();
         upkeep_reset(follower);
         return HAS_GAP;
     case MINIDB_FEED_FAILED:
@@ -356,6 +401,7 @@ int archive_follow_run(struct cli *cli, const struct cli_move_options *options, 
     uint64_t retain_ms = options->retain_ms != 0 ? options->retain_ms : ARCHIVE_RETAIN_MS;
     struct follower follower = {
         .cli = cli,
+        .new_source = options->new_source,
         .writer = { .dir = dir, .fd = -1, .error = &follower.error },
         .upkeep = { .dir = dir, .nodes = &follower.nodes, .retain_ms = retain_ms },
         .dir_fd = -1,
@@ -380,6 +426,7 @@ int archive_follow_run(struct cli *cli, const struct cli_move_options *options, 
     (void)close(follower.lock_fd);
     (void)close(follower.dir_fd);
     cli_nodes_deinit(&follower.nodes);
+    buffer_free(&follower.gap);
     buffer_free(&follower.error);
     return is_good ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -59,6 +59,12 @@ static void span_begin(struct listing *listing, const struct archive_base *base)
         .on_commit = flushes_note,
         .context = listing,
     };
+    uint32_t before = position_source((struct position){ .history = listing->history });
+    if (listing->spans > 0 && before != position_source(base->position)) {
+        printf(
+            "the source changes from %08x to %08x; the last base above stays until you delete it\n",
+            before, position_source(base->position));
+    }
     listing->history = base->position.history;
     archive_walk(&listing->archive, base, span);
     dating_review(&listing->archive, base, span, &listing->notes);

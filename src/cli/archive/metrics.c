@@ -26,6 +26,7 @@ struct scraper {
 #define LAG GAUGE("minidb_backup_lag_seconds", "Age of the latest state that can be restored.")
 #define GAP GAUGE("minidb_backup_last_gap_timestamp_seconds", "When changes were last missed.")
 #define FAILING GAUGE("minidb_backup_base_failing", "1 if a base could not be taken or dropped.")
+#define REFUSED GAUGE("minidb_backup_source_refused", "1 while another source answers.")
 
 static void answer(const struct backup_metrics *metrics, int fd, const struct http_request *request)
 {
@@ -40,9 +41,10 @@ static void answer(const struct backup_metrics *metrics, int fd, const struct ht
                         is_found ? "200 OK" : "404 Not Found");
     if (is_found && request->method == HTTP_GET) {
         size += snprintf(text + size, sizeof(text) - (size_t)size,
-                         LAG " %" PRIu64 ".%03" PRIu64 "\n" GAP " %" PRIu64 "\n" FAILING " %d\n",
+                         LAG " %" PRIu64 ".%03" PRIu64 "\n" GAP " %" PRIu64 "\n" FAILING
+                             " %d\n" REFUSED " %d\n",
                          lag_ms / 1000, lag_ms % 1000, metrics->gap_ms / 1000,
-                         (int)metrics->is_upkeep_failing);
+                         (int)metrics->is_upkeep_failing, (int)metrics->is_source_refused);
     }
     (void)send(fd, text, (size_t)size, MSG_NOSIGNAL);
 }

@@ -5,6 +5,7 @@
 
 #include "base/mutant.h"
 #include "cli/archive/cli_time.h"
+#include "cli/archive/sidecar.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -78,23 +79,82 @@ static bool base_is_old(const struct archive *archive, uint32_t at, const struct
     return span.begin_ms + upkeep->retain_ms <= upkeep->cluster_ms || MUTANT(MUT_BACKUP_ONE_CLOCK);
 }
 
-/* The newest whole base that is older than the retention stays, with everything after it. */
-static void old_drop(const struct archive *archive, const struct upkeep *upkeep,
-                     struct buffer *error)
+/* The bases [first, end) are of one source, or cannot be read. */
+struct era {
+    uint32_t first, end;
+    uint32_t source;
+    uint32_t first_increment; /* those before it belong to earlier eras */
+};
+
+static bool increment_is_of_other(const struct archive *archive, uint32_t at, uint32_t source)
+{
+    struct mapped file = { 0 };
+    struct buffer why = { 0 };
+    struct increment_reader reader;
+    struct increment_record record;
+    bool is_finished = false;
+    bool is_other =
+        archive_map(archive->dir, archive->increments.at[at], &file, &is_finished, &why) &&
+        increment_take_head(&reader, file.bytes, &record) == INCREMENT_GOOD &&
+        position_source(reader.state.position) != source;
+    mapped_close(&file);
+    buffer_free(&why);
+    return is_other;
+}
+
+/* An era keeps the first increment of the next source, which shows that its own are all there. */
+static uint32_t era_increments_end(const struct archive *archive, const struct era *era)
+{
+    uint32_t at = 0;
+    while (at < archive->increments.count &&
+           (archive->increments.at[at] < archive->bases.at[era->end - 1] ||
+            !increment_is_of_other(archive, at, era->source))) {
+        at += 1;
+    }
+    return at + 1;
+}
+
+/* A zeroed era precedes the first.  False: it was the last. */
+static bool era_next(const struct archive *archive, struct era *era)
+{
+    struct buffer why = { 0 };
+    if (era->end == archive->bases.count) {
+        return false;
+    }
+    era->first_increment = era->end > 0 ? era_increments_end(archive, era) : 0;
+    era->first = era->end;
+    for (era->source = 0; era->end < archive->bases.count; era->end++) {
+        struct archive_base base;
+        if (archive_base_read(archive, era->end, &base, &why)) {
+            if (era->source != 0 && era->source != position_source(base.position)) {
+                break;
+            }
+            era->source = position_source(base.position);
+        }
+    }
+    buffer_free(&why);
+    return true;
+}
+
+/* The era's newest whole base that is older than the retention stays, with everything after it.
+ * So no base makes one of another source needless. */
+static void old_drop(const struct archive *archive, const struct era *era,
+                     const struct upkeep *upkeep, struct buffer *error)
 {
     const struct archive_ids *bases = &archive->bases;
     const struct archive_ids *increments = &archive->increments;
     struct archive_base base;
-    uint32_t kept = bases->count > 0 ? bases->count - 1 : 0;
-    while (kept > 0 &&
+    uint32_t kept = era->end - 1;
+    while (kept > era->first &&
            !(base_is_old(archive, kept, upkeep) &&
              (base_is_whole(archive, kept, &base) || MUTANT(MUT_BACKUP_KEEPS_BROKEN)))) {
         kept -= 1;
     }
-    if (kept == 0 || (flock(archive->dir_fd, LOCK_EX | LOCK_NB) < 0 && errno == EWOULDBLOCK)) {
+    if (kept == era->first ||
+        (flock(archive->dir_fd, LOCK_EX | LOCK_NB) < 0 && errno == EWOULDBLOCK)) {
         return;
     }
-    for (uint32_t i = 0; i < kept && error->size == 0; i++) {
+    for (uint32_t i = era->first; i < kept && error->size == 0; i++) {
         struct archive_path path = archive_path(archive->dir, bases->at[i], ARCHIVE_BASE);
         if (rename(path.text, scratch_path(archive->dir).text) < 0) {
             (void)cli_fail(error, "%s: %s", path.text, strerror(errno));
@@ -102,7 +162,7 @@ static void old_drop(const struct archive *archive, const struct upkeep *upkeep,
         scratch_remove(archive->dir);
     }
     uint32_t needed = archive_increment_of(archive, &base) + MUTANT(MUT_BACKUP_DROPS_NEEDED);
-    for (uint32_t i = 0; i < needed && error->size == 0; i++) {
+    for (uint32_t i = era->first_increment; i < needed && error->size == 0; i++) {
         (void)unlink(archive_path(archive->dir, increments->at[i], ARCHIVE_FINISHED).text);
         (void)unlink(archive_path(archive->dir, increments->at[i], ARCHIVE_OPEN).text);
     }
@@ -155,6 +215,15 @@ static bool base_is_due(const struct archive *archive, const struct upkeep *upke
            (bytes > ARCHIVE_REPLAY_BYTES && bytes > 2 * base.bytes);
 }
 
+/* The source may have changed before the follower has heard of it. */
+static bool base_is_ours(const char *path, const struct upkeep *upkeep, struct buffer *error)
+{
+    struct position position;
+    return sidecar_read_position(path, &position, error) &&
+           (position_source(position) == position_source(upkeep->position) ||
+            cli_fail(error, "another source has answered"));
+}
+
 static bool base_take(const struct archive *archive, const struct upkeep *upkeep,
                       struct buffer *error)
 {
@@ -166,6 +235,7 @@ static bool base_take(const struct archive *archive, const struct upkeep *upkeep
     bool is_good =
         (cli_nodes_open(upkeep->nodes, &cli.conn) == 0 || cli_fail(error, "%s", cli.conn.error)) &&
         cli_backup_write_base(&cli, scratch.text, error) &&
+        base_is_ours(scratch.text, upkeep, error) &&
         ((rename(scratch.text, path.text) == 0 && fsync(archive->dir_fd) == 0) ||
          cli_fail(error, "%s: %s", path.text, strerror(errno)));
     cli_conn_deinit(&cli.conn);
@@ -193,7 +263,9 @@ int upkeep_run(const struct upkeep *upkeep)
     bool is_covered = upkeep->is_covered;
     scratch_remove(upkeep->dir);
     bool is_open = archive_open(&archive, upkeep->dir, /* is_reader= */ false, &error);
-    old_drop(&archive, upkeep, &error);
+    for (struct era era = { 0 }; era_next(&archive, &era);) {
+        old_drop(&archive, &era, upkeep, &error);
+    }
     int result = failure_say("old files stay", &error);
     if (is_open && upkeep->is_recording) {
         is_covered = is_covered || newest_leads_to(&archive, upkeep->position);

@@ -83,7 +83,6 @@ static bool is_final(const struct cli_reply *reply)
 const struct cli_reply *cli_peer_reply(struct cli_peer *peer)
 {
     const struct cli_reply *reply = &peer->conn.link.parser.reply;
-    struct client_nodes *known = &peer->nodes.known;
     for (uint64_t end_ms = 0;;) {
         bool is_answered = reply_await(peer);
         if (is_answered && is_final(reply)) {
@@ -96,7 +95,7 @@ const struct cli_reply *cli_peer_reply(struct cli_peer *peer)
             return NULL;
         }
         cli_conn_close(&peer->conn);
-        known->at = known->count > 0 ? (known->at + 1) % known->count : 0;
+        cli_nodes_pass(&peer->nodes);
         cli_sleep_ms(PAUSE_MS);
         cli_peer_send(peer);
     }

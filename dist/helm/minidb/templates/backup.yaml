@@ -51,6 +51,10 @@ spec:
             - --follow
             - --retain
             - {{ $backup.retain | default "7d" }}
+            {{- with $backup.newSource }}
+            - --new-source
+            - {{ quote . }}
+            {{- end }}
             - --metrics
             - "[$(POD_IP)]:9122"
             - /backup
