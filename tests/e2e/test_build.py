@@ -27,8 +27,8 @@ class Sources(harness.TestCase):
                               capture_output=True, timeout=500, check=False)
 
     def test_a_folder_with_spaces_in_its_name(self):
-        result = self.make("CFLAGS=-O0", "build/release/libio.a",
-                           "build/release/tests/io/io_in_place_test")
+        result = self.make("CFLAGS=-O0", "build/release/machine/io_sim_disk.o",
+                           "build/release/tests/base/bytes_test")
         self.assertEqual((result.returncode, result.stderr), (0, ""))
 
     def test_a_tarball_knows_its_commit(self):

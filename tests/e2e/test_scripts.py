@@ -188,6 +188,8 @@ class Limits(Lone):
 
     def test_similar_strings_are_no_reason_to_stop(self):
         """These take a tenth of a second.  A hash that skips their first bytes takes minutes."""
+        if b"shared Lua" in subprocess.check_output([harness.MINIDB, "--version"]):
+            self.skipTest("a shared Lua has such a hash")
         self.assertEqual(self.run_script(
             "local t, rest = {}, ('x'):rep(122) for i = 100000, 299999 do t[i .. rest] = i end "
             "return t[123456 .. rest]"), 123456)

@@ -87,6 +87,16 @@ static uint64_t cluster_time_ms(struct follower *follower)
     return follower->heard_time_ms + (client_now_ms() - follower->heard_ms);
 }
 
+/* The lock and the sockets.  musl has no closefrom; the few files that a follower opens get the
+ * lowest numbers that are free. */
+static void inherited_close(void)
+{
+    enum { FILES_MAX = 4096 };
+    for (int fd = STDERR_FILENO + 1; fd < FILES_MAX; fd++) {
+        (void)close(fd);
+    }
+}
+
 static void upkeep_start(struct follower *follower)
 {
     pid_t parent = getpid();
@@ -97,7 +107,7 @@ static void upkeep_start(struct follower *follower)
     follower->upkeep.cluster_ms = cluster_time_ms(follower);
     follower->child = fork();
     if (follower->child == 0) {
-        closefrom(STDERR_FILENO + 1);
+        inherited_close();
         (void)pthread_sigmask(SIG_BLOCK, &follower->stops, NULL);
         bool is_tied = prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent;
         _exit(is_tied ? upkeep_run(&follower->upkeep) : UPKEEP_FAILED);

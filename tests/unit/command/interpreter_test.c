@@ -69,6 +69,7 @@ static uint64_t run(struct fixture *fixture, const char *code, const char *wante
     return fixture->looks - before;
 }
 
+#ifndef MINIDB_LUA_SHARED /* it has no overrides */
 /* Lua's own hash would read every 32nd byte of these from the end, and none of the number. */
 TEST(similar_strings_cost_what_others_cost)
 {
@@ -108,6 +109,7 @@ TEST(slow_steps_look_at_the_limits)
         test_db_deinit(&fixture.db);
     }
 }
+#endif
 
 TEST(the_compiler_looks_at_the_limits)
 {

@@ -14,7 +14,6 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/magic.h>
 #include <pthread.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
@@ -22,6 +21,8 @@
 #include <sys/stat.h>
 #include <sys/vfs.h>
 #include <unistd.h>
+
+enum { EXT4_SUPER_MAGIC = 0xEF53, XFS_SUPER_MAGIC = 0x58465342 }; /* musl brings no linux/magic.h */
 
 static const uint64_t NS_PER_S = 1000000000;
 
