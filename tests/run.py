@@ -123,7 +123,8 @@ LONG = ("test_elastic.py", "test_elastic_clients.py", "test_gossip.py", "test_ho
 ELSEWHERE = ("test_hosting.py", "test_membership.py", "test_keyspace.py", "test_slot_port.py",
              "test_copies.py")
 # The sanitizer's allocator does not count what maxmemory limits.
-COUNTED = ("test_interface.py", "test_cache.py", "test_maxmemory.py", "test_standby.py")
+COUNTED = ("test_interface.py", "test_cache.py", "test_maxmemory.py", "test_standby.py",
+           "test_victims.py")
 # With asan in every run: what clients and files send in, and what no simulated client asks for.
 # The first are not run without it; the others also look at memory, which only jemalloc counts.
 ONLY_SANITIZED = tuple(f"test_{name}.py" for name in (
@@ -197,8 +198,9 @@ CHECK = [
     Stage("unit", "programs", make("unit-list"), 600, build=CHECK_BUILD, env=ROUNDS, at_once=CPUS),
     Stage("sim", "programs", make("lives-list"), 600, build=CHECK_BUILD, at_once=CPUS,
           words={"*_sim": [["2", "4"]]}),
-    Stage("spec", "suites", SPECS, 300, build=CHECK_BUILD, env=servers("release"),
-          without=SPECS_ONLY_SANITIZED, at_once=CPUS, has_nodes=True),
+    Stage("spec", "suites", ["tests/spec/run_spec.py", "tests/spec/overlay.py"], 300,
+          build=CHECK_BUILD, env=servers("release"), words={"run_spec.py": [["--on", "own"]]},
+          at_once=CPUS, has_nodes=True),
 ]
 
 EMULATED = "build/release-aarch64/emulated"

@@ -219,7 +219,7 @@ install_peers() {
     done
 }
 
-mode=${1:-} tools=/usr/bin/python3 packages="" commands=""
+mode=${1:-} tools=${PYTHON:-/usr/bin/python3} packages="" commands=""
 case $mode in
 build) tools="" ;;
 check) ;;

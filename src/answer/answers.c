@@ -91,20 +91,6 @@ bool answers_take_passed(struct answers *answers, size_t *at, struct passed_answ
     return true;
 }
 
-/* A client that is gone does not learn that its write has timed out, so the rest of its pipeline
- * must not run without it. */
-COLD static void note_error(const struct asker *asker, const struct command *command,
-                            const struct reply *reply)
-{
-    struct slice text = reply_error_text(reply);
-    const char *space = memchr(text.data, ' ', text.size);
-    struct slice word = slice_make(text.data, space != NULL ? (size_t)(space - text.data) : 0);
-    if (command != NULL && (command->flags & COMMAND_WRITE) != 0 &&
-        (slice_equal(word, slice_from("NOQUORUM")) || slice_equal(word, slice_from("UNKNOWN")))) {
-        (void)asker_drops(asker, (struct conn_wait){ .is_write = true, .stalled_ms = UINT64_MAX });
-    }
-}
-
 /* Ends the answer of an asker that is no part. */
 static ALWAYS_INLINE void answer_close(struct answers *answers, const struct asker *asker,
                                        const struct command *command)
@@ -115,7 +101,7 @@ static ALWAYS_INLINE void answer_close(struct answers *answers, const struct ask
     if (LIKELY(asker->kind == ASKER_CLIENT)) {
         if (UNLIKELY(reply->is_error)) {
             meter_error(answers->meter, command, reply);
-            note_error(asker, command, reply);
+            asker_note_error(asker, command, reply_error_text(reply));
         }
         conn_deferred_end(asker->client.conn, asker->client.ticket);
         return;
@@ -249,6 +235,18 @@ bool asker_drops(const struct asker *asker, struct conn_wait wait)
     /* A taker works for a barrier, which is its connection's last request. */
     uint64_t ticket = whole.kind == ASKER_CLIENT ? whole.client.ticket : conn_tickets(conn) - 1;
     return conn_drops(conn, ticket, wait);
+}
+
+void asker_note_error(const struct asker *asker, const struct command *command, struct slice text)
+{
+    static const char *const timeouts[] = { "NOQUORUM ", "UNKNOWN ", "TRYAGAIN " };
+    bool is_write = command != NULL && (command->flags & COMMAND_WRITE) != 0;
+    for (size_t i = 0; is_write && i < ARRAY_COUNT(timeouts); i++) {
+        size_t size = strlen(timeouts[i]);
+        if (text.size >= size && memcmp(text.data, timeouts[i], size) == 0) {
+            (void)asker_drops(asker, (struct conn_wait){ .stalled_ms = UINT64_MAX });
+        }
+    }
 }
 
 void answer_drop(const struct asker *asker)

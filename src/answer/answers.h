@@ -124,5 +124,8 @@ bool asker_is_next(const struct asker *asker);
 bool asker_has_its_turn(const struct asker *asker);
 /* conn_drops for the client behind the request.  Another node decides that for its own. */
 bool asker_drops(const struct asker *asker, struct conn_wait wait);
+/* The request is going to be answered with this error.  A client that is gone does not learn that
+ * its write has timed out, so the rest of its pipeline is dropped. */
+void asker_note_error(const struct asker *asker, const struct command *command, struct slice text);
 /* The asker gets no answer: the node ends.  Frees what only the answer would have freed. */
 void answer_drop(const struct asker *asker);

@@ -132,6 +132,39 @@ TEST(nothing_runs_behind_a_write_that_has_found_no_leader)
     }
 }
 
+TEST(a_write_across_groups_is_dropped_when_it_has_waited_for_a_leader)
+{
+    static const char *const pipelines[] = { "MSET k 5 a 1 b 1\r\n",
+                                             "INCR k\r\nINCR a\r\nINCR b\r\n",
+                                             "GET k\r\nROLE\r\nINCR k\r\n" };
+    struct several nodes = several_new(2, 4);
+    cut_off(&nodes, nodes.second);
+    wait_ms(&nodes, 2000);
+    for (size_t i = 0; i < ARRAY_COUNT(pipelines); i++) {
+        send_and_close(&nodes, nodes.second, pipelines[i], 1);
+    }
+    wait_ms(&nodes, 500);
+    sim_net_heal(nodes.world);
+    await_end(&nodes, nodes.second);
+    CHECK_EQ(take_count(&nodes, "k"), 0);
+    several_free(&nodes);
+}
+
+TEST(a_connection_that_is_reset_costs_no_reads_and_does_not_sit_out_a_pause)
+{
+    static const char until_reset[] =
+        "PING\r\nCONSISTENCY ALL\r\nGET k\r\nROLE\r\nGET k\r\nROLE\r\nGET k\r\nROLE\r\n";
+    struct several nodes = far_apart(3, 5);
+    char text[128];
+    (void)snprintf(text, sizeof(text), "%sKEYS *\r\nECHO e\r\nINCR k\r\n", until_reset);
+    CHECK(begins(ASK(nodes.leader, "CLIENT", "PAUSE", "1000000", "WRITE"), "+OK"));
+    send_and_close(&nodes, nodes.leader, text, 1);
+    await_end(&nodes, nodes.leader);
+    const char *calls = ASK(nodes.leader, "INFO", "commandstats");
+    CHECK(strstr(calls, "cmdstat_echo") != NULL && strstr(calls, "cmdstat_keys") == NULL);
+    several_free(&nodes);
+}
+
 /* Its followers answer heartbeats, so it stays the leader. */
 TEST(writes_that_were_given_up_do_not_pile_up_at_a_leader_that_commits_nothing)
 {

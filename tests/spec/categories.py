@@ -63,6 +63,8 @@ def main() -> int:
         checks += [(name, "redis-server", theirs)
                    for name, theirs in table_of(harness.Server(kind="redis")).items()
                    if name in ours and name not in NEWER_THAN_REDIS_7_0]
+    else:
+        SKIPPED["beside redis-server"] = "it is not installed"
     if os.environ.get("VALKEY_SERVER"):
         checks += [(name, "Valkey", theirs)
                    for name, theirs in table_of(Valkey(kind="redis")).items() if name in ours]

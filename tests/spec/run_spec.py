@@ -1,12 +1,13 @@
 #!/usr/bin/python3
 """run_spec.py - runs the tables in commands/ and checks that no command is without a row.
 
-    run_spec.py [--on in-process|minidb|cluster|redis|all] [--protocol resp2|resp3|json|all]
+    run_spec.py [--on in-process|minidb|cluster|own|redis|all] [--protocol resp2|resp3|json|all]
                 [table ...]
 
 The same tables run over the commands alone (in-process: the only place where time can be moved),
 over a minidb server, over three that are one database, and over Redis and Valkey, which check
 the tables themselves.  Without arguments: everything that is there.  README.md has the notation.
+`own` is all but the real servers.
 """
 
 import argparse
@@ -194,7 +195,8 @@ def run_redis(paths, protocols, tally):
         targets.append(target)
         run_tables(paths, target, protocols, tally, name)
     with_each_witness(missing, compare)
-    tally.skipped.update(missing)
+    if missing:
+        tally.skipped.update(missing, witnessed="that every row has a witness needs all of them")
     for row in rows_of(paths):
         if not missing and not {"minidb", "json"} & set(row.tags):
             tally.add("witnessed", any(table.applies(row, target, protocol) for target in targets
@@ -236,15 +238,15 @@ def main():
     paths = options.tables or everything
     protocols = PROTOCOLS if options.protocol == "all" else (options.protocol,)
     tally = Tally()
-    if options.on in ("all", "in-process"):
+    if options.on in ("all", "own", "in-process"):
         run_in_process([p for p in paths if is_data(p)], protocols, tally)
     if options.on in ("all", "redis"):
         run_redis(paths, protocols, tally)
-    if options.on in ("all", "minidb"):
+    if options.on in ("all", "own", "minidb"):
         run_minidb(paths, protocols, tally)
-    if options.on in ("all", "cluster"):
+    if options.on in ("all", "own", "cluster"):
         run_cluster(paths, protocols, tally)
-    if options.on == "all" and not options.tables:
+    if options.on in ("all", "own") and not options.tables:
         check_coverage(everything, tally)
     if options.on == "all" and options.protocol == "all":
         tally.skip_the_rest(paths)

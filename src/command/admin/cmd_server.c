@@ -112,11 +112,10 @@ void shutdown_command(struct command_ctx *ctx)
         reply_error(ctx->reply, "ERR Errors trying to SHUTDOWN. Check logs.");
     } else {
         reply_ok(ctx->reply);
-        if (conn_info(ctx->conn)->protocol == PROTOCOL_JSON) {
-            conn_close_after_reply(ctx->conn); /* every JSON line gets its answer */
-        } else {
-            conn_kill(ctx->conn);
+        if (conn_info(ctx->conn)->protocol != PROTOCOL_JSON) { /* every JSON line is answered */
+            conn_info(ctx->conn)->reply_mode = CONN_REPLY_OFF;
         }
+        conn_close_after_reply(ctx->conn);
     }
 }
 

@@ -155,7 +155,7 @@ struct conn {
     size_t owed_bytes;               /* the size of their requests */
     uint64_t rest_until_ms;          /* conn_rest; 0: it does not */
     uint64_t answers_first;          /* nothing is taken while one with a lower ticket is owed */
-    uint64_t dropped_from;           /* conn_drops: the ticket of the first dropped write */
+    uint64_t dropped_from;           /* conn_drops: the ticket of the first dropped request */
     uint64_t pushed_behind;          /* a push waits in `later` for the tickets below this */
     size_t early_bytes;              /* in the slots' own buffers */
     size_t early_capacity;           /* of those buffers */

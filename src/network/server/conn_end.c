@@ -64,7 +64,7 @@ bool conn_drops(struct conn *conn, uint64_t ticket, struct conn_wait wait)
         return true;
     }
     bool drops = wait.stalled_ms >= GIVEN_UP_MS || (wait.is_pop && conn_has_left(conn, wait.ms));
-    if (drops && wait.is_write) {
+    if (drops) {
         conn->dropped_from = ticket;
         conn_close_after_reply(conn);
     }
@@ -102,8 +102,9 @@ uint32_t server_unanswered_writers(const struct server *server)
 {
     uint32_t count = 0;
     for (struct conn *at = server->open.first; at != NULL; at = at->links[CONN_LIST_LIFE].next) {
-        count += at->info.writing != 0 && (conn_awaits(at, at->info.writing) ||
-                                           conn_queued_weight(at) > 0 || !conn_has_delivered(at));
+        bool may_hold_reply = at->info.writing != 0 && !at->info.is_subscribed; /* else messages */
+        count += conn_awaits(at, at->info.writing) ||
+                 (may_hold_reply && (conn_queued_weight(at) > 0 || !conn_has_delivered(at)));
     }
     return count;
 }

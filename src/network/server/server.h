@@ -213,13 +213,13 @@ bool conn_is_gone(const struct conn *conn);
 bool conn_has_left(const struct conn *conn, uint64_t waited_ms);
 /* A request that has not begun, and how long it has waited. */
 struct conn_wait {
-    bool is_write, is_pop;
+    bool is_pop;
     uint64_t ms;
     uint64_t stalled_ms; /* for the end of a pause, or for a leader */
 };
 /* Decides whether it is dropped, because its client is gone: a pop, whose job would be lost; what
  * has stalled, since the client may have repeated it elsewhere and gone on; and everything behind a
- * dropped write.  The caller still answers it. */
+ * dropped request.  The caller still answers it. */
 bool conn_drops(struct conn *conn, uint64_t ticket, struct conn_wait wait);
 /* Where a request of more than VALUE_BYTES_MAX lies that was taken in this pass.  Borrowed. */
 struct spool *conn_spool(struct conn *conn);

@@ -486,8 +486,7 @@ static bool has_left(struct dispatch *dispatch, struct queued *item)
     if (!request->is_write) {
         return false;
     }
-    struct conn_wait wait = { .is_write = true,
-                              .is_pop = request_is_pop(request),
+    struct conn_wait wait = { .is_pop = request_is_pop(request),
                               .ms = dispatch->shard->timer_ms - item->since_ms };
     if (LIKELY(is_direct(item) ? !asker_drops(&request->asker, wait)
                                : !forward_drops(dispatch->forward, &request->asker))) {

@@ -190,6 +190,9 @@ static uint32_t batch_run(struct dispatch *dispatch, struct request *batch, uint
         } else if (verdict == ORDER_START_BARRIER) {
             admit_and_run(dispatch, &batch[i], start_ns, /* traced_batch= */ 0);
             conn_await_answers(conn);
+        } else if (verdict == ORDER_SKIP) {
+            reply_ok(conn_reply_begin(conn, batch[i].id));
+            conn_reply_end(conn);
         } else if (verdict == ORDER_DROP) {
             conn_untake(conn, count - i - 1);
             count = i + 1;

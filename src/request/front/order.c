@@ -203,7 +203,6 @@ COLD static bool is_dropped(const struct dispatch *dispatch, const struct reques
     uint64_t waited_ms = info->stopped_ms != 0 ? dispatch->shard->timer_ms - info->stopped_ms : 0;
     if (!conn_has_left(request->conn, waited_ms)) {
         info->stopped_ms = 0;
-        info->has_met_pause = false;
         return false;
     }
     if (command == NULL || (command->flags & COMMAND_WRITE) == 0) {
@@ -213,13 +212,18 @@ COLD static bool is_dropped(const struct dispatch *dispatch, const struct reques
     uint32_t flags =
         is_exec ? command_effect(command, request->argc, request->argv) : command->flags;
     struct conn_wait wait = {
-        .is_write = true,
         .is_pop = (flags & COMMAND_POPS) != 0 ||
                   (is_exec && transaction_is_open(info) && info->transaction->has_pop),
         .ms = waited_ms,
-        .stalled_ms = info->has_met_pause ? waited_ms : 0,
     };
     return conn_drops(request->conn, conn_tickets(request->conn), wait);
+}
+
+static bool only_reads(const struct request *request, const struct conn_info *info)
+{
+    uint32_t more = COMMAND_WRITE | COMMAND_SCRIPT | COMMAND_TRANSACTION | COMMAND_BLOCKING;
+    return request->command != NULL && !transaction_is_open(info) &&
+           (request->command->flags & (COMMAND_READ | more)) == COMMAND_READ;
 }
 
 enum order_verdict order_decide(struct dispatch *dispatch, const struct request *request)
@@ -228,13 +232,25 @@ enum order_verdict order_decide(struct dispatch *dispatch, const struct request 
         return ORDER_WAIT;
     }
     struct conn_info *info = conn_info(request->conn);
+    if (UNLIKELY(info->has_met_pause) && conn_is_gone(request->conn) &&
+        conn_drops(
+            request->conn, conn_tickets(request->conn),
+            (struct conn_wait){ .stalled_ms = dispatch->shard->timer_ms - info->stopped_ms })) {
+        return ORDER_DROP;
+    }
     if ((info->owed > 0 && waits_for_connection(dispatch, request, info)) ||
         (request->command != NULL && waits_for_node(dispatch, request, info))) {
         info->stopped_ms = info->stopped_ms != 0 ? info->stopped_ms : dispatch->shard->timer_ms;
         return ORDER_WAIT;
     }
-    if (UNLIKELY(info->stopped_ms != 0 || info->is_reset) && is_dropped(dispatch, request, info)) {
-        return ORDER_DROP;
+    if (UNLIKELY(info->stopped_ms != 0 || info->is_reset)) {
+        info->has_met_pause = false;
+        if (is_dropped(dispatch, request, info)) {
+            return ORDER_DROP;
+        }
+        if (info->is_reset && only_reads(request, info)) {
+            return ORDER_SKIP;
+        }
     }
     return may_block(dispatch, request, info) ? ORDER_START_BARRIER : ORDER_START;
 }

@@ -38,6 +38,7 @@ enum order_verdict {
     ORDER_START,
     ORDER_START_BARRIER, /* the caller calls conn_await_answers once it has started */
     ORDER_WAIT,          /* the caller gives it back; the connection wakes by itself */
+    ORDER_SKIP,          /* a read whose reply would reach nobody */
     ORDER_DROP,          /* its client is gone: it is refused, and nothing behind it starts */
 };
 

@@ -280,13 +280,13 @@ TEST(shutdown)
     CHECK_EQ(f.fake.shutdowns, 0);
     f.fake.shutdown_result = -EIO;
     ANSWERS("SHUTDOWN", "-ERR Errors trying to SHUTDOWN. Check logs.\r\n");
-    CHECK(!f.conn->is_killed);
+    CHECK(!f.conn->is_closing);
     f.fake.shutdown_result = 0;
     (void)run(&f, "SHUTDOWN NOSAVE NOW FORCE");
     CHECK_EQ(f.fake.shutdowns, 2);
     CHECK_EQ(f.fake.shutdown_how, HOST_SHUTDOWN_NOSAVE);
     CHECK(f.fake.shutdown_now);
-    CHECK(f.conn->is_killed);
+    CHECK(f.conn->is_closing && f.conn->info.reply_mode == CONN_REPLY_OFF);
     end(&f);
 }
 
@@ -671,7 +671,7 @@ TEST(cluster_is_disabled)
     ANSWERS("CLUSTER SLOTS", disabled);
     ANSWERS("CLUSTER SHARDS", disabled);
     ANSWERS("CLUSTER KEYSLOT a", disabled);
-    ANSWERS("CLUSTER HELP", disabled);
+    CONTAINS("CLUSTER HELP", "+UPGRADE");
     ANSWERS("CLUSTER KEYSLOT", "-ERR wrong number of arguments for 'cluster|keyslot' command\r\n");
     ANSWERS("CLUSTER FOO", "-ERR unknown subcommand 'FOO'. Try CLUSTER HELP.\r\n");
     end(&f);

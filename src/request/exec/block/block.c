@@ -683,10 +683,11 @@ static bool waiter_settles(struct waiter *waiter)
     }
     standing_withdraw(standing);
     bool has_failed = standing->state == STANDING_IN_DOUBT && now_ms < standing->due_ms;
-    if (has_failed && is_deserted(waiter)) {
+    bool is_stopping = waiter->block->is_stopping;
+    if (has_failed && is_deserted(waiter) && !is_stopping) {
         return false;
     }
-    if (has_failed && is_over && now_ms - standing->since_ms >= POP_DOUBT_MS) {
+    if (has_failed && is_over && (is_stopping || now_ms - standing->since_ms >= POP_DOUBT_MS)) {
         waiter_end(waiter,
                    slice_from("-UNKNOWN no leader for its key could be reached in time; the "
                               "pop may or may not have taken effect\r\n"));

@@ -30,7 +30,6 @@ bool kept_drops(const struct forward *forward, const struct kept *kept)
     uint64_t silent_ms = is_leaderless ? forward->now_ms : group->route->silent_ms;
     uint64_t until_ms = silent_ms > group->stalled_ms ? silent_ms : group->stalled_ms;
     struct conn_wait wait = {
-        .is_write = kept->request.is_write,
         .is_pop = kept->request.is_pop,
         .ms = forward->now_ms - kept->arrived_ms,
         .stalled_ms = until_ms > kept->arrived_ms ? until_ms - kept->arrived_ms : 0,

@@ -198,6 +198,8 @@ static void lose(struct batch *batch)
 static void stop_with(struct txn_request *request, struct slice resp)
 {
     request->is_stopped = request->has_failed = true;
+    asker_note_error(&request->record->asker, request->record->command,
+                     slice_make(resp.data + 1, resp.size - 1));
     request->answer.size = 0;
     buffer_append_slice(&request->answer, resp);
 }
@@ -267,9 +269,11 @@ static void drop_late_requests(struct batch *batch)
     for (struct list *at = batch->requests.next, *next = NULL; at != &batch->requests; at = next) {
         struct txn_request *request = request_at(at);
         uint64_t waited_ms = shard->timer_ms - request->since_ms;
-        struct conn_wait wait = { .is_write = request->record->is_write,
-                                  .is_pop = request_is_pop(request->record),
-                                  .ms = waited_ms };
+        struct conn_wait wait = {
+            .is_pop = request_is_pop(request->record),
+            .ms = waited_ms,
+            .stalled_ms = request->stranded_ms != 0 ? shard->timer_ms - request->stranded_ms : 0,
+        };
         bool has_left = asker_drops(&request->record->asker, wait);
         next = at->next;
         if (has_left || (!is_patient && waited_ms >= shard->consensus->options.request_timeout_ms +

@@ -14,6 +14,14 @@
 
 enum { UNHEARD_MAX = 3 }; /* looks: the first finds an idle link, the others a ping unanswered */
 
+static void mark(const struct batch *batch, struct txn_request *request)
+{
+    request->is_stranded = true;
+    if (request->stranded_ms == 0) {
+        request->stranded_ms = batch->txns->shard->timer_ms;
+    }
+}
+
 /* Marks the requests that need the part: all of them, if it is not known which do. */
 static void strand_users(const struct part *part)
 {
@@ -24,7 +32,8 @@ static void strand_users(const struct part *part)
     for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
         struct txn_request *request = request_at(at);
         if (!request->is_stopped && request_is_known_to_use(request, part)) {
-            request->is_stranded = is_known = true;
+            mark(batch, request);
+            is_known = true;
         }
     }
     if (is_known && part->shipped.size == 0) {
@@ -33,7 +42,7 @@ static void strand_users(const struct part *part)
     for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
         struct txn_request *request = request_at(at);
         if (guessed == NULL || request == guessed) {
-            request->is_stranded = true;
+            mark(batch, request);
             request->stranded_at = part->partition + 1;
         }
     }
