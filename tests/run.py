@@ -117,7 +117,8 @@ ROUNDS = {} if IS_SOAK else {"TEST_ROUNDS_PERCENT": "30"}       # see test_round
 ZONE = {} if IS_SOAK else {"NODES": "70"}
 # Not with asan.  Long, and about time and other people's clients rather than about memory:
 LONG = ("test_elastic.py", "test_elastic_clients.py", "test_gossip.py", "test_hosts.py",
-        "test_install.py", "test_verify.py", "test_moving.py", "test_client_modes.py")
+        "test_install.py", "test_verify.py", "test_moving.py", "test_client_modes.py",
+        "test_linking.py")
 # Long, and about what runs with asan elsewhere: `sim asan` has members come and go and asks all
 # nodes for KEYS and SCAN, its disks go back; `unit asan` asks for the map of slots:
 ELSEWHERE = ("test_hosting.py", "test_membership.py", "test_keyspace.py", "test_slot_port.py",
