@@ -34,11 +34,6 @@ struct search {
     int64_t aim_ms;
 };
 
-static bool is_close(int64_t one_ms, int64_t other_ms)
-{
-    return llabs(one_ms - other_ms) <= ARCHIVE_SKEW_MS;
-}
-
 /* The stamp, in ms, at which the clock of this record shows the time. */
 static int64_t aim_of(const struct search *search, const struct dated *record)
 {
@@ -69,7 +64,7 @@ static void crossing_add(struct search *search, const struct dated *late)
         int64_t from_ms = aim_of(search, &search->early);
         int64_t to_ms = aim_of(search, late);
         /* Stamps may have leapt between the two.  The other way round, a clock is wrong. */
-        bool is_sure = is_close(from_ms, to_ms) ||
+        bool is_sure = times_agree(from_ms, to_ms) ||
                        (from_ms < to_ms && (unsure == 0 || timeline_stamp_ms(unsure) > to_ms));
         crossing.result = is_sure ? DATING_FOUND : DATING_UNCLEAR;
         crossing.position.stamp = unsure != 0 ? unsure - 1 : late->position.stamp - late->is_commit;
@@ -98,13 +93,13 @@ static void search_take(struct search *search, const struct dated *record)
 {
     int64_t aim_ms = aim_of(search, record);
     search->between.has_break |= record->follows_break;
-    if (is_close(record->time_ms, search->time_ms)) {
+    if (times_agree(record->time_ms, search->time_ms)) {
         search->aim_ms = search->has_aim ? search->aim_ms : aim_ms;
         search->has_aim = true;
-        search->has_two_aims |= !is_close(search->aim_ms, aim_ms);
+        search->has_two_aims |= !times_agree(search->aim_ms, aim_ms);
     }
     if (record->time_ms <= search->time_ms) {
-        if (!search->is_past || !is_close(aim_ms, aim_of(search, &search->late))) {
+        if (!search->is_past || !times_agree(aim_ms, aim_of(search, &search->late))) {
             search->is_past = false;
             search->early = *record;
             search->shown_ms = archive_time_after(search->shown_ms, (uint64_t)record->time_ms);
@@ -121,8 +116,8 @@ static void search_take(struct search *search, const struct dated *record)
 static struct crossing search_end(const struct search *search)
 {
     struct crossing crossing = search->narrowest;
-    bool has_run_through =
-        is_close(crossing.early_ms, search->time_ms) && is_close(crossing.late_ms, search->time_ms);
+    bool has_run_through = times_agree(crossing.early_ms, search->time_ms) &&
+                           times_agree(crossing.late_ms, search->time_ms);
     if (search->crossings == 0 || (!search->is_past && !has_run_through && !search->has_two_aims)) {
         return crossing_open(search);
     }

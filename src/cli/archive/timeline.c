@@ -3,16 +3,18 @@
  */
 #include "cli/archive/timeline.h"
 
+#include <stdlib.h>
 #include <sys/stat.h>
 
 enum { STANDING_MS = 100 }; /* closer names were counted up, after the clock was set back */
+enum { WAIT_MS_MIN = 1000, WAIT_MS_MAX = 60000 }; /* for a stamp; else it is a clock that differs */
 
 /* What the backup's clock tells of one increment. */
 struct witness {
     bool is_usable;
     int64_t begin_ms, end_ms;
     uint64_t first_stamp;
-    struct buffer heartbeats; /* their stamps */
+    struct buffer heartbeats; /* of struct increment_record */
     int64_t count, passed;    /* of heartbeats */
 };
 
@@ -48,7 +50,7 @@ static struct witness witness_of(const struct archive_ids *ids, uint32_t at, con
     struct increment_record record;
     while (increment_take(&reader, &record) == INCREMENT_GOOD) {
         if (record.kind == INCREMENT_HEARTBEAT) {
-            buffer_append(&witness.heartbeats, &record.stamp, sizeof(record.stamp));
+            buffer_append(&witness.heartbeats, &record, sizeof(record));
             witness.count += 1;
         }
     }
@@ -66,6 +68,13 @@ static struct witness witness_of(const struct archive_ids *ids, uint32_t at, con
     return witness;
 }
 
+static struct increment_record heartbeat_at(const struct witness *witness, int64_t at)
+{
+    struct increment_record record;
+    memcpy(&record, witness->heartbeats.data + (size_t)at * sizeof(record), sizeof(record));
+    return record;
+}
+
 /* Of the next heartbeat, or of a record before it.  `before`: the last heartbeat; NULL: none. */
 static struct time_bounds bounds_of(const struct witness *witness, const struct dated *before,
                                     uint64_t stamp)
@@ -80,9 +89,7 @@ static struct time_bounds bounds_of(const struct witness *witness, const struct 
         earlier(witness->end_ms - later(left - 1, 0) * ARCHIVE_HEARTBEAT_MS,
                 witness->begin_ms + stamp_ms - timeline_stamp_ms(witness->first_stamp));
     if (left > 0) {
-        uint64_t next = 0;
-        memcpy(&next, witness->heartbeats.data + (size_t)witness->passed * sizeof(next),
-               sizeof(next));
+        uint64_t next = heartbeat_at(witness, witness->passed).stamp;
         bounds.earliest_ms = witness->begin_ms + witness->passed * ARCHIVE_HEARTBEAT_MS -
                              (timeline_stamp_ms(next) - stamp_ms);
     }
@@ -92,6 +99,28 @@ static struct time_bounds bounds_of(const struct witness *witness, const struct 
         bounds.latest_ms = earlier(bounds.latest_ms, before->bounds.latest_ms + since_ms);
     }
     return bounds;
+}
+
+/* The time of a stamp, unless stamps have leapt since; then it is earlier. */
+static int64_t time_by_stamp(const struct dated *agreed, uint64_t stamp)
+{
+    return agreed->time_ms + timeline_stamp_ms(stamp) - timeline_stamp_ms(agreed->position.stamp);
+}
+
+static void delays_allow(const struct dated *agreed, const struct witness *witness,
+                         struct dated *dated)
+{
+    int64_t stamped_ms = time_by_stamp(agreed, dated->position.stamp);
+    int64_t waited_ms = stamped_ms - dated->time_ms;
+    int64_t next_at = witness->passed + !dated->is_commit;
+    if (waited_ms > WAIT_MS_MIN && waited_ms <= WAIT_MS_MAX && next_at < witness->count) {
+        struct increment_record next = heartbeat_at(witness, next_at);
+        if (llabs(time_by_stamp(agreed, next.stamp) - (int64_t)next.time_ms) < WAIT_MS_MIN / 2) {
+            dated->time_ms = stamped_ms;
+        }
+    }
+    /* The bounds tell when it has arrived, but it was not made later than its stamp allows. */
+    dated->bounds.earliest_ms = earlier(dated->bounds.earliest_ms, stamped_ms);
 }
 
 static void record_date(struct timeline *timeline, const struct witness *witness, uint64_t history,
@@ -105,6 +134,11 @@ static void record_date(struct timeline *timeline, const struct witness *witness
     };
     dated.bounds =
         bounds_of(witness, dated.is_commit ? &timeline->last_heartbeat : NULL, record->stamp);
+    if (dated.follows_break) {
+        timeline->agreed = (struct dated){ 0 };
+    } else if (timeline->agreed.time_ms != 0) {
+        delays_allow(&timeline->agreed, witness, &dated);
+    }
     dated.is_doubted = dated.time_ms + ARCHIVE_SKEW_MS < dated.bounds.earliest_ms ||
                        dated.time_ms - ARCHIVE_SKEW_MS > dated.bounds.latest_ms;
     if (timeline->records > 0) {
@@ -117,6 +151,9 @@ static void record_date(struct timeline *timeline, const struct witness *witness
     timeline->last = dated;
     if (!dated.is_commit) {
         timeline->last_heartbeat = dated;
+        if (times_agree(dated.time_ms, dated.bounds.latest_ms)) {
+            timeline->agreed = dated;
+        }
     }
     timeline->on_record(timeline->context, &dated);
 }

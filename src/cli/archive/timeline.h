@@ -6,6 +6,9 @@
  * counting them from both ends of a file bounds the time of each.  Stamps bound the commits between
  * them, because they may leap ahead but never run slower than time.
  *
+ * With right clocks, too, a record may get its stamp late (after a long script or a slow disk), or
+ * reach the backup late.  The stamp of a heartbeat on which both clocks agreed tells these apart.
+ *
  * Read next: dating.h.
  */
 #pragma once
@@ -37,12 +40,18 @@ struct timeline {
     uint64_t records, doubted;
     bool has_jumped; /* the nodes' times went back, or ahead faster than the backup's clock */
     struct dated last, last_heartbeat;
+    struct dated agreed; /* the last such heartbeat; zeroed: none since a break */
 };
 
 /* Reads one increment as far as it is whole.  `at` ascends from call to call. */
 void timeline_read(struct timeline *timeline, uint32_t at);
 /* Whether the names allow that the increment was written at about that time. */
 bool timeline_is_near(const struct archive *archive, uint32_t at, uint64_t time_ms);
+
+static inline bool times_agree(int64_t one_ms, int64_t other_ms)
+{
+    return one_ms <= other_ms + ARCHIVE_SKEW_MS && other_ms <= one_ms + ARCHIVE_SKEW_MS;
+}
 
 static inline int64_t timeline_stamp_ms(uint64_t stamp)
 {

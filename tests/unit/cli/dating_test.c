@@ -11,6 +11,8 @@
 
 enum { STEP_MS = 250, STEPS = 1700, LENGTH_MS = STEP_MS * STEPS, HOUR_MS = 3600000, HISTORY = 7 };
 enum { FOLLOWED = 1, OTHER = 2, BACKUP = 4 }; /* clocks; the followed node makes the heartbeats */
+/* No clocks, but stalls: commits get their stamps afterwards.  A script stops heartbeats too. */
+enum { DISK = 8, SCRIPT = 16 };
 
 static const int64_t epoch_ms = 1800000000000; /* all other times count from it */
 
@@ -48,14 +50,18 @@ static void record(struct recording *out, struct fault fault, struct prng *prng)
                    STEP_MS * UINT64_C(1000000));
         struct increment_record next = { INCREMENT_HEARTBEAT, stamp_next(&clock),
                                          shown_ms(fault, FOLLOWED, now_ms), slice_from("") };
+        uint32_t stall = fault.clocks & (DISK | SCRIPT);
+        bool is_stalled = stall != 0 && now_ms >= fault.from_ms && now_ms < fault.to_ms;
+        bool has_waited = stall != 0 && now_ms == fault.to_ms;
         if (step == 0) {
             out->begin = state.position = (struct position){ HISTORY, next.stamp };
             increment_put_head(&file, &state, /* is_gap= */ false);
-        } else if (now_ms % 1000 == 0) {
+        } else if (now_ms % 1000 == 0 && !(is_stalled && stall == SCRIPT)) {
             increment_put(&file, &state, &next, /* is_transaction= */ false);
-        } else if (prng_chance(prng, busy, 8)) {
+        } else if (has_waited || (!is_stalled && prng_chance(prng, busy, 8))) {
             next.kind = INCREMENT_COMMIT;
-            next.time_ms = shown_ms(fault, prng_chance(prng, 1, 2) ? FOLLOWED : OTHER, now_ms);
+            next.time_ms = shown_ms(fault, prng_chance(prng, 1, 2) ? FOLLOWED : OTHER,
+                                    has_waited ? fault.from_ms : now_ms);
             out->commits[step] = next.stamp;
             increment_put(&file, &state, &next, /* is_transaction= */ false);
         }
@@ -173,6 +179,37 @@ TEST(the_backups_clock_is_wrong)
 TEST(one_clock_serves_all_and_is_wrong_for_a_while)
 {
     faults_try(FOLLOWED | OTHER | BACKUP, /* may_last= */ false);
+}
+
+TEST(a_delay_is_no_wrong_clock)
+{
+    const struct fault delays[] = {
+        { SCRIPT, 70100, 73250, 0 },
+        { SCRIPT, 110100, 130250, 0 },
+        { DISK, 70100, 75250, 0 },
+        { BACKUP, 200000, LENGTH_MS, 30000 }, /* as if records took so long to arrive */
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(delays); i++) {
+        struct prng prng;
+        struct recording recording;
+        struct buffer notes = { 0 };
+        uint32_t wrong = 0;
+        prng_init(&prng, i);
+        record(&recording, delays[i], &prng);
+        for (int64_t time_ms = 60000; time_ms < LENGTH_MS - 2000; time_ms += 900) {
+            struct dating dating = dating_find(&recording.archive, (uint64_t)(epoch_ms + time_ms));
+            wrong += dating.result != DATING_FOUND || dating.is_by_nodes_alone ||
+                     !is_between(&recording, dating.position, time_ms, time_ms);
+        }
+        CHECK_EQ(wrong, 0);
+        struct archive_base base = { .position = recording.begin };
+        struct archive_span span = { .until_stamp = UINT64_MAX };
+        archive_walk(&recording.archive, &base, &span);
+        dating_review(&recording.archive, &base, &span, &notes);
+        CHECK_EQ(notes.size, 0);
+        buffer_free(&notes);
+        recording_free(&recording);
+    }
 }
 
 TEST(a_span_has_no_time_that_only_a_wrong_clock_showed)
