@@ -256,6 +256,7 @@ static bool run_write(struct shard *shard, const struct shard_stage *stage, stru
 {
     struct kv *kv = shard->keyspace.partitions[stage->entry.group];
     kv_set_time(kv, stage->entry.time_ms);
+    kv_set_lru(kv, shard->keyspace.counts_uses && !shard->keyspace.is_lfu);
     if (LIKELY(stage->entry.kind == ENTRY_COMMAND)) {
         run_command(shard, stage, reply);
         return true;

@@ -26,7 +26,7 @@ KINDS = {                           # how many, and their SET
     "page": (800, PAGE, "EX", 5000),
     "late": (500, "owner", "NX", "EX", 3000),       # locks that are taken in the full cache
     "more": (800, PAGE, "EX", 5000),
-    "flood": (30_000, PAGE, "EX", 5000),
+    "flood": (16_000, PAGE, "EX", 5000),
 }
 USED = ["read", "renewed"]
 FRESH = ["early", "{tag}", "page", "late", "more"]
@@ -62,18 +62,25 @@ class Victims(harness.TestCase):
         cls.clients = {name: [enter(wire.Client(node.port)) for node in nodes]
                        for name, nodes in servers.items()}
 
+    def emptied(self, name, policy):
+        clients = self.clients[name]
+        for client in clients:
+            client.call("CONFIG", "SET", "maxmemory", 0, "maxmemory-policy", policy)
+        clients[-1].call("FLUSHALL", "SYNC")
+        return clients[-1]
+
     def losses(self, policy, changes_leader=False, floods=False):
         """For each server, the share of each kind that is gone.  A follower is asked."""
         self.group.hand_to(self.group[0])
-        for clients in self.clients.values():
-            for client in clients:
-                client.call("CONFIG", "SET", "maxmemory", 0, "maxmemory-policy", policy)
-            clients[-1].call("FLUSHALL")
-            write(clients[-1], "read", "renewed", "lasting", "idle")
+        servers = ["peer", "one group"] if changes_leader else ["peer", "alone", "groups"]
+        servers += ["one group"] * (policy == "volatile-lru")
+        for name in servers:
+            write(self.emptied(name, policy), "read", "renewed", "lasting", "idle")
         if policy.endswith("lru"):
             time.sleep(2)       # both count idle time in seconds
         lost = {}
-        for name, clients in self.clients.items():
+        for name in servers:
+            clients = self.clients[name]
             asked = clients[-1]
             for _ in range(2):
                 asked.pipeline([("GET", key) for key in names("read")])
@@ -107,6 +114,21 @@ class Victims(harness.TestCase):
     def test_a_new_leader_knows_what_was_written_lately(self):
         """Like a replica of Redis it has not seen the reads."""
         self.spares("allkeys-lru", ["renewed"] + FRESH, changes_leader=True)
+
+    def test_lru_counts_writes_that_do_not_read_their_key(self):
+        """They are repeated eight times while the cache is renewed once.  EXISTS is no use."""
+        keys = [f"bits{i}" for i in range(100)]
+        client = self.emptied("alone", "allkeys-lru")
+        write(client, "idle")
+        limit_to(client, 0)
+        lost = []
+        for step in range(16):
+            client.pipeline([("SET", "k", "v"), *(("BITOP", "NOT", key, "k") for key in keys)])
+            for start in range(step * 750, (step + 1) * 750, 150):
+                client.pipeline([("SET", i, PAGE) for i in range(start, start + 150)])
+            lost.append(1 - client.call("EXISTS", *keys) / len(keys))
+        self.assertLess(client.call("EXISTS", *names("idle")), 3000)
+        self.assertLess(sum(lost) / len(lost), SLACK, lost)
 
     def test_lfu_spares_what_was_used(self):
         self.spares("volatile-lfu", USED)

@@ -33,6 +33,11 @@ void kv_note_use(const struct kv_entry *entry, bool is_lfu)
     kv_set_uses(entry, is_lfu ? kv_entry_uses(entry) + 1 : 0);
 }
 
+void kv_set_lru(struct kv *kv, bool is_lru)
+{
+    kv->is_lru = is_lru;
+}
+
 void kv_set_uses(const struct kv_entry *entry, uint64_t uses)
 {
     kv_entry_set_uses((struct kv_entry *)(uintptr_t)entry,

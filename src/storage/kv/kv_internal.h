@@ -37,6 +37,7 @@ struct kv {
     const struct key_changes *report_to; /* while an entry is applied and somebody listens */
     struct kv_observer *observer;        /* borrowed; or NULL */
     bool is_wheel_ahead;  /* the clock was set back: `wheel` finds what is due too late */
+    bool is_lru;          /* kv_set_lru */
     uint8_t standby_keys; /* entries under `standby_key` */
     uint16_t generation;  /* KV_ENTRY_GENERATION or 0: entries whose item is in `wheel` */
     uint32_t views_count;
@@ -72,6 +73,14 @@ static inline void kv_count_entry(struct kv *kv, uint64_t bytes)
 {
     kv->stats.memory_bytes += bytes;
     kv->entries_bytes += bytes;
+}
+
+static inline void kv_note_write(const struct kv *kv, struct kv_entry *entry)
+{
+    kv_entry_stamp(entry, kv->now_s);
+    if (UNLIKELY(kv->is_lru)) {
+        kv_entry_set_uses(entry, 0);
+    }
 }
 
 static inline bool kv_is_overlay(const struct kv *kv)

@@ -102,7 +102,7 @@ void kv_edit_end(struct kv *kv, struct slice key, uint64_t hash, uint64_t versio
         kv_entry_set_version(entry, version);
         large->touched = 0;
     }
-    kv_entry_stamp(entry, kv->now_s);
+    kv_note_write(kv, entry);
     items_large_measure(large);
     kv->stats.data_bytes += large->trees_bytes;
     kv->stats.value_bytes += items_large_bytes(large);

@@ -185,7 +185,7 @@ static void kv_insert(struct kv *kv, const struct kv_entry_plan *plan, uint64_t 
     kv_table_insert(&kv->table, hash, entry);
     stats_add(kv, entry);
     kv_digest_add(kv, hash, kv_entry_digest(entry, hash));
-    kv_entry_stamp(entry, kv->now_s);
+    kv_note_write(kv, entry);
     if (kv_entry_due_ms(entry) != KV_NO_EXPIRY) {
         kv_expiry_entry_set(kv, hash, entry, KV_NO_EXPIRY, /* old_marks= */ 0);
     }
@@ -201,7 +201,7 @@ static void kv_replace(struct kv *kv, struct kv_place place, const struct kv_ent
     struct kv_entry *entry = old;
     if (LIKELY(kv->views_count == 0) && kv_entry_patch(old, plan, &kv->stats.value_bytes)) {
         kv_digest_add(kv, hash, kv_entry_digest(entry, hash) - old_digest);
-        kv_entry_stamp(entry, kv->now_s);
+        kv_note_write(kv, entry);
         if (plan->expire_ms != KV_NO_EXPIRY) {
             kv->stats.expire_ms_sum += plan->expire_ms;
             kv->stats.expire_ms_sum -= old_expire_ms;
@@ -225,7 +225,7 @@ static void kv_replace(struct kv *kv, struct kv_place place, const struct kv_ent
     }
     stats_add(kv, entry);
     kv_digest_add(kv, hash, kv_entry_digest(entry, hash) - old_digest);
-    kv_entry_stamp(entry, kv->now_s);
+    kv_note_write(kv, entry);
     if (kv_entry_due_ms(entry) != KV_NO_EXPIRY) {
         kv_expiry_entry_set(kv, hash, entry, old_due_ms, old_marks);
     } else if (old_due_ms != KV_NO_EXPIRY) {

@@ -194,6 +194,8 @@ uint64_t kv_evict_rank(const struct kv *kv, const struct kv_evict *how,
                        const struct kv_entry *entry);
 /* The entry was used; a hint, no contents: replicas differ in it. */
 void kv_note_use(const struct kv_entry *entry, bool is_lfu);
+/* Under LRU every write is a use, also one that has not looked for its key. */
+void kv_set_lru(struct kv *kv, bool is_lru);
 /* What is written from now on was used at this time.  What was written before the first call, at
  * that one's. */
 void kv_set_time(struct kv *kv, uint64_t now_ms);

@@ -67,7 +67,7 @@ bool kv_overwrite(struct kv *kv, struct slice key, uint64_t hash, size_t offset,
     uint64_t old_digest = kv_entry_digest(entry, hash);
     kv->stats.value_bytes += kv_entry_write(entry, offset, part);
     kv_entry_set_version(entry, version);
-    kv_entry_stamp(entry, kv->now_s);
+    kv_note_write(kv, entry);
     kv_digest_add(kv, hash, kv_entry_digest(entry, hash) - old_digest);
     return true;
 }
