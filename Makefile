@@ -65,7 +65,7 @@ AR      := $(MACHINE)-ar
 # Libraries of the other architecture: the system's, or those that `tools/deps.sh arm64` unpacks.
 FOREIGN := build/foreign/$(CPU)
 TUNE    += -isystem $(FOREIGN)/include -isystem $(FOREIGN)/include/$(MACHINE)
-LDFLAGS += -L$(FOREIGN)/lib/$(MACHINE) -Wl,-rpath-link,$(FOREIGN)/lib/$(MACHINE)
+override LDFLAGS += -L$(FOREIGN)/lib/$(MACHINE) -Wl,-rpath-link,$(FOREIGN)/lib/$(MACHINE)
 PKG_CONFIG_SYSROOT_DIR ?= $(wildcard $(FOREIGN))
 PKG_CONFIG_LIBDIR      ?= $(PKG_CONFIG_SYSROOT_DIR)/usr/lib/$(MACHINE)/pkgconfig
 endif
@@ -131,7 +131,7 @@ REVISION  := $(shell echo $(COMMIT) | cut -c1-12 | cut -d' ' -f1)
 COMMITTED := $(lastword $(COMMIT))
 FLAGS  := -std=gnu17 $(opt_$(VARIANT)) $(WARN) -fno-common -fno-strict-aliasing -fno-omit-frame-pointer \
           -ffp-contract=off $(TUNE) -D_GNU_SOURCE $(LIB_CFLAGS) $(CFLAGS)
-LDFLAGS += -Wl,-z,relro,-z,now,--as-needed
+override LDFLAGS += -Wl,-z,relro,-z,now,--as-needed
 ifneq ($(findstring MINIDB_LIBC_MALLOC,$(FLAGS)),)
 LIBS    := $(filter-out -ljemalloc,$(LIBS))
 endif

@@ -50,6 +50,10 @@ class Sources(harness.TestCase):
             self.assertEqual(result.returncode, status, words)
             self.assertIn("of a compiler to come", result.stderr)
 
+    def test_a_users_linker_flags_are_added_to_ours(self):
+        said = self.make("--dry-run", "LDFLAGS=-L/opt/x", "build/release/libminidb.so").stdout
+        self.assertRegex(said.splitlines()[-1], "-L/opt/x .*-z,relro,-z,now")
+
     def test_without_the_packages_one_line_says_what_to_run(self):
         result = self.make("CFLAGS=-nostdinc")
         self.assertNotEqual(result.returncode, 0)
