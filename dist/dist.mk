@@ -113,11 +113,13 @@ $(tarball)/bin/minidb-cli: $(B)/src/cli/cli.o $(call link,cli)
 $(tarball)/bin/minidb $(tarball)/bin/minidb-cli: dist/no_unwinder.c
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(FLAGS) $^ -Wl,--strip-debug,--disable-new-dtags,-rpath,'$$ORIGIN/../lib' $(LDFLAGS) $(packed_libs) -o $@
-.PHONY: dist
+.PHONY: dist pack
 with_libs = $(if $(LIB_DIRS),LD_LIBRARY_PATH=$(subst $() ,:,$(LIB_DIRS:-L%=%)))
 dist: programs                     ## build a tarball in build/dist that runs where it is unpacked
 	@rm -rf build/dist
-	@$(MAKE) --no-print-directory VARIANT=$$($(is_trained) && echo pgo || echo release) CC=gcc $(tarball)/bin/minidb{,-cli}
+	@$(MAKE) --no-print-directory VARIANT=$$($(is_trained) && echo pgo || echo release) CC=gcc pack
+# In a make of its own, which finds the compiler and the libraries that `programs` has installed.
+pack: $(tarball)/bin/minidb $(tarball)/bin/minidb-cli
 	@$(call write_manual,$(tarball)/doc)
 	@install -m 644 LICENSE $(tarball)
 	@$(with_libs) $(tarball)/bin/minidb --help=conf >$(tarball)/minidb.conf
