@@ -99,7 +99,7 @@ def nonce():
 def identity(node, with_nonce=True):
     """All that a node says of itself to whoever asks: HELLO of channel "join"."""
     hello = {"type": "HELLO", "protocol": 1, "channel": "join", "node": "nobody", "number": 4711,
-             "incarnation": 1, "boot": 1, "version_min": 2, "version_max": 4}
+             "incarnation": 1, "boot": 1, "version_min": 2, "version_max": 5}
     if with_nonce:
         hello["nonce"] = nonce()
     with Stranger(node, hello) as stranger:

@@ -38,6 +38,8 @@ def spec_lines():
         for row in rows:
             if row.count('"') % 2 == 0 and "'" not in row and '"*' not in row:
                 words = tuple(shlex.split(row))
+                if words[0] in ("MSET", "MSETNX") and len(words) % 2 == 0:
+                    continue        # it is queued, and its error is among the replies of EXEC
                 kinds.setdefault((words[0], len(words)), {})[words] = None
     return [line for lines in kinds.values() for line in list(lines)[:LINES_OF_A_KIND]]
 

@@ -88,7 +88,8 @@ def comparable(witness: wire.Tcp, argv: list[bytes], has_failed: bool, ours: lis
     has_failed |= b"BLOCK" in map(bytes.upper, argv)    # who waits misses nothing
     if name in CONSUMERS and not witness.is_at_least("redis>=7.2"):
         ignored.append(b"xgroup-createconsumer")        # 7.0 makes one only when it gets an entry
-    if witness.is_at_least("valkey>=9") and (name == b"GETEX" or b"EXPIRE" in name) and ours:
+    gives_time = name in (b"GETEX", b"SET") or b"EXPIRE" in name
+    if witness.is_at_least("valkey>=9") and gives_time and b"del" in map(name_of, ours):
         # A key that is given a past time is deleted in Redis, and expires in Valkey.
         theirs = [(channel.replace(b":expired", b":del"), b"del" if text == b"expired" else text)
                   for channel, text in theirs]
