@@ -89,7 +89,7 @@ LIB_CFLAGS += -DMINIDB_LUA_SHARED
 endif
 
 # Warnings are errors for the project's checks (WERROR=1).  A tree that has passed their build stays
-# so, or `make` and `make check` would compile everything in turns; WERROR=0 ends that.
+# so, or `make` and `make test` would compile everything in turns; WERROR=0 ends that.
 ifndef WERROR
 WERROR := $(shell [ build/release/minidb -nt build/release/flags ] && grep -cs -e -Werror build/release/flags)
 endif
