@@ -7,7 +7,7 @@ work counts.  In brackets stand minidb's figure divided by that one, and its ran
 import os
 import subprocess
 from dataclasses import dataclass
-from typing import Callable
+from typing import Callable, Iterable
 
 import servers
 from servers import Server
@@ -78,10 +78,12 @@ def say(row: str, figure: Callable[[list[Slice]], float], columns: list[list[Sli
     print("|", " | ".join(cells), "|", flush=True)
 
 
-def measure(heads: list[str], systems: list[list[Server]], slices: int, scale: float) -> None:
+def measure(heads: list[str], systems: list[list[Server]], slices: int, scale: float,
+            names: Iterable[str] = tuple(APPLICATIONS)) -> None:
     """heads: of the table, one more than there are systems.  The first system is minidb."""
     print("\n|", " | ".join(heads), "|\n|" + "---|" * len(heads))
-    for name, (operations, rate) in APPLICATIONS.items():
+    for name in names:
+        operations, rate = APPLICATIONS[name]
         if name == "bullmq" and not os.path.isdir(os.path.join(servers.ROOT, "build/node")):
             print("\nBullMQ is skipped: `tools/deps.sh test` installs it.")
             continue

@@ -7,6 +7,9 @@ client-bench: $(B)/bench/client_bench ## libminidb beside hiredis; it writes key
 $(B)/bench/client_bench $(B)/bench/feed_lag: $(B)/bench/%: bench/%.c $(B)/libminidb.a
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(FLAGS) -Iinclude $^ $(LDFLAGS) -lhiredis -o $@
+$(B)/bench/zones.so: bench/zones.c $(B)/flags
+	@mkdir -p $(@D)
+	$(Q)$(CC) $(FLAGS) -shared -fPIC -fvisibility=default -pthread $< -o $@
 $(B)/bench/cluster_load $(B)/bench/application_load: LDLIBS += -lhiredis
 $(B)/bench/%: bench/%.c $(call link,storage) $(B)/flags
 	@mkdir -p $(@D)

@@ -17,10 +17,13 @@ slices.
   mixed     one connection that sends reads, scripts, writes and pops in turn: on one node beside a
             log that is synced every second, and on three as above
   scripts   a rate limiter's script, likewise
+  zones     latency of three nodes as above, with 1 ms more for each sync and each round trip
   threads   minidb with io-threads, beside minidb without
   applications  seven applications on one node and three, beside the first of the others
   changes   a consumer of the stream of changes, and a point-in-time restore
   capacity  five and nine nodes beside three (capacity_bench.py); --plot also writes capacity.svg
+  summary   only if named: three, scripts and mixed with clients at the leader, and three
+            applications with clients at all nodes, beside the first of the others
 """
 import argparse
 import functools
@@ -43,6 +46,7 @@ import changes_bench
 import cluster_bench
 import plot
 import servers
+import zones_bench
 from servers import Server
 
 PACED_LOAD = os.path.join(servers.ROOT, "build/release/bench/paced_load")
@@ -64,6 +68,7 @@ class Run:
     slices: int
     scale: float            # of a slice
     rows: list[tuple[str, list[float]]] = field(default_factory=list)
+    is_at_leader: bool = False
 
     def place(self) -> str:
         return tempfile.mkdtemp(dir=self.directory)
@@ -121,8 +126,15 @@ def end(systems: list[System]) -> None:
         server.process.wait()
 
 
-def asked(systems: list[System], which: int, turn: int) -> Server:
+def leader_first(nodes: System) -> System:
+    leader = cluster_bench.ask(nodes[0], "ROUTE k")["leader"]
+    return sorted(nodes, key=lambda node: bool(node.name != leader))
+
+
+def asked(run: Run, systems: list[System], which: int, turn: int) -> Server:
     """Clients may use any node of minidb's; of the others only the primary."""
+    if which == 0 and run.is_at_leader:
+        return leader_first(systems[0])[0]
     return systems[which][turn % len(systems[which]) if which == 0 else 0]
 
 
@@ -133,8 +145,8 @@ def throughput(run: Run, systems: list[System], figure: str, test: Test, pipelin
     times, rates = [], []
     for turn in range(run.slices):
         before = [servers.cpu_of(system) for system in systems]
-        rates.append([servers.load(asked(systems, i, turn), test, requests, pipeline, run.keys)[0]
-                      / 1000 for i in range(len(systems))])
+        rates.append([servers.load(asked(run, systems, i, turn), test, requests, pipeline,
+                                   run.keys)[0] / 1000 for i in range(len(systems))])
         times.append([(servers.cpu_of(system) - begun) * 1e6 / requests
                       for system, begun in zip(systems, before)])
     run.say(f"{figure}, pipeline {pipeline}: µs of CPU time", times)
@@ -236,7 +248,7 @@ def three(run: Run) -> None:
                                      ("set", 16, 64_000)):
         throughput(run, systems, f"three nodes, {test.upper()}", test, pipeline, requests)
     run.say("three nodes, SET of one client, median: µs",
-            [[paced(run, asked(systems, i, turn), 1, 0, int(200 * run.scale))[0]
+            [[paced(run, asked(run, systems, i, turn), 1, 0, int(200 * run.scale))[0]
               for i in range(len(systems))] for turn in range(run.slices)])
     end(systems)
 
@@ -298,7 +310,7 @@ def mixed_on(run: Run, systems: list[System], figure: str, rounds: int) -> None:
     times, rates = [], []
     for turn in range(run.slices):
         before = [servers.cpu_of(system) for system in systems]
-        rates.append([4 * rounds / mixed_load(asked(systems, i, turn), rounds) / 1000
+        rates.append([4 * rounds / mixed_load(asked(run, systems, i, turn), rounds) / 1000
                       for i in range(len(systems))])
         times.append([(servers.cpu_of(system) - begun) * 1e6 / (4 * rounds)
                       for system, begun in zip(systems, before)])
@@ -324,6 +336,20 @@ def scripts(run: Run) -> None:
     run = replace(run, keys=0)
     scripts_on(run, lone_nodes(run, "everysec"), "a script", (25_000, 80_000))
     scripts_on(run, three_nodes(run, "always"), "three nodes, a script", (10_000, 48_000))
+
+
+def zones(run: Run) -> None:
+    with zones_bench.apart():
+        systems = three_nodes(replace(run, keys=0), "always")
+        slices = [[zones_bench.medians_ms(server, int(9 * run.scale))
+                   for server in (*leader_first(systems[0])[:2], *(s[0] for s in systems[1:]))]
+                  for _ in range(run.slices)]
+    end(systems)
+    unplotted = replace(run, rows=[])
+    for at, place in enumerate(("the leader", "a follower")):
+        for row, name in enumerate(zones_bench.ROWS):
+            unplotted.say(f"zones, {name} at {place}: ms",
+                          [[medians[row] for medians in (each[at], *each[2:])] for each in slices])
 
 
 def threads(run: Run) -> None:
@@ -359,8 +385,20 @@ def changes(run: Run) -> None:
     changes_bench.measure(run.slices)
 
 
+def summary(run: Run) -> None:
+    run = replace(run, programs=run.programs[:1], rows=[], is_at_leader=True)
+    print("| **clients at the leader** |")
+    for part in (three, scripts, mixed):
+        part(run)
+    systems = three_nodes(replace(run, keys=0), "always")
+    application_bench.measure(["clients at all nodes", "minidb", name_of(run.programs[0])], systems,
+                              run.slices, run.scale, ("sessions", "multi", "queue"))
+    end(systems)
+
+
 PARTS = {part.__name__: part for part in (strings, types, latency, memory, three, unlogged, idle,
-                                          mixed, scripts, threads, applications, changes)}
+                                          mixed, scripts, zones, threads, applications, changes,
+                                          summary)}
 
 
 def main() -> None:
@@ -369,7 +407,8 @@ def main() -> None:
     parser.add_argument("--quick", action="store_true",
                         help="a tenth of the keys, and fewer and shorter slices")
     parts = [*PARTS, "capacity"]
-    parser.add_argument("--only", nargs="+", choices=parts, default=parts, metavar="PART")
+    parser.add_argument("--only", nargs="+", choices=parts, metavar="PART",
+                        default=[part for part in parts if part != "summary"])
     parser.add_argument("--plot", metavar="FILE", help="writes the ratios as an SVG file")
     options = parser.parse_args()
     programs = [os.environ[name] for name in ("VALKEY_SERVER", "REDIS_8_SERVER")
