@@ -44,6 +44,8 @@ enum {
     STOP_WAIT_MS = 10000,     /* a clean stop waits this long for clients to take their answers */
     STOP_READERS_MS = 1000,   /* and this long for those that have not written */
     STOP_LOOK_MS = 10,        /* between two looks at them */
+    STOP_QUIET_MS = 300,      /* a member stays until it has seen no write for so long ... */
+    STOP_VOTING_MS = 2000,    /* ... or for so long in all */
     LINGER_MAX = 8,           /* iterations that the log's write waits for more */
     LINGER_BYTES = 256 << 10, /* so much is worth a write at once */
     EVENTS_MAX = 1024,        /* taken in one iteration, so that the disk is served in between */
@@ -582,6 +584,28 @@ bool node_name_crash(struct node *node)
     return poison_name_current(&node->dispatch);
 }
 
+/* All members may be stopping.  Then the others need this one's disk for what they have begun, of
+ * which it may not have heard yet. */
+static bool may_be_needed(struct node *node, uint64_t waited_ms)
+{
+    const struct consensus *consensus = node->shard.consensus;
+    if (node->cluster.members.count < 2 || node->cluster.has_left || waited_ms >= STOP_VOTING_MS) {
+        return false;
+    }
+    uint64_t logged = 0;
+    bool has_uncommitted = false;
+    for (uint32_t i = 0; i < consensus->count; i++) {
+        const struct replica *replica = consensus->replicas[i];
+        logged += replica->window_last;
+        has_uncommitted |= replica->leader != 0 && replica->commit_index < replica->window_last;
+    }
+    if (has_uncommitted || logged != node->stop_logged) {
+        node->stop_logged = logged;
+        node->stop_busy_ms = waited_ms;
+    }
+    return waited_ms < node->stop_busy_ms + STOP_QUIET_MS + consensus->timing.slack_ms;
+}
+
 /* Connections are closed only after leadership is handed over: Sentinel's clients hear of that. */
 static bool stop_is_complete(struct node *node)
 {
@@ -597,7 +621,7 @@ static bool stop_is_complete(struct node *node)
         server_flush(node->server);
     }
     if (waited_ms < STOP_WAIT_MS) {
-        return is_free && !server_has_gaps(node->server) &&
+        return !may_be_needed(node, waited_ms) && is_free && !server_has_gaps(node->server) &&
                !block_has_waiters(node->dispatch.block) &&
                (waited_ms < STOP_READERS_MS ? server_stats(node->server)->clients
                                             : server_unanswered_writers(node->server)) == 0;

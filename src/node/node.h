@@ -97,6 +97,7 @@ struct node {
     bool stop_waits_snapshot; /* SHUTDOWN SAVE */
     uint64_t stop_look_ns;    /* when connections are next closed for the stop; 0: not yet */
     uint64_t stop_began_ns;
+    uint64_t stop_logged, stop_busy_ms; /* the sum of its last indexes; when it last saw a write */
     uint64_t next_tick_ns;
     uint64_t started_ms;
     uint64_t memory_used, memory_peak;

@@ -57,6 +57,18 @@ class Stop(harness.TestCase):
                     stopped.start()
                     nodes.wait_settled()
 
+    def test_followers_stay_for_a_leader_that_stops_with_them(self):
+        with cluster.Calm(3, "--chaos", "yes", is_sharded=False) as nodes:
+            leader = nodes.leader_of("q")
+            leader.command("FAULT", "DELAY", 60)
+            with wire.Client(leader.port) as worker:
+                self.assertEqual(worker.call("RPUSH", "q", "job"), 1)
+                worker.send(b"PING\r\nLPOP q\r\n")
+                self.assertEqual(worker.reply(), b"PONG")
+                for node in nodes.nodes:
+                    node.process.terminate()
+                self.assertEqual(worker.reply(), b"job")
+
     def test_replies_outlast_a_worker_that_reads_late_and_sends_on(self):
         """They lie in the server's kernel, where a request to a closed socket would end them."""
         job = b"x" * 4000
