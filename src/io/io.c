@@ -189,6 +189,13 @@ bool io_socket_has_unacked(struct io *io, struct io_socket *socket)
     return io->backend->socket_has_unacked != NULL && io->backend->socket_has_unacked(io, socket);
 }
 
+void io_socket_shut_down(struct io *io, struct io_socket *socket)
+{
+    if (io->backend->socket_shut_down != NULL) {
+        io->backend->socket_shut_down(io, socket);
+    }
+}
+
 uint32_t io_socket_silent_ms(struct io *io, struct io_socket *socket)
 {
     return io->backend->socket_silent_ms == NULL ? 0 : io->backend->socket_silent_ms(io, socket);

@@ -119,6 +119,8 @@ MUST_USE int64_t io_send(struct io *io, struct io_socket *socket, struct slice d
 bool io_socket_is_drained(struct io *io, struct io_socket *socket);
 /* True while the other side's kernel has not acknowledged all that this one has taken. */
 bool io_socket_has_unacked(struct io *io, struct io_socket *socket);
+/* Of a socket that is drained: the other side reads to an end, and may still send. */
+void io_socket_shut_down(struct io *io, struct io_socket *socket);
 /* Closes at once.  No event about this socket is handed out afterwards. */
 void io_close(struct io *io, struct io_socket *socket);
 /* Writes "ip:port" of the local or the remote end (NUL-terminated, cut to size). */

@@ -702,6 +702,11 @@ static bool chaos_socket_has_unacked(struct io *io, struct io_socket *socket)
     return io_socket_has_unacked(io->inner, socket);
 }
 
+static void chaos_socket_shut_down(struct io *io, struct io_socket *socket)
+{
+    io_socket_shut_down(io->inner, socket);
+}
+
 static uint32_t chaos_socket_silent_ms(struct io *io, struct io_socket *socket)
 {
     return io_socket_silent_ms(io->inner, socket);
@@ -745,6 +750,7 @@ static const struct io_backend chaos_backend = {
     .socket_descriptor = chaos_socket_descriptor,
     .socket_silent_ms = chaos_socket_silent_ms,
     .socket_has_unacked = chaos_socket_has_unacked,
+    .socket_shut_down = chaos_socket_shut_down,
     .connections_limit = chaos_connections_limit,
     .file_run = chaos_file_run,
     .file_submit = chaos_file_submit,

@@ -199,16 +199,22 @@ struct tls_stream *tls_stream_new(struct tls_context *context, const char *name,
     return stream;
 }
 
+void tls_stream_shut_down(struct tls_stream *stream)
+{
+    if (stream->is_established && stream->error == 0 && stream->output.size == 0 &&
+        (SSL_get_shutdown(stream->ssl) & SSL_SENT_SHUTDOWN) == 0) {
+        (void)SSL_shutdown(stream->ssl);
+        (void)tls_stream_flush(stream);
+        ERR_clear_error();
+    }
+}
+
 void tls_stream_free(struct tls_stream *stream)
 {
     if (stream == NULL) {
         return;
     }
-    if (stream->is_established && stream->error == 0 && stream->output.size == 0) {
-        (void)SSL_shutdown(stream->ssl);
-        (void)tls_stream_flush(stream);
-        ERR_clear_error();
-    }
+    tls_stream_shut_down(stream);
     SSL_free(stream->ssl);
     tls_context_release(stream->context);
     buffer_free(&stream->output);

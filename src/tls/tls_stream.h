@@ -31,7 +31,9 @@ typedef int64_t tls_wire_send(void *owner, struct slice bytes);
  * A client begins its handshake with a tls_stream_receive of no bytes. */
 struct tls_stream *tls_stream_new(struct tls_context *context, const char *name,
                                   tls_wire_send *send, void *owner);
-/* Says goodbye if the wire has room.  NULL is allowed. */
+/* Says goodbye, once, if the wire has room.  It can still receive. */
+void tls_stream_shut_down(struct tls_stream *stream);
+/* Shuts it down first.  NULL is allowed. */
 void tls_stream_free(struct tls_stream *stream);
 /* Its bytes leave another way from now on. */
 void tls_stream_rewire(struct tls_stream *stream, tls_wire_send *send, void *owner);

@@ -145,6 +145,19 @@ class Clients(Case):
                 self.assertTrue(file.read() == (b"$7340032\r\n" + b"x" * (7 << 20) + b"\r\n") * 2
                                 + b"+OK\r\n")
 
+    def test_a_stop_says_goodbye_to_a_writer(self):
+        context = self.ours.context()
+        context.options &= ~ssl.OP_IGNORE_UNEXPECTED_EOF
+        for threads in "1", "2":
+            with Server(*self.ours.for_node(), "--io-threads", threads) as server, connect(
+                    server.tls_port, context, suppress_ragged_eofs=False) as connection:
+                for _ in range(3):
+                    ask(connection, "INCR n")
+                server.process.terminate()
+                self.assertEqual(connection.recv(1), b"")
+                connection.sendall(b"INCR n\r\n")
+                self.assertEqual(server.process.wait(harness.WAIT_S), 0)
+
     def test_who_is_refused(self):
         self.assert_refused(self.port, self.ours.context(None))
         self.assert_refused(self.port, self.theirs.context(trusts=self.ours))

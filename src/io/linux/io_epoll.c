@@ -836,6 +836,12 @@ static bool epoll_socket_has_unacked(struct io *io, struct io_socket *socket)
     return ioctl(socket->fd, TIOCOUTQ, &bytes) == 0 && bytes > 0 && poll(&state, 1, 0) <= 0;
 }
 
+static void epoll_socket_shut_down(struct io *io, struct io_socket *socket)
+{
+    (void)io;
+    (void)shutdown(socket->fd, SHUT_WR); /* if it is broken, receiving tells */
+}
+
 static uint32_t epoll_socket_silent_ms(struct io *io, struct io_socket *socket)
 {
     enum { JIFFY_MS_MAX = 10 }; /* the kernel counts in these */
@@ -960,6 +966,7 @@ static const struct io_backend epoll_backend = {
     .socket_descriptor = epoll_socket_descriptor,
     .socket_silent_ms = epoll_socket_silent_ms,
     .socket_has_unacked = epoll_socket_has_unacked,
+    .socket_shut_down = epoll_socket_shut_down,
     .connections_limit = epoll_connections_limit,
     .file_run = epoll_file_run,
     .file_submit = epoll_file_submit,

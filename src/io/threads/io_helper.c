@@ -91,6 +91,10 @@ static bool follow_orders(struct io_helper *thread)
             tell_if_drained(thread, served);
         } else if (letter.kind == LETTER_ATTACH) {
             attach(thread, served, bytes);
+        } else if (letter.kind == LETTER_SHUT) {
+            if (served->socket != NULL) {
+                io_socket_shut_down(thread->io, served->socket);
+            }
         } else if (letter.kind == LETTER_CLOSE) {
             if (served->socket != NULL) {
                 io_close(thread->io, served->socket);

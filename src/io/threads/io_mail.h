@@ -19,6 +19,7 @@ enum io_letter_kind {
     LETTER_RESUME, /* the last RECV was taken */
     LETTER_SEND,   /* these bytes */
     LETTER_DRAIN,  /* say DRAINED when the kernel has all */
+    LETTER_SHUT,   /* io_socket_shut_down */
     LETTER_CLOSE,  /* the last one */
     LETTER_STOP,   /* about no connection: the thread ends */
     /* To the loop; each says in `sent` how much the kernel has. */

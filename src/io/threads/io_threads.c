@@ -373,6 +373,15 @@ static bool threads_socket_is_drained(struct io *io, struct io_socket *socket)
     return is_drained;
 }
 
+static void threads_socket_shut_down(struct io *io, struct io_socket *socket)
+{
+    if (socket->helper != NULL) {
+        order(socket, LETTER_SHUT, slice_make(NULL, 0));
+    } else {
+        io_socket_shut_down(io->inner, socket->inner);
+    }
+}
+
 static void threads_close(struct io *io, struct io_socket *socket)
 {
     io_close(io->inner, socket->inner);
@@ -507,6 +516,7 @@ static const struct io_backend threads_backend = {
     .socket_own = threads_socket_own,
     .socket_role = threads_socket_role,
     .socket_security = io_pass_socket_security,
+    .socket_shut_down = threads_socket_shut_down,
     .socket_is_drained = threads_socket_is_drained,
     .recv_pause = threads_recv_pause,
     .recv_resume = threads_recv_resume,

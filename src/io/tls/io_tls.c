@@ -478,6 +478,14 @@ static void tls_yield(struct io *io)
 
 /* ── sockets ─────────────────────────────────────────────────────────────────────────────────── */
 
+static void tls_socket_shut_down(struct io *io, struct io_socket *socket)
+{
+    if (socket->stream != NULL) {
+        tls_stream_shut_down(socket->stream);
+    }
+    io_socket_shut_down(io->inner, socket->inner);
+}
+
 static void tls_close(struct io *io, struct io_socket *socket)
 {
     struct io_tls *tls = tls_of(io);
@@ -660,6 +668,7 @@ static const struct io_backend tls_backend = {
     .socket_own = tls_socket_own,
     .socket_role = tls_socket_role,
     .socket_security = tls_socket_security,
+    .socket_shut_down = tls_socket_shut_down,
     .socket_detach = tls_socket_detach,
     .socket_attach = tls_socket_attach,
     .recv_pause = tls_recv_pause,

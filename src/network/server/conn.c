@@ -397,10 +397,11 @@ bool conn_receive(struct conn *conn, struct slice data)
     ASSERT(!conn->is_in_pass);
     server->stats.bytes_in += data.size;
     conn->info.bytes_in += data.size;
-    conn->info.active_ms = server->now_ms;
     if (UNLIKELY(conn->is_closing)) {
+        conn->info.active_ms = conn->is_shut_down ? conn->info.active_ms : server->now_ms;
         return false;
     }
+    conn->info.active_ms = server->now_ms;
     if (UNLIKELY(has_listening_gap(conn))) {
         conn->gaps->hear(conn->gaps, data);
         return false;

@@ -124,6 +124,7 @@ struct conn {
     bool is_dropped;        /* conn_drop */
     bool is_send_blocked;   /* IO_EVENT_SEND_READY will come */
     bool is_clogged;        /* in server->clogged */
+    bool is_shut_down;      /* conn_may_close; active_ms then says since when */
     bool sends_first;       /* takes no answers: it may be sending everything before it reads */
     uint16_t silent_ticks;  /* of a clogged one: housekeepings since it took something */
     const char *overrun_of; /* the limit for which it was; NULL: for none */
@@ -310,8 +311,8 @@ static inline size_t conn_input_bytes(const struct conn *conn)
 void conn_end(struct conn *conn);
 /* Sending or receiving has failed.  True: by a reset.  False: the caller is to kill it. */
 bool conn_survives(struct conn *conn, int64_t error);
-/* Whether closing the socket now loses nothing of what it has taken. */
-bool conn_has_delivered(const struct conn *conn);
+/* Of one that has sent everything: whether its socket may be closed now. */
+bool conn_may_close(struct conn *conn);
 
 /* ── server_memory.c ─────────────────────────────────────────────────────────────────────────── */
 

@@ -14,6 +14,7 @@
 /* A closed connection looks like one whose client has only ended its input, and reads on.  After a
  * wait of this length, the client has more likely given up. */
 enum { GIVEN_UP_MS = 250 };
+enum { LINGER_MS = 500 };
 
 /* ── the client leaves ───────────────────────────────────────────────────────────────────────── */
 
@@ -90,7 +91,7 @@ void server_close_all(struct server *server)
 
 /* A closed socket answers further requests with a reset, and its kernel then discards the replies
  * that have not got through. */
-bool conn_has_delivered(const struct conn *conn)
+static bool has_delivered(const struct conn *conn)
 {
     struct io *io = conn->server->io;
     return conn->info.is_reset ||
@@ -98,13 +99,31 @@ bool conn_has_delivered(const struct conn *conn)
             (!conn->server->is_stopping || !io_socket_has_unacked(io, conn->socket)));
 }
 
+/* A library whose send meets a reset discards the replies that it has not read yet.  So at a stop
+ * a busy writer gets a lingering close: it is shown the end, and has a moment to close first. */
+bool conn_may_close(struct conn *conn)
+{
+    const struct server *server = conn->server;
+    if (!conn->is_shut_down && !has_delivered(conn)) {
+        return false;
+    }
+    bool lingers = server->is_stopping && conn->info.writing != 0 && !conn_is_gone(conn) &&
+                   server->now_ms < conn->info.active_ms + LINGER_MS;
+    if (lingers && !conn->is_shut_down) {
+        conn->is_shut_down = true;
+        conn->info.active_ms = server->now_ms;
+        io_socket_shut_down(server->io, conn->socket);
+    }
+    return !lingers;
+}
+
 uint32_t server_unanswered_writers(const struct server *server)
 {
     uint32_t count = 0;
     for (struct conn *at = server->open.first; at != NULL; at = at->links[CONN_LIST_LIFE].next) {
         bool may_hold_reply = at->info.writing != 0 && !at->info.is_subscribed; /* else messages */
-        count += conn_awaits(at, at->info.writing) ||
-                 (may_hold_reply && (conn_queued_weight(at) > 0 || !conn_has_delivered(at)));
+        count += at->is_shut_down || conn_awaits(at, at->info.writing) ||
+                 (may_hold_reply && (conn_queued_weight(at) > 0 || !has_delivered(at)));
     }
     return count;
 }

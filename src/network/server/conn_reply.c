@@ -565,7 +565,7 @@ void conn_flush(struct conn *conn)
         return;
     }
     bool is_over = conn->is_closing || (conn->is_ended && !conn->is_blocked);
-    if (UNLIKELY(is_over && conn->info.owed == 0 && queued == 0) && conn_has_delivered(conn)) {
+    if (UNLIKELY(is_over && conn->info.owed == 0 && queued == 0) && conn_may_close(conn)) {
         conn_kill(conn);
         return;
     }

@@ -468,6 +468,33 @@ TEST(after_a_reset_what_has_arrived_still_runs)
     world_free(world);
 }
 
+TEST(at_a_stop_a_busy_writer_has_a_moment_to_close_first)
+{
+    for (unsigned closes = 0; closes < 2; closes++) {
+        struct world *world = world_new(10);
+        struct io_socket *idle = dial(world);
+        struct io_socket *writer = dial(world);
+        deliver_text(world, writer, "LATER 1\n");
+        conn_note_write(writer->owner);
+        server_stop_accepting(world->server);
+        server_close_all(world->server);
+        answer_all(world);
+        server_flush(world->server);
+        CHECK(idle->is_closed && writer->is_shut_down && !writer->is_closed);
+        server_tick(world->server, 1400);
+        deliver_text(world, writer, "NOW 2\n");
+        if (closes) {
+            deliver_end(world, writer, 0);
+        } else {
+            server_tick(world->server, 1500);
+            server_close_all(world->server);
+        }
+        server_flush(world->server);
+        CHECK(writer->is_closed && sent_is(writer, "$1\r\n1\r\n"));
+        world_free(world);
+    }
+}
+
 TEST(idle_timeout)
 {
     struct world *world = world_new(100);

@@ -32,7 +32,8 @@ struct io_socket {
     size_t window; /* bytes io_send still takes */
     struct buffer sent;
     bool is_paused, is_closed, is_short; /* is_short: SEND_READY is owed */
-    bool is_broken;                      /* io_send fails */
+    bool is_shut_down;
+    bool is_broken; /* io_send fails */
 };
 
 int io_listen(struct io *io, const char *host, uint16_t port, void *owner,
@@ -125,6 +126,12 @@ bool io_socket_has_unacked(struct io *io, struct io_socket *socket)
 {
     (void)io, (void)socket;
     return false;
+}
+
+void io_socket_shut_down(struct io *io, struct io_socket *socket)
+{
+    (void)io;
+    socket->is_shut_down = true;
 }
 
 bool io_socket_is_drained(struct io *io, struct io_socket *socket)
