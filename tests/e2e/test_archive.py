@@ -272,6 +272,17 @@ class Following(Case):
         alerts = Path(harness.ROOT, "examples/monitoring/alerts.yml").read_text("utf-8")
         self.assertEqual(set(re.findall(r"minidb_backup_(\w+)", alerts)), set(follower.metrics()))
 
+    def test_the_lag_outlasts_a_restart(self):
+        self.source = self.enterContext(harness.Server(*SMALL, "--chaos", "yes"))
+        self.source.command("FAULT", "CLOCK", -1000 * HOUR_MS)      # before this machine's boot
+        self.follow().stop()
+        with Follower(self.target.port, self.directory) as follower:
+            follower.says("the source is now")
+            self.assertEqual(round(follower.metrics()["lag_seconds"] / 3600), 1000)
+        with Follower(self.source.port, self.directory) as follower:
+            follower.says("records the changes")
+            harness.await_true("no lag", lambda: follower.metrics()["lag_seconds"] < 3, pause_s=0.2)
+
     @harness.needs("strace")
     def test_heartbeats_and_bases_are_synced(self):
         if subprocess.run(["strace", "true"], capture_output=True, check=False).returncode != 0:

@@ -40,6 +40,7 @@ struct follower {
     bool is_after_gap;  /* the stream has to begin anew */
     struct buffer gap;  /* why, until that is reported */
     uint32_t new_source;
+    bool has_had_session;
     struct upkeep upkeep;
     pid_t child;       /* runs the upkeep; 0: none */
     uint32_t failures; /* of upkeeps in a row */
@@ -329,10 +330,25 @@ static struct minidb_feed *feed_open(struct follower *follower)
     return feed;
 }
 
+/* Only wall clocks tell how old the last record of an earlier process is. */
+static void lag_inherit(struct follower *follower)
+{
+    uint64_t now_ms = cli_wall_ms();
+    uint64_t last_ms = follower->writer.state.time_ms;
+    if (follower->writer.has_position && last_ms < now_ms) {
+        follower->complete_ms = client_now_ms() - (now_ms - last_ms); /* it may wrap around */
+        follower->metrics.restorable_ms = follower->complete_ms;
+    }
+}
+
 static enum outcome session(struct follower *follower)
 {
     struct writer *writer = &follower->writer;
     bool is_recovered = writer_recover(writer);
+    if (!follower->has_had_session) {
+        lag_inherit(follower);
+    }
+    follower->has_had_session = true;
     struct minidb_feed *feed = is_recovered ? feed_open(follower) : NULL;
     enum outcome outcome = feed != NULL ? GOES_ON : RETRIES;
     (void)pthread_sigmask(SIG_BLOCK, &follower->stops, NULL);

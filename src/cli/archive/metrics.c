@@ -31,9 +31,8 @@ struct scraper {
 static void answer(const struct backup_metrics *metrics, int fd, const struct http_request *request)
 {
     char text[TEXT_BYTES];
-    uint64_t now_ms = client_now_ms();
     uint64_t restorable_ms = metrics->restorable_ms;
-    uint64_t lag_ms = now_ms > restorable_ms ? now_ms - restorable_ms : 0;
+    uint64_t lag_ms = client_now_ms() - restorable_ms;
     bool is_found = request->method != HTTP_OTHER && slice_equal_nocase(request->path, "/metrics");
     int size = snprintf(text, sizeof(text),
                         "HTTP/1.1 %s\r\nContent-Type: text/plain; version=0.0.4\r\n"
