@@ -483,6 +483,19 @@ class WrongClocks(Case):
         self.assertTrue(now_ms() - HOUR_MS < begin < before[0] < after[0] < end < now_ms())
         self.assertIn("a node's clock is about", listing(self.directory).stdout)
 
+    def test_the_listed_period_has_all_of_the_wrong_times(self):
+        source = self.enterContext(harness.Server(*SMALL, "--chaos", "yes"))
+        with Follower(source.port, self.directory) as follower:
+            follower.says("took a base")
+            right = now_ms()
+            self.beats(follower, 2)
+            source.command("FAULT", "CLOCK", HOUR_MS)
+            wrong = now_ms()
+            self.beats(follower, 2)
+        begin, = re.findall(r"(\S+)  a node's clock is about", listing(self.directory).stdout)
+        begin_ms = round(datetime.datetime.fromisoformat(begin).timestamp() * 1000)
+        self.assertIn(begin_ms, range(right, wrong + 1))
+
     def test_one_leader_of_several_is_ahead_while_the_base_is_taken(self):
         nodes = self.enterContext(cluster.Cluster(3, *SMALL, "--chaos", "yes", is_sharded=True,
                                                   is_steady=True))

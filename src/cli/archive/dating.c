@@ -231,7 +231,9 @@ static void review_take(void *context, const struct dated *record)
     }
     if (review->ahead_ms == 0 || at_ms > review->period.latest_ms + ARCHIVE_INCREMENT_MS) {
         period_note(review);
-        review->period.earliest_ms = at_ms;
+        int64_t right_ms = (int64_t)review->end_ms; /* it may have been wrong ever since */
+        bool follows_right = review->period.latest_ms < right_ms && right_ms < at_ms;
+        review->period.earliest_ms = follows_right ? right_ms : at_ms;
         review->ahead_ms = record->time_ms - at_ms;
     }
     review->period.latest_ms = at_ms;
