@@ -11,8 +11,6 @@
 #include <poll.h>
 #include <stdio.h>
 
-static int answer_within(struct cli_conn *conn, int timeout_ms);
-
 void cli_conn_init(struct cli_conn *conn)
 {
     *conn = (struct cli_conn){
@@ -180,7 +178,7 @@ static int greet(struct cli_conn *conn)
     buffer_free(&conn->output);
     conn->output = greeting.wire; /* the connection's now */
     for (bool goes_on = greeting.count > 0; goes_on;) {
-        int result = answer_within(conn, conn->greeting_ms);
+        int result = cli_conn_answer_within(conn, conn->greeting_ms);
         if (result < 0) {
             return result;
         }
@@ -351,7 +349,7 @@ int cli_conn_command(struct cli_conn *conn, const struct slice *args, uint32_t c
     return cli_conn_answer(conn);
 }
 
-static int answer_within(struct cli_conn *conn, int timeout_ms)
+int cli_conn_answer_within(struct cli_conn *conn, int timeout_ms)
 {
     int result = conn->link.fd < 0 ? -ENOTCONN : output_send(conn);
     return result < 0 ? result : reply_receive(conn, timeout_ms);
@@ -364,7 +362,7 @@ int cli_conn_push(struct cli_conn *conn)
 
 int cli_conn_answer(struct cli_conn *conn)
 {
-    return answer_within(conn, -1);
+    return cli_conn_answer_within(conn, -1);
 }
 
 /* ── redirects ───────────────────────────────────────────────────────────────────────────────── */

@@ -57,6 +57,7 @@ void cli_conn_close(struct cli_conn *conn);
 MUST_USE int cli_conn_command(struct cli_conn *conn, const struct slice *args, uint32_t count);
 /* The same for a request that stands in conn->output. */
 MUST_USE int cli_conn_answer(struct cli_conn *conn);
+MUST_USE int cli_conn_answer_within(struct cli_conn *conn, int timeout_ms);
 /* Waits for whatever the server sends next, as cli_conn_command does. */
 MUST_USE int cli_conn_push(struct cli_conn *conn);
 /* Takes the next reply out of what has been received.  MORE: receive first. */

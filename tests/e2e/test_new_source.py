@@ -12,7 +12,7 @@ from typing import Any
 import cluster
 import harness
 from test_archive import SMALL, Case, Follower, listing
-from test_moving import all_of, begin, run
+from test_moving import Client, all_of, begin, run
 from test_standby import ask, catch_up
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "released"))
@@ -75,7 +75,12 @@ class Standby(harness.TestCase):
     def test_a_node_that_has_lost_its_disk_needs_the_word_each_time(self) -> None:
         applier = self.begin(cluster.Cluster(1, *SMALL))
         restart(self.source, loses_disks=True)
-        word = word_in(self.refuses(applier))
+        said = self.refuses(applier)
+        word = word_in(said)
+        self.assertIn(f"the new source {word[1]} has no keys", said)
+        with Client(self.source[0].port) as client:
+            client.pipeline([("SELECT", 15), ("SET", "restored", 1)])
+        self.assertNotIn("no keys", self.refuses(self.launch()))
         record = self.record()
         restart(self.source)
         for options in (), ("--replace",), ("--replace", "--new-source", "0123abcd"):
@@ -200,6 +205,7 @@ class Backup(Case):
         first = min(self.directory.glob("*.base"))
         follower = self.follow("--retain", "1s", *word)
         follower.says("dropped", times=2)
+        self.assertEqual(follower.said.count(f"the new source {word[1]} has no keys"), 1)
         follower.stop()
         for state, moment in moments:
             self.restores(state, "--until", moment)

@@ -191,8 +191,12 @@ static struct position position_held(const struct writer *writer)
 static bool source_admit(struct follower *follower, struct position position)
 {
     struct writer *writer = &follower->writer;
+    struct position held = position_held(writer);
+    if (!follower->metrics.is_source_refused) {
+        cli_guard_warn_if_empty(held, position, &follower->cli->conn);
+    }
     bool is_admitted =
-        cli_guard_admits(position_held(writer), position, follower->new_source,
+        cli_guard_admits(held, position, follower->new_source,
                          "record it; else restore this backup first", &follower->error);
     if (!is_admitted) {
         follower->warn_ms = follower->metrics.is_source_refused ? follower->warn_ms : 0;

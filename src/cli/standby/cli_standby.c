@@ -4,6 +4,7 @@
 #include "cli/standby/cli_standby.h"
 
 #include "cli/changes/cli_changes.h"
+#include "cli/changes/cli_guard.h"
 #include "cli/migrate/cli_redis.h"
 #include "cli/standby/cli_base.h"
 
@@ -18,6 +19,7 @@ struct follower {
     struct cli_apply apply;
     struct minidb_feed *feed; /* owned */
     bool is_too_old;          /* the source does not have the changes after the position */
+    uint32_t source_seen;
     bool has_caught_up, is_silent;
     uint64_t heard_ms; /* when the stream last moved */
     uint64_t changes;
@@ -148,8 +150,14 @@ static bool target_is_empty(struct follower *follower)
 
 static bool source_is_admitted(struct follower *follower, struct position *out_now)
 {
-    return feed_start(follower, NULL, out_now) &&
-           cli_base_admits(follower->import, &follower->apply, *out_now);
+    if (!feed_start(follower, NULL, out_now)) {
+        return false;
+    }
+    if (follower->source_seen != position_source(*out_now)) {
+        follower->source_seen = position_source(*out_now);
+        cli_guard_warn_if_empty(follower->apply.record.position, *out_now, &follower->source.conn);
+    }
+    return cli_base_admits(follower->import, &follower->apply, *out_now);
 }
 
 /* Changes nothing on either side. */
