@@ -294,6 +294,8 @@ static void error_take(struct cli_load *load, struct load_lane *lane, const stru
         lane_repeat(lane, sent, request);
     } else if (passes || load_error_ends_all(error) || sent->kind == SENT_SELECT) {
         (void)cli_fail_text(load->error, error);
+        lane->ended -= 1; /* it is still to be done: cli_load_position stays before it */
+        lane->ended_at -= sent->size;
     } else if (sent->kind != SENT_WRITE) {
         load_differs(load, &load->different, request_arg(request, 1)); /* WRONGTYPE */
     } else if (load_error_is(error, "BUSYKEY ")) {
