@@ -31,6 +31,20 @@ class Modules(test_sources.Case):
             self.assertIn('"doc": modules', self.cli("import", *options, path, status=status))
             self.assertEqual((NODE.command("GETDEL", "k"), NODE.command("DBSIZE")), (b"v", 0))
 
+    def test_a_resumed_run_remembers_them(self):
+        keys = (b"\x00" + text(b"k%d" % n) + text(b"v") for n in range(2000))
+        path = self.path("dump.rdb", self.rdb(*keys))
+        self.addCleanup(NODE.command, "ACL", "SETUSER", "default", "allkeys")
+        for options, status in ([SKIP], 0), ([], 1):
+            NODE.command("FLUSHALL")
+            NODE.command("ACL", "SETUSER", "default", "resetkeys", "~k", "~k?", "~k??", "~k???")
+            self.fails("NOPERM", "import", SKIP, path)
+            NODE.command("ACL", "SETUSER", "default", "allkeys")
+            said = self.cli("import", *options, path, status=status)
+            self.assertIn("goes on behind", said)
+            self.assertEqual(NODE.command("DBSIZE"), 2001)
+            self.assertIn("not taken: 1 keys: modules", said)
+
     def test_other_losses_are_still_failures(self):
         path = self.path("dump.rdb", self.rdb(b"\xfe\x10\x00" + text(b"far") + text(b"v")))
         self.assertIn("16 databases", self.cli("import", SKIP, path, status=1))

@@ -121,6 +121,9 @@ bool import_begin(struct import *import, uint64_t source)
             import->load.written = resume->written;
             import->load.kept = resume->kept;
             import->load.expired = resume->expired;
+            if (import->load.module_keys.count == 0) { /* else a replay has met them all again */
+                import->load.module_keys.count = resume->module_keys;
+            }
             printf("goes on behind the first %" PRIu64 " keys\n",
                    resume->written + resume->kept + resume->expired);
             if (resume->refused > 0) {
@@ -143,8 +146,8 @@ void import_save(struct import *import, uint64_t part, uint64_t position)
     resume->written = import->load.written;
     resume->kept = import->load.kept;
     resume->expired = import->load.expired;
-    resume->refused = cli_load_refused(&import->load) +
-                      (import->options->skips_modules ? 0 : import->load.module_keys.count);
+    resume->refused = cli_load_refused(&import->load);
+    resume->module_keys = import->load.module_keys.count;
     resume->saved_ms = client_now_ms();
     cli_resume_save(resume);
 }
@@ -216,10 +219,11 @@ void import_say_written(struct import *import, uint64_t before)
 static void modules_say(const struct rdb_tally *tally, const char *what)
 {
     if (tally->count > 0) {
+        bool is_named = tally->key_size > 0; /* not one that an earlier run has met */
         char first[LOAD_SAMPLE_BYTES * 4];
         load_show_key(slice_make(tally->key, tally->key_size), first);
-        printf("not taken: %" PRIu64 " %s, the first is %s: modules are not supported\n",
-               tally->count, what, first);
+        printf("not taken: %" PRIu64 " %s%s%s: modules are not supported\n", tally->count, what,
+               is_named ? ", the first is " : "", is_named ? first : "");
     }
 }
 

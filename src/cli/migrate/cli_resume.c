@@ -42,17 +42,20 @@ static bool path_make(struct cli_resume *resume, const char *from, const char *t
     return true;
 }
 
-/* "minidb import 2", the numbers, and a key behind its size. */
+/* "minidb import 3", the numbers, and a key behind its size.  Version 2 has no module_keys. */
 static bool parse(struct slice rest, struct cli_resume *out)
 {
+    uint64_t version = 0;
     uint64_t database = 0;
     uint64_t key_size = 0;
-    struct slice head = slice_from("minidb import 2\n");
+    struct slice head = slice_from("minidb import ");
     if (rest.size < head.size || memcmp(rest.data, head.data, head.size) != 0) {
         return false;
     }
     rest = slice_make(rest.data + head.size, rest.size - head.size);
-    bool is_good = cli_number_next(&rest, &out->source) && cli_number_next(&rest, &out->part) &&
+    bool is_good = cli_number_next(&rest, &version) &&
+                   (version == 2 || (version == 3 && cli_number_next(&rest, &out->module_keys))) &&
+                   cli_number_next(&rest, &out->source) && cli_number_next(&rest, &out->part) &&
                    cli_number_next(&rest, &out->position) &&
                    cli_number_next(&rest, &out->written) && cli_number_next(&rest, &out->kept) &&
                    cli_number_next(&rest, &out->expired) && cli_number_next(&rest, &out->refused) &&
@@ -94,10 +97,12 @@ void cli_resume_save(struct cli_resume *resume)
     bool is_good = false;
     if (file != NULL) {
         size_t key_size = resume->key.size <= KEY_BYTES ? resume->key.size : 0;
-        const uint64_t numbers[] = { resume->source,  resume->part,     resume->position,
-                                     resume->written, resume->kept,     resume->expired,
-                                     resume->refused, resume->database, key_size };
-        (void)fputs("minidb import 2\n", file);
+        const uint64_t numbers[] = { resume->module_keys, resume->source,
+                                     resume->part,        resume->position,
+                                     resume->written,     resume->kept,
+                                     resume->expired,     resume->refused,
+                                     resume->database,    key_size };
+        (void)fputs("minidb import 3\n", file);
         for (size_t i = 0; i < ARRAY_COUNT(numbers); i++) {
             (void)fprintf(file, "%" PRIu64 "\n", numbers[i]);
         }

@@ -18,7 +18,7 @@ struct cli_resume {
     uint64_t source;   /* what the source is: another one begins anew */
     uint64_t part;     /* a file of several, a database */
     uint64_t position; /* in it */
-    uint64_t written, kept, expired, refused;
+    uint64_t written, kept, expired, refused, module_keys;
     uint32_t database; /* of the key */
     struct buffer key; /* one that was written; owned */
     uint64_t saved_ms;
