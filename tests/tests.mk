@@ -132,8 +132,9 @@ LINT_FLAGS := -std=gnu17 -D_GNU_SOURCE $(LIB_CFLAGS) -Iinclude -Isrc -Itests/uni
 LINT_DEPTH := $(if $(CHANGED)$(SOAK),,-Xclang -analyzer-config -Xclang max-nodes=4000)
 $(LINT_C): build/lint/%.clean: % .clang-tidy
 	@mkdir -p $(@D)
-	@clang-tidy --quiet $< -- $(LINT_FLAGS) $(LINT_DEPTH) 2>$@.err || { cat $@.err; exit 1; }
-	@clang $(LINT_FLAGS) -MM -MP -MT $@ -MF $@.d $<
+	@clang-tidy --quiet $< -- $(LINT_FLAGS) $(LINT_DEPTH) -Wp,-dependency-file,$@.d,-MT,$@,-MP \
+	  2>$@.err || { cat $@.err; rm -f $@; exit 1; }
+	@sed -i '1,2s| /.*/$<||' $@.d # the only absolute path: the tree may move
 	@touch $@
 -include $(LINT_C:=.d)
 format:                            ## format every file in place
