@@ -250,6 +250,8 @@ class WholeCluster(harness.TestCase):
         slots = {}
         for name in names:
             slots.setdefault(redis.crc.key_slot(name.encode()), []).append(name)
+        client = RedisCluster(host="127.0.0.1", port=self.nodes[0].slot_port)
+        self.addCleanup(client.close)
         for slot, keys in slots.items():
             answers = 0
             for node in self.nodes:
@@ -265,9 +267,7 @@ class WholeCluster(harness.TestCase):
                     self.check_keys(found, set(keys))
             self.assertEqual(answers, 1, slot)
             if slot % 7 == 0:
-                client = RedisCluster(host="127.0.0.1", port=self.nodes[0].slot_port)
                 self.assertEqual(client.cluster_countkeysinslot(slot), len(keys))
-                client.close()
 
 
 class SeveralGroups(WholeCluster):
