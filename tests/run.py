@@ -106,7 +106,8 @@ UNSANITIZED = [*SIMULATED, "spec_stdio", *sorted(
     for path in glob.glob(os.path.join(glob.escape(ROOT), "tests/**/*_test.c"), recursive=True)
     if knows_the_sanitizer(path))]
 PLAIN = ("CC=gcc", *([] if IS_SOAK else ["TESTS_ONLY=" + " ".join(UNSANITIZED)]))
-ASAN = ("VARIANT=asan", "CC=gcc", *([] if IS_SOAK else ["TESTS_SKIP=" + " ".join(SIMULATED)]))
+ASAN = ("VARIANT=asan", "CC=gcc",
+        *([] if IS_SOAK else ["UBSAN_TRAPS=1", "TESTS_SKIP=" + " ".join(SIMULATED)]))
 # What has threads; not what runs on the simulated machine, which has none.
 TSAN = ("VARIANT=tsan", "CC=gcc", "LAYERS_ONLY=io", "TESTS_SKIP=io_sim io_sim_disk io_tls")
 # Stages that need the same files name the same command, so that only one of them runs it at a time.
@@ -456,6 +457,7 @@ def main():
     if not stages:
         sys.exit(f"no such stage; there are: {', '.join(s.name for s in STAGES + ON_REQUEST)}")
     os.chdir(ROOT)
+    os.environ.setdefault("ASAN_OPTIONS", "handle_sigill=1")    # the stack of UBSan's traps
     if words != ["check"]:      # another compiler's warnings are no reason for that to fail
         os.environ["WERROR"] = "1"
     start = time.monotonic()

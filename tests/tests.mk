@@ -181,6 +181,12 @@ sim_parts := $(patsubst tests/sim/%.c,$(B)/sim/%.o,\
 $(sim_parts): $(B)/sim/%.o: tests/sim/%.c $(B)/flags
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(FLAGS) -Isrc -Itests/sim -Itests -MMD -MP -c $< -o $@
+# What all sanitized tests share runs for longer than it compiles.  `release` has its warnings.
+ifeq ($(VARIANT),asan)
+$(OBJS) $(machine_objs) $(sim_parts): private FLAGS += -O1 -w
+# The same checks in objects of half the size: a finding is SIGILL at its line, without a message.
+FLAGS += $(if $(UBSAN_TRAPS),-fsanitize-undefined-trap-on-error)
+endif
 $(B)/sim/libsim.a: $(sim_parts)
 	@rm -f $@; $(AR) rcs $@ $^
 $(SIMS) $(SIM_TESTS): $(B)/sim/%: tests/sim/%.c $(B)/sim/libsim.a $(libs) $(B)/flags
