@@ -73,6 +73,7 @@ struct pending {
     uint64_t logged;   /* likewise: the last index when it came */
     enum pending_kind kind;
     bool is_partial;            /* a part of a split command, and not its last one */
+    uint16_t place;             /* PENDING_WRITE: among the commands that share its entry */
     struct slowlog_args *typed; /* PENDING_WRITE: as meter_type made it; owned */
     struct asker asker;
     const struct command *command; /* PENDING_WRITE: for errors */
@@ -99,6 +100,10 @@ static inline struct pending *pending_front(const struct pending_queue *queue, u
     }
     struct pending *front = &queue->items[queue->head & (queue->capacity - 1)];
     return front->position <= position ? front : NULL;
+}
+static inline uint64_t pending_count(const struct pending_queue *queue)
+{
+    return queue->tail - queue->head;
 }
 static inline struct pending *pending_at(const struct pending_queue *queue, uint64_t at)
 {

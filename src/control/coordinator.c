@@ -348,7 +348,7 @@ bool coordinator_peer_is_close(const struct cluster *cluster, const struct repli
     struct raft_peer_view view;
     return raft_peer(replica->raft, number, &view) && view.answered_ms != 0 && !view.is_suspect &&
            view.answered_ms + recent_ms >= cluster->consensus->now_ms &&
-           view.match + entries * replica_scale(replica) >= raft_last_index(replica->raft);
+           !replica_log_exceeds(replica, view.match, entries * replica_scale(replica));
 }
 
 static bool hand_over(struct cluster *cluster, struct replica *replica, uint64_t target)

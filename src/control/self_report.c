@@ -112,8 +112,8 @@ static void cuts_write(const struct cluster *cluster, struct buffer *out)
 static bool is_far_behind(const struct replica *replica, uint64_t match)
 {
     if (match + 1 < replica->window_first ||
-        match + (uint64_t)COORDINATOR_READY_ENTRIES * replica_scale(replica) <
-            replica->window_last) {
+        replica_log_exceeds(replica, match,
+                            (uint64_t)COORDINATOR_READY_ENTRIES * replica_scale(replica))) {
         return true;
     }
     uint64_t bytes = 0;

@@ -377,6 +377,8 @@ static const char *entry_kind_name(enum entry_kind kind)
         return "meta";
     case ENTRY_BATCH:
         return "batch";
+    case ENTRY_COMMANDS:
+        return "commands";
     case ENTRY_END:
         return "end";
     }
@@ -477,6 +479,13 @@ static void record_print_json(struct check *check, const struct aof_record *reco
         (void)json_object_set_new(row, "kind", json_string(entry_kind_name(entry->kind)));
         (void)json_object_set_new(row, "command", json_string(command_name(entry)));
     }
+    if (entry != NULL && entry->kind == ENTRY_COMMANDS) {
+        json_t *names = json_array();
+        for (struct entry left = *entry, command; entry_next_command(&left, &command);) {
+            (void)json_array_append_new(names, json_string(command_name(&command)));
+        }
+        (void)json_object_set_new(row, "commands", names);
+    }
     char *text = json_dumps(row, JSON_COMPACT);
     const char *last = check->out->data + check->out->size - 1;
     buffer_append_text(check->out, *last == '[' ? "\n" : ",\n");
@@ -502,6 +511,10 @@ static void record_print(struct check *check, const struct aof_record *record,
         buffer_printf(check->out, "  index %" PRIu64 "  term %" PRIu64 "  time %" PRIu64 "  %s%s%s",
                       entry->index, entry->term, entry->time_ms, entry_kind_name(entry->kind),
                       name[0] != '\0' ? " " : "", name);
+        for (struct entry left = *entry, command;
+             entry->kind == ENTRY_COMMANDS && entry_next_command(&left, &command);) {
+            buffer_printf(check->out, " %s", command_name(&command));
+        }
     }
     buffer_append_text(check->out, "\n");
 }
@@ -659,6 +672,13 @@ static void segment_report(struct check *check, const struct check_segment *segm
     (void)json_array_append_new(check->segments, row);
 }
 
+static void segment_note(struct check_segment *segment, uint32_t partition)
+{
+    if (partition < PARTITIONS_MAX) {
+        segment->groups[partition / 8] |= (uint8_t)(1u << partition % 8);
+    }
+}
+
 static void look_at_record(struct check *check, struct aof_reader *reader,
                            const struct aof_record *record)
 {
@@ -672,11 +692,12 @@ static void look_at_record(struct check *check, struct aof_reader *reader,
     struct entry entry;
     bool is_entry = record->type == AOF_ENTRY && entry_decode(record->body, &entry) &&
                     group_of(check, record->group) != NULL && entry_belongs(&entry, record->group);
-    uint32_t partition = is_entry ? entry.group : record->group;
-    if (partition < PARTITIONS_MAX) {
-        segment->groups[partition / 8] |= (uint8_t)(1u << partition % 8);
-    }
+    segment_note(segment, is_entry ? entry.group : record->group);
     if (is_entry) {
+        for (struct entry left = entry, command;
+             entry.kind == ENTRY_COMMANDS && entry_next_command(&left, &command);) {
+            segment_note(segment, command.group);
+        }
         entry_count(check, record->group, &entry);
     } else if (record->type == AOF_ENTRY || !state_count(check, record)) {
         json_t *item = json_object();

@@ -253,10 +253,11 @@ static void relax_sync(struct node *node)
 
 void node_tell_keyspace(const struct config *config, struct keyspace *keyspace)
 {
-    keyspace->is_lfu = config->maxmemory_policy == MAXMEMORY_ALLKEYS_LFU ||
-                       config->maxmemory_policy == MAXMEMORY_VOLATILE_LFU;
-    keyspace->counts_uses = keyspace->is_lfu || config->maxmemory_policy == MAXMEMORY_ALLKEYS_LRU ||
-                            config->maxmemory_policy == MAXMEMORY_VOLATILE_LRU;
+    bool is_lfu = config->maxmemory_policy == MAXMEMORY_ALLKEYS_LFU ||
+                  config->maxmemory_policy == MAXMEMORY_VOLATILE_LFU;
+    bool is_lru = config->maxmemory_policy == MAXMEMORY_ALLKEYS_LRU ||
+                  config->maxmemory_policy == MAXMEMORY_VOLATILE_LRU;
+    keyspace_count_uses(keyspace, is_lru, is_lfu);
     keyspace->encodings = (struct keyspace_encodings){
         .hash_entries = config->hash_max_listpack_entries,
         .hash_bytes = config->hash_max_listpack_value,

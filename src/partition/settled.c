@@ -80,6 +80,18 @@ static bool command_concerns(const struct read *read, const struct command_decod
     return false;
 }
 
+static bool commands_concern(const struct read *read, struct entry left, struct command_args *args)
+{
+    struct command_decoded write;
+    for (struct entry command; entry_next_command(&left, &command);) {
+        if (reads_partition(read, command.group) &&
+            (!command_decode(command.body, args, &write) || command_concerns(read, &write))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool expiry_concerns(const struct read *read, struct slice body)
 {
     const char *end = body.data + body.size;
@@ -112,6 +124,8 @@ static bool entry_concerns(const struct read *read, struct slice bytes, struct c
         return false;
     case ENTRY_COMMAND:
         return !command_decode(entry.body, args, &write) || command_concerns(read, &write);
+    case ENTRY_COMMANDS:
+        return commands_concern(read, entry, args);
     case ENTRY_EXPIRE:
         return expiry_concerns(read, entry.body);
     case ENTRY_BATCH:
@@ -132,7 +146,8 @@ bool shard_is_settled(const struct shard *shard, const struct replica *replica,
         return true;
     }
     struct read read = { shard, command, argc, argv };
-    if (last - replica->applied > LOOKED_AT_MAX || replica->applied + 1 < replica->window_first ||
+    if (replica_log_exceeds(replica, replica->applied, LOOKED_AT_MAX) ||
+        replica->applied + 1 < replica->window_first ||
         !command_names_its_keys(command, argc, argv)) {
         return false;
     }

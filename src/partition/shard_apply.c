@@ -28,10 +28,9 @@
 #include "partition/spoiled.h"
 #include "replication/consensus.h"
 #include "storage/sessions/spill.h"
-#include "storage/snapshot/snapshot.h"
 
 enum {
-    APPLY_ROUND_MAX = 4096,  /* entries of one group applied in one iteration */
+    APPLY_ROUND_MAX = 4096,  /* entries or commands of one group applied in one iteration */
     USUAL_ENTRY_BYTES = 128, /* so much of an entry is fetched ahead */
     ENTRIES_AHEAD = 8,
 };
@@ -46,8 +45,9 @@ struct shard_stage {
         *asked;               /* counted: the decoded one, unless somebody here asked otherwise */
     struct command_args args; /* owned */
     uint64_t hash;
+    uint32_t place; /* among the commands that share its entry */
     bool has_key;
-    bool is_part;    /* of the ENTRY_BATCH that follows; on a lone node: its batch goes on */
+    bool is_part;    /* more of its entry follows; on a lone node: its batch goes on */
     bool is_metered; /* was timed by itself */
 };
 
@@ -116,7 +116,17 @@ static bool is_repairing(const struct replica *replica)
     return UNLIKELY(replica->is_repairing) && !replica_is_leader(replica);
 }
 
-/* The entry takes the next stage; returns how many lie in the stages now.  batch: of a part. */
+/* The stage at `count` has been filled; returns how many lie in the stages now. */
+static inline uint32_t stage_next(struct shard *shard, uint32_t count)
+{
+    if (++count < PIPELINE_BATCH) {
+        return count;
+    }
+    apply_entries(shard, count);
+    return 0;
+}
+
+/* The entry takes the next stage.  batch: of a part. */
 static inline uint32_t stage_add(struct shard *shard, struct replica *replica, struct slice bytes,
                                  const struct entry *batch, uint32_t count)
 {
@@ -129,11 +139,29 @@ static inline uint32_t stage_add(struct shard *shard, struct replica *replica, s
         stage->entry.stamp = batch->stamp;
     }
     stage->position = stage->entry.index;
-    if (++count < PIPELINE_BATCH) {
-        return count;
+    stage->place = 0;
+    return stage_next(shard, count);
+}
+
+/* Each command of an ENTRY_COMMANDS takes a stage, and the last one stands for the entry. */
+static uint32_t stage_commands(struct shard *shard, struct replica *replica, struct slice bytes,
+                               uint32_t count)
+{
+    struct entry commands;
+    bool is_entry = entry_decode(bytes, &commands);
+    ASSERT(is_entry);
+    for (uint32_t place = 0; commands.body.size > 0; place++) {
+        struct shard_stage *stage = &shard->stage[count];
+        bool is_command = entry_next_command(&commands, &stage->entry);
+        ASSERT(is_command);
+        stage->replica = replica;
+        stage->position = commands.index;
+        stage->place = place;
+        stage->is_part = commands.body.size > 0;
+        shard->entries_applied += stage->is_part;
+        count = stage_next(shard, count);
     }
-    apply_entries(shard, count);
-    return 0;
+    return count;
 }
 
 /* Stages a replica's committed entries, those in a batch before the batch itself. */
@@ -141,18 +169,22 @@ static uint32_t stage_replica(struct shard *shard, struct replica *replica, uint
 {
     uint64_t end =
         MUTANT(MUT_APPLY_UNCOMMITTED) ? raft_last_index(replica->raft) : replica->commit_index;
-    if (end > replica->applied + APPLY_ROUND_MAX) {
-        end = replica->applied + APPLY_ROUND_MAX;
-    }
+    uint64_t weight = 0;
     if (UNLIKELY(replica->halt_index != 0) && end > replica->halt_index) {
         end = replica->halt_index;
     }
-    for (uint64_t index = replica->applied + 1; index <= end && !is_repairing(replica); index++) {
+    for (uint64_t index = replica->applied + 1;
+         index <= end && weight < APPLY_ROUND_MAX && !is_repairing(replica); index++) {
         struct slice bytes = replica_bytes(replica, index);
         struct entry batch;
         struct slice part;
         if (index + ENTRIES_AHEAD <= end) {
             prefetch(replica_window_slot(replica, index + ENTRIES_AHEAD)->bytes, USUAL_ENTRY_BYTES);
+        }
+        weight += entry_weight_of(bytes.data);
+        if (entry_kind_of(bytes.data) == ENTRY_COMMANDS) {
+            count = stage_commands(shard, replica, bytes, count);
+            continue;
         }
         if (UNLIKELY(entry_kind_of(bytes.data) == ENTRY_BATCH) && entry_decode(bytes, &batch)) {
             while (entry_next_part(&batch.body, &part)) {
@@ -256,7 +288,6 @@ static bool run_write(struct shard *shard, const struct shard_stage *stage, stru
 {
     struct kv *kv = shard->keyspace.partitions[stage->entry.group];
     kv_set_time(kv, stage->entry.time_ms);
-    kv_set_lru(kv, shard->keyspace.counts_uses && !shard->keyspace.is_lfu);
     if (LIKELY(stage->entry.kind == ENTRY_COMMAND)) {
         run_command(shard, stage, reply);
         return true;
@@ -398,6 +429,7 @@ static bool apply_other(struct shard *shard, const struct entry *entry)
     case ENTRY_CONFIG:
         return raft_config_decode(entry->body, &config); /* counts from its append: raft's */
     case ENTRY_COMMAND:
+    case ENTRY_COMMANDS:
     case ENTRY_EFFECT:
     case ENTRY_VERIFY:
     case ENTRY_META:
@@ -554,12 +586,14 @@ static void run_proved_reads(struct shard *shard, struct replica *replica,
     }
 }
 
-/* Takes the one who waits for this very entry out of its queue; false: nobody does. */
+/* Takes the one who waits for this very entry out of its queue; false: nobody does.  Of those who
+ * share an entry, the first ones may have given up. */
 static ALWAYS_INLINE bool take_owner(const struct shard_stage *stage, struct pending *out_owner)
 {
     struct pending_queue *queue = &stage->replica->pending;
     const struct pending *front = pending_front(queue, stage->position);
-    if (front == NULL || front->kind != PENDING_WRITE) {
+    if (front == NULL || front->kind != PENDING_WRITE ||
+        (front->place != stage->place && !MUTANT(MUT_ANSWER_OF_NEIGHBOUR))) {
         return false;
     }
     ASSERT(front->position == stage->position);
@@ -732,9 +766,11 @@ static void apply_entry(struct shard *shard, struct shard_stage *stage)
     ASSERT(entry->index == replica->applied + 1);
     ASSERT(!stage->has_key ||
            keyspace_partition(&shard->keyspace, stage->decoded.argv[1]) == entry->group);
-    settle(shard, replica, entry->index, entry->term);
-    if (UNLIKELY(replica_has_waiting_reads(replica)) && !MUTANT(MUT_WRITE_BEFORE_READ)) {
-        run_proved_reads(shard, replica, entry);
+    if (stage->place == 0) {
+        settle(shard, replica, entry->index, entry->term);
+        if (UNLIKELY(replica_has_waiting_reads(replica)) && !MUTANT(MUT_WRITE_BEFORE_READ)) {
+            run_proved_reads(shard, replica, entry);
+        }
     }
     if (entry->group == GROUP_META) {
         apply_meta(shard, entry);
@@ -927,59 +963,4 @@ void shard_fetch_recovered(const struct shard *shard, const struct slice *entrie
         }
     }
     kv_prefetch(wanted, wanted_count);
-}
-
-/* ── replicas: where they stand in the AOF, and snapshots they receive ───────────────────────── */
-
-uint64_t shard_sequence_of(const struct shard *shard, uint32_t group, uint64_t index)
-{
-    const struct replica *replica = consensus_replica(shard->consensus, group);
-    if (index < replica->window_first || index > replica->window_last) {
-        return 0;
-    }
-    return replica_window_at(replica, index)->sequence;
-}
-
-void shard_adopt(struct shard *shard, uint32_t partition, struct kv *kv, struct sessions *sessions,
-                 const struct snapshot_meta *meta)
-{
-    struct replica *replica = consensus_replica(shard->consensus, partition);
-    struct group *group = &shard->groups[partition];
-    shard_discard(shard, shard->keyspace.partitions[partition]);
-    shard->keyspace.partitions[partition] = kv;
-    sessions_deinit(&shard->sessions[partition]);
-    kv_set_time(shard->keyspace.partitions[partition], shard->now_ms);
-    shard->sessions[partition] = *sessions;
-    sessions_init(sessions);
-    group->applied = group->base_index = group->last_index = meta->index;
-    group->term = group->base_term = meta->term;
-    group->time_ms = meta->time_ms;
-    group->earlier = (struct moments){ .last_ms = shard->now_ms };
-    shard->damaged_count -= group->is_damaged;
-    group->is_damaged = group->is_spoiled = false;
-    replica->stamp = 0;
-    replica->whole_index = meta->index > replica->whole_index ? meta->index : replica->whole_index;
-    replica->any_floor = meta->index > replica->any_floor ? meta->index : replica->any_floor;
-    keyspace_report_replaced(&shard->keyspace, partition);
-}
-
-void shard_vacate(struct shard *shard, uint32_t partition)
-{
-    struct group *group = &shard->groups[partition];
-    shard_discard(shard, shard->keyspace.partitions[partition]);
-    shard->keyspace.partitions[partition] = kv_new(shard->keyspace.hash_seed);
-    keyspace_report_replaced(&shard->keyspace, partition);
-    sessions_deinit(&shard->sessions[partition]);
-    sessions_init(&shard->sessions[partition]);
-    shard->damaged_count -= group->is_damaged;
-    shard_set_disputed(shard, partition, 0);
-    *group = (struct group){ .needed_sequence = UINT64_MAX };
-}
-
-void shard_set_disputed(struct shard *shard, uint32_t partition, uint64_t disputed)
-{
-    uint64_t *now = &shard->groups[partition].disputed;
-    shard->disputed_count -= *now != 0;
-    shard->disputed_count += disputed != 0;
-    *now = disputed;
 }

@@ -5,6 +5,16 @@
  * applied together or not at all: on a lone node it is a batch of the AOF, a record for each
  * partition; on a member one entry of the group's log, which holds these records (ENTRY_BATCH).
  *
+ * Commands for one key each that a member logs in one turn share an entry (ENTRY_COMMANDS), so that
+ * Raft, the disk and the links handle them once.  Each keeps its seed, stamp and origin, and is
+ * applied as if it were an entry.  They have the index in common, so the entry is closed wherever
+ * that could show:
+ *
+ *   a key comes again        its version is the index, and has to grow
+ *   a read or answer waits   for what is logged so far, and must not see what follows
+ *   the time has changed     or the cluster version, which are the entry's
+ *   a speculation rests      it finds what it was not told of by the index
+ *
  * Read next: shard_apply.c.
  */
 #include "partition/shard.h"
@@ -13,10 +23,14 @@
 #include "answer/trace.h"
 #include "base/assert.h"
 #include "base/endian.h"
+#include "base/mem.h"
+#include "base/mutant.h"
 #include "command/command_table.h"
 #include "command/fingerprint.h"
 #include "partition/speculation.h"
 #include "replication/consensus.h"
+
+enum { KEY_MARKS = 4096 }; /* among some 80 keys two have the same, and count as one key */
 
 /* ── appending ───────────────────────────────────────────────────────────────────────────────── */
 
@@ -27,6 +41,7 @@ struct append {
     char *body;          /* of the Raft entry that is open; NULL: a record of the AOF is */
     struct entry *batch; /* that entry, if it is to hold several records; else NULL */
     size_t size;         /* of those so far */
+    uint16_t place;      /* of the command in its ENTRY_COMMANDS */
 };
 
 static inline struct append append_to(struct shard *shard, uint32_t number)
@@ -195,6 +210,7 @@ static ALWAYS_INLINE void await(struct shard *shard, struct replica *replica,
 
 void shard_await(struct shard *shard, struct replica *replica, struct pending *pending)
 {
+    replica->sharing.is_open &= MUTANT(MUT_JOINS_PAST_AWAITED);
     await(shard, replica, pending, /* ahead= */ 0);
 }
 
@@ -205,6 +221,7 @@ static ALWAYS_INLINE void append_await(const struct append *append, const struct
     struct pending pending = {
         .kind = PENDING_WRITE,
         .is_partial = proposal->is_partial,
+        .place = append->place,
         .typed = proposal->typed,
         .asker = proposal->asker,
         .command = proposal->asked,
@@ -238,6 +255,67 @@ static ALWAYS_INLINE enum propose_result append_write(struct append *append, uin
     return PROPOSE_OK;
 }
 
+/* Whether its first argument is the only key that it may change. */
+static inline bool is_of_one_key(const struct proposal *proposal)
+{
+    const struct command *command = proposal->command;
+    uint32_t unclear = COMMAND_MOVABLE_KEYS | COMMAND_OTHER_KEYS | COMMAND_KEYSPACE;
+    return command->first_key == 1 &&
+           (((command->last_key == 1 || proposal->argc == 2) && (command->flags & unclear) == 0 &&
+             command->id != COMMAND_ID_move) ||
+            MUTANT(MUT_JOINS_WITH_OTHER_KEYS));
+}
+
+/* Adds the command to the newest entry; false: that does not take it. */
+static inline bool join(struct append *append, uint32_t partition, const struct proposal *proposal)
+{
+    struct shard *shard = append->shard;
+    struct replica *replica = append->replica;
+    if (!consensus_may_join(replica, ENTRY_JOIN_BYTES_MAX +
+                                         command_encode_max(proposal->argc, proposal->argv))) {
+        return false;
+    }
+    const struct window_entry *last = replica_window_slot(replica, replica->window_last);
+    struct entry entry = entry_new(shard, ENTRY_COMMAND, partition);
+    entry.time_ms = shard->consensus->wall_ms;
+    if (UNLIKELY(!entry_may_join(last->bytes, &entry)) && !MUTANT(MUT_JOINS_EARLIER_TIME)) {
+        return false;
+    }
+    set_origin(shard, &entry, proposal->origin);
+    entry.stamp = stamp_next(&shard->clock);
+    append->place = (uint16_t)entry_weight_of(last->bytes);
+    char *body = entry_join_begin(last->bytes, last->size, replica->group, &entry);
+    size_t size = command_encode(proposal->command, proposal->argc, proposal->argv, body);
+    entry_join_end(&entry, body, size);
+    replica_window_grow(replica, (uint32_t)(body + size - last->bytes) - last->size);
+    append_await(append, proposal, /* more= */ false);
+    return true;
+}
+
+/* The command joins the newest entry, or begins one that others may join. */
+static enum propose_result append_shared(struct append append, uint32_t partition,
+                                         const struct proposal *proposal, bool is_tracked)
+{
+    struct replica *replica = append.replica;
+    if (UNLIKELY(replica->sharing.marks == NULL)) {
+        replica->sharing.marks = mem_zalloc(KEY_MARKS * sizeof(*replica->sharing.marks));
+    }
+    uint64_t hash = keyspace_hash(&append.shard->keyspace, proposal->argv[1]);
+    uint16_t *mark = &replica->sharing.marks[hash % KEY_MARKS];
+    bool may_join = replica->sharing.is_open &&
+                    (*mark != (uint16_t)replica->window_last || MUTANT(MUT_JOINS_SAME_KEY)) &&
+                    (is_tracked == replica->sharing.is_tracked || MUTANT(MUT_JOINS_UNTRACKED));
+    if (!may_join || !join(&append, partition, proposal)) {
+        if (append_write(&append, partition, proposal, /* more= */ false) != PROPOSE_OK) {
+            return append.result;
+        }
+        replica->sharing.is_open = true;
+        replica->sharing.is_tracked = is_tracked;
+    }
+    *mark = (uint16_t)replica->window_last;
+    return PROPOSE_OK;
+}
+
 static ALWAYS_INLINE struct speculation *speculation_of(const struct append *append)
 {
     return UNLIKELY(append->shard->speculations.count > 0)
@@ -259,7 +337,12 @@ enum propose_result shard_propose_command(struct shard *shard, uint32_t partitio
 {
     struct append append = append_to(shard, partition);
     struct speculation *speculation = speculation_of(&append);
-    enum propose_result result = append_write(&append, partition, proposal, /* more= */ false);
+    bool may_share = append.replica->has_others && append.replica->width > 1 &&
+                     feature_is_on(shard->keyspace.cluster_version, FEATURE_SHARED_ENTRIES) &&
+                     is_of_one_key(proposal);
+    enum propose_result result =
+        may_share ? append_shared(append, partition, proposal, speculation != NULL)
+                  : append_write(&append, partition, proposal, /* more= */ false);
     note_write(result == PROPOSE_OK ? speculation : NULL, proposal);
     return result;
 }

@@ -257,7 +257,7 @@ void consensus_log_hard_state(struct consensus *consensus, struct replica *repli
     replica->hard_state_sequence =
         aof_record_end(aof, size, AOF_HARD_STATE, (uint16_t)replica->group, more);
     replica->hinted_commit = hint;
-    replica->unhinted_bytes = 0;
+    replica->unhinted_bytes = replica->unhinted_joined = 0;
 }
 
 static void append_log_reset(struct consensus *consensus, struct replica *replica)
@@ -353,6 +353,7 @@ static void append_entries(struct consensus *consensus, struct replica *replica,
         at->sequence = aof_record_end(aof, at->size, AOF_ENTRY, (uint16_t)replica->group,
                                       /* more= */ false);
         replica->unhinted_bytes += at->size;
+        replica->unhinted_joined += entry_weight_of(at->bytes) - 1;
         if (UNLIKELY(entry->config != NULL)) {
             log_event(consensus->log, LOG_DEBUG, "config_appended", LOG_GROUP(replica->group),
                       LOG_U64("index", entry->index),
@@ -696,8 +697,9 @@ static bool needs_hint(const struct replica *replica)
 {
     uint64_t durable = raft_durable_index(replica->raft);
     uint64_t commit = replica->commit_index < durable ? replica->commit_index : durable;
-    return commit >= replica->hinted_commit + HINT_ENTRIES ||
-           (replica->unhinted_bytes > HINT_BYTES && commit > replica->hinted_commit);
+    return commit > replica->hinted_commit &&
+           (commit + replica->unhinted_joined >= replica->hinted_commit + HINT_ENTRIES ||
+            replica->unhinted_bytes > HINT_BYTES);
 }
 
 void consensus_flush(struct consensus *consensus)
@@ -868,8 +870,17 @@ void consensus_propose_end(struct consensus *consensus, struct replica *replica,
     }
 }
 
+bool consensus_may_join(const struct replica *replica, size_t bytes)
+{
+    return replica->sharing.is_open && replica_has_queued(replica) && replica_is_leader(replica) &&
+           !replica->has_transfer && replica_window_may_grow(replica, bytes) &&
+           raft_uncommitted_bytes(replica->raft) + replica->queued_bytes + bytes <=
+               UNCOMMITTED_BYTES_MAX;
+}
+
 void consensus_confirm(struct consensus *consensus, struct replica *replica, struct pending pending)
 {
+    replica->sharing.is_open &= MUTANT(MUT_JOINS_PAST_CONFIRMED);
     pending.position = ++replica->next_read_id;
     pending.term = replica->term;
     pending.until_ms = consensus_patience_ms(consensus);

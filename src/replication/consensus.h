@@ -276,6 +276,8 @@ char *consensus_propose_begin(struct consensus *consensus, struct replica *repli
 /* Queues it.  Its fate is known when its index is applied: with its term it happened. */
 void consensus_propose_end(struct consensus *consensus, struct replica *replica,
                            const struct entry *entry, char *body, size_t body_size);
+/* Whether the newest entry is open, and may still get so many bytes (replica_window_grow). */
+bool consensus_may_join(const struct replica *replica, size_t bytes);
 /* True when a read that began at this moment may run now against the applied state. */
 static inline bool replica_may_read(struct replica *replica, uint64_t now_ms)
 {

@@ -3,6 +3,7 @@
  */
 #include "replication/group.h"
 
+#include "base/features.h"
 #include "replication/log_begin.h"
 #include "sharding/group_number.h"
 
@@ -21,6 +22,23 @@ static bool parts_belong(const struct entry *batch, uint32_t number)
     return left.size == 0 && (batch->flags & ENTRY_HAS_ORIGIN) == 0;
 }
 
+static bool commands_belong(struct entry commands, uint32_t number)
+{
+    uint32_t first = group_first(number);
+    uint32_t width = group_width(number);
+    uint32_t count = 0;
+    uint64_t stamp = 0;
+    for (struct entry command; entry_next_command(&commands, &command); count++) {
+        if (command.group - first >= width || command.stamp <= stamp) {
+            return false;
+        }
+        stamp = command.stamp;
+    }
+    return commands.body.size == 0 && count > 0 && count == commands.seed &&
+           stamp == commands.stamp && commands.flags == 0 &&
+           feature_is_on(commands.cluster_version, FEATURE_SHARED_ENTRIES);
+}
+
 bool entry_belongs(const struct entry *entry, uint32_t number)
 {
     struct log_end end;
@@ -29,5 +47,6 @@ bool entry_belongs(const struct entry *entry, uint32_t number)
                                       : group_owns(number, entry->group);
     }
     return entry->group == number && (entry->kind != ENTRY_BATCH || parts_belong(entry, number)) &&
+           (entry->kind != ENTRY_COMMANDS || commands_belong(*entry, number)) &&
            (entry->kind != ENTRY_END || log_end_read(entry->body, &end));
 }

@@ -40,7 +40,7 @@ enum {
 
 _Static_assert((int)ENTRY_NOOP == (int)RAFT_ENTRY_NOOP, "raft knows an empty entry");
 _Static_assert((int)ENTRY_CONFIG == (int)RAFT_ENTRY_CONFIG, "raft knows a configuration");
-_Static_assert((int)ENTRY_END < (int)RAFT_ENTRY_KINDS, "raft passes every other kind through");
+_Static_assert((int)ENTRY_COMMANDS < (int)RAFT_ENTRY_KINDS, "raft passes every other kind through");
 _Static_assert(RAFT_WIRE_HEAD_BYTES_MAX ==
                    HEAD_BYTES + FIELDS_COUNT * VARINT_BYTES_MAX + 2 + RAFT_CONFIG_BYTES_MAX,
                "the head fits");

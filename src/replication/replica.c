@@ -127,6 +127,7 @@ void replica_free(struct replica *replica)
     pending_queue_deinit(&replica->pending);
     pending_queue_deinit(&replica->reads);
     mem_free(replica->window);
+    mem_free(replica->sharing.marks);
     mem_free(replica->log_memory);
     mem_free(replica);
 }
@@ -201,6 +202,7 @@ void replica_window_append(struct replica *replica, char *bytes, uint32_t size, 
     }
     ASSERT(queued || !replica_has_queued(replica));
     replica->window_last += 1;
+    replica->sharing.is_open = false;
     *replica_window_slot(replica, replica->window_last) =
         (struct window_entry){ bytes, size, chunk_take(replica->chunk, bytes, size), 0 };
     replica->window_bytes += size;
@@ -210,6 +212,33 @@ void replica_window_append(struct replica *replica, char *bytes, uint32_t size, 
     if (!queued) {
         replica->queued_first = replica->window_last + 1;
     }
+}
+
+bool replica_window_may_grow(const struct replica *replica, size_t bytes)
+{
+    const struct window_entry *last = replica_window_slot(replica, replica->window_last);
+    const struct window_chunk *chunk = replica->chunk;
+    return last->chunk_at != 0 && last->bytes + last->size == (const char *)chunk + chunk->used &&
+           chunk->used + bytes < CHUNK_BYTES;
+}
+
+void replica_window_grow(struct replica *replica, uint32_t bytes)
+{
+    ASSERT(replica_has_queued(replica) && replica->chunk->used + bytes < CHUNK_BYTES);
+    replica_window_slot(replica, replica->window_last)->size += bytes;
+    replica->chunk->used += bytes;
+    replica->window_bytes += bytes;
+    replica->queued_bytes += bytes;
+}
+
+bool replica_log_exceeds(const struct replica *replica, uint64_t index, uint64_t entries)
+{
+    uint64_t last = raft_last_index(replica->raft);
+    uint64_t count = last > index ? last - index : 0;
+    for (; last > index && last >= replica->window_first && count <= entries; last--) {
+        count += entry_weight_of(replica_window_at(replica, last)->bytes) - 1;
+    }
+    return count > entries;
 }
 
 static void window_drop(struct replica *replica, uint64_t index)
@@ -227,6 +256,7 @@ static void window_drop(struct replica *replica, uint64_t index)
 void replica_window_truncate(struct replica *replica, uint64_t index)
 {
     ASSERT(index > replica->applied);
+    replica->sharing.is_open = false;
     while (replica->window_last >= index && replica->window_last >= replica->window_first) {
         window_drop(replica, replica->window_last--);
     }

@@ -53,6 +53,11 @@ struct replica {
     uint64_t window_bytes;
     struct window_chunk *chunk; /* a share of the one that is being filled; may be NULL */
     uint64_t queued_first;      /* first index not yet given to raft; window_last + 1: none */
+    struct {
+        bool is_open;    /* commands may join the newest entry, as long as it is queued */
+        bool is_tracked; /* a speculation was told of them */
+        uint16_t *marks; /* owned, by the hash of a key: the low bits of its newest entry's index */
+    } sharing;           /* partition/shard_propose.c */
 
     uint64_t applied, applied_term;
     uint64_t applied_ms;         /* the time of that entry */
@@ -90,6 +95,7 @@ struct replica {
     uint64_t queued_bytes;         /* of the queued entries */
     uint64_t counted_bytes;        /* of the window, as counted in consensus->window_bytes */
     uint64_t unhinted_bytes;       /* of entries appended since the last commit hint */
+    uint64_t unhinted_joined;      /* the commands that have joined those */
     uint64_t hard_state_sequence; /* of the newest AOF_HARD_STATE record; 0: none in this process */
     bool has_transfer; /* is_frozen, or leadership is being handed over: it takes nothing */
     bool has_invited;  /* a successor, which may take over at any moment */
@@ -137,6 +143,12 @@ char *replica_window_reserve(struct replica *replica, size_t size_max);
 /* Appends at window_last + 1 and takes ownership of the bytes (reserved, or mem_alloc'd).  The
  * entry is queued when `queued`: raft does not have it yet. */
 void replica_window_append(struct replica *replica, char *bytes, uint32_t size, bool queued);
+/* Whether the newest entry, which is queued, can grow by so much where it lies; and that it has. */
+bool replica_window_may_grow(const struct replica *replica, size_t bytes);
+void replica_window_grow(struct replica *replica, uint32_t bytes);
+/* Whether more than so many entries of raft's log follow this index.  Commands that share one count
+ * singly. */
+bool replica_log_exceeds(const struct replica *replica, uint64_t index, uint64_t entries);
 /* Where an index has its place, whether or not it is in the window. */
 static inline struct window_entry *replica_window_slot(const struct replica *replica,
                                                        uint64_t index)

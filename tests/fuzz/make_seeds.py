@@ -264,6 +264,10 @@ def make_groups():
     write("groups", "layout", layout)
     write("groups", "begin", struct.pack("<QQQI", 70, 1005, 2, 4) + config)
     write("groups", "end", entry(8, 0x400a, struct.pack("<QQ", 2, 1005)))
+    write("groups", "commands",
+          struct.pack("<QQQBBHIQ", 70, 5, 1000, 128 + 9, 5 << 1, 0x400a, 2, 901) +
+          struct.pack("<HHIQ4Q", 3, 0x8000 + 8, 17, 900, 2, 1, 6, 5) + b"one" +
+          struct.pack("<HHIQ", 7, 11, 18, 901) + b"another")
     write("groups", "batch",
           entry(7, 0x400a, b"".join(struct.pack("<I", len(part)) + part for part in parts)))
     for kind, name in enumerate(("begin", "commit", "abort"), 1):

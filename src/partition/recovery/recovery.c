@@ -218,6 +218,7 @@ static bool load_candidate(struct recovery *recovery, const struct snapshot_file
     }
     kv_free(keyspace->partitions[file->group]);
     keyspace->partitions[file->group] = kv_new(keyspace->hash_seed);
+    keyspace_report_replaced(keyspace, file->group);
     if (check == SNAPSHOT_DAMAGED) {
         uint32_t count = ++recovery->rejected_count;
         recovery->rejected = mem_realloc(recovery->rejected, count * sizeof(struct rejected));

@@ -233,6 +233,7 @@ static bool apply_meta(struct recovery_member *member, const struct entry *entry
         }
         break;
     case ENTRY_COMMAND:
+    case ENTRY_COMMANDS:
     case ENTRY_EFFECT:
     case ENTRY_EXPIRE:
     case ENTRY_VERIFY:
@@ -271,6 +272,35 @@ static bool apply_batch(struct recovery_member *member, struct slice left)
     return is_good;
 }
 
+/* Lanes take encoded entries, so each command is made one again. */
+static bool apply_commands(struct recovery_member *member, struct entry left)
+{
+    char *room = mem_alloc(left.body.size +
+                           (size_t)PIPELINE_BATCH * (ENTRY_HEADER_BYTES + ENTRY_STAMP_BYTES));
+    bool is_good = true;
+    while (is_good && left.body.size > 0) {
+        struct entry commands[PIPELINE_BATCH];
+        struct slice bytes[PIPELINE_BATCH];
+        uint32_t count = 0;
+        for (char *to = room; count < PIPELINE_BATCH && entry_next_command(&left, &commands[count]);
+             to += bytes[count++].size) {
+            const struct entry *command = &commands[count];
+            entry_header_write(command, to);
+            memcpy(to + entry_header_size(command), command->body.data, command->body.size);
+            bytes[count] = slice_make(to, entry_header_size(command) + command->body.size);
+        }
+        is_good = count > 0;
+        if (is_good && member->lanes == NULL) {
+            shard_fetch_recovered(member->shard, bytes, count);
+        }
+        for (uint32_t i = 0; is_good && i < count; i++) {
+            is_good = apply_to_partition(member, &commands[i], bytes[i]);
+        }
+    }
+    mem_free(room);
+    return is_good;
+}
+
 static bool apply(struct recovery_member *member, struct group_log *log, const struct entry *entry,
                   struct slice bytes)
 {
@@ -280,6 +310,8 @@ static bool apply(struct recovery_member *member, struct group_log *log, const s
         is_good = apply_meta(member, entry);
     } else if (entry->kind == ENTRY_BATCH) {
         is_good = apply_batch(member, entry->body);
+    } else if (entry->kind == ENTRY_COMMANDS) {
+        is_good = apply_commands(member, *entry);
     } else if (entry->group < GROUP_WIDE) {
         is_good = apply_to_partition(member, entry, bytes);
     }

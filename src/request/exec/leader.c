@@ -441,13 +441,13 @@ enum propose_result leader_try(struct dispatch *dispatch, struct replica *replic
     if (UNLIKELY(admission != ADMISSION_RUNS)) {
         return admission == ADMISSION_WAITS ? PROPOSE_BUSY : PROPOSE_OK;
     }
-    uint64_t logged = replica->window_last;
+    uint64_t waiting = pending_count(&replica->pending);
     current_begin(current, &request->asker, &request->origin, request->argc, request->argv);
     enum propose_result result = UNLIKELY(bears_on_growth(request))
                                      ? run_growing(dispatch, replica, request)
                                      : run_admitted(dispatch, replica, request);
     current_end(current);
-    if (handoff_is_for(request->command) && replica->window_last != logged) {
+    if (handoff_is_for(request->command) && pending_count(&replica->pending) != waiting) {
         handoff_behind_write(dispatch, request);
     }
     return result;

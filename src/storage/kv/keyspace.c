@@ -41,6 +41,15 @@ void keyspace_deinit(struct keyspace *keyspace)
     removals_free(keyspace);
 }
 
+void keyspace_count_uses(struct keyspace *keyspace, bool is_lru, bool is_lfu)
+{
+    keyspace->counts_uses = is_lru || is_lfu;
+    keyspace->is_lfu = is_lfu;
+    for (uint32_t i = 0; i < keyspace->count; i++) {
+        kv_set_lru(keyspace->partitions[i], is_lru);
+    }
+}
+
 uint64_t keyspace_applied(const struct keyspace *keyspace, uint32_t partition)
 {
     const struct key_changes *changes = &keyspace->changes;
@@ -63,6 +72,7 @@ void keyspace_note_prepared(struct keyspace *keyspace, uint32_t partition)
 void keyspace_report_replaced(struct keyspace *keyspace, uint32_t partition)
 {
     keyspace->replacements++;
+    kv_set_lru(keyspace->partitions[partition], keyspace->counts_uses && !keyspace->is_lfu);
     keyspace_note_prepared(keyspace, partition);
     struct key_change change = {
         .kind = CHANGE_REPLACED,

@@ -103,6 +103,9 @@ static inline void keyspace_apply_end(struct keyspace *keyspace)
     keyspace->changes.kv = NULL;
 }
 
+/* Sets counts_uses and is_lfu, also for partitions that are replaced later. */
+void keyspace_count_uses(struct keyspace *keyspace, bool is_lru, bool is_lfu);
+
 /* The index of the last entry that the partition has applied whole. */
 uint64_t keyspace_applied(const struct keyspace *keyspace, uint32_t partition);
 

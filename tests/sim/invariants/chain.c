@@ -351,13 +351,9 @@ static void note_effects(struct check_chain *check, struct slice bytes,
 
 /* A write that is logged again does nothing then.  Its first entry may lack its value, if it ran
  * over an overlay in which a later write replaced that. */
-static void note_part(struct check_chain *check, struct slice bytes,
+static void note_part(struct check_chain *check, struct entry entry,
                       const struct check_place *place)
 {
-    struct entry entry;
-    if (!entry_decode(bytes, &entry)) {
-        return;
-    }
     if ((entry.flags & ENTRY_HAS_ORIGIN) != 0) {
         const uint64_t origin[] = { entry.origin_node, entry.origin_boot, entry.origin_seq,
                                     entry.group };
@@ -377,12 +373,20 @@ static void note_entry(struct check_chain *check, struct slice bytes,
                        const struct check_place *place)
 {
     struct entry entry;
-    if (!entry_decode(bytes, &entry) || entry.kind != ENTRY_BATCH) {
-        note_part(check, bytes, place);
+    struct entry part;
+    if (!entry_decode(bytes, &entry)) {
         return;
     }
-    for (struct slice part; entry_next_part(&entry.body, &part);) {
-        note_part(check, part, place);
+    if (entry.kind == ENTRY_COMMANDS) {
+        for (struct check_place at = *place; entry_next_command(&entry, &part); at.command++) {
+            note_part(check, part, &at);
+        }
+    } else if (entry.kind == ENTRY_BATCH) {
+        while (entry_next_part(&entry.body, &bytes) && entry_decode(bytes, &part)) {
+            note_part(check, part, place);
+        }
+    } else {
+        note_part(check, entry, place);
     }
 }
 
@@ -407,7 +411,7 @@ static void chain_add(struct check_chain *check, uint32_t group, const struct pr
     check->entries += 1;
     struct slice bytes = created->bytes;
     if (bytes.size > 0) {
-        struct check_place place = { check->sim->turns, chain->count, group, probe->width };
+        struct check_place place = { check->sim->turns, chain->count, group, probe->width, 0 };
         note_entry(check, bytes, &place);
         check_durable_commit(check->sim, probe, group, chain->count, bytes);
     }

@@ -71,6 +71,7 @@ struct check_place {
     uint64_t turn; /* of the world, in which it was committed */
     uint64_t index;
     uint32_t group, width;
+    uint32_t command; /* among those that share the entry */
 };
 /* Of what operation `number` wrote; NULL: it is in no committed entry, or only prepared. */
 const struct check_place *check_chain_find(const struct check_chain *check, uint32_t number);

@@ -44,8 +44,11 @@ static bool is_before(const struct check_chain *chain, uint32_t number, uint32_t
 {
     const struct check_place *one = check_chain_find(chain, number);
     const struct check_place *other = check_chain_find(chain, other_number);
-    return one->turn != other->turn ? one->turn < other->turn
-                                    : one->group == other->group && one->index < other->index;
+    return one->turn != other->turn
+               ? one->turn < other->turn
+               : one->group == other->group &&
+                     (one->index != other->index ? one->index < other->index
+                                                 : one->command < other->command);
 }
 
 /* Its connection sent a request for a pair of keys while it was under way. */

@@ -6,6 +6,7 @@
 
 #include "base/buffer.h"
 #include "base/endian.h"
+#include "base/features.h"
 #include "replication/log_begin.h"
 #include "sharding/group_number.h"
 #include "test.h"
@@ -103,6 +104,66 @@ TEST(a_batch_has_no_origin)
     struct entry batch = entry_of(ENTRY_BATCH, group_number(FIRST, WIDTH));
     batch.flags = ENTRY_HAS_ORIGIN;
     CHECK(!entry_belongs(&batch, batch.group));
+}
+
+/* Two commands as FORMAT-DISK.md has them; the first has an origin. */
+static const uint8_t two_commands[] = {
+    [0] = INDEX, [8] = TERM, [24] = 128 + 9, 5 << 1,   FIRST + WIDTH / 2,
+    0x40,        2,          [32] = 91,      [40] = 1, [42] = FIRST,
+    0x80,        17,         [48] = 90,      [56] = 2, [64] = 3,
+    [72] = 6,    [80] = 5,   [88] = 'a',     [89] = 1, [91] = FIRST + 3,
+    [93] = 18,   [97] = 91,  [105] = 'b',
+};
+
+static bool commands_belong(const void *bytes, size_t size)
+{
+    struct entry entry;
+    return entry_decode(slice_make(bytes, size), &entry) &&
+           entry_belongs(&entry, group_number(FIRST, WIDTH));
+}
+
+TEST(a_command_joins_another)
+{
+    char bytes[sizeof(two_commands)];
+    struct entry first = entry_of(ENTRY_COMMAND, FIRST);
+    struct entry second = entry_of(ENTRY_COMMAND, FIRST + 3);
+    first.cluster_version = second.cluster_version = VERSION_0_5;
+    first.seed = 17, first.stamp = 90, second.seed = 18, second.stamp = 91;
+    first.flags = ENTRY_HAS_ORIGIN;
+    first.origin_node = 2, first.origin_boot = 3, first.origin_seq = 6, first.origin_floor = 5;
+    entry_header_write(&first, bytes);
+    bytes[entry_header_size(&first)] = 'a';
+    char *body =
+        entry_join_begin(bytes, entry_header_size(&first) + 1, group_number(FIRST, WIDTH), &second);
+    *body = 'b';
+    entry_join_end(&second, body, 1);
+    CHECK(memcmp(bytes, two_commands, sizeof(bytes)) == 0);
+}
+
+TEST(commands_that_are_cut_or_strange_do_not_belong)
+{
+    static const struct {
+        size_t at;
+        uint8_t value;
+    } flaws[] = {
+        { 25, 4 << 1 },        /* an earlier cluster version */
+        { 28, 3 },             /* their number */
+        { 32, 92 },            /* not the last stamp */
+        { 48, 91 },            /* stamps do not ascend */
+        { 42, FIRST - 1 },     /* of another group */
+        { 91, FIRST + WIDTH }, /* likewise */
+        { 80, 7 },             /* the floor is above the number */
+        { 89, 0 },             /* a byte is left */
+    };
+    uint8_t bytes[sizeof(two_commands)];
+    for (size_t size = 0; size <= sizeof(bytes); size++) {
+        CHECK_EQ(commands_belong(two_commands, size), size == sizeof(bytes));
+    }
+    for (size_t i = 0; i < ARRAY_COUNT(flaws); i++) {
+        memcpy(bytes, two_commands, sizeof(bytes));
+        bytes[flaws[i].at] = flaws[i].value;
+        CHECK(!commands_belong(bytes, sizeof(bytes)));
+    }
 }
 
 TEST(an_end_has_just_its_size)

@@ -13,7 +13,7 @@ static struct entry random_entry(struct prng *prng)
         .index = 1 + prng_below(prng, (UINT64_C(1) << 48) - 1),
         .term = prng_next(prng),
         .time_ms = prng_next(prng),
-        .kind = (enum entry_kind)prng_below(prng, ENTRY_END + 1),
+        .kind = (enum entry_kind)prng_below(prng, ENTRY_COMMANDS + 1),
         .flags = prng_chance(prng, 1, 2) ? ENTRY_HAS_ORIGIN : 0,
         .group = (uint16_t)prng_next(prng),
         .seed = (uint32_t)prng_next(prng),
@@ -77,7 +77,7 @@ TEST(unknown_kinds_flags_and_indexes_are_refused)
     CHECK(entry_decode(whole, &decoded));
     for (unsigned kind = 0; kind < 256; kind++) {
         bytes[24] = (char)kind;
-        CHECK_EQ(entry_decode(whole, &decoded), kind <= ENTRY_END);
+        CHECK_EQ(entry_decode(whole, &decoded), kind <= ENTRY_COMMANDS);
     }
     entry_header_write(&entry, bytes);
     for (unsigned flags = 0; flags < 256; flags++) {
