@@ -24,24 +24,35 @@ deps_partition   := replication $(deps_replication) chaos
 deps_repair      := merkle partition $(deps_partition)
 deps_pubsub      := partition $(deps_partition)
 deps_changes     := partition config rdb $(deps_partition)
-deps_request     := wire changes pubsub repair config rdb $(deps_repair)
-deps_front       := request $(deps_request)
-deps_control     := front $(deps_front)
+deps_common      := wire changes pubsub repair config rdb $(deps_repair)
+deps_forward     := common $(deps_common)
+deps_admin       := forward $(deps_forward)
+deps_read        := forward $(deps_forward)
+deps_block       := forward $(deps_forward)
+deps_leader      := block $(deps_block)
+deps_txn         := leader $(deps_leader)
+deps_route       := txn read admin $(deps_txn)
+deps_remote      := route $(deps_route)
+deps_front       := route $(deps_route)
+deps_control     := front remote $(deps_front)
 deps_node        := control $(deps_control) tls
 deps_client      := tls base
 deps_judge       := base
 deps_cli         := client judge command rdb storage network io tls base
-LAYERS := cli node control front request wire changes pubsub repair partition replication answer \
+EXECUTORS := txn leader block read admin forward
+LAYERS := cli node control front remote route $(EXECUTORS) common \
+          wire changes pubsub repair partition replication answer \
           config meta command rdb merkle sharding cluster network storage io chaos client judge tls base
-# A layer is the folder of its name in src/, with all below it; but repair/ and request/ hold two.
+# A layer is the folder of its name in src/, with all below it; but repair/ and request/ hold more.
 dir_merkle       := repair/merkle
 dir_repair       := repair/anti_entropy repair/scrub
-dir_request      := request/request.h request/exec
-dir_front        := request/front
+dir_common       := request/request.h request/common
+$(foreach l,$(EXECUTORS),$(eval dir_$l := request/exec/$l))
+$(foreach l,front remote route,$(eval dir_$l := request/$l))
 api_client       := -Iinclude
 api_cli          := -Iinclude
 folder         = $(or $(dir_$1),$1)
-need           = $(sort $(deps_$1) $(foreach d,$(deps_$1),$(call need,$d)))
+need           = $(or $(need_$1),$(eval need_$1 := $(sort $(deps_$1) $(foreach d,$(deps_$1),$(call need,$d))))$(need_$1))
 link           = $(patsubst %,$(B)/lib%.a,$(filter $1 $(call need,$1),$(LAYERS)))
 
 # ── compiler and architecture ───────────────────────────────────────────────────────────────────

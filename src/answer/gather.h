@@ -22,7 +22,7 @@
  * (REPLY_VALUES_BYTES_MAX).  A gather lives until its last part is answered or dropped.  The asker
  * is no part of another gather.
  *
- * Read next: exec/route.c, exec/keyspace.c (who makes parts).
+ * Read next: route/route.c, route/keyspace.c (who makes parts).
  */
 #pragma once
 

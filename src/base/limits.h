@@ -165,7 +165,8 @@ enum {
     SESSIONS_LONG_BYTES_MAX = 4 << 20, /* long answers beside that: the oldest make way */
     SESSION_SPILLED_MS = 60000,        /* they are kept as keys then (storage/sessions/spill.h) */
     POP_DOUBT_MS = SESSION_SPILLED_MS, /* so long a node asks what became of a pop */
-    POISON_REQUESTS_MAX = 1024,        /* remembered (request/exec/poison.h); the oldest make way */
+    POISON_REQUESTS_MAX =
+        1024, /* remembered (request/exec/forward/poison.h); the oldest make way */
     /* Clients that number their writes (storage/sessions/clients.h). */
     SESSION_KEPT_MS = 15 * 60000,             /* ten minutes are promised; leaders' clocks differ */
     SESSION_CLIENTS_KEPT = 1024,              /* remembered for ever */

@@ -44,7 +44,7 @@
 #include "replication/consensus.h"
 #include "replication/leader_hints.h"
 #include "replication/wait_replicas.h"
-#include "request/exec/dispatch.h"
+#include "request/common/dispatch.h"
 #include "request/exec/forward/forward.h"
 #include "request/exec/read/quorum.h"
 #include "request/exec/txn/txn.h"
@@ -289,6 +289,7 @@ static void lend_to_pipeline(const struct cluster *cluster)
     cluster->dispatch->quorum = cluster->quorum;
     cluster->dispatch->forward = cluster->forward;
     cluster->dispatch->txns = cluster->txns;
+    cluster->dispatch->txn_stats = txns_stats(cluster->txns);
     cluster->dispatch->acks = cluster->acks;
     cluster->dispatch->asks = cluster->asks;
     cluster->dispatch->relay = cluster->relay;

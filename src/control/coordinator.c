@@ -29,7 +29,7 @@
 #include "replication/leader_hints.h"
 #include "replication/replica.h"
 #include "replication/wait_replicas.h"
-#include "request/exec/dispatch.h"
+#include "request/common/dispatch.h"
 
 enum {
     STEP_MS = 250,

@@ -4,7 +4,7 @@
 #include "control/cluster.h"
 
 #include "network/peer/peers.h"
-#include "request/exec/dispatch.h"
+#include "request/common/dispatch.h"
 
 static void close_link(struct cluster *cluster, const struct peer_event *event)
 {

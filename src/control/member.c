@@ -29,12 +29,16 @@
 #include "pubsub/relay.h"
 #include "repair/anti_entropy/verify.h"
 #include "replication/consensus.h"
+#include "request/common/dispatch.h"
+#include "request/exec/admin/admin.h"
 #include "request/exec/block/block.h"
-#include "request/exec/dispatch.h"
 #include "request/exec/forward/forward.h"
+#include "request/exec/forward/poison.h"
+#include "request/exec/read/local_reads.h"
 #include "request/exec/read/quorum.h"
 #include "request/exec/txn/txn.h"
 #include "request/front/front.h"
+#include "request/remote/remote.h"
 
 enum { NS_PER_MS = 1000000 };
 
@@ -121,8 +125,7 @@ static void on_client_event(struct cluster *cluster, const struct peer_event *ev
         } else if (!census_on_frame(cluster, event) &&
                    !asks_on_frame(cluster->asks, event, admin_run_asked, cluster->dispatch) &&
                    !quorum_on_frame(cluster->quorum, event, cluster_has_asked_around(cluster))) {
-            forward_on_frame(cluster->forward, cluster->dispatch, event,
-                             cluster->consensus->now_ms);
+            remote_on_frame(cluster->forward, event, cluster->consensus->now_ms);
         }
         break;
     }
@@ -246,7 +249,7 @@ static void send_all(struct cluster *cluster)
     relay_flush(cluster->relay); /* word of a commit goes before its answer */
     local_reads_flush(cluster->dispatch);
     quorum_flush(cluster->quorum, cluster_has_asked_around(cluster));
-    forward_flush(cluster->forward, cluster->consensus->now_ms);
+    remote_flush(cluster->forward, cluster->consensus->now_ms);
     census_step(cluster);
     asks_step(cluster->asks, cluster->consensus->now_ms);
     consensus_flush(cluster->consensus); /* requests that waited for this node to lead */

@@ -18,7 +18,7 @@
 #include "network/protocol/reply.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
-#include "request/exec/dispatch.h"
+#include "request/common/dispatch.h"
 
 enum {
     REPORTS_MS = 5000,  /* the others have answered by then */

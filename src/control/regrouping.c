@@ -21,10 +21,13 @@
 #include "replication/leader_hints.h"
 #include "replication/regroup.h"
 #include "replication/wait_replicas.h"
-#include "request/exec/dispatch.h"
+#include "request/common/dispatch.h"
 #include "request/exec/forward/forward.h"
+#include "request/exec/leader/leader.h"
+#include "request/exec/read/local_reads.h"
 #include "request/exec/read/quorum.h"
 #include "request/exec/txn/txn.h"
+#include "request/remote/remote.h"
 
 enum {
     READY_BYTES = 16,
@@ -140,7 +143,7 @@ static void take_layout(struct cluster *cluster)
     trouble_regroup(cluster);
     wait_replicas_regroup(cluster->acks);
     leader_hints_regroup(cluster->hints);
-    forward_regroup(cluster->forward);
+    remote_regroup(cluster->forward);
     for (uint32_t i = 0; i + 1 < consensus->count && !consensus->is_held; i++) {
         campaign(cluster, consensus->replicas[i]);
     }

@@ -9,6 +9,7 @@
 #include "io/log.h"
 #include "network/peer/peer_memory.h"
 #include "node/node.h"
+#include "request/route/route.h"
 
 enum {
     SPARE_SHARE = 4,            /* of the container's memory, without maxmemory ... */

@@ -32,8 +32,10 @@
 #include "replication/consensus.h"
 #include "replication/leader_hints.h"
 #include "replication/wait_replicas.h"
+#include "request/exec/admin/admin.h"
 #include "request/exec/block/block.h"
 #include "request/exec/forward/forward.h"
+#include "request/exec/forward/poison.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -127,7 +127,7 @@ uint16_t node_port(const struct node *node);
 uint16_t node_slot_port(const struct node *node); /* 0: none */
 
 /* From the crash handler, on the loop's thread: tells the other nodes which request was running
- * (request/exec/poison.h).  False: none was, or nobody needs to know. */
+ * (request/exec/forward/poison.h).  False: none was, or nobody needs to know. */
 bool node_name_crash(struct node *node);
 
 /* node.c, for node_start.c. */

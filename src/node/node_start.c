@@ -30,6 +30,7 @@
 #include "repair/anti_entropy/verify.h"
 #include "replication/consensus.h"
 #include "request/exec/block/block.h"
+#include "request/exec/txn/txn.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -369,6 +370,7 @@ void node_open_pipeline(struct node *node)
     host_notify_follow(node);
     dispatch->forward = node->cluster.forward;
     dispatch->txns = node->cluster.txns;
+    dispatch->txn_stats = txns_stats(node->cluster.txns);
     dispatch->acks = node->cluster.acks;
     dispatch->asks = node->cluster.asks;
     dispatch->relay = node->cluster.relay;

@@ -10,7 +10,7 @@
 #include "io/log.h"
 #include "meta/user_list.h"
 #include "node/node.h"
-#include "request/exec/executors.h"
+#include "request/exec/admin/admin.h"
 
 enum { MARK_BYTES = 8 + 4, RETRY_MS = 500 };
 

@@ -2,7 +2,7 @@
  * current.h — the request whose own code this node is running right now.
  *
  * A node that crashes, or that a request keeps busy for long, names that request to the other nodes
- * (exec/poison.h).  So every place that runs a request before it is in the log marks it here.
+ * (forward/poison.h).  So every place that runs a request before it is in the log marks it here.
  * What is applied from the log is not marked: all replicas run that, whoever asks.
  */
 #pragma once

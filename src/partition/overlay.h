@@ -19,7 +19,7 @@
  * Effects that no entry takes go ahead in pieces (pieces.h).  Such a request runs alone.  It then
  * stays unanswered, and nothing of it is done, until overlay_go_on has come to the end.
  *
- * Read next: request/exec/queue.c (who waits for this, and in which order).
+ * Read next: request/exec/leader/queue.c (who waits for this, and in which order).
  */
 #pragma once
 

@@ -22,7 +22,7 @@
  *
  * Owned by the data thread.  Knows connections only as the place where an answer goes.
  *
- * Read next: request/exec/leader.c (who calls this), recovery.c (the same apply, at start).
+ * Read next: request/exec/leader/attempt.c (who calls this), recovery.c (the same apply, at start).
  */
 #pragma once
 

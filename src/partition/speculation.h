@@ -19,7 +19,7 @@
  * above all of that node's unapplied ones, and a request that its client has numbered waits for the
  * drain.
  *
- * Read next: overlay.h, request/exec/queue.c.
+ * Read next: overlay.h, request/exec/leader/queue.c.
  */
 #pragma once
 

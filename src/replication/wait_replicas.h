@@ -15,7 +15,7 @@
  *
  * "Hold" means on disk where the follower syncs its log, which is the default.
  *
- * Read next: request/exec/admin_wait.c, which keeps the clients that wait.
+ * Read next: request/exec/admin/admin_wait.c, which keeps the clients that wait.
  */
 #pragma once
 

@@ -1,10 +1,10 @@
 /*
  * request.h — the record of one request, from the moment it is parsed until it is answered.
  *
- *   connection -> front/intake -> order -> admit -> exec/route -> an executor -> the reply
- *   another node -> exec/forward ----------------> exec/route -> an executor -> the reply
+ *   a connection -> front/ --> route/ -> an executor in exec/ -> the reply
+ *   another node -> remote/ -> route/ -> an executor in exec/ -> the reply
  *
- * The front fills in what the client sent, and exec/route.c adds the plan. A request lives on the
+ * The front fills in what the client sent, and the router adds the rest. A request lives on the
  * stack and borrows its arguments; an executor that has to wait keeps it with request_copy.
  */
 #pragma once
@@ -15,6 +15,13 @@
 
 /* The scope of a request that is for several groups. */
 static const uint32_t SCOPE_NONE = UINT32_MAX;
+
+/* What an executor has made of a request. */
+enum outcome {
+    OUTCOME_DONE,    /* it is answered */
+    OUTCOME_WAITING, /* it is kept or logged, and is going to be answered exactly once */
+    OUTCOME_REPLAN,  /* nothing of it was done, and the caller has to find it another way */
+};
 
 struct request {
     /* What was sent. */
@@ -39,7 +46,7 @@ struct request {
     bool has_run;     /* a read that shares the time of its batch in the statistics */
     struct asker asker;
 
-    /* The plan (request_plan). */
+    /* For the executors (request_open). */
     uint32_t scope;         /* the one partition that it is about; else the number of its group */
     enum consistency level; /* of a read */
     struct request_origin origin; /* of a write; node 0: forwarding numbers it, or none is needed */
@@ -49,6 +56,7 @@ struct request {
     bool is_partial;    /* a part of a split command, and not the last one */
     bool is_again;      /* it was being forwarded when the groups changed, and is so again */
     bool may_not_fit;   /* into memory, so it runs over an overlay, where it can be refused */
+    bool lacks_room;    /* with OUTCOME_REPLAN from the leader: it leads, but takes no more now */
 
     /* For forwarding (exec/forward/forward.h). */
     bool is_pop;      /* a write whose reply must not be given up */

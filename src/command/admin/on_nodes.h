@@ -5,7 +5,7 @@
  * commands refuse it.  The caller's rights are checked on its own node, like those of any request,
  * and again on each node that runs the command.
  *
- * Read next: answer/ask.h, request/exec/admin.c.
+ * Read next: answer/ask.h, request/exec/admin/admin.c.
  */
 #pragma once
 

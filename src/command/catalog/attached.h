@@ -9,7 +9,7 @@
  * begin with the second key instead, and end with the u64 revision of the catalog that had this
  * code.
  *
- * Read next: request/exec/script_code.h.
+ * Read next: request/route/script_code.h.
  */
 #pragma once
 

@@ -4,7 +4,7 @@
  *   KEYS SCAN RANDOMKEY DBSIZE FLUSHALL FLUSHDB
  *
  * On a lone node each runs once, over everything.  In a cluster it runs as parts, one a partition,
- * where that partition is led (exec/keyspace.c); the answers are put together by gather.c.  A
+ * where that partition is led (route/keyspace.c); the answers are put together by gather.c.  A
  * part answers what the command would answer if there were no other partitions, but for
  * RANDOMKEY's, which says among how many keys it has chosen: [keys, key].
  *

@@ -5,7 +5,7 @@
  * It stays below 2^53, so clients that keep numbers as doubles keep it exactly; nobody keeps state
  * for it; and it means the same on every node, whatever each of them holds.  0 begins and ends.
  *
- * Pure.  Read next: cmd_keyspace.c, request/exec/keyspace.c.
+ * Pure.  Read next: cmd_keyspace.c, request/route/keyspace.c.
  */
 #pragma once
 

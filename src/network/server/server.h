@@ -253,7 +253,7 @@ bool conn_drop(struct conn *conn);
 enum { CONN_SEEN = 16 };
 
 /* What the connection knows of the partitions whose numbers have the same remainder (kept by
- * request/exec/read/seen.h). */
+ * request/common/seen.h). */
 struct conn_seen {
     uint64_t asked;     /* conn_tickets when one of them was last asked something ... */
     uint64_t compared;  /* ... and when its replicas were, by a read (quorum.h) */
@@ -325,10 +325,10 @@ struct conn_info {
     struct transaction *transaction;           /* owned; NULL: nothing queued, nothing watched */
     struct txn_request *last_spanning; /* borrowed: request/exec/txn/txn.h; NULL: none waits */
     uint64_t apart_until_ms;           /* until then it shares no transaction with others */
-    uint64_t direct_tickets;           /* request/exec/span.c: what is under way below these ... */
-    uint32_t direct_group;             /* ... has gone straight to this group */
-    struct conn_waiter *waiter;        /* borrowed; NULL: none */
-    const char *last_command;          /* static; NULL at first */
+    uint64_t direct_tickets;    /* request/exec/txn/span.c: what is under way below these ... */
+    uint32_t direct_group;      /* ... has gone straight to this group */
+    struct conn_waiter *waiter; /* borrowed; NULL: none */
+    const char *last_command;   /* static; NULL at first */
     uint32_t queued_input_bytes, queued_output_bytes;
     uint32_t owed;          /* answers that are deferred, and not given yet */
     uint32_t waiting_bytes; /* charged for the requests that are owed an answer */

@@ -14,7 +14,7 @@
  * counts its promises once for each replica.  Its own writes may be applied before those of the
  * other leaders arrive, so it also keeps room for each of them to match its recent growth.
  *
- * Read next: request/exec/leader.c, partition/overlay.c.
+ * Read next: request/exec/leader/attempt.c, partition/overlay.c.
  */
 #pragma once
 

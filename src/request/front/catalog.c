@@ -24,8 +24,8 @@
 #include "config/config.h"
 #include "io/io.h"
 #include "network/protocol/reply_check.h"
-#include "request/exec/replies.h"
-#include "request/exec/script_code.h"
+#include "request/common/replies.h"
+#include "request/route/script_code.h"
 
 enum stage {
     STAGE_PUT_OFF,    /* it runs when somebody else has answered */

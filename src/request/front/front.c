@@ -7,8 +7,11 @@
 #include "changes/changes.h"
 #include "changes/psync/psync.h"
 #include "request/exec/block/block.h"
-#include "request/exec/script_code.h"
+#include "request/exec/forward/poison.h"
+#include "request/exec/leader/leader.h"
+#include "request/exec/read/local_reads.h"
 #include "request/exec/txn/txn.h"
+#include "request/route/script_code.h"
 
 void front_deinit(struct dispatch *dispatch)
 {
@@ -65,21 +68,16 @@ void front_resume(struct dispatch *dispatch)
     if (dispatch->pause_until_ms != 0 && dispatch->shard->timer_ms >= dispatch->pause_until_ms) {
         front_pause(dispatch, 0, false);
     }
-    backpressure_lift(dispatch);
-    block_step(dispatch->block);
+    route_resume_blocked(dispatch);
     catalog_resume(dispatch);
-    flush_resume(dispatch);
-    if (dispatch->txns != NULL) {
-        txns_step(dispatch->txns);
-    }
-    queues_resume(dispatch);
+    route_resume(dispatch);
     psync_step(dispatch->changes->psync, ask_for_copy, dispatch);
 }
 
 uint64_t front_deadline_ms(const struct dispatch *dispatch)
 {
     /* The log may drain within aof_flush, after this iteration's resume: no event will tell. */
-    if (backpressure_ended(dispatch) != 0 || flush_has_work(dispatch)) {
+    if (route_has_work(dispatch)) {
         return 0;
     }
     const uint64_t due_ms[] = {

@@ -3,14 +3,14 @@
  *
  *   intake.c    takes requests in batches, so that their keys are fetched from memory together
  *   order.c     decides whether a connection's next request may start
- *   admit.c     checks it, and hands it to the executors (exec/executors.h)
+ *   admit.c     checks it, and hands it to the router (route/route.h)
  *
- * The front calls the executors, and they never call back: the build hides this folder from them.
+ * The front calls the router, which never calls back: the build hides this folder from it.
  */
 #pragma once
 
 #include "partition/catalog_peers.h"
-#include "request/exec/dispatch.h"
+#include "request/common/dispatch.h"
 #include "request/front/rates.h"
 #include "request/front/script_uses.h"
 

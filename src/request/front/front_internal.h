@@ -5,8 +5,10 @@
 
 #include "command/audit/audit.h"
 #include "command/push/push.h"
-#include "request/exec/executors.h"
+#include "request/exec/admin/admin.h"
+#include "request/exec/txn/span.h"
 #include "request/front/front.h"
+#include "request/route/route.h"
 
 /* ── admit.c ─────────────────────────────────────────────────────────────────────────────────── */
 

@@ -28,7 +28,7 @@
 #include "meta/members.h"
 #include "network/server/transaction.h"
 #include "partition/snapshot/snapshots.h"
-#include "request/exec/replies.h"
+#include "request/common/replies.h"
 #include "storage/kv/kv_entry.h"
 
 static const char not_allowed[] = "ERR Command not allowed inside a transaction";

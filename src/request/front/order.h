@@ -14,7 +14,7 @@
  */
 #pragma once
 
-#include "request/exec/dispatch.h"
+#include "request/common/dispatch.h"
 #include "request/request.h"
 
 /* Kinds of earlier requests that a connection may have under way. A set. */

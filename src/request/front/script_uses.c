@@ -6,8 +6,8 @@
 #include "base/list.h"
 #include "command/script/engine.h"
 #include "io/io.h"
-#include "request/exec/script_code.h"
 #include "request/front/front_internal.h"
+#include "request/route/script_code.h"
 
 enum {
     QUIET_MS = 250, /* after a touch that has moved nothing, and after a failure */

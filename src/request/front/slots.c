@@ -13,7 +13,7 @@
  *   KEYS, SCAN, DBSIZE ...     what this node leads: such clients ask all nodes and add up
  *                              (with slot-port-per-node a replica answers for its master)
  *
- * Read next: command/admin/cmd_slots.c, exec/route.c.
+ * Read next: command/admin/cmd_slots.c, route/route.c.
  */
 #include "request/front/front_internal.h"
 

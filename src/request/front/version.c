@@ -6,7 +6,7 @@
  */
 #include "request/front/front_internal.h"
 
-#include "request/exec/script_code.h"
+#include "request/route/script_code.h"
 
 /* True: the error stands in `reply`.  An option shows in `prepare`, whose work is thrown away. */
 static bool call_is_too_new(struct dispatch *dispatch, const struct call *call, struct reply *reply)

@@ -26,8 +26,9 @@
 #include "node/node.h"
 #include "partition/snapshot/snapshot_transfer.h"
 #include "replication/consensus.h"
-#include "request/exec/executors.h"
 #include "request/exec/forward/forward_internal.h"
+#include "request/exec/leader/leader.h"
+#include "request/route/route.h"
 #include "storage/wal/aof_reader.h"
 #include "storage/wal/hard_state.h"
 #include "test.h"
@@ -562,7 +563,9 @@ static void ask_for(struct machine *host, uint32_t request, uint32_t group, cons
         remote.origin = *origin;
     }
     consensus_set_clock(node->cluster.consensus, io_clock_ns(host->io));
-    route_remote(&node->dispatch, &remote);
+    if (route_remote(&node->dispatch, &remote) == OUTCOME_REPLAN) {
+        forward_refuse(node->dispatch.forward, 0, request);
+    }
 }
 
 /* Appends a token; with an origin it may be one that was sent before (op `again`). */

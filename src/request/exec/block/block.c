@@ -11,8 +11,8 @@
 #include "config/config.h"
 #include "io/log.h"
 #include "network/protocol/reply_check.h"
+#include "request/common/common.h"
 #include "request/exec/block/block_internal.h"
-#include "request/exec/executors.h"
 
 enum {
     ID_TEXT_BYTES = 2 * TEXT_I64_BYTES_MAX,
@@ -548,32 +548,31 @@ static void attempt_begins(struct waiter *waiter, bool is_early)
     conn_info(conn_of(waiter))->is_blocked = false;
 }
 
-/* Runs the command for the n-th key; false: no write may begin right now. */
-static bool attempt(struct waiter *waiter, uint32_t nth)
+enum advance { ADVANCE_RESTS, ADVANCE_ATTEMPTS, ADVANCE_PARKS /* no write may begin right now */ };
+
+/* Makes the command for the n-th key. */
+static enum advance attempt(struct waiter *waiter, uint32_t nth, struct block_attempt *out)
 {
     struct dispatch *dispatch = waiter->block->dispatch;
-    struct slice narrowed[BLOCKING_NARROWED_MAX];
-    struct request request = attempt_of(waiter, nth, narrowed);
-    if (!request_may_begin(dispatch, &request)) {
-        return false;
-    }
-    if (waiter->blocking.condition.kind == WAIT_STREAM) {
-        request.argv = resolved_argv(waiter, &dispatch->arena);
+    out->request = attempt_of(waiter, nth, out->narrowed);
+    if (!request_may_begin(dispatch, &out->request)) {
+        return ADVANCE_PARKS;
     }
     attempt_begins(waiter, /* is_early= */ false);
     struct acl_denial denial;
-    if (is_still_allowed(dispatch, &request, &denial)) {
-        dispatch_run(dispatch, &request);
-    } else {
+    if (!is_still_allowed(dispatch, &out->request, &denial)) {
         denial.is_in_transaction = false;
-        request_deny(dispatch, &request, &denial);
+        request_deny(dispatch, &out->request, &denial);
+        return ADVANCE_RESTS;
     }
-    arena_reset(&dispatch->arena);
-    return true;
+    if (waiter->blocking.condition.kind == WAIT_STREAM) {
+        out->request.argv = resolved_argv(waiter, &dispatch->arena);
+    }
+    return ADVANCE_ATTEMPTS;
 }
 
 /* A numbered request must not use its number up on a guess. */
-bool block_early_pop(struct block *block, uint64_t id, struct early_pop *out)
+bool block_early_pop(struct block *block, uint64_t id, struct block_attempt *out)
 {
     struct place *place = handles_find(&block->slots, block_slot(id));
     if (place == NULL || place->id != id || place->link != BLOCK_LINK_SELF) {
@@ -586,7 +585,7 @@ bool block_early_pop(struct block *block, uint64_t id, struct early_pop *out)
         return false;
     }
     out->request = attempt_of(waiter, (uint32_t)(place - waiter->places), out->narrowed);
-    request_plan(block->dispatch, &out->request, /* is_write= */ true);
+    request_open(block->dispatch, &out->request, /* is_write= */ true);
     out->request.follows_writes = false;
     struct acl_denial denial; /* it is told by an attempt of its own */
     return is_still_allowed(block->dispatch, &out->request, &denial);
@@ -717,64 +716,71 @@ static bool waiter_gives_up(struct waiter *waiter)
     return true;
 }
 
-/* Does what follows from the waiter's state.  False: it is parked. */
-static bool waiter_advance(struct waiter *waiter)
+/* Does what follows from the waiter's state. */
+static enum advance waiter_advance(struct waiter *waiter, struct block_attempt *out)
 {
     struct block *block = waiter->block;
     list_remove(&waiter->in_turn);
     if (waiter->of_conn.is_trying && !waiter->has_answer) {
-        return true;
+        return ADVANCE_RESTS;
     }
     if (waiter->of_conn.is_trying && attempt_is_final(waiter)) {
         waiter_end(waiter, buffer_slice(&waiter->answer));
-        return true;
+        return ADVANCE_RESTS;
     }
     if (waiter_settles(waiter) || waiter_gives_up(waiter)) {
-        return true;
+        return ADVANCE_RESTS;
     }
     if (waiter->unanswered > 0) {
         timer_set(waiter);
-        return true;
+        return ADVANCE_RESTS;
     }
     bool is_late = block->shard->timer_ms >= waiter->until_ms;
     uint32_t nth = place_to_try(waiter, is_late);
-    if (nth < waiter->blocking.keys && attempt(waiter, nth)) {
-        return true;
+    enum advance advance = nth < waiter->blocking.keys ? attempt(waiter, nth, out) : ADVANCE_PARKS;
+    if (advance != ADVANCE_PARKS) {
+        return advance;
     }
     bool is_paused = waiter->has_slept && block->dispatch->pause_until_ms != 0;
     if (is_late && (nth == waiter->blocking.keys || is_paused)) {
         waiter_time_out(waiter);
-        return true;
+        return ADVANCE_RESTS;
     }
     if (!is_late) {
         timer_set(waiter);
     }
     if (nth < waiter->blocking.keys) {
-        return false;
+        return ADVANCE_PARKS;
     }
     waiter->has_slept = true;
     conn_info(conn_of(waiter))->is_blocked = true;
     if (conn_is_gone(conn_of(waiter))) {
         make_due(waiter);
     }
-    return true;
+    return ADVANCE_RESTS;
 }
 
-static void advance_all(struct block *block)
+bool block_next_attempt(struct block *block, struct block_attempt *out)
 {
-    while (!list_is_empty(&block->parked)) {
+    enum advance advance = ADVANCE_RESTS;
+    while (advance == ADVANCE_RESTS && !list_is_empty(&block->parked)) {
         struct waiter *waiter = OWNER_OF(block->parked.next, struct waiter, in_turn);
-        if (!waiter_advance(waiter)) {
+        advance = waiter_advance(waiter, out);
+        if (advance == ADVANCE_PARKS) {
             list_push(block->parked.next, &waiter->in_turn); /* it stays the first */
-            break;
         }
     }
-    while (!list_is_empty(&block->due)) {
+    while (advance != ADVANCE_ATTEMPTS && !list_is_empty(&block->due)) {
         struct waiter *waiter = OWNER_OF(block->due.next, struct waiter, in_turn);
-        if (!waiter_advance(waiter)) {
+        advance = waiter_advance(waiter, out);
+        if (advance == ADVANCE_PARKS) {
             list_push(&block->parked, &waiter->in_turn);
         }
     }
+    if (advance != ADVANCE_ATTEMPTS) {
+        block_links_flush(&block->links, block->shard->consensus->peers);
+    }
+    return advance == ADVANCE_ATTEMPTS;
 }
 
 static void take_own_messages(struct block *block)
@@ -810,8 +816,6 @@ void block_step(struct block *block)
     take_own_messages(block);
     wait_queues_step(&block->queues);
     take_own_messages(block);
-    advance_all(block);
-    block_links_flush(&block->links, block->shard->consensus->peers);
 }
 
 uint64_t block_deadline_ms(const struct block *block)

@@ -30,12 +30,18 @@
  */
 #pragma once
 
-#include "command/command.h"
+#include "command/types/blocking.h"
+#include "request/request.h"
 
 struct block;
 struct peer_event;
 struct dispatch;
-struct request;
+
+/* A waiter's command in its form that does not wait. */
+struct block_attempt {
+    struct request request;
+    struct slice narrowed[BLOCKING_NARROWED_MAX];
+};
 
 struct block *block_new(struct dispatch *dispatch);
 /* When no answer can come any more, and before the connections go.  NULL is allowed. */
@@ -58,7 +64,9 @@ bool block_takes(struct block *block, struct request *request);
 
 /* Events of the CLIENT links.  True: it was a frame for us.  NULL is allowed. */
 bool block_on_peer_event(struct block *block, const struct peer_event *event);
-/* Once per iteration, after apply. */
+/* Once per iteration, after apply; then the second function until it is false.  The caller runs
+ * each attempt like any request, and resets dispatch->arena. */
 void block_step(struct block *block);
+bool block_next_attempt(struct block *block, struct block_attempt *out);
 /* In the shard's timer_ms; UINT64_MAX: never. */
 uint64_t block_deadline_ms(const struct block *block);

@@ -1,5 +1,5 @@
 /*
- * block_internal.h — what block.c and handoff.c share.
+ * block_internal.h — what block.c and leader/handoff.c share.
  */
 #pragma once
 
@@ -32,13 +32,8 @@ struct block {
     bool is_stopping;
 };
 
-/* A pop that follows its push into the log. */
-struct early_pop {
-    struct request request; /* planned, except for its scope */
-    struct slice narrowed[BLOCKING_NARROWED_MAX];
-};
-
 bool block_is_in_one_group(const struct shard *shard, const struct request *request);
-/* Of the place with this id.  False: its waiter does not just wait for that key, or may not pop. */
-bool block_early_pop(struct block *block, uint64_t id, struct early_pop *out);
+/* The pop of the place with this id.  It is open, but has no scope yet.
+ * False: its waiter does not just wait for that key, or may not pop. */
+bool block_early_pop(struct block *block, uint64_t id, struct block_attempt *out);
 void block_early_pop_begins(struct block *block, uint64_t id);

@@ -4,10 +4,11 @@
 #include "request/exec/block/proxy.h"
 
 #include "base/mem.h"
+#include "request/common/common.h"
+#include "request/common/sources.h"
 #include "request/exec/block/standing.h"
 #include "request/exec/block/wait_queues.h"
-#include "request/exec/executors.h"
-#include "request/exec/sources.h"
+#include "request/exec/forward/forward.h"
 #include "wire/forward_wire.h"
 
 struct proxy {

@@ -5,8 +5,9 @@
 
 #include "base/mem.h"
 #include "meta/members.h"
-#include "request/exec/executors.h"
-#include "request/exec/read/seen.h"
+#include "request/common/common.h"
+#include "request/common/seen.h"
+#include "request/exec/forward/forward.h"
 #include "wire/forward_wire.h"
 
 _Static_assert(2 * STANDING_POPS_MAX <= SESSION_RESULTS_MAX, "a session remembers the window");
@@ -287,7 +288,7 @@ static void ask(struct standing *standing, struct slice key)
         .source = source_of(dispatch->shard, standing->taker.conn),
     };
     set_state(standing, STANDING_ASKING);
-    route_not_now(dispatch, &request);
+    forward_pass_on(dispatch, &request);
 }
 
 uint64_t standing_advance(struct standing *standing, struct slice key, bool is_urgent)

@@ -10,8 +10,8 @@
 #include "partition/locks.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
+#include "request/common/dispatch.h"
 #include "request/exec/block/proxy.h"
-#include "request/exec/dispatch.h"
 
 enum {
     BUCKETS_FIRST = 64,

@@ -17,15 +17,15 @@
  * answers that UNKNOWN, and a refusal puts the refused one, alone, to the queue's end.
  *
  * A group that has something to send is in one list: of the route to its leader (our own node is a
- * route, too: there requests go to route_remote), or of those that were refused and wait for
+ * route, too: forward_own_next hands those out), or of those that were refused and wait for
  * a moment.  So nothing here looks at groups that have nothing to do.
  *
  * Each sending has an id of its own; `doubts` counts those of a request that were not refused.  A
  * write with doubts may have been taken: when time is up its fate is unknown.  An id names the
  * request's slot, which it takes when it is first sent.  While all slots are taken it waits.
  *
- * Order of this file: life, keeping, routes, sending, frames, the loop.
- * Read next: forward_answers.c, forward_leader.c (the other end of the link), forward_wire.h.
+ * Order of this file: life, keeping, routes, sending, refusals, the loop.
+ * Read next: remote/answered.c, forward_leader.c (the other end of the link), forward_wire.h.
  */
 #include "request/exec/forward/forward_internal.h"
 
@@ -35,18 +35,17 @@
 #include "base/mutant.h"
 #include "io/log.h"
 #include "replication/consensus.h"
-#include "request/exec/poison.h"
+#include "request/exec/forward/poison.h"
 
 enum {
     SLOT_BITS = 20,             /* of an id; the rest counts sendings */
     SLOTS_MAX = 1 << SLOT_BITS, /* requests that have been sent, and are not settled */
     KEPT_MANY = SLOTS_MAX / 4,  /* enough, whatever they weigh */
     SLOT_NONE = SLOTS_MAX,      /* of a request that has never been sent */
-    ARGS_KEPT_MAX = 64 << 10,   /* a larger scratch array of arguments is given back */
+    RETRY_MS = 5,               /* after a refusal, while we know of no other leader */
     SILENT_MS = 150,            /* several heartbeats: a node that answers nothing stands still */
 };
 
-static struct route *route_to(struct forward *forward, uint64_t number);
 static void group_place(struct forward *forward, struct kept_group *group);
 
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
@@ -71,6 +70,7 @@ struct forward *forward_new(struct peers *peers, struct consensus *consensus,
     forward->overdue_end = &forward->ages;
     list_init(&forward->writes);
     list_init(&forward->refused);
+    list_init(&forward->parts);
     list_init(&forward->long_calls);
     forward->home_writes = mem_zalloc((consensus->partitions + 1) * sizeof(uint64_t));
     list_init(&forward->parked.requests);
@@ -85,7 +85,7 @@ struct forward *forward_new(struct peers *peers, struct consensus *consensus,
         list_init(&group->in_list);
         group->cursor = &group->requests;
     }
-    (void)route_to(forward, node);
+    (void)forward_route_to(forward, node);
     (void)forward_link_add(forward, 0);
     return forward;
 }
@@ -188,16 +188,6 @@ static struct kept *kept_new(struct forward *forward, const struct request *requ
     return kept;
 }
 
-void forward_keep(struct forward *forward, struct kept *kept)
-{
-    list_push(&forward->ages, &kept->in_age);
-    list_init(&kept->in_writes);
-    if (kept->is_numbered) {
-        list_push(&forward->writes, &kept->in_writes);
-    }
-    (forward->whole != NULL ? forward_enqueue_or_park : forward_enqueue)(forward, kept);
-}
-
 /* A partition keeps the results of so many writes: one that is sent again is surely recognised only
  * while no more than that were sent behind it. */
 static bool is_in_window(const struct kept_group *group, const struct kept *kept)
@@ -243,7 +233,16 @@ void forward_send(struct forward *forward, const struct request *request, uint64
     }
     forward->stats.bytes += kept_bytes(kept);
     forward->wire_bytes += kept_wire_bytes(kept);
-    forward_keep(forward, kept);
+    list_push(&forward->ages, &kept->in_age);
+    list_init(&kept->in_writes);
+    if (kept->is_numbered) {
+        list_push(&forward->writes, &kept->in_writes);
+    }
+    if (UNLIKELY(forward->whole != NULL)) {
+        list_push(&forward->parts, &kept->in_group);
+    } else {
+        forward_enqueue(forward, kept);
+    }
 }
 
 bool forward_is_crowded(const struct forward *forward)
@@ -338,7 +337,7 @@ bool forward_drops(const struct forward *forward, const struct asker *asker)
 
 /* ── routes ──────────────────────────────────────────────────────────────────────────────────── */
 
-static struct route *route_to(struct forward *forward, uint64_t number)
+struct route *forward_route_to(struct forward *forward, uint64_t number)
 {
     for (uint32_t i = 0; i < forward->routes_count; i++) {
         if (forward->routes[i]->number == number) {
@@ -428,7 +427,7 @@ void kept_group_route(struct forward *forward, struct kept_group *group)
     uint64_t term = replica == NULL ? 0 : replica->term;
     uint64_t known = group->route == NULL ? 0 : group->route->number;
     if (leader != known || term != group->term) {
-        group->route = leader == 0 ? NULL : route_to(forward, leader);
+        group->route = leader == 0 ? NULL : forward_route_to(forward, leader);
         group->term = term;
         group_restart(forward, group);
     }
@@ -633,7 +632,7 @@ bool forward_has_route(struct forward *forward, uint32_t group)
     if (leader == 0 || leader == forward->node) {
         return leader != 0;
     }
-    const struct route *route = route_to(forward, leader);
+    const struct route *route = forward_route_to(forward, leader);
     return route->link != 0 ? !route_is_silent(forward, route)
                             : peers_linked(forward->peers, leader, PEER_CLIENT) != 0;
 }
@@ -676,55 +675,107 @@ static bool route_send_frame(struct forward *forward, struct route *route)
     return true;
 }
 
-static void kept_run(struct forward *forward, struct kept *kept)
+/* Makes the request one that this node asks of itself. */
+static void own_begin(struct forward *forward, struct kept *kept, struct request *request)
 {
-    ASSERT(forward->dispatch != NULL);
-    struct request request = forward_kept_request(forward, kept);
     kept_begin(forward, kept);
-    request.asker = asker_remote(0, kept->id, request.scope);
-    request.term = kept->group->term;
-    request.origin = kept_origin(forward, kept);
-    forward->running_link = 0;
-    forward->running_id = kept->id;
-    forward->running_is_refused = false;
-    route_remote(forward->dispatch, &request);
-    forward->running_id = 0;
-    if (forward->running_is_refused) {
-        kept_refused(forward, kept->id);
-    }
-    group_place(forward, kept->group);
+    request->asker = asker_remote(0, kept->id, request->scope);
+    request->term = kept->group->term;
+    request->origin = kept_origin(forward, kept);
 }
 
-/* Runs what waited for a leader, now that we are it. */
-static void route_run(struct forward *forward, struct route *route)
+bool forward_own_next(struct forward *forward, struct request *out)
 {
-    struct kept *kept = NULL;
-    while ((kept = route_next(forward, route)) != NULL) {
-        kept_run(forward, kept);
+    struct kept *kept = route_next(forward, own_route(forward));
+    if (kept != NULL) {
+        *out = forward_kept_request(forward, kept);
+        own_begin(forward, kept, out);
     }
+    return kept != NULL;
 }
 
-void forward_run_now(struct forward *forward, const struct answer_taker *taker)
+bool forward_own_begin(struct forward *forward, struct request *request)
 {
-    if (list_is_empty(&forward->ages) || slots_are_taken(forward)) {
-        return;
-    }
     struct kept *kept = OWNER_OF(forward->ages.previous, struct kept, in_age);
-    if (kept->request.asker.kind != ASKER_TAKER || kept->request.asker.taker != taker ||
-        kept->group->list != &own_route(forward)->ready || kept->group->cursor != &kept->in_group) {
+    if (slots_are_taken(forward) || kept->group->list != &own_route(forward)->ready ||
+        kept->group->cursor != &kept->in_group) {
+        return false;
+    }
+    request->conn = NULL; /* as in all that is kept */
+    own_begin(forward, kept, request);
+    return true;
+}
+
+void forward_own_end(struct forward *forward, const struct request *request, enum outcome outcome)
+{
+    if (outcome == OUTCOME_REPLAN) {
+        kept_refused(forward, request->asker.remote.request);
+    }
+    group_place(forward, forward_group(forward, request->scope));
+}
+
+/* ── refusals ────────────────────────────────────────────────────────────────────────────────── */
+
+/* Puts it to the queue's end, as if it had just come: what was sent behind it is under way. */
+static void kept_requeue(struct forward *forward, struct kept *kept)
+{
+    struct kept_group *group = kept->group;
+    list_remove(&kept->in_group);
+    list_push(&group->requests, &kept->in_group);
+    kept->order = ++forward->arrivals;
+    kept->writes_before = group->writes++;
+    if (group->cursor == &group->requests) {
+        group->cursor = &kept->in_group;
+    }
+}
+
+void kept_rewind(struct forward *forward, struct kept *kept)
+{
+    struct kept_group *group = kept->group;
+    if (forward_is_under_way(kept) && group != &forward->parked) {
+        if (group->number == GROUP_META) {
+            kept_requeue(forward, kept);
+        } else {
+            group->cursor = &kept->in_group;
+        }
+        group->is_renewed = true;
+        if (!group->is_refused) {
+            group->is_refused = true;
+            group->retry_ms = forward->now_ms + RETRY_MS;
+        }
+        kept_group_route(forward, group);
+    }
+}
+
+void kept_refused(struct forward *forward, uint64_t id)
+{
+    struct kept *kept = kept_find(forward, id);
+    if (kept == NULL || kept->doubts == 0) {
         return;
     }
-    /* Those of the request that is running. */
-    struct command_args args = forward->args;
-    uint64_t link = forward->running_link, id = forward->running_id;
-    bool is_refused = forward->running_is_refused;
-    forward->args = (struct command_args){ 0 };
-    kept_run(forward, kept);
-    mem_free(forward->args.argv);
-    forward->args = args;
-    forward->running_link = link;
-    forward->running_id = id;
-    forward->running_is_refused = is_refused;
+    kept->doubts--;
+    forward->stats.refused++;
+    if (id == kept->id) {
+        kept_rewind(forward, kept);
+    }
+}
+
+bool forward_is_turned_away(struct slice resp)
+{
+    static const char *const words[] = { "NOQUORUM", "BUSY",        "OOM",
+                                         "MISCONF",  "CLUSTERDOWN", "LOADING" };
+    for (size_t i = 0; i < ARRAY_COUNT(words); i++) {
+        if (error_begins(resp, words[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool forward_leaves_open(struct slice resp)
+{
+    return forward_is_turned_away(resp) || error_begins(resp, "UNKNOWN") ||
+           error_begins(resp, "TRYAGAIN");
 }
 
 /* Lets refused groups try again. */
@@ -741,36 +792,16 @@ static void refused_retry(struct forward *forward)
     }
 }
 
-/* The replies to requests that ran here. */
-static void own_answers_take(struct forward *forward)
-{
-    struct asking_link *own = forward->links[0];
-    forward->answering_link = 0;
-    forward_answers_take(forward);
-    while (own->first != NULL) {
-        struct asking_link taken = *own;
-        own->first = NULL;
-        own->last = NULL;
-        own->bytes = 0;
-        for (struct answers_frame *at = taken.first; at != NULL; at = at->next) {
-            bool is_ours = kept_answers_take(forward, buffer_slice(&at->bytes));
-            ASSERT(is_ours);
-        }
-        taken.refused = NULL;
-        forward_link_clear(&taken);
-        forward_answers_take(forward);
-    }
-}
-
-void forward_flush(struct forward *forward, uint64_t now_ms)
+void forward_flush_begin(struct forward *forward, uint64_t now_ms)
 {
     forward->now_ms = now_ms;
     forward->has_news = false;
     kept_expire_due(forward);
     refused_retry(forward);
-    forward_unpark(forward);
-    route_run(forward, own_route(forward));
-    own_answers_take(forward);
+}
+
+void forward_flush_end(struct forward *forward, uint64_t now_ms)
+{
     forward_release_step(forward);
     for (uint32_t i = 1; i < forward->routes_count; i++) {
         struct route *route = forward->routes[i];
@@ -789,41 +820,18 @@ void forward_flush(struct forward *forward, uint64_t now_ms)
     loans_step(&forward->loans, now_ms);
 }
 
-/* ── frames ──────────────────────────────────────────────────────────────────────────────────── */
-
-void forward_on_frame(struct forward *forward, struct dispatch *dispatch,
-                      const struct peer_event *event, uint64_t now_ms)
-{
-    forward->now_ms = now_ms;
-    forward->dispatch = dispatch;
-    bool is_good = false;
-    if (event->frame_kind == PEER_FRAME_REQUESTS && !event->is_outgoing) {
-        is_good = forward_requests_take(forward, event->link, event->flags, event->body);
-    } else if (event->frame_kind == PEER_FRAME_ANSWERS && event->is_outgoing) {
-        route_to(forward, event->number)->asked_ms = 0;
-        forward->answering_link = event->link;
-        is_good = kept_answers_take(forward, event->body);
-    } else if (event->frame_kind ==
-               (event->is_outgoing ? PEER_FRAME_PROGRESS : PEER_FRAME_ARGUMENTS)) {
-        is_good = forward_long_on_frame(forward, event);
-    } else if (event->frame_kind == PEER_FRAME_RELEASE && !event->is_outgoing) {
-        is_good = forward_release_on_frame(forward, event->body);
-    } else {
-        is_good = loans_on_frame(&forward->loans, event);
-    }
-    if (!is_good) {
-        log_event(forward->log, LOG_ERROR, "forward_frame_malformed", LOG_SELDOM,
-                  LOG_STR("node", members_id(forward->consensus->members, event->number)),
-                  LOG_U64("kind", event->frame_kind), LOG_U64("bytes", event->body.size));
-        peers_close(forward->peers, event->link);
-    }
-    if (forward->args.capacity > ARGS_KEPT_MAX) {
-        mem_free(forward->args.argv);
-        forward->args = (struct command_args){ 0 };
-    }
-}
-
 /* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
+
+bool forward_may_unpark(const struct forward *forward)
+{
+    const struct list *parked = &forward->parked.requests;
+    for (struct list *at = parked->next; at != parked; at = at->next) {
+        if (asker_has_its_turn(&OWNER_OF(at, struct kept, in_group)->request.asker)) {
+            return !MUTANT(MUT_PARKED_FOR_EVER);
+        }
+    }
+    return false;
+}
 
 uint64_t forward_deadline_ms(const struct forward *forward)
 {

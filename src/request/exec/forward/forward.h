@@ -29,7 +29,7 @@
  * that may have taken effect is sent again after `request-timeout` as well: while its client is
  * there, and for as long as the sessions keep an answer (POP_DOUBT_MS).
  *
- * Poison requests.  One that has ended its leader is not run by the next one (exec/poison.h).
+ * Poison requests.  One that has ended its leader is not run by the next one (poison.h).
  *
  * Waiting for room.  A write that its group does not take right now waits here as well, at the
  * leader, whoever asked: it runs when there is room, in order with what its connection sends.  When
@@ -39,7 +39,7 @@
  * run.  What was sent cannot be taken back, so that a node of which nothing is heard is sent no
  * more: it may stand still, and would carry out all of it later.
  *
- * Read next: exec/route.c (route_remote: the leader's side).
+ * Read next: remote/remote.h, which takes the frames and runs what is for this node.
  */
 #pragma once
 
@@ -69,7 +69,7 @@ struct forward *forward_new(struct peers *peers, struct consensus *consensus,
                             uint32_t timeout_ms);
 void forward_free(struct forward *forward); /* the askers get no answer */
 void forward_set_timeout(struct forward *forward, uint32_t timeout_ms);
-/* Runs requests whose leader we have become, in forward_flush.  To be called before the first. */
+/* To be called before the first request. */
 void forward_set_dispatch(struct forward *forward, struct dispatch *dispatch);
 /* Who is told under which origin each write of this node's clients goes out. */
 struct relay;
@@ -81,9 +81,15 @@ void forward_set_relay(struct forward *forward, struct relay *relay,
 /* Keeps a copy, however many are kept; the asker is answered exactly once, not before this returns.
  * Callers that begin new work look at forward_is_full first.  Those that end work do not. */
 void forward_send(struct forward *forward, const struct request *request, uint64_t now_ms);
-/* If the newest request is this taker's, and is the next of a group that this node leads, it runs
- * now and not in forward_flush.  Another request may be running. */
-void forward_run_now(struct forward *forward, const struct answer_taker *taker);
+/* The same for a request as the router has it (forward_request.c).  Always OUTCOME_WAITING. */
+enum outcome forward_request(struct dispatch *dispatch, struct request *request);
+/* For one that has waited in an executor, or is this node's own: it goes to the leader.  That of
+ * another node goes back there. */
+void forward_pass_on(struct dispatch *dispatch, struct request *request);
+/* Right behind forward_request.  True: it is the next of a group that this node leads, and the
+ * caller has to run *request now, and then to call the second function. */
+bool forward_own_begin(struct forward *forward, struct request *request);
+void forward_own_end(struct forward *forward, const struct request *request, enum outcome outcome);
 /* Has the leader log an empty write, whose floor is just below its number (forward_release.c).
  * False: there is no way to the leader. */
 bool forward_release(struct forward *forward, uint32_t partition,
@@ -124,17 +130,10 @@ const struct asker *forward_first_asker(const struct forward *forward, const str
 
 /* A group has another leader, or another term, or none. */
 void forward_leader_changed(struct forward *forward, uint32_t group);
-/* The groups are others now: what is kept is sorted anew, and sent again. */
-void forward_regroup(struct forward *forward);
 
-/* Events of the CLIENT links.  `dispatch` runs what other nodes ask. */
+/* Events of the CLIENT links. */
 void forward_on_up(struct forward *forward, uint64_t number);
 void forward_on_down(struct forward *forward, uint64_t number);
-void forward_on_frame(struct forward *forward, struct dispatch *dispatch,
-                      const struct peer_event *event, uint64_t now_ms);
-/* Once per iteration: deadlines, sends what waited, and puts requests and answers collected in this
- * iteration into frames. */
-void forward_flush(struct forward *forward, uint64_t now_ms);
 uint64_t forward_deadline_ms(const struct forward *forward); /* UINT64_MAX: none */
 /* Requests that are kept or are arriving, and answers that have not left. */
 uint64_t forward_held_bytes(const struct forward *forward);
@@ -162,36 +161,3 @@ static inline struct asker asker_remote(uint64_t link, uint64_t id, uint32_t sco
 {
     return (struct asker){ .kind = ASKER_REMOTE, .part = scope, .remote = { link, id } };
 }
-/* Runs such a request (exec/route.c). Its arguments are borrowed for the call. */
-void route_remote(struct dispatch *dispatch, struct request *request);
-
-/* For forward_release.c, in exec/replies.c.  The first tells whether the cluster's version knows
- * releases.  The second logs an empty write with this origin, if this node leads the partition and
- * the write raises a floor there. */
-bool replies_may_release(const struct dispatch *dispatch);
-void replies_release(struct dispatch *dispatch, uint32_t partition,
-                     const struct request_origin *origin);
-
-/* For forward_regroup.  The request's scope under the new layout; UINT32_MAX: it has to be split,
- * which is what the second does, by forward_send. */
-uint32_t route_scope_again(const struct dispatch *dispatch, const struct request *request);
-void route_split_again(struct dispatch *dispatch, const struct request *request, bool may_be_done);
-
-/* Whether the request can become a transaction across groups; whether what follows it has to wait,
- * because its pipeline is ordered or its leader may turn it away for that (overlay_outside); and
- * when it was turned away. */
-bool span_is_possible(const struct dispatch *dispatch, const struct request *request);
-bool route_may_stray(const struct dispatch *dispatch, const struct request *request);
-void span_strayed(struct dispatch *dispatch, const struct request *request);
-
-/* True: the request is of an ordered pipeline, and the coordinator has taken it behind those of its
- * connection that it has.  is_first: then it must have none, for they would be later ones. */
-bool route_in_order(struct dispatch *dispatch, const struct request *request, bool is_first);
-
-/* Before that: the keys of up to PIPELINE_BATCH reads, which wait for memory together. */
-struct remote_key {
-    uint32_t partition; /* or the number of its group */
-    struct slice key;
-};
-void route_fetch_remote(const struct dispatch *dispatch, const struct remote_key *keys,
-                        uint32_t count);

@@ -1,5 +1,5 @@
 /*
- * forward_internal.h — what forwarding is made of.  Internal to forward.c and forward_leader.c.
+ * forward_internal.h — what forwarding is made of.  Internal to this folder and remote/.
  *
  * Read next: forward.c (our requests, and answers to them), forward_leader.c (what others ask us).
  */
@@ -97,7 +97,7 @@ struct forward {
 
     struct kept_group *groups; /* owned: by the slot of the replica; the last: the meta group */
     uint32_t groups_count;
-    struct kept_group parked; /* forward_regroup.c: none of these is sent */
+    struct kept_group parked; /* remote/regroup.c: none of these is sent */
     bool unparks_singly; /* a flush stands between parked requests, and is in no list of ours */
     bool has_parked;     /* ever: else no connection has to be looked at */
     struct list ages, writes; /* requests by arrival; our numbered writes by number */
@@ -118,7 +118,9 @@ struct forward {
     struct asking_link **links; /* owned, and each of them; the first is our own */
     uint32_t links_count;
 
-    const struct kept *whole; /* while forward_regroup has one split: its parts stand in for it */
+    const struct kept
+        *whole;        /* while remote_regroup has one split: its parts stand in for it ... */
+    struct list parts; /* ... and are collected here, by in_group */
     struct list long_calls;
     uint64_t *home_writes;    /* owned: kept so far, by request.home */
     struct arrival *arriving; /* owned: long calls of other nodes */
@@ -128,18 +130,14 @@ struct forward {
     uint64_t release_ms;      /* when they are looked at next; UINT64_MAX: none is due */
     uint64_t answering_link;  /* whose answers are being taken; 0: our own */
 
-    struct command_args args;          /* scratch of decoding */
-    uint64_t running_link, running_id; /* what route_remote is running */
-    bool running_is_refused;
-    bool has_news; /* forward_flush has something to do right now */
+    struct command_args args; /* scratch of decoding */
+    bool has_news;            /* remote_flush has something to do right now */
 };
 
 /* NULL: there is no such group. */
 struct kept_group *forward_group(const struct forward *forward, uint32_t number);
 
-/* For forward_regroup.c.  Puts it at the end of all lists; takes it out of all, and frees it. */
-void forward_keep(struct forward *forward, struct kept *kept);
-/* Only at the end of its group's. */
+/* Puts it at the end of its group's list; takes it out of all lists, and frees it. */
 void forward_enqueue(struct forward *forward, struct kept *kept);
 void forward_settle(struct forward *forward, struct kept *kept);
 
@@ -168,12 +166,30 @@ static inline bool forward_is_under_way(const struct kept *kept)
     return kept->order < order;
 }
 
-/* ── forward_answers.c ───────────────────────────────────────────────────────────────────────── */
+static inline bool error_begins(struct slice resp, const char *word)
+{
+    size_t size = strlen(word);
+    return resp.size > size + 1 && resp.data[0] == '-' && resp.data[size + 1] == ' ' &&
+           memcmp(resp.data + 1, word, size) == 0;
+}
 
-/* The answers in a frame.  False: malformed. */
-MUST_USE bool kept_answers_take(struct forward *forward, struct slice body);
+/* True for errors that say that a sending was not taken.  (Errors of the command itself are results
+ * like any other: a repetition has the same.) */
+bool forward_is_turned_away(struct slice resp);
+/* The request and those behind it are sent again in a moment, unless they are about to be. */
+void kept_rewind(struct forward *forward, struct kept *kept);
 /* The sending with this id was surely not carried out. */
 void kept_refused(struct forward *forward, uint64_t id);
+/* Adds it if it is new. */
+struct route *forward_route_to(struct forward *forward, uint64_t number);
+/* It is the turn of a request that is parked. */
+bool forward_may_unpark(const struct forward *forward);
+
+/* Once per iteration: deadlines; the requests whose leader this node is, each to be run and given
+ * to forward_own_end; and the frames. */
+void forward_flush_begin(struct forward *forward, uint64_t now_ms);
+bool forward_own_next(struct forward *forward, struct request *out);
+void forward_flush_end(struct forward *forward, uint64_t now_ms);
 
 /* ── forward_long.c ──────────────────────────────────────────────────────────────────────────── */
 
@@ -193,8 +209,22 @@ bool forward_may_overtake(const struct forward *forward, const struct kept_group
 bool forward_long_begin(struct forward *forward, uint64_t link,
                         const struct forward_wire_request *request, struct slice outline,
                         size_t bytes);
-/* PEER_FRAME_ARGUMENTS or PEER_FRAME_PROGRESS.  False: malformed. */
-MUST_USE bool forward_long_on_frame(struct forward *forward, const struct peer_event *event);
+
+/* A long call of another node, from its outline until nobody needs its bytes any more. */
+struct arrival {
+    struct arrival *next;
+    uint64_t link;
+    struct forward_wire_request request;
+    struct buffer outline; /* owned; empty once it has run */
+    struct spool *spool;   /* a share; its capacity is what will come */
+    uint64_t heard_ms, next_notice_ms;
+};
+
+/* PEER_FRAME_ARGUMENTS and PEER_FRAME_PROGRESS.  False: malformed.  *out_whole is set when a call
+ * has all its bytes: the caller runs it, and frees its outline. */
+MUST_USE bool forward_part_take(struct forward *forward, const struct peer_event *event,
+                                struct arrival **out_whole);
+MUST_USE bool forward_progress_take(struct forward *forward, const struct peer_event *event);
 /* The arguments of long calls that are kept here or are arriving; some may count twice. */
 uint64_t forward_long_bytes(const struct forward *forward);
 bool forward_long_has_work(const struct forward *forward);
@@ -213,16 +243,6 @@ void kept_expire_due(struct forward *forward);
 /* The request is about to leave `ages`; it counts as overdue no more. */
 void kept_leave_ages(struct forward *forward, struct kept *kept);
 
-/* ── forward_regroup.c ───────────────────────────────────────────────────────────────────────── */
-
-/* True: its answer says that it needs other groups, and it is with the coordinator now. */
-bool forward_has_strayed(struct forward *forward, struct kept *kept, struct slice resp);
-/* While the groups change, in the place of forward_enqueue. */
-void forward_enqueue_or_park(struct forward *forward, struct kept *kept);
-/* Sends those on that are parked, if it is their turn. */
-void forward_unpark(struct forward *forward);
-bool forward_may_unpark(const struct forward *forward);
-
 /* ── forward_release.c ───────────────────────────────────────────────────────────────────────── */
 
 /* A long answer to the request has arrived. */
@@ -238,12 +258,6 @@ void forward_credit_return(struct link_credit *credit, uint64_t request);
 
 /* ── forward_leader.c ────────────────────────────────────────────────────────────────────────── */
 
-/* The requests in a frame with these flags.  False: malformed. */
-MUST_USE bool forward_requests_take(struct forward *forward, uint64_t link, uint8_t flags,
-                                    struct slice body);
-void forward_request_run(struct forward *forward, uint64_t link,
-                         const struct forward_wire_request *request,
-                         const struct forward_wire_call *call);
 /* Takes what has been answered to other nodes since the last call. */
 void forward_answers_take(struct forward *forward);
 /* Sends the answers that fit. */

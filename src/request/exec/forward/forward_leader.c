@@ -1,24 +1,17 @@
 /*
- * forward_leader.c — what other nodes ask us, and our answers.
+ * forward_leader.c — our answers to what other nodes ask.
  *
- * Requests run as they are read.  Answers come when they come; those for one link are collected in
+ * Answers come when they come; those for one link are collected in
  * frames, which leave together once per iteration, or when the link takes more again.
  *
- * Behind a request that was refused all others of its group are refused, too, until one is marked
- * as renewed: the asker has seen the refusal then, and begins again with the refused one.  Whatever
- * the reason for a refusal, requests never overtake each other.
- *
- * Read next: forward.c (the asking end), exec/route.c.
+ * Read next: forward.c (the asking end), remote/remote.c.
  */
 #include "base/assert.h"
 #include "base/limits.h"
 #include "base/mem.h"
-#include "command/sizes.h"
 #include "io/log.h"
 #include "replication/consensus.h"
 #include "request/exec/forward/forward_internal.h"
-
-enum { GROUP_NUMBERS_MAX = 1 << 16 }; /* GROUP_META is the last of them */
 
 /* ── links ───────────────────────────────────────────────────────────────────────────────────── */
 
@@ -194,11 +187,6 @@ bool forward_has_lent(const struct forward *forward)
 
 void forward_refuse(struct forward *forward, uint64_t link, uint64_t request)
 {
-    bool is_running = request == forward->running_id && link == forward->running_link;
-    forward->running_is_refused = forward->running_is_refused || is_running;
-    if (is_running && link == 0) {
-        return; /* route_run sees to it */
-    }
     struct forward_wire_answer answer = { .id = request, .kind = FORWARD_ANSWER_REFUSED };
     answer_put(forward, forward_link_get(forward, link), &answer);
 }
@@ -237,146 +225,4 @@ void forward_answers_send(struct forward *forward)
             link_remove(forward, i);
         }
     }
-}
-
-/* ── requests ────────────────────────────────────────────────────────────────────────────────── */
-
-static bool bit_get(const uint64_t *bits, uint32_t at)
-{
-    return bits != NULL && (bits[at / 64] >> at % 64 & 1) != 0;
-}
-
-static void refused_set(struct asking_link *link, uint32_t group, bool on)
-{
-    if (link->refused == NULL && !on) {
-        return;
-    }
-    if (link->refused == NULL) {
-        link->refused = mem_zalloc(GROUP_NUMBERS_MAX / 8);
-    }
-    uint64_t bit = 1ull << group % 64;
-    uint64_t *word = &link->refused[group / 64];
-    *word = on ? *word | bit : *word & ~bit;
-}
-
-static bool writes(const struct command *command, const struct forward_wire_call *call)
-{
-    return (command_effect(command, call->argc, call->argv) & COMMAND_WRITE) != 0;
-}
-
-/* What is wrong with the call for us; NULL: nothing.  The sender may be of another version. */
-static const char *call_trouble(const struct forward_wire_request *request,
-                                const struct command *command, const struct forward_wire_call *call)
-{
-    if (command == NULL) {
-        return "-ERR the partition's leader does not know the command: it is of another "
-               "version\r\n";
-    }
-    if (request->is_step) {
-        return call->argc == 2 && request->group < GROUP_WIDE ? NULL : "-ERR malformed step\r\n";
-    }
-    /* What the meta group is asked for stands in no log as it is. */
-    bool is_for_cluster = request->group == GROUP_META;
-    if (command_check(command, call->argc, call->argv) != COMMAND_FITS ||
-        (UNLIKELY(call->bytes > VALUE_BYTES_MAX) &&
-         sizes_trouble(command, call->argc, call->argv, VERSION_NEWEST) != NULL) ||
-        (!is_for_cluster && request->is_write != writes(command, call))) {
-        return "-ERR the partition's leader understands the command in another way: it is of "
-               "another version\r\n";
-    }
-    return NULL;
-}
-
-void forward_request_run(struct forward *forward, uint64_t link,
-                         const struct forward_wire_request *request,
-                         const struct forward_wire_call *call)
-{
-    const struct command *command = command_resolve(call->argc, call->argv);
-    const char *trouble = call_trouble(request, command, call);
-    forward->running_is_refused = false;
-    if (trouble != NULL) {
-        forward_answer(forward, link, request->id, slice_from(trouble), 0, 0);
-        return;
-    }
-    struct request remote = {
-        .has_asker = true,
-        .asker = asker_remote(link, request->id, request->group),
-        .scope = request->group,
-        .term = request->term,
-        .command = command,
-        .argc = call->argc,
-        .argv = call->argv,
-        .wire_bytes = call->bytes,
-        .spool = call->spool,
-        .is_write = request->is_write,
-        .follows_writes = request->follows_writes,
-        .is_resp = request->is_resp,
-        .source = request->source,
-        .is_step = request->is_step,
-        .origin = request->origin,
-    };
-    forward->running_link = link;
-    forward->running_id = request->id;
-    route_remote(forward->dispatch, &remote);
-    forward->running_id = 0;
-    forward_answers_take(forward); /* now: large ones are bounded by what waits already */
-}
-
-/* Looks ahead at a batch of requests; returns how many bytes lie behind them. */
-static size_t requests_fetch(struct forward *forward, struct slice body)
-{
-    struct remote_key keys[PIPELINE_BATCH];
-    struct forward_wire_request request;
-    struct forward_wire_call call;
-    uint32_t count = 0;
-    for (uint32_t i = 0;
-         i < PIPELINE_BATCH && body.size > 0 && forward_wire_request_read(&body, &request) &&
-         forward_wire_call_read(&body, &forward->args, &call);
-         i++) {
-        if (!request.is_write && !request.is_step && call.argc > 1 &&
-            group_exists(request.group, forward->consensus->partitions)) {
-            keys[count++] = (struct remote_key){ request.group, call.argv[1] };
-        }
-    }
-    route_fetch_remote(forward->dispatch, keys, count);
-    return body.size;
-}
-
-bool forward_requests_take(struct forward *forward, uint64_t link, uint8_t flags, struct slice body)
-{
-    forward_link_get(forward, link)->takes_applied = (flags & FORWARD_TAKES_APPLIED) != 0;
-    size_t unfetched = body.size;
-    while (body.size > 0) {
-        struct forward_wire_request request;
-        struct forward_wire_call call;
-        struct slice rest = body;
-        if (!forward_wire_request_read(&body, &request)) {
-            return false;
-        }
-        if (!request.is_write && rest.size <= unfetched) { /* writes are fetched at apply */
-            unfetched = requests_fetch(forward, rest);
-        }
-        struct slice outline = { 0 };
-        if ((!forward_wire_outline_read(&body, &outline, &call.bytes) &&
-             !forward_wire_call_read(&body, &forward->args, &call)) ||
-            (request.group != GROUP_META &&
-             !group_exists(request.group, forward->consensus->partitions))) {
-            return false;
-        }
-        const struct kept_group *group = forward_group(forward, request.group);
-        /* The link is looked up anew each time: running a request may close links. */
-        if (group == NULL || (bit_get(forward_link_get(forward, link)->refused, group->number) &&
-                              !request.is_renewed)) {
-            forward_refuse(forward, link, request.id);
-            continue;
-        }
-        if (UNLIKELY(outline.size > 0)) {
-            forward->running_is_refused =
-                !forward_long_begin(forward, link, &request, outline, call.bytes);
-        } else {
-            forward_request_run(forward, link, &request, &call);
-        }
-        refused_set(forward_link_get(forward, link), group->number, forward->running_is_refused);
-    }
-    return true;
 }

@@ -277,7 +277,7 @@ void forward_progress(struct forward *forward, uint32_t number, uint64_t now_ms)
     }
 }
 
-static bool progress_take(struct forward *forward, const struct peer_event *event)
+bool forward_progress_take(struct forward *forward, const struct peer_event *event)
 {
     if (event->body.size != sizeof(uint32_t) ||
         !group_exists(load_u32(event->body.data), forward->consensus->partitions)) {
@@ -292,16 +292,6 @@ static bool progress_take(struct forward *forward, const struct peer_event *even
 }
 
 /* ── being asked ─────────────────────────────────────────────────────────────────────────────── */
-
-/* A long call of another node, from its outline until nobody needs its bytes any more. */
-struct arrival {
-    struct arrival *next;
-    uint64_t link;
-    struct forward_wire_request request;
-    struct buffer outline; /* owned; empty once it has run */
-    struct spool *spool;   /* a share; its capacity is what will come */
-    uint64_t heard_ms, next_notice_ms;
-};
 
 static void arrival_remove(struct forward *forward, struct arrival **at)
 {
@@ -365,7 +355,8 @@ bool forward_long_begin(struct forward *forward, uint64_t link,
     return true;
 }
 
-static bool part_take(struct forward *forward, const struct peer_event *event)
+bool forward_part_take(struct forward *forward, const struct peer_event *event,
+                       struct arrival **out_whole)
 {
     if (event->body.size < PART_HEAD_BYTES) {
         return false;
@@ -391,21 +382,12 @@ static bool part_take(struct forward *forward, const struct peer_event *event)
         progress_send(forward, arrival->link, arrival->request.group);
     }
     if (bytes->size == bytes->capacity) {
-        struct forward_wire_call call = forward_wire_outline_fill(buffer_slice(&arrival->outline),
-                                                                  arrival->spool, &forward->args);
-        forward_request_run(forward, arrival->link, &arrival->request, &call);
-        buffer_free(&arrival->outline);
+        *out_whole = arrival;
     }
     return true;
 }
 
 /* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
-
-bool forward_long_on_frame(struct forward *forward, const struct peer_event *event)
-{
-    return event->frame_kind == PEER_FRAME_PROGRESS ? progress_take(forward, event)
-                                                    : part_take(forward, event);
-}
 
 uint64_t forward_long_bytes(const struct forward *forward)
 {

@@ -20,6 +20,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "replication/consensus.h"
+#include "request/common/replies.h"
 
 enum {
     RELEASE_BYTES = 28,

@@ -11,9 +11,10 @@
 #include "partition/locks.h"
 #include "partition/memory/evict.h"
 #include "partition/settled.h"
-#include "request/exec/executors.h"
+#include "request/common/common.h"
+#include "request/common/seen.h"
+#include "request/exec/forward/forward.h"
 #include "request/exec/read/quorum_internal.h"
-#include "request/exec/read/seen.h"
 
 enum {
     FIRST_CAPACITY = 64,
@@ -60,13 +61,15 @@ static void pass_on(struct dispatch *dispatch, struct local_read *read)
     read->seen->local--;
     dispatch->local_reads.to_leader++;
     seen_ask(request.conn, read->replica->first);
-    route_not_now(dispatch, &request);
+    forward_pass_on(dispatch, &request);
     late_request_free(late);
 }
 
-/* Those of one connection.  As a rule they are the last that came. */
-static void pass_on_own(struct dispatch *dispatch, const struct conn_seen *seen)
+/* As a rule they are the last that came. */
+enum outcome local_reads_make_way(struct dispatch *dispatch, const struct replica *replica,
+                                  const struct request *request)
 {
+    const struct conn_seen *seen = conn_seen(request->conn, replica->first);
     struct local_reads *reads = &dispatch->local_reads;
     uint32_t at = reads->count;
     for (uint32_t left = seen->local; left > 0;) {
@@ -81,6 +84,7 @@ static void pass_on_own(struct dispatch *dispatch, const struct conn_seen *seen)
     while (reads->count > 0 && reads->items[reads->count - 1].late == NULL) {
         reads->count--;
     }
+    return OUTCOME_REPLAN;
 }
 
 void local_reads_leave_groups(struct dispatch *dispatch)
@@ -121,7 +125,8 @@ static bool is_plain(const struct request *request)
 
 static bool follows_none(const struct conn *conn, const struct conn_seen *seen)
 {
-    return !conn_awaits(conn, seen->asked > seen->compared ? seen->asked : seen->compared);
+    return seen == NULL ||
+           !conn_awaits(conn, seen->asked > seen->compared ? seen->asked : seen->compared);
 }
 
 /* A leader that holds its lease has nothing to wait for. */
@@ -133,9 +138,10 @@ static bool needs_index(const struct dispatch *dispatch, struct replica *replica
                : feature_is_on(shard->keyspace.cluster_version, FEATURE_FOLLOWER_READS);
 }
 
-static void keep(struct dispatch *dispatch, struct replica *replica, const struct request *request,
-                 struct conn_seen *seen)
+enum outcome local_reads_take(struct dispatch *dispatch, struct replica *replica,
+                              const struct request *request)
 {
+    struct conn_seen *seen = conn_seen(request->conn, replica->first);
     struct local_reads *reads = &dispatch->local_reads;
     struct consensus *consensus = dispatch->shard->consensus;
     if (UNLIKELY(reads->count == reads->capacity)) {
@@ -161,26 +167,23 @@ static void keep(struct dispatch *dispatch, struct replica *replica, const struc
     };
     seen->local++;
     trace_enter(dispatch->shard->answers.tracer, &request->asker, PART_MAJORITY);
+    return OUTCOME_WAITING;
 }
 
-bool local_reads_take(struct dispatch *dispatch, struct replica *replica,
-                      const struct request *request)
+bool local_reads_fit(const struct dispatch *dispatch, struct replica *replica,
+                     const struct request *request)
 {
-    if (request->is_write && dispatch->local_reads.count == 0) {
-        return false;
-    }
-    struct conn_seen *seen = conn_seen(request->conn, replica->first);
-    if (!request->is_write && is_plain(request) &&
-        (follows_none(request->conn, seen) || MUTANT(MUT_LOCAL_READ_OVERTAKES)) &&
-        needs_index(dispatch, replica) && is_fit(dispatch, replica) &&
-        dispatch->local_reads.count < LOCAL_READS_MAX) {
-        keep(dispatch, replica, request, seen);
-        return true;
-    }
-    if (seen->local > 0 && !MUTANT(MUT_LOCAL_READ_OVERTAKEN)) {
-        pass_on_own(dispatch, seen);
-    }
-    return false;
+    return is_plain(request) &&
+           (follows_none(request->conn, conn_seen_of(request->conn, replica->first)) ||
+            MUTANT(MUT_LOCAL_READ_OVERTAKES)) &&
+           needs_index(dispatch, replica) && is_fit(dispatch, replica) &&
+           dispatch->local_reads.count < LOCAL_READS_MAX;
+}
+
+bool local_reads_precede(const struct replica *replica, const struct request *request)
+{
+    const struct conn_seen *seen = conn_seen_of(request->conn, replica->first);
+    return seen != NULL && seen->local > 0 && !MUTANT(MUT_LOCAL_READ_OVERTAKEN);
 }
 
 /* ── answering ───────────────────────────────────────────────────────────────────────────────── */

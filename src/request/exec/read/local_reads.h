@@ -15,36 +15,27 @@
  * Whatever follows it and is not taken as well sends it to the leader first.  Behind one that goes
  * there, those of its connection follow.
  *
- * Read next: route.c, seen.h.
+ * Read next: route/plan.h, seen.h.
  */
 #pragma once
 
-#include "answer/pending.h"
-
-#include <stdbool.h>
-#include <stdint.h>
-
-struct local_read;
-struct dispatch;
-struct replica;
-struct request;
-
-/* Part of struct dispatch; zeros to begin with. */
-struct local_reads {
-    struct local_read *items; /* owned, in the order in which they came */
-    uint32_t count, capacity;
-    struct late_spares spares;
-    uint64_t answered, to_leader; /* statistics */
-};
+#include "request/common/dispatch.h"
+#include "request/request.h"
 
 void local_reads_free(struct local_reads *reads); /* the askers get no answer */
 
-/* For each request of a client to a group.  True: it is answered exactly once, not before this
- * returns.  False: it is to go its way, and no read of its connection waits here any more. */
-bool local_reads_take(struct dispatch *dispatch, struct replica *replica,
-                      const struct request *request);
+/* Whether a client's read can be taken.  Then it is answered later: always OUTCOME_WAITING. */
+bool local_reads_fit(const struct dispatch *dispatch, struct replica *replica,
+                     const struct request *request);
+enum outcome local_reads_take(struct dispatch *dispatch, struct replica *replica,
+                              const struct request *request);
+/* Whether reads of the request's connection wait here.  Then the second function sends them to the
+ * leader, ahead of the request: always OUTCOME_REPLAN. */
+bool local_reads_precede(const struct replica *replica, const struct request *request);
+enum outcome local_reads_make_way(struct dispatch *dispatch, const struct replica *replica,
+                                  const struct request *request);
 
-/* Once per iteration, after apply and before forward_flush. */
+/* Once per iteration, after apply and before remote_flush. */
 void local_reads_flush(struct dispatch *dispatch);
 uint64_t local_reads_deadline_ms(const struct local_reads *reads); /* UINT64_MAX: none */
 

@@ -13,8 +13,9 @@
 #include "partition/shard.h"
 #include "replication/consensus.h"
 #include "replication/leader_hints.h"
-#include "request/exec/executors.h"
-#include "request/exec/read/seen.h"
+#include "request/common/common.h"
+#include "request/common/seen.h"
+#include "request/exec/forward/forward.h"
 
 #include <stdio.h>
 
@@ -191,11 +192,11 @@ static bool is_beyond_voters(const struct quorum *quorum, const struct request *
     return (effect & COMMAND_OTHER_KEYS) != 0 && consensus_whole(quorum->ground.consensus) == NULL;
 }
 
-bool quorum_ask(struct quorum *quorum, const struct request *request)
+enum outcome quorum_ask(struct quorum *quorum, const struct request *request)
 {
     struct conn *conn = asker_conn(&request->asker);
     if (quorum == NULL || conn == NULL || (request->command->flags & COMMAND_TRANSACTION) != 0) {
-        return false;
+        return OUTCOME_REPLAN;
     }
     const struct replica *replica = consensus_replica(quorum->ground.consensus, request->scope);
     uint32_t number =
@@ -211,14 +212,14 @@ bool quorum_ask(struct quorum *quorum, const struct request *request)
             !MUTANT(MUT_QUORUM_OVERTAKEN)) { /* they go first */
             group_to_leader(quorum, asked_group_of(quorum, number, /* is_all= */ false));
         }
-        return false;
+        return OUTCOME_REPLAN;
     }
     seen->compared = conn_tickets(conn);
     if (is_all) {
         conn_seen(conn, 0)->alone = conn_tickets(conn);
     }
     read_keep(quorum, request, number, size);
-    return true;
+    return OUTCOME_WAITING;
 }
 
 bool quorum_holds(const struct conn *conn, uint32_t partition, bool is_write)

@@ -27,6 +27,7 @@
 
 #include "answer/answers.h"
 #include "network/peer/peers.h"
+#include "request/request.h"
 
 struct consensus;
 struct forward;
@@ -34,7 +35,6 @@ struct leader_hints;
 struct log;
 struct members;
 struct quorum;
-struct request;
 struct shard;
 struct slice;
 
@@ -54,9 +54,8 @@ struct quorum_ground {
 struct quorum *quorum_new(const struct quorum_ground *ground);
 void quorum_free(struct quorum *quorum); /* NULL is allowed; the askers get no answer */
 
-/* False: not this way, the leader has to be asked.  Else the asker is answered exactly once, not
- * before this returns. */
-MUST_USE bool quorum_ask(struct quorum *quorum, const struct request *request);
+/* OUTCOME_REPLAN: the leader has to be asked.  Nothing is answered before this returns. */
+MUST_USE enum outcome quorum_ask(struct quorum *quorum, const struct request *request);
 /* True while a request of the connection has to wait for reads before it; of a `partition`, or of
  * any (UINT32_MAX). */
 bool quorum_holds(const struct conn *conn, uint32_t partition, bool is_write);
@@ -67,7 +66,7 @@ bool quorum_on_frame(struct quorum *quorum, const struct peer_event *event, bool
 /* The groups are about to be others: reads at QUORUM go to the leaders, those at ALL fail. */
 void quorum_leave_groups(struct quorum *quorum);
 
-/* Once per iteration, before forward_flush: asks, and answers what can be answered by now. */
+/* Once per iteration, before remote_flush: asks, and answers what can be answered by now. */
 void quorum_flush(struct quorum *quorum, bool may_count);
 uint64_t quorum_deadline_ms(const struct quorum *quorum); /* UINT64_MAX: none */
 

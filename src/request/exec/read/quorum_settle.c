@@ -14,7 +14,7 @@
 #include "partition/settled.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
-#include "request/exec/read/seen.h"
+#include "request/common/seen.h"
 
 #include <stdio.h>
 
@@ -24,11 +24,11 @@ enum {
 };
 
 /* What comes of a look at a read. */
-enum outcome {
-    OUTCOME_DONE,   /* answered */
-    OUTCOME_WAITS,  /* for somebody's word, or for something to be applied */
-    OUTCOME_AGAIN,  /* everybody is to be asked anew */
-    OUTCOME_LEADER, /* too much for this way */
+enum settling {
+    SETTLING_DONE,   /* answered */
+    SETTLING_WAITS,  /* for somebody's word, or for something to be applied */
+    SETTLING_AGAIN,  /* everybody is to be asked anew */
+    SETTLING_LEADER, /* too much for this way */
 };
 
 /* A reply, and who gave it. */
@@ -188,12 +188,12 @@ static uint64_t who_is_trusted(const struct inquiry *inquiry, const struct level
 
 /* ── answers ─────────────────────────────────────────────────────────────────────────────────── */
 
-static enum outcome answer(struct quorum *quorum, const struct inquiry *inquiry,
-                           const struct level_read *read, struct candidate *candidate)
+static enum settling answer(struct quorum *quorum, const struct inquiry *inquiry,
+                            const struct level_read *read, struct candidate *candidate)
 {
     if (UNLIKELY(candidate->reply.size == 0 ||
                  (candidate->gaps != NULL && read->asker.kind != ASKER_CLIENT))) {
-        return may_hear_more(quorum, inquiry) ? OUTCOME_WAITS : OUTCOME_LEADER; /* is it right? */
+        return may_hear_more(quorum, inquiry) ? SETTLING_WAITS : SETTLING_LEADER; /* is it right? */
     }
     struct asked_group *group = asked_group_of(quorum, inquiry->group, inquiry->is_all);
     if (candidate->said.applied > group->answered_index) {
@@ -201,7 +201,7 @@ static enum outcome answer(struct quorum *quorum, const struct inquiry *inquiry,
         group->answered_asking = quorum->askings;
     } else if (candidate->said.applied < group->answered_index &&
                inquiry->asking <= group->answered_asking && !MUTANT(MUT_QUORUM_GOES_BACK)) {
-        return OUTCOME_AGAIN; /* a read before it may have got something newer */
+        return SETTLING_AGAIN; /* a read before it may have got something newer */
     }
     if (inquiry->provider != 0) {
         seen_note(quorum->ground.consensus, &read->asker, inquiry->group, candidate->said.applied);
@@ -209,7 +209,7 @@ static enum outcome answer(struct quorum *quorum, const struct inquiry *inquiry,
     answer_replay_gaps(&quorum->ground.shard->answers, &read->asker, read->command,
                        candidate->reply, candidate->shown, candidate->gaps);
     candidate->gaps = NULL;
-    return OUTCOME_DONE;
+    return SETTLING_DONE;
 }
 
 static void contradiction_write(const struct quorum *quorum, const struct inquiry *inquiry,
@@ -234,32 +234,33 @@ static void answer_contradiction(struct quorum *quorum, const struct inquiry *in
 /* ── QUORUM ──────────────────────────────────────────────────────────────────────────────────── */
 
 /* A majority is not behind this reply: perhaps it is behind another one. */
-static enum outcome look_for_truth(struct quorum *quorum, struct inquiry *inquiry,
-                                   const struct level_read *read, const struct candidate *candidate)
+static enum settling look_for_truth(struct quorum *quorum, struct inquiry *inquiry,
+                                    const struct level_read *read,
+                                    const struct candidate *candidate)
 {
     inquiry->is_doubted = true;
     if (may_hear_more(quorum, inquiry)) {
-        return OUTCOME_WAITS;
+        return SETTLING_WAITS;
     }
     uint64_t trusted = who_is_trusted(inquiry, read, candidate);
     if (raft_config_is_alone(&inquiry->config, trusted)) {
         trusted = 0; /* the only voter, against our own replica */
     }
     if (trusted == 0 && inquiry->is_patient) {
-        return OUTCOME_AGAIN; /* one that could decide may have been elsewhere in the log */
+        return SETTLING_AGAIN; /* one that could decide may have been elsewhere in the log */
     }
     if (trusted == 0) {
         doubt(quorum, inquiry, 0);
         answer_contradiction(quorum, inquiry, read, 0);
-        return OUTCOME_DONE;
+        return SETTLING_DONE;
     }
     doubt(quorum, inquiry, node_of(quorum, inquiry, candidate->member));
     inquiry->provider = trusted;
-    return OUTCOME_AGAIN;
+    return SETTLING_AGAIN;
 }
 
-static enum outcome settle_quorum(struct quorum *quorum, struct inquiry *inquiry,
-                                  const struct level_read *read, struct candidate *candidate)
+static enum settling settle_quorum(struct quorum *quorum, struct inquiry *inquiry,
+                                   const struct level_read *read, struct candidate *candidate)
 {
     enum raft_vote votes[RAFT_PEERS_MAX];
     bool is_confirmed =
@@ -270,7 +271,7 @@ static enum outcome settle_quorum(struct quorum *quorum, struct inquiry *inquiry
         return look_for_truth(quorum, inquiry, read, candidate);
     }
     if (!is_confirmed) {
-        return may_hear_more(quorum, inquiry) ? OUTCOME_WAITS : OUTCOME_AGAIN;
+        return may_hear_more(quorum, inquiry) ? SETTLING_WAITS : SETTLING_AGAIN;
     }
     if (UNLIKELY(wrong >= 0)) {
         doubt(quorum, inquiry, inquiry->config.members[wrong].node);
@@ -289,9 +290,9 @@ static bool is_level(const struct inquiry *inquiry, const struct level_read *rea
 }
 
 /* The voters have all given the candidate's reply. */
-static enum outcome settle_learners(struct quorum *quorum, struct inquiry *inquiry,
-                                    const struct level_read *read, struct candidate *candidate,
-                                    const struct raft_log_end *mark)
+static enum settling settle_learners(struct quorum *quorum, struct inquiry *inquiry,
+                                     const struct level_read *read, struct candidate *candidate,
+                                     const struct raft_log_end *mark)
 {
     for (uint32_t i = 0; i < inquiry->config.members_count; i++) {
         const struct raft_member *member = &inquiry->config.members[i];
@@ -303,23 +304,23 @@ static enum outcome settle_learners(struct quorum *quorum, struct inquiry *inqui
             QUORUM_CONTRADICTS) {
             doubt(quorum, inquiry, member->node);
             answer_contradiction(quorum, inquiry, read, member->node);
-            return OUTCOME_DONE;
+            return SETTLING_DONE;
         }
         if (!is_level(inquiry, read, candidate, mark, i)) {
-            return OUTCOME_AGAIN;
+            return SETTLING_AGAIN;
         }
     }
     return answer(quorum, inquiry, read, candidate);
 }
 
-static enum outcome settle_all(struct quorum *quorum, struct inquiry *inquiry,
-                               const struct level_read *read, struct candidate *candidate,
-                               const struct raft_log_end *mark)
+static enum settling settle_all(struct quorum *quorum, struct inquiry *inquiry,
+                                const struct level_read *read, struct candidate *candidate,
+                                const struct raft_log_end *mark)
 {
     enum raft_vote votes[RAFT_PEERS_MAX];
     if (!all_have_answered(quorum, inquiry)) {
         return MUTANT(MUT_ALL_BY_MAJORITY) ? settle_quorum(quorum, inquiry, read, candidate)
-                                           : OUTCOME_WAITS;
+                                           : SETTLING_WAITS;
     }
     bool are_equal = true;
     for (uint32_t i = 0; i < inquiry->config.members_count; i++) {
@@ -336,9 +337,9 @@ static enum outcome settle_all(struct quorum *quorum, struct inquiry *inquiry,
                                                 : 0;
         doubt(quorum, inquiry, node);
         answer_contradiction(quorum, inquiry, read, node);
-        return OUTCOME_DONE;
+        return SETTLING_DONE;
     }
-    return are_equal ? settle_learners(quorum, inquiry, read, candidate, mark) : OUTCOME_AGAIN;
+    return are_equal ? settle_learners(quorum, inquiry, read, candidate, mark) : SETTLING_AGAIN;
 }
 
 /* ── one read ────────────────────────────────────────────────────────────────────────────────── */
@@ -389,22 +390,22 @@ static bool run_here(struct quorum *quorum, struct inquiry *inquiry, struct leve
 }
 
 /* The reply that somebody was asked for. */
-static enum outcome take_from(const struct inquiry *inquiry, const struct level_read *read,
-                              const struct raft_log_end *mark, struct candidate *out)
+static enum settling take_from(const struct inquiry *inquiry, const struct level_read *read,
+                               const struct raft_log_end *mark, struct candidate *out)
 {
     int member = inquiry_find(inquiry, inquiry->provider);
     if (member < 0) {
-        return OUTCOME_LEADER;
+        return SETTLING_LEADER;
     }
     const struct level_voter *voter = &inquiry->voters[member];
     if (!voter->has_answered) {
-        return OUTCOME_WAITS;
+        return SETTLING_WAITS;
     }
     const struct quorum_said *said = inquiry_said(inquiry, read, (uint32_t)member);
     bool is_there = voter->applied >= mark->index ||
                     (said->is_settled && !raft_log_is_behind(&inquiry->ends[member], mark));
     if (!voter->holds || !is_there || (read->reply_size == 0 && !inquiry->is_withheld)) {
-        return OUTCOME_AGAIN;
+        return SETTLING_AGAIN;
     }
     *out = (struct candidate){
         .member = member,
@@ -412,24 +413,24 @@ static enum outcome take_from(const struct inquiry *inquiry, const struct level_
         .reply = slice_make(inquiry->replies.data + read->reply_at, read->reply_size),
         .shown = read->reply_shown,
     };
-    return OUTCOME_DONE;
+    return SETTLING_DONE;
 }
 
-static enum outcome read_settle(struct quorum *quorum, struct inquiry *inquiry,
-                                struct level_read *read, const struct raft_log_end *mark)
+static enum settling read_settle(struct quorum *quorum, struct inquiry *inquiry,
+                                 struct level_read *read, const struct raft_log_end *mark)
 {
     struct candidate candidate;
     inquiry->partition = inquiry->is_doubted ? inquiry->partition : read->partition;
     if (inquiry->provider != 0 && inquiry->provider != quorum->ground.consensus->options.node) {
-        enum outcome taken = take_from(inquiry, read, mark, &candidate);
-        if (taken != OUTCOME_DONE) {
+        enum settling taken = take_from(inquiry, read, mark, &candidate);
+        if (taken != SETTLING_DONE) {
             return taken;
         }
     } else if (!run_here(quorum, inquiry, read, mark, &candidate)) {
-        return OUTCOME_WAITS;
+        return SETTLING_WAITS;
     }
-    enum outcome outcome = inquiry->is_all ? settle_all(quorum, inquiry, read, &candidate, mark)
-                                           : settle_quorum(quorum, inquiry, read, &candidate);
+    enum settling outcome = inquiry->is_all ? settle_all(quorum, inquiry, read, &candidate, mark)
+                                            : settle_quorum(quorum, inquiry, read, &candidate);
     gaps_release(candidate.gaps);
     return outcome;
 }
@@ -437,19 +438,19 @@ static enum outcome read_settle(struct quorum *quorum, struct inquiry *inquiry,
 /* ── a group ─────────────────────────────────────────────────────────────────────────────────── */
 
 /* In order: behind a read that waits, those of its connection do as well. */
-static enum outcome inquiry_settle(struct quorum *quorum, struct inquiry *inquiry,
-                                   const struct raft_log_end *mark)
+static enum settling inquiry_settle(struct quorum *quorum, struct inquiry *inquiry,
+                                    const struct raft_log_end *mark)
 {
     uint32_t first = consensus_replica(quorum->ground.consensus, inquiry->group)->first;
     struct level_read **at = &inquiry->first;
     struct level_read *last = NULL;
-    enum outcome outcome = OUTCOME_DONE;
-    while (*at != NULL && outcome != OUTCOME_AGAIN && outcome != OUTCOME_LEADER) {
+    enum settling outcome = SETTLING_DONE;
+    while (*at != NULL && outcome != SETTLING_AGAIN && outcome != SETTLING_LEADER) {
         struct level_read *read = *at;
         struct conn_seen *seen = conn_seen(asker_conn(&read->asker), first);
-        outcome =
-            seen->pass == quorum->passes ? OUTCOME_WAITS : read_settle(quorum, inquiry, read, mark);
-        if (outcome == OUTCOME_DONE) {
+        outcome = seen->pass == quorum->passes ? SETTLING_WAITS
+                                               : read_settle(quorum, inquiry, read, mark);
+        if (outcome == SETTLING_DONE) {
             *at = read->next;
             read_free(quorum, inquiry, read);
             continue;
@@ -477,18 +478,18 @@ static bool may_pass(struct quorum *quorum, struct inquiry *inquiry)
     }
     const struct consensus *consensus = quorum->ground.consensus;
     inquiry->is_patient = consensus->now_ms < inquiry->began_ms + patience_ms(consensus);
-    enum outcome outcome = inquiry_settle(quorum, inquiry, &mark);
-    if (outcome == OUTCOME_AGAIN) {
+    enum settling outcome = inquiry_settle(quorum, inquiry, &mark);
+    if (outcome == SETTLING_AGAIN) {
         inquiry_rest(quorum, inquiry, AGAIN_MS);
     }
-    if (outcome == OUTCOME_LEADER && !inquiry->is_all) {
+    if (outcome == SETTLING_LEADER && !inquiry->is_all) {
         group_to_leader(quorum, asked_group_of(quorum, inquiry->group, /* is_all= */ false));
         return false; /* the inquiry is gone */
     }
-    if (outcome == OUTCOME_LEADER) {
+    if (outcome == SETTLING_LEADER) {
         inquiry_to_leader(quorum, inquiry);
     }
-    return inquiry->is_all || outcome != OUTCOME_AGAIN;
+    return inquiry->is_all || outcome != SETTLING_AGAIN;
 }
 
 void group_settle(struct quorum *quorum, struct asked_group *group)

@@ -14,7 +14,7 @@
 #include "partition/settled.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
-#include "request/exec/executors.h"
+#include "request/common/common.h"
 
 enum { FRAME_BYTES = 128 << 10 }; /* a frame with so much is full */
 
@@ -47,7 +47,7 @@ static bool is_read_of(const struct shard *shard, const struct command *command,
            command_check(command, call->argc, call->argv) == COMMAND_FITS &&
            (command_effect(command, call->argc, call->argv) &
             (COMMAND_READ | COMMAND_WRITE | others)) == COMMAND_READ &&
-           route_keys_belong(shard, command, call->argc, call->argv, group);
+           scope_has_keys(shard, command, call->argc, call->argv, group);
 }
 
 static void value_put(struct quorum *quorum, const struct quorum_question *question,

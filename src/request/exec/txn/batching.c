@@ -223,7 +223,7 @@ static void pool_leave(struct batch *batch)
 void pool_leave_if_late(struct batch *batch)
 {
     const struct shard *shard = batch->txns->shard;
-    uint64_t patience_ms = MUTANT(MUT_POOL_NEVER_LEFT) ? UINT32_MAX : txn_patience_ms(shard);
+    uint64_t patience_ms = MUTANT(MUT_POOL_NEVER_LEFT) ? UINT32_MAX : lock_patience_ms(shard);
     bool queues = batch->phase == PHASE_RUN && batch->has_locks && batch->fetches <= 1;
     if (shard->timer_ms - batch->moved_ms >= SHARED_PATIENCES * patience_ms || batch->fetches > 1 ||
         (!queues && shard->timer_ms - batch->round_ms >= patience_ms)) {
@@ -245,7 +245,7 @@ static struct batch *batch_new(struct txns *txns, struct list *list)
     struct batch *batch = mem_zalloc(sizeof(*batch));
     batch->txns = txns;
     batch->pass = txns->passes;
-    batch->stamp = txns_stamp(txns);
+    batch->stamp = lock_stamp(txns->dispatch);
     batch->moved_ms = txns->shard->timer_ms;
     list_init(&batch->requests);
     list_push(list, &batch->in_list);
@@ -266,8 +266,7 @@ static void batch_add(struct batch *batch, struct txn_request *request)
 }
 
 /* For a request that is tied to no batch.  NULL: it has to wait. */
-static struct batch *batch_for(struct txns *txns, const struct txn_request *request,
-                               struct list *formed)
+static struct batch *batch_for(struct txns *txns, const struct txn_request *request)
 {
     struct needs needs = needs_of(txns, request);
     struct pool *pool = pool_of(txns, request, needs);
@@ -278,7 +277,7 @@ static struct batch *batch_for(struct txns *txns, const struct txn_request *requ
     if (pool != NULL && pool_gathers(pool)) {
         return NULL;
     }
-    struct batch *batch = batch_new(txns, formed);
+    struct batch *batch = batch_new(txns, &txns->formed);
     batch->lane = request->lane;
     batch->fetches_all = batch_is_wide(batch);
     txns->surveys = batch->lane == LANE_SURVEYS ? batch : txns->surveys;
@@ -291,10 +290,9 @@ static struct batch *batch_for(struct txns *txns, const struct txn_request *requ
     return batch;
 }
 
-static void join(struct txns *txns, struct batch *batch, struct txn_request *request,
-                 struct list *formed)
+static void join(struct txns *txns, struct batch *batch, struct txn_request *request)
 {
-    batch = batch != NULL ? batch : batch_for(txns, request, formed);
+    batch = batch != NULL ? batch : batch_for(txns, request);
     if (batch == NULL) {
         claims_reserve(txns, request);
         return;
@@ -453,19 +451,22 @@ static void forward_has_room_again(struct txns *txns)
     txns->awaits_forward = false;
 }
 
-void lanes_launch(struct txns *txns)
+void lanes_pass_begin(struct txns *txns)
 {
-    struct list formed;
-    list_init(&formed);
     if (UNLIKELY(txns->awaits_forward)) {
         forward_has_room_again(txns);
     }
     txns->passes++;
     txns->awaits_answers = false;
-    for (struct list *at = txns->waiting.next, *next = NULL; at != &txns->waiting; at = next) {
-        struct txn_request *request = request_at(at);
+    txns->pass_at = txns->waiting.next;
+}
+
+struct request *lanes_pass(struct txns *txns)
+{
+    while (txns->pass_at != &txns->waiting) {
+        struct txn_request *request = request_at(txns->pass_at);
         struct batch *batch = request->previous != NULL ? request->previous->batch : NULL;
-        next = at->next;
+        txns->pass_at = txns->pass_at->next;
         if (request->previous != NULL && !may_join(txns, batch, request)) {
             continue;
         }
@@ -483,8 +484,7 @@ void lanes_launch(struct txns *txns)
                                   (request->spans || request->keeps_order) && !is_its_turn(request);
         txns->awaits_answers |= request->awaits_answers;
         if (follows || (!request->awaits_answers && goes_to_its_group(txns, request))) {
-            request_route(txns, request);
-            continue;
+            return request_release(txns, request);
         }
         if (!request->awaits_answers && survey_may_join(txns->surveys, request)) {
             uint64_t moved_ms = txns->lanes[LANE_SURVEYS].moved_ms;
@@ -492,18 +492,20 @@ void lanes_launch(struct txns *txns)
             batch_add(txns->surveys, request);
         } else if (!request->awaits_answers && has_room(txns, request) &&
                    keys_are_free(txns, request, &batch)) {
-            join(txns, batch, request, &formed);
+            join(txns, batch, request);
         }
     }
+    txns->pass_at = NULL;
     txns->may_launch = false;
     txns->surveys = NULL;
     for (uint32_t kind = 0; kind < POOL_KINDS; kind++) {
         txns->pools[kind].forming = NULL;
     }
-    while (!list_is_empty(&formed)) {
-        struct batch *batch = OWNER_OF(formed.next, struct batch, in_list);
+    while (!list_is_empty(&txns->formed)) {
+        struct batch *batch = OWNER_OF(txns->formed.next, struct batch, in_list);
         list_remove(&batch->in_list);
         list_push(&txns->batches, &batch->in_list);
         batch_attempt(batch);
     }
+    return NULL;
 }

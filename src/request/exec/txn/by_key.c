@@ -14,7 +14,7 @@
 #include "base/text.h"
 #include "io/io.h"
 #include "network/protocol/reply_check.h"
-#include "request/exec/read/seen.h"
+#include "request/common/seen.h"
 #include "storage/kv/kv_seal.h"
 
 static const char one_element[] = "*1\r\n";

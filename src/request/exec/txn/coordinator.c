@@ -24,7 +24,8 @@
 #include "network/protocol/reply_check.h"
 #include "partition/catalog_peers.h"
 #include "pubsub/relay.h"
-#include "request/exec/read/seen.h"
+#include "request/common/seen.h"
+#include "request/exec/forward/poison.h"
 
 enum {
     TOUCHES_IN_PATIENCE = 3,
@@ -44,7 +45,7 @@ static void abort_end(struct batch *batch);
 
 static uint32_t touch_interval_ms(const struct shard *shard)
 {
-    return txn_patience_ms(shard) / TOUCHES_IN_PATIENCE;
+    return lock_patience_ms(shard) / TOUCHES_IN_PATIENCE;
 }
 
 /* A survey's locks have an end of their own. */
@@ -310,7 +311,7 @@ void batch_attempt(struct batch *batch)
     /* A large batch that kept its age would wound those that have queued behind it, and they
      * others in turn.  So it goes to the end of the queue, at first. */
     if ((batch->is_shared || batch->is_plain) && batch->attempts < ATTEMPTS_AGELESS) {
-        batch->stamp = txns_stamp(txns);
+        batch->stamp = lock_stamp(txns->dispatch);
     }
     batch->attempts++;
     batch->has_locks = batch->needs_locks;
@@ -364,7 +365,9 @@ static void take_reply(struct part *part, const struct step_reply *reply)
     struct workspace *workspace = batch->workspace;
     struct txns *txns = batch->txns;
     struct participant *participant = &txns->participant;
-    participant->clock = reply->stamp > participant->clock ? reply->stamp : participant->clock;
+    participant->dispatch->lock_clock = reply->stamp > participant->dispatch->lock_clock
+                                            ? reply->stamp
+                                            : participant->dispatch->lock_clock;
     part->applied = reply->applied > part->applied ? reply->applied : part->applied;
     batch->is_confirmed &= (reply->flags & STEP_IS_CONFIRMED) != 0;
     known_note(txns, part->partition, reply->applied);
@@ -847,7 +850,7 @@ static void on_again(struct part *part, const struct step_reply *reply)
     batch->moved_ms = is_queued ? shard->timer_ms : batch->moved_ms;
     if (batch->is_shared && !is_queued &&
         (part->step != STEP_LOCK ||
-         waited_ms >= SHARED_PATIENCES * (uint64_t)txn_patience_ms(shard))) {
+         waited_ms >= SHARED_PATIENCES * (uint64_t)lock_patience_ms(shard))) {
         abort_and_divide(batch);
     } else if (waited_ms >= shard->consensus->options.request_timeout_ms) {
         abort_with(batch, part, locked);

@@ -289,6 +289,8 @@ struct txns {
     uint64_t survey_rest_ms; /* before this a survey takes no locks, if it can wait */
     uint64_t request_bytes;  /* of all that wait or run */
     uint64_t passes;
+    struct list *pass_at; /* in `waiting`, while a pass is under way; else NULL */
+    struct list formed;   /* the batches of that pass */
     struct claim *claims; /* owned: by hashes of keys; NULL until the first */
     struct pool pools[POOL_KINDS];
     struct known *known; /* owned: by replica->first */
@@ -313,14 +315,17 @@ struct txns {
 void lanes_expire(struct txns *txns, const char *error);
 /* Gives request->answer, and frees the request. */
 void request_end(struct txns *txns, struct txn_request *request, bool is_done);
-/* Sends it on like a request that needs no transaction, and frees it. */
-void request_route(struct txns *txns, struct txn_request *request);
+/* It needs no transaction.  Frees all but its record. */
+struct request *request_release(struct txns *txns, struct txn_request *request);
 void lanes_deinit(struct txns *txns);
 
 /* ── batching.c ──────────────────────────────────────────────────────────────────────────────── */
 
 bool lanes_may_launch(const struct txns *txns);
-void lanes_launch(struct txns *txns);
+/* A pass over the requests that wait.  It pauses at each that goes straight to its group, and
+ * returns that.  At its end it launches the batches, and returns NULL. */
+void lanes_pass_begin(struct txns *txns);
+struct request *lanes_pass(struct txns *txns);
 /* Counts the parts that its run has come upon.  False: there is no room for them. */
 bool lanes_grow(struct batch *batch);
 /* Its requests wait again, before all others.  Frees it. */

@@ -45,7 +45,7 @@ struct holder *holder_new(struct participant *participant, uint32_t partition, s
         .term = consensus_replica(participant->shard->consensus, partition)->term,
         .cluster_version = participant->shard->keyspace.cluster_version,
         .since_ms = participant->shard->timer_ms,
-        .patience_ms = txn_patience_ms(participant->shard),
+        .patience_ms = lock_patience_ms(participant->shard),
     };
     locks_add(participant->shard, partition, &holder->own.lock);
     list_push(&participant->holders, &holder->in_all);
@@ -221,7 +221,7 @@ static void note_if_stuck(const struct shard *shard, struct job *job, const stru
                           uint64_t hash)
 {
     if (holder != NULL && !(holder->is_shared && holder->state == HOLDER_ACTIVE) &&
-        shard->timer_ms - holder->since_ms >= txn_patience_ms(shard)) {
+        shard->timer_ms - holder->since_ms >= lock_patience_ms(shard)) {
         job->meets_stuck = true;
         job->stuck_hash = hash;
     }

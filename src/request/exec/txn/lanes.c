@@ -125,12 +125,14 @@ static void request_leave(struct txns *txns, struct txn_request *request)
     txns->request_bytes -= request_bytes(request);
 }
 
-static void txn_request_free(struct txn_request *request)
+/* Frees all else. */
+static struct request *record_take(struct txn_request *request)
 {
-    request_free(request->record);
+    struct request *record = request->record;
     buffer_free(&request->answer);
     buffer_free(&request->found);
     mem_free(request);
+    return record;
 }
 
 static void count_done(struct txns *txns, const struct txn_request *request)
@@ -174,16 +176,15 @@ void request_end(struct txns *txns, struct txn_request *request, bool is_done)
     request_leave(txns, request);
     answer_replay(&txns->shard->answers, &record->asker, record->command,
                   buffer_slice(&request->answer), 0);
-    txn_request_free(request);
+    request_free(record_take(request));
 }
 
-void request_route(struct txns *txns, struct txn_request *request)
+struct request *request_release(struct txns *txns, struct txn_request *request)
 {
     lane_moves(txns, request);
     request_leave(txns, request);
     span_note_direct(txns->dispatch, request->record);
-    route_one(txns->dispatch, request->record);
-    txn_request_free(request);
+    return record_take(request);
 }
 
 static void requests_drop(struct list *requests)
@@ -192,7 +193,7 @@ static void requests_drop(struct list *requests)
         struct txn_request *request = request_at(requests->next);
         list_remove(&request->in_list);
         answer_drop(&request->record->asker);
-        txn_request_free(request);
+        request_free(record_take(request));
     }
 }
 

@@ -127,12 +127,6 @@ bool step_reply_of(struct slice resp, struct step_reply *out)
            step_reply_read(slice_make(resp.data + head, resp.size - head - 2), out);
 }
 
-uint32_t txn_patience_ms(const struct shard *shard)
-{
-    const struct consensus *consensus = shard->consensus;
-    return (uint32_t)(consensus->options.election_timeout_ms + consensus->timing.slack_ms);
-}
-
 /* ── replies ─────────────────────────────────────────────────────────────────────────────────── */
 
 static struct step_reply reply_of(const struct participant *participant, uint32_t partition,
@@ -143,7 +137,7 @@ static struct step_reply reply_of(const struct participant *participant, uint32_
     return (struct step_reply){
         .status = status,
         .flags = UNLIKELY(kv_is_standby(kv)) && standby_is_torn(kv) ? STEP_IS_TORN : 0,
-        .stamp = participant->clock,
+        .stamp = participant->dispatch->lock_clock,
         .now_ms = shard->now_ms,
         .applied = shard_applied(shard, partition),
         .body = body,
@@ -276,7 +270,7 @@ static enum job_outcome job_begin(struct participant *participant, struct job *j
                                    : JOB_WAITS;
     /* A LOCK that is sent again has lost its place, and would wound those that have taken it. */
     uint64_t patience_ms =
-        txn_patience_ms(shard) * (uint64_t)(job->is_behind_shared ? QUEUED_PATIENCES : 1);
+        lock_patience_ms(shard) * (uint64_t)(job->is_behind_shared ? QUEUED_PATIENCES : 1);
     if (outcome == JOB_WAITS && job->step.kind != STEP_DECIDE &&
         shard->timer_ms - job->since_ms >= patience_ms) {
         return job_say(participant, job, STEP_AGAIN);
@@ -349,8 +343,9 @@ void participant_take(struct participant *participant, uint32_t partition, struc
         return;
     }
     job->range = step_range(partition, job->step.shift);
-    participant->clock =
-        job->step.stamp > participant->clock ? job->step.stamp : participant->clock;
+    participant->dispatch->lock_clock = job->step.stamp > participant->dispatch->lock_clock
+                                            ? job->step.stamp
+                                            : participant->dispatch->lock_clock;
     if (job_advance(participant, job)) {
         job_keep(participant, job);
     } else {

@@ -9,7 +9,9 @@
 
 #include "io/log.h"
 #include "partition/locks.h"
-#include "request/exec/executors.h"
+#include "request/exec/leader/leader.h"
+#include "request/exec/leader/lock_wait.h"
+#include "request/exec/txn/span.h"
 #include "request/exec/txn/txn.h"
 #include "wire/step.h"
 
@@ -88,7 +90,6 @@ struct participant {
     struct dispatch *dispatch;
     struct shard *shard;
     struct txn_stats *stats;
-    uint64_t clock; /* the highest stamp that this node has seen (txns_stamp) */
     uint64_t grants;
     struct list holders;
     struct list jobs;     /* the oldest transaction's first */

@@ -12,7 +12,7 @@ static uint32_t patience_ms(const struct batch *batch)
 {
     uint32_t doublings = (batch->attempts - 1) / ATTEMPTS_LEAST;
     doublings = doublings < PATIENCE_DOUBLINGS ? doublings : PATIENCE_DOUBLINGS;
-    return (txn_patience_ms(batch->txns->shard) << doublings) + 2 * batch->longest_run_ms;
+    return (lock_patience_ms(batch->txns->shard) << doublings) + 2 * batch->longest_run_ms;
 }
 
 static bool has_pop(const struct batch *batch)

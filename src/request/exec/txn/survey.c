@@ -77,7 +77,7 @@ uint64_t survey_lock_ms(const struct batch *batch)
     const struct shard *shard = batch->txns->shard;
     uint64_t least_ms =
         SURVEY_LOCK_MS + shard->consensus->timing.slack_ms + batch->listed_keys / KEYS_IN_MS;
-    uint64_t most_ms = least_ms + txn_patience_ms(shard);
+    uint64_t most_ms = least_ms + lock_patience_ms(shard);
     uint64_t risen_ms = batch->outlasted_ms * PATIENCE_RISE;
     return risen_ms < least_ms ? least_ms : risen_ms < most_ms ? risen_ms : most_ms;
 }

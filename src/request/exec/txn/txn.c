@@ -7,7 +7,6 @@
 #include "io/log.h"
 
 enum {
-    STAMPS_IN_MS = 1000,
     REPORT_MS = 60000, /* see report_cost */
     REPORT_WRITES_LEAST = 1000,
     REPORT_QUIET_MS = 3600000,
@@ -20,6 +19,7 @@ struct txns *txns_new(struct dispatch *dispatch, struct shard *shard)
     txns->shard = shard;
     txns->touch_ms = UINT64_MAX;
     txns->known = mem_zalloc(shard->keyspace.count * sizeof(*txns->known));
+    list_init(&txns->formed);
     list_init(&txns->waiting);
     list_init(&txns->batches);
     list_init(&txns->replied);
@@ -85,7 +85,15 @@ void txns_step(struct txns *txns)
         part_on_reply(part);
     }
     if (lanes_may_launch(txns)) {
-        lanes_launch(txns);
+        lanes_pass_begin(txns);
+    }
+}
+
+struct request *txns_next_direct(struct txns *txns)
+{
+    struct request *direct = txns->pass_at != NULL ? lanes_pass(txns) : NULL;
+    if (direct != NULL) {
+        return direct;
     }
     if (UNLIKELY(txns->stats.writes != txns->writes_before)) {
         report_cost(txns);
@@ -93,6 +101,7 @@ void txns_step(struct txns *txns)
     if (UNLIKELY(txns->touch_ms <= txns->shard->timer_ms)) {
         touch_all(txns);
     }
+    return NULL;
 }
 
 uint64_t txns_deadline_ms(const struct txns *txns)
@@ -104,9 +113,9 @@ uint64_t txns_deadline_ms(const struct txns *txns)
     return participant_ms < txns->touch_ms ? participant_ms : txns->touch_ms;
 }
 
-const struct txn_stats *txns_stats(const struct txns *txns)
+struct txn_stats *txns_stats(struct txns *txns)
 {
-    return &txns->stats;
+    return txns != NULL ? &txns->stats : NULL;
 }
 
 void txns_reset_stats(struct txns *txns)
@@ -129,23 +138,4 @@ void txns_follow_leaders(struct txns *txns)
 void txns_leave_groups(struct txns *txns)
 {
     participant_follow(&txns->participant, /* is_leaving= */ true);
-}
-
-/* Any order of ages is safe.  With this hybrid logical clock it is mostly the order in which steps
- * arrive, so that few transactions are wounded. */
-uint64_t txns_stamp(struct txns *txns)
-{
-    if (txns == NULL) {
-        return 0;
-    }
-    uint64_t *clock = &txns->participant.clock;
-    uint64_t now = txns->shard->now_ms * STAMPS_IN_MS;
-    return *clock = now > *clock ? now : *clock + 1;
-}
-
-void txns_note_wait(struct txns *txns, struct slice key)
-{
-    if (txns != NULL) {
-        txn_stats_note_wait(&txns->stats, key);
-    }
 }

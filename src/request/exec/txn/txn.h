@@ -59,10 +59,12 @@ struct txns;
 struct txns *txns_new(struct dispatch *dispatch, struct shard *shard);
 /* After forward_free.  The askers get no answer.  NULL is allowed. */
 void txns_free(struct txns *txns);
-/* Once per iteration, after apply. */
+/* Once per iteration, after apply; then the second function until it returns NULL.  It hands back
+ * the requests that need no transaction after all: the caller routes and frees each. */
 void txns_step(struct txns *txns);
+struct request *txns_next_direct(struct txns *txns);
 uint64_t txns_deadline_ms(const struct txns *txns); /* in the shard's timer_ms */
-const struct txn_stats *txns_stats(const struct txns *txns);
+struct txn_stats *txns_stats(struct txns *txns);    /* NULL of NULL */
 void txns_reset_stats(struct txns *txns);
 
 /* ── requests of this node's clients ─────────────────────────────────────────────────────────── */
@@ -95,10 +97,3 @@ void txns_take_step(struct txns *txns, const struct request *request);
 void txns_follow_leaders(struct txns *txns);
 /* The groups are about to be others. */
 void txns_leave_groups(struct txns *txns);
-/* How long a transaction may be silent, unless it asks for more. */
-uint32_t txn_patience_ms(const struct shard *shard);
-/* An age that is younger than that of every holder of a lock.  In these two `txns` may be NULL: a
- * standalone node has only the locks of large changes. */
-uint64_t txns_stamp(struct txns *txns);
-/* A request has to wait for this key. */
-void txns_note_wait(struct txns *txns, struct slice key);

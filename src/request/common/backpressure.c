@@ -1,0 +1,133 @@
+/*
+ * backpressure.c — when the node as a whole takes no more: its log is behind or has no room, or
+ * its memory is full. route/resume.c adds what waits for other nodes.
+ */
+#include "request/common/common.h"
+
+#include "partition/memory/evict.h"
+
+/* What an argument may take in the log beyond its bytes.  The records' own headers, at most one a
+ * partition, are within what the log keeps in reserve. */
+enum { WRITE_ARG_BYTES = 32 };
+
+const char error_disk_full[] =
+    "MISCONF the disk is full: writes are refused until there is space again (nothing was written)";
+const char error_client_gone[] = "ERR the client had gone before the write could be carried out";
+const char error_out_of_memory[] = "OOM command not allowed when used memory > 'maxmemory'.";
+
+/* ── room for a write ────────────────────────────────────────────────────────────────────────── */
+
+/* `queued_bytes`: what an EXEC logs beyond its own arguments. */
+static ALWAYS_INLINE struct log_need need_of(const struct dispatch *dispatch,
+                                             const struct request *request, uint64_t queued_bytes)
+{
+    const struct command *command = request->command;
+    uint64_t bytes = queued_bytes;
+    for (uint32_t i = 0; i < request->argc; i++) {
+        bytes += request->argv[i].size + WRITE_ARG_BYTES;
+    }
+    if (UNLIKELY(bytes > SIZES_PLAIN_BYTES) &&
+        (command->id == COMMAND_ID_exec
+             ? bytes > COMMAND_BYTES_MAX
+             : sizes_need_overlay(command, request->argc, request->argv,
+                                  dispatch->shard->keyspace.cluster_version))) {
+        bytes = COMMAND_BYTES_MAX; /* its chunks ask for room one by one */
+    }
+    return (struct log_need){ bytes, (command->flags & COMMAND_FREES) != 0 };
+}
+
+static enum aof_room room_for(const struct dispatch *dispatch, struct log_need need)
+{
+    struct aof *aof = dispatch->shard->aof;
+    return UNLIKELY(need.frees) ? aof_room_to_free(aof, need.bytes) : aof_room(aof, need.bytes);
+}
+
+bool request_needs_memory(const struct request *request)
+{
+    return (command_effect(request->command, request->argc, request->argv) & COMMAND_DENYOOM) != 0;
+}
+
+const char *write_refusal_here(const struct dispatch *dispatch, const struct request *request)
+{
+    if (UNLIKELY(room_for(dispatch, need_of(dispatch, request, 0)) == AOF_ROOM_NONE)) {
+        return error_disk_full;
+    }
+    if (UNLIKELY(evict_is_full(dispatch->evict)) && request_needs_memory(request)) {
+        return error_out_of_memory;
+    }
+    return NULL;
+}
+
+/* A member that leads nothing, as when its disk has stalled, passes all writes on. */
+COLD static bool logs_writes(const struct shard *shard)
+{
+    for (uint32_t i = 0; i < shard->keyspace.count; i++) {
+        if (replica_is_leader(consensus_replica(shard->consensus, i))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The log's next segment is still being prepared. A write that was taken now could be neither
+ * refused nor answered, should the disk turn out to be full. */
+static ALWAYS_INLINE bool must_await_room(const struct dispatch *dispatch, struct log_need need)
+{
+    return UNLIKELY(room_for(dispatch, need) == AOF_ROOM_SOON) && logs_writes(dispatch->shard);
+}
+
+bool request_may_begin(const struct dispatch *dispatch, const struct request *request)
+{
+    return dispatch->holds == 0 && ((request->command->flags & COMMAND_WRITE) == 0 ||
+                                    (dispatch->pause_until_ms == 0 &&
+                                     !must_await_room(dispatch, need_of(dispatch, request, 0))));
+}
+
+/* ── holds ───────────────────────────────────────────────────────────────────────────────────── */
+
+void backpressure_hold(struct dispatch *dispatch, enum dispatch_hold reason, bool on)
+{
+    uint32_t holds = on ? dispatch->holds | reason : dispatch->holds & ~(uint32_t)reason;
+    if ((holds != 0) != (dispatch->holds != 0)) {
+        server_hold(dispatch->server, holds != 0);
+    }
+    dispatch->holds = holds;
+}
+
+bool backpressure_awaits_room(struct dispatch *dispatch, const struct request *request,
+                              uint64_t queued_bytes)
+{
+    struct log_need need = need_of(dispatch, request, queued_bytes);
+    if (LIKELY(!must_await_room(dispatch, need))) {
+        return false;
+    }
+    dispatch->awaited = need;
+    backpressure_hold(dispatch, HOLD_LOG, true);
+    return true;
+}
+
+bool backpressure_has_log(const struct dispatch *dispatch)
+{
+    return aof_stats(dispatch->shard->aof).pending_bytes < AOF_PENDING_BYTES_MAX / 2 &&
+           (dispatch->awaited.bytes == 0 || !must_await_room(dispatch, dispatch->awaited));
+}
+
+bool dispatch_is_busy(const struct dispatch *dispatch)
+{
+    bool is_busy = dispatch->queues.count > 0;
+    for (uint32_t slot = 0; !is_busy && slot < dispatch->shard->consensus->count; slot++) {
+        is_busy = !replica_is_drained(dispatch->shard->consensus->replicas[slot]);
+    }
+    return is_busy;
+}
+
+bool dispatch_lets_evict(const struct dispatch *dispatch)
+{
+    return LIKELY(dispatch->queues.count == 0) ||
+           dispatch->queues.ran_ns == dispatch->shard->now_sampled_ns;
+}
+
+bool dispatch_lets_log(const struct dispatch *dispatch)
+{
+    return dispatch->pause_until_ms == 0 && dispatch_lets_evict(dispatch);
+}

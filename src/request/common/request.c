@@ -1,0 +1,222 @@
+/*
+ * request.c — what every executor does with a request: reply to it, prepare it, or keep it.
+ */
+#include "request/common/common.h"
+
+#include "base/hash.h"
+#include "base/mem.h"
+#include "command/acl/acl.h"
+#include "command/admin/host.h"
+#include "config/config.h"
+#include "io/io.h"
+#include "partition/settled.h"
+
+/* ── replying ────────────────────────────────────────────────────────────────────────────────── */
+
+void request_reply_end(struct dispatch *dispatch, const struct request *request,
+                       const struct reply *reply)
+{
+    const struct command *command = request->is_rejected ? NULL : request->command;
+    if (request->has_asker) {
+        answer_end(&dispatch->shard->answers, &request->asker, command);
+        return;
+    }
+    if (UNLIKELY(reply->is_error)) {
+        meter_error(dispatch->shard->meter, command, reply);
+    }
+    conn_reply_end(request->conn);
+}
+
+void request_fail(struct dispatch *dispatch, const struct request *request, const char *message)
+{
+    struct reply *reply = request_reply_begin(dispatch, request);
+    reply_error(reply, message);
+    request_reply_end(dispatch, request, reply);
+}
+
+void request_reject(struct dispatch *dispatch, struct request *request, const char *message)
+{
+    request_note_rejected(dispatch, request);
+    request_fail(dispatch, request, message);
+}
+
+void request_rejectf(struct dispatch *dispatch, struct request *request, const char *format, ...)
+{
+    request_note_rejected(dispatch, request);
+    struct reply *reply = request_reply_begin(dispatch, request);
+    va_list args;
+    va_start(args, format);
+    reply_verrorf(reply, format, args);
+    va_end(args);
+    request_reply_end(dispatch, request, reply);
+}
+
+void request_replay(struct dispatch *dispatch, const struct request *request, struct slice resp)
+{
+    struct reply *reply = request_reply_begin(dispatch, request);
+    reply_replay(reply, resp);
+    request_reply_end(dispatch, request, reply);
+}
+
+void capture_begin(struct dispatch *dispatch, struct reply *capture)
+{
+    dispatch->captured.size = 0;
+    reply_begin_kept(capture, &dispatch->captured);
+}
+
+const struct asker *request_asker(struct request *request)
+{
+    if (!request->has_asker) {
+        /* Field by field: a copy of the whole would wait for these stores. */
+        request->asker.kind = ASKER_CLIENT;
+        request->asker.part = 0;
+        request->asker.client.conn = request->conn;
+        request->asker.client.ticket = conn_defer(request->conn, request->id);
+        request->has_asker = true;
+        conn_weigh(request->conn, request->asker.client.ticket, request->wire_bytes);
+    }
+    return &request->asker;
+}
+
+void request_note_rejected(struct dispatch *dispatch, struct request *request)
+{
+    request->is_rejected = true;
+    if (request->command != NULL) {
+        dispatch->shard->meter->commands[request->command->id].rejected++;
+    }
+}
+
+COLD void request_deny(struct dispatch *dispatch, struct request *request,
+                       const struct acl_denial *denial)
+{
+    struct acl *acl = dispatch->host->acl;
+    const struct acl_user *user = acl_user_of(acl, conn_info(request->conn));
+    struct buffer text = { 0 };
+    acl_denials_note(&acl->denials, denial, slice_from(user->name), request->conn,
+                     dispatch->shard->now_ms);
+    acl_denial_write(denial, user, /* names_key= */ false, &text);
+    request_rejectf(dispatch, request, "NOPERM %.*s", (int)text.size, text.data);
+    buffer_free(&text);
+}
+
+/* ── preparing ───────────────────────────────────────────────────────────────────────────────── */
+
+bool request_prepare(struct dispatch *dispatch, struct request *request, struct command_ctx *ctx)
+{
+    struct reply capture;
+    capture_begin(dispatch, &capture);
+    *ctx = (struct command_ctx){
+        .command = request->command,
+        .argv = request->argv,
+        .argc = request->argc,
+        .reply = &capture,
+        .keyspace = &dispatch->shard->keyspace,
+        .consistency = request->consistency,
+        .now_ms = dispatch->shard->now_ms,
+        .arena = &dispatch->arena,
+    };
+    io_standby_lend(&dispatch->shard->standby); /* RESTORE reads all of its payload */
+    int status = command_prepare(ctx);
+    io_standby_take_back(&dispatch->shard->standby);
+    if (status == 0) {
+        return true;
+    }
+    meter_share(dispatch->shard->meter, request->command, 0, 1);
+    request_replay(dispatch, request, buffer_slice(&dispatch->captured));
+    return false;
+}
+
+/* ── keeping ─────────────────────────────────────────────────────────────────────────────────── */
+
+struct request *request_copy(const struct request *request)
+{
+    struct request *copy =
+        mem_alloc(sizeof(*copy) + argv_copy_size(request->argc, request->argv, request->spool));
+    *copy = *request;
+    copy->argv = argv_copy(copy + 1, request->argc, request->argv, request->spool);
+    copy->spool = spool_share(request->spool);
+    return copy;
+}
+
+void request_free(struct request *copy)
+{
+    spool_drop(copy->spool);
+    mem_free(copy);
+}
+
+/* ── opening ─────────────────────────────────────────────────────────────────────────────────── */
+
+static const uint64_t SESSION_BIT = 1ull << 63; /* a client's number is never 0 */
+
+uint64_t session_of_client(struct slice client)
+{
+    return hash_key(client, /* seed= */ 0) | SESSION_BIT;
+}
+
+enum consistency request_level(const struct dispatch *dispatch, const struct request *request)
+{
+    if (UNLIKELY((request->command->flags & COMMAND_TRANSACTION) != 0)) {
+        return CONSISTENCY_STRONG; /* only the leader knows whether a version is the latest */
+    }
+    if (request->consistency != CONSISTENCY_DEFAULT) {
+        return request->consistency;
+    }
+    enum consistency level = conn_consistency(request->conn);
+    level = level != CONSISTENCY_DEFAULT ? level : dispatch->config->consistency;
+    /* What is read behind a WATCH must not be older than the versions that EXEC compares. */
+    bool is_watching = level == CONSISTENCY_ANY && !conn_is_plain(request->conn);
+    return is_watching ? CONSISTENCY_STRONG : level;
+}
+
+void request_open(const struct dispatch *dispatch, struct request *request, bool is_write)
+{
+    /* Before it is owed a reply itself. Another node's request has no connection here. */
+    request->follows_writes = request->conn != NULL && conn_owed(request->conn) > 0;
+    (void)request_asker(request);
+    request->is_write = is_write;
+    request->level = is_write ? CONSISTENCY_DEFAULT : request_level(dispatch, request);
+    request->origin = (struct request_origin){ 0 };
+    if (UNLIKELY(request->origin_node != 0) && is_write) {
+        request->origin = (struct request_origin){ request->origin_node, SESSION_CLIENT_BOOT,
+                                                   request->origin_seq, request->origin_seq, 0 };
+    }
+    request->is_partial = request->is_again = request->may_not_fit = false;
+    request->is_pop = request->is_resp = request->is_step = request->frees_locks = false;
+    request->source = 0;
+}
+
+/* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
+
+void read_now(struct dispatch *dispatch, struct request *request)
+{
+    struct shard *shard = dispatch->shard;
+    const struct command *command = request->command;
+    bool is_part = request->place.is_known && (command->flags & COMMAND_KEYSPACE) != 0;
+    bool is_metered = meter_times_alone(shard->meter, command) && !is_part;
+    uint64_t start_ns = is_metered ? io_clock_ns(shard->io) : 0;
+    struct reply *reply = request_reply_begin(dispatch, request);
+    shard_run_read(shard, command, request->argc, request->argv, request->place, reply);
+    request_reply_end(dispatch, request, reply);
+    request->has_run = !is_metered;
+    if (is_metered) {
+        meter_one(shard->meter, command, request->argv, request->argc, request->conn, shard->now_ms,
+                  io_clock_ns(shard->io) - start_ns);
+    }
+}
+
+struct late_request *request_late(const struct dispatch *dispatch, struct request *request)
+{
+    struct late_request *late = late_request_share(request_asker(request), request->command,
+                                                   request->argc, request->argv, request->spool);
+    late->since_ms = dispatch->shard->now_ms;
+    late->is_part = request->place.is_known && request->command != NULL &&
+                    (request->command->flags & COMMAND_KEYSPACE) != 0;
+    late->partition = late->is_part ? request->place.partition : 0;
+    return late;
+}
+
+bool request_meets_due(const struct dispatch *dispatch, const struct request *request)
+{
+    return shard_meets_due(dispatch->shard, request->command, request->argc, request->argv,
+                           request->place, dispatch->shard->now_ms);
+}

@@ -1,0 +1,65 @@
+/*
+ * scope.c — which partition or group a request is about. Pure.
+ */
+#include "request/common/common.h"
+
+/* Whether a command that can be split fits into one append all the same. */
+static bool fits_whole(const struct shard *shard, const struct request *request)
+{
+    enum { PART_BYTES = 128 }; /* what a record takes beside its arguments, at most */
+    size_t parts = request->argc < shard->keyspace.count ? request->argc : shard->keyspace.count;
+    return command_encode_max(request->argc, request->argv) + parts * PART_BYTES <=
+           shard->consensus->batch_bytes_max;
+}
+
+uint32_t request_scope(const struct shard *shard, const struct request *request)
+{
+    const struct command *command = request->command;
+    uint32_t effect = command_effect(command, request->argc, request->argv);
+    uint32_t first = 0, differing = 0, keys = 0;
+    for (struct key_walk walk = { 0 };
+         command_key_next(command, request->argc, request->argv, &walk);) {
+        uint32_t partition = keyspace_partition(&shard->keyspace, request->argv[walk.at]);
+        first = keys++ == 0 ? partition : first;
+        differing |= first ^ partition;
+    }
+    bool is_wider = (effect & (COMMAND_KEYSPACE | COMMAND_OTHER_KEYS)) != 0 ||
+                    (request_is_large(request) && command->spread == SPREAD_SPLIT);
+    if (differing == 0 && keys > 0 && !is_wider) {
+        return first;
+    }
+    uint32_t width = 1u << shard->consensus->shift;
+    bool has_overlay = feature_is_on(shard->keyspace.cluster_version, FEATURE_BATCHES);
+    bool is_within = shard_is_one_group(shard) ||
+                     (differing < width && (effect & COMMAND_KEYSPACE) == 0 && has_overlay);
+    return is_within && (command->spread != SPREAD_SPLIT || fits_whole(shard, request) ||
+                         ((effect & COMMAND_WRITE) != 0 && request_is_oversized(shard, request)))
+               ? group_number(first / width * width, width)
+               : SCOPE_NONE;
+}
+
+bool scope_has_keys(const struct shard *shard, const struct command *command, uint32_t argc,
+                    const struct slice *argv, uint32_t scope)
+{
+    if (LIKELY(has_one_key(command))) {
+        return group_owns(scope, keyspace_partition(&shard->keyspace, argv[1]));
+    }
+    uint32_t effect = command_effect(command, argc, argv);
+    bool has_keys = false;
+    for (struct key_walk walk = { 0 }; command_key_next(command, argc, argv, &walk);) {
+        if (!group_owns(scope, keyspace_partition(&shard->keyspace, argv[walk.at]))) {
+            return false;
+        }
+        has_keys = true;
+    }
+    if (group_width(scope) == shard->keyspace.count) {
+        return true;
+    }
+    if ((effect & COMMAND_KEYSPACE) != 0) { /* a part, which is about the whole partition */
+        return !has_keys && scope < GROUP_WIDE && (command->flags & COMMAND_KEYSPACE) != 0 &&
+               command->id != COMMAND_ID_swapdb;
+    }
+    return (effect & COMMAND_OTHER_KEYS) != 0
+               ? feature_is_on(shard->keyspace.cluster_version, FEATURE_BATCHES)
+               : has_keys;
+}

@@ -1,0 +1,153 @@
+/*
+ * admin.c — commands that look at a node and not at keys. They run here, or with `ON node` and
+ * `ON ALL` on other nodes.
+ *
+ * Read next: admin_wait.c (replies that come later), command/admin/on_nodes.h, answer/ask.h.
+ */
+#include "request/exec/admin/admin.h"
+
+#include "answer/ask.h"
+#include "base/assert.h"
+#include "command/audit/audit.h"
+#include "config/config.h"
+#include "io/io.h"
+#include "request/exec/forward/forward.h"
+
+static struct command_ctx ctx_of(struct dispatch *dispatch, const struct request *request,
+                                 struct reply *reply)
+{
+    return (struct command_ctx){
+        .command = request->command,
+        .argv = request->argv,
+        .argc = request->argc,
+        .reply = reply,
+        .stats = &dispatch->shard->delta,
+        .keyspace = &dispatch->shard->keyspace,
+        .now_ms = dispatch->shard->now_ms,
+        .seed = prng_next(&dispatch->shard->prng),
+        .arena = &dispatch->arena,
+        .host = dispatch->host,
+        .conn = request->conn,
+    };
+}
+
+static void run_on_node(struct dispatch *dispatch, const struct request *request,
+                        struct command_ctx *ctx)
+{
+    uint64_t start_ns = io_clock_ns(dispatch->io);
+    request->command->run(ctx);
+    meter_one(dispatch->shard->meter, request->command, request->argv, request->argc, request->conn,
+              dispatch->shard->now_ms, io_clock_ns(dispatch->io) - start_ns);
+}
+
+void admin_run_into(struct dispatch *dispatch, const struct request *request, struct reply *reply)
+{
+    struct command_ctx ctx = ctx_of(dispatch, request, reply);
+    ASSERT(!command_may_wait(request->command, request->argv, request->argc));
+    run_on_node(dispatch, request, &ctx);
+}
+
+static enum outcome ask_leader(struct dispatch *dispatch, struct request *request)
+{
+    request_open(dispatch, request, /* is_write= */ true);
+    request->scope = GROUP_META;
+    request->follows_writes = false; /* the meta group keeps no order, and has no sessions */
+    request->origin = (struct request_origin){ 0 };
+    return request->asker.kind == ASKER_REMOTE ? OUTCOME_REPLAN
+                                               : forward_request(dispatch, request);
+}
+
+/* Runs a command whose reply is being captured, since it may come later or from the leader. */
+static enum outcome run_captured(struct dispatch *dispatch, struct request *request,
+                                 struct command_ctx *ctx)
+{
+    uint32_t audit_id = on_audit(ctx);
+    run_on_node(dispatch, request, ctx);
+    if (audit_id != 0 && ctx->reply->is_error) {
+        audit_reply(dispatch->host, audit_id, ctx->reply);
+    }
+    if (ctx->wait == COMMAND_WAIT_LEADER) {
+        if (ctx->asked.argc > 0) {
+            request->argc = ctx->asked.argc;
+            request->argv = ctx->asked.argv;
+        }
+        return ask_leader(dispatch, request);
+    }
+    if (ctx->wait != COMMAND_WAIT_NONE) {
+        waiting_begin(dispatch, request, ctx);
+        return OUTCOME_WAITING;
+    }
+    request_replay(dispatch, request, buffer_slice(&dispatch->captured));
+    return OUTCOME_DONE;
+}
+
+static void reject_captured(struct dispatch *dispatch, struct request *request)
+{
+    request_note_rejected(dispatch, request);
+    request_replay(dispatch, request, buffer_slice(&dispatch->captured));
+}
+
+static enum outcome run_on_nodes(struct dispatch *dispatch, struct request *request)
+{
+    struct reply capture;
+    capture_begin(dispatch, &capture);
+    struct command_ctx ctx = ctx_of(dispatch, request, &capture);
+    struct on_plan plan;
+    if (!on_plan(&ctx, &plan)) {
+        reject_captured(dispatch, request);
+        return OUTCOME_DONE;
+    }
+    ctx.caller = &plan.caller;
+    (void)request_asker(request);
+    conn_await_answers(request->conn);
+    struct request own = *request;
+    own.argc = ctx.argc;
+    own.argv = ctx.argv;
+    if (asks_spread(dispatch->asks, &ctx, &plan, &own.asker, dispatch->config->request_timeout,
+                    dispatch->shard->consensus->now_ms)) {
+        (void)run_captured(dispatch, &own, &ctx);
+    }
+    return OUTCOME_WAITING;
+}
+
+enum outcome admin_run(struct dispatch *dispatch, struct request *request)
+{
+    if (request->conn != NULL &&
+        on_applies(dispatch->host, request->command, request->argc, request->argv)) {
+        return run_on_nodes(dispatch, request);
+    }
+    if (command_may_wait(request->command, request->argv, request->argc)) {
+        struct reply capture;
+        capture_begin(dispatch, &capture);
+        struct command_ctx ctx = ctx_of(dispatch, request, &capture);
+        return run_captured(dispatch, request, &ctx);
+    }
+    struct reply *reply = request_reply_begin(dispatch, request);
+    struct command_ctx ctx = ctx_of(dispatch, request, reply);
+    run_on_node(dispatch, request, &ctx);
+    request_reply_end(dispatch, request, reply);
+    return OUTCOME_DONE;
+}
+
+void admin_run_asked(void *owner, const struct ask *ask)
+{
+    struct dispatch *dispatch = owner;
+    struct request request = {
+        .argv = ask->argv,
+        .argc = ask->argc,
+        .command = command_resolve(ask->argc, ask->argv),
+        .has_asker = true,
+        .asker = ask->asker,
+    };
+    struct reply capture;
+    capture_begin(dispatch, &capture);
+    struct command_ctx ctx = ctx_of(dispatch, &request, &capture);
+    ctx.caller = ask->caller;
+    dispatch->commands_processed++;
+    if (!on_admits(&ctx)) {
+        reject_captured(dispatch, &request);
+    } else if (run_captured(dispatch, &request, &ctx) == OUTCOME_REPLAN) {
+        forward_pass_on(dispatch, &request);
+    }
+    arena_reset(&dispatch->arena);
+}

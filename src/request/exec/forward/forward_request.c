@@ -1,0 +1,47 @@
+/*
+ * forward_request.c — forwarding as an executor: adds what only the client's node knows.
+ */
+#include "request/exec/forward/forward.h"
+
+#include "partition/overlay.h"
+#include "request/common/common.h"
+
+static uint32_t home_of(const struct shard *shard, const struct request *request)
+{
+    if (LIKELY(request->scope < GROUP_WIDE) || !request->is_write || request->scope == GROUP_META ||
+        (request->command->spread == SPREAD_SPLIT && !request_is_oversized(shard, request))) {
+        return request->scope;
+    }
+    return overlay_home(shard, request->command, request->argc, request->argv);
+}
+
+enum outcome forward_request(struct dispatch *dispatch, struct request *request)
+{
+    if (request->conn != NULL) { /* else they are what another node has said */
+        request->source = source_of(dispatch->shard, request->conn);
+        request->is_resp =
+            feature_is_on(dispatch->shard->keyspace.cluster_version, FEATURE_GUESTS) &&
+            request_is_resp(request);
+    }
+    request->home = home_of(dispatch->shard, request);
+    request->is_pop = request_is_pop(request);
+    struct tracer *tracer = dispatch->shard->answers.tracer;
+    if (trace_may_be(tracer, &request->asker)) {
+        bool is_here =
+            replica_is_leader(consensus_replica(dispatch->shard->consensus, request->scope));
+        enum request_part here = request->is_write ? PART_QUEUE : PART_MAJORITY;
+        trace_enter_found(tracer, &request->asker, is_here ? here : PART_FORWARD);
+    }
+    forward_send(dispatch->forward, request, dispatch->shard->consensus->now_ms);
+    return OUTCOME_WAITING;
+}
+
+void forward_pass_on(struct dispatch *dispatch, struct request *request)
+{
+    const struct asker *asker = &request->asker;
+    if (asker->kind == ASKER_REMOTE) {
+        forward_refuse(dispatch->forward, asker->remote.link, asker->remote.request);
+    } else {
+        (void)forward_request(dispatch, request);
+    }
+}

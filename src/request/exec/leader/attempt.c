@@ -1,0 +1,428 @@
+/*
+ * attempt.c — a request whose turn it is at its leader: it is refused, read, or logged.
+ *
+ * Order: what keeps a request from running, reads, writes.
+ */
+#include "request/exec/leader/leader_internal.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "command/growth.h"
+#include "command/standby/standby.h"
+#include "meta/members.h"
+#include "partition/locks.h"
+#include "partition/memory/evict.h"
+#include "partition/overlay.h"
+#include "partition/spoiled.h"
+#include "replication/leader_hints.h"
+#include "request/exec/forward/forward.h"
+#include "request/exec/forward/poison.h"
+
+enum {
+    LARGE_WRITE_BYTES = 32 << 10,
+    VERY_LARGE_WRITE_BYTES = 1 << 20,
+    REST_MS_MAX = 100,
+    ALONE_ENTRIES = 2,             /* applied while a very large write was: itself and another */
+    GROUP_BACKLOG_BYTES = 1 << 20, /* not yet committed: then no large write joins it */
+    LOG_BACKLOG_BYTES = 4 << 20,   /* not yet durable, of all groups: likewise */
+};
+
+/* ── what keeps a request from running ───────────────────────────────────────────────────────── */
+
+void leader_reply_unfit(const struct shard *shard, uint32_t partition, struct reply *reply)
+{
+    if (shard->groups[partition].is_spoiled) {
+        reply_error(reply, spoiled_try_again);
+    } else if (shard->groups[partition].is_damaged) {
+        reply_errorf(reply,
+                     "CLUSTERDOWN partition %u is damaged on disk and not served; see the log and "
+                     "minidb --check",
+                     partition);
+    } else {
+        reply_errorf(reply,
+                     "CLUSTERDOWN the replicas of partition %u differ and no majority agrees: only "
+                     "reads at ANY are answered; see VERIFY %u and the log",
+                     partition, partition);
+    }
+}
+
+/* What is read, or logged as effects, is made of what memory holds. */
+static bool minds_disputes(const struct shard *shard, const struct request *request)
+{
+    return request->is_write ? leader_needs_overlay(shard, request) &&
+                                   request->command->spread != SPREAD_EVERYWHERE
+                             : request->level != CONSISTENCY_ANY && !MUTANT(MUT_DISPUTE_SERVED);
+}
+
+bool leader_serves(struct dispatch *dispatch, struct request *request)
+{
+    const struct shard *shard = dispatch->shard;
+    uint32_t unfit = UINT32_MAX;
+    if (UNLIKELY(shard->damaged_count > 0)) {
+        unfit = shard_unfit_partition(shard, request->scope, request->command, request->argc,
+                                      request->argv, group_is_damaged);
+    }
+    if (UNLIKELY(shard->disputed_count > 0) && unfit == UINT32_MAX &&
+        minds_disputes(shard, request)) {
+        unfit = shard_unfit_partition(shard, request->scope, request->command, request->argc,
+                                      request->argv, group_is_disputed);
+    }
+    if (UNLIKELY(unfit != UINT32_MAX)) {
+        request_note_rejected(dispatch, request);
+        struct reply *reply = request_reply_begin(dispatch, request);
+        leader_reply_unfit(shard, unfit, reply);
+        request_reply_end(dispatch, request, reply);
+    }
+    return unfit == UINT32_MAX;
+}
+
+uint64_t leader_full_member(const struct dispatch *dispatch, const struct replica *replica)
+{
+    uint64_t at = 0;
+    uint64_t self = dispatch->shard->consensus->options.node;
+    if (UNLIKELY(evict_is_full(dispatch->evict))) { /* the hints hear of it with the next sample */
+        return self;
+    }
+    uint64_t full = leader_hints_full_member(dispatch->hints, raft_config(replica->raft, &at));
+    /* Enough may have been deleted since it said so. */
+    return LIKELY(full == 0) || full == self || budget_has_room(&dispatch->evict->budget, full)
+               ? 0
+               : full;
+}
+
+bool leader_answer_again(struct dispatch *dispatch, const struct request *request)
+{
+    struct shard *shard = dispatch->shard;
+    struct request_origin origin = request->origin;
+    /* Of a command that is logged in parts, a partition knows only its own. */
+    if (origin.node == 0 ||
+        (request->scope >= GROUP_WIDE && (!leader_needs_overlay(shard, request) ||
+                                          request->command->spread == SPREAD_EVERYWHERE))) {
+        return false;
+    }
+    shard_seal_origin(&origin, request->command, request->argc, request->argv);
+    uint32_t home = request->scope < GROUP_WIDE
+                        ? request->scope
+                        : overlay_home(shard, request->command, request->argc, request->argv);
+    struct entry entry = shard_entry_of_origin(shard, home, &origin);
+    struct slice answer;
+    return sessions_look_entry(&shard->sessions[home], &entry, &answer) == SESSION_DONE &&
+           shard_answer_again(shard, &entry, &request->asker, request->command);
+}
+
+/* Answers and returns true when a replica of the partition has no room for what the write needs. */
+static bool refuse_over_memory(struct dispatch *dispatch, const struct replica *replica,
+                               struct request *request)
+{
+    uint64_t full = leader_full_member(dispatch, replica);
+    const struct member *member = full != 0 ? members_find(dispatch->members, full) : NULL;
+    if (LIKELY(member == NULL) || !request_needs_memory(request)) {
+        return false;
+    }
+    if (leader_answer_again(dispatch, request)) {
+        return true;
+    }
+    dispatch->writes_refused++;
+    request_rejectf(
+        dispatch, request,
+        "OOM command not allowed when used memory > 'maxmemory'. Node %s is full, which "
+        "holds this partition",
+        member->id);
+    return true;
+}
+
+/* Why this leader cannot log the write, or NULL. */
+static ALWAYS_INLINE const char *write_refusal(const struct dispatch *dispatch,
+                                               const struct replica *replica,
+                                               const struct request *request)
+{
+    const struct consensus *consensus = dispatch->shard->consensus;
+    const struct kv *kv = dispatch->shard->keyspace.partitions[group_first(replica->group)];
+    if (UNLIKELY(kv_is_standby(kv))) {
+        if (standby_refuses(request->command, request->argc, request->argv)) {
+            return standby_read_only;
+        }
+        if (standby_hides(kv, request->command, request->argc, request->argv)) {
+            return standby_loading; /* a transaction that reads and publishes */
+        }
+    }
+    if (UNLIKELY(consensus->disks.unfit_count > 0) &&
+        (request->command->flags & COMMAND_FREES) == 0 && disks_lack_majority(consensus, replica)) {
+        return error_disk_full;
+    }
+    return write_refusal_here(dispatch, request);
+}
+
+/* A write that has ended a node does not run, but its first answer may be in the log.  A new leader
+ * has applied that by now (leader_is_locked). */
+COLD static void answer_poison(struct dispatch *dispatch, struct request *request)
+{
+    if (!leader_answer_again(dispatch, request)) {
+        request_reject(dispatch, request, poison_error);
+    }
+}
+
+static ALWAYS_INLINE enum admission admits(struct dispatch *dispatch, const struct replica *replica,
+                                           struct request *request)
+{
+    if (poison_has(&dispatch->poison, &request->origin)) {
+        answer_poison(dispatch, request);
+        return ADMISSION_ANSWERED;
+    }
+    if (request->is_write && dispatch->hints != NULL &&
+        UNLIKELY(refuse_over_memory(dispatch, replica, request))) {
+        return ADMISSION_ANSWERED;
+    }
+    const char *refused = request->is_write ? write_refusal(dispatch, replica, request) : NULL;
+    if (UNLIKELY(refused != NULL)) {
+        if (leader_answer_again(dispatch, request)) {
+            return ADMISSION_ANSWERED;
+        }
+        if (refused == error_disk_full &&
+            disks_await_successor(dispatch->shard->consensus, replica)) {
+            return ADMISSION_WAITS;
+        }
+        dispatch->writes_refused++;
+        request_reject(dispatch, request, refused);
+        return ADMISSION_ANSWERED;
+    }
+    bool is_sound = dispatch->shard->damaged_count + dispatch->shard->disputed_count == 0;
+    return LIKELY(is_sound) || leader_serves(dispatch, request) ? ADMISSION_RUNS
+                                                                : ADMISSION_ANSWERED;
+}
+
+enum admission leader_admits(struct dispatch *dispatch, const struct replica *replica,
+                             struct request *request)
+{
+    const struct kv *kv = dispatch->shard->keyspace.partitions[group_first(replica->group)];
+    if (!request->is_write && standby_hides(kv, request->command, request->argc, request->argv)) {
+        request_reject(dispatch, request, standby_loading);
+        return ADMISSION_ANSWERED;
+    }
+    return admits(dispatch, replica, request);
+}
+
+/* What runs over an overlay may look at any key of the group, and does so under a guard. */
+static struct access access_of(const struct shard *shard, const struct replica *replica,
+                               const struct request *request)
+{
+    bool is_overlaid = leader_needs_overlay(shard, request);
+    return (struct access){
+        .scope = is_overlaid ? replica->group : request->scope,
+        .command = request->command,
+        .argc = request->argc,
+        .argv = request->argv,
+        .is_write = request->is_write,
+        .is_guarded = is_overlaid && !MUTANT(MUT_SCRIPT_MINDS_ALL_LOCKS),
+    };
+}
+
+void leader_wants_keys(const struct dispatch *dispatch, const struct replica *replica,
+                       const struct request *request, struct hash_set *out)
+{
+    struct access access = access_of(dispatch->shard, replica, request);
+    locks_wanted(dispatch->shard, &access, out);
+}
+
+bool leader_is_locked(const struct dispatch *dispatch, const struct replica *replica,
+                      const struct request *request)
+{
+    const struct shard *shard = dispatch->shard;
+    if (LIKELY(!locks_may_be(shard)) || !locks_are_known(shard, replica)) {
+        return !locks_are_known(shard, replica) && !MUTANT(MUT_NEW_LEADER_UNAWARE);
+    }
+    struct access access = access_of(shard, replica, request);
+    return locks_hold(shard, &access);
+}
+
+/* Between two very large writes all others have the disks for themselves, if there are any: for as
+ * long as the last one took. */
+static bool very_large_may_begin(struct dispatch *dispatch)
+{
+    struct large_writes *large = &dispatch->large;
+    uint64_t now_ms = dispatch->shard->consensus->now_ms;
+    if (large->began_ms != 0) {
+        uint64_t took_ms = now_ms - large->began_ms;
+        bool is_alone = dispatch->shard->entries_applied <= large->applied_before + ALONE_ENTRIES;
+        took_ms = took_ms < REST_MS_MAX ? took_ms : REST_MS_MAX;
+        large->rest_until_ms = is_alone ? 0 : large->began_ms + 2 * took_ms;
+        large->began_ms = 0;
+    }
+    if (now_ms < large->rest_until_ms) {
+        return false;
+    }
+    large->began_ms = now_ms;
+    large->applied_before = dispatch->shard->entries_applied;
+    return true;
+}
+
+/* True when the write may go into the log now.  Large ones do so one by one and in turn, so that
+ * what is small never waits behind many of them: for the disk, the peers, or its own group.  And
+ * while no majority answers none does: clients give up and try again, and each attempt would be
+ * carried out in the end. */
+static bool has_room(struct dispatch *dispatch, const struct replica *replica,
+                     const struct request *request)
+{
+    if (UNLIKELY(consensus_is_stuck(dispatch->shard->consensus, replica))) {
+        return false;
+    }
+    size_t size = command_encode_max(request->argc, request->argv);
+    if (LIKELY(size < LARGE_WRITE_BYTES)) {
+        return true;
+    }
+    bool is_its_turn = (request->asker.kind == ASKER_REMOTE && request->asker.remote.link == 0) ||
+                       queue_holds(dispatch, replica);
+    return (is_its_turn || !forward_holds(dispatch->forward, replica->group)) &&
+           raft_uncommitted_bytes(replica->raft) + replica->queued_bytes < GROUP_BACKLOG_BYTES &&
+           aof_stats(dispatch->shard->aof).pending_bytes < LOG_BACKLOG_BYTES &&
+           (size < VERY_LARGE_WRITE_BYTES || very_large_may_begin(dispatch));
+}
+
+/* ── reads ───────────────────────────────────────────────────────────────────────────────────── */
+
+static enum outcome read_here(struct dispatch *dispatch, struct replica *replica,
+                              struct request *request)
+{
+    struct shard *shard = dispatch->shard;
+    if (shard->consensus->now_ms >= replica_lease_until_ms(replica) ||
+        (request->follows_writes && replica_has_waiting_reads(replica))) {
+        uint64_t behind = request->follows_writes ? replica->window_last : 0;
+        consensus_read(shard->consensus, replica, request_late(dispatch, request), behind);
+        trace_enter(shard->answers.tracer, &request->asker, PART_MAJORITY);
+    } else if ((!replica_is_drained(replica) &&
+                (request->follows_writes || request_meets_due(dispatch, request))) ||
+               replica->commit_index > replica->applied) {
+        /* Behind its connection's writes, or those that may have renewed a key. */
+        shard_read_behind(shard, replica, request_late(dispatch, request));
+    } else {
+        read_now(dispatch, request);
+        return OUTCOME_DONE;
+    }
+    return OUTCOME_WAITING;
+}
+
+/* ── writes ──────────────────────────────────────────────────────────────────────────────────── */
+
+static ALWAYS_INLINE enum outcome propose(struct dispatch *dispatch, struct replica *replica,
+                                          struct request *request, const struct command *command,
+                                          uint32_t argc, const struct slice *argv)
+{
+    struct shard *shard = dispatch->shard;
+    struct request_origin origin = request->origin;
+    shard_seal_origin(&origin, request->command, request->argc, request->argv);
+    struct proposal proposal = {
+        .command = command,
+        .asked = request->command,
+        .argc = argc,
+        .argv = argv,
+        .origin = &origin,
+        .typed = request->is_partial
+                     ? NULL
+                     : meter_type(shard->meter, command, request->argv, request->argc),
+        .is_partial = request->is_partial,
+        .asker = request->asker,
+    };
+    enum propose_result result = request->scope >= GROUP_WIDE
+                                     ? shard_propose_split(shard, replica, &proposal)
+                                 : command->spread == SPREAD_EVERYWHERE
+                                     ? shard_propose_clear(shard, request->scope, &proposal)
+                                     : shard_propose_command(shard, request->scope, &proposal);
+    if (LIKELY(result == PROPOSE_OK)) {
+        return OUTCOME_WAITING;
+    }
+    mem_free(proposal.typed);
+    if (result == PROPOSE_TOO_LARGE) {
+        request_fail(dispatch, request, sizes_too_large);
+        return OUTCOME_DONE;
+    }
+    request->lacks_room = result == PROPOSE_BUSY;
+    return OUTCOME_REPLAN;
+}
+
+static ALWAYS_INLINE enum outcome run_admitted(struct dispatch *dispatch, struct replica *replica,
+                                               struct request *request)
+{
+    struct command_ctx ctx;
+    if (!request->is_write) {
+        return read_here(dispatch, replica, request);
+    }
+    if (!command_needs_prepare(request->command, request->argc)) {
+        return propose(dispatch, replica, request, request->command, request->argc, request->argv);
+    }
+    return request_prepare(dispatch, request, &ctx)
+               ? propose(dispatch, replica, request, ctx.command, ctx.argc, ctx.argv)
+               : OUTCOME_DONE;
+}
+
+/* Whether a plain write may need more memory than it brings, or changes what later ones need. */
+static ALWAYS_INLINE bool bears_on_growth(const struct request *request)
+{
+    return request->is_write &&
+           (growth_kind_of(request->command) != GROWTH_NONE ||
+            request->command->id == COMMAND_ID_exec || request->wire_bytes >= LARGE_WRITE_BYTES) &&
+           request->scope < GROUP_WIDE;
+}
+
+/* Estimates a plain write, and sets request->may_not_fit. */
+static struct growth estimate(struct dispatch *dispatch, const struct replica *replica,
+                              struct request *request)
+{
+    struct shard *shard = dispatch->shard;
+    struct growth earlier = promises_open(shard, replica);
+    /* Small writes make no promises, but many of them may be building a value. */
+    if (!replica_is_drained(replica)) {
+        earlier.fresh_bytes += dispatch->forward != NULL
+                                   ? raft_uncommitted_bytes(replica->raft) + replica->queued_bytes
+                                   : aof_stats(shard->aof).pending_bytes;
+    }
+    struct growth growth = growth_of(shard->keyspace.partitions[request->scope], earlier,
+                                     request->command, request->argc, request->argv);
+    request->may_not_fit = growth.bytes > GROWTH_IGNORED_BYTES &&
+                           feature_is_on(shard->keyspace.cluster_version, FEATURE_LARGE_REQUESTS) &&
+                           !promises_are_safe(shard, replica, growth.bytes);
+    return growth;
+}
+
+__attribute__((noinline)) static enum outcome
+run_growing(struct dispatch *dispatch, struct replica *replica, struct request *request)
+{
+    struct growth growth = estimate(dispatch, replica, request);
+    if (UNLIKELY(request->may_not_fit)) {
+        return OUTCOME_REPLAN;
+    }
+    enum outcome outcome = run_admitted(dispatch, replica, request);
+    if (outcome != OUTCOME_REPLAN) {
+        promises_make(dispatch->shard, replica, &growth);
+    }
+    return outcome;
+}
+
+void leader_estimate(struct dispatch *dispatch, const struct replica *replica,
+                     struct request *request)
+{
+    if (bears_on_growth(request)) {
+        (void)estimate(dispatch, replica, request);
+    }
+}
+
+enum outcome leader_try(struct dispatch *dispatch, struct replica *replica, struct request *request)
+{
+    struct current_request *current = &dispatch->shard->current;
+    if (request->is_write && dispatch->forward != NULL &&
+        UNLIKELY(!has_room(dispatch, replica, request))) {
+        request->lacks_room = true;
+        return OUTCOME_REPLAN;
+    }
+    enum admission admission = admits(dispatch, replica, request);
+    if (UNLIKELY(admission != ADMISSION_RUNS)) {
+        request->lacks_room = admission == ADMISSION_WAITS;
+        return request->lacks_room ? OUTCOME_REPLAN : OUTCOME_DONE;
+    }
+    current_begin(current, &request->asker, &request->origin, request->argc, request->argv);
+    enum outcome outcome = UNLIKELY(bears_on_growth(request))
+                               ? run_growing(dispatch, replica, request)
+                               : run_admitted(dispatch, replica, request);
+    current_end(current);
+    return outcome;
+}

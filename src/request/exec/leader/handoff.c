@@ -1,0 +1,178 @@
+/*
+ * handoff.c — see handoff.h.  Order: what a write brings, whose pop follows, the three ways.
+ */
+#include "request/exec/leader/handoff.h"
+
+#include "command/calls.h"
+#include "request/common/seen.h"
+#include "request/exec/block/block_internal.h"
+#include "request/exec/block/proxy.h"
+#include "request/exec/forward/forward.h"
+#include "request/exec/leader/leader_internal.h"
+
+enum { OVERLAID_BYTES_MAX = 16 << 10 }; /* of a push: an overlay copies it */
+
+/* ── what a write brings ─────────────────────────────────────────────────────────────────────── */
+
+static bool only_updates(uint32_t argc, const struct slice *argv)
+{
+    enum { OPTIONS_END = 6 }; /* ZADD key XX GT CH INCR */
+    for (uint32_t i = 2; i < OPTIONS_END && i + 2 < argc; i++) {
+        if (slice_equal_nocase(argv[i], "xx")) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Notes the elements that the call adds at least, if its key is empty. */
+static void expect_call(struct wait_queues *queues, const struct command *command, uint32_t argc,
+                        const struct slice *argv)
+{
+    if (command == NULL || argc < 3) {
+        return;
+    }
+    if (command->id == COMMAND_ID_lpush || command->id == COMMAND_ID_rpush) {
+        wait_queues_expect(queues, argv[1], WAIT_LIST, argc - 2);
+    } else if (command->id == COMMAND_ID_zadd && !only_updates(argc, argv)) {
+        wait_queues_expect(queues, argv[1], WAIT_ZSET, /* count= */ 1);
+    } else if (command->id == COMMAND_ID_xadd) {
+        wait_queues_expect(queues, argv[1], WAIT_GROUP, /* count= */ 1);
+    }
+}
+
+/* ── whose pop follows ───────────────────────────────────────────────────────────────────────── */
+
+static bool takes_pops(const struct dispatch *dispatch, const struct request *pop)
+{
+    const struct shard *shard = dispatch->shard;
+    const struct replica *replica = consensus_replica(shard->consensus, pop->scope);
+    return replica_is_leader(replica) && !replica->has_transfer && !replica->has_invited &&
+           shard->damaged_count + shard->disputed_count == 0 && request_may_begin(dispatch, pop);
+}
+
+/* False: the waiter whose turn it is has to be asked first. */
+static bool pop_of(struct block *block, const struct wait_turn *turn, struct block_attempt *out)
+{
+    bool is_there = turn->link == block->self
+                        ? block_early_pop(block, turn->id, out)
+                        : turn->proxy != NULL && proxy_pop(turn->proxy, &out->request);
+    if (!is_there || !block_is_in_one_group(block->shard, &out->request)) {
+        return false;
+    }
+    out->request.scope = request_scope(block->shard, &out->request);
+    return out->request.scope != SCOPE_NONE && takes_pops(block->dispatch, &out->request);
+}
+
+static bool needs_overlay(const struct block_attempt *pop)
+{
+    return pop->request.scope >= GROUP_WIDE;
+}
+
+static enum outcome pop_try(struct dispatch *dispatch, struct replica *replica, struct request *pop)
+{
+    return queue_takes(dispatch, replica, pop, /* may_pass= */ true)
+               ? OUTCOME_WAITING
+               : queue_if_growing(dispatch, replica, pop, leader_try(dispatch, replica, pop));
+}
+
+static void pop_run(struct block *block, const struct wait_turn *turn, struct request *pop)
+{
+    struct dispatch *dispatch = block->dispatch;
+    struct replica *replica = consensus_replica(block->shard->consensus, pop->scope);
+    bool is_own = turn->link == block->self;
+    wait_queues_hand(&block->queues);
+    if (is_own) {
+        block_early_pop_begins(block, turn->id);
+    }
+    if (is_own && dispatch->forward != NULL) {
+        seen_ask(pop->conn, replica->first);
+    }
+    if (is_own && request_is_pop(pop) && !replica_is_sole(replica)) { /* it may come into doubt */
+        (void)forward_request(dispatch, pop);
+        if (forward_own_begin(dispatch->forward, pop)) {
+            forward_own_end(dispatch->forward, pop, pop_try(dispatch, replica, pop));
+        }
+    } else if (pop_try(dispatch, replica, pop) == OUTCOME_REPLAN) {
+        forward_pass_on(dispatch, pop);
+    }
+}
+
+/* Runs the pops for all that is expected.  A plain one would overtake what waits for an overlay:
+ * the push, if `is_queued`, or an earlier pop. */
+static void hand_over(struct block *block, bool is_queued)
+{
+    struct dispatch *dispatch = block->dispatch;
+    struct arena of_caller = dispatch->arena;
+    struct wait_turn turn;
+    struct block_attempt pop;
+    dispatch->arena = block->arena;
+    while (wait_queues_turn(&block->queues, &turn)) {
+        if (pop_of(block, &turn, &pop) && (needs_overlay(&pop) || !is_queued)) {
+            is_queued = needs_overlay(&pop);
+            pop_run(block, &turn, &pop.request);
+            arena_reset(&dispatch->arena);
+        } else {
+            wait_queues_pass(&block->queues);
+        }
+    }
+    block->arena = dispatch->arena;
+    dispatch->arena = of_caller;
+}
+
+/* ── the three ways ──────────────────────────────────────────────────────────────────────────── */
+
+/* It answers the same there, and so does a repetition that takes the plain way. */
+static bool may_be_overlaid(const struct request *request)
+{
+    return request->is_write && request->wire_bytes <= OVERLAID_BYTES_MAX &&
+           request_may_share(request) && !origin_is_of_client(&request->origin);
+}
+
+bool handoff_takes(struct dispatch *dispatch, const struct replica *replica,
+                   const struct request *request)
+{
+    struct block *block = dispatch->block;
+    if (LIKELY(block->queues.count == 0) || !may_be_overlaid(request) ||
+        leader_needs_overlay(dispatch->shard, request)) {
+        return false;
+    }
+    bool is_exec = request->command->id == COMMAND_ID_exec;
+    struct call call;
+    expect_call(&block->queues, request->command, request->argc, request->argv);
+    for (uint32_t at = 1; is_exec && calls_next(request->argc, request->argv, &at, &call);) {
+        expect_call(&block->queues, call.command, call.argc, call.argv);
+    }
+    struct wait_turn turn;
+    struct block_attempt pop;
+    bool takes = wait_queues_turn(&block->queues, &turn) && pop_of(block, &turn, &pop) &&
+                 (is_exec || needs_overlay(&pop));
+    if (takes) {
+        queue_add(dispatch, replica, request, /* needs_overlay= */ true);
+    }
+    if (takes && !is_exec) {
+        hand_over(block, /* is_queued= */ true);
+    }
+    wait_queues_expect_nothing(&block->queues);
+    return takes;
+}
+
+enum outcome handoff_try(struct dispatch *dispatch, struct replica *replica,
+                         struct request *request)
+{
+    struct block *block = dispatch->block;
+    enum outcome outcome = leader_try(dispatch, replica, request);
+    if (handoff_is_for(request->command) && outcome == OUTCOME_WAITING && request->is_write &&
+        UNLIKELY(block->queues.count > 0)) {
+        expect_call(&block->queues, request->command, request->argc, request->argv);
+        hand_over(block, /* is_queued= */ false);
+    }
+    return outcome;
+}
+
+void handoff_behind_effects(struct dispatch *dispatch)
+{
+    if (UNLIKELY(dispatch->block->queues.count > 0)) {
+        hand_over(dispatch->block, /* is_queued= */ false);
+    }
+}

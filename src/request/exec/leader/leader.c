@@ -1,0 +1,18 @@
+/*
+ * leader.c — see leader.h.
+ */
+#include "request/exec/leader/leader_internal.h"
+
+#include "request/exec/leader/handoff.h"
+
+enum outcome leader_run(struct dispatch *dispatch, struct replica *replica, struct request *request)
+{
+    bool may_wake = handoff_is_for(request->command);
+    if ((may_wake && handoff_takes(dispatch, replica, request)) ||
+        queue_takes(dispatch, replica, request, /* may_pass= */ false)) {
+        return OUTCOME_WAITING;
+    }
+    return queue_if_growing(dispatch, replica, request,
+                            may_wake ? handoff_try(dispatch, replica, request)
+                                     : leader_try(dispatch, replica, request));
+}

@@ -1,0 +1,178 @@
+/*
+ * leader_internal.h — what the files of this folder share.
+ */
+#pragma once
+
+#include "request/common/sources.h"
+#include "request/exec/leader/leader.h"
+#include "request/exec/leader/lock_wait.h"
+
+/* ── attempt.c ───────────────────────────────────────────────────────────────────────────────── */
+
+static ALWAYS_INLINE bool leader_needs_overlay(const struct shard *shard,
+                                               const struct request *request)
+{
+    if ((request_is_oversized(shard, request) && request->is_write) ||
+        UNLIKELY(request->may_not_fit)) {
+        return true;
+    }
+    if (LIKELY(request->command->spread == SPREAD_NONE && request->scope < GROUP_WIDE &&
+               (request->command->flags & (COMMAND_MOVABLE_KEYS | COMMAND_OTHER_KEYS)) == 0)) {
+        return false;
+    }
+    if (request->command->spread == SPREAD_SPLIT) {
+        /* A client's number is remembered in one place, however the groups are when it comes
+         * again. */
+        return request->scope >= GROUP_WIDE && origin_is_of_client(&request->origin) &&
+               feature_is_on(shard->keyspace.cluster_version, FEATURE_TRANSACTIONS);
+    }
+    if (request->is_write && request->scope >= GROUP_WIDE) {
+        return true;
+    }
+    /* Nothing else keeps it from looking at the keys of other groups. */
+    return group_width(request->scope) < shard->keyspace.count &&
+           (command_effect(request->command, request->argc, request->argv) & COMMAND_OTHER_KEYS) !=
+               0;
+}
+
+/* Runs what needs no overlay.  With OUTCOME_REPLAN it has set request->may_not_fit, and the request
+ * needs one after all; or else request->lacks_room. */
+enum outcome leader_try(struct dispatch *dispatch, struct replica *replica,
+                        struct request *request);
+
+enum admission {
+    ADMISSION_RUNS,
+    ADMISSION_ANSWERED, /* memory, the disks or a partition that it needs do not let it run */
+    ADMISSION_WAITS,    /* for the next leader, because this one's disk is full */
+};
+enum admission leader_admits(struct dispatch *dispatch, const struct replica *replica,
+                             struct request *request);
+
+/* Before a write is refused.  True: it was carried out earlier, and has got that answer. */
+COLD bool leader_answer_again(struct dispatch *dispatch, const struct request *request);
+
+/* Fills an empty set with the keys for which it may be. */
+void leader_wants_keys(const struct dispatch *dispatch, const struct replica *replica,
+                       const struct request *request, struct hash_set *out);
+
+/* Sets request->may_not_fit. */
+void leader_estimate(struct dispatch *dispatch, const struct replica *replica,
+                     struct request *request);
+
+/* ── queue.c ─────────────────────────────────────────────────────────────────────────────────── */
+
+/* A queue that stands still does not keep keys from expiring. */
+enum { STARVED_NS = 100 * 1000 * 1000 };
+
+struct queued {
+    struct queued *next;
+    struct request *request; /* owned */
+    struct source source;
+    uint64_t bytes, since_ms;
+    uint64_t moved_ms; /* when it came, or when an earlier one last ran */
+    bool needs_overlay;
+    bool is_guest;    /* of the next overlay */
+    bool is_declined; /* as a guest: it has to run by itself */
+    bool has_run;     /* over the overlay of which the queue has the rest */
+    bool is_large;    /* it does not run until that has ended */
+    bool is_locked;   /* when it was last looked at */
+    bool is_blocked;  /* at the last review */
+    bool is_done;
+    bool is_given_up;       /* it is done, but has not run */
+    uint32_t voided;        /* how often its pieces were */
+    struct lock_wait *wait; /* owned; NULL: it has met no lock */
+};
+
+struct request_queue {
+    struct queued *first, *last; /* owned */
+    uint32_t count;
+    uint32_t overlaid; /* of them: need the overlay, and are not large */
+    uint32_t direct;   /* came from their clients, not by way of forward.c */
+    uint64_t term;     /* in which this node led when they came */
+    uint64_t retry_ms;
+    bool must_drain; /* before the next overlay */
+    bool has_locked; /* that is why it is tried again */
+    /* The age of the requests that are not blocked; 0: it was not needed since the first of them
+     * was served. */
+    uint64_t stamp;
+    struct list waits;                /* of the requests that have one */
+    bool has_blocked, is_all_blocked; /* at the last review */
+    bool has_released;                /* a lock was, since then */
+    struct sources *costly;           /* owned: they have made runs end early; NULL: none has */
+    bool spares_costly;               /* the next run leaves them out */
+    struct overlay_rest *rest;        /* owned; NULL: there is none */
+    uint64_t progress_ms;             /* its last step */
+};
+
+static inline struct replica *replica_in(const struct dispatch *dispatch, uint32_t slot)
+{
+    return dispatch->shard->consensus->replicas[slot];
+}
+
+static inline bool is_direct(const struct queued *item)
+{
+    return item->request->asker.kind != ASKER_REMOTE;
+}
+
+static inline bool queue_is_stale(const struct dispatch *dispatch, uint32_t slot)
+{
+    const struct replica *replica = replica_in(dispatch, slot);
+    return !replica_is_leader(replica) || replica->term != dispatch->queues.of[slot].term;
+}
+
+/* It has begun its pieces, or has to wait for those of another. */
+static inline void queue_set_large(struct request_queue *queue, struct queued *item, bool is_large)
+{
+    queue->overlaid += (uint32_t)item->is_large - (uint32_t)is_large;
+    item->is_large = is_large;
+}
+
+static inline bool queued_is_locked(const struct dispatch *dispatch, const struct replica *replica,
+                                    const struct queued *item)
+{
+    return leader_is_locked(dispatch, replica, item->request) ||
+           (item->wait != NULL && locks_still_hold(dispatch->shard, &item->wait->met));
+}
+
+/* Keeps a copy. */
+void queue_add(struct dispatch *dispatch, const struct replica *replica,
+               const struct request *request, bool needs_overlay);
+/* The one that has run is done, or else is to run again. */
+void queue_rest_end(struct request_queue *queue, bool is_done);
+/* Frees what is done; a queue that is empty then leaves its place in `busy` to the last one. */
+void queue_sweep(struct dispatch *dispatch, uint32_t place);
+/* It has met a lock. */
+void queue_wait_begin(struct dispatch *dispatch, const struct replica *replica,
+                      struct queued *item);
+
+/* True: the request cannot run now, and is queued.  may_pass: those that are queued already. */
+static ALWAYS_INLINE bool queue_takes(struct dispatch *dispatch, struct replica *replica,
+                                      struct request *request, bool may_pass)
+{
+    bool is_overlaid = leader_needs_overlay(dispatch->shard, request);
+    bool waits =
+        UNLIKELY(is_overlaid) ||
+        (UNLIKELY(locks_may_be(dispatch->shard) || replica->applied_term != replica->term) &&
+         leader_is_locked(dispatch, replica, request)) ||
+        (UNLIKELY(dispatch->queues.count > 0) && queue_holds(dispatch, replica) &&
+         (request->is_write || request->follows_writes) && !may_pass);
+    if (waits) {
+        if (!is_overlaid) { /* those that need an overlay share one */
+            leader_estimate(dispatch, replica, request);
+        }
+        queue_add(dispatch, replica, request, is_overlaid || request->may_not_fit);
+    }
+    return waits;
+}
+
+/* Behind leader_try: queues a request that has turned out to need an overlay. */
+static inline enum outcome queue_if_growing(struct dispatch *dispatch,
+                                            const struct replica *replica,
+                                            const struct request *request, enum outcome tried)
+{
+    if (LIKELY(tried != OUTCOME_REPLAN) || !request->may_not_fit) {
+        return tried;
+    }
+    queue_add(dispatch, replica, request, /* needs_overlay= */ true);
+    return OUTCOME_WAITING;
+}

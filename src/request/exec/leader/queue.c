@@ -1,0 +1,312 @@
+/*
+ * queue.c — requests that wait for their turn over an overlay.
+ *
+ * What runs over an overlay (partition/overlay.h) must see every earlier write.  It waits here
+ * until the end of the turn if it can speculate on those (partition/speculation.h), and else until
+ * the log has drained.  While one waits, so do all later writes of the group.  Then, in one turn of
+ * the loop:
+ *
+ *   first    all that need the overlay run over one, and share an append. So does a plain request
+ *            that a connection has sent before such a one: it is a guest of the overlay
+ *   then     the other plain writes are logged after that, and reads that follow them wait there
+ *
+ * Requests of different connections may change places, and those of one keep their order. A plain
+ * request that cannot be a guest makes the next script of its connection wait for another run.
+ *
+ * A run ends early when it has taken long, or its answers are long.  The next one then waits for
+ * the drain, and every second one leaves out the connections that have caused that, so nobody waits
+ * for all of another's pipeline.
+ *
+ * A request times out when none that came before it has run for `request-timeout`.
+ *
+ * A request whose effects go in pieces stays here until the last step, with its keys locked.  Other
+ * large changes wait for it.
+ *
+ * A request whose keys are locked waits here too (partition/locks.h).
+ * It is blocked, and so is what follows it on its connection.  Younger transactions wait for the
+ * keys that it claims (lock_wait.h), and for all requests that are not blocked: those need only a
+ * log that drains.
+ *
+ * Order: life, locks.  Read next: queue_run.c.
+ */
+#include "request/exec/leader/leader_internal.h"
+
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "command/stats/txn_stats.h"
+#include "partition/overlay.h"
+#include "request/exec/forward/forward.h"
+
+static void review(struct dispatch *dispatch, uint32_t slot);
+
+/* ── life ────────────────────────────────────────────────────────────────────────────────────── */
+
+static struct source source_of_request(const struct dispatch *dispatch,
+                                       const struct request *request)
+{
+    if (request->conn != NULL) {
+        return (struct source){ 0, source_number(request->conn) };
+    }
+    const struct asker *asker = forward_first_asker(dispatch->forward, &request->asker);
+    return (struct source){ asker->kind == ASKER_REMOTE ? asker->remote.link : 0, request->source };
+}
+
+static void wait_end(struct queued *item)
+{
+    lock_wait_free(item->wait);
+    item->wait = NULL;
+}
+
+static void item_free(struct request_queues *queues, struct queued *item)
+{
+    queues->bytes -= item->bytes;
+    lock_wait_free(item->wait);
+    request_free(item->request);
+    mem_free(item);
+}
+
+bool queue_holds(const struct dispatch *dispatch, const struct replica *replica)
+{
+    const struct request_queues *queues = &dispatch->queues;
+    return queues->count > 0 && queues->of[replica->slot].first != NULL;
+}
+
+void queue_add(struct dispatch *dispatch, const struct replica *replica,
+               const struct request *request, bool needs_overlay)
+{
+    struct request_queues *queues = &dispatch->queues;
+    uint32_t slot = replica->slot;
+    if (queues->of == NULL) {
+        queues->of = mem_zalloc(dispatch->shard->keyspace.count * sizeof(*queues->of));
+        queues->busy = mem_alloc(dispatch->shard->keyspace.count * sizeof(*queues->busy));
+    }
+    struct request_queue *queue = &queues->of[slot];
+    struct queued *item = mem_alloc(sizeof(*item));
+    *item = (struct queued){
+        .request = request_copy(request),
+        .source = source_of_request(dispatch, request),
+        .bytes = sizeof(*item) + sizeof(*request) + request->argc * sizeof(struct slice) +
+                 request->wire_bytes,
+        .since_ms = dispatch->shard->timer_ms,
+        .moved_ms = dispatch->shard->timer_ms,
+        .needs_overlay = needs_overlay,
+    };
+    if (queue->first == NULL) {
+        *queue = (struct request_queue){ .first = item, .term = replica->term };
+        list_init(&queue->waits);
+        if (queues->count == 0) {
+            queues->ran_ns = dispatch->shard->now_sampled_ns - 1;
+            queues->patience_ns = STARVED_NS;
+        }
+        queues->busy[queues->count++] = slot;
+    } else {
+        queue->last->next = item;
+    }
+    queues->bytes += item->bytes;
+    queue->last = item;
+    queue->retry_ms = queue->has_locked ? 0 : queue->retry_ms;
+    queue->is_all_blocked = false;
+    queue->count += 1;
+    queue->overlaid += needs_overlay;
+    queue->direct += is_direct(item);
+}
+
+void queue_rest_end(struct request_queue *queue, bool is_done)
+{
+    for (struct queued *item = queue->first; item != NULL; item = item->next) {
+        item->is_done |= item->has_run && is_done;
+        item->voided += item->has_run;
+        item->has_run = false;
+        queue_set_large(queue, item, /* is_large= */ false);
+    }
+    overlay_rest_free(queue->rest);
+    queue->rest = NULL;
+    queue->retry_ms = 0;
+    queue->has_released = queue->has_blocked;
+}
+
+void queue_sweep(struct dispatch *dispatch, uint32_t place)
+{
+    struct request_queues *queues = &dispatch->queues;
+    bool has_moved = false;
+    struct request_queue *queue = &queues->of[queues->busy[place]];
+    queue->last = NULL;
+    if (UNLIKELY(queue->has_blocked || !list_is_empty(&queue->waits))) {
+        review(dispatch, queues->busy[place]);
+    } else if (UNLIKELY(queue->stamp != 0) && queue->first->is_done) {
+        queue->stamp = 0;
+        queues->has_moved = true;
+    }
+    for (struct queued **at = &queue->first; *at != NULL;) {
+        struct queued *item = *at;
+        if (UNLIKELY(item->is_done && item->has_run)) { /* it was given up */
+            queue_rest_end(queue, /* is_done= */ false);
+        }
+        if (item->is_done) {
+            has_moved |= !item->is_given_up;
+            *at = item->next;
+            queue->count -= 1;
+            queue->overlaid -= item->needs_overlay && !item->is_large;
+            queue->direct -= is_direct(item);
+            item_free(queues, item);
+        } else {
+            item->moved_ms = has_moved ? dispatch->shard->timer_ms : item->moved_ms;
+            queue->last = item;
+            at = &item->next;
+        }
+    }
+    if (queue->first == NULL) {
+        mem_free(queue->costly);
+        queues->busy[place] = queues->busy[--queues->count];
+    }
+}
+
+void queues_free(struct dispatch *dispatch)
+{
+    struct request_queues *queues = &dispatch->queues;
+    while (queues->count > 0) {
+        for (struct queued *item = queues->of[queues->busy[0]].first; item != NULL;
+             item = item->next) {
+            answer_drop(&item->request->asker);
+            item->is_done = true;
+        }
+        queue_sweep(dispatch, 0);
+    }
+    mem_free(queues->of);
+    mem_free(queues->busy);
+}
+
+/* Nothing of them was done.  They leave the queues first: where they go, these are looked at. */
+static void queue_give_back(struct dispatch *dispatch, uint32_t place)
+{
+    struct request_queues *queues = &dispatch->queues;
+    if (queues->of[queues->busy[place]].rest != NULL) {
+        queue_rest_end(&queues->of[queues->busy[place]], /* is_done= */ false);
+    }
+    struct queued *first = queues->of[queues->busy[place]].first;
+    for (struct queued *item = first; item != NULL; item = item->next) {
+        wait_end(item);
+    }
+    mem_free(queues->of[queues->busy[place]].costly);
+    queues->of[queues->busy[place]].first = NULL;
+    queues->busy[place] = queues->busy[--queues->count];
+    while (first != NULL) {
+        struct queued *item = first;
+        first = item->next;
+        forward_pass_on(dispatch, item->request);
+        item_free(queues, item);
+    }
+}
+
+void queue_pass_on(struct dispatch *dispatch, const struct replica *replica)
+{
+    struct request_queues *queues = &dispatch->queues;
+    if (!queue_holds(dispatch, replica) || queues->of[replica->slot].direct == 0 ||
+        MUTANT(MUT_QUEUE_LEFT_BEHIND)) {
+        return;
+    }
+    for (struct queued *item = queues->of[replica->slot].first; item != NULL; item = item->next) {
+        if (is_direct(item)) {
+            item->is_done = item->is_given_up = true;
+            forward_pass_on(dispatch, item->request);
+        }
+    }
+    uint32_t place = 0;
+    while (queues->busy[place] != replica->slot) {
+        place++;
+    }
+    queue_sweep(dispatch, place);
+}
+
+void queues_give_back(struct dispatch *dispatch)
+{
+    for (uint32_t i = dispatch->queues.count; i-- > 0;) {
+        if (UNLIKELY(queue_is_stale(dispatch, dispatch->queues.busy[i]))) {
+            queue_give_back(dispatch, i);
+        }
+    }
+}
+
+void queues_leave_groups(struct dispatch *dispatch)
+{
+    for (uint32_t i = dispatch->queues.count; i-- > 0;) {
+        queue_give_back(dispatch, i);
+    }
+}
+
+/* ── locks ───────────────────────────────────────────────────────────────────────────────────── */
+
+void queue_wait_begin(struct dispatch *dispatch, const struct replica *replica, struct queued *item)
+{
+    const struct request *request = item->request;
+    if (item->wait == NULL) {
+        const struct slice *key = command_first_key(request->command, request->argc, request->argv);
+        if (dispatch->txn_stats != NULL) {
+            txn_stats_note_wait(dispatch->txn_stats, key != NULL ? *key : slice_from(""));
+        }
+        item->wait =
+            lock_wait_new(dispatch, &dispatch->queues.of[replica->slot].waits, replica, request);
+    }
+}
+
+/* Finds out which requests are blocked.  One that is behind another claims nothing, because that
+ * other one may be waiting for a younger transaction. */
+static void review(struct dispatch *dispatch, uint32_t slot)
+{
+    struct request_queue *queue = &dispatch->queues.of[slot];
+    struct sources blocked = { 0 };
+    bool is_first_unblocked = true;
+    queue->has_blocked = false;
+    queue->is_all_blocked = true;
+    for (struct queued *item = queue->first; item != NULL; item = item->next) {
+        bool was_blocked = item->is_blocked;
+        bool is_behind = item->request->follows_writes && sources_have(&blocked, item->source);
+        if (is_behind || item->is_done) {
+            wait_end(item);
+        } else if (item->wait != NULL && queue->has_released) {
+            lock_wait_progress(dispatch, item->wait);
+        }
+        item->is_blocked =
+            !item->is_done &&
+            (is_behind ||
+             (item->wait != NULL && queued_is_locked(dispatch, replica_in(dispatch, slot), item)));
+        if (item->is_blocked) {
+            sources_add(&blocked, item->source);
+        }
+        if (!was_blocked && is_first_unblocked) {
+            is_first_unblocked = false;
+            queue->stamp = item->is_done || item->is_blocked ? 0 : queue->stamp;
+        }
+        queue->has_blocked |= item->is_blocked;
+        queue->is_all_blocked &= item->is_done || item->is_blocked;
+    }
+    queue->stamp = queue->is_all_blocked ? 0 : queue->stamp;
+    queue->has_released = false;
+    dispatch->queues.has_moved = true;
+}
+
+bool queue_goes_first(struct dispatch *dispatch, const struct replica *replica, uint64_t stamp,
+                      const struct hash_set *keys)
+{
+    if (!queue_holds(dispatch, replica)) {
+        return false;
+    }
+    struct request_queue *queue = &dispatch->queues.of[replica->slot];
+    if (queue->stamp == 0 && !queue->is_all_blocked) {
+        queue->stamp = lock_stamp(dispatch);
+    }
+    return (queue->stamp != 0 && queue->stamp < stamp) ||
+           lock_waits_claim(dispatch, &queue->waits, stamp, keys);
+}
+
+void queue_unblock(struct dispatch *dispatch, uint32_t partition)
+{
+    const struct replica *replica = dispatch->queues.count > 0
+                                        ? consensus_replica(dispatch->shard->consensus, partition)
+                                        : NULL;
+    if (replica != NULL && queue_holds(dispatch, replica)) {
+        struct request_queue *queue = &dispatch->queues.of[replica->slot];
+        queue->retry_ms = 0;
+        queue->has_released = queue->has_blocked;
+    }
+}

@@ -1,0 +1,463 @@
+/*
+ * queue_run.c — runs the requests that wait in the queues, by the rules of queue.c.
+ */
+#include "request/exec/leader/leader_internal.h"
+
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "base/thresholds.h"
+#include "command/growth.h"
+#include "command/room.h"
+#include "config/config.h"
+#include "partition/forecast.h"
+#include "partition/overlay.h"
+#include "partition/speculation.h"
+#include "request/exec/forward/forward.h"
+#include "request/exec/leader/handoff.h"
+
+enum {
+    GUEST_BYTES_MAX = 16 << 10,      /* of its request, and of its reply: an overlay copies both */
+    SPECULATED_BYTES_MAX = 64 << 10, /* of a request */
+    RETRY_MS = 2,                    /* when the group has no room */
+};
+
+/* ── order ───────────────────────────────────────────────────────────────────────────────────── */
+
+/* Whether a plain request does the same over an overlay, and cheaply. */
+static bool may_be_guest(const struct shard *shard, const struct queued *item)
+{
+    const struct request *request = item->request;
+    if (item->is_declined || request->wire_bytes > GUEST_BYTES_MAX || request->is_partial ||
+        (request->command->flags & COMMAND_KEYSPACE) != 0 || !request_may_share(request)) {
+        return false;
+    }
+    /* Its repetition may take the other way, and must find the same record in the sessions. */
+    if (request->origin.node != 0 &&
+        (request->scope >= GROUP_WIDE || origin_is_of_client(&request->origin))) {
+        return false;
+    }
+    if (!forecast_is_needed(request->command, request->argc)) {
+        return true;
+    }
+    struct forecast reply = forecast_reply(shard, request->command, request->argc, request->argv);
+    return !reply.is_guess && reply.bytes <= GUEST_BYTES_MAX;
+}
+
+/* Marks the plain requests that one of their connection, which needs the overlay, is waiting for.
+ * Returns how many. */
+static uint32_t guests_mark(struct dispatch *dispatch, struct request_queue *queue)
+{
+    const struct shard *shard = dispatch->shard;
+    if (queue->overlaid == queue->count || queue->rest != NULL ||
+        shard->damaged_count + shard->disputed_count > 0 || MUTANT(MUT_NO_GUESTS)) {
+        return 0;
+    }
+    struct queued **items = arena_alloc(&dispatch->arena, queue->count * sizeof(struct queued *));
+    uint32_t count = 0, guests = 0;
+    for (struct queued *item = queue->first; item != NULL; item = item->next) {
+        ASSERT(count < queue->count);
+        items[count++] = item;
+    }
+    struct sources hosts = { 0 };
+    while (count-- > 0) {
+        struct queued *item = items[count];
+        if (item->needs_overlay && item->request->follows_writes) {
+            sources_add(&hosts, item->source);
+        } else if (!item->needs_overlay && sources_have(&hosts, item->source)) {
+            item->is_guest = true;
+            guests++;
+        }
+    }
+    return guests;
+}
+
+/* True when it is one of those that run now.  Else it goes on waiting, and so do those behind
+ * it. */
+static bool takes_turn(struct sources *waiting, const struct queued *item, bool is_its_kind)
+{
+    if (is_its_kind && !item->is_large &&
+        (!item->request->follows_writes || !sources_have(waiting, item->source) ||
+         MUTANT(MUT_QUEUE_OVERTAKEN))) {
+        return true;
+    }
+    sources_add(waiting, item->source);
+    return false;
+}
+
+/* Of one whose turn it is.  True: it goes on waiting, and so do those behind it. */
+static bool stays_locked(struct dispatch *dispatch, const struct replica *replica,
+                         struct sources *waiting, struct queued *item)
+{
+    item->is_locked = queued_is_locked(dispatch, replica, item);
+    if (LIKELY(!item->is_locked)) {
+        return false;
+    }
+    if (locks_are_known(dispatch->shard, replica)) {
+        queue_wait_begin(dispatch, replica, item);
+    }
+    sources_add(waiting, item->source);
+    dispatch->queues.of[replica->slot].has_locked = true;
+    dispatch->queues.of[replica->slot].retry_ms = dispatch->shard->timer_ms + RETRY_MS;
+    return true;
+}
+
+/* ── running ─────────────────────────────────────────────────────────────────────────────────── */
+
+static bool has_left(struct dispatch *dispatch, struct queued *item)
+{
+    struct request *request = item->request;
+    if (!request->is_write) {
+        return false;
+    }
+    struct conn_wait wait = { .is_pop = request_is_pop(request),
+                              .ms = dispatch->shard->timer_ms - item->since_ms };
+    if (LIKELY(is_direct(item) ? !asker_drops(&request->asker, wait)
+                               : !forward_drops(dispatch->forward, &request->asker))) {
+        return false;
+    }
+    request_reject(dispatch, request, error_client_gone);
+    return true;
+}
+
+/* Sessions know only what is applied: a sender's request may stand beside its earlier ones, but not
+ * beside itself or a later one. */
+static bool may_be_repeated(const struct overlay_request *requests, uint32_t count,
+                            const struct request_origin *origin)
+{
+    for (uint32_t i = count; origin->node != 0 && i-- > 0;) {
+        if (requests[i].origin.node == origin->node) {
+            return requests[i].origin.seq >= origin->seq ||
+                   requests[i].origin.floor > origin->floor;
+        }
+    }
+    return false;
+}
+
+/* False: that was its answer. */
+static bool request_make(struct dispatch *dispatch, struct queued *item,
+                         struct overlay_request *out)
+{
+    struct request *request = item->request;
+    *out = (struct overlay_request){
+        .command = request->command,
+        .argc = request->argc,
+        .argv = request->argv,
+        .sent = { .command = request->command, .argc = request->argc, .argv = request->argv },
+        .asker = request->asker,
+        .origin = item->request->origin,
+        .spool = request->spool,
+        .is_write = request->is_write,
+        .voided = item->voided
+    };
+    shard_seal_origin(&out->origin, request->command, request->argc, request->argv);
+    if (command_needs_prepare(request->command, request->argc)) {
+        struct command_ctx *ctx = arena_alloc(&dispatch->arena, sizeof(*ctx)); /* holds arguments */
+        current_begin(&dispatch->shard->current, &request->asker, &out->origin, /* argc= */ 0,
+                      NULL);
+        bool is_prepared = request_prepare(dispatch, request, ctx);
+        current_end(&dispatch->shard->current);
+        if (!is_prepared) {
+            return false;
+        }
+        out->command = ctx->command;
+        out->argc = ctx->argc;
+        out->argv = ctx->argv;
+    }
+    if (out->origin.node != 0) {
+        const struct shard *shard = dispatch->shard;
+        /* Older nodes look for it where its first key lies after it was prepared. */
+        out->home = feature_is_on(shard->keyspace.cluster_version, FEATURE_HOME_AS_SENT) ||
+                            command_first_key(out->command, out->argc, out->argv) == NULL
+                        ? overlay_home(shard, request->command, request->argc, request->argv)
+                        : overlay_home(shard, out->command, out->argc, out->argv);
+    }
+    return true;
+}
+
+static void costly_note(struct request_queue *queue, struct queued *const *items,
+                        const struct overlay_request *requests, uint32_t ran, bool has_ended_early)
+{
+    if (LIKELY(!has_ended_early) && !queue->spares_costly) { /* all have had their turn */
+        mem_free(queue->costly);
+        queue->costly = NULL;
+        return;
+    }
+    for (uint32_t i = 0; i < ran && !MUTANT(MUT_COSTLY_GO_FIRST); i++) {
+        if (requests[i].is_costly) {
+            queue->costly =
+                queue->costly != NULL ? queue->costly : mem_zalloc(sizeof(struct sources));
+            sources_add(queue->costly, items[i]->source);
+        }
+    }
+    queue->spares_costly = queue->costly != NULL && !queue->spares_costly;
+}
+
+static bool may_speculate(struct shard *shard, const struct replica *replica,
+                          const struct request *request)
+{
+    return request->wire_bytes <= SPECULATED_BYTES_MAX && !request->may_not_fit &&
+           speculation_admits(shard, replica, &request->origin, request->command, request->argc,
+                              request->argv);
+}
+
+/* Finds up to `most` requests for the next overlay, and returns how many. */
+static uint32_t choose(struct dispatch *dispatch, const struct replica *replica,
+                       struct request_queue *queue, struct overlay_request *requests,
+                       struct queued **items, uint32_t most)
+{
+    bool speculates = !replica_is_drained(replica) && !MUTANT(MUT_OVERLAY_UNDRAINED);
+    struct sources waiting = { 0 };
+    uint32_t count = 0;
+    uint64_t unpacked_bytes = 0;
+    for (struct queued *item = queue->first; item != NULL && count < most; item = item->next) {
+        bool is_its_kind =
+            (item->needs_overlay || (item->is_guest && may_be_guest(dispatch->shard, item))) &&
+            !(UNLIKELY(queue->spares_costly) && sources_have(queue->costly, item->source));
+        if (!takes_turn(&waiting, item, is_its_kind) ||
+            stays_locked(dispatch, replica, &waiting, item)) {
+            continue;
+        }
+        queue->must_drain = speculates && !may_speculate(dispatch->shard, replica, item->request);
+        if (queue->must_drain || may_be_repeated(requests, count, &item->request->origin)) {
+            break;
+        }
+        enum admission admission = has_left(dispatch, item)
+                                       ? ADMISSION_ANSWERED
+                                       : leader_admits(dispatch, replica, item->request);
+        if (UNLIKELY(admission == ADMISSION_WAITS)) {
+            sources_add(&waiting, item->source);
+            queue->retry_ms = dispatch->shard->timer_ms + RETRY_MS;
+            continue;
+        }
+        item->is_done =
+            admission == ADMISSION_ANSWERED || !request_make(dispatch, item, &requests[count]);
+        requests[count].is_guest = !item->needs_overlay;
+        requests[count].is_beside_pieces = queue->rest != NULL;
+        items[count] = item;
+        count += !item->is_done;
+        /* RESTORE unpacks its payload when it is prepared: again in each round that it waits. */
+        if (!item->is_done && item->request->command->id == COMMAND_ID_restore) {
+            unpacked_bytes += growth_of_payload(item->request->argv[3]);
+        }
+        if (unpacked_bytes > ROOM_UNASKED_BYTES) {
+            break;
+        }
+    }
+    return count;
+}
+
+static void run_overlaid(struct dispatch *dispatch, struct replica *replica,
+                         struct request_queue *queue)
+{
+    uint32_t wanted = queue->overlaid + guests_mark(dispatch, queue);
+    uint32_t most = wanted < thresholds.overlay_requests ? wanted : thresholds.overlay_requests;
+    struct overlay_request *requests = arena_alloc(&dispatch->arena, most * sizeof(*requests));
+    struct queued **items = arena_alloc(&dispatch->arena, most * sizeof(struct queued *));
+    /* With a relaxed sync a log of its own drains within the turn, for less than the table
+     * costs. */
+    if (replica->has_others || dispatch->config->appendfsync == AOF_SYNC_ALWAYS) {
+        speculation_begin(dispatch->shard, replica);
+    }
+    queue->must_drain = false;
+    uint32_t count = choose(dispatch, replica, queue, requests, items, most);
+    for (struct queued *item = queue->first; wanted > queue->overlaid && item != NULL;
+         item = item->next) {
+        item->is_guest = false;
+    }
+    struct overlay_rest *rest = NULL;
+    uint32_t ran = count > 0 ? overlay_run(dispatch->shard, replica, requests, count, &rest) : 0;
+    if (UNLIKELY(ran > 0 && requests[0].is_postponed && requests[0].is_guest)) {
+        items[0]->is_declined = true;
+        ran = 0;
+    }
+    costly_note(queue, items, requests, ran, /* has_ended_early= */ ran < count);
+    queue->must_drain |= ran < count || queue->costly != NULL;
+    bool is_large = rest != NULL || (ran > 0 && requests[0].is_postponed);
+    for (uint32_t i = 0; i < count; i++) {
+        items[i]->is_done = (i < ran && !is_large) || requests[i].is_answered;
+        buffer_free(&requests[i].answer);
+        queue->must_drain |= requests[i].needs_drain || requests[i].is_costly;
+        if (UNLIKELY(requests[i].needs_drain)) {
+            speculation_rest(dispatch->shard, replica);
+        }
+        if (UNLIKELY(requests[i].met.kind != LOCKED_NOTHING)) {
+            queue_wait_begin(dispatch, replica, items[i]);
+            lock_wait_meet(dispatch, &queue->waits, items[i]->wait, requests[i].met);
+        }
+    }
+    if (UNLIKELY(rest != NULL)) {
+        queue->rest = rest;
+        items[0]->has_run = true;
+    }
+    if (UNLIKELY(is_large)) {
+        queue_set_large(queue, items[0], /* is_large= */ true);
+    }
+}
+
+static void run_rest(struct dispatch *dispatch, struct replica *replica,
+                     struct request_queue *queue)
+{
+    enum pieces_state state = overlay_go_on(queue->rest, replica);
+    if (state != PIECES_GO_ON) {
+        queue_rest_end(queue, state == PIECES_APPLIED);
+    }
+    queue->progress_ms = dispatch->shard->timer_ms;
+    if (dispatch->forward != NULL) {
+        forward_progress(dispatch->forward, replica->group, dispatch->shard->consensus->now_ms);
+    }
+}
+
+static void run_plain(struct dispatch *dispatch, struct replica *replica,
+                      struct request_queue *queue)
+{
+    struct sources waiting = { 0 };
+    for (struct queued *item = queue->first; item != NULL; item = item->next) {
+        if (item->is_done || !takes_turn(&waiting, item, !item->needs_overlay) ||
+            stays_locked(dispatch, replica, &waiting, item)) {
+            continue;
+        }
+        item->is_done = has_left(dispatch, item) ||
+                        handoff_try(dispatch, replica, item->request) != OUTCOME_REPLAN;
+        if (item->is_done) {
+            continue;
+        }
+        sources_add(&waiting, item->source);
+        if (item->request->may_not_fit) {
+            item->needs_overlay = true;
+            queue->overlaid += 1;
+        } else {
+            queue->retry_ms = dispatch->shard->timer_ms + RETRY_MS;
+        }
+    }
+}
+
+static bool rest_needs_drain(const struct request_queue *queue)
+{
+    return queue->rest != NULL && pieces_need_drain(overlay_pieces(queue->rest));
+}
+
+static bool rest_is_ready(const struct request_queue *queue, const struct replica *replica)
+{
+    return queue->rest != NULL && pieces_are_ready(overlay_pieces(queue->rest), replica);
+}
+
+static void run(struct dispatch *dispatch, struct replica *replica, struct request_queue *queue)
+{
+    bool is_rest_first = UNLIKELY(rest_needs_drain(queue));
+    queue->has_locked = false;
+    if (is_rest_first) {
+        run_rest(dispatch, replica, queue);
+    } else if (queue->overlaid > 0) {
+        uint64_t last = replica->window_last;
+        run_overlaid(dispatch, replica, queue);
+        if (replica->window_last != last) {
+            handoff_behind_effects(dispatch);
+        } else if (queue->must_drain && !replica_is_drained(replica)) {
+            return; /* more writes would only put the drain off */
+        }
+    }
+    run_plain(dispatch, replica, queue);
+    if (!is_rest_first && UNLIKELY(rest_is_ready(queue, replica))) {
+        run_rest(dispatch, replica, queue);
+    }
+    if (UNLIKELY(queue->rest != NULL)) { /* its steps and new requests do not wait for this */
+        queue->has_locked = true;
+        queue->retry_ms = dispatch->shard->timer_ms + RETRY_MS;
+    }
+}
+
+/* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
+
+/* When a request has waited as long as it may. */
+static uint64_t expiry_ms(const struct dispatch *dispatch, const struct request_queue *queue,
+                          const struct queued *item)
+{
+    uint64_t since_ms = item->moved_ms > queue->progress_ms ? item->moved_ms : queue->progress_ms;
+    return since_ms + dispatch->shard->consensus->options.request_timeout_ms;
+}
+
+static bool expire(struct dispatch *dispatch, struct request_queue *queue)
+{
+    for (struct queued *item = queue->first;
+         item != NULL && !item->is_done &&
+         expiry_ms(dispatch, queue, item) <= dispatch->shard->timer_ms;
+         item = item->next) {
+        if (!leader_answer_again(dispatch, item->request)) {
+            request_fail(dispatch, item->request,
+                         item->is_locked && locks_may_be(dispatch->shard) && queue->rest == NULL
+                             ? "NOQUORUM a transaction across groups has kept one of its "
+                               "keys locked; the request was not carried out"
+                             : "NOQUORUM the writes before it were not acknowledged in "
+                               "time; the request was not carried out");
+        }
+        item->is_done = item->is_given_up = true;
+    }
+    return queue->first != NULL && queue->first->is_done;
+}
+
+static bool is_ready(const struct dispatch *dispatch, uint32_t slot)
+{
+    const struct replica *replica = replica_in(dispatch, slot);
+    const struct request_queue *queue = &dispatch->queues.of[slot];
+    if (replica->has_transfer) {
+        return false;
+    }
+    if (replica_is_drained(replica) || rest_needs_drain(queue)) {
+        return replica_is_drained(replica);
+    }
+    return queue->overlaid == 0 || MUTANT(MUT_OVERLAY_UNDRAINED) ||
+           (!queue->must_drain && queue->rest == NULL &&
+            speculation_is_open(dispatch->shard, replica));
+}
+
+/* When a queue that is ready runs. */
+static uint64_t run_ms(const struct dispatch *dispatch, uint32_t slot)
+{
+    const struct request_queue *queue = &dispatch->queues.of[slot];
+    return rest_is_ready(queue, replica_in(dispatch, slot)) ? 0 : queue->retry_ms;
+}
+
+void queues_resume(struct dispatch *dispatch)
+{
+    struct request_queues *queues = &dispatch->queues;
+    speculations_step(dispatch->shard);
+    if (LIKELY(queues->count == 0)) {
+        return;
+    }
+    queues_give_back(dispatch);
+    for (uint32_t i = queues->count; i-- > 0;) {
+        uint32_t slot = queues->busy[i];
+        struct request_queue *queue = &queues->of[slot];
+        if (is_ready(dispatch, slot) && dispatch->shard->timer_ms >= run_ms(dispatch, slot)) {
+            run(dispatch, replica_in(dispatch, slot), queue);
+            if (UNLIKELY(queue->has_locked)) {
+                (void)expire(dispatch, queue);
+            }
+            arena_reset(&dispatch->arena);
+            queues->ran_ns = dispatch->shard->now_sampled_ns;
+            queues->patience_ns = STARVED_NS;
+        } else if (LIKELY(!expire(dispatch, queue) && !queue->has_released)) {
+            continue;
+        }
+        queue_sweep(dispatch, i);
+    }
+    /* Ever more seldom, for what expires may be what keeps the log from draining. */
+    if (dispatch->shard->now_sampled_ns - queues->ran_ns > queues->patience_ns) {
+        queues->ran_ns = dispatch->shard->now_sampled_ns;
+        queues->patience_ns *= queues->patience_ns < 32 * (uint64_t)STARVED_NS ? 2 : 1;
+    }
+}
+
+uint64_t queues_deadline_ms(const struct dispatch *dispatch)
+{
+    uint64_t deadline_ms = UINT64_MAX;
+    for (uint32_t i = 0; i < dispatch->queues.count; i++) {
+        uint32_t slot = dispatch->queues.busy[i];
+        const struct request_queue *queue = &dispatch->queues.of[slot];
+        uint64_t due_ms = queue_is_stale(dispatch, slot) ? 0
+                          : is_ready(dispatch, slot)     ? run_ms(dispatch, slot)
+                                                         : expiry_ms(dispatch, queue, queue->first);
+        deadline_ms = due_ms < deadline_ms ? due_ms : deadline_ms;
+    }
+    return deadline_ms;
+}

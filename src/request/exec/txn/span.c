@@ -1,0 +1,169 @@
+/*
+ * span.c — which requests become transactions across groups (txn/txn.h), and how the
+ * others of their connection stay in order with them.
+ *
+ * Such a request begins when all before it on its connection are answered.  Until it is answered
+ * itself, what might be another one follows it to the coordinator, and all else is not read.
+ *
+ * In an ordered pipeline a request goes straight to its group if nothing else of its connection is
+ * under way elsewhere, since a group keeps the order.  Otherwise it goes to the coordinator, waits
+ * there for the earlier answers, and shares a transaction with the requests that follow it.
+ *
+ * A script whose declared keys lie in one group goes to that group's leader, who turns it away if
+ * it reaches for others.  So nothing can follow it there, and a pipeline with scripts is ordered
+ * whatever the option says.
+ */
+#include "request/exec/txn/span.h"
+
+#include "base/mutant.h"
+#include "config/config.h"
+#include "request/exec/txn/txn.h"
+
+/* At the other levels each group answers its part, also without a leader. */
+static bool goes_in_parts(const struct request *request)
+{
+    const struct command *command = request->command;
+    return command->id == COMMAND_ID_watch ||
+           (command->spread == SPREAD_SPLIT && !request->is_write &&
+            request->level != CONSISTENCY_STRONG);
+}
+
+/* Of a request whose declared keys lie in one group: it needs other groups as well. */
+static bool strays(const struct request *request)
+{
+    const struct command *command = request->command;
+    if (command->id == COMMAND_ID_readout) {
+        return readout_is_of_all(request->argc, request->argv);
+    }
+    if (command->run == standby_begin_command || command->run == standby_promote_command ||
+        command->run == standby_apply_command) {
+        return true;
+    }
+    /* SORT by patterns does, and the catalog's commands do not. */
+    return (command->flags & (COMMAND_SCRIPT | COMMAND_TRANSACTION | COMMAND_OTHER_KEYS)) == 0 &&
+           (command_effect(command, request->argc, request->argv) & COMMAND_OTHER_KEYS) != 0;
+}
+
+/* The same, but only its run can tell. */
+static bool may_stray(const struct request *request)
+{
+    return (request->command->flags & (COMMAND_SCRIPT | COMMAND_TRANSACTION)) != 0 &&
+           !command_names_its_keys(request->command, request->argc, request->argv);
+}
+
+static bool is_sharded(const struct dispatch *dispatch)
+{
+    return consensus_whole(dispatch->shard->consensus) == NULL;
+}
+
+uint32_t span_group_of(const struct dispatch *dispatch, const struct request *request)
+{
+    const struct replica *replica =
+        request->scope == SCOPE_NONE || may_stray(request)
+            ? NULL
+            : consensus_replica(dispatch->shard->consensus, request->scope);
+    return replica != NULL ? replica->group : SCOPE_NONE;
+}
+
+bool span_may_follow(const struct dispatch *dispatch, const struct request *request)
+{
+    if (request->asker.kind != ASKER_CLIENT || asker_has_its_turn(&request->asker)) {
+        return false;
+    }
+    const struct conn_info *info = conn_info(request->conn);
+    return info->direct_tickets == request->asker.client.ticket &&
+           info->direct_group != SCOPE_NONE &&
+           (info->direct_group == span_group_of(dispatch, request) ||
+            MUTANT(MUT_FOLLOWS_ANY_GROUP));
+}
+
+void span_note_direct(const struct dispatch *dispatch, const struct request *request)
+{
+    if (request->conn == NULL || !is_sharded(dispatch)) {
+        return;
+    }
+    if (may_stray(request)) {
+        conn_await_answers(request->conn);
+    } else if (request->asker.kind == ASKER_CLIENT &&
+               (request->is_write || request->level == CONSISTENCY_STRONG) &&
+               (asker_has_its_turn(&request->asker) || span_may_follow(dispatch, request))) {
+        conn_info(request->conn)->direct_group = span_group_of(dispatch, request);
+        conn_info(request->conn)->direct_tickets = request->asker.client.ticket + 1;
+    }
+}
+
+bool span_keeps_order(const struct dispatch *dispatch, const struct request *request)
+{
+    return request->conn != NULL && is_sharded(dispatch) &&
+           (dispatch->config->ordered_pipelines || may_stray(request) ||
+            txns_keep_order(request->conn)) &&
+           (request->is_write || request->level == CONSISTENCY_STRONG || span_holds(request->conn));
+}
+
+/* The first request of a pipeline goes to the coordinator too, or the others would wait for it. */
+static bool is_pipelined(const struct dispatch *dispatch, const struct request *request)
+{
+    return request->follows_writes ? !span_may_follow(dispatch, request)
+                                   : request->asker.kind == ASKER_CLIENT &&
+                                         (request->is_followed || conn_has_input(request->conn));
+}
+
+/* The connection of SYNC is owed no answer, so it may be freed meanwhile. */
+static const struct request *without_unowed(const struct request *request, struct request *copy)
+{
+    if (LIKELY(request->command->id != COMMAND_ID_readout) || request->asker.kind != ASKER_TAKER) {
+        return request;
+    }
+    *copy = *request;
+    copy->conn = NULL;
+    return copy;
+}
+
+struct span_plan span_plan(const struct dispatch *dispatch, const struct request *request)
+{
+    struct request copy;
+    request = without_unowed(request, &copy);
+    bool is_behind = span_holds(request->conn);
+    if (!span_is_on(dispatch) || request->by_slots || (goes_in_parts(request) && !is_behind)) {
+        return (struct span_plan){ 0 };
+    }
+    bool spans = request->scope == SCOPE_NONE || (is_sharded(dispatch) && strays(request));
+    bool is_ordered = span_keeps_order(dispatch, request);
+    if (!spans && !is_behind && !(is_ordered && is_pipelined(dispatch, request))) {
+        return (struct span_plan){ .is_direct = request->conn != NULL };
+    }
+    return (struct span_plan){
+        .is_coordinated = true,
+        .flags = (spans ? TXN_SPANS : 0) | (is_ordered ? TXN_KEEPS_ORDER : 0) |
+                 (is_ordered && !spans && !request_may_share(request) ? TXN_IS_ALONE : 0),
+    };
+}
+
+enum outcome span_run(struct dispatch *dispatch, const struct request *request,
+                      struct span_plan plan)
+{
+    if (plan.is_direct) {
+        span_note_direct(dispatch, request);
+    }
+    if (!plan.is_coordinated) {
+        return OUTCOME_REPLAN;
+    }
+    struct request copy;
+    trace_enter(dispatch->shard->answers.tracer, &request->asker, PART_FORWARD);
+    txns_add(dispatch->txns, without_unowed(request, &copy), plan.flags);
+    return OUTCOME_WAITING;
+}
+
+bool span_is_possible(const struct dispatch *dispatch, const struct request *request)
+{
+    const struct conn *conn = asker_conn(&request->asker);
+    return span_is_on(dispatch) && request->asker.kind != ASKER_REMOTE &&
+           request->command->id != COMMAND_ID_watch && (conn == NULL || !conn_by_slots(conn));
+}
+
+void span_strayed(struct dispatch *dispatch, const struct request *request)
+{
+    struct request whole = *request;
+    whole.scope = SCOPE_NONE;
+    txns_add_strayed(dispatch->txns, &whole);
+}

@@ -1,0 +1,185 @@
+/*
+ * answered.c — what a leader's answer means for a request that this node has forwarded: it
+ * is settled, or sent again (forward.c).
+ */
+#include "request/remote/remote.h"
+
+#include "base/limits.h"
+#include "network/protocol/reply_check.h"
+#include "replication/consensus.h"
+#include "request/common/seen.h"
+#include "request/exec/forward/forward_internal.h"
+
+/* An answer in parts: false when it is malformed. */
+static bool kept_take_part(struct forward *forward, struct kept *kept, struct slice part)
+{
+    if (kept->partial.size + part.size > FORWARD_ANSWERS_BYTES_MAX) {
+        return false;
+    }
+    forward->stats.bytes -= kept->partial.capacity;
+    buffer_append_slice(&kept->partial, part);
+    forward->stats.bytes += kept->partial.capacity;
+    return true;
+}
+
+static bool kept_answered(struct forward *forward, struct kept *kept, struct slice resp,
+                          const struct forward_wire_answer *answer)
+{
+    uint32_t gaps = 0;
+    if (reply_value_size_gaps(resp, &gaps) != resp.size || resp.size == 0 ||
+        (gaps > 0 && kept->request.asker.kind != ASKER_CLIENT)) {
+        if (forward->answering_link == 0) { /* it has run here: there is no link to close */
+            kept_fail(forward, kept, "UNKNOWN the request has run, but its answer is unreadable");
+        }
+        return forward->answering_link == 0;
+    }
+    if (UNLIKELY(resp.data[0] == '-') && kept_has_strayed(forward, kept, resp)) {
+        return true;
+    }
+    if (UNLIKELY(resp.size > SESSION_REPLY_BYTES_MAX)) {
+        forward_release_note(forward, kept, resp.size);
+    }
+    uint64_t version = answer->version;
+    struct asker asker = kept->request.asker;
+    /* An older node says no more than the version of the key. */
+    seen_note(forward->consensus, &asker, kept->group->number,
+              answer->applied > 0 ? answer->applied : version);
+    const struct command *command = kept->request.command;
+    struct buffer partial = kept->partial; /* resp may lie in it */
+    forward->stats.bytes -= partial.capacity;
+    kept->partial = (struct buffer){ 0 };
+    forward_settle(forward, kept);
+    forward->stats.answered++;
+    answer_replay_gaps(forward->answers, &asker, command, resp, version,
+                       LIKELY(gaps == 0) ? NULL
+                                         : loans_borrow(&forward->loans, forward->answering_link,
+                                                        answer->id, gaps));
+    buffer_free(&partial);
+    return true;
+}
+
+static bool error_is(struct slice resp, const char *error)
+{
+    size_t size = strlen(error);
+    return resp.size > size && resp.data[0] == '-' && memcmp(resp.data + 1, error, size) == 0;
+}
+
+/* True when the error leaves a pop in doubt only because that leader had no majority.  One that was
+ * turned away is not sent again behind later requests of its connection, which may have run. */
+static bool pop_must_ask_again(const struct kept *kept, struct slice resp)
+{
+    const struct conn *conn = asker_conn(&kept->request.asker);
+    return error_is(resp, consensus_unknown) ||
+           (kept->doubts > 1 && error_begins(resp, "NOQUORUM") &&
+            (conn == NULL || conn_owed(conn) <= 1));
+}
+
+/* The write is to be sent again: answers to the reads behind it, which lack it, are for nobody. */
+static void reads_behind_forget(struct kept *write)
+{
+    for (struct list *at = write->in_group.next; at != &write->group->requests; at = at->next) {
+        struct kept *kept = OWNER_OF(at, struct kept, in_group);
+        if (kept->request.is_write) {
+            return; /* it was overwritten as well, and sees to those behind it */
+        }
+        kept->first_id = 0;
+        kept->id = 0;
+    }
+}
+
+/* A read that is to be sent again, behind another one: that may get a newer answer than this is. */
+static bool read_is_overtaken(const struct kept *kept)
+{
+    if (LIKELY(kept->request.is_write || forward_is_under_way(kept))) {
+        return false;
+    }
+    for (struct list *at = kept->group->requests.next; at != &kept->in_group; at = at->next) {
+        if (!OWNER_OF(at, struct kept, in_group)->request.is_write) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* What is said about one sending is not the whole truth when there were others: a definite error is
+ * believed only of the single one, and a read is run again by whoever runs the writes before it. */
+static bool answer_take_whole(struct forward *forward, struct kept *kept,
+                              const struct forward_wire_answer *answer)
+{
+    bool is_away = forward_is_turned_away(answer->resp);
+    bool is_settled = kept->request.is_write && !is_away && !error_begins(answer->resp, "UNKNOWN");
+    if (answer->id != kept->id && !is_settled) {
+        if (is_away) {
+            kept_refused(forward, answer->id);
+        }
+        return true; /* a later sending is under way */
+    }
+    if (read_is_overtaken(kept)) {
+        return true;
+    }
+    /* Another leader's entry has replaced the write's, or one that the read has seen. */
+    if (is_away && (kept->request.is_write || !kept->request.is_step) &&
+        error_is(answer->resp, consensus_not_done)) {
+        reads_behind_forget(kept);
+        kept_refused(forward, answer->id);
+        return true;
+    }
+    if (UNLIKELY(kept->request.is_pop && !is_settled) && pop_must_ask_again(kept, answer->resp)) {
+        reads_behind_forget(kept);
+        kept_rewind(forward, kept);
+        return true;
+    }
+    if (is_away && kept->request.is_write && kept->doubts > 1) {
+        static const char doubtful[] = "-UNKNOWN the write was sent again and turned away; it may "
+                                       "or may not have taken effect before\r\n";
+        static const struct forward_wire_answer unknown = { .kind = FORWARD_ANSWER_WHOLE };
+        return kept_answered(forward, kept, slice_from(doubtful), &unknown);
+    }
+    if (kept->group->requests.next == &kept->in_group && !is_away &&
+        (is_settled || !kept->request.is_write)) {
+        kept->group->moved_ms = forward->now_ms;
+    }
+    return kept_answered(forward, kept, answer->resp, answer);
+}
+
+static bool answer_take(struct forward *forward, const struct forward_wire_answer *answer)
+{
+    struct kept *kept = kept_find(forward, answer->id);
+    if (kept == NULL) {
+        return true; /* settled before */
+    }
+    switch (answer->kind) {
+    case FORWARD_ANSWER_REFUSED:
+        kept_refused(forward, answer->id);
+        return true;
+    case FORWARD_ANSWER_WHOLE:
+        return answer_take_whole(forward, kept, answer);
+    case FORWARD_ANSWER_PART:
+    case FORWARD_ANSWER_LAST:
+        break;
+    case FORWARD_ANSWER_KINDS:
+        return false;
+    }
+    if (answer->id != kept->id) {
+        return true; /* of an earlier sending: its beginning was thrown away */
+    }
+    if (!kept_take_part(forward, kept, answer->resp)) {
+        return false;
+    }
+    if (kept->group->requests.next == &kept->in_group) {
+        kept->group->moved_ms = forward->now_ms;
+    }
+    return answer->kind == FORWARD_ANSWER_PART || read_is_overtaken(kept) ||
+           kept_answered(forward, kept, buffer_slice(&kept->partial), answer);
+}
+
+bool kept_answers_take(struct forward *forward, struct slice body)
+{
+    while (body.size > 0) {
+        struct forward_wire_answer answer;
+        if (!forward_wire_answer_read(&body, &answer) || !answer_take(forward, &answer)) {
+            return false;
+        }
+    }
+    return true;
+}

@@ -1,0 +1,235 @@
+/*
+ * regroup.c — requests that are kept while the groups are split or merged.
+ *
+ * Each goes to the queue of the group that owns its keys now, in the order in which they came.  One
+ * whose keys have come apart goes to the partition that would remember it.  If it was not carried
+ * out, it comes back from there, and becomes a transaction across groups.  What its connection has
+ * sent behind it is parked meanwhile.
+ *
+ * In an ordered pipeline all requests but the first are parked.  One that may have been carried out
+ * is sent again alone, when its turn has come.  The others go to the coordinator together.
+ */
+#include "request/remote/remote.h"
+
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "command/command_table.h"
+#include "partition/overlay.h"
+#include "request/common/seen.h"
+#include "request/exec/forward/forward_internal.h"
+#include "request/exec/txn/span.h"
+#include "request/route/route.h"
+
+/* A request may become one for each partition.  With so many kept, no further read is split. */
+enum { SPLIT_KEPT_MAX = 1 << 21 };
+
+static void groups_begin_anew(struct forward *forward)
+{
+    const struct consensus *consensus = forward->consensus;
+    for (uint32_t i = 0; i + 1 < forward->groups_count; i++) {
+        struct kept_group *group = &forward->groups[i];
+        list_remove(&group->in_list);
+        *group = (struct kept_group){
+            .number = i + 1 < consensus->count ? consensus->replicas[i]->group : GROUP_META,
+        };
+        list_init(&group->requests);
+        list_init(&group->overdue);
+        list_init(&group->in_list);
+        group->cursor = &group->requests;
+    }
+}
+
+/* It is in no group's list. */
+static void drop(struct forward *forward, struct kept *kept)
+{
+    kept->request.scope = 0;
+    forward_enqueue(forward, kept);
+    forward_settle(forward, kept);
+}
+
+/* As it was given to forward_send. */
+static struct request request_of(struct forward *forward, const struct kept *kept)
+{
+    struct request request = forward_kept_request(forward, kept);
+    request.conn = asker_conn(&request.asker);
+    if (!request.is_write && !MUTANT(MUT_SPLIT_LOSES_READS)) {
+        request.level = CONSISTENCY_STRONG; /* its leader answers it */
+    }
+    request.origin = kept->is_numbered ? (struct request_origin){ 0 } : request.origin;
+    return request;
+}
+
+bool kept_has_strayed(struct forward *forward, struct kept *kept, struct slice resp)
+{
+    /* A standing pop (block/standing.h): only its partition knows its number. */
+    bool is_standing = kept->request.origin.node != 0 && !kept->is_numbered &&
+                       !origin_is_of_client(&kept->request.origin);
+    if (kept->request.is_step || is_standing || !slice_equal(resp, slice_from(overlay_outside))) {
+        return false;
+    }
+    struct request request = request_of(forward, kept);
+    if (!span_is_possible(forward->dispatch, &request)) {
+        return false;
+    }
+    span_strayed(forward->dispatch, &request);
+    forward_settle(forward, kept);
+    return true;
+}
+
+/* True: what its connection has sent behind it has to be parked. */
+static bool may_stray(struct forward *forward, const struct kept *kept, struct conn *conn)
+{
+    struct request request = request_of(forward, kept);
+    return conn != NULL && route_may_stray(forward->dispatch, &request);
+}
+
+static void park_behind(struct forward *forward, struct conn *conn)
+{
+    if (conn != NULL && !MUTANT(MUT_STRAY_OVERTAKEN)) {
+        forward->has_parked = true;
+        conn_info(conn)->parking = CONN_PARKS;
+        conn_await_answers(conn);
+    }
+}
+
+static void enqueue_or_park(struct forward *forward, struct kept *kept)
+{
+    struct conn *conn = asker_conn(&kept->request.asker);
+    if (forward->has_parked && conn != NULL && conn_info(conn)->parking == CONN_PARKS) {
+        kept->group = &forward->parked;
+        list_push(&forward->parked.requests, &kept->in_group);
+        return;
+    }
+    forward_enqueue(forward, kept);
+    if (may_stray(forward, kept, conn)) {
+        park_behind(forward, conn);
+    }
+}
+
+static void sort_anew(struct forward *forward, struct kept *kept)
+{
+    struct request request = request_of(forward, kept);
+    list_push(&forward->ages, &kept->in_age);
+    if (kept->is_numbered) {
+        list_push(&forward->writes, &kept->in_writes);
+    }
+    if (kept->request.asker.kind == ASKER_REMOTE) { /* its own node sends it again */
+        if (kept->doubts == 0) {
+            forward_refuse(forward, kept->request.asker.remote.link,
+                           kept->request.asker.remote.request);
+        }
+        drop(forward, kept);
+        return;
+    }
+    /* What it was parked behind may be with the coordinator by now, and not among these. */
+    if (kept->group == &forward->parked) {
+        park_behind(forward, asker_conn(&kept->request.asker));
+    }
+    kept->request.scope = kept->request.is_step ? kept->request.scope
+                                                : route_scope_again(forward->dispatch, &request);
+    if (kept->request.scope != UINT32_MAX) {
+        enqueue_or_park(forward, kept);
+        return;
+    }
+    if (!kept->request.is_write && forward->kept_count >= SPLIT_KEPT_MAX) {
+        kept->request.scope = 0;
+        forward_enqueue(forward, kept);
+        kept_fail(forward, kept, "TRYAGAIN the group was split while too many requests waited");
+        return;
+    }
+    /* These go to the coordinator as a whole. */
+    uint32_t id = request.command->id;
+    bool spans = (kept->doubts == 0 && request.command->spread == SPREAD_EVERYWHERE) ||
+                 id == COMMAND_ID_keys || id == COMMAND_ID_dbsize;
+    forward->whole = kept;
+    route_split_again(forward->dispatch, &request, kept->doubts > 0);
+    forward->whole = NULL;
+    while (!list_is_empty(&forward->parts)) {
+        struct kept *part = OWNER_OF(forward->parts.next, struct kept, in_group);
+        list_remove(&part->in_group);
+        enqueue_or_park(forward, part);
+    }
+    forward->unparks_singly |= spans;
+    park_behind(forward, spans ? asker_conn(&kept->request.asker) : NULL);
+    drop(forward, kept);
+}
+
+/* What a connection sends next stays behind them, under their new groups. */
+static void note_asked(struct forward *forward)
+{
+    for (struct list *at = forward->ages.next; at != &forward->ages; at = at->next) {
+        const struct kept *kept = OWNER_OF(at, struct kept, in_age);
+        struct conn *conn = asker_conn(&kept->request.asker);
+        if (conn != NULL) {
+            conn_info(conn)->parking = CONN_PARKS_NOTHING;
+        }
+        if (conn != NULL && kept->request.scope != GROUP_META && kept->group != &forward->parked) {
+            seen_ask(conn, group_first(kept->group->number));
+        }
+    }
+}
+
+/* True: it is with the coordinator now, and freed. */
+static bool hands_over(struct forward *forward, struct kept *kept, struct conn_info *info)
+{
+    bool is_first = info->parking != CONN_HANDS_OVER;
+    info->parking = is_first ? info->parking : CONN_PARKS;
+    if (kept->doubts > 0 || (is_first && !asker_has_its_turn(&kept->request.asker))) {
+        return false;
+    }
+    struct request request = request_of(forward, kept);
+    if (!route_in_order(forward->dispatch, &request, is_first)) {
+        return false;
+    }
+    info->parking = CONN_HANDS_OVER;
+    forward_settle(forward, kept);
+    return true;
+}
+
+void remote_unpark(struct forward *forward)
+{
+    struct list *parked = &forward->parked.requests;
+    if (LIKELY(!forward_may_unpark(forward))) {
+        return;
+    }
+    for (struct list *at = parked->next, *next = NULL; at != parked; at = next) {
+        struct kept *kept = OWNER_OF(at, struct kept, in_group);
+        struct conn *conn = asker_conn(&kept->request.asker);
+        next = at->next;
+        if (hands_over(forward, kept, conn_info(conn))) {
+            continue;
+        }
+        if ((conn_info(conn)->parking == CONN_UNPARKS && !forward->unparks_singly) ||
+            asker_has_its_turn(&kept->request.asker)) {
+            list_remove(at);
+            forward_enqueue(forward, kept);
+            conn_info(conn)->parking = may_stray(forward, kept, conn) ? CONN_PARKS : CONN_UNPARKS;
+        }
+    }
+    note_asked(forward);
+}
+
+void remote_regroup(struct forward *forward)
+{
+    struct list before;
+    list_init(&before);
+    while (!list_is_empty(&forward->ages)) {
+        struct kept *kept = OWNER_OF(forward->ages.next, struct kept, in_age);
+        kept_leave_ages(forward, kept);
+        list_remove(&kept->in_writes);
+        list_push(&before, &kept->in_age);
+    }
+    groups_begin_anew(forward);
+    forward->unparks_singly &= !list_is_empty(&forward->parked.requests);
+    list_init(&forward->parked.requests);
+    while (!list_is_empty(&before)) {
+        struct kept *kept = OWNER_OF(before.next, struct kept, in_age);
+        list_remove(&kept->in_age);
+        if (kept->request.scope == GROUP_META) {
+            list_push(&forward->ages, &kept->in_age);
+        } else {
+            sort_anew(forward, kept);
+        }
+    }
+    note_asked(forward);
+}

@@ -1,0 +1,234 @@
+/*
+ * remote.c — see remote.h.  Requests run as they are read.
+ *
+ * Behind a request that was refused all others of its group are refused, too, until one is marked
+ * as renewed: the asker has seen the refusal then, and begins again with the refused one.  Whatever
+ * the reason for a refusal, requests never overtake each other.
+ */
+#include "request/remote/remote.h"
+
+#include "base/mem.h"
+#include "command/sizes.h"
+#include "io/log.h"
+#include "request/exec/forward/forward_internal.h"
+#include "request/route/route.h"
+
+enum { GROUP_NUMBERS_MAX = 1 << 16 }; /* GROUP_META is the last of them */
+enum { ARGS_KEPT_MAX = 64 << 10 };    /* a larger scratch array of arguments is given back */
+
+/* ── requests ────────────────────────────────────────────────────────────────────────────────── */
+
+static bool bit_get(const uint64_t *bits, uint32_t at)
+{
+    return bits != NULL && (bits[at / 64] >> at % 64 & 1) != 0;
+}
+
+static void refused_set(struct asking_link *link, uint32_t group, bool on)
+{
+    if (link->refused == NULL && !on) {
+        return;
+    }
+    if (link->refused == NULL) {
+        link->refused = mem_zalloc(GROUP_NUMBERS_MAX / 8);
+    }
+    uint64_t bit = 1ull << group % 64;
+    uint64_t *word = &link->refused[group / 64];
+    *word = on ? *word | bit : *word & ~bit;
+}
+
+static bool writes(const struct command *command, const struct forward_wire_call *call)
+{
+    return (command_effect(command, call->argc, call->argv) & COMMAND_WRITE) != 0;
+}
+
+/* What is wrong with the call for us; NULL: nothing.  The sender may be of another version. */
+static const char *call_trouble(const struct forward_wire_request *request,
+                                const struct command *command, const struct forward_wire_call *call)
+{
+    if (command == NULL) {
+        return "-ERR the partition's leader does not know the command: it is of another "
+               "version\r\n";
+    }
+    if (request->is_step) {
+        return call->argc == 2 && request->group < GROUP_WIDE ? NULL : "-ERR malformed step\r\n";
+    }
+    /* What the meta group is asked for stands in no log as it is. */
+    bool is_for_cluster = request->group == GROUP_META;
+    if (command_check(command, call->argc, call->argv) != COMMAND_FITS ||
+        (UNLIKELY(call->bytes > VALUE_BYTES_MAX) &&
+         sizes_trouble(command, call->argc, call->argv, VERSION_NEWEST) != NULL) ||
+        (!is_for_cluster && request->is_write != writes(command, call))) {
+        return "-ERR the partition's leader understands the command in another way: it is of "
+               "another version\r\n";
+    }
+    return NULL;
+}
+
+/* False: it is refused. */
+static bool request_run(struct forward *forward, uint64_t link,
+                        const struct forward_wire_request *request,
+                        const struct forward_wire_call *call)
+{
+    const struct command *command = command_resolve(call->argc, call->argv);
+    const char *trouble = call_trouble(request, command, call);
+    if (trouble != NULL) {
+        forward_answer(forward, link, request->id, slice_from(trouble), 0, 0);
+        return true;
+    }
+    struct request remote = {
+        .has_asker = true,
+        .asker = asker_remote(link, request->id, request->group),
+        .scope = request->group,
+        .term = request->term,
+        .command = command,
+        .argc = call->argc,
+        .argv = call->argv,
+        .wire_bytes = call->bytes,
+        .spool = call->spool,
+        .is_write = request->is_write,
+        .follows_writes = request->follows_writes,
+        .is_resp = request->is_resp,
+        .source = request->source,
+        .is_step = request->is_step,
+        .origin = request->origin,
+    };
+    bool is_taken = route_remote(forward->dispatch, &remote) != OUTCOME_REPLAN;
+    if (UNLIKELY(!is_taken)) {
+        forward_refuse(forward, link, request->id);
+    }
+    forward_answers_take(forward); /* now: large ones are bounded by what waits already */
+    return is_taken;
+}
+
+/* Looks ahead at a batch of requests; returns how many bytes lie behind them. */
+static size_t requests_fetch(struct forward *forward, struct slice body)
+{
+    struct remote_key keys[PIPELINE_BATCH];
+    struct forward_wire_request request;
+    struct forward_wire_call call;
+    uint32_t count = 0;
+    for (uint32_t i = 0;
+         i < PIPELINE_BATCH && body.size > 0 && forward_wire_request_read(&body, &request) &&
+         forward_wire_call_read(&body, &forward->args, &call);
+         i++) {
+        if (!request.is_write && !request.is_step && call.argc > 1 &&
+            group_exists(request.group, forward->consensus->partitions)) {
+            keys[count++] = (struct remote_key){ request.group, call.argv[1] };
+        }
+    }
+    route_fetch_remote(forward->dispatch, keys, count);
+    return body.size;
+}
+
+static bool requests_take(struct forward *forward, uint64_t link, uint8_t flags, struct slice body)
+{
+    forward_link_get(forward, link)->takes_applied = (flags & FORWARD_TAKES_APPLIED) != 0;
+    size_t unfetched = body.size;
+    while (body.size > 0) {
+        struct forward_wire_request request;
+        struct forward_wire_call call;
+        struct slice rest = body;
+        if (!forward_wire_request_read(&body, &request)) {
+            return false;
+        }
+        if (!request.is_write && rest.size <= unfetched) { /* writes are fetched at apply */
+            unfetched = requests_fetch(forward, rest);
+        }
+        struct slice outline = { 0 };
+        if ((!forward_wire_outline_read(&body, &outline, &call.bytes) &&
+             !forward_wire_call_read(&body, &forward->args, &call)) ||
+            (request.group != GROUP_META &&
+             !group_exists(request.group, forward->consensus->partitions))) {
+            return false;
+        }
+        const struct kept_group *group = forward_group(forward, request.group);
+        /* The link is looked up anew each time: running a request may close links. */
+        if (group == NULL || (bit_get(forward_link_get(forward, link)->refused, group->number) &&
+                              !request.is_renewed)) {
+            forward_refuse(forward, link, request.id);
+            continue;
+        }
+        bool is_taken = UNLIKELY(outline.size > 0)
+                            ? forward_long_begin(forward, link, &request, outline, call.bytes)
+                            : request_run(forward, link, &request, &call);
+        refused_set(forward_link_get(forward, link), group->number, !is_taken);
+    }
+    return true;
+}
+
+static bool arguments_take(struct forward *forward, const struct peer_event *event)
+{
+    struct arrival *whole = NULL;
+    bool is_good = forward_part_take(forward, event, &whole);
+    if (whole != NULL) {
+        struct forward_wire_call call =
+            forward_wire_outline_fill(buffer_slice(&whole->outline), whole->spool, &forward->args);
+        (void)request_run(forward, whole->link, &whole->request, &call);
+        buffer_free(&whole->outline);
+    }
+    return is_good;
+}
+
+/* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
+
+void remote_on_frame(struct forward *forward, const struct peer_event *event, uint64_t now_ms)
+{
+    forward->now_ms = now_ms;
+    bool is_good = false;
+    if (event->frame_kind == PEER_FRAME_REQUESTS && !event->is_outgoing) {
+        is_good = requests_take(forward, event->link, event->flags, event->body);
+    } else if (event->frame_kind == PEER_FRAME_ANSWERS && event->is_outgoing) {
+        forward_route_to(forward, event->number)->asked_ms = 0;
+        forward->answering_link = event->link;
+        is_good = kept_answers_take(forward, event->body);
+    } else if (event->frame_kind ==
+               (event->is_outgoing ? PEER_FRAME_PROGRESS : PEER_FRAME_ARGUMENTS)) {
+        is_good = (event->is_outgoing ? forward_progress_take : arguments_take)(forward, event);
+    } else if (event->frame_kind == PEER_FRAME_RELEASE && !event->is_outgoing) {
+        is_good = forward_release_on_frame(forward, event->body);
+    } else {
+        is_good = loans_on_frame(&forward->loans, event);
+    }
+    if (!is_good) {
+        log_event(forward->log, LOG_ERROR, "forward_frame_malformed", LOG_SELDOM,
+                  LOG_STR("node", members_id(forward->consensus->members, event->number)),
+                  LOG_U64("kind", event->frame_kind), LOG_U64("bytes", event->body.size));
+        peers_close(forward->peers, event->link);
+    }
+    if (forward->args.capacity > ARGS_KEPT_MAX) {
+        mem_free(forward->args.argv);
+        forward->args = (struct command_args){ 0 };
+    }
+}
+
+/* The replies to requests that ran here. */
+static void own_answers_take(struct forward *forward)
+{
+    struct asking_link *own = forward->links[0];
+    forward->answering_link = 0;
+    forward_answers_take(forward);
+    while (own->first != NULL) {
+        struct asking_link taken = *own;
+        own->first = NULL;
+        own->last = NULL;
+        own->bytes = 0;
+        for (struct answers_frame *at = taken.first; at != NULL; at = at->next) {
+            bool is_ours = kept_answers_take(forward, buffer_slice(&at->bytes));
+            ASSERT(is_ours);
+        }
+        taken.refused = NULL;
+        forward_link_clear(&taken);
+        forward_answers_take(forward);
+    }
+}
+
+void remote_flush(struct forward *forward, uint64_t now_ms)
+{
+    forward_flush_begin(forward, now_ms);
+    remote_unpark(forward);
+    for (struct request request; forward_own_next(forward, &request);) {
+        forward_own_end(forward, &request, route_remote(forward->dispatch, &request));
+    }
+    own_answers_take(forward);
+    forward_flush_end(forward, now_ms);
+}

@@ -1,0 +1,26 @@
+/*
+ * remote.h — the second way into the router, beside the front: what forwarding brings.
+ *
+ *   remote.c    frames; the requests of other nodes, and those that waited for this one to lead
+ *   answered.c  a leader's answer: the request is settled, sent again, or planned again
+ *   regroup.c   what is kept while the groups change is planned again
+ */
+#pragma once
+
+#include "request/exec/forward/forward.h"
+
+struct kept;
+
+/* A frame of a CLIENT link. */
+void remote_on_frame(struct forward *forward, const struct peer_event *event, uint64_t now_ms);
+/* Once per iteration: deadlines, runs or sends what has waited, and sends the answers. */
+void remote_flush(struct forward *forward, uint64_t now_ms);
+/* The groups are others now: what is kept is sorted anew, and sent again. */
+void remote_regroup(struct forward *forward);
+
+/* For this folder.  The answers in a frame; false: malformed. */
+MUST_USE bool kept_answers_take(struct forward *forward, struct slice body);
+/* True: its answer says that it needs other groups, and it is with the coordinator now. */
+bool kept_has_strayed(struct forward *forward, struct kept *kept, struct slice resp);
+/* Sends those on that are parked, if it is their turn. */
+void remote_unpark(struct forward *forward);

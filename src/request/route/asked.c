@@ -1,0 +1,154 @@
+/*
+ * asked.c — routes a request that a node, perhaps this one, asks of its leader.
+ */
+#include "request/route/route.h"
+
+#include "base/prefetch.h"
+#include "partition/locks.h"
+#include "request/common/replies.h"
+#include "request/exec/admin/admin.h"
+#include "request/exec/leader/leader.h"
+#include "request/exec/txn/txn.h"
+#include "storage/kv/kv_entry.h"
+
+/* What the meta group is asked for. */
+static enum outcome run_for_cluster(struct dispatch *dispatch, struct request *request)
+{
+    if (command_may_propose(request->command, request->argv, request->argc)) {
+        return admin_run(dispatch, request);
+    }
+    request_fail(dispatch, request,
+                 "ERR the cluster's leader does not take this command from others: it "
+                 "is of another version");
+    return OUTCOME_DONE;
+}
+
+/* It may have been carried out before the groups changed. */
+static void refuse_strange_keys(struct dispatch *dispatch, struct request *request)
+{
+    struct shard *shard = dispatch->shard;
+    if (request->origin.node != 0 && request->scope < GROUP_WIDE) {
+        shard_seal_origin(&request->origin, request->command, request->argc, request->argv);
+        struct entry entry = shard_entry_of_origin(shard, request->scope, &request->origin);
+        struct slice answer;
+        bool is_of_parts = request->command->spread == SPREAD_SPLIT &&
+                           !origin_is_of_client(&request->origin) &&
+                           sessions_look_entry(&shard->sessions[request->scope], &entry, &answer) ==
+                               SESSION_DONE &&
+                           answer.data[0] == ':';
+        if (is_of_parts) { /* this partition knows only its own count */
+            request_fail(dispatch, request,
+                         "UNKNOWN the write was carried out, but its answer was lost when "
+                         "the group was split");
+            return;
+        }
+        if (shard_answer_again(shard, &entry, &request->asker, request->command)) {
+            return;
+        }
+    }
+    request_fail(dispatch, request, route_crossslot);
+}
+
+void route_fetch_remote(const struct dispatch *dispatch, const struct remote_key *keys,
+                        uint32_t count)
+{
+    const struct keyspace *keyspace = &dispatch->shard->keyspace;
+    struct kv_wanted wanted[PIPELINE_BATCH];
+    ASSERT(count <= PIPELINE_BATCH);
+    for (uint32_t i = 0; i < count; i++) {
+        uint32_t partition = keys[i].partition < GROUP_WIDE
+                                 ? keys[i].partition
+                                 : keyspace_partition(keyspace, keys[i].key);
+        wanted[i].kv = keyspace->partitions[partition];
+        wanted[i].hash = keyspace_hash(keyspace, keys[i].key);
+        prefetch_line(wanted[i].kv);
+        prefetch_line(&consensus_replica(dispatch->shard->consensus, partition)->role);
+    }
+    kv_prefetch(wanted, count);
+}
+
+/* A request that arrived in chunks has left the order of its link, so refusing it would not stop
+ * those after it. One that waits for a lock would keep its credit from the step that frees it. */
+static bool needs_credit(const struct dispatch *dispatch, const struct replica *replica,
+                         const struct request *request)
+{
+    return request->spool == NULL &&
+           !(UNLIKELY(locks_may_be(dispatch->shard)) &&
+             (queue_holds(dispatch, replica) || leader_is_locked(dispatch, replica, request)));
+}
+
+/* False: too many long answers are under way to its node (common/replies.h). */
+static bool take_credit(struct dispatch *dispatch, const struct request *request)
+{
+    const struct shard *shard = dispatch->shard;
+    if (request->scope < GROUP_WIDE &&
+        !forecast_may_be_long(shard, request->command, request->scope)) {
+        return true;
+    }
+    uint64_t bytes = forecast_reply(shard, request->command, request->argc, request->argv).bytes;
+    /* A node that forecasts well stays within its pool, and is not refused. */
+    uint64_t limit_bytes = 2 * server_pool_bytes(dispatch->server);
+    /* Values beyond VALUE_BYTES_MAX are streamed, and take no room on the link. */
+    return bytes <= KV_INLINE_VALUE_MAX ||
+           forward_credit_take(dispatch->forward, request->asker.remote.link,
+                               request->asker.remote.request,
+                               bytes < VALUE_BYTES_MAX ? bytes : VALUE_BYTES_MAX, limit_bytes);
+}
+
+/* The group takes nothing more right now.  Another node's request waits here (forward.h). */
+static enum outcome wait_for_room(struct dispatch *dispatch, struct request *request)
+{
+    return request->asker.remote.link == 0 || forward_is_full(dispatch->forward)
+               ? OUTCOME_REPLAN
+               : forward_request(dispatch, request);
+}
+
+enum outcome route_remote(struct dispatch *dispatch, struct request *request)
+{
+    uint64_t link = request->asker.remote.link;
+    struct shard *shard = dispatch->shard;
+    struct replica *replica = consensus_replica(shard->consensus, request->scope);
+    if (UNLIKELY(dispatch->queues.count > 0)) {
+        queues_give_back(dispatch);
+    }
+    if (replica == NULL || !replica_is_leader(replica) || replica->has_transfer ||
+        replica->term != request->term) {
+        return OUTCOME_REPLAN;
+    }
+    if (UNLIKELY(request->is_step)) {
+        txns_take_step(dispatch->txns, request);
+        return OUTCOME_WAITING;
+    }
+    if ((request->command->flags & COMMAND_KEYSPACE) != 0 && request->scope < GROUP_WIDE) {
+        request->place = (struct key_place){ .is_known = true, .partition = request->scope };
+    }
+    dispatch->commands_processed += link != 0; /* else it was counted when it came */
+    if (request->scope == GROUP_META) {
+        return run_for_cluster(dispatch, request);
+    }
+    if (!scope_has_keys(shard, request->command, request->argc, request->argv, request->scope)) {
+        refuse_strange_keys(dispatch, request);
+        return OUTCOME_DONE;
+    }
+    if (link != 0 && forecast_is_needed(request->command, request->argc) &&
+        needs_credit(dispatch, replica, request) && UNLIKELY(!take_credit(dispatch, request))) {
+        dispatch->commands_processed--; /* it will come again */
+        return OUTCOME_REPLAN;
+    }
+    /* What its connection sent before may be waiting for room. */
+    if (link != 0 && request->follows_writes &&
+        UNLIKELY(forward_holds(dispatch->forward, request->scope))) {
+        return wait_for_room(dispatch, request);
+    }
+    struct tracer *tracer = shard->answers.tracer;
+    if (link != 0 && UNLIKELY(trace_pick(tracer, &tracer->peers, 1) == 0)) {
+        (void)request_trace(dispatch, request, 1);
+    }
+    tracer->peers.requests += link != 0;
+    enum outcome outcome = leader_run(dispatch, replica, request);
+    if (UNLIKELY(outcome == OUTCOME_REPLAN) && request->lacks_room) {
+        outcome = wait_for_room(dispatch, request);
+    }
+    arena_reset(&dispatch->arena); /* as behind a batch */
+    return outcome;
+}

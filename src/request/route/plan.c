@@ -1,0 +1,111 @@
+/*
+ * plan.c — see plan.h.
+ */
+#include "request/route/plan.h"
+
+#include "base/mutant.h"
+#include "request/common/seen.h"
+#include "request/exec/read/local_reads.h"
+#include "request/exec/txn/span.h"
+#include "request/exec/txn/txn.h"
+
+bool plan_may_read_replica(const struct dispatch *dispatch, const struct replica *replica,
+                           const struct conn *conn)
+{
+    return seen_may_read(replica, conn) && !shard_lacks_partition(dispatch->shard, replica);
+}
+
+static bool are_any_here(const struct dispatch *dispatch, const struct request *request)
+{
+    const struct shard *shard = dispatch->shard;
+    struct replica *whole = consensus_whole(shard->consensus);
+    if (span_holds(request->conn) || locks_hide(shard, group_number(0, shard->keyspace.count),
+                                                request->command, request->argc, request->argv)) {
+        return false;
+    }
+    if (whole != NULL) { /* a sole replica loses nothing by answering as the leader */
+        return !replica_is_sole(whole) && plan_may_read_replica(dispatch, whole, request->conn);
+    }
+    bool are_here =
+        !request_may_leave_group(shard, request) &&
+        (command_effect(request->command, request->argc, request->argv) & COMMAND_KEYSPACE) == 0;
+    for (struct key_walk walk = { 0 };
+         command_key_next(request->command, request->argc, request->argv, &walk);) {
+        uint32_t partition = keyspace_partition(&shard->keyspace, request->argv[walk.at]);
+        are_here &= plan_may_read_replica(dispatch, consensus_replica(shard->consensus, partition),
+                                          request->conn);
+    }
+    return are_here;
+}
+
+/* An EXEC of answers that are known. */
+static bool needs_no_keys(const struct request *request)
+{
+    return command_first_key(request->command, request->argc, request->argv) == NULL &&
+           (command_effect(request->command, request->argc, request->argv) &
+            (COMMAND_KEYSPACE | COMMAND_OTHER_KEYS)) == 0;
+}
+
+enum read_plan plan_read(const struct dispatch *dispatch, const struct request *request)
+{
+    enum consistency level = request_level(dispatch, request);
+    if ((request->command->flags & COMMAND_KEYSPACE) != 0 && !shard_is_one_group(dispatch->shard) &&
+        !(level == CONSISTENCY_STRONG && txns_may_survey(dispatch->txns, request))) {
+        return READ_EACH_PARTITION;
+    }
+    bool is_here = needs_no_keys(request) || MUTANT(MUT_READ_LOCAL) ||
+                   (level == CONSISTENCY_ANY && are_any_here(dispatch, request));
+    return is_here ? READ_HERE : READ_BY_KEYS;
+}
+
+/* What runs here by way of forward.c.  A read that will wait for its confirmation: what its
+ * connection sends next stays behind it.  A write that a late successor may overwrite: it is then
+ * sent there.  A pop: if this node is cut off, the next leader is asked what became of it;
+ * and a read after such a pop, which has to follow it there. */
+static bool is_to_be_kept(const struct dispatch *dispatch, struct replica *replica,
+                          const struct request *request)
+{
+    if (request->is_write) {
+        return (replica->has_invited && !MUTANT(MUT_LATE_SUCCESSOR_FORGOTTEN)) ||
+               (request_is_pop(request) && !replica_is_sole(replica));
+    }
+    return dispatch->shard->consensus->now_ms >= replica_lease_until_ms(replica) ||
+           (request->follows_writes &&
+            (replica_has_waiting_reads(replica) ||
+             forward_may_keep_pop(dispatch->forward, source_of(dispatch->shard, request->conn))));
+}
+
+/* Reads at QUORUM and ALL ask the replicas; behind such a one, others of its connection do so as
+ * well, and stay in order. */
+static bool asks_replicas(const struct dispatch *dispatch, const struct replica *replica,
+                          const struct request *request)
+{
+    if (request->is_write || dispatch->quorum == NULL) {
+        return false;
+    }
+    bool is_level = request->level == CONSISTENCY_QUORUM || request->level == CONSISTENCY_ALL;
+    return (UNLIKELY(is_level) || seen_compares(request->conn, replica->first)) &&
+           !request_may_leave_group(dispatch->shard, request);
+}
+
+enum executor plan_executor(const struct dispatch *dispatch, struct replica *replica,
+                            const struct request *request, enum executor first)
+{
+    if (!request->is_write && first == EXECUTOR_LOCAL_READS &&
+        local_reads_fit(dispatch, replica, request)) {
+        return EXECUTOR_LOCAL_READS;
+    }
+    if (dispatch->local_reads.count > 0 && first <= EXECUTOR_BEHIND_LOCAL_READS &&
+        local_reads_precede(replica, request)) {
+        return EXECUTOR_BEHIND_LOCAL_READS;
+    }
+    if (asks_replicas(dispatch, replica, request) && first <= EXECUTOR_QUORUM) {
+        return EXECUTOR_QUORUM;
+    }
+    bool is_here = replica_is_leader(replica) && !replica->has_transfer &&
+                   first <= EXECUTOR_LEADER &&
+                   !(request->follows_writes && forward_holds(dispatch->forward, replica->group)) &&
+                   !is_to_be_kept(dispatch, replica, request) &&
+                   !request_may_leave_group(dispatch->shard, request);
+    return is_here ? EXECUTOR_LEADER : EXECUTOR_FORWARD;
+}

@@ -1,0 +1,71 @@
+/*
+ * plan.h — chooses who runs a request.  Pure: it looks at the request and the node, and changes
+ * neither (`make purity` knows what it may call).
+ *
+ *   one group         its leader: this node, or another
+ *   several           a transaction across groups (span.c).  Before cluster version 0.3,
+ *                     and for reads below STRONG, a part for each partition (MGET, DEL ...),
+ *                     gathered again; commands that cannot be split then get CROSSSLOT
+ *   QUORUM, ALL       the partition's replicas (quorum.h)
+ *   ANY reads         this node's own replicas, unless their connection has seen more; of a
+ *                     partition that is not held here its leader (seen.h)
+ *   KEYS, SCAN ...    with several groups a part for each partition (keyspace.c)
+ *   CLUSTER DRAIN ... the meta group's leader, who runs the command (admin_run)
+ *
+ * Requests of one connection keep their order within a group: while earlier ones are with
+ * forward.c, later ones follow them there.  So do reads that wait for a confirmed read point.
+ */
+#pragma once
+
+#include "partition/locks.h"
+#include "request/common/common.h"
+
+static inline bool trusts_leader(const struct dispatch *dispatch, const struct request *request)
+{
+    enum consistency level = request_level(dispatch, request);
+    return level == CONSISTENCY_STRONG || level == CONSISTENCY_ANY;
+}
+
+/* The common case, without copies: led here under a lease, and nothing is before it. */
+static ALWAYS_INLINE bool plan_reads_at_once(const struct dispatch *dispatch,
+                                             const struct request *request)
+{
+    const struct shard *shard = dispatch->shard;
+    const struct consensus *consensus = shard->consensus;
+    struct replica *replica = consensus_whole(consensus);
+    if (replica == NULL && has_one_key(request->command) &&
+        request->command->id != COMMAND_ID_readout) {
+        replica = consensus_replica(consensus, request->place.partition);
+    }
+    if (replica == NULL || !replica_may_read(replica, consensus->now_ms) ||
+        UNLIKELY(shard->disputed_count + shard->damaged_count > 0) ||
+        conn_owed(request->conn) > 0) {
+        return false;
+    }
+    if (!replica_is_sole(replica) && !trusts_leader(dispatch, request)) {
+        return false;
+    }
+    if (locks_hide(shard, replica->group, request->command, request->argc, request->argv)) {
+        return false;
+    }
+    return replica_is_drained(replica) || !request_meets_due(dispatch, request);
+}
+
+/* For all other reads, before their reply has a place. */
+enum read_plan { READ_HERE, READ_EACH_PARTITION, READ_BY_KEYS };
+enum read_plan plan_read(const struct dispatch *dispatch, const struct request *request);
+/* Whether this node's replica may answer the connection's reads at level ANY. */
+bool plan_may_read_replica(const struct dispatch *dispatch, const struct replica *replica,
+                           const struct conn *conn);
+
+/* Who runs a request for one group of a cluster.  (span_plan has passed it over.) */
+enum executor {
+    EXECUTOR_LOCAL_READS,
+    EXECUTOR_BEHIND_LOCAL_READS,
+    EXECUTOR_QUORUM,
+    EXECUTOR_LEADER,
+    EXECUTOR_FORWARD, /* it takes every request */
+};
+/* The first that fits, from `first` on. */
+enum executor plan_executor(const struct dispatch *dispatch, struct replica *replica,
+                            const struct request *request, enum executor first);

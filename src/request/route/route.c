@@ -1,0 +1,181 @@
+/*
+ * route.c — a request goes to its group, to the coordinator, or in parts to several groups.
+ */
+#include "request/route/route.h"
+
+#include "answer/gather.h"
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "partition/overlay.h"
+#include "request/exec/txn/span.h"
+#include "request/exec/txn/txn.h"
+#include "request/route/plan.h"
+#include "request/route/script_code.h"
+
+const char route_crossslot[] = "CROSSSLOT Keys in request don't hash to the same slot";
+
+bool route_to_coordinator(struct dispatch *dispatch, const struct request *request)
+{
+    return span_run(dispatch, request, span_plan(dispatch, request)) != OUTCOME_REPLAN;
+}
+
+/* One part for each partition that the keys lie in. */
+static void route_split(struct dispatch *dispatch, struct request *request)
+{
+    struct shard *shard = dispatch->shard;
+    const struct command *command = request->command;
+    const struct key_parts *parts = shard_split_keys(shard, command, request->argc, request->argv);
+    if (UNLIKELY(request->is_write &&
+                 parts->has_chunks)) { /* a partition's part would not be atomic */
+        request_reject(dispatch, request, sizes_too_large);
+        return;
+    }
+    uint32_t *order = NULL;
+    if ((command->flags & COMMAND_BY_KEY) != 0) {
+        order = mem_alloc(parts->keys * sizeof(*order));
+        memcpy(order, parts->order, parts->keys * sizeof(*order));
+    }
+    struct gather *gather = gather_new(&request->asker, command, parts->count, order, parts->keys);
+    uint32_t key_step = (uint32_t)command->key_step;
+    struct slice *argv = mem_alloc(request->argc * sizeof(*argv));
+    uint32_t start = 0;
+    argv[0] = request->argv[0];
+    for (uint32_t i = 0; i < parts->count; i++) {
+        uint32_t size = parts->ends[i] - start;
+        memcpy(argv + 1, parts->argv + start, size * sizeof(*argv));
+        struct request part = *request;
+        part.argv = argv;
+        part.argc = size + 1;
+        part.place = (struct key_place){ 0 };
+        part.has_asker = true;
+        part.asker = gather_part(gather, i, size / key_step);
+        part.scope = parts->partitions[i];
+        part.is_partial = i + 1 < parts->count;
+        start = parts->ends[i];
+        route_to_group(dispatch, &part);
+    }
+    mem_free(argv);
+}
+
+void route_keys(struct dispatch *dispatch, struct request *request, bool is_write)
+{
+    const struct command *command = request->command;
+    uint32_t scope = LIKELY(has_one_key(command)) ? request->place.partition
+                                                  : request_scope(dispatch->shard, request);
+    request_open(dispatch, request, is_write);
+    request->scope = scope;
+    bool is_plain = LIKELY(has_one_key(command) && command->id != COMMAND_ID_readout) &&
+                    shard_is_one_group(dispatch->shard) &&
+                    !(request->follows_writes && span_holds(request->conn));
+    if (!is_plain && route_to_coordinator(dispatch, request)) {
+        return;
+    }
+    if (LIKELY(scope != SCOPE_NONE)) {
+        route_to_group(dispatch, request);
+    } else if (command->spread == SPREAD_SPLIT) {
+        route_split(dispatch, request);
+    } else {
+        request_reject(dispatch, request, route_crossslot);
+    }
+}
+
+void route_read(struct dispatch *dispatch, struct request *request)
+{
+    switch (plan_read(dispatch, request)) {
+    case READ_HERE:
+        read_now(dispatch, request);
+        break;
+    case READ_EACH_PARTITION:
+        route_keyspace(dispatch, request, /* shown= */ NULL);
+        break;
+    case READ_BY_KEYS:
+        route_keys(dispatch, request, /* is_write= */ false);
+        break;
+    }
+}
+
+void route_each_partition(struct dispatch *dispatch, struct request *whole)
+{
+    uint32_t count = dispatch->shard->keyspace.count;
+    struct gather *gather = gather_new(&whole->asker, whole->command, count, /* order= */ NULL, 0);
+    for (uint32_t p = 0; p < count; p++) {
+        struct request part = *whole;
+        part.asker = gather_part(gather, p, 0);
+        part.scope = p;
+        part.is_partial = p + 1 < count;
+        route_to_group(dispatch, &part);
+    }
+}
+
+/* ── when the groups have changed ────────────────────────────────────────────────────────────── */
+
+static uint32_t scope_again(const struct dispatch *dispatch, const struct request *request)
+{
+    const struct shard *shard = dispatch->shard;
+    const struct command *command = request->command;
+    bool is_keyspace = (command->flags & COMMAND_KEYSPACE) != 0;
+    uint32_t scope = is_keyspace && request->scope < GROUP_WIDE ? request->scope /* a part */
+                                                                : request_scope(shard, request);
+    bool has_parts = (command->spread == SPREAD_SPLIT && !span_is_possible(dispatch, request) &&
+                      !(request->is_write && request_is_oversized(shard, request))) ||
+                     (is_keyspace && command->id != COMMAND_ID_swapdb);
+    /* Who remembers it knows whether it was carried out before. */
+    return scope == SCOPE_NONE && !has_parts
+               ? overlay_home(shard, command, request->argc, request->argv)
+               : scope;
+}
+
+bool route_may_stray(const struct dispatch *dispatch, const struct request *request)
+{
+    /* SWAPDB has no parts: it is whole even when it goes to the partition that remembers it. */
+    bool is_whole = request->scope >= GROUP_WIDE || request->command->id == COMMAND_ID_swapdb;
+    return span_is_possible(dispatch, request) && !shard_is_one_group(dispatch->shard) &&
+           (request_may_leave_group(dispatch->shard, request) ||
+            (span_keeps_order(dispatch, request) && !MUTANT(MUT_SPLIT_LOSES_ORDER)) ||
+            ((request->command->flags & COMMAND_KEYSPACE) != 0
+                 ? request->is_write && is_whole
+                 : request_scope(dispatch->shard, request) == SCOPE_NONE));
+}
+
+bool route_in_order(struct dispatch *dispatch, const struct request *request, bool is_first)
+{
+    if (request->asker.kind != ASKER_CLIENT || (is_first && span_holds(request->conn)) ||
+        (request->command->flags & COMMAND_KEYSPACE) != 0 || !span_keeps_order(dispatch, request)) {
+        return false;
+    }
+    struct request whole = *request;
+    whole.scope = request_scope(dispatch->shard, request);
+    whole.follows_writes = true;
+    whole.is_again = false;
+    return route_to_coordinator(dispatch, &whole);
+}
+
+uint32_t route_scope_again(const struct dispatch *dispatch, const struct request *request)
+{
+    return catalog_is_missed(dispatch, request) ? SCOPE_NONE : scope_again(dispatch, request);
+}
+
+void route_split_again(struct dispatch *dispatch, const struct request *request, bool may_be_done)
+{
+    struct request whole = *request;
+    whole.consistency = CONSISTENCY_STRONG;
+    whole.follows_writes = whole.is_again = true;
+    if (catalog_is_missed(dispatch, &whole)) {
+        catalog_attach_own(dispatch, &whole);
+        whole.scope = scope_again(dispatch, request);
+        route_to_group(dispatch, &whole);
+    } else if (request->command->spread == SPREAD_SPLIT) {
+        route_split(dispatch, &whole);
+    } else if (request->is_write ? !may_be_done && span_is_possible(dispatch, request)
+                                 : txns_may_survey(dispatch->txns, request)) {
+        span_strayed(dispatch, request);
+    } else if (!request->is_write) {
+        route_keyspace(dispatch, &whole, /* shown= */ NULL);
+    } else if (!may_be_done) {
+        route_each_partition(dispatch, &whole);
+    } else { /* only one partition would know */
+        request_fail(dispatch, &whole,
+                     "UNKNOWN the group was split before the write was acknowledged; it "
+                     "may or may not have taken effect");
+    }
+}
