@@ -95,7 +95,7 @@ PURE    := cluster sharding merkle chaos judge
 HEAP_OK := mem_alloc|mem_zalloc|mem_realloc|mem_free|qsort|memmem
 LIBC_OK := memchr|memcpy|memmove|memset|memcmp|strlen|abort|panic_fail|__stack_chk_fail|__memcpy_chk|__memmove_chk|__memset_chk
 LIBC_OK := $(LIBC_OK)|__divti3|__udivti3# the compiler divides 128-bit numbers with these
-purity: $(PURE:%=$(B)/lib%.a) $(B)/libbase.a      ## prove that the pure layers are pure
+purity: direction                  ## prove that the pure layers are pure, and that calls go one way
 	@nm --defined-only $(patsubst %,$(B)/lib%.a,$(PURE)) $(filter-out %/mem.o %/buffer.o %/hmac.o %/sha256.o,$(objs_base)) \
 	  | awk 'NF==3{print $$3}' | sort -u > $(B)/have; \
 	for l in $(PURE); do \
@@ -103,6 +103,21 @@ purity: $(PURE:%=$(B)/lib%.a) $(B)/libbase.a      ## prove that the pure layers 
 	  ok='$(LIBC_OK)'; [ $$l != judge ] || ok+='|$(HEAP_OK)'; \
 	  if comm -23 $(B)/$$l.want $(B)/have | grep -vxE "$$ok" | sed "s/^/impure symbol in $$l: /" | grep .; then exit 1; fi; \
 	done; echo "pure: $(PURE)"
+
+# Include paths do not see a function that is declared in the header of a lower layer; this does.
+# `calls` prints who uses a symbol of whom, and tsort fails on a circle.
+calls = nm -Ag $1 | awk '{split($$1,f,":")} $$2=="U"{uses[f[1]" "$$3]} $$2!="U"{home[$$3]=f[1]} \
+  END{for(u in uses){split(u,p," "); if(p[2] in home) print p[1],home[p[2]]}}'
+# Planning may call only these questions, which change nothing.
+PLAN_OK := command_effect|command_key_run|hash_slot|forward_holds|forward_may_keep_pop|locks_hold
+PLAN_OK := $(PLAN_OK)|local_reads_fit|local_reads_precede|raft_lease_until_ms|request_level
+PLAN_OK := $(PLAN_OK)|seen_compares|seen_may_read|shard_lacks_partition|txns_may_survey
+.PHONY: direction
+direction: $(LAYERS:%=$(B)/lib%.a)
+	@{ $(call calls,$^); printf '%s\n' $^ | awk 'NR>1{print above,$$0} {above=$$0}'; } | sort -u | tsort >/dev/null
+	@$(call calls,$(objs_remote) $(objs_route) $(objs_leader)) | sort -u | tsort >/dev/null
+	@! nm -u $(B)/src/request/route/plan.o | awk '/ U /{print $$2}' | grep -vxE '$(PLAN_OK)|$(LIBC_OK)' \
+	  | sed 's/^/not a listed question in plan.c: /' | grep .
 
 # ── style ───────────────────────────────────────────────────────────────────────────────────────
 C_FILES = $(shell git ls-files --cached --others --exclude-standard '*.c' '*.h')

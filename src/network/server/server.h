@@ -281,7 +281,7 @@ struct conn_waiter {
 
 enum conn_reply_mode { CONN_REPLY_ON, CONN_REPLY_OFF, CONN_REPLY_SKIP_NEXT, CONN_REPLY_SKIP };
 
-/* forward_regroup.c */
+/* request/remote/regroup.c */
 enum conn_parking { CONN_PARKS_NOTHING, CONN_PARKS, CONN_UNPARKS, CONN_HANDS_OVER };
 
 /* What an RDB file is to hold. */

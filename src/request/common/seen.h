@@ -18,7 +18,7 @@
  * A leader of an older version does not say what it had applied, only the version of a key that was
  * set or read.  What it was told otherwise a connection may then read as it was before.
  *
- * Read next: route.c.
+ * Read next: route/plan.c.
  */
 #pragma once
 

@@ -51,11 +51,6 @@ static bool may_stray(const struct request *request)
            !command_names_its_keys(request->command, request->argc, request->argv);
 }
 
-static bool is_sharded(const struct dispatch *dispatch)
-{
-    return consensus_whole(dispatch->shard->consensus) == NULL;
-}
-
 uint32_t span_group_of(const struct dispatch *dispatch, const struct request *request)
 {
     const struct replica *replica =
@@ -79,7 +74,7 @@ bool span_may_follow(const struct dispatch *dispatch, const struct request *requ
 
 void span_note_direct(const struct dispatch *dispatch, const struct request *request)
 {
-    if (request->conn == NULL || !is_sharded(dispatch)) {
+    if (request->conn == NULL || shard_is_one_group(dispatch->shard)) {
         return;
     }
     if (may_stray(request)) {
@@ -94,7 +89,7 @@ void span_note_direct(const struct dispatch *dispatch, const struct request *req
 
 bool span_keeps_order(const struct dispatch *dispatch, const struct request *request)
 {
-    return request->conn != NULL && is_sharded(dispatch) &&
+    return request->conn != NULL && !shard_is_one_group(dispatch->shard) &&
            (dispatch->config->ordered_pipelines || may_stray(request) ||
             txns_keep_order(request->conn)) &&
            (request->is_write || request->level == CONSISTENCY_STRONG || span_holds(request->conn));
@@ -127,7 +122,8 @@ struct span_plan span_plan(const struct dispatch *dispatch, const struct request
     if (!span_is_on(dispatch) || request->by_slots || (goes_in_parts(request) && !is_behind)) {
         return (struct span_plan){ 0 };
     }
-    bool spans = request->scope == SCOPE_NONE || (is_sharded(dispatch) && strays(request));
+    bool spans =
+        request->scope == SCOPE_NONE || (!shard_is_one_group(dispatch->shard) && strays(request));
     bool is_ordered = span_keeps_order(dispatch, request);
     if (!spans && !is_behind && !(is_ordered && is_pipelined(dispatch, request))) {
         return (struct span_plan){ .is_direct = request->conn != NULL };
