@@ -164,3 +164,17 @@ uint32_t request_scope(const struct shard *shard, const struct request *request)
 /* False when some key is outside the scope: what is run there may touch nothing else. */
 bool scope_has_keys(const struct shard *shard, const struct command *command, uint32_t argc,
                     const struct slice *argv, uint32_t scope);
+
+/* ── the deadline ────────────────────────────────────────────────────────────────────────────── */
+
+/* A request that waits in a queue or with the coordinator has `request-timeout` from when it came
+ * there, or from when those before it last moved on.  Both are in the shard's timer_ms. */
+static inline uint64_t request_deadline_ms(const struct shard *shard, const struct request *request)
+{
+    return request->since_ms + shard->consensus->options.request_timeout_ms;
+}
+
+static inline void request_note_moved(struct request *request, uint64_t moved_ms)
+{
+    request->since_ms = moved_ms > request->since_ms ? moved_ms : request->since_ms;
+}

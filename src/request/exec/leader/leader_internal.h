@@ -68,8 +68,7 @@ struct queued {
     struct queued *next;
     struct request *request; /* owned */
     struct source source;
-    uint64_t bytes, since_ms;
-    uint64_t moved_ms; /* when it came, or when an earlier one last ran */
+    uint64_t bytes, arrived_ms;
     bool needs_overlay;
     bool is_guest;    /* of the next overlay */
     bool is_declined; /* as a guest: it has to run by itself */
@@ -101,7 +100,6 @@ struct request_queue {
     struct sources *costly;           /* owned: they have made runs end early; NULL: none has */
     bool spares_costly;               /* the next run leaves them out */
     struct overlay_rest *rest;        /* owned; NULL: there is none */
-    uint64_t progress_ms;             /* its last step */
 };
 
 static inline struct replica *replica_in(const struct dispatch *dispatch, uint32_t slot)

@@ -87,10 +87,10 @@ void queue_add(struct dispatch *dispatch, const struct replica *replica,
         .source = source_of_request(dispatch, request),
         .bytes = sizeof(*item) + sizeof(*request) + request->argc * sizeof(struct slice) +
                  request->wire_bytes,
-        .since_ms = dispatch->shard->timer_ms,
-        .moved_ms = dispatch->shard->timer_ms,
+        .arrived_ms = dispatch->shard->timer_ms,
         .needs_overlay = needs_overlay,
     };
+    item->request->since_ms = item->arrived_ms;
     if (queue->first == NULL) {
         *queue = (struct request_queue){ .first = item, .term = replica->term };
         list_init(&queue->waits);
@@ -150,7 +150,7 @@ void queue_sweep(struct dispatch *dispatch, uint32_t place)
             queue->direct -= is_direct(item);
             item_free(queues, item);
         } else {
-            item->moved_ms = has_moved ? dispatch->shard->timer_ms : item->moved_ms;
+            request_note_moved(item->request, has_moved ? dispatch->shard->timer_ms : 0);
             queue->last = item;
             at = &item->next;
         }

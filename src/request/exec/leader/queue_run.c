@@ -110,7 +110,7 @@ static bool has_left(struct dispatch *dispatch, struct queued *item)
         return false;
     }
     struct conn_wait wait = { .is_pop = request_is_pop(request),
-                              .ms = dispatch->shard->timer_ms - item->since_ms };
+                              .ms = dispatch->shard->timer_ms - item->arrived_ms };
     if (LIKELY(is_direct(item) ? !asker_drops(&request->asker, wait)
                                : !forward_drops(dispatch->forward, &request->asker))) {
         return false;
@@ -301,7 +301,9 @@ static void run_rest(struct dispatch *dispatch, struct replica *replica,
     if (state != PIECES_GO_ON) {
         queue_rest_end(queue, state == PIECES_APPLIED);
     }
-    queue->progress_ms = dispatch->shard->timer_ms;
+    for (struct queued *item = queue->first; item != NULL; item = item->next) {
+        request_note_moved(item->request, dispatch->shard->timer_ms);
+    }
     if (dispatch->forward != NULL) {
         forward_progress(dispatch->forward, replica->group, dispatch->shard->consensus->now_ms);
     }
@@ -368,19 +370,11 @@ static void run(struct dispatch *dispatch, struct replica *replica, struct reque
 
 /* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
 
-/* When a request has waited as long as it may. */
-static uint64_t expiry_ms(const struct dispatch *dispatch, const struct request_queue *queue,
-                          const struct queued *item)
-{
-    uint64_t since_ms = item->moved_ms > queue->progress_ms ? item->moved_ms : queue->progress_ms;
-    return since_ms + dispatch->shard->consensus->options.request_timeout_ms;
-}
-
 static bool expire(struct dispatch *dispatch, struct request_queue *queue)
 {
     for (struct queued *item = queue->first;
          item != NULL && !item->is_done &&
-         expiry_ms(dispatch, queue, item) <= dispatch->shard->timer_ms;
+         request_deadline_ms(dispatch->shard, item->request) <= dispatch->shard->timer_ms;
          item = item->next) {
         if (!leader_answer_again(dispatch, item->request)) {
             request_fail(dispatch, item->request,
@@ -455,8 +449,9 @@ uint64_t queues_deadline_ms(const struct dispatch *dispatch)
         uint32_t slot = dispatch->queues.busy[i];
         const struct request_queue *queue = &dispatch->queues.of[slot];
         uint64_t due_ms = queue_is_stale(dispatch, slot) ? 0
-                          : is_ready(dispatch, slot)     ? run_ms(dispatch, slot)
-                                                         : expiry_ms(dispatch, queue, queue->first);
+                          : is_ready(dispatch, slot)
+                              ? run_ms(dispatch, slot)
+                              : request_deadline_ms(dispatch->shard, queue->first->request);
         deadline_ms = due_ms < deadline_ms ? due_ms : deadline_ms;
     }
     return deadline_ms;

@@ -99,8 +99,8 @@ static uint32_t room_wanted(const struct txn_request *request)
 static bool has_room(struct txns *txns, struct txn_request *request)
 {
     struct lane *lane = &txns->lanes[request->lane];
-    if (request->awaits_room && lane->moved_ms > request->since_ms) {
-        request->since_ms = lane->moved_ms;
+    if (request->awaits_room) {
+        request_note_moved(request->record, lane->moved_ms);
     }
     request->awaits_room = lane->pass == txns->passes ||
                            lane->room_used >= (request->lane != LANE_KEYS ? 1 : TXN_PARTS_MAX);
@@ -297,8 +297,8 @@ static void join(struct txns *txns, struct batch *batch, struct txn_request *req
         claims_reserve(txns, request);
         return;
     }
-    if (request->previous != NULL && request->previous->since_ms > request->since_ms) {
-        request->since_ms = request->previous->since_ms;
+    if (request->previous != NULL) {
+        request_note_moved(request->record, request->previous->record->since_ms);
     }
     batch_add(batch, request);
     claims_set(txns, request, batch);
@@ -384,7 +384,7 @@ void lanes_dissolve(struct batch *batch)
             request->is_alone |= request->batch_max <= 1;
             request_keep_apart(txns, request);
         }
-        request->since_ms = txns->shard->timer_ms;
+        request_note_moved(request->record, txns->shard->timer_ms);
         list_remove(&request->in_list);
         list_push(txns->waiting.next, &request->in_list);
     }
@@ -446,7 +446,7 @@ bool lanes_may_launch(const struct txns *txns)
 static void forward_has_room_again(struct txns *txns)
 {
     for (struct list *at = txns->waiting.next; at != &txns->waiting; at = at->next) {
-        request_at(at)->since_ms = txns->shard->timer_ms;
+        request_note_moved(request_at(at)->record, txns->shard->timer_ms);
     }
     txns->awaits_forward = false;
 }
@@ -476,7 +476,7 @@ struct request *lanes_pass(struct txns *txns)
         }
         request->spans |= has_lost_its_group(txns, request);
         if (request->awaits_answers) { /* that is no time which it has waited for keys */
-            request->since_ms = txns->shard->timer_ms;
+            request_note_moved(request->record, txns->shard->timer_ms);
         }
         bool follows = request->previous == NULL && !request->spans &&
                        span_may_follow(txns->dispatch, request->record);
@@ -487,8 +487,7 @@ struct request *lanes_pass(struct txns *txns)
             return request_release(txns, request);
         }
         if (!request->awaits_answers && survey_may_join(txns->surveys, request)) {
-            uint64_t moved_ms = txns->lanes[LANE_SURVEYS].moved_ms;
-            request->since_ms = moved_ms > request->since_ms ? moved_ms : request->since_ms;
+            request_note_moved(request->record, txns->lanes[LANE_SURVEYS].moved_ms);
             batch_add(txns->surveys, request);
         } else if (!request->awaits_answers && has_room(txns, request) &&
                    keys_are_free(txns, request, &batch)) {

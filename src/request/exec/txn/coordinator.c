@@ -269,16 +269,16 @@ static void drop_late_requests(struct batch *batch)
     bool is_patient = batch->attempts > 0 && batch->attempts < ATTEMPTS_LEAST;
     for (struct list *at = batch->requests.next, *next = NULL; at != &batch->requests; at = next) {
         struct txn_request *request = request_at(at);
-        uint64_t waited_ms = shard->timer_ms - request->since_ms;
         struct conn_wait wait = {
             .is_pop = request_is_pop(request->record),
-            .ms = waited_ms,
+            .ms = shard->timer_ms - request->record->since_ms,
             .stalled_ms = request->stranded_ms != 0 ? shard->timer_ms - request->stranded_ms : 0,
         };
         bool has_left = asker_drops(&request->record->asker, wait);
         next = at->next;
-        if (has_left || (!is_patient && waited_ms >= shard->consensus->options.request_timeout_ms +
-                                                         batch->longest_run_ms)) {
+        if (has_left ||
+            (!is_patient && shard->timer_ms >= request_deadline_ms(shard, request->record) +
+                                                   batch->longest_run_ms)) {
             struct buffer error = { 0 };
             buffer_printf(&error, "-%s\r\n",
                           has_left ? "NOQUORUM the client had gone before the request could be "
@@ -734,8 +734,7 @@ static void on_stuck(struct part *part)
 {
     struct batch *batch = part->batch;
     const struct shard *shard = batch->txns->shard;
-    if (shard->timer_ms - batch_first(batch)->since_ms >=
-        shard->consensus->options.request_timeout_ms) {
+    if (shard->timer_ms >= request_deadline_ms(shard, batch_first(batch)->record)) {
         batch->attempts = 1; /* the others of the batch have not had their turn */
         abort_with(batch, part, locked);
     } else {

@@ -26,7 +26,7 @@ struct txn_request {
     struct request *record;              /* owned */
     struct txn_request *previous, *next; /* of its connection, while they are not answered */
     struct batch *batch;
-    uint64_t since_ms, arrived_ns;
+    uint64_t arrived_ns;
     uint64_t stranded_ms;    /* when it was first; 0: never */
     bool spans, keeps_order; /* enum txn_flag */
     bool is_first;           /* of its batch: it needs the versions that keys have in the log */

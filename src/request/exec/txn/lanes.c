@@ -46,7 +46,6 @@ static struct txn_request *txn_request_new(struct txns *txns, const struct reque
     bool promotes = record->command->run == standby_promote_command;
     *request = (struct txn_request){
         .record = request_copy(record),
-        .since_ms = txns->shard->timer_ms,
         .arrived_ns = txns->shard->now_sampled_ns,
         .spans = spans,
         .is_alone = record->origin.node != 0 || answers_versions || promotes || is_wide(record),
@@ -59,6 +58,7 @@ static struct txn_request *txn_request_new(struct txns *txns, const struct reque
         .seed = prng_next(&txns->shard->prng),
     };
     request->record->level = record->is_write ? record->level : CONSISTENCY_STRONG;
+    request->record->since_ms = txns->shard->timer_ms;
     request->record->follows_writes = true;
     list_push(&txns->waiting, &request->in_list);
     txns->may_launch = true;
@@ -156,7 +156,7 @@ static void count_done(struct txns *txns, const struct txn_request *request)
 static void lane_moves(const struct txns *txns, const struct txn_request *request)
 {
     if (request->next != NULL) {
-        request->next->since_ms = txns->shard->timer_ms;
+        request_note_moved(request->next->record, txns->shard->timer_ms);
     }
 }
 
@@ -221,13 +221,13 @@ bool txns_are_filling(const struct txns *txns)
 
 void lanes_expire(struct txns *txns, const char *error)
 {
-    uint64_t timeout_ms = txns->shard->consensus->options.request_timeout_ms;
     for (struct list *at = txns->waiting.next, *next = NULL; at != &txns->waiting; at = next) {
         struct txn_request *request = request_at(at);
         bool awaits_keys = request->previous == NULL && !request->awaits_answers &&
                            !request->awaits_room && !txns->awaits_forward;
         next = at->next;
-        if (awaits_keys && txns->shard->timer_ms - request->since_ms >= timeout_ms) {
+        if (awaits_keys &&
+            txns->shard->timer_ms >= request_deadline_ms(txns->shard, request->record)) {
             request->answer.size = 0;
             buffer_printf(&request->answer, "-%s\r\n", error);
             request_end(txns, request, /* is_done= */ false);
