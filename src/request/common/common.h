@@ -178,3 +178,6 @@ static inline void request_note_moved(struct request *request, uint64_t moved_ms
 {
     request->since_ms = moved_ms > request->since_ms ? moved_ms : request->since_ms;
 }
+
+/* Else asker_drops is false, and nobody has to work out how long it has waited. */
+bool request_is_deserted(const struct request *request);

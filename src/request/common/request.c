@@ -138,6 +138,12 @@ struct request *request_copy(const struct request *request)
     return copy;
 }
 
+bool request_is_deserted(const struct request *request)
+{
+    const struct conn *conn = asker_conn(&request->asker);
+    return conn != NULL && conn_is_gone(conn);
+}
+
 void request_free(struct request *copy)
 {
     spool_drop(copy->spool);

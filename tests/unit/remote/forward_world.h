@@ -587,6 +587,13 @@ struct conn *asker_conn(const struct asker *asker)
     return (struct conn *)(uintptr_t)asker;
 }
 
+/* So that asker_drops sees every wait. */
+bool request_is_deserted(const struct request *request)
+{
+    (void)request;
+    return true;
+}
+
 bool asker_drops(const struct asker *asker, struct conn_wait wait)
 {
     const struct world *world = (const struct world *)(void *)asker->client.conn;

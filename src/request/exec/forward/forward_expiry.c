@@ -5,6 +5,7 @@
 
 #include "base/mutant.h"
 #include "replication/consensus.h"
+#include "request/common/common.h"
 #include "sharding/group_number.h"
 
 #include <stdio.h>
@@ -21,6 +22,9 @@ void kept_fail(struct forward *forward, struct kept *kept, const char *message)
 
 bool kept_drops(const struct forward *forward, const struct kept *kept)
 {
+    if (LIKELY(!request_is_deserted(&kept->request))) {
+        return false;
+    }
     const struct kept_group *group = kept->group;
     const struct consensus *consensus = forward->consensus;
     bool is_leaderless =

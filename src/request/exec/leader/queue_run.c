@@ -106,13 +106,14 @@ static bool stays_locked(struct dispatch *dispatch, const struct replica *replic
 static bool has_left(struct dispatch *dispatch, struct queued *item)
 {
     struct request *request = item->request;
-    if (!request->is_write) {
-        return false;
+    bool drops =
+        request->is_write && !is_direct(item) && forward_drops(dispatch->forward, &request->asker);
+    if (request->is_write && is_direct(item) && UNLIKELY(request_is_deserted(request))) {
+        struct conn_wait wait = { .is_pop = request_is_pop(request),
+                                  .ms = dispatch->shard->timer_ms - item->arrived_ms };
+        drops = asker_drops(&request->asker, wait);
     }
-    struct conn_wait wait = { .is_pop = request_is_pop(request),
-                              .ms = dispatch->shard->timer_ms - item->arrived_ms };
-    if (LIKELY(is_direct(item) ? !asker_drops(&request->asker, wait)
-                               : !forward_drops(dispatch->forward, &request->asker))) {
+    if (LIKELY(!drops)) {
         return false;
     }
     request_reject(dispatch, request, error_client_gone);

@@ -269,10 +269,13 @@ static void drop_late_requests(struct batch *batch)
     bool is_patient = batch->attempts > 0 && batch->attempts < ATTEMPTS_LEAST;
     for (struct list *at = batch->requests.next, *next = NULL; at != &batch->requests; at = next) {
         struct txn_request *request = request_at(at);
+        request->stalled_ms +=
+            request->stranded_ms != 0 ? shard->timer_ms - request->stranded_ms : 0;
+        request->stranded_ms = 0;
         struct conn_wait wait = {
             .is_pop = request_is_pop(request->record),
             .ms = shard->timer_ms - request->record->since_ms,
-            .stalled_ms = request->stranded_ms != 0 ? shard->timer_ms - request->stranded_ms : 0,
+            .stalled_ms = request->stalled_ms,
         };
         bool has_left = asker_drops(&request->record->asker, wait);
         next = at->next;

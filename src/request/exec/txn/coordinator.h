@@ -27,7 +27,8 @@ struct txn_request {
     struct txn_request *previous, *next; /* of its connection, while they are not answered */
     struct batch *batch;
     uint64_t arrived_ns;
-    uint64_t stranded_ms;    /* when it was first; 0: never */
+    uint64_t stranded_ms;    /* since when it is, in this attempt; 0: it is not */
+    uint64_t stalled_ms;     /* for how long it was in earlier ones */
     bool spans, keeps_order; /* enum txn_flag */
     bool is_first;           /* of its batch: it needs the versions that keys have in the log */
     bool answers_versions;   /* perhaps, of keys that it writes: it is alone */
