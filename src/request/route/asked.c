@@ -4,7 +4,6 @@
 #include "request/route/route.h"
 
 #include "base/prefetch.h"
-#include "partition/locks.h"
 #include "request/common/replies.h"
 #include "request/exec/admin/admin.h"
 #include "request/exec/leader/leader.h"
@@ -72,9 +71,7 @@ void route_fetch_remote(const struct dispatch *dispatch, const struct remote_key
 static bool needs_credit(const struct dispatch *dispatch, const struct replica *replica,
                          const struct request *request)
 {
-    return request->spool == NULL &&
-           !(UNLIKELY(locks_may_be(dispatch->shard)) &&
-             (queue_holds(dispatch, replica) || leader_is_locked(dispatch, replica, request)));
+    return request->spool == NULL && !leader_may_wait_for_lock(dispatch, replica, request);
 }
 
 /* False: too many long answers are under way to its node (common/replies.h). */

@@ -3,9 +3,7 @@
  */
 #include "request/route/plan.h"
 
-#include "base/mutant.h"
 #include "request/common/seen.h"
-#include "request/exec/read/local_reads.h"
 #include "request/exec/txn/span.h"
 #include "request/exec/txn/txn.h"
 
@@ -46,7 +44,7 @@ static bool needs_no_keys(const struct request *request)
             (COMMAND_KEYSPACE | COMMAND_OTHER_KEYS)) == 0;
 }
 
-enum read_plan plan_read(const struct dispatch *dispatch, const struct request *request)
+enum read_plan plan_any_read(const struct dispatch *dispatch, const struct request *request)
 {
     enum consistency level = request_level(dispatch, request);
     if ((request->command->flags & COMMAND_KEYSPACE) != 0 && !shard_is_one_group(dispatch->shard) &&
@@ -88,13 +86,9 @@ static bool asks_replicas(const struct dispatch *dispatch, const struct replica 
            !request_may_leave_group(dispatch->shard, request);
 }
 
-enum executor plan_executor(const struct dispatch *dispatch, struct replica *replica,
-                            const struct request *request, enum executor first)
+enum executor plan_other_executor(const struct dispatch *dispatch, struct replica *replica,
+                                  const struct request *request, enum executor first)
 {
-    if (!request->is_write && first == EXECUTOR_LOCAL_READS &&
-        local_reads_fit(dispatch, replica, request)) {
-        return EXECUTOR_LOCAL_READS;
-    }
     if (dispatch->local_reads.count > 0 && first <= EXECUTOR_BEHIND_LOCAL_READS &&
         local_reads_precede(replica, request)) {
         return EXECUTOR_BEHIND_LOCAL_READS;

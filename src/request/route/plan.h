@@ -1,6 +1,6 @@
 /*
  * plan.h — chooses who runs a request.  Pure: it looks at the request and the node, and changes
- * neither (`make purity` knows what it may call).
+ * neither (`make purity` knows what plan.c may call).  The usual cases are decided inline.
  *
  *   one group         its leader: this node, or another
  *   several           a transaction across groups (span.c).  Before cluster version 0.3,
@@ -17,8 +17,10 @@
  */
 #pragma once
 
+#include "base/mutant.h"
 #include "partition/locks.h"
 #include "request/common/common.h"
+#include "request/exec/read/local_reads.h"
 
 static inline bool trusts_leader(const struct dispatch *dispatch, const struct request *request)
 {
@@ -53,7 +55,15 @@ static ALWAYS_INLINE bool plan_reads_at_once(const struct dispatch *dispatch,
 
 /* For all other reads, before their reply has a place. */
 enum read_plan { READ_HERE, READ_EACH_PARTITION, READ_BY_KEYS };
-enum read_plan plan_read(const struct dispatch *dispatch, const struct request *request);
+enum read_plan plan_any_read(const struct dispatch *dispatch, const struct request *request);
+static inline enum read_plan plan_read(const struct dispatch *dispatch,
+                                       const struct request *request)
+{
+    bool is_usual = has_one_key(request->command) &&
+                    request_level(dispatch, request) != CONSISTENCY_ANY && !MUTANT(MUT_READ_LOCAL);
+    return LIKELY(is_usual) ? READ_BY_KEYS : plan_any_read(dispatch, request);
+}
+
 /* Whether this node's replica may answer the connection's reads at level ANY. */
 bool plan_may_read_replica(const struct dispatch *dispatch, const struct replica *replica,
                            const struct conn *conn);
@@ -66,6 +76,14 @@ enum executor {
     EXECUTOR_LEADER,
     EXECUTOR_FORWARD, /* it takes every request */
 };
+enum executor plan_other_executor(const struct dispatch *dispatch, struct replica *replica,
+                                  const struct request *request, enum executor first);
 /* The first that fits, from `first` on. */
-enum executor plan_executor(const struct dispatch *dispatch, struct replica *replica,
-                            const struct request *request, enum executor first);
+static inline enum executor plan_executor(const struct dispatch *dispatch, struct replica *replica,
+                                          const struct request *request, enum executor first)
+{
+    return !request->is_write && first == EXECUTOR_LOCAL_READS &&
+                   local_reads_fit(dispatch, replica, request)
+               ? EXECUTOR_LOCAL_READS
+               : plan_other_executor(dispatch, replica, request, first);
+}

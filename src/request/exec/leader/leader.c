@@ -16,3 +16,10 @@ enum outcome leader_run(struct dispatch *dispatch, struct replica *replica, stru
                             may_wake ? handoff_try(dispatch, replica, request)
                                      : leader_try(dispatch, replica, request));
 }
+
+bool leader_may_wait_for_lock(const struct dispatch *dispatch, const struct replica *replica,
+                              const struct request *request)
+{
+    return UNLIKELY(locks_may_be(dispatch->shard)) &&
+           (queue_holds(dispatch, replica) || leader_is_locked(dispatch, replica, request));
+}

@@ -27,17 +27,13 @@ MUST_USE enum outcome leader_run(struct dispatch *dispatch, struct replica *repl
 uint64_t leader_full_member(const struct dispatch *dispatch, const struct replica *replica);
 /* Why a damaged or disputed partition is not served. */
 void leader_reply_unfit(const struct shard *shard, uint32_t partition, struct reply *reply);
-/* A transaction across groups holds one of its keys, or may do so. */
-bool leader_is_locked(const struct dispatch *dispatch, const struct replica *replica,
-                      const struct request *request);
-
+/* For one of its own keys, or behind another request. */
+bool leader_may_wait_for_lock(const struct dispatch *dispatch, const struct replica *replica,
+                              const struct request *request);
 /* Whether no partition that it needs is damaged or disputed; else it has got that answer. */
 bool leader_serves(struct dispatch *dispatch, struct request *request);
 
 /* ── the queues ──────────────────────────────────────────────────────────────────────────────── */
-
-/* Whether requests wait in the group: then writes, and what follows one, wait behind them. */
-bool queue_holds(const struct dispatch *dispatch, const struct replica *replica);
 
 /* Before a request goes to forward.c that may follow one in the queue: this node's own clients' go
  * there first. */

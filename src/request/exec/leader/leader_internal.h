@@ -51,6 +51,10 @@ enum admission leader_admits(struct dispatch *dispatch, const struct replica *re
 /* Before a write is refused.  True: it was carried out earlier, and has got that answer. */
 COLD bool leader_answer_again(struct dispatch *dispatch, const struct request *request);
 
+/* A transaction across groups holds one of its keys, or may do so. */
+bool leader_is_locked(const struct dispatch *dispatch, const struct replica *replica,
+                      const struct request *request);
+
 /* Fills an empty set with the keys for which it may be. */
 void leader_wants_keys(const struct dispatch *dispatch, const struct replica *replica,
                        const struct request *request, struct hash_set *out);
@@ -105,6 +109,13 @@ struct request_queue {
 static inline struct replica *replica_in(const struct dispatch *dispatch, uint32_t slot)
 {
     return dispatch->shard->consensus->replicas[slot];
+}
+
+/* Whether requests wait in the group: then writes, and what follows one, wait behind them. */
+static inline bool queue_holds(const struct dispatch *dispatch, const struct replica *replica)
+{
+    const struct request_queues *queues = &dispatch->queues;
+    return queues->count > 0 && queues->of[replica->slot].first != NULL;
 }
 
 static inline bool is_direct(const struct queued *item)

@@ -65,12 +65,6 @@ static void item_free(struct request_queues *queues, struct queued *item)
     mem_free(item);
 }
 
-bool queue_holds(const struct dispatch *dispatch, const struct replica *replica)
-{
-    const struct request_queues *queues = &dispatch->queues;
-    return queues->count > 0 && queues->of[replica->slot].first != NULL;
-}
-
 void queue_add(struct dispatch *dispatch, const struct replica *replica,
                const struct request *request, bool needs_overlay)
 {
