@@ -33,6 +33,7 @@ enum {
     APPLY_ROUND_MAX = 4096,  /* entries or commands of one group applied in one iteration */
     USUAL_ENTRY_BYTES = 128, /* so much of an entry is fetched ahead */
     ENTRIES_AHEAD = 8,
+    BYTES_AHEAD = ENTRIES_AHEAD * USUAL_ENTRY_BYTES, /* among commands that share an entry */
 };
 
 /* One committed entry on its way through the stages of apply. */
@@ -148,10 +149,14 @@ static uint32_t stage_commands(struct shard *shard, struct replica *replica, str
                                uint32_t count)
 {
     struct entry commands;
+    prefetch(bytes.data, bytes.size < BYTES_AHEAD ? bytes.size : BYTES_AHEAD);
     bool is_entry = entry_decode(bytes, &commands);
     ASSERT(is_entry);
     for (uint32_t place = 0; commands.body.size > 0; place++) {
         struct shard_stage *stage = &shard->stage[count];
+        if (commands.body.size > BYTES_AHEAD) {
+            prefetch(commands.body.data + BYTES_AHEAD - USUAL_ENTRY_BYTES, USUAL_ENTRY_BYTES);
+        }
         bool is_command = entry_next_command(&commands, &stage->entry);
         ASSERT(is_command);
         stage->replica = replica;
@@ -860,7 +865,8 @@ static ALWAYS_INLINE void apply_staged(struct shard *shard, uint32_t count,
         struct shard_stage *stage = &shard->stage[i];
         stage_decode(shard, stage);
         if (stage->has_key) {
-            prefetch(&shard->groups[stage->entry.group], sizeof(struct group));
+            prefetch_line(&shard->groups[stage->entry.group].applied);
+            prefetch_line(&shard->groups[stage->entry.group].is_spoiled);
             fetch_add(&fetch, shard->keyspace.partitions[stage->entry.group], stage->hash,
                       stage->decoded.command, stage->decoded.argc, stage->decoded.argv);
         } else {

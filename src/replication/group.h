@@ -25,17 +25,18 @@ struct group {
     /* The snapshot that its keys were loaded from.  It may be ahead of the rest of its group: then
      * entries up to here are passed over. */
     uint64_t base_index, base_term;
+    /* Apply reads from `applied` up to these two. */
+    bool is_damaged;       /* refused to clients: its files did not verify; a member fetches it */
+    bool is_spoiled;       /* it is damaged, but only in memory (partition/spoiled.h) */
     uint64_t missed_index; /* of a member's damaged partition: the newest entry that it lacks */
 
     /* Snapshots: the newest and the one before.  0: none.  The log from `needed_sequence` on must
      * be kept so that the older of two generations could still be rolled forward. */
     uint64_t snapshot_index;
     uint64_t snapshot_index_before;
-    uint64_t snapshot_sequence; /* the snapshot holds every record of the group up to here */
-    uint64_t needed_sequence;   /* UINT64_MAX: the log is not needed for this group */
-    bool wants_snapshot;        /* though nothing may have changed: a file has gone bad */
-    bool is_damaged; /* refused to clients: its files did not verify; a member fetches it */
-    bool is_spoiled; /* it is damaged, but only in memory (partition/spoiled.h) */
+    uint64_t snapshot_sequence;    /* the snapshot holds every record of the group up to here */
+    uint64_t needed_sequence;      /* UINT64_MAX: the log is not needed for this group */
+    bool wants_snapshot;           /* though nothing may have changed: a file has gone bad */
     const struct hash_set *staged; /* borrowed: the keys that a large change has locked while it is
                                       logged; no key may be removed then (pieces.h).  NULL: none */
     uint64_t disputed; /* ranges of hashes (bits) about which its replicas do not agree, and no

@@ -149,6 +149,8 @@ static void fetch_keys(const struct dispatch *dispatch, const struct request *ba
         if (batch[i].place.is_known && (reads_all || !is_read_later(dispatch, &batch[i]))) {
             fetch_add(&fetch, keyspace->partitions[batch[i].place.partition], batch[i].place.hash,
                       batch[i].command, batch[i].argc, batch[i].argv);
+        } else if (batch[i].place.is_known) { /* for forecast_may_be_long */
+            prefetch_line(&kv_stats(keyspace->partitions[batch[i].place.partition])->long_strings);
         }
     }
     fetch_run(&fetch);
