@@ -12,6 +12,7 @@
 #include "base/mem.h"
 #include "config/config.h"
 #include "control/cluster.h"
+#include "control/distance.h"
 #include "control/gossip.h"
 #include "control/rebalance.h"
 #include "control/removal.h"
@@ -71,6 +72,9 @@ struct coordinator {
     uint64_t last_ms;     /* when what FAILOVER has kept back goes; 0: nothing */
     uint64_t last_target; /* to this node; 0: to any */
     uint32_t at;          /* the replica whose leadership is looked at next */
+
+    struct distances *distances;                   /* owned */
+    struct distance_watch far[PARTITIONS_MAX + 1]; /* by slot */
 };
 
 static void watches_follow(struct cluster *cluster);
@@ -87,12 +91,16 @@ struct coordinator *coordinator_new(uint64_t written_index, bool is_settled)
     struct coordinator *coordinator = mem_zalloc(sizeof(*coordinator));
     coordinator->written_index = written_index;
     coordinator->is_settled = is_settled;
+    coordinator->distances = distances_new();
     return coordinator;
 }
 
 void coordinator_free(struct coordinator *coordinator)
 {
-    mem_free(coordinator);
+    if (coordinator != NULL) {
+        distances_free(coordinator->distances);
+        mem_free(coordinator);
+    }
 }
 
 void coordinator_hurry(struct coordinator *coordinator)
@@ -235,6 +243,7 @@ bool coordinator_on_peer_event(struct cluster *cluster, const struct peer_event 
                (event->kind == PEER_EVENT_FRAME &&
                 (wait_replicas_on_frame(cluster->acks, event) || removal_on_frame(cluster, event) ||
                  trouble_on_frame(cluster, event) || vitals_on_frame(cluster, event) ||
+                 distances_on_frame(cluster->coordinator->distances, cluster, event) ||
                  budget_on_frame(&cluster->dispatch->evict->budget, event) ||
                  verify_on_frame(cluster->verify, event)));
     }
@@ -296,6 +305,7 @@ void coordinator_step(struct cluster *cluster)
     if (LIKELY(consensus->now_ms < coordinator->next_ms)) {
         return;
     }
+    uint64_t late_ms = coordinator->next_ms != 0 ? consensus->now_ms - coordinator->next_ms : 0;
     coordinator->next_ms = grid_next(consensus->now_ms, STEP_MS);
     watches_follow(cluster);
     note_leading(cluster);
@@ -304,6 +314,7 @@ void coordinator_step(struct cluster *cluster)
         return;
     }
     timing_measure(cluster->consensus);
+    distances_step(coordinator->distances, cluster, late_ms);
     disk_watch_step(cluster);
     trouble_step(cluster);
     seek_step(cluster);
@@ -388,9 +399,14 @@ void coordinator_hand_over(struct cluster *cluster, struct replica *replica, uin
 static uint64_t leader_wanted(struct cluster *cluster, const struct replica *replica,
                               const struct raft_config *config)
 {
-    return replica->width == cluster->consensus->partitions
-               ? 0
-               : members_home(&cluster_targets(cluster)->placement, config, replica->group);
+    if (replica->width == cluster->consensus->partitions) {
+        return 0;
+    }
+    const struct distances *distances = cluster->coordinator->distances;
+    uint64_t home = members_home(&cluster_targets(cluster)->placement, config, replica->group);
+    bool is_far = distance_bars_home(distance_of(distances, config, replica->leader),
+                                     distance_of(distances, config, home));
+    return is_far ? 0 : home;
 }
 
 /* Who should lead the group and could do so right now; 0: this node, or nobody better. */
@@ -423,18 +439,68 @@ static void give_up(struct cluster *cluster)
     }
 }
 
+/* A voter that could take over, and is much nearer to a majority than this node. */
+struct nearer {
+    uint64_t node; /* 0: there is none */
+    uint32_t its_ms, own_ms;
+};
+
+static struct nearer nearer_find(const struct cluster *cluster, const struct replica *replica)
+{
+    const struct distances *distances = cluster->coordinator->distances;
+    uint64_t at = 0;
+    const struct raft_config *config = raft_config(replica->raft, &at);
+    struct nearer best = {
+        .its_ms = DISTANCE_UNKNOWN,
+        .own_ms = distance_of(distances, config, cluster->consensus->options.node),
+    };
+    for (uint32_t i = 0; i < config->members_count; i++) {
+        /* Groups begin at different voters, so that equals share them. */
+        uint64_t node = config->members[(replica->slot + i) % config->members_count].node;
+        uint32_t ms = distance_of(distances, config, node);
+        if (ms < best.its_ms && distance_is_far(best.own_ms, distances_late_ms(distances), ms) &&
+            successor_of(cluster, replica, node, /* needs_disk= */ true) != 0) {
+            best.node = node;
+            best.its_ms = ms;
+        }
+    }
+    return best;
+}
+
+/* Watches all groups, and hands over at most `budget`.  Returns how many. */
+static uint32_t leave_far_groups(struct cluster *cluster, uint32_t budget)
+{
+    const struct consensus *consensus = cluster->consensus;
+    uint32_t begun = 0;
+    for (uint32_t i = 0; i < consensus->count; i++) {
+        struct replica *replica = consensus->replicas[i];
+        struct distance_watch *watch = &cluster->coordinator->far[i];
+        struct nearer nearer =
+            replica_is_leader(replica) ? nearer_find(cluster, replica) : (struct nearer){ 0 };
+        if (distance_watch_step(watch, nearer.node != 0, consensus->now_ms) && begun < budget &&
+            consensus->now_ms >= replica->transfer_until_ms && !is_last(cluster, replica) &&
+            hand_over(cluster, replica, nearer.node)) {
+            distance_watch_leave(watch, consensus->now_ms);
+            begun++;
+            log_event(cluster->log, LOG_WARN, "leader_far", LOG_SELDOM,
+                      LOG_U64("majority_ms", nearer.own_ms),
+                      LOG_STR("successor", members_id(&cluster->members, nearer.node)),
+                      LOG_U64("successor_ms", nearer.its_ms));
+        }
+    }
+    return begun;
+}
+
 static void leadership_step(struct cluster *cluster)
 {
     struct coordinator *coordinator = cluster->coordinator;
     const struct consensus *consensus = cluster->consensus;
-    uint32_t budget = HANDOVERS_PER_STEP;
     if (cluster->disk.state != DISK_OK || cluster->shard->damaged_count > 0) {
         give_up(cluster);
         return;
     }
-    if (consensus->now_ms < coordinator->stay_until_ms) {
-        return;
-    }
+    uint32_t budget = consensus->now_ms < coordinator->stay_until_ms ? 0 : HANDOVERS_PER_STEP;
+    budget -= leave_far_groups(cluster, budget);
     for (uint32_t i = 0; i < consensus->count && budget > 0; i++) {
         coordinator->at = (coordinator->at + 1) % consensus->count;
         struct replica *replica = consensus->replicas[coordinator->at];

@@ -6,6 +6,8 @@
  *   configuration   one step towards members_target (rebalance.h)
  *   leadership      members_home leads, if it answers and has nearly all of the log.  Few at a
  *                   time; none for a minute after an operator has moved leadership (FAILOVER).
+ *                   But no node leads that is much farther from a majority than another
+ *                   (distance_rule.h).
  *
  * Only leaders act and every step goes through the group's own log, so nothing has to be agreed on
  * beyond the list of members.
