@@ -99,7 +99,8 @@ def knows_the_sanitizer(path):
 
 # With asan these take a minute each, for code that `sim asan` runs as well.
 SIMULATED = ["transfer", "consensus", "raft_random", "placement", "many", "zone", "pieces",
-             "txn", "replies", "messages", "ahead", "batch", "consumer", "subscription"]
+             "txn", "replies", "messages", "ahead", "batch", "consumer", "subscription",
+             "background"]
 # The C tests that run without a sanitizer.  The tables of commands are sent to spec_stdio_test.
 UNSANITIZED = [*SIMULATED, "spec_stdio", *sorted(
     os.path.basename(path).removesuffix("_test.c")

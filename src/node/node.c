@@ -57,6 +57,8 @@ static uint32_t handle_events(struct node *node);
 static bool must_linger(struct node *node, uint32_t events);
 static uint64_t next_deadline_ns(const struct node *node);
 static void evict(struct node *node, uint64_t now_ns);
+static void expire(struct node *node);
+static bool may_expire(const struct node *node);
 static bool may_evict(const struct node *node);
 static void housekeeping(struct node *node, uint64_t now_ns);
 static bool stop_is_complete(struct node *node);
@@ -123,10 +125,10 @@ int node_run_once(struct node *node)
         front_read(&node->dispatch, conn);
     }
     uint64_t now_ns = io_clock_ns(node->io);
-    if (now_ns >= node->next_tick_ns || node->has_more_due || shard->has_more_fields ||
-        node->owes_expiry) {
+    if (now_ns >= node->next_tick_ns) {
         housekeeping(node, now_ns);
     }
+    expire(node);
     changes_step(node->dispatch.changes, node->cluster.is_stopping);
     relief_step(&node->relief);
     defrag_step(&node->defrag);
@@ -234,9 +236,10 @@ static uint64_t earlier(uint64_t a, uint64_t b)
 
 static uint64_t next_deadline_ns(const struct node *node)
 {
-    bool has_work = server_has_work(node->server) || node->has_more_due ||
-                    node->shard.has_more_fields || relief_has_work(&node->relief) ||
-                    snapshots_has_work(&node->snapshots) || verify_has_work(node->cluster.verify);
+    bool has_work = server_has_work(node->server) ||
+                    (may_expire(node) && expiry_has_work(&node->expiry, &node->shard)) ||
+                    relief_has_work(&node->relief) || snapshots_has_work(&node->snapshots) ||
+                    verify_has_work(node->cluster.verify);
     if (has_work) {
         return 0;
     }
@@ -487,16 +490,23 @@ static void tend_files(struct node *node)
     scrub_tick(&node->scrub);
 }
 
+static bool may_expire(const struct node *node)
+{
+    return node->is_expiry_active && !node->cluster.is_stopping &&
+           dispatch_lets_log(&node->dispatch);
+}
+
+static void expire(struct node *node)
+{
+    if (may_expire(node)) {
+        expiry_step(&node->expiry, &node->shard);
+    }
+}
+
 static void housekeeping(struct node *node, uint64_t now_ns)
 {
     struct shard *shard = &node->shard;
-    node->owes_expiry = !dispatch_lets_log(&node->dispatch);
-    bool may_expire = node->is_expiry_active && !node->cluster.is_stopping && !node->owes_expiry;
-    shard->has_more_fields = false;
-    node->has_more_due = may_expire && shard_propose_expiry(shard);
-    if (now_ns < node->next_tick_ns) {
-        return;
-    }
+    expiry_look(&node->expiry, shard);
     relief_look(&node->relief);
     node->next_tick_ns = grid_next(now_ns, NS_PER_S / node->config->hz);
     note_clock(node);

@@ -26,6 +26,7 @@
 #include "node/users_file.h"
 #include "partition/memory/defrag.h"
 #include "partition/memory/evict.h"
+#include "partition/memory/expiry.h"
 #include "partition/memory/relief.h"
 #include "partition/shard.h"
 #include "partition/snapshot/snapshots.h"
@@ -77,6 +78,7 @@ struct node {
     struct relief relief;
     struct defrag defrag;
     struct evict evict;
+    struct expiry expiry;
     struct container container;
     struct node_rates rates;
     char told_reason[READINESS_REASON_BYTES]; /* why it is not ready, as the manager knows */
@@ -84,8 +86,6 @@ struct node {
     bool is_supervised;         /* a service manager wants to know how the node is */
     bool has_told_ready;        /* it was told READY=1 */
     bool is_expiry_active;      /* DEBUG SET-ACTIVE-EXPIRE */
-    bool owes_expiry;           /* it was not its turn */
-    bool has_more_due;          /* expiry was cut short by its bound */
     bool was_full;              /* disk full, as last logged */
     bool has_tls_reload_failed; /* the last time that the files were read again */
     uint64_t faults_seen;       /* faults.changes, as logged last */

@@ -8,7 +8,6 @@
 #include "answer/trace.h"
 #include "base/assert.h"
 #include "base/mem.h"
-#include "base/mutant.h"
 #include "base/varint.h"
 #include "command/standby/standby.h"
 #include "io/io.h"
@@ -20,11 +19,7 @@
 
 static const uint64_t NS_PER_MS = 1000000;
 
-enum {
-    CLOCK_STEP_MS = 100,    /* what no slewing does between two iterations */
-    EXPIRY_BATCH = 128,     /* key hashes in one EXPIRE entry */
-    EXPIRY_ROUND_MAX = 2048 /* key hashes proposed in one iteration, so that none takes long */
-};
+enum { CLOCK_STEP_MS = 100 }; /* what no slewing does between two iterations */
 
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
 
@@ -230,23 +225,6 @@ void shard_compare_clock(struct shard *shard, uint64_t newest_ms)
 
 /* ── expiry ──────────────────────────────────────────────────────────────────────────────────── */
 
-static bool propose_expire(struct shard *shard, uint32_t partition, const uint64_t *hashes,
-                           uint32_t count)
-{
-    char body[VARINT_BYTES_MAX + EXPIRY_BATCH * 8];
-    char *to = varint_write(body, count);
-    memcpy(to, hashes, count * sizeof(*hashes));
-    to += count * sizeof(*hashes);
-    struct speculation *speculation =
-        speculation_before_append(shard, consensus_replica(shard->consensus, partition));
-    bool is_logged =
-        shard_propose_entry(shard, partition, ENTRY_EXPIRE, slice_make(body, (size_t)(to - body)));
-    if (speculation != NULL && is_logged) {
-        speculation_note_keys(speculation, hashes, count);
-    }
-    return is_logged;
-}
-
 /* Only the leader expires; what a follower holds expires when the leader's entry comes.  On a full
  * disk keys expire as long as they may be deleted. */
 bool shard_may_tidy(const struct shard *shard, uint32_t partition)
@@ -265,33 +243,6 @@ bool shard_may_remove(const struct shard *shard, uint32_t partition)
 {
     return !kv_is_standby(shard->keyspace.partitions[partition]) &&
            shard_may_tidy(shard, partition);
-}
-
-bool shard_propose_expiry(struct shard *shard)
-{
-    uint32_t proposed = 0;
-    for (uint32_t p = 0; p < shard->keyspace.count; p++) {
-        struct kv *kv = shard->keyspace.partitions[p];
-        while (kv_expiry_next_ms(kv) <= shard->now_ms && shard_may_remove(shard, p)) {
-            uint64_t hashes[EXPIRY_BATCH];
-            uint32_t count = kv_expiry_collect(kv, shard->now_ms, hashes, EXPIRY_BATCH);
-            uint32_t unlocked = 0; /* the others are handed out again */
-            for (uint32_t i = 0; i < count; i++) {
-                hashes[unlocked] = hashes[i];
-                unlocked += !locks_hold_key(shard, p, hashes[i], /* is_write= */ true) ||
-                            MUTANT(MUT_LOCKED_EXPIRES);
-            }
-            if (unlocked > 0 && !propose_expire(shard, p, hashes, unlocked)) {
-                break;
-            }
-            /* A look that found nothing and did not come to an end was as much work. */
-            proposed += count == 0 && kv_expiry_next_ms(kv) <= shard->now_ms ? EXPIRY_BATCH : count;
-            if (proposed >= EXPIRY_ROUND_MAX) {
-                return true;
-            }
-        }
-    }
-    return false;
 }
 
 /* ── split ───────────────────────────────────────────────────────────────────────────────────── */

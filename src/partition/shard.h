@@ -111,7 +111,6 @@ struct shard {
     struct meter *meter;              /* borrowed */
     uint64_t parts_ns;                /* what the parts of a split command took so far */
     struct command_stats_delta delta; /* hits and misses since the start (or RESETSTAT) */
-    bool has_more_fields; /* an EXPIRE entry left fields that are due: look again at once */
     uint64_t entries_applied;
     uint64_t sessions_refused; /* writes of clients that there was no room for (SESSION_FULL) */
     /* Of the command that runs.  Most fields stay zero: clearing them takes 3 % of a GET. */
@@ -236,8 +235,6 @@ void shard_propose_floor(struct shard *shard, uint32_t partition,
 bool shard_may_tidy(const struct shard *shard, uint32_t partition);
 /* The same for expiry and eviction, which a standby leaves to its source. */
 bool shard_may_remove(const struct shard *shard, uint32_t partition);
-/* Logs EXPIRE entries for what is due, up to a bound; true when more is due right now. */
-bool shard_propose_expiry(struct shard *shard);
 
 /* Sorts the key groups of a command (its first key is argv[1]) by partition, in linear time.  Valid
  * until the next call. */

@@ -390,10 +390,6 @@ static ALWAYS_INLINE bool apply_write(struct shard *shard, const struct shard_st
     return is_good;
 }
 
-/* Fields of hashes that one entry drops, all its hashes together: replicas have to agree, so it is
- * never changed. */
-enum { EXPIRED_FIELDS_MAX = 1024 };
-
 /* Drops the listed keys and fields that had expired at the entry's time; false when the body is
  * malformed. */
 static bool apply_expire(struct shard *shard, const struct entry *entry)
@@ -415,7 +411,6 @@ static bool apply_expire(struct shard *shard, const struct entry *entry)
         left -= kv_expire_fields(kv, hash, entry->time_ms, entry->index, left);
         shard->keyspace.changes.are_fields_expiring = false;
     }
-    shard->has_more_fields |= left == 0;
     return true;
 }
 

@@ -16,6 +16,7 @@ enum {
     VICTIMS_MAX = 4096,  /* ... or until they have named so many keys */
     ROUND_TURNS = 5,     /* the most used key goes in the fourth */
     PAUSE_NS = 10000000, /* between rounds that other leaders have a part in */
+    BREATH_NS = 1000000, /* between small rounds, which may find nothing that can go */
     HASTE_MAX = 6,       /* such a round takes at most all data; without haste a 64th of it */
     SAMPLES_MAX = 1024,  /* keys that volatile-ttl and LRU find their cutoff by ... */
     CUTOFF_LOOKS = 1024, /* ... anew after so many looks, a quarter of a turn, or a second */
@@ -39,6 +40,7 @@ bool evict_configure(struct evict *evict, uint64_t limit, bool is_on, struct kv_
     evict->is_on = is_on;
     evict->how = how;
     evict->inherited_bytes = UINT64_MAX;
+    evict->left_bytes = UINT64_MAX;
     evict->owed_bytes = 0;
     evict->wants_round = false;
     evict->cutoff_looks = 0;
@@ -223,7 +225,7 @@ static void cutoff_follow(struct evict *evict)
 
 /* ── rounds ──────────────────────────────────────────────────────────────────────────────────── */
 
-static bool is_under_way(struct evict *evict)
+static bool is_under_way(const struct evict *evict)
 {
     const struct shard *shard = evict->budget.shard;
     for (uint32_t i = 0; i < shard->keyspace.count; i++) {
@@ -232,7 +234,6 @@ static bool is_under_way(struct evict *evict)
             index <= last_index(shard, i) && shard_may_remove(shard, i)) {
             return true;
         }
-        evict->partitions[i].last_index = 0;
     }
     return false;
 }
@@ -273,12 +274,26 @@ static uint64_t shared_round_bytes(struct evict *evict, uint64_t excess)
     return excess / 2 < most ? excess / 2 + 1 : most;
 }
 
+/* Some keys, and more than clients have written since the last round.  Writes that are being
+ * refused gain nothing by a small one. */
+static uint64_t round_bytes_max(struct evict *evict)
+{
+    if (evict_is_full(evict)) {
+        return UINT64_MAX;
+    }
+    uint64_t bytes = evict->budget.held.data_bytes;
+    uint64_t written = bytes > evict->left_bytes ? bytes - evict->left_bytes : 0;
+    return REMOVAL_ROUND * (bytes / (evict->budget.held.keys + 1) + 1) + 2 * written;
+}
+
 static void round_begin(struct evict *evict, uint64_t now_ns, uint64_t excess_max)
 {
     const struct shard *shard = evict->budget.shard;
     uint64_t excess = fullest_find(evict);
-    evict->wants_round = false;
+    uint64_t held = evict->budget.held.data_bytes;
     if (LIKELY(excess <= excess_max)) {
+        evict->wants_round = false;
+        evict->left_bytes = held;
         evict->last_excess = 0;
         return;
     }
@@ -294,15 +309,22 @@ static void round_begin(struct evict *evict, uint64_t now_ns, uint64_t excess_ma
             (evict->quota == NULL || budget_is_shared(&evict->budget, i, evict->quota->node));
         bool is_own = helps && shard_may_remove(shard, i);
         bool is_others = helps && is_led_by_other(shard, i);
+        evict->partitions[i].last_index = 0;
         evict->partitions[i].is_in_round = is_own || is_others;
         has_own = has_own || is_own;
         has_others = has_others || is_others;
     }
-    evict->owed_bytes = !has_own ? 0 : has_others ? shared_round_bytes(evict, excess) : excess;
+    uint64_t wanted = !has_own ? 0 : has_others ? shared_round_bytes(evict, excess) : excess;
+    uint64_t most = round_bytes_max(evict);
+    bool is_cut = wanted > most;
+    evict->owed_bytes = is_cut ? most : wanted;
+    evict->left_bytes = held > evict->owed_bytes ? held - evict->owed_bytes : 0;
     evict->last_excess = excess;
     evict->end_place = evict->hand + ROUND_TURNS * TURN;
-    evict->next_round_ns = has_others || !has_own ? now_ns + PAUSE_NS : 0;
-    evict->wants_round = has_own && has_others;
+    evict->next_round_ns = has_others || !has_own ? now_ns + PAUSE_NS
+                           : is_cut               ? now_ns + BREATH_NS
+                                                  : 0;
+    evict->wants_round = is_cut || (has_own && has_others);
 }
 
 /* Moves the hand over some dozens of keys.  A round ends before it comes to a key again whose
@@ -353,7 +375,8 @@ void evict_step(struct evict *evict, uint64_t now_ns, bool is_paused)
 
 uint64_t evict_deadline_ns(const struct evict *evict)
 {
-    return evict->owed_bytes > 0 ? 0 : evict->wants_round ? evict->next_round_ns : UINT64_MAX;
+    bool may_begin = evict->wants_round && !is_under_way(evict);
+    return evict->owed_bytes > 0 ? 0 : may_begin ? evict->next_round_ns : UINT64_MAX;
 }
 
 /* ── being full ──────────────────────────────────────────────────────────────────────────────── */

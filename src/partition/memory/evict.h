@@ -3,7 +3,8 @@
  *
  * The leader of a partition logs the deletions, so that all replicas stay equal, and a restart
  * brings nothing back.  Keys go in rounds: one takes what is too much here, or for another member
- * (budget.h), and the next begins when its deletions are applied.
+ * (budget.h), and the next begins when its deletions are applied.  Clients' writes wait behind a
+ * round, so an excess that they have not caused, as of a lowered limit, goes in many small ones.
  *
  * The policy chooses among all keys that the full node holds (storage/kv/kv_evict.c): one hand goes
  * through all of its partitions side by side.  Where other nodes lead some of them, each does the
@@ -34,6 +35,7 @@ struct evict {
     uint64_t end_place;        /* where it is given up */
     uint64_t next_round_ns;    /* not before */
     uint64_t last_excess;      /* when the last one began */
+    uint64_t left_bytes;       /* of data, that it was to leave; UINT64_MAX: not known */
     uint32_t haste;            /* each step doubles what a round beside other leaders may take */
     bool wants_round;          /* something was too much when the last one began */
     uint64_t hand;             /* a place: turns, and below them a position among hashes */

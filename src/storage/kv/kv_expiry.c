@@ -192,6 +192,11 @@ bool kv_has_expiries(const struct kv *kv)
     return kv->stats.volatile_keys + kv->expiring_hashes > 0;
 }
 
+uint64_t kv_expiries(const struct kv *kv)
+{
+    return kv->stats.volatile_keys + kv->expiring_fields;
+}
+
 bool kv_is_due(const struct kv *kv, struct slice key, uint64_t hash, uint64_t now_ms)
 {
     if (LIKELY(!kv_has_expiries(kv))) {

@@ -16,9 +16,13 @@ static const struct items_large *expiring(const struct kv_entry *entry)
     return large != NULL && fields_expire(large) ? large : NULL;
 }
 
-bool kv_entry_has_expiring_fields(const struct kv_entry *entry)
+void kv_count_fields(struct kv *kv, const struct kv_entry *entry, int sign)
 {
-    return expiring(entry) != NULL;
+    const struct items_large *hash = expiring(entry);
+    if (UNLIKELY(hash != NULL)) {
+        kv->expiring_hashes += (uint64_t)sign;
+        kv->expiring_fields += (uint64_t)sign * (tree_count(&hash->members) / 2);
+    }
 }
 
 uint64_t kv_entry_due_ms(const struct kv_entry *entry)
@@ -47,6 +51,25 @@ bool kv_entry_is_gone(const struct kv_entry *entry, uint64_t now_ms)
     }
     const struct items_large *hash = expiring(entry);
     return hash != NULL && fields_due(hash, now_ms) == items_large_count(hash);
+}
+
+uint64_t kv_fields_due(const struct kv *kv, uint64_t hash, uint64_t now_ms)
+{
+    if (LIKELY(kv->expiring_hashes == 0)) {
+        return 0;
+    }
+    struct kv_walk walk;
+    kv_walk_begin(&walk, &kv->table, hash);
+    uint32_t count = kv_walk_range(&walk, hash, hash);
+    uint64_t due = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        const struct items_large *fields = expiring(walk.items[i].entry);
+        if (fields != NULL && !kv_entry_is_expired(walk.items[i].entry, now_ms)) {
+            due += fields_due(fields, now_ms);
+        }
+    }
+    kv_walk_end(&walk);
+    return due;
 }
 
 static uint32_t remove_due(struct kv *kv, const struct kv_entry *entry, uint64_t hash,

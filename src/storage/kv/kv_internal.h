@@ -30,7 +30,7 @@
 #include "storage/kv/kv_wheel.h"
 
 struct kv {
-    uint64_t expiring_hashes; /* entries that kv_entry_has_expiring_fields; each lookup reads it */
+    uint64_t expiring_hashes; /* with fields that have a deadline; each lookup reads it */
     struct kv_table table;
     uint64_t changes;                    /* counts whatever may make a walk's group stale */
     uint64_t now_s, first_s;             /* of kv_set_time: the latest and the first; 0: none */
@@ -50,6 +50,7 @@ struct kv {
     struct kv_wheel *wheel;     /* NULL until a key with an expiry comes */
     struct kv_wheel *wheel_old; /* being swept into `wheel`, or NULL */
     uint64_t expiry_now_ms;     /* the latest time kv_expiry_collect has seen */
+    uint64_t expiring_fields;   /* of all hashes */
 
     uint64_t spoiled;        /* for kv_take_spoiled */
     struct kv_entry *edited; /* between kv_edit_begin and kv_edit_end ... */
@@ -132,7 +133,8 @@ uint32_t kv_views_move(struct kv *kv, struct kv_table *table);
 
 /* ── expiry ──────────────────────────────────────────────────────────────────────────────────── */
 
-bool kv_entry_has_expiring_fields(const struct kv_entry *entry);
+/* Counts the entry in expiring_hashes and expiring_fields (sign 1), or takes it out (-1). */
+void kv_count_fields(struct kv *kv, const struct kv_entry *entry, int sign);
 
 /* The entry has an expiry; old_expire_ms and old_marks are those of the entry it replaces
  * (KV_NO_EXPIRY and 0 when there was none).  Expiries are those of kv_entry_due_ms.  Sets the

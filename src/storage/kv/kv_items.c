@@ -83,7 +83,7 @@ struct items_large *kv_edit_found(struct kv *kv, struct slice key, uint64_t hash
     kv->stats.value_bytes -= items_large_bytes(large);
     kv->edited = entry;
     kv->edited_due_ms = kv_entry_due_ms(entry);
-    kv->expiring_hashes -= kv_entry_has_expiring_fields(entry);
+    kv_count_fields(kv, entry, -1);
     return large;
 }
 
@@ -107,7 +107,7 @@ void kv_edit_end(struct kv *kv, struct slice key, uint64_t hash, uint64_t versio
     kv->stats.data_bytes += large->trees_bytes;
     kv->stats.value_bytes += items_large_bytes(large);
     kv_digest_add(kv, hash, kv_entry_digest(entry, hash));
-    kv->expiring_hashes += kv_entry_has_expiring_fields(entry);
+    kv_count_fields(kv, entry, 1);
     uint64_t due_ms = kv_entry_due_ms(entry);
     if (LIKELY(due_ms == kv->edited_due_ms)) {
         return;

@@ -355,6 +355,7 @@ static void table_give_up(struct kv *kv)
     kv->stats.keys = 0;
     kv->stats.volatile_keys = 0;
     kv->expiring_hashes = 0;
+    kv->expiring_fields = 0;
     kv->stats.expire_ms_sum = 0;
     kv->stats.key_bytes = 0;
     kv->stats.value_bytes = 0;
@@ -511,7 +512,7 @@ static void stats_add(struct kv *kv, const struct kv_entry *entry)
 {
     kv->stats.keys += 1;
     kv->stats.volatile_keys += kv_entry_expiry(entry) != KV_NO_EXPIRY;
-    kv->expiring_hashes += kv_entry_has_expiring_fields(entry);
+    kv_count_fields(kv, entry, 1);
     kv->stats.expire_ms_sum += kv_entry_expiry(entry); /* KV_NO_EXPIRY is 0 */
     kv->stats.key_bytes += kv_entry_key_slice(entry).size;
     kv->stats.value_bytes += kv_entry_value_size(entry);
@@ -528,7 +529,7 @@ static void stats_drop(struct kv *kv, const struct kv_entry *entry)
     ASSERT(kv->stats.keys > 0);
     kv->stats.keys -= 1;
     kv->stats.volatile_keys -= kv_entry_expiry(entry) != KV_NO_EXPIRY;
-    kv->expiring_hashes -= kv_entry_has_expiring_fields(entry);
+    kv_count_fields(kv, entry, -1);
     kv->stats.expire_ms_sum -= kv_entry_expiry(entry);
     kv->stats.key_bytes -= kv_entry_key_slice(entry).size;
     kv->stats.value_bytes -= kv_entry_value_size(entry);

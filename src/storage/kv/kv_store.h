@@ -307,6 +307,7 @@ uint32_t kv_expiry_collect(struct kv *kv, uint64_t now_ms, uint64_t *out_hashes,
  * on. */
 void kv_expiry_turn_back(struct kv *kv, uint64_t now_ms);
 bool kv_has_expiries(const struct kv *kv); /* of keys or of fields */
+uint64_t kv_expiries(const struct kv *kv); /* how many */
 /* The key is there though its time, or that of one of its fields, has come. */
 bool kv_is_due(const struct kv *kv, struct slice key, uint64_t hash, uint64_t now_ms);
 void kv_prefetch_due(const struct kv *kv); /* what that looks at first */
@@ -314,6 +315,8 @@ void kv_prefetch_due(const struct kv *kv); /* what that looks at first */
 uint64_t kv_expiry_next_ms(const struct kv *kv);
 /* Drops the entries with this hash whose expiry is <= time_ms; returns how many. */
 uint32_t kv_expire_hash(struct kv *kv, uint64_t hash, uint64_t time_ms);
+/* Hashes with this hash that have not expired themselves: how many of their fields are due. */
+uint64_t kv_fields_due(const struct kv *kv, uint64_t hash, uint64_t now_ms);
 /* Hashes with this hash: drops up to `max` fields that are due at time_ms, and the key with the
  * last one; returns how many.  What is left is handed out again. */
 uint32_t kv_expire_fields(struct kv *kv, uint64_t hash, uint64_t time_ms, uint64_t version,

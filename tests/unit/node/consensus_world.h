@@ -389,7 +389,8 @@ static void host_turn(struct machine *host)
     if (host->world->on_turn != NULL) {
         host->world->on_turn(host);
     }
-    (void)shard_propose_expiry(shard);
+    expiry_look(&node->expiry, shard);
+    expiry_step(&node->expiry, shard);
     consensus_flush(node->cluster.consensus);
     aof_flush(shard->aof, io_clock_ns(host->io));
     shard_apply_durable(shard);
