@@ -15,6 +15,7 @@
 
 enum {
     SNAPSHOT_STEP_ENTRIES = 128, /* encoded in one loop iteration: some tens of microseconds */
+    BLOCK_BYTES = 4096,          /* of the file system */
     SNAPSHOT_RETRY_MS = 10000, /* after a failed round (disk full) before the next automatic one */
 };
 
@@ -129,7 +130,7 @@ void snapshots_look_at_disk(struct snapshots *snapshots)
 
 uint64_t snapshots_reserve_bytes(const struct shard *shard)
 {
-    enum { BLOCK_BYTES = 4096, LOG_BYTES = 1 << 20 };
+    enum { LOG_BYTES = 1 << 20 };
     uint64_t bytes = LOG_BYTES;
     for (uint32_t i = 0; i < shard->keyspace.count; i++) {
         bytes += shard->groups[i].snapshot_index == 0 ? BLOCK_BYTES : 0;
@@ -139,21 +140,26 @@ uint64_t snapshots_reserve_bytes(const struct shard *shard)
 }
 
 /* Whether new snapshots fit on a disk that is all but full: of each partition two generations are
- * kept, and the third makes room for the next partition's. */
+ * kept, and the third makes room for the next partition's.  A round that does not fit would leave
+ * no room for the one after further deletions. */
 static bool fits(const struct snapshots *snapshots)
 {
-    enum { ENTRY_BYTES = 24 }; /* around key and value, at most */
+    enum { ENTRY_BYTES = 24, FILE_BYTES = 256 }; /* around key and value, and around all of them */
     const struct shard *shard = snapshots->shard;
-    uint64_t most = 0, needed = 0;
+    uint64_t most = 0, needed = 0, keys = 0;
     for (uint32_t i = 0; i < shard->keyspace.count; i++) {
         const struct group *group = &shard->groups[i];
         const struct kv_stats *stats = kv_stats(shard->keyspace.partitions[i]);
         uint64_t bytes = stats->key_bytes + stats->value_bytes + stats->keys * ENTRY_BYTES;
+        bytes += group->last_index + shard_applied(shard, i) > 0 ? FILE_BYTES : 0;
+        bytes = (bytes + BLOCK_BYTES - 1) / BLOCK_BYTES * BLOCK_BYTES;
+        keys += stats->keys;
         needed += group->snapshot_index == 0 ? bytes : 0;
         needed += group->snapshot_index_before == 0 ? bytes : 0;
         most = bytes > most ? bytes : most;
     }
-    return needed + most < aof_stats(shard->aof).free_bytes;
+    /* Without keys it will never need less. */
+    return (keys > 0 ? needed + most : 0) < aof_stats(shard->aof).free_bytes;
 }
 
 /* True when the log has grown enough for a round to start by itself. */
