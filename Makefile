@@ -107,7 +107,7 @@ endif
 export WERROR
 
 # ── variants ────────────────────────────────────────────────────────────────────────────────────
-# Sanitized builds and the code of unit tests take longer to compile than to run: hence -Og -g1.
+# The code of tests takes longer to compile than to run: hence -Og -g1.  See also tests/tests.mk.
 VARIANT     ?= release
 opt_debug   := -Og -g3 -DMINIDB_SLOW_CHECKS
 # -O3 gains nothing, and the hardening flags cost nothing that can be measured.
