@@ -101,10 +101,6 @@ static inline struct pending *pending_front(const struct pending_queue *queue, u
     struct pending *front = &queue->items[queue->head & (queue->capacity - 1)];
     return front->position <= position ? front : NULL;
 }
-static inline uint64_t pending_count(const struct pending_queue *queue)
-{
-    return queue->tail - queue->head;
-}
 static inline struct pending *pending_at(const struct pending_queue *queue, uint64_t at)
 {
     return &queue->items[at & (queue->capacity - 1)];

@@ -142,7 +142,8 @@ TEST(a_push_that_joins_an_entry_takes_the_waiting_pop_along)
     pause_followers(&nodes);
     send_text(nodes.leader, "INCR a\r\nLPUSH jobs 1\r\n");
     wait_ms(&nodes, 5);
-    CHECK_EQ(pending_count(&replica_on(&nodes, nodes.leader)->pending), 3);
+    const struct pending_queue *waiting = &replica_on(&nodes, nodes.leader)->pending;
+    CHECK_EQ(waiting->tail - waiting->head, 3);
     sim_client_close(nodes.leader->client);
     nodes.leader->client = waiter;
     CHECK(begins(answers(nodes.leader, 200), "*2\r\n$4\r\njobs\r\n"));
