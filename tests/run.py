@@ -100,7 +100,7 @@ def knows_the_sanitizer(path):
 # With asan these take a minute each, for code that `sim asan` runs as well.
 SIMULATED = ["transfer", "consensus", "raft_random", "placement", "many", "zone", "pieces",
              "txn", "replies", "messages", "ahead", "batch", "consumer", "subscription",
-             "background"]
+             "background", "waits"]
 # The C tests that run without a sanitizer.  The tables of commands are sent to spec_stdio_test.
 UNSANITIZED = [*SIMULATED, "spec_stdio", *sorted(
     os.path.basename(path).removesuffix("_test.c")

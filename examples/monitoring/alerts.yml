@@ -92,7 +92,7 @@ groups:
             nodes may be lost.
 
       - alert: MinidbFollowerBehind
-        expr: minidb_follower_lag_entries > 10000
+        expr: minidb_follower_lag_entries > 1000
         for: 10m
         labels: { severity: ticket }
         annotations:

@@ -215,6 +215,9 @@ bool asker_is_next(const struct asker *asker)
 static struct asker asker_outermost(const struct asker *asker)
 {
     struct asker whole = asker_of_whole(asker);
+    if (whole.kind == ASKER_TAKER && whole.taker->is_pipelined) {
+        return asker_client(whole.taker->conn, whole.taker->ticket);
+    }
     whole = whole.kind == ASKER_SELECTING ? selecting_client(whole.selecting) : whole;
     return whole.kind == ASKER_WATCHING ? watching_client(whole.watching) : whole;
 }

@@ -36,6 +36,8 @@ struct answer_taker {
     /* A reply in RESP3; an empty one: there will be none.  It must not begin another answer. */
     void (*take)(struct answer_taker *taker, struct slice resp);
     struct conn *conn; /* of the client that it asks for; NULL: none */
+    bool is_pipelined; /* that client has earlier requests under way, and this one has `ticket` */
+    uint64_t ticket;
 };
 
 /* A bit of the number that another node gives its request: the answer may have gaps. */

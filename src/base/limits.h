@@ -350,10 +350,13 @@ enum {
     CHANGES_SLICE_BYTES = 1 << 20, /* for a consumer in one turn: more than clients write in one */
 
     /* Loop. */
-    PIPELINE_BATCH = 32,        /* requests staged together for prefetching */
-    RANGE_AT_ONCE_MAX = 256,    /* members of a sorted set; a longer range is swept later */
-    RECLAIM_BATCH = 128,        /* entries of a flushed partition freed in one iteration */
-    REMOVAL_ROUND = 2048,       /* expired or evicted keys and fields in one commit */
+    PIPELINE_BATCH = 32,         /* requests staged together for prefetching */
+    GUEST_BYTES_MAX = 16 << 10,  /* of a plain request over an overlay, and of its reply */
+    RUN_REQUESTS_MAX = 128,      /* a blocking pop, and those that go to its leader with it */
+    RUN_REPLIES_BYTES = 1 << 20, /* with so much, the leader hands the rest of them back */
+    RANGE_AT_ONCE_MAX = 256,     /* members of a sorted set; a longer range is swept later */
+    RECLAIM_BATCH = 128,         /* entries of a flushed partition freed in one iteration */
+    REMOVAL_ROUND = 2048,        /* expired or evicted keys and fields in one commit */
     EXPIRED_FIELDS_MAX = 1024,  /* that one entry drops; replicas must agree, so it never changes */
     TEXT_GLOB_SURE_BYTES = 256, /* a longer pattern may cost no more than one of this size */
     TEXT_GLOB_STEPS_MIN = 1 << 16, /* but so much always: microseconds */

@@ -37,6 +37,7 @@ bool calls_next(uint32_t argc, const struct slice *argv, uint32_t *at, struct ca
     const struct command *command = command_by_opcode(opcode);
     out->command = command == NULL ? NULL : command_within(command, out->argc, out->argv);
     out->is_reply = opcode == 0 && words == 2;
+    out->is_stop = opcode == 0 && words == 1;
     return true;
 }
 
@@ -97,6 +98,12 @@ void words_add_reply(struct words *words, struct slice resp)
     words_add_copy(words, resp);
 }
 
+void words_add_stop(struct words *words)
+{
+    words_add_number(words, 1);
+    words_add(words, slice_make("\0\0", 2));
+}
+
 /* ── together ────────────────────────────────────────────────────────────────────────────────── */
 
 static bool is_watch(const struct call *call)
@@ -133,8 +140,14 @@ static bool call_is_sound(const struct call *call)
 bool exec_is_sound(uint32_t argc, const struct slice *argv)
 {
     struct call call;
+    bool is_run = false;
     for (uint32_t at = 1; at < argc;) {
-        if (!calls_next(argc, argv, &at, &call) || !call_is_sound(&call)) {
+        bool is_first = at == 1;
+        if (!calls_next(argc, argv, &at, &call)) {
+            return false;
+        }
+        is_run |= is_first && call.is_stop;
+        if (call.is_stop ? !is_run : !call_is_sound(&call) || (is_run && is_watch(&call))) {
             return false;
         }
     }
@@ -205,7 +218,7 @@ uint32_t exec_effect(uint32_t argc, const struct slice *argv)
     for (uint32_t at = 1; calls_next(argc, argv, &at, &call);) {
         bool has_effect = call.command != NULL && !is_nested(&call);
         effect |= has_effect ? command_effect(call.command, call.argc, call.argv) : 0;
-        runs_once |= needs_history(&call);
+        runs_once |= call.is_stop || needs_history(&call);
     }
     return effect | (runs_once ? (uint32_t)COMMAND_OTHER_KEYS : 0);
 }

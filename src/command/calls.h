@@ -15,6 +15,10 @@
  * exist; watch.h has other tokens).  All conditions are looked at first, wherever they stand; they
  * have no answer.
  *
+ * A *stop* is \0 \0 alone, before a call that may block.  An EXEC that begins with one is a *run*
+ * (request/front/run.c).  It ends before such a call that finds nothing, and before any call for
+ * whose key a client waits.  It answers with the replies up to there, and is never logged as it is.
+ *
  * Read next: cmd_transaction.c (running them), request/front/multi.c (MULTI ... EXEC).
  */
 #pragma once
@@ -25,6 +29,7 @@
 struct call {
     const struct command *command; /* NULL: unknown, or none is needed */
     bool is_reply;                 /* argv[1] is the answer */
+    bool is_stop;
     uint32_t argc;
     const struct slice *argv;
 };
@@ -80,6 +85,7 @@ void words_add_number(struct words *words, uint64_t number); /* decimal */
 void words_add_encoded(struct words *words, struct slice encoded);
 void words_add_reply(struct words *words,
                      struct slice resp); /* a call whose answer this is; copied */
+void words_add_stop(struct words *words);
 
 extern const char calls_too_large[];
 

@@ -190,6 +190,51 @@ static bool applier_runs(struct command_ctx *ctx, const struct catalog_calls *ot
     return true;
 }
 
+static bool is_awaited(const struct keyspace *keyspace, const struct call *call)
+{
+    for (struct key_walk walk = { 0 }; call_key_next(call, &walk);) {
+        if (changes_are_awaited(&keyspace->changes, keyspace_hash(keyspace, call->argv[walk.at]))) {
+            return !MUTANT(MUT_RUN_PASSES_WAITERS);
+        }
+    }
+    return false;
+}
+
+/* A run (calls.h).  Only its keys' leader knows who waits, so elsewhere it stops at once. */
+COLD static void run_until_stop(struct command_ctx *ctx, const struct catalog_calls *others)
+{
+    bool is_at_leader = ctx->effects != NULL && remote_of(ctx) == NULL;
+    struct buffer said = { 0 };
+    struct reply reply;
+    struct command_ctx kept = *ctx;
+    struct call call;
+    uint32_t count = 0;
+    kept.reply = &reply;
+    if (is_at_leader) {
+        effects_mind_maxmemory(ctx->effects, ctx->argc, ctx->argv);
+    }
+    bool may_block = false;
+    for (uint32_t at = 1;
+         is_at_leader && said.size < RUN_REPLIES_BYTES &&
+         calls_next(ctx->argc, ctx->argv, &at, &call) && !is_awaited(ctx->keyspace, &call);
+         may_block = call.is_stop) {
+        if (call.is_stop) {
+            continue;
+        }
+        reply_begin_kept(&reply, &said);
+        call_run(&kept, &call, count + 1, others);
+        if (may_block && reply_is_null(&reply) && !MUTANT(MUT_RUN_NEVER_STOPS)) {
+            said.size = reply.start;
+            break;
+        }
+        reply_end(&reply);
+        count++;
+    }
+    reply_array(ctx->reply, count);
+    reply_replay(ctx->reply, buffer_slice(&said));
+    buffer_free(&said);
+}
+
 void exec_command(struct command_ctx *ctx)
 {
     struct call call;
@@ -197,6 +242,10 @@ void exec_command(struct command_ctx *ctx)
     uint32_t answers = 0;
     catalog_calls_init(&others);
     for (uint32_t at = 1; calls_next(ctx->argc, ctx->argv, &at, &call);) {
+        if (UNLIKELY(call.is_stop)) {
+            run_until_stop(ctx, &others);
+            return;
+        }
         if (call.command != NULL && UNLIKELY((call.command->flags & COMMAND_NOSCRIPT) != 0)) {
             catalog_calls_add(&others, &call);
         }

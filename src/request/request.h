@@ -38,7 +38,8 @@ struct request {
     enum consistency consistency;     /* as the request names it */
     bool by_slots;                    /* it came by the slot port */
     bool is_followed;                 /* the next request of its connection was parsed with it */
-    bool has_marked_keys;             /* its arguments were rewritten to name their database */
+    bool precedes_overlay; /* one of those may need an overlay, which is to see this one */
+    bool has_marked_keys;  /* its arguments were rewritten to name their database */
 
     /* Its reply. */
     bool has_asker;   /* the reply has a place of its own: `asker` */

@@ -15,11 +15,10 @@ enum {
     FLAG_FOLLOWS_WRITES = 1 << 1,
     FLAG_RENEWED = 1 << 2,
     FLAG_HAS_ORIGIN = 1 << 3,
-    FLAG_RESP = 1 << 7, /* FEATURE_GUESTS */
+    FLAG_RESP = 1 << 7,  /* FEATURE_GUESTS */
+    FLAG_GUEST = 1 << 4, /* FEATURE_RUNS */
     FLAG_HAS_SOURCE = 1 << 6,
-    FLAG_STEP = 1 << 5, /* FEATURE_TRANSACTIONS */
-    FLAGS_ALL = FLAG_RESP | FLAG_STEP | FLAG_HAS_SOURCE | FLAG_WRITE | FLAG_FOLLOWS_WRITES |
-                FLAG_RENEWED | FLAG_HAS_ORIGIN,
+    FLAG_STEP = 1 << 5,  /* FEATURE_TRANSACTIONS */
     NAME_BYTES_MAX = 64, /* of a command: the longest has a third of it */
 };
 
@@ -95,7 +94,8 @@ size_t forward_wire_request_write(const struct forward_wire_request *request, st
         (char)((request->is_write ? FLAG_WRITE : 0) | (request->is_step ? FLAG_STEP : 0) |
                (request->follows_writes ? FLAG_FOLLOWS_WRITES : 0) |
                (request->is_renewed ? FLAG_RENEWED : 0) | (has_origin ? FLAG_HAS_ORIGIN : 0) |
-               (request->source != 0 ? FLAG_HAS_SOURCE : 0) | (request->is_resp ? FLAG_RESP : 0));
+               (request->source != 0 ? FLAG_HAS_SOURCE : 0) | (request->is_resp ? FLAG_RESP : 0) |
+               (request->precedes_overlay ? FLAG_GUEST : 0));
     if (has_origin) {
         store_u64(at, request->origin.node);
         at = varint_write(at + 8, request->origin.boot);
@@ -136,6 +136,7 @@ bool forward_wire_request_read(struct slice *left, struct forward_wire_request *
     out->is_write = (flags & FLAG_WRITE) != 0;
     out->follows_writes = (flags & FLAG_FOLLOWS_WRITES) != 0;
     out->is_resp = (flags & FLAG_RESP) != 0;
+    out->precedes_overlay = (flags & FLAG_GUEST) != 0;
     out->is_step = (flags & FLAG_STEP) != 0;
     out->is_renewed = (flags & FLAG_RENEWED) != 0;
     if ((flags & FLAG_HAS_ORIGIN) != 0) {
@@ -148,7 +149,7 @@ bool forward_wire_request_read(struct slice *left, struct forward_wire_request *
         }
     }
     out->source = (flags & FLAG_HAS_SOURCE) != 0 ? (uint16_t)wire_number(&wire) : 0;
-    if (wire.has_failed || group > UINT32_MAX || (flags & ~FLAGS_ALL) != 0) {
+    if (wire.has_failed || group > UINT32_MAX) {
         return false;
     }
     *left = wire.left;

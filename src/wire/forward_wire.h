@@ -36,6 +36,7 @@ struct forward_wire_request {
     uint64_t term;
     bool is_write, follows_writes;
     bool is_resp;                 /* request.is_resp; from cluster version 0.4 on */
+    bool precedes_overlay;        /* likewise; from 0.5 on */
     uint16_t source;              /* request.source */
     bool is_renewed;              /* the first of its group since one was refused or sent again */
     bool is_step;                 /* its call is EXEC with one argument, a step (wire/step.h) */

@@ -58,6 +58,7 @@ struct sim_options {
     /* Network. */
     uint64_t latency_min_ns;
     uint64_t latency_mean_ns;       /* added to the minimum, exponentially distributed */
+    uint64_t hop_ns;                /* added between two nodes, on connections */
     uint64_t bandwidth_bytes_per_s; /* of one connection; 0: no limit */
     uint32_t segment_bytes_max;     /* sends are cut into pieces of 1 to this many bytes */
     uint32_t window_bytes;          /* sent and not yet read by the other side */
@@ -77,6 +78,7 @@ struct sim_options {
     /* Disk. */
     uint64_t disk_min_ns;
     uint64_t disk_mean_ns;
+    uint64_t sync_ns; /* added to each sync of a file */
     uint32_t disk_stall_ppm;
     uint64_t disk_stall_max_ns;
     uint32_t read_error_ppm;

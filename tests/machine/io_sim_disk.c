@@ -104,6 +104,10 @@ static uint64_t op_delay_draw(struct sim_io *io, const struct io_file_op *op)
     if (sim_happens(prng, options->disk_stall_ppm)) {
         delay_ns += prng_below(prng, options->disk_stall_max_ns);
     }
+    if (op->kind == IO_FILE_SYNC ||
+        (op->kind == IO_FILE_WRITE && (op->flags & IO_FILE_THEN_SYNC) != 0)) {
+        delay_ns += options->sync_ns;
+    }
     bool moves_data =
         op->kind == IO_FILE_READ || op->kind == IO_FILE_WRITE || op->kind == IO_FILE_ZERO;
     return delay_ns + (moves_data ? op->size : 0); /* a gigabyte a second */

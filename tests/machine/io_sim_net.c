@@ -331,7 +331,8 @@ static void packet_push(struct io_socket *from, enum sim_packet_kind kind, uint3
 {
     struct sim_world *world = from->conn->world;
     const struct sim_options *options = &world->options;
-    uint64_t ready_ns = world->now_ns + latency_draw(world);
+    bool is_hop = from->conn->nodes[0] != NULL && from->conn->nodes[1] != NULL;
+    uint64_t ready_ns = world->now_ns + latency_draw(world) + (is_hop ? options->hop_ns : 0);
     if (sim_happens(&world->prng_net, options->stall_ppm)) {
         ready_ns += prng_below(&world->prng_net, options->stall_max_ns);
     }

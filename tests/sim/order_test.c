@@ -35,7 +35,7 @@ static const struct {
     [ORDER_SOLO_READ] = { "PING\r\n", ".WWW.." },
     [ORDER_SOLO_WRITE] = { "WATCH a\r\n", ".WWWW." },
     [ORDER_PUBLISH] = { "PUBLISH channel text\r\n", "W.WWWW" },
-    [ORDER_ALONE] = { "TIME\r\n", "WWWWWW" },
+    [ORDER_ALONE] = { "LASTSAVE\r\n", "WWWWWW" },
 };
 
 static struct sim_client *connect_to(const struct several *nodes, const struct machine *machine)

@@ -117,6 +117,8 @@ void reply_version(struct reply *reply, uint64_t version);
  * module encoded it: it is trusted).  A caller that cannot answer yet lets the command reply in
  * RESP3 into a buffer of its own and replays that. */
 void reply_replay(struct reply *reply, struct slice resp);
+/* The same behind a reply in RESP that is complete, for the next request of its connection. */
+void reply_another(struct reply *reply, struct slice resp);
 /* The same with `count` kept replies that are each reply_named of one: they become one. */
 void reply_replay_named(struct reply *reply, struct slice resp, uint32_t count);
 /* The text of the last error written ("ERR no such key"); valid until the next write.  Of a JSON

@@ -182,6 +182,13 @@ static void replay_one(struct reply *reply, struct encoded *value)
     }
 }
 
+void reply_another(struct reply *reply, struct slice resp)
+{
+    ASSERT(reply->owed == 0 && reply->protocol != PROTOCOL_JSON);
+    reply->owed = 1;
+    reply_replay(reply, resp);
+}
+
 void reply_replay_named(struct reply *reply, struct slice resp, uint32_t count)
 {
     reply_named(reply, count);

@@ -695,6 +695,43 @@ void conn_untake(struct conn *conn, uint32_t count)
     }
 }
 
+bool conn_peek(struct conn *conn, size_t *at, struct parsed_request *out_request)
+{
+    struct slice input = unparsed(conn);
+    if (conn->is_json || *at >= input.size) {
+        return false;
+    }
+    size_t size = input.size - *at < GUEST_BYTES_MAX ? input.size - *at : GUEST_BYTES_MAX;
+    size_t consumed = 0;
+    struct resp_parser parser;
+    resp_parser_init(&parser);
+    enum parse_result result =
+        resp_parse(&parser, slice_make(input.data + *at, size), &conn->server->limits,
+                   &conn->server->arena, out_request, &consumed);
+    resp_parser_deinit(&parser);
+    *at += consumed;
+    return result == PARSE_REQUEST;
+}
+
+uint64_t conn_defer_unread(struct conn *conn)
+{
+    ASSERT(conn->in_hand == 1);
+    uint64_t ticket = conn_defer(conn, (struct slice){ 0 });
+    conn->in_hand = 1;
+    conn_untake(conn, 1);
+    conn_await_answers(conn);
+    return ticket;
+}
+
+void conn_skip(struct conn *conn, uint32_t count, size_t bytes)
+{
+    if (conn->socket != NULL && !conn->is_closing) { /* else its input is never parsed */
+        ASSERT(!conn->is_in_pass && conn->is_blocked && bytes <= conn_input_bytes(conn));
+        conn->input_at += bytes;
+        conn->info.commands += count;
+    }
+}
+
 /* ── the end of a pass ───────────────────────────────────────────────────────────────────────── */
 
 static void answer_malformed(struct conn *conn)

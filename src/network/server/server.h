@@ -162,6 +162,14 @@ bool conn_is_full(const struct conn *conn);
 /* Gives back the last `count` requests taken (at most PIPELINE_BATCH, none of them answered or
  * deferred).  They are handed out again when the connection has drained. */
 void conn_untake(struct conn *conn, uint32_t count);
+/* Parses the request in RESP that begins *at bytes behind the last one taken, and moves *at behind
+ * it.  Nothing is taken.  False: there is no short and whole one. */
+bool conn_peek(struct conn *conn, size_t *at, struct parsed_request *out_request);
+/* Gives the only request in hand back, and still leaves a place for answers: to it and to those
+ * behind it.  No request is handed out until that ticket is answered. */
+uint64_t conn_defer_unread(struct conn *conn);
+/* Outside a pass, before that: the next `count` requests, of so many bytes, need not run. */
+void conn_skip(struct conn *conn, uint32_t count, size_t bytes);
 /* No further request is handed out before all that is owed by now has been answered. */
 void conn_await_answers(struct conn *conn);
 /* No further request is handed out until the connection is woken. */
@@ -313,11 +321,13 @@ struct conn_info {
     uint8_t database;     /* SELECT */
     uint64_t subscribing; /* the tickets up to its last SUBSCRIBE, which others must know of */
     uint64_t writing;     /* the tickets up to its last write */
+    uint64_t of_keys;     /* and up to its last read or write that is no PUBLISH */
     uint32_t selecting;   /* open EXECs that change the connection */
     uint32_t reply_tag;   /* of the request that is answered or deferred next; 0: none */
     uint32_t lookups;     /* requests that wait for the code of a script */
     enum conn_reply_mode reply_mode; /* CLIENT REPLY; SKIP_NEXT becomes SKIP at the next request */
     enum consistency consistency;    /* CONSISTENCY command; DEFAULT: the node's */
+    int descriptor;
     uint64_t created_ms, active_ms;
     uint64_t commands, bytes_in, bytes_out;
     char address[64], local_address[64];
@@ -327,12 +337,12 @@ struct conn_info {
     uint64_t apart_until_ms;           /* until then it shares no transaction with others */
     uint64_t direct_tickets;    /* request/exec/txn/span.c: what is under way below these ... */
     uint32_t direct_group;      /* ... has gone straight to this group */
+    bool has_stopped_run;       /* at its next request (request/front/run.c) */
     struct conn_waiter *waiter; /* borrowed; NULL: none */
     const char *last_command;   /* static; NULL at first */
     uint32_t queued_input_bytes, queued_output_bytes;
     uint32_t owed;          /* answers that are deferred, and not given yet */
     uint32_t waiting_bytes; /* charged for the requests that are owed an answer */
-    int descriptor;
     struct rate_limiter
         *rate; /* owned, of its requests (request/front/rates.h); NULL: no limit so far */
     struct subscriber *subscriber; /* command/push/topics.h; NULL: it is told nothing */

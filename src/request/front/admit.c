@@ -30,6 +30,11 @@ static ALWAYS_INLINE bool is_usual(const struct dispatch *dispatch, const struct
            (LIKELY(!conn_is_checked(request->conn)) || acl_plainly_admits(dispatch, request));
 }
 
+bool admit_is_usual(const struct dispatch *dispatch, const struct request *request)
+{
+    return is_usual(dispatch, request);
+}
+
 /* The data is being loaded, and the command needs it.  EXEC knows whether one of
  * its commands was refused. */
 static bool must_load_first(const struct dispatch *dispatch, const struct command *command)
@@ -134,8 +139,13 @@ void admit_and_run(struct dispatch *dispatch, struct request *request, uint64_t 
             run(dispatch, request);
         }
     }
-    if (request->command != NULL && (request->command->flags & COMMAND_WRITE) != 0) {
+    uint32_t flags = request->command != NULL ? request->command->flags : 0;
+    if ((flags & COMMAND_WRITE) != 0) {
         conn_note_write(request->conn);
+    }
+    if (conn_owed(request->conn) > 0 && (flags & (COMMAND_READ | COMMAND_WRITE)) != 0 &&
+        (flags & COMMAND_PUBSUB) == 0) {
+        conn_info(request->conn)->of_keys = conn_tickets(request->conn);
     }
     if (UNLIKELY(trace != NULL)) {
         trace_dispatched(dispatch->shard->answers.tracer, trace);

@@ -26,6 +26,7 @@ void front_deinit(struct dispatch *dispatch)
     mem_free(dispatch->front->reads);
     flush_free(dispatch);
     catalog_free(dispatch);
+    runs_free(dispatch->front);
     rates_deinit(&dispatch->front->rates);
     poison_deinit(&dispatch->poison);
     waiting_free(dispatch);
@@ -69,6 +70,7 @@ void front_resume(struct dispatch *dispatch)
         front_pause(dispatch, 0, false);
     }
     route_resume_blocked(dispatch);
+    runs_end(dispatch);
     catalog_resume(dispatch);
     route_resume(dispatch);
     psync_step(dispatch->changes->psync, ask_for_copy, dispatch);
@@ -77,7 +79,7 @@ void front_resume(struct dispatch *dispatch)
 uint64_t front_deadline_ms(const struct dispatch *dispatch)
 {
     /* The log may drain within aof_flush, after this iteration's resume: no event will tell. */
-    if (route_has_work(dispatch)) {
+    if (route_has_work(dispatch) || dispatch->front->answered_runs != NULL) {
         return 0;
     }
     const uint64_t due_ms[] = {

@@ -3,6 +3,7 @@
  *
  *   intake.c    takes requests in batches, so that their keys are fetched from memory together
  *   order.c     decides whether a connection's next request may start
+ *   run.c       sends a blocking pop to its leader together with what follows it
  *   admit.c     checks it, and hands it to the router (route/route.h)
  *
  * The front calls the router, which never calls back: the build hides this folder from it.
@@ -31,6 +32,7 @@ struct front {
     struct request *reads; /* owned: single reads that wait to form a batch (intake.c) */
     uint32_t reads_count;
     struct lookup *lookups;       /* owned list: requests that catalog.c holds back */
+    struct run *answered_runs;    /* owned list (run.c) */
     struct catalog_peers catalog; /* owned */
     struct script_uses script_uses;
 };

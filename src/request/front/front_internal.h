@@ -17,6 +17,9 @@
 void admit_and_run(struct dispatch *dispatch, struct request *request, uint64_t now_ns,
                    uint32_t traced_batch);
 
+/* Its connection is a usual one, its arguments fit, and its user may send it. */
+bool admit_is_usual(const struct dispatch *dispatch, const struct request *request);
+
 static inline void admit_audit(const struct dispatch *dispatch, const struct request *request)
 {
     if (audit_may_cover(request->command)) {
@@ -91,6 +94,11 @@ void multi_note_refused(const struct request *request);
 /* What the connection's EXEC will log beyond its own arguments. */
 size_t multi_bytes(struct conn *conn);
 
+/* ── order.c ─────────────────────────────────────────────────────────────────────────────────── */
+
+/* One log orders the request and all that its connection has under way. */
+bool order_is_by_log(const struct dispatch *dispatch, const struct request *request);
+
 /* ── pubsub.c ────────────────────────────────────────────────────────────────────────────────── */
 
 /* PUBLISH, or a command that changes what a connection is told. */
@@ -105,7 +113,10 @@ static inline bool pubsub_is_publish(const struct request *request)
 {
     return request->command->run == publish_command && request->origin_node == 0;
 }
-/* The links to the other nodes are about to come up. */
+/* Of a PUBLISH that has not started: it may go into the log, and need not hold up its pipeline. */
+bool pubsub_may_log(const struct dispatch *dispatch, const struct request *request);
+/* The links to the other nodes are up; they are about to come up. */
+bool pubsub_is_ready(const struct dispatch *dispatch);
 bool pubsub_is_linking(const struct dispatch *dispatch, const struct request *request);
 bool pubsub_sees(struct dispatch *dispatch, struct request *request);
 /* Shows a checked request to subscribers, tracking and MONITOR. True: it is answered, or will be.
@@ -115,6 +126,16 @@ static inline bool pubsub_takes(struct dispatch *dispatch, struct request *reque
     return UNLIKELY(dispatch->push->is_in_use || pubsub_is_for(request->command)) &&
            pubsub_sees(dispatch, request);
 }
+
+/* ── run.c ───────────────────────────────────────────────────────────────────────────────────── */
+
+/* Of a request that may block, and is the last that was taken from its connection. */
+bool run_is_wanted(struct dispatch *dispatch, const struct request *pop);
+/* Then this takes the place of admit_and_run. */
+void run_begin(struct dispatch *dispatch, const struct request *pop);
+/* While no connection is being read: passes on the answers that have come. */
+void runs_end(struct dispatch *dispatch);
+void runs_free(struct front *front);
 
 /* ── slots.c ─────────────────────────────────────────────────────────────────────────────────── */
 

@@ -11,6 +11,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/mutant.h"
 #include "base/prefetch.h"
 #include "command/admin/roles.h"
 #include "command/fetch.h"
@@ -64,6 +65,16 @@ static ALWAYS_INLINE void stage(struct dispatch *dispatch, struct request *reque
     request->place.is_known = true;
 }
 
+/* Of the request that has ended a batch early: it, or one soon behind it, may need an overlay. */
+static bool foretells_overlay(const struct dispatch *dispatch, const struct request *last)
+{
+    const struct command *command = last->command;
+    bool is_write =
+        command != NULL && (command->flags & (COMMAND_WRITE | COMMAND_PUBSUB)) == COMMAND_WRITE;
+    return (is_write || conn_has_input(last->conn)) && order_is_by_log(dispatch, last) &&
+           !MUTANT(MUT_NO_LOOK_AHEAD);
+}
+
 /* Takes up to a batch of requests.  Stops behind one after which the rest may have to wait, or be
  * read under another protocol. */
 static uint32_t batch_take(struct dispatch *dispatch, struct conn *conn, struct request *batch)
@@ -86,6 +97,7 @@ static uint32_t batch_take(struct dispatch *dispatch, struct conn *conn, struct 
         request->origin_seq = parsed.seq;
         request->by_slots = by_slots;
         request->is_followed = true;
+        request->precedes_overlay = false;
         request->has_asker = false;
         request->has_run = false;
         request->is_rejected = false;
@@ -95,6 +107,13 @@ static uint32_t batch_take(struct dispatch *dispatch, struct conn *conn, struct 
         const struct command *command = request->command;
         if (command == NULL || command->spread >= SPREAD_EFFECTS || block_is_for(command) ||
             (command->flags & (COMMAND_WRITE | COMMAND_READ)) == 0) {
+            bool is_mixed = count > 1 && foretells_overlay(dispatch, request);
+            for (uint32_t i = 0; is_mixed && i + 1 < count; i++) {
+                batch[i].precedes_overlay = true;
+            }
+            /* It may turn out to be a plain write itself, like an EXEC of one partition. */
+            request->precedes_overlay = conn_has_input(conn) && !block_is_for(command) &&
+                                        foretells_overlay(dispatch, request);
             break;
         }
     }
@@ -192,6 +211,8 @@ static uint32_t batch_run(struct dispatch *dispatch, struct request *batch, uint
         } else if (verdict == ORDER_START_BARRIER) {
             admit_and_run(dispatch, &batch[i], start_ns, /* traced_batch= */ 0);
             conn_await_answers(conn);
+        } else if (verdict == ORDER_START_RUN) {
+            run_begin(dispatch, &batch[i]);
         } else if (verdict == ORDER_SKIP) {
             reply_ok(conn_reply_begin(conn, batch[i].id));
             conn_reply_end(conn);

@@ -4,10 +4,12 @@
 #include "request/front/order.h"
 
 #include "base/mutant.h"
+#include "base/text.h"
 #include "command/admin/admin.h"
 #include "config/config.h"
 #include "network/server/transaction.h"
 #include "partition/memory/evict.h"
+#include "replication/wait_replicas.h"
 #include "request/exec/block/block.h"
 #include "request/exec/read/quorum.h"
 #include "request/exec/txn/txn.h"
@@ -46,6 +48,23 @@ static bool might_overtake(const struct dispatch *dispatch, const struct request
            consensus_whole(dispatch->shard->consensus) == NULL;
 }
 
+bool order_is_by_log(const struct dispatch *dispatch, const struct request *request)
+{
+    const struct shard *shard = dispatch->shard;
+    return consensus_whole(shard->consensus) != NULL && !request->by_slots &&
+           conn_state(request->conn)->last_spanning == NULL && request_is_resp(request) &&
+           feature_is_on(shard->keyspace.cluster_version, FEATURE_RUNS);
+}
+
+/* Whatever is acknowledged before its reply is on as many replicas as it asks for. */
+static bool is_wait_for_majority(const struct dispatch *dispatch, const struct request *request)
+{
+    uint64_t replicas = 0;
+    return request->command->id == COMMAND_ID_wait && request->argc == 3 &&
+           text_to_u64(request->argv[1], &replicas) &&
+           (dispatch->acks == NULL || replicas <= wait_replicas_count(dispatch->acks, 0));
+}
+
 static ALWAYS_INLINE bool must_be_alone(const struct dispatch *dispatch,
                                         const struct request *request)
 {
@@ -53,7 +72,7 @@ static ALWAYS_INLINE bool must_be_alone(const struct dispatch *dispatch,
     /* INFO, MEMORY USAGE and DEBUG look at the data in ways of their own. */
     if ((command->flags & (COMMAND_READ | COMMAND_WRITE | COMMAND_KEYSPACE | COMMAND_CONNECTION)) ==
         0) {
-        return true;
+        return command->id != COMMAND_ID_time && !is_wait_for_majority(dispatch, request);
     }
     if (UNLIKELY((command->flags & (COMMAND_KEYSPACE | COMMAND_TRANSACTION)) != 0) &&
         might_overtake(dispatch, request)) {
@@ -68,7 +87,7 @@ static ALWAYS_INLINE bool must_be_alone(const struct dispatch *dispatch,
     return (command->flags & COMMAND_DENYOOM) != 0 && UNLIKELY(evict_is_full(dispatch->evict));
 }
 
-static enum order_class class_of(const struct dispatch *dispatch, const struct request *request,
+static enum order_class class_of(struct dispatch *dispatch, const struct request *request,
                                  const struct conn_info *info)
 {
     const struct command *command = request->command;
@@ -76,10 +95,15 @@ static enum order_class class_of(const struct dispatch *dispatch, const struct r
         return ORDER_SOLO_READ;
     }
     if (is_pubsub(request, info)) {
-        return pubsub_is_publish(request) ? ORDER_PUBLISH : ORDER_ALONE;
+        return !pubsub_is_publish(request)         ? ORDER_ALONE
+               : pubsub_may_log(dispatch, request) ? ORDER_WIDE_WRITE
+                                                   : ORDER_PUBLISH;
     }
-    if (must_be_alone(dispatch, request) || may_block(dispatch, request, info)) {
+    if (must_be_alone(dispatch, request)) {
         return ORDER_ALONE;
+    }
+    if (may_block(dispatch, request, info)) {
+        return run_is_wanted(dispatch, request) ? ORDER_WIDE_WRITE : ORDER_ALONE;
     }
     if (UNLIKELY(command->id == COMMAND_ID_exec)) {
         return ORDER_EXEC;
@@ -145,7 +169,7 @@ static bool surely_follows(const struct dispatch *dispatch, const struct request
            !must_be_alone(dispatch, request);
 }
 
-static bool waits_for_connection(const struct dispatch *dispatch, const struct request *request,
+static bool waits_for_connection(struct dispatch *dispatch, const struct request *request,
                                  const struct conn_info *info)
 {
     if (LIKELY(surely_follows(dispatch, request, info))) {
@@ -252,5 +276,10 @@ enum order_verdict order_decide(struct dispatch *dispatch, const struct request 
             return ORDER_SKIP;
         }
     }
-    return may_block(dispatch, request, info) ? ORDER_START_BARRIER : ORDER_START;
+    if (LIKELY(!may_block(dispatch, request, info))) {
+        return ORDER_START;
+    }
+    bool is_run = run_is_wanted(dispatch, request);
+    info->has_stopped_run = false;
+    return is_run ? ORDER_START_RUN : ORDER_START_BARRIER;
 }

@@ -37,6 +37,7 @@ enum order_class {
 enum order_verdict {
     ORDER_START,
     ORDER_START_BARRIER, /* the caller calls conn_await_answers once it has started */
+    ORDER_START_RUN,     /* the caller calls run_begin */
     ORDER_WAIT,          /* the caller gives it back; the connection wakes by itself */
     ORDER_SKIP,          /* a read whose reply would reach nobody */
     ORDER_DROP,          /* its client is gone: it is refused, and nothing behind it starts */

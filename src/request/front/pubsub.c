@@ -7,6 +7,7 @@
 #include "command/push/monitor.h"
 #include "command/push/tentative.h"
 #include "command/push/tracking.h"
+#include "config/config.h"
 #include "io/io.h"
 #include "network/server/transaction.h"
 #include "pubsub/relay.h"
@@ -27,11 +28,38 @@ static enum relay_state state_of(const struct dispatch *dispatch)
     return dispatch->relay != NULL && is_on ? relay_state(dispatch->relay) : RELAY_READY;
 }
 
+bool pubsub_is_ready(const struct dispatch *dispatch)
+{
+    return state_of(dispatch) == RELAY_READY;
+}
+
 bool pubsub_is_linking(const struct dispatch *dispatch, const struct request *request)
 {
     return state_of(dispatch) == RELAY_LINKING ||
            (dispatch->relay != NULL && pubsub_is_publish(request) &&
             relay_publish_waits(dispatch->relay));
+}
+
+/* A message that would pass without the log must not be refused by it. */
+static bool log_is_sound(const struct dispatch *dispatch, const struct request *request)
+{
+    const struct shard *shard = dispatch->shard;
+    const struct replica *replica = consensus_whole(shard->consensus);
+    return replica != NULL && (replica_is_leader(replica) || replica->leader != 0) &&
+           shard->damaged_count + shard->disputed_count == 0 &&
+           shard->consensus->disks.unfit_count == 0 &&
+           write_refusal_here(dispatch, request) == NULL;
+}
+
+/* The last request of a pipeline holds up nothing.  A split of the group keeps the order only in an
+ * ordered pipeline.  A subscriber gets its own message before its next reply. */
+bool pubsub_may_log(const struct dispatch *dispatch, const struct request *request)
+{
+    const struct conn_info *info = conn_state(request->conn);
+    return conn_awaits(request->conn, info->of_keys) && conn_has_input(request->conn) &&
+           request->wire_bytes <= GUEST_BYTES_MAX && dispatch->config->ordered_pipelines &&
+           !info->has_channels && order_is_by_log(dispatch, request) && pubsub_is_ready(dispatch) &&
+           log_is_sound(dispatch, request);
 }
 
 /* ── the commands of its own ─────────────────────────────────────────────────────────────────── */
@@ -261,7 +289,8 @@ bool pubsub_sees(struct dispatch *dispatch, struct request *request)
         command_container(command)->id != COMMAND_ID_client) {
         info->subscriber->tracking &= ~(uint32_t)TRACKING_CACHING;
     }
-    if (pubsub_is_publish(request)) {
+    /* The gate lets one start behind reads or writes only if it may be logged. */
+    if (pubsub_is_publish(request) && !conn_awaits(request->conn, info->of_keys)) {
         publish(dispatch, request);
     } else if (changes_subscriptions(command)) {
         subscribe(dispatch, request);

@@ -34,6 +34,16 @@ void changes_report(const struct key_changes *changes, const struct key_change *
     }
 }
 
+bool changes_are_awaited(const struct key_changes *changes, uint64_t hash)
+{
+    for (const struct change_listener *at = changes->listeners; at != NULL; at = at->next) {
+        if (at->awaits != NULL && at->awaits(at->context, hash)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void changes_foretell(const struct key_changes *changes, struct effects *effects)
 {
     for (const struct change_listener *at = changes->listeners; at != NULL; at = at->next) {

@@ -47,6 +47,8 @@ struct change_listener {
     void (*on_messages)(void *context, struct slice messages, struct kv_block *block);
     /* A leader is about to log what this overlay holds, which may be looked at; may be NULL. */
     void (*on_effects)(void *context, struct effects *effects);
+    /* Whether a blocked client may be waiting for the key with this hash; may be NULL. */
+    bool (*awaits)(void *context, uint64_t hash);
     struct change_listener *next; /* the keyspace's */
 };
 
@@ -67,6 +69,7 @@ void changes_listen(struct key_changes *changes, struct change_listener *listene
 void changes_unlisten(struct key_changes *changes, struct change_listener *listener);
 void changes_report(const struct key_changes *changes, const struct key_change *change);
 void changes_foretell(const struct key_changes *changes, struct effects *effects);
+bool changes_are_awaited(const struct key_changes *changes, uint64_t hash);
 /* For keyspace.h: `kv` reports from now on, or no more. */
 void changes_attach(struct key_changes *changes);
 void changes_detach(struct key_changes *changes);

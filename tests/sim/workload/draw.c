@@ -407,14 +407,21 @@ static uint32_t chance_of(const struct round *round, const struct step *step)
     return (command->flags & COMMAND_DENYOOM) != 0 ? 3 * chance : chance;
 }
 
-static void step_try(struct round *round, enum form form, struct step *out)
+static const struct command *row_draw(struct round *round, enum form form)
+{
+    struct prng *prng = &round->life->prng;
+    struct step step = { 0 };
+    do {
+        step.command = command_at((uint32_t)prng_below(prng, command_rows()));
+    } while (!prng_chance(prng, chance_of(round, &step), 1000) || !row_is_drawn(step.command) ||
+             is_out_of_place(round, form, &step));
+    return step.command;
+}
+
+static void step_try(struct round *round, const struct command *row, struct step *out)
 {
     struct life *life = round->life;
-    do {
-        *out = (struct step){ .command =
-                                  command_at((uint32_t)prng_below(&life->prng, command_rows())) };
-    } while (!prng_chance(&life->prng, chance_of(round, out), 1000) ||
-             !row_is_drawn(out->command) || is_out_of_place(round, form, out));
+    *out = (struct step){ .command = row };
     struct drawing drawing = { .round = round, .life = life, .prng = &life->prng, .step = out };
     drawing.repeats = 1 + (uint32_t)below(&drawing, 3);
     drawing.is_by_name =
@@ -445,8 +452,16 @@ static bool is_in_form(const struct round *round, enum form form, const struct s
 void step_draw(struct round *round, enum form form, struct step *out)
 {
     do {
-        step_try(round, form, out);
+        step_try(round, row_draw(round, form), out);
     } while (!is_in_form(round, form, out));
+    step_finish(round, out);
+}
+
+void step_draw_row(struct round *round, const struct command *row, struct step *out)
+{
+    do {
+        step_try(round, row, out);
+    } while (!is_in_form(round, FORM_ALONE, out));
     step_finish(round, out);
 }
 

@@ -215,6 +215,7 @@ void round_run(struct life *life, enum event event, enum mix mix);
 /* draw.c */
 bool row_is_drawn(const struct command *command);
 void step_draw(struct round *round, enum form form, struct step *out);
+void step_draw_row(struct round *round, const struct command *row, struct step *out);
 /* From words with spaces between them. */
 void step_make(struct round *round, struct step *out, const char *format, ...)
     __attribute__((format(printf, 3, 4)));

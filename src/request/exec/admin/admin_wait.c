@@ -34,10 +34,12 @@ struct waiting_answer {
 void waiting_begin(struct dispatch *dispatch, struct request *request,
                    const struct command_ctx *ctx)
 {
-    /* With another policy a follower does not tell when it has synced. */
-    bool counts = ctx->wait == COMMAND_WAIT_REPLICAS ||
-                  (ctx->wait == COMMAND_WAIT_SYNC && ctx->wait_replicas > 0 &&
-                   dispatch->config->appendfsync == AOF_SYNC_ALWAYS);
+    /* Behind unanswered writes only the majority is certain, and no more is asked for (order.c).
+     * With another policy a follower does not tell when it has synced. */
+    bool counts =
+        (ctx->wait == COMMAND_WAIT_REPLICAS && asker_has_its_turn(request_asker(request))) ||
+        (ctx->wait == COMMAND_WAIT_SYNC && ctx->wait_replicas > 0 &&
+         dispatch->config->appendfsync == AOF_SYNC_ALWAYS);
     struct waiting_answer *waiting = mem_zalloc(sizeof(*waiting));
     *waiting = (struct waiting_answer){
         .next = dispatch->waiting,

@@ -189,6 +189,21 @@ bool block_may_wait(const struct block *block, const struct request *request)
            request_read(block, request->command, request->argc, request->argv, &blocking);
 }
 
+bool block_may_find(const struct block *block, const struct request *request)
+{
+    struct shard *shard = block->shard;
+    struct blocking blocking;
+    bool is_read = request_read(block, request->command, request->argc, request->argv, &blocking);
+    for (uint32_t i = 0; is_read && i < blocking.keys; i++) {
+        struct wait_condition wanted = blocking_condition(&blocking, request->argv, i);
+        if (blocking_offer(&shard->keyspace, /* effects= */ NULL, shard->now_ms, &wanted).count >
+            0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* What a request makes this node and the leaders of its keys hold. */
 static size_t request_bytes(const struct request *request, const struct blocking *blocking)
 {

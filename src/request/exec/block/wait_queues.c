@@ -59,6 +59,7 @@ struct wait_entry {
 
 static void on_change(void *context, const struct key_change *change);
 static void on_effects(void *context, struct effects *effects);
+static bool awaits(void *context, uint64_t hash);
 
 void wait_queues_init(struct wait_queues *queues, struct dispatch *dispatch,
                       struct block_links *links)
@@ -67,7 +68,10 @@ void wait_queues_init(struct wait_queues *queues, struct dispatch *dispatch,
         .dispatch = dispatch,
         .shard = dispatch->shard,
         .links = links,
-        .listener = { .on_change = on_change, .on_effects = on_effects, .context = queues },
+        .listener = { .on_change = on_change,
+                      .on_effects = on_effects,
+                      .awaits = awaits,
+                      .context = queues },
     };
     list_init(&queues->all);
     list_init(&queues->changed);
@@ -192,6 +196,15 @@ static void on_change(void *context, const struct key_change *change)
             queue_touch(queues, at);
         }
     }
+}
+
+static bool awaits(void *context, uint64_t hash)
+{
+    const struct wait_queue *at = *bucket_of(context, hash);
+    while (at != NULL && at->hash != hash) {
+        at = at->next_in_bucket;
+    }
+    return at != NULL;
 }
 
 /* ── entries ─────────────────────────────────────────────────────────────────────────────────── */

@@ -599,6 +599,7 @@ static size_t kept_write(struct forward *forward, struct kept *kept, char *to)
         .is_write = kept->request.is_write,
         .follows_writes = kept->request.follows_writes,
         .is_resp = kept->request.is_resp,
+        .precedes_overlay = kept->request.precedes_overlay,
         .source = kept->request.source,
         .is_step = kept->request.is_step,
         .is_renewed = is_renewed,

@@ -67,6 +67,7 @@ struct kept *forward_kept_new(struct forward *forward, const struct request *req
                      .follows_writes = request->follows_writes,
                      .is_pop = request->is_pop && !is_long,
                      .is_resp = request->is_resp,
+                     .precedes_overlay = request->precedes_overlay,
                      .is_step = request->is_step,
                      .frees_locks = request->frees_locks,
                      .source = request->source,

@@ -154,6 +154,9 @@ void queue_sweep(struct dispatch *dispatch, uint32_t place);
 void queue_wait_begin(struct dispatch *dispatch, const struct replica *replica,
                       struct queued *item);
 
+/* False for a log of its own with a relaxed sync, which drains within the turn. */
+bool queue_drains_slowly(const struct dispatch *dispatch, const struct replica *replica);
+
 /* True: the request cannot run now, and is queued.  may_pass: those that are queued already. */
 static ALWAYS_INLINE bool queue_takes(struct dispatch *dispatch, struct replica *replica,
                                       struct request *request, bool may_pass)
@@ -161,6 +164,8 @@ static ALWAYS_INLINE bool queue_takes(struct dispatch *dispatch, struct replica 
     bool is_overlaid = leader_needs_overlay(dispatch->shard, request);
     bool waits =
         UNLIKELY(is_overlaid) ||
+        (UNLIKELY(request->precedes_overlay) && request->is_write && !may_pass &&
+         queue_drains_slowly(dispatch, replica)) ||
         (UNLIKELY(locks_may_be(dispatch->shard) || replica->applied_term != replica->term) &&
          leader_is_locked(dispatch, replica, request)) ||
         (UNLIKELY(dispatch->queues.count > 0) && queue_holds(dispatch, replica) &&

@@ -10,6 +10,9 @@
  *            that a connection has sent before such a one: it is a guest of the overlay
  *   then     the other plain writes are logged after that, and reads that follow them wait there
  *
+ * A plain write that was sent just before such a request waits here from the start
+ * (request.precedes_overlay).  Logged at once, its result would be unknown until it is applied.
+ *
  * Requests of different connections may change places, and those of one keep their order. A plain
  * request that cannot be a guest makes the next script of its connection wait for another run.
  *
@@ -34,6 +37,7 @@
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "command/stats/txn_stats.h"
+#include "config/config.h"
 #include "partition/overlay.h"
 #include "request/exec/forward/forward.h"
 
@@ -63,6 +67,11 @@ static void item_free(struct request_queues *queues, struct queued *item)
     lock_wait_free(item->wait);
     request_free(item->request);
     mem_free(item);
+}
+
+bool queue_drains_slowly(const struct dispatch *dispatch, const struct replica *replica)
+{
+    return replica->has_others || dispatch->config->appendfsync == AOF_SYNC_ALWAYS;
 }
 
 void queue_add(struct dispatch *dispatch, const struct replica *replica,

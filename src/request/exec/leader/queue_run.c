@@ -16,7 +16,6 @@
 #include "request/exec/leader/handoff.h"
 
 enum {
-    GUEST_BYTES_MAX = 16 << 10,      /* of its request, and of its reply: an overlay copies both */
     SPECULATED_BYTES_MAX = 64 << 10, /* of a request */
     RETRY_MS = 2,                    /* when the group has no room */
 };
@@ -254,9 +253,7 @@ static void run_overlaid(struct dispatch *dispatch, struct replica *replica,
     uint32_t most = wanted < thresholds.overlay_requests ? wanted : thresholds.overlay_requests;
     struct overlay_request *requests = arena_alloc(&dispatch->arena, most * sizeof(*requests));
     struct queued **items = arena_alloc(&dispatch->arena, most * sizeof(struct queued *));
-    /* With a relaxed sync a log of its own drains within the turn, for less than the table
-     * costs. */
-    if (replica->has_others || dispatch->config->appendfsync == AOF_SYNC_ALWAYS) {
+    if (queue_drains_slowly(dispatch, replica)) { /* else that costs less than the table */
         speculation_begin(dispatch->shard, replica);
     }
     queue->must_drain = false;

@@ -1,0 +1,239 @@
+/*
+ * run.c — a blocking pop shares a commit with the requests around it.
+ *
+ * Nothing may start behind a pop that blocks, and only the leader knows whether it does.  So the
+ * pop and the plain commands behind it go there as one request, a run (command/calls.h).  The
+ * leader stops at the first pop that would block, and returns the replies up to there.
+ *
+ * Meanwhile all of these requests stay in the connection's input, under one ticket.  Those that
+ * were carried out are then skipped.  The others are parsed again, and the pop waits as usual.
+ *
+ * Order: which requests, beginning, ending.
+ */
+#include "request/front/front_internal.h"
+
+#include "base/mem.h"
+#include "command/calls.h"
+#include "command/push/monitor.h"
+#include "network/protocol/reply_check.h"
+#include "partition/forecast.h"
+#include "request/exec/block/block.h"
+
+struct run_member {
+    const struct command *command;
+    uint32_t end; /* in the input, from the start of the first */
+    bool may_block;
+};
+
+struct run {
+    struct answer_taker taker;
+    struct front *front;
+    struct run *next; /* in front->answered_runs */
+    struct buffer answer;
+    uint32_t count;
+    struct run_member members[RUN_REQUESTS_MAX];
+};
+
+/* ── which requests ──────────────────────────────────────────────────────────────────────────── */
+
+/* It does the same inside EXEC, and admit.c would have nothing to do but let it pass. */
+static bool may_join(const struct dispatch *dispatch, const struct request *request)
+{
+    const struct command *command = request->command;
+    uint32_t others = COMMAND_KEYSPACE | COMMAND_OTHER_KEYS | COMMAND_NOMULTI;
+    if (request->wire_bytes > GUEST_BYTES_MAX || !admit_is_usual(dispatch, request)) {
+        return false;
+    }
+    if (pubsub_is_publish(request)) {
+        return pubsub_is_ready(dispatch);
+    }
+    if ((command->flags & (COMMAND_READ | COMMAND_WRITE)) == 0 || audit_may_cover(command) ||
+        (command_effect(command, request->argc, request->argv) & others) != 0 ||
+        !request_may_share(request)) {
+        return false;
+    }
+    bool names_level = command->id == COMMAND_ID_get && request->argc > 2;
+    enum consistency level = request_level(dispatch, request);
+    struct forecast reply = forecast_reply(dispatch->shard, command, request->argc, request->argv);
+    return !names_level && level != CONSISTENCY_QUORUM && level != CONSISTENCY_ALL &&
+           reply.bytes <= GUEST_BYTES_MAX && (!reply.is_guess || block_is_for(command));
+}
+
+/* The request that begins *at bytes behind the pop.  False: none that may join has arrived. */
+static bool follower_peek(struct dispatch *dispatch, struct conn *conn, size_t *at,
+                          struct request *out)
+{
+    struct parsed_request parsed;
+    if (!conn_peek(conn, at, &parsed)) {
+        return false;
+    }
+    *out = (struct request){ .conn = conn,
+                             .command = command_resolve(parsed.argc, parsed.argv),
+                             .argc = parsed.argc,
+                             .argv = parsed.argv,
+                             .wire_bytes = parsed.wire_bytes };
+    database_enter(dispatch, out);
+    return may_join(dispatch, out);
+}
+
+/* Something sees or counts each request of the connection as it starts. */
+static bool is_observed(const struct dispatch *dispatch, const struct conn_info *info)
+{
+    const struct front *front = dispatch->front;
+    return info->subscriber != NULL || info->reply_mode != CONN_REPLY_ON || front->rates.is_on ||
+           front->is_loading || front->busy.number != 0 ||
+           monitor_is_on(&dispatch->shard->keyspace);
+}
+
+bool run_is_wanted(struct dispatch *dispatch, const struct request *pop)
+{
+    const struct conn_info *info = conn_state(pop->conn);
+    bool follows = conn_awaits(pop->conn, info->of_keys);
+    if ((!follows && !conn_has_input(pop->conn)) || info->has_stopped_run ||
+        (pop->command->flags & COMMAND_WRITE) == 0 || pop->origin_node != 0 ||
+        is_observed(dispatch, info) || !order_is_by_log(dispatch, pop) ||
+        !may_join(dispatch, pop)) {
+        return false;
+    }
+    struct request next;
+    size_t at = 0;
+    bool is_followed = follower_peek(dispatch, pop->conn, &at, &next);
+    /* A run that stops at once is wasted, which is not worth the one commit that it might save. */
+    return (follows && is_followed) ||
+           ((follows || is_followed) && block_may_find(dispatch->block, pop));
+}
+
+/* ── beginning ───────────────────────────────────────────────────────────────────────────────── */
+
+static void run_free(struct run *run)
+{
+    buffer_free(&run->answer);
+    mem_free(run);
+}
+
+static void on_answer(struct answer_taker *taker, struct slice resp)
+{
+    struct run *run = OWNER_OF(taker, struct run, taker);
+    if (resp.size == 0) {
+        run_free(run);
+        return;
+    }
+    buffer_append_slice(&run->answer, resp);
+    run->next = run->front->answered_runs;
+    run->front->answered_runs = run;
+}
+
+static void run_add(const struct dispatch *dispatch, struct run *run, const struct request *request,
+                    size_t end, struct words *words)
+{
+    bool may_block = block_is_for(request->command) && block_may_wait(dispatch->block, request);
+    run->members[run->count++] = (struct run_member){ request->command, (uint32_t)end, may_block };
+    if (may_block) {
+        words_add_stop(words);
+    }
+    words_add_number(words, request->argc);
+    for (uint32_t i = 0; i < request->argc; i++) {
+        words_add(words, request->argv[i]);
+    }
+}
+
+void run_begin(struct dispatch *dispatch, const struct request *pop)
+{
+    struct conn *conn = pop->conn;
+    const struct command *exec = command_at(COMMAND_ID_exec);
+    struct run *run = mem_zalloc(sizeof(*run));
+    struct words words;
+    struct request next;
+    words_begin(&words, &dispatch->arena, exec->name);
+    run_add(dispatch, run, pop, pop->wire_bytes, &words);
+    for (size_t at = 0; run->count < RUN_REQUESTS_MAX && at < GUEST_BYTES_MAX &&
+                        follower_peek(dispatch, conn, &at, &next);) {
+        run_add(dispatch, run, &next, pop->wire_bytes + at, &words);
+    }
+    run->front = dispatch->front;
+    run->taker = (struct answer_taker){ .take = on_answer, .conn = conn, .is_pipelined = true };
+    run->taker.ticket = conn_defer_unread(conn);
+    conn_note_write(conn);
+    struct request whole = { .conn = conn,
+                             .command = exec,
+                             .argc = words.argc,
+                             .argv = words.argv,
+                             .wire_bytes = words.bytes,
+                             .has_asker = true,
+                             .asker = { .kind = ASKER_TAKER, .taker = &run->taker } };
+    dispatch_run(dispatch, &whole);
+}
+
+/* ── ending ──────────────────────────────────────────────────────────────────────────────────── */
+
+/* Nothing was done, and some of the requests may fare better by themselves. */
+static bool is_refusal(struct slice answer)
+{
+    static const char *const words[] = { "-OOM ",      "-MISCONF ",     "-READONLY ", "-LOADING ",
+                                         "-TRYAGAIN ", "-CLUSTERDOWN ", "-BUSY " };
+    for (size_t i = 0; i < ARRAY_COUNT(words); i++) {
+        if (reply_begins(answer, words[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns how many requests have got their reply. */
+static uint32_t replies_write(struct dispatch *dispatch, const struct run *run, struct reply *reply)
+{
+    struct slice left = buffer_slice(&run->answer);
+    bool is_for_all = !reply_begins(left, "*");
+    uint32_t count = 0;
+    if (is_refusal(left)) {
+        return 0;
+    }
+    size_t used =
+        is_for_all ? 0 : (size_t)((char *)memchr(left.data, '\n', left.size) + 1 - left.data);
+    for (; count < run->count && used < left.size; count++) {
+        const struct command *command = run->members[count].command;
+        struct slice one = slice_make(left.data + used, left.size - used);
+        one.size = reply_value_size(one);
+        used += is_for_all ? 0 : one.size;
+        reply_another(reply, one);
+        meter_share(dispatch->shard->meter, command, 0, 1);
+        if (reply_begins(one, "-")) {
+            meter_error(dispatch->shard->meter, command, reply);
+        }
+    }
+    return count;
+}
+
+static void run_end(struct dispatch *dispatch, struct run *run)
+{
+    struct conn *conn = run->taker.conn;
+    struct asker client = asker_client(conn, run->taker.ticket);
+    struct reply *reply = conn_deferred_begin(conn, run->taker.ticket);
+    reply_by_pushes(reply);
+    uint32_t count = replies_write(dispatch, run, reply);
+    if (count > 0) {
+        conn_skip(conn, count, run->members[count - 1].end);
+        conn_note_command(conn, run->members[count - 1].command->full_name);
+        asker_note_error(&client, run->members[0].command, reply_error_text(reply));
+    }
+    dispatch->commands_processed += count;
+    conn_info(conn)->has_stopped_run = count < run->count && run->members[count].may_block;
+    conn_deferred_end(conn, run->taker.ticket);
+}
+
+void runs_end(struct dispatch *dispatch)
+{
+    for (struct run *run = NULL; (run = dispatch->front->answered_runs) != NULL;) {
+        dispatch->front->answered_runs = run->next;
+        run_end(dispatch, run);
+        run_free(run);
+    }
+}
+
+void runs_free(struct front *front)
+{
+    for (struct run *run = NULL; (run = front->answered_runs) != NULL;) {
+        front->answered_runs = run->next;
+        run_free(run);
+    }
+}

@@ -1,0 +1,237 @@
+/*
+ * waits_test.c — the syncs and round trips that a pipeline waits for, one after the other.
+ *
+ * On a machine where only syncs take time, or only the ways between nodes, the virtual time until
+ * the last reply is their count.  WAITS=1 in the environment prints each count above one.
+ */
+#include "several.h"
+
+#include "workload/workload.h"
+
+enum { UNIT_MS = 20, ROUNDS = 6 };
+
+enum unit { SYNCS, TRIPS };
+
+static void charge(const struct several *nodes, enum unit unit)
+{
+    struct sim_options *options = sim_world_options(nodes->world);
+    options->latency_mean_ns = options->disk_mean_ns = 1;
+    options->segment_bytes_max = UINT32_MAX;
+    options->sync_ns = unit == SYNCS ? UNIT_MS * NS_PER_MILLISECOND : 0;
+    options->hop_ns = unit == TRIPS ? UNIT_MS * NS_PER_MILLISECOND / 2 : 0;
+    for (int i = 0; i < 20; i++) { /* the nodes get used to it */
+        CHECK(begins(ASK(nodes->leader, "SET", "warm", "1"), "+OK"));
+    }
+}
+
+static struct several cluster_new(enum unit unit)
+{
+    struct several nodes = several_with(
+        1, 3,
+        (const char *const[]){ "aof-segment-size", "16mb", "strong-reads", "readindex", NULL });
+    charge(&nodes, unit);
+    return nodes;
+}
+
+/* Sends the requests so many times in one go.  The replies are left in machine->answer. */
+static uint64_t waits_of(struct machine *machine, struct slice requests, uint32_t times)
+{
+    static const char end[] = "$7\r\nthe end\r\n";
+    struct buffer sent = { 0 };
+    for (uint32_t i = 0; i < times; i++) {
+        buffer_append_slice(&sent, requests);
+    }
+    buffer_append_text(&sent, "ECHO \"the end\"\r\n");
+    pass(machine, NS_PER_MILLISECOND * 2 * UNIT_MS, /* until_answer= */ false);
+    uint64_t began_ns = sim_world_now_ns(machine->world);
+    CHECK_EQ(sim_client_send(machine->client, buffer_slice(&sent)), sent.size);
+    buffer_free(&sent);
+    machine->answer.size = 0;
+    do {
+        CHECK(sim_world_now_ns(machine->world) < began_ns + 20 * SECOND);
+        pass(machine, NS_PER_MILLISECOND, /* until_answer= */ false);
+    } while (memmem(machine->answer.data, machine->answer.size, end, strlen(end)) == NULL);
+    buffer_append_byte(&machine->answer, '\0');
+    return (sim_world_now_ns(machine->world) - began_ns) / (UNIT_MS * NS_PER_MILLISECOND);
+}
+
+/* ── what applications send ──────────────────────────────────────────────────────────────────── */
+
+#define SCRIPT "EVAL \"return redis.call('INCR', KEYS[1])\" 1 k\r\n"
+
+static const struct {
+    const char *requests;
+    uint32_t times;
+    uint64_t syncs, trips_at_leader, trips_at_follower;
+} known[] = {
+    { "PING\r\n", 1, 0, 0, 0 },
+    { "GET k\r\n", 20, 0, 1, 1 },
+    { "SET k 1\r\n", 1, 1, 1, 2 },
+    { "SET k 1\r\n" SCRIPT, 1, 1, 1, 2 },
+    { "GET k\r\nSET k 1\r\n" SCRIPT, 20, 1, 1, 2 },
+    { "SET k 1\r\nPING\r\nSELECT 0\r\n" SCRIPT, 20, 1, 1, 2 },
+    { "SET k 1\r\nMULTI\r\nINCR k\r\nSADD s 1\r\nEXEC\r\n", 20, 1, 1, 2 },
+    { "MULTI\r\nINCR k\r\nEXEC\r\n" SCRIPT, 20, 1, 1, 2 },
+    { "SET k 1\r\nPUBLISH c m\r\n", 20, 1, 1, 2 },
+    { "GET k\r\nSPUBLISH c m\r\n", 20, 1, 1, 2 },
+    { "PUBLISH c m\r\n", 20, 0, 0, 0 },
+    { "SET k 1\r\nTIME\r\n", 20, 1, 1, 2 },
+    { "SET k 1\r\nWAIT 1 0\r\n", 20, 1, 1, 2 },
+    { "SET k 1\r\nLPUSH l a\r\nBRPOP l 0\r\n", 20, 1, 1, 2 },
+    { "ZADD z 1 a\r\nBZPOPMIN z 0\r\nLPUSH l a\r\nBLMOVE l m LEFT LEFT 0\r\n", 20, 1, 1, 2 },
+    { "SET k 1\r\nLASTSAVE\r\n", 5, 5, 5, 10 },
+};
+
+TEST(pipelines_of_applications_wait_for_one_commit)
+{
+    uint32_t wrong = 0;
+    for (enum unit unit = SYNCS; unit <= TRIPS; unit++) {
+        struct several nodes = cluster_new(unit);
+        /* A connection's first deep pipeline starts slowly. */
+        CHECK_EQ(waits_of(nodes.leader, slice_from(SCRIPT), 100), 2);
+        CHECK_EQ(waits_of(nodes.first, slice_from(SCRIPT), 100), unit == SYNCS ? 2 : 4);
+        for (size_t i = 0; i < 2 * ARRAY_COUNT(known); i++) {
+            struct machine *here = i % 2 == 0 ? nodes.leader : nodes.first;
+            uint64_t wanted = unit == SYNCS ? known[i / 2].syncs
+                              : i % 2 == 0  ? known[i / 2].trips_at_leader
+                                            : known[i / 2].trips_at_follower;
+            wait_ms(&nodes, 1500); /* it owes nothing to the pipeline before */
+            uint64_t waits = waits_of(here, slice_from(known[i / 2].requests), known[i / 2].times);
+            if (waits != wanted || strstr(here->answer.data, "\n-") != NULL) {
+                printf("%" PRIu64 " %s at %s for %s", waits, unit == SYNCS ? "syncs" : "trips",
+                       sim_node_name(here->node), known[i / 2].requests);
+                wrong++;
+            }
+        }
+        several_free(&nodes);
+    }
+    CHECK_EQ(wrong, 0);
+}
+
+/* ── pairs from the command table ────────────────────────────────────────────────────────────── */
+
+void life_fail(struct life *life, const char *invariant, const char *format, ...)
+{
+    (void)life, (void)format;
+    printf("%s\n", invariant);
+    CHECK(false);
+}
+
+/* With elements, so that a pop does not block. */
+static void keys_fill(const struct plan *plan, struct buffer *out)
+{
+    buffer_append_text(out, "SELECT 0\r\nFLUSHALL\r\n");
+    for (uint32_t i = 0; i < plan->names_count; i++) {
+        bool is_list = strcmp(plan_type(plan, i), "list") == 0;
+        if (is_list || strcmp(plan_type(plan, i), "zset") == 0) {
+            buffer_printf(out, "%s %s", is_list ? "RPUSH" : "ZADD", plan->names[i]);
+            for (int element = 0; element < 12 * ROUNDS; element++) {
+                buffer_printf(out, is_list ? " %d" : " 1 %d", element);
+            }
+            buffer_append_text(out, "\r\n");
+        }
+    }
+}
+
+static bool may_block(const struct step *step)
+{
+    return (step->command->flags & COMMAND_BLOCKING) != 0 &&
+           (!step_is_among(step, " xread xreadgroup ") || step_has_word(step, "BLOCK"));
+}
+
+/* It is a script, a message or a pop that shares the commit, or may write several partitions. */
+static bool needs_overlay(const struct step *step)
+{
+    return step->command->spread >= SPREAD_EFFECTS || may_block(step) ||
+           (step->command->flags & COMMAND_OTHER_KEYS) != 0;
+}
+
+/* By the table of exceptions in docs/applications/CONSISTENCY.md, row by row. */
+static bool is_exception(const struct step *step, const struct step *other, bool is_forwarded)
+{
+    const struct command *command = step->command;
+    uint32_t effect = command_effect(command, step->argc, step->argv);
+    bool is_apart = (effect & COMMAND_KEYSPACE) != 0 || command->parent != NULL ||
+                    step_is_among(step, " getv setv ") ||
+                    (is_forwarded && step_is_among(step, " mset del unlink "));
+    bool is_plain = (effect & (COMMAND_READ | COMMAND_WRITE)) != 0 &&
+                    ((effect & COMMAND_OTHER_KEYS) == 0 || (effect & COMMAND_PUBSUB) != 0) &&
+                    !(step_is(step, "get") && step->argc > 2);
+    return step_is_among(step, " script|flush function|load function|delete function|flush "
+                               "function|restore ") ||
+           step_has_word(step, "QUORUM") || (step_is(step, "get") && step_has_word(step, "ALL")) ||
+           (step_is(step, "xread") && may_block(step)) || (!is_plain && may_block(other)) ||
+           (is_apart && needs_overlay(other));
+}
+
+/* Returns whether the pair has kept its count. */
+static bool pair_holds(const struct several *nodes, struct round *round, enum unit unit,
+                       const struct step pair[2])
+{
+    struct machine *here = prng_chance(&round->life->prng, 1, 2) ? nodes->leader : nodes->first;
+    struct buffer text = { 0 };
+    keys_fill(&round->life->plan, &text);
+    (void)waits_of(here, buffer_slice(&text), 1);
+    text.size = 0;
+    buffer_append_text(&text, "SET first 1\r\n");
+    for (uint32_t i = 0; i < 2 * ROUNDS; i++) {
+        words_encode(pair[i % 2].argc, pair[i % 2].argv, &text);
+    }
+    uint64_t waits = waits_of(here, buffer_slice(&text), 1);
+    uint64_t of_commit = unit == TRIPS && here != nodes->leader ? 2 : 1;
+    bool has_blocked = (may_block(&pair[0]) || may_block(&pair[1])) &&
+                       strstr(here->answer.data, "*-1\r\n") != NULL;
+    bool may_wait = is_exception(&pair[0], &pair[1], here != nodes->leader) ||
+                    is_exception(&pair[1], &pair[0], here != nodes->leader);
+    bool holds = has_blocked || waits <= of_commit * (may_wait ? 3 * ROUNDS + 1 : 1);
+    if (!holds || (waits > of_commit && getenv("WAITS") != NULL)) {
+        printf("%" PRIu64 " %s at %s: %s, %s\n", waits, unit == SYNCS ? "syncs" : "trips",
+               sim_node_name(here->node), pair[0].command->full_name, pair[1].command->full_name);
+    }
+    buffer_free(&text);
+    return holds;
+}
+
+/* A write of its key, a script on its key, a message, and any other row. */
+static void partner_draw(struct round *round, uint32_t which, struct step pair[2])
+{
+    const char *key =
+        round->life->plan.names[pair[0].names != 0 ? __builtin_ctz(pair[0].names) : 0];
+    if (which == 0) {
+        step_make(round, &pair[1], "expire %s 100", key);
+    } else if (which == 1) {
+        step_make(round, &pair[1], "eval return(redis.call('expire',KEYS[1],100)) 1 %s", key);
+    } else if (which == 2) {
+        step_make(round, &pair[1], "publish channel0 text");
+    } else {
+        step_draw(round, FORM_ALONE, &pair[1]);
+    }
+}
+
+TEST(any_two_rows_of_the_command_table_share_a_commit)
+{
+    uint32_t wrong = 0;
+    for (enum unit unit = SYNCS; unit <= TRIPS; unit++) {
+        struct several nodes = cluster_new(unit);
+        struct life life = { .wall_ms = UINT64_C(1) << 42 }; /* nothing expires */
+        prng_init(&life.prng, 1 + unit);
+        plan_draw(&life.plan, &life.prng);
+        life.plan.padding_bytes = 0;
+        life.model = model_new(&life);
+        struct round round = { .life = &life, .focus = { "list", "sorted-set" } };
+        for (uint32_t i = 0; i < 4 * command_rows(); i++) {
+            struct step pair[2];
+            if (row_is_drawn(command_at(i / 4))) {
+                step_draw_row(&round, command_at(i / 4), &pair[0]);
+                partner_draw(&round, i % 4, pair);
+                wrong += !pair_holds(&nodes, &round, unit, pair);
+            }
+        }
+        arena_free(&round.arena);
+        model_free(life.model);
+        several_free(&nodes);
+    }
+    CHECK_EQ(wrong, 0);
+}
+
+TEST_MAIN
