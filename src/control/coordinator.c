@@ -329,6 +329,12 @@ void coordinator_step(struct cluster *cluster)
     removal_ask(cluster);
 }
 
+/* A step can wait for the next wake-up, unless its delay would be taken for that of a busy loop. */
+uint64_t coordinator_deadline_ms(const struct coordinator *coordinator)
+{
+    return distances_matter(coordinator->distances) ? coordinator->next_ms : UINT64_MAX;
+}
+
 /* Hundreds of partitions change their leader at once: one line says what has become of it. */
 static void note_leading(struct cluster *cluster)
 {

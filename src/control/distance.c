@@ -170,6 +170,11 @@ uint32_t distance_of(const struct distances *distances, const struct raft_config
     return distance_to_majority(config, trips_ms);
 }
 
+bool distances_matter(const struct distances *distances)
+{
+    return distances->count > 0;
+}
+
 uint32_t distances_late_ms(const struct distances *distances)
 {
     return distances->late_ms;

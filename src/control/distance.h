@@ -29,5 +29,7 @@ bool distances_on_frame(struct distances *distances, const struct cluster *clust
 /* Of a member of the configuration, which may be this node; or DISTANCE_UNKNOWN. */
 uint32_t distance_of(const struct distances *distances, const struct raft_config *config,
                      uint64_t node);
+/* Some node has a slow link. */
+bool distances_matter(const struct distances *distances);
 /* The most by which a step was late while this node's round trips were taken. */
 uint32_t distances_late_ms(const struct distances *distances);

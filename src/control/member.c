@@ -294,6 +294,7 @@ static uint64_t next_deadline_ns(const struct cluster *cluster)
     uint64_t deadline_ns = UINT64_MAX;
     uint64_t forward_ms =
         earlier(forward_deadline_ms(cluster->forward), asks_deadline_ms(cluster->asks));
+    forward_ms = earlier(forward_ms, coordinator_deadline_ms(cluster->coordinator));
     forward_ms = earlier(forward_ms, regrouping_deadline_ms(cluster));
     forward_ms = earlier(forward_ms, census_deadline_ms(cluster->census));
     forward_ms = earlier(forward_ms, reports_deadline_ms(cluster));

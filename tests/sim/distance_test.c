@@ -52,6 +52,18 @@ TEST(one_group_leaves_a_slow_leader_for_good)
     several_free(&nodes);
 }
 
+TEST(sleep_between_rare_heartbeats_is_no_busy_loop)
+{
+    struct several nodes =
+        several_with(9, 3,
+                     (const char *const[]){ "chaos", "yes", "heartbeat-ms", "200",
+                                            "election-timeout-ms", "1000", NULL });
+    delay(nodes.leader, "30");
+    wait_ms(&nodes, 10000);
+    CHECK_EQ(led_by(nodes.leader), 0);
+    several_free(&nodes);
+}
+
 TEST(several_groups_go_home_only_when_it_is_quick_again)
 {
     struct several nodes = three(2, "groups", "16");
