@@ -134,6 +134,22 @@ TEST(nothing_runs_behind_a_write_that_has_found_no_leader)
     }
 }
 
+TEST(a_close_is_seen_while_a_pop_and_its_pipeline_wait_for_a_leader)
+{
+    struct several nodes = several_new(2, 3);
+    sim_world_options(nodes.world)->segment_bytes_max = UINT32_MAX;
+    CHECK_EQ(number_of(ASK(nodes.leader, "RPUSH", "q", "job")), 1);
+    cut_off(&nodes, nodes.second);
+    wait_ms(&nodes, 2000);
+    send_and_close(&nodes, nodes.second, "INCR k\r\nBRPOP q 0\r\nINCR k\r\n", 1);
+    wait_ms(&nodes, 500);
+    sim_net_heal(nodes.world);
+    await_end(&nodes, nodes.second);
+    CHECK_EQ(number_of(ASK(nodes.first, "LLEN", "q")), 1);
+    CHECK_EQ(take_count(&nodes, "k"), 0);
+    several_free(&nodes);
+}
+
 TEST(a_write_across_groups_is_dropped_when_it_has_waited_for_a_leader)
 {
     static const char *const pipelines[] = { "MSET k 5 a 1 b 1\r\n",
