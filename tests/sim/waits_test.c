@@ -108,6 +108,17 @@ TEST(pipelines_of_applications_wait_for_one_commit)
     CHECK_EQ(wrong, 0);
 }
 
+/* The follower is asked while the push is committed.  The pop's commit and the reply follow. */
+TEST(a_job_reaches_a_worker_at_a_follower_in_less_than_three_round_trips)
+{
+    struct several nodes = cluster_new(TRIPS);
+    send_text(nodes.first, "BRPOP l 0\r\n");
+    wait_ms(&nodes, 200);
+    send_text(nodes.leader, "LPUSH l job\r\n");
+    CHECK(begins(answers(nodes.first, 3 * UNIT_MS - 1), "*2\r\n"));
+    several_free(&nodes);
+}
+
 /* ── pairs from the command table ────────────────────────────────────────────────────────────── */
 
 void life_fail(struct life *life, const char *invariant, const char *format, ...)

@@ -421,12 +421,10 @@ static void serve(struct wait_queues *queues, struct wait_queue *queue)
 
 /* ── expecting ───────────────────────────────────────────────────────────────────────────────── */
 
-/* Not while an earlier waiter is on its way to pop: a later one would take that one's element. */
 static bool may_expect(const struct wait_queue *queue, struct slice key, uint64_t hash)
 {
     return queue->hash == hash && !list_is_empty(&queue->waiting) &&
-           queue->reserved == queue->handed && queue->condition.kind != WAIT_STREAM &&
-           slice_equal(queue->condition.key, key);
+           queue->condition.kind != WAIT_STREAM && slice_equal(queue->condition.key, key);
 }
 
 static void expect(struct wait_queues *queues, struct wait_queue *queue, uint64_t count)
@@ -491,7 +489,8 @@ bool wait_queues_turn(struct wait_queues *queues, struct wait_turn *out)
             OWNER_OF(queues->expecting.next, struct wait_queue, in_expecting);
         if (queue->expected > 0 && !list_is_empty(&queue->waiting)) {
             const struct wait_entry *entry = entry_of(queue->waiting.next);
-            *out = (struct wait_turn){ entry->link, entry->id, entry->proxy };
+            *out = (struct wait_turn){ entry->link, entry->id, entry->proxy,
+                                       .is_behind = queue->reserved != queue->handed };
             return true;
         }
     }
@@ -508,6 +507,23 @@ void wait_queues_hand(struct wait_queues *queues)
     entry->is_handed = true;
     entry->proxy = NULL;
     reserve(queues, entry, share);
+}
+
+void wait_queues_tell(struct wait_queues *queues)
+{
+    struct shard *shard = queues->shard;
+    struct wait_queue *queue = OWNER_OF(queues->expecting.next, struct wait_queue, in_expecting);
+    struct wait_entry *entry = entry_of(queue->waiting.next);
+    /* A guess must not use up a client's number, or end the wait with the error of the push. */
+    if (entry->client != 0 || queue->condition.kind == WAIT_GROUP ||
+        blocking_offer(&shard->keyspace, /* effects= */ NULL, shard->now_ms, &queue->condition)
+            .needs_run) {
+        wait_queues_pass(queues);
+        return;
+    }
+    uint64_t share = share_of(entry, queue->expected);
+    queue->expected -= share;
+    grant(queues, entry, share);
 }
 
 void wait_queues_handed(struct wait_queues *queues, uint64_t link, uint64_t id, bool has_taken)

@@ -68,6 +68,7 @@ struct wait_turn {
     const struct block_link *link;
     uint64_t id;
     struct proxy *proxy; /* NULL: it has no standing pop */
+    bool is_behind;      /* an earlier waiter is on its way to pop, whose element it would take */
 };
 
 /* The key is about to get so many elements.  What an overlay adds is expected without this. */
@@ -79,5 +80,7 @@ bool wait_queues_turn(struct wait_queues *queues, struct wait_turn *out);
 /* That entry's pop runs now, and takes its proxy along; or its queue expects nothing any more. */
 void wait_queues_hand(struct wait_queues *queues);
 void wait_queues_pass(struct wait_queues *queues);
+/* Or it is told READY now, so that its way here overlaps the commit of the push. */
+void wait_queues_tell(struct wait_queues *queues);
 /* A standing pop has been answered: its entry, if that is still there, is told READY. */
 void wait_queues_handed(struct wait_queues *queues, uint64_t link, uint64_t id, bool has_taken);

@@ -54,6 +54,9 @@ static bool takes_pops(const struct dispatch *dispatch, const struct request *po
 /* False: the waiter whose turn it is has to be asked first. */
 static bool pop_of(struct block *block, const struct wait_turn *turn, struct block_attempt *out)
 {
+    if (turn->is_behind) {
+        return false;
+    }
     bool is_there = turn->link == block->self
                         ? block_early_pop(block, turn->id, out)
                         : turn->proxy != NULL && proxy_pop(turn->proxy, &out->request);
@@ -112,6 +115,8 @@ static void hand_over(struct block *block, bool is_queued)
             is_queued = needs_overlay(&pop);
             pop_run(block, &turn, &pop.request);
             arena_reset(&dispatch->arena);
+        } else if (turn.link != block->self && turn.proxy == NULL && !is_queued) {
+            wait_queues_tell(&block->queues);
         } else {
             wait_queues_pass(&block->queues);
         }

@@ -3,7 +3,7 @@
  *
  * A leader that logs a push does not wait until it is applied: right behind it, it logs the pops of
  * those whose turn it is.  These are waiters of this node, and standing pops of others
- * (standing.h).  It stops at the first waiter that is neither: that one is told READY later.
+ * (standing.h).  Any other waiter is told READY meanwhile, and no pop is logged ahead of its own.
  *
  *   a plain push               its arguments say how many elements come
  *   ... whose pop needs an     the push runs over that overlay, too
