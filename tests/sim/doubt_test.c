@@ -201,7 +201,9 @@ TEST(a_leader_pops_nothing_for_a_client_that_has_gone)
     struct sim_client *worker = sim_client_connect(nodes.world, nodes.leader->node, PORT, NULL);
     wait_ms(&nodes, 10);
     cut_off(&nodes, nodes.leader);
-    CHECK(sim_client_send(worker, slice_from("SET before v\r\nLMPOP 2 other k LEFT\r\n")) > 0);
+    CHECK(sim_client_send(worker, slice_from("SET before v\r\n")) > 0);
+    wait_ms(&nodes, 2); /* sent together, they would share a commit */
+    CHECK(sim_client_send(worker, slice_from("LMPOP 2 other k LEFT\r\n")) > 0);
     wait_ms(&nodes, 20);
     sim_client_close(worker);
     wait_ms(&nodes, 400);

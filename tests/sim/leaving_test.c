@@ -56,7 +56,7 @@ TEST(a_pipeline_is_carried_out_whatever_it_waits_for_on_its_way)
 {
     static const char *const pipelines[] = {
         "MULTI\r\nINCR k\r\nEXEC\r\n",
-        "PING\r\nINCR k\r\nTIME\r\n",
+        "PING\r\nINCR k\r\nROLE\r\n",
         "PUBLISH c text\r\nINCR k\r\nWAIT 9 0\r\n",
         "PING\r\nSET a 1\r\nRENAME a b\r\nINCR k\r\n",
         "PING\r\nWATCH w\r\nMULTI\r\nINCR k\r\nSET b 1\r\nEXEC\r\n",

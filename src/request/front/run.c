@@ -169,8 +169,10 @@ void run_begin(struct dispatch *dispatch, const struct request *pop)
 /* Nothing was done, and some of the requests may fare better by themselves. */
 static bool is_refusal(struct slice answer)
 {
-    static const char *const words[] = { "-OOM ",      "-MISCONF ",     "-READONLY ", "-LOADING ",
-                                         "-TRYAGAIN ", "-CLUSTERDOWN ", "-BUSY " };
+    static const char *const words[] = { "-OOM ",      "-MISCONF ",
+                                         "-READONLY ", "-LOADING ",
+                                         "-TRYAGAIN ", "-CLUSTERDOWN ",
+                                         "-BUSY ",     "-ERR what it would change is too large" };
     for (size_t i = 0; i < ARRAY_COUNT(words); i++) {
         if (reply_begins(answer, words[i])) {
             return true;
