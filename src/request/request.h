@@ -51,7 +51,7 @@ struct request {
     uint32_t scope;         /* the one partition that it is about; else the number of its group */
     enum consistency level; /* of a read */
     struct request_origin origin; /* of a write; node 0: forwarding numbers it, or none is needed */
-    uint64_t since_ms;            /* of a copy that waits: see request_deadline_ms */
+    uint64_t since_ms;            /* see request_deadline_ms; 0: it has not waited */
     bool is_write;
     bool
         follows_writes; /* its connection has earlier requests under way, and it must follow them */

@@ -384,4 +384,21 @@ TEST(a_pipeline_that_stands_still_times_out_all_at_once)
     several_free(&nodes);
 }
 
+/* The script waits in the leader's queue until that node steps down, and then for a leader. */
+TEST(a_request_keeps_its_deadline_from_one_executor_to_the_next)
+{
+    struct several nodes =
+        several_with(7, 3, (const char *const[]){ "request-timeout", "2000", NULL });
+    struct sim_client *other = connect_to(&nodes, nodes.leader);
+    cut_off(&nodes, nodes.leader);
+    send_on(other, "SET k 1\r\n");
+    wait_ms(&nodes, 2);
+    send_text(nodes.leader, script);
+    CHECK_EQ(strlen(answers(nodes.leader, 1950)), 0);
+    CHECK(!replica_is_leader(replica_on(&nodes, nodes.leader)));
+    CHECK(begins(answers(nodes.leader, 100), "-NOQUORUM"));
+    sim_client_close(other);
+    several_free(&nodes);
+}
+
 TEST_MAIN

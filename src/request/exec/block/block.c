@@ -8,7 +8,6 @@
 #include "base/text.h"
 #include "command/acl/acl.h"
 #include "command/admin/host.h"
-#include "config/config.h"
 #include "io/log.h"
 #include "network/protocol/reply_check.h"
 #include "request/common/common.h"
@@ -40,8 +39,8 @@ struct waiter {
     struct request *request; /* owned */
     struct blocking blocking;
     size_t bytes;
-    uint64_t since_ms, until_ms; /* the shard's timer_ms; until UINT64_MAX: for ever */
-    uint32_t unanswered;         /* places */
+    uint64_t until_ms;   /* the shard's timer_ms; UINT64_MAX: for ever */
+    uint32_t unanswered; /* places */
     enum conn_interruption interruption;
     bool has_slept, has_tried;
     uint32_t tried; /* the place; with all keys at once: blocking.keys */
@@ -161,9 +160,9 @@ static void timer_set_at(struct waiter *waiter, uint64_t at_ms)
 /* The next time at which something is to be decided without news. */
 static void timer_set(struct waiter *waiter)
 {
-    uint64_t timeout_ms = waiter->block->dispatch->config->request_timeout;
-    timer_set_at(waiter,
-                 waiter->unanswered == 0 ? waiter->until_ms : waiter->since_ms + timeout_ms);
+    timer_set_at(waiter, waiter->unanswered == 0
+                             ? waiter->until_ms
+                             : request_deadline_ms(waiter->block->shard, waiter->request));
 }
 
 static bool request_read(const struct block *block, const struct command *command, uint32_t argc,
@@ -233,7 +232,7 @@ static void waiter_begin(struct block *block, struct request *sent, const struct
     waiter->block = block;
     waiter->request = request;
     waiter->bytes = request_bytes(request, blocking);
-    waiter->since_ms = now_ms;
+    request->since_ms = now_ms;
     /* A part of this millisecond has passed already. */
     waiter->until_ms = blocking->timeout_ms == 0 ? UINT64_MAX : now_ms + blocking->timeout_ms + 1;
     waiter->unanswered = blocking->keys;
@@ -663,7 +662,7 @@ static uint32_t place_to_try(const struct waiter *waiter, bool is_late)
 static bool is_deserted(const struct waiter *waiter)
 {
     const struct conn *conn = conn_of(waiter);
-    uint64_t waited_ms = waiter->block->shard->timer_ms - waiter->since_ms;
+    uint64_t waited_ms = waiter->block->shard->timer_ms - waiter->request->since_ms;
     return waiter->block->is_stopping ||
            (waiter->has_slept ? conn_is_gone(conn) : conn_has_left(conn, waited_ms));
 }
@@ -672,7 +671,7 @@ static bool lacks_leader(const struct waiter *waiter)
 {
     const struct block *block = waiter->block;
     return waiter->unanswered > 0 &&
-           block->shard->timer_ms - waiter->since_ms >= block->dispatch->config->request_timeout;
+           block->shard->timer_ms >= request_deadline_ms(block->shard, waiter->request);
 }
 
 /* True: its standing pop has ended the wait, or nothing may happen until that is settled. */

@@ -173,6 +173,7 @@ static struct kept *kept_new(struct forward *forward, const struct request *requ
         kept->is_numbered = forward->whole->is_numbered;
         kept->doubts = forward->whole->doubts;
         kept->arrived_ms = forward->whole->arrived_ms;
+        kept->since_ms = forward->whole->since_ms;
     } else if (has_session && request->is_write && request->origin.node != 0) {
         kept->request.origin = request->origin;
     } else if (has_session && request->is_write) {
@@ -242,6 +243,14 @@ void forward_send(struct forward *forward, const struct request *request, uint64
         list_push(&forward->parts, &kept->in_group);
     } else {
         forward_enqueue(forward, kept);
+    }
+}
+
+void forward_backdate(struct forward *forward, uint64_t since_ms)
+{
+    struct kept *kept = OWNER_OF(forward->ages.previous, struct kept, in_age);
+    if (since_ms < kept->since_ms && !MUTANT(MUT_DEADLINE_BEGINS_ANEW)) {
+        kept->since_ms = since_ms;
     }
 }
 

@@ -81,7 +81,9 @@ void forward_set_relay(struct forward *forward, struct relay *relay,
 /* Keeps a copy, however many are kept; the asker is answered exactly once, not before this returns.
  * Callers that begin new work look at forward_is_full first.  Those that end work do not. */
 void forward_send(struct forward *forward, const struct request *request, uint64_t now_ms);
-/* The same for a request as the router has it (forward_request.c).  Always OUTCOME_WAITING. */
+/* Right after that: it has waited in another executor since then, and keeps its deadline. */
+void forward_backdate(struct forward *forward, uint64_t since_ms);
+/* Both for a request as the router has it (forward_request.c).  Always OUTCOME_WAITING. */
 enum outcome forward_request(struct dispatch *dispatch, struct request *request);
 /* For one that has waited in an executor, or is this node's own: it goes to the leader.  That of
  * another node goes back there. */

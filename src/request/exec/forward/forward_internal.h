@@ -23,6 +23,7 @@ struct kept {
     struct kept_group *group;
     uint64_t order; /* of arrival */
     uint64_t arrived_ms;
+    uint64_t since_ms; /* its timeout counts from here; it fails no sooner than those before it */
     uint64_t writes_before;      /* of its group */
     uint64_t home_writes_before; /* see forward->home_writes */
     uint64_t first_id, id;       /* of the first and the latest sending; 0: none */

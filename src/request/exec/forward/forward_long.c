@@ -57,6 +57,7 @@ struct kept *forward_kept_new(struct forward *forward, const struct request *req
     uint32_t partitions = forward->consensus->partitions;
     *kept = (struct kept){
         .arrived_ms = forward->now_ms,
+        .since_ms = forward->now_ms,
         .call_size = size,
         /* Nothing that only its connection knows, so that it runs alike here and elsewhere. */
         .request = { .command = request->command,
@@ -214,7 +215,7 @@ static uint64_t due_ms(const struct forward *forward, const struct kept *kept)
         replica->leader_busy_ms <= kept->arrived_ms + RAFT_BUSY_MS_MAX) {
         progress_ms = replica->leader_busy_ms;
     }
-    return (kept->arrived_ms > progress_ms ? kept->arrived_ms : progress_ms) + forward->timeout_ms;
+    return (kept->since_ms > progress_ms ? kept->since_ms : progress_ms) + forward->timeout_ms;
 }
 
 struct kept *forward_first_due(const struct forward *forward, struct list **passed,
@@ -225,7 +226,7 @@ struct kept *forward_first_due(const struct forward *forward, struct list **pass
         if (UNLIKELY(kept->is_overdue)) {
             continue;
         }
-        uint64_t least_ms = kept->arrived_ms + forward->timeout_ms; /* also for those behind it */
+        uint64_t least_ms = kept->since_ms + forward->timeout_ms; /* also for those behind it */
         uint64_t ms = least_ms > forward->now_ms ? least_ms : due_ms(forward, kept);
         *out_ms = ms < *out_ms ? ms : *out_ms;
         if (ms <= forward->now_ms || least_ms > forward->now_ms) {

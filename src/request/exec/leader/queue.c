@@ -132,6 +132,9 @@ void queue_sweep(struct dispatch *dispatch, uint32_t place)
 {
     struct request_queues *queues = &dispatch->queues;
     bool has_moved = false;
+    /* Not the start of this turn: a long script may have run since. */
+    uint64_t now_ms = dispatch->shard->timer_start_ms + dispatch->shard->consensus->now_ms;
+    now_ms = now_ms > dispatch->shard->timer_ms ? now_ms : dispatch->shard->timer_ms;
     struct request_queue *queue = &queues->of[queues->busy[place]];
     queue->last = NULL;
     if (UNLIKELY(queue->has_blocked || !list_is_empty(&queue->waits))) {
@@ -153,7 +156,7 @@ void queue_sweep(struct dispatch *dispatch, uint32_t place)
             queue->direct -= is_direct(item);
             item_free(queues, item);
         } else {
-            request_note_moved(item->request, has_moved ? dispatch->shard->timer_ms : 0);
+            request_note_moved(item->request, has_moved ? now_ms : 0);
             queue->last = item;
             at = &item->next;
         }

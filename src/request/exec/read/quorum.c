@@ -681,6 +681,7 @@ void inquiry_to_leader(struct quorum *quorum, struct inquiry *inquiry)
         struct level_read *read = inquiry->first;
         inquiry->first = read->next;
         read_to_leader(quorum, inquiry->group, read);
+        forward_backdate(quorum->ground.forward, inquiry->began_ms);
         read_free(quorum, inquiry, read);
     }
 }

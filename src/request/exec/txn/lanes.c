@@ -184,6 +184,7 @@ struct request *request_release(struct txns *txns, struct txn_request *request)
     lane_moves(txns, request);
     request_leave(txns, request);
     span_note_direct(txns->dispatch, request->record);
+    request->record->since_ms = 0; /* its turn has come */
     return record_take(request);
 }
 
