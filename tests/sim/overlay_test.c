@@ -19,7 +19,9 @@ TEST(a_write_does_not_overtake_a_transaction_that_waits)
     struct machine *old = nodes.leader;
     sim_node_pause(nodes.first->node, SECOND / 10);
     sim_node_pause(nodes.second->node, SECOND / 10);
-    send_text(old, "SET a 0\r\nEXEC 3 APPEND a 1 3 SET b 1\r\n");
+    send_text(old, "SET a 0\r\n");
+    wait_ms(&nodes, 2); /* sent together, they would share a commit */
+    send_text(old, "EXEC 3 APPEND a 1 3 SET b 1\r\n");
     wait_ms(&nodes, 20);
     hand_over(&nodes, old, nodes.first);
     send_text(old, "APPEND a 2\r\n");
