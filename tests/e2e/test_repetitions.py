@@ -23,7 +23,9 @@ class Repetitions(harness.TestCase):
         small = [bytes([number]) * (1 << 20) for number in range(6)]
         large = [bytes([number]) * (5 << 20) for number in range(3)]
         both = "return {redis.call('LPOP', KEYS[1]), redis.call('LPOP', KEYS[1])}"
+        # After an election, as when a sync stalls, the deaf node could not send its pops again.
         with cluster.Cluster(3, "--partitions", "16", "--chaos", "yes",
+                             "--election-timeout-ms", "2000",
                              "--request-timeout", "60000", is_steady=True) as nodes:
             leader = nodes.leader_of("jobs")
             asked, third = (node for node in nodes.nodes if node is not leader)
