@@ -350,8 +350,10 @@ enum {
     CHANGES_SLICE_BYTES = 1 << 20, /* for a consumer in one turn: more than clients write in one */
 
     /* Loop. */
-    PIPELINE_BATCH = 32,         /* requests staged together for prefetching */
-    GUEST_BYTES_MAX = 16 << 10,  /* of a plain request over an overlay, and of its reply */
+    PIPELINE_BATCH = 32,        /* requests staged together for prefetching */
+    GUEST_BYTES_MAX = 16 << 10, /* of a plain request over an overlay, and of its reply */
+    /* A longer PUBLISH in a pipeline would cost the disks more than its wait costs its client. */
+    LOGGED_PUBLISH_BYTES_MAX = 4 << 10,
     RUN_REQUESTS_MAX = 128,      /* a blocking pop, and those that go to its leader with it */
     RUN_REPLIES_BYTES = 1 << 20, /* with so much, the leader hands the rest of them back */
     RANGE_AT_ONCE_MAX = 256,     /* members of a sorted set; a longer range is swept later */

@@ -38,6 +38,16 @@ TEST(nothing_runs_behind_a_pop_that_blocks)
     several_free(&nodes);
 }
 
+TEST(replies_of_the_node_stand_once_and_in_their_place_between_pops)
+{
+    struct several nodes = cluster_new(6);
+    send_text(nodes.first, "RPUSH l a\r\nBLPOP l 0\r\nPING\r\nWAIT 1 0\r\n"
+                           "BLPOP l 0.5\r\nECHO x\r\nWAIT 1 -1\r\n");
+    CHECK(is(answers(nodes.first, 400), ":1\r\n" JOB("a") "+PONG\r\n:1\r\n"));
+    CHECK(is(answers(nodes.first, 400), "*-1\r\n$1\r\nx\r\n-ERR timeout is negative\r\n"));
+    several_free(&nodes);
+}
+
 TEST(a_client_that_waits_already_goes_first)
 {
     struct several nodes = cluster_new(2);

@@ -98,6 +98,8 @@ size_t multi_bytes(struct conn *conn);
 
 /* One log orders the request and all that its connection has under way. */
 bool order_is_by_log(const struct dispatch *dispatch, const struct request *request);
+/* A sound WAIT.  What is acknowledged before its reply is on as many replicas as it asks for. */
+bool order_is_wait_for_majority(const struct dispatch *dispatch, const struct request *request);
 
 /* ── pubsub.c ────────────────────────────────────────────────────────────────────────────────── */
 

@@ -56,12 +56,12 @@ bool order_is_by_log(const struct dispatch *dispatch, const struct request *requ
            feature_is_on(shard->keyspace.cluster_version, FEATURE_RUNS);
 }
 
-/* Whatever is acknowledged before its reply is on as many replicas as it asks for. */
-static bool is_wait_for_majority(const struct dispatch *dispatch, const struct request *request)
+bool order_is_wait_for_majority(const struct dispatch *dispatch, const struct request *request)
 {
-    uint64_t replicas = 0;
+    int64_t replicas = 0, timeout_ms = 0;
     return request->command->id == COMMAND_ID_wait && request->argc == 3 &&
-           text_to_u64(request->argv[1], &replicas) &&
+           text_to_i64(request->argv[1], &replicas) && text_to_i64(request->argv[2], &timeout_ms) &&
+           timeout_ms >= 0 && timeout_ms <= INT32_MAX &&
            (dispatch->acks == NULL || replicas <= wait_replicas_count(dispatch->acks, 0));
 }
 
@@ -72,7 +72,7 @@ static ALWAYS_INLINE bool must_be_alone(const struct dispatch *dispatch,
     /* INFO, MEMORY USAGE and DEBUG look at the data in ways of their own. */
     if ((command->flags & (COMMAND_READ | COMMAND_WRITE | COMMAND_KEYSPACE | COMMAND_CONNECTION)) ==
         0) {
-        return command->id != COMMAND_ID_time && !is_wait_for_majority(dispatch, request);
+        return command->id != COMMAND_ID_time && !order_is_wait_for_majority(dispatch, request);
     }
     if (UNLIKELY((command->flags & (COMMAND_KEYSPACE | COMMAND_TRANSACTION)) != 0) &&
         might_overtake(dispatch, request)) {

@@ -57,7 +57,7 @@ bool pubsub_may_log(const struct dispatch *dispatch, const struct request *reque
 {
     const struct conn_info *info = conn_state(request->conn);
     return conn_awaits(request->conn, info->of_keys) && conn_has_input(request->conn) &&
-           request->wire_bytes <= GUEST_BYTES_MAX && dispatch->config->ordered_pipelines &&
+           request->wire_bytes <= LOGGED_PUBLISH_BYTES_MAX && dispatch->config->ordered_pipelines &&
            !info->has_channels && order_is_by_log(dispatch, request) && pubsub_is_ready(dispatch) &&
            log_is_sound(dispatch, request);
 }

@@ -17,6 +17,7 @@
 #include "command/push/monitor.h"
 #include "network/protocol/reply_check.h"
 #include "partition/forecast.h"
+#include "replication/wait_replicas.h"
 #include "request/exec/block/block.h"
 
 struct run_member {
@@ -36,6 +37,13 @@ struct run {
 
 /* ── which requests ──────────────────────────────────────────────────────────────────────────── */
 
+/* It changes nothing, and this node can answer it now. */
+static bool is_answered_here(const struct command *command)
+{
+    return command->id == COMMAND_ID_ping || command->id == COMMAND_ID_echo ||
+           command->id == COMMAND_ID_time;
+}
+
 /* It does the same inside EXEC, and admit.c would have nothing to do but let it pass. */
 static bool may_join(const struct dispatch *dispatch, const struct request *request)
 {
@@ -44,8 +52,11 @@ static bool may_join(const struct dispatch *dispatch, const struct request *requ
     if (request->wire_bytes > GUEST_BYTES_MAX || !admit_is_usual(dispatch, request)) {
         return false;
     }
+    if (is_answered_here(command) || order_is_wait_for_majority(dispatch, request)) {
+        return true;
+    }
     if (pubsub_is_publish(request)) {
-        return pubsub_is_ready(dispatch);
+        return request->wire_bytes <= LOGGED_PUBLISH_BYTES_MAX && pubsub_is_ready(dispatch);
     }
     if ((command->flags & (COMMAND_READ | COMMAND_WRITE)) == 0 || audit_may_cover(command) ||
         (command_effect(command, request->argc, request->argv) & others) != 0 ||
@@ -97,10 +108,10 @@ bool run_is_wanted(struct dispatch *dispatch, const struct request *pop)
     }
     struct request next;
     size_t at = 0;
-    bool is_followed = follower_peek(dispatch, pop->conn, &at, &next);
-    /* A run that stops at once is wasted, which is not worth the one commit that it might save. */
-    return (follows && is_followed) ||
-           ((follows || is_followed) && block_may_find(dispatch->block, pop));
+    /* A run that stops at once is wasted.  That is risked only in the middle of a pipeline. */
+    return follows ? conn_has_input(pop->conn) || block_may_find(dispatch->block, pop)
+                   : follower_peek(dispatch, pop->conn, &at, &next) &&
+                         block_may_find(dispatch->block, pop);
 }
 
 /* ── beginning ───────────────────────────────────────────────────────────────────────────────── */
@@ -123,11 +134,36 @@ static void on_answer(struct answer_taker *taker, struct slice resp)
     run->front->answered_runs = run;
 }
 
-static void run_add(const struct dispatch *dispatch, struct run *run, const struct request *request,
+/* Its reply travels along, and counts only if the run gets that far. */
+static void add_known_reply(struct dispatch *dispatch, const struct request *request,
+                            struct words *words)
+{
+    struct reply reply;
+    capture_begin(dispatch, &reply);
+    if (is_answered_here(request->command)) {
+        request->command->run(&(struct command_ctx){ .command = request->command,
+                                                     .argc = request->argc,
+                                                     .argv = request->argv,
+                                                     .reply = &reply,
+                                                     .keyspace = &dispatch->shard->keyspace,
+                                                     .host = dispatch->host,
+                                                     .conn = request->conn });
+    } else {
+        reply_integer(&reply, wait_replicas_count(dispatch->acks, 0));
+    }
+    reply_end(&reply);
+    words_add_reply(words, buffer_slice(&dispatch->captured));
+}
+
+static void run_add(struct dispatch *dispatch, struct run *run, const struct request *request,
                     size_t end, struct words *words)
 {
     bool may_block = block_is_for(request->command) && block_may_wait(dispatch->block, request);
     run->members[run->count++] = (struct run_member){ request->command, (uint32_t)end, may_block };
+    if ((request->command->flags & (COMMAND_READ | COMMAND_WRITE)) == 0) {
+        add_known_reply(dispatch, request, words);
+        return;
+    }
     if (may_block) {
         words_add_stop(words);
     }
