@@ -15,8 +15,6 @@
 #include "request/exec/txn/txn.h"
 #include "request/front/front_internal.h"
 
-enum { LINKING_REST_MS = 10 }; /* between two looks at the links of pub/sub */
-
 static const uint32_t waits_for[ORDER_CLASSES] = {
 #define CLASS(name, text, after) [ORDER_##name] = (after),
 #include "request/front/order.def"
@@ -211,7 +209,7 @@ static bool waits_for_node(struct dispatch *dispatch, const struct request *requ
     if (is_pubsub(request, info)) {
         info->has_rested = false; /* only a login may count a rest as its delay */
         if (pubsub_is_linking(dispatch, request)) {
-            conn_rest(request->conn, LINKING_REST_MS);
+            conn_rest(request->conn, 0); /* until the next tick, whatever the wall clock does */
             return true;
         }
     }
