@@ -218,8 +218,9 @@ void conn_steer(struct conn *conn)
     /* A client that only waits for its requests to be carried out cannot deadlock. */
     bool may_deadlock = conn->sends_first && conn_queued_weight(conn) >= conn->output_room / 2;
     /* Only reading shows that the client has given up meanwhile. */
-    bool waits = conn->info.stopped_ms != 0 ||
-                 (conn->info.waiter == NULL && conn_awaits(conn, conn->answers_first));
+    bool waits =
+        conn->info.stopped_ms != 0 || (conn->info.waiter == NULL && conn->rest_until_ms == 0 &&
+                                       conn_awaits(conn, conn->answers_first));
     bool is_read = !conn->is_blocked || (may_deadlock && !server->is_held) ||
                    has_listening_gap(conn) || conn->is_closing ||
                    (conn->info.waiter != NULL && conn_input_bytes(conn) < COMMAND_BYTES_MAX) ||

@@ -168,8 +168,8 @@ bool scope_has_keys(const struct shard *shard, const struct command *command, ui
 /* ── the deadline ────────────────────────────────────────────────────────────────────────────── */
 
 /* A request has `request-timeout` from when it began to wait, in the shard's timer_ms.  Only
- * progress moves that: those before it go on, its turn comes, it is logged.  An executor that passes it
- * down to forwarding passes the deadline along. */
+ * progress moves that: those before it go on, its turn comes, it is logged.  An executor that
+ * passes it down to forwarding passes the deadline along. */
 static inline uint64_t request_deadline_ms(const struct shard *shard, const struct request *request)
 {
     return request->since_ms + shard->consensus->options.request_timeout_ms;
