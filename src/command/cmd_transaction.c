@@ -23,6 +23,7 @@
 #include "command/overlay/remote.h"
 #include "command/sizes.h"
 #include "command/standby/standby.h"
+#include "command/types/blocking.h"
 #include "command/watch.h"
 #include "network/server/transaction.h"
 
@@ -200,6 +201,27 @@ static bool is_awaited(const struct keyspace *keyspace, const struct call *call)
     return false;
 }
 
+/* An XREADGROUP that finds nothing would still touch its consumer, which a waiting one does not. */
+static bool finds_no_entry(const struct command_ctx *ctx, const struct call *call)
+{
+    struct command_ctx inner = call_ctx(ctx, call, 0);
+    struct reply sink;
+    struct blocking blocking;
+    reply_begin_sink(&sink);
+    inner.reply = &sink;
+    if (call->command == NULL || call->command->id != COMMAND_ID_xreadgroup ||
+        !blocking_read(&inner, &blocking)) {
+        return false;
+    }
+    for (uint32_t i = 0; i < blocking.keys; i++) {
+        struct wait_condition wanted = blocking_condition(&blocking, call->argv, i);
+        if (blocking_offer(ctx->keyspace, ctx->effects, ctx->now_ms, &wanted).count > 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
 /* A run (calls.h).  Only its keys' leader knows who waits, so elsewhere it stops at once. */
 COLD static void run_until_stop(struct command_ctx *ctx, const struct catalog_calls *others)
 {
@@ -214,9 +236,9 @@ COLD static void run_until_stop(struct command_ctx *ctx, const struct catalog_ca
         effects_mind_maxmemory(ctx->effects, ctx->argc, ctx->argv);
     }
     bool may_block = false;
-    for (uint32_t at = 1;
-         is_at_leader && said.size < RUN_REPLIES_BYTES &&
-         calls_next(ctx->argc, ctx->argv, &at, &call) && !is_awaited(ctx->keyspace, &call);
+    for (uint32_t at = 1; is_at_leader && said.size < RUN_REPLIES_BYTES &&
+                          calls_next(ctx->argc, ctx->argv, &at, &call) &&
+                          !is_awaited(ctx->keyspace, &call) && !finds_no_entry(ctx, &call);
          may_block = call.is_stop) {
         if (call.is_stop) {
             continue;

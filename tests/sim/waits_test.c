@@ -80,6 +80,9 @@ static const struct {
     { "SET k 1\r\nLPUSH l a\r\nBRPOP l 0\r\n", 20, 1, 1, 2 },
     { "ZADD z 1 a\r\nBZPOPMIN z 0\r\nLPUSH l a\r\nBLMOVE l m LEFT LEFT 0\r\n", 20, 1, 1, 2 },
     { "RPUSH l a\r\nBRPOP l 0\r\nTIME\r\nWAIT 1 0\r\nPING\r\nPUBLISH c m\r\n", 20, 1, 1, 2 },
+    { "XGROUP CREATE x g $ MKSTREAM\r\nXADD x * f v\r\nXREADGROUP GROUP g c BLOCK 0 STREAMS x >\r\n"
+      "XADD x * f v\r\nXREADGROUP GROUP g c BLOCK 0 STREAMS x >\r\nDEL x\r\n",
+      1, 2, 2, 3 },
     { SCRIPT "RPUSH l a\r\nBRPOP l 0\r\n", 5, 5, 5, 10 },
     { "SET k 1\r\nLASTSAVE\r\n", 5, 5, 5, 10 },
 };
