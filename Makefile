@@ -231,7 +231,7 @@ arm64:                             ## build for arm64 on another machine: build/
 
 # Profile-guided optimisation: build with counters, use it, build again with what they counted.
 .PHONY: pgo
-pgo:                               ## build build/pgo/minidb: optimised for how it is used (takes two minutes)
+pgo:                               ## build build/pgo/minidb: optimised for how it is used (about six minutes)
 	@tools/deps.sh build
 	@rm -rf build/pgo
 	@$(MAKE) --no-print-directory VARIANT=pgo CC=gcc TRAIN=1 build/pgo/minidb
