@@ -9,8 +9,8 @@ import tempfile
 import time
 
 import servers
+from cluster_bench import cluster_of
 from group_bench import say
-from span_bench import cluster_of
 
 FEED_LAG = os.path.join(servers.ROOT, "build/release/bench/feed_lag")
 CLI = os.path.join(servers.ROOT, "build/minidb-cli")

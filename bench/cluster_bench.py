@@ -20,13 +20,16 @@ sockets, and (with `always`) the sync of three logs.
 etcd gets its puts over gRPC from etcd_put.py.  That is Python, so the output says how much of its
 core it used: below 1 it was not what limited etcd.
 """
+import contextlib
 import json
 import os
 import statistics
 import subprocess
 import sys
+import tempfile
 import time
 import urllib.request
+from collections.abc import Iterator
 
 from servers import (KEYS, LOAD_CORE, MINIDB, VALUE_BYTES, Process, Server, cpu_of, fill, free_port,
                      load, progress, redis)
@@ -128,7 +131,7 @@ def median(pairs, at):
 # ── minidb ────────────────────────────────────────────────────────────────────────────────────────
 
 def minidb_cluster(directory, *extra, program=MINIDB, strong_reads="lease",
-                   count=NODES) -> list[Server]:
+                   count=NODES, has_slot_port=True) -> list[Server]:
     seed_port, nodes = free_port(), []
     for number in range(1, count + 1):
         port, slot_port = free_port(), free_port()
@@ -136,12 +139,26 @@ def minidb_cluster(directory, *extra, program=MINIDB, strong_reads="lease",
         seed = [] if number == 1 else ["--seed", f"127.0.0.1:{seed_port}"]
         nodes.append(Server(f"n{number}", [
             program, "--node-id", f"n{number}", "--port", str(port), "--cluster-port",
-            str(cluster_port), "--slot-port", str(slot_port),
+            str(cluster_port), *["--slot-port", str(slot_port)] * has_slot_port,
             "--data-dir", os.path.join(directory, f"n{number}"),
             "--log-level", "warn", "--strong-reads", strong_reads, *seed, *extra], port))
         nodes[-1].slot_port = slot_port
     wait_still(nodes[0], count=count)
     return nodes
+
+
+@contextlib.contextmanager
+def cluster_of(count: int, *options: str, program: str = MINIDB,
+               has_slot_port: bool = True) -> Iterator[list[Server]]:
+    with tempfile.TemporaryDirectory(prefix="minidb-bench-") as directory:
+        nodes = minidb_cluster(directory, *options, program=program, count=count,
+                               has_slot_port=has_slot_port)
+        try:
+            yield nodes
+        finally:
+            for node in nodes:
+                node.process.kill()
+                node.process.wait()
 
 
 def ask(server, command):
@@ -159,7 +176,7 @@ def wait_still(node, still_s=3.0, timeout_s=90, count=NODES):
         leaders = [shard["leader"] for shard in shards]
         groups = len({shard.get("group", shard["partition"]) for shard in shards})
         if (leaders != before or None in leaders or len(set(leaders)) != min(groups, count)
-                or any(one["role"] == "learner" for one in shards[0]["replicas"])):
+                or any(one["role"] == "learner" for each in shards for one in each["replicas"])):
             before, since = leaders, time.monotonic()
         if time.monotonic() - since > still_s:
             return

@@ -21,7 +21,7 @@ slices.
   threads   minidb with io-threads, beside minidb without
   applications  seven applications on one node and three, beside the first of the others
   changes   a consumer of the stream of changes, and a point-in-time restore
-  capacity  five and nine nodes beside three (capacity_bench.py); --plot also writes capacity.svg
+  capacity  five and nine nodes beside three; it has options of its own
   summary   only if named: three, scripts and mixed with clients at the leader, and three
             applications with clients at all nodes, beside the first of the others
 """
@@ -410,6 +410,7 @@ def main() -> None:
     parser.add_argument("--only", nargs="+", choices=parts, metavar="PART",
                         default=[part for part in parts if part != "summary"])
     parser.add_argument("--plot", metavar="FILE", help="writes the ratios as an SVG file")
+    capacity_bench.add_arguments(parser)
     options = parser.parse_args()
     programs = [os.environ[name] for name in ("VALKEY_SERVER", "REDIS_8_SERVER")
                 if os.environ.get(name)] or [servers.REDIS]
@@ -417,7 +418,8 @@ def main() -> None:
         if shutil.which(program) is None:
             sys.exit(f"{program} is missing")
     names = [name_of(program) for program in programs]
-    print("|", " | ".join(["figure", "minidb", *names, ""]), "|\n|" + "---|" * (len(names) + 3))
+    if options.only != ["capacity"]:
+        print("|", " | ".join(["figure", "minidb", *names, ""]), "|\n|" + "---|" * (len(names) + 3))
     with tempfile.TemporaryDirectory(prefix="minidb-bench-") as directory:
         run = (Run(programs, directory, servers.KEYS // 10, 3, 0.4) if options.quick
                else Run(programs, directory, servers.KEYS, 6, 1))
@@ -425,9 +427,7 @@ def main() -> None:
             if name in options.only:
                 part(run)
     if "capacity" in options.only:
-        beside = options.plot and os.path.join(os.path.dirname(options.plot), "capacity.svg")
-        capacity_bench.measure([5] if options.quick else [5, 9], 1 if options.quick else 3, [],
-                               beside)
+        capacity_bench.measure(options, run.keys, 1 if options.quick else 3)
     if options.plot and run.rows:
         with open(options.plot, "w", encoding="utf-8") as file:
             file.write(plot.svg("minidb's cost, divided by the other's: shorter is better", names,

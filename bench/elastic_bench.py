@@ -38,7 +38,7 @@ def bench_elastic(table, options, directory):
     joins, ratios, before_ms, during_ms, failed, deads = [], [], [], [], [], []
     for number in range(1 if options.quick else 3):
         path = os.path.join(directory, f"elastic{number}")
-        nodes = cluster_bench.minidb_cluster(path)
+        nodes = cluster_bench.minidb_cluster(path, "--groups", str(PARTITIONS))
         progress(f"round {number + 1}: filling")
         fill(nodes[0], keys)
         seconds, before, during, bad = one_join_and_drain(nodes, path)

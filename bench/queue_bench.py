@@ -25,9 +25,9 @@ IDLE_S = 3
 POPS = (("BLMOVE", "q", "taken", "RIGHT", "LEFT", "0"), ("BLPOP", "q", "0"))
 
 
-def jobs_a_second(server: servers.Server, queue: str = "bench") -> float:
+def jobs_a_second(server: servers.Server) -> float:
     server.command("FLUSHALL")
-    return JOBS / application_bench.load(server, "bullmq", JOBS, queue=queue).seconds
+    return JOBS / application_bench.load(server, "bullmq", JOBS).seconds
 
 
 def bench_bullmq(ours: dict[str, servers.Server], home: str, slices: int) -> None:

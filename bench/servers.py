@@ -5,6 +5,7 @@ The server under load has core 0 (all processes of a cluster share it), the load
 they do not take time from each other; what is compared is what the servers used.
 """
 import atexit
+import binascii
 import functools
 import os
 import random
@@ -185,6 +186,28 @@ def fill(server, keys, ttl=False, batch=2000) -> None:
             if first % 500000 == 0:
                 progress(f"filling {server.name}: {first:,} of {keys:,}")
     progress("")
+
+
+@functools.lru_cache(maxsize=1)
+def msets_by_slot(keys: int) -> list[bytes]:
+    slots: list[list[bytes]] = [[] for _ in range(16384)]
+    for i in range(keys):
+        key = b"key:%012d" % i
+        slots[binascii.crc_hqx(key, 0) % len(slots)].append(
+            b"$16\r\n%s\r\n$64\r\n%064d\r\n" % (key, i))
+    return [b"*%d\r\n$4\r\nMSET\r\n%s" % (1 + 2 * len(pairs), b"".join(pairs))
+            for pairs in slots if pairs]
+
+
+def fill_by_slot(server: Server, keys: int, batch: int = 64) -> None:
+    """The keys of `fill`, and quicker with several groups: few pipelines span two."""
+    msets = msets_by_slot(keys)
+    with server.connect() as s:
+        f = s.makefile("rb")
+        for first in range(0, len(msets), batch):
+            s.sendall(b"".join(sent := msets[first:first + batch]))
+            got = {f.readline() for _ in sent}
+            assert got == {b"+OK\r\n"}, got
 
 
 def progress(text):

@@ -1,44 +1,30 @@
 #!/usr/bin/python3
-"""What requests cost whose keys lie in several groups, on five nodes.
+"""What requests cost whose keys lie in several groups, on five nodes with 8 groups.
 
 usage: bench/span_bench.py [--slices N] [--old PROGRAM] [transfer] [mget] [ordered] [bullmq]
 
 transfer  the latency of a transaction over two groups, beside a SET
 mget      processor time of an MGET of ten keys, beside five nodes of the program --old
 ordered   processor time of GET and SET at pipeline 16 with ordered-pipelines, beside without
-bullmq    jobs a second without and with a tag, beside three nodes; it needs `tools/deps.sh test`
+bullmq    jobs a second of a queue without a tag, beside three nodes; it needs `tools/deps.sh test`
 
 Servers share core 0, the load has core 1; slices alternate, and go to each node in turn.
 """
 import argparse
-import contextlib
 import os
 import random
 import statistics
-import tempfile
 import time
-from collections.abc import Iterator
 
-import cluster_bench
 import queue_bench
 import servers
+from cluster_bench import cluster_of
 from group_bench import say
 
 ROUNDS = 200
 KEYS = 20_000
 MGETS = 12_000
 PIPELINED = 16_000
-
-
-@contextlib.contextmanager
-def cluster_of(count: int, *options: str,
-               program: str = servers.MINIDB) -> Iterator[list[servers.Server]]:
-    with tempfile.TemporaryDirectory(prefix="minidb-span-") as directory:
-        nodes = cluster_bench.minidb_cluster(directory, *options, program=program, count=count)
-        yield nodes
-        for node in nodes:
-            node.process.kill()
-            node.process.wait()
 
 
 def latencies_us(node: servers.Server) -> tuple[float, float]:
@@ -85,11 +71,9 @@ def bench_ordered(five: list[servers.Server], slices: int) -> None:
 
 def bench_bullmq(five: list[servers.Server], slices: int) -> None:
     with cluster_of(3) as three:
-        for queue in ("bench", "{bench}"):
-            say(f"BullMQ's queue {queue} on five nodes and on three",
-                [(queue_bench.jobs_a_second(five[i % 5], queue),
-                  queue_bench.jobs_a_second(three[i % 3], queue)) for i in range(slices)],
-                "jobs a second")
+        say("BullMQ on five nodes and on three",
+            [(queue_bench.jobs_a_second(five[i % 5]), queue_bench.jobs_a_second(three[i % 3]))
+             for i in range(slices)], "jobs a second")
 
 
 def main() -> None:
@@ -99,7 +83,7 @@ def main() -> None:
     parser.add_argument("wanted", nargs="*", default=["transfer", "mget", "ordered", "bullmq"])
     options = parser.parse_args()
     os.sched_setaffinity(0, {int(servers.LOAD_CORE)})
-    with cluster_of(5) as five:
+    with cluster_of(5, "--groups", "8") as five:
         if "transfer" in options.wanted:
             say("a transfer beside a SET",
                 [latencies_us(five[i % 5]) for i in range(options.slices)], "us")
