@@ -2,7 +2,8 @@
  * spool.h — the bytes of a request that is too large to be copied, shared by all who keep it.
  *
  * Copying half a gigabyte would stop the loop.  So the buffer in which such a request has arrived
- * is handed on, and its arguments stay where they are.
+ * is handed on, and its arguments stay where they are.  The code that many forwarded calls have in
+ * common is shared in the same way (wire/dictionary.h).
  */
 #pragma once
 
