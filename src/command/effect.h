@@ -179,7 +179,7 @@ struct effects_key {
  * NULL: all keys of the partition. */
 struct effects_guard {
     bool (*is_locked)(struct effects_guard *guard, uint32_t partition,
-                      const struct effects_key *key);
+                      const struct effects_key *key, bool may_change);
 };
 
 /* The run is void, and has to be repeated when all earlier entries are applied. */
@@ -191,7 +191,8 @@ static inline void effects_need_drain(struct effects *effects)
 
 /* False: the partition is out of range, or the key is locked or unknown, and is_outside has been
  * set.  key NULL: all keys of the partition. */
-bool effects_reach(struct effects *effects, uint32_t partition, const struct effects_key *key);
+bool effects_reach(struct effects *effects, uint32_t partition, const struct effects_key *key,
+                   bool may_change);
 
 /* The key as it is by now; NULL: missing, or expired at now_ms. */
 const struct kv_entry *effects_find(struct effects *effects, struct effects_key key,

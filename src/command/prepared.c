@@ -11,7 +11,7 @@
 /* Stand in the log: never renumber. */
 enum change { PREPARE = 1, COMMIT, ABORT, DECIDE, FORGET };
 
-enum { ID_BYTES = 16, FLAGS_END = PREPARED_DRAFTED << 1 };
+enum { ID_BYTES = 16, FLAGS_END = PREPARED_READS << 1 };
 
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
 
@@ -55,6 +55,12 @@ struct wire prepared_all(const struct kv *kv)
                : value_of(kv, database_transactions_key(room));
 }
 
+static void lists_read(struct wire *wire, struct prepared *record)
+{
+    record->list = wire_text(wire);
+    record->reads = (record->flags & PREPARED_READS) != 0 ? wire_text(wire) : slice_from("");
+}
+
 bool prepared_next(struct wire *records, struct prepared *out)
 {
     if (records->left.size == 0) {
@@ -64,7 +70,7 @@ bool prepared_next(struct wire *records, struct prepared *out)
     out->flags = wire_below(records, FLAGS_END);
     out->home = wire_below(records, PARTITIONS_MAX);
     out->chunks = wire_below(records, UINT32_MAX);
-    out->list = wire_text(records);
+    lists_read(records, out);
     out->effects = (out->flags & PREPARED_INLINE) != 0 ? wire_text(records) : slice_from("");
     return !records->has_failed;
 }
@@ -96,6 +102,14 @@ struct slice prepared_keys_committed(const struct kv *kv, struct slice body)
 
 /* ── effects ─────────────────────────────────────────────────────────────────────────────────── */
 
+static void lists_write(struct buffer *to, const struct prepared *record)
+{
+    buffer_append_sized(to, record->list);
+    if ((record->flags & PREPARED_READS) != 0) {
+        buffer_append_sized(to, record->reads);
+    }
+}
+
 /* Frees `value`. */
 static void append(struct buffer *body, struct txn_id id, struct buffer *value)
 {
@@ -110,7 +124,7 @@ void prepared_append(struct buffer *body, const struct prepared *record, struct 
     buffer_append_varint(&value, PREPARE);
     buffer_append_varint(&value, record->flags);
     buffer_append_varint(&value, record->home);
-    buffer_append_sized(&value, record->list);
+    lists_write(&value, record);
     buffer_append_varint(&value, record->chunks);
     buffer_append_sized(&value, chunk);
     append(body, record->id, &value);
@@ -120,6 +134,7 @@ size_t prepared_stage(struct buffer *body, struct prepared record, size_t done,
                       uint8_t cluster_version)
 {
     record.flags |= record.effects.size > 0 ? PREPARED_WRITES : 0;
+    record.flags |= record.reads.size > 0 ? PREPARED_READS : 0;
     if (!feature_is_on(cluster_version, FEATURE_STAGED_EFFECTS)) {
         return staged_0_3_append_chunk(body, record, done);
     }
@@ -172,7 +187,7 @@ static void record_write(struct buffer *to, const struct prepared *record)
     buffer_append_varint(to, record->flags);
     buffer_append_varint(to, record->home);
     buffer_append_varint(to, record->chunks);
-    buffer_append_sized(to, record->list);
+    lists_write(to, record);
     if ((record->flags & PREPARED_INLINE) != 0) {
         buffer_append_sized(to, record->effects);
     }
@@ -221,14 +236,15 @@ static bool prepare(struct kv *kv, struct txn_id id, struct wire *value, uint64_
     struct prepared record = { .id = id };
     record.flags = wire_below(value, FLAGS_END);
     record.home = wire_below(value, PARTITIONS_MAX);
-    record.list = wire_text(value);
+    lists_read(value, &record);
     record.chunks = wire_below(value, UINT16_MAX);
     struct slice chunk = wire_text(value);
     struct prepared before;
     uint32_t chunks = prepared_find(kv, id, /* is_decided= */ false, &before) ? before.chunks : 0;
     bool is_next =
         record.chunks == chunks || (chunks == 0 && (record.flags & PREPARED_DRAFTED) != 0);
-    if (value->has_failed || record.list.size % sizeof(uint64_t) != 0 || !is_next ||
+    if (value->has_failed || record.list.size % sizeof(uint64_t) != 0 ||
+        record.reads.size % sizeof(uint64_t) != 0 || !is_next ||
         (record.flags & PREPARED_DECIDED) != 0) {
         return false;
     }

@@ -10,12 +10,14 @@
  *
  *   record   16 bytes id, varint flags, varint home, varint chunks, varint size and a list: of a
  *            prepared one the u64 hashes of its keys, ascending; of a decided one varint ranges
- *            of partitions, numbered like groups.  With PREPARED_INLINE then varint size, effects
+ *            of partitions, numbered like groups.  With PREPARED_READS then a second such list, of
+ *            the keys that it has locked only for reading.  With PREPARED_INLINE then varint size,
+ *            effects
  *
  * They change by the effect TRANSACTION (effect.h), whose key is the id.  Its value is a varint
  * and:
  *
- *   1 PREPARE   varint flags, varint home, the list, varint the chunk's number, the chunk.
+ *   1 PREPARE   varint flags, varint home, the lists, varint the chunk's number, the chunk.
  *               With PREPARED_DRAFTED: how many drafts there will be, and an empty chunk
  *   2 COMMIT    applies the effects, and removes them and the record
  *   3 ABORT     only removes them
@@ -48,6 +50,7 @@ enum prepared_flag {
     PREPARED_INLINE =
         1 << 3, /* its effects are short, and stand in the record; cluster version 0.4 */
     PREPARED_DRAFTED = 1 << 4, /* its chunks are drafts, which other effects build; likewise */
+    PREPARED_READS = 1 << 5,   /* it has read locks; cluster version 0.5 */
 };
 
 /* Each change of a partition's records copies all of them. */
@@ -59,6 +62,7 @@ struct prepared {
     uint32_t home;
     uint32_t chunks;
     struct slice list;
+    struct slice reads;   /* with PREPARED_READS */
     struct slice effects; /* with PREPARED_INLINE */
 };
 

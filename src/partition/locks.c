@@ -10,6 +10,7 @@
 #include "command/command_table.h"
 #include "command/keys/readout.h"
 #include "command/prepared.h"
+#include "partition/patterns.h"
 #include "sharding/group_number.h"
 
 #include <stdlib.h>
@@ -77,16 +78,58 @@ bool hash_sets_meet(const struct hash_set *one, const struct hash_set *other, ui
     return (one->is_whole && !is_empty(other)) || (other->is_whole && !is_empty(one));
 }
 
-struct hash_set hash_set_of(const struct prepared *record)
+struct lock_set lock_set_of(const struct prepared *record)
 {
     bool has_keys = (record->flags & PREPARED_DECIDED) == 0;
-    return (struct hash_set){
-        .hashes = { (char *)(uintptr_t)record->list.data, has_keys ? record->list.size : 0, 0 },
-        .is_whole = (record->flags & PREPARED_WHOLE) != 0,
+    return (struct lock_set){
+        .writes.hashes = { (char *)(uintptr_t)record->list.data, has_keys ? record->list.size : 0,
+                           0 },
+        .writes.is_whole = (record->flags & PREPARED_WHOLE) != 0,
+        .reads.hashes = { (char *)(uintptr_t)record->reads.data, record->reads.size, 0 },
     };
 }
 
+void lock_set_sort(struct lock_set *set)
+{
+    hash_set_sort(&set->writes);
+    hash_set_sort(&set->reads);
+}
+
+void lock_set_free(struct lock_set *set)
+{
+    buffer_free(&set->writes.hashes);
+    buffer_free(&set->reads.hashes);
+}
+
+bool lock_sets_conflict(const struct lock_set *one, const struct lock_set *other,
+                        uint64_t *out_hash)
+{
+    return hash_sets_meet(&one->writes, &other->writes, out_hash) ||
+           hash_sets_meet(&one->writes, &other->reads, out_hash) ||
+           (hash_sets_meet(&one->reads, &other->writes, out_hash) &&
+            !MUTANT(MUT_WRITER_PASSES_READERS));
+}
+
+enum key_use key_use_at(const struct command *command, uint32_t argc, const struct slice *argv,
+                        const struct key_walk *walk)
+{
+    struct call call;
+    uint32_t at = walk->position;
+    if (command->id == COMMAND_ID_exec && calls_next(argc, argv, &at, &call)) {
+        command = call.command;
+    }
+    return (command->flags & COMMAND_WRITE) == 0    ? KEY_READ
+           : (command->flags & COMMAND_SCRIPT) != 0 ? KEY_SCRIPTED
+                                                    : KEY_WRITTEN;
+}
+
 /* ── locks ───────────────────────────────────────────────────────────────────────────────────── */
+
+bool lock_spares(const struct lock *lock, struct slice key)
+{
+    struct patterns patterns = { buffer_slice(&lock->patterns), TXN_KEY_MATCH_STEPS_MAX };
+    return !patterns_may_match(&patterns, key);
+}
 
 struct list *locks_of(struct shard *shard, uint32_t partition)
 {
@@ -126,28 +169,42 @@ static bool covers(const struct hash_set *set, const uint64_t *hash)
     return hash != NULL ? hash_set_has(set, *hash) : !is_empty(set);
 }
 
-static bool is_held(const struct shard *shard, uint32_t partition, const uint64_t *hash,
-                    bool is_write)
+static bool keeps_out(const struct lock_set *keys, bool hides, const uint64_t *hash,
+                      enum minding minds)
 {
-    if (!is_write && MUTANT(MUT_PREPARED_READ)) {
+    return ((hides || minds >= MINDS_WRITE_LOCKS) && covers(&keys->writes, hash)) ||
+           (minds == MINDS_ALL_LOCKS && covers(&keys->reads, hash));
+}
+
+static enum minding minding_of(bool is_write)
+{
+    return is_write ? MINDS_ALL_LOCKS : MINDS_PREPARED_WRITES;
+}
+
+/* name NULL: it is not known. */
+static bool is_held(const struct shard *shard, uint32_t partition, const uint64_t *hash,
+                    const struct slice *name, enum minding minds)
+{
+    if (minds == MINDS_PREPARED_WRITES && MUTANT(MUT_PREPARED_READ)) {
         return false;
     }
     const struct hash_set *staged = shard->groups[partition].staged;
-    if (UNLIKELY(staged != NULL) && is_write && covers(staged, hash)) {
+    if (UNLIKELY(staged != NULL) && minds >= MINDS_WRITE_LOCKS && covers(staged, hash)) {
         return true;
     }
     const struct list *locks = shard->locks != NULL ? &shard->locks[partition] : NULL;
     for (struct list *at = locks != NULL ? locks->next : NULL; at != locks; at = at->next) {
         const struct lock *lock = OWNER_OF(at, struct lock, in_partition);
-        if ((is_write || lock->hides) && covers(&lock->keys, hash)) {
+        if (keeps_out(&lock->keys, lock->hides, hash, minds) &&
+            !(name != NULL && lock_spares(lock, *name))) {
             return true;
         }
     }
     struct prepared record;
     struct wire records = prepared_all(shard->keyspace.partitions[partition]);
     while (prepared_next(&records, &record)) {
-        struct hash_set keys = hash_set_of(&record);
-        if ((is_write || (record.flags & PREPARED_WRITES) != 0) && covers(&keys, hash)) {
+        struct lock_set keys = lock_set_of(&record);
+        if (keeps_out(&keys, (record.flags & PREPARED_WRITES) != 0, hash, minds)) {
             return true;
         }
     }
@@ -156,12 +213,12 @@ static bool is_held(const struct shard *shard, uint32_t partition, const uint64_
 
 bool locks_hold_key(const struct shard *shard, uint32_t partition, uint64_t hash, bool is_write)
 {
-    return locks_may_be(shard) && is_held(shard, partition, &hash, is_write);
+    return locks_may_be(shard) && is_held(shard, partition, &hash, NULL, minding_of(is_write));
 }
 
 bool locks_hold_any(const struct shard *shard, uint32_t partition, bool is_write)
 {
-    return locks_may_be(shard) && is_held(shard, partition, NULL, is_write);
+    return locks_may_be(shard) && is_held(shard, partition, NULL, NULL, minding_of(is_write));
 }
 
 static bool changes_database(const struct command *command)
@@ -203,11 +260,15 @@ bool locks_writes_only_named_keys(const struct command *command, uint32_t argc,
 }
 
 /* A read of a key that is due waits as a write does. */
-static bool minds_any_lock(const struct shard *shard, bool is_write, struct effects_key key)
+static enum minding minding_at(const struct shard *shard, struct effects_key key, bool is_write,
+                               bool changes_it)
 {
-    return is_write || (!MUTANT(MUT_LOCKED_RENEWAL_UNSEEN) &&
-                        kv_is_due(shard->keyspace.partitions[key.partition], key.name, key.hash,
-                                  shard->now_ms));
+    if ((is_write && changes_it) ||
+        (!MUTANT(MUT_LOCKED_RENEWAL_UNSEEN) &&
+         kv_is_due(shard->keyspace.partitions[key.partition], key.name, key.hash, shard->now_ms))) {
+        return MINDS_ALL_LOCKS;
+    }
+    return is_write ? MINDS_WRITE_LOCKS : MINDS_PREPARED_WRITES;
 }
 
 bool locks_hold(const struct shard *shard, const struct access *access)
@@ -223,7 +284,7 @@ bool locks_hold(const struct shard *shard, const struct access *access)
     }
     bool is_wide = uses_all_keys(access);
     for (uint32_t p = group_first(scope); is_wide && group_owns(scope, p); p++) {
-        if (is_held(shard, p, NULL, access->is_write)) {
+        if (is_held(shard, p, NULL, NULL, minding_of(access->is_write))) {
             return true;
         }
     }
@@ -233,8 +294,10 @@ bool locks_hold(const struct shard *shard, const struct access *access)
         struct slice name = access->argv[walk.at];
         struct effects_key key = { name, keyspace_hash(keyspace, name),
                                    keyspace_partition(keyspace, name) };
-        if (is_held(shard, key.partition, is_unclear ? NULL : &key.hash,
-                    minds_any_lock(shard, access->is_write, key))) {
+        bool changes_it = !access->is_guarded || key_use_at(access->command, access->argc,
+                                                            access->argv, &walk) == KEY_WRITTEN;
+        if (is_held(shard, key.partition, is_unclear ? NULL : &key.hash, is_unclear ? NULL : &name,
+                    minding_at(shard, key, access->is_write, changes_it))) {
             return true;
         }
     }
@@ -256,21 +319,24 @@ void locks_wanted(const struct shard *shard, const struct access *access, struct
 bool locks_still_hold(const struct shard *shard, const struct locked_key *met)
 {
     return met->kind != LOCKED_NOTHING && locks_may_be(shard) &&
-           is_held(shard, met->partition, met->kind == LOCKED_KEY ? &met->hash : NULL,
-                   met->is_write);
+           is_held(shard, met->partition, met->kind == LOCKED_KEY ? &met->hash : NULL, NULL,
+                   met->minds);
 }
 
 static bool guard_is_locked(struct effects_guard *base, uint32_t partition,
-                            const struct effects_key *key)
+                            const struct effects_key *key, bool may_change)
 {
     struct lock_guard *guard = OWNER_OF(base, struct lock_guard, guard);
-    struct locked_key used = { LOCKED_PARTITION, guard->is_write, partition, 0 };
+    struct locked_key used = { LOCKED_PARTITION, minding_of(guard->is_write), partition, 0 };
     if (key != NULL) {
         used.kind = LOCKED_KEY;
-        used.is_write = minds_any_lock(guard->shard, guard->is_write, *key);
+        used.minds = minding_at(guard->shard, *key, guard->is_write,
+                                may_change && !MUTANT(MUT_SCRIPT_PASSES_READERS));
         used.hash = key->hash;
     }
-    if (!locks_still_hold(guard->shard, &used) || MUTANT(MUT_FOUND_KEY_UNGUARDED)) {
+    if (!is_held(guard->shard, partition, key != NULL ? &key->hash : NULL,
+                 key != NULL ? &key->name : NULL, used.minds) ||
+        MUTANT(MUT_FOUND_KEY_UNGUARDED)) {
         return false;
     }
     if (!guard->shard->effects.is_outside) { /* else it has met one, or goes across groups */

@@ -9,8 +9,11 @@
  *   a read    waits for a prepared write, which may have been committed elsewhere already.  One of
  *             a key that is due waits for any lock: the holder may be about to renew it
  *
- * A script may use any key of its group.  It waits for the keys that it declares, and then runs
- * under a guard, which stops it at the first locked key that it comes upon.
+ * A key has one write lock, or any number of read locks.  A read lock hides nothing.
+ *
+ * A script may use any key of its group.  It waits for write locks on the keys that it declares,
+ * and then runs under a guard.  That stops it at the first write lock that it comes upon, and where
+ * it changes a key that has a read lock.
  *
  * A new leader does not know what is prepared before it has applied the log of earlier terms.
  * Until then everything counts as locked.
@@ -40,15 +43,41 @@ void hash_set_sort(struct hash_set *set);
 bool hash_set_has(const struct hash_set *set, uint64_t hash);
 /* Whether they have a key in common: then *out_hash is one, or 0 if neither names any. */
 bool hash_sets_meet(const struct hash_set *one, const struct hash_set *other, uint64_t *out_hash);
+
+/* The keys of a transaction.  One that is in both sets has a write lock. */
+struct lock_set {
+    struct hash_set writes, reads;
+};
+
 /* Borrows from the record. */
-struct hash_set hash_set_of(const struct prepared *record);
+struct lock_set lock_set_of(const struct prepared *record);
+void lock_set_sort(struct lock_set *set);
+void lock_set_free(struct lock_set *set);
+/* Whether they exclude each other; *out_hash as above. */
+bool lock_sets_conflict(const struct lock_set *one, const struct lock_set *other,
+                        uint64_t *out_hash);
+
+static inline size_t lock_set_bytes(const struct lock_set *set)
+{
+    return set->writes.hashes.size + set->reads.hashes.size;
+}
+
+enum key_use { KEY_READ, KEY_SCRIPTED, KEY_WRITTEN };
+
+/* What a request may do to the key at which command_key_next has left the walk. */
+enum key_use key_use_at(const struct command *command, uint32_t argc, const struct slice *argv,
+                        const struct key_walk *walk);
 
 /* What one transaction holds in one partition. */
 struct lock {
     struct list in_partition;
-    struct hash_set keys;
-    bool hides; /* its writes are prepared, or on their way there */
+    struct lock_set keys;
+    struct buffer patterns; /* of a KEYS (patterns.h): it locks only what may match */
+    bool hides;             /* its writes are prepared, or on their way there */
 };
+
+/* It is the lock of a KEYS that does not mind this key. */
+bool lock_spares(const struct lock *lock, struct slice key);
 
 /* The partition's, as a list of in_partition. */
 struct list *locks_of(struct shard *shard, uint32_t partition);
@@ -97,10 +126,13 @@ bool locks_writes_only_named_keys(const struct command *command, uint32_t argc,
 /* Fills an empty set with the keys for which locks_hold may make the request wait. */
 void locks_wanted(const struct shard *shard, const struct access *access, struct hash_set *out);
 
+/* What a request waits for.  Each includes those before it. */
+enum minding { MINDS_PREPARED_WRITES, MINDS_WRITE_LOCKS, MINDS_ALL_LOCKS };
+
 /* What a request has found locked while it ran. */
 struct locked_key {
     enum { LOCKED_NOTHING, LOCKED_KEY, LOCKED_PARTITION } kind;
-    bool is_write; /* it waits for any lock, and not only for a prepared write */
+    enum minding minds;
     uint32_t partition;
     uint64_t hash;
 };

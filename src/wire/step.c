@@ -5,7 +5,8 @@
 
 #include "base/endian.h"
 
-enum { SHIFT_AT = 8 }; /* bit of the flags */
+enum { SHIFT_AT = 8 };    /* bit of the flags */
+enum { ONLY_READS = 64 }; /* in the head of an operation, above its kind and flag */
 
 void step_write(struct buffer *to, const struct step *step)
 {
@@ -68,7 +69,8 @@ bool step_reply_read(struct slice bytes, struct step_reply *out)
 
 void operation_write(struct buffer *to, const struct operation *operation)
 {
-    buffer_append_varint(to, (uint64_t)operation->kind << 1 | operation->flag);
+    buffer_append_varint(to, (uint64_t)operation->kind << 1 | operation->flag |
+                                 (operation->only_reads ? ONLY_READS : 0));
     buffer_append_sized(to, operation->text);
     buffer_append_varint(to, operation->number);
 }
@@ -78,8 +80,13 @@ bool operation_next(struct wire *wire, struct operation *out)
     if (wire->left.size == 0) {
         return false;
     }
-    uint32_t head = wire_below(wire, OPERATION_KINDS << 1);
-    out->kind = head >> 1;
+    uint32_t head = wire_below(wire, 2 * ONLY_READS);
+    if (head % ONLY_READS >> 1 >= OPERATION_KINDS) {
+        wire_fail(wire);
+        return false;
+    }
+    out->kind = head % ONLY_READS >> 1;
+    out->only_reads = head >= ONLY_READS;
     out->flag = (head & 1) != 0;
     out->text = wire_text(wire);
     out->number = wire_number(wire);

@@ -21,7 +21,8 @@
  *                                                    with a grant, the locks do, and are released
  *             with STEP_HAS_NUMBER first the    the answer, if the number was used before
  *             five numbers of an origin
- *             with STEP_SURVEYS how many keys   -    none has come or gone since `index`
+ *             with STEP_SURVEYS how many keys,  -    none that matches has come or gone since
+ *             and the patterns of PARTITION          `index`
  *   WRITE     effects, of which more follow     -
  *   PREPARE   home, shares, effects             -
  *   DECIDE    digest, ranges, answer, shares,   the answer, if the number was used before
@@ -41,10 +42,11 @@
  *   CALL       call (forward_wire.h),   1 if it has written, reply in RESP3, messages
  *              its WRITER event if it
  *              has one (push.h), seed
- *   PARTITION  -                        the number of keys of each database
+ *   PARTITION  nothing; from 0.5 on a   the number of keys of each database
+ *              survey's sized patterns
  *   NAMES      a pattern, or nothing    a text of triples: key, type, expiry
  *   READOUT    ticket                   1 if the partition's view was opened
- *   USE        key, for the next RUN    without locks, 1 if it is there; else nothing
+ *   USE        key, which is not sent   without locks, 1 if it is there; else nothing
  *   RUN        as CALL                  as CALL.  It is a client's request: the leader prepares it,
  *                                       and runs it by its own time
  *   CHANGED    key, a time              1 if it may have been written or removed after that time
@@ -113,6 +115,7 @@ enum step_status {
                       STEP_SURVEYS the body may be the u32 number of the node's keys */
     STEP_REPEATED, /* likewise: its client's number was used before */
     STEP_STUCK,    /* see STEP_GIVES_WAY.  The body is the u64 hash of the key, or 0 for all keys */
+    STEP_EXCLUSIVE, /* as STEP_LOST: a read lock was not enough; cluster version 0.5 */
     STEP_STATUSES,
 };
 
@@ -166,6 +169,7 @@ struct operation {
     struct slice text; /* the key, or the call */
     uint64_t number;   /* the cost, token, seed, ticket or time */
     bool flag;         /* KEY: it was asked for before; CALL: a script makes it */
+    bool only_reads;   /* KEY, USE: it takes a read lock; cluster version 0.5 */
 };
 
 void operation_write(struct buffer *to, const struct operation *operation);

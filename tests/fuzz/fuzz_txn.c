@@ -25,7 +25,8 @@ static void try_operations(struct slice bytes)
         struct wire second = wire_of(buffer_slice(&again));
         bool is_read = operation_next(&second, &other);
         ASSERT(is_read && second.left.size == 0 && one.kind < OPERATION_KINDS);
-        ASSERT(one.kind == other.kind && one.flag == other.flag && one.number == other.number &&
+        ASSERT(one.kind == other.kind && one.flag == other.flag &&
+               one.only_reads == other.only_reads && one.number == other.number &&
                slice_equal(one.text, other.text));
         buffer_free(&again);
     }
@@ -71,10 +72,10 @@ static bool try_records(struct wire records)
 {
     struct prepared record;
     while (prepared_next(&records, &record)) {
-        struct hash_set keys = hash_set_of(&record);
+        struct lock_set keys = lock_set_of(&record);
         uint64_t hash = 0;
         ASSERT(record.home < PARTITIONS_MAX);
-        (void)hash_sets_meet(&keys, &keys, &hash);
+        (void)lock_sets_conflict(&keys, &keys, &hash);
     }
     return !records.has_failed;
 }

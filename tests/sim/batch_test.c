@@ -93,7 +93,7 @@ static struct holder *lock_for_ever(const struct scene *scene)
     const struct keyspace *keyspace = &scene->part->minidb->shard.keyspace;
     struct holder *stuck = holder_new(
         participant, keyspace_partition(keyspace, slice_from(scene->p)), (struct txn_id){ 1, 1 });
-    hash_set_add(&stuck->own.lock.keys, keyspace_hash(keyspace, slice_from(scene->p)));
+    hash_set_add(&stuck->own.lock.keys.writes, keyspace_hash(keyspace, slice_from(scene->p)));
     stuck->due_ms = UINT64_MAX;
     return stuck;
 }

@@ -5,7 +5,8 @@
  * both.  Whoever reads all accounts in one transaction finds the sum 0.  In the end each transfer
  * is in both of its ledgers once, or in none, as its answer said; each account is the sum of its
  * ledger; and the ledgers fit into one order, in which no transfer stands before one that was
- * answered before it began.
+ * answered before it began.  A transaction also reads the length of some ledger, under a read lock,
+ * and has to stand where the ledger had that length.
  *
  * Each teller has one request under way, and may number it.  When tellers have gone, no key stays
  * locked: the last look at all of them would not be answered.
@@ -40,6 +41,8 @@ static const char straying[] =
 struct transfer {
     uint32_t payer, payee;
     int64_t amount;
+    uint32_t looked_at; /* a ledger */
+    int64_t length;     /* of that, as the answer says; -1: it does not */
     enum op_fate fate;
     uint64_t invoked_ns, returned_ns; /* UINT64_MAX: never */
     bool is_done;                     /* as the ledgers say */
@@ -156,6 +159,8 @@ static uint32_t ask_transfer(struct sim_bank *bank, struct buffer *out)
     bank->transfers[number] = (struct transfer){ .payer = payer,
                                                  .payee = payee,
                                                  .amount = amount,
+                                                 .looked_at = amount % ACCOUNTS,
+                                                 .length = -1,
                                                  .fate = OP_UNKNOWN,
                                                  .invoked_ns = sim_now(bank->sim),
                                                  .returned_ns = UINT64_MAX };
@@ -168,9 +173,10 @@ static uint32_t ask_transfer(struct sim_bank *bank, struct buffer *out)
                       script, payer, payee, payer, payee, amount, number);
     } else {
         buffer_printf(out,
-                      "EXEC 3 DECRBY {a%u}money %u 3 RPUSH {l%u}ledger %u "
+                      "EXEC 2 LLEN {l%u}ledger 3 DECRBY {a%u}money %u 3 RPUSH {l%u}ledger %u "
                       "3 INCRBY {a%u}money %u 3 RPUSH {l%u}ledger %u\r\n",
-                      payer, amount, payer, number, payee, amount, payee, number);
+                      bank->transfers[number].looked_at, payer, amount, payer, number, payee,
+                      amount, payee, number);
     }
     return number;
 }
@@ -253,6 +259,9 @@ static void take_answer(struct sim_bank *bank, struct teller *teller)
         !(is_error && (may_be_twice || begins(head.text, "UNKNOWN")))) {
         bank->transfers[teller->asked].fate = is_error ? OP_REFUSED : OP_ANSWERED;
         bank->transfers[teller->asked].returned_ns = sim_now(bank->sim);
+        if (begins(in, "*5\r\n:")) {
+            bank->transfers[teller->asked].length = strtoll(in.data + strlen("*5\r\n:"), NULL, 10);
+        }
     }
 }
 
@@ -351,6 +360,20 @@ static bool is_next(const struct ledger *ledger, uint32_t number)
     return ledger->next < ledger->count && ledger->numbers[ledger->next] == number;
 }
 
+/* It has seen what is there now, and changes nothing that another one has yet to see. */
+static bool suits_readers(const struct sim_bank *bank, const struct transfer *transfer)
+{
+    for (uint32_t i = 0; i < bank->count; i++) {
+        const struct transfer *other = &bank->transfers[i];
+        if (other != transfer && !other->is_done &&
+            other->length == bank->ledgers[other->looked_at].next &&
+            (other->looked_at == transfer->payer || other->looked_at == transfer->payee)) {
+            return false;
+        }
+    }
+    return transfer->length < 0 || transfer->length == bank->ledgers[transfer->looked_at].next;
+}
+
 /* Takes one that is next in both of its ledgers, and began before any that is left was answered. */
 static bool take_next(struct sim_bank *bank)
 {
@@ -371,7 +394,7 @@ static bool take_next(struct sim_bank *bank)
         if (!transfer->is_done && transfer->fate != OP_REFUSED &&
             transfer->invoked_ns <= answered_ns &&
             is_next(&bank->ledgers[transfer->payer], number) &&
-            is_next(&bank->ledgers[transfer->payee], number)) {
+            is_next(&bank->ledgers[transfer->payee], number) && suits_readers(bank, transfer)) {
             transfer->is_done = true;
             bank->ledgers[transfer->payer].next++;
             bank->ledgers[transfer->payee].next++;

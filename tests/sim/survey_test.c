@@ -8,7 +8,7 @@ static bool has_whole_lock(const struct machine *machine)
 {
     const struct list *holders = &machine->minidb->cluster.txns->participant.holders;
     for (struct list *at = holders->next; at != holders; at = at->next) {
-        if (OWNER_OF(at, struct holder, in_all)->own.lock.keys.is_whole) {
+        if (OWNER_OF(at, struct holder, in_all)->own.lock.keys.writes.is_whole) {
             return true;
         }
     }
@@ -75,6 +75,72 @@ TEST(nothing_is_locked_while_only_values_change)
     several_free(&scene.nodes);
 }
 
+TEST(nothing_is_locked_while_keys_move_that_do_not_match)
+{
+    static const char *const polls[] = { "KEYS cache:*", "KEYS *:[0-9]" };
+    for (uint32_t i = 0; i < ARRAY_COUNT(polls); i++) {
+        struct scene scene = scene_of_groups(12, "8", "readindex");
+        CHECK(begins(request(&scene, scene.witness, "SET cache:1 1", 100), "+OK"));
+        struct polling polling = poll_beside(
+            &scene, (const char *[]){ "RENAME %h %p", "RENAME %p %h" }, polls[i], "*1\r\n");
+        CHECK(polling.polls > 50 && polling.writes > 50);
+        CHECK_EQ(polling.locked_looks, 0);
+        several_free(&scene.nodes);
+    }
+}
+
+TEST(only_what_may_match_makes_a_survey_begin_again)
+{
+    static const struct {
+        const char *write;
+        uint64_t repeats;
+    } cases[] = {
+        { "MSET %h 1 {%h}other 1", 0 },
+        { "SET key{%h} 1\r\nDEL key{%h}", 1 },
+        /* The journal overflows, and forgets the key that matches. */
+        { "SET key{%h} 1\r\nEVAL \"for i = 1, 2200 do "
+          "redis.call('SET', KEYS[1] .. string.rep('x', 1000) .. i, 1) end\" 1 {%h}",
+          1 },
+        { "FLUSHALL", 1 },
+    };
+    struct scene scene = scene_of_groups(13, "8", "readindex");
+    sim_world_options(scene.nodes.world)->segment_bytes_max = UINT32_MAX;
+    for (uint32_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        uint64_t repeats = stats_of(&scene)->repeats;
+        delay(&scene, scene.coordinator, scene.part);
+        CHECK_EQ(request(&scene, scene.coordinator, "KEYS key*", 10)[0], '\0');
+        (void)request(&scene, scene.home, cases[i].write, 0);
+        CHECK_EQ(heard(scene.coordinator, 1500)[0], '*');
+        CHECK(begins(heard(scene.home, 0), "+OK"));
+        CHECK_EQ(stats_of(&scene)->repeats - repeats, cases[i].repeats);
+    }
+    several_free(&scene.nodes);
+}
+
+TEST(a_survey_locks_only_what_may_match)
+{
+    static const char *const writes[] = {
+        "SET {%h}more:new 1", "MSET {%h}more:new 1 %p 1",
+        "EVAL \"return redis.call('SET', '{%h}more:new', 1)\" 1 %h",
+        "EVAL \"return redis.call('SET', '{%h}' .. string.rep('x', 2000), 1)\" 1 %h"
+    };
+    for (uint32_t i = 0; i < ARRAY_COUNT(writes); i++) {
+        struct scene scene = scene_of_groups(14, "8", "readindex");
+        delay(&scene, scene.coordinator, scene.part);
+        (void)request(&scene, scene.coordinator, "KEYS *:new", 20);
+        CHECK(begins(request(&scene, scene.witness, "SET {%h}:new 1", 20), "+OK"));
+        await_holder(&scene, scene.home, HOLDER_ACTIVE);
+        delay(&scene, scene.part, scene.coordinator);
+        wait_ms(&scene.nodes, 5);
+        CHECK(begins(request(&scene, scene.witness, "SET {%h}a 1", 10), "+OK"));
+        CHECK(begins(request(&scene, scene.witness, "MSET {%h}b 1 {%p}b 1", 10), "+OK"));
+        CHECK_EQ(request(&scene, scene.witness, writes[i], 20)[0], '\0');
+        CHECK(has_whole_lock(scene.home));
+        CHECK(begins(heard(scene.witness, 500), "+OK"));
+        several_free(&scene.nodes);
+    }
+}
+
 TEST(a_survey_waits_for_a_stuck_transaction_without_locks)
 {
     struct scene scene = scene_new(5);
@@ -83,6 +149,8 @@ TEST(a_survey_waits_for_a_stuck_transaction_without_locks)
     await_holder(&scene, scene.home, HOLDER_DECIDING);
     block(&scene.nodes, scene.home, scene.part, true);
     wait_ms(&scene.nodes, 1500);
+    CHECK(begins(request(&scene, scene.witness, "KEYS other*", 50), "*0\r\n"));
+    CHECK_EQ(request(&scene, scene.coordinator, "KEYS key*", 50)[0], '\0');
     (void)request(&scene, scene.witness, "DBSIZE", 0);
     uint32_t locked_looks = 0;
     for (uint32_t i = 0; i < LOOKS; i++) {

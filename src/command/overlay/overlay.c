@@ -338,7 +338,7 @@ struct writing {
 
 static struct writing write_begin(struct effects *effects, struct effects_key key)
 {
-    (void)effects_reach(effects, key.partition, &key);
+    (void)effects_reach(effects, key.partition, &key, /* may_change= */ true);
     (void)remote_need_key(effects, key);
     struct layer *layer = layer_use(effects, key.partition);
     if (UNLIKELY(layer->kv == NULL)) {
@@ -404,12 +404,13 @@ void layers_prefetch(const struct effects *effects, const struct slice *keys, ui
     }
 }
 
-bool effects_reach(struct effects *effects, uint32_t partition, const struct effects_key *key)
+bool effects_reach(struct effects *effects, uint32_t partition, const struct effects_key *key,
+                   bool may_change)
 {
     bool is_inside =
         effects->range.count == 0 || partition - effects->range.first < effects->range.count;
     if (UNLIKELY(effects->guard != NULL) && is_inside) {
-        is_inside = !effects->guard->is_locked(effects->guard, partition, key);
+        is_inside = !effects->guard->is_locked(effects->guard, partition, key, may_change);
     }
     const struct kv_entry *entry = NULL;
     if (effects->unapplied != NULL && is_inside &&
@@ -425,7 +426,7 @@ bool effects_reach(struct effects *effects, uint32_t partition, const struct eff
 const struct kv_entry *effects_find(struct effects *effects, struct effects_key key,
                                     uint64_t now_ms)
 {
-    if (!effects_reach(effects, key.partition, &key)) {
+    if (!effects_reach(effects, key.partition, &key, /* may_change= */ false)) {
         return NULL;
     }
     bool is_known = remote_need_key(effects, key);

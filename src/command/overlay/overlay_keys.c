@@ -25,7 +25,7 @@ static bool reach_all_of(struct effects *effects, uint32_t partition)
                                     /* needs_names= */ false);
         return false;
     }
-    return effects_reach(effects, partition, /* key= */ NULL);
+    return effects_reach(effects, partition, /* key= */ NULL, /* may_change= */ true);
 }
 
 static uint64_t own_count(const struct layer *layer, uint32_t database)

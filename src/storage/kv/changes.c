@@ -71,7 +71,7 @@ void kv_observe(struct kv *kv, struct kv_observer *observer)
 }
 
 void kv_report_key(const struct kv *kv, enum change_kind kind, struct slice key, uint64_t hash,
-                   const struct kv_entry *removed)
+                   const struct kv_entry *removed, bool is_new)
 {
     const struct key_changes *to = kv->report_to;
     if (database_is_catalog(key)) {
@@ -85,6 +85,7 @@ void kv_report_key(const struct kv *kv, enum change_kind kind, struct slice key,
         .hash = hash,
         .version = to->version,
         .written = removed != NULL ? kv_entry_version(removed) : 0,
+        .is_new = is_new,
     };
     changes_report(to, &change);
 }

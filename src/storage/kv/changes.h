@@ -38,6 +38,7 @@ struct key_change {
     uint64_t hash;     /* keyspace_hash of the key */
     uint64_t version;  /* of the entry that is applied; CHANGE_REPLACED: 0 */
     uint64_t written;  /* EXPIRED, EVICTED: the version that the key had */
+    bool is_new;       /* WRITTEN: the key was not there */
 };
 
 struct change_listener {

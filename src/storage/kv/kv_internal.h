@@ -104,14 +104,14 @@ void kv_remove_all(struct kv *kv);
 
 /* `removed`: the entry that goes, or NULL. */
 void kv_report_key(const struct kv *kv, enum change_kind kind, struct slice key, uint64_t hash,
-                   const struct kv_entry *removed);
+                   const struct kv_entry *removed, bool is_new);
 void kv_report_flush(const struct kv *kv, uint32_t database);
 
 static inline void kv_report(const struct kv *kv, enum change_kind kind, struct slice key,
                              uint64_t hash)
 {
     if (UNLIKELY(kv->report_to != NULL)) {
-        kv_report_key(kv, kind, key, hash, NULL);
+        kv_report_key(kv, kind, key, hash, NULL, /* is_new= */ false);
     }
 }
 

@@ -163,8 +163,10 @@ void kv_put_copy(struct kv *kv, struct slice key, uint64_t hash, const struct kv
 void kv_put_plan(struct kv *kv, struct kv_entry_plan *plan, uint64_t hash)
 {
     kv->changes += 1;
-    kv_report(kv, CHANGE_WRITTEN, plan->key, hash);
     struct kv_place place = kv_table_find(&kv->table, plan->key, hash);
+    if (UNLIKELY(kv->report_to != NULL)) {
+        kv_report_key(kv, CHANGE_WRITTEN, plan->key, hash, NULL, place.bucket == NULL);
+    }
     if (UNLIKELY(kv->observer != NULL)) {
         kv->observer->on_put(kv->observer, place.bucket != NULL ? kv_place_entry(place) : NULL,
                              plan);
@@ -291,7 +293,7 @@ void kv_remove_place(struct kv *kv, struct kv_place place, uint64_t hash, enum c
 {
     struct kv_entry *entry = kv_place_entry(place);
     if (UNLIKELY(kv->report_to != NULL) && why != CHANGE_FLUSHED) {
-        kv_report_key(kv, why, kv_entry_key_slice(entry), hash, entry);
+        kv_report_key(kv, why, kv_entry_key_slice(entry), hash, entry, /* is_new= */ false);
     }
     if (UNLIKELY(kv->observer != NULL)) {
         kv->observer->on_remove(kv->observer, entry, why);

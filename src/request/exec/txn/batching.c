@@ -58,11 +58,22 @@ static struct claim *claim_next(struct txns *txns, const struct txn_request *req
     return claim;
 }
 
+/* A reader waits for a writer's claim, but makes none.  A script that needs further rounds does:
+ * the keys that it declares may be all that tells of a conflict over those that it finds. */
+static bool makes_claim(const struct txns *txns, const struct txn_request *request,
+                        const struct key_walk *walk, uint64_t hash)
+{
+    const struct request *record = request->record;
+    enum key_use use = key_use_at(record->command, record->argc, record->argv, walk);
+    return (use == KEY_SCRIPTED && request->is_apart) || !read_lock_suits(txns, use, hash);
+}
+
 void claims_set(struct txns *txns, const struct txn_request *request, struct batch *batch)
 {
     struct claim *claim = NULL;
     for (struct key_walk walk = { 0 }; (claim = claim_next(txns, request, &walk)) != NULL;) {
-        if (batch != NULL || claim->batch == request->batch) {
+        if (batch != NULL ? makes_claim(txns, request, &walk, claim->hash)
+                          : claim->batch == request->batch) {
             claim->batch = batch;
         }
     }
@@ -73,7 +84,9 @@ static void claims_reserve(struct txns *txns, const struct txn_request *request)
 {
     struct claim *claim = NULL;
     for (struct key_walk walk = { 0 }; (claim = claim_next(txns, request, &walk)) != NULL;) {
-        claim->pass = txns->passes;
+        if (makes_claim(txns, request, &walk, claim->hash)) {
+            claim->pass = txns->passes;
+        }
     }
 }
 

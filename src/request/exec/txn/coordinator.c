@@ -131,6 +131,7 @@ static void note_seen(const struct batch *batch, const struct txn_request *reque
 static void succeed(struct batch *batch)
 {
     ASSERT(batch->phase <= PHASE_CHECK || batch->may_be_decided); /* writes need their decision */
+    read_locks_learn(batch->workspace);
     workspace_fill_versions(batch->workspace, &batch_first(batch)->answer);
     while (!list_is_empty(&batch->requests)) {
         struct txn_request *request = batch_first(batch);
@@ -966,6 +967,7 @@ void part_on_reply(struct part *part)
     } else if (reply.status == STEP_AGAIN) {
         on_again(part, &reply);
     } else {
+        batch->is_exclusive |= reply.status == STEP_EXCLUSIVE;
         lose(batch);
     }
 }

@@ -71,8 +71,10 @@ struct copy {
     uint64_t hash;
     struct part *part;
     enum { COPY_WANTED, COPY_HERE, COPY_THERE } state;
-    bool was_there;             /* in its partition, when it was read */
-    bool is_asked_for;          /* whole, in this round */
+    bool was_there;    /* in its partition, when it was read */
+    bool is_asked_for; /* whole, in this round */
+    bool only_reads;   /* it has a read lock */
+    bool is_of_script, is_written_by_script;
     uint32_t here_from;         /* calls before this one went to where it lay */
     struct txn_request *finder; /* whose run has asked for it; NULL: it was declared */
     uint64_t due_ms;            /* when it or one of its fields expires, as it was read; 0: never */
@@ -201,6 +203,7 @@ struct batch {
     enum lane_kind lane;
     bool must_part;      /* there is no room for what some of its requests write */
     bool defers_nothing; /* a deferred call has failed */
+    bool is_exclusive;   /* it takes no read locks */
     bool fetches_all;    /* no call is sent away */
     uint64_t stamp;
     uint64_t moved_ms; /* when it was formed, or last told that it is in a queue that moves */
@@ -293,6 +296,7 @@ struct txns {
     struct list *pass_at; /* in `waiting`, while a pass is under way; else NULL */
     struct list formed;   /* the batches of that pass */
     struct claim *claims; /* owned: by hashes of keys; NULL until the first */
+    struct habit *habits; /* likewise (read_locks.c) */
     struct pool pools[POOL_KINDS];
     struct known *known; /* owned: by replica->first */
     struct list batches;
@@ -401,6 +405,17 @@ void clock_resume_run(struct workspace *workspace);
 bool clock_holds(struct workspace *workspace, struct txn_request *request, bool has_paused);
 /* The request has run; the next one gets a time of its own. */
 void clock_end_request(struct workspace *workspace);
+
+/* ── read_locks.c ────────────────────────────────────────────────────────────────────────────── */
+
+/* Whether a key that is used so should get a read lock; whether it does in this attempt.  The hash
+ * counts only for KEY_SCRIPTED. */
+bool read_lock_suits(const struct txns *txns, enum key_use use, uint64_t hash);
+bool read_lock_is_taken(const struct batch *batch, enum key_use use, uint64_t hash);
+/* Before a call that writes.  False: the attempt has to begin again. */
+bool read_lock_admits_write(struct workspace *workspace, struct copy *copy);
+/* When the batch has succeeded. */
+void read_locks_learn(const struct workspace *workspace);
 
 /* ── survey.c ────────────────────────────────────────────────────────────────────────────────── */
 

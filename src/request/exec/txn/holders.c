@@ -3,7 +3,7 @@
  *
  * One waits only for what is older, or prepared, and that waits for nobody: so there is no
  * deadlock.  Ordinary requests that a lock keeps back have an age too (lock_wait.h), and so get
- * their turn.
+ * their turn.  A reader passes no older writer that waits, so readers cannot starve it.
  *
  * Order: holders, taking locks, the steps.
  */
@@ -13,6 +13,7 @@
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "base/thresholds.h"
+#include "storage/kv/kv_seal.h"
 
 /* ── holders ─────────────────────────────────────────────────────────────────────────────────── */
 
@@ -30,6 +31,7 @@ struct share *share_find(struct participant *participant, uint32_t partition, st
 static struct share *share_add(struct participant *participant, struct holder *holder,
                                uint32_t partition)
 {
+    ASSERT(holder->state == HOLDER_ACTIVE); /* no lock is taken after the first is logged */
     struct share *share = mem_alloc(sizeof(*share));
     *share = (struct share){ .holder = holder, .next = holder->own.next, .partition = partition };
     locks_add(participant->shard, partition, &share->lock);
@@ -44,6 +46,7 @@ struct holder *holder_new(struct participant *participant, uint32_t partition, s
         .own = { .holder = holder, .partition = partition },
         .term = consensus_replica(participant->shard->consensus, partition)->term,
         .cluster_version = participant->shard->keyspace.cluster_version,
+        .expiry_ms = UINT64_MAX,
         .since_ms = participant->shard->timer_ms,
         .patience_ms = lock_patience_ms(participant->shard),
     };
@@ -56,9 +59,11 @@ void holder_free(struct participant *participant, struct holder *holder)
 {
     holder_drop_effects(participant, holder);
     for (struct share *share = &holder->own, *next = NULL; share != NULL; share = next) {
+        ASSERT(share->holder == holder && participant->shard->locks_count > 0);
         next = share->next;
         locks_remove(participant->shard, &share->lock);
-        buffer_free(&share->lock.keys.hashes);
+        lock_set_free(&share->lock.keys);
+        buffer_free(&share->lock.patterns);
         buffer_free(&share->effects);
         if (share != &holder->own) {
             mem_free(share);
@@ -86,6 +91,28 @@ struct holder *holder_of(struct participant *participant, const struct job *job)
     return is_next ? holder : NULL;
 }
 
+void holder_move(struct holder *holder, enum holder_state state)
+{
+    static const uint32_t successors[] = {
+        [HOLDER_ACTIVE] = 1 << HOLDER_PREPARED | 1 << HOLDER_DECIDING,
+        [HOLDER_PREPARED] = 1 << HOLDER_PREPARED | 1 << HOLDER_DECIDING | 1 << HOLDER_FINISHING,
+        [HOLDER_FINISHING] = 0,
+        [HOLDER_DECIDING] = 1 << HOLDER_ACTIVE | 1 << HOLDER_PREPARED, /* apply has refused it */
+        [HOLDER_DECIDED] = 1 << HOLDER_TOLD,
+        [HOLDER_TOLD] = 0,
+    };
+    ASSERT((successors[holder->state] >> state & 1) != 0);
+    ASSERT(holder->effects == NULL); /* no write of its calls is left behind */
+    holder->state = state;
+}
+
+bool holder_has_read_expired(const struct participant *participant, const struct holder *holder,
+                             const struct step *step)
+{
+    return (holder->expiry_ms <= participant->shard->now_ms || holder->expiry_ms <= step->now_ms) &&
+           !MUTANT(MUT_EXPIRY_SHARED);
+}
+
 void holder_hear(struct participant *participant, struct holder *holder, const struct step *step)
 {
     holder->patience_ms = step->patience_ms;
@@ -94,6 +121,7 @@ void holder_hear(struct participant *participant, struct holder *holder, const s
 
 struct effects *holder_effects(struct participant *participant, struct holder *holder)
 {
+    ASSERT(holder->state == HOLDER_ACTIVE);
     if (holder->effects == NULL) {
         holder->effects = participant->spare_count > 0
                               ? participant->spare[--participant->spare_count]
@@ -134,42 +162,62 @@ static bool job_wants(const struct job *job, uint32_t partition)
     return group_owns(job->range, partition) && (job->partitions & partition_bit(partition)) != 0;
 }
 
-static void want(struct job *job, struct key_place place)
+struct place {
+    uint64_t hash;
+    uint32_t partition;
+    bool only_reads;
+};
+
+static struct place place_of(const struct keyspace *keyspace, const struct operation *operation)
 {
-    hash_set_add(&job->wanted, place.hash);
+    return (struct place){ keyspace_hash(keyspace, operation->text),
+                           keyspace_partition(keyspace, operation->text), operation->only_reads };
+}
+
+static void place_add(struct lock_set *keys, struct place place)
+{
+    hash_set_add(place.only_reads ? &keys->reads : &keys->writes, place.hash);
+}
+
+static void want(struct job *job, struct place place)
+{
+    place_add(&job->wanted, place);
     buffer_append(&job->places, &place, sizeof(place));
     job->partitions |= partition_bit(place.partition);
 }
 
 /* Keys outside of the range get no lock, and so their operations fail. */
-static void want_keys(const struct keyspace *keyspace, struct job *job, bool is_first)
+static void want_keys(const struct shard *shard, struct job *job, bool is_first)
 {
-    struct key_place place;
     struct operation operation;
     for (struct wire wire = wire_of(job->step.body);
-         operations_next_key(keyspace, &wire, /* repeats= */ false, &place);) {
+         operations_next_use(&wire, /* repeats= */ false, &operation);) {
+        struct place place = place_of(&shard->keyspace, &operation);
         if (group_owns(job->range, place.partition)) {
+            place.only_reads =
+                place.only_reads && !kv_is_due(shard->keyspace.partitions[place.partition],
+                                               operation.text, place.hash, shard->now_ms);
             want(job, place);
         }
     }
     for (struct wire wire = wire_of(job->step.body);
          job->step.shift == 0 && operation_next(&wire, &operation);) {
-        job->wanted.is_whole |= operation.kind == OPERATION_PARTITION;
+        job->wanted.writes.is_whole |= operation.kind == OPERATION_PARTITION;
     }
-    job->partitions |= job->wanted.is_whole ? partition_bit(job->partition) : 0;
+    job->partitions |= job->wanted.writes.is_whole ? partition_bit(job->partition) : 0;
     if (is_first && !job_wants(job, job->partition) && !MUTANT(MUT_KEYLESS_UNLOCKED)) {
         /* A key that is nobody's: a flush has to wait for what this one may prepare. */
-        want(job, (struct key_place){ true, job->partition,
-                                      job->step.id.process ^ job->step.id.number });
+        want(job, (struct place){ .hash = job->step.id.process ^ job->step.id.number,
+                                  .partition = job->partition });
     }
-    hash_set_sort(&job->wanted);
+    lock_set_sort(&job->wanted);
 }
 
 static bool jobs_meet(const struct job *one, const struct job *other, uint64_t *out_hash)
 {
     return one->partition >> STEP_SHIFT_MAX == other->partition >> STEP_SHIFT_MAX &&
            (one->partitions & other->partitions) != 0 &&
-           hash_sets_meet(&one->wanted, &other->wanted, out_hash);
+           lock_sets_conflict(&one->wanted, &other->wanted, out_hash);
 }
 
 static bool is_older(const struct step *step, uint64_t stamp, struct txn_id id)
@@ -198,7 +246,10 @@ static void note_wait(struct participant *participant, struct job *job, uint64_t
 /* Whether older ones wait for these keys.  Of those that it holds they have wounded it already. */
 static bool must_yield(struct participant *participant, struct job *job, uint64_t *out_hash)
 {
-    if (queue_goes_first(participant->dispatch, job->replica, job->step.stamp, &job->wanted) &&
+    struct dispatch *dispatch = participant->dispatch;
+    if ((queue_goes_first(dispatch, job->replica, job->step.stamp, &job->wanted.writes) ||
+         (queue_goes_first(dispatch, job->replica, job->step.stamp, &job->wanted.reads) &&
+          !MUTANT(MUT_READERS_STARVE_WRITER))) &&
         !MUTANT(MUT_QUEUE_STARVES)) {
         return true;
     }
@@ -234,6 +285,19 @@ static bool is_finishing(const struct holder *holder)
     return holder != NULL && holder->state == HOLDER_FINISHING;
 }
 
+static bool is_spared(const struct keyspace *keyspace, const struct job *job,
+                      const struct share *share)
+{
+    struct operation operation;
+    bool is = share->lock.patterns.size > 0 && !job->wanted.writes.is_whole;
+    for (struct wire wire = wire_of(job->step.body);
+         is && operations_next_use(&wire, /* repeats= */ false, &operation);) {
+        is = keyspace_partition(keyspace, operation.text) != share->partition ||
+             lock_spares(&share->lock, operation.text);
+    }
+    return is;
+}
+
 /* Wounds the younger ones that are in the way.  True: others are left. */
 static bool is_held_by_others(struct participant *participant, struct job *job, uint32_t partition,
                               uint64_t *out_hash)
@@ -245,7 +309,8 @@ static bool is_held_by_others(struct participant *participant, struct job *job, 
         struct holder *holder = share_at(at)->holder;
         next = at->next;
         if (txn_id_equal(holder->id, job->step.id) || is_finishing(holder) ||
-            !hash_sets_meet(&share_at(at)->lock.keys, &job->wanted, &hash)) {
+            !lock_sets_conflict(&share_at(at)->lock.keys, &job->wanted, &hash) ||
+            is_spared(&participant->shard->keyspace, job, share_at(at))) {
             continue;
         }
         if (holder->state == HOLDER_ACTIVE && is_older(&job->step, holder->stamp, holder->id) &&
@@ -256,19 +321,19 @@ static bool is_held_by_others(struct participant *participant, struct job *job, 
             is_held = true;
             job->is_behind_shared = holder->is_shared;
             note_if_stuck(participant->shard, job, holder,
-                          share_at(at)->lock.keys.is_whole ? 0 : hash);
+                          share_at(at)->lock.keys.writes.is_whole ? 0 : hash);
             *out_hash = hash;
         }
     }
     struct prepared record;
     struct wire records = prepared_all(participant->shard->keyspace.partitions[partition]);
     while (!is_held && prepared_next(&records, &record)) {
-        struct hash_set keys = hash_set_of(&record);
-        if (hash_sets_meet(&keys, &job->wanted, out_hash)) {
+        struct lock_set keys = lock_set_of(&record);
+        if (lock_sets_conflict(&keys, &job->wanted, out_hash)) {
             const struct holder *holder = holder_find(participant, partition, record.id);
             is_held = !is_finishing(holder);
             note_if_stuck(participant->shard, job, is_held ? holder : NULL,
-                          keys.is_whole ? 0 : *out_hash);
+                          keys.writes.is_whole ? 0 : *out_hash);
         }
     }
     bool is_staging = participant->shard->groups[partition].staged != NULL;
@@ -297,20 +362,26 @@ static bool must_wait(struct participant *participant, struct job *job, uint64_t
 static void grant_keys(struct participant *participant, const struct job *job,
                        struct holder *holder)
 {
+    ASSERT(holder->state == HOLDER_ACTIVE && holder->term == job->term);
     struct share *shares[1 << STEP_SHIFT_MAX] = { 0 };
     for (struct share *share = &holder->own; share != NULL; share = share->next) {
         shares[share->partition % ARRAY_COUNT(shares)] = share;
     }
-    const struct key_place *places = (const void *)job->places.data;
+    const struct place *places = (const void *)job->places.data;
     for (size_t i = 0; i < job->places.size / sizeof(*places); i++) {
         struct share **share = &shares[places[i].partition % ARRAY_COUNT(shares)];
         *share = *share != NULL ? *share : share_add(participant, holder, places[i].partition);
-        hash_set_add(&(*share)->lock.keys, places[i].hash);
+        ASSERT((*share)->partition == places[i].partition);
+        place_add(&(*share)->lock.keys, places[i]);
     }
-    holder->own.lock.keys.is_whole |= job->wanted.is_whole;
+    holder->own.lock.keys.writes.is_whole |= job->wanted.writes.is_whole;
+    struct slice patterns = names_patterns(&job->step);
+    if (patterns.size > 0) {
+        buffer_append_slice(&holder->own.lock.patterns, patterns);
+    }
     for (struct share *share = &holder->own; share != NULL; share = share->next) {
         if (job_wants(job, share->partition)) {
-            hash_set_sort(&share->lock.keys);
+            lock_set_sort(&share->lock.keys);
         }
     }
 }
@@ -326,8 +397,8 @@ enum job_outcome lock_begin(struct participant *participant, struct job *job)
                          : holder_find(participant, job->partition, step->id) != NULL) {
         return job_say(participant, job, STEP_LOST);
     }
-    if (job->partitions == 0 && (holder == NULL || !holder->own.lock.keys.is_whole)) {
-        want_keys(&shard->keyspace, job, /* is_first= */ holder == NULL);
+    if (job->partitions == 0 && (holder == NULL || !holder->own.lock.keys.writes.is_whole)) {
+        want_keys(shard, job, /* is_first= */ holder == NULL);
     }
     bool is_more = holder == NULL || job->partitions != 0;
     uint64_t hash = 0;
@@ -360,6 +431,7 @@ enum job_outcome lock_begin(struct participant *participant, struct job *job)
 static enum job_outcome reply_next(struct participant *participant, const struct job *job,
                                    struct holder *holder)
 {
+    ASSERT(holder->state == HOLDER_ACTIVE && holder->done <= holder->body.size);
     size_t left = holder->body.size - holder->done;
     struct slice part =
         slice_make(holder->body.data + holder->done,
@@ -373,6 +445,30 @@ static enum job_outcome reply_next(struct participant *participant, const struct
     return JOB_ANSWERED;
 }
 
+static void note_expiries(const struct keyspace *keyspace, const struct job *job,
+                          struct holder *holder)
+{
+    struct operation operation;
+    for (struct wire wire = wire_of(job->step.body);
+         job->wanted.reads.hashes.size > 0 &&
+         operations_next_use(&wire, /* repeats= */ false, &operation);) {
+        if (!operation.only_reads) {
+            continue;
+        }
+        struct place place = place_of(keyspace, &operation);
+        const struct kv *kv = keyspace->partitions[place.partition];
+        const struct kv_entry *entry =
+            kv_has_expiries(kv) && !hash_set_has(&job->wanted.writes, place.hash)
+                ? kv_peek(kv, operation.text, place.hash)
+                : NULL;
+        uint64_t due_ms =
+            entry != NULL && kv_entry_check(entry) ? kv_entry_due_ms(entry) : KV_NO_EXPIRY;
+        if (due_ms != KV_NO_EXPIRY && due_ms < holder->expiry_ms) {
+            holder->expiry_ms = due_ms;
+        }
+    }
+}
+
 void lock_end(struct participant *participant, struct job *job)
 {
     struct holder *holder = holder_of(participant, job);
@@ -383,6 +479,7 @@ void lock_end(struct participant *participant, struct job *job)
     /* The keys are read only after the writes that were logged before their locks. */
     ASSERT(job->replica->applied >= holder->logged_before);
     const char *error = operations_run(participant, job->partition, &job->step, holder);
+    note_expiries(&participant->shard->keyspace, job, holder);
     holder->count++;
     TXN_NOTE(participant->shard, "txn_locked", job->partition);
     if (error != NULL) {

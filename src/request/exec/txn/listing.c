@@ -63,6 +63,24 @@ static void ask_all(struct workspace *workspace, const struct operation *operati
     }
 }
 
+/* The patterns of all keys that concern the batch, in txns->scratch; none: every key does. */
+static struct slice patterns_of(const struct batch *batch)
+{
+    struct buffer *patterns = &batch->txns->scratch;
+    patterns->size = 0;
+    for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
+        const struct txn_request *request = request_at(at);
+        if (!is_list(request) || pattern_of(request).size == 0 ||
+            !feature_is_on(batch->txns->shard->keyspace.cluster_version, FEATURE_RUNS)) {
+            return slice_from("");
+        }
+        if (first_covering(request) == request) {
+            buffer_append_sized(patterns, pattern_of(request));
+        }
+    }
+    return buffer_slice(patterns);
+}
+
 void listing_plan(struct workspace *workspace)
 {
     const struct list *requests = &workspace->batch->requests;
@@ -70,7 +88,8 @@ void listing_plan(struct workspace *workspace)
         struct txn_request *request = request_at(at);
         request->groups = workspace->txns->shard->consensus->count - 1;
         if (!request->is_stopped && workspace->parts_count == 0) {
-            ask_all(workspace, &(struct operation){ .kind = OPERATION_PARTITION });
+            ask_all(workspace, &(struct operation){ OPERATION_PARTITION,
+                                                    .text = patterns_of(workspace->batch) });
         }
         if (is_list(request) && first_covering(request) != request) {
             request->list = first_covering(request)->list;

@@ -49,13 +49,10 @@ static struct key_place place_of(const struct keyspace *keyspace, struct slice k
                                keyspace_hash(keyspace, key) };
 }
 
-bool operations_next_key(const struct keyspace *keyspace, struct wire *operations, bool repeats,
-                         struct key_place *out)
+bool operations_next_use(struct wire *operations, bool repeats, struct operation *out)
 {
-    for (struct operation operation; operation_next(operations, &operation);) {
-        if (operation.kind == OPERATION_USE ||
-            (operation.kind == OPERATION_KEY && (repeats || !operation.flag))) {
-            *out = place_of(keyspace, operation.text);
+    while (operation_next(operations, out)) {
+        if (out->kind == OPERATION_USE || (out->kind == OPERATION_KEY && (repeats || !out->flag))) {
             return true;
         }
     }
@@ -66,10 +63,11 @@ bool operations_next_key(const struct keyspace *keyspace, struct wire *operation
 static void fetch_keys(const struct keyspace *keyspace, struct wire *ahead)
 {
     struct kv_wanted wanted[KV_PREFETCH_MAX];
-    struct key_place place;
+    struct operation operation;
     uint32_t count = 0;
     while (count < KV_PREFETCH_MAX &&
-           operations_next_key(keyspace, ahead, /* repeats= */ false, &place)) {
+           operations_next_use(ahead, /* repeats= */ false, &operation)) {
+        struct key_place place = place_of(keyspace, operation.text);
         wanted[count++] = (struct kv_wanted){ keyspace->partitions[place.partition], place.hash };
     }
     kv_prefetch(wanted, count);
@@ -86,7 +84,9 @@ static bool may_touch(const struct running *running, struct slice key)
         return true;
     }
     const struct share *share = share_find(running->participant, partition, running->holder->id);
-    return share != NULL && hash_set_has(&share->lock.keys, keyspace_hash(keyspace, key));
+    uint64_t hash = keyspace_hash(keyspace, key);
+    return share != NULL && (hash_set_has(&share->lock.keys.writes, hash) ||
+                             hash_set_has(&share->lock.keys.reads, hash));
 }
 
 static uint64_t cost_of(const struct kv_entry *entry)
@@ -354,7 +354,7 @@ static bool run_names(struct running *running, struct slice pattern)
 static bool run_one(struct running *running, const struct operation *operation)
 {
     struct keyspace *keyspace = running->ctx.keyspace;
-    bool has_all = running->holder != NULL && running->holder->own.lock.keys.is_whole;
+    bool has_all = running->holder != NULL && running->holder->own.lock.keys.writes.is_whole;
     bool has_key = (operation->kind <= OPERATION_WATCH || operation->kind == OPERATION_CHANGED) &&
                    may_touch(running, operation->text);
     if (operation->kind == OPERATION_CALL || operation->kind == OPERATION_RUN) {
@@ -419,6 +419,9 @@ const char *operations_run(struct participant *participant, uint32_t partition,
     if (running.surveys) {
         removals_begin(&shard->keyspace);
     }
+    if (names_patterns(step).size > 0) {
+        names_watch(participant, partition);
+    }
     while (operation_next(&wire, &operation) && seals_broken == broken) {
         if (ahead.left.size > wire.left.size) {
             fetch_keys(&shard->keyspace, &ahead);
@@ -450,28 +453,24 @@ const char *operations_run(struct participant *participant, uint32_t partition,
 
 /* ── reading without locks ───────────────────────────────────────────────────────────────────── */
 
-static bool are_names_hidden(const struct shard *shard, uint32_t partition, const struct step *step)
+bool operations_are_hidden(struct participant *participant, uint32_t partition,
+                           const struct step *step)
 {
-    return (step->flags & STEP_SURVEYS) != 0 &&
-           locks_hold_any(shard, partition, /* is_write= */ false);
-}
-
-bool operations_are_hidden(const struct shard *shard, uint32_t partition, const struct step *step)
-{
-    struct key_place place;
+    const struct shard *shard = participant->shard;
+    struct operation operation;
     for (struct wire wire = wire_of(step->body);
-         locks_may_be(shard) &&
-         operations_next_key(&shard->keyspace, &wire, /* repeats= */ true, &place);) {
+         locks_may_be(shard) && operations_next_use(&wire, /* repeats= */ true, &operation);) {
+        struct key_place place = place_of(&shard->keyspace, operation.text);
         if (locks_hold_key(shard, place.partition, place.hash, /* is_write= */ false)) {
             return true;
         }
     }
-    return are_names_hidden(shard, partition, step);
+    return names_are_hidden(participant, partition, step);
 }
 
 enum job_outcome read_begin(struct participant *participant, struct job *job)
 {
-    return operations_are_hidden(participant->shard, job->partition, &job->step)
+    return operations_are_hidden(participant, job->partition, &job->step)
                ? JOB_WAITS
                : check_begin(participant, job);
 }
@@ -505,7 +504,7 @@ void read_end(struct participant *participant, struct job *job)
 enum job_outcome check_begin(struct participant *participant, struct job *job)
 {
     job->index = job->replica->commit_index;
-    return are_names_hidden(participant->shard, job->partition, &job->step) ? JOB_WAITS : JOB_BEGUN;
+    return names_are_hidden(participant, job->partition, &job->step) ? JOB_WAITS : JOB_BEGUN;
 }
 
 /* Whether the partition has the same keys as at the step's index, where it had `count`. */
@@ -557,10 +556,17 @@ void check_end(struct participant *participant, struct job *job)
     }
     bool holds = job->step.grant == 0 || (holder != NULL && holder->state == HOLDER_ACTIVE);
     if (holder != NULL && holds) {
+        bool has_read_expired = holder_has_read_expired(participant, holder, &job->step);
         holder_free(participant, holder);
+        if (has_read_expired) {
+            (void)job_say(participant, job, STEP_EXCLUSIVE);
+            return;
+        }
     }
     if ((job->step.flags & STEP_SURVEYS) != 0) {
-        holds &= names_hold(participant->shard, job, wire_number(&wire));
+        holds &= names_hold(participant->shard, job, wire_number(&wire)) ||
+                 names_are_same(participant, job->partition, wire.left, job->step.index);
+        wire.left.size = 0;
     }
     while (holds && wire.left.size > 0) {
         struct slice key = wire_text(&wire);

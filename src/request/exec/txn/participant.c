@@ -59,7 +59,7 @@ static void job_free(struct job *job)
 {
     list_remove(&job->in_jobs);
     list_remove(&job->in_group);
-    buffer_free(&job->wanted.hashes);
+    lock_set_free(&job->wanted);
     buffer_free(&job->places);
     mem_free(job);
 }
@@ -78,6 +78,7 @@ void participant_deinit(struct participant *participant)
         mem_free(effects);
     }
     resolver_deinit(participant);
+    names_expire(participant, UINT64_MAX);
     mem_free(participant->jobs_of);
     mem_free(participant->scanned);
     mem_free(participant->args.argv);
@@ -289,6 +290,7 @@ static bool job_advance(struct participant *participant, struct job *job)
         if (outcome != JOB_BEGUN) {
             return outcome == JOB_WAITS;
         }
+        ASSERT(halves[job->step.kind].end != NULL);
         job->is_begun = true;
         list_remove(&job->in_group);
     }
@@ -363,7 +365,7 @@ bool participant_read(struct participant *participant, uint32_t partition, const
         !takes_steps(shard, replica) ||
         unfit_partition(shard, step_range(partition, step->shift), STEP_READ) != UINT32_MAX ||
         (confirms && !has_lease(participant, replica)) ||
-        operations_are_hidden(shard, partition, step) ||
+        operations_are_hidden(participant, partition, step) ||
         operations_run(participant, partition, step, NULL) != NULL) {
         return false;
     }
@@ -436,6 +438,7 @@ void participant_step(struct participant *participant)
     struct shard *shard = participant->shard;
     participant_follow(participant, /* is_leaving= */ false);
     resolver_take_errands(participant);
+    names_expire(participant, shard->timer_ms);
     if (needs_ticks(participant) && shard->timer_ms >= participant->tick_ms) {
         participant->tick_ms = shard->timer_ms + TICK_MS;
         participant->has_news = true;

@@ -30,7 +30,7 @@ struct share {
     struct holder *holder;
     struct share *next; /* owned */
     uint32_t partition;
-    struct buffer effects; /* until they are logged; those of holder->own are its `body` */
+    struct buffer effects; /* those of holder->own are its `body` */
 };
 
 /* A transaction in one group.  Each partition keeps a prepared record of its own, so groups can
@@ -45,12 +45,13 @@ struct holder {
     uint64_t logged_before; /* the end of the log when it took its first locks */
     uint64_t finished_at;   /* the index of its COMMIT or ABORT */
     uint64_t stamp;
-    uint64_t grant;    /* 0: its coordinator cannot go on with it */
-    uint64_t count;    /* of steps */
-    uint64_t taken;    /* of those whose effects are in `body` */
-    uint64_t due_ms;   /* then it is dropped, or asked about, or told again */
-    uint64_t since_ms; /* when it was made, or prepared */
-    bool is_shared;    /* STEP_IS_SHARED */
+    uint64_t grant;     /* 0: its coordinator cannot go on with it */
+    uint64_t count;     /* of steps */
+    uint64_t taken;     /* of those whose effects are in `body` */
+    uint64_t due_ms;    /* then it is dropped, or asked about, or told again */
+    uint64_t since_ms;  /* when it was made, or prepared */
+    uint64_t expiry_ms; /* the first of a key under a read lock; UINT64_MAX: none */
+    bool is_shared;     /* STEP_IS_SHARED */
     uint32_t patience_ms;
     uint32_t errands; /* under way for it */
     bool has_errand_failed;
@@ -76,8 +77,8 @@ struct job {
     bool has_waited;
     bool is_behind_shared;  /* when it last had to wait */
     bool meets_stuck;       /* a holder in its way has been there for long */
-    struct hash_set wanted; /* of a LOCK: the keys of all partitions together */
-    struct buffer places;   /* the same, each as a struct key_place */
+    struct lock_set wanted; /* of a LOCK: the keys of all partitions together */
+    struct buffer places;   /* the same, each with its partition (holders.c) */
     uint64_t partitions;    /* of the range, that have some of them: partition_bit */
     char bytes[];
 };
@@ -101,6 +102,7 @@ struct participant {
     uint64_t entries_applied, leadership_changes, replacements; /* as last seen */
     struct effects *spare[EFFECTS_SPARE];                       /* owned */
     uint32_t spare_count;
+    struct journal *journal; /* owned, or NULL (names.c) */
     struct buffer results, scratch;
     bool are_results_newer; /* than the index of their step, or may be */
     struct command_args args;
@@ -159,6 +161,11 @@ static inline struct share *share_at(struct list *in_partition)
     return OWNER_OF(in_partition, struct share, lock.in_partition);
 }
 
+static inline struct buffer *share_effects(struct share *share)
+{
+    return share == &share->holder->own ? &share->holder->body : &share->effects;
+}
+
 /* NULL: the transaction holds nothing in the partition. */
 struct share *share_find(struct participant *participant, uint32_t partition, struct txn_id id);
 struct holder *holder_new(struct participant *participant, uint32_t partition, struct txn_id id);
@@ -166,6 +173,11 @@ void holder_free(struct participant *participant, struct holder *holder);
 struct holder *holder_find(struct participant *participant, uint32_t partition, struct txn_id id);
 /* The one whose next step this is; NULL: there is none. */
 struct holder *holder_of(struct participant *participant, const struct job *job);
+void holder_move(struct holder *holder, enum holder_state state);
+/* Expiry changes a key, so those who share it might disagree about it.  True: it may have seen
+ * a key expired that it has only a read lock for, and must not succeed. */
+bool holder_has_read_expired(const struct participant *participant, const struct holder *holder,
+                             const struct step *step);
 void holder_hear(struct participant *participant, struct holder *holder, const struct step *step);
 struct effects *holder_effects(struct participant *participant, struct holder *holder);
 void holder_drop_effects(struct participant *participant, struct holder *holder);
@@ -177,14 +189,14 @@ enum job_outcome touch_begin(struct participant *participant, struct job *job);
 
 /* ── operations.c ────────────────────────────────────────────────────────────────────────────── */
 
-/* The next key that they lock or read.  One that was asked for before counts only if `repeats`. */
-bool operations_next_key(const struct keyspace *keyspace, struct wire *operations, bool repeats,
-                         struct key_place *out);
+/* The next one that locks or reads a key.  One that asks again counts only if `repeats`. */
+bool operations_next_use(struct wire *operations, bool repeats, struct operation *out);
 /* Into participant->results; holder NULL: without locks.  Returns the error, or NULL. */
 const char *operations_run(struct participant *participant, uint32_t partition,
                            const struct step *step, struct holder *holder);
 /* A prepared write stands in the way of reading them. */
-bool operations_are_hidden(const struct shard *shard, uint32_t partition, const struct step *step);
+bool operations_are_hidden(struct participant *participant, uint32_t partition,
+                           const struct step *step);
 
 /* It may have been written or removed behind the index.  entry NULL: it is not there. */
 bool key_is_newer(struct shard *shard, uint32_t partition, const struct kv_entry *entry,
@@ -194,6 +206,19 @@ enum job_outcome read_begin(struct participant *participant, struct job *job);
 void read_end(struct participant *participant, struct job *job);
 enum job_outcome check_begin(struct participant *participant, struct job *job);
 void check_end(struct participant *participant, struct job *job);
+
+/* ── names.c ─────────────────────────────────────────────────────────────────────────────────── */
+
+/* Those of a survey's step (patterns.h); of any other step none. */
+struct slice names_patterns(const struct step *step);
+/* The journal takes the partition's names from now on, until it expires. */
+void names_watch(struct participant *participant, uint32_t partition);
+void names_expire(struct participant *participant, uint64_t timer_ms);
+/* True: no key that matches has come or gone behind the index. */
+bool names_are_same(const struct participant *participant, uint32_t partition,
+                    struct slice patterns, uint64_t index);
+/* It is a survey's step, and a prepared write of a key that may match stands in its way. */
+bool names_are_hidden(struct participant *participant, uint32_t partition, const struct step *step);
 
 /* ── by_key.c ────────────────────────────────────────────────────────────────────────────────── */
 

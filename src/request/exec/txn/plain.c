@@ -28,10 +28,13 @@ static void plan(struct workspace *workspace, struct txn_request *request)
     struct part *part = workspace_part(workspace, record->scope);
     struct writer writer =
         push_writer(workspace->txns->shard->keyspace.push, record->conn, /* origin= */ 0, 0);
+    bool only_reads =
+        !record->is_write && read_lock_is_taken(workspace->batch, KEY_READ, /* hash= */ 0);
     for (struct key_walk walk = { 0 };
          command_key_next(record->command, record->argc, record->argv, &walk);) {
         operation_write(&part->operations,
-                        &(struct operation){ OPERATION_USE, .text = record->argv[walk.at] });
+                        &(struct operation){ OPERATION_USE, .text = record->argv[walk.at],
+                                             .only_reads = only_reads });
     }
     struct slice call =
         shipping_encode(workspace->txns, record->command, record->argc, record->argv, writer);

@@ -9,6 +9,7 @@
  */
 #include "request/exec/txn/participant.h"
 
+#include "base/assert.h"
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "io/log.h"
@@ -44,6 +45,8 @@ static void errand_take(struct answer_taker *taker, struct slice resp)
 static void errand_send(struct participant *participant, struct holder *holder, uint32_t to,
                         uint32_t shift, enum step_kind kind)
 {
+    /* Only a decision is told, and only who is in doubt asks. */
+    ASSERT(holder->state == (kind == STEP_COMMIT ? HOLDER_DECIDED : HOLDER_PREPARED));
     struct errand *errand = mem_alloc(sizeof(*errand));
     *errand = (struct errand){
         .taker = { .take = errand_take },
@@ -85,7 +88,7 @@ static void errand_end(struct participant *participant, const struct errand *err
     } else if (holder->state == HOLDER_DECIDED && holder->errands == 0 &&
                (!holder->has_errand_failed || MUTANT(MUT_FORGETS_EARLY))) {
         TXN_NOTE(participant->shard, "txn_told", holder->own.partition);
-        holder->state = HOLDER_TOLD;
+        holder_move(holder, HOLDER_TOLD);
         holder->due_ms = now_ms + FORGET_MS;
     }
 }
@@ -131,6 +134,7 @@ struct holder *resolver_adopt(struct participant *participant, uint32_t partitio
  * partition. */
 void resolver_tell(struct participant *participant, struct holder *holder)
 {
+    ASSERT(holder->errands == 0 && lock_set_bytes(&holder->own.lock.keys) == 0);
     bool is_by_partition = holder->has_errand_failed;
     holder->has_errand_failed = false;
     for (struct wire wire = wire_of(buffer_slice(&holder->body)); wire.left.size > 0;) {
@@ -144,7 +148,7 @@ void resolver_tell(struct participant *participant, struct holder *holder)
         }
     }
     if (holder->errands == 0) {
-        holder->state = HOLDER_TOLD;
+        holder_move(holder, HOLDER_TOLD);
         holder->due_ms = participant->shard->timer_ms + FORGET_MS;
     }
 }

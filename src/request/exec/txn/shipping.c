@@ -80,7 +80,8 @@ void shipping_send_deferred(struct workspace *workspace)
 static struct shipment *shipment_add(struct workspace *workspace, const struct command_ctx *ctx,
                                      struct part *part, struct slice call)
 {
-    if (!part_ask(part, &(struct operation){ OPERATION_CALL, call, ctx->seed, ctx->is_scripted })) {
+    if (!part_ask(part, &(struct operation){ OPERATION_CALL, call, ctx->seed,
+                                             .flag = ctx->is_scripted })) {
         return NULL;
     }
     if (workspace->shipments_count == workspace->shipments_capacity) {
@@ -244,6 +245,10 @@ static void run_by_its_keys(struct workspace *workspace, struct command_ctx *ctx
     for (struct key_walk walk = { 0 }; command_key_next(ctx->command, ctx->argc, ctx->argv, &walk);
          keys++) {
         struct copy *copy = workspace_need(workspace, ctx->argv[walk.at]);
+        if (copy != NULL && (ctx->command->flags & COMMAND_WRITE) != 0 &&
+            !workspace->remote.is_guessing && !read_lock_admits_write(workspace, copy)) {
+            workspace->remote.is_halted = true;
+        }
         if (copy != NULL && copy_is_there(workspace, copy)) {
             there = there != NULL ? there : copy;
             together += copy->part == there->part;

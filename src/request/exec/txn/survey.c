@@ -2,10 +2,10 @@
  * survey.c — KEYS and DBSIZE see one point in time over all groups (coordinator.h).
  *
  * Such a request, a *survey*, first reads every partition without locks.  In a second round each
- * leader confirms that it has removed no key since, and has as many: so the names are the same.
- * Both rounds wait for prepared writes.  Only if keys have come or gone does it lock them all.
+ * leader confirms that no key which matches has come or gone since (names.c).  Both rounds wait for
+ * prepared writes of such keys.  Only if some have come or gone does it lock all that match.
  *
- * That stops all writes until the names have come (listing.c), as the command does on one Redis.
+ * That stops their writes until the names have come (listing.c), as the command does on one Redis.
  * So the locks are released when they last longer than the keys can explain, and a node rests many
  * times as long afterwards.
  */

@@ -19,6 +19,7 @@ const char txn_too_large[] =
 const char txn_home_damaged[] =
     "UNKNOWN the partition that decides the transaction is damaged; the "
     "write may or may not take effect";
+static const char needs_write_lock[] = "ERR a read lock is not enough"; /* STEP_EXCLUSIVE */
 
 /* ── logging ─────────────────────────────────────────────────────────────────────────────────── */
 
@@ -72,10 +73,11 @@ static void drop_told(struct participant *participant, uint32_t partition)
 /* Frees their bodies. */
 static bool records_log(struct participant *participant, struct records *records)
 {
-    ASSERT(records->count > 0);
+    ASSERT(records->count > 0 && records->ended == records->bodies.size);
     struct shard *shard = participant->shard;
     struct replica *replica = consensus_replica(shard->consensus, records->list[0].partition);
     for (size_t i = 0, at = 0; i < records->count; at += records->list[i++].body.size) {
+        ASSERT(group_owns(replica->group, records->list[i].partition)); /* one entry, one log */
         records->list[i].body.data = records->bodies.size > 0 ? records->bodies.data + at : "";
     }
     bool is_logged =
@@ -121,29 +123,59 @@ static enum job_outcome log_job(struct participant *participant, struct job *job
     if (!records_log(participant, records)) {
         return JOB_WAITS;
     }
+    ASSERT(job->replica->term == job->term); /* nothing is logged under the locks of another term */
     job->index = job->replica->window_last;
     return JOB_BEGUN;
 }
 
 /* ── preparing ───────────────────────────────────────────────────────────────────────────────── */
 
-/* Every replica would stop at a malformed one. */
-static bool stay_within_locks(struct participant *participant, const struct share *share,
-                              struct slice effects)
+static const char *judge_key(const struct keyspace *keyspace, const struct share *share,
+                             struct slice key)
 {
-    const struct keyspace *keyspace = &participant->shard->keyspace;
-    bool is_good = true;
+    uint64_t hash = keyspace_hash(keyspace, key);
+    return keyspace_partition(keyspace, key) != share->partition ? step_malformed
+           : hash_set_has(&share->lock.keys.writes, hash)        ? NULL
+           : hash_set_has(&share->lock.keys.reads, hash)         ? needs_write_lock
+                                                                 : step_malformed;
+}
+
+/* They have to stay within its write locks, and every replica would stop at a malformed one.
+ * Returns the error, or NULL. */
+static const char *judge_effects(struct participant *participant, const struct share *share,
+                                 struct slice effects)
+{
+    const char *error = NULL;
     io_standby_lend(&participant->shard->standby);
-    for (struct slice left = effects; is_good && left.size > 0;) {
+    while (error == NULL && effects.size > 0) {
         struct slice key;
-        enum effect_reach reach = effects_take_first(&left, &key);
-        is_good = reach == REACH_NOTHING ||
-                  (reach == REACH_PARTITION && share->lock.keys.is_whole) ||
-                  (reach == REACH_KEY && keyspace_partition(keyspace, key) == share->partition &&
-                   hash_set_has(&share->lock.keys, keyspace_hash(keyspace, key)));
+        enum effect_reach reach = effects_take_first(&effects, &key);
+        if (reach == REACH_KEY) {
+            error = judge_key(&participant->shard->keyspace, share, key);
+        } else if (reach != REACH_NOTHING &&
+                   !(reach == REACH_PARTITION && share->lock.keys.writes.is_whole)) {
+            error = step_malformed;
+        }
     }
     io_standby_take_back(&participant->shard->standby);
-    return is_good || MUTANT(MUT_EFFECTS_TRUSTED);
+    return MUTANT(MUT_EFFECTS_TRUSTED) ? NULL : error;
+}
+
+/* Whether another transaction has a lock that excludes one of this share. */
+static bool has_rival(struct participant *participant, const struct share *share)
+{
+    struct list *locks = locks_of(participant->shard, share->partition);
+    uint64_t hash = 0;
+    for (struct list *at = locks->next; at != locks; at = at->next) {
+        const struct share *other = share_at(at);
+        if (!txn_id_equal(other->holder->id, share->holder->id) &&
+            other->holder->state != HOLDER_FINISHING && other->lock.patterns.size == 0 &&
+            share->lock.patterns.size == 0 &&
+            lock_sets_conflict(&other->lock.keys, &share->lock.keys, &hash)) {
+            return !MUTANT(MUT_WRITER_PASSES_READERS); /* that is for the checkers to find */
+        }
+    }
+    return false;
 }
 
 /* Whether its coordinator can still have it prepared or decided.  holder may be NULL. */
@@ -176,7 +208,9 @@ static enum job_outcome refuse(struct participant *participant, struct job *job,
                                struct holder *holder, const char *error)
 {
     fence(participant, holder);
-    return job_fail(participant, job, error);
+    ASSERT(is_fenced(participant, job));
+    return error == needs_write_lock ? job_say(participant, job, STEP_EXCLUSIVE)
+                                     : job_fail(participant, job, error);
 }
 
 /* The others abort on this answer, so no decision may follow it. */
@@ -188,19 +222,21 @@ static enum job_outcome say_never(struct participant *participant, struct job *j
     return job_confirm(participant, job, STEP_LOST, slice_from(""));
 }
 
-/* False: the holder has no lock in the partition. */
-static bool add_effects(struct participant *participant, struct holder *holder, uint32_t partition,
-                        struct slice effects)
+/* The functions that take effects return the error, or NULL.  Calls have used only locked keys. */
+static const char *add_effects(struct participant *participant, struct holder *holder,
+                               uint32_t partition, struct slice effects, bool are_of_calls)
 {
+    ASSERT(holder->state == HOLDER_ACTIVE);
     struct share *share = share_find(participant, partition, holder->id);
     if (share == NULL || share->holder != holder) {
-        return false;
+        return step_malformed;
     }
-    buffer_append_slice(share == &holder->own ? &holder->body : &share->effects, effects);
-    return true;
+    buffer_append_slice(share_effects(share), effects);
+    return are_of_calls && share->lock.keys.reads.hashes.size == 0
+               ? NULL
+               : judge_effects(participant, share, effects);
 }
 
-/* The functions that take effects return the error, or NULL. */
 static const char *take_effects_of_calls(struct participant *participant, struct holder *holder)
 {
     uint64_t broken = seals_broken;
@@ -210,12 +246,14 @@ static const char *take_effects_of_calls(struct participant *participant, struct
     if (!is_whole || seals_broken != broken) {
         return is_whole ? spoiled_try_again : txn_too_large;
     }
-    for (uint32_t i = 0; i < holder->effects->count; i++) {
+    const char *error = NULL;
+    for (uint32_t i = 0; error == NULL && i < holder->effects->count; i++) {
         const struct effects_part *part = &holder->effects->parts[i];
-        is_whole &= add_effects(participant, holder, part->partition, buffer_slice(&part->body));
+        error = add_effects(participant, holder, part->partition, buffer_slice(&part->body),
+                            /* are_of_calls= */ true);
     }
     holder_drop_effects(participant, holder);
-    return is_whole ? NULL : step_malformed;
+    return error;
 }
 
 static const char *take_shares(struct participant *participant, struct holder *holder,
@@ -224,15 +262,16 @@ static const char *take_shares(struct participant *participant, struct holder *h
     while (shares.left.size > 0) {
         uint32_t partition = wire_below(&shares, participant->shard->keyspace.count);
         struct slice effects = wire_text(&shares);
-        if (shares.has_failed || !add_effects(participant, holder, partition, effects) ||
-            !stay_within_locks(participant, share_find(participant, partition, holder->id),
-                               effects)) {
-            return step_malformed;
+        const char *error = shares.has_failed ? step_malformed
+                                              : add_effects(participant, holder, partition, effects,
+                                                            /* are_of_calls= */ false);
+        if (error != NULL) {
+            return error;
         }
     }
     size_t bytes = 0;
     for (const struct share *share = holder->own.next; share != NULL; share = share->next) {
-        bytes += share->effects.size + share->lock.keys.hashes.size;
+        bytes += share->effects.size + lock_set_bytes(&share->lock.keys);
     }
     return bytes <= thresholds.txn_shares_bytes ? NULL : txn_too_large;
 }
@@ -241,6 +280,7 @@ static const char *take_shares(struct participant *participant, struct holder *h
 static const char *take_effects(struct participant *participant, struct job *job,
                                 struct holder *holder, struct wire body)
 {
+    ASSERT(is_open(holder));
     bool is_last = job->step.kind != STEP_WRITE;
     struct slice shares = is_last && job->step.shift > 0 ? wire_text(&body) : slice_from("");
     for (const struct share *share = holder->own.next; share != NULL; share = share->next) {
@@ -256,6 +296,9 @@ static const char *take_effects(struct participant *participant, struct job *job
     if (body.has_failed || holder->state != HOLDER_ACTIVE) { /* its next chunk is due */
         return !body.has_failed && body.left.size == 0 ? NULL : step_malformed;
     }
+    if (holder_has_read_expired(participant, holder, &job->step)) {
+        return needs_write_lock;
+    }
     const char *error = holder->effects != NULL ? take_effects_of_calls(participant, holder) : NULL;
     error = error != NULL ? error : take_shares(participant, holder, wire_of(shares));
     if (error != NULL) {
@@ -263,12 +306,10 @@ static const char *take_effects(struct participant *participant, struct job *job
     }
     buffer_append_slice(&holder->body, body.left);
     if (holder->body.size > EFFECTS_BYTES_MAX ||
-        holder->own.lock.keys.hashes.size > TXN_STEP_BYTES) {
+        lock_set_bytes(&holder->own.lock.keys) > TXN_STEP_BYTES) {
         return txn_too_large;
     }
-    return !is_last || stay_within_locks(participant, &holder->own, buffer_slice(&holder->body))
-               ? NULL
-               : step_malformed;
+    return is_last ? judge_effects(participant, &holder->own, buffer_slice(&holder->body)) : NULL;
 }
 
 enum job_outcome write_begin(struct participant *participant, struct job *job)
@@ -289,12 +330,15 @@ static size_t prepare_share(struct participant *participant, struct records *rec
 {
     struct prepared record = {
         .id = share->holder->id,
-        .flags = share->lock.keys.is_whole ? PREPARED_WHOLE : 0,
+        .flags = share->lock.keys.writes.is_whole ? PREPARED_WHOLE : 0,
         .home = share->holder->home,
-        .list = buffer_slice(&share->lock.keys.hashes),
+        .list = buffer_slice(&share->lock.keys.writes.hashes),
+        .reads = MUTANT(MUT_READ_LOCKS_UNLOGGED) ? slice_from("")
+                                                 : buffer_slice(&share->lock.keys.reads.hashes),
         .effects = buffer_slice(effects),
     };
     done = prepared_stage(&records->bodies, record, done, share->holder->cluster_version);
+    ASSERT(done <= effects->size);
     records_add(participant, records, share->partition, NULL);
     return done;
 }
@@ -304,9 +348,11 @@ static size_t prepare_share(struct participant *participant, struct records *rec
 static void records_begin_with_shares(struct participant *participant, struct records *records,
                                       const struct holder *holder)
 {
+    ASSERT(!has_rival(participant, &holder->own));
     records_begin(records);
     for (const struct share *share = holder->own.next;
          holder->state == HOLDER_ACTIVE && share != NULL; share = share->next) {
+        ASSERT(!has_rival(participant, share));
         size_t done = prepare_share(participant, records, share, &share->effects, /* done= */ 0);
         ASSERT(done == share->effects.size); /* take_shares */
     }
@@ -322,7 +368,6 @@ static enum job_outcome log_with_shares(struct participant *participant, struct 
     holder->since_ms = participant->shard->timer_ms;
     for (struct share *share = holder->own.next; share != NULL; share = share->next) {
         share->lock.hides |= share->effects.size > 0;
-        buffer_free(&share->effects);
     }
     return outcome;
 }
@@ -337,7 +382,7 @@ static enum job_outcome log_chunk(struct participant *participant, struct job *j
     enum job_outcome outcome = log_with_shares(participant, job, holder, &records);
     if (outcome == JOB_BEGUN) {
         TXN_NOTE(participant->shard, "txn_preparing", job->partition);
-        holder->state = HOLDER_PREPARED;
+        holder_move(holder, HOLDER_PREPARED);
         holder->own.lock.hides = holder->body.size > 0;
         holder->done = done;
         holder->count++;
@@ -432,7 +477,7 @@ static enum job_outcome log_decision(struct participant *participant, struct job
     enum job_outcome outcome = log_with_shares(participant, job, holder, &records);
     if (outcome == JOB_BEGUN) {
         TXN_NOTE(participant->shard, "txn_deciding", job->partition);
-        holder->state = HOLDER_DECIDING;
+        holder_move(holder, HOLDER_DECIDING);
     } else if (outcome == JOB_ANSWERED && !MUTANT(MUT_REFUSED_DECIDES)) { /* as in refuse() */
         fence(participant, holder);
     }
@@ -489,14 +534,15 @@ void decide_end(struct participant *participant, struct job *job)
         return;
     }
     if (!has_record && is_numbered_by_client(job)) { /* apply has found its number used */
-        holder->state =
-            holder->done > 0 || holder->own.next != NULL ? HOLDER_PREPARED : HOLDER_ACTIVE;
+        holder_move(holder,
+                    holder->done > 0 || holder->own.next != NULL ? HOLDER_PREPARED : HOLDER_ACTIVE);
         if (!job_answer_again(participant, job, holder)) {
             fence(participant, holder);
             (void)job_say(participant, job, STEP_LOST);
         }
         return;
     }
+    ASSERT(job->replica->applied >= job->index); /* nobody hears of a decision that may be lost */
     TXN_NOTE(participant->shard, "txn_decided", job->partition);
     (void)job_say(participant, job, STEP_DONE);
     holder_free(participant, holder);
@@ -585,7 +631,7 @@ enum job_outcome finish_begin(struct participant *participant, struct job *job)
     outcome = log_job(participant, job, &records);
     for (uint32_t i = 0; outcome == JOB_BEGUN && i < count; i++) {
         TXN_NOTE(participant->shard, "txn_finishing", holders[i]->own.partition);
-        holders[i]->state = HOLDER_FINISHING;
+        holder_move(holders[i], HOLDER_FINISHING);
         holders[i]->finished_at = job->index;
         participant->has_news = true;
     }
@@ -598,6 +644,7 @@ void finish_end(struct participant *participant, struct job *job)
         struct holder *holder = holder_find(participant, p, job->step.id);
         if (holder != NULL && holder->state == HOLDER_FINISHING &&
             holder->finished_at == job->index) {
+            ASSERT(job->replica->applied >= holder->finished_at); /* it hides its keys until then */
             holder_free(participant, holder);
         }
     }

@@ -34,6 +34,7 @@ void txns_free(struct txns *txns)
     }
     lanes_deinit(txns);
     workspaces_deinit(txns);
+    mem_free(txns->habits);
     participant_deinit(&txns->participant);
     buffer_free(&txns->scratch);
     mem_free(txns->known);

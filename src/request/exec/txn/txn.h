@@ -33,7 +33,8 @@
  *   workspace.c    copies of keys                  operations.c    reading, and calls
  *   shipping.c     calls on keys that stay         two_phase.c     prepare, decide, finish
  *   by_key.c       MGET and its like, both sides   resolver.c      what the coordinator has left
- *   splitting.c    commands in parts
+ *   splitting.c    commands in parts               names.c         keys that disturb a KEYS
+ *   read_locks.c   keys that readers share
  *   lanes.c        requests, by connection
  *   plain.c        commands that leaders run
  *   sending.c      the steps

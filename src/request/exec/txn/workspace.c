@@ -311,7 +311,8 @@ static void copies_grow(struct workspace *workspace)
     mem_free(before);
 }
 
-static struct copy *copy_want(struct workspace *workspace, struct slice key, uint64_t hash)
+static struct copy *copy_want(struct workspace *workspace, struct slice key, uint64_t hash,
+                              enum key_use use)
 {
     struct copy **place = copy_place(workspace, key, hash);
     if (*place != NULL) {
@@ -323,6 +324,7 @@ static struct copy *copy_want(struct workspace *workspace, struct slice key, uin
         .kind = OPERATION_KEY,
         .text = key,
         .number = workspace->batch->fetches_all ? UINT64_MAX : thresholds.travel_cost,
+        .only_reads = read_lock_is_taken(workspace->batch, use, hash),
     };
     if (!part_ask(part, &operation)) {
         return NULL;
@@ -330,14 +332,32 @@ static struct copy *copy_want(struct workspace *workspace, struct slice key, uin
     if (workspace->now_ms != 0 &&
         feature_is_on(workspace->txns->shard->keyspace.cluster_version, FEATURE_CHANGED_KEYS)) {
         operation_write(&part->operations,
-                        &(struct operation){ OPERATION_CHANGED, key, workspace->now_ms, false });
+                        &(struct operation){ OPERATION_CHANGED, key, .number = workspace->now_ms });
     }
     struct copy *copy = *place = arena_alloc(&workspace->arena, sizeof(*copy));
-    *copy = (struct copy){ .key = workspace_keep(workspace, key), .hash = hash, .part = part };
+    *copy = (struct copy){ .key = workspace_keep(workspace, key),
+                           .hash = hash,
+                           .part = part,
+                           .only_reads = operation.only_reads,
+                           .is_of_script = use == KEY_SCRIPTED };
     if (++workspace->copies_count > workspace->copies_capacity / 2) {
         copies_grow(workspace);
     }
     return copy;
+}
+
+/* Before the first round.  The key gets the strongest lock that any request needs. */
+static void copy_declare(struct workspace *workspace, struct slice key, enum key_use use)
+{
+    uint64_t hash = keyspace_hash(&workspace->txns->shard->keyspace, key);
+    struct copy *copy = copy_want(workspace, key, hash, use);
+    if (copy == NULL) {
+        return;
+    }
+    copy->is_of_script |= use == KEY_SCRIPTED;
+    if (copy->only_reads && !read_lock_is_taken(workspace->batch, use, hash)) {
+        copy->only_reads = !part_ask(copy->part, &(struct operation){ OPERATION_USE, .text = key });
+    }
 }
 
 static bool has_used_group(const struct workspace *workspace, uint32_t partition)
@@ -361,10 +381,12 @@ static void part_use(struct workspace *workspace, struct part *part)
     part->is_used = true;
 }
 
-static struct copy *copy_find(struct workspace *workspace, struct slice key, uint64_t hash)
+static struct copy *copy_find(struct workspace *workspace, struct slice key, uint64_t hash,
+                              enum key_use use)
 {
     uint32_t count = workspace->copies_count;
-    struct copy *copy = copy_want(workspace, key, hash);
+    struct copy *copy = copy_want(workspace, key, hash,
+                                  workspace->batch->running->record->is_write ? use : KEY_READ);
     if (copy != NULL && workspace->copies_count > count) {
         copy->finder = workspace->batch->running;
     }
@@ -373,8 +395,8 @@ static struct copy *copy_find(struct workspace *workspace, struct slice key, uin
 
 bool workspace_want(struct workspace *workspace, struct slice key)
 {
-    const struct copy *copy =
-        copy_find(workspace, key, keyspace_hash(&workspace->txns->shard->keyspace, key));
+    const struct copy *copy = copy_find(
+        workspace, key, keyspace_hash(&workspace->txns->shard->keyspace, key), KEY_SCRIPTED);
     return copy != NULL && copy->state != COPY_WANTED;
 }
 
@@ -393,12 +415,12 @@ static struct copy *copy_use(struct workspace *workspace, struct copy *copy)
 struct copy *workspace_need(struct workspace *workspace, struct slice key)
 {
     uint64_t hash = keyspace_hash(&workspace->txns->shard->keyspace, key);
-    return copy_use(workspace, copy_find(workspace, key, hash));
+    return copy_use(workspace, copy_find(workspace, key, hash, KEY_WRITTEN));
 }
 
 void workspace_fetch_whole(struct workspace *workspace, struct copy *copy)
 {
-    struct operation operation = { OPERATION_KEY, copy->key, UINT64_MAX, /* flag= */ true };
+    struct operation operation = { OPERATION_KEY, copy->key, UINT64_MAX, .flag = true };
     if (copy->state != COPY_THERE) { /* an earlier run has sent a call there in this one's place */
         workspace->must_fetch = true;
     } else if (!copy->is_asked_for) {
@@ -422,7 +444,7 @@ bool workspace_has_expired(const struct workspace *workspace)
 static bool need_key(struct remote *remote, struct effects_key key)
 {
     struct workspace *workspace = (struct workspace *)remote;
-    struct copy *copy = copy_find(workspace, key.name, key.hash);
+    struct copy *copy = copy_find(workspace, key.name, key.hash, KEY_WRITTEN);
     if (UNLIKELY(copy != NULL && copy->state == COPY_WANTED) && workspace->kvs == NULL) {
         (void)run_await_or_guess(workspace);
     }
@@ -444,7 +466,7 @@ static void want_conditions(struct workspace *workspace, const struct request *r
         for (uint32_t i = 1; is_condition && i + 1 < call.argc; i += 2) {
             struct operation operation = { .kind = OPERATION_WATCH, .text = call.argv[i] };
             struct copy *copy =
-                copy_want(workspace, call.argv[i], keyspace_hash(keyspace, call.argv[i]));
+                copy_want(workspace, call.argv[i], keyspace_hash(keyspace, call.argv[i]), KEY_READ);
             if (copy == NULL || !text_to_u64(call.argv[i + 1], &operation.number) ||
                 !part_ask(copy->part, &operation)) {
                 workspace->error = workspace->error != NULL ? workspace->error : calls_too_large;
@@ -473,12 +495,13 @@ void workspace_want_declared(struct workspace *workspace, const struct txn_reque
     }
     for (struct key_walk walk = { 0 };
          command_key_next(record->command, record->argc, record->argv, &walk);) {
-        struct slice key = record->argv[walk.at];
-        (void)copy_want(workspace, key, keyspace_hash(&shard->keyspace, key));
+        copy_declare(workspace, record->argv[walk.at],
+                     record->is_write
+                         ? key_use_at(record->command, record->argc, record->argv, &walk)
+                         : KEY_READ);
     }
     for (struct wire found = wire_of(buffer_slice(&request->found)); found.left.size > 0;) {
-        struct slice key = wire_text(&found);
-        (void)copy_want(workspace, key, keyspace_hash(&shard->keyspace, key));
+        copy_declare(workspace, wire_text(&found), record->is_write ? KEY_SCRIPTED : KEY_READ);
     }
 }
 
@@ -663,7 +686,8 @@ static void take_names(struct workspace *workspace, struct part *part, struct wi
     }
 }
 
-static void take_counts(struct workspace *workspace, struct part *part, struct wire *results)
+static void take_counts(struct workspace *workspace, struct part *part, struct slice patterns,
+                        struct wire *results)
 {
     part->counts = arena_alloc(&workspace->arena, DATABASES * sizeof(uint64_t));
     part->has_counts = true;
@@ -674,6 +698,7 @@ static void take_counts(struct workspace *workspace, struct part *part, struct w
     }
     if (batch_surveys_unlocked(part->batch)) {
         buffer_append_varint(&part->checks, keys);
+        buffer_append_slice(&part->checks, patterns);
     }
 }
 
@@ -703,7 +728,7 @@ bool workspace_take(struct workspace *workspace, struct part *part, struct slice
             take_call(workspace, part, calls++, &results);
             break;
         case OPERATION_PARTITION:
-            take_counts(workspace, part, &results);
+            take_counts(workspace, part, operation.text, &results);
             workspace->listed_ms = workspace->newest_ms;
             break;
         case OPERATION_NAMES:
