@@ -175,6 +175,13 @@ groups:
           summary: "{{ $labels.instance }} could not read its new certificates"
           description: It goes on with the old ones, but would not start again. Its log says which file is wrong.
 
+      - alert: MinidbSplitNear
+        expr: max by (job) (minidb_split_spanning_ratio and minidb_split_data_ratio >= 0.75)
+        labels: { severity: ticket }
+        annotations:
+          summary: "The cluster will split soon, and {{ $value | humanizePercentage }} of its requests would span groups"
+          description: Those requests will cost more. SHARDS says how near the split is.
+
       - alert: MinidbStandbyBehind
         expr: minidb_standby_lag_seconds > 60
         for: 5m

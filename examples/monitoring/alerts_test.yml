@@ -109,6 +109,24 @@ tests:
               summary: "a uses 101% of maxmemory"
               description: At the limit, writes that need more memory are refused.
 
+  - name: data that grows towards a split
+    interval: 1m
+    input_series:
+      - series: minidb_split_data_ratio{job="minidb",instance="a"}
+        values: 0.5+0.1x4
+      - series: minidb_split_spanning_ratio{job="minidb",instance="a"}
+        values: 0.4x4
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: MinidbSplitNear
+      - eval_time: 4m
+        alertname: MinidbSplitNear
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: minidb }
+            exp_annotations:
+              summary: The cluster will split soon, and 40% of its requests would span groups
+              description: Those requests will cost more. SHARDS says how near the split is.
+
   - name: a standby whose applier stops
     interval: 1m
     input_series:

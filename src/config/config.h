@@ -120,7 +120,7 @@ struct config {
     char *cluster_secret_also;   /* as good, while it is being changed; "": none */
     uint32_t weight;             /* beside other nodes */
     uint32_t replication_factor; /* of a cluster begun here */
-    uint32_t groups;             /* likewise: a power of two, or GROUPS_AUTO */
+    uint32_t groups;             /* likewise: a power of two, GROUPS_AUTO or GROUPS_ON_DEMAND */
     uint32_t migrate_rate;       /* MiB a second; 0: no limit */
     uint32_t request_timeout;    /* milliseconds */
     enum config_strong_reads strong_reads;

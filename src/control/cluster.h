@@ -10,6 +10,7 @@
  *   gossip         who is there
  *   reports        how many members know of each other without being linked
  *   regrouping     groups are split and merged
+ *   demand         whether the data asks for a split
  *   disk_watch     whether its disk lets a node lead
  *   seek           where the others are now, when nobody knows
  *   quorum_loss    groups whose majority is lost for good go on, when an operator says so
@@ -25,6 +26,7 @@
 
 #include "base/compiler.h"
 #include "control/busy_script.h"
+#include "control/demand.h"
 #include "control/disk_watch.h"
 #include "control/readiness.h"
 #include "control/regrouping.h"
@@ -110,6 +112,7 @@ struct cluster {
     struct disk_watch disk;
     struct upgrade upgrade;
     struct regrouping regrouping;
+    struct demand demand;
     struct readiness readiness;
     uint64_t promised_until_ns; /* meta.promised_ms may fall to what the options say */
     uint64_t members_seen;      /* the epoch that peers and meta file know */

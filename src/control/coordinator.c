@@ -243,6 +243,7 @@ bool coordinator_on_peer_event(struct cluster *cluster, const struct peer_event 
                (event->kind == PEER_EVENT_FRAME &&
                 (wait_replicas_on_frame(cluster->acks, event) || removal_on_frame(cluster, event) ||
                  trouble_on_frame(cluster, event) || vitals_on_frame(cluster, event) ||
+                 demand_on_frame(cluster, event) ||
                  distances_on_frame(cluster->coordinator->distances, cluster, event) ||
                  budget_on_frame(&cluster->dispatch->evict->budget, event) ||
                  verify_on_frame(cluster->verify, event)));

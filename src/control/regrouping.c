@@ -48,6 +48,9 @@ static uint32_t groups_now(const struct cluster *cluster)
 
 static uint32_t groups_wanted(struct cluster *cluster)
 {
+    if (demand_is_there(cluster)) {
+        return members_groups_on_demand(&cluster->members, cluster->meta.partitions);
+    }
     return members_groups_wanted(&cluster->members, cluster->meta.partitions,
                                  cluster_targets(cluster)->replication_factor);
 }

@@ -691,13 +691,47 @@ static bool members_are_sane(const struct members *members)
 /* ── who should hold and lead what ───────────────────────────────────────────────────────────── */
 
 /* A merge moves data, so twice as many as are needed may stay. */
+static uint32_t groups_kept(const struct members *members, uint32_t partitions, uint32_t needed)
+{
+    uint32_t now = layout_groups(&members->layout, partitions);
+    return now == 2 * needed ? now : needed < partitions ? needed : partitions;
+}
+
 static uint32_t few_groups(const struct members *members, uint32_t partitions)
 {
     uint32_t needed = GROUPS_FEW_LEAST;
     while (needed < GROUPS_FEW_PER_NODE * members_active(members)) {
         needed *= 2;
     }
-    return layout_groups(&members->layout, partitions) == 2 * needed ? 2 * needed : needed;
+    return groups_kept(members, partitions, needed);
+}
+
+uint32_t members_to_split(uint32_t replication_factor)
+{
+    uint32_t count = GROUPS_DEMAND_FACTORS * replication_factor;
+    return count <= MEMBERS_MESH_MAX ? count : MEMBERS_MESH_MAX + 1;
+}
+
+bool members_have_slot_port(const struct members *members)
+{
+    bool has = false;
+    for (uint32_t i = 0; i < members->count; i++) {
+        has |= members->items[i].slot_port != 0;
+    }
+    return has;
+}
+
+/* The busiest of nine nodes would lead and hold no less of 16 groups than it does of 8. */
+uint32_t members_groups_on_demand(const struct members *members, uint32_t partitions)
+{
+    if (members_have_slot_port(members)) {
+        return few_groups(members, partitions);
+    }
+    uint32_t needed = GROUPS_DEMAND_LEAST;
+    while (needed + needed / 8 < members_active(members)) {
+        needed *= 2;
+    }
+    return groups_kept(members, partitions, needed);
 }
 
 uint32_t members_groups_wanted(const struct members *members, uint32_t partitions,
@@ -706,6 +740,12 @@ uint32_t members_groups_wanted(const struct members *members, uint32_t partition
     uint64_t setting = members->settings.values[SETTING_GROUPS];
     if (setting_groups_are_automatic(setting) && members_active(members) <= replication_factor) {
         return 1;
+    }
+    if (setting == GROUPS_ON_DEMAND) {
+        bool is_split = members->layout.groups != 1 || members_have_slot_port(members) ||
+                        members_are_many(members) ||
+                        members_active(members) >= members_to_split(replication_factor);
+        return is_split ? members_groups_on_demand(members, partitions) : 1;
     }
     setting = setting == GROUPS_FEW ? few_groups(members, partitions) : setting;
     return setting == 0 || setting > partitions ? partitions : (uint32_t)setting;

@@ -51,11 +51,14 @@ bool setting_find(struct slice name, enum setting *out_setting)
 
 bool setting_groups_are_automatic(uint64_t value)
 {
-    return value == GROUPS_AUTO || value == GROUPS_FEW;
+    return value == GROUPS_AUTO || value == GROUPS_FEW || value == GROUPS_ON_DEMAND;
 }
 
 uint64_t setting_groups_to_store(uint64_t asked, uint8_t cluster_version)
 {
+    if (asked == GROUPS_ON_DEMAND && !feature_is_on(cluster_version, FEATURE_ON_DEMAND)) {
+        asked = GROUPS_AUTO;
+    }
     bool is_few = asked == GROUPS_AUTO && feature_is_on(cluster_version, FEATURE_FEW_GROUPS);
     return is_few ? GROUPS_FEW : asked;
 }

@@ -41,7 +41,7 @@ void settings_default(struct settings *settings);
 const char *setting_name(enum setting setting);
 /* By name, any case; false: there is none. */
 MUST_USE bool setting_find(struct slice name, enum setting *out_setting);
-/* GROUPS_AUTO or GROUPS_FEW. */
+/* GROUPS_AUTO, GROUPS_FEW or GROUPS_ON_DEMAND. */
 bool setting_groups_are_automatic(uint64_t value);
 /* The value that a cluster of this version stores when it is asked for these groups. */
 uint64_t setting_groups_to_store(uint64_t asked, uint8_t cluster_version);

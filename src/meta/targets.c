@@ -31,6 +31,30 @@ static uint32_t groups_placed(const struct members *members, uint32_t partitions
     return now < wanted ? now : wanted;
 }
 
+/* One group on demand may last, so it minds zones.  It lies with the oldest members that they
+ * allow, and so does the meta group: the cluster needs none of the others. */
+static void place_with_eldest(const struct ring_member *list, struct placement_work *work,
+                              struct placement *placement)
+{
+    uint8_t places[RAFT_VOTERS_MAX];
+    struct ring_member eldest[RAFT_VOTERS_MAX];
+    uint32_t count =
+        assignment_eldest(list, placement->members_count, placement->replicas_count, places);
+    ASSERT(count == placement->replicas_count && count == placement->meta_count);
+    for (uint32_t i = 0; i < count; i++) {
+        eldest[i] = list[places[i]];
+    }
+    struct placement *among = mem_alloc(sizeof(*among));
+    placement_compute(eldest, count, /* partitions= */ 1, count, work, among);
+    for (uint32_t r = 0; r < count; r++) {
+        placement->meta[r] = places[among->meta[r]];
+        for (uint32_t p = 0; p < placement->partitions; p++) {
+            placement->replicas[p][r] = places[among->replicas[0][r]];
+        }
+    }
+    mem_free(among);
+}
+
 /* The partitions of a group lie together.  One group that is to be split stays with the oldest
  * members until it is. */
 static void place_groups(const struct members *members, const struct ring_member *list,
@@ -39,17 +63,23 @@ static void place_groups(const struct members *members, const struct ring_member
 {
     uint32_t partitions = placement->partitions;
     uint32_t groups = groups_placed(members, partitions, replication_factor);
-    bool is_nested =
-        members->settings.values[SETTING_GROUPS] == GROUPS_FEW && groups > GROUPS_FEW_LEAST;
-    bool stays =
-        groups == 1 && setting_groups_are_automatic(members->settings.values[SETTING_GROUPS]);
+    uint64_t setting = members->settings.values[SETTING_GROUPS];
+    if (groups == 1 && setting == GROUPS_ON_DEMAND) {
+        place_with_eldest(list, work, placement);
+        return;
+    }
+    uint32_t least = setting == GROUPS_FEW         ? GROUPS_FEW_LEAST
+                     : setting == GROUPS_ON_DEMAND ? GROUPS_DEMAND_LEAST
+                                                   : groups;
+    bool is_nested = groups > least;
+    bool stays = groups == 1 && setting_groups_are_automatic(setting);
     uint32_t count = stays ? placement->replicas_count : placement->members_count;
     if (groups == partitions && !is_nested) {
         return;
     }
     struct placement *wide = mem_alloc(sizeof(*wide));
-    placement_compute_nested(list, count, groups, is_nested ? GROUPS_FEW_LEAST : groups,
-                             replication_factor, work, wide);
+    placement_compute_nested(list, count, groups, is_nested ? least : groups, replication_factor,
+                             work, wide);
     for (uint32_t p = 0; p < partitions; p++) {
         memcpy(placement->replicas[p], wide->replicas[p / (partitions / groups)],
                sizeof(placement->replicas[p]));

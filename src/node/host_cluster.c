@@ -324,6 +324,10 @@ static void facts_of_groups(const struct node *node, struct host_facts *out)
     struct trouble_quorum quorum = trouble_quorum(&node->cluster, /* node= */ 0);
     out->raft_no_majority = quorum.groups;
     out->groups = consensus->count - 1;
+    struct demand_figures demand = demand_figures(&node->cluster);
+    out->split_data_percent = demand.data_percent;
+    out->split_spanning_percent = demand.spanning_percent;
+    demand_explain(&node->cluster, out->split, sizeof(out->split));
     since_write(node, &quorum, out->raft_no_majority_since);
     out->raft_groups = consensus->count;
     out->raft_elections = consensus->elections;

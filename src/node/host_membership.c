@@ -309,7 +309,9 @@ static void host_setting_get(struct host *host, uint32_t at, struct buffer *out)
         value = node->shard.keyspace.count;
     }
     if (at == SETTING_GROUPS && setting_groups_are_automatic(value)) {
-        buffer_append_text(out, "auto");
+        /* A lone node has only its option. */
+        value = setting_groups_to_store(value, node->shard.keyspace.cluster_version);
+        buffer_append_text(out, value == GROUPS_ON_DEMAND ? "on-demand" : "auto");
     } else {
         buffer_printf(out, "%" PRIu64, value);
     }
@@ -318,14 +320,14 @@ static void host_setting_get(struct host *host, uint32_t at, struct buffer *out)
 static bool groups_parse(struct slice text, uint32_t partitions, uint64_t *out,
                          struct buffer *error)
 {
-    *out = GROUPS_AUTO;
-    if (slice_equal_nocase(text, "auto") ||
+    *out = slice_equal_nocase(text, "on-demand") ? GROUPS_ON_DEMAND : GROUPS_AUTO;
+    if (*out == GROUPS_ON_DEMAND || slice_equal_nocase(text, "auto") ||
         (text_to_u64(text, out) && *out <= partitions && setting_takes(SETTING_GROUPS, *out))) {
         return true;
     }
     buffer_printf(error,
                   "ERR CONFIG SET failed (possibly related to argument 'groups') - argument must "
-                  "be auto, or a power of two up to %u",
+                  "be auto, or a power of two up to %u, or on-demand",
                   partitions);
     return false;
 }
@@ -382,6 +384,12 @@ static enum host_change host_settings_set(struct host *host, const struct slice 
     }
     for (uint32_t i = 0; i < change.settings_count; i++) {
         enum setting setting = change.settings[i].setting;
+        if (setting == SETTING_GROUPS && change.settings[i].value == GROUPS_ON_DEMAND &&
+            !feature_is_on(node->cluster.meta.cluster_version, FEATURE_ON_DEMAND)) {
+            buffer_printf(error, "ERR groups on-demand needs cluster version 0.5: %s",
+                          node->cluster.upgrade.advice);
+            return HOST_CHANGE_REFUSED;
+        }
         if (setting == SETTING_GROUPS) {
             change.settings[i].value = setting_groups_to_store(change.settings[i].value,
                                                                node->cluster.meta.cluster_version);

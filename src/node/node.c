@@ -518,6 +518,7 @@ static void housekeeping(struct node *node, uint64_t now_ns)
     trace_tick(shard->answers.tracer, now_ns);
     node_sample_memory(node);
     vitals_step(&node->cluster);
+    demand_step(&node->cluster, node->container.machine_bytes);
     audit_tick(&node->audit, shard->timer_ms);
     note_disk_full(node);
     node_tls_tick(node, now_ns);

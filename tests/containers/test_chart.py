@@ -222,7 +222,7 @@ class Life(harness.TestCase):
             "apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}})["code"]
 
     def install(self):
-        self.helm("install", CHART, "--wait", "--set", "options.partitions=32")
+        self.helm("install", CHART, "--wait", "--set", "options.partitions=32,options.groups=auto")
         self.password = self.kubernetes.secret("db-minidb", "password")
         first = self.pod(0)
         with first.sandbox.connect(self.password) as client:

@@ -64,9 +64,10 @@ class Node:
 
     def environment(self):
         """Not a flag: released programs, which have no choice of groups, pass over this."""
-        if not self.cluster.is_sharded:
-            return None
-        return dict(os.environ, MINIDB_GROUPS=str(self.cluster.option("--partitions", 256)))
+        groups = self.cluster.groups
+        if self.cluster.is_sharded:
+            groups = self.cluster.option("--partitions", 256)
+        return dict(os.environ, MINIDB_GROUPS=str(groups)) if groups else None
 
     def start(self, wait=True):
         self.log_path = os.path.join(self.cluster.directory, f"n{self.number}.log")
@@ -120,8 +121,10 @@ class Node:
         knows all members to be alive and in their places."""
         route, moves = self.asked("ROUTE k"), self.asked("MIGRATE STATUS")
         applied = {one["id"]: one["applied_index"] for one in self.asked("REPLICAS k")}
+        name, holders = f"n{self.number}", [one["id"] for one in shard["replicas"]]
         return ((route["leader"], route["state"]) == (shard["leader"], "OK")
-                and applied[f"n{self.number}"] >= shard["last_index"]
+                and (applied[name] >= shard["last_index"] if name in holders
+                     else "\nready:1" in self.command("INFO", "raft"))
                 and moves["running"] + moves["waiting"] == 0
                 and all(one["state"] == "ALIVE" for one in self.asked("NODES")
                         if one["membership"] == "ACTIVE" and one["id"] in self.cluster.names())
@@ -201,11 +204,12 @@ class Connection:
 class Cluster:
     """spare: nodes more than that, which clients know and which somebody else starts, or never.
     is_steady: it is handed out when leaders have stopped moving, some seconds later.
-    is_sharded: a group for each partition, however few the nodes are."""
+    is_sharded: a group for each partition, however few the nodes are.
+    groups: the option; with "auto" a fourth node means several groups.  None: the default."""
 
     def __init__(self, count, *options, has_slot_ports=False, spare=0, is_steady=False,
-                 is_sharded=False):
-        self.is_steady, self.is_sharded = is_steady, is_sharded
+                 is_sharded=False, groups="auto"):
+        self.is_steady, self.is_sharded, self.groups = is_steady, is_sharded, groups
         self.directory = tempfile.mkdtemp(prefix="minidb-cluster-")
         self.options = list(options)
         self.has_slot_ports = has_slot_ports
@@ -267,7 +271,8 @@ class Cluster:
                 leaders = [shard["leader"] for shard in shards]
                 roles = [[one["role"] for one in shard["replicas"]] for shard in shards]
                 spread = {leader: leaders.count(leader) for leader in set(leaders)}
-                is_one = shards[-1].get("group") == 0 and len(self.running()) <= factor
+                is_one = shards[-1].get("group") == 0 and (
+                    len(self.running()) <= factor or "fits one node" in shards[0].get("split", ""))
                 if (None not in spread
                         and all(len(role) == copies and role.count("learner") == learners
                                 for role in roles)

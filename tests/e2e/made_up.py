@@ -56,7 +56,7 @@ def document(count, trouble=False, asked=0, partitions=256, seed=1):
     now_ms = 1_700_000_000_000 + 2000 * asked
     return {
         "node": names[0], "version": "0.3.0", "cluster_version": "0.3", "upgrade": "",
-        "trouble": "", "time_ms": now_ms,
+        "trouble": "", "split": "", "time_ms": now_ms,
         "uptime_seconds": 400_000, "nodes": nodes, "partitions": placed,
         "moves": moves if trouble else [],
         "waiting_for": "other groups move first" if trouble else "",

@@ -235,7 +235,7 @@ class ThreeNodes(harness.TestCase):
     def test_groups_are_shown_and_handed_over(self):
         def rows():
             text = cli("-p", self.nodes[0].port, "--no-raw", "SHARDS").stdout
-            return [line.split()[:3] for line in text.splitlines()[1:]]
+            return [line.split()[:3] for line in text.split("\n\n")[0].splitlines()[1:]]
 
         def regroup(setting, count):
             self.assertEqual(shares.at_any(self.nodes, "CONFIG", "SET", "CLUSTER", "groups",

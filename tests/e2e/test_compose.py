@@ -37,7 +37,7 @@ class Compose(harness.TestCase):
                    for key, value in service["environment"].items()}
             command = service["command"] if name in SERVICES else [
                 name if word == "db-2" else word for word in service["command"]]
-            self.nodes[name].start([*command, "--partitions", "16"], env,
+            self.nodes[name].start([*command, "--partitions", "16", "--groups", "auto"], env,
                                    {service["volumes"][0].split(":")[1]: self.runtime.volume(name)})
 
     def down(self, *names, how=signal.SIGTERM):

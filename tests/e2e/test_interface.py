@@ -33,6 +33,10 @@ CORRECTED = {
     },
     ("0.3.0", "options"): {
         "/ordered-pipelines/default was no, is yes": "as in Redis, a pipeline keeps its order",
+        "/groups/default was auto, is on-demand": "only for new clusters, which answer the same",
+    },
+    ("0.4.0", "options"): {
+        "/groups/default was auto, is on-demand": "likewise",
     },
 }
 

@@ -581,7 +581,8 @@ static bool is_kept(uint64_t seed)
 }
 
 /* What the kept seeds and the lives of points do without. */
-static void plan_extras(struct sim_plan *plan, uint64_t seed, const struct sim_kill *to_kill)
+static void plan_extras(struct sim_plan *plan, uint64_t seed, const struct sim_kill *to_kill,
+                        bool is_free)
 {
     bool may = to_kill == NULL && !is_kept(seed);
     plan->has_pairs = may && seed % 2 == 0;
@@ -598,6 +599,9 @@ static void plan_extras(struct sim_plan *plan, uint64_t seed, const struct sim_k
     plan->has_scrub = may && seed % 9 == 3;
     if (may) {
         sim_plan_groups(plan, seed);
+    }
+    if (may && seed % 7 == 5 && plan->upgrade_ms == 0 && plan->sync == AOF_SYNC_ALWAYS && is_free) {
+        sim_plan_demand(plan, seed);
     }
     if ((may && seed % 3 == 0) || (to_kill != NULL && sim_point_is_of_delta(to_kill->point))) {
         plan->lag_entries = 4u << seed / 12 % 2;
@@ -643,7 +647,7 @@ static struct outcome run_seed(uint64_t seed, bool is_fixed, const struct sim_ki
     sim_plan_draw(&sim->plan, seed, is_fixed || arguments->nodes != 0);
     sim->plan.nodes = arguments->nodes != 0 ? arguments->nodes : sim->plan.nodes;
     sim->plan.replication = arguments->nodes != 0 ? arguments->nodes : sim->plan.replication;
-    plan_extras(&sim->plan, seed, to_kill);
+    plan_extras(&sim->plan, seed, to_kill, /* is_free= */ !is_fixed && arguments->nodes == 0);
     prng_init(&sim->items.prng, seed);
     sim->to_kill = to_kill;
     if (to_kill != NULL) {

@@ -92,6 +92,7 @@ static inline struct machine *machine_add(struct sim_world *world, const char *n
     sim_node_owner_set(machine->node, machine);
     config_defaults(&machine->config);
     option(machine, "data-dir", "/data");
+    option(machine, "groups", "auto"); /* a test with a fourth node means several groups */
     if (getenv("SIM_LOG") != NULL) {
         struct log_options options = { .fd = -1, .tap = log_line, .tap_owner = machine };
         CHECK_EQ(log_open(&options, &machine->log), 0);

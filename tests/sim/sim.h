@@ -86,7 +86,8 @@ enum fault {
 struct sim_plan {
     uint32_t nodes; /* that form the cluster; others may join */
     uint32_t replication;
-    uint32_t groups; /* the option; 0: auto */
+    uint32_t groups;      /* the option; 0: auto, or on-demand with split_bytes */
+    uint32_t split_bytes; /* the data that fills half a node */
     uint32_t members_max;
     uint32_t down_replace_s; /* until others take the place of a dead node; 0: never in a life */
     uint32_t bad_disk;       /* number of the machine whose disk is not sound; UINT32_MAX: none */
@@ -132,6 +133,8 @@ void sim_plan_draw(struct sim_plan *plan, uint64_t seed, bool is_fixed);
 void sim_plan_for_points(struct sim_plan *plan);
 /* Groups of several partitions, which split and merge; until then each partition is one. */
 void sim_plan_groups(struct sim_plan *plan, uint64_t seed);
+/* One group on five nodes, which splits when its data has grown. */
+void sim_plan_demand(struct sim_plan *plan, uint64_t seed);
 /* From beginning to end. */
 bool sim_plan_is_one_group(const struct sim_plan *plan);
 void sim_plan_print(const struct sim_plan *plan, struct buffer *out);

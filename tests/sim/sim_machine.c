@@ -66,6 +66,8 @@ void sim_machine_configure(const struct sim *sim, struct sim_machine *machine, c
         option_set_number(config, "replication-factor", sim->plan.replication);
         if (sim->plan.groups != 0) {
             option_set_number(config, "groups", sim->plan.groups);
+        } else {
+            option_set(config, "groups", sim->plan.split_bytes != 0 ? "on-demand" : "auto");
         }
         option_set_number(config, "heartbeat-ms", sim->plan.heartbeat_ms);
         option_set_number(config, "election-timeout-ms", sim->plan.election_timeout_ms);
@@ -289,6 +291,7 @@ void sim_machine_start(struct sim_machine *machine)
     int status = node_start(machine->node, &machine->config, machine->io, machine->log, error,
                             sizeof(error));
     machine->has_node = true;
+    machine->node->cluster.demand.test_bytes = sim->plan.split_bytes;
     bool is_up = sim_node_is_up(machine->machine);
     if (status == 0 && is_up) {
         machine->starts_failed = 0;

@@ -348,6 +348,7 @@ void sim_members_regroup(struct sim *sim)
     static const char *const values[] = { "auto", "1", "1", "2", "4", "16" };
     struct sim_machine *coordinator = sim->phase == PHASE_SAFETY ? coordinator_of(sim) : NULL;
     const char *value = values[prng_below(&sim->prng, ARRAY_COUNT(values))];
+    value = sim->plan.split_bytes != 0 && strcmp(value, "1") != 0 ? "on-demand" : value;
     struct slice pair[2] = { slice_from("groups"), slice_from(value) };
     struct buffer error = { 0 };
     if (coordinator != NULL) {

@@ -223,6 +223,19 @@ void sim_plan_groups(struct sim_plan *plan, uint64_t seed)
     plan->orders_pipelines = prng_chance(&prng, 1, 2);
 }
 
+void sim_plan_demand(struct sim_plan *plan, uint64_t seed)
+{
+    struct prng prng;
+    prng_init(&prng, seed ^ UINT64_C(0x64656d616e64));
+    plan->members_max += 5 - plan->nodes;
+    plan->nodes = 5;
+    plan->replication = 3;
+    plan->groups = 0;
+    plan->split_bytes = between(&prng, 200, 400) << prng_below(&prng, 5);
+    plan->weights[FAULT_CRASH] += 2;
+    plan->weights[FAULT_REGROUP] /= 4;
+}
+
 bool sim_plan_is_one_group(const struct sim_plan *plan)
 {
     return plan->groups == 1 && !plan->begins_at_0_2 && plan->weights[FAULT_REGROUP] == 0;
@@ -260,7 +273,8 @@ void sim_plan_print(const struct sim_plan *plan, struct buffer *out)
     static const char *const syncs[] = { "always", "everysec", "no" };
     buffer_printf(out, "nodes %u copies %u members %u replace %u s bad disk %d ", plan->nodes,
                   plan->replication, plan->members_max, plan->down_replace_s, (int)plan->bad_disk);
-    buffer_printf(out, "groups %u ordered %d ", plan->groups, plan->orders_pipelines);
+    buffer_printf(out, "groups %u split at %u ordered %d ", plan->groups, plan->split_bytes,
+                  plan->orders_pipelines);
     buffer_printf(out, "sync %s lease %d clients %u json %u keys %u depth %u think %u us ",
                   syncs[plan->sync], plan->lease_reads, plan->clients, plan->json_clients,
                   plan->keys, plan->depth, plan->think_mean_us);

@@ -456,6 +456,18 @@ static void groups_print(struct buffer *out, const struct cli_reply *reply)
     }
     table_print(out, &table);
     table_free(&table);
+    uint32_t split = cli_map_find(reply, 1, "split");
+    if (split != 0) {
+        size_t at = out->size;
+        buffer_append_byte(out, '\n');
+        cli_print_cell(out, reply, split);
+        for (; at + 1 < out->size; at++) { /* a line for each sentence */
+            if (out->data[at] == '.' && out->data[at + 1] == ' ') {
+                out->data[at + 1] = '\n';
+            }
+        }
+        buffer_append_byte(out, '\n');
+    }
 }
 
 /* ── lists of lists whose columns are known ──────────────────────────────────────────────────── */

@@ -17,7 +17,7 @@ static void leader_reply(struct reply *reply, struct host *host,
                          const struct host_partition *partition);
 static void replicas_reply(struct reply *reply, struct host *host,
                            const struct host_partition *partition);
-static void shard_reply(struct reply *reply, struct host *host, uint32_t at);
+static void shard_reply(struct reply *reply, struct host *host, uint32_t at, const char *split);
 static bool failover_target(struct command_ctx *ctx, uint32_t *out_partition, int32_t *out_member);
 static void led_elsewhere_reply(struct reply *reply, struct host *host, uint32_t partition,
                                 const char *what);
@@ -114,9 +114,11 @@ void replicas_command(struct command_ctx *ctx)
 void shards_command(struct command_ctx *ctx)
 {
     struct host *host = ctx->host;
+    struct host_facts facts;
+    host->facts(host, &facts);
     reply_array(ctx->reply, host->keyspace->count);
     for (uint32_t at = 0; at < host->keyspace->count; at++) {
-        shard_reply(ctx->reply, host, at);
+        shard_reply(ctx->reply, host, at, facts.split);
     }
 }
 
@@ -326,12 +328,12 @@ static void replicas_reply(struct reply *reply, struct host *host,
     }
 }
 
-static void shard_reply(struct reply *reply, struct host *host, uint32_t at)
+static void shard_reply(struct reply *reply, struct host *host, uint32_t at, const char *split)
 {
     const struct kv_stats *kv = kv_stats(host->keyspace->partitions[at]);
     struct host_partition partition = partition_at(host, at);
     uint32_t shift = host->keyspace->slot_shift;
-    reply_map(reply, 12);
+    reply_map(reply, 12 + (split[0] != '\0'));
     reply_field_integer(reply, "partition", at);
     reply_text(reply, "slots");
     reply_array(reply, 2);
@@ -347,4 +349,7 @@ static void shard_reply(struct reply *reply, struct host *host, uint32_t at)
     reply_field_integer(reply, "first_index", partition.first_index);
     reply_field_integer(reply, "last_index", partition.last_index);
     reply_field_integer(reply, "group", partition.group);
+    if (split[0] != '\0') { /* rows of a table have the same fields */
+        reply_field_text(reply, "split", at == 0 ? split : "");
+    }
 }

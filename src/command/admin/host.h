@@ -136,7 +136,9 @@ struct host_facts {
     bool is_ready; /* it counts in all its groups, and serves most keys */
     char not_ready_reason[128];
     /* Replication; of a lone node: the term, and all groups led. */
-    uint32_t groups; /* that share the partitions */
+    uint32_t groups;                                     /* that share the partitions */
+    uint32_t split_data_percent, split_spanning_percent; /* control/demand.h */
+    char split[384];                                     /* why it is one group; may be "" */
     uint32_t raft_groups, raft_groups_led, raft_suspects;
     uint32_t raft_no_majority;       /* groups without one */
     char raft_no_majority_since[32]; /* a time; "": all have one */

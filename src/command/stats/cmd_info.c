@@ -842,6 +842,8 @@ static void info_partitions(struct info *info)
 {
     line_number(info, "partitions", info->ctx->host->keyspace->count);
     line_number(info, "groups", info->facts.groups);
+    line_number(info, "split_data_percent", info->facts.split_data_percent);
+    line_number(info, "split_spanning_percent", info->facts.split_spanning_percent);
     line_number(info, "partitions_held", info->self.partitions_held);
     line_number(info, "partitions_led", info->self.partitions_led);
     lines_of_share(info);

@@ -104,6 +104,10 @@ static const struct row rows[] = {
 
     FACT(is_ready, "ready", "gauge", 1, "1: it counts in all its groups, and serves most keys."),
     FACT(groups, "groups", "gauge", 1, "Raft groups that share the partitions."),
+    FACT(split_data_percent, "split_data_ratio", "gauge", 100,
+         "The data, of the size at which one group splits on demand; 0: no such split can come."),
+    FACT(split_spanning_percent, "split_spanning_ratio", "gauge", 100,
+         "The share of recent requests that would span groups after that split."),
     FACT(raft_leaderless, "groups_without_leader", "gauge", 1,
          "Groups held here that nobody leads with a majority; the list of members counts, too."),
     FACT(raft_suspects, "groups_suspect", "gauge", 1,

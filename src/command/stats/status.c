@@ -1,7 +1,7 @@
 /*
  * status.c — see status.h.
  *
- *   node, version, cluster_version, upgrade, trouble, time_ms, uptime_seconds, standby
+ *   node, version, cluster_version, upgrade, trouble, split, time_ms, uptime_seconds, standby
  *   nodes      [{id, address, zone, state, membership, version, leads_cluster, weight, led, held,
  *              uptime_seconds, self, disk, faults, memory_percent, stuck}]
  *   partitions [[leader or -1, state, last index, node, applied index or -1, node, ...]]: short, as
@@ -201,13 +201,14 @@ void status_write(struct host *host, const char *trouble, struct buffer *out)
     struct reply reply;
     host->facts(host, &facts);
     reply_begin(&reply, PROTOCOL_JSON, out, slice_make(NULL, 0));
-    reply_map(&reply, 15);
+    reply_map(&reply, 16);
     reply_field_text(&reply, "node", facts.node_id);
     reply_field_text(&reply, "version", facts.version);
     reply_field_text(&reply, "cluster_version", version_name(host->keyspace->cluster_version).text);
     const char *advice = host->keyspace->upgrade_advice;
     reply_field_text(&reply, "upgrade", advice != NULL ? advice : "");
     reply_field_text(&reply, "trouble", trouble);
+    reply_field_text(&reply, "split", facts.split);
     reply_field_integer(&reply, "time_ms", facts.now_ms);
     reply_field_integer(&reply, "uptime_seconds", (facts.now_ms - facts.started_ms) / 1000);
     struct standby_record standby = standby_here(host->keyspace);

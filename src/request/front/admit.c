@@ -108,6 +108,7 @@ static ALWAYS_INLINE void run(struct dispatch *dispatch, struct request *request
     if (version_is_behind(dispatch) && version_refuses(dispatch, request)) {
         return;
     }
+    spanning_sample(&dispatch->front->spanning, dispatch->shard, request);
     if (pubsub_takes(dispatch, request) ||
         (block_is_for(command) && block_takes(dispatch->block, request)) ||
         catalog_runs(dispatch, request)) {

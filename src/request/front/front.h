@@ -14,6 +14,7 @@
 #include "request/common/dispatch.h"
 #include "request/front/rates.h"
 #include "request/front/script_uses.h"
+#include "request/front/spanning.h"
 
 /* A script runs long on another node (control/busy_script.h). */
 struct busy_elsewhere {
@@ -27,6 +28,7 @@ struct busy_elsewhere {
 struct front {
     bool is_loading; /* the data is not there yet, so only commands that need none run */
     struct busy_elsewhere busy;
+    struct spanning spanning;
     struct rates rates;    /* owned */
     struct arena names;    /* scratch: the keys of a batch with their database */
     struct request *reads; /* owned: single reads that wait to form a batch (intake.c) */

@@ -329,6 +329,76 @@ TEST(auto_means_a_few_groups_from_cluster_version_0_4_on)
     CHECK_EQ(members_groups_wanted(&members, PARTITIONS, FACTOR), 16);
 }
 
+static struct members on_demand_of(uint32_t nodes, uint32_t name)
+{
+    struct members members = cluster_of(nodes, name);
+    set(&members, SETTING_GROUPS, GROUPS_ON_DEMAND);
+    regroup(&members, 1);
+    return members;
+}
+
+TEST(on_demand_splits_for_nodes_or_a_slot_port_and_stays_split)
+{
+    static const struct {
+        uint32_t nodes, factor, wanted, with_slot_port, once_split;
+    } rows[] = { { 3, 3, 1, 1, 1 },    { 4, 3, 1, 16, 8 },    { 8, 3, 1, 16, 8 },
+                 { 9, 3, 8, 32, 8 },   { 10, 3, 16, 32, 16 }, { 5, 5, 1, 1, 1 },
+                 { 14, 5, 1, 32, 16 }, { 15, 5, 16, 32, 16 }, { 3, 1, 8, 16, 8 } };
+    CHECK_EQ(setting_groups_to_store(GROUPS_ON_DEMAND, VERSION_0_3), GROUPS_AUTO);
+    CHECK_EQ(setting_groups_to_store(GROUPS_ON_DEMAND, VERSION_0_4), GROUPS_FEW);
+    CHECK_EQ(setting_groups_to_store(GROUPS_ON_DEMAND, VERSION_0_5), GROUPS_ON_DEMAND);
+    for (size_t i = 0; i < ARRAY_COUNT(rows); i++) {
+        struct members members = on_demand_of(rows[i].nodes, 0);
+        uint32_t factor = rows[i].factor;
+        CHECK_EQ(members_groups_wanted(&members, PARTITIONS, factor), rows[i].wanted);
+        members.items[1].slot_port = 7101;
+        CHECK_EQ(members_groups_wanted(&members, PARTITIONS, factor), rows[i].with_slot_port);
+        members.items[1].slot_port = 0;
+        regroup(&members, 8);
+        CHECK_EQ(members_groups_wanted(&members, PARTITIONS, factor), rows[i].once_split);
+    }
+}
+
+TEST(one_group_on_demand_lies_with_the_oldest_of_each_zone_and_so_does_the_meta_group)
+{
+    static struct targets targets;
+    for (uint32_t name = 0; name < 8; name++) {
+        struct members members = on_demand_of(6, name);
+        for (uint32_t i = 0; i < 6 && name % 2 == 1; i++) {
+            members.items[i].zone[0] = "aabbcc"[i];
+        }
+        targets_follow(&targets, &members, PARTITIONS, FACTOR);
+        uint32_t holders = 0, voters = 0;
+        for (uint32_t r = 0; r < FACTOR; r++) {
+            holders |= 1u << targets.placement.replicas[PARTITIONS - 1][r];
+            voters |= 1u << targets.placement.meta[r];
+        }
+        CHECK_EQ(holders, name % 2 == 1 ? 1 + 4 + 16 : 1 + 2 + 4);
+        CHECK_EQ(voters, holders);
+        targets_deinit(&targets);
+    }
+}
+
+/* With so few groups, one too many would fill a node. */
+TEST(after_a_split_on_demand_no_node_holds_more_than_its_share_rounded_up)
+{
+    for (uint32_t run = 0; run < 13 * 20; run++) {
+        uint32_t nodes = 4 + run % 13;
+        uint32_t leads[MEMBERS_MESH_MAX] = { 0 };
+        uint32_t holds[MEMBERS_MESH_MAX] = { 0 };
+        struct members members = on_demand_of(nodes, run);
+        members.items[0].slot_port = run % 4 == 0;
+        uint32_t groups = members_groups_on_demand(&members, PARTITIONS);
+        regroup(&members, groups);
+        count_shares(&members, groups, leads, holds);
+        for (uint32_t i = 0; i < nodes; i++) {
+            CHECK(holds[i] <= (FACTOR * groups + nodes - 1) / nodes);
+            CHECK(holds[i] >= 1 || nodes > 9); /* the placement only takes from who has too much */
+            CHECK(leads[i] <= (groups + nodes - 1) / nodes);
+        }
+    }
+}
+
 /* Replicas of partitions that lie on other nodes than in *before, which is brought up to date. */
 static uint32_t count_moved(const struct members *members, struct placement *before)
 {

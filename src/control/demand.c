@@ -1,0 +1,280 @@
+/*
+ * demand.c — see demand.h.  Order: the cluster's state, words, reports, the step.
+ */
+#include "control/demand.h"
+
+#include "base/endian.h"
+#include "base/grid.h"
+#include "config/config.h"
+#include "control/cluster.h"
+#include "io/log.h"
+#include "network/peer/peers.h"
+#include "partition/memory/evict.h"
+#include "replication/consensus.h"
+#include "request/common/dispatch.h"
+#include "request/front/front.h"
+
+#include <stdio.h>
+
+enum {
+    FRAME_BYTES = 4 + 8 + 8,
+    TELL_MS = 1000,
+    REPORT_LASTS_MS = 5000,
+    HALF_LIFE_MS = 60000, /* of sampled requests */
+    NEAR_PERCENT = 75,
+    FAR_PERCENT = 60, /* after it was near: data that hovers raises one alert */
+    PERCENT_MAX = 9999,
+};
+
+static const char split_now[] = "CONFIG SET CLUSTER groups auto splits it now";
+
+/* ── the cluster's state ─────────────────────────────────────────────────────────────────────── */
+
+/* A node with a small limit would be full before its data is half of that. */
+uint64_t demand_threshold(uint64_t limit, uint64_t overhead)
+{
+    uint64_t room = overhead < limit - limit / 8 ? limit - overhead : limit / 8;
+    uint64_t bytes = room / 4 * 3 < limit / 2 ? room / 4 * 3 : limit / 2;
+    return bytes > 0 ? bytes : 1;
+}
+
+static uint32_t factor_of(const struct cluster *cluster)
+{
+    uint64_t fixed = cluster->members.settings.values[SETTING_REPLICATION_FACTOR];
+    return fixed != 0 ? (uint32_t)fixed : cluster->config->replication_factor;
+}
+
+static bool is_one_group(const struct cluster *cluster)
+{
+    return cluster->members.count > 1 && cluster->members.layout.groups == 1;
+}
+
+static bool has_spare_nodes(const struct cluster *cluster)
+{
+    return members_active(&cluster->members) > factor_of(cluster);
+}
+
+static bool may_split(const struct cluster *cluster)
+{
+    return cluster->members.settings.values[SETTING_GROUPS] == GROUPS_ON_DEMAND &&
+           is_one_group(cluster) && has_spare_nodes(cluster);
+}
+
+/* The fullest node, with the requests of all. */
+static struct demand_report reports_sum(const struct cluster *cluster)
+{
+    struct demand_report sum = { cluster->consensus->options.node, cluster->demand.percent,
+                                 cluster->dispatch->front->spanning.tally };
+    for (uint32_t i = 0; i < cluster->members.count && i < MEMBERS_MESH_MAX; i++) {
+        const struct demand_peer *peer = &cluster->demand.peers[i];
+        if (peer->report.node != cluster->members.items[i].number ||
+            cluster->consensus->now_ms >= peer->until_ms) {
+            continue;
+        }
+        if (peer->report.percent > sum.percent) {
+            sum.node = peer->report.node;
+            sum.percent = peer->report.percent;
+        }
+        sum.tally.requests += peer->report.tally.requests;
+        sum.tally.spanning += peer->report.tally.spanning;
+    }
+    return sum;
+}
+
+static uint32_t spanning_percent(struct spanning_tally tally)
+{
+    return tally.requests > 0 ? (uint32_t)(tally.spanning * 100 / tally.requests) : 0;
+}
+
+bool demand_is_there(const struct cluster *cluster)
+{
+    return may_split(cluster) && reports_sum(cluster).percent >= 100;
+}
+
+struct demand_figures demand_figures(const struct cluster *cluster)
+{
+    if (!may_split(cluster)) {
+        return (struct demand_figures){ 0 };
+    }
+    struct demand_report sum = reports_sum(cluster);
+    return (struct demand_figures){ sum.percent, spanning_percent(sum.tally) };
+}
+
+/* ── words ───────────────────────────────────────────────────────────────────────────────────── */
+
+/* Of a cluster that may split: why it does so now; NULL: it does not. */
+static const char *due_reason(const struct cluster *cluster)
+{
+    const struct members *members = &cluster->members;
+    if (members_have_slot_port(members)) {
+        return "a node has a slot port";
+    }
+    if (members_groups_wanted(members, cluster->meta.partitions, factor_of(cluster)) > 1) {
+        return "it has enough nodes";
+    }
+    return demand_is_there(cluster) ? "its data fills half a node" : NULL;
+}
+
+static void explain_on_demand(const struct cluster *cluster, char *out, size_t size)
+{
+    struct demand_report sum = reports_sum(cluster);
+    const char *fullest = members_id(&cluster->members, sum.node);
+    uint32_t factor = factor_of(cluster);
+    if (!has_spare_nodes(cluster)) {
+        (void)snprintf(out, size,
+                       "One group: every node holds all data. With more than %u nodes it splits "
+                       "when its data fills half a node (%s is at %u%% of that), or at %u nodes. "
+                       "About %u%% of this node's requests would then span groups.",
+                       factor, fullest, sum.percent, members_to_split(factor),
+                       spanning_percent(sum.tally));
+    } else if (due_reason(cluster) != NULL) {
+        (void)snprintf(out, size,
+                       "One group, about to split: %s. MIGRATE STATUS says what it waits for.",
+                       due_reason(cluster));
+    } else {
+        (void)snprintf(out, size,
+                       "One group: the data fits one node, so %u of %u nodes hold it. It splits "
+                       "when its data fills half a node (%s is at %u%% of that), or at %u nodes. "
+                       "About %u%% of requests would then span groups. %s.",
+                       factor, members_active(&cluster->members), fullest, sum.percent,
+                       members_to_split(factor), spanning_percent(sum.tally), split_now);
+    }
+}
+
+void demand_explain(const struct cluster *cluster, char *out, size_t size)
+{
+    uint64_t setting = cluster->members.settings.values[SETTING_GROUPS];
+    if (!is_one_group(cluster)) {
+        out[0] = '\0';
+    } else if (setting == 1) {
+        (void)snprintf(out, size, "One group: the cluster's setting groups is 1.");
+    } else if (setting == GROUPS_ON_DEMAND && !members_have_slot_port(&cluster->members)) {
+        explain_on_demand(cluster, out, size);
+    } else if (setting_groups_are_automatic(setting) && !has_spare_nodes(cluster)) {
+        (void)snprintf(out, size, "One group: every node holds all data. It splits at %u nodes%s.",
+                       factor_of(cluster) + 1,
+                       setting == GROUPS_ON_DEMAND ? ", because a node has a slot port" : "");
+    } else {
+        (void)snprintf(out, size,
+                       "One group, about to split. MIGRATE STATUS says what it waits for.");
+    }
+}
+
+static enum demand_stage stage_now(const struct cluster *cluster)
+{
+    if (!may_split(cluster)) {
+        return DEMAND_NONE;
+    }
+    enum demand_stage before = cluster->demand.stage;
+    uint32_t near = before >= DEMAND_NEAR ? FAR_PERCENT : NEAR_PERCENT;
+    bool is_near = reports_sum(cluster).percent >= near ||
+                   members_active(&cluster->members) + 1 >= members_to_split(factor_of(cluster));
+    if (due_reason(cluster) != NULL || (is_near && before == DEMAND_DUE)) {
+        return DEMAND_DUE;
+    }
+    return is_near ? DEMAND_NEAR : DEMAND_FAR;
+}
+
+static void note_stage(struct cluster *cluster)
+{
+    enum demand_stage stage = stage_now(cluster);
+    if (stage == cluster->demand.stage) {
+        return;
+    }
+    cluster->demand.stage = stage;
+    struct demand_figures figures = demand_figures(cluster);
+    uint32_t nodes = members_active(&cluster->members);
+    uint32_t enough = members_to_split(factor_of(cluster));
+    if (stage == DEMAND_FAR) {
+        log_event(cluster->log, LOG_INFO, "one_group",
+                  LOG_STR("reason", "the data fills less than half a node"),
+                  LOG_U64("data_percent", figures.data_percent), LOG_U64("nodes", nodes),
+                  LOG_U64("splits_at_nodes", enough), LOG_STR("advice", split_now));
+    } else if (stage == DEMAND_NEAR) {
+        log_event(cluster->log, LOG_WARN, "split_near",
+                  LOG_U64("data_percent", figures.data_percent), LOG_U64("nodes", nodes),
+                  LOG_U64("splits_at_nodes", enough),
+                  LOG_U64("spanning_percent", figures.spanning_percent),
+                  LOG_STR("advice", "CONFIG SET CLUSTER groups auto splits the cluster now, and "
+                                    "groups 1 keeps it one group"));
+    } else if (stage == DEMAND_DUE) {
+        log_event(cluster->log, LOG_INFO, "split_due", LOG_STR("reason", due_reason(cluster)),
+                  LOG_U64("spanning_percent", figures.spanning_percent));
+    }
+}
+
+/* ── reports ─────────────────────────────────────────────────────────────────────────────────── */
+
+bool demand_on_frame(struct cluster *cluster, const struct peer_event *event)
+{
+    if (event->frame_kind != PEER_FRAME_DEMAND) {
+        return false;
+    }
+    const struct member *member = members_find(&cluster->members, event->number);
+    if (event->body.size >= FRAME_BYTES && member != NULL && !members_are_many(&cluster->members)) {
+        struct demand_peer *peer = &cluster->demand.peers[member - cluster->members.items];
+        const char *from = event->body.data;
+        peer->report = (struct demand_report){ event->number,
+                                               load_u32(from),
+                                               { load_u64(from + 4), load_u64(from + 12) } };
+        peer->until_ms = cluster->consensus->now_ms + REPORT_LASTS_MS;
+        note_stage(cluster);
+    }
+    return true;
+}
+
+/* Those on a new link, or all. */
+static void tell(struct cluster *cluster, bool tells_all)
+{
+    struct spanning_tally tally = cluster->dispatch->front->spanning.tally;
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        struct demand_peer *peer = &cluster->demand.peers[i];
+        uint64_t link =
+            consensus_link(cluster->consensus, cluster->members.items[i].number, PEER_RAFT);
+        char *to = link != 0 && (tells_all || link != peer->told_link)
+                       ? peers_frame_begin(cluster->peers, link, PEER_FRAME_DEMAND, FRAME_BYTES)
+                       : NULL;
+        if (to != NULL) {
+            store_u32(to, cluster->demand.percent);
+            store_u64(to + 4, tally.requests);
+            store_u64(to + 12, tally.spanning);
+            peers_frame_end(cluster->peers, link, FRAME_BYTES);
+            peer->told_link = link;
+        }
+    }
+}
+
+/* ── the step ────────────────────────────────────────────────────────────────────────────────── */
+
+/* A node that leaves asks for nothing: it may be making way for a larger one. */
+static uint32_t own_percent(const struct cluster *cluster, uint64_t machine_bytes)
+{
+    const struct budget *budget = &cluster->dispatch->evict->budget;
+    const struct member *self = members_find(&cluster->members, cluster->consensus->options.node);
+    if (self == NULL || self->state != MEMBER_ACTIVE) {
+        return 0;
+    }
+    uint64_t threshold = budget->limit != 0 ? demand_threshold(budget->limit, budget->overhead)
+                                            : demand_threshold(machine_bytes, /* overhead= */ 0);
+    threshold = cluster->demand.test_bytes != 0 ? cluster->demand.test_bytes : threshold;
+    uint64_t percent = budget->held.data_bytes * 100 / threshold;
+    return percent < PERCENT_MAX ? (uint32_t)percent : PERCENT_MAX;
+}
+
+void demand_step(struct cluster *cluster, uint64_t machine_bytes)
+{
+    struct demand *demand = &cluster->demand;
+    uint64_t now_ms = cluster->consensus->now_ms;
+    uint32_t before = demand->percent;
+    demand->percent = own_percent(cluster, machine_bytes);
+    if (now_ms >= demand->age_ms) {
+        demand->age_ms = now_ms + HALF_LIFE_MS;
+        spanning_age(&cluster->dispatch->front->spanning);
+    }
+    if (may_split(cluster) && !members_are_many(&cluster->members) &&
+        feature_is_on(cluster->shard->keyspace.cluster_version, FEATURE_ON_DEMAND)) {
+        tell(cluster, /* tells_all= */ demand->percent != before || now_ms >= demand->tell_ms);
+        demand->tell_ms = grid_next(now_ms, TELL_MS);
+    }
+    note_stage(cluster);
+}
