@@ -271,6 +271,12 @@ enum {
         REPLY_VALUES_BYTES_MAX + (64 << 20), /* for one node that does not take them: the largest
                                                 reply must pass; then its link is closed */
 
+    /* Code that forwarded calls refer to (wire/dictionary.h). */
+    DICTIONARY_TEXTS_MAX = 256,
+    DICTIONARY_BYTES_MAX = 16 << 20, /* of all members together: each uses an equal share */
+    DICTIONARY_TEXT_BYTES_MIN = 256,
+    DICTIONARY_CALL_BYTES_MAX = VALUE_BYTES_MAX / 2, /* a larger request carries its code */
+
     /* STRONG reads that wait for a read index (request/exec/read/local_reads.h); what is more goes
      * to the leader. */
     LOCAL_READS_MAX = 1 << 15,
