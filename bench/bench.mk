@@ -7,7 +7,11 @@ client-bench: $(B)/bench/client_bench ## libminidb beside hiredis; it writes key
 $(B)/bench/client_bench $(B)/bench/feed_lag: $(B)/bench/%: bench/%.c $(B)/libminidb.a
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(FLAGS) -Iinclude $^ $(LDFLAGS) -lhiredis -o $@
-$(B)/bench/zones.so: bench/zones.c $(B)/flags
+$(B)/bench/model_run: bench/model_run.c $(libs) $(B)/flags
+	@mkdir -p $(@D)
+	$(Q)$(CC) $(FLAGS) -Isrc -Itests/sim -Itests -MMD -MP $< $(libs) $(LDFLAGS) $(LDLIBS) -o $@
+-include $(wildcard $(B)/bench/model_run.d)
+$(B)/bench/%.so: bench/%.c $(B)/flags
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(FLAGS) -shared -fPIC -fvisibility=default -pthread $< -o $@
 $(B)/bench/cluster_load $(B)/bench/application_load: LDLIBS += -lhiredis

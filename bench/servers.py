@@ -148,19 +148,25 @@ def load(server, test, requests, pipeline, keys=KEYS, clients=50, measured=None,
     as a list of words.  aware_of: "set" and "get" from clients that know who leads what and ask for
     that (cluster_load.c), of "all" nodes or this "one"."""
     measured = measured or [server]
-    what = ["-t", test] if isinstance(test, str) else []
-    command = [] if isinstance(test, str) else test
-    argv = ["redis-benchmark", "-p", str(server.port), *what, "-n", str(requests), "-P",
-            str(pipeline), "-c", str(clients), "-r", str(keys), "-d", str(VALUE_BYTES), "-q",
-            *command]
-    if aware_of:
-        argv = [CLUSTER_LOAD, str(server.slot_port), test, aware_of, str(requests), str(pipeline),
-                str(clients), str(keys), str(VALUE_BYTES)]
+    argv = load_command(server, test, requests, pipeline, keys, clients, aware_of)
     before, begun = cpu_of(measured), time.monotonic()
-    subprocess.run(["taskset", "-c", LOAD_CORE, *argv], check=True, stdout=subprocess.DEVNULL,
+    subprocess.run(argv, check=True, stdout=subprocess.DEVNULL,
                    stderr=None if aware_of else subprocess.DEVNULL)
     wall = time.monotonic() - begun
     return requests / wall, (cpu_of(measured) - before) * 1e6 / requests
+
+
+def load_command(server, test, requests, pipeline, keys, clients, aware_of,
+                 value_bytes=VALUE_BYTES) -> list[str]:
+    what = ["-t", test] if isinstance(test, str) else []
+    command = [] if isinstance(test, str) else test
+    argv = ["redis-benchmark", "-p", str(server.port), *what, "-n", str(requests), "-P",
+            str(pipeline), "-c", str(clients), "-r", str(keys), "-d", str(value_bytes), "-q",
+            *command]
+    if aware_of:
+        argv = [CLUSTER_LOAD, str(server.slot_port), test, aware_of, str(requests), str(pipeline),
+                str(clients), str(keys), str(value_bytes)]
+    return ["taskset", "-c", LOAD_CORE, *argv]
 
 
 def cpu_of(servers) -> float:

@@ -207,7 +207,7 @@ $(B)/sim/libsim.a: $(sim_parts)
 $(SIMS) $(SIM_TESTS): $(B)/sim/%: tests/sim/%.c $(B)/sim/libsim.a $(libs) $(B)/flags
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(FLAGS) -Isrc -Itests/sim -Itests -MMD -MP $< $(B)/sim/libsim.a $(libs) $(LDFLAGS) $(LDLIBS) -o $@
-.PHONY: sim sim-build sim-list lives-build lives-list sim-points bench bench-more
+.PHONY: sim sim-build sim-list lives-build lives-list sim-points bench bench-more model
 sim-build: $(SIMS) $(SIM_TESTS)
 sim-list:
 	@printf '%s\n' $(SIM_TESTS) $(SIMS)
@@ -249,5 +249,9 @@ bench-more: all                    ## the start, three nodes beside etcd, and no
 	@tools/deps.sh bench
 	@$(MAKE) --no-print-directory -f Makefile -f bench/bench.mk $(B)/bench/cluster_load
 	@$(PYTHON) bench/bench.py $(ARGS)
+model: all                         ## a model of the requests a second of 3 to 27 nodes (ARGS=--fit measures its costs)
+	@tools/deps.sh bench
+	@$(MAKE) --no-print-directory -f Makefile -f bench/bench.mk $(addprefix $(B)/bench/,model_run cluster_load sends.so)
+	@$(PYTHON) bench/model.py $(ARGS)
 
 -include $(SIMS:=.d) $(SIM_TESTS:=.d) $(sim_parts:.o=.d)

@@ -240,6 +240,13 @@ void sim_world_guest_set(struct sim_world *world, void (*turn)(void *owner), voi
     world->guest = (struct sim_guest){ turn, owner, interval_ns, world->now_ns };
 }
 
+void sim_world_meter_set(struct sim_world *world, uint64_t (*meter)(void *owner, bool is_send),
+                         void *owner)
+{
+    world->meter = meter;
+    world->meter_owner = owner;
+}
+
 struct sim_node *sim_world_node_draw(const struct sim_world *world, struct prng *prng)
 {
     return world->nodes[prng_below(prng, world->nodes_count)];
@@ -300,6 +307,12 @@ bool sim_world_step(struct sim_world *world, uint64_t until_ns, struct sim_turn 
 
 static struct sim_client *client_with_news(struct sim_world *world)
 {
+    struct sim_client *only = world->only_news;
+    if (only != NULL) {
+        world->only_news = NULL;
+        world->has_client_news = only->has_news = false;
+        return only;
+    }
     for (struct sim_client *client = world->clients; client != NULL && world->has_client_news;
          client = client->next) {
         if (client->has_news) {

@@ -124,6 +124,11 @@ void sim_world_guest_set(struct sim_world *world, void (*turn)(void *owner), voi
                          uint64_t interval_ns);
 struct sim_node *sim_world_node_draw(const struct sim_world *world, struct prng *prng);
 
+/* Before a node sends on a connection or submits to its disk, the meter says how long it has
+ * worked in this turn; the operation begins so much later.  NULL: none. */
+void sim_world_meter_set(struct sim_world *world, uint64_t (*meter)(void *owner, bool is_send),
+                         void *owner);
+
 /* A fingerprint of everything that has happened so far. */
 uint64_t sim_trace_hash(const struct sim_world *world);
 /* Calls `line` with one line per event from now on; NULL: stops. */

@@ -135,7 +135,7 @@ void sim_file_submit(struct io *base, struct io_file_op *op)
     }
     *at = flight;
     sim_trace(world, io->node, "file-submit", (uint64_t)op->kind, op->size);
-    sim_schedule(world, op_delay_draw(io, op),
+    sim_schedule(world, sim_worked_ns(world, /* is_send= */ false) + op_delay_draw(io, op),
                  (struct sim_event){
                      .kind = SIM_EVENT_FILE_DONE, .node = io->node, .value = flight->number });
     (void)sim_io_tick(io);

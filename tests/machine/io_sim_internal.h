@@ -86,6 +86,7 @@ struct io_socket {
     bool connect_due;     /* the result of io_connect was not handed out yet */
     bool is_ready;        /* in io->ready or io->later */
     int error;            /* errno of a broken connection */
+    uint64_t leaves_ns;   /* when the work before its last send is done */
     uint64_t unread;      /* bytes sent and, as far as this end knows, not yet read by the other */
     struct buffer outbox; /* sent, not yet arrived */
     struct buffer inbox;  /* arrived, not yet read */
@@ -243,6 +244,8 @@ struct sim_world {
         void *owner;
         uint64_t interval_ns, due_ns;
     } guest;
+    uint64_t (*meter)(void *owner, bool is_send); /* NULL: there is none */
+    void *meter_owner;
     struct prng prng_net;
     struct prng prng_turn;
     struct prng prng_datagram;
@@ -253,6 +256,7 @@ struct sim_world {
     struct sim_node *nodes[SIM_NODES_MAX];
     uint64_t not_before_ns[SIM_NODES_MAX]; /* of each one's next turn; it may be later */
     bool has_client_news;                  /* perhaps */
+    struct sim_client *only_news;          /* no other has any; NULL: unknown */
     uint32_t nodes_count;
     struct sim_conn *conns;
     struct sim_client *clients;
@@ -358,6 +362,11 @@ void sim_dir_sync(struct sim_disk *disk, const char *path, uint64_t sequence);
 /* Each pending change is kept or lost; then the cache's names are the platter's. */
 void sim_dir_power_loss(struct sim_disk *disk, uint32_t keep_ppm);
 int64_t sim_dir_list(const struct sim_names *names, const char *dir, bool deep, struct buffer *out);
+
+static inline uint64_t sim_worked_ns(const struct sim_world *world, bool is_send)
+{
+    return world->meter != NULL ? world->meter(world->meter_owner, is_send) : 0;
+}
 
 /* Its next turn may be sooner than it was. */
 static inline void sim_io_stir(const struct sim_io *io)

@@ -332,7 +332,8 @@ static void packet_push(struct io_socket *from, enum sim_packet_kind kind, uint3
     struct sim_world *world = from->conn->world;
     const struct sim_options *options = &world->options;
     bool is_hop = from->conn->nodes[0] != NULL && from->conn->nodes[1] != NULL;
-    uint64_t ready_ns = world->now_ns + latency_draw(world) + (is_hop ? options->hop_ns : 0);
+    uint64_t ready_ns = from->leaves_ns > world->now_ns ? from->leaves_ns : world->now_ns;
+    ready_ns += latency_draw(world) + (is_hop ? options->hop_ns : 0);
     if (sim_happens(&world->prng_net, options->stall_ppm)) {
         ready_ns += prng_below(&world->prng_net, options->stall_max_ns);
     }
@@ -430,8 +431,9 @@ void sim_socket_touch(struct io_socket *socket)
 {
     struct sim_io *io = socket->io;
     if (socket->client != NULL) {
-        socket->client->has_news = true;
-        socket->client->world->has_client_news = true;
+        struct sim_world *world = socket->client->world;
+        world->only_news = world->has_client_news ? NULL : socket->client;
+        world->has_client_news = socket->client->has_news = true;
     }
     if (io != NULL && !io->is_dead && !socket->is_ready && socket_has_event(socket)) {
         socket->is_ready = true;
@@ -745,6 +747,8 @@ int64_t sim_send(struct io *base, struct io_socket *socket, struct slice data)
         socket->send_wanted = true;
         return 0;
     }
+    const struct sim_world *world = socket->conn->world;
+    socket->leaves_ns = world->now_ns + sim_worked_ns(world, /* is_send= */ true);
     return (int64_t)end_send(socket, data);
 }
 
@@ -882,5 +886,6 @@ void sim_client_close(struct sim_client *client)
     *(client->previous != NULL ? &client->previous->next : &client->world->clients) = client->next;
     end_close(&client->conn->ends[0], /* silent= */ false);
     end_release(&client->conn->ends[0]);
+    client->world->only_news = NULL;
     mem_free(client);
 }
