@@ -6,6 +6,7 @@
  */
 #include "several.h"
 
+#include "request/exec/forward/forward.h"
 #include "workload/workload.h"
 
 enum { UNIT_MS = 20, ROUNDS = 6 };
@@ -111,6 +112,48 @@ TEST(pipelines_of_applications_wait_for_one_commit)
         several_free(&nodes);
     }
     CHECK_EQ(wrong, 0);
+}
+
+static struct several with_outsider(enum unit unit)
+{
+    const char *const options[] = {
+        "aof-segment-size", "16mb", "strong-reads", "readindex", "groups", "1", NULL
+    };
+    struct several nodes = several_with(1, 4, options);
+    charge(&nodes, unit);
+    return nodes;
+}
+
+/* Only reads take longer: a follower's question for the read index is also its confirmation. */
+TEST(a_node_without_a_replica_waits_as_long_as_a_follower)
+{
+    for (enum unit unit = SYNCS; unit <= TRIPS; unit++) {
+        struct several nodes = with_outsider(unit);
+        (void)waits_of(nodes.outsider, slice_from(SCRIPT), 100);
+        /* A leader's first read may wait for a heartbeat, whoever asks (replication/uphold.h). */
+        (void)waits_of(nodes.leader, slice_from("GET k\r\n"), 1);
+        for (size_t i = 0; i < ARRAY_COUNT(known); i++) {
+            uint64_t trips = known[i].trips_at_follower * (known[i].syncs == 0 ? 2 : 1);
+            wait_ms(&nodes, 1500);
+            CHECK_EQ(waits_of(nodes.outsider, slice_from(known[i].requests), known[i].times),
+                     unit == SYNCS ? known[i].syncs : trips);
+        }
+        (void)waits_of(nodes.leader, slice_from("RPUSH jobs a\r\n"), 40);
+        CHECK_EQ(waits_of(nodes.first, slice_from("BRPOP jobs 0\r\n"), 20), unit == SYNCS ? 1 : 2);
+        CHECK_EQ(waits_of(nodes.outsider, slice_from("BRPOP jobs 0\r\n"), 20),
+                 unit == SYNCS ? 1 : 2);
+        several_free(&nodes);
+    }
+}
+
+TEST(an_idle_worker_at_a_node_without_a_replica_wastes_one_run)
+{
+    struct several nodes = with_outsider(SYNCS);
+    const struct forward *forward = nodes.outsider->minidb->cluster.forward;
+    uint64_t before = forward_stats(forward).sent;
+    (void)waits_of(nodes.outsider, slice_from("BRPOP jobs 0.01\r\n"), 10);
+    CHECK_EQ(forward_stats(forward).sent - before, 1);
+    several_free(&nodes);
 }
 
 /* The follower is asked while the push is committed.  The pop's commit and the reply follow. */

@@ -338,6 +338,7 @@ struct conn_info {
     uint64_t direct_tickets;    /* request/exec/txn/span.c: what is under way below these ... */
     uint32_t direct_group;      /* ... has gone straight to this group */
     bool has_stopped_run;       /* at its next request (request/front/run.c) */
+    bool has_slept;             /* in its last blocking command (request/exec/block/block.h) */
     struct conn_waiter *waiter; /* borrowed; NULL: none */
     const char *last_command;   /* static; NULL at first */
     uint32_t queued_input_bytes, queued_output_bytes;

@@ -193,6 +193,12 @@ bool block_may_find(const struct block *block, const struct request *request)
     struct shard *shard = block->shard;
     struct blocking blocking;
     bool is_read = request_read(block, request->command, request->argc, request->argv, &blocking);
+    if (is_read &&
+        consensus_replica(shard->consensus,
+                          keyspace_partition(&shard->keyspace, request->argv[blocking.first_key]))
+            ->is_vacant) {
+        return !conn_state(request->conn)->has_slept;
+    }
     for (uint32_t i = 0; is_read && i < blocking.keys; i++) {
         struct wait_condition wanted = blocking_condition(&blocking, request->argv, i);
         if (blocking_offer(&shard->keyspace, /* effects= */ NULL, shard->now_ms, &wanted).count >
@@ -491,6 +497,7 @@ static void waiter_end(struct waiter *waiter, struct slice resp)
     if (!waiter->has_tried) {
         meter_share(shard->meter, command, 0, 1);
     }
+    conn_info(conn_of(waiter))->has_slept = waiter->has_slept || !waiter->has_tried;
     waiter->answer = (struct buffer){ 0 };
     waiter_free(waiter); /* first: the connection may go with its answer */
     answer_replay(&shard->answers, &asker, command, resp, 0);

@@ -59,7 +59,8 @@ static inline bool block_is_for(const struct command *command)
 }
 /* Of such a request that has just been read.  False: it surely does not wait. */
 bool block_may_wait(const struct block *block, const struct request *request);
-/* Whether this node's replica, which may be behind, has something for such a pop. */
+/* Whether this node's replica, which may be behind, has something for such a pop.  A node without
+ * one guesses that it fares as its connection's last blocking command did. */
 bool block_may_find(const struct block *block, const struct request *request);
 /* Such a request, checked.  False: it does not wait, and runs like any other. */
 bool block_takes(struct block *block, struct request *request);
