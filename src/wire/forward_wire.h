@@ -6,6 +6,7 @@
  *     [u64 node, varint boot, varint seq, varint floor: HAS_ORIGIN] [varint source: HAS_SOURCE]
  *     call: varint size and name, varint arguments, each varint size and bytes
  *     or its outline: u8 0, then the same without the arguments' bytes
+ *     or a call that refers to code which the link has carried (dictionary.h)
  *
  *   PEER_FRAME_ARGUMENTS: u64 id, the next of these bytes
  *   PEER_FRAME_PROGRESS: u32 group
@@ -48,7 +49,7 @@ struct forward_wire_call {
     uint32_t argc;
     const struct slice *argv;
     size_t bytes;        /* that it took, about */
-    struct spool *spool; /* where the arguments lie; may be NULL */
+    struct spool *spool; /* where large arguments lie; may be NULL */
 };
 
 enum { FORWARD_WIRE_HEAD_BYTES_MAX = 8 + 10 + 10 + 1 + 8 + 3 * 10 + 3 };
@@ -63,7 +64,7 @@ size_t forward_wire_request_write(const struct forward_wire_request *request, st
                                   char *to);
 
 /* Both move *left behind what they read.  The call's arguments borrow from *left, and its argv is
- * `args` (grows).  False: malformed; *left and *out are undefined. */
+ * `args` (grows).  False: malformed; *left stays, and *out is undefined. */
 MUST_USE bool forward_wire_request_read(struct slice *left, struct forward_wire_request *out);
 MUST_USE bool forward_wire_call_read(struct slice *left, struct command_args *args,
                                      struct forward_wire_call *out);

@@ -4,7 +4,7 @@
  * The first byte chooses: requests, answers, or one reply.  What is read says the same when it is
  * written and read again; a reply that was measured can be replayed in every protocol.
  */
-#include "wire/forward_wire.h"
+#include "wire/dictionary.h"
 
 #include "base/assert.h"
 #include "base/mem.h"
@@ -74,6 +74,17 @@ static void requests_read(struct slice left)
     mem_free(args.argv);
 }
 
+static void references_read(struct slice left)
+{
+    struct dictionary dictionary = { 0 };
+    struct command_args args = { 0 };
+    for (struct forward_wire_call call; dictionary_call_read(&dictionary, &left, &args, &call);) {
+        request_again(&(struct forward_wire_request){ .id = 1 }, &call);
+    }
+    dictionary_clear(&dictionary);
+    mem_free(args.argv);
+}
+
 static void outline_read(struct slice left)
 {
     struct slice outline;
@@ -140,6 +151,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     case 0:
         requests_read(input);
         outline_read(input);
+        references_read(input);
         break;
     case 1:
         answers_read(input);

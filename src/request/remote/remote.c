@@ -101,6 +101,17 @@ static bool request_run(struct forward *forward, uint64_t link,
     return is_taken;
 }
 
+/* The keys of other requests are fetched when they run: by then they would have left the cache. */
+static bool may_run_at_once(const struct consensus *consensus,
+                            const struct forward_wire_request *request)
+{
+    if (request->is_write || !group_exists(request->group, consensus->partitions)) {
+        return false;
+    }
+    const struct replica *replica = consensus_replica(consensus, request->group);
+    return consensus->options.lease_reads || (replica != NULL && replica_is_sole(replica));
+}
+
 /* Looks ahead at a batch of requests; returns how many bytes lie behind them. */
 static size_t requests_fetch(struct forward *forward, struct slice body)
 {
@@ -121,9 +132,21 @@ static size_t requests_fetch(struct forward *forward, struct slice body)
     return body.size;
 }
 
-static bool requests_take(struct forward *forward, uint64_t link, uint8_t flags, struct slice body)
+/* Of a call that comes as an outline, only out->bytes is set.  False: malformed. */
+static bool call_read(struct forward *forward, struct dictionary **dictionary, struct slice *body,
+                      struct forward_wire_call *out, struct slice *out_outline)
 {
-    forward_link_get(forward, link)->takes_applied = (flags & FORWARD_TAKES_APPLIED) != 0;
+    if (UNLIKELY(dictionary_call_is_next(*body))) {
+        *dictionary = *dictionary != NULL ? *dictionary : mem_zalloc(sizeof(**dictionary));
+        return dictionary_call_read(*dictionary, body, &forward->args, out);
+    }
+    return forward_wire_call_read(body, &forward->args, out) ||
+           forward_wire_outline_read(body, out_outline, &out->bytes);
+}
+
+static bool requests_run(struct forward *forward, uint64_t link, struct dictionary **dictionary,
+                         struct slice body)
+{
     size_t unfetched = body.size;
     while (body.size > 0) {
         struct forward_wire_request request;
@@ -132,12 +155,11 @@ static bool requests_take(struct forward *forward, uint64_t link, uint8_t flags,
         if (!forward_wire_request_read(&body, &request)) {
             return false;
         }
-        if (!request.is_write && rest.size <= unfetched) { /* writes are fetched at apply */
+        if (rest.size <= unfetched && may_run_at_once(forward->consensus, &request)) {
             unfetched = requests_fetch(forward, rest);
         }
         struct slice outline = { 0 };
-        if ((!forward_wire_outline_read(&body, &outline, &call.bytes) &&
-             !forward_wire_call_read(&body, &forward->args, &call)) ||
+        if (!call_read(forward, dictionary, &body, &call, &outline) ||
             (request.group != GROUP_META &&
              !group_exists(request.group, forward->consensus->partitions))) {
             return false;
@@ -155,6 +177,18 @@ static bool requests_take(struct forward *forward, uint64_t link, uint8_t flags,
         refused_set(forward_link_get(forward, link), group->number, !is_taken);
     }
     return true;
+}
+
+/* The requests borrow from the link's dictionary, so it must not go if they close the link. */
+static bool requests_take(struct forward *forward, uint64_t link, uint8_t flags, struct slice body)
+{
+    struct asking_link *asking = forward_link_get(forward, link);
+    struct dictionary *dictionary = asking->dictionary;
+    asking->takes_applied = (flags & FORWARD_TAKES_APPLIED) != 0;
+    asking->dictionary = NULL;
+    bool is_good = requests_run(forward, link, &dictionary, body);
+    forward_link_get(forward, link)->dictionary = dictionary;
+    return is_good;
 }
 
 static bool arguments_take(struct forward *forward, const struct peer_event *event)

@@ -71,7 +71,8 @@ void route_fetch_remote(const struct dispatch *dispatch, const struct remote_key
 static bool needs_credit(const struct dispatch *dispatch, const struct replica *replica,
                          const struct request *request)
 {
-    return request->spool == NULL && !leader_may_wait_for_lock(dispatch, replica, request);
+    bool came_in_chunks = request->spool != NULL && request_is_large(request);
+    return !came_in_chunks && !leader_may_wait_for_lock(dispatch, replica, request);
 }
 
 /* False: too many long answers are under way to its node (common/replies.h). */
@@ -145,6 +146,9 @@ enum outcome route_remote(struct dispatch *dispatch, struct request *request)
     enum outcome outcome = leader_run(dispatch, replica, request);
     if (UNLIKELY(outcome == OUTCOME_REPLAN) && request->lacks_room) {
         outcome = wait_for_room(dispatch, request);
+    }
+    if (link != 0 && request->has_run) { /* under a lease, and in no batch that is timed */
+        meter_share(shard->meter, request->command, 0, 1);
     }
     arena_reset(&dispatch->arena); /* as behind a batch */
     return outcome;

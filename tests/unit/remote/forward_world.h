@@ -470,8 +470,8 @@ static uint64_t apply(struct world *world, unsigned group, const struct asked *a
 }
 
 /* The first `count` of what a leader was asked happen; it answers them when it still is one. */
-static void leader_apply(struct world *world, unsigned at, unsigned group, unsigned count,
-                         bool answers)
+static inline void leader_apply(struct world *world, unsigned at, unsigned group, unsigned count,
+                                bool answers)
 {
     struct node *node = &world->nodes[at];
     count = count < node->asked_count[group] ? count : node->asked_count[group];
@@ -747,7 +747,7 @@ static void flush(struct world *world, unsigned node)
 }
 
 /* Everything that is on its way arrives, and leads to what it leads to, for now. */
-static void settle(struct world *world)
+static inline void settle(struct world *world)
 {
     bool again = true;
     while (again) {

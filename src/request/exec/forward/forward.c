@@ -117,6 +117,7 @@ void forward_free(struct forward *forward)
     }
     loans_deinit(&forward->loans);
     forward_long_deinit(forward);
+    dictionary_clear(&forward->dictionary);
     mem_free(forward->releases);
     mem_free(forward->routes);
     mem_free(forward->links);
@@ -147,14 +148,20 @@ struct kept_group *forward_group(const struct forward *forward, uint32_t number)
 
 /* ── keeping ─────────────────────────────────────────────────────────────────────────────────── */
 
+/* Its code counts in full: it may come to be the only holder, or have to send it. */
+static size_t call_bytes(const struct kept *kept)
+{
+    return kept->call_size + (UNLIKELY(kept->code != NULL) ? kept->code->wire_bytes : 0);
+}
+
 static uint64_t kept_bytes(const struct kept *kept)
 {
-    return sizeof(*kept) + kept->call_size + kept->partial.capacity;
+    return sizeof(*kept) + call_bytes(kept) + kept->partial.capacity;
 }
 
 static size_t kept_wire_bytes(const struct kept *kept)
 {
-    return FORWARD_WIRE_HEAD_BYTES_MAX + kept->call_size;
+    return FORWARD_WIRE_HEAD_BYTES_MAX + call_bytes(kept);
 }
 
 static bool slots_are_taken(const struct forward *forward)
@@ -473,6 +480,7 @@ static void route_refresh(struct forward *forward, struct route *route, uint64_t
         return;
     }
     route->link = link;
+    route->sent = (struct dictionary_sent){ 0 };
     route->asked_ms = 0;
     for (uint32_t i = 0; i < forward->groups_count; i++) {
         if (forward->groups[i].route == route) {
@@ -615,7 +623,11 @@ static size_t kept_write(struct forward *forward, struct kept *kept, char *to)
         .origin = kept_origin(forward, kept),
     };
     group_place(forward, group);
-    return forward_wire_request_write(&request, slice_make(kept->call, kept->call_size), to);
+    struct slice call = slice_make(kept->call, kept->call_size);
+    return LIKELY(kept->code == NULL)
+               ? forward_wire_request_write(&request, call, to)
+               : dictionary_request_write(&forward->dictionary, &group->route->sent, &request, call,
+                                          kept->code, to);
 }
 
 bool forward_has_heard(const struct forward *forward, uint64_t number, uint64_t within_ms)

@@ -10,7 +10,7 @@
 #include "command/command.h"
 #include "network/peer/loans.h"
 #include "request/exec/forward/forward.h"
-#include "wire/forward_wire.h"
+#include "wire/dictionary.h"
 
 enum {
     FORWARD_FRAME_BYTES = 256 << 10, /* a frame is closed when it has so much */
@@ -34,6 +34,7 @@ struct kept {
     bool is_poison;   /* it is not sent again */
     struct buffer partial;       /* of an answer that comes in parts */
     struct long_call *long_call; /* owned; NULL: `call` is more than an outline */
+    struct references *code;     /* owned: what `call` leaves out; may be NULL */
     /* Its arguments are kept as they are sent, in `call`: forward_kept_request reads them.  The
      * term of another node's request is the one in which this node led when it came. */
     struct request request;
@@ -67,6 +68,7 @@ struct route {
     uint64_t silent_ms; /* when requests were last held back because nothing was heard of it */
     uint64_t asked_ms;  /* when it was first asked something since its last answer; 0: nothing */
     struct list ready;  /* groups with something to send */
+    struct dictionary_sent sent; /* over `link` */
 };
 
 /* Answers that leave together. */
@@ -83,6 +85,7 @@ struct asking_link {
     uint64_t bytes;
     struct link_credit *credit; /* owned; NULL: no long answer was asked for */
     uint64_t *refused; /* owned bit set of groups: refuse all until one is marked as renewed */
+    struct dictionary *dictionary; /* owned: what has come of the asker's; may be NULL */
 };
 
 struct forward {
@@ -133,6 +136,7 @@ struct forward {
 
     struct command_args args; /* scratch of decoding */
     bool has_news;            /* remote_flush has something to do right now */
+    struct dictionary dictionary;
 };
 
 /* NULL: there is no such group. */

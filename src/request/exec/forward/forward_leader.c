@@ -44,6 +44,11 @@ void forward_link_clear(struct asking_link *link)
     link->refused = NULL;
     mem_free(link->credit);
     link->credit = NULL;
+    if (link->dictionary != NULL) {
+        dictionary_clear(link->dictionary);
+        mem_free(link->dictionary);
+        link->dictionary = NULL;
+    }
 }
 
 static void link_remove(struct forward *forward, uint32_t at)

@@ -17,7 +17,10 @@
 #include "base/assert.h"
 #include "base/endian.h"
 #include "base/mem.h"
+#include "command/command_table.h"
+#include "meta/members.h"
 #include "replication/consensus.h"
+#include "request/common/dispatch.h"
 
 enum {
     PART_HEAD_BYTES = 8,                    /* the id */
@@ -46,11 +49,31 @@ static uint64_t home_writes(const struct forward *forward, const struct kept *ke
            forward->home_writes[forward->consensus->partitions];
 }
 
+/* As references_take, for a request whose call has `size` bytes. */
+static struct references *code_take(struct forward *forward, const struct request *request,
+                                    size_t size, struct slice **out_argv)
+{
+    const struct command *command = request->command;
+    if (LIKELY(size < DICTIONARY_TEXT_BYTES_MIN) || size > DICTIONARY_CALL_BYTES_MAX ||
+        request->is_step ||
+        ((command->flags & COMMAND_SCRIPT) == 0 && command->id != COMMAND_ID_exec) ||
+        !feature_is_on(forward->dispatch->shard->keyspace.cluster_version, FEATURE_DICTIONARY)) {
+        return NULL;
+    }
+    uint32_t members = forward->consensus->members->count;
+    return references_take(&forward->dictionary, DICTIONARY_BYTES_MAX / (members > 0 ? members : 1),
+                           command, request->argc, request->argv, out_argv);
+}
+
 struct kept *forward_kept_new(struct forward *forward, const struct request *request)
 {
     size_t size = forward_wire_call_size(request->command, request->argc, request->argv);
     bool is_long = FORWARD_WIRE_HEAD_BYTES_MAX + size > PEER_FRAME_BYTES_MAX;
-    if (UNLIKELY(is_long)) {
+    struct slice *rest = NULL;
+    struct references *code = code_take(forward, request, size, &rest);
+    if (UNLIKELY(code != NULL)) {
+        size = forward_wire_call_size(request->command, request->argc, rest);
+    } else if (UNLIKELY(is_long)) {
         size = forward_wire_outline_size(request->command, request->argc, request->argv);
     }
     struct kept *kept = mem_alloc(sizeof(*kept) + size);
@@ -58,6 +81,7 @@ struct kept *forward_kept_new(struct forward *forward, const struct request *req
     *kept = (struct kept){
         .arrived_ms = forward->now_ms,
         .since_ms = forward->now_ms,
+        .code = code,
         .call_size = size,
         /* Nothing that only its connection knows, so that it runs alike here and elsewhere. */
         .request = { .command = request->command,
@@ -76,9 +100,13 @@ struct kept *forward_kept_new(struct forward *forward, const struct request *req
     };
     kept->home_writes_before = home_writes(forward, kept);
     forward->home_writes[kept->request.home] += request->is_write;
-    (is_long ? forward_wire_outline_write
-             : forward_wire_call_write)(request->command, request->argc, request->argv, kept->call);
-    if (UNLIKELY(is_long)) {
+    if (UNLIKELY(code != NULL)) {
+        forward_wire_call_write(request->command, request->argc, rest, kept->call);
+        mem_free(rest);
+    } else if (LIKELY(!is_long)) {
+        forward_wire_call_write(request->command, request->argc, request->argv, kept->call);
+    } else {
+        forward_wire_outline_write(request->command, request->argc, request->argv, kept->call);
         struct long_call *call = kept->long_call =
             mem_alloc(sizeof(*call) + argv_copy_size(request->argc, request->argv, request->spool));
         *call = (struct long_call){ .kept = kept };
@@ -98,6 +126,9 @@ void forward_kept_free(struct kept *kept)
         spool_drop(kept->request.spool);
         mem_free(kept->long_call);
     }
+    if (UNLIKELY(kept->code != NULL)) {
+        references_free(kept->code);
+    }
     buffer_free(&kept->partial);
     mem_free(kept);
 }
@@ -110,6 +141,10 @@ struct request forward_kept_request(struct forward *forward, const struct kept *
         struct slice left = slice_make(kept->call, kept->call_size);
         bool is_call = forward_wire_call_read(&left, &forward->args, &call);
         ASSERT(is_call && left.size == 0);
+        if (UNLIKELY(kept->code != NULL)) {
+            references_restore(kept->code, &forward->args, &call);
+        }
+        request.spool = call.spool;
         request.argc = call.argc;
         request.argv = call.argv;
         request.wire_bytes = call.bytes;
