@@ -116,6 +116,12 @@ static void client_note(struct tracer *tracer, struct trace *trace,
     }
 }
 
+static void filter_add(struct tracer *tracer, const struct trace *trace)
+{
+    uint64_t bit = trace_bit(&trace->asker);
+    tracer->filter[bit / 64] |= UINT64_C(1) << bit % 64;
+}
+
 struct trace *trace_begin(struct tracer *tracer, const struct traced_request *request)
 {
     const struct command *command = request->command;
@@ -144,7 +150,7 @@ struct trace *trace_begin(struct tracer *tracer, const struct traced_request *re
         client_note(tracer, trace, request, io_clock_ns(tracer->io));
     }
     part_enter(trace, PART_QUEUE, io_clock_ns(tracer->io));
-    tracer->filter |= trace_bit(&trace->asker);
+    filter_add(tracer, trace);
     return trace;
 }
 
@@ -276,7 +282,7 @@ static bool is_abandoned(const struct tracer *tracer, const struct trace *trace)
 
 void trace_sent(struct tracer *tracer, uint64_t wall_ms)
 {
-    tracer->filter = 0;
+    memset(tracer->filter, 0, sizeof(tracer->filter));
     for (uint32_t i = 0; i < tracer->count;) {
         struct trace *trace = &tracer->traces[i];
         bool is_sent = trace->is_answered &&
@@ -288,7 +294,7 @@ void trace_sent(struct tracer *tracer, uint64_t wall_ms)
             mem_free(trace->entry.args);
             *trace = tracer->traces[--tracer->count];
         } else {
-            tracer->filter |= trace_bit(&trace->asker);
+            filter_add(tracer, trace);
             i++;
         }
     }

@@ -21,7 +21,7 @@
 
 struct io;
 
-enum { TRACES_MAX = 32, TRACES_PER_SECOND = 1000 };
+enum { TRACES_MAX = 32, TRACES_PER_SECOND = 1000, TRACE_FILTER_LOG = 10 };
 
 /* Which of a stream of requests are traced. */
 struct sampler {
@@ -46,10 +46,10 @@ struct trace {
 };
 
 struct tracer {
-    uint64_t filter; /* a bit for each trace, by trace_bit */
     uint32_t count;
-    struct io *io;       /* borrowed */
-    struct meter *meter; /* borrowed */
+    uint64_t filter[(1 << TRACE_FILTER_LOG) / 64]; /* a bit for each trace, by trace_bit */
+    struct io *io;                                 /* borrowed */
+    struct meter *meter;                           /* borrowed */
     struct sampler clients, peers;
     uint64_t random;
     uint64_t ticked_ns, aged_ns;
@@ -91,14 +91,20 @@ static inline uint64_t trace_bit(const struct asker *asker)
     uint64_t name = asker->kind == ASKER_REMOTE
                         ? asker->remote.request
                         : (uintptr_t)asker->client.conn + asker->client.ticket;
-    return UINT64_C(1) << (name * UINT64_C(0x9e3779b97f4a7c15) >> 58);
+    return name * UINT64_C(0x9e3779b97f4a7c15) >> (64 - TRACE_FILTER_LOG);
+}
+
+static inline bool trace_filter_has(const struct tracer *tracer, const struct asker *asker)
+{
+    uint64_t bit = trace_bit(asker);
+    return (tracer->filter[bit / 64] >> bit % 64 & 1) != 0;
 }
 
 /* False: the request surely has no trace.  `tracer` may be NULL. */
 static inline bool trace_may_be(const struct tracer *tracer, const struct asker *asker)
 {
-    return tracer != NULL && UNLIKELY(tracer->filter != 0) &&
-           (UNLIKELY((tracer->filter & trace_bit(asker)) != 0) || asker->kind == ASKER_PART);
+    return tracer != NULL && UNLIKELY(tracer->count > 0) &&
+           (UNLIKELY(trace_filter_has(tracer, asker)) || asker->kind == ASKER_PART);
 }
 
 void trace_enter_found(struct tracer *tracer, const struct asker *asker, enum request_part part);
@@ -114,8 +120,8 @@ void trace_answered_found(struct tracer *tracer, const struct asker *asker);
 /* Before the connection is told.  Its last answer lets the replies of all its traces leave. */
 static inline void trace_answered(struct tracer *tracer, const struct asker *asker)
 {
-    if (tracer != NULL && UNLIKELY(tracer->filter != 0) &&
-        ((tracer->filter & trace_bit(asker)) != 0 ||
+    if (tracer != NULL && UNLIKELY(tracer->count > 0) &&
+        (trace_filter_has(tracer, asker) ||
          (asker->kind == ASKER_CLIENT && conn_owed(asker->client.conn) == 1))) {
         trace_answered_found(tracer, asker);
     }

@@ -23,6 +23,7 @@
 #include "io/log.h"
 #include "meta/user_list.h"
 #include "partition/backlog.h"
+#include "partition/late_reads.h"
 #include "partition/locks.h"
 #include "partition/settled.h"
 #include "partition/spoiled.h"
@@ -440,58 +441,12 @@ static bool apply_other(struct shard *shard, const struct entry *entry)
 
 /* ── who waits ───────────────────────────────────────────────────────────────────────────────── */
 
-/* The time by which a read goes: no write that it does not wait for was logged earlier. */
-static uint64_t time_of_read(const struct shard *shard, const struct replica *replica,
-                             const struct late_request *late)
-{
-    uint64_t time_ms = late->since_ms > replica->applied_ms ? late->since_ms : replica->applied_ms;
-    return time_ms < shard->now_ms && !MUTANT(MUT_READ_GOES_BY_NOW) ? time_ms : shard->now_ms;
-}
-
-/* Locks were looked at when it came, in `term`: it runs before all that was logged since. */
-static void answer_read(struct shard *shard, const struct replica *replica,
-                        struct late_request *late, uint64_t term)
-{
-    uint32_t scope = late->is_part ? late->partition : replica->group;
-    const char *error = NULL;
-    if (UNLIKELY(shard->damaged_count > 0) &&
-        shard_unfit_partition(shard, scope, late->command, late->argc, late->argv,
-                              group_is_damaged) != UINT32_MAX) {
-        error = spoiled_try_again;
-    } else if (UNLIKELY(term != replica->applied_term) &&
-               locks_hide(shard, scope, late->command, late->argc, late->argv)) {
-        error = "NOQUORUM the partition's leader changed while the read waited; it was not carried "
-                "out";
-    }
-    if (UNLIKELY(error != NULL)) {
-        answer_error(&shard->answers, &late->asker, late->command, error);
-        late_request_free(late);
-        return;
-    }
-    struct reply *reply = answer_begin(&shard->answers, &late->asker);
-    uint64_t start_ns = io_clock_ns(shard->io);
-    bool is_part = late->is_part;
-    struct key_place place = { .is_known = is_part, .partition = late->partition };
-    struct read_moment moment = { time_of_read(shard, replica, late), prng_next(&shard->prng) };
-    current_begin(&shard->current, &late->asker, /* origin= */ NULL, late->argc, late->argv);
-    shard_run_read_as_of(shard, late->command, late->argc, late->argv, place, moment, &shard->delta,
-                         reply);
-    current_end(&shard->current);
-    struct conn *conn = late->asker.kind == ASKER_CLIENT ? late->asker.client.conn : NULL;
-    if (!is_part) {
-        meter_one(shard->meter, late->command, late->argv, late->argc, conn, shard->now_ms,
-                  io_clock_ns(shard->io) - start_ns);
-    }
-    answer_end(&shard->answers, &late->asker, late->command);
-    late_request_free(late);
-}
-
 /* Its time has come; it is out of its queue. */
 static void answer_pending(struct shard *shard, const struct replica *replica,
                            const struct pending *pending)
 {
     if (pending->kind == PENDING_READ) {
-        answer_read(shard, replica, pending->read, pending->term);
+        late_read_answer(shard, replica, pending->read, pending->term);
         return;
     }
     ASSERT(pending->kind != PENDING_WRITE);
@@ -516,7 +471,7 @@ static void settle(struct shard *shard, struct replica *replica, uint64_t index,
         }
         queue->head++;
         if (is_read) {
-            answer_read(shard, replica, pending.read, pending.term);
+            late_read_answer(shard, replica, pending.read, pending.term);
         } else if (pending.kind == PENDING_ANSWER && pending.position <= replica->applied &&
                    pending.term == replica->applied_term) { /* all that it has seen is committed */
             answer_pending(shard, replica, &pending);
@@ -541,16 +496,21 @@ static bool is_behind_its_writes(const struct shard *shard, const struct replica
     const struct late_request *late = read->read;
     return replica->applied >= read->behind &&
            !(shard_meets_due(shard, late->command, late->argc, late->argv, (struct key_place){ 0 },
-                             time_of_read(shard, replica, late)));
+                             late_read_time_ms(shard, replica, late)));
 }
 
 /* This node has led in `term`, at some time after the read came.  An answer that was made in an
  * earlier term may have missed another leader's writes. */
 static void answer_first_read(struct shard *shard, struct replica *replica,
-                              const struct pending *front, uint64_t term)
+                              const struct pending *front, uint64_t term, struct late_reads *batch)
 {
     struct pending pending = *front;
-    replica->reads.head++;
+    pending_fetch(&replica->reads, ++replica->reads.head);
+    if (pending.kind == PENDING_READ) {
+        late_reads_add(shard, replica, batch, pending.read, pending.term);
+        return;
+    }
+    late_reads_answer(shard, replica, batch);
     if (pending.kind == PENDING_ANSWER && pending.term != term) {
         pending_free(&pending);
         answer_error(&shard->answers, &pending.asker, pending.command, consensus_not_done);
@@ -563,11 +523,14 @@ static void run_waiting_reads(struct shard *shard, struct replica *replica)
 {
     settle(shard, replica, replica->applied + 1, /* term= */ 0);
     const struct pending *front = NULL;
+    struct late_reads batch;
+    batch.count = 0;
     while (replica->applied >= replica->read_index && replica_is_whole(replica) &&
            (front = pending_front(&replica->reads, replica->confirmed_read_id)) != NULL &&
            is_behind_its_writes(shard, replica, front)) {
-        answer_first_read(shard, replica, front, replica->term);
+        answer_first_read(shard, replica, front, replica->term, &batch);
     }
+    late_reads_answer(shard, replica, &batch);
 }
 
 /* The entry is committed, and comes next.  A read that reached this node before it made the entry
@@ -578,12 +541,15 @@ static void run_proved_reads(struct shard *shard, struct replica *replica,
 {
     bool is_ours = replica_is_leader(replica) && entry->term == replica->term;
     const struct pending *front = NULL;
+    struct late_reads batch;
+    batch.count = 0;
     while (
         (front = pending_front(&replica->reads, UINT64_MAX)) != NULL && replica_is_whole(replica) &&
         (entry->term == front->term ? entry->index > front->logged || MUTANT(MUT_READ_PROVED_EARLY)
                                     : is_ours && entry->term > front->term)) {
-        answer_first_read(shard, replica, front, entry->term);
+        answer_first_read(shard, replica, front, entry->term, &batch);
     }
+    late_reads_answer(shard, replica, &batch);
 }
 
 /* Takes the one who waits for this very entry out of its queue; false: nobody does.  Of those who

@@ -878,7 +878,9 @@ bool consensus_may_join(const struct replica *replica, size_t bytes)
                UNCOMMITTED_BYTES_MAX;
 }
 
-void consensus_confirm(struct consensus *consensus, struct replica *replica, struct pending pending)
+/* Inlined, `pending` is written straight into the queue: a copy would wait for its own stores. */
+static ALWAYS_INLINE void confirm(struct consensus *consensus, struct replica *replica,
+                                  struct pending pending)
 {
     replica->sharing.is_open &= MUTANT(MUT_JOINS_PAST_CONFIRMED);
     pending.position = ++replica->next_read_id;
@@ -887,6 +889,11 @@ void consensus_confirm(struct consensus *consensus, struct replica *replica, str
     pending.logged = replica->window_last;
     pending_push(&replica->reads, &pending);
     consensus_touch(consensus, replica);
+}
+
+void consensus_confirm(struct consensus *consensus, struct replica *replica, struct pending pending)
+{
+    confirm(consensus, replica, pending);
 }
 
 void consensus_read(struct consensus *consensus, struct replica *replica, struct late_request *late,
@@ -899,7 +906,7 @@ void consensus_read(struct consensus *consensus, struct replica *replica, struct
         .command = late->command,
         .read = late,
     };
-    consensus_confirm(consensus, replica, pending);
+    confirm(consensus, replica, pending);
 }
 
 /* ── members, leadership, snapshots ──────────────────────────────────────────────────────────── */

@@ -5,6 +5,7 @@
 
 #include "base/endian.h"
 #include "base/mutant.h"
+#include "cluster/raft/quorum.h"
 #include "replication/consensus.h"
 
 enum { UPHOLD_BYTES = 8, UPHELD_BYTES = 16, LATE_MS = 3 };
@@ -54,6 +55,14 @@ uint64_t uphold_deadline_ms(const struct consensus *consensus)
                                                                       : UINT64_MAX;
 }
 
+/* With a single group, the nodes that hold no replica have a say only in the meta group. */
+static bool has_say(const struct consensus *consensus, uint64_t node)
+{
+    uint64_t at = 0;
+    return consensus->count != 2 || consensus->replicas[1]->is_reading ||
+           raft_config_find(raft_config(consensus->replicas[0]->raft, &at), node) >= 0;
+}
+
 void uphold_send(struct consensus *consensus)
 {
     struct uphold *uphold = &consensus->uphold;
@@ -77,7 +86,7 @@ void uphold_send(struct consensus *consensus)
         if (source->link == 0) {
             continue;
         }
-        if (asks && (only == 0 || source->link == only)) {
+        if (asks && (only == 0 ? has_say(consensus, source->node) : source->link == only)) {
             numbers_send(consensus, source->node, PEER_FRAME_UPHOLD, uphold->asked_seq, 0);
             asked++;
         }

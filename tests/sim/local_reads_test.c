@@ -41,6 +41,53 @@ TEST(every_replica_answers_itself)
     several_free(&nodes);
 }
 
+static void read_by_the_leader(const char *strong_reads)
+{
+    enum { KEYS = 3 * PIPELINE_BATCH + 1 };
+    struct several nodes = several_with(
+        1, 4, (const char *const[]){ "groups", "1", "strong-reads", strong_reads, NULL });
+    struct buffer sent = { 0 }, wanted = { 0 };
+    for (uint32_t i = 0; i < KEYS; i++) {
+        buffer_printf(&sent, "SET k%u %03u\r\n", i, i);
+        buffer_append_text(&wanted, "+OK\r\n");
+    }
+    for (uint32_t i = 0; i < KEYS; i++) {
+        buffer_printf(&sent, "GET k%u\r\nEXISTS k%u k0\r\n%s", i, i, i == 40 ? "DEL k0\r\n" : "");
+        buffer_printf(&wanted, "$3\r\n%03u\r\n:%d\r\n%s", i, i <= 40 ? 2 : 1,
+                      i == 40 ? ":1\r\n" : "");
+    }
+    buffer_append_byte(&sent, '\0');
+    buffer_append_byte(&wanted, '\0');
+    send_text(nodes.outsider, sent.data);
+    CHECK(begins(answers(nodes.outsider, 200), wanted.data));
+    const char *stats = ASK(nodes.leader, "INFO", "commandstats");
+    CHECK(strstr(stats, "cmdstat_get:calls=97,") != NULL);
+    CHECK(strstr(stats, "cmdstat_exists:calls=97,") != NULL);
+    buffer_free(&sent);
+    buffer_free(&wanted);
+    several_free(&nodes);
+}
+
+TEST(the_leader_answers_and_counts_the_reads_of_a_node_without_a_replica)
+{
+    read_by_the_leader("readindex");
+    read_by_the_leader("lease");
+}
+
+TEST(a_node_without_a_replica_is_not_asked_to_confirm_reads)
+{
+    const char *const options[] = { "groups", "1", "strong-reads", "readindex", NULL };
+    struct several nodes = several_with(1, 4, options);
+    const struct peers *peers = nodes.outsider->minidb->cluster.peers;
+    uint64_t before = peers_stats(peers)->frames_in;
+    for (uint32_t i = 0; i < 200; i++) {
+        send_text(nodes.leader, "INCR n\r\nGET k\r\n");
+        (void)answers(nodes.leader, 2);
+    }
+    CHECK(peers_stats(peers)->frames_in - before < 50);
+    several_free(&nodes);
+}
+
 TEST(one_that_is_cut_off_does_not)
 {
     struct several nodes = warmed(2, 3);
