@@ -209,17 +209,9 @@ static bool finds_no_entry(const struct command_ctx *ctx, const struct call *cal
     struct blocking blocking;
     reply_begin_sink(&sink);
     inner.reply = &sink;
-    if (call->command == NULL || call->command->id != COMMAND_ID_xreadgroup ||
-        !blocking_read(&inner, &blocking)) {
-        return false;
-    }
-    for (uint32_t i = 0; i < blocking.keys; i++) {
-        struct wait_condition wanted = blocking_condition(&blocking, call->argv, i);
-        if (blocking_offer(ctx->keyspace, ctx->effects, ctx->now_ms, &wanted).count > 0) {
-            return false;
-        }
-    }
-    return true;
+    return call->command != NULL && call->command->id == COMMAND_ID_xreadgroup &&
+           blocking_read(&inner, &blocking) &&
+           !blocking_finds(ctx->keyspace, ctx->effects, ctx->now_ms, &blocking, call->argv);
 }
 
 /* A run (calls.h).  Only its keys' leader knows who waits, so elsewhere it stops at once. */

@@ -118,3 +118,15 @@ struct wait_offer blocking_offer(struct keyspace *keyspace, struct effects *effe
     items_of(&items, entry);
     return (struct wait_offer){ .count = items_count(&items) };
 }
+
+bool blocking_finds(struct keyspace *keyspace, struct effects *effects, uint64_t now_ms,
+                    const struct blocking *blocking, const struct slice *argv)
+{
+    for (uint32_t i = 0; i < blocking->keys; i++) {
+        struct wait_condition wanted = blocking_condition(blocking, argv, i);
+        if (blocking_offer(keyspace, effects, now_ms, &wanted).count > 0) {
+            return true;
+        }
+    }
+    return false;
+}

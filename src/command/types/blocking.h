@@ -64,3 +64,6 @@ struct wait_offer {
 /* `effects`: an overlay to look through, or NULL. */
 struct wait_offer blocking_offer(struct keyspace *keyspace, struct effects *effects,
                                  uint64_t now_ms, const struct wait_condition *condition);
+/* Whether any key of a pop offers it something. */
+bool blocking_finds(struct keyspace *keyspace, struct effects *effects, uint64_t now_ms,
+                    const struct blocking *blocking, const struct slice *argv);

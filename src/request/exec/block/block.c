@@ -199,14 +199,8 @@ bool block_may_find(const struct block *block, const struct request *request)
             ->is_vacant) {
         return !conn_state(request->conn)->has_slept;
     }
-    for (uint32_t i = 0; is_read && i < blocking.keys; i++) {
-        struct wait_condition wanted = blocking_condition(&blocking, request->argv, i);
-        if (blocking_offer(&shard->keyspace, /* effects= */ NULL, shard->now_ms, &wanted).count >
-            0) {
-            return true;
-        }
-    }
-    return false;
+    return is_read && blocking_finds(&shard->keyspace, /* effects= */ NULL, shard->now_ms,
+                                     &blocking, request->argv);
 }
 
 /* What a request makes this node and the leaders of its keys hold. */
