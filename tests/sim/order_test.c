@@ -401,4 +401,21 @@ TEST(a_request_keeps_its_deadline_from_one_executor_to_the_next)
     several_free(&nodes);
 }
 
+TEST(a_read_before_a_script_is_confirmed_by_its_commit)
+{
+    static const char requests[] = "GET k\r\nEVAL \"return redis.call('INCR', KEYS[1])\" 1 k\r\n";
+    struct several nodes = several_with(
+        1, 3, (const char *const[]){ "chaos", "yes", "strong-reads", "readindex", NULL });
+    sim_world_options(nodes.world)->segment_bytes_max = UINT32_MAX;
+    CHECK(begins(ASK(nodes.leader, "SET", "k", "1"), "+OK"));
+    uint64_t asked = replica_on(&nodes, nodes.leader)->sent_read_id;
+    send_text(nodes.leader, requests);
+    CHECK(begins(answers(nodes.leader, 50), "$1\r\n1\r\n:2\r\n"));
+    CHECK_EQ(replica_on(&nodes, nodes.leader)->sent_read_id, asked);
+    cut_off(&nodes, nodes.leader);
+    send_text(nodes.leader, requests);
+    CHECK(begins(answers(nodes.leader, 10000), "-NOQUORUM"));
+    several_free(&nodes);
+}
+
 TEST_MAIN

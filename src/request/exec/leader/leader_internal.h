@@ -164,7 +164,8 @@ static ALWAYS_INLINE bool queue_takes(struct dispatch *dispatch, struct replica 
     bool is_overlaid = leader_needs_overlay(dispatch->shard, request);
     bool waits =
         UNLIKELY(is_overlaid) ||
-        (UNLIKELY(request->precedes_overlay) && request->is_write && !may_pass &&
+        (UNLIKELY(request->precedes_overlay) && !may_pass &&
+         (request->is_write || !replica_may_read(replica, dispatch->shard->consensus->now_ms)) &&
          queue_drains_slowly(dispatch, replica)) ||
         (UNLIKELY(locks_may_be(dispatch->shard) || replica->applied_term != replica->term) &&
          leader_is_locked(dispatch, replica, request)) ||

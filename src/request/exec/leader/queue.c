@@ -12,6 +12,7 @@
  *
  * A plain write that was sent just before such a request waits here from the start
  * (request.precedes_overlay).  Logged at once, its result would be unknown until it is applied.
+ * So does a read that has no lease: the commit then confirms it, and saves a read index.
  *
  * Requests of different connections may change places, and those of one keep their order. A plain
  * request that cannot be a guest makes the next script of its connection wait for another run.

@@ -29,7 +29,7 @@ struct local_read {
     struct key_place place;
     uint64_t read_id, until_ms;
     uint32_t scope;
-    bool follows_others;
+    bool follows_others, precedes_overlay;
 };
 
 void local_reads_free(struct local_reads *reads)
@@ -56,6 +56,7 @@ static void pass_on(struct dispatch *dispatch, struct local_read *read)
         .asker = late->asker,
         .scope = read->scope,
         .follows_writes = read->follows_others,
+        .precedes_overlay = read->precedes_overlay,
     };
     read->late = NULL;
     read->seen->local--;
@@ -82,7 +83,11 @@ enum outcome local_reads_make_way(struct dispatch *dispatch, const struct replic
         }
     }
     while (reads->count > 0 && reads->items[reads->count - 1].late == NULL) {
-        reads->count--;
+        const struct local_read *gone = &reads->items[--reads->count];
+        struct replica *of = gone->replica;
+        if (gone->read_id == of->next_read_id && gone->read_id > of->sent_read_id) {
+            of->next_read_id--; /* nobody has to be asked for its sake */
+        }
     }
     return OUTCOME_REPLAN;
 }
@@ -164,6 +169,7 @@ enum outcome local_reads_take(struct dispatch *dispatch, struct replica *replica
         .until_ms = until_ms > before_ms ? until_ms : before_ms, /* none is late out of turn */
         .scope = request->scope,
         .follows_others = request->follows_writes,
+        .precedes_overlay = request->precedes_overlay,
     };
     seen->local++;
     trace_enter(dispatch->shard->answers.tracer, &request->asker, PART_MAJORITY);
