@@ -65,7 +65,7 @@ void *mem_zalloc_aligned(size_t alignment, size_t size)
 void *mem_realloc(void *memory, size_t size)
 {
     ASSERT(size > 0);
-    return checked(realloc(memory, size), size);
+    return checked(memory == NULL ? malloc(size) : realloc(memory, size), size); /* a faster path */
 }
 
 void mem_free(void *memory)

@@ -279,7 +279,7 @@ static bool fixed_key_run(const struct command *command, uint32_t argc, struct k
     uint32_t first = (uint32_t)command->first_key;
     uint32_t step = (uint32_t)command->key_step;
     walk->at = first;
-    walk->last = first + ((uint32_t)last - first) / step * step;
+    walk->last = (uint32_t)last - (step > 1 ? ((uint32_t)last - first) % step : 0);
     walk->step = step;
     walk->position = 1;
     return true;

@@ -129,7 +129,7 @@ static void *allocate(void *owner, void *memory, size_t old_size, size_t size)
     }
     engine->bytes += size - old_size;
     if (size > 0) {
-        return memory == NULL ? mem_alloc(size) : mem_realloc(memory, size);
+        return mem_realloc(memory, size);
     }
     if (memory != NULL) {
         mem_free_sized(memory, old_size);

@@ -48,7 +48,10 @@ void reply_begin_bare(struct reply *reply, enum protocol protocol, struct buffer
 
 void reply_begin_sink(struct reply *reply)
 {
-    *reply = (struct reply){ .protocol = PROTOCOL_RESP2, .is_sink = true, .owed = 1 };
+    memset(reply, 0, offsetof(struct reply, left));
+    reply->protocol = PROTOCOL_RESP2;
+    reply->is_sink = true;
+    reply->owed = 1;
 }
 
 void reply_begin_kept(struct reply *reply, struct buffer *out)

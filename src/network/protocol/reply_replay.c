@@ -49,6 +49,16 @@ static struct slice encoded_bulk(struct encoded *value)
     return bulk;
 }
 
+/* Integers and bulks have the same bytes in RESP2 and RESP3.  True: `rest` begins behind one. */
+static bool encoded_skip_plain(struct encoded *value)
+{
+    bool is_bulk = value->kind == '$' && value->line.data[0] != '-';
+    if (is_bulk) {
+        (void)encoded_bulk(value);
+    }
+    return is_bulk || value->kind == ':';
+}
+
 static void replay_text(struct reply *reply, const struct encoded *value)
 {
     char *text = mem_alloc(value->line.size + 1);
@@ -205,9 +215,16 @@ void reply_replay(struct reply *reply, struct slice resp)
         reply_ok(reply);
         return;
     }
+    bool is_resp = reply->protocol != PROTOCOL_JSON && !reply->is_sink;
     while (resp.size > 0) {
         struct encoded value = encoded_read(resp);
-        replay_one(reply, &value);
+        if (is_resp && encoded_skip_plain(&value)) {
+            ASSERT(reply->owed > 0);
+            reply->owed -= 1;
+            buffer_append(reply->out, resp.data, resp.size - value.rest.size);
+        } else {
+            replay_one(reply, &value);
+        }
         resp = value.rest;
     }
 }

@@ -16,6 +16,9 @@ uint32_t request_scope(const struct shard *shard, const struct request *request)
 {
     const struct command *command = request->command;
     uint32_t effect = command_effect(command, request->argc, request->argv);
+    if ((command->flags & COMMAND_SCRIPT) != 0 && shard_is_one_group(shard)) {
+        return group_number(0, shard->keyspace.count);
+    }
     uint32_t first = 0, differing = 0, keys = 0;
     for (struct key_walk walk = { 0 };
          command_key_next(command, request->argc, request->argv, &walk);) {
@@ -41,6 +44,9 @@ uint32_t request_scope(const struct shard *shard, const struct request *request)
 bool scope_has_keys(const struct shard *shard, const struct command *command, uint32_t argc,
                     const struct slice *argv, uint32_t scope)
 {
+    if (group_width(scope) == shard->keyspace.count) {
+        return true;
+    }
     if (LIKELY(has_one_key(command))) {
         return group_owns(scope, keyspace_partition(&shard->keyspace, argv[1]));
     }
@@ -51,9 +57,6 @@ bool scope_has_keys(const struct shard *shard, const struct command *command, ui
             return false;
         }
         has_keys = true;
-    }
-    if (group_width(scope) == shard->keyspace.count) {
-        return true;
     }
     if ((effect & COMMAND_KEYSPACE) != 0) { /* a part, which is about the whole partition */
         return !has_keys && scope < GROUP_WIDE && (command->flags & COMMAND_KEYSPACE) != 0 &&

@@ -179,10 +179,11 @@ static void fetch_keys(const struct dispatch *dispatch, const struct request *ba
 static void meter_batch(struct dispatch *dispatch, const struct request *batch, uint32_t count,
                         uint64_t start_ns)
 {
-    uint64_t took_ns = io_clock_ns(dispatch->io) - start_ns;
+    uint64_t end_ns = 0;
     for (uint32_t i = 0; i < count; i++) {
         if (batch[i].has_run) {
-            meter_share(dispatch->shard->meter, batch[i].command, took_ns, count);
+            end_ns = end_ns != 0 ? end_ns : io_clock_ns(dispatch->io);
+            meter_share(dispatch->shard->meter, batch[i].command, end_ns - start_ns, count);
         }
     }
 }

@@ -92,6 +92,10 @@ static bool small_find(const struct items *items, struct slice member, struct sp
 /* rank <= count. */
 static struct spot small_at(const struct items *items, uint64_t rank)
 {
+    if (rank > 0 && rank == packed_count(items->text)) {
+        const char *end = items->text.data + items->text.size;
+        return (struct spot){ .at = end, .end = end, .rank = (uint32_t)rank };
+    }
     struct spot spot = small_begin(items);
     while (small_next(items, &spot) && spot.rank < rank) {
     }
@@ -492,7 +496,7 @@ void items_remove_range(struct items *items, uint64_t rank, uint64_t count)
         return;
     }
     struct spot spot = small_at(items, rank);
-    spot.end = small_at(items, rank + count - 1).end;
+    spot.end = small_at(items, rank + count).at;
     (void)small_splice(items, &spot, (uint32_t)count, NULL);
 }
 

@@ -112,13 +112,14 @@ bool packed_is_good(enum kv_type type, struct slice text)
         if (next == NULL) {
             return false;
         }
-        struct item item;
-        (void)packed_read(type, at, &item);
-        if (type == KV_ZSET &&
-            (isnan(item.score) || (i > 0 && item_compare_scored(&before, &item) >= 0))) {
-            return false;
+        if (type == KV_ZSET) {
+            struct item item;
+            (void)packed_read(type, at, &item);
+            if (isnan(item.score) || (i > 0 && item_compare_scored(&before, &item) >= 0)) {
+                return false;
+            }
+            before = item;
         }
-        before = item;
         at = next;
     }
     return at == end;

@@ -60,6 +60,7 @@ static void fetch_displaced_entry(const struct kv_segment *segment, uint64_t has
 void kv_prefetch_sums(const struct kv *kv, uint64_t hash)
 {
     prefetch_line(&kv->views_count);
+    prefetch_line(&kv->wheel_old);
     prefetch_line(&kv->stats.value_bytes);
     prefetch_line(&kv->digests[hash >> (64 - KV_DIGEST_BITS)]);
 }

@@ -35,7 +35,9 @@ static bool may_be_guest(const struct shard *shard, const struct queued *item)
         (request->scope >= GROUP_WIDE || origin_is_of_client(&request->origin))) {
         return false;
     }
-    if (!forecast_is_needed(request->command, request->argc)) {
+    if (!forecast_is_needed(request->command, request->argc) ||
+        (request->scope < GROUP_WIDE &&
+         !forecast_may_be_long(shard, request->command, request->scope))) {
         return true;
     }
     struct forecast reply = forecast_reply(shard, request->command, request->argc, request->argv);

@@ -234,12 +234,11 @@ bool quorum_holds(const struct conn *conn, uint32_t partition, bool is_write)
     if (partition != UINT32_MAX) {
         return conn_awaits(conn, conn_seen_of(conn, partition)->compared);
     }
+    uint64_t newest = 0;
     for (uint32_t i = 0; i < CONN_SEEN; i++) {
-        if (conn_awaits(conn, seen[i].compared)) {
-            return true;
-        }
+        newest = seen[i].compared > newest ? seen[i].compared : newest;
     }
-    return false;
+    return conn_awaits(conn, newest);
 }
 
 /* ── whom to ask ─────────────────────────────────────────────────────────────────────────────── */
