@@ -261,6 +261,9 @@ enum {
     TXN_PLAIN_BYTES_MAX = 512 << 10,    /* ... and of these together, or of one leader's replies */
     TXN_SHARES_BYTES_MAX = 512 << 10,   /* that a step logs in other partitions than its own */
     TXN_PATTERN_BYTES_MAX = 1 << 10,    /* of KEYS; for a longer one all names are fetched */
+    TXN_JOURNAL_BYTES_MAX = 2 << 20,    /* of the names that have come or gone beside a KEYS */
+    TXN_MATCH_STEPS_MAX = 1 << 18,      /* to match those of a partition; the rest may match */
+    TXN_KEY_MATCH_STEPS_MAX = 1 << 13,  /* likewise, for one key that meets the lock of a KEYS */
     TXN_PARTS_MAX = 32768,              /* parts of all that one node runs; further ones wait */
     TXN_PAUSED_MAX = 64,                /* scripts that wait for a key; further ones run again */
     TXN_REQUESTS_BYTES_MAX = 256 << 20, /* that wait or run; then no client is read any more */

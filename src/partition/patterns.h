@@ -17,9 +17,3 @@ struct patterns {
 
 /* False: the key matches none of them, in whichever database it is. */
 bool patterns_may_match(struct patterns *patterns, struct slice key);
-
-enum {
-    TXN_JOURNAL_BYTES_MAX = 2 << 20,
-    TXN_MATCH_STEPS_MAX = 1 << 18,
-    TXN_KEY_MATCH_STEPS_MAX = 1 << 13,
-};

@@ -186,18 +186,16 @@ TEST(a_prepared_read_lock_stops_only_writers_also_at_the_next_leader)
     }
 }
 
-/* Both lock p in time.  The witness finds it expired and writes h, which the pipeline reads. */
-TEST(readers_agree_on_whether_their_key_has_expired)
+/* It has read p in time.  Another holder of that lock might have found it expired since. */
+TEST(a_reader_whose_key_expires_begins_again)
 {
     struct scene scene = scene_new(9);
+    sim_world_options(scene.nodes.world)->segment_bytes_max = UINT32_MAX;
     CHECK(begins(request(&scene, scene.witness, "PEXPIRE %p 30", 10), ":1"));
     delay(&scene, scene.coordinator, scene.home);
-    (void)request(&scene, scene.coordinator, "INCR %h\r\nEXISTS %p", 5);
-    sim_net_clog(scene.nodes.world, scene.witness->node, scene.home->node, 50 * (uint64_t)MS);
-    (void)request(&scene, scene.witness, "EXEC 2 INCR %h 2 EXISTS %p", 0);
-    const char *answer = heard(scene.coordinator, 1000);
-    CHECK(answer[1] == '1' || begins(answer, ":2\r\n:0\r\n"));
-    CHECK(strstr(heard(scene.witness, 0), "\r\n:0\r\n") != NULL);
+    (void)request(&scene, scene.coordinator, "INCR %h\r\nSTRLEN %p", 5);
+    await_holder(&scene, scene.part, HOLDER_ACTIVE);
+    CHECK(begins(heard(scene.coordinator, 1000), ":1\r\n:0\r\n"));
     several_free(&scene.nodes);
 }
 

@@ -71,7 +71,7 @@ static struct slice patterns_of(const struct batch *batch)
     for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
         const struct txn_request *request = request_at(at);
         if (!is_list(request) || pattern_of(request).size == 0 ||
-            !feature_is_on(batch->txns->shard->keyspace.cluster_version, FEATURE_RUNS)) {
+            !feature_is_on(batch->txns->shard->keyspace.cluster_version, FEATURE_SURVEY_PATTERNS)) {
             return slice_from("");
         }
         if (first_covering(request) == request) {
