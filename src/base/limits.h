@@ -265,6 +265,9 @@ enum {
     TXN_MATCH_STEPS_MAX = 1 << 18,      /* to match those of a partition; the rest may match */
     TXN_KEY_MATCH_STEPS_MAX = 1 << 13,  /* likewise, for one key that meets the lock of a KEYS */
     TXN_PARTS_MAX = 32768,              /* parts of all that one node runs; further ones wait */
+    BUNDLE_REQUESTS_MAX = 256,          /* of a connection, that another node runs together ... */
+    BUNDLE_BYTES_MAX = 256 << 10,       /* ... of those, about, and of their replies */
+    BUNDLES_DELEGATED_MAX = 512,        /* that one node has sent to the delegate */
     TXN_PAUSED_MAX = 64,                /* scripts that wait for a key; further ones run again */
     TXN_REQUESTS_BYTES_MAX = 256 << 20, /* that wait or run; then no client is read any more */
 

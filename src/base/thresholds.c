@@ -22,4 +22,5 @@ struct thresholds thresholds = {
     .txn_step_bytes = TXN_STEP_BYTES,
     .txn_shares_bytes = TXN_SHARES_BYTES_MAX,
     .atomic_flush_keys = 16384,
+    .contended_waits = 2,
 };

@@ -26,6 +26,7 @@ struct thresholds {
     uint32_t txn_step_bytes;    /* of effects or values in one step of a transaction */
     uint32_t txn_shares_bytes;  /* that one step logs in other partitions than its own */
     uint32_t atomic_flush_keys; /* that FLUSHDB deletes as one batch beside other databases */
+    uint32_t contended_waits;   /* after which a key is contended; 0: every key is */
 };
 
 extern struct thresholds thresholds;

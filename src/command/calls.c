@@ -38,6 +38,7 @@ bool calls_next(uint32_t argc, const struct slice *argv, uint32_t *at, struct ca
     out->command = command == NULL ? NULL : command_within(command, out->argc, out->argv);
     out->is_reply = opcode == 0 && words == 2;
     out->is_stop = opcode == 0 && words == 1;
+    out->is_mark = opcode == 0 && words == 3;
     return true;
 }
 
@@ -98,6 +99,15 @@ void words_add_reply(struct words *words, struct slice resp)
     words_add_copy(words, resp);
 }
 
+void words_begin_bundle(struct words *words, struct arena *arena, enum bundle_kind kind)
+{
+    words_begin(words, arena, "exec");
+    words_add_number(words, 3);
+    words_add(words, slice_make("\0\0", 2));
+    words_add_copy(words, slice_make(&(char){ (char)kind }, 1));
+    words_add(words, slice_from(""));
+}
+
 void words_add_stop(struct words *words)
 {
     words_add_number(words, 1);
@@ -137,6 +147,20 @@ static bool call_is_sound(const struct call *call)
            command_check(call->command, call->argc, call->argv) == COMMAND_FITS;
 }
 
+bool exec_is_refusal(struct slice answer)
+{
+    static const char *const words[] = { "-OOM ",      "-MISCONF ",
+                                         "-READONLY ", "-LOADING ",
+                                         "-TRYAGAIN ", "-CLUSTERDOWN ",
+                                         "-BUSY ",     "-ERR what it would change is too large" };
+    for (size_t i = 0; i < ARRAY_COUNT(words); i++) {
+        if (reply_begins(answer, words[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool exec_is_sound(uint32_t argc, const struct slice *argv)
 {
     struct call call;
@@ -145,6 +169,9 @@ bool exec_is_sound(uint32_t argc, const struct slice *argv)
         bool is_first = at == 1;
         if (!calls_next(argc, argv, &at, &call)) {
             return false;
+        }
+        if (is_first && exec_bundle_kind(argc, argv) != BUNDLE_NONE) {
+            continue;
         }
         is_run |= is_first && call.is_stop;
         if (call.is_stop ? !is_run : !call_is_sound(&call) || (is_run && is_watch(&call))) {
@@ -218,7 +245,7 @@ uint32_t exec_effect(uint32_t argc, const struct slice *argv)
     for (uint32_t at = 1; calls_next(argc, argv, &at, &call);) {
         bool has_effect = call.command != NULL && !is_nested(&call);
         effect |= has_effect ? command_effect(call.command, call.argc, call.argv) : 0;
-        runs_once |= call.is_stop || needs_history(&call);
+        runs_once |= call.is_stop || call.is_mark || needs_history(&call);
     }
     return effect | (runs_once ? (uint32_t)COMMAND_OTHER_KEYS : 0);
 }

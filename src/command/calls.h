@@ -19,6 +19,10 @@
  * (request/front/run.c).  It ends before such a call that finds nothing, and before any call for
  * whose key a client waits.  It answers with the replies up to there, and is never logged as it is.
  *
+ * An EXEC that begins with the *mark* \0 \0, a kind and an empty word is a *bundle*: requests of
+ * one pipeline (request/exec/txn/bundle.c).  It is never logged as it is either.  If a script is
+ * stopped or the replies grow too long, nothing is done; the error has that call's number, or 0.
+ *
  * Read next: cmd_transaction.c (running them), request/front/multi.c (MULTI ... EXEC).
  */
 #pragma once
@@ -29,7 +33,7 @@
 struct call {
     const struct command *command; /* NULL: unknown, or none is needed */
     bool is_reply;                 /* argv[1] is the answer */
-    bool is_stop;
+    bool is_stop, is_mark;
     uint32_t argc;
     const struct slice *argv;
 };
@@ -87,7 +91,29 @@ void words_add_reply(struct words *words,
                      struct slice resp); /* a call whose answer this is; copied */
 void words_add_stop(struct words *words);
 
+/* Go to other nodes: never renumber. */
+enum bundle_kind {
+    BUNDLE_NONE,
+    BUNDLE_OF_GROUP, /* for the leader of its keys; the others are for the delegate */
+    BUNDLE_PLAIN,    /* each call may run by the clock of its own leader */
+    BUNDLE_MIXED,
+    BUNDLE_APART, /* it may hold up others */
+};
+void words_begin_bundle(struct words *words, struct arena *arena, enum bundle_kind kind);
+/* Of any EXEC. */
+static inline enum bundle_kind exec_bundle_kind(uint32_t argc, const struct slice *argv)
+{
+    bool has_mark = argc > 4 && slice_equal(argv[2], slice_make("\0\0", 2)) &&
+                    slice_equal(argv[1], slice_from("3")) && argv[3].size == 1 &&
+                    (uint8_t)argv[3].data[0] <= BUNDLE_APART;
+    return has_mark ? (enum bundle_kind)argv[3].data[0] : BUNDLE_NONE;
+}
+
+#define EXEC_ABORTED "EXECABORT Transaction discarded because of: "
+#define BUNDLE_UNDONE "EXECABORT at call "
 extern const char calls_too_large[];
+/* This answer says that nothing was done, and some of the calls may fare better by themselves. */
+bool exec_is_refusal(struct slice answer);
 
 /* ── for command.c ───────────────────────────────────────────────────────────────────────────── */
 

@@ -136,13 +136,17 @@ static void call_run(struct command_ctx *ctx, const struct call *call, uint32_t 
 }
 
 /* A script was stopped, and takes the whole transaction with it. */
-COLD static void reply_aborted(struct reply *reply)
+COLD static void reply_aborted(struct reply *reply, bool is_bundle, uint32_t number)
 {
     struct buffer why = { 0 };
+    if (is_bundle) {
+        buffer_printf(&why, BUNDLE_UNDONE "%u ", number);
+    } else {
+        buffer_append_text(&why, EXEC_ABORTED);
+    }
     buffer_append_slice(&why, reply_error_text(reply));
     reply_retract(reply);
-    reply_errorf(reply, "EXECABORT Transaction discarded because of: %.*s", (int)why.size,
-                 why.size > 0 ? why.data : "");
+    reply_errorf(reply, "%.*s", (int)why.size, why.data);
     buffer_free(&why);
 }
 
@@ -264,7 +268,7 @@ void exec_command(struct command_ctx *ctx)
             catalog_calls_add(&others, &call);
         }
         if (!is_condition(&call)) {
-            answers++;
+            answers += !call.is_mark;
         } else if (!condition_holds(ctx, &call)) {
             reply_null_array(ctx->reply);
             return;
@@ -278,12 +282,23 @@ void exec_command(struct command_ctx *ctx)
     }
     reply_array(ctx->reply, answers);
     uint32_t number = 0;
+    bool is_bundle = false;
     for (uint32_t at = 1; calls_next(ctx->argc, ctx->argv, &at, &call);) {
-        if (!is_condition(&call)) {
+        is_bundle |= call.is_mark;
+        if (is_bundle && remote_of(ctx) != NULL) {
+            remote_of(ctx)->later_us = number;
+        }
+        if (!is_condition(&call) && !call.is_mark) {
             call_run(ctx, &call, ++number, &others);
         }
         if (ctx->effects != NULL && UNLIKELY(ctx->effects->is_abandoned)) {
-            reply_aborted(ctx->reply);
+            reply_aborted(ctx->reply, is_bundle, number);
+            return;
+        }
+        if (is_bundle && ctx->effects != NULL && reply_size(ctx->reply) > BUNDLE_BYTES_MAX) {
+            ctx->effects->is_abandoned = true; /* they would be logged, for a repetition */
+            reply_retract(ctx->reply);
+            reply_error(ctx->reply, BUNDLE_UNDONE "0 the replies are too long");
             return;
         }
         /* The reply is kept until the commit, and copied then. */

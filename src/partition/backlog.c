@@ -176,7 +176,8 @@ static bool open_see(struct track *track, struct open seen)
 }
 
 /* Compares the partition's prepared records with those before the entry, which so turns out to be
- * a DECISION or a PART.  An entry with an origin is no PART: it commits a home's own effects. */
+ * a DECISION or a PART.  A decision, or an entry with an origin, is no PART: it commits a home's
+ * own effects. */
 static void open_follow(struct track *track, const struct kv *kv, bool has_origin,
                         struct change_record *record)
 {
@@ -197,7 +198,8 @@ static void open_follow(struct track *track, const struct kv *kv, bool has_origi
         if (open.is_seen) {
             open.is_seen = false;
             track->open[kept++] = open;
-        } else if (!open.is_decided && !has_origin && (record->count > 0 || record->flags != 0)) {
+        } else if (!open.is_decided && !has_origin && (record->flags & RECORD_DECISION) == 0 &&
+                   (record->count > 0 || record->flags != 0)) {
             record->flags |= RECORD_PART;
             record->id = open.id;
         }

@@ -50,6 +50,9 @@ void step_reply_write(struct buffer *to, const struct step_reply *reply)
     for (size_t i = 0; i < ARRAY_COUNT(numbers); i++) {
         buffer_append_varint(to, numbers[i]);
     }
+    if ((reply->flags & STEP_HAS_WAITED) != 0) {
+        buffer_append_varint(to, reply->awaited);
+    }
     buffer_append_slice(to, reply->body);
 }
 
@@ -63,6 +66,7 @@ bool step_reply_read(struct slice bytes, struct step_reply *out)
     out->applied = wire_number(&wire);
     out->logged = wire_number(&wire);
     out->flags = wire_below(&wire, STEP_REPLY_FLAGS_END);
+    out->awaited = (out->flags & STEP_HAS_WAITED) != 0 ? wire_number(&wire) : 0;
     out->body = wire.left;
     return !wire.has_failed && out->now_ms <= EXPIRE_MS_MAX;
 }

@@ -124,8 +124,9 @@ enum step_reply_flag {
     STEP_IS_CONFIRMED = 1 << 1,
     STEP_IS_QUEUED = 1 << 2, /* a shared LOCK waits for another shared batch, which will move */
     STEP_IS_STANDBY = 1 << 3,
-    STEP_IS_TORN = 1 << 4, /* a standby that refuses reads */
-    STEP_REPLY_FLAGS_END = 1 << 5,
+    STEP_IS_TORN = 1 << 4,    /* a standby that refuses reads */
+    STEP_HAS_WAITED = 1 << 5, /* `awaited` follows the flags; cluster version 0.5 */
+    STEP_REPLY_FLAGS_END = 1 << 6,
 };
 
 struct step_reply {
@@ -136,7 +137,8 @@ struct step_reply {
     uint64_t applied;
     uint64_t
         logged; /* of DECIDE and COMMIT: the index of their entry; 0: another step has logged it */
-    uint32_t flags; /* enum step_reply_flag */
+    uint32_t flags;   /* enum step_reply_flag */
+    uint64_t awaited; /* the hash of a key for which a LOCK has waited for another node */
     struct slice body;
 };
 

@@ -70,6 +70,7 @@
  */
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/thresholds.h"
 #include "crash_report.h"
 #include "invariants/checks.h"
 #include "sim.h"
@@ -596,6 +597,7 @@ static void plan_extras(struct sim_plan *plan, uint64_t seed, const struct sim_k
         plan->upgrade_ms = 1 + (uint32_t)(seed * 997 % plan->safety_ms);
     }
     plan->has_consumer = may && consumer_is_drawn(seed);
+    thresholds.contended_waits = may && seed / 10 % 2 == 1 ? 0 : 2; /* 0: all is delegated */
     plan->has_scrub = may && seed % 9 == 3;
     if (may) {
         sim_plan_groups(plan, seed);

@@ -139,6 +139,27 @@ void catalog_attach(struct catalog_attaching *to, const struct call *call,
     shared_add(&to->calls, argument);
 }
 
+struct slice catalog_share(struct catalog_calls *calls, const struct call *call,
+                           struct arena *arena)
+{
+    struct slice argument = call->argv[1];
+    command_fn *run = call->command != NULL ? call->command->run : NULL;
+    struct slice code =
+        run == evalsha_command || run == fcall_command ? code_of(argument) : slice_from("");
+    if (code.size == 0) {
+        return argument;
+    }
+    if (shared_find(calls, argument.data + SHA_AT).size == 0) {
+        shared_add(calls, &call->argv[1]);
+        return argument;
+    }
+    size_t head = (size_t)(code.data - argument.data);
+    char *bytes = arena_alloc(arena, argument.size - code.size);
+    memcpy(bytes, argument.data, head);
+    memcpy(bytes + head, code.data + code.size, revision_size(argument));
+    return slice_make(bytes, argument.size - code.size);
+}
+
 bool catalog_names_add(struct catalog_names *names, const struct call *call,
                        struct catalog_function **out)
 {

@@ -60,6 +60,11 @@ struct catalog_attaching {
 void catalog_attach(struct catalog_attaching *to, const struct call *call,
                     const struct catalog_function *found, const uint64_t *revision);
 
+/* The first argument of a call that joins a transaction: without its code, in the arena, if an
+ * earlier call has that. */
+struct slice catalog_share(struct catalog_calls *calls, const struct call *call,
+                           struct arena *arena);
+
 /* The first names that a request calls, so that the catalog is asked for each of them once. */
 struct catalog_names {
     uint32_t count;

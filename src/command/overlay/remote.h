@@ -60,6 +60,7 @@ struct remote {
     bool has_attached_code; /* a function has run from a copy of its library */
     bool has_told_time;     /* a script has called TIME ... */
     uint64_t time_us;       /* ... which answers this */
+    uint32_t later_us;      /* than that, so that the requests of a bundle are told apart */
     bool is_time_behind;    /* that is not fixed yet, and keys have come with a later one */
     uint64_t held_bytes;    /* of names and values that the attempt has gathered */
     uint64_t assured_bytes; /* for those (command/room.h) */
@@ -118,7 +119,7 @@ static inline uint64_t remote_tell_time(struct remote *remote)
     } else {
         remote->has_told_time = true;
     }
-    return remote->time_us;
+    return remote->time_us + remote->later_us;
 }
 
 /* Behind a script's call: true once for each, in the first run in which it was no guess. */

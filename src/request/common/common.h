@@ -4,6 +4,7 @@
 #pragma once
 
 #include "answer/trace.h"
+#include "command/calls.h"
 #include "command/command_table.h"
 #include "command/keys/readout.h"
 #include "command/sizes.h"
@@ -48,6 +49,41 @@ static inline bool request_may_share(const struct request *request)
            command->id != COMMAND_ID_memory && command->id != COMMAND_ID_setv &&
            command->id != COMMAND_ID_getv && command->id != COMMAND_ID_watch &&
            command->id != COMMAND_ID_readout && request_is_resp(request);
+}
+
+/* Yields the request itself, or each call of its transaction; *at is 0 to begin. */
+static inline bool request_call_next(const struct request *request, uint32_t *at, struct call *out)
+{
+    bool is_first = *at == 0;
+    *at += is_first;
+    if (request->command->id == COMMAND_ID_exec) {
+        return calls_next(request->argc, request->argv, at, out);
+    }
+    *out =
+        (struct call){ .command = request->command, .argc = request->argc, .argv = request->argv };
+    return is_first;
+}
+
+static inline uint32_t request_calls(const struct request *request)
+{
+    uint32_t count = 0;
+    struct call call;
+    for (uint32_t at = 0; request_call_next(request, &at, &call);) {
+        count += !call.is_mark;
+    }
+    return count;
+}
+
+/* Of one that is routed: it is a PUBLISH. */
+static inline bool request_is_message(const struct request *request)
+{
+    return UNLIKELY((request->command->flags & COMMAND_PUBSUB) != 0);
+}
+
+static inline enum bundle_kind request_bundle_kind(const struct request *request)
+{
+    return request->command->id == COMMAND_ID_exec ? exec_bundle_kind(request->argc, request->argv)
+                                                   : BUNDLE_NONE;
 }
 
 /* A pop that its client cannot repeat, so that this node has to find out what became of it. */

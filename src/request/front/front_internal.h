@@ -98,6 +98,8 @@ size_t multi_bytes(struct conn *conn);
 
 /* One log orders the request and all that its connection has under way. */
 bool order_is_by_log(const struct dispatch *dispatch, const struct request *request);
+/* It changes nothing, and this node can answer it now. */
+bool order_is_answered_here(const struct command *command);
 /* A sound WAIT.  What is acknowledged before its reply is on as many replicas as it asks for. */
 bool order_is_wait_for_majority(const struct dispatch *dispatch, const struct request *request);
 

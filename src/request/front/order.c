@@ -54,6 +54,12 @@ bool order_is_by_log(const struct dispatch *dispatch, const struct request *requ
            feature_is_on(shard->keyspace.cluster_version, FEATURE_RUNS);
 }
 
+bool order_is_answered_here(const struct command *command)
+{
+    return command->id == COMMAND_ID_ping || command->id == COMMAND_ID_echo ||
+           command->id == COMMAND_ID_time;
+}
+
 bool order_is_wait_for_majority(const struct dispatch *dispatch, const struct request *request)
 {
     int64_t replicas = 0, timeout_ms = 0;
@@ -109,10 +115,14 @@ static enum order_class class_of(struct dispatch *dispatch, const struct request
     if (UNLIKELY(command->id == COMMAND_ID_multi || transaction_is_open(info))) {
         return ORDER_QUEUED;
     }
+    if (order_is_answered_here(command) || command->id == COMMAND_ID_select ||
+        command->id == COMMAND_ID_wait) {
+        return ORDER_LOCAL;
+    }
     uint32_t flags = command->flags;
     bool is_write = (flags & (COMMAND_WRITE | COMMAND_TRANSACTION)) != 0;
     bool is_data = (flags & (COMMAND_READ | COMMAND_WRITE)) != 0 &&
-                   (flags & (COMMAND_BLOCKING | COMMAND_PUBSUB | COMMAND_TRANSACTION)) == 0;
+                   (flags & (COMMAND_PUBSUB | COMMAND_TRANSACTION)) == 0;
     if (is_data && command->spread == SPREAD_NONE && (flags & COMMAND_KEYSPACE) == 0 &&
         request_may_share(request)) {
         return is_write ? ORDER_WRITE : ORDER_READ;

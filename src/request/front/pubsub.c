@@ -11,6 +11,7 @@
 #include "io/io.h"
 #include "network/server/transaction.h"
 #include "pubsub/relay.h"
+#include "request/exec/txn/txn.h"
 #include "storage/kv/kv_block.h"
 
 static const char cut_off[] =
@@ -44,8 +45,8 @@ bool pubsub_is_linking(const struct dispatch *dispatch, const struct request *re
 static bool log_is_sound(const struct dispatch *dispatch, const struct request *request)
 {
     const struct shard *shard = dispatch->shard;
-    const struct replica *replica = consensus_whole(shard->consensus);
-    return replica != NULL && (replica_is_leader(replica) || replica->leader != 0) &&
+    const struct replica *replica = consensus_replica(shard->consensus, 0);
+    return (replica_is_leader(replica) || replica->leader != 0) &&
            shard->damaged_count + shard->disputed_count == 0 &&
            shard->consensus->disks.unfit_count == 0 &&
            write_refusal_here(dispatch, request) == NULL;
@@ -56,10 +57,12 @@ static bool log_is_sound(const struct dispatch *dispatch, const struct request *
 bool pubsub_may_log(const struct dispatch *dispatch, const struct request *request)
 {
     const struct conn_info *info = conn_state(request->conn);
+    bool joins_batch = txns_keep_order(request->conn) && request_is_resp(request) &&
+                       feature_is_on(dispatch->shard->keyspace.cluster_version, FEATURE_RUNS);
     return conn_awaits(request->conn, info->of_keys) && conn_has_input(request->conn) &&
            request->wire_bytes <= LOGGED_PUBLISH_BYTES_MAX && dispatch->config->ordered_pipelines &&
-           !info->has_channels && order_is_by_log(dispatch, request) && pubsub_is_ready(dispatch) &&
-           log_is_sound(dispatch, request);
+           !info->has_channels && (joins_batch || order_is_by_log(dispatch, request)) &&
+           pubsub_is_ready(dispatch) && log_is_sound(dispatch, request);
 }
 
 /* ── the commands of its own ─────────────────────────────────────────────────────────────────── */

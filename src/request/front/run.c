@@ -37,13 +37,6 @@ struct run {
 
 /* ── which requests ──────────────────────────────────────────────────────────────────────────── */
 
-/* It changes nothing, and this node can answer it now. */
-static bool is_answered_here(const struct command *command)
-{
-    return command->id == COMMAND_ID_ping || command->id == COMMAND_ID_echo ||
-           command->id == COMMAND_ID_time;
-}
-
 /* It does the same inside EXEC, and admit.c would have nothing to do but let it pass. */
 static bool may_join(const struct dispatch *dispatch, const struct request *request)
 {
@@ -52,7 +45,7 @@ static bool may_join(const struct dispatch *dispatch, const struct request *requ
     if (request->wire_bytes > GUEST_BYTES_MAX || !admit_is_usual(dispatch, request)) {
         return false;
     }
-    if (is_answered_here(command) || order_is_wait_for_majority(dispatch, request)) {
+    if (order_is_answered_here(command) || order_is_wait_for_majority(dispatch, request)) {
         return true;
     }
     if (pubsub_is_publish(request)) {
@@ -140,7 +133,7 @@ static void add_known_reply(struct dispatch *dispatch, const struct request *req
 {
     struct reply reply;
     capture_begin(dispatch, &reply);
-    if (is_answered_here(request->command)) {
+    if (order_is_answered_here(request->command)) {
         request->command->run(&(struct command_ctx){ .command = request->command,
                                                      .argc = request->argc,
                                                      .argv = request->argv,
@@ -202,28 +195,13 @@ void run_begin(struct dispatch *dispatch, const struct request *pop)
 
 /* ── ending ──────────────────────────────────────────────────────────────────────────────────── */
 
-/* Nothing was done, and some of the requests may fare better by themselves. */
-static bool is_refusal(struct slice answer)
-{
-    static const char *const words[] = { "-OOM ",      "-MISCONF ",
-                                         "-READONLY ", "-LOADING ",
-                                         "-TRYAGAIN ", "-CLUSTERDOWN ",
-                                         "-BUSY ",     "-ERR what it would change is too large" };
-    for (size_t i = 0; i < ARRAY_COUNT(words); i++) {
-        if (reply_begins(answer, words[i])) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Returns how many requests have got their reply. */
 static uint32_t replies_write(struct dispatch *dispatch, const struct run *run, struct reply *reply)
 {
     struct slice left = buffer_slice(&run->answer);
     bool is_for_all = !reply_begins(left, "*");
     uint32_t count = 0;
-    if (is_refusal(left)) {
+    if (exec_is_refusal(left)) {
         return 0;
     }
     size_t used =

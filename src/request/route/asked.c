@@ -117,6 +117,10 @@ enum outcome route_remote(struct dispatch *dispatch, struct request *request)
         txns_take_step(dispatch->txns, request);
         return OUTCOME_WAITING;
     }
+    if (UNLIKELY(request_bundle_kind(request) > BUNDLE_OF_GROUP)) {
+        txns_take_bundle(dispatch->txns, request);
+        return OUTCOME_WAITING;
+    }
     if ((request->command->flags & COMMAND_KEYSPACE) != 0 && request->scope < GROUP_WIDE) {
         request->place = (struct key_place){ .is_known = true, .partition = request->scope };
     }

@@ -152,6 +152,9 @@ bool route_in_order(struct dispatch *dispatch, const struct request *request, bo
 
 uint32_t route_scope_again(const struct dispatch *dispatch, const struct request *request)
 {
+    if (request_bundle_kind(request) > BUNDLE_OF_GROUP) {
+        return request->scope;
+    }
     return catalog_is_missed(dispatch, request) ? SCOPE_NONE : scope_again(dispatch, request);
 }
 

@@ -26,18 +26,6 @@ enum script_need script_need_of(const struct call *call, bool is_far)
                                                                      : NEED_NOTHING;
 }
 
-bool request_call_next(const struct request *request, uint32_t *at, struct call *out)
-{
-    bool is_first = *at == 0;
-    *at += is_first;
-    if (request->command->id == COMMAND_ID_exec) {
-        return calls_next(request->argc, request->argv, at, out);
-    }
-    *out =
-        (struct call){ .command = request->command, .argc = request->argc, .argv = request->argv };
-    return is_first;
-}
-
 bool catalog_is_addressed(const struct request *request)
 {
     struct call call;

@@ -8,14 +8,12 @@
 
 #include "command/catalog/attached.h"
 #include "partition/catalog_peers.h"
-#include "request/request.h"
+#include "request/common/common.h"
 
 struct dispatch;
 
 enum script_need { NEED_NOTHING, NEED_CACHE, NEED_SCRIPT, NEED_LIBRARY };
 
-/* Yields the request itself, or each call of its transaction; *at is 0 to begin. */
-bool request_call_next(const struct request *request, uint32_t *at, struct call *out);
 /* It is, or its transaction has, a SCRIPT or FUNCTION command. */
 bool catalog_is_addressed(const struct request *request);
 /* The request cannot reach the catalog from the group where it runs. */

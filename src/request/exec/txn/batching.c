@@ -30,6 +30,9 @@ enum {
     BATCH_BYTES_MAX = 4 << 20,
     POOL_BATCHES = 4,   /* under way, ... */
     POOL_REQUESTS = 16, /* ... or so many requests in them: then further ones gather */
+    LINGER_PART = 4,    /* of the time that the last batch took */
+    LINGER_MS_MAX = 5,
+    LINGER_SKIPS = 8,
     APART_MS = 10000,
     DIVISOR = 8,          /* of the size of a connection's plain batch that has failed */
     PLAIN_RUN_LEAST = 32, /* so many plain requests before another kind get a batch of their own */
@@ -148,15 +151,10 @@ static bool is_full(const struct batch *batch)
                 : batch->count >= TXN_BATCH_REQUESTS_MAX || batch->bytes >= BATCH_BYTES_MAX);
 }
 
-static bool may_follow(const struct txn_request *request)
-{
-    return request != NULL && !request->is_alone && !request->is_first;
-}
-
 static bool may_join(const struct txns *txns, const struct batch *batch,
                      const struct txn_request *request)
 {
-    return batch != NULL && batch->pass == txns->passes && may_follow(request) &&
+    return batch != NULL && batch->pass == txns->passes && request_may_follow(request) &&
            !batch_first(batch)->is_alone && (request->is_plain || !batch->is_plain) &&
            (batch->pool == NULL || !request->is_apart) &&
            (batch->needs_locks || !request->record->is_write) && !is_full(batch);
@@ -192,7 +190,8 @@ static struct needs needs_of(const struct txns *txns, const struct txn_request *
                            first->is_apart };
     uint32_t count = 1;
     for (const struct txn_request *at = first->next;
-         first->keeps_order && may_follow(at) && count < PLAIN_RUN_LEAST; at = at->next, count++) {
+         first->keeps_order && request_may_follow(at) && count < PLAIN_RUN_LEAST;
+         at = at->next, count++) {
         needs.is_plain &= at->is_plain;
         needs.is_apart |= at->is_apart;
         needs.has_locks |= at->record->is_write;
@@ -206,7 +205,8 @@ static struct needs needs_of(const struct txns *txns, const struct txn_request *
 static struct pool *pool_of(struct txns *txns, const struct txn_request *request,
                             struct needs needs)
 {
-    if (needs.is_apart || !may_follow(request) || request->record->conn == NULL ||
+    if (needs.is_apart || !request_may_follow(request) ||
+        (request->record->conn == NULL && !request->is_delegated) ||
         request->record->wire_bytes > TXN_PLAIN_BYTES_MAX / 4 ||
         !feature_is_on(txns->shard->keyspace.cluster_version, FEATURE_GROUP_STEPS)) {
         return NULL;
@@ -218,8 +218,50 @@ static struct pool *pool_of(struct txns *txns, const struct txn_request *request
 
 static bool pool_gathers(const struct pool *pool)
 {
-    return pool->forming == NULL &&
-           (pool->batches >= POOL_BATCHES || pool->requests >= POOL_REQUESTS);
+    return pool->forming == NULL && (pool->batches >= POOL_BATCHES ||
+                                     pool->requests >= POOL_REQUESTS || pool->linger_ms != 0);
+}
+
+/* Clients that wait for their replies would form two halves, of which each sits out the other's
+ * commit.  So those who have gathered wait a moment for those who are answered now. */
+void pool_linger(const struct batch *batch)
+{
+    struct pool *pool = batch->pool;
+    uint64_t now_ms = batch->txns->shard->timer_ms;
+    uint64_t linger_ms = (now_ms - batch->attempt_ms) / LINGER_PART;
+    if (pool == NULL || !batch->has_locks || !batch->is_shared || linger_ms == 0 ||
+        batch->count < POOL_REQUESTS || is_full(batch) || pool->linger_ms != 0) {
+        return;
+    }
+    if (pool->skips > 0) {
+        pool->skips--;
+        return;
+    }
+    pool->linger_ms = now_ms + (linger_ms < LINGER_MS_MAX ? linger_ms : LINGER_MS_MAX);
+    pool->answered = batch->count;
+    pool->expected = batch->txns->arrivals + batch->count - batch->count / 4;
+}
+
+void pools_step(struct txns *txns)
+{
+    for (struct pool *pool = txns->pools; pool < txns->pools + POOL_KINDS; pool++) {
+        if (pool->linger_ms != 0 &&
+            (txns->arrivals >= pool->expected || txns->shard->timer_ms >= pool->linger_ms)) {
+            pool->skips = txns->arrivals + pool->answered / 4 < pool->expected ? LINGER_SKIPS : 0;
+            pool->linger_ms = 0;
+            txns->may_launch = true;
+        }
+    }
+}
+
+uint64_t pools_deadline_ms(const struct txns *txns)
+{
+    uint64_t deadline_ms = UINT64_MAX;
+    for (const struct pool *pool = txns->pools; pool < txns->pools + POOL_KINDS; pool++) {
+        deadline_ms =
+            pool->linger_ms != 0 && pool->linger_ms < deadline_ms ? pool->linger_ms : deadline_ms;
+    }
+    return deadline_ms;
 }
 
 static void pool_leave(struct batch *batch)
@@ -298,7 +340,8 @@ static struct batch *batch_for(struct txns *txns, const struct txn_request *requ
     batch->needs_locks = needs.has_locks;
     batch->pool = pool;
     if (pool != NULL) {
-        *pool = (struct pool){ batch, pool->batches + 1, pool->requests };
+        pool->forming = batch;
+        pool->batches++;
     }
     return batch;
 }
@@ -319,10 +362,12 @@ static void join(struct txns *txns, struct batch *batch, struct txn_request *req
 
 /* ── taking batches apart ────────────────────────────────────────────────────────────────────── */
 
-void request_keep_apart(const struct txns *txns, const struct txn_request *request)
+void request_keep_apart(struct txns *txns, const struct txn_request *request)
 {
     if (request->record->conn != NULL) {
         conn_info(request->record->conn)->apart_until_ms = txns->shard->timer_ms + APART_MS;
+    } else if (request->is_delegated) {
+        txns->delegate.apart_until_ms = txns->shard->timer_ms + APART_MS;
     }
 }
 
@@ -367,6 +412,8 @@ void lanes_split(struct batch *batch)
         batch_add(request->is_stranded ? batch : rest, request);
         if (!request->is_stranded) {
             claims_set(txns, request, rest);
+        } else { /* its node's later writes to this group would wait for it */
+            delegate_hand_back(txns, request);
         }
         request->is_stranded = false;
     }
@@ -396,6 +443,9 @@ void lanes_dissolve(struct batch *batch)
             request->batch_max = batch->count / DIVISOR;
             request->is_alone |= request->batch_max <= 1;
             request_keep_apart(txns, request);
+        }
+        if (request->is_alone) { /* only its own node can take a bundle apart */
+            delegate_hand_back(txns, request);
         }
         request_note_moved(request->record, txns->shard->timer_ms);
         list_remove(&request->in_list);
@@ -429,7 +479,7 @@ static bool goes_to_its_group(const struct txns *txns, const struct txn_request 
     uint32_t group = span_group_of(txns->dispatch, request->record);
     uint32_t count = 1;
     for (const struct txn_request *at = request->next;
-         request->keeps_order && !request->is_alone && may_follow(at) &&
+         request->keeps_order && !request->is_alone && request_may_follow(at) &&
          count < TXN_BATCH_REQUESTS_MAX;
          at = at->next, count++) {
         if (group == SCOPE_NONE || at->spans ||
@@ -498,6 +548,9 @@ struct request *lanes_pass(struct txns *txns)
         txns->awaits_answers |= request->awaits_answers;
         if (follows || (!request->awaits_answers && goes_to_its_group(txns, request))) {
             return request_release(txns, request);
+        }
+        if (request->previous == NULL && !request->awaits_answers && bundle_takes(txns, request)) {
+            continue;
         }
         if (!request->awaits_answers && survey_may_join(txns->surveys, request)) {
             request_note_moved(request->record, txns->lanes[LANE_SURVEYS].moved_ms);

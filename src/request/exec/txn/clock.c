@@ -114,6 +114,7 @@ uint64_t clock_begin_run(struct workspace *workspace, struct txn_request *reques
 {
     const struct txns *txns = workspace->txns;
     workspace->remote.is_time_behind = workspace->has_seen_later = false;
+    workspace->remote.later_us = 0;
     if (is_fixed(workspace)) {
         if (is_outdated(workspace, request)) {
             keep_found_keys(workspace);
@@ -163,7 +164,7 @@ bool clock_holds(struct workspace *workspace, struct txn_request *request, bool 
 void clock_end_request(struct workspace *workspace)
 {
     if (workspace->remote.has_told_time) {
-        workspace->txns->told_us = workspace->remote.time_us;
+        workspace->txns->told_us = workspace->remote.time_us + workspace->remote.later_us;
     }
     workspace->remote.has_told_time = false;
 }

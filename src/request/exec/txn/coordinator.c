@@ -132,6 +132,7 @@ static void succeed(struct batch *batch)
 {
     ASSERT(batch->phase <= PHASE_CHECK || batch->may_be_decided); /* writes need their decision */
     read_locks_learn(batch->workspace);
+    pool_linger(batch);
     workspace_fill_versions(batch->workspace, &batch_first(batch)->answer);
     while (!list_is_empty(&batch->requests)) {
         struct txn_request *request = batch_first(batch);
@@ -280,7 +281,7 @@ static void drop_late_requests(struct batch *batch)
         };
         bool has_left = asker_drops(&request->record->asker, wait);
         next = at->next;
-        if (has_left ||
+        if (has_left || (request->is_delegated && request->delegated == NULL) ||
             (!is_patient && shard->timer_ms >= request_deadline_ms(shard, request->record) +
                                                    batch->longest_run_ms)) {
             struct buffer error = { 0 };
@@ -301,6 +302,20 @@ static void ask_by_key(struct batch *batch)
     for (uint32_t i = 0; i < batch->workspace->parts_count; i++) {
         struct part *part = batch->workspace->parts[i];
         part_send(part, STEP_BY_KEY, buffer_slice(&part->operations), NULL);
+    }
+}
+
+/* Before any other part is made, so that the steps go to this very partition. */
+static void home_for_delegated(struct batch *batch)
+{
+    batch->has_delegated = false;
+    for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
+        batch->has_delegated |= request_at(at)->is_delegated && !request_at(at)->is_stopped;
+    }
+    if (batch->has_delegated) {
+        ASSERT(batch->has_locks && batch_first(batch)->record->origin.node == 0);
+        batch->home = workspace_part(batch->workspace, DELEGATE_PARTITION);
+        batch->home->is_wanted = batch->home->is_used = batch->home->is_written = true;
     }
 }
 
@@ -334,6 +349,7 @@ void batch_attempt(struct batch *batch)
     batch->touch_ms = next_touch_ms(batch);
     txns->touch_ms = batch->touch_ms < txns->touch_ms ? batch->touch_ms : txns->touch_ms;
     batch->workspace = workspace_new(batch);
+    home_for_delegated(batch);
     for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
         struct txn_request *request = request_at(at);
         request->groups = 0;
@@ -375,6 +391,9 @@ static void take_reply(struct part *part, const struct step_reply *reply)
     part->applied = reply->applied > part->applied ? reply->applied : part->applied;
     batch->is_confirmed &= (reply->flags & STEP_IS_CONFIRMED) != 0;
     known_note(txns, part->partition, reply->applied);
+    if (UNLIKELY(reply->awaited != 0)) {
+        contention_note(txns, reply->awaited);
+    }
     if (reply->status == STEP_DONE && reply->logged != 0 &&
         (part->step == STEP_DECIDE || part->step == STEP_COMMIT)) {
         part->version = reply->logged;
@@ -507,6 +526,10 @@ static void decide(struct batch *batch)
     if (strand_if_home_unrouted(batch)) { /* once the decision is sent, the locks have to stay */
         return;
     }
+    if (batch->has_delegated && !delegate_may_decide(batch)) {
+        lose(batch);
+        return;
+    }
     TXN_NOTE(batch->txns->shard, "txn_all_prepared", batch->home->partition);
     batch->phase = PHASE_DECIDE;
     round_begin(batch);
@@ -544,7 +567,7 @@ static struct part *home_of(struct batch *batch)
     struct part *used = NULL, *written = NULL;
     if (batch->home != NULL) { /* its client's number is used up, unless it has failed */
         const struct buffer *answer = &batch_first(batch)->answer;
-        if (answer->data[0] != '-' || batch->home->is_written) {
+        if (batch->home->is_written || answer->data[0] != '-') {
             return batch->home;
         }
     }
@@ -690,7 +713,11 @@ static void run_on(struct batch *batch)
     while (!gives_up(batch) && !fetch(batch)) {
         if (batch->running != NULL) {
             run_next(batch);
-        } else if (batch->workspace->error == NULL) { /* a read at this node may have failed */
+        } else if (batch->workspace->error != NULL) { /* a read at this node has failed */
+            continue;
+        } else if (batch->workspace->calls != NULL) {
+            plain_end(batch->workspace);
+        } else {
             commit(batch);
             return;
         }
@@ -903,9 +930,6 @@ static void on_done(struct part *part, const struct step_reply *reply)
     if (batch->phase == PHASE_BY_KEY && !by_key_answer(batch)) {
         batch_abort(batch);
     } else if (batch->phase == PHASE_RUN) {
-        if (batch->is_plain) {
-            plain_end(batch->workspace);
-        }
         run_on(batch);
     } else if (batch->phase == PHASE_PREPARE) {
         decide(batch);

@@ -10,6 +10,8 @@
 #include "request/exec/txn/participant.h"
 
 struct batch;
+struct delegated;
+struct plain_call;
 struct runner;
 
 /* Where a key of a request was asked for (by_key.c). */
@@ -27,42 +29,50 @@ struct txn_request {
     struct txn_request *previous, *next; /* of its connection, while they are not answered */
     struct batch *batch;
     uint64_t arrived_ns;
-    uint64_t stranded_ms;    /* since when it is, in this attempt; 0: it is not */
-    uint64_t stalled_ms;     /* for how long it was in earlier ones */
-    bool spans, keeps_order; /* enum txn_flag */
-    bool is_first;           /* of its batch: it needs the versions that keys have in the log */
-    bool answers_versions;   /* perhaps, of keys that it writes: it is alone */
-    bool promotes;           /* a standby: it is alone */
-    bool is_alone;           /* in its batch */
-    bool is_plain;           /* its leader can run it as it is (plain.c) */
-    bool is_apart;           /* its batch is not open to other connections */
-    uint32_t batch_max;      /* requests, since a larger batch has failed; 0: no such bound */
-    enum lane_kind lane;     /* a script may turn out to be wide */
-    bool awaits_answers;     /* of its connection */
-    bool awaits_room;        /* among the batches that run */
-    bool takes_all_room;     /* a script that has turned out to use more partitions than it names */
-    bool has_failed;         /* it is stopped, and `answer` is an error of the transaction */
-    bool is_stopped;         /* `answer` stands whatever the keys hold, and it does not run again */
-    bool is_divided;         /* a batch that it has shared has failed */
-    bool reads_catalog;      /* the code that is attached to it may be outdated */
-    bool is_stranded;        /* for lanes_split: it needs a partition that cannot be reached */
-    uint32_t stranded_at;    /* such a partition plus one, if it has found it by running; or 0 */
-    struct buffer found;     /* sized keys that an earlier attempt has found too late (clock.c) */
-    struct buffer answer;    /* RESP3 */
+    uint64_t stranded_ms;        /* since when it is, in this attempt; 0: it is not */
+    uint64_t stalled_ms;         /* for how long it was in earlier ones */
+    bool spans, keeps_order;     /* enum txn_flag */
+    bool is_first;               /* of its batch: it needs the versions that keys have in the log */
+    bool answers_versions;       /* perhaps, of keys that it writes: it is alone */
+    bool promotes;               /* a standby: it is alone */
+    bool is_alone;               /* in its batch */
+    bool is_plain;               /* its leader can run it as it is (plain.c) */
+    bool is_apart;               /* its batch is not open to other connections */
+    bool stays_here;             /* its bundle has come back */
+    bool is_delegated;           /* it is another node's bundle ... */
+    struct delegated *delegated; /* ... which must not be carried out once this is NULL */
+    uint32_t batch_max;          /* requests, since a larger batch has failed; 0: no such bound */
+    enum lane_kind lane;         /* a script may turn out to be wide */
+    bool awaits_answers;         /* of its connection */
+    bool awaits_room;            /* among the batches that run */
+    bool takes_all_room;  /* a script that has turned out to use more partitions than it names */
+    bool has_failed;      /* it is stopped, and `answer` is an error of the transaction */
+    bool is_stopped;      /* `answer` stands whatever the keys hold, and it does not run again */
+    bool is_divided;      /* a batch that it has shared has failed */
+    bool reads_catalog;   /* the code that is attached to it may be outdated */
+    bool is_stranded;     /* for lanes_split: it needs a partition that cannot be reached */
+    uint32_t stranded_at; /* such a partition plus one, if it has found it by running; or 0 */
+    struct buffer found;  /* sized keys that an earlier attempt has found too late (clock.c) */
+    struct buffer answer; /* RESP3 */
     struct command_stats_delta delta;
     uint64_t seed, calls_told;
-    uint32_t late_runs;               /* that have seen what came after their time (clock.c) */
-    uint32_t previews;                /* runs before its turn (runs.c) */
-    struct key_asked *places;         /* in the workspace's arena: by argument */
-    struct txn_request *next_in_part; /* plain.c */
-    struct slice messages;            /* likewise; in the workspace's arena */
-    uint32_t list;                    /* listing.c: which of each part's lists has its names */
-    uint32_t groups;                  /* that it has used */
+    uint32_t late_runs;       /* that have seen what came after their time (clock.c) */
+    uint32_t previews;        /* runs before its turn (runs.c) */
+    struct key_asked *places; /* in the workspace's arena: by argument */
+    struct plain_call *calls; /* plain.c: the first of its own */
+    uint32_t list;            /* listing.c: which of each part's lists has its names */
+    uint32_t groups;          /* that it has used */
 };
 
 static inline struct txn_request *request_at(struct list *in_list)
 {
     return OWNER_OF(in_list, struct txn_request, in_list);
+}
+
+/* In a batch behind another request of its connection.  request may be NULL. */
+static inline bool request_may_follow(const struct txn_request *request)
+{
+    return request != NULL && !request->is_alone && !request->is_first;
 }
 
 /* A key of the workspace. */
@@ -110,21 +120,21 @@ struct part {
     uint64_t stuck_hash; /* of the one key that it cannot lock; 0: that is not the trouble */
     bool is_used, is_written;
     bool wants_counts, has_counts, wants_names, has_names, has_readout;
-    struct txn_request *user;       /* the last one */
-    struct txn_request *finder;     /* whose run has last asked it for something */
-    struct buffer operations;       /* of this round */
-    struct buffer shipped;          /* u32 numbers of the shipments among them */
-    struct buffer resp;             /* the reply as it came */
-    struct buffer results;          /* of one that comes in parts */
-    struct buffer checks;           /* plain.c: the body of its CHECK */
-    struct txn_request *unanswered; /* likewise: the first one; `user` is the last */
-    struct buffer shares;           /* the effects of its other partitions (step.h) */
-    struct buffer effects;          /* of `partition` */
-    size_t sent, sending;           /* of those */
-    uint64_t leader;                /* by_key.c: it stands for all partitions of this node; or 0 */
-    struct wire said;               /* by_key.c: in `resp` */
-    uint64_t *counts;               /* in the arena: keys by database */
-    struct slice *lists;            /* listing.c; in the arena, as their bytes */
+    struct txn_request *user;                  /* the last one */
+    struct txn_request *finder;                /* whose run has last asked it for something */
+    struct buffer operations;                  /* of this round */
+    struct buffer shipped;                     /* u32 numbers of the shipments among them */
+    struct buffer resp;                        /* the reply as it came */
+    struct buffer results;                     /* of one that comes in parts */
+    struct buffer checks;                      /* plain.c: the body of its CHECK */
+    struct plain_call *unanswered, *last_call; /* likewise */
+    struct buffer shares;                      /* the effects of its other partitions (step.h) */
+    struct buffer effects;                     /* of `partition` */
+    size_t sent, sending;                      /* of those */
+    uint64_t leader;     /* by_key.c: it stands for all partitions of this node; or 0 */
+    struct wire said;    /* by_key.c: in `resp` */
+    uint64_t *counts;    /* in the arena: keys by database */
+    struct slice *lists; /* listing.c; in the arena, as their bytes */
     uint32_t lists_count;
 };
 
@@ -148,7 +158,8 @@ struct workspace {
     uint32_t shipments_count, shipments_capacity;
     uint32_t deferred;                      /* of those */
     uint32_t first_shipment, next_shipment; /* of the request that runs; in this run */
-    struct buffer patterns; /* sized: all partitions were asked for the names that match these */
+    struct buffer patterns;   /* sized: all partitions were asked for the names that match these */
+    struct plain_call *calls; /* in the arena: all in their order, until plain_end */
     struct buffer messages;
     struct buffer versions; /* that the answer has left open: struct effects_version */
     /* Times of leaders, and 0 until one has replied (clock.c): that of the request that runs, the
@@ -182,6 +193,10 @@ enum pool_kind { POOL_PLAIN_READS, POOL_PLAIN_WRITES, POOL_WRITES, POOL_KINDS };
 struct pool {
     struct batch *forming;      /* in this pass; or NULL */
     uint32_t batches, requests; /* under way */
+    /* It lingers: until then, and until txns->arrivals is that.  0: it does not. */
+    uint64_t linger_ms, expected;
+    uint32_t answered; /* requests, when it began to */
+    uint32_t skips;    /* batches after which it does not, since it was in vain */
 };
 
 struct batch {
@@ -195,6 +210,7 @@ struct batch {
     struct pool *pool;           /* NULL: others join it only for its keys */
     bool is_shared;              /* a second connection has joined it by the pool */
     bool is_plain;               /* all its requests are */
+    bool has_delegated;          /* in this attempt */
     bool is_by_partition;        /* a step for several partitions has failed */
     bool must_divide;            /* into smaller batches */
     uint32_t room;               /* parts that it counts for in its lane */
@@ -278,6 +294,32 @@ struct known {
     uint64_t term, index;
 };
 
+struct contention {
+    uint64_t until_ms; /* the latest of its keys */
+    struct awaited_key {
+        uint64_t hash;
+        uint64_t round;    /* stats.rounds at its last wait */
+        uint64_t until_ms; /* it is contended */
+        uint32_t waits;
+    } keys[256];
+};
+
+struct bundles {
+    struct list answered;
+    uint32_t delegated;  /* under way */
+    uint64_t rests[256]; /* by connection: until when it sends none */
+    struct arena arena;  /* scratch */
+};
+
+enum { DELEGATE_PARTITION = 0 };
+
+struct delegate {
+    struct list all, buckets[256]; /* bundles; by their origin */
+    uint32_t idle;                 /* of them have no request */
+    uint64_t term, tick_ms;
+    uint64_t apart_until_ms; /* as of a connection, for all that are not plain */
+};
+
 struct txns {
     struct dispatch *dispatch;
     struct shard *shard;
@@ -292,7 +334,7 @@ struct txns {
     struct batch *surveys;   /* that is formed in this pass; or NULL */
     uint64_t survey_rest_ms; /* before this a survey takes no locks, if it can wait */
     uint64_t request_bytes;  /* of all that wait or run */
-    uint64_t passes;
+    uint64_t passes, arrivals;
     struct list *pass_at; /* in `waiting`, while a pass is under way; else NULL */
     struct list formed;   /* the batches of that pass */
     struct claim *claims; /* owned: by hashes of keys; NULL until the first */
@@ -312,6 +354,10 @@ struct txns {
     struct buffer scratch;
     struct workspace *spare; /* owned list */
     uint32_t spare_count;
+
+    struct bundles bundles;
+    struct contention contention;
+    struct delegate delegate;
 };
 
 /* ── lanes.c ─────────────────────────────────────────────────────────────────────────────────── */
@@ -322,6 +368,10 @@ void lanes_expire(struct txns *txns, const char *error);
 void request_end(struct txns *txns, struct txn_request *request, bool is_done);
 /* It needs no transaction.  Frees all but its record. */
 struct request *request_release(struct txns *txns, struct txn_request *request);
+/* Takes the record. */
+struct txn_request *lanes_add_delegated(struct txns *txns, struct request *record);
+/* Their askers get no answer. */
+void requests_drop(struct list *requests);
 void lanes_deinit(struct txns *txns);
 
 /* ── batching.c ──────────────────────────────────────────────────────────────────────────────── */
@@ -339,13 +389,44 @@ void lanes_dissolve(struct batch *batch);
  * up its claims.  The rest begin at once as a batch of their own. */
 void lanes_split(struct batch *batch);
 /* The request would hold up others, so its connection stays out of the pools for a while. */
-void request_keep_apart(const struct txns *txns, const struct txn_request *request);
+void request_keep_apart(struct txns *txns, const struct txn_request *request);
 /* batch NULL: those of its batch are given up. */
 void claims_set(struct txns *txns, const struct txn_request *request, struct batch *batch);
 /* No requests gather behind a batch that takes long. */
 void pool_leave_if_late(struct batch *batch);
+/* Before its requests are answered. */
+void pool_linger(const struct batch *batch);
+void pools_step(struct txns *txns);
+uint64_t pools_deadline_ms(const struct txns *txns);
 /* When it has no requests left. */
 void batch_free(struct batch *batch);
+
+/* ── bundle.c ────────────────────────────────────────────────────────────────────────────────── */
+
+/* In a pass, for a request whose turn it is.  True: it has left, with those behind it. */
+bool bundle_takes(struct txns *txns, struct txn_request *first);
+void bundles_step(struct txns *txns);
+void bundles_deinit(struct txns *txns);
+
+/* ── contention.c ────────────────────────────────────────────────────────────────────────────── */
+
+void contention_note(struct txns *txns, uint64_t hash);
+bool contention_is_any(const struct txns *txns);
+/* By the keys that it declares. */
+bool contention_concerns(const struct txns *txns, const struct request *record);
+
+/* ── delegate.c ──────────────────────────────────────────────────────────────────────────────── */
+
+void delegate_init(struct txns *txns);
+void delegate_step(struct txns *txns);
+/* Forgets all bundles: their nodes send them again. */
+void delegate_resign(struct txns *txns);
+/* Gives the answers to the home.  False: the attempt has to begin again. */
+bool delegate_may_decide(struct batch *batch);
+/* Its own node is to run it.  Not while it may be decided.  Any request is allowed. */
+void delegate_hand_back(struct txns *txns, struct txn_request *request);
+/* As request_end. */
+void delegate_end(struct txns *txns, struct txn_request *request, bool is_done);
 
 /* ── coordinator.c ───────────────────────────────────────────────────────────────────────────── */
 
@@ -447,6 +528,8 @@ void plain_plan(struct workspace *workspace);
 void plain_take(struct part *part, const struct operation *operation, struct wire *results);
 /* When all have come: puts the requests' messages in order. */
 void plain_end(struct workspace *workspace);
+/* After that, of a client's request; valid as long as the workspace. */
+struct slice plain_reply(const struct txn_request *request);
 
 /* ── by_key.c ────────────────────────────────────────────────────────────────────────────────── */
 

@@ -70,6 +70,7 @@ void holder_free(struct participant *participant, struct holder *holder)
         }
     }
     list_remove(&holder->in_all);
+    answer_records_free(&holder->answers);
     buffer_free(&holder->body);
     participant->has_news = true;
     queue_unblock(participant->dispatch, holder->own.partition);
@@ -243,6 +244,16 @@ static void note_wait(struct participant *participant, struct job *job, uint64_t
     job->has_waited = true;
 }
 
+/* A lock on a whole partition says nothing about a key. */
+static void note_rival(struct job *job, struct txn_id rival, const struct lock_set *keys,
+                       uint64_t hash)
+{
+    if (rival.process != job->step.id.process && job->awaited == 0 && !keys->writes.is_whole &&
+        !job->wanted.writes.is_whole) {
+        job->awaited = hash;
+    }
+}
+
 /* Whether older ones wait for these keys.  Of those that it holds they have wounded it already. */
 static bool must_yield(struct participant *participant, struct job *job, uint64_t *out_hash)
 {
@@ -259,6 +270,7 @@ static bool must_yield(struct participant *participant, struct job *job, uint64_
         if (other->step.kind == STEP_LOCK && !other->is_cancelled &&
             is_older(&other->step, job->step.stamp, job->step.id) &&
             jobs_meet(other, job, out_hash)) {
+            note_rival(job, other->step.id, &other->wanted, *out_hash);
             job->is_behind_shared = (other->step.flags & STEP_IS_SHARED) != 0;
             return true;
         }
@@ -319,6 +331,7 @@ static bool is_held_by_others(struct participant *participant, struct job *job, 
             holder_free(participant, holder);
         } else {
             is_held = true;
+            note_rival(job, holder->id, &share_at(at)->lock.keys, hash);
             job->is_behind_shared = holder->is_shared;
             note_if_stuck(participant->shard, job, holder,
                           share_at(at)->lock.keys.writes.is_whole ? 0 : hash);

@@ -36,8 +36,8 @@ static size_t request_bytes(const struct txn_request *request)
            (bytes < REQUEST_COUNTED_BYTES_MAX ? bytes : REQUEST_COUNTED_BYTES_MAX);
 }
 
-static struct txn_request *txn_request_new(struct txns *txns, const struct request *record,
-                                           bool spans)
+/* Takes the record. */
+static struct txn_request *txn_request_new(struct txns *txns, struct request *record, bool spans)
 {
     struct txn_request *request = mem_alloc(sizeof(*request));
     bool reads_versions = has_call(record, COMMAND_ID_getv);
@@ -45,7 +45,7 @@ static struct txn_request *txn_request_new(struct txns *txns, const struct reque
         record->is_write && (reads_versions || has_call(record, COMMAND_ID_setv));
     bool promotes = record->command->run == standby_promote_command;
     *request = (struct txn_request){
-        .record = request_copy(record),
+        .record = record,
         .arrived_ns = txns->shard->now_sampled_ns,
         .spans = spans,
         .is_alone = record->origin.node != 0 || answers_versions || promotes || is_wide(record),
@@ -62,6 +62,7 @@ static struct txn_request *txn_request_new(struct txns *txns, const struct reque
     request->record->follows_writes = true;
     list_push(&txns->waiting, &request->in_list);
     txns->may_launch = true;
+    txns->arrivals++;
     txns->stats.running++;
     txns->request_bytes += request_bytes(request);
     return request;
@@ -69,7 +70,8 @@ static struct txn_request *txn_request_new(struct txns *txns, const struct reque
 
 void txns_add(struct txns *txns, const struct request *record, uint32_t flags)
 {
-    struct txn_request *request = txn_request_new(txns, record, (flags & TXN_SPANS) != 0);
+    struct txn_request *request =
+        txn_request_new(txns, request_copy(record), (flags & TXN_SPANS) != 0);
     request->keeps_order = (flags & TXN_KEEPS_ORDER) != 0 && !MUTANT(MUT_PIPELINE_UNORDERED);
     request->is_alone |= (flags & TXN_IS_ALONE) != 0;
     request->is_plain = request->keeps_order && !request->spans && plain_fits(txns->shard, record);
@@ -96,11 +98,23 @@ bool txns_keep_order(struct conn *conn)
 /* Those of its connection that wait here are later ones, and wait for its answer. */
 void txns_add_strayed(struct txns *txns, const struct request *record)
 {
-    struct txn_request *request = txn_request_new(txns, record, /* spans= */ true);
+    struct txn_request *request = txn_request_new(txns, request_copy(record), /* spans= */ true);
     request->is_apart = true; /* it is going to need further rounds */
     if (record->conn != NULL && conn_info(record->conn)->last_spanning == NULL) {
         conn_info(record->conn)->last_spanning = request;
     }
+}
+
+struct txn_request *lanes_add_delegated(struct txns *txns, struct request *record)
+{
+    enum bundle_kind kind = request_bundle_kind(record);
+    struct txn_request *request = txn_request_new(txns, record, /* spans= */ true);
+    request->is_delegated = true;
+    request->is_plain = kind == BUNDLE_PLAIN && plain_fits(txns->shard, record);
+    request->is_apart =
+        !request->is_plain &&
+        (kind == BUNDLE_APART || txns->shard->timer_ms < txns->delegate.apart_until_ms);
+    return request;
 }
 
 /* Before its answer: the connection may go with that. */
@@ -163,11 +177,20 @@ static void lane_moves(const struct txns *txns, const struct txn_request *reques
 void request_end(struct txns *txns, struct txn_request *request, bool is_done)
 {
     const struct request *record = request->record;
-    if (is_done && !request->batch->is_plain) { /* else its leader has counted it */
+    const struct batch *done_in = is_done ? request->batch : NULL; /* a bundle's have none */
+    if (done_in != NULL) {
+        txns->lanes[done_in->lane].moved_ms = txns->shard->timer_ms;
+    }
+    if (done_in != NULL && !done_in->is_plain) { /* else its leader has counted it */
         count_done(txns, request);
     }
+    if (UNLIKELY(request->is_delegated)) {
+        delegate_end(txns, request, is_done);
+        request_leave(txns, request);
+        request_free(record_take(request));
+        return;
+    }
     if (is_done) {
-        txns->lanes[request->batch->lane].moved_ms = txns->shard->timer_ms;
         lane_moves(txns, request);
     } else {
         request_keep_apart(txns, request);
@@ -175,7 +198,10 @@ void request_end(struct txns *txns, struct txn_request *request, bool is_done)
     txns->stats.failures += !is_done && request->answer.data[0] == '-';
     request_leave(txns, request);
     answer_replay(&txns->shard->answers, &record->asker, record->command,
-                  buffer_slice(&request->answer), 0);
+                  done_in != NULL && done_in->is_plain && !request->is_stopped
+                      ? plain_reply(request)
+                      : buffer_slice(&request->answer),
+                  0);
     request_free(record_take(request));
 }
 
@@ -188,7 +214,7 @@ struct request *request_release(struct txns *txns, struct txn_request *request)
     return record_take(request);
 }
 
-static void requests_drop(struct list *requests)
+void requests_drop(struct list *requests)
 {
     while (!list_is_empty(requests)) {
         struct txn_request *request = request_at(requests->next);

@@ -169,6 +169,11 @@ enum job_outcome job_reply(struct participant *participant, const struct job *jo
     bool is_full =
         job->step.kind == STEP_LOCK && leader_full_member(participant->dispatch, job->replica) != 0;
     reply.grant = holder != NULL ? holder->grant : 0;
+    if (job->awaited != 0 &&
+        feature_is_on(participant->shard->keyspace.cluster_version, FEATURE_BUNDLES)) {
+        reply.flags |= STEP_HAS_WAITED;
+        reply.awaited = job->awaited;
+    }
     reply.logged = job->is_begun ? job->index : 0;
     bool is_queued =
         status == STEP_AGAIN && job->is_behind_shared && (job->step.flags & STEP_IS_SHARED) != 0;

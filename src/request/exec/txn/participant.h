@@ -33,6 +33,12 @@ struct share {
     struct buffer effects; /* those of holder->own are its `body` */
 };
 
+/* Answers for a partition's sessions, each under the origin of its request (delegate.c). */
+struct answer_records {
+    struct buffer origins; /* struct request_origin */
+    struct buffer bodies;  /* sized */
+};
+
 /* A transaction in one group.  Each partition keeps a prepared record of its own, so groups can
  * split at any time; a new leader makes a holder for each record. */
 struct holder {
@@ -55,9 +61,10 @@ struct holder {
     uint32_t patience_ms;
     uint32_t errands; /* under way for it */
     bool has_errand_failed;
-    struct effects *effects; /* owned; NULL: no call has written */
-    struct buffer body;      /* its effects; a long reply; the ranges to be told */
-    size_t done;             /* of those bytes: logged, or sent */
+    struct answer_records answers; /* that are logged with its decision */
+    struct effects *effects;       /* owned; NULL: no call has written */
+    struct buffer body;            /* its effects; a long reply; the ranges to be told */
+    size_t done;                   /* of those bytes: logged, or sent */
     uint8_t cluster_version; /* when it was made: its effects are staged in one way throughout */
 };
 
@@ -74,6 +81,7 @@ struct job {
     bool is_cancelled;   /* its transaction was aborted */
     uint32_t held_at;    /* the partition in which it has last found a key locked */
     uint64_t stuck_hash; /* see STEP_STUCK */
+    uint64_t awaited;    /* see step_reply; 0: none */
     bool has_waited;
     bool is_behind_shared;  /* when it last had to wait */
     bool meets_stuck;       /* a holder in its way has been there for long */
@@ -225,6 +233,13 @@ bool names_are_hidden(struct participant *participant, uint32_t partition, const
 void by_key_end(struct participant *participant, struct job *job);
 
 /* ── two_phase.c ─────────────────────────────────────────────────────────────────────────────── */
+
+void answer_records_add(const struct shard *shard, struct answer_records *answers,
+                        const struct request_origin *origin, struct slice answer);
+void answer_records_free(struct answer_records *answers);
+/* In a partition that this node leads.  False: the log takes nothing now. */
+bool answer_records_log(struct participant *participant, uint32_t partition,
+                        const struct answer_records *answers);
 
 enum job_outcome write_begin(struct participant *participant, struct job *job);
 enum job_outcome prepare_begin(struct participant *participant, struct job *job);

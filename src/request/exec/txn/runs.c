@@ -276,10 +276,20 @@ void run_drop(struct workspace *workspace)
 
 /* ── previews ────────────────────────────────────────────────────────────────────────────────── */
 
-static bool is_same_script(const struct request *one, const struct request *other)
+/* The request itself, or the first one of its bundle. */
+static struct call first_of(const struct request *record)
 {
-    return (one->command->flags & COMMAND_SCRIPT) != 0 && one->command == other->command &&
-           slice_equal(one->argv[1], other->argv[1]);
+    struct call call = { .command = record->command, .argc = record->argc, .argv = record->argv };
+    for (uint32_t at = 0; request_bundle_kind(record) != BUNDLE_NONE &&
+                          request_call_next(record, &at, &call) && call.is_mark;) {
+    }
+    return call;
+}
+
+static bool is_same_script(struct call one, struct call other)
+{
+    return one.command != NULL && (one.command->flags & COMMAND_SCRIPT) != 0 &&
+           one.command == other.command && slice_equal(one.argv[1], other.argv[1]);
 }
 
 /* Over what the guess has written.  Only the keys that they ask for are left of them. */
@@ -302,7 +312,7 @@ static void preview_others(struct workspace *workspace)
          at = at->next) {
         struct txn_request *request = OWNER_OF(at, struct txn_request, in_list);
         if (!request->is_stopped && request->previews < PREVIEWS_MAX &&
-            is_same_script(guessed->record, request->record)) {
+            is_same_script(first_of(guessed->record), first_of(request->record))) {
             request->previews++;
             workspace->txns->stats.runs++;
             batch->running = runner->request = request;

@@ -11,7 +11,7 @@
  *
  * A script whose declared keys lie in one group goes to that group's leader, who turns it away if
  * it reaches for others.  So nothing can follow it there, and a pipeline with scripts is ordered
- * whatever the option says.
+ * whatever the option says.  The coordinator sends it there in one piece (bundle.c).
  */
 #include "request/exec/txn/span.h"
 
@@ -39,7 +39,7 @@ static bool strays(const struct request *request)
         command->run == standby_apply_command) {
         return true;
     }
-    /* SORT by patterns does, and the catalog's commands do not. */
+    /* SORT by patterns does, and the catalog's commands and PUBLISH do not. */
     return (command->flags & (COMMAND_SCRIPT | COMMAND_TRANSACTION | COMMAND_OTHER_KEYS)) == 0 &&
            (command_effect(command, request->argc, request->argv) & COMMAND_OTHER_KEYS) != 0;
 }
@@ -54,7 +54,7 @@ static bool may_stray(const struct request *request)
 uint32_t span_group_of(const struct dispatch *dispatch, const struct request *request)
 {
     const struct replica *replica =
-        request->scope == SCOPE_NONE || may_stray(request)
+        request->scope == SCOPE_NONE || may_stray(request) || request_is_message(request)
             ? NULL
             : consensus_replica(dispatch->shard->consensus, request->scope);
     return replica != NULL ? replica->group : SCOPE_NONE;
@@ -154,6 +154,7 @@ bool span_is_possible(const struct dispatch *dispatch, const struct request *req
 {
     const struct conn *conn = asker_conn(&request->asker);
     return span_is_on(dispatch) && request->asker.kind != ASKER_REMOTE &&
+           request_bundle_kind(request) == BUNDLE_NONE &&
            request->command->id != COMMAND_ID_watch && (conn == NULL || !conn_by_slots(conn));
 }
 

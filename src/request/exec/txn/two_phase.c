@@ -25,10 +25,11 @@ static const char needs_write_lock[] = "ERR a read lock is not enough"; /* STEP_
 
 /* One entry of the group's log: a record for each of some partitions of one range. */
 struct records {
-    struct effect_record list[1 << STEP_SHIFT_MAX];
+    struct effect_record list[(1 << STEP_SHIFT_MAX) + 1];
     uint32_t count;
-    struct buffer bodies; /* one after the other */
-    size_t ended;         /* of those bytes: they belong to `list` */
+    struct buffer bodies;                 /* one after the other */
+    size_t ended;                         /* of those bytes: they belong to `list` */
+    const struct answer_records *answers; /* for the partition of the last one; may be NULL */
 };
 
 static void records_begin(struct records *records)
@@ -36,6 +37,7 @@ static void records_begin(struct records *records)
     records->count = 0;
     records->bodies = (struct buffer){ 0 };
     records->ended = 0;
+    records->answers = NULL;
 }
 
 /* Makes a record of what was appended since the last one.  It takes along what can be forgotten in
@@ -70,6 +72,43 @@ static void drop_told(struct participant *participant, uint32_t partition)
     }
 }
 
+void answer_records_add(const struct shard *shard, struct answer_records *answers,
+                        const struct request_origin *origin, struct slice answer)
+{
+    struct buffer body = { 0 };
+    effect_append_answer(&body, sessions_answer_to_log(answer, shard->keyspace.cluster_version));
+    buffer_append(&answers->origins, origin, sizeof(*origin));
+    buffer_append_sized(&answers->bodies, buffer_slice(&body));
+    buffer_free(&body);
+}
+
+void answer_records_free(struct answer_records *answers)
+{
+    buffer_free(&answers->origins);
+    buffer_free(&answers->bodies);
+}
+
+static bool records_propose(struct shard *shard, struct replica *replica,
+                            const struct records *records)
+{
+    if (LIKELY(records->answers == NULL)) {
+        return shard_propose_effects(shard, replica, records->list, records->count) == PROPOSE_OK;
+    }
+    const struct request_origin *origins = (const void *)records->answers->origins.data;
+    uint32_t count = (uint32_t)(records->answers->origins.size / sizeof(*origins));
+    struct effect_record *all = mem_alloc((count + records->count) * sizeof(*all));
+    struct wire bodies = wire_of(buffer_slice(&records->answers->bodies));
+    for (uint32_t i = 0; i < count; i++) {
+        all[i] = (struct effect_record){ records->list[records->count - 1].partition, &origins[i],
+                                         wire_text(&bodies) };
+    }
+    memcpy(all + count, records->list, records->count * sizeof(*all));
+    bool is_logged =
+        shard_propose_effects(shard, replica, all, count + records->count) == PROPOSE_OK;
+    mem_free(all);
+    return is_logged;
+}
+
 /* Frees their bodies. */
 static bool records_log(struct participant *participant, struct records *records)
 {
@@ -80,9 +119,8 @@ static bool records_log(struct participant *participant, struct records *records
         ASSERT(group_owns(replica->group, records->list[i].partition)); /* one entry, one log */
         records->list[i].body.data = records->bodies.size > 0 ? records->bodies.data + at : "";
     }
-    bool is_logged =
-        !replica->has_transfer && !consensus_is_stuck(shard->consensus, replica) &&
-        shard_propose_effects(shard, replica, records->list, records->count) == PROPOSE_OK;
+    bool is_logged = !replica->has_transfer && !consensus_is_stuck(shard->consensus, replica) &&
+                     records_propose(shard, replica, records);
     for (uint32_t i = 0; is_logged && i < records->count; i++) {
         drop_told(participant, records->list[i].partition);
     }
@@ -103,6 +141,19 @@ void forget_told(struct participant *participant, uint32_t partition)
         records_add(participant, &records, partition, NULL);
         (void)records_log(participant, &records);
     }
+}
+
+bool answer_records_log(struct participant *participant, uint32_t partition,
+                        const struct answer_records *answers)
+{
+    if (!has_room_to_free(participant) || !partition_is_readable(participant->shard, partition)) {
+        return false;
+    }
+    struct records records;
+    records_begin(&records);
+    records_add(participant, &records, partition, NULL);
+    records.answers = answers;
+    return records_log(participant, &records);
 }
 
 static enum job_outcome log_job(struct participant *participant, struct job *job,
@@ -462,6 +513,13 @@ static enum job_outcome log_decision(struct participant *participant, struct job
     ASSERT(holder->state == HOLDER_ACTIVE || holder->done == holder->body.size);
     struct records records;
     records_begin_with_shares(participant, &records, holder);
+    /* The sessions must not refuse the decision and take those answers, so its number stands in a
+     * record of its own.  The stream of changes then knows it only by its decided record. */
+    if (holder->answers.origins.size > 0) {
+        records.answers = &holder->answers;
+        records.list[records.count++] =
+            (struct effect_record){ job->partition, &job->origin, { NULL, 0 } };
+    }
     if (answer.size > 0) {
         effect_append_answer(&records.bodies, answer);
     }
@@ -470,10 +528,11 @@ static enum job_outcome log_decision(struct participant *participant, struct job
     } else {
         buffer_append_slice(&records.bodies, buffer_slice(&holder->body));
     }
-    if (ranges.size > 0 || is_numbered_by_client(job)) {
+    if (ranges.size > 0 || is_numbered_by_client(job) || records.answers != NULL) {
         prepared_append_decide(&records.bodies, holder->id, ranges);
     }
-    records_add(participant, &records, job->partition, &job->origin);
+    records_add(participant, &records, job->partition,
+                records.answers == NULL ? &job->origin : NULL);
     enum job_outcome outcome = log_with_shares(participant, job, holder, &records);
     if (outcome == JOB_BEGUN) {
         TXN_NOTE(participant->shard, "txn_deciding", job->partition);

@@ -23,6 +23,8 @@ struct txns *txns_new(struct dispatch *dispatch, struct shard *shard)
     list_init(&txns->waiting);
     list_init(&txns->batches);
     list_init(&txns->replied);
+    list_init(&txns->bundles.answered);
+    delegate_init(txns);
     participant_init(&txns->participant, dispatch, shard, &txns->stats);
     return txns;
 }
@@ -32,6 +34,8 @@ void txns_free(struct txns *txns)
     if (txns == NULL) {
         return;
     }
+    delegate_resign(txns);
+    bundles_deinit(txns);
     lanes_deinit(txns);
     workspaces_deinit(txns);
     mem_free(txns->habits);
@@ -85,6 +89,9 @@ void txns_step(struct txns *txns)
         list_remove(&part->in_replied);
         part_on_reply(part);
     }
+    bundles_step(txns);
+    delegate_step(txns);
+    pools_step(txns);
     if (lanes_may_launch(txns)) {
         lanes_pass_begin(txns);
     }
@@ -107,11 +114,20 @@ struct request *txns_next_direct(struct txns *txns)
 
 uint64_t txns_deadline_ms(const struct txns *txns)
 {
-    if (!list_is_empty(&txns->replied) || lanes_may_launch(txns)) {
+    if (!list_is_empty(&txns->replied) || !list_is_empty(&txns->bundles.answered) ||
+        lanes_may_launch(txns)) {
         return 0;
     }
-    uint64_t participant_ms = participant_deadline_ms(&txns->participant);
-    return participant_ms < txns->touch_ms ? participant_ms : txns->touch_ms;
+    const uint64_t others_ms[] = {
+        participant_deadline_ms(&txns->participant),
+        pools_deadline_ms(txns),
+        list_is_empty(&txns->delegate.all) ? UINT64_MAX : txns->delegate.tick_ms,
+    };
+    uint64_t deadline_ms = txns->touch_ms;
+    for (size_t i = 0; i < ARRAY_COUNT(others_ms); i++) {
+        deadline_ms = others_ms[i] < deadline_ms ? others_ms[i] : deadline_ms;
+    }
+    return deadline_ms;
 }
 
 struct txn_stats *txns_stats(struct txns *txns)
@@ -139,4 +155,5 @@ void txns_follow_leaders(struct txns *txns)
 void txns_leave_groups(struct txns *txns)
 {
     participant_follow(&txns->participant, /* is_leaving= */ true);
+    delegate_resign(txns);
 }

@@ -25,7 +25,8 @@
  *   - What only reads takes no locks at first.  One round is enough if none of its keys was written
  *     just now; else the leaders confirm in a second that nothing has changed.
  *   - Requests of one node run as one transaction, and share its steps and commits: those that
- *     want the same keys, follow each other on a connection, or come at the same time.
+ *     want the same keys, follow each other on a connection, or come at the same time.  Nodes
+ *     that keep wanting the same keys leave those requests to one of them.
  *
  *   the coordinator's side                         a leader's side
  *   batching.c     who runs next, and with whom    participant.c   steps that wait, and replies
@@ -42,6 +43,9 @@
  *   stranding.c    leaders that cannot be reached
  *   survey.c       KEYS and DBSIZE: when they lock
  *   listing.c      their steps and answers
+ *   bundle.c       requests that another node runs
+ *   contention.c   keys that nodes take turns for
+ *   delegate.c     the node that runs their requests
  *   clock.c        the time by which a request runs
  *
  * Read next: step.h (the messages), partition/locks.h, command/prepared.h.
@@ -94,6 +98,8 @@ void txns_add_strayed(struct txns *txns, const struct request *record);
 
 /* This node leads its partition, in its term. */
 void txns_take_step(struct txns *txns, const struct request *request);
+/* Likewise, for a bundle of which it is the delegate. */
+void txns_take_bundle(struct txns *txns, const struct request *request);
 /* Before entries are applied: lets go of what was held in terms that are over. */
 void txns_follow_leaders(struct txns *txns);
 /* The groups are about to be others. */

@@ -704,13 +704,14 @@ static void take_counts(struct workspace *workspace, struct part *part, struct s
 
 bool workspace_take(struct workspace *workspace, struct part *part, struct slice bytes)
 {
-    struct wire results = wire_of(bytes);
     struct operation operation;
     size_t calls = 0;
     if (!workspace_hold(workspace, bytes.size)) {
         part->operations.size = part->shipped.size = 0;
         return true; /* the attempt ends with the workspace's error before anything runs */
     }
+    struct wire results =
+        wire_of(workspace->batch->is_plain ? workspace_keep(workspace, bytes) : bytes);
     for (struct wire operations = wire_of(buffer_slice(&part->operations));
          !results.has_failed && operation_next(&operations, &operation);) {
         switch (operation.kind) {
