@@ -267,6 +267,7 @@ enum {
     TXN_PARTS_MAX = 32768,              /* parts of all that one node runs; further ones wait */
     BUNDLE_REQUESTS_MAX = 256,          /* of a connection, that another node runs together ... */
     BUNDLE_BYTES_MAX = 256 << 10,       /* ... of those, about, and of their replies */
+    BUNDLE_MS_MAX = 50,                 /* then it begins no further call, and is undone */
     BUNDLES_DELEGATED_MAX = 512,        /* that one node has sent to the delegate */
     TXN_PAUSED_MAX = 64,                /* scripts that wait for a key; further ones run again */
     TXN_REQUESTS_BYTES_MAX = 256 << 20, /* that wait or run; then no client is read any more */

@@ -21,6 +21,7 @@
 #include "command/catalog/attached.h"
 #include "command/effect.h"
 #include "command/overlay/remote.h"
+#include "command/script/engine.h"
 #include "command/sizes.h"
 #include "command/standby/standby.h"
 #include "command/types/blocking.h"
@@ -253,6 +254,16 @@ COLD static void run_until_stop(struct command_ctx *ctx, const struct catalog_ca
     buffer_free(&said);
 }
 
+/* Behind each call, the mark too.  Its replies are logged, and it holds up other nodes' clients. */
+static bool bundle_is_too_long(const struct command_ctx *ctx, const struct call *call, uint32_t at,
+                               uint64_t *began_ns)
+{
+    uint64_t now_ns = ctx->keyspace->scripts != NULL ? script_clock_ns(ctx->keyspace->scripts) : 0;
+    *began_ns = call->is_mark ? now_ns : *began_ns;
+    return reply_size(ctx->reply) > BUNDLE_BYTES_MAX ||
+           (at < ctx->argc && now_ns - *began_ns > BUNDLE_MS_MAX * UINT64_C(1000000));
+}
+
 void exec_command(struct command_ctx *ctx)
 {
     struct call call;
@@ -283,6 +294,7 @@ void exec_command(struct command_ctx *ctx)
     reply_array(ctx->reply, answers);
     uint32_t number = 0;
     bool is_bundle = false;
+    uint64_t began_ns = 0;
     for (uint32_t at = 1; calls_next(ctx->argc, ctx->argv, &at, &call);) {
         is_bundle |= call.is_mark;
         if (is_bundle && remote_of(ctx) != NULL) {
@@ -295,10 +307,10 @@ void exec_command(struct command_ctx *ctx)
             reply_aborted(ctx->reply, is_bundle, number);
             return;
         }
-        if (is_bundle && ctx->effects != NULL && reply_size(ctx->reply) > BUNDLE_BYTES_MAX) {
-            ctx->effects->is_abandoned = true; /* they would be logged, for a repetition */
+        if (is_bundle && ctx->effects != NULL && bundle_is_too_long(ctx, &call, at, &began_ns)) {
+            ctx->effects->is_abandoned = true;
             reply_retract(ctx->reply);
-            reply_error(ctx->reply, BUNDLE_UNDONE "0 the replies are too long");
+            reply_error(ctx->reply, BUNDLE_UNDONE "0 the bundle is too long");
             return;
         }
         /* The reply is kept until the commit, and copied then. */

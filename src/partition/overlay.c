@@ -116,6 +116,21 @@ static bool is_put_back(const struct overlay_request *request)
     return UNLIKELY(request->met.kind != LOCKED_NOTHING || request->needs_drain);
 }
 
+/* The slow log passes over a transaction, but a bundle's scripts are to show. */
+static void meter_run(struct shard *shard, const struct overlay_request *request, uint64_t took_ns)
+{
+    const struct command *command = request->sent.command;
+    struct conn *conn = asker_conn(&request->asker);
+    if (command->id == COMMAND_ID_exec &&
+        exec_bundle_kind(request->sent.argc, request->sent.argv) != BUNDLE_NONE) {
+        meter_spanning(shard->meter, command, request->sent.argv, request->sent.argc, conn,
+                       shard->now_ms, took_ns, /* groups= */ 0);
+    } else {
+        meter_one(shard->meter, command, request->sent.argv, request->sent.argc, conn,
+                  shard->now_ms, took_ns);
+    }
+}
+
 /* False: it is abandoned or put back, and has changed the overlay.  *clock_ns moves from its
  * start to its end, which saves reading the clock twice between two requests. */
 static bool run_one(struct shard *shard, struct overlay_request *request, uint64_t *clock_ns)
@@ -156,8 +171,7 @@ static bool run_one(struct shard *shard, struct overlay_request *request, uint64
         return effects->steps == steps && effects->messages.size == messages_size &&
                !effects->is_too_large;
     }
-    meter_one(shard->meter, request->sent.command, request->sent.argv, request->sent.argc,
-              asker_conn(&request->asker), shard->now_ms, *clock_ns - start_ns);
+    meter_run(shard, request, *clock_ns - start_ns);
     reply_end(&reply);
     request->is_costly = *clock_ns - start_ns > RUN_NS_MAX / COSTLY_PART ||
                          request->answer.size > ANSWERS_BYTES_MAX / COSTLY_PART;

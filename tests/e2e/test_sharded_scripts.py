@@ -52,6 +52,17 @@ class FourNodes(harness.TestCase):
                 *transaction(("SCRIPT", "FLUSH"), ("EVAL", body, 1, key)), call,
                 ("SCRIPT", "FLUSH")])
 
+    def test_slow_scripts_of_a_pipeline_leave_their_leader_and_show_in_its_slow_log(self) -> None:
+        slow = "for i = 1, 3e6 do end return redis.call('INCR', KEYS[1])"
+        calls = [("EVAL", slow, 1, "slow")] * 30
+        with wire.Client(self.nodes.nodes[0].port) as client:
+            client.pipeline([("CONFIG", "RESETSTAT"), ("SLOWLOG", "RESET", "ON", "ALL")])
+            self.assertEqual(client.pipeline(calls), list(range(1, 31)))
+            info, log = client.pipeline([("INFO", "transactions"),
+                                         ("SLOWLOG", "GET", 100, "ON", "ALL")])
+        self.assertNotIn("txn_runs:0", repr(info))
+        self.assertIn("exec", repr(log).lower())
+
     def test_a_transaction_may_call_a_long_library_often(self) -> None:
         calls = [("FCALL", f"f{i % 3}", 1, "a") for i in range(300)]
         for node in self.nodes.nodes:  # for an unknown function it has to ask partition 0

@@ -32,7 +32,8 @@ static const struct {
     [ORDER_WIDE_WRITE] = { "DEL a b\r\n", ".W..W." },
     [ORDER_QUEUED] = { "MULTI\r\n", ".W...." },
     [ORDER_EXEC] = { "EXEC 2 INCR a\r\n", ".W..WW" },
-    [ORDER_SOLO_READ] = { "PING\r\n", ".WWW.." },
+    [ORDER_LOCAL] = { "PING\r\n", ".W...." },
+    [ORDER_SOLO_READ] = { "CLIENT ID\r\n", ".WWW.." },
     [ORDER_SOLO_WRITE] = { "WATCH a\r\n", ".WWWW." },
     [ORDER_PUBLISH] = { "PUBLISH channel text\r\n", "W.WWWW" },
     [ORDER_ALONE] = { "LASTSAVE\r\n", "WWWWWW" },
@@ -415,6 +416,27 @@ TEST(a_read_before_a_script_is_confirmed_by_its_commit)
     cut_off(&nodes, nodes.leader);
     send_text(nodes.leader, requests);
     CHECK(begins(answers(nodes.leader, 10000), "-NOQUORUM"));
+    several_free(&nodes);
+}
+
+TEST(a_read_of_a_key_that_is_being_written_does_not_hold_up_the_script_behind_it)
+{
+    struct several nodes =
+        several_with(1, 3, (const char *const[]){ "strong-reads", "readindex", NULL });
+    static const char counts[] = "EVAL \"return redis.call('INCR', KEYS[1])\" 1 k\r\n";
+    sim_world_options(nodes.world)->segment_bytes_max = UINT32_MAX;
+    send_text(nodes.leader, counts);
+    CHECK(begins(answers(nodes.leader, 20), ":1\r\n"));
+    sim_world_options(nodes.world)->sync_ns = SECOND / 10;
+    send_text(nodes.first, "INCR hot\r\n");
+    wait_ms(&nodes, 5);
+    uint64_t logged = replica_on(&nodes, nodes.leader)->window_last;
+    char requests[128];
+    (void)snprintf(requests, sizeof(requests), "GET hot\r\n%s", counts);
+    send_text(nodes.leader, requests);
+    wait_ms(&nodes, 10);
+    CHECK_EQ(replica_on(&nodes, nodes.leader)->window_last, logged + 1);
+    CHECK(strstr(answers(nodes.leader, 500), "\r\n:2\r\n") != NULL);
     several_free(&nodes);
 }
 

@@ -124,3 +124,6 @@ const char *script_busy_error(bool is_function);
 /* Stop what runs now. */
 void script_kill(struct script_engine *engine);
 void script_shut_down(struct script_engine *engine);
+
+/* The node's clock; 0 if it has none. */
+uint64_t script_clock_ns(const struct script_engine *engine);

@@ -38,7 +38,7 @@ enum { AT_HANDLER = 1, AT_TASK = 2 };
 
 /* ── limits ──────────────────────────────────────────────────────────────────────────────────── */
 
-static uint64_t clock_ns(const struct script_engine *engine)
+uint64_t script_clock_ns(const struct script_engine *engine)
 {
     return engine->node.clock_ns != NULL ? engine->node.clock_ns(engine->node.node) : 0;
 }
@@ -54,7 +54,7 @@ static void halt(struct script_engine *engine, enum script_stop why)
 static void look_at_clock(struct script_engine *engine)
 {
     struct script_run *run = engine->run;
-    uint64_t now_ns = clock_ns(engine);
+    uint64_t now_ns = script_clock_ns(engine);
     uint64_t passed_ms = (now_ns - run->began_ns) / NS_PER_MS;
     if (run->limit_ms != 0 && passed_ms >= run->limit_ms) {
         halt(engine, SCRIPT_OUT_OF_TIME);
@@ -79,7 +79,7 @@ static void look_at_clock(struct script_engine *engine)
     if (UNLIKELY(is_busy) && run->ctx != NULL && engine->node.serve_busy != NULL &&
         now_ns >= run->serve_at_ns) {
         engine->node.serve_busy(engine->node.node, run->name, run->serve_at_ns == 0);
-        uint64_t pause_ns = (clock_ns(engine) - now_ns) * SERVE_SHARE;
+        uint64_t pause_ns = (script_clock_ns(engine) - now_ns) * SERVE_SHARE;
         run->serve_at_ns = now_ns + pause_ns + (uint64_t)SERVE_EVERY_MS * NS_PER_MS;
     }
 }
@@ -406,7 +406,7 @@ struct script_paused *script_pause(struct script_engine *engine)
     state_swap(engine, paused);
     paused->next_paused = engine->paused;
     engine->paused = paused;
-    paused->since_ns = clock_ns(engine);
+    paused->since_ns = script_clock_ns(engine);
     paused->iteration = iteration(engine);
     paused->seals_broken = seals_broken;
     engine->paused_bytes += held_bytes(paused);
@@ -419,7 +419,7 @@ bool script_resume(struct script_engine *engine, struct script_paused *paused, b
 {
     ASSERT(engine->run == NULL);
     struct script_run *run = paused->run;
-    uint64_t now_ns = clock_ns(engine);
+    uint64_t now_ns = script_clock_ns(engine);
     struct script_paused **link = &engine->paused;
     while (*link != paused) {
         link = &(*link)->next_paused;
@@ -463,7 +463,7 @@ bool interpreter_call(struct script_engine *engine, struct script_run *run, lua_
     lua_State *lua = engine->lua;
     lua_pushvalue(lua, AT_TASK);
     lua_pushlightuserdata(lua, argument);
-    run->began_ns = run->resumed_ns = clock_ns(engine);
+    run->began_ns = run->resumed_ns = script_clock_ns(engine);
     engine->run = run;
     engine->task = task;
     engine->bytes_max = engine->bytes + engine->limits.memory_bytes;
@@ -556,7 +556,8 @@ static bool kill_paused(struct script_engine *engine, bool is_function)
 {
     bool is_any = false;
     for (struct script_paused *at = engine->paused; at != NULL; at = at->next_paused) {
-        uint64_t age_ms = (clock_ns(engine) - at->run->began_ns + at->run->paused_ns) / NS_PER_MS;
+        uint64_t age_ms =
+            (script_clock_ns(engine) - at->run->began_ns + at->run->paused_ns) / NS_PER_MS;
         if (at->run->is_function == is_function && age_ms >= engine->limits.busy_ms) {
             at->run->stop = SCRIPT_KILLED;
             is_any = true;
@@ -620,5 +621,5 @@ void script_reply_running(const struct script_engine *engine, struct reply *repl
         reply_bulk(reply, i == 1 ? run->name : database_bare(run->ctx->argv[i]));
     }
     reply_text(reply, "duration_ms");
-    reply_integer(reply, (int64_t)((clock_ns(engine) - run->began_ns) / NS_PER_MS));
+    reply_integer(reply, (int64_t)((script_clock_ns(engine) - run->began_ns) / NS_PER_MS));
 }

@@ -6,6 +6,7 @@
 
 #include "base/limits.h"
 #include "network/protocol/reply_check.h"
+#include "partition/spoiled.h"
 #include "replication/consensus.h"
 #include "request/common/seen.h"
 #include "request/exec/forward/forward_internal.h"
@@ -129,7 +130,9 @@ static bool answer_take_whole(struct forward *forward, struct kept *kept,
         kept_rewind(forward, kept);
         return true;
     }
-    if (is_away && kept->request.is_write && kept->doubts > 1) {
+    bool says_undone =
+        is_away || (!kept->request.is_step && error_is(answer->resp, spoiled_try_again));
+    if (says_undone && kept->request.is_write && kept->doubts > 1) {
         static const char doubtful[] = "-UNKNOWN the write was sent again and turned away; it may "
                                        "or may not have taken effect before\r\n";
         static const struct forward_wire_answer unknown = { .kind = FORWARD_ANSWER_WHOLE };

@@ -293,6 +293,7 @@ void forward_settle(struct forward *forward, struct kept *kept)
         handles_release(&forward->slots, kept->slot);
     }
     forward->kept_count--;
+    forward->poison_steps -= kept->is_poison && kept->request.is_step;
     forward->pops[kept->request.source % POP_BUCKETS] -= kept->request.is_pop;
     forward->stats.bytes -= kept_bytes(kept);
     forward->wire_bytes -= kept_wire_bytes(kept);
@@ -322,8 +323,14 @@ void forward_set_poison(struct forward *forward, uint64_t id, bool is_poison)
 {
     struct kept *kept = kept_find(forward, id);
     if (kept != NULL) {
+        forward->poison_steps += kept->request.is_step ? (uint32_t)is_poison - kept->is_poison : 0;
         kept->is_poison = is_poison;
     }
+}
+
+bool forward_has_poison_step(const struct forward *forward)
+{
+    return forward->poison_steps > 0;
 }
 
 bool forward_may_keep_pop(const struct forward *forward, uint16_t source)

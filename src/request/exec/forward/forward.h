@@ -127,6 +127,8 @@ bool forward_drops(const struct forward *forward, const struct asker *asker);
 
 /* The leader has named the request with this id, or withdraws the name.  Id 0 is no request. */
 void forward_set_poison(struct forward *forward, uint64_t id, bool is_poison);
+/* A step of a transaction is named so, and not settled yet. */
+bool forward_has_poison_step(const struct forward *forward);
 /* For a request that runs here after it was kept: who asked for it.  Any other asker is itself. */
 const struct asker *forward_first_asker(const struct forward *forward, const struct asker *asker);
 

@@ -112,7 +112,8 @@ struct forward {
     uint32_t pops[POP_BUCKETS]; /* that are kept, by their source */
     uint64_t arrivals, sendings, seq;
     uint64_t kept_count;
-    uint64_t wire_bytes; /* all requests' together, as they would be sent */
+    uint32_t poison_steps; /* among those */
+    uint64_t wire_bytes;   /* all requests' together, as they would be sent */
     struct forward_stats stats;
 
     struct handles slots; /* requests that have been sent */

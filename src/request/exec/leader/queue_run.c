@@ -220,6 +220,12 @@ static uint32_t choose(struct dispatch *dispatch, const struct replica *replica,
             continue;
         }
         queue->must_drain = speculates && !may_speculate(dispatch->shard, replica, item->request);
+        if (queue->must_drain && !item->needs_overlay && !item->request->is_write &&
+            item->request->precedes_overlay && !MUTANT(MUT_HOT_READ_DRAINS)) {
+            queue->must_drain = false; /* run_plain takes it: a read index holds up nobody */
+            sources_add(&waiting, item->source);
+            continue;
+        }
         if (queue->must_drain || may_be_repeated(requests, count, &item->request->origin)) {
             break;
         }

@@ -367,7 +367,7 @@ void request_keep_apart(struct txns *txns, const struct txn_request *request)
     if (request->record->conn != NULL) {
         conn_info(request->record->conn)->apart_until_ms = txns->shard->timer_ms + APART_MS;
     } else if (request->is_delegated) {
-        txns->delegate.apart_until_ms = txns->shard->timer_ms + APART_MS;
+        *delegate_apart_until_ms(txns, request->record) = txns->shard->timer_ms + APART_MS;
     }
 }
 

@@ -45,13 +45,14 @@ static bool call_fits(const struct call *call)
                                         (COMMAND_KEYSPACE | COMMAND_OTHER_KEYS)) == 0);
 }
 
-/* It does the same as a part of an EXEC. */
+/* It does the same as a part of an EXEC.  A pop would take the others with it when its client
+ * has gone. */
 static bool request_fits(const struct txn_request *request)
 {
     const struct request *record = request->record;
     bool fits = record->asker.kind == ASKER_CLIENT && request_may_share(record) &&
                 record->wire_bytes <= BUNDLE_BYTES_MAX && !request->stays_here &&
-                !request->is_stopped;
+                !request->is_stopped && !request_is_pop(record);
     struct call call;
     for (uint32_t at = 0; fits && request_call_next(record, &at, &call);) {
         fits = call_fits(&call);
@@ -88,10 +89,9 @@ static bool are_of_one_group(const struct txns *txns, const struct txn_request *
     return true;
 }
 
-/* What became of a pop has to be found out for longer than the delegate keeps a bundle. */
 static enum bundle_kind kind_for_delegate(const struct txns *txns, const struct txn_request *first)
 {
-    bool is_contended = false, writes = false, pops = false, is_plain = true, is_apart = false;
+    bool is_contended = false, writes = false, is_plain = true, is_apart = false;
     uint32_t count = 0;
     if (LIKELY(!contention_is_any(txns)) || txns->bundles.delegated >= BUNDLES_DELEGATED_MAX ||
         replica_is_leader(consensus_replica(txns->shard->consensus, DELEGATE_PARTITION))) {
@@ -100,11 +100,10 @@ static enum bundle_kind kind_for_delegate(const struct txns *txns, const struct 
     for (const struct txn_request *at = first; at != NULL; at = next_of(at, &count)) {
         is_contended = is_contended || contention_concerns(txns, at->record);
         writes |= at->record->is_write;
-        pops |= request_is_pop(at->record);
         is_plain &= at->is_plain;
         is_apart |= at->is_apart;
     }
-    if (!is_contended || !writes || pops || (is_plain && is_apart) ||
+    if (!is_contended || !writes || (is_plain && is_apart) ||
         !forward_has_route(txns->dispatch->forward, DELEGATE_PARTITION)) {
         return BUNDLE_NONE;
     }

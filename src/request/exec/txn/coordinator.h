@@ -317,7 +317,7 @@ struct delegate {
     struct list all, buckets[256]; /* bundles; by their origin */
     uint32_t idle;                 /* of them have no request */
     uint64_t term, tick_ms;
-    uint64_t apart_until_ms; /* as of a connection, for all that are not plain */
+    uint64_t apart_until_ms[256]; /* as in conn_info, for the connections of other nodes */
 };
 
 struct txns {
@@ -416,6 +416,12 @@ bool contention_is_any(const struct txns *txns);
 bool contention_concerns(const struct txns *txns, const struct request *record);
 
 /* ── delegate.c ──────────────────────────────────────────────────────────────────────────────── */
+
+static inline uint64_t *delegate_apart_until_ms(struct txns *txns, const struct request *bundle)
+{
+    uint64_t connection = bundle->asker.remote.link * 67 + bundle->source;
+    return &txns->delegate.apart_until_ms[connection % ARRAY_COUNT(txns->delegate.apart_until_ms)];
+}
 
 void delegate_init(struct txns *txns);
 void delegate_step(struct txns *txns);

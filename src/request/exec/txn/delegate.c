@@ -185,14 +185,24 @@ static void log_undone(struct txns *txns, struct delegated *delegated, struct sl
     answer_records_free(&records);
 }
 
+static void hand_back(struct txns *txns, struct txn_request *request)
+{
+    struct slice answer = buffer_slice(&request->answer);
+    bool names_call = request->is_stopped && reply_begins(answer, "-" BUNDLE_UNDONE);
+    log_undone(txns, request->delegated,
+               names_call ? answer : slice_from("-" BUNDLE_UNDONE "0 it is handed back\r\n"));
+}
+
+/* One that may have ended a leader stays, or its node would run it at the next one. */
 void delegate_hand_back(struct txns *txns, struct txn_request *request)
 {
     follow_leader(txns);
-    if (request->delegated != NULL) {
-        struct slice answer = buffer_slice(&request->answer);
-        bool names_call = request->is_stopped && reply_begins(answer, "-" BUNDLE_UNDONE);
-        log_undone(txns, request->delegated,
-                   names_call ? answer : slice_from("-" BUNDLE_UNDONE "0 it is handed back\r\n"));
+    bool may_be_poison =
+        request->is_stopped
+            ? reply_begins(buffer_slice(&request->answer), "-UNKNOWN")
+            : request->batch != NULL && forward_has_poison_step(txns->dispatch->forward);
+    if (request->delegated != NULL && !may_be_poison) {
+        hand_back(txns, request);
     }
 }
 
@@ -212,7 +222,7 @@ void delegate_end(struct txns *txns, struct txn_request *request, bool is_done)
         answer_replay(&txns->shard->answers, &delegated->asker, NULL, answer, 0);
         withdraw(txns, delegated);
     } else {
-        delegate_hand_back(txns, request);
+        hand_back(txns, request);
     }
 }
 

@@ -113,7 +113,7 @@ struct txn_request *lanes_add_delegated(struct txns *txns, struct request *recor
     request->is_plain = kind == BUNDLE_PLAIN && plain_fits(txns->shard, record);
     request->is_apart =
         !request->is_plain &&
-        (kind == BUNDLE_APART || txns->shard->timer_ms < txns->delegate.apart_until_ms);
+        (kind == BUNDLE_APART || txns->shard->timer_ms < *delegate_apart_until_ms(txns, record));
     return request;
 }
 
