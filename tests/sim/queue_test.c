@@ -339,24 +339,6 @@ TEST(a_push_and_the_pop_that_it_wakes_share_one_commit)
     several_free(&nodes);
 }
 
-/* Else a steady stream of jobs, once it is a commit behind, stays there. */
-TEST(a_pop_follows_its_push_while_an_earlier_pop_is_being_committed)
-{
-    struct several nodes = several_new(1, 3);
-    CHECK_EQ(number_of(ASK(nodes.leader, "RPUSH", "k", "one")), 1);
-    sim_world_options(nodes.world)->sync_ns = SECOND / 10;
-    struct sim_client *first = waiter_at(nodes.leader, "BLPOP k 0\r\n");
-    struct sim_client *second = waiter_at(nodes.leader, "BLPOP k 0\r\n");
-    CHECK(has_got(first, ""));
-    CHECK_EQ(number_of(ASK(nodes.leader, "RPUSH", "k", "two")), 1);
-    wait_ms(&nodes, 20);
-    CHECK(has_got(first, "*2\r\n$1\r\nk\r\n$3\r\none\r\n"));
-    CHECK(has_got(second, "*2\r\n$1\r\nk\r\n$3\r\ntwo\r\n"));
-    sim_client_close(first);
-    sim_client_close(second);
-    several_free(&nodes);
-}
-
 TEST(a_pop_that_can_follow_its_push_overtakes_none_that_cannot)
 {
     struct several nodes = several_new(1, 3);

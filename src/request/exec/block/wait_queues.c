@@ -26,7 +26,7 @@ struct wait_queue {
     struct list waiting; /* entries, by `arrival` */
     uint64_t hash;
     uint64_t reserved; /* elements that are kept for its granted entries */
-    uint64_t handed;   /* of those: their pops need not come from another node */
+    uint64_t handed;   /* of those: their pops did not wait for READY */
     uint64_t expected; /* while in_expecting */
     uint32_t partition;
     uint32_t entries;                /* in any state */
@@ -263,6 +263,7 @@ static void entry_release(struct wait_queues *queues, struct wait_entry *entry)
     if (entry->reserved > 0) {
         entry->queue->reserved -= entry->reserved;
         entry->queue->handed -= entry->is_handed ? entry->reserved : 0;
+        entry->is_handed = false;
         entry->reserved = 0;
         queue_touch(queues, entry->queue);
     }
@@ -354,8 +355,7 @@ static void tell(const struct wait_entry *entry, enum block_message_type type)
     block_message_write(&message, &entry->link->outbox);
 }
 
-static void reserve(struct wait_queues *queues, struct wait_entry *entry, uint64_t reserved,
-                    bool is_handed)
+static void reserve(struct wait_queues *queues, struct wait_entry *entry, uint64_t reserved)
 {
     list_remove(&entry->in_list);
     list_remove(&entry->in_doubted);
@@ -363,15 +363,12 @@ static void reserve(struct wait_queues *queues, struct wait_entry *entry, uint64
     entry->state = ENTRY_GRANTED;
     entry->reserved = reserved;
     entry->lapse_ms = queues->shard->timer_ms + BLOCK_GRANT_MS;
-    entry->is_handed = is_handed;
     entry->queue->reserved += reserved;
-    entry->queue->handed += is_handed ? reserved : 0;
 }
 
-/* A waiter of this node pops within the turn, so the next pops may follow their pushes. */
 static void grant(struct wait_queues *queues, struct wait_entry *entry, uint64_t reserved)
 {
-    reserve(queues, entry, reserved, /* is_handed= */ entry->link->id == BLOCK_LINK_SELF);
+    reserve(queues, entry, reserved);
     entry_return_pop(entry);
     tell(entry, BLOCK_READY);
 }
@@ -506,8 +503,10 @@ void wait_queues_hand(struct wait_queues *queues)
     struct wait_entry *entry = entry_of(queue->waiting.next);
     uint64_t share = share_of(entry, queue->expected);
     queue->expected -= share;
+    queue->handed += share;
+    entry->is_handed = true;
     entry->proxy = NULL;
-    reserve(queues, entry, share, /* is_handed= */ true);
+    reserve(queues, entry, share);
 }
 
 void wait_queues_tell(struct wait_queues *queues)
