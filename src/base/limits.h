@@ -264,6 +264,7 @@ enum {
     TXN_JOURNAL_BYTES_MAX = 2 << 20,    /* of the names that have come or gone beside a KEYS */
     TXN_MATCH_STEPS_MAX = 1 << 18,      /* to match those of a partition; the rest may match */
     TXN_KEY_MATCH_STEPS_MAX = 1 << 13,  /* likewise, for one key that meets the lock of a KEYS */
+    TXN_SPARED_KEYS_MAX = 256,          /* a request with more waits for the lock of any KEYS */
     TXN_PARTS_MAX = 32768,              /* parts of all that one node runs; further ones wait */
     BUNDLE_REQUESTS_MAX = 256,          /* of a connection, that another node runs together ... */
     BUNDLE_BYTES_MAX = 256 << 10,       /* ... of those, about, and of their replies */

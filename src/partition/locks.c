@@ -296,7 +296,8 @@ bool locks_hold(const struct shard *shard, const struct access *access)
                                    keyspace_partition(keyspace, name) };
         bool changes_it = !access->is_guarded || key_use_at(access->command, access->argc,
                                                             access->argv, &walk) == KEY_WRITTEN;
-        if (is_held(shard, key.partition, is_unclear ? NULL : &key.hash, is_unclear ? NULL : &name,
+        if (is_held(shard, key.partition, is_unclear ? NULL : &key.hash,
+                    is_unclear || access->argc > 2 * TXN_SPARED_KEYS_MAX ? NULL : &name,
                     minding_at(shard, key, access->is_write, changes_it))) {
             return true;
         }

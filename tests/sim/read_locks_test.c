@@ -123,6 +123,36 @@ TEST(a_script_that_writes_now_and_then_begins_again_once_at_most)
     several_free(&scene.nodes);
 }
 
+/* Each key has two writers at the reader's node, so one of them always waits for it. */
+TEST(writers_of_two_keys_do_not_starve_a_reader_of_both)
+{
+    static const char *const lines[] = { "EXEC 2 INCR %p 2 LPOP {%h}a",
+                                         "EXEC 2 INCR %h 2 LPOP {%p}b" };
+    struct scene scene = scene_of_syncs(9);
+    struct machine clients[4];
+    for (uint32_t i = 0; i < ARRAY_COUNT(clients); i++) {
+        clients[i] = *scene.coordinator;
+        clients[i].client = sim_client_connect(scene.nodes.world, clients[i].node, PORT, NULL);
+        clients[i].answer = (struct buffer){ 0 };
+        wait_ms(&scene.nodes, SYNC_MS / 3);
+        (void)request(&scene, &clients[i], lines[i % 2], 0);
+    }
+    (void)request(&scene, scene.coordinator, "EXEC 2 GET %p 2 GET %h 2 INCR other", 0);
+    for (uint32_t ms = 0; strchr(heard(scene.coordinator, 1), ':') == NULL; ms++) {
+        CHECK(ms < 24 * SYNC_MS);
+        for (uint32_t i = 0; i < ARRAY_COUNT(clients); i++) {
+            if (strchr(heard(&clients[i], 0), ':') != NULL) {
+                (void)request(&scene, &clients[i], lines[i % 2], 0);
+            }
+        }
+    }
+    for (uint32_t i = 0; i < ARRAY_COUNT(clients); i++) {
+        sim_client_close(clients[i].client);
+        buffer_free(&clients[i].answer);
+    }
+    several_free(&scene.nodes);
+}
+
 TEST(a_key_that_is_read_and_then_written_gets_a_write_lock_at_once)
 {
     static const char *const lines[] = {

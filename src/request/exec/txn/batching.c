@@ -89,6 +89,8 @@ static void claims_reserve(struct txns *txns, const struct txn_request *request)
     for (struct key_walk walk = { 0 }; (claim = claim_next(txns, request, &walk)) != NULL;) {
         if (makes_claim(txns, request, &walk, claim->hash)) {
             claim->pass = txns->passes;
+        } else if (!MUTANT(MUT_WAITING_READER_PASSED)) {
+            claim->read_pass = txns->passes;
         }
     }
 }
@@ -170,6 +172,8 @@ static bool keys_are_free(struct txns *txns, const struct txn_request *request,
     for (struct key_walk walk = { 0 }; (claim = claim_next(txns, request, &walk)) != NULL;) {
         *batch = *batch != NULL ? *batch : claim->batch;
         are_free &= claim->pass != txns->passes && (claim->batch == NULL || claim->batch == *batch);
+        are_free &=
+            claim->read_pass != txns->passes || !makes_claim(txns, request, &walk, claim->hash);
     }
     are_free &= *batch == NULL || may_join(txns, *batch, request);
     if (!are_free) {

@@ -692,12 +692,13 @@ static void run_next(struct batch *batch)
     struct txn_request *request = batch->running;
     struct io *io = batch->txns->shard->io;
     uint64_t began_ns = io_clock_ns(io);
+    bool was_exclusive = batch->is_exclusive;
     bool has_run = request->is_stopped || run_unless_poison(batch, request);
     if (has_run) {
         struct list *next = request->in_list.next;
         batch->running = next != &batch->requests ? request_at(next) : NULL;
     }
-    if (!has_run) { /* it needs further rounds */
+    if (!has_run && batch->is_exclusive == was_exclusive) { /* it needs further rounds */
         request_keep_apart(batch->txns, request);
         batch->must_divide |= batch->is_shared;
     }

@@ -279,7 +279,8 @@ static inline bool batch_surveys_locked(const struct batch *batch)
 struct claim {
     uint64_t hash;
     struct batch *batch;
-    uint64_t pass; /* in which a request has had to wait that wants it */
+    uint64_t pass;      /* in which a request has had to wait that wants it */
+    uint64_t read_pass; /* likewise, one that only reads it */
 };
 
 /* Batches that share a bound on their parts. */

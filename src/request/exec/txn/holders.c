@@ -301,7 +301,8 @@ static bool is_spared(const struct keyspace *keyspace, const struct job *job,
                       const struct share *share)
 {
     struct operation operation;
-    bool is = share->lock.patterns.size > 0 && !job->wanted.writes.is_whole;
+    bool is = share->lock.patterns.size > 0 && !job->wanted.writes.is_whole &&
+              job->places.size / sizeof(struct place) <= TXN_SPARED_KEYS_MAX;
     for (struct wire wire = wire_of(job->step.body);
          is && operations_next_use(&wire, /* repeats= */ false, &operation);) {
         is = keyspace_partition(keyspace, operation.text) != share->partition ||

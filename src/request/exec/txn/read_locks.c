@@ -42,15 +42,6 @@ bool read_lock_is_taken(const struct batch *batch, enum key_use use, uint64_t ha
            read_lock_suits(batch->txns, use, hash);
 }
 
-bool read_lock_admits_write(struct workspace *workspace, struct copy *copy)
-{
-    copy->is_written_by_script |= workspace->is_in_script;
-    if (UNLIKELY(copy->only_reads)) {
-        workspace->must_repeat = workspace->batch->is_exclusive = true;
-    }
-    return !copy->only_reads;
-}
-
 static void learn(struct txns *txns, const struct copy *copy)
 {
     if (txns->habits == NULL) {
@@ -64,6 +55,18 @@ static void learn(struct txns *txns, const struct copy *copy)
     } else if (!copy->is_written_by_script) {
         *habit = (struct habit){ tag_of(copy->hash), READS_AT_FIRST - 1 };
     }
+}
+
+bool read_lock_admits_write(struct workspace *workspace, struct copy *copy)
+{
+    copy->is_written_by_script |= workspace->is_in_script;
+    if (UNLIKELY(copy->only_reads)) {
+        workspace->must_repeat = workspace->batch->is_exclusive = true;
+        if (copy->is_written_by_script) { /* now, for the batches that begin meanwhile */
+            learn(workspace->txns, copy);
+        }
+    }
+    return !copy->only_reads;
 }
 
 void read_locks_learn(const struct workspace *workspace)
