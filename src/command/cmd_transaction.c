@@ -259,6 +259,7 @@ static bool bundle_is_too_long(const struct command_ctx *ctx, const struct call 
                                uint64_t *began_ns)
 {
     uint64_t now_ns = ctx->keyspace->scripts != NULL ? script_clock_ns(ctx->keyspace->scripts) : 0;
+    now_ns -= remote_of(ctx) != NULL && !MUTANT(MUT_PAUSE_COUNTS) ? remote_of(ctx)->paused_ns : 0;
     *began_ns = call->is_mark ? now_ns : *began_ns;
     return reply_size(ctx->reply) > BUNDLE_BYTES_MAX ||
            (at < ctx->argc && now_ns - *began_ns > BUNDLE_MS_MAX * UINT64_C(1000000));

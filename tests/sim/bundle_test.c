@@ -213,6 +213,20 @@ TEST(long_replies_are_not_logged_for_a_bundle)
     }
 }
 
+/* Each call on the long value takes a round. */
+TEST(a_bundle_is_not_undone_for_the_time_that_it_pauses)
+{
+    struct scene scene = scene_of(8, 0);
+    CHECK(begins(request(&scene, scene.home, "SETRANGE {%h}long 99999 x", 1000), ":100000"));
+    sim_world_options(scene.nodes.world)->hop_ns = 10 * (uint64_t)MS;
+    send_pipeline(&scene, scene.coordinator,
+                  "EVAL \"return redis.call('APPEND',KEYS[1],'x')\" 2 {%h}long %p\r\n", 8);
+    (void)await_end(scene.coordinator);
+    CHECK(strstr(scene.coordinator->answer.data, ":100007\r\n:100008\r\n") != NULL);
+    CHECK_EQ(stats_of(&scene)->delegated, 8);
+    several_free(&scene.nodes);
+}
+
 TEST(scripts_of_a_bundle_are_told_different_times)
 {
     struct scene scene = scene_of(7, 0);

@@ -62,6 +62,7 @@ struct remote {
     uint64_t time_us;       /* ... which answers this */
     uint32_t later_us;      /* than that, so that the requests of a bundle are told apart */
     bool is_time_behind;    /* that is not fixed yet, and keys have come with a later one */
+    uint64_t paused_ns;     /* that its scripts have waited for rounds */
     uint64_t held_bytes;    /* of names and values that the attempt has gathered */
     uint64_t assured_bytes; /* for those (command/room.h) */
     uint64_t calls;         /* of this run, by scripts */

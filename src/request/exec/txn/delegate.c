@@ -248,9 +248,10 @@ static bool answers_gather(struct batch *batch, struct answer_records *records, 
             continue;
         }
         bytes += request->answer.size + seen.size + RECORD_BYTES;
-        if (bytes > TXN_ANSWER_BYTES_MAX || request->answer.size > BUNDLE_BYTES_MAX ||
-            request->answer.data[0] != '*') {
-            delegate_hand_back(batch->txns, request);
+        bool is_kept = bytes <= TXN_ANSWER_BYTES_MAX && request->answer.size <= BUNDLE_BYTES_MAX &&
+                       request->answer.data[0] == '*';
+        if (request->delegated != NULL && !is_kept) {
+            hand_back(batch->txns, request);
         }
         are_all &= request->delegated != NULL || MUTANT(MUT_WITHDRAWN_DECIDED);
         if (request->delegated != NULL) {

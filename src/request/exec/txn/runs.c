@@ -237,7 +237,9 @@ bool run_await(struct workspace *workspace)
     runner->is_paused = runner->has_paused = true;
     workspace->txns->paused++;
     workspace->txns->stats.pauses++;
+    uint64_t since_ns = script_clock_ns(runner->keyspace.scripts);
     io_fiber_pause(runner->fiber);
+    remote->paused_ns += script_clock_ns(runner->keyspace.scripts) - since_ns;
     workspace->txns->paused--;
     runner->is_paused = false;
     if (!script_resume(runner->keyspace.scripts, script,
