@@ -434,9 +434,9 @@ TEST(a_read_of_a_key_that_is_being_written_does_not_hold_up_the_script_behind_it
     char requests[128];
     (void)snprintf(requests, sizeof(requests), "GET hot\r\n%s", counts);
     send_text(nodes.leader, requests);
-    wait_ms(&nodes, 10);
+    CHECK(begins(answers(nodes.leader, 10), "$-1\r\n"));
     CHECK_EQ(replica_on(&nodes, nodes.leader)->window_last, logged + 1);
-    CHECK(strstr(answers(nodes.leader, 500), "\r\n:2\r\n") != NULL);
+    CHECK(begins(answers(nodes.leader, 500), ":2\r\n"));
     several_free(&nodes);
 }
 
