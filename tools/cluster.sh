@@ -72,6 +72,11 @@ show_event() { # of node $1, its log's line in $line
     cluster_begun) say "$1 begins a cluster" ;;
     leading)      field partitions; leads[$1]=$value ;;
     groups_changed) field groups; say "$1 has the partitions in groups: $value" ;;
+    one_group) # every node logs it
+        [ -n "${has_explained:-}" ] && return
+        has_explained=1
+        field reason; say "the cluster stays one group, and its spare nodes hold nothing: $value"
+        field advice; say "$value" ;;
     node_alive)
         field node
         [ -n "${missed[$1-$value]:-}" ] && say "$1 sees $value again"

@@ -21,6 +21,8 @@ enum {
     TELL_MS = 1000,
     REPORT_LASTS_MS = 5000,
     HALF_LIFE_MS = 60000, /* of sampled requests */
+    OVERHEAD_RISE_MS = 60000,
+    SAMPLE_MS_MAX = 1000, /* a sample after a stall says nothing about the time between */
     NEAR_PERCENT = 75,
     FAR_PERCENT = 60, /* after it was near: data that hovers raises one alert */
     PERCENT_MAX = 9999,
@@ -36,6 +38,13 @@ uint64_t demand_threshold(uint64_t limit, uint64_t overhead)
     uint64_t room = overhead < limit - limit / 8 ? limit - overhead : limit / 8;
     uint64_t bytes = room / 4 * 3 < limit / 2 ? room / 4 * 3 : limit / 2;
     return bytes > 0 ? bytes : 1;
+}
+
+uint64_t demand_overhead(uint64_t before, uint64_t sample, uint64_t limit, uint64_t elapsed_ms)
+{
+    uint64_t ms = elapsed_ms < SAMPLE_MS_MAX ? elapsed_ms : SAMPLE_MS_MAX;
+    uint64_t most = before + limit / OVERHEAD_RISE_MS * ms;
+    return sample < most ? sample : most;
 }
 
 static uint32_t factor_of(const struct cluster *cluster)
@@ -246,6 +255,18 @@ static void tell(struct cluster *cluster, bool tells_all)
 
 /* ── the step ────────────────────────────────────────────────────────────────────────────────── */
 
+/* Without spare nodes all of it counts, so that a full cluster splits as soon as one joins. */
+static void follow_overhead(struct cluster *cluster)
+{
+    const struct budget *budget = &cluster->dispatch->evict->budget;
+    struct demand *demand = &cluster->demand;
+    uint64_t now_ms = cluster->consensus->now_ms;
+    uint64_t smoothed = demand_overhead(demand->overhead, budget->overhead, budget->limit,
+                                        now_ms - demand->stepped_ms);
+    demand->overhead = has_spare_nodes(cluster) ? smoothed : budget->overhead;
+    demand->stepped_ms = now_ms;
+}
+
 /* A node that leaves asks for nothing: it may be making way for a larger one. */
 static uint32_t own_percent(const struct cluster *cluster, uint64_t machine_bytes)
 {
@@ -254,8 +275,9 @@ static uint32_t own_percent(const struct cluster *cluster, uint64_t machine_byte
     if (self == NULL || self->state != MEMBER_ACTIVE) {
         return 0;
     }
-    uint64_t threshold = budget->limit != 0 ? demand_threshold(budget->limit, budget->overhead)
-                                            : demand_threshold(machine_bytes, /* overhead= */ 0);
+    uint64_t threshold = budget->limit != 0
+                             ? demand_threshold(budget->limit, cluster->demand.overhead)
+                             : demand_threshold(machine_bytes, /* overhead= */ 0);
     threshold = cluster->demand.test_bytes != 0 ? cluster->demand.test_bytes : threshold;
     uint64_t percent = budget->held.data_bytes * 100 / threshold;
     return percent < PERCENT_MAX ? (uint32_t)percent : PERCENT_MAX;
@@ -266,6 +288,7 @@ void demand_step(struct cluster *cluster, uint64_t machine_bytes)
     struct demand *demand = &cluster->demand;
     uint64_t now_ms = cluster->consensus->now_ms;
     uint32_t before = demand->percent;
+    follow_overhead(cluster);
     demand->percent = own_percent(cluster, machine_bytes);
     if (now_ms >= demand->age_ms) {
         demand->age_ms = now_ms + HALF_LIFE_MS;

@@ -39,13 +39,17 @@ struct demand {
         uint64_t told_link;    /* on which it has our report */
     } peers[MEMBERS_MESH_MAX]; /* by place in the list; more members are split anyway */
     uint32_t percent;
-    uint64_t tell_ms, age_ms;
+    uint64_t overhead; /* of this node's memory, smoothed */
+    uint64_t stepped_ms, tell_ms, age_ms;
     enum demand_stage stage;
     uint64_t test_bytes; /* for tests: the size that asks for a split, unless 0 */
 };
 
 /* The size of a node's data that asks for a split.  `overhead` counts against `limit`, too. */
 uint64_t demand_threshold(uint64_t limit, uint64_t overhead);
+/* A split is for good, so a brief overhead must not cause one.  The overhead that counts falls to
+ * the sample at once, and rises towards it by at most `limit` in a minute. */
+uint64_t demand_overhead(uint64_t before, uint64_t sample, uint64_t limit, uint64_t elapsed_ms);
 
 /* A few times a second, after memory was sampled.  machine_bytes: for a node without a limit. */
 void demand_step(struct cluster *cluster, uint64_t machine_bytes);

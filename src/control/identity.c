@@ -164,6 +164,7 @@ int cluster_refound(struct cluster *cluster)
     members_found(&cluster->members, &self);
     cluster->members.epoch = before.epoch + 1;
     cluster->members.settings = before.settings;
+    cluster->members.was_on_demand = before.was_on_demand;
     cluster->members.layout = before.layout;
     cluster->members.attempt.number = before.attempt.number;
     cluster->members.upgraded_to = before.upgraded_to;

@@ -12,7 +12,8 @@
  *            u8 count, u64 settings, u8 count, (u64 number, u64 incarnation) of the removed
  *
  * Behind all that, unless it is all zero: u8 format (5), u64 the setting groups, the layout, the
- * latest attempt (layout.h), u64 the setting of keyspace events.
+ * latest attempt (layout.h), u64 the setting of keyspace events.  The setting groups has
+ * WAS_ON_DEMAND added, which needs cluster version 0.5 as on-demand does.
  * A step of an attempt is u8 format (5) and the step.
  *
  * Last, if there is an assignment: u8 format (6), u16 partitions, u16 groups, u8 replicas of each,
@@ -35,6 +36,7 @@ enum {
     MEMBERS_FORMAT = 3,
     LAYOUT_FORMAT = 5,
     MANY_FORMAT = 6,
+    WAS_ON_DEMAND = 1 << 30,
     MANY_ADD_HEADER_BYTES = 1 + 2,
     ASSIGNMENT_HEADER_BYTES = 1 + 2 + 2 + 1,
     FIRST_SETTINGS = SETTING_GROUPS, /* those that every release knows */
@@ -266,6 +268,8 @@ static void settings_change(struct members *members, struct slice body)
             members->upgraded_to = (uint8_t)value;
         }
     }
+    members->was_on_demand |= before.values[SETTING_GROUPS] == GROUPS_ON_DEMAND &&
+                              members->settings.values[SETTING_GROUPS] != GROUPS_ON_DEMAND;
     bool is_news = memcmp(&before, &members->settings, sizeof(before)) != 0;
     members->epoch += is_news ? 1 : 0;
 }
@@ -510,7 +514,7 @@ static bool member_read(struct slice *left, struct member *out)
 static bool has_layout_part(const struct members *members)
 {
     return members->settings.values[SETTING_GROUPS] != 0 || members->attempt.number != 0 ||
-           members->settings.values[SETTING_KEYSPACE_EVENTS] != 0;
+           members->settings.values[SETTING_KEYSPACE_EVENTS] != 0 || members->was_on_demand;
 }
 
 static char *tail_write(const struct members *members, char *to)
@@ -528,7 +532,8 @@ static char *tail_write(const struct members *members, char *to)
         return to;
     }
     to[0] = LAYOUT_FORMAT;
-    store_u64(to + 1, members->settings.values[SETTING_GROUPS]);
+    store_u64(to + 1, members->settings.values[SETTING_GROUPS] |
+                          (members->was_on_demand ? WAS_ON_DEMAND : 0));
     layout_write(&members->layout, to + 9);
     layout_attempt_write(&members->attempt, to + 9 + LAYOUT_BYTES);
     store_u64(to + LAYOUT_PART_BYTES - 8, members->settings.values[SETTING_KEYSPACE_EVENTS]);
@@ -541,7 +546,8 @@ static bool layout_part_read(struct slice *left, struct members *out)
     if (from == NULL || from[0] != LAYOUT_FORMAT) {
         return false;
     }
-    out->settings.values[SETTING_GROUPS] = load_u64(from + 1);
+    out->settings.values[SETTING_GROUPS] = load_u64(from + 1) & ~(uint64_t)WAS_ON_DEMAND;
+    out->was_on_demand = (load_u64(from + 1) & WAS_ON_DEMAND) != 0;
     out->settings.values[SETTING_KEYSPACE_EVENTS] = load_u64(from + LAYOUT_PART_BYTES - 8);
     return layout_read(from + 9, &out->layout) &&
            layout_attempt_read(from + 9 + LAYOUT_BYTES, &out->attempt) &&

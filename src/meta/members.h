@@ -73,6 +73,7 @@ struct members {
     uint32_t count;
     struct member items[MEMBERS_MAX]; /* as they joined: the placement depends on it */
     struct settings settings;
+    bool was_on_demand;  /* `groups` has been changed from that: one group stays where it lay */
     uint32_t partitions; /* 0 until there have been more than MEMBERS_MESH_MAX; from then on ... */
     struct assignment assignment; /* ... this says where groups belong */
     struct layout layout;

@@ -64,7 +64,7 @@ static void place_groups(const struct members *members, const struct ring_member
     uint32_t partitions = placement->partitions;
     uint32_t groups = groups_placed(members, partitions, replication_factor);
     uint64_t setting = members->settings.values[SETTING_GROUPS];
-    if (groups == 1 && setting == GROUPS_ON_DEMAND) {
+    if (groups == 1 && (setting == GROUPS_ON_DEMAND || members->was_on_demand)) {
         place_with_eldest(list, work, placement);
         return;
     }
@@ -74,12 +74,13 @@ static void place_groups(const struct members *members, const struct ring_member
     bool is_nested = groups > least;
     bool stays = groups == 1 && setting_groups_are_automatic(setting);
     uint32_t count = stays ? placement->replicas_count : placement->members_count;
-    if (groups == partitions && !is_nested) {
+    struct placement_rules rules = { .positions = is_nested ? least : groups,
+                                     .has_floor = setting == GROUPS_ON_DEMAND };
+    if (groups == partitions && !is_nested && !rules.has_floor) {
         return;
     }
     struct placement *wide = mem_alloc(sizeof(*wide));
-    placement_compute_nested(list, count, groups, is_nested ? least : groups, replication_factor,
-                             work, wide);
+    placement_compute_with(list, count, groups, replication_factor, rules, work, wide);
     for (uint32_t p = 0; p < partitions; p++) {
         memcpy(placement->replicas[p], wide->replicas[p / (partitions / groups)],
                sizeof(placement->replicas[p]));

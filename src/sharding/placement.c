@@ -27,14 +27,15 @@ void placement_compute(const struct ring_member *members, uint32_t count, uint32
                        uint32_t replication_factor, struct placement_work *work,
                        struct placement *out)
 {
-    placement_compute_nested(members, count, partitions, partitions, replication_factor, work, out);
+    struct placement_rules rules = { .positions = partitions };
+    placement_compute_with(members, count, partitions, replication_factor, rules, work, out);
 }
 
-void placement_compute_nested(const struct ring_member *members, uint32_t count,
-                              uint32_t partitions, uint32_t positions, uint32_t replication_factor,
-                              struct placement_work *work, struct placement *out)
+void placement_compute_with(const struct ring_member *members, uint32_t count, uint32_t partitions,
+                            uint32_t replication_factor, struct placement_rules rules,
+                            struct placement_work *work, struct placement *out)
 {
-    ASSERT(positions >= 1 && partitions % positions == 0);
+    ASSERT(rules.positions >= 1 && partitions % rules.positions == 0);
     ASSERT(count >= 1);
     ASSERT(count <= MEMBERS_MESH_MAX);
     ASSERT(partitions >= 1 && partitions <= PARTITIONS_MAX && (partitions & (partitions - 1)) == 0);
@@ -46,8 +47,9 @@ void placement_compute_nested(const struct ring_member *members, uint32_t count,
     };
     out->meta_count = out->replicas_count;
     work->out = out;
+    work->has_floor = rules.has_floor;
     members_take(work, members, count);
-    distances_measure(work, count, positions);
+    distances_measure(work, count, rules.positions);
     bool has_memory = work->zones_count == count; /* no zone of two */
     uint32_t first = has_memory ? out->replicas_count : count;
     for (uint32_t prefix = first; prefix <= count; prefix++) {
@@ -293,6 +295,21 @@ static void replicas_count(const struct placement_work *work, struct settle *set
     }
 }
 
+/* The second pass fills a node only to its floor, so it keeps the limits of the first. */
+static void replicas_settle(const struct placement_work *work, struct settle *settle)
+{
+    settle_run(settle);
+    if (!work->has_floor) {
+        return;
+    }
+    struct settle floors = *settle;
+    for (uint32_t i = 0; i < floors.count; i++) {
+        floors.limit[i] = share_floor(work->share[i]);
+    }
+    settle_run(&floors);
+    memcpy(settle->load, floors.load, sizeof(settle->load));
+}
+
 static void movement_cap(struct placement_work *work, struct settle *settle);
 
 /* Those of the list's first members_count members, of whom the last is the newcomer. */
@@ -311,7 +328,7 @@ static void replicas_place(struct placement_work *work, bool is_first)
     memcpy(work->out->meta, work->out->replicas[0], sizeof(work->out->meta));
     shares_of_replicas(work);
     replicas_count(work, &settle);
-    settle_run(&settle);
+    replicas_settle(work, &settle);
     if (!is_first) {
         movement_cap(work, &settle);
     }
@@ -390,10 +407,10 @@ static void movement_cap(struct placement_work *work, struct settle *settle)
     uint32_t most = share_floor(share / 100 * PLACEMENT_MOVED_PERCENT);
     settle->moves = newcomer_moves;
     while (replicas_moved(work) > most && replica_return(work, settle)) {
-        settle_run(settle);
+        replicas_settle(work, settle);
     }
     settle->moves = replica_moves; /* limits come first */
-    settle_run(settle);
+    replicas_settle(work, settle);
 }
 
 /* ── leaders ─────────────────────────────────────────────────────────────────────────────────── */

@@ -32,6 +32,7 @@
 #include "base/limits.h"
 #include "sharding/consistent_hash.h"
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct placement {
@@ -51,6 +52,7 @@ struct placement_work {
     struct ring_member members[MEMBERS_MESH_MAX];
     uint8_t zone[MEMBERS_MESH_MAX]; /* of each: 0..zones_count-1 */
     uint32_t zones_count;
+    bool has_floor;
     uint64_t share[MEMBERS_MESH_MAX];
     struct placement *out;
     uint16_t before[PARTITIONS_MAX]; /* holders, without the newcomer: a bit for each */
@@ -64,8 +66,14 @@ struct placement_work {
 void placement_compute(const struct ring_member *members, uint32_t count, uint32_t partitions,
                        uint32_t replication_factor, struct placement_work *work,
                        struct placement *out);
-/* The same with only so many positions on the ring, a power of two, which neighbours share.  The
- * halves of a partition then lie about where the whole lay, so doubling them moves little. */
-void placement_compute_nested(const struct ring_member *members, uint32_t count,
-                              uint32_t partitions, uint32_t positions, uint32_t replication_factor,
-                              struct placement_work *work, struct placement *out);
+
+struct placement_rules {
+    /* Only so many positions on the ring, a power of two, which neighbours share.  The halves of a
+     * partition then lie about where the whole lay, so doubling them moves little. */
+    uint32_t positions;
+    /* A node below its share, rounded down, takes replicas: of a few it might else get none. */
+    bool has_floor;
+};
+void placement_compute_with(const struct ring_member *members, uint32_t count, uint32_t partitions,
+                            uint32_t replication_factor, struct placement_rules rules,
+                            struct placement_work *work, struct placement *out);

@@ -69,6 +69,15 @@ class Spares(harness.TestCase):
         await_event(spare, "one_group .*splits_at_nodes=9 .*groups auto")
         self.assertNotIn("split_near", spare.log())
 
+    def test_make_run_says_so_once(self):
+        await_event(self.nodes[3], "one_group .*groups auto")
+        script = ("source <(sed -n '/^say()/p; /^field()/,/^}/p; /^show_event()/,/^}/p' "
+                  "tools/cluster.sh); line=$1; show_event node4; show_event node5")
+        line = re.search(".*event=one_group .*", self.nodes[3].log())[0]
+        shown = subprocess.check_output(["bash", "-c", script, "-", line], cwd=harness.ROOT,
+                                        text=True, timeout=harness.WAIT_S)
+        self.assertRegex(shown, r"^.*hold nothing: .*half a node\n.*groups auto splits it now\n$")
+
     def test_reads_at_every_level(self):
         for level in ("STRONG", "QUORUM", "ALL", "ANY"):
             self.assertEqual(self.one.command("CONSISTENCY", level), "OK")

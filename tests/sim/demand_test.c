@@ -95,6 +95,56 @@ TEST(the_threshold_is_half_the_limit_unless_the_node_would_be_full_first)
     CHECK_EQ(demand_threshold(1, 0), 1);
 }
 
+TEST(overhead_counts_as_it_lasts)
+{
+    enum { LIMIT = 60000000 };
+    uint64_t counted = 0;
+    for (uint32_t ms = 100; ms <= 60000; ms += 100) {
+        counted = demand_overhead(counted, LIMIT / 2, LIMIT, 100);
+        CHECK_EQ(counted == LIMIT / 2, ms >= 30000);
+    }
+    CHECK_EQ(demand_overhead(counted, 7, LIMIT, 0), 7);
+    CHECK_EQ(demand_overhead(0, LIMIT, LIMIT, 3600000), LIMIT / 60);
+}
+
+TEST(a_brief_overhead_asks_for_no_split)
+{
+    struct many *many = nodes_new(7, 3);
+    (void)many_add(many);
+    keys_write(connected(many->machines[0]), 0, FEW_KEYS);
+    CHECK_EQ(settles_in(many, 1), 7);
+    struct cluster *cluster = cluster_on(many->machines[0]);
+    struct budget *budget = &cluster->dispatch->evict->budget;
+    cluster->demand.test_bytes = 0;
+    cluster->demand.overhead = 0;
+    budget->limit = 8 * budget->held.data_bytes;
+    budget->overhead = budget->limit;
+    demand_step(cluster, /* machine_bytes= */ 0);
+    budget->limit = 0;
+    CHECK_EQ(cluster->demand.percent, 25);
+    many_free(many);
+}
+
+TEST(the_operator_keeps_one_group_in_place_and_splits_it_while_a_spare_is_dead)
+{
+    struct many *many = nodes_new(8, 3);
+    while (many->count < 6) {
+        (void)many_add(many);
+    }
+    keys_write(connected(many->machines[0]), 0, FEW_KEYS);
+    CHECK_EQ(settles_in(many, 1), 7);
+    set_groups(many->machines[0], "1");
+    CHECK_EQ(settles_in(many, 1), 7);
+    restart_all(many);
+    CHECK_EQ(settles_in(many, 1), 7);
+    many_crash(many, 4, /* power_loss= */ true);
+    set_groups(many->machines[0], "8");
+    many_wait(many, 5000);
+    CHECK_EQ(cluster_on(many->machines[0])->members.layout.groups, 8);
+    keys_check(many->machines[0], FEW_KEYS);
+    many_free(many);
+}
+
 TEST(a_split_outlasts_its_data_and_a_restart_until_the_operator_merges)
 {
     struct many *many = nodes_new(1, 5);

@@ -379,8 +379,37 @@ TEST(one_group_on_demand_lies_with_the_oldest_of_each_zone_and_so_does_the_meta_
     }
 }
 
+TEST(one_group_stays_in_place_when_the_setting_leaves_on_demand)
+{
+    static const uint64_t settings[] = { GROUPS_FEW, 8, 1 };
+    static struct targets before, after;
+    for (uint32_t name = 0; name < 12; name++) {
+        struct members members = on_demand_of(6, name);
+        for (uint32_t i = 0; i < 6 && name % 2 == 1; i++) {
+            members.items[i].zone[0] = "aabbcc"[i];
+        }
+        targets_follow(&before, &members, PARTITIONS, FACTOR);
+        for (uint32_t i = name; i < name + 3; i++) {
+            struct buffer bytes = { 0 };
+            set(&members, SETTING_GROUPS, settings[i % 3]);
+            members_encode(&members, &bytes);
+            CHECK(members_decode(&members, buffer_slice(&bytes)));
+            buffer_free(&bytes);
+            CHECK_EQ(members.settings.values[SETTING_GROUPS], settings[i % 3]);
+            targets_follow(&after, &members, PARTITIONS, FACTOR);
+            CHECK(memcmp(before.placement.replicas[0], after.placement.replicas[0], FACTOR) == 0);
+            CHECK(memcmp(before.placement.meta, after.placement.meta, FACTOR) == 0);
+            targets_deinit(&after);
+        }
+        targets_deinit(&before);
+    }
+    struct members never = few_of(6, 0);
+    set(&never, SETTING_GROUPS, 1);
+    CHECK(!never.was_on_demand);
+}
+
 /* With so few groups, one too many would fill a node. */
-TEST(after_a_split_on_demand_no_node_holds_more_than_its_share_rounded_up)
+TEST(after_a_split_on_demand_each_node_holds_its_share_rounded_up_or_down)
 {
     for (uint32_t run = 0; run < 13 * 20; run++) {
         uint32_t nodes = 4 + run % 13;
@@ -393,7 +422,7 @@ TEST(after_a_split_on_demand_no_node_holds_more_than_its_share_rounded_up)
         count_shares(&members, groups, leads, holds);
         for (uint32_t i = 0; i < nodes; i++) {
             CHECK(holds[i] <= (FACTOR * groups + nodes - 1) / nodes);
-            CHECK(holds[i] >= 1 || nodes > 9); /* the placement only takes from who has too much */
+            CHECK(holds[i] >= FACTOR * groups / nodes);
             CHECK(leads[i] <= (groups + nodes - 1) / nodes);
         }
     }
@@ -416,6 +445,54 @@ static uint32_t count_moved(const struct members *members, struct placement *bef
     *before = targets.placement;
     targets_deinit(&targets);
     return moved;
+}
+
+/* Member i is in zone i % 3. */
+static void check_three_zones(const struct placement *placement, uint32_t groups)
+{
+    uint32_t holds[MEMBERS_MESH_MAX] = { 0 };
+    for (uint32_t p = 0; p < PARTITIONS; p += PARTITIONS / groups) {
+        uint32_t zones = 0;
+        for (uint32_t r = 0; r < FACTOR; r++) {
+            zones |= 1u << (placement->replicas[p][r] % 3);
+            holds[placement->replicas[p][r]]++;
+        }
+        CHECK_EQ(zones, 7);
+    }
+    for (uint32_t i = 0; i < placement->members_count; i++) {
+        uint32_t mates = (placement->members_count + 2 - i % 3) / 3;
+        CHECK(holds[i] >= groups / mates && holds[i] <= (groups + mates - 1) / mates);
+    }
+}
+
+TEST(after_a_split_on_demand_a_join_moves_little_and_keeps_zones_apart)
+{
+    enum { NAMES = 10 };
+    static struct placement placement;
+    for (uint32_t run = 0; run < 2 * 12; run++) {
+        uint32_t nodes = 5 + run % 12, groups = nodes <= 9 ? 8 : 16, moved = 0;
+        bool has_zones = run >= 12;
+        for (uint32_t name = 0; name < NAMES; name++) {
+            struct members members = on_demand_of(nodes, name);
+            for (uint32_t i = 0; i < nodes && has_zones; i++) {
+                members.items[i].zone[0] = "abc"[i % 3];
+            }
+            regroup(&members, groups);
+            members.count--;
+            (void)count_moved(&members, &placement);
+            members.count++;
+            moved += count_moved(&members, &placement);
+            if (has_zones) {
+                check_three_zones(&placement, groups);
+            }
+        }
+        uint32_t percent = 100 * moved * nodes / (NAMES * PARTITIONS * FACTOR);
+        if (getenv("MEASURE") != NULL) {
+            printf("on demand, %u nodes, zones %d: a join moves %u %%\n", nodes, has_zones,
+                   percent);
+        }
+        CHECK(percent <= (has_zones ? 220 : 125)); /* shared zones have no cap */
+    }
 }
 
 static uint32_t count_moved_by_leave(struct members members, struct placement placement,
