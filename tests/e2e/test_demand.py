@@ -155,14 +155,14 @@ class Splitting(harness.TestCase):
             self.assertNotIn("split", nodes[3].asked("SHARDS")[0])
 
     def test_a_full_cluster_splits_when_a_node_joins(self):
-        with cluster.Cluster(3, *SMALL, "--maxmemory", "20mb", groups=None, spare=1) as nodes:
+        with cluster.Calm(3, *SMALL, "--maxmemory", "20mb", groups=None, spare=1) as nodes:
             with self.assertRaisesRegex(RuntimeError, "OOM"):
                 shares.add_items(nodes[0], 100000, size=1000)
             keys = nodes[0].command("DBSIZE")
             nodes[3].start()
             await_groups(nodes, 8)
             await_true("there is room", lambda: nodes[0].command("SET", "more", 1) == "OK")
-            self.assertGreater(nodes[3].command("DBSIZE"), keys)
+            self.assertGreater(cluster.ask_until_node(nodes[3], "DBSIZE"), keys)
 
     def test_a_slot_port_splits_as_auto_does(self):
         with cluster.Cluster(4, *SMALL, groups=None, has_slot_ports=True) as nodes:

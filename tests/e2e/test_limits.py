@@ -221,7 +221,7 @@ class SlowReaders(LimitCase):
                 client.send(wire.encode("GET", "k") * 20)
             except OSError:
                 pass
-            time.sleep(0.5)
+            harness.await_true("it is closed", lambda: "event=client_overrun" in server.log())
             self.assertLess(len(client.rest()), 80 << 20)
             self.assertEqual(other.call("PING"), b"PONG")
         self.assert_serves()

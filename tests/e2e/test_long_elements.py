@@ -179,11 +179,13 @@ class Bounds(harness.TestCase):
     def test_messages_add_up_for_a_subscriber_that_does_not_read(self) -> None:
         with (harness.Server("--client-output-buffer-limit", "pubsub 20mb 0 0") as server,
               wire.Client(server.port) as subscriber, wire.Client(server.port) as client):
+            subscriber.limit_receive_buffer()
             subscriber.call("SUBSCRIBE", "c")
             for _ in range(4):
                 self.assertEqual(client.call("PUBLISH", "c", LONG), 1)
                 self.assertEqual(len(subscriber.reply()[2]), len(LONG))
-            client.pipeline([("PUBLISH", "c", LONG)] * 4)
+            self.assertEqual(client.pipeline([("PUBLISH", "c", LONG)] * 4)[:2], [1, 1])
+            harness.await_true("it is closed", lambda: "event=client_overrun" in server.log())
             self.assertLess(len(subscriber.rest()), 2 * len(LONG))
 
     def test_a_subscriber_with_a_lower_limit_is_disconnected(self) -> None:

@@ -1,7 +1,6 @@
 #!/usr/bin/python3
 """Replies that are written in slices: they are redis-server's, and show one moment."""
 import json
-import socket
 
 import cluster
 import harness
@@ -96,7 +95,7 @@ class LongReplies(harness.TestCase):
                 for at in range(0, len(elements), 4000):
                     writer.call("RPUSH", "l", *elements[at:at + 4000])
                 with wire.Client(server.port) as reader:
-                    reader.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 18)
+                    reader.limit_receive_buffer()
                     reader.send(wire.encode("LRANGE", "l", 0, -1))
                     reader.file.peek(1)
                     held = [int(word[5:]) for word in writer.call("CLIENT", "LIST").split()

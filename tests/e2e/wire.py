@@ -38,6 +38,11 @@ class Client:
         self.socket = socket.create_connection(("127.0.0.1", port), timeout_s)
         self.file = self.socket.makefile("rb")
 
+    def limit_receive_buffer(self):
+        """Or the kernel lets it grow as the client reads, to as much as 32 MiB: what a test then
+        leaves unread does not wait in the server."""
+        self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 18)
+
     def send(self, data):
         self.socket.sendall(data)
 
