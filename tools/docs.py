@@ -125,7 +125,7 @@ def options() -> Optional[str]:
 
 
 PAGES: dict[str, Callable[[], Optional[str]]] = {
-    "docs/reference/COMMANDS.md": commands, "docs/applications/CONSISTENCY.md": order,
+    "docs/reference/COMMANDS.md": commands, "docs/internals/PIPELINES.md": order,
     "docs/reference/EVENTS.md": events, "docs/reference/OPTIONS.md": options}
 
 

@@ -205,7 +205,7 @@ static bool needs_overlay(const struct step *step)
            (step->command->flags & COMMAND_OTHER_KEYS) != 0;
 }
 
-/* By the table of exceptions in docs/applications/CONSISTENCY.md, row by row. */
+/* By the table of exceptions in docs/internals/PIPELINES.md, row by row. */
 static bool is_exception(const struct step *step, const struct step *other, bool is_forwarded)
 {
     const struct command *command = step->command;
