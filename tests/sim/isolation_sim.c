@@ -38,9 +38,11 @@ enum {
     BATCHES_PER_LIFE_MIN = 250, /* on average over a long run; about 400 are usual */
 };
 
+enum { KEPT_WITH_CONSUMERS = 10000 }; /* from this seed on */
+
 /* A standard run also has these lives, whose troubles and places are rare among its own. */
-static const uint64_t kept_seeds[] = { 111, 121, 127, 132, 138, 179,  190,  199,  236,
-                                       260, 276, 277, 433, 459, 1333, 1347, 1708, 2278 };
+static const uint64_t kept_seeds[] = { 111, 121, 127, 132, 138,  179,  190,  199,  236,  260,
+                                       276, 277, 433, 459, 1333, 1347, 1708, 2278, 10018 };
 
 /* ── the heap ────────────────────────────────────────────────────────────────────────────────── */
 
@@ -227,7 +229,7 @@ static struct consumer *consumer_draw(struct iso *iso)
 {
     bool has_one = consumer_is_drawn(iso->seed + 4); /* spares the seeds that kill mutants */
     for (size_t i = 0; i < ARRAY_COUNT(kept_seeds); i++) {
-        has_one &= kept_seeds[i] != iso->seed;
+        has_one &= kept_seeds[i] != iso->seed || iso->seed >= KEPT_WITH_CONSUMERS;
     }
     if (!has_one) {
         return NULL;

@@ -152,6 +152,7 @@ static void limits_configure(const struct iso_plan *plan, struct iso_node *node)
     }
     if (plan->limits == ISO_ALL_LIMITS || plan->limits == ISO_CLIENT_LIMITS) {
         option(node, "maxmemory-clients", "%dmb", ISO_CLIENTS_MIB);
+        option(node, "changes-backlog", "%dmb", ISO_OUTPUT_MIB); /* it is what consumers hold */
         option(node, "client-output-buffer-limit", "normal %dmb 0 0 pubsub %dmb 0 0",
                ISO_OUTPUT_MIB, ISO_OUTPUT_MIB);
     } else if (plan->limits == ISO_PUBSUB_LIMIT) {
