@@ -3,14 +3,20 @@
  */
 #include "cli/archive/cli_time.h"
 
+#include "base/buffer.h"
 #include "base/text.h"
 
+#include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <strings.h>
 #include <time.h>
 
 enum { DAY_S = 86400, DIGITS_MAX = 13, ZONE_BYTES_MAX = 5 };
 
+#define LETTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
+
+static const char between_parts[] = " ,[]";
 static const char unknown[] = "write it as 2026-12-26T14:02:59Z, \"2026-12-26 14:02\", 14:02, "
                               "\"10 minutes ago\" or Unix seconds";
 
@@ -20,7 +26,8 @@ struct typed {
     int year, month, day, hour, minute, second, ms;
     int days_back, offset_s;
     bool has_clock, has_offset, has_day_word;
-    struct slice zone; /* an abbreviation, such as CET */
+    struct slice zone;  /* an abbreviation, such as CET */
+    struct slice place; /* the name of a zone, such as Europe/Berlin */
 };
 
 /* ── tokens ──────────────────────────────────────────────────────────────────────────────────── */
@@ -81,6 +88,24 @@ static struct slice word_take(const char **at)
 static bool abbreviates(struct slice word, const char *name, size_t least)
 {
     return word.size >= least && strncasecmp(word.data, name, word.size) == 0;
+}
+
+/* Takes nothing unless the word follows, in either case. */
+static bool word_skip(const char **at, const char *word)
+{
+    const char *from = *at + strspn(*at, " ");
+    size_t size = strlen(word);
+    bool is_there = strncasecmp(from, word, size) == 0 && strspn(from + size, LETTERS) == 0;
+    *at = is_there ? from + size : *at;
+    return is_there;
+}
+
+/* The hours that "am" or "pm" adds; -1: neither follows. */
+static int half_day_take(const char **at)
+{
+    return word_skip(at, "am") || word_skip(at, "a.m.")   ? 0
+           : word_skip(at, "pm") || word_skip(at, "p.m.") ? 12
+                                                          : -1;
 }
 
 /* ── times without a calendar ────────────────────────────────────────────────────────────────── */
@@ -144,11 +169,18 @@ static bool clock_take(struct typed *typed)
 {
     const char **at = &typed->at;
     bool is_compact = digits_at(*at) == 6;
-    bool is_good = !typed->has_clock && field_take(at, 1, 2, &typed->hour) &&
-                   (is_compact || skip(at, ':')) && field_take(at, 2, 2, &typed->minute);
+    bool is_good = !typed->has_clock && field_take(at, 1, 2, &typed->hour);
+    if (is_good && (is_compact || skip(at, ':'))) {
+        is_good = field_take(at, 2, 2, &typed->minute);
+    }
     if (is_good && (is_compact || skip(at, ':'))) {
         is_good = field_take(at, 2, 2, &typed->second);
         typed->ms = fraction_take(at);
+    }
+    int half_day = half_day_take(at);
+    if (half_day >= 0) {
+        is_good = is_good && typed->hour >= 1 && typed->hour <= 12;
+        typed->hour = typed->hour % 12 + half_day;
     }
     typed->has_clock = true;
     return is_good && digits_at(*at) == 0;
@@ -210,12 +242,14 @@ static bool name_take(struct typed *typed, bool *has_weekday)
             bool is_new = i >= 12 || typed->month == 0;
             *has_weekday |= i >= 12;
             typed->month = i < 12 ? i + 1 : typed->month;
+            (void)skip(&typed->at, '.');
             return is_new;
         }
     }
-    if (slice_equal_nocase(word, "am") || slice_equal_nocase(word, "pm")) {
-        bool is_good = typed->hour >= 1 && typed->hour <= 12;
-        typed->hour = typed->hour % 12 + (slice_equal_nocase(word, "pm") ? 12 : 0);
+    if (slice_equal_nocase(word, "noon")) {
+        bool is_good = !typed->has_clock;
+        typed->has_clock = true;
+        typed->hour = 12;
         return is_good;
     }
     if (slice_equal_nocase(word, "today") || slice_equal_nocase(word, "yesterday")) {
@@ -225,7 +259,8 @@ static bool name_take(struct typed *typed, bool *has_weekday)
                slice_equal_nocase(word, "gmt")) {
         typed->has_offset = true;
         return typed->offset_s == 0;
-    } else if (!slice_equal_nocase(word, "t") && !slice_equal_nocase(word, "at")) {
+    } else if (!slice_equal_nocase(word, "t") && !slice_equal_nocase(word, "at") &&
+               !slice_equal_nocase(word, "of")) {
         bool is_good = typed->has_clock && typed->zone.size == 0 && word.size >= 2 &&
                        word.size <= ZONE_BYTES_MAX;
         typed->zone = word;
@@ -234,24 +269,60 @@ static bool name_take(struct typed *typed, bool *has_weekday)
     return true;
 }
 
+/* 26-Dec-2026, and "26/Dec/2026:" before the time in the log of a web server */
+static bool named_date_take(struct typed *typed, char mark)
+{
+    const char **at = &typed->at;
+    bool has_weekday = false;
+    bool is_good = typed->year + typed->month + typed->day == 0 &&
+                   field_take(at, 1, 2, &typed->day) && skip(at, mark) &&
+                   name_take(typed, &has_weekday) && typed->month != 0 && skip(at, mark) &&
+                   field_take(at, 4, 4, &typed->year) && digits_at(*at) == 0;
+    (void)skip(at, ':');
+    return is_good;
+}
+
+/* 2026, 26, 26th */
+static bool year_or_day_take(struct typed *typed, size_t digits)
+{
+    const char **at = &typed->at;
+    int *field = digits == 4 ? &typed->year : &typed->day;
+    bool is_good = *field == 0 && digits <= 4 && field_take(at, 1, 4, field) && *field != 0;
+    (void)(digits > 2 || word_skip(at, "st") || word_skip(at, "nd") || word_skip(at, "rd") ||
+           word_skip(at, "th"));
+    return is_good;
+}
+
+static bool place_take(struct typed *typed)
+{
+    bool is_new = typed->place.size == 0;
+    typed->place = slice_make(typed->at, strspn(typed->at, LETTERS "0123456789/_+-"));
+    typed->at += typed->place.size;
+    return is_new;
+}
+
 static const char *parts_take(struct typed *typed)
 {
     bool has_weekday = false;
-    for (; *typed->at != '\0'; typed->at += strspn(typed->at, " ,")) {
+    for (; *typed->at != '\0'; typed->at += strspn(typed->at, between_parts)) {
         size_t digits = digits_at(typed->at);
-        char next = typed->at[digits];
+        const char *after = typed->at + digits;
+        char next = *after;
         const char *why = NULL;
         bool is_good = true;
-        if (digits == 0) {
+        if (*typed->at != '/' && typed->at[strspn(typed->at, LETTERS)] == '/') {
+            is_good = place_take(typed);
+        } else if (digits == 0) {
             is_good =
                 next == '+' || next == '-' ? offset_take(typed) : name_take(typed, &has_weekday);
-        } else if (next == ':' || (digits == 6 && typed->day != 0)) {
+        } else if (next == ':' || (digits == 6 && typed->day != 0) || half_day_take(&after) >= 0) {
             is_good = clock_take(typed);
+        } else if ((next == '-' || next == '/') && strspn(after + 1, LETTERS) > 0) {
+            is_good = named_date_take(typed, next);
         } else if (digits == 8 || next == '-' || next == '/' || next == '.') {
             why = date_take(typed);
         } else {
-            int *field = digits == 4 ? &typed->year : &typed->day;
-            is_good = *field == 0 && digits <= 4 && field_take(&typed->at, 1, 4, field) && *field;
+            is_good = year_or_day_take(typed, digits);
         }
         if (why != NULL || !is_good) {
             return is_good ? why : unknown;
@@ -309,21 +380,13 @@ static const char *offset_find(struct typed *typed, time_t shown)
            : fitting == 2 ? "it is ambiguous: clocks showed it twice, as daylight saving time "
                             "ended; add an offset such as +01:00"
            : typed->zone.size > 0
-               ? "names of zones other than this machine's are ambiguous; write an offset such as "
-                 "+01:00"
+               ? "short names of zones other than this machine's are ambiguous; write a name such "
+                 "as Europe/Berlin, or an offset such as +01:00"
                : "clocks skipped that time, as daylight saving time began";
 }
 
-const char *cli_time_parse(const char *text, uint64_t now_ms, uint64_t *out_ms)
+static const char *resolve(struct typed typed, uint64_t now_ms, uint64_t *out_ms)
 {
-    struct typed typed = { .at = text + strspn(text, " ") };
-    if (unix_parse(typed.at, out_ms) || relative_parse(typed.at, now_ms, out_ms)) {
-        return NULL;
-    }
-    const char *why = parts_take(&typed);
-    if (why != NULL) {
-        return why;
-    }
     date_complete(&typed, (time_t)(now_ms / 1000));
     struct tm parts = {
         .tm_year = typed.year - 1900,
@@ -338,9 +401,56 @@ const char *cli_time_parse(const char *text, uint64_t now_ms, uint64_t *out_ms)
         typed.second > 59) {
         return "there is no such date or time";
     }
-    why = typed.has_offset ? NULL : offset_find(&typed, shown);
+    const char *why = typed.has_offset ? NULL : offset_find(&typed, shown);
     *out_ms = (uint64_t)(shown - typed.offset_s) * 1000 + (uint64_t)typed.ms;
     return shown < typed.offset_s ? "it is before 1970" : why;
+}
+
+/* The C library takes any other file, or none, for UTC. */
+static bool is_zone_file(const char *path)
+{
+    char magic[4] = "";
+    FILE *file = fopen(path, "re");
+    bool is_read = file != NULL && fread(magic, sizeof(magic), 1, file) == 1;
+    if (file != NULL) {
+        (void)fclose(file);
+    }
+    return is_read && memcmp(magic, "TZif", sizeof(magic)) == 0;
+}
+
+/* The C library knows only the zone that TZ names. */
+static const char *resolve_at_place(struct typed typed, uint64_t now_ms, uint64_t *out_ms)
+{
+    char path[PATH_MAX];
+    const char *zones = getenv("TZDIR");
+    (void)snprintf(path, sizeof(path), "%s/%.*s",
+                   zones != NULL && zones[0] == '/' ? zones : "/usr/share/zoneinfo",
+                   (int)typed.place.size, typed.place.data);
+    struct buffer own = { 0 };
+    const char *zone = getenv("TZ");
+    if (zone != NULL) {
+        buffer_append(&own, zone, strlen(zone) + 1);
+    }
+    const char *why = is_zone_file(path) && setenv("TZ", path, 1) == 0
+                          ? resolve(typed, now_ms, out_ms)
+                          : "this machine knows no such zone; spell it like Europe/Berlin, install "
+                            "tzdata, or write an offset such as +01:00";
+    (void)(own.size > 0 ? setenv("TZ", own.data, 1) : unsetenv("TZ"));
+    tzset();
+    buffer_free(&own);
+    return why;
+}
+
+const char *cli_time_parse(const char *text, uint64_t now_ms, uint64_t *out_ms)
+{
+    struct typed typed = { .at = text + strspn(text, between_parts) };
+    if (unix_parse(typed.at, out_ms) || relative_parse(typed.at, now_ms, out_ms)) {
+        return NULL;
+    }
+    const char *why = parts_take(&typed);
+    return why != NULL            ? why
+           : typed.place.size > 0 ? resolve_at_place(typed, now_ms, out_ms)
+                                  : resolve(typed, now_ms, out_ms);
 }
 
 /* ── showing ─────────────────────────────────────────────────────────────────────────────────── */

@@ -11,7 +11,8 @@ struct cli_time_text {
     char text[80];
 };
 
-/* NULL, or why the text does not name exactly one time.  Without a zone it is local time. */
+/* NULL, or why the text does not name exactly one time.  Without a zone it is local time.  The
+ * name of a zone changes TZ for a moment, so no other thread may run then. */
 MUST_USE const char *cli_time_parse(const char *text, uint64_t now_ms, uint64_t *out_ms);
 /* "2026-12-26T14:02:59.000Z" */
 struct cli_time_text cli_time_show(uint64_t time_ms);

@@ -6,6 +6,7 @@
 #include "test.h"
 
 #include <stdlib.h>
+#include <unistd.h>
 
 TEST(times_are_understood_or_refused_with_a_reason)
 {
@@ -24,6 +25,22 @@ TEST(times_are_understood_or_refused_with_a_reason)
         { "14:02", "2026-12-27T13:02:00.000Z" },
         { "14:02Z", "2026-12-26T14:02:00.000Z" },
         { "yesterday at 2:02pm", "2026-12-26T13:02:00.000Z" },
+        { "yesterday 2pm", "2026-12-26T13:00:00.000Z" },
+        { "Dec. 1st, 2026 at 12 a.m.", "2026-11-30T23:00:00.000Z" },
+        { "22nd of December noon", "2026-12-22T11:00:00.000Z" },
+        { "Dec 24 Thu 14:02", "2026-12-24T13:02:00.000Z" },
+        { "[26/Dec/2026:15:02:00 +0300]", "2026-12-26T12:02:00.000Z" },
+        { "26-Dec-2026 14:02:59.5", "2026-12-26T13:02:59.500Z" },
+        { "2025-07-26 10:02 America/New_York", "2025-07-26T14:02:00.000Z" },
+        { "2025-11-02T01:30-05:00[America/New_York]", "2025-11-02T06:30:00.000Z" },
+        { "2025-11-02 01:30 America/New_York", "showed it twice" },
+        { "yesterday 2pm Etc/GMT+5", "2026-12-25T19:00:00.000Z" },
+        { "14:02 Europe/Atlantis", "no such zone" },
+        { "14:02 America/Indiana", "no such zone" },
+        { "14pm", "write it as" },
+        { "202pm", "write it as" },
+        { "26/Sat/2026:15:02", "write it as" },
+        { "yesterday 2", "write it as" },
         { "now", "2026-12-26T23:30:00.000Z" },
         { "10 minutes ago", "2026-12-26T23:20:00.000Z" },
         { "an hour ago", "2026-12-26T22:30:00.000Z" },
@@ -56,6 +73,11 @@ TEST(times_are_understood_or_refused_with_a_reason)
     CHECK(cli_time_parse("2026-12-26T23:30:00Z", 0, &now_ms) == NULL);
     for (size_t i = 0; i < ARRAY_COUNT(rows); i++) {
         uint64_t time_ms = 0;
+        if ((strstr(rows[i][0], "New_York") != NULL || strstr(rows[i][0], "Etc/") != NULL) &&
+            access("/usr/share/zoneinfo/Etc", F_OK) != 0) {
+            printf("skipped without tzdata: %s\n", rows[i][0]);
+            continue;
+        }
         const char *why = cli_time_parse(rows[i][0], now_ms, &time_ms);
         struct cli_time_text shown = cli_time_show(time_ms);
         const char *said = why != NULL ? why : shown.text;
