@@ -358,6 +358,7 @@ enum {
     PSYNC_INPUT_BYTES_MAX = 1024, /* of a command that a replica sends */
 
     /* The stream of changes. */
+    CHANGES_ABSENCES_MAX = 32, /* clean restarts of a node that a position outlasts */
     CURSORS_MAX = 16,          /* consumers at one node */
     CURSORS_BYTES = 128 << 20, /* for all of them, beside commits as large as the backlog */
     BACKLOG_MEMORY_SHARE = 20, /* of the node's memory, unless changes-backlog is set ... */

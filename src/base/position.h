@@ -5,7 +5,7 @@
  * sort as text.
  *
  * The upper half of a history names its *source*: the cluster, or a standalone node's data
- * directory.  It stays when that node restarts or begins a cluster, while the lower half changes.
+ * directory.  It stays when that node crashes or begins a cluster, while the lower half changes.
  * A standalone node of 0.4.0 changes both.
  */
 #pragma once

@@ -31,7 +31,7 @@ struct changes *changes_new(struct shard *shard, const struct config *config, st
 
 void changes_break(struct changes *changes)
 {
-    changes->floor = stamp_next(&changes->shard->clock);
+    changes->past.floor = stamp_next(&changes->shard->clock);
 }
 
 static void backlog_drop(struct changes *changes)
@@ -66,7 +66,7 @@ uint64_t changes_bytes(const struct changes *changes)
     return backlog != NULL ? backlog_bytes(backlog) + cursors_bytes(changes) : 0;
 }
 
-static void want_for(struct changes *changes, uint64_t ms)
+void changes_want_for(struct changes *changes, uint64_t ms)
 {
     struct shard *shard = changes->shard;
     uint64_t ttl_ms = (uint64_t)changes->config->changes_backlog_ttl * 1000;
@@ -88,7 +88,7 @@ static void want_for(struct changes *changes, uint64_t ms)
 
 void changes_want(struct changes *changes)
 {
-    want_for(changes, UINT64_MAX);
+    changes_want_for(changes, UINT64_MAX);
 }
 
 /* Each node passes it on, so that it outlives the consumer's node.  It gets shorter on the way, or
@@ -111,21 +111,41 @@ static void tell_wanted(const struct changes *changes)
 
 /* ── answering ───────────────────────────────────────────────────────────────────────────────── */
 
-static void answer_partition(struct changes *changes, const struct backlog_read *read,
-                             struct buffer *out)
+/* All zero: the stamp lies in none. */
+static struct absence absence_at(const struct changes_past *past, uint64_t stamp)
+{
+    for (uint32_t i = past->count; i-- > 0 && stamp < past->absences[i].start;) {
+        if (stamp > past->absences[i].stop) {
+            return past->absences[i];
+        }
+    }
+    return (struct absence){ 0 };
+}
+
+/* The wire stands at the partitions of a PULL. */
+static bool asks_unbroken(struct wire wire, uint32_t count)
+{
+    enum { NUMBERS = 3 }; /* of each */
+    for (uint32_t i = 0; i < NUMBERS * count; i++) {
+        (void)wire_number(&wire);
+    }
+    return wire.left.size > 0 && wire_number(&wire) == 1;
+}
+
+static void answer_partition(struct changes *changes, struct backlog_read *read, struct buffer *out)
 {
     struct change_marks marks = { 0 };
     buffer_append_varint(out, read->partition);
     (void)buffer_reserve(out, sizeof(uint32_t));
     out->size += sizeof(uint32_t);
     size_t begun = out->size;
-    enum backlog_status status = read->after < changes->floor
-                                     ? BACKLOG_GONE
-                                     : backlog_read(changes->shard->backlog, read, out, &marks);
+    struct absence absence = absence_at(&changes->past, read->after);
+    read->floor = stamp_later(read->floor, stamp_later(changes->past.floor, absence.start));
+    enum backlog_status status = backlog_read(changes->shard->backlog, read, out, &marks);
     store_u32(out->data + begun - sizeof(uint32_t), (uint32_t)(out->size - begun));
     buffer_append_varint(out, status);
     buffer_append_varint(out, marks.through);
-    buffer_append_varint(out, marks.settled);
+    buffer_append_varint(out, status == BACKLOG_GONE ? absence.stop : marks.settled);
 }
 
 void changes_answer(struct changes *changes, struct slice pull, size_t bytes_max,
@@ -136,8 +156,10 @@ void changes_answer(struct changes *changes, struct slice pull, size_t bytes_max
     changes_want(changes);
     buffer_append_varint(out, wire_number(&wire));
     changes->wanted_stamp = stamp_later(changes->wanted_stamp, wire_number(&wire));
-    for (uint32_t left = wire_below(&wire, partitions + 1); left > 0; left--) {
-        struct backlog_read read = { .partition = wire_below(&wire, partitions) };
+    uint32_t count = wire_below(&wire, partitions + 1);
+    uint64_t floor = asks_unbroken(wire, count) ? changes->started : 0;
+    for (uint32_t left = count; left > 0; left--) {
+        struct backlog_read read = { .partition = wire_below(&wire, partitions), .floor = floor };
         read.after = wire_number(&wire);
         read.skip = wire_number(&wire);
         read.bytes_max = out->size < bytes_max ? bytes_max - out->size : 0;
@@ -181,7 +203,7 @@ bool changes_on_event(struct changes *changes, const struct peer_event *event)
         return true;
     }
     if (event->frame_kind == PEER_FRAME_CHANGES_WANTED) {
-        want_for(changes, wire_number(&wire));
+        changes_want_for(changes, wire_number(&wire));
     } else if (event->frame_kind == PEER_FRAME_CHANGES_PULL) {
         answer_peer(changes, event);
     } else {
@@ -218,7 +240,7 @@ void changes_step(struct changes *changes, bool is_stopping)
     if (is_stopping && changes->stop_ms == 0) {
         changes->stop_ms = shard->timer_ms + STOP_MS;
     }
-    want_for(changes, changes->cursors_count > 0 ? UINT64_MAX : 0);
+    changes_want_for(changes, changes->cursors_count > 0 ? UINT64_MAX : 0);
     if (shard->timer_ms >= changes->wanted_until_ms) {
         backlog_drop(changes);
         return;

@@ -15,6 +15,7 @@
 #pragma once
 
 #include "base/buffer.h"
+#include "base/limits.h"
 #include "base/list.h"
 
 struct config;
@@ -26,10 +27,24 @@ struct shard;
 enum {
     PEER_FRAME_CHANGES_WANTED = 170, /* RAFT channel: for how many ms more to keep a backlog */
     /* CLIENT channel: id, the stamp that groups should reach, count, and so many times partition,
-     * after, skip (struct backlog_read). */
+     * after, skip (struct backlog_read).  From 0.5 on a 1 may follow: only a node that is up since
+     * `after` is to answer. */
     PEER_FRAME_CHANGES_PULL = 171,
-    /* Its answer: id, then for each partition its number, u32 size, bytes, status, marks. */
+    /* Its answer: id, then for each partition its number, u32 size, bytes, status, marks.  The
+     * second mark of BACKLOG_GONE is the stop of the absence in which `after` lies, or 0. */
     PEER_FRAME_CHANGES_RECORDS = 172,
+};
+
+/* The stamps between a clean stop and the next start (restart.h). */
+struct absence {
+    uint64_t stop, start;
+};
+
+/* The stamps for which this node cannot vouch. */
+struct changes_past {
+    uint64_t floor; /* what was committed up to this one may have been lost since */
+    uint32_t count;
+    struct absence absences[CHANGES_ABSENCES_MAX]; /* the oldest first */
 };
 
 struct changes {
@@ -41,12 +56,13 @@ struct changes {
     struct list cursors;
     uint32_t cursors_count;
     uint64_t history;      /* of the backlog and the cursors */
-    uint64_t floor;        /* what was committed up to this stamp may have been lost since */
+    uint64_t started;      /* the first stamp of this process */
     uint64_t wanted_stamp; /* for the groups that this node leads; 0: none */
     uint64_t pulls;        /* numbers them */
     /* In the shard's timer_ms. */
     uint64_t wanted_until_ms, next_tend_ms, next_tell_ms;
     uint64_t stop_ms; /* the node is stopping, and its streams end then at the latest; 0: no */
+    struct changes_past past;
 };
 
 /* All are borrowed. */
@@ -69,6 +85,8 @@ uint64_t changes_backlog_limit(const struct changes *changes);
 
 /* There is a consumer. */
 void changes_want(struct changes *changes);
+/* One may come back within this time. */
+void changes_want_for(struct changes *changes, uint64_t ms);
 /* Appends the RECORDS for an untrusted PULL. */
 void changes_answer(struct changes *changes, struct slice pull, size_t bytes_max,
                     struct buffer *out);

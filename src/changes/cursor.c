@@ -11,18 +11,20 @@
 #include "network/server/server.h"
 #include "partition/shard.h"
 
+#include <stdio.h>
+
 enum {
     HEARTBEAT_MS = 1000,
     LATE_HEARTBEAT_MS = 2 * HEARTBEAT_MS,
     STALLED_MS = 8000,
+    ERROR_BYTES = 256,
     MEMORY_SHARE = 10, /* of a small node, in the place of CURSORS_BYTES */
     COPIES = 3, /* of the largest commit: a queue may be half empty, and the merge joins it */
 };
 
 static const char too_old[] = "TOOOLD no node keeps the changes after this position any more; "
                               "take a new base (see changes-backlog)";
-static const char other_history[] = "TOOOLD this position is of another cluster, or of a "
-                                    "standalone node before its restart; take a new base";
+static const char other_history[] = "TOOOLD this position is of another source; take a new base";
 static const char not_reached[] = "ERR the stream has not reached this position";
 static const char stalled[] = "TRYAGAIN the stream has stalled: a group has no leader that this "
                               "node reaches, or cannot write";
@@ -42,6 +44,7 @@ struct cursor {
         bool is_last;
     } beat; /* the next heartbeat */
     const char *error;
+    char error_text[ERROR_BYTES];
     bool is_from_now, has_begun, is_waiting, is_cut_off;
     /* In the shard's timer_ms. */
     uint64_t next_beat_ms;
@@ -63,6 +66,64 @@ static void fail(struct cursor *cursor, const char *error)
     if (error != stopping) {
         log_event(cursor->changes->log, LOG_WARN, "changes_ended", LOG_SELDOM,
                   LOG_STR("reason", error));
+    }
+}
+
+static void fail_at(struct cursor *cursor, const char *what, uint64_t stamp, const char *why)
+{
+    char text[POSITION_TEXT_BYTES + 1] = "";
+    if (cursor->error == NULL) {
+        (void)position_write((struct position){ cursor->changes->history, stamp }, text);
+        (void)snprintf(cursor->error_text, ERROR_BYTES, "TOOOLD %s %s: %s; take a new base", what,
+                       text, why);
+        fail(cursor, cursor->error_text);
+    }
+}
+
+static void fail_missing(struct cursor *cursor, uint64_t up_to, const char *why)
+{
+    fail_at(cursor, "the changes after this position are missing up to", up_to, why);
+}
+
+static void fail_beyond(struct cursor *cursor, uint64_t end)
+{
+    fail_at(cursor, "this position is beyond", end,
+            "the stream stopped there, so data directories may have been rolled back");
+}
+
+static void fail_late(struct cursor *cursor)
+{
+    const struct puller *puller = &cursor->puller;
+    if (!puller->has_lost) {
+        fail_beyond(cursor, puller->stopped_at);
+    } else if (puller->kept_from != 0) {
+        fail_missing(cursor, puller->kept_from,
+                     "they have left the backlog (see changes-backlog), or its nodes have failed");
+    } else {
+        fail(cursor, too_old);
+    }
+}
+
+static void fail_foreign(struct cursor *cursor)
+{
+    struct position now = { cursor->changes->history, cursor->changes->shard->clock.last };
+    if (position_source(now) == position_source(cursor->position)) {
+        fail_missing(
+            cursor, now.stamp,
+            "the node has started without its backlog, as after a crash, or has begun a cluster");
+    } else {
+        fail(cursor, other_history);
+    }
+}
+
+/* After a restart it may be of a life that was rolled back, and must not be tried until it fits. */
+static void fail_unreached(struct cursor *cursor)
+{
+    const struct changes_past *past = &cursor->changes->past;
+    if (past->count > 0) {
+        fail_beyond(cursor, past->absences[past->count - 1].stop);
+    } else {
+        fail(cursor, not_reached);
     }
 }
 
@@ -101,6 +162,11 @@ struct cursor *cursor_open(struct changes *changes, const struct position *from,
     return cursor;
 }
 
+void cursor_demand_unbroken(struct cursor *cursor)
+{
+    cursor->puller.is_unbroken = true;
+}
+
 void cursor_close(struct cursor *cursor)
 {
     if (cursor != NULL) {
@@ -133,13 +199,15 @@ static enum cursor_result first_heartbeat(struct cursor *cursor, struct commit *
         cursor->has_begun = true;
         if (cursor->is_from_now) {
             cursor->beat.stamp = 0;
+        } else {
+            beat_begin(cursor); /* the first may lie in the absence of a whole group */
         }
         return heartbeat(cursor, cursor->is_from_now ? cursor->beat.time_ms : 0, out);
     }
     if (horizon >= cursor->beat.stamp) {
         beat_begin(cursor);
         if (cursor->beat.stamp < cursor->position.stamp) {
-            fail(cursor, not_reached);
+            fail_unreached(cursor);
         }
     }
     return CURSOR_WAITS;
@@ -173,7 +241,7 @@ static enum cursor_result wait(struct cursor *cursor, struct commit *out)
         cursor->puller.due_ms = 0;
     }
     if (cursor->puller.is_too_late) {
-        fail(cursor, too_old);
+        fail_late(cursor);
     } else if (now_ms >= cursor->waits_since_ms + STALLED_MS &&
                now_ms >= cursor->puller.got_ms + STALLED_MS) {
         fail(cursor, stalled);
@@ -190,7 +258,7 @@ enum cursor_result cursor_next(struct cursor *cursor, struct commit *out)
     cursor->is_waiting = false;
     cursor->asked_ms = cursor->changes->shard->timer_ms;
     if (UNLIKELY(cursor->position.history != cursor->changes->history)) {
-        fail(cursor, other_history);
+        fail_foreign(cursor);
     }
     if (UNLIKELY(cursor->error != NULL)) {
         return CURSOR_FAILED;

@@ -33,9 +33,12 @@ enum cursor_result {
 
 /* from NULL: from now.  The gap is borrowed.  NULL: this node has too many cursors. */
 struct cursor *cursor_open(struct changes *changes, const struct position *from, struct gap *gap);
+/* For a consumer that may be further than its position says: the stream fails where all replicas
+ * of a partition have restarted, since they may have been rolled back (restart.h). */
+void cursor_demand_unbroken(struct cursor *cursor);
 void cursor_close(struct cursor *cursor); /* NULL is allowed */
 enum cursor_result cursor_next(struct cursor *cursor, struct commit *out);
-/* It begins with TOOOLD if no node can go on from the position. */
+/* It begins with TOOOLD if no node can go on from the position.  Valid until cursor_close. */
 const char *cursor_error(const struct cursor *cursor);
 
 /* ── all cursors of a node, for changes.c ────────────────────────────────────────────────────── */

@@ -65,6 +65,17 @@ static uint64_t node_of(const struct puller *puller, uint32_t partition)
                                         : 0;
 }
 
+/* Then kept_from holds for all partitions. */
+static bool has_heard_all(const struct puller *puller)
+{
+    for (uint32_t i = puller->changes->shard->keyspace.count; i-- > 0;) {
+        if (puller->sources[i].late_since_ms == 0 && merge_input(puller->merge, i).settled == 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
 static void pass_turn(struct puller *puller, uint32_t partition, bool is_doubtful)
 {
     const struct shard *shard = puller->changes->shard;
@@ -75,8 +86,9 @@ static void pass_turn(struct puller *puller, uint32_t partition, bool is_doubtfu
     if (++source->turn < turns_of(shard->consensus)) {
         return;
     }
-    if (source->is_late &&
-        (!source->is_doubtful || shard->timer_ms >= source->late_since_ms + DOUBT_MS)) {
+    if (source->is_late && !puller->is_too_late &&
+        ((!source->is_doubtful && has_heard_all(puller)) ||
+         shard->timer_ms >= source->late_since_ms + DOUBT_MS)) {
         puller->is_too_late = true;
     }
     *source = (struct source){ .late_since_ms = source->late_since_ms, .is_resting = true };
@@ -84,10 +96,16 @@ static void pass_turn(struct puller *puller, uint32_t partition, bool is_doubtfu
 
 /* ── answers ─────────────────────────────────────────────────────────────────────────────────── */
 
-static void take_lack(struct puller *puller, uint32_t partition, enum backlog_status status)
+static void take_lack(struct puller *puller, uint32_t partition, enum backlog_status status,
+                      const struct change_marks *marks)
 {
     struct source *source = &puller->sources[partition];
+    if (status == BACKLOG_GONE) {
+        puller->stopped_at = stamp_later(puller->stopped_at, marks->settled);
+        puller->has_lost |= marks->settled == 0;
+    }
     if (source->turn == 0 && status == BACKLOG_GONE) {
+        puller->kept_from = stamp_later(puller->kept_from, marks->through);
         source->is_late = puller->is_late = true;
         if (source->late_since_ms == 0) {
             source->late_since_ms = puller->changes->shard->timer_ms;
@@ -131,7 +149,7 @@ bool puller_take(struct puller *puller, struct slice answer)
         }
         is_awaited = true;
         if (status == BACKLOG_GONE || status == BACKLOG_NONE) {
-            take_lack(puller, partition, status);
+            take_lack(puller, partition, status, &marks);
         } else {
             take_records(puller, partition, bytes, status, &marks);
         }
@@ -188,6 +206,10 @@ static uint64_t pull_write(struct puller *puller, uint32_t first, uint64_t link,
     buffer_append_varint(out, wanted_stamp);
     buffer_append_varint(out, count);
     buffer_append_slice(out, buffer_slice(&list));
+    if (puller->is_unbroken &&
+        feature_is_on(shard->keyspace.cluster_version, FEATURE_SAVED_BACKLOG)) {
+        buffer_append_varint(out, 1);
+    }
     buffer_free(&list);
     return pull;
 }

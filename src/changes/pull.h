@@ -2,7 +2,7 @@
  * pull.h — gets the records that a merge needs next, from whichever nodes have them.
  *
  * A partition's leader is asked first, one frame for all partitions that a node leads.  If it lacks
- * the records, as after a restart or a move, or does not answer, the members are asked in turn.
+ * the records, as after a crash or a move, or does not answer, the members are asked in turn.
  * The nodes that answer keep nothing for a puller.
  *
  * Read next: changes.h (the frames), partition/backlog.h.
@@ -23,6 +23,11 @@ struct puller {
     uint64_t got_ms;  /* when the records came last that the merge was waiting for */
     bool is_late;     /* a leader's records begin after the position */
     bool is_too_late; /* and no other node has them */
+    bool is_unbroken; /* only nodes that have run since the position are to answer */
+    /* What nodes have said that lack records. */
+    uint64_t kept_from;  /* the leaders have those above this stamp; 0: unknown */
+    uint64_t stopped_at; /* the position lies in an absence from this stamp on (restart.h) ... */
+    bool has_lost;       /* ... or they have had another reason */
 };
 
 /* For the records above a stamp. */

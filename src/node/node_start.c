@@ -16,6 +16,7 @@
 #include "base/mem.h"
 #include "base/version.h"
 #include "changes/changes.h"
+#include "changes/restart.h"
 #include "command/push/push.h"
 #include "config/config_tls.h"
 #include "control/coordinator.h"
@@ -379,6 +380,18 @@ void node_open_pipeline(struct node *node)
     dispatch->verify = node->cluster.verify;
 }
 
+static void start_changes(struct node *node, const struct recovery_result *result)
+{
+    const struct data_dir *dir = node->cluster.data_dir;
+    const char *objection = NULL;
+    if (result->damages > 0 || result->suspects > 0 || node->shard.damaged_count > 0) {
+        objection = "the data may have lost writes";
+    } else if (dir != NULL && data_dir_is_copied(dir) && !node->config->data_moved) {
+        objection = "this data directory is a copy (see data-moved)"; /* the original may run */
+    }
+    changes_start(node->dispatch.changes, dir != NULL ? &node->cluster.meta : NULL, objection);
+}
+
 int node_loaded(struct node *node, int status, struct recovery_result *result, char *error,
                 size_t error_size)
 {
@@ -417,7 +430,7 @@ int node_loaded(struct node *node, int status, struct recovery_result *result, c
     snapshots_members_written(&node->snapshots, node->cluster.members.index);
     upgrade_start(&node->cluster);
     node_open_pipeline(node);
-    changes_break(node->dispatch.changes); /* all nodes may have lost the ends of their logs */
+    start_changes(node, result);
     node_sample_memory(node);
     node->is_serving = true;
     log_event(node->log, LOG_INFO, "ready", LOG_STR("node_id", node->cluster.meta.node_id),

@@ -1,5 +1,6 @@
 /*
- * backlog.c — see backlog.h.  Order: chunks, open transactions, recording, reading, life.
+ * backlog.c — see backlog.h.  Order: chunks, open transactions, recording, reading, life,
+ * restarts.
  */
 #include "partition/backlog.h"
 
@@ -9,6 +10,7 @@
 #include "command/propagate/propagate.h"
 #include "partition/shard.h"
 #include "storage/kv/kv_seal.h"
+#include "storage/stash.h"
 
 enum {
     CHUNK_BYTES_MIN = 256,
@@ -47,6 +49,8 @@ struct track {
     uint64_t time_ms;    /* of the newest record */
     uint64_t read_stamp; /* the last reader stopped here, ... */
     size_t read_size;    /* ... at so many bytes of the tail */
+    /* An earlier process has recorded the entries up to these. */
+    uint64_t loaded_index, loaded_stamp;
 };
 
 struct backlog {
@@ -81,6 +85,15 @@ static void tail_count(struct backlog *backlog, struct track *track)
     track->counted = track->tail.capacity;
 }
 
+static void chunk_add(struct backlog *backlog, struct chunk contents)
+{
+    struct chunk *chunk = mem_alloc(sizeof(*chunk));
+    *chunk = contents;
+    list_push(&chunk->track->chunks, &chunk->in_track);
+    list_push(&backlog->chunks, &chunk->by_age);
+    backlog->bytes += sizeof(*chunk) + chunk->records.capacity;
+}
+
 /* No further record has the stamp `through`. */
 static void tail_close(struct backlog *backlog, struct track *track)
 {
@@ -92,13 +105,10 @@ static void tail_close(struct backlog *backlog, struct track *track)
             tail->data = mem_realloc(tail->data, tail->size);
             tail->capacity = tail->size;
         }
-        struct chunk *chunk = mem_alloc(sizeof(*chunk));
-        *chunk = (struct chunk){
+        struct chunk chunk = {
             .track = track, .records = *tail, .marks = marks_of(track), .time_ms = track->time_ms
         };
-        list_push(&track->chunks, &chunk->in_track);
-        list_push(&backlog->chunks, &chunk->by_age);
-        backlog->bytes += sizeof(*chunk) + tail->capacity;
+        chunk_add(backlog, chunk);
         *tail = (struct buffer){ 0 };
     }
     track->read_size = 0;
@@ -129,7 +139,7 @@ static void track_clear(struct backlog *backlog, struct track *track)
         next = at->next;
         chunk_drop(backlog, OWNER_OF(at, struct chunk, in_track));
     }
-    track->from = track->through = 0;
+    track->from = track->through = track->loaded_index = track->loaded_stamp = 0;
     track->open_count = 0;
     track->is_recording = false;
 }
@@ -226,9 +236,19 @@ static void track_follow(struct backlog *backlog, uint32_t partition)
     track->through = stamp_later(track->through, stamp);
 }
 
+/* A member may have applied more before its stop than its recovery knew to be committed. */
+static bool is_loaded(const struct track *track, const struct entry *entry)
+{
+    return entry->stamp <= track->loaded_stamp && track->loaded_stamp != 0 &&
+           entry->index <= track->loaded_index;
+}
+
 void backlog_miss(struct backlog *backlog, const struct entry *entry)
 {
     struct track *track = &backlog->tracks[entry->group];
+    if (is_loaded(track, entry)) {
+        return;
+    }
     if (entry->stamp == track->through && entry_is_of_keys(entry->kind)) {
         track_clear(backlog, track); /* it has only the beginning of this batch */
     }
@@ -247,7 +267,7 @@ void backlog_begin(struct backlog *backlog, const struct entry *entry)
 {
     struct track *track = &backlog->tracks[entry->group];
     backlog->current = NULL;
-    if (UNLIKELY(!track->is_recording)) {
+    if (UNLIKELY(!track->is_recording || is_loaded(track, entry))) {
         return;
     }
     if (UNLIKELY(entry->stamp < track->through)) { /* its leader has lost its clock */
@@ -344,7 +364,9 @@ enum backlog_status backlog_read(struct backlog *backlog, const struct backlog_r
     if (!track->is_recording && read->after >= track->through) {
         return BACKLOG_NONE;
     }
-    if (read->after < stamp_later(track->from, track->floor)) {
+    uint64_t from = stamp_later(track->from, stamp_later(track->floor, read->floor));
+    if (read->after < from) {
+        *out_marks = (struct change_marks){ .through = from };
         return BACKLOG_GONE;
     }
     const struct list *at = &track->chunks;
@@ -431,4 +453,83 @@ uint64_t backlog_bytes(const struct backlog *backlog)
 uint64_t backlog_since_ms(const struct backlog *backlog)
 {
     return backlog->since_ms;
+}
+
+/* ── restarts ────────────────────────────────────────────────────────────────────────────────── */
+
+static void track_save(const struct track *track, uint64_t applied, struct stash *stash)
+{
+    stash_put(stash, applied > track->loaded_index ? applied : track->loaded_index);
+    stash_put(stash, track->is_recording);
+    stash_put(stash, track->from);
+    stash_put(stash, track->through);
+    stash_put(stash, track->floor);
+    stash_put(stash, track->open_count);
+    for (uint32_t i = 0; i < track->open_count; i++) {
+        stash_put(stash, track->open[i].id.process);
+        stash_put(stash, track->open[i].id.number);
+        stash_put(stash, track->open[i].before);
+        stash_put(stash, track->open[i].is_decided);
+    }
+}
+
+static void track_load(struct track *track, uint64_t applied, struct stash *stash)
+{
+    track->loaded_index = stash_take(stash);
+    track->is_recording = stash_take(stash) != 0 && applied <= track->loaded_index;
+    track->from = stash_take(stash);
+    track->through = track->loaded_stamp = stash_take(stash);
+    track->floor = stash_take(stash);
+    for (uint64_t left = stash_take(stash); left > 0 && stash->error == 0; left--) {
+        struct open open = { .id.process = stash_take(stash) };
+        open.id.number = stash_take(stash);
+        open.before = stash_take(stash);
+        open.is_decided = stash_take_up_to(stash, 1) != 0;
+        (void)open_see(track, open);
+    }
+}
+
+void backlog_save(struct backlog *backlog, struct stash *stash)
+{
+    uint32_t count = backlog->shard->keyspace.count;
+    stash_put(stash, backlog->since_ms);
+    for (uint32_t i = 0; i < count; i++) {
+        track_follow(backlog, i);
+        tail_close(backlog, &backlog->tracks[i]);
+        track_save(&backlog->tracks[i], shard_applied(backlog->shard, i), stash);
+        stash_put(stash, backlog->shard->groups[i].applied);
+    }
+    for (struct list *at = backlog->chunks.next; at != &backlog->chunks; at = at->next) {
+        const struct chunk *chunk = OWNER_OF(at, struct chunk, by_age);
+        stash_put(stash, (uint64_t)(chunk->track - backlog->tracks) + 1);
+        stash_put(stash, chunk->marks.through);
+        stash_put(stash, chunk->marks.settled);
+        stash_put(stash, chunk->time_ms);
+        stash_put_text(stash, buffer_slice(&chunk->records));
+    }
+    stash_put(stash, 0);
+}
+
+bool backlog_load(struct backlog *backlog, struct stash *stash, uint64_t limit_bytes)
+{
+    uint32_t count = backlog->shard->keyspace.count;
+    bool is_current = true;
+    backlog_tend(backlog, limit_bytes);
+    backlog->since_ms = stash_take(stash);
+    for (uint32_t i = 0; i < count; i++) {
+        uint64_t applied = backlog->shard->groups[i].applied;
+        track_clear(backlog, &backlog->tracks[i]);
+        track_load(&backlog->tracks[i], applied, stash);
+        is_current &= applied == stash_take(stash);
+    }
+    for (uint64_t place = 0; (place = stash_take_up_to(stash, count)) != 0;) {
+        struct chunk chunk = { .track = &backlog->tracks[place - 1] };
+        chunk.marks.through = stash_take(stash);
+        chunk.marks.settled = stash_take(stash);
+        chunk.time_ms = stash_take(stash);
+        chunk.records = stash_take_text(stash);
+        chunk_add(backlog, chunk);
+        (void)trim(backlog);
+    }
+    return is_current;
 }

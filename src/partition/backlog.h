@@ -17,11 +17,18 @@
 struct backlog;
 struct entry;
 struct shard;
+struct stash;
 
 struct backlog *backlog_new(struct shard *shard);
 void backlog_free(struct backlog *backlog); /* NULL is allowed */
 /* At first, and then several times a second. */
 void backlog_tend(struct backlog *backlog, uint64_t limit_bytes);
+
+/* Between two entries. */
+void backlog_save(struct backlog *backlog, struct stash *stash);
+/* Into a new one, after recovery.  False: some partition is not where it was then.  One that is
+ * behind goes on recording when it has caught up. */
+bool backlog_load(struct backlog *backlog, struct stash *stash, uint64_t limit_bytes);
 
 uint64_t backlog_bytes(const struct backlog *backlog);
 /* The time of the newest change that had to go, or at which the backlog began. */
@@ -38,7 +45,7 @@ enum backlog_status {
     BACKLOG_ALL,  /* all that it has was appended */
     BACKLOG_MORE, /* some was, up to the marks */
     BACKLOG_CUT,  /* some bytes were, perhaps none; there are no marks */
-    BACKLOG_GONE, /* its records begin later */
+    BACKLOG_GONE, /* its records begin later: above the mark `through` */
     BACKLOG_NONE, /* it does not record the partition at present */
     BACKLOG_STATUSES,
 };
@@ -49,6 +56,7 @@ struct backlog_read {
     uint64_t skip;     /* ... without their first bytes */
     size_t bytes_fair; /* it stops at the first marks beyond so many bytes */
     size_t bytes_max;
+    uint64_t floor; /* records up to this stamp count as gone */
 };
 
 enum backlog_status backlog_read(struct backlog *backlog, const struct backlog_read *read,

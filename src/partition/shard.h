@@ -80,7 +80,7 @@ struct shard {
 
     struct stamp_clock clock;
     struct backlog *backlog; /* borrowed; NULL: nobody wants the changes */
-    uint64_t run; /* random: a standalone node logs no stamps, so its history ends with its run */
+    uint64_t run; /* random: a standalone node logs no stamps, so a crash ends its history */
     uint64_t batch_stamp; /* a standalone node's, while it applies a batch; else 0 */
 
     struct consensus *consensus;   /* `first`, or a member's, which is borrowed */

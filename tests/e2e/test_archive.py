@@ -302,7 +302,7 @@ class Following(Case):
         before, state = follower.catches_up(), all_of(self.source.port)
         follower.stop()
         self.source.command("SET", "missed", 1)
-        self.source.stop()
+        self.source.kill()
         missed = now_ms()
         self.source.start()
         follower = self.follow()

@@ -345,7 +345,7 @@ class Standby(harness.TestCase):
         applier.kill()
         applier.wait()
         ask(source, "RENAME", "old", "new")
-        self.lone.stop()
+        self.lone.kill()
         self.lone.start()
         self.refused(source, target, "TOOOLD")
         self.assertEqual((state(target), ask(target, "KEYS", "*")), (b"consistent", [b"old"]))

@@ -126,6 +126,12 @@ struct checkpoint checkpoints_find(const struct checkpoints *checkpoints,
     return found;
 }
 
+bool checkpoints_reach(const struct checkpoints *checkpoints, const struct replication_id *id,
+                       uint64_t offset)
+{
+    return offset <= checkpoints_find(checkpoints, id, UINT64_MAX).offset;
+}
+
 void checkpoint_write(const struct replication_id *id, struct checkpoint point, struct buffer *out)
 {
     replication_id_write(id, out);

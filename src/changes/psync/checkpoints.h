@@ -38,6 +38,10 @@ void checkpoints_add(struct checkpoints *checkpoints, const struct replication_i
 struct checkpoint checkpoints_find(const struct checkpoints *checkpoints,
                                    const struct replication_id *id, uint64_t offset);
 
+/* Whether the stream is known to have come as far as the offset. */
+bool checkpoints_reach(const struct checkpoints *checkpoints, const struct replication_id *id,
+                       uint64_t offset);
+
 /* For other nodes, one after the other: the id, then offset and stamp as varints. */
 void checkpoint_write(const struct replication_id *id, struct checkpoint point, struct buffer *out);
 void checkpoints_write(const struct checkpoints *checkpoints, struct buffer *out);

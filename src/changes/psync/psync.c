@@ -55,7 +55,7 @@ struct session {
     bool is_waiting; /* for the cluster, and not for its client */
     bool has_named_loss;
     enum rdb_filter filter;
-    const char *error; /* static: why it ends */
+    const char *error; /* static, or the cursor's: why it ends */
     char address[64], server[32], mark[MARK_BYTES + 1];
     const struct rdb_dialect *dialect;
     struct replication_id id;
@@ -64,6 +64,7 @@ struct session {
     struct encoder encoder;
     struct replica_acks acks;
     bool has_cursor_begun;
+    bool is_reached; /* a checkpoint lies at or beyond the offset from which it streams */
     uint32_t heartbeats;
     uint64_t sought;                                         /* the replica's offset */
     uint64_t lost_expiries;                                  /* in the copy */
@@ -123,6 +124,19 @@ void psync_on_checkpoint(struct psync *psync, struct slice frame)
     checkpoints_read(&psync->checkpoints, frame);
 }
 
+void psync_write_checkpoints(const struct psync *psync, struct buffer *out)
+{
+    checkpoints_write(&psync->checkpoints, out);
+}
+
+/* So that no byte which the replica may have lies beyond the last checkpoint. */
+static void tell_end(struct session *session)
+{
+    while (encoder_take(&session->encoder, UINT64_MAX).size > 0) {
+    }
+    tell_checkpoint(session);
+}
+
 void psync_on_link(const struct psync *psync, uint64_t link)
 {
     struct buffer frame = { 0 };
@@ -163,14 +177,18 @@ static void stream_from(struct session *session, uint64_t offset)
     struct checkpoint from = checkpoints_find(&session->psync->checkpoints, &session->id, offset);
     encoder_init(&session->encoder, &session->id, from);
     open_cursor(session, &(struct position){ session->id.start.history, from.stamp });
+    session->is_reached = checkpoints_reach(&session->psync->checkpoints, &session->id, offset);
+    if (!session->is_reached) { /* after a rollback, other bytes would add up to the offset */
+        cursor_demand_unbroken(session->cursor);
+    }
 }
 
 static enum gap_result start_over(struct session *session, const char *reason)
 {
     session->state = PREPARING;
     session->encoder = (struct encoder){ 0 };
-    open_cursor(session, NULL);
     log_begun(session, "full", reason);
+    open_cursor(session, NULL);
     return GAP_MORE;
 }
 
@@ -180,8 +198,9 @@ static enum gap_result seek_again(struct session *session, const char *error, st
     if (strncmp(error, "TRYAGAIN", strlen("TRYAGAIN")) == 0) {
         return fail(session, error, out);
     }
-    if (checkpoints_find(&session->psync->checkpoints, &session->id, session->sought).stamp <=
-        session->encoder.at.stamp) {
+    const struct checkpoints *known = &session->psync->checkpoints;
+    if (checkpoints_find(known, &session->id, session->sought).stamp <= session->encoder.at.stamp &&
+        (session->is_reached || !checkpoints_reach(known, &session->id, session->sought))) {
         return start_over(session, error);
     }
     session->has_cursor_begun = false;
@@ -402,6 +421,9 @@ static void release(struct gap *gap)
         log_event(session->psync->changes->log, LOG_INFO, "psync_ended",
                   LOG_STR("replica", session->address), LOG_U64("offset", session->acks.offset),
                   LOG_STR("reason", session->error != NULL ? session->error : "disconnected"));
+    }
+    if (session->state == ONLINE && session->is_psync && session->error != clock_jumped) {
+        tell_end(session);
     }
     close_copy(session);
     cursor_close(session->cursor);

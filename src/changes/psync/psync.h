@@ -35,6 +35,8 @@ struct gap *psync_open(struct psync *psync, const struct conn *conn, const struc
 void psync_step(struct psync *psync, psync_ask_fn *ask, void *context);
 uint64_t psync_deadline_ms(const struct psync *psync); /* in the shard's timer_ms */
 void psync_on_checkpoint(struct psync *psync, struct slice frame);
+/* Appends all that it knows, as such a frame. */
+void psync_write_checkpoints(const struct psync *psync, struct buffer *out);
 /* A node has dialed this CLIENT link.  It may have just started, and gets all checkpoints. */
 void psync_on_link(const struct psync *psync, uint64_t link);
 

@@ -44,6 +44,7 @@ static const struct minidb_commit *commit_next(struct follower *follower, struct
     enum minidb_feed_event event = minidb_feed_next(feed, timeout_ms, &commit);
     follower->is_too_old = event == MINIDB_FEED_TOO_OLD;
     if (follower->is_too_old) {
+        printf("the source refuses the position: %s\n", minidb_feed_error(feed));
         (void)too_old_fail(import);
     } else if (event == MINIDB_FEED_FAILED) {
         (void)cli_fail(&import->error, "%s", minidb_feed_error(feed));
