@@ -7,6 +7,7 @@ replicas.  Each line of their input begins a round: every client reads the value
 from its 20 keys and writes the line there, repeating what fails.  Then the line is printed."""
 
 import os
+import re
 import select
 import shutil
 import signal
@@ -134,6 +135,17 @@ class Modes(Case):
                                   fields(client.command("HELLO"))["role"]],
                                  ["slave", "slave", "replica"] if is_replica else ["master"] * 3)
 
+    def check_replica_lines(self):
+        for kind in "plain", "tls", "replica":
+            said = info(self.connect(self.master, kind, kind == "tls"), "replication")
+            named = {re.sub(r"offset=\d+", "offset", line) for name, line in said.items()
+                     if re.fullmatch(r"slave\d+", name)}
+            self.assertEqual((len(named), said["connected_slaves"]), (2, "2"))
+            self.assertLessEqual(named, {
+                f"ip=127.0.0.1,port={node.ports[kind]},state=online,offset,lag=0"
+                for node in self.others})
+        self.assertNotIn("slave0", info(self.connect(self.others[0], "replica"), "replication"))
+
     def check_wait(self, replicas):
         """More clients wait at once than a node counts for one by one."""
         for node in self.nodes:
@@ -196,6 +208,7 @@ class Modes(Case):
         self.keep_master()
         self.check_what_is_named()
         self.check_roles()
+        self.check_replica_lines()
         return True
 
     def live(self, count):

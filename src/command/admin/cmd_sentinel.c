@@ -18,6 +18,7 @@
 #include "base/text.h"
 #include "command/admin/roles.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 
 enum part { PART_MASTER, PART_REPLICA, PART_SENTINEL };
@@ -336,6 +337,25 @@ bool sentinel_master(const struct command_ctx *ctx, struct master_address *out)
         return view.master != view.self || view.is_down || !view.has_one_address;
     }
     return view.master != view.self && view.members[view.self].replica_port == 0;
+}
+
+void sentinel_info_replicas(const struct command_ctx *ctx, uint32_t most, uint64_t offset,
+                            struct buffer *out)
+{
+    struct view view;
+    view_take(ctx, &view);
+    /* On other ports a node is named as it is for a Sentinel: by the port that the client knows. */
+    enum part part = view.came_by == PORT_REPLICA ? PART_REPLICA : PART_SENTINEL;
+    uint32_t named = 0;
+    for (uint32_t i = 0; i < view.count && named < most; i++) {
+        const struct host_member *member = &view.members[i];
+        uint32_t port = port_of(&view, i, part);
+        if (port != 0 && member->is_linked && member->partitions_held > 0 &&
+            strcmp(member->state, "ALIVE") == 0) {
+            buffer_printf(out, "slave%u:ip=%s,port=%u,state=online,offset=%" PRIu64 ",lag=0\r\n",
+                          named++, member->host, port, offset);
+        }
+    }
 }
 
 void sentinel_info(const struct command_ctx *ctx, struct buffer *out)

@@ -33,6 +33,10 @@ bool sentinel_runs_aside(const struct command *command, uint32_t argc, const str
 bool sentinel_names_tls(const struct conn *conn);
 /* The master that SENTINEL names.  True: it names the client's own port as a replica. */
 bool sentinel_master(const struct command_ctx *ctx, struct master_address *out);
+/* The lines slave0 ... of INFO replication: at most `most` other nodes, at the client's kind of
+ * port. */
+void sentinel_info_replicas(const struct command_ctx *ctx, uint32_t most, uint64_t offset,
+                            struct buffer *out);
 /* The line of INFO sentinel that describes the master. */
 void sentinel_info(const struct command_ctx *ctx, struct buffer *out);
 

@@ -588,8 +588,11 @@ static void info_replication(struct info *info)
         line_number(info, "slave_repl_offset", info->facts.aof_sequence);
         line_zeros(info, "master_sync_in_progress slave_read_only");
     }
-    line_number(info, "connected_slaves",
-                is_replica ? 0 : roles_replica_count(info->ctx->host, info->facts.groups));
+    uint32_t replicas = is_replica ? 0 : roles_replica_count(info->ctx->host, info->facts.groups);
+    line_number(info, "connected_slaves", replicas);
+    if (replicas > 0) {
+        sentinel_info_replicas(info->ctx, replicas, info->facts.aof_sequence, &info->text);
+    }
     line_text(info, "master_failover_state", "no-failover");
     line_text(info, "master_replid", info->facts.run_id);
     line_text(info, "master_replid2", "0000000000000000000000000000000000000000");
