@@ -26,7 +26,8 @@ RUN apt-get update \
 COPY --from=build /out/ /usr/local/bin/
 COPY dist/debian/copyright /usr/share/doc/minidb/copyright
 LABEL org.opencontainers.image.title=minidb org.opencontainers.image.licenses=MIT
-ENV MINIDB_HOST="0.0.0.0 -::" MINIDB_DATA_DIR=/data MINIDB_METRICS_PORT=9121
+# No notifications: clients that come by a published port cannot reach another container.
+ENV MINIDB_HOST="0.0.0.0 -::" MINIDB_DATA_DIR=/data MINIDB_METRICS_PORT=9121 MINIDB_MAINT_NOTIFICATIONS=no
 USER 999:999
 WORKDIR /data
 VOLUME /data

@@ -10,6 +10,9 @@ x-node: &node
   environment:
     MINIDB_REQUIREPASS: ${MINIDB_PASSWORD:?is the password of clients}
     MINIDB_CLUSTER_SECRET: ${MINIDB_CLUSTER_SECRET:?is what nodes know each other by}
+    # Clients on the host cannot reach db-1.  Say "yes" if all of them are on this network.
+    MINIDB_MAINT_NOTIFICATIONS: "no"
+    MINIDB_MOVING_ENDPOINT: peer
   restart: unless-stopped
   stop_grace_period: 1m
   mem_limit: 1g

@@ -48,6 +48,9 @@ static const struct config_word tls_cluster_words[] = {
 static const struct config_word channels_words[] = { { "resetchannels", 0 },
                                                      { "allchannels", 1 },
                                                      { NULL, 0 } };
+static const struct config_word maint_words[] = {
+    { "no", MAINT_NO }, { "yes", MAINT_YES }, { "all", MAINT_ALL }, { NULL, 0 }
+};
 static const struct config_word client_list_words[] = { { "node", CLIENT_LIST_NODE },
                                                         { "cluster", CLIENT_LIST_CLUSTER },
                                                         { NULL, 0 } };

@@ -45,6 +45,8 @@ enum config_maxmemory_policy {
     MAXMEMORY_VOLATILE_RANDOM,
     MAXMEMORY_VOLATILE_TTL,
 };
+enum config_maint { MAINT_NO, MAINT_YES, MAINT_ALL };
+enum { CONFIG_ENDPOINT_BYTES_MAX = 255 };
 enum config_client_list { CLIENT_LIST_NODE, CLIENT_LIST_CLUSTER };
 enum config_strong_reads { STRONG_READS_LEASE, STRONG_READS_READINDEX };
 enum config_debug_command { DEBUG_COMMAND_NO, DEBUG_COMMAND_LOCAL, DEBUG_COMMAND_YES };
@@ -126,6 +128,9 @@ struct config {
     enum config_strong_reads strong_reads;
     uint16_t sentinel_port, replica_port; /* 0: none */
     char *sentinel_master_name;
+    enum config_maint maint_notifications;
+    char *moving_endpoint;
+    uint32_t moving_wait_ms;
     enum config_client_list client_list;
     uint32_t heartbeat_ms, election_timeout_ms;
     /* durability */

@@ -167,8 +167,26 @@ static bool is_used_twice(const struct config *config, uint16_t port)
     return port != 0 && uses > 1;
 }
 
+/* host[:port].  Client libraries cannot parse an address of IPv6 there. */
+static bool is_endpoint(const char *text)
+{
+    char host[CONFIG_ENDPOINT_BYTES_MAX + 1] = "";
+    size_t size = strcspn(text, ":");
+    int64_t port = 1;
+    if (size >= sizeof(host) ||
+        (text[size] == ':' && !text_to_i64(slice_from(text + size + 1), &port))) {
+        return false;
+    }
+    memcpy(host, text, size);
+    return port >= 1 && port <= UINT16_MAX && !is_wildcard(host) &&
+           (config_is_numeric(host) || text_is_host_name(host));
+}
+
 static const char *cluster_trouble(const struct config *config)
 {
+    if (!is_endpoint(config->moving_endpoint)) {
+        return "moving-endpoint: must be auto, peer, or host[:port] with a name or an IPv4 address";
+    }
     if (config->election_timeout_ms < 2 * config->heartbeat_ms) {
         return "election-timeout-ms: must be at least twice heartbeat-ms: one lost heartbeat is no "
                "reason for an election";

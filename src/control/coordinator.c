@@ -425,7 +425,8 @@ static uint64_t home_of(struct cluster *cluster, const struct replica *replica)
     bool may_move = replica_is_leader(replica) && now_ms >= replica->transfer_until_ms &&
                     !raft_config_is_joint(config);
     uint64_t home = may_move ? leader_wanted(cluster, replica, config) : 0;
-    bool is_settled = home != 0 && coordinator_alive_ms(cluster, home) >= SETTLED_MS &&
+    bool is_settled = home != 0 && !coordinator_is_stopping(cluster, home) &&
+                      coordinator_alive_ms(cluster, home) >= SETTLED_MS &&
                       trouble_disk(cluster, home) == DISK_OK;
     return is_settled && coordinator_peer_is_close(cluster, replica, home, CLOSE_ENTRIES) ? home
                                                                                           : 0;
@@ -660,6 +661,40 @@ uint32_t coordinator_rebalance(struct cluster *cluster)
     }
     log_event(cluster->log, LOG_INFO, "rebalance", LOG_U64("leaders", away));
     return away;
+}
+
+bool coordinator_will_lead(struct cluster *cluster, uint64_t number)
+{
+    const struct consensus *consensus = cluster->consensus;
+    if (cluster->members.count < 2 || trouble_disk(cluster, number) != DISK_OK ||
+        cluster->coordinator->stay_until_ms > consensus->now_ms + GONE_AFTER_MS) { /* FAILOVER */
+        return false;
+    }
+    const struct placement *placement = &cluster_targets(cluster)->placement;
+    for (uint32_t i = 0; i < consensus->count; i++) {
+        const struct replica *replica = consensus->replicas[i];
+        const struct raft_config *config = rebalance_config(cluster, replica);
+        if (replica->group != GROUP_META && config != NULL &&
+            members_home(placement, config, replica->group) == number &&
+            leader_wanted(cluster, replica, config) == number) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void coordinator_announce_stop(struct cluster *cluster)
+{
+    uint64_t now_ms = cluster->consensus->now_ms;
+    uint64_t until_ms = cluster->coordinator->stay_until_ms;
+    stay(cluster, until_ms > now_ms ? (uint32_t)(until_ms - now_ms) : 0);
+}
+
+bool coordinator_is_stopping(const struct cluster *cluster, uint64_t number)
+{
+    const struct node_watch *watch = watch_of(cluster, number);
+    return watch != NULL && watch->is_stopping &&
+           peers_linked(cluster->peers, number, PEER_RAFT) != 0;
 }
 
 /* True when the group needs us no more, or cannot be helped.  Each is handed over once: what comes

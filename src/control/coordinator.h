@@ -92,6 +92,12 @@ enum failover_result coordinator_failover(struct cluster *cluster, uint32_t grou
  */
 uint32_t coordinator_rebalance(struct cluster *cluster);
 
+/* Whether the member is going to be given a group to lead, as soon as it has caught up. */
+bool coordinator_will_lead(struct cluster *cluster, uint64_t number);
+
+/* Tells the linked members that a clean stop has begun. */
+void coordinator_announce_stop(struct cluster *cluster);
+bool coordinator_is_stopping(const struct cluster *cluster, uint64_t number);
 /* A clean stop: leadership goes to others first.  True when there is nothing left to hand over, or
  * nobody to take it, or it took too long. */
 bool coordinator_may_stop(struct cluster *cluster);

@@ -138,6 +138,7 @@ static void host_member(struct host *host, uint32_t at, struct host_member *out)
         state == NODE_DEAD || state == NODE_LEFT ? 0 : groups_led_by(node, member->number);
     *out = (struct host_member){
         .role = led > 0 ? "leader" : "follower",
+        .will_lead = led == 0 && coordinator_will_lead(&node->cluster, member->number),
         .leads_cluster = member->number == leader,
         .state = has_left ? "LEFT" : coordinator_state_name(state),
         .membership = member_state_name(member->state),

@@ -24,6 +24,7 @@
 #include "network/http/http.h"
 #include "network/peer/peers.h"
 #include "node/monitor.h"
+#include "node/moving.h"
 #include "node/node_load.h"
 #include "node/node_tls.h"
 #include "partition/recovery/recovery.h"
@@ -61,6 +62,7 @@ static void expire(struct node *node);
 static bool may_expire(const struct node *node);
 static bool may_evict(const struct node *node);
 static void housekeeping(struct node *node, uint64_t now_ns);
+static void move_clients(struct node *node);
 static bool stop_is_complete(struct node *node);
 
 /* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
@@ -102,6 +104,15 @@ static int run_newcomer(struct node *node)
     return node->cluster.has_given_way ? -EEXIST : status;
 }
 
+static void send_to_clients(struct node *node)
+{
+    admin_answer_waiting(&node->dispatch);
+    push_flush(node->dispatch.push);
+    host_notify_report(node);
+    move_clients(node);
+    server_flush(node->server);
+}
+
 int node_run_once(struct node *node)
 {
     struct shard *shard = &node->shard;
@@ -129,7 +140,7 @@ int node_run_once(struct node *node)
         housekeeping(node, now_ns);
     }
     expire(node);
-    changes_step(node->dispatch.changes, node->cluster.is_stopping);
+    changes_step(node->dispatch.changes, node->cluster.is_stopping && !node->is_moving_clients);
     relief_step(&node->relief);
     defrag_step(&node->defrag);
     evict(node, now_ns);
@@ -147,10 +158,7 @@ int node_run_once(struct node *node)
         host_users_follow(node);
         host_notify_follow(node);
     }
-    admin_answer_waiting(&node->dispatch);
-    push_flush(node->dispatch.push);
-    host_notify_report(node);
-    server_flush(node->server);
+    send_to_clients(node);
     trace_sent(shard->answers.tracer, shard->now_ms);
     if (aof_failure(shard->aof) != 0) {
         log_event(node->log, LOG_ERROR, "log_failed", LOG_STR("what", aof_failure_what(shard->aof)),
@@ -571,17 +579,41 @@ void node_tell_readiness(struct node *node)
 
 /* ── stop ────────────────────────────────────────────────────────────────────────────────────── */
 
+static void stop_requests(struct node *node)
+{
+    node->is_moving_clients = false;
+    node->stop_began_ns = io_clock_ns(node->io);
+    if (node->server != NULL) { /* none yet while joining */
+        server_stop_accepting(node->server);
+    }
+    block_stop(node->dispatch.block);
+}
+
+static void move_clients(struct node *node)
+{
+    if (UNLIKELY(node->is_moving_clients) &&
+        !moving_step(node, (io_clock_ns(node->io) - node->stop_began_ns) / NS_PER_MS)) {
+        stop_requests(node);
+    }
+}
+
 void node_stop(struct node *node)
 {
     if (node->cluster.is_stopping) {
         return;
     }
     node->cluster.is_stopping = true;
-    node->stop_began_ns = io_clock_ns(node->io);
-    if (node->server != NULL) { /* none yet while joining */
-        server_stop_accepting(node->server);
+    if (node->is_serving && node->loading == NULL && node->cluster.members.count > 1) {
+        coordinator_announce_stop(&node->cluster);
+        node->is_moving_clients = moving_is_wanted(node);
     }
-    block_stop(node->dispatch.block);
+    if (node->is_moving_clients) {
+        node->stop_began_ns = io_clock_ns(node->io);
+        node->stop_wall_ms = io_wall_ms(node->io);
+        server_close_listeners(node->server);
+    } else {
+        stop_requests(node);
+    }
     log_event(node->log, LOG_INFO, "stopping");
     if (node->meet_seed[0] == '\0') { /* else the process goes on, as one that joins */
         node_tell(node, "STOPPING=1\nSTATUS=stopping");
@@ -628,6 +660,9 @@ static bool stop_is_complete(struct node *node)
     uint64_t now_ns = io_clock_ns(node->io);
     uint64_t waited_ms = (now_ns - node->stop_began_ns) / NS_PER_MS;
     bool is_free = node->cluster.role->may_stop(&node->cluster);
+    if (node->is_moving_clients) {
+        return false;
+    }
     if ((is_free || node->stop_look_ns != 0) && now_ns >= node->stop_look_ns) {
         node->stop_look_ns = now_ns + (uint64_t)STOP_LOOK_MS * NS_PER_MS;
         server_close_all(node->server);

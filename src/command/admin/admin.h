@@ -41,6 +41,7 @@ bool admin_client_text_ok(struct slice text);
 MUST_USE bool admin_client_name_check(struct command_ctx *ctx, struct slice name);
 /* The letters that CLIENT LIST shows as `flags`. */
 void admin_client_flags(struct buffer *out, const struct conn_info *info);
+bool admin_client_uses(const struct conn_info *info, const char *library);
 void admin_client_name_set(struct conn_info *info, struct slice name);
 /* One line of CLIENT LIST, with Redis's names in Redis's order (tools parse it). */
 void admin_client_describe(struct buffer *out, struct conn *conn, uint64_t now_ms);

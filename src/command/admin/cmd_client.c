@@ -112,6 +112,40 @@ void client_no_touch_command(struct command_ctx *ctx)
     }
 }
 
+bool admin_client_uses(const struct conn_info *info, const char *library)
+{
+    struct slice name = slice_from(library); /* frameworks append their own */
+    return info->lib_name.size >= name.size &&
+           memcmp(info->lib_name.data, name.data, name.size) == 0;
+}
+
+/* CLIENT MAINT_NOTIFICATIONS <ON | OFF> [MOVING-ENDPOINT-TYPE type]: see node/moving.h.  A node has
+ * one address, so all types but "none" mean the same. */
+void client_maint_notifications_command(struct command_ctx *ctx)
+{
+    struct conn_info *info = conn_info(ctx->conn);
+    bool is_on = false;
+    if (!parse_on_off(ctx, &is_on)) {
+        return;
+    }
+    if (ctx->argc != 3 && (ctx->argc != 5 || !admin_word(ctx, 3, "moving-endpoint-type"))) {
+        reply_syntax_error(ctx->reply);
+    } else if (ctx->argc == 5 && !admin_word(ctx, 4, "none") &&
+               !admin_word(ctx, 4, "internal-ip") && !admin_word(ctx, 4, "internal-fqdn") &&
+               !admin_word(ctx, 4, "external-ip") && !admin_word(ctx, 4, "external-fqdn")) {
+        reply_error(ctx->reply, "ERR moving-endpoint-type must be internal-ip, internal-fqdn, "
+                                "external-ip, external-fqdn or none");
+    } else if (is_on && info->protocol != PROTOCOL_RESP3) {
+        reply_error(ctx->reply, "ERR maintenance notifications need RESP3: send HELLO 3 first");
+    } else {
+        /* node-redis would move to the database that it began with, whichever it selects later. */
+        is_on = is_on && !(admin_client_uses(info, "node-redis") && info->database != 0);
+        info->moving = is_on ? CONN_MOVING_ASKED : CONN_MOVING_OFF;
+        info->wants_endpoint = !admin_word(ctx, 4, "none");
+        reply_ok(ctx->reply);
+    }
+}
+
 /* CLIENT REPLY <ON | OFF | SKIP>: with OFF and SKIP the server drops this very reply, too. */
 void client_reply_command(struct command_ctx *ctx)
 {

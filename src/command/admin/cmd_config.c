@@ -24,6 +24,15 @@ static bool is_pattern(struct slice text);
 static uint32_t config_find(struct host *host, struct slice name);
 static bool config_set_check(struct command_ctx *ctx);
 
+/* Where a node may call itself a replica, it still takes or redirects writes.  StackExchange.Redis
+ * would refuse them by itself, also after the node has become the master. */
+static bool is_writable_replica(const struct command_ctx *ctx, const char *option)
+{
+    enum port_kind kind = conn_port_kind(ctx->conn);
+    return (kind == PORT_SLOTS || kind == PORT_REPLICA) &&
+           (strcmp(option, "replica-read-only") == 0 || strcmp(option, "slave-read-only") == 0);
+}
+
 /* CONFIG GET [CLUSTER] pattern [pattern ...] */
 void config_get_command(struct command_ctx *ctx)
 {
@@ -46,7 +55,11 @@ void config_get_command(struct command_ctx *ctx)
         uint32_t arg = config_match(ctx, name);
         if (arg != CONFIG_NONE) {
             value.size = 0;
-            host->config_get(host, i, &value);
+            if (is_writable_replica(ctx, name)) {
+                buffer_append_text(&value, "no");
+            } else {
+                host->config_get(host, i, &value);
+            }
             /* A name that was given in full comes back as it was written (Redis). */
             reply_bulk(ctx->reply, is_pattern(ctx->argv[arg]) ? slice_from(name) : ctx->argv[arg]);
             reply_bulk(ctx->reply, buffer_slice(&value));

@@ -124,6 +124,7 @@ void reset_command(struct command_ctx *ctx)
     acl_log_out(ctx->host, ctx->conn);
     info->no_evict = false;
     info->no_touch = false;
+    info->moving = CONN_MOVING_OFF;
     info->read_only = false;
     info->reply_mode = CONN_REPLY_ON;
     info->consistency = CONSISTENCY_DEFAULT;

@@ -494,7 +494,8 @@ static uint32_t master_of(const struct slot_map *map, uint32_t member)
 }
 
 /* Who leads nothing is a replica of the master with which it shares most.  (Dead ones that lead
- * nothing are masters that failed, as they were.) */
+ * nothing are masters that failed, as they were.)  A node that returns is a master before it has
+ * its slots again, since clients remember the role that they saw when they connected. */
 static void map_replicas(struct slot_map *map, bool has_one_master)
 {
     struct node_set leading = { 0 };
@@ -502,8 +503,8 @@ static void map_replicas(struct slot_map *map, bool has_one_master)
         node_set_add(&leading, map->owners[at]);
     }
     for (uint32_t i = 0; i < map->count; i++) {
-        bool may_be_one =
-            !node_set_has(&leading, i) && is_shown(map, i) && !is_dead(&map->members[i]);
+        bool may_be_one = !node_set_has(&leading, i) && !map->members[i].will_lead &&
+                          is_shown(map, i) && !is_dead(&map->members[i]);
         map->masters[i] = (uint8_t)(may_be_one ? master_of(map, i) : i);
     }
     for (uint32_t at = 0; at < map->partitions; at++) {

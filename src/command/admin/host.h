@@ -195,6 +195,7 @@ struct host_member {
     char relayed_by[HOST_ID_MAX]; /* the member through which this node reaches it; "": none */
     uint64_t uptime_s;
     bool is_self;
+    bool will_lead;     /* it leads no keys, but only until it has caught up */
     bool leads_cluster; /* the meta group */
     bool is_linked;     /* this node can talk to it right now, or is it */
     bool is_cut_off;    /* it is this node, and cannot reach the leaders that its clients need */

@@ -204,6 +204,7 @@ struct server {
     uint64_t now_ms;
     uint64_t next_id;
     bool has_resting; /* a connection may be */
+    uint16_t first_port;
     bool is_held, is_stopping;
     struct io_socket *listeners[SERVER_LISTENERS_MAX];
     uint32_t listeners_count;

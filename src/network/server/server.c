@@ -55,13 +55,16 @@ int server_listen(struct server *server, enum port_kind kind, const char *host, 
     }
     io_socket_role(server->io, listener, kind == PORT_TLS ? IO_ROLE_CLIENT_TLS : IO_ROLE_CLIENT);
     server->ports[kind] = io_socket_port(server->io, listener);
+    if (server->listeners_count == 0) {
+        server->first_port = server->ports[kind];
+    }
     server->listeners[server->listeners_count++] = listener;
     return 0;
 }
 
 uint16_t server_port(const struct server *server)
 {
-    return server->listeners_count == 0 ? 0 : io_socket_port(server->io, server->listeners[0]);
+    return server->first_port;
 }
 
 uint16_t server_slot_port(const struct server *server)
@@ -69,12 +72,18 @@ uint16_t server_slot_port(const struct server *server)
     return server->ports[PORT_SLOTS];
 }
 
-void server_stop_accepting(struct server *server)
+void server_close_listeners(struct server *server)
 {
     for (uint32_t i = 0; i < server->listeners_count; i++) {
         io_close(server->io, server->listeners[i]);
     }
     server->listeners_count = 0;
+}
+
+void server_stop_accepting(struct server *server)
+{
+    server_close_listeners(server);
+    server->first_port = 0;
     memset(server->ports, 0, sizeof(server->ports));
     server->is_stopping = true;
 }

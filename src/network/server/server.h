@@ -135,6 +135,8 @@ bool server_has_work(const struct server *server);
 bool server_has_gaps(const struct server *server);
 /* Closes their connections: what fills them is about to go. */
 void server_end_gaps(struct server *server);
+/* Takes no new connections, and serves those that it has. */
+void server_close_listeners(struct server *server);
 /* Stops accepting and reading; used by a clean stop. */
 void server_stop_accepting(struct server *server);
 bool server_is_stopping(const struct server *server);
@@ -292,6 +294,9 @@ enum conn_reply_mode { CONN_REPLY_ON, CONN_REPLY_OFF, CONN_REPLY_SKIP_NEXT, CONN
 /* request/remote/regroup.c */
 enum conn_parking { CONN_PARKS_NOTHING, CONN_PARKS, CONN_UNPARKS, CONN_HANDS_OVER };
 
+/* node/moving.h.  HELD: it was told, and its next request must not run here. */
+enum conn_moving { CONN_MOVING_OFF, CONN_MOVING_ASKED, CONN_MOVING_TOLD, CONN_MOVING_HELD };
+
 /* What an RDB file is to hold. */
 enum rdb_filter { RDB_FILTER_ALL, RDB_FILTER_FUNCTIONS, RDB_FILTER_NOTHING };
 
@@ -339,6 +344,8 @@ struct conn_info {
     uint32_t direct_group;      /* ... has gone straight to this group */
     bool has_stopped_run;       /* at its next request (request/front/run.c) */
     bool has_slept;             /* in its last blocking command (request/exec/block/block.h) */
+    uint8_t moving;             /* enum conn_moving */
+    bool wants_endpoint;        /* in the push MOVING */
     struct conn_waiter *waiter; /* borrowed; NULL: none */
     const char *last_command;   /* static; NULL at first */
     uint32_t queued_input_bytes, queued_output_bytes;

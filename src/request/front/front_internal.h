@@ -154,3 +154,6 @@ static inline bool version_is_behind(const struct dispatch *dispatch)
 }
 /* Answers and returns true when a checked request needs a later version. */
 bool version_refuses(struct dispatch *dispatch, struct request *request);
+
+/* moved.c: true when the request is to be given back; its connection is suspended then. */
+bool moved_holds(const struct request *request);

@@ -169,8 +169,8 @@ TEST(client_names)
     ANSWERS("CLIENT ID x", "-ERR wrong number of arguments for 'client|id' command\r\n");
     ANSWERS("CLIENT FOO", "-ERR unknown subcommand 'FOO'. Try CLIENT HELP.\r\n");
     ANSWERS("CLIENT", "-ERR wrong number of arguments for 'client' command\r\n");
-    ANSWERS("CLIENT MAINT_NOTIFICATIONS ON",
-            "-ERR unknown subcommand 'MAINT_NOTIFICATIONS'. Try CLIENT HELP.\r\n");
+    ANSWERS("CLIENT NO_SUCH_THING ON",
+            "-ERR unknown subcommand 'NO_SUCH_THING'. Try CLIENT HELP.\r\n");
     ANSWERS("CLIENT SETINFO LIB-NAME redis-py", "+OK\r\n");
     ANSWERS("CLIENT SETINFO lib-ver 8.0.0", "+OK\r\n");
     ANSWERS("CLIENT SETINFO lib-x 8", "-ERR Unrecognized option 'lib-x'\r\n");

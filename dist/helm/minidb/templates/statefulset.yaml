@@ -71,6 +71,11 @@ spec:
             - {name: MINIDB_HOST, value: "0.0.0.0 -::"}
             # As variables: `options` overrides them, and an earlier release passes over them.
             - {name: MINIDB_SLOT_PORT_PER_NODE, value: "yes"}
+            {{- if and (eq .Values.service.type "ClusterIP") (not $tls.name) }}
+            # Otherwise clients may not reach this name, or the certificate may lack it.
+            - {name: MINIDB_MAINT_NOTIFICATIONS, value: "yes"}
+            - {name: MINIDB_MOVING_ENDPOINT, value: "{{ $name }}.{{ .Release.Namespace }}.svc:{{ .Values.service.port }}"}
+            {{- end }}
             {{- range $kind, $port := include "minidb.morePorts" . | fromYaml }}
             - {name: MINIDB_{{ upper $kind }}_PORT, value: {{ quote $port }}}
             {{- end }}

@@ -1,0 +1,206 @@
+/*
+ * moving.c — see moving.h.
+ */
+#include "node/moving.h"
+
+#include "base/hash.h"
+#include "command/admin/admin.h"
+#include "control/coordinator.h"
+#include "network/peer/peers.h"
+#include "node/node.h"
+
+#include <stdio.h>
+
+enum {
+    /* A push ahead of a reply finds the client between two requests, so it waits for one. */
+    REPLY_WAIT_MS = 50,
+    ADDRESS_S = 15,   /* redis-py and Lettuce dial the new address for so long */
+    NO_ADDRESS_S = 2, /* without one, clients reconnect after half of this */
+    ENDPOINT_BYTES = CONFIG_ENDPOINT_BYTES_MAX + sizeof(":65535"),
+};
+
+/* The other members that serve. */
+struct destinations {
+    uint32_t count;
+    const struct member *members[MEMBERS_MAX];
+};
+
+/* None if another one stops too: the majority may be about to go, and nothing more should begin. */
+static void destinations_find(const struct cluster *cluster, struct destinations *out)
+{
+    out->count = 0;
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        const struct member *member = &cluster->members.items[i];
+        if (strcmp(member->id, cluster->meta.node_id) == 0 ||
+            !peers_is_there(cluster->peers, member->number) ||
+            coordinator_state(cluster, member->number) != NODE_ALIVE) {
+            continue;
+        }
+        if (coordinator_is_stopping(cluster, member->number)) {
+            out->count = 0;
+            return;
+        }
+        if (member->state == MEMBER_ACTIVE) {
+            out->members[out->count++] = member;
+        }
+    }
+}
+
+/* ── where to ────────────────────────────────────────────────────────────────────────────────── */
+
+static struct slice host_of(const char *address)
+{
+    const char *colon = strrchr(address, ':');
+    return slice_make(address, colon != NULL ? (size_t)(colon - address) : strlen(address));
+}
+
+static bool is_loopback(const char *address)
+{
+    return strncmp(address, "127.", 4) == 0 || strncmp(address, "[::1]", 5) == 0 ||
+           slice_equal(host_of(address), slice_from("localhost"));
+}
+
+/* Whether the client can be expected to reach other nodes as they announce themselves.  With TLS
+ * it may check their certificates for other names. */
+static bool is_direct(const struct config *config, const struct conn *conn)
+{
+    const char *host = config_announce_host(config);
+    return host != NULL && !conn_is_encrypted(conn) &&
+           (slice_equal(host_of(conn_state(conn)->local_address), slice_from(host)) ||
+            (config->host.count == 1 && strcmp(config->host.items[0], host) == 0));
+}
+
+/* 0: the member has no such port.  Without a plain port, the list has its TLS port. */
+static uint32_t port_of(const struct node *node, const struct member *member, enum port_kind kind)
+{
+    uint32_t tls = coordinator_ports(&node->cluster, member->number).tls;
+    if (kind == PORT_TLS) {
+        return tls;
+    }
+    return member->port != tls ? member->port : 0;
+}
+
+/* In this zone, if possible.  Rendezvous hashing spreads the clients' hosts, and keeps each pool
+ * together.  redis-py ignores the port, and libraries cannot parse IPv6. */
+static bool peer_choose(const struct node *node, const struct destinations *others,
+                        const struct conn *conn, uint32_t own_port, char out[ENDPOINT_BYTES])
+{
+    uint64_t best = 0;
+    for (uint32_t i = 0; i < others->count; i++) {
+        const struct member *member = others->members[i];
+        uint32_t port = port_of(node, member, conn_port_kind(conn));
+        uint64_t rank = (uint64_t)(strcmp(member->zone, node->config->zone) == 0) << 63 |
+                        hash_key(host_of(conn_state(conn)->address), member->number) >> 1 | 1;
+        bool fits = admin_client_uses(conn_state(conn), "redis-py") ? port == own_port : port != 0;
+        if (fits && strchr(member->host, ':') == NULL && rank > best) {
+            best = rank;
+            (void)snprintf(out, ENDPOINT_BYTES, "%s:%u", member->host, port);
+        }
+    }
+    return best != 0;
+}
+
+/* False: the client cannot be sent anywhere. */
+static bool endpoint_choose(const struct node *node, const struct destinations *others,
+                            const struct conn *conn, char out[ENDPOINT_BYTES])
+{
+    const struct config *config = node->config;
+    const char *option = config->moving_endpoint;
+    uint32_t port = conn_port_kind(conn) == PORT_TLS ? config->tls_port : node_port(node);
+    bool is_auto = strcmp(option, "auto") == 0;
+    if (is_auto || strcmp(option, "peer") == 0) {
+        return (!is_auto || is_direct(config, conn)) && peer_choose(node, others, conn, port, out);
+    }
+    if (strchr(option, ':') != NULL) {
+        (void)snprintf(out, ENDPOINT_BYTES, "%s", option);
+    } else {
+        (void)snprintf(out, ENDPOINT_BYTES, "%s:%u", option, port);
+    }
+    /* Else it may have come through a tunnel, such as kubectl's. */
+    return !is_loopback(conn_state(conn)->local_address) || is_loopback(option);
+}
+
+/* ── who ─────────────────────────────────────────────────────────────────────────────────────── */
+
+/* Once node-redis has moved it cannot reconnect, and it forgets a SELECT.  The clients of other
+ * ports find nodes by themselves. */
+static bool may_move(const struct config *config, const struct conn_info *info)
+{
+    bool is_harmed = admin_client_uses(info, "node-redis") &&
+                     (config->maint_notifications != MAINT_ALL || info->database != 0);
+    return info->protocol == PROTOCOL_RESP3 && !is_harmed && info->subscriber == NULL &&
+           info->stream_command == NULL &&
+           (info->port_kind == PORT_PLAIN || info->port_kind == PORT_TLS);
+}
+
+/* `endpoint` may be empty.  Clients ignore a sequence number that they have seen. */
+static void tell(const struct node *node, struct conn *conn, const char *endpoint)
+{
+    struct buffer push = { 0 };
+    buffer_printf(&push, ">4\r\n$6\r\nMOVING\r\n:%llu\r\n", (unsigned long long)node->stop_wall_ms);
+    if (endpoint[0] != '\0') {
+        buffer_printf(&push, ":%d\r\n$%zu\r\n%s\r\n", ADDRESS_S, strlen(endpoint), endpoint);
+    } else {
+        buffer_printf(&push, ":%d\r\n_\r\n", NO_ADDRESS_S);
+    }
+    conn_push(conn, buffer_slice(&push));
+    buffer_free(&push);
+    conn_info(conn)->moving = CONN_MOVING_TOLD;
+}
+
+/* A client moves only when it has all replies, so a blocked command times out early.  Without a
+ * timeout applications expect no null, and most libraries repeat the command when they are closed;
+ * node-redis does not.  False: it stays blocked. */
+static bool unblock(const struct conn_info *info, uint64_t waited_ms)
+{
+    if (!info->waiter->has_timeout && !admin_client_uses(info, "node-redis")) {
+        return false;
+    }
+    if (info->wants_endpoint || waited_ms >= NO_ADDRESS_S * 1000 / 2) {
+        (void)info->waiter->interrupt(info->waiter, CONN_TIMED_OUT);
+    }
+    return true;
+}
+
+/* True while the client is expected to leave. */
+static bool client_step(const struct node *node, const struct destinations *others,
+                        struct conn *conn, uint64_t waited_ms)
+{
+    const struct conn_info *info = conn_info(conn);
+    if (info->moving == CONN_MOVING_TOLD) {
+        return info->waiter == NULL || unblock(info, waited_ms);
+    }
+    char endpoint[ENDPOINT_BYTES] = "";
+    if (info->moving != CONN_MOVING_ASKED || !may_move(node->config, info) ||
+        (info->wants_endpoint && !endpoint_choose(node, others, conn, endpoint))) {
+        return false;
+    }
+    if (info->transaction == NULL && (info->owed > 0 || waited_ms >= REPLY_WAIT_MS)) {
+        tell(node, conn, endpoint);
+    }
+    return true;
+}
+
+bool moving_is_wanted(const struct node *node)
+{
+    struct conn *conn = server_next_conn(node->server, NULL);
+    while (conn != NULL && conn_info(conn)->moving != CONN_MOVING_ASKED) {
+        conn = server_next_conn(node->server, conn);
+    }
+    return conn != NULL && node->config->maint_notifications != MAINT_NO && !node->cluster.has_left;
+}
+
+bool moving_step(struct node *node, uint64_t waited_ms)
+{
+    if (waited_ms >= node->config->moving_wait_ms || readiness_is_cut_off(&node->cluster)) {
+        return false;
+    }
+    struct destinations others;
+    destinations_find(&node->cluster, &others);
+    bool waits = false;
+    struct conn *conn = others.count > 0 ? server_next_conn(node->server, NULL) : NULL;
+    for (; conn != NULL; conn = server_next_conn(node->server, conn)) {
+        waits |= client_step(node, &others, conn, waited_ms);
+    }
+    return waits;
+}

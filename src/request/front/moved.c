@@ -1,0 +1,46 @@
+/*
+ * moved.c — requests that cross the push MOVING (node/moving.h).
+ *
+ * The client sends its next ones on a new connection.  An EXEC there would not know of a WATCH
+ * here, and the second half of a transaction would run by itself.  So a request that leaves state
+ * behind does not run: it waits until the stop closes the connection.
+ */
+#include "request/front/front_internal.h"
+
+#include "command/command_table.h"
+
+static bool leaves_state(const struct command *command)
+{
+    return command->id == COMMAND_ID_watch || command->id == COMMAND_ID_multi ||
+           command->id == COMMAND_ID_select || command->id == COMMAND_ID_monitor ||
+           command->id == COMMAND_ID_subscribe || command->id == COMMAND_ID_psubscribe ||
+           command->id == COMMAND_ID_ssubscribe || command->run == client_tracking_command;
+}
+
+/* Of a MULTI, which is the last of its batch. */
+static bool has_arrived_whole(struct conn *conn)
+{
+    struct parsed_request parsed;
+    for (size_t at = 0; conn_peek(conn, &at, &parsed);) {
+        const struct command *command = command_resolve(parsed.argc, parsed.argv);
+        if (command == NULL || leaves_state(command)) {
+            return false;
+        }
+        if (command->id == COMMAND_ID_exec || command->id == COMMAND_ID_discard) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool moved_holds(const struct request *request)
+{
+    const struct command *command = request->command;
+    if (command == NULL || !leaves_state(command) ||
+        (command->id == COMMAND_ID_multi && has_arrived_whole(request->conn))) {
+        return false;
+    }
+    conn_info(request->conn)->moving = CONN_MOVING_HELD;
+    conn_suspend(request->conn);
+    return true;
+}
