@@ -37,6 +37,10 @@
  * and, in a standby cluster, its record (command/standby/standby.h):
  *
  *   mark 0 {t}s        tag t, two bytes, whose slot is the partition's
+ *
+ * and, once data was copied into the cluster, its legacy (storage/kv/kv_store.h):
+ *
+ *   mark 0 {t}l
  */
 #pragma once
 
@@ -130,7 +134,20 @@ static inline struct slice database_standby_key(char to[STANDBY_KEY_BYTES], uint
 
 static inline bool database_is_standby(struct slice key)
 {
-    return key.size == STANDBY_KEY_BYTES && database_is_catalog(key);
+    return key.size == STANDBY_KEY_BYTES && database_is_catalog(key) &&
+           key.data[STANDBY_KEY_BYTES - 1] == 's';
+}
+
+/* Makes the key of a partition's legacy out of that of its standby record. */
+static inline struct slice database_legacy_key(char key[STANDBY_KEY_BYTES])
+{
+    key[STANDBY_KEY_BYTES - 1] = 'l';
+    return slice_make(key, STANDBY_KEY_BYTES);
+}
+
+static inline bool database_is_legacy(struct slice key)
+{
+    return key.size == STANDBY_KEY_BYTES && database_is_catalog(key) && !database_is_standby(key);
 }
 
 static inline struct slice database_piece_key(char to[PIECE_KEY_BYTES], uint32_t number)

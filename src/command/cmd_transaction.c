@@ -321,7 +321,7 @@ void exec_command(struct command_ctx *ctx)
             return;
         }
     }
-    reply_version(ctx->reply, ctx->version);
+    reply_version(ctx->reply, db_logged_version(ctx));
 }
 
 /* ── preparing ───────────────────────────────────────────────────────────────────────────────── */

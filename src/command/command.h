@@ -332,6 +332,10 @@ const struct kv_entry *db_look(const struct command_ctx *ctx, struct slice key);
 const struct kv_entry *db_ask(struct command_ctx *ctx, struct slice key);
 /* Seconds since the key's entry was used on this node. */
 uint64_t db_idle_s(const struct command_ctx *ctx, struct slice key, const struct kv_entry *entry);
+/* The version that clients see of a key whose entry this is; 0 without one. */
+uint64_t db_version(const struct command_ctx *ctx, struct slice key, const struct kv_entry *entry);
+/* Likewise of the keys that are written from the log; else 0. */
+uint64_t db_logged_version(const struct command_ctx *ctx);
 /* Answers the version that the key gets from this write.  An overlay may not know it. */
 bool db_knows_new_version(const struct command_ctx *ctx);
 void db_reply_new_version(struct command_ctx *ctx, struct slice key);

@@ -120,7 +120,8 @@ static const struct {
     /* minidb's own, which show keys of any name, or what INFO shows */
     { " readout stats verify merkle|root merkle|tree merkle|diff ", 1u << ACL_DANGEROUS, 0 },
     { " verify merkle|root merkle|tree merkle|diff ", 1u << ACL_ADMIN, 1u << ACL_BLOCKING },
-    { " standby|apply standby|begin standby|claim standby|promote standby|status ",
+    { " standby|apply standby|begin standby|claim standby|promote standby|raise "
+      "standby|room standby|status ",
       1u << ACL_ADMIN | 1u << ACL_DANGEROUS, 0 },
     { " memory|purge ", 0, 1u << ACL_BLOCKING },
     { " dbsize flushall flushdb swapdb ", 1u << ACL_KEYSPACE, 0 },

@@ -11,6 +11,7 @@
 #include "command/db_internal.h"
 #include "command/effect.h"
 #include "command/notify/notify.h"
+#include "command/overlay/remote.h"
 #include "storage/kv/kv_entry.h"
 #include "storage/kv/kv_seal.h"
 
@@ -96,6 +97,29 @@ bool db_may_write(const struct command_ctx *ctx)
            (ctx->version != 0 || ctx->effects != NULL);
 }
 
+static uint64_t version_offset(const struct command_ctx *ctx, uint32_t partition)
+{
+    const struct remote *remote = remote_of(ctx);
+    return UNLIKELY(remote != NULL)
+               ? remote->version_offset(remote, partition)
+               : kv_legacy(ctx->keyspace->partitions[partition]).version_offset;
+}
+
+uint64_t db_version(const struct command_ctx *ctx, struct slice key, const struct kv_entry *entry)
+{
+    if (entry == NULL) {
+        return 0;
+    }
+    uint32_t partition = db_is_first_key(ctx, key) ? ctx->first_key_partition
+                                                   : keyspace_partition(ctx->keyspace, key);
+    return version_offset(ctx, partition) + kv_entry_version(entry);
+}
+
+uint64_t db_logged_version(const struct command_ctx *ctx)
+{
+    return ctx->version != 0 ? version_offset(ctx, ctx->partition) + ctx->version : 0;
+}
+
 bool db_knows_new_version(const struct command_ctx *ctx)
 {
     return ctx->effects == NULL || (ctx->effects->fills_versions && !ctx->is_scripted);
@@ -109,7 +133,7 @@ void db_reply_new_version(struct command_ctx *ctx, struct slice key)
                                            .partition = db_place_of(ctx, key).partition };
         buffer_append(&ctx->effects->versions, &version, sizeof(version));
     }
-    reply_integer(ctx->reply, (int64_t)ctx->version);
+    reply_integer(ctx->reply, (int64_t)db_logged_version(ctx));
 }
 
 void db_put(struct command_ctx *ctx, struct slice key, struct slice value, uint64_t expire_ms)

@@ -14,17 +14,20 @@ struct db_place {
 };
 
 /* Batches hash the first key ahead of time to prefetch it; that work is not done twice. */
+static inline bool db_is_first_key(const struct command_ctx *ctx, struct slice key)
+{
+    return ctx->has_first_key_hash && key.data == ctx->argv[ctx->command->first_key].data &&
+           key.size == ctx->argv[ctx->command->first_key].size;
+}
+
 static inline struct db_place db_place_of(const struct command_ctx *ctx, struct slice key)
 {
-    if (ctx->has_first_key_hash) {
-        struct slice first = ctx->argv[ctx->command->first_key];
-        if (key.data == first.data && key.size == first.size) {
-            return (struct db_place){
-                .kv = ctx->keyspace->partitions[ctx->first_key_partition],
-                .hash = ctx->first_key_hash,
-                .partition = ctx->first_key_partition,
-            };
-        }
+    if (db_is_first_key(ctx, key)) {
+        return (struct db_place){
+            .kv = ctx->keyspace->partitions[ctx->first_key_partition],
+            .hash = ctx->first_key_hash,
+            .partition = ctx->first_key_partition,
+        };
     }
     uint32_t partition = keyspace_partition(ctx->keyspace, key);
     /* Elsewhere replicas differ: partitions are applied each at its own pace. */

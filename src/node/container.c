@@ -17,8 +17,10 @@ enum {
     LAST_SHARE = 10,            /* spare, whatever maxmemory says */
     SAMPLE_SHARE = 128,         /* allocated between two samples */
     SEGMENT_SHARE = 32,
-    CLIENTS_SHARE = 4,            /* of the node's memory: the most that clients may hold ... */
-    CLIENTS_SHARE_LAST = 20,      /* ... and what is left to them in a full container */
+    COPY_SHARE = 4,            /* of maxmemory: a copy may take so much more ... */
+    COPY_BYTES_MIN = 64 << 20, /* ... or this, which exceeds a cache's allowance and an overdraft */
+    CLIENTS_SHARE = 4,         /* of the node's memory: the most that clients may hold ... */
+    CLIENTS_SHARE_LAST = 20,   /* ... and what is left to them in a full container */
     CLIENTS_MAXMEMORY_SHARE = 10, /* of maxmemory: what they are slowed to ... */
     CLIENTS_BYTES_MIN = 16 << 20, /* ... but at least so much */
     COPIES_IN_LOG = 1,            /* of a write: in the log's buffer ... */
@@ -27,6 +29,8 @@ enum {
 };
 
 static const uint64_t READ_EVERY_NS = 1000000000;
+
+static uint64_t limit_of(const struct node *node, bool takes_copy);
 
 static uint64_t least(uint64_t a, uint64_t b)
 {
@@ -146,6 +150,7 @@ void container_sample(struct node *node)
         container->next_read_ns = now_ns + READ_EVERY_NS;
         quota_read(node);
     }
+    node->shard.keyspace.maxmemory = limit_of(node, /* takes_copy= */ false);
     if (node->server != NULL) {
         container_limit_clients(node);
     }
@@ -183,17 +188,20 @@ uint64_t container_memory(const struct node *node)
 
 /* What maxmemory leaves out, the kernel counts, so it holds writes back for as long as it is there.
  * To evict for it would only make more of it: a cache keeps a fixed distance instead. */
-uint64_t container_maxmemory(const struct node *node)
+static uint64_t limit_of(const struct node *node, bool takes_copy)
 {
     const struct container *container = &node->container;
     uint64_t memory = container->quota.memory_bytes;
     uint64_t wanted = node->config->maxmemory;
-    if (memory == 0) {
-        return wanted;
-    }
-    if (wanted == 0) {
+    if (wanted == 0 && memory != 0) {
         uint64_t spare = memory / SPARE_SHARE;
         wanted = memory - (spare > SPARE_BYTES_MIN ? spare : least(SPARE_BYTES_MIN, memory / 2));
+    }
+    if (UNLIKELY(takes_copy) && wanted != 0 && wanted < ROOM_UNLIMITED) {
+        wanted += most(wanted / COPY_SHARE, COPY_BYTES_MIN);
+    }
+    if (memory == 0) {
+        return wanted;
     }
     uint64_t highest = ceiling_of(container);
     if (node->config->maxmemory_policy == MAXMEMORY_NOEVICTION) {
@@ -202,6 +210,12 @@ uint64_t container_maxmemory(const struct node *node)
         highest -= memory / LAST_SHARE;
     }
     return least(wanted, highest);
+}
+
+/* A full source is somewhat above its limit, and the same keys never take quite the same memory. */
+uint64_t container_maxmemory(const struct node *node)
+{
+    return limit_of(node, node->evict.budget.room_until_ms > node->shard.now_ms);
 }
 
 /* The size of all clients' buffers at which the largest is closed at once. */

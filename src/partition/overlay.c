@@ -223,11 +223,18 @@ static uint64_t next_version(const void *context, uint32_t partition)
     return shard_next_index(appending->shard, appending->replica, partition, before);
 }
 
+static uint64_t next_shown_version(const void *context, uint32_t partition)
+{
+    const struct appending *appending = context;
+    return kv_legacy(appending->shard->keyspace.partitions[partition]).version_offset +
+           next_version(context, partition);
+}
+
 /* Just before the append: the last of the requests gets the versions that it has left open. */
 static void versions_fill(const struct shard *shard, const struct replica *replica,
                           struct overlay_request *requests, uint32_t count, struct slice versions)
 {
-    effects_fill_versions(&requests[count - 1].answer, versions, next_version,
+    effects_fill_versions(&requests[count - 1].answer, versions, next_shown_version,
                           &(struct appending){ shard, replica, requests, count });
 }
 

@@ -53,6 +53,9 @@ void step_reply_write(struct buffer *to, const struct step_reply *reply)
     if ((reply->flags & STEP_HAS_WAITED) != 0) {
         buffer_append_varint(to, reply->awaited);
     }
+    if ((reply->flags & STEP_HAS_OFFSET) != 0) {
+        buffer_append_varint(to, reply->version_offset);
+    }
     buffer_append_slice(to, reply->body);
 }
 
@@ -67,6 +70,7 @@ bool step_reply_read(struct slice bytes, struct step_reply *out)
     out->logged = wire_number(&wire);
     out->flags = wire_below(&wire, STEP_REPLY_FLAGS_END);
     out->awaited = (out->flags & STEP_HAS_WAITED) != 0 ? wire_number(&wire) : 0;
+    out->version_offset = (out->flags & STEP_HAS_OFFSET) != 0 ? wire_number(&wire) : 0;
     out->body = wire.left;
     return !wire.has_failed && out->now_ms <= EXPIRE_MS_MAX;
 }

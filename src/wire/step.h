@@ -126,7 +126,8 @@ enum step_reply_flag {
     STEP_IS_STANDBY = 1 << 3,
     STEP_IS_TORN = 1 << 4,    /* a standby that refuses reads */
     STEP_HAS_WAITED = 1 << 5, /* `awaited` follows the flags; cluster version 0.5 */
-    STEP_REPLY_FLAGS_END = 1 << 6,
+    STEP_HAS_OFFSET = 1 << 6, /* and then `version_offset`; likewise */
+    STEP_REPLY_FLAGS_END = 1 << 7,
 };
 
 struct step_reply {
@@ -137,8 +138,9 @@ struct step_reply {
     uint64_t applied;
     uint64_t
         logged; /* of DECIDE and COMMIT: the index of their entry; 0: another step has logged it */
-    uint32_t flags;   /* enum step_reply_flag */
-    uint64_t awaited; /* the hash of a key for which a LOCK has waited for another node */
+    uint32_t flags;          /* enum step_reply_flag */
+    uint64_t awaited;        /* the hash of a key for which a LOCK has waited for another node */
+    uint64_t version_offset; /* struct kv_legacy */
     struct slice body;
 };
 

@@ -4,6 +4,8 @@
 #include "cli/archive/headroom.h"
 
 #include "base/hash.h"
+#include "command/standby/standby.h"
+#include "storage/btree/tree.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -12,7 +14,8 @@ enum {
     KEY_COST_BYTES = 128,
     COLLECTION_FACTOR = 4, /* bytes in memory for one in a file, about */
     RESERVE_PART = 16,     /* of the limit stays free */
-    CREDIT_PART = 4,       /* of the rest is spent at a time */
+    RENEW_MS = STANDBY_ROOM_MS_MAX / 10,
+    CREDIT_PART = 4, /* of the rest is spent at a time */
 };
 
 static struct slice field_of(struct slice info, const char *name)
@@ -38,8 +41,7 @@ static uint64_t room_of(struct slice info, bool may_fill)
 }
 
 /* A text for each node, after its name if there are several.  NULL: load->error. */
-static const struct cli_reply *info_ask(struct headroom *headroom, struct cli_load *load,
-                                        const char *section)
+static const struct cli_reply *info_ask(struct cli_load *load, const char *section)
 {
     const struct slice args[] = { slice_from("INFO"), slice_from(section), slice_from("ON"),
                                   slice_from("ALL") };
@@ -47,25 +49,38 @@ static const struct cli_reply *info_ask(struct headroom *headroom, struct cli_lo
     if (reply != NULL && reply->nodes[0].kind == CLI_ERROR) {
         reply = load_ask(load, 0, args, 2);
     }
-    if (reply != NULL && reply->nodes[0].kind == CLI_ERROR && !headroom->is_blind) {
-        headroom->is_blind = true;
-        (void)fprintf(
-            stderr,
-            "minidb-cli: without INFO, the restore cannot tell whether the cluster evicts: %.*s\n",
-            (int)cli_text(reply, 0).size, cli_text(reply, 0).data);
-    }
     return reply;
 }
 
 static bool room_ask(struct headroom *headroom, struct cli_load *load, uint64_t *out)
 {
-    const struct cli_reply *reply = info_ask(headroom, load, "memory");
+    const struct cli_reply *reply = info_ask(load, "memory");
     *out = UINT64_MAX;
     for (uint32_t i = 0; reply != NULL && i < reply->count; i++) {
         uint64_t room = room_of(cli_text(reply, i), headroom->may_fill);
         *out = room < *out ? room : *out;
     }
     return reply != NULL;
+}
+
+/* What a collection takes in memory, found by building it. */
+static uint64_t collection_bytes(const struct rdb_record *record)
+{
+    struct rdb_reader reader = { .rest = record->value, .bytes_left = UINT64_MAX };
+    struct rdb_form form;
+    struct items items;
+    uint64_t held = 0;
+    struct tree_heap heap = { .memory_bytes = &held };
+    if (load_form(record, &form) != RDB_OK) {
+        return 0;
+    }
+    items_init(&items, form.type, &heap);
+    uint64_t bytes = rdb_take_items(&reader, form, &items) == RDB_OK ? held : 0;
+    items_drop(&items);
+    while (heap.trash != NULL) {
+        (void)tree_reclaim(&heap, UINT32_MAX);
+    }
+    return bytes != 0 ? bytes : record->value.size;
 }
 
 bool headroom_take(struct headroom *headroom, struct cli_load *load,
@@ -81,6 +96,9 @@ bool headroom_take(struct headroom *headroom, struct cli_load *load,
     if (!cli_load_finish(load) || !room_ask(headroom, load, &room)) {
         return false;
     }
+    if (cost > room && record->form != 0 && !headroom->may_fill) {
+        cost = KEY_COST_BYTES + record->key.size + collection_bytes(record);
+    }
     uint64_t least = record->key.size + (record->form == 0 ? record->value.size : 0);
     if ((headroom->may_fill ? least : cost) > room) {
         return headroom_report(headroom, load) &&
@@ -89,6 +107,72 @@ bool headroom_take(struct headroom *headroom, struct cli_load *load,
     }
     headroom->credit_bytes = room > cost ? (room - cost) / CREDIT_PART : 0;
     return true;
+}
+
+/* ── room above maxmemory ────────────────────────────────────────────────────────────────────── */
+
+static bool room_send(struct cli_load *load, uint64_t ms)
+{
+    char text[TEXT_I64_BYTES_MAX];
+    const struct slice args[] = { slice_from("STANDBY"), slice_from("ROOM"),
+                                  slice_make(text, text_from_u64(ms, text)) };
+    const struct cli_reply *reply = load_ask(load, 0, args, ARRAY_COUNT(args));
+    return reply != NULL && reply->nodes[0].kind != CLI_ERROR;
+}
+
+static uint64_t number_of(struct slice info, const char *name)
+{
+    uint64_t number = 0;
+    return text_to_u64(field_of(info, name), &number) ? number : 0;
+}
+
+/* Without room that is lent, as far as INFO tells; 0: none. */
+static uint64_t limit_of(struct slice info)
+{
+    uint64_t option = number_of(info, "\nmaxmemory:");
+    uint64_t effective = number_of(info, "\nmaxmemory_effective:");
+    return option != 0 && option < effective ? option : effective;
+}
+
+void headroom_borrow(struct headroom *headroom, struct cli_load *load, uint64_t fitted_bytes)
+{
+    const struct cli_reply *reply = info_ask(load, "memory");
+    bool has_limit = false;
+    for (uint32_t i = 0; reply != NULL && i < reply->count; i++) {
+        uint64_t limit = limit_of(cli_text(reply, i));
+        bool evicts = room_of(cli_text(reply, i), /* may_fill= */ true) != UINT64_MAX;
+        if (evicts && (fitted_bytes == 0 || limit < fitted_bytes)) {
+            return;
+        }
+        has_limit |= limit != 0;
+    }
+    if (has_limit && room_send(load, STANDBY_ROOM_MS_MAX)) {
+        headroom->borrowed_ms = client_now_ms();
+        headroom->may_fill = true;
+    }
+}
+
+void headroom_renew(struct headroom *headroom, struct cli_load *load)
+{
+    if (headroom->borrowed_ms != 0 && client_now_ms() - headroom->borrowed_ms > RENEW_MS) {
+        headroom->borrowed_ms = client_now_ms();
+        (void)room_send(load, STANDBY_ROOM_MS_MAX);
+    }
+}
+
+void headroom_return(struct headroom *headroom, struct cli_load *load)
+{
+    const struct cli_reply *reply = headroom->borrowed_ms != 0 ? info_ask(load, "memory") : NULL;
+    uint64_t excess = 0;
+    for (uint32_t i = 0; reply != NULL && i < reply->count; i++) {
+        uint64_t limit = limit_of(cli_text(reply, i));
+        uint64_t used = number_of(cli_text(reply, i), "\nmaxmemory_used:");
+        excess = limit != 0 && used > limit + excess ? used - limit : excess;
+    }
+    if (reply != NULL && room_send(load, 0) && excess > 0) {
+        printf("full: a node is %.1f MB above its maxmemory, and now evicts or refuses writes\n",
+               (double)excess / 1e6);
+    }
 }
 
 /* ── what is evicted all the same ────────────────────────────────────────────────────────────── */
@@ -107,7 +191,13 @@ static bool evictions_read(const struct cli_reply *reply, uint32_t at, struct ev
 
 bool headroom_begin(struct headroom *headroom, struct cli_load *load)
 {
-    const struct cli_reply *reply = info_ask(headroom, load, "stats");
+    const struct cli_reply *reply = info_ask(load, "stats");
+    if (reply != NULL && reply->nodes[0].kind == CLI_ERROR) {
+        (void)fprintf(
+            stderr,
+            "minidb-cli: without INFO, the restore cannot tell whether the cluster evicts: %.*s\n",
+            (int)cli_text(reply, 0).size, cli_text(reply, 0).data);
+    }
     for (uint32_t i = 0; reply != NULL && i < reply->count; i++) {
         struct evictions now;
         if (evictions_read(reply, i, &now)) {
@@ -132,7 +222,7 @@ static uint64_t evictions_since(const struct headroom *headroom, struct eviction
 
 bool headroom_report(struct headroom *headroom, struct cli_load *load)
 {
-    const struct cli_reply *reply = info_ask(headroom, load, "stats");
+    const struct cli_reply *reply = info_ask(load, "stats");
     uint64_t keys = 0;
     for (uint32_t i = 0; reply != NULL && i < reply->count; i++) {
         struct evictions now;

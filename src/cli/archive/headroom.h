@@ -3,6 +3,9 @@
  *
  * The restore spends a part of the memory that the fullest evicting node has left, and then asks
  * again.  It changes no option, so nothing has to be undone when it is killed.
+ *
+ * A restore or import also borrows a standby's room above maxmemory (STANDBY ROOM), so that all of
+ * a full source fits.  That loan ends by itself.
  */
 #pragma once
 
@@ -11,9 +14,16 @@
 struct headroom {
     bool may_fill;         /* no reserve is kept, and a key that might fit is written */
     uint64_t credit_bytes; /* 0 at first */
-    bool is_blind;         /* INFO was refused, and the user was told */
+    uint64_t borrowed_ms;  /* when the room was last asked for; 0: it is not lent */
     struct buffer before;  /* each node's count of evicted keys at the beginning */
 };
+
+/* A cache would evict the excess later, so it lends room only if its limit is at least
+ * `fitted_bytes`; 0: never.  All three leave a failure in load->error. */
+void headroom_borrow(struct headroom *headroom, struct cli_load *load, uint64_t fitted_bytes);
+void headroom_renew(struct headroom *headroom, struct cli_load *load);
+/* Says so if the cluster is then full. */
+void headroom_return(struct headroom *headroom, struct cli_load *load);
 
 /* Before the first write.  False: load->error. */
 MUST_USE bool headroom_begin(struct headroom *headroom, struct cli_load *load);

@@ -9,6 +9,7 @@
 #include "cli/archive/archive.h"
 #include "cli/archive/cli_time.h"
 #include "cli/archive/dating.h"
+#include "cli/archive/sidecar.h"
 #include "cli/migrate/cli_key_set.h"
 #include "cli/migrate/cli_replay.h"
 #include "command/command_table.h"
@@ -407,6 +408,20 @@ bool moment_walk(struct moment *moment, uint32_t part, record_fn *fn, void *cont
 
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
 
+/* The versions that were handed out after the moment count too. */
+static struct cli_origin origin_of(const struct moment *moment)
+{
+    const struct archive *archive = &moment->archive;
+    struct cli_origin origin = sidecar_read_origin(moment->facts.base);
+    for (uint32_t i = 0; i < archive->bases.count; i++) {
+        struct cli_origin other = sidecar_read_origin(
+            archive_path(archive->dir, archive->bases.at[i], ARCHIVE_BASE).text);
+        origin.is_known |= other.is_known;
+        origin.version = other.version > origin.version ? other.version : origin.version;
+    }
+    return origin;
+}
+
 struct moment *moment_open(const char *dir, const struct cli_move_options *options,
                            struct buffer *error)
 {
@@ -417,6 +432,7 @@ struct moment *moment_open(const char *dir, const struct cli_move_options *optio
         moment_free(moment);
         return NULL;
     }
+    moment->facts.origin = origin_of(moment);
     moment->facts.catalog = moment->notes.catalog;
     moment->notes.catalog = (struct cli_catalog){ 0 };
     return moment;

@@ -12,6 +12,7 @@
 
 #include "cli/migrate/cli_catalog.h"
 #include "cli/migrate/cli_files.h"
+#include "cli/migrate/cli_origin.h"
 
 struct moment;
 
@@ -22,6 +23,7 @@ struct moment_facts {
     uint64_t fingerprint; /* the same for moments whose parts are the same */
     bool is_short;        /* the latest state was asked for, and later changes are out of reach */
     struct cli_catalog catalog;
+    struct cli_origin origin; /* of the base, with the highest version of all bases */
 };
 
 /* Finds the moment that the options name, checks all files that it needs, and says which it is.

@@ -20,14 +20,14 @@ static const char events[] = "notify-keyspace-events";
 
 /* ── files ───────────────────────────────────────────────────────────────────────────────────── */
 
-/* Frees the text.  The backup syncs the file together with its others. */
+/* Frees the text. */
 static bool file_write(const char *dir, const char *name, struct buffer *text, struct buffer *error)
 {
     char path[CLI_PATH_BYTES];
     (void)snprintf(path, sizeof(path), "%s/%s", dir, name);
     buffer_printf(text, SUM_LINE, crc32c(0, text->data, text->size));
     int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    bool is_good = (fd >= 0 && cli_write_all(fd, buffer_slice(text))) ||
+    bool is_good = (fd >= 0 && cli_write_all(fd, buffer_slice(text)) && fsync(fd) == 0) ||
                    cli_fail(error, "%s: %s", path, strerror(errno));
     if (fd >= 0) {
         (void)close(fd);
@@ -68,6 +68,38 @@ bool sidecar_read_position(const char *dir, struct position *out, struct buffer 
                     cli_fail(error, "%s/position: it is damaged", dir));
     buffer_free(&text);
     return is_good;
+}
+
+bool sidecar_write_origin(const char *dir, struct cli_origin origin, struct buffer *error)
+{
+    struct buffer text = { 0 };
+    if (!origin.is_known) {
+        return true;
+    }
+    buffer_printf(&text, "%" PRIu64 " %" PRIu64 " %" PRIu64 "\n", origin.source, origin.version,
+                  origin.maxmemory);
+    return file_write(dir, "origin", &text, error);
+}
+
+struct cli_origin sidecar_read_origin(const char *dir)
+{
+    char path[CLI_PATH_BYTES];
+    struct cli_origin origin = { 0 };
+    struct buffer text = { 0 };
+    struct buffer why = { 0 };
+    (void)snprintf(path, sizeof(path), "%s/origin", dir);
+    if (file_read(dir, "origin", &text, &why)) {
+        struct slice line = slice_make(text.data, text.size - 1);
+        origin.is_known = cli_number_next(&line, &origin.source) &&
+                          cli_number_next(&line, &origin.version) &&
+                          cli_number_next(&line, &origin.maxmemory);
+    } else if (access(path, F_OK) == 0) {
+        (void)fprintf(stderr, "minidb-cli: versions may be lower than at the source: %.*s\n",
+                      (int)why.size, why.data);
+    }
+    buffer_free(&text);
+    buffer_free(&why);
+    return origin;
 }
 
 /* ── saving ──────────────────────────────────────────────────────────────────────────────────── */

@@ -1,6 +1,6 @@
 /*
- * sidecar.h — the small text files beside the keys of a backup: users, settings, and the position
- * of a base.
+ * sidecar.h — the small text files beside the keys of a backup: users, settings, the origin, and
+ * the position of a base.
  *
  * Each ends with a line that has its checksum.  The manifest does not name them, so that earlier
  * releases can read the backup.
@@ -9,10 +9,15 @@
 
 #include "base/position.h"
 #include "cli/migrate/cli_load.h"
+#include "cli/migrate/cli_origin.h"
 
 MUST_USE bool sidecar_write_position(const char *dir, struct position position,
                                      struct buffer *error);
 MUST_USE bool sidecar_read_position(const char *dir, struct position *out, struct buffer *error);
+
+/* A backup of an earlier release has none.  Damage is only warned of, since the keys are whole. */
+MUST_USE bool sidecar_write_origin(const char *dir, struct cli_origin origin, struct buffer *error);
+struct cli_origin sidecar_read_origin(const char *dir);
 
 /* Saves users and settings.  What the server refuses to tell is left out, with a warning.
  * `nodes`: where to go on if the connection breaks; NULL: nowhere. */

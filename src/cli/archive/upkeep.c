@@ -6,6 +6,7 @@
 #include "base/mutant.h"
 #include "cli/archive/cli_time.h"
 #include "cli/archive/sidecar.h"
+#include "command/standby/standby.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -189,7 +190,8 @@ static bool newest_leads_to(const struct archive *archive, struct position posit
     return span.end == SPAN_LATEST && span.end_stamp >= position.stamp;
 }
 
-/* By age, so that old files can go, and by the changes since, so that a restore stays quick. */
+/* By age, so that old files can go, and by the changes since, so that a restore stays quick.
+ * Only bases tell versions, so also when those have leapt, as by a restore into the source. */
 static bool base_is_due(const struct archive *archive, const struct upkeep *upkeep)
 {
     struct archive_base base;
@@ -212,7 +214,9 @@ static bool base_is_due(const struct archive *archive, const struct upkeep *upke
     uint64_t now_ms = cli_wall_ms(); /* ids stand still after the clock was set back */
     uint64_t age_ms = now_ms > base.at_ms ? now_ms - base.at_ms : base.at_ms - now_ms;
     return age_ms >= ARCHIVE_BASE_AGE_MS_MAX || age_ms >= upkeep->retain_ms / 2 ||
-           (bytes > ARCHIVE_REPLAY_BYTES && bytes > 2 * base.bytes);
+           (bytes > ARCHIVE_REPLAY_BYTES && bytes > 2 * base.bytes) ||
+           cli_origin_ask(upkeep->nodes, /* is_local= */ false, /* patience_ms= */ 0).version >
+               sidecar_read_origin(base.path.text).version + RAISE_MARGIN / 2;
 }
 
 /* The source may have changed before the follower has heard of it. */

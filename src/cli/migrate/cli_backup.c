@@ -79,7 +79,7 @@ struct backup {
     uint32_t next, done; /* partitions */
     uint32_t width;      /* partitions under one ticket; 1: each is read by itself */
     uint32_t group_width;
-    bool asks_all, is_local, is_base;
+    bool asks_all, is_local, is_base, has_sidecars;
     bool is_torn; /* it should have been one moment */
     struct group_readout group;
     uint32_t losses; /* of groups that had to begin anew */
@@ -688,7 +688,12 @@ static bool partitions_read(struct backup *backup)
     if (backup->left_out > 0) {
         return left_out_fail(backup);
     }
-    backup->manifest.is_complete = manifest_add(backup, "complete\n");
+    struct cli_origin origin = { 0 };
+    if (backup->has_sidecars) {
+        origin = cli_origin_ask(&backup->nodes, backup->is_local, CLI_PATIENCE_MS);
+    }
+    backup->manifest.is_complete = sidecar_write_origin(backup->dir, origin, &backup->error) &&
+                                   manifest_add(backup, "complete\n");
     return backup->manifest.is_complete &&
            (!backup->is_torn ||
             cli_fail(
@@ -746,6 +751,7 @@ static bool run(struct cli *cli, const char *dir, enum purpose purpose, struct b
     backup->dir = dir;
     backup->is_local = is_local;
     backup->is_base = purpose == FOR_BASE;
+    backup->has_sidecars = purpose != FOR_EXPORT;
     backup->dir_fd = -1;
     cli_nodes_init(&backup->nodes, &cli->conn);
     for (uint32_t i = 0; i < LANES; i++) {
@@ -753,7 +759,7 @@ static bool run(struct cli *cli, const char *dir, enum purpose purpose, struct b
         cli_conn_init_like(&backup->lanes[i].conn, &cli->conn);
     }
     bool is_good = manifest_open(backup) && partitions_learn(backup) &&
-                   (purpose == FOR_EXPORT || sidecars_save(is_local ? NULL : &backup->nodes,
+                   (!backup->has_sidecars || sidecars_save(is_local ? NULL : &backup->nodes,
                                                            &cli->conn, dir, &backup->error));
     if (is_good && is_local && !backup->manifest.is_possibly_old) {
         is_good = backup->manifest.is_possibly_old = manifest_add(backup, "possibly old\n");

@@ -92,6 +92,33 @@ static bool cluster_is_empty(struct import *import)
     return true;
 }
 
+/* The source itself needs no higher versions, and the clients of a live one still hold theirs. */
+static bool versions_raise(struct import *import, bool is_live)
+{
+    const struct cli_origin *origin = &import->origin;
+    if (!origin->is_known ||
+        (is_live &&
+         cli_origin_ask(&import->nodes, /* is_local= */ false, /* patience_ms= */ 0).source ==
+             origin->source)) {
+        return true;
+    }
+    char text[TEXT_I64_BYTES_MAX];
+    const struct slice args[] = { slice_from("STANDBY"), slice_from("RAISE"),
+                                  slice_make(text, text_from_u64(origin->version, text)) };
+    const struct cli_reply *reply = load_ask(&import->load, 0, args, ARRAY_COUNT(args));
+    if (reply != NULL) {
+        cli_origin_warn(reply);
+    }
+    return reply != NULL;
+}
+
+static bool cluster_prepare(struct import *import)
+{
+    bool is_live = import->options->existing != CLI_EXISTING_NONE || import->options->match != NULL;
+    headroom_borrow(&import->headroom, &import->load, is_live ? 0 : import->origin.maxmemory);
+    return import->error.size == 0 && versions_raise(import, is_live);
+}
+
 bool import_begin(struct import *import, uint64_t source)
 {
     char to[128];
@@ -132,8 +159,9 @@ bool import_begin(struct import *import, uint64_t source)
         }
         (void)fflush(stdout);
     }
-    return import->is_resumed || import->options->existing != CLI_EXISTING_NONE ||
-           cluster_is_empty(import);
+    return (import->is_resumed || import->options->existing != CLI_EXISTING_NONE ||
+            cluster_is_empty(import)) &&
+           cluster_prepare(import);
 }
 
 /* ── keys ────────────────────────────────────────────────────────────────────────────────────── */
@@ -159,6 +187,7 @@ bool import_is_due(const struct import *import)
 
 static void progress_count(struct import *import)
 {
+    headroom_renew(&import->headroom, &import->load);
     if (import->keys++ % SHOW_KEYS == 0) {
         double done = import->total > 0 ? (double)import->keys / (double)import->total : 0;
         cli_progress_show(&import->progress, done < 1 ? done : 1, import->keys);
@@ -290,6 +319,7 @@ int import_end(struct import *import, bool is_good)
     const struct cli_load *load = &import->load;
     cli_progress_clear(&import->progress);
     is_good = is_good && cli_catalog_write(&import->catalog, &import->load, import->options);
+    headroom_return(&import->headroom, &import->load);
     if (!is_good) {
         bool has_begun = load->written + load->kept > 0;
         (void)fprintf(stderr, "minidb-cli: %.*s%s\n", (int)import->error.size, import->error.data,
@@ -314,6 +344,7 @@ int import_end(struct import *import, bool is_good)
         cli_resume_remove(&import->resume);
     }
     buffer_free(&import->error);
+    headroom_free(&import->headroom);
     sidecars_free(&import->sidecars);
     cli_catalog_free(&import->catalog);
     cli_resume_free(&import->resume);

@@ -7,6 +7,7 @@
  */
 #pragma once
 
+#include "cli/archive/headroom.h"
 #include "cli/archive/sidecar.h"
 #include "cli/cli_progress.h"
 #include "cli/migrate/cli_catalog.h"
@@ -28,6 +29,8 @@ struct import {
     uint64_t total; /* keys that there are to be taken, about */
     struct cli_catalog catalog;
     struct sidecars sidecars;
+    struct cli_origin origin; /* set before import_begin */
+    struct headroom headroom;
     /* Of the source, and left behind: */
     uint32_t modules;
     struct rdb_tally module_commands; /* of an append-only file, by their names */

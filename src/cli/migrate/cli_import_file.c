@@ -9,7 +9,6 @@
  */
 #include "base/hash.h"
 #include "cli/archive/archive.h"
-#include "cli/archive/headroom.h"
 #include "cli/archive/moment.h"
 #include "cli/migrate/cli_aof.h"
 #include "cli/migrate/cli_import.h"
@@ -30,7 +29,6 @@ struct reading {
     uint64_t first;        /* the position in it before which an earlier run has written all */
     uint64_t position;
     bool is_restore, keeps_headroom;
-    struct headroom headroom;
     uint64_t soonest_ms; /* the first deadline that was still ahead when its key came; 0: none */
     uint64_t expired;    /* keys whose time was over at the last reading */
 };
@@ -73,7 +71,7 @@ static bool write_one(void *context, const struct rdb_record *record, uint64_t p
     if (import->keys % LOOK_KEYS == 0 && import_is_due(import)) {
         save(reading);
     }
-    return (!reading->keeps_headroom || headroom_take(&reading->headroom, &import->load, record)) &&
+    return (!reading->keeps_headroom || headroom_take(&import->headroom, &import->load, record)) &&
            import_write(import, record, position);
 }
 
@@ -161,7 +159,7 @@ static bool import_all(struct reading *reading)
 static bool restore_all(struct reading *reading)
 {
     struct import *import = &reading->import;
-    if (!headroom_begin(&reading->headroom, &import->load) || !write_all(reading)) {
+    if (!headroom_begin(&import->headroom, &import->load) || !write_all(reading)) {
         return false;
     }
     bool is_any_due = reading->soonest_ms != 0 && reading->soonest_ms <= cli_wall_ms();
@@ -173,7 +171,7 @@ static bool restore_all(struct reading *reading)
         printf("expired during the restore: %" PRIu64 " keys\n",
                reading->expired - import->load.expired);
     }
-    return headroom_report(&reading->headroom, &import->load);
+    return headroom_report(&import->headroom, &import->load);
 }
 
 static int run(struct reading *reading, bool is_good)
@@ -181,7 +179,6 @@ static int run(struct reading *reading, bool is_good)
     struct import *import = &reading->import;
     is_good = is_good && import_begin(import, reading->stamp) &&
               (reading->is_restore ? restore_all(reading) : import_all(reading));
-    headroom_free(&reading->headroom);
     moment_free(reading->moment);
     replay_free(reading->replay);
     files_free(&reading->files);
@@ -192,6 +189,7 @@ static bool backup_read(struct reading *reading)
 {
     struct import *import = &reading->import;
     bool goes_on = false;
+    import->origin = sidecar_read_origin(import->from);
     return moment_is_not_asked(import->from, import->options, &import->error) &&
            files_of_backup(&reading->files, import->from, &import->error) &&
            sidecars_read(&import->sidecars, import->from, import->options, &import->error) &&
@@ -208,6 +206,7 @@ static bool moment_read(struct reading *reading)
     const struct moment_facts *facts = moment_facts(reading->moment);
     reading->stamp = facts->fingerprint;
     import->total = facts->keys;
+    import->origin = facts->origin;
     cli_catalog_add_all(&import->catalog, buffer_slice(&facts->catalog.libraries));
     buffer_append_slice(&import->catalog.scripts, buffer_slice(&facts->catalog.scripts));
     return sidecars_read(&import->sidecars, facts->base, import->options, &import->error);
@@ -219,9 +218,9 @@ int cli_restore_run(struct cli *cli, const struct cli_move_options *options, con
     import_init(&reading.import, cli, options, "restore", dir);
     bool is_good = archive_is_one(dir) ? moment_read(&reading) : backup_read(&reading);
     bool is_short = reading.moment != NULL && moment_facts(reading.moment)->is_short;
-    reading.headroom.may_fill = reading.moment == NULL && options->match == NULL;
+    reading.import.headroom.may_fill = reading.moment == NULL && options->match == NULL;
     /* These options let a whole ordinary backup warm a cache that is full, or too small for it. */
-    bool warms = reading.headroom.may_fill &&
+    bool warms = reading.import.headroom.may_fill &&
                  (options->existing != CLI_EXISTING_NONE || options->skips_compare);
     reading.keeps_headroom = !options->allows_eviction && !warms;
     if (options->match != NULL) { /* only keys match */

@@ -406,6 +406,14 @@ static bool keys_import(struct redis *redis)
     return follow_end(redis) && is_good;
 }
 
+static void origin_learn(struct import *import, struct source *source)
+{
+    struct cli_nodes nodes;
+    cli_nodes_init(&nodes, &source->conn);
+    import->origin = cli_origin_ask(&nodes, /* is_local= */ false, CLI_PATIENCE_MS);
+    cli_nodes_deinit(&nodes);
+}
+
 static bool run(struct redis *redis, struct cli_move_options *options)
 {
     struct import *import = &redis->import;
@@ -413,6 +421,7 @@ static bool run(struct redis *redis, struct cli_move_options *options)
     if (!sources_open(&redis->sources, import)) {
         return false;
     }
+    bool is_minidb = source_field(&redis->sources.all[0], "minidb_version").size > 0;
     enum cli_standby_end end =
         options->follows ? cli_standby_run(import, &redis->sources.all[0]) : CLI_STANDBY_UNFIT;
     options->skips_compare |= end == CLI_STANDBY_STOPPED;
@@ -421,6 +430,8 @@ static bool run(struct redis *redis, struct cli_move_options *options)
     }
     if (end == CLI_STANDBY_MOVED) {
         sources_free(&redis->sources); /* the stream outlives a restart of that node */
+    } else if (is_minidb) {
+        origin_learn(import, &redis->sources.all[0]);
     }
     if (!(end == CLI_STANDBY_MOVED ? sources_open(&redis->sources, import) : keys_import(redis)) ||
         !sources_count(redis)) {

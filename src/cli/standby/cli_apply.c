@@ -5,6 +5,7 @@
 
 #include "base/text.h"
 #include "cli/migrate/cli_load.h"
+#include "cli/migrate/cli_origin.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -88,6 +89,50 @@ bool cli_apply_promote(struct cli_apply *apply, bool is_forced)
     const struct cli_reply *reply =
         cli_peer_ask(&apply->target, "STANDBY PROMOTE%s", is_forced ? " FORCE" : "");
     return says_promoted(reply) || cli_peer_check(&apply->target, reply);
+}
+
+bool cli_apply_raise(struct cli_apply *apply, uint64_t version)
+{
+    if (version < apply->raised_to || client_now_ms() < apply->raise_after_ms) {
+        return true;
+    }
+    const struct cli_reply *reply =
+        cli_apply_wait(apply) ? cli_peer_ask(&apply->target, "STANDBY RAISE %" PRIu64, version)
+                              : NULL;
+    if (reply == NULL) {
+        return false;
+    }
+    if (apply->raise_after_ms == 0) {
+        cli_origin_warn(reply);
+    }
+    if (reply->nodes[0].kind == CLI_ERROR) { /* the standby may yet be upgraded */
+        apply->raise_after_ms = client_now_ms() + CLI_PATIENCE_MS;
+    } else {
+        apply->raised_to = (version / RAISE_STEP + 1) * RAISE_STEP;
+    }
+    return true;
+}
+
+bool cli_apply_retry_singly(struct cli_apply *apply)
+{
+    struct buffer *error = apply->target.error;
+    struct standby_record failed = apply->record;
+    if (!load_error_is(buffer_slice(error), "OOM ") ||
+        failed.position.stamp <= apply->single_until) {
+        return false;
+    }
+    struct buffer why = *error;
+    *error = (struct buffer){ 0 };
+    bool may_retry = cli_apply_status(apply) && apply->record.applier == failed.applier &&
+                     apply->record.state > STANDBY_LOADING;
+    if (!may_retry) {
+        (void)cli_fail_text(error, buffer_slice(&why));
+    }
+    buffer_free(&why);
+    apply->calls.size = apply->pairs.size = 0;
+    apply->calls_words = apply->pairs_words = apply->database = 0;
+    apply->single_until = failed.position.stamp;
+    return may_retry;
 }
 
 /* ── batches ─────────────────────────────────────────────────────────────────────────────────── */
@@ -261,6 +306,9 @@ bool cli_apply_commit(struct cli_apply *apply, const struct minidb_commit *commi
     record->time_ms = commit->time_ms > 0 ? (uint64_t)commit->time_ms : record->time_ms;
     if (!position_read(slice_from(commit->position), &record->position)) {
         return cli_fail(apply->target.error, "the source names no position");
+    }
+    if (record->position.stamp <= apply->single_until) {
+        return cli_apply_send(apply) && cli_apply_wait(apply);
     }
     return !is_full(apply) || cli_apply_send(apply);
 }

@@ -25,6 +25,9 @@ struct cli_apply {
     uint32_t calls_words, pairs_words;
     uint32_t database; /* at the end of the batch */
     bool is_under_way;
+    uint64_t single_until;   /* up to this stamp each commit is a batch */
+    uint64_t raised_to;      /* the standby needs to hear of no lower version of the source */
+    uint64_t raise_after_ms; /* since it has refused that; 0: it has not */
 };
 
 void cli_apply_init(struct cli_apply *apply, struct cli_conn *target, struct buffer *error);
@@ -35,6 +38,11 @@ MUST_USE bool cli_apply_status(struct cli_apply *apply);
 /* After that: makes the target a standby unless it is one, and fences out its earlier applier. */
 MUST_USE bool cli_apply_claim(struct cli_apply *apply, bool is_move);
 MUST_USE bool cli_apply_promote(struct cli_apply *apply, bool is_forced);
+/* Keeps the standby's versions above this one of the source. */
+MUST_USE bool cli_apply_raise(struct cli_apply *apply, uint64_t version);
+/* After a failure.  A full standby refuses a batch as a whole, though its first commits may make
+ * room.  True: the error is cleared, and the commits after apply->record have to come again. */
+MUST_USE bool cli_apply_retry_singly(struct cli_apply *apply);
 
 /* Adds a command of a base.  The batch may end after any of these. */
 MUST_USE bool cli_apply_command(struct cli_apply *apply, uint32_t database,

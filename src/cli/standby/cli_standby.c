@@ -17,6 +17,7 @@ struct follower {
     struct import *import;
     struct cli_peer source;
     struct cli_apply apply;
+    struct cli_origin_watch watch;
     struct minidb_feed *feed; /* owned */
     bool is_too_old;          /* the source does not have the changes after the position */
     uint32_t source_seen;
@@ -94,6 +95,11 @@ static void silence_report(struct follower *follower)
     (void)fflush(stdout);
 }
 
+static bool versions_raise(struct follower *follower, struct cli_origin origin)
+{
+    return !origin.is_known || cli_apply_raise(&follower->apply, origin.version);
+}
+
 /* Applies what has arrived.  More arrives while the standby commits, so batches grow with the load.
  */
 static bool step(struct follower *follower)
@@ -114,7 +120,9 @@ static bool step(struct follower *follower)
         commit = now_ms < end_ms ? commit_next(follower, follower->feed, 0) : NULL;
     }
     silence_report(follower);
-    if (has_news && !(cli_apply_send(apply) && cli_apply_wait(apply))) {
+    cli_origin_watch_step(&follower->watch, &follower->source.nodes);
+    if (has_news && !(cli_apply_send(apply) && cli_apply_wait(apply) &&
+                      versions_raise(follower, follower->watch.origin))) {
         follower->is_too_old = false; /* a new base would not help */
         return false;
     }
@@ -227,6 +235,8 @@ static bool follow(struct follower *follower, bool needs_base)
     follower->has_caught_up = false;
     if (needs_base &&
         !(feed_start(follower, NULL, NULL) &&
+          versions_raise(follower, cli_origin_ask(&follower->source.nodes, /* is_local= */ false,
+                                                  CLI_PATIENCE_MS)) &&
           cli_base_copy(follower->import, &follower->source, follower->feed, apply))) {
         return false;
     }
@@ -235,7 +245,8 @@ static bool follow(struct follower *follower, bool needs_base)
         printf("goes on from %s\n", position_write(apply->record.position, text).data);
     }
     while (is_good && !follow_is_interrupted()) {
-        is_good = step(follower);
+        is_good = step(follower) || (cli_apply_retry_singly(apply) &&
+                                     feed_start(follower, &apply->record.position, NULL));
     }
     return is_good;
 }
@@ -302,7 +313,9 @@ enum cli_standby_end cli_standby_run(struct import *import, struct source *sourc
     struct follower follower = { .import = import };
     cli_peer_init(&follower.source, &source->conn, &import->error);
     cli_apply_init(&follower.apply, &import->cli->conn, &import->error);
+    cli_origin_watch_init(&follower.watch, &follower.source.nodes);
     enum cli_standby_end end = run(&follower);
+    cli_origin_watch_deinit(&follower.watch);
     minidb_feed_close(follower.feed);
     cli_apply_deinit(&follower.apply);
     cli_peer_deinit(&follower.source);

@@ -36,6 +36,7 @@ static const struct {
     { cluster_upgrade_command, "audit_members" },
     { standby_begin_command, "audit_members" },
     { standby_promote_command, "audit_members" },
+    { standby_raise_command, "audit_members" },
     { failover_command, "audit_members" },
     { rebalance_command, "audit_members" },
     { shutdown_command, "audit_members" },

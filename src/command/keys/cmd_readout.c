@@ -5,6 +5,7 @@
  *   READOUT key ticket piece      goes on with piece 1, 2, 3 ...
  *   READOUT key GROUP             begins to read all partitions of that one's group
  *   READOUT key ALL               begins to read all partitions, of whichever groups
+ *   READOUT key ORIGIN            tells of that one's group (cli/migrate/cli_origin.h)
  *
  * The answer is a map: `partition` and how many `partitions` there are, the `ticket`, 0 with the
  * last piece, how many `keys` begin in the piece, and the piece as `data`.  The pieces of a
@@ -31,6 +32,7 @@
 
 #include "base/mem.h"
 #include "base/text.h"
+#include "command/admin/admin.h"
 #include "command/admin/host.h"
 #include "command/args.h"
 #include "command/catalog/catalog.h"
@@ -73,7 +75,10 @@ int readout_prepare(struct command_ctx *ctx)
 {
     uint64_t number = 0;
     ctx->consistency = CONSISTENCY_STRONG; /* whatever the default is */
-    if (ctx->argc == ARGC_GROUP && slice_equal_nocase(ctx->argv[2], "GROUP")) {
+    /* A leader of 0.4.0 would take ORIGIN for GROUP. */
+    if (ctx->argc == ARGC_GROUP &&
+        (slice_equal_nocase(ctx->argv[2], "GROUP") ||
+         (slice_equal_nocase(ctx->argv[2], "ORIGIN") && command_has(ctx, FEATURE_LEGACY)))) {
         return 0;
     }
     if (readout_is_of_all(ctx->argc, ctx->argv)) {
@@ -267,6 +272,25 @@ static void begin_group(struct command_ctx *ctx, uint32_t partition)
     }
 }
 
+static void tell_origin(struct command_ctx *ctx, uint32_t partition)
+{
+    const struct keyspace *keyspace = ctx->keyspace;
+    uint32_t count = keyspace_group_width(keyspace);
+    uint32_t first = partition - partition % count;
+    uint64_t highest = 0;
+    for (uint32_t p = first; p < first + count; p++) {
+        uint64_t version =
+            kv_legacy(keyspace->partitions[p]).version_offset + keyspace_applied(keyspace, p);
+        highest = version > highest ? version : highest;
+    }
+    reply_map(ctx->reply, 4);
+    reply_field_integer(ctx->reply, "source",
+                        position_source(keyspace->groups.position(keyspace->groups.context)));
+    reply_field_integer(ctx->reply, "version", highest);
+    reply_field_integer(ctx->reply, "maxmemory", keyspace->maxmemory);
+    reply_field_integer(ctx->reply, "next_slot", (first + count) << keyspace->slot_shift);
+}
+
 static struct readout *find(struct command_ctx *ctx, uint32_t partition)
 {
     uint64_t ticket = 0;
@@ -286,7 +310,7 @@ static struct readout *find(struct command_ctx *ctx, uint32_t partition)
 static void read_out(struct command_ctx *ctx, uint32_t partition, bool is_copy)
 {
     if (ctx->argc == ARGC_GROUP) {
-        begin_group(ctx, partition);
+        (slice_equal_nocase(ctx->argv[2], "ORIGIN") ? tell_origin : begin_group)(ctx, partition);
         return;
     }
     struct readout *readout = find(ctx, partition);

@@ -43,7 +43,13 @@ struct standby_record {
     uint64_t time_ms; /* of the position, by the source's clock */
 };
 
-enum { STANDBY_RECORD_BYTES = 50 };
+enum { STANDBY_RECORD_BYTES = 50, STANDBY_ROOM_MS_MAX = 600000 };
+
+/* STANDBY RAISE rounds a version up to a step, and adds the margin for the writes that nobody has
+ * heard of.  Indexes have 48 bits, so versions stay below 2^53, which a double holds exactly. */
+#define RAISE_STEP UINT64_C(1000000000)
+#define RAISE_MARGIN (1000 * RAISE_STEP)
+#define RAISE_VERSION_MAX (8700 * RAISE_MARGIN)
 
 struct slice standby_record_write(const struct standby_record *record,
                                   char to[STANDBY_RECORD_BYTES]);

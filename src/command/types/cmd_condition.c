@@ -19,7 +19,7 @@
 void getv_command(struct command_ctx *ctx)
 {
     const struct kv_entry *entry = db_read(ctx, ctx->argv[1]);
-    uint64_t version = entry == NULL ? 0 : kv_entry_version(entry);
+    uint64_t version = db_version(ctx, ctx->argv[1], entry);
     if (!db_has_type(ctx, entry, KV_STRING)) {
         return;
     }
@@ -30,7 +30,8 @@ void getv_command(struct command_ctx *ctx)
     } else {
         text_reply(ctx, entry);
     }
-    if (ctx->effects != NULL && version >= EFFECTS_VERSION_LEAST && db_knows_new_version(ctx)) {
+    if (ctx->effects != NULL && entry != NULL && kv_entry_version(entry) >= EFFECTS_VERSION_LEAST &&
+        db_knows_new_version(ctx)) {
         db_reply_new_version(ctx, ctx->argv[1]);
     } else {
         reply_integer(ctx->reply, (int64_t)version);
@@ -92,7 +93,7 @@ static void delete_if(struct command_ctx *ctx, const struct condition *condition
     if (condition_compares(condition) && !db_has_type(ctx, entry, KV_STRING)) {
         return;
     }
-    bool is_wanted = entry != NULL && condition_holds(condition, entry);
+    bool is_wanted = entry != NULL && condition_holds(ctx, condition, ctx->argv[1], entry);
     reply_integer(ctx->reply, is_wanted && notify_delete(ctx, ctx->argv[1]));
 }
 

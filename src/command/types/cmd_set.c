@@ -116,7 +116,7 @@ void get_command(struct command_ctx *ctx)
 {
     const struct kv_entry *entry = db_read(ctx, ctx->argv[1]);
     if (reply_value(ctx, entry) && entry != NULL) {
-        reply_version(ctx->reply, kv_entry_version(entry));
+        reply_version(ctx->reply, db_version(ctx, ctx->argv[1], entry));
     }
 }
 
@@ -220,7 +220,7 @@ static void set_if(struct command_ctx *ctx, const struct set_options *options)
         (is_read && !text_reply_fits(ctx, old))) {
         return;
     }
-    bool is_refused = !condition_holds(&options->condition, old);
+    bool is_refused = !condition_holds(ctx, &options->condition, key, old);
     set_reply(ctx, options->answer, old, is_refused);
     if (is_refused) {
         return;
@@ -229,7 +229,7 @@ static void set_if(struct command_ctx *ctx, const struct set_options *options)
         expire_ms = kv_entry_expire_ms(old);
     }
     put_until(ctx, key, ctx->argv[2], expire_ms, options->expiry == EXPIRY_KEEPTTL);
-    reply_version(ctx->reply, ctx->version);
+    reply_version(ctx->reply, db_logged_version(ctx));
 }
 
 void set_command(struct command_ctx *ctx)
@@ -245,7 +245,7 @@ void set_command(struct command_ctx *ctx)
     db_replace(ctx, ctx->argv[1], ctx->argv[2]);
     notify(ctx, NOTIFY_SET, ctx->argv[1]);
     reply_ok(ctx->reply);
-    reply_version(ctx->reply, ctx->version);
+    reply_version(ctx->reply, db_logged_version(ctx));
 }
 
 /* From the log alone: setv_prepare wrote the arguments. */
@@ -338,7 +338,7 @@ void msetex_command(struct command_ctx *ctx)
         return;
     }
     for (uint32_t i = 2; i < end; i += 2) {
-        if (!condition_holds(&options.condition, db_peek(ctx, ctx->argv[i]))) {
+        if (!condition_holds(ctx, &options.condition, ctx->argv[i], db_peek(ctx, ctx->argv[i]))) {
             reply_integer(ctx->reply, 0);
             return;
         }

@@ -62,7 +62,7 @@ void mset_command(struct command_ctx *ctx)
         notify(ctx, NOTIFY_SET, ctx->argv[i]);
     }
     reply_ok(ctx->reply);
-    reply_version(ctx->reply, ctx->version);
+    reply_version(ctx->reply, db_logged_version(ctx));
 }
 
 void msetnx_command(struct command_ctx *ctx)

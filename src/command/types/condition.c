@@ -105,7 +105,8 @@ bool condition_compares(const struct condition *condition)
     return condition->kind >= CONDITION_IFEQ && condition->kind <= CONDITION_IFDNE;
 }
 
-bool condition_holds(const struct condition *condition, const struct kv_entry *entry)
+bool condition_holds(const struct command_ctx *ctx, const struct condition *condition,
+                     struct slice key, const struct kv_entry *entry)
 {
     bool exists = entry != NULL;
     switch (condition->kind) {
@@ -124,7 +125,7 @@ bool condition_holds(const struct condition *condition, const struct kv_entry *e
     case CONDITION_IFDNE:
         return !exists || !has_digest(entry, condition->operand);
     case CONDITION_IFVERSION:
-        return condition->version == (exists ? kv_entry_version(entry) : 0);
+        return condition->version == db_version(ctx, key, entry);
     }
     UNREACHABLE();
 }

@@ -52,6 +52,7 @@ void condition_log(struct command_ctx *ctx, const struct condition *condition);
 /* Whether it looks at the value, which must be a string then. */
 bool condition_compares(const struct condition *condition);
 /* entry NULL: the key does not exist. */
-bool condition_holds(const struct condition *condition, const struct kv_entry *entry);
+bool condition_holds(const struct command_ctx *ctx, const struct condition *condition,
+                     struct slice key, const struct kv_entry *entry);
 /* DIGEST's text of a value. */
 void condition_digest(struct slice value, char out[DIGEST_BYTES]);

@@ -26,7 +26,15 @@ static const uint64_t NO_QUOTA = UINT64_MAX;
 
 static void count(struct budget *budget)
 {
-    budget->held = keyspace_stats(&budget->shard->keyspace);
+    const struct keyspace *keyspace = &budget->shard->keyspace;
+    uint32_t width = keyspace_group_width(keyspace);
+    budget->room_until_ms = 0;
+    for (uint32_t i = 0; i < keyspace->count; i += width) {
+        const struct kv *kv = keyspace->partitions[i];
+        uint64_t until_ms = kv_is_standby(kv) ? UINT64_MAX : kv_legacy(kv).room_until_ms;
+        budget->room_until_ms = until_ms > budget->room_until_ms ? until_ms : budget->room_until_ms;
+    }
+    budget->held = keyspace_stats(keyspace);
     budget->entries_applied = budget->shard->entries_applied;
 }
 

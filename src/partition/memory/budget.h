@@ -33,6 +33,7 @@ struct budget {
     struct shard *shard; /* borrowed */
     uint64_t limit;      /* maxmemory; 0: none */
     uint64_t overhead;
+    uint64_t room_until_ms;   /* so long the node takes a copy; a standby: UINT64_MAX */
     uint64_t kept_bytes;      /* of long answers, at the last sample */
     uint64_t answer_bytes;    /* of those that have come and gone lately */
     struct kv_stats held;     /* of all partitions ... */

@@ -37,6 +37,7 @@ struct keyspace {
     uint32_t count;                        /* power of two, PARTITIONS_MIN..PARTITIONS_MAX */
     uint32_t slot_shift;                   /* 14 - log2 count */
     uint64_t hash_seed;
+    uint64_t maxmemory;         /* of this node, without the room for a copy; 0: no limit */
     uint8_t cluster_version;    /* base/features.h */
     const char *upgrade_advice; /* borrowed: what has to happen for it to rise; NULL: not known */
     bool counts_uses;           /* of entries: it is a cache */

@@ -29,6 +29,9 @@ static void kv_replace(struct kv *kv, struct kv_place place, const struct kv_ent
 static void stats_count_marked(struct kv *kv, const struct kv_entry *entry, int sign)
 {
     kv_database_count(kv, kv_entry_key_slice(entry), kv_entry_expiry(entry), sign);
+    if (database_is_legacy(kv_entry_key_slice(entry))) {
+        kv_legacy_count(kv, entry, sign);
+    }
     if (database_is_answer(kv_entry_key_slice(entry)) && !MUTANT(MUT_ANSWERS_ARE_DATA)) {
         kv->stats.data_bytes -= (uint64_t)sign * kv_entry_data_bytes(entry);
         kv->stats.answer_bytes += (uint64_t)sign * kv_entry_value_size(entry);
@@ -212,6 +215,8 @@ static void kv_replace(struct kv *kv, struct kv_place place, const struct kv_ent
                 kv_database_count(kv, plan->key, plan->expire_ms, 1);
             }
             kv_expiry_entry_set(kv, hash, entry, old_expire_ms, old_marks);
+        } else if (UNLIKELY(database_is_legacy(plan->key))) {
+            kv_legacy_count(kv, entry, 1);
         }
         return;
     }
@@ -324,8 +329,10 @@ void kv_remove_all(struct kv *kv)
     if (UNLIKELY(kv->observer != NULL)) {
         kv->observer->on_empty(kv->observer);
     }
-    const struct kv_entry *kept[1 + CATALOG_KEYS] = { kv_standby_record(kv) };
+    const struct kv_entry *kept[2 + CATALOG_KEYS] = { kv_standby_record(kv) };
     uint32_t count = kept[0] != NULL;
+    kept[count] = kv_legacy_entry(kv);
+    count += kept[count] != NULL;
     for (uint32_t i = 0; kv->databases != NULL && i < CATALOG_KEYS; i++) {
         char room[CATALOG_KEY_BYTES];
         struct slice key = database_catalog_key(room, i);

@@ -41,11 +41,19 @@ static uint64_t versions_of(const struct shard *shard, const struct replica *rep
     if (!command_names_its_keys(command, argc, argv)) {
         return replica->applied;
     }
+    /* A reply that shows versions changes with their offset, which is as one more key. */
+    bool may_show = command->id == COMMAND_ID_getv ||
+                    (command->flags & (COMMAND_SCRIPT | COMMAND_TRANSACTION)) != 0;
+    uint64_t offsets = 0;
     for (struct key_walk walk = { 0 }; command_key_next(command, argc, argv, &walk); count++) {
         uint64_t version = version_of(&shard->keyspace, argv[walk.at]);
         versions = count == 0 ? version : hash_bytes(&version, sizeof(version), versions);
+        if (may_show) {
+            uint32_t partition = keyspace_partition(&shard->keyspace, argv[walk.at]);
+            offsets += kv_legacy(shard->keyspace.partitions[partition]).version_offset;
+        }
     }
-    return count > 1 ? versions | OF_SEVERAL : versions;
+    return count > 1 || offsets != 0 ? (versions + offsets) | OF_SEVERAL : versions;
 }
 
 struct quorum_value quorum_value_of(struct shard *shard, uint32_t group,

@@ -402,6 +402,7 @@ static void take_reply(struct part *part, const struct step_reply *reply)
         bool is_oldest = part->count++ == 0 || reply->applied < part->read_index ||
                          MUTANT(MUT_CHECKED_FROM_LAST);
         part->read_index = is_oldest ? reply->applied : part->read_index;
+        part->version_offset = reply->version_offset;
         part->grant = reply->grant != 0 ? reply->grant : part->grant;
         workspace->remote.is_full |= (reply->flags & STEP_IS_FULL) != 0;
         workspace->remote.is_standby |= (reply->flags & STEP_IS_STANDBY) != 0;

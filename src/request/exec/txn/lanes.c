@@ -43,7 +43,9 @@ static struct txn_request *txn_request_new(struct txns *txns, struct request *re
     bool reads_versions = has_call(record, COMMAND_ID_getv);
     bool answers_versions =
         record->is_write && (reads_versions || has_call(record, COMMAND_ID_setv));
-    bool promotes = record->command->run == standby_promote_command;
+    bool promotes = record->command->run == standby_promote_command ||
+                    record->command->run == standby_raise_command ||
+                    record->command->run == standby_room_command;
     *request = (struct txn_request){
         .record = record,
         .arrived_ns = txns->shard->now_sampled_ns,

@@ -91,7 +91,8 @@ struct request_origin batch_origin(const struct batch *batch)
 static uint64_t version_of(const void *context, uint32_t partition)
 {
     const struct workspace *workspace = context;
-    return workspace->parts[workspace->part_of[partition] - 1]->version;
+    const struct part *part = workspace->parts[workspace->part_of[partition] - 1];
+    return part->version_offset + part->version;
 }
 
 void workspace_fill_versions(const struct workspace *workspace, struct buffer *answer)

@@ -36,7 +36,8 @@ static bool strays(const struct request *request)
         return readout_is_of_all(request->argc, request->argv);
     }
     if (command->run == standby_begin_command || command->run == standby_promote_command ||
-        command->run == standby_apply_command) {
+        command->run == standby_apply_command || command->run == standby_raise_command ||
+        command->run == standby_room_command) {
         return true;
     }
     /* SORT by patterns does, and the catalog's commands and PUBLISH do not. */

@@ -30,6 +30,13 @@ static bool need_key(struct remote *remote, struct effects_key key);
 static uint64_t need_partition(struct remote *remote, uint32_t partition, uint32_t database,
                                bool needs_names);
 
+static uint64_t version_offset(const struct remote *remote, uint32_t partition)
+{
+    const struct workspace *workspace = (const struct workspace *)remote;
+    uint16_t place = workspace->part_of[partition >> workspace->shift];
+    return place != 0 ? workspace->parts[place - 1]->version_offset : 0;
+}
+
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
 
 /* Steps go by partition where a batch needs something of each: all its keys, the index of its
@@ -61,8 +68,9 @@ struct workspace *workspace_new(struct batch *batch)
         workspace->copies = mem_zalloc(COPIES_FIRST * sizeof(struct copy *));
         workspace->copies_capacity = COPIES_FIRST;
     }
-    workspace->remote = (struct remote){ need_key, need_partition, shipping_run, splitting_steps,
-                                         .shares_table = !batch_is_wide(batch) };
+    workspace->remote =
+        (struct remote){ need_key,        need_partition, shipping_run,
+                         splitting_steps, version_offset, .shares_table = !batch_is_wide(batch) };
     workspace->txns = txns;
     workspace->batch = batch;
     workspace->promotes = batch_first(batch)->promotes;

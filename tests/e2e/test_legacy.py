@@ -1,0 +1,280 @@
+#!/usr/bin/python3
+"""What a restore, an import and a standby carry over beside the keys: versions go on growing, and
+what fitted the source fits a target of the same size."""
+
+import random
+import re
+import signal
+import subprocess
+import tempfile
+from pathlib import Path
+from typing import Any
+
+import cluster
+import harness
+import wire
+from test_archive import Follower
+from test_moving import begin, run
+from test_standby import apply, ask, calls
+
+SMALL = ("--partitions", "16", "--appendfsync", "everysec")
+MARGIN = 10 ** 12
+KEYS = "a", "b", "c", "d"   # one in each quarter of the slots
+
+
+def info(port: int, name: str) -> int:
+    return int(re.findall(rf"\n{name}:(\d+)", ask(port, "INFO").decode())[0])
+
+
+def versions(port: int) -> list[int]:
+    return [ask(port, "GETV", key)[1] for key in KEYS]
+
+
+class Case(harness.TestCase):
+    def server(self, *options: str) -> harness.Server:
+        server: harness.Server = self.enterContext(harness.Server(*SMALL, *options))
+        return server
+
+    def nodes(self, *options: str, groups: str) -> cluster.Cluster:
+        nodes: cluster.Cluster = self.enterContext(
+            cluster.Cluster(3, *SMALL, "--request-timeout", "60000", *options, groups=groups))
+        return nodes
+
+    def directory(self) -> str:
+        return self.enterContext(tempfile.TemporaryDirectory())
+
+    def tool(self, port: int, *words: str) -> str:
+        status, out, errors = run(port, *words)
+        self.assertEqual(status, 0, out + errors)
+        return str(out + errors)
+
+    def applier(self, source: int, target: int) -> "subprocess.Popen[str]":
+        process: subprocess.Popen[str] = self.enterContext(
+            begin(target, "import", "--follow", "--standby", f"127.0.0.1:{source}"))
+        self.addCleanup(process.kill)
+        if not any(line.startswith("goes on from") for line in process.stdout or ()):
+            self.fail(process.communicate())
+        return process
+
+
+class Versions(Case):
+    def source(self) -> tuple[int, int]:
+        """Its port and its highest version, which is that of a lock that was released."""
+        port = self.server().port
+        ask(port, "STANDBY", "RAISE", 5 * MARGIN)
+        for key in KEYS:
+            ask(port, "SET", key, 1)
+        last = ask(port, "SETV", "lock", "me")
+        ask(port, "DEL", "lock")
+        return port, last
+
+    def are_above(self, port: int, last: int) -> None:
+        for version in *versions(port), ask(port, "SETV", "lock", "you"):
+            self.assertIn(version - last, range(MARGIN, 2 * MARGIN))
+
+    def all_ways_agree(self, port: int, least: int) -> None:
+        written = ask(port, *calls(*(("SETV", key, 1) for key in KEYS)))
+        self.assertGreater(min(written), least)
+        self.assertEqual(versions(port), written)
+        self.assertEqual(ask(port, *calls(*(("GETV", key) for key in KEYS))),
+                         [[b"1", version] for version in written])
+        self.assertEqual(ask(port, "GETV", "a", "ALL")[1], written[0])
+        self.assertEqual(ask(port, "EVAL", "return redis.call('GETV', 'b')[2]", 1, "a"), written[1])
+        for answer in b"OK", None:
+            self.assertEqual(ask(port, *calls(*(("SET", key, 2, "IFVERSION", version)
+                                                for key, version in zip(KEYS, written)))),
+                             [answer] * 4)
+        self.assertEqual(ask(port, "DELEX", "a", "IFVERSION", ask(port, "SETV", "a", 3)), 1)
+        self.assertEqual(ask(port, "GETV", "a"), [None, 0])
+        self.assertEqual(ask(port, "SET", "a", 4, "IFVERSION", 0), b"OK")
+
+    def test_the_highest_raise_outlives_flush_log_and_snapshot(self) -> None:
+        node = self.server()
+        for version in 0, 8700 * MARGIN, 7:
+            self.assertEqual(ask(node.port, "STANDBY", "RAISE", version), b"OK")
+        for command in "FLUSHALL", "FLUSHDB", "SAVE":
+            self.all_ways_agree(node.port, 8701 * MARGIN)
+            ask(node.port, command)
+            before = versions(node.port)
+            node.stop()
+            node.start()
+            self.assertEqual(versions(node.port), before)
+        self.assertLess(max(before) + 2 ** 48, 2 ** 53)
+        self.assertEqual(ask(node.port, "DBSIZE"), len(KEYS))
+
+    def test_they_outlive_regrouping_and_a_transfer(self) -> None:
+        source, last = self.source()
+        nodes = self.nodes(groups="4")
+        port = nodes[0].port
+        self.tool(port, "import", f"127.0.0.1:{source}")
+        self.are_above(port, last)
+        self.all_ways_agree(port, last + MARGIN)
+        for node in nodes.nodes:
+            written = node.json({"type": "CLIENT", "command": "SET a 1"})["version"]
+            read = node.json({"type": "CLIENT", "command": "GET a"})["version"]
+            self.assertEqual((read, versions(port)[0]), (written, written))
+        before = versions(port)
+        ask(port, "CONFIG", "SET", "CLUSTER", "groups", 1)
+        cluster.await_true("one group", lambda: nodes[0].asked("SHARDS")[-1]["group"] == 0)
+        self.assertEqual(versions(port), before)
+        ask(port, "CONFIG", "SET", "CLUSTER", "replication-factor", 5)
+        nodes.nodes.append(nodes.make_node(4))
+        nodes[3].start()
+
+        def newcomer_has_them() -> bool:
+            origin = ask(nodes[3].port, "READCOPY", "a", "ORIGIN")
+            return isinstance(origin, list) and origin[3] >= max(before)
+        cluster.await_true("the new node has the versions", newcomer_has_them)
+        self.assertEqual([ask(nodes[3].port, "GETV", key, "ANY")[1] for key in KEYS], before)
+
+    def test_a_standby_keeps_ahead_of_its_source(self) -> None:
+        source, last = self.source()
+        standby = self.server().port
+        self.applier(source, standby)
+        self.assertGreater(min(versions(standby)), last + MARGIN)
+        ask(source, "STANDBY", "RAISE", 20 * MARGIN)
+        last = ask(source, "SETV", "lock", "me")
+        cluster.await_true("the standby hears of it", lambda: versions(standby)[0] > last)
+        ask(standby, "STANDBY", "PROMOTE")
+        self.are_above(standby, last)
+
+    def test_a_promotion_adds_the_margin_if_no_version_was_told(self) -> None:
+        port = self.server().port
+        ask(port, "STANDBY", "BEGIN", 7)
+        apply(port, 1, *(("SET", key, 1) for key in KEYS))
+        ask(port, "STANDBY", "PROMOTE")
+        self.are_above(port, 0)
+
+    def test_a_restore_raises_them_except_in_the_live_source(self) -> None:
+        source, last = self.source()
+        for options in (), ("--local",):
+            directory, target = self.directory(), self.server().port
+            self.tool(source, "backup", *options, directory)
+            self.tool(target, "restore", "--keep", directory)
+            self.are_above(target, last)
+        before = versions(source)
+        self.tool(source, "restore", "--keep", directory)
+        self.assertEqual(versions(source), before)
+
+    def test_keys_are_restored_without_the_right_or_the_origin(self) -> None:
+        directory, target = self.directory(), self.server().port
+        self.tool(self.source()[0], "backup", directory)
+        words = "restore", "--replace", directory
+        ask(target, "ACL", "SETUSER", "default", "-standby")
+        self.assertRegex(self.tool(target, *words), "versions may be lower.*NOPERM")
+        ask(target, "ACL", "SETUSER", "default", "+standby")
+        origin = Path(directory, "origin")
+        origin.write_bytes(b"9" + origin.read_bytes())
+        self.assertRegex(self.tool(target, *words), "versions may be lower.*damaged")
+        origin.unlink()
+        self.assertNotIn("versions", self.tool(target, *words))
+        self.assertIn(max(versions(target)), range(1, 1000))
+
+    def test_an_earlier_moment_gets_versions_above_the_later_ones(self) -> None:
+        source, directory, target = self.source()[0], self.directory(), self.server().port
+        with Follower(source, directory) as follower:
+            moment = follower.catches_up()
+            follower.stop()
+        ask(source, "STANDBY", "RAISE", 20 * MARGIN)
+        last = ask(source, "SETV", "lock", "me")
+        with Follower(source, directory) as follower:
+            follower.says("took a base")
+        self.tool(target, "restore", "--until", str(moment), directory)
+        self.are_above(target, last)
+
+
+def writes(number: int) -> list[tuple[Any, ...]]:
+    """Small and large keys of each type."""
+    text = random.Random(number).randbytes(2000)
+    name = number if number % 2 else "large"
+    return [("SET", number, text), ("RPUSH", f"l{name}", text), ("SADD", f"s{name}", text),
+            ("HSET", f"h{name}", number, text), ("ZADD", f"z{name}", number, text),
+            ("XADD", f"x{name}", "*", "f", text)]
+
+
+class Room(Case):
+    def fill(self, port: int) -> None:
+        """Until it refuses or evicts."""
+        with wire.Client(port) as client:
+            for at in range(0, 5000, 100):
+                batch = (write for number in range(at, at + 100) for write in writes(number))
+                if str(client.call(*calls(*batch))).startswith("-") or info(port, "evicted_keys"):
+                    return
+        self.fail("it never gets full")
+
+    def follows(self, applier: "subprocess.Popen[str]", source: int, standby: int) -> None:
+        cluster.await_true("the standby has all keys", lambda: applier.poll() is not None or
+                           ask(standby, "DBSIZE") == ask(source, "DBSIZE"))
+        if applier.poll() is not None:
+            self.fail(applier.communicate())
+
+    def has_its_limit(self, port: int) -> None:
+        cluster.await_true("the room is given back",
+                           lambda: info(port, "maxmemory_effective") == info(port, "maxmemory"))
+
+    def test_a_full_node_is_copied_in_every_way(self) -> None:
+        options = "--maxmemory", "24mb"
+        source, directory = self.server(*options).port, self.directory()
+        self.fill(source)
+        self.tool(source, "backup", directory)
+        for target in self.server(*options).port, self.nodes(*options, groups="4")[0].port:
+            for words in ("restore", directory), ("import", f"127.0.0.1:{source}"):
+                self.assertIn(f"compared: {ask(source, 'DBSIZE')} keys", self.tool(target, *words))
+                self.has_its_limit(target)
+                ask(target, "FLUSHALL")
+            self.follows(self.applier(source, target), source, target)
+            ask(target, "STANDBY", "PROMOTE")
+            self.has_its_limit(target)
+
+    def test_a_full_cache_is_followed_and_restored(self) -> None:
+        options = "--maxmemory", "24mb", "--maxmemory-policy"
+        source, directory = self.server(*options, "allkeys-lru").port, self.directory()
+        standby = self.nodes(*options, "volatile-lru", groups="1")[0].port
+        applier = self.applier(source, standby)
+        with wire.Client(source) as client:
+            client.pipeline([("SETRANGE", number, 10000, "x") for number in range(3000)])
+        self.follows(applier, source, standby)
+        with Follower(source, directory) as follower:
+            follower.catches_up()
+        target = self.server(*options, "allkeys-lru").port
+        self.assertNotIn("evicted", self.tool(target, "restore", directory))
+        self.has_its_limit(target)
+
+    def test_a_collection_is_not_refused_by_an_estimate(self) -> None:
+        source, directory = self.server().port, self.directory()
+        with wire.Client(source) as client:
+            client.pipeline([write for n in range(0, 8000, 2) for write in writes(n)[1:]])
+        self.tool(source, "backup", directory)
+        for key in "llarge", "slarge", "hlarge", "zlarge", "xlarge":
+            target = self.server("--maxmemory-policy", "allkeys-lru").port
+            used, words = info(target, "maxmemory_used"), ("restore", "--match", key, directory)
+            ask(target, "CONFIG", "SET", "maxmemory", used + 6_000_000)
+            self.assertIn("about to evict", run(target, *words)[2])
+            ask(target, "CONFIG", "SET", "maxmemory", used + 30_000_000)
+            self.assertIn("compared: 1 keys", self.tool(target, *words))
+
+    def test_a_standby_beyond_its_room_goes_on_if_the_source_makes_room(self) -> None:
+        source = self.server("--changes-backlog", "256mb").port
+        standby = self.server("--maxmemory", "8mb").port
+        applier = self.applier(source, standby)
+        ask(source, "SET", "huge", b"x" * (74 << 20))
+        self.follows(applier, source, standby)
+        applier.send_signal(signal.SIGSTOP)     # so that it gets these commits together
+        for words in ("DEL", "huge"), ("SET", "a", 1), ("SET", "b", 1):
+            ask(source, *words)
+        applier.send_signal(signal.SIGCONT)
+        self.follows(applier, source, standby)
+        ask(source, "SET", "huge", b"x" * (74 << 20))
+        ask(source, "SET", "c", 1)
+        self.assertIn("OOM", applier.communicate(timeout=harness.WAIT_S)[1])
+
+    def test_room_that_is_not_given_back_ends_by_itself(self) -> None:
+        port = self.server("--maxmemory", "1gb").port
+        ask(port, "STANDBY", "ROOM", 600000)
+        cluster.await_true("it has room", lambda: info(port, "maxmemory_effective") == 5 << 28)
+        ask(port, "STANDBY", "ROOM", 200)
+        self.has_its_limit(port)
+
+
+if __name__ == "__main__":
+    harness.main()
