@@ -8,6 +8,7 @@
 #include "base/grid.h"
 #include "base/mem.h"
 #include "changes/changes.h"
+#include "changes/restart.h"
 #include "chaos/faults.h"
 #include "command/acl/acl.h"
 #include "command/admin/admin.h"
@@ -671,6 +672,7 @@ static bool stop_is_complete(struct node *node)
     if (waited_ms < STOP_WAIT_MS) {
         return !may_be_needed(node, waited_ms) && is_free && !server_has_gaps(node->server) &&
                !block_has_waiters(node->dispatch.block) &&
+               changes_may_stop(node->dispatch.changes) &&
                (waited_ms < STOP_READERS_MS ? server_stats(node->server)->clients
                                             : server_unanswered_writers(node->server)) == 0;
     }
@@ -710,9 +712,19 @@ static void drain_files(struct node *node)
     }
 }
 
+/* Returns whether the stop is clean. */
+static bool close_log(struct node *node)
+{
+    struct cluster *cluster = &node->cluster;
+    bool was_failed = aof_failure(node->shard.aof) != 0;
+    uint64_t segment = aof_stats(node->shard.aof).segment_number;
+    cluster->meta.aof_segment = segment != 0 ? segment : cluster->meta.aof_segment;
+    return aof_close(node->shard.aof) == 0 && !was_failed && cluster->is_stopping &&
+           recovery_is_settled(cluster->consensus);
+}
+
 void node_deinit(struct node *node)
 {
-    bool is_clean = false;
     if (node->is_serving) {
         drain_files(node); /* first: who waits after it drops their events */
     }
@@ -731,16 +743,12 @@ void node_deinit(struct node *node)
     if (node->server != NULL) {
         server_end_gaps(node->server);
     }
+    bool is_clean = node->has_shard && node->shard.aof != NULL && close_log(node);
+    if (is_clean && node->is_serving && node->cluster.data_dir != NULL && !node->cluster.has_left) {
+        changes_save(node->dispatch.changes, &node->cluster.meta);
+    }
     changes_free(node->dispatch.changes);
     if (node->has_shard) {
-        if (node->shard.aof != NULL) {
-            bool was_failed = aof_failure(node->shard.aof) != 0;
-            uint64_t segment = aof_stats(node->shard.aof).segment_number;
-            node->cluster.meta.aof_segment =
-                segment != 0 ? segment : node->cluster.meta.aof_segment;
-            is_clean = aof_close(node->shard.aof) == 0 && !was_failed &&
-                       node->cluster.is_stopping && recovery_is_settled(node->cluster.consensus);
-        }
         node->cluster.role->end(&node->cluster);
         push_free(node->dispatch.push);
         script_engine_free(node->shard.keyspace.scripts);

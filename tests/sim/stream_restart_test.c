@@ -1,0 +1,297 @@
+/*
+ * stream_restart_test.c — the stream of changes goes on after clean restarts, and says so when it
+ * cannot.  SIM_SEED gives other lives, and SIM_LOG prints them.
+ */
+#include "base/position.h"
+#include "changes/restart.h"
+#include "consumer/consumer.h"
+#include "many.h"
+
+enum { HOUR_MS = 3600000 };
+
+static const char file[] = "/data/backlog";
+
+static uint64_t seed(void)
+{
+    const char *text = getenv("SIM_SEED");
+    return text != NULL ? strtoull(text, NULL, 10) : 1;
+}
+
+static struct many *nodes_new(uint32_t count)
+{
+    static const char *const one[] = { "partitions", "16", "groups", "1", NULL };
+    static const char *const four[] = { "partitions", "16", "groups", "4", NULL };
+    return many_new(seed(), count, count > 3 ? four : one);
+}
+
+/* Nodes that have stopped end as their process would, and then lose power. */
+static void run_for(struct many *many, uint64_t ms)
+{
+    uint64_t until_ns = sim_world_now_ns(many->world) + ms * MS;
+    for (struct sim_turn turn; sim_world_step(many->world, until_ns, &turn);) {
+        for (uint32_t i = 0; i < many->count; i++) {
+            struct machine *machine = many->machines[i];
+            if (machine->node == turn.node && node_run_once(machine->minidb) <= 0) {
+                sim_client_close(machine->client);
+                node_deinit(machine->minidb);
+                sim_node_crash(machine->node, /* power_loss= */ true);
+                io_free(machine->io);
+                many->is_down[i] = true;
+            }
+        }
+    }
+}
+
+static void stop_all(struct many *many, uint64_t apart_ms)
+{
+    for (uint32_t i = 0; i < many->count; i++) {
+        node_stop(many->machines[i]->minidb);
+        io_wake(many->machines[i]->io);
+        run_for(many, apart_ms);
+    }
+    run_for(many, 12000);
+}
+
+static void start_all(struct many *many, uint64_t apart_ms)
+{
+    for (uint32_t i = 0; i < many->count; i++) {
+        ASSERT(many->is_down[i]);
+        many_boot(many, i);
+        many_wait(many, apart_ms);
+    }
+    many_settle(many, many->count);
+}
+
+static void put(struct many *many, const char *key)
+{
+    CHECK(begins(ASK(connected(many->machines[0]), "SET", key, "1"), "+OK"));
+}
+
+/* What the stream gives in some seconds; from NULL: from now. */
+static const char *stream(struct many *many, const char *from)
+{
+    struct machine *machine = connected(many->machines[0]);
+    (void)(from != NULL ? ASK(machine, "CHANGES", from) : ASK(machine, "CHANGES"));
+    machine->answer.size--;
+    pass(machine, 2 * SECOND, /* until_answer= */ false);
+    buffer_append(&connected(machine)->answer, "", 1);
+    return machine->answer.data;
+}
+
+struct mark {
+    char text[POSITION_TEXT_BYTES + 1];
+};
+
+static struct mark mark_after(const char *text, const char *words)
+{
+    struct mark mark = { "" };
+    CHECK(begins(text, words));
+    (void)snprintf(mark.text, sizeof(mark.text), "%s",
+                   begins(text, words) ? text + strlen(words) : "");
+    return mark;
+}
+
+static struct mark now(struct many *many)
+{
+    return mark_after(stream(many, NULL), "+");
+}
+
+/* The keys that the stream sets are these letters. */
+static bool gives(struct many *many, struct mark from, const char *keys)
+{
+    static const char set[] = "SET\r\n$1\r\n";
+    const char *text = stream(many, from.text);
+    char found[64] = "";
+    size_t count = 0;
+    for (const char *at = text; count + 1 < sizeof(found) && (at = strstr(at, set)) != NULL; at++) {
+        found[count++] = at[strlen(set)];
+    }
+    if (strcmp(found, keys) != 0) {
+        printf("%u nodes give: %s\n", many->count, text);
+    }
+    return strcmp(found, keys) == 0;
+}
+
+/* The error names a position from which the stream does go on. */
+static void check_gap(struct many *many, struct mark from)
+{
+    struct mark end = mark_after(stream(many, from.text),
+                                 "-TOOOLD the changes after this position are missing up to ");
+    put(many, "z");
+    CHECK(gives(many, end, "z"));
+}
+
+TEST(a_busy_consumer_outlives_restarts_of_all_nodes)
+{
+    for (uint32_t count = 1; count <= 5; count += 2) {
+        struct many *many = nodes_new(count);
+        struct consumer_options options = { .writes = true,
+                                            .pipelines = true,
+                                            .is_traced = getenv("SIM_LOG") != NULL };
+        struct consumer *consumer = consumer_new(many->world, seed(), options);
+        const struct consumer_report *report = consumer_report(consumer);
+        many_wait(many, 3000);
+        for (uint64_t round = 0; round < 4; round++) {
+            stop_all(many, round % 2 * 700);
+            uint32_t commits = report->commits;
+            start_all(many, round / 2 * 1500);
+            many_wait(many, 3000);
+            for (consumer_audit(consumer); consumer_is_auditing(consumer);) {
+                many_wait(many, 50);
+            }
+            CHECK(report->commits > commits);
+        }
+        if (report->invariant != NULL || report->losses > 0) {
+            printf("%u nodes: %s\n", count, report->detail);
+        }
+        CHECK(report->invariant == NULL);
+        CHECK_EQ(report->losses, 0);
+        consumer_free(consumer);
+        many_free(many);
+    }
+}
+
+TEST(an_absent_consumer_outlives_restarts_but_is_told_of_a_power_failure)
+{
+    for (uint32_t count = 1; count <= 5; count += 2) {
+        struct many *many = nodes_new(count);
+        struct mark from = now(many);
+        put(many, "a");
+        stop_all(many, 0);
+        start_all(many, 0);
+        put(many, "b");
+        stop_all(many, 2000);
+        start_all(many, 2000);
+        put(many, "c");
+        CHECK(gives(many, from, "abc"));
+        for (uint32_t i = 0; i < count; i++) {
+            many_crash(many, i, /* power_loss= */ true);
+        }
+        start_all(many, 0);
+        check_gap(many, from);
+        many_free(many);
+    }
+}
+
+TEST(a_stop_waits_for_an_entry_that_no_client_waits_for)
+{
+    struct many *many = nodes_new(1);
+    struct mark from = now(many);
+    put(many, "a");
+    (void)shard_propose_entry(&many->machines[0]->minidb->shard, 0, ENTRY_NOOP, slice_from(""));
+    CHECK(!changes_may_stop(many->machines[0]->minidb->dispatch.changes));
+    stop_all(many, 0);
+    start_all(many, 0);
+    CHECK(gives(many, from, "a"));
+    many_free(many);
+}
+
+/* Their recovery knows less to be committed than they had applied. */
+TEST(entries_that_members_apply_again_are_recorded_once)
+{
+    struct many *many = nodes_new(3);
+    struct mark from = now(many);
+    put(many, "a");
+    put(many, "b");
+    many_wait(many, 500);
+    uint64_t applied = shard_applied(&many->machines[0]->minidb->shard, 0);
+    for (uint32_t i = 0; i < many->count; i++) {
+        changes_save(many->machines[i]->minidb->dispatch.changes,
+                     &cluster_on(many->machines[i])->meta);
+        many_crash(many, i, /* power_loss= */ false);
+    }
+    for (uint32_t i = 0; i < many->count; i++) {
+        many_boot(many, i);
+        CHECK(shard_applied(&many->machines[i]->minidb->shard, 0) < applied);
+    }
+    many_settle(many, many->count);
+    put(many, "c");
+    CHECK(gives(many, from, "abc"));
+    many_free(many);
+}
+
+static void roll_back(uint32_t count, int64_t lead_ms)
+{
+    static const char *const names[] = { "v1", "v2", "v3", "v4", "v5" };
+    struct many *many = nodes_new(count);
+    struct sim_node *volumes[ARRAY_COUNT(names)];
+    sim_node_wall_step(many->machines[0]->node, lead_ms);
+    struct mark before = now(many);
+    sim_node_wall_step(many->machines[0]->node, -lead_ms);
+    put(many, "a");
+    stop_all(many, 0);
+    for (uint32_t i = 0; i < count; i++) {
+        volumes[i] = sim_node_new(many->world, names[i]);
+        sim_disk_copy(volumes[i], many->machines[i]->node, /* is_volume= */ true);
+    }
+    start_all(many, 0);
+    put(many, "x");
+    struct mark beyond = now(many);
+    stop_all(many, 0);
+    for (uint32_t i = 0; i < count; i++) {
+        sim_disk_copy(many->machines[i]->node, volumes[i], /* is_volume= */ true);
+    }
+    start_all(many, 0);
+    put(many, "b");
+    many_wait(many, 10000);
+    for (uint32_t i = 0; i < 2; i++) {
+        CHECK(gives(many, before, "ab"));
+        struct mark end = mark_after(stream(many, beyond.text), "-TOOOLD this position is beyond ");
+        CHECK(strcmp(before.text, end.text) < 0 && strcmp(end.text, beyond.text) < 0);
+        stop_all(many, 0);
+        start_all(many, 0);
+    }
+    for (uint32_t i = 0; count == 1 && i < CHANGES_ABSENCES_MAX; i++) {
+        stop_all(many, 0);
+        start_all(many, 0);
+    }
+    CHECK(begins(stream(many, beyond.text), "-TOOOLD"));
+    many_free(many);
+}
+
+TEST(a_position_beyond_volumes_that_were_rolled_back_is_refused)
+{
+    for (uint32_t count = 1; count <= 5; count += 2) {
+        roll_back(count, /* lead_ms= */ 0);
+        roll_back(count, HOUR_MS); /* stamps are ahead of the clocks */
+    }
+}
+
+TEST(a_file_that_cannot_be_trusted_makes_a_gap)
+{
+    enum { FULL, CUT, STALE, COPIED, CLOCK, FLIPPED, FLIPS = 40 };
+    struct many *many = nodes_new(1);
+    struct sim_node *node = many->machines[0]->node;
+    struct sim_node *other = sim_node_new(many->world, "other");
+    struct buffer bytes = { 0 };
+    for (uint64_t fault = 0; fault < FLIPPED + FLIPS; fault++) {
+        struct mark from = now(many);
+        put(many, "a");
+        sim_disk_capacity_set(node, fault == FULL ? sim_disk_used(node) : UINT64_MAX);
+        stop_all(many, 0);
+        sim_disk_capacity_set(node, UINT64_MAX);
+        CHECK_EQ(sim_disk_read(node, file, SIM_DISK_PLATTER, &bytes), fault != FULL);
+        if (fault == CUT) {
+            CHECK(sim_disk_cut(node, file, bytes.size - 1));
+        } else if (fault == STALE) {
+            start_all(many, 0);
+            many_crash(many, 0, /* power_loss= */ true);
+            sim_disk_write(node, file, buffer_slice(&bytes));
+        } else if (fault == COPIED) {
+            sim_disk_copy(other, node, /* is_volume= */ false);
+            sim_disk_copy(node, other, /* is_volume= */ false);
+        } else if (fault == CLOCK) {
+            sim_node_wall_step(node, -HOUR_MS);
+        } else if (fault >= FLIPPED) {
+            CHECK(sim_disk_flip(node, file,
+                                ((fault - FLIPPED) * bytes.size * 8 / FLIPS) + seed() % 64));
+        }
+        start_all(many, 0);
+        CHECK(!sim_disk_read(node, file, SIM_DISK_CACHE, &bytes));
+        check_gap(many, from);
+    }
+    buffer_free(&bytes);
+    many_free(many);
+}
+
+TEST_MAIN
