@@ -66,10 +66,10 @@ static bool has_ended(struct machine *machine)
 static uint64_t await_end(struct machine *machine)
 {
     uint64_t ms = 0;
-    for (; !has_ended(machine); ms++) {
-        CHECK(ms < 20000);
+    for (; ms < 20000 && !has_ended(machine); ms++) {
         (void)heard(machine, 1);
     }
+    CHECK(has_ended(machine));
     return ms;
 }
 
@@ -283,11 +283,12 @@ TEST(a_delegated_pipeline_is_carried_out_once_whatever_happens_to_the_delegate)
     }
 }
 
-/* Its batch goes on, and finds all prepared. */
+/* Its batch goes on, and finds all prepared: the clogged reply is sent again after 200 ms, which
+ * is between half the timeout and the timeout. */
 TEST(a_bundle_that_takes_long_is_handed_back_and_not_decided)
 {
     struct scene scene = scene_of(30, 0);
-    CHECK(begins(request(&scene, scene.witness, "CONFIG SET request-timeout 200", 100), "+OK"));
+    CHECK(begins(request(&scene, scene.witness, "CONFIG SET request-timeout 300", 100), "+OK"));
     send_pipeline(&scene, scene.coordinator, "INCR %h\r\nINCR %p\r\n", 1);
     await_holder(&scene, scene.part, HOLDER_PREPARED);
     sim_net_clog(scene.nodes.world, scene.part->node, scene.witness->node, 140 * (uint64_t)MS);

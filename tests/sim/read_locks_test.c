@@ -138,7 +138,8 @@ TEST(writers_of_two_keys_do_not_starve_a_reader_of_both)
         (void)request(&scene, &clients[i], lines[i % 2], 0);
     }
     (void)request(&scene, scene.coordinator, "EXEC 2 GET %p 2 GET %h 2 INCR other", 0);
-    for (uint32_t ms = 0; strchr(heard(scene.coordinator, 1), ':') == NULL; ms++) {
+    for (uint32_t ms = 0; ms <= 24 * SYNC_MS && strchr(heard(scene.coordinator, 1), ':') == NULL;
+         ms++) {
         CHECK(ms < 24 * SYNC_MS);
         for (uint32_t i = 0; i < ARRAY_COUNT(clients); i++) {
             if (strchr(heard(&clients[i], 0), ':') != NULL) {

@@ -16,7 +16,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { TESTS_MAX = 512 };
+enum {
+    TESTS_MAX = 512,
+    TEST_FAILURES_MAX = 1000, /* in one test: they end the program, whose loop may never end */
+};
 
 struct test_case {
     const char *name;
@@ -48,6 +51,9 @@ static inline void test_fail(const char *file, int line, const char *text)
 {
     if (test_failures++ < 20) {
         printf("%s:%d: in %s: %s\n", file, line, test_name, text);
+    } else if (test_failures == TEST_FAILURES_MAX) {
+        printf("%s: given up after %u failures\n", test_name, test_failures);
+        exit(1);
     }
 }
 
