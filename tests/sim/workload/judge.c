@@ -307,7 +307,8 @@ static void blame(struct search *search)
     buffer_free(&obstacle);
 }
 
-/* For each stream of a waiting XREADGROUP, a request in doubt that creates the consumer. */
+/* For each stream of a waiting XREADGROUP, a request in doubt that creates the consumer.  The run
+ * that creates it in one stream sets its seen-time in the others, as a read of no history does. */
 static void joins_add(struct search *search, const struct query *query)
 {
     const struct step *step = &query->steps[0];
@@ -319,9 +320,16 @@ static void joins_add(struct search *search, const struct query *query)
         join->fate = FATE_IN_DOUBT;
         join->answered = UINT64_MAX;
         join->steps = arena_alloc(&round->arena, sizeof(*step));
-        step_make(round, join->steps, "xgroup createconsumer %s %.*s %.*s",
-                  round->life->plan.names[__builtin_ctz(names)], (int)step->argv[2].size,
-                  step->argv[2].data, (int)step->argv[3].size, step->argv[3].data);
+        const char *stream = round->life->plan.names[__builtin_ctz(names)];
+        struct slice group = step->argv[2], consumer = step->argv[3];
+        if (__builtin_popcount(step->names) == 1) {
+            step_make(round, join->steps, "xgroup createconsumer %s %.*s %.*s", stream,
+                      (int)group.size, group.data, (int)consumer.size, consumer.data);
+        } else {
+            step_make(round, join->steps, "xreadgroup GROUP %.*s %.*s STREAMS %s %" PRIu64,
+                      (int)group.size, group.data, (int)consumer.size, consumer.data, stream,
+                      UINT64_MAX);
+        }
         search->queries[search->count++] = join;
     }
 }
