@@ -30,9 +30,11 @@ $(foreach l,$(LAYERS),$(eval $(call unit_tests,$(l))))
 chosen = $(filter-out $(foreach t,$(TESTS_SKIP),%/$t_test),$(filter $(or $(foreach t,$(TESTS_ONLY),%/$t_test),%),$1))
 UNIT_TESTS := $(call chosen,$(UNIT_TESTS))
 
-# Test programs are many, and gold links each in half the time.  It warns of clang's sanitizers.
-QUICK_LINKER := $(if $(CROSS)$(findstring clang,$(CC)),,$(if $(shell command -v ld.gold),-fuse-ld=gold))
-$(B)/tests/% $(B)/sim/% $(B)/mutants/%: LDFLAGS += $(QUICK_LINKER)
+# Test programs are many, and lld, where there is one, links each in a fraction of the time.
+ifneq ($(if $(CROSS)$(filter pgo,$(VARIANT)),,$(shell command -v ld.lld)),)
+$(B)/tests/% $(B)/sim/% $(B)/mutants/% $(B)/fuzz/%: \
+  override LDFLAGS += -fuse-ld=lld -Wl,--threads=1,-O0,--build-id=none
+endif
 
 .PHONY: run test soak check precommit unit unit-build unit-list purity lint lint-new docs format fuzz fuzz-build fuzz-list fuzz-run
 
@@ -162,6 +164,9 @@ format:                            ## format every file in place
 FUZZ_SECONDS ?= 60
 FUZZ_RUNS    ?=
 fuzz_until   := $(if $(FUZZ_RUNS),-seed=1 -use_cmp=0 -reload=0 -runs=$(FUZZ_RUNS) -timeout=120,-max_total_time=$(FUZZ_SECONDS) -timeout=10)
+ifeq ($(VARIANT),fuzz)
+FLAGS += $(if $(FUZZ_RUNS),-fno-sanitize-coverage=trace-cmp -fsanitize-address-outline-instrumentation)
+endif
 FUZZERS := $(patsubst tests/fuzz/%.c,$(B)/fuzz/%,$(wildcard tests/fuzz/fuzz_*.c))
 $(FUZZERS): $(B)/fuzz/%: tests/fuzz/%.c $(libs) $(B)/flags
 	@mkdir -p $(@D)
@@ -204,6 +209,7 @@ FLAGS += $(if $(UBSAN_TRAPS),-fsanitize-undefined-trap-on-error)
 endif
 $(B)/sim/libsim.a: $(sim_parts)
 	@rm -f $@; $(AR) rcs $@ $^
+$(SIM_TESTS): private FLAGS += -Og -g1 $(if $(findstring clang,$(CC)),,-Wno-format-truncation)
 $(SIMS) $(SIM_TESTS): $(B)/sim/%: tests/sim/%.c $(B)/sim/libsim.a $(libs) $(B)/flags
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(FLAGS) -Isrc -Itests/sim -Itests -MMD -MP $< $(B)/sim/libsim.a $(libs) $(LDFLAGS) $(LDLIBS) -o $@

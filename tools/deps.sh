@@ -41,7 +41,7 @@ sandbox_packages="bubblewrap iproute2 python3-yaml"
 # The releases that the tests build from git need these as well.
 released_packages="lua-cjson-dev lua-bitop-dev"
 test_packages="clang clang-format clang-tidy flake8 mypy python3-typeshed shellcheck
-               libclang-rt-dev libasan8 libubsan1 libtsan2 musl-tools
+               libclang-rt-dev libasan8 libubsan1 libtsan2 lld musl-tools
                man-db $deb_packages $released_packages
                git openssl strace redis-server redis-tools python3 python3-redis libhiredis-dev
                python3-django-redis python3-channels-redis python3-limits

@@ -51,8 +51,10 @@ static struct slice value_make(const struct model *model, uint64_t seed, char *t
     }
     uint64_t bound = seed % 101 == 0 ? model->value_max : 100;
     size_t size = (size_t)prng_below(&prng, bound);
+    uint64_t bits = 0;
     for (size_t i = 0; i < size; i++) {
-        to[i] = (char)prng_next(&prng);
+        bits = i % 8 == 0 ? prng_next(&prng) : bits >> 8;
+        to[i] = (char)bits;
     }
     return slice_make(to, size);
 }
