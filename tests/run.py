@@ -43,7 +43,9 @@ import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 sys.path.insert(0, os.path.join(ROOT, "tests", "e2e"))
+sys.path.insert(0, os.path.join(ROOT, "tests", "released"))
 
+import builds                                                      # noqa: E402
 import summary                                                     # noqa: E402
 
 PYTHON = sys.executable
@@ -149,6 +151,7 @@ LONGEST = ("cluster_sim", "workload_sim", "zone_test",
            "raft_random_test", "txn_test", "many_test", "mixed.py", "test_applications.py",
            "test_moving.py", "test_sources.py", "test_upgrade.py", "test_verify.py")
 POINTS = ["--points", "--quiet", *([] if IS_SOAK else ["--sixth"])]
+LINT = [] if IS_SOAK or os.environ.get("CI") else ["LINT_SINCE=" + builds.COMMITS[builds.BEFORE]]
 FUZZ = ("VARIANT=fuzz", "CC=clang", f"FUZZ_RUNS={FUZZ_RUNS}")
 
 # Suites that run side by side ask make for these; two of them must not build the same file at once.
@@ -181,7 +184,7 @@ STAGES = [
           words={"mutants.py": [[] if IS_SOAK else ["--sample"]]}),
     Stage("unit tsan", "programs", make(*TSAN, "unit-list"), 600, build=make(*TSAN, "unit-build"),
           at_once=CPUS),
-    Stage("lint", "check", make("lint"), 1800),
+    Stage("lint", "check", make("lint", *LINT), 1800),
     Stage("purity", "check", make("purity"), 300),
     # A suite keeps four tenths of a core busy, so that three leave two cores room to spare.
     Stage("e2e", "suites", SUITES, 900, build=make("pgo") if IS_SOAK else [],
