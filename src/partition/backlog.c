@@ -27,6 +27,7 @@ struct chunk {
     struct buffer records;
     struct change_marks marks;
     uint64_t time_ms;
+    bool is_gap; /* it stands for records that are missing */
 };
 
 /* A record of command/prepared.h. */
@@ -59,6 +60,7 @@ struct backlog {
     struct change_listener listener;
     struct list chunks; /* the oldest first */
     uint64_t bytes, limit_bytes, since_ms;
+    uint64_t loaded_at; /* the stamp of the start that has loaded it; else 0 */
     size_t chunk_bytes;
     struct track *current; /* whose entry is being applied; NULL: it is not recorded */
     size_t begun;          /* its record, in the tail */
@@ -219,6 +221,22 @@ static void open_follow(struct track *track, const struct kv *kv, bool has_origi
 
 /* ── recording ───────────────────────────────────────────────────────────────────────────────── */
 
+/* The partition has come up to the stamp without its entries.  After a restart that is usual;
+ * later it may be a repair, which puts the records in doubt. */
+static void track_skip(struct backlog *backlog, struct track *track, uint64_t stamp)
+{
+    if (track->loaded_stamp == 0 || stamp < track->through ||
+        track->through > stamp_later(backlog->loaded_at, track->loaded_stamp)) {
+        track_clear(backlog, track);
+        track->from = stamp;
+        return;
+    }
+    tail_close(backlog, track);
+    chunk_add(backlog, (struct chunk){ .track = track, .marks = marks_of(track) });
+    chunk_add(backlog, (struct chunk){ .track = track, .marks.through = stamp, .is_gap = true });
+    track->open_count = 0;
+}
+
 /* Between two entries of its group: notes how far that has come, or begins to record. */
 static void track_follow(struct backlog *backlog, uint32_t partition)
 {
@@ -227,10 +245,9 @@ static void track_follow(struct backlog *backlog, uint32_t partition)
     if (stamp != 0 && !track->is_recording) {
         struct change_record earlier = { .stamp = 1 };
         uint64_t broken = seals_broken;
-        track_clear(backlog, track);
+        track_skip(backlog, track, stamp);
         open_follow(track, backlog->shard->keyspace.partitions[partition], /* has_origin= */ false,
                     &earlier);
-        track->from = stamp;
         track->is_recording = seals_broken == broken;
     }
     track->through = stamp_later(track->through, stamp);
@@ -356,6 +373,12 @@ static bool copy_records(const struct buffer *records, size_t at, struct backlog
     return at + size == records->size;
 }
 
+/* `at` may be the end of the list. */
+static bool is_gap(const struct track *track, const struct list *at)
+{
+    return at != &track->chunks && OWNER_OF((uintptr_t)at, struct chunk, in_track)->is_gap;
+}
+
 enum backlog_status backlog_read(struct backlog *backlog, const struct backlog_read *read,
                                  struct buffer *out, struct change_marks *out_marks)
 {
@@ -365,14 +388,17 @@ enum backlog_status backlog_read(struct backlog *backlog, const struct backlog_r
         return BACKLOG_NONE;
     }
     uint64_t from = stamp_later(track->from, stamp_later(track->floor, read->floor));
-    if (read->after < from) {
-        *out_marks = (struct change_marks){ .through = from };
-        return BACKLOG_GONE;
-    }
+    uint64_t whole_from = from;
     const struct list *at = &track->chunks;
     while (at->previous != &track->chunks &&
            OWNER_OF(at->previous, struct chunk, in_track)->marks.through > read->after) {
         at = at->previous;
+        const struct chunk *chunk = OWNER_OF((uintptr_t)at, struct chunk, in_track);
+        whole_from = stamp_later(whole_from, chunk->is_gap ? chunk->marks.through : 0);
+    }
+    if (read->after < from || is_gap(track, at)) {
+        *out_marks = (struct change_marks){ .through = whole_from };
+        return BACKLOG_GONE;
     }
     struct backlog_read left = *read;
     for (; at != &track->chunks; at = at->next) {
@@ -380,7 +406,7 @@ enum backlog_status backlog_read(struct backlog *backlog, const struct backlog_r
         if (!copy_records(&chunk->records, 0, &left, out)) {
             return BACKLOG_CUT;
         }
-        if (read->bytes_max - left.bytes_max > read->bytes_fair ||
+        if (read->bytes_max - left.bytes_max > read->bytes_fair || is_gap(track, at->next) ||
             (read->skip > 0 && left.skip == 0)) {
             *out_marks = chunk->marks;
             return BACKLOG_MORE;
@@ -505,6 +531,7 @@ void backlog_save(struct backlog *backlog, struct stash *stash)
         stash_put(stash, chunk->marks.through);
         stash_put(stash, chunk->marks.settled);
         stash_put(stash, chunk->time_ms);
+        stash_put(stash, chunk->is_gap);
         stash_put_text(stash, buffer_slice(&chunk->records));
     }
     stash_put(stash, 0);
@@ -515,6 +542,7 @@ bool backlog_load(struct backlog *backlog, struct stash *stash, uint64_t limit_b
     uint32_t count = backlog->shard->keyspace.count;
     bool is_current = true;
     backlog_tend(backlog, limit_bytes);
+    backlog->loaded_at = stamp_next(&backlog->shard->clock);
     backlog->since_ms = stash_take(stash);
     for (uint32_t i = 0; i < count; i++) {
         uint64_t applied = backlog->shard->groups[i].applied;
@@ -527,6 +555,7 @@ bool backlog_load(struct backlog *backlog, struct stash *stash, uint64_t limit_b
         chunk.marks.through = stash_take(stash);
         chunk.marks.settled = stash_take(stash);
         chunk.time_ms = stash_take(stash);
+        chunk.is_gap = stash_take(stash) != 0;
         chunk.records = stash_take_text(stash);
         chunk_add(backlog, chunk);
         (void)trim(backlog);

@@ -4,7 +4,8 @@
  * Every replica records what it applies, so a consumer can go on at any of them.  The records are
  * kept by partition, which splits and merges of groups leave alone.  A partition's records have no
  * hole: they end when it gets other contents than its log gave it, and begin anew later.  Those of
- * a partition that has moved away stay readable.
+ * a partition that has moved away stay readable.  So do those from before a restart if it
+ * catches up by a snapshot: readers stop at the *gap* behind them, and go on at another replica.
  *
  * At its limit the oldest records go.  Nothing ever waits for a consumer.
  *

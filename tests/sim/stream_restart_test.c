@@ -42,12 +42,19 @@ static void run_for(struct many *many, uint64_t ms)
     }
 }
 
+static void stop_one(struct many *many, uint32_t at, uint64_t wait_ms)
+{
+    if (!many->is_down[at]) {
+        node_stop(many->machines[at]->minidb);
+        io_wake(many->machines[at]->io);
+    }
+    run_for(many, wait_ms);
+}
+
 static void stop_all(struct many *many, uint64_t apart_ms)
 {
     for (uint32_t i = 0; i < many->count; i++) {
-        node_stop(many->machines[i]->minidb);
-        io_wake(many->machines[i]->io);
-        run_for(many, apart_ms);
+        stop_one(many, i, apart_ms);
     }
     run_for(many, 12000);
 }
@@ -171,6 +178,25 @@ TEST(an_absent_consumer_outlives_restarts_but_is_told_of_a_power_failure)
         check_gap(many, from);
         many_free(many);
     }
+}
+
+/* A leader that has just started sends snapshots, so that no node has all changes in the end. */
+TEST(the_stream_is_pieced_together_from_nodes_that_each_missed_a_part)
+{
+    static const char *const keys[] = { "a", "b", "c" };
+    struct many *many = nodes_new(3);
+    struct mark from = now(many);
+    for (uint32_t i = 0; i < ARRAY_COUNT(keys); i++) {
+        stop_one(many, i, 3000);
+        CHECK(begins(ASK(connected(many->machines[(i + 1) % 3]), "SET", keys[i], "1"), "+OK"));
+        stop_all(many, 0);
+        start_all(many, 0);
+        many_wait(many, 3000);
+        put(many, "-");
+        many_wait(many, 500);
+    }
+    CHECK(gives(many, from, "a-b-c-"));
+    many_free(many);
 }
 
 TEST(a_stop_waits_for_an_entry_that_no_client_waits_for)
