@@ -240,6 +240,14 @@ class Room(Case):
         self.assertNotIn("evicted", self.tool(target, "restore", directory))
         self.has_its_limit(target)
 
+    def test_one_of_several_leaders_takes_a_string_of_most_of_the_limit(self) -> None:
+        options = "--maxmemory", "80mb"
+        source, directory = self.server(*options).port, self.directory()
+        ask(source, "SET", "huge", b"x" * (60 << 20))
+        self.tool(source, "backup", directory)
+        target = self.nodes(*options, groups="4")[0].port
+        self.assertIn("compared: 1 keys", self.tool(target, "restore", directory))
+
     def test_a_collection_is_not_refused_by_an_estimate(self) -> None:
         source, directory = self.server().port, self.directory()
         with wire.Client(source) as client:

@@ -9,6 +9,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/text.h"
+#include "command/room.h"
 #include "rdb/rdb_payload.h"
 #include "rdb/rdb_skip.h"
 #include "rdb/rdb_value.h"
@@ -25,6 +26,7 @@ enum {
     LANE_BYTES = 4 << 20, /* or one larger request */
     BATCH_REQUESTS = 512, /* until it is the next lane's turn */
     PAUSE_MS = 200,       /* before what failed for a moment is asked again */
+    ROOM_MS = 5000,       /* a leader keeps room for others while its data has just grown */
 };
 
 enum sent_kind {
@@ -288,8 +290,10 @@ static void lane_repeat(struct load_lane *lane, const struct sent *sent, struct 
 static void error_take(struct cli_load *load, struct load_lane *lane, const struct sent *sent,
                        struct slice request, struct slice error)
 {
-    bool passes = cli_error_passes(error);
-    bool is_patient = lane->trouble_ms == 0 || client_now_ms() - lane->trouble_ms < CLI_PATIENCE_MS;
+    bool lacks_room = load_error_is(error, room_lacking);
+    bool passes = lacks_room || cli_error_passes(error);
+    uint64_t patience_ms = lacks_room ? ROOM_MS : CLI_PATIENCE_MS;
+    bool is_patient = lane->trouble_ms == 0 || client_now_ms() - lane->trouble_ms < patience_ms;
     if (passes && is_patient && sent->kind != SENT_SELECT) {
         lane_repeat(lane, sent, request);
     } else if (passes || load_error_ends_all(error) || sent->kind == SENT_SELECT) {

@@ -10,6 +10,7 @@
 #include "base/hash.h"
 #include "base/limits.h"
 #include "base/text.h"
+#include "command/room.h"
 #include "rdb/rdb_value.h"
 
 #include <stdio.h>
@@ -145,7 +146,8 @@ static void item_add(void *context, const struct item *item)
     }
 }
 
-/* The end comes first, so that the server makes room once. */
+/* The end comes first, so that the server makes room once.  One of several leaders grants such
+ * padding only a share of the room, but takes the string whole. */
 static enum rdb_result text_send(struct large *large, struct rdb_reader *reader)
 {
     struct slice text;
@@ -158,6 +160,11 @@ static enum rdb_result text_send(struct large *large, struct rdb_reader *reader)
                                 slice_make(text.data + begin, end - begin) };
         large->is_failed = cli_conn_command(large->conn, args, ARRAY_COUNT(args)) != 0 ||
                            large->conn->link.parser.reply.nodes[0].kind == CLI_ERROR;
+        if (large->is_failed && large->conn->link.fd >= 0 &&
+            load_error_is(cli_text(&large->conn->link.parser.reply, 0), room_lacking)) {
+            (void)ask(large, "SET", args[1], text);
+            break;
+        }
         end = begin;
     }
     return read;
