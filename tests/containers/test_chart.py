@@ -65,6 +65,15 @@ class Rendering(harness.TestCase):
             self.assertEqual(sorted(one["kind"] for one in yaml.safe_load_all(done.stdout)
                                     if "26379" in str(one)), kinds)
 
+    def test_a_client_that_moves_to_the_service_may_keep_its_port(self):
+        for setting, ports in (("port=6379", [6379, 7001]), ("port=7001", [7001]),
+                               ("type=LoadBalancer", [6379])):
+            done = helm("template", "db", CHART, "--set", "service." + setting,
+                        "--show-only", "templates/services.yaml")
+            service, _ = yaml.safe_load_all(done.stdout)
+            self.assertEqual([one["port"] for one in service["spec"]["ports"]
+                              if one.get("targetPort") == "client"], ports)
+
     def test_the_command_of_the_backup_is_understood(self):
         done = helm("template", "db", CHART, "--set", "backup.enabled=true,tls.secret=db-tls",
                     "--set-string", "backup.newSource=01234567",

@@ -10,6 +10,10 @@ spec:
   selector: {{- include "minidb.selector" . | nindent 4 }}
   ports:
     - {name: client, port: {{ .Values.service.port }}, targetPort: client}
+    {{- if and (eq .Values.service.type "ClusterIP") (ne (int .Values.service.port) 7001) }}
+    # A pod that stops sends its clients here, and redis-py keeps the port that it had dialed.
+    - {name: moved, port: 7001, targetPort: client}
+    {{- end }}
     {{- range $kind, $port := omit (include "minidb.morePorts" . | fromYaml) "replica" }}
     {{- if ne (int $port) (int $.Values.service.port) }}
     - {name: {{ $kind }}, port: {{ $port }}}
