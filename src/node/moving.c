@@ -122,15 +122,23 @@ static bool endpoint_choose(const struct node *node, const struct destinations *
 
 /* ── who ─────────────────────────────────────────────────────────────────────────────────────── */
 
-/* Once node-redis has moved it cannot reconnect, and it forgets a SELECT.  The clients of other
- * ports find nodes by themselves. */
+/* Once node-redis has moved it cannot reconnect, and it forgets a SELECT.  A library without a name
+ * may be node-redis.  The clients of other ports find nodes by themselves. */
 static bool may_move(const struct config *config, const struct conn_info *info)
 {
-    bool is_harmed = admin_client_uses(info, "node-redis") &&
+    bool is_harmed = (info->lib_name.size == 0 || admin_client_uses(info, "node-redis")) &&
                      (config->maint_notifications != MAINT_ALL || info->database != 0);
     return info->protocol == PROTOCOL_RESP3 && !is_harmed && info->subscriber == NULL &&
            info->stream_command == NULL &&
            (info->port_kind == PORT_PLAIN || info->port_kind == PORT_TLS);
+}
+
+/* redis-py reads a push only ahead of a reply.  One that lies unread hides the end of the
+ * connection from its pool, and the next request fails, however much later it comes. */
+static bool may_tell_now(const struct conn_info *info, uint64_t waited_ms)
+{
+    return info->transaction == NULL &&
+           (info->owed > 0 || (waited_ms >= REPLY_WAIT_MS && !admin_client_uses(info, "redis-py")));
 }
 
 /* `endpoint` may be empty.  Clients ignore a sequence number that they have seen. */
@@ -175,7 +183,7 @@ static bool client_step(const struct node *node, const struct destinations *othe
         (info->wants_endpoint && !endpoint_choose(node, others, conn, endpoint))) {
         return false;
     }
-    if (info->transaction == NULL && (info->owed > 0 || waited_ms >= REPLY_WAIT_MS)) {
+    if (may_tell_now(info, waited_ms)) {
         tell(node, conn, endpoint);
     }
     return true;

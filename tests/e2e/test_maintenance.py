@@ -21,13 +21,15 @@ OPTIONS = "--partitions", "16", "--moving-wait-ms", "600000"
 class Client(cluster.Connection):
     """RESP3, which has asked for notifications.  Pushes are kept apart."""
 
-    def __init__(self, node, *commands, kind="external-ip", port=None, tls=None):
+    def __init__(self, node, *commands, kind="external-ip", port=None, tls=None, library="test"):
         super().__init__(node, harness.WAIT_S, port)
         if tls:
             self.file.close()
             self.socket = tls.wrap_socket(self.socket, server_hostname=node.host)
             self.file = self.socket.makefile("rb")
         self.pushes = []
+        if library:
+            commands = "CLIENT SETINFO LIB-NAME " + library, *commands
         for line in ("HELLO 3", "CLIENT MAINT_NOTIFICATIONS ON moving-endpoint-type " + kind,
                      *commands):
             reply = self.command(*line.split())
@@ -93,7 +95,7 @@ class Restarts(harness.TestCase):
         left_out = [self.client(line) for line in (
             "CLIENT MAINT_NOTIFICATIONS OFF", "RESET", "HELLO 2", "CLIENT TRACKING ON",
             "CLIENT SETINFO LIB-NAME node-redis(app)", "CLIENT SETINFO LIB-NAME redis-py")]
-        left_out += [self.client(port=self.node.slot_port),
+        left_out += [self.client(library=None), self.client(port=self.node.slot_port),
                      self.client(port=self.node.tls_port, tls=self.tls), self.client()]
         left_out[-1].send("SUBSCRIBE", "news")
         left_out[-1].value()
@@ -116,6 +118,20 @@ class Restarts(harness.TestCase):
         for client in plain, unnamed, watcher, timed:
             client.close()
         self.ends(untimed, *left_out)
+
+    def test_redis_py_is_told_only_ahead_of_a_reply(self):
+        self.configure("moving-endpoint", "localhost:6379", "maint-notifications", "all")
+        writer, reader = self.client(library="redis-py"), self.client(library="redis-py")
+        other = self.client(library=None)
+        self.node.signal(signal.SIGTERM)
+        other.endpoint()        # idle clients are told in one turn
+        for client, request in (writer, ("SET", "k", "OK")), (reader, ("BLPOP", "empty", 600)):
+            self.assertEqual([client.command("PING"), client.pushes], ["PONG", []])
+            client.command(*request)
+            self.assertEqual([push[3] for push in client.pushes], ["localhost:6379"])
+            client.close()
+        other.close()
+        self.ends()
 
     def test_no_state_begins_after_the_push(self):
         self.configure("moving-endpoint", "localhost:6379")
