@@ -363,6 +363,7 @@ enum {
     CURSORS_BYTES = 128 << 20, /* for all of them, beside commits as large as the backlog */
     BACKLOG_MEMORY_SHARE = 20, /* of the node's memory, unless changes-backlog is set ... */
     BACKLOG_DEFAULT_BYTES_MAX = 1 << 30, /* ... and at most so much */
+    SMALL_BACKLOG_BYTES = 16 << 20,      /* maxmemory shrinks that no further */
     CHANGES_COMMAND_WORDS = 512, /* a command of the stream takes no further item beyond these */
     CHANGES_COMMAND_BYTES = 64 << 10,
     CHANGES_PULL_BYTES = 1 << 20,  /* of records in one frame */

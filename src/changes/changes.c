@@ -52,9 +52,16 @@ void changes_free(struct changes *changes)
 
 /* ── keeping a backlog ───────────────────────────────────────────────────────────────────────── */
 
+/* A node with a small maxmemory shares its machine.  Less than all of that would not hold the
+ * RENAME of its largest value. */
 uint64_t changes_backlog_limit(const struct changes *changes)
 {
     uint64_t share = changes->memory_bytes / BACKLOG_MEMORY_SHARE;
+    uint64_t data = changes->config->maxmemory;
+    if (data != 0) {
+        data = data > SMALL_BACKLOG_BYTES ? data : SMALL_BACKLOG_BYTES;
+        share = data < share ? data : share;
+    }
     return changes->config->changes_backlog != 0 ? changes->config->changes_backlog
            : share < BACKLOG_DEFAULT_BYTES_MAX   ? share
                                                  : BACKLOG_DEFAULT_BYTES_MAX;

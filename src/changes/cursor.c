@@ -342,8 +342,7 @@ static void step(struct cursor *cursor)
         beat_begin(cursor);
     }
     if (cursor->is_waiting && now_ms >= cursor->puller.due_ms) {
-        puller_step(&cursor->puller,
-                    stamp_later(cursor->beat.stamp, merge_highest(cursor->puller.merge)));
+        puller_step(&cursor->puller, cursor->beat.stamp);
         wake(cursor);
     }
 }

@@ -15,6 +15,9 @@ enum {
     ANSWER_MS = 3000,
     DOUBT_MS = 5000,       /* so long it waits for a node that may have what the leader lacks */
     AHEAD_BYTES = 2 << 20, /* of all partitions: one that has its share waiting is not pulled */
+    /* Of the empty entry that an idle group logs for a consumer. */
+    EMPTY_ENTRY_BYTES = 128,
+    EMPTY_ENTRY_STAMPS = 20000000, /* 50 a second need no changes that outweigh them */
 };
 
 /* Where one partition's records come from. */
@@ -181,8 +184,7 @@ static void plan(struct puller *puller, uint32_t partition, bool is_poll)
 }
 
 /* For the due partitions from `first` on that have the same node.  Returns the pull's id. */
-static uint64_t pull_write(struct puller *puller, uint32_t first, uint64_t link,
-                           uint64_t wanted_stamp, struct buffer *out)
+static uint64_t pull_write(struct puller *puller, uint32_t first, uint64_t link, struct buffer *out)
 {
     const struct shard *shard = puller->changes->shard;
     uint64_t pull = ++puller->changes->pulls;
@@ -203,7 +205,7 @@ static uint64_t pull_write(struct puller *puller, uint32_t first, uint64_t link,
         }
     }
     buffer_append_varint(out, pull);
-    buffer_append_varint(out, wanted_stamp);
+    buffer_append_varint(out, puller->wanted_stamp);
     buffer_append_varint(out, count);
     buffer_append_slice(out, buffer_slice(&list));
     if (puller->is_unbroken &&
@@ -214,7 +216,7 @@ static uint64_t pull_write(struct puller *puller, uint32_t first, uint64_t link,
     return pull;
 }
 
-static void ask(struct puller *puller, uint32_t first, uint64_t wanted_stamp)
+static void ask(struct puller *puller, uint32_t first)
 {
     const struct shard *shard = puller->changes->shard;
     struct peers *peers = shard->consensus->peers;
@@ -222,7 +224,7 @@ static void ask(struct puller *puller, uint32_t first, uint64_t wanted_stamp)
     bool is_here = peers == NULL || node == shard->consensus->options.node;
     uint64_t link = is_here || node == 0 ? 0 : peers_link(peers, node, PEER_CLIENT);
     struct buffer body = { 0 };
-    uint64_t pull = pull_write(puller, first, link, wanted_stamp, &body);
+    uint64_t pull = pull_write(puller, first, link, &body);
     if (is_here) {
         struct buffer answer = { 0 };
         changes_answer(puller->changes, buffer_slice(&body), CHANGES_PULL_BYTES, &answer);
@@ -238,7 +240,28 @@ static void ask(struct puller *puller, uint32_t first, uint64_t wanted_stamp)
     buffer_free(&body);
 }
 
-void puller_step(struct puller *puller, uint64_t wanted_stamp)
+/* To hand out the waiting records may cost an empty entry in every group.  So a few of them wait
+ * for company, at most until the next heartbeat.  The pause counts from the horizon, which all
+ * consumers share. */
+static bool are_records_due(struct puller *puller)
+{
+    const struct shard *shard = puller->changes->shard;
+    uint32_t partitions = shard->keyspace.count;
+    uint64_t groups = partitions / keyspace_group_width(&shard->keyspace);
+    uint64_t horizon = merge_horizon(puller->merge);
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < partitions; i++) {
+        size_t waiting = merge_input(puller->merge, i).waiting_bytes;
+        bytes += waiting;
+        if (bytes >= groups * EMPTY_ENTRY_BYTES || waiting >= AHEAD_BYTES / partitions) {
+            return true;
+        }
+    }
+    return horizon >= puller->wanted_stamp &&
+           shard->clock.now >= horizon + groups * EMPTY_ENTRY_STAMPS;
+}
+
+void puller_step(struct puller *puller, uint64_t beat_stamp)
 {
     const struct shard *shard = puller->changes->shard;
     bool is_poll = shard->timer_ms >= puller->poll_ms;
@@ -246,12 +269,15 @@ void puller_step(struct puller *puller, uint64_t wanted_stamp)
         puller->poll_ms = shard->timer_ms + POLL_MS;
     }
     puller->due_ms = puller->poll_ms;
+    uint64_t records_stamp = are_records_due(puller) ? merge_highest(puller->merge) : 0;
+    puller->wanted_stamp =
+        stamp_later(puller->wanted_stamp, stamp_later(beat_stamp, records_stamp));
     for (uint32_t i = 0; i < shard->keyspace.count; i++) {
         plan(puller, i, is_poll);
     }
     for (uint32_t i = 0; i < shard->keyspace.count; i++) {
         if (puller->sources[i].is_due) {
-            ask(puller, i, wanted_stamp);
+            ask(puller, i);
         }
     }
 }

@@ -17,6 +17,7 @@ struct puller {
     struct changes *changes;
     struct merge *merge;    /* owned */
     struct source *sources; /* owned; by partition */
+    uint64_t wanted_stamp;  /* that idle groups were last asked to reach */
     /* In the shard's timer_ms. */
     uint64_t due_ms; /* of the next puller_step */
     uint64_t poll_ms;
@@ -33,7 +34,8 @@ struct puller {
 /* For the records above a stamp. */
 void puller_init(struct puller *puller, struct changes *changes, uint64_t after);
 void puller_deinit(struct puller *puller);
-/* While the merge has no commit.  Idle groups are asked to reach `wanted_stamp`. */
-void puller_step(struct puller *puller, uint64_t wanted_stamp);
+/* While the merge has no commit.  Idle groups are asked to reach `beat_stamp` at once, and the
+ * waiting records in time. */
+void puller_step(struct puller *puller, uint64_t beat_stamp);
 /* An untrusted frame of RECORDS; false: this puller does not wait for it. */
 bool puller_take(struct puller *puller, struct slice answer);

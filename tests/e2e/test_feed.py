@@ -215,6 +215,16 @@ class Served(harness.TestCase):
                 server.command("ACL", "SETUSER", "default", "-changes")
                 self.assertEqual(client.call("PING"), b"PONG")
 
+    def test_the_backlog_is_no_larger_than_maxmemory_unless_it_is_set(self):
+        with harness.Server() as server:
+            share = info(server, "changes_backlog_limit")
+            for name, size, limit in (("maxmemory", "1000gb", share),
+                                      ("maxmemory", "20mb", min(share, 20 << 20)),
+                                      ("maxmemory", "1", min(share, 16 << 20)),
+                                      ("changes-backlog", "99mb", 99 << 20)):
+                server.command("CONFIG", "SET", name, size)
+                self.assertEqual(info(server, "changes_backlog_limit"), limit)
+
     def test_a_consumer_that_does_not_read_costs_nothing_and_is_too_old_afterwards(self):
         with harness.Server("--changes-backlog", "2mb", "--appendfsync", "no") as server:
             feed = Feed(self, server.port)

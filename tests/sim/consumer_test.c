@@ -101,6 +101,47 @@ TEST(only_a_recovery_that_is_carried_out_ends_the_stream)
     stage_free(&stage);
 }
 
+static uint64_t entries_of(const struct shard *shard)
+{
+    uint64_t entries = 0;
+    for (uint32_t i = 0; i < shard->keyspace.count; i++) {
+        entries += consensus_replica(shard->consensus, i)->applied;
+    }
+    return entries;
+}
+
+TEST(idle_groups_log_few_entries_for_small_changes_and_hold_up_no_large_ones)
+{
+    enum { WRITES = 60, LARGE_WRITES = 8 };
+    static const char *const options[] = { "partitions", "16", "groups", "16", NULL };
+    struct many *many = many_new(1, 3, options);
+    struct machine *writer = connected(many->machines[0]);
+    const struct shard *shard = &writer->minidb->shard;
+    many_wait(many, 5000);
+    (void)ASK(connected(many->machines[1]), "CHANGES");
+    many_wait(many, 1000);
+    uint64_t entries = entries_of(shard);
+    for (uint32_t i = 0; i < WRITES; i++) {
+        CHECK(ASK(writer, "INCR", "visits")[0] == ':');
+        many_wait(many, 50);
+    }
+    entries = entries_of(shard) - entries;
+    CHECK(entries / WRITES >= 3 && entries / WRITES < 5);
+
+    char page[3000] = "";
+    memset(page, 'x', sizeof(page) - 1);
+    for (uint32_t i = 0; i < LARGE_WRITES; i++) {
+        uint64_t before = shard->clock.now;
+        CHECK(ASK(writer, "SET", "page", page)[0] == '+');
+        many_wait(many, 100);
+        for (uint32_t p = 0; p < shard->keyspace.count; p++) {
+            CHECK(!replica_is_leader(consensus_replica(shard->consensus, p)) ||
+                  shard_applied_stamp(shard, p) > before);
+        }
+    }
+    many_free(many);
+}
+
 static enum backlog_status status_after(const struct shard *shard, uint32_t partition,
                                         uint64_t stamp)
 {
