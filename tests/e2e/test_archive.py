@@ -253,6 +253,18 @@ class Following(Case):
         follower.says("took a base")
         return follower
 
+    def test_a_flush_in_steps_is_listed_once(self):
+        fill = ["MSET", *range(34000)]
+        client = self.enterContext(Client(self.source.port))
+        client.pipeline([["SELECT", 1], ["SET", "other", 1], ["SELECT", 2], fill, ["SELECT", 0]])
+        follower = self.follow()
+        client.pipeline([fill, ["DEL", *range(500)], ["FLUSHDB"], ["SELECT", 2], ["FLUSHDB"]])
+        follower.catches_up()
+        flushes = re.findall(r"FLUSHDB (\d+);.* (\S+)", listing(self.directory).stdout)
+        self.assertEqual([database for database, _ in flushes], ["0", "2"])
+        for (_, position), keys in zip(flushes, (33751, 17001)):
+            self.assertIn(f" {keys} keys written", self.restore("--until", position))
+
     def test_a_full_disk_only_delays_it(self):
         follower = self.follow()
         self.assertIn("another backup",

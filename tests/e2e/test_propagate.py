@@ -145,8 +145,8 @@ class Fed(harness.TestCase):
             self.assertLess(time.monotonic(), deadline)
             commands += self.commit()
         for name, copy in self.copies.items():
-            known = [words for words in commands
-                     if name != "redis-7.0" or words[0] != b"HPEXPIREAT"]
+            known = [words for words in commands if words[0] != b"XNACK"
+                     and (name != "redis-7.0" or words[0] != b"HPEXPIREAT")]
             for words, reply in zip(known, copy.pipeline(known)):
                 self.assertNotIsInstance(reply, wire.Error, (name, words))
         return commands[:-1]
@@ -182,7 +182,9 @@ class Standalone(Fed):
 
     def test_random_writes(self) -> None:
         for requests in random_rounds():
-            self.write(requests)
+            if any(words[0] == b"XNACK" for words in self.write(requests)):
+                # Replicas do not get it, and propagate_test.c judges it.  This writes all anew.
+                self.write(lines("SWAPDB 0 1; SWAPDB 1 0; SWAPDB 2 3; SWAPDB 3 2"))
             self.compare()
 
     def test_every_type_in_each_form(self) -> None:
@@ -199,7 +201,9 @@ class Standalone(Fed):
         keys = [b"%d" % i for i in range(FLUSHED_KEYS)]
         self.write([["MSET", *(word for key in keys for word in (key, 1))],
                     *lines("SELECT 1; SET other 1")])
-        self.assertEqual(sorted(self.write([["FLUSHDB"]])),
+        mark, *commands = self.write([["FLUSHDB"]])
+        self.assertEqual(mark, [b"SELECT", b"0"])
+        self.assertEqual(sorted(words for words in commands if words != mark),
                          sorted([b"DEL", key] for key in [*keys, b"the end"]))
 
     def test_a_copy_that_has_counted_a_hyperloglog_counts_again(self) -> None:

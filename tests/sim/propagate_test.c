@@ -35,6 +35,7 @@ struct model {
     struct round round;
     struct buffer trace, shown; /* of the last entry: its calls, and its commands */
     size_t bytes_max;
+    uint8_t version;
     struct propagated result;
 };
 
@@ -63,6 +64,7 @@ static struct model *setup(uint64_t seed)
     model->copy.db.now_ms = 1; /* nothing expires there */
     model->thresholds = thresholds;
     model->bytes_max = INT32_MAX;
+    model->version = VERSION_NEWEST;
     model->life = (struct life){ .seed = seed, .model = model, .wall_ms = model->source.db.now_ms };
     model->round.life = &model->life;
     prng_init(&model->life.prng, seed);
@@ -298,6 +300,7 @@ static const char *commit(struct model *model, enum entry_kind kind, const struc
 {
     struct test_db *leader = &model->source.db;
     struct entry entry = { .kind = kind,
+                           .cluster_version = model->version,
                            .index = leader->index + 1,
                            .time_ms = model->life.wall_ms,
                            .seed = below(model, UINT32_MAX),
@@ -570,6 +573,7 @@ TEST(the_replication_id_names_these_bytes)
     encoder_init(&encoder, &id, (struct checkpoint){ 0 });
     for (uint32_t count = 40; count <= 600; count += 560) {
         struct model *model = setup(1);
+        model->version = VERSION_0_4;
         fill(model, count, /* kinds= */ 30);
         for (size_t at = 0; at < ARRAY_COUNT(examples) + 200; at++) {
             struct step step;
@@ -609,6 +613,26 @@ TEST(streams_that_go_back_or_are_made_anew)
                           "xgroup create x g 0; xreadgroup group g c streams x >; expire x 9");
         CHECK(*commit_line(model, i % 2 == 0 ? ENTRY_COMMAND : ENTRY_EFFECT, lines[i / 2]) != '\0');
         (void)commit_line(model, ENTRY_COMMAND, "copy x y; xtrim x maxlen 0; xsetid x 0-0");
+        teardown(model);
+    }
+}
+
+TEST(to_release_a_deleted_entry_is_a_small_command)
+{
+    for (uint32_t i = 0; i < 2; i++) {
+        struct model *model = setup(1);
+        enum entry_kind kind = i == 0 ? ENTRY_COMMAND : ENTRY_EFFECT;
+        fill(model, 600, 3);
+        (void)commit_line(model, kind,
+                          "xgroup create x g 0; xreadgroup group g c count 4 streams x >; "
+                          "xtrim x minid 9");
+        model->version = VERSION_0_4;
+        CHECK(strstr(commit_line(model, kind, "xnack x g fail ids 1 1-0"), "DEL x; XADD") != NULL);
+        model->version = VERSION_NEWEST;
+        CHECK(is(commit_line(model, kind, "xnack x g silent ids 1 2-0"),
+                 "XNACK x g FAIL IDS 1 2-0 RETRYCOUNT 0"));
+        CHECK(is(commit_line(model, kind, "xnack x g fail ids 1 3-0; xgroup delconsumer x g c"),
+                 "XNACK x g FAIL IDS 1 3-0 RETRYCOUNT 1; XGROUP DELCONSUMER x g c; XACK x g 4-0"));
         teardown(model);
     }
 }

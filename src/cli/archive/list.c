@@ -2,12 +2,17 @@
  * list.c — `backup --list`: the spans that can be restored, with their bases and flushes.  It reads
  * all that a restore would, so it also verifies a copy.
  */
+#include "base/database.h"
+#include "base/text.h"
 #include "cli/archive/archive.h"
 #include "cli/archive/cli_time.h"
 #include "cli/archive/dating.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
+
+/* Ten seconds: a flush in steps may pause for a failover. */
+static const uint64_t STAMPS_BETWEEN_FLUSHES = 10000000000;
 
 struct listing {
     struct archive archive;
@@ -16,27 +21,45 @@ struct listing {
     struct archive_span span; /* the last one */
     struct buffer notes;      /* its flushes and wrong clocks, and why it ends */
     uint32_t spans, faults;
+    uint64_t step_stamps[DATABASES]; /* of the last step of a flush */
 };
 
-/* Flushes stand at the front of their commit. */
+/* database DATABASES: all. */
+static void flush_note(struct listing *listing, const struct increment_record *commit,
+                       uint64_t database)
+{
+    char before[POSITION_TEXT_BYTES];
+    (void)position_write((struct position){ listing->history, commit->stamp - 1 }, before);
+    buffer_printf(&listing->notes, "  %s  ", cli_time_show(commit->time_ms).text);
+    if (database == DATABASES) {
+        buffer_append_text(&listing->notes, "FLUSHALL");
+    } else {
+        buffer_printf(&listing->notes, "FLUSHDB %" PRIu64, database);
+    }
+    buffer_printf(&listing->notes, "; just before it: --until %.*s\n", POSITION_TEXT_BYTES, before);
+}
+
+/* A SELECT that changes nothing marks a step of a flush (command/propagate/emit.h). */
 static bool flushes_note(void *context, const struct increment_record *commit)
 {
     struct listing *listing = context;
     struct increment_command *command = &listing->command;
-    struct slice database = slice_from("0");
+    uint64_t database = 0;
+    uint64_t selected = 0;
     for (struct slice rest = commit->commands; increment_command_next(&rest, command);) {
-        bool is_all = slice_equal_nocase(command->argv[0], "flushall");
-        if (command->argc == 2 && slice_equal_nocase(command->argv[0], "select")) {
-            database = command->argv[1];
-        } else if (is_all || slice_equal_nocase(command->argv[0], "flushdb")) {
-            char before[POSITION_TEXT_BYTES];
-            (void)position_write((struct position){ listing->history, commit->stamp - 1 }, before);
-            buffer_printf(&listing->notes, "  %s  %s%.*s; just before it: --until %.*s\n",
-                          cli_time_show(commit->time_ms).text, is_all ? "FLUSHALL" : "FLUSHDB ",
-                          is_all ? 0 : (int)database.size, database.data, POSITION_TEXT_BYTES,
-                          before);
-        } else {
-            break;
+        if (slice_equal_nocase(command->argv[0], "flushall")) {
+            flush_note(listing, commit, DATABASES);
+        } else if (slice_equal_nocase(command->argv[0], "flushdb")) {
+            flush_note(listing, commit, database);
+        } else if (command->argc == 2 && slice_equal_nocase(command->argv[0], "select") &&
+                   text_to_u64(command->argv[1], &selected) && selected < DATABASES) {
+            if (selected == database) {
+                if (commit->stamp - listing->step_stamps[database] > STAMPS_BETWEEN_FLUSHES) {
+                    flush_note(listing, commit, database);
+                }
+                listing->step_stamps[database] = commit->stamp;
+            }
+            database = selected;
         }
     }
     return true;

@@ -146,6 +146,13 @@ void emit_select(struct emitter *emitter, uint32_t database)
     }
 }
 
+void emit_flush_mark(struct emitter *emitter)
+{
+    emit_select(emitter, emitter->database);
+    emit_keyless(emitter, "SELECT");
+    emit_number(emitter, emitter->database);
+}
+
 void emit_expiry(struct emitter *emitter, uint64_t expire_ms)
 {
     if (expire_ms == emitter->expire_ms) {

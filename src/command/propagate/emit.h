@@ -44,6 +44,8 @@ void emit_close(struct emitter *emitter);
 
 /* Whole commands.  emit_select and emit_expiry write nothing if nothing would change. */
 void emit_select(struct emitter *emitter, uint32_t database);
+/* A SELECT that changes nothing: the DELs of this key's database that follow are of a flush. */
+void emit_flush_mark(struct emitter *emitter);
 void emit_expiry(struct emitter *emitter, uint64_t expire_ms);
 void emit_delete(struct emitter *emitter);
 /* The fast path: it needs no emit_about, but the key's database selected and no command open. */

@@ -34,6 +34,8 @@ struct propagator {
     uint64_t seals_broken; /* when the entry began */
     bool is_plain;         /* the entry has only taken the fast path, and nothing below is in use */
 
+    uint32_t marked; /* a bit for each database that has got emit_flush_mark */
+
     bool is_editing;
     struct items_large before; /* the edited collection as it was: shares of its trees */
     struct hunks hunks;        /* of an edited list */
@@ -261,7 +263,9 @@ static void write_edit(struct propagator *propagator, const struct kv_entry *ent
     if (after.type == KV_LIST) {
         write_list(propagator, &before, &after);
     } else if (after.type == KV_STREAM) {
-        propagate_stream_edited(emitter, before.large, after.large);
+        propagate_stream_edited(
+            emitter, before.large, after.large,
+            feature_is_on(propagator->entry->cluster_version, FEATURE_XNACK_CHANGES));
     } else {
         propagate_members_edited(emitter, before.large, after.large, propagator->entry->time_ms);
     }
@@ -300,6 +304,12 @@ static void on_remove(struct kv_observer *observer, const struct kv_entry *entry
     struct propagator *propagator = propagator_of(observer);
     if ((why != CHANGE_FLUSHED || propagator->flushed == 0) &&
         turn_to(propagator, kv_entry_key(entry), entry)) {
+        uint32_t bit = 1u << propagator->emitter.database;
+        if (why == CHANGE_FLUSHED && (propagator->marked & bit) == 0 &&
+            feature_is_on(propagator->entry->cluster_version, FEATURE_MARKED_FLUSHES)) {
+            propagator->marked |= bit;
+            emit_flush_mark(&propagator->emitter);
+        }
         emit_delete(&propagator->emitter);
     }
 }
@@ -393,6 +403,7 @@ static __attribute__((noinline)) void write_rest(struct propagator *propagator)
     }
     propagator->libraries = NULL;
     propagator->are_libraries_changed = false;
+    propagator->marked = 0;
     emit_select(emitter, 0);
     emit_close(emitter);
     propagator->is_plain = true;

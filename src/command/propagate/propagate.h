@@ -7,7 +7,7 @@
  * SREM, and whatever removes the last item as DEL.
  *
  * Each command names one key at most.  So RENAME, COPY, MOVE and SWAPDB write their values anew.
- * So does a change of a stream that Redis has no command for, such as XNACK of a deleted entry.
+ * So does a change of a stream that Redis has no command for, such as a new entry among old ones.
  *
  * No command of Redis 7.0 carries these over:
  *

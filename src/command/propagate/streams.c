@@ -5,6 +5,7 @@
  * follow in the one order in which Redis takes them all:
  *
  *   XADD                    new entries, and placeholders
+ *   XNACK                   pending entries that were released after their deletion
  *   XGROUP, XACK, XCLAIM    groups, consumers and pending entries
  *   XTRIM, XDEL             entries that are gone, and the placeholders
  *   XSETID                  the counters, unless the commands above have left them right
@@ -23,15 +24,17 @@
 struct row {
     enum stream_table table; /* GROUPS, CONSUMERS or PENDING */
     bool goes, comes;        /* both: it is made anew; neither: a group has moved on */
-    uint64_t group;          /* its number; 0 for GROUPS */
+    bool needs_xnack;
+    uint64_t group; /* its number; 0 for GROUPS */
     struct slice key;
 };
 
 struct update {
     struct emitter *emitter;
     const struct items_large *before, *after;
-    struct stream_head head;             /* of the copy, as the commands so far leave it */
-    bool exists;                         /* the copy has the key */
+    struct stream_head head; /* of the copy, as the commands so far leave it */
+    bool exists;             /* the copy has the key */
+    bool has_xnack;
     uint64_t trimmed;                    /* entries of `before` below the first of `after` */
     uint64_t kept;                       /* entries that both have */
     struct buffer rows;                  /* owned: of struct row */
@@ -128,6 +131,19 @@ static bool make_claimable(struct update *update, struct stream_id id)
     return !update->exists || stream_id_compare(id, update->head.last) > 0;
 }
 
+/* Of an entry that was pending, and still is.  No other command reaches one that is deleted. */
+static bool needs_xnack(const struct update *update, const struct row *row)
+{
+    const struct items_large *after = update->after;
+    const struct stream_group group = { .number = row->group };
+    struct stream_pending pending;
+    return update->has_xnack &&
+           stream_pending_find(after, &group, pending_id(row->key), &pending) &&
+           pending.delivered_ms == 0 && !stream_has(update->before, pending.id) &&
+           !stream_has(after, pending.id) &&
+           slice_equal(stream_consumer_name(after, &group, pending.owner), STREAM_NOBODY);
+}
+
 static bool compare_row(struct update *update, const struct tree_difference *difference)
 {
     const struct tree_item *item = difference->has_new ? &difference->new : &difference->old;
@@ -152,13 +168,15 @@ static bool compare_row(struct update *update, const struct tree_difference *dif
     case STREAM_CONSUMERS:
         if (is_in_both && load_u64(difference->old.value.data) != load_u64(item->value.data)) {
             row.goes = row.comes = true;
+            update->has_xnack &= !slice_equal(row.key, STREAM_NOBODY); /* DELCONSUMER undoes it */
         }
         buffer_append(&update->rows, &row, sizeof(row));
         return row.table == STREAM_CONSUMERS || !row.comes ||
                load_u64(item->value.data) > update->head.numbers; /* likewise another group */
     case STREAM_PENDING:
+        row.needs_xnack = is_in_both && needs_xnack(update, &row);
         buffer_append(&update->rows, &row, sizeof(row));
-        return row.goes || make_claimable(update, pending_id(row.key));
+        return row.goes || row.needs_xnack || make_claimable(update, pending_id(row.key));
     }
     return false;
 }
@@ -382,6 +400,21 @@ static void write_pending(struct update *update, struct stream_id id)
     emit_id(emitter, id);
 }
 
+static void write_xnack(const struct update *update, struct stream_id id)
+{
+    struct emitter *emitter = update->emitter;
+    struct stream_pending pending = { 0 };
+    (void)stream_pending_find(update->after, &update->group, id, &pending);
+    emit_command(emitter, "XNACK");
+    emit_word(emitter, update->group_name);
+    emit_text(emitter, "FAIL");
+    emit_text(emitter, "IDS");
+    emit_number(emitter, 1);
+    emit_id(emitter, id);
+    emit_text(emitter, "RETRYCOUNT");
+    emit_number(emitter, pending.times > INT64_MAX ? INT64_MAX : (int64_t)pending.times);
+}
+
 /* The first row of the group with this number, or of a later one. */
 static size_t rows_find(const struct row *rows, size_t count, uint64_t group)
 {
@@ -407,11 +440,17 @@ static void write_groups(struct update *update, const struct row *rows, size_t c
     struct stream_names groups;
     stream_groups(update->after, &groups);
     while (done < count && stream_groups_next(&groups, &update->group_name, &update->group)) {
-        for (size_t at = rows_find(rows, count, update->group.number);
-             at < count && rows[at].group == update->group.number; at++, done++) {
+        size_t first = rows_find(rows, count, update->group.number);
+        size_t end = rows_find(rows, count, update->group.number + 1);
+        for (size_t at = first; at < end; at++) {
+            if (rows[at].needs_xnack) {
+                write_xnack(update, pending_id(rows[at].key));
+            }
+        }
+        for (size_t at = first; at < end; at++, done++) {
             if (rows[at].table == STREAM_CONSUMERS) {
                 write_consumer(update, &rows[at]);
-            } else {
+            } else if (!rows[at].needs_xnack) {
                 write_pending(update, pending_id(rows[at].key));
             }
         }
@@ -440,7 +479,7 @@ static void write_all(struct update *update)
 
 /* False: no commands lead there, and nothing was written. */
 static bool update_stream(struct emitter *emitter, const struct items_large *before,
-                          const struct items_large *after)
+                          const struct items_large *after, bool has_xnack)
 {
     struct update update = {
         .emitter = emitter,
@@ -448,6 +487,7 @@ static bool update_stream(struct emitter *emitter, const struct items_large *bef
         .after = after,
         .head = stream_head(before),
         .exists = items_large_count(before) > 0,
+        .has_xnack = has_xnack,
     };
     bool is_possible = compare(&update);
     if (is_possible) {
@@ -465,15 +505,15 @@ void propagate_stream_new(struct emitter *emitter, const struct items_large *aft
                                       .ranked.kind = TREE_SORTED,
                                       .members.kind = TREE_SORTED };
     if (emit_has_room(emitter, tree_bytes(&after->ranked)) &&
-        !update_stream(emitter, &none, after)) {
+        !update_stream(emitter, &none, after, /* has_xnack= */ false)) {
         emitter->is_lost = true;
     }
 }
 
 void propagate_stream_edited(struct emitter *emitter, const struct items_large *before,
-                             const struct items_large *after)
+                             const struct items_large *after, bool has_xnack)
 {
-    if (!update_stream(emitter, before, after)) {
+    if (!update_stream(emitter, before, after, has_xnack)) {
         emit_delete(emitter);
         propagate_stream_new(emitter, after);
     }

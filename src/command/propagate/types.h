@@ -41,7 +41,7 @@ void propagate_list_changed(struct emitter *emitter, const struct items *before,
 
 void propagate_stream_new(struct emitter *emitter, const struct items_large *after);
 void propagate_stream_edited(struct emitter *emitter, const struct items_large *before,
-                             const struct items_large *after);
+                             const struct items_large *after, bool has_xnack);
 
 /* ── libraries.c ─────────────────────────────────────────────────────────────────────────────── */
 
