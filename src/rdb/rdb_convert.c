@@ -5,6 +5,8 @@
 #include "rdb/rdb_convert.h"
 
 #include "base/assert.h"
+#include "base/hash.h"
+#include "rdb/rdb_file.h"
 #include "rdb/rdb_listpack.h"
 #include "rdb/rdb_packed.h"
 #include "rdb/rdb_skip.h"
@@ -18,7 +20,7 @@ enum {
 };
 
 /* Beside the letters of rdb_skip.h: k the key, n a node of a stream, F the first expiry of a hash,
- * < a field's expiry as Redis has it, > its place for Valkey. */
+ * < a field's expiry as Redis has it, > its place for Valkey, L a library. */
 static const char *const shapes[UINT8_MAX + 1] = {
     [0] = "ss",
     [1] = "s[s]",
@@ -27,7 +29,7 @@ static const char *const shapes[UINT8_MAX + 1] = {
     [FORM_HASH] = "s[ss]",
     [19] = "k[sn]llllllll[slll[R8l][s8[R]]]",
     [FORM_FIELDS_REDIS] = "s8[lss]",
-    [0xf5] = "s",  /* a library */
+    [0xf5] = "L",
     [0xfa] = "ss", /* a script */
     [0xfc] = "8",  /* the next key's expiry */
     [0xfe] = "l",  /* a database */
@@ -37,6 +39,7 @@ static const char converted_fields[] = "kF[<ss>]";
 void rdb_tally_add(struct rdb_tally *tally, struct slice key)
 {
     if (tally->count++ == 0 && key.size > 0) {
+        tally->slot = hash_slot(key);
         tally->key_size = key.size < sizeof(tally->key) ? key.size : sizeof(tally->key);
         memcpy(tally->key, key.data, tally->key_size);
     }
@@ -91,6 +94,18 @@ static bool copy_key(struct rdb_converter *converter, struct slice *rest, struct
     converter->key.size = 0;
     buffer_append_slice(&converter->key, key);
     return copy(rest, 's', out);
+}
+
+static bool copy_library(struct rdb_converter *converter, struct slice *rest, struct buffer *out)
+{
+    if (!copy_key(converter, rest, out)) {
+        return false;
+    }
+    struct slice code = buffer_slice(&converter->key);
+    if (code.size > 0 && !rdb_dialect_runs(converter->dialect, code)) {
+        rdb_tally_add(&converter->libraries, rdb_library_name(code));
+    }
+    return true;
 }
 
 static bool shorten_back_lengths(struct slice node, struct buffer *out)
@@ -189,6 +204,8 @@ static bool convert_letter(struct rdb_converter *converter, struct slice *rest, 
         return copy(rest, letter, out) || copy_length(rest, &converter->passing, out);
     case 'k':
         return copy_key(converter, rest, out);
+    case 'L':
+        return copy_library(converter, rest, out);
     case 'n':
         return convert_node(converter, rest, out);
     case 'F':

@@ -2,8 +2,8 @@
  * rdb_convert.h — rewrites the pieces of READOUT for another server, as they come.
  *
  * Two things differ between the servers since Redis 7.0: the expiries of fields, and the back
- * lengths in the nodes of a stream.  A piece may end anywhere.  Only a key or one node of a stream
- * is ever held back.  The bytes are not trusted.
+ * lengths in the nodes of a stream.  A piece may end anywhere.  Only a key, a library or one node
+ * of a stream is ever held back.  The bytes are not trusted.
  *
  * Read next: rdb_dialect.h, rdb_skip.h.
  */
@@ -17,6 +17,7 @@ enum { RDB_CONVERT_DEPTH = 3, RDB_NAMED_BYTES = 64 };
 /* How often something was met, and the beginning of the first key that had it. */
 struct rdb_tally {
     uint64_t count;
+    uint16_t slot; /* of the whole key */
     size_t key_size;
     char key[RDB_NAMED_BYTES];
 };
@@ -28,6 +29,7 @@ struct rdb_converter {
     const struct rdb_dialect *dialect;
     struct rdb_tally lost_expiries; /* hashes whose fields have lost them */
     struct rdb_tally back_lengths;  /* nodes that a server with the other form cannot read */
+    struct rdb_tally libraries;     /* that the server cannot run, by their names */
     struct buffer input, key, room;
     const char *shape; /* what is left of the record; NULL or empty: nothing */
     struct {

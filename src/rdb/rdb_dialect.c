@@ -5,7 +5,8 @@
 
 #include "base/text.h"
 
-const struct rdb_dialect rdb_own_dialect = { "REDIS0006", RDB_STREAM_7_0, RDB_FIELDS_REDIS, false };
+const struct rdb_dialect rdb_own_dialect = { "REDIS0006", RDB_STREAM_7_0, RDB_FIELDS_REDIS, false,
+                                             true };
 
 /* Each row holds from its version on; the newest first. */
 static const struct {
@@ -13,14 +14,14 @@ static const struct {
     uint64_t major, minor;
     struct rdb_dialect dialect;
 } servers[] = {
-    { "redis", 8, 8, { "REDIS0012", RDB_STREAM_7_0, RDB_FIELDS_REDIS, true } },
-    { "redis", 7, 4, { "REDIS0012", RDB_STREAM_7_0, RDB_FIELDS_REDIS, false } },
-    { "redis", 7, 0, { "REDIS0010", RDB_STREAM_7_0, RDB_FIELDS_NONE, false } },
-    { "redis", 5, 0, { "REDIS0009", RDB_STREAM_5_0, RDB_FIELDS_NONE, false } },
-    { "redis", 2, 6, { "REDIS0006", RDB_STREAM_NONE, RDB_FIELDS_NONE, false } },
-    { "valkey", 9, 1, { "VALKEY080", RDB_STREAM_7_0, RDB_FIELDS_VALKEY, true } },
-    { "valkey", 9, 0, { "VALKEY080", RDB_STREAM_7_0, RDB_FIELDS_VALKEY, false } },
-    { "valkey", 7, 2, { "REDIS0010", RDB_STREAM_7_0, RDB_FIELDS_NONE, false } },
+    { "redis", 8, 8, { "REDIS0012", RDB_STREAM_7_0, RDB_FIELDS_REDIS, true, false } },
+    { "redis", 7, 4, { "REDIS0012", RDB_STREAM_7_0, RDB_FIELDS_REDIS, false, false } },
+    { "redis", 7, 0, { "REDIS0010", RDB_STREAM_7_0, RDB_FIELDS_NONE, false, false } },
+    { "redis", 5, 0, { "REDIS0009", RDB_STREAM_5_0, RDB_FIELDS_NONE, false, false } },
+    { "redis", 2, 6, { "REDIS0006", RDB_STREAM_NONE, RDB_FIELDS_NONE, false, false } },
+    { "valkey", 9, 1, { "VALKEY080", RDB_STREAM_7_0, RDB_FIELDS_VALKEY, true, true } },
+    { "valkey", 9, 0, { "VALKEY080", RDB_STREAM_7_0, RDB_FIELDS_VALKEY, false, true } },
+    { "valkey", 7, 2, { "REDIS0010", RDB_STREAM_7_0, RDB_FIELDS_NONE, false, true } },
 };
 
 /* What stands before the mark, or all. */
@@ -51,4 +52,86 @@ const struct rdb_dialect *rdb_dialect_of(struct slice server)
         }
     }
     return NULL;
+}
+
+/* ── libraries ───────────────────────────────────────────────────────────────────────────────── */
+
+static bool is_of_name(char byte)
+{
+    return byte == '_' || (byte >= '0' && byte <= '9') ||
+           (text_lower(byte) >= 'a' && text_lower(byte) <= 'z');
+}
+
+/* The size of a long bracket of Lua, such as "[==[", that stands here; 0: none does. */
+static size_t bracket_size(struct slice code, size_t at, char bracket)
+{
+    if (at >= code.size || code.data[at] != bracket) {
+        return 0;
+    }
+    size_t end = at + 1;
+    while (end < code.size && code.data[end] == '=') {
+        end++;
+    }
+    return end < code.size && code.data[end] == bracket ? end + 1 - at : 0;
+}
+
+/* Of the comment, string, name or other byte at the front.  It may exceed malformed code. */
+static size_t token_size(struct slice code, bool is_comment)
+{
+    char first = code.data[0];
+    size_t at = is_comment ? 2 : 1;
+    size_t bracket = bracket_size(code, is_comment ? 2 : 0, '[');
+    if (bracket > 0) {
+        while (at < code.size && bracket_size(code, at, ']') != bracket) {
+            at++;
+        }
+        return at + bracket;
+    }
+    if (is_comment || first == '"' || first == '\'') {
+        while (at < code.size && code.data[at] != (is_comment ? '\n' : first)) {
+            at += !is_comment && code.data[at] == '\\' ? 2 : 1;
+        }
+        return at + 1;
+    }
+    while (at < code.size &&
+           (first == '.' ? code.data[at] == '.' : is_of_name(first) && is_of_name(code.data[at]))) {
+        at++;
+    }
+    return at;
+}
+
+/* Passes over spaces and comments.  Empty at the end. */
+static struct slice token_take(struct slice *code)
+{
+    while (code->size > 0) {
+        bool is_comment = code->size > 1 && memcmp(code->data, "--", 2) == 0;
+        size_t size = token_size(*code, is_comment);
+        struct slice token = { code->data, size < code->size ? size : code->size };
+        *code = slice_make(code->data + token.size, code->size - token.size);
+        if (!is_comment && (unsigned char)token.data[0] > ' ') {
+            return token;
+        }
+    }
+    return *code;
+}
+
+static bool is(struct slice token, const char *text)
+{
+    return slice_equal(token, slice_from(text));
+}
+
+/* The first mention decides.  Unless it reads the variable, it is taken to declare a local. */
+bool rdb_dialect_runs(const struct rdb_dialect *dialect, struct slice library)
+{
+    struct slice before = take_until(&library, '\n');
+    for (struct slice token = token_take(&library); !dialect->has_server_table && token.size > 0;) {
+        struct slice after = token_take(&library);
+        if (is(token, "server") && !is(before, ".") && !is(before, ":") &&
+            !(is(before, "{") && is(after, "="))) {
+            return !is(before, "=") && !is(after, ".") && !is(after, "[");
+        }
+        before = token;
+        token = after;
+    }
+    return true;
 }

@@ -31,6 +31,7 @@ struct rdb_dialect {
     enum rdb_stream_form streams; /* at most RDB_STREAM_7_0 */
     enum rdb_fields_form fields;
     bool has_short_back_lengths;
+    bool has_server_table; /* in Lua, beside `redis` */
 };
 
 /* Of DUMP and READOUT. */
@@ -38,3 +39,5 @@ extern const struct rdb_dialect rdb_own_dialect;
 
 /* Of "redis-7.0", "valkey-9.1.2"; NULL: that is no such server. */
 const struct rdb_dialect *rdb_dialect_of(struct slice server);
+/* False: the library of functions uses a global `server`, and this server has none. */
+bool rdb_dialect_runs(const struct rdb_dialect *dialect, struct slice library);

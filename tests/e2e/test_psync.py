@@ -2,11 +2,13 @@
 """Redis and Valkey as replicas, and as the targets of `import`.  What they hold is compared with
 what minidb answers its clients (sources.py)."""
 
+import binascii
 import os
 import re
 import socket
 import subprocess
 import tempfile
+import threading
 import time
 import unittest
 from typing import Any
@@ -45,9 +47,10 @@ def await_complete(node: Any, *replicas: Source) -> None:
 class Raw(wire.Client):
     """A replica that shows its bytes."""
 
-    def __init__(self, port: int, name: bytes = b"?", offset: int = -2) -> None:
+    def __init__(self, port: int, name: bytes = b"?", offset: int = -2,
+                 greeting: str = "capa eof") -> None:
         super().__init__(port)
-        self.call("REPLCONF", "capa", "eof")
+        self.call("REPLCONF", *greeting.split())
         self.head = [b"-NOMASTERLINK"]
         while self.head[0] == b"-NOMASTERLINK":
             self.send(wire.encode("PSYNC", name, offset + 1))
@@ -55,7 +58,7 @@ class Raw(wire.Client):
 
     def load(self) -> None:
         self.until(self.file.readline()[5:-2])
-        self.send(b"\n" + wire.encode("REPLCONF", "ACK", 0))
+        self.send(b"\n" + wire.encode("REPLCONF", "ACK", 1))
 
     def until(self, end: bytes) -> bytes:
         data = bytearray()
@@ -77,6 +80,39 @@ class Case(harness.TestCase):
 
 
 class Sharded(Case):
+    def test_a_tool_that_needs_the_size_gets_one_moment_and_what_follows(self) -> None:
+        nodes = self.enterContext(cluster.Calm(3, "--partitions", "16", "--groups", "4",
+                                               "--request-timeout", "60000"))
+        send(nodes[0].port, [*sources.first_writes("redis-7.0"), *TIMED,
+                             ("SET", "long", os.urandom(9 << 20))])
+        is_copied = threading.Event()
+
+        def write() -> None:
+            for turn in range(100000):
+                send(nodes[1].port, [("RPUSH", f"log{i}", turn) for i in range(32)])
+                if is_copied.is_set():
+                    break
+            send(nodes[1].port, lines("SET end all-is-written"))
+
+        writer = threading.Thread(target=write)
+        writer.start()
+        self.addCleanup(writer.join)
+        self.addCleanup(is_copied.set)
+        with Raw(nodes[2].port, greeting="listening-port 0") as raw:
+            copy = raw.file.read(int(raw.file.readline()[1:]))
+            is_copied.set()
+            changes = raw.until(b"all-is-written\r\n")
+
+        # A real Redis judges these bytes.
+        primary = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        primary.settimeout(harness.WAIT_S)
+        replica = self.replica("redis-7.0", primary.getsockname()[1])
+        self.enterContext(primary.accept()[0]).sendall(
+            b"+PONG\r\n+OK\r\n+OK\r\n%s\r\n$%d\r\n%s%s"
+            % (b" ".join(raw.head), len(copy), copy, changes))
+        await_true("it has all", lambda: replica.command("EXISTS", "end") == 1)
+        self.assert_same(nodes[0], "redis-7.0", replica)
+
     def test_replicas_follow_and_continue_at_another_node(self) -> None:
         nodes = self.enterContext(NODES)
         send(nodes[0].port, [*sources.first_writes("redis-7.0"), *TIMED,
@@ -85,7 +121,9 @@ class Sharded(Case):
         await_complete(nodes[0], *replicas)
         for name, replica in zip(NAMES, replicas):
             self.assert_same(nodes[0], name, replica)
-        self.assertRegex(nodes[0].log(), "psync_converted.*redis-7.0.*expiries.*timed")
+        slot = binascii.crc_hqx(b"timed", 0) % 16384
+        self.assertRegex(nodes[0].log(), f"psync_converted.*redis-7.0.*expiries.*slot={slot}")
+        self.assertNotRegex(nodes[0].log(), "psync_converted.*timed")
         self.assertRegex(nodes[0].command("INFO", "replication"), "connected_slaves:[0-2]\r")
         names = [replica.info("master_replid") for replica in replicas]
         send(nodes[1].port, [*sources.later_writes("valkey-9.1"), *TIMED])
@@ -108,7 +146,7 @@ class Sharded(Case):
             send(nodes[1].port, [("SET", f"filler{i}", "x" * 50000) for i in range(30)])
             await_complete(nodes[0], *replicas)
         await_complete(nodes[0], *replicas)
-        with Raw(nodes[2].port, names[0].encode(), 0) as raw:
+        with Raw(nodes[2].port, names[0].encode(), 1) as raw:
             self.assertEqual(raw.head[0], b"+FULLRESYNC")
         nodes[0].kill()
         nodes[0].start()        # it has the checkpoints from the others
@@ -132,17 +170,20 @@ class Standalone(Case):
     def test_an_offset_names_the_same_bytes_or_is_refused(self) -> None:
         with Raw(NODE.port) as raw:
             name = raw.head[1]
+            self.assertEqual(raw.head[2], b"1")     # RedisShake would not confirm 0
             send(NODE.port, lines("MULTI; SET a 1; SET b 2; EXEC"))
             raw.load()
             data = raw.until(b"EXEC\r\n") + raw.until(b"PING\r\n")
         self.assertRegex(data, rb"(?s)MULTI.*\na\r.*EXEC")
         self.assertRegex(data, rb"(?s)MULTI.*\nb\r.*EXEC")
         for offset in 0, 5, 23, 60, len(data) - 14:
-            with Raw(NODE.port, name, offset) as raw:
+            with Raw(NODE.port, name, 1 + offset) as raw:
                 self.assertEqual(raw.head, [b"+CONTINUE", name])
                 self.assertEqual(raw.file.read(len(data) - offset), data[offset:])
-        for other, offset in ((name, 10 ** 9), (b"1" * 16 + name[16:], 0), (name[:-1] + b"1", 0),
-                              (name[:16] + b"7" + name[17:], 0), (b"z" * 40, 0)):
+        with Raw(NODE.port, name[:-2] + b"00", 0) as raw:       # an id from before an upgrade
+            self.assertEqual(raw.file.read(len(data)), data)
+        for other, offset in ((name, 10 ** 9), (b"1" * 16 + name[16:], 1), (name[:-1] + b"1", 1),
+                              (name[:16] + b"7" + name[17:], 1), (b"z" * 40, 1), (name, 0)):
             with Raw(NODE.port, other, offset) as raw:
                 self.assertEqual(raw.head[0], b"+FULLRESYNC", other)
 
@@ -175,6 +216,50 @@ class Standalone(Case):
         replica.command("REPLICAOF", "127.0.0.1", NODE.port)
         await_true("it has a new copy", lambda: replica.command("EXISTS", "stray") == 0)
         self.assert_same(NODE, "redis-7.0", replica)
+
+    def test_a_library_that_needs_valkey_is_named(self) -> None:
+        self.addCleanup(NODE.command, "FUNCTION", "FLUSH")
+        code = "#!lua name={0}\nserver.register_function('{0}', function() end)"
+        NODE.command("FUNCTION", "LOAD", code.format("early"))
+        with (Raw(NODE.port, greeting="capa eof version 9.1.0") as valkey,
+              Raw(NODE.port) as redis):
+            NODE.command("FUNCTION", "LOAD", code.format("late"))
+            for raw in valkey, redis:
+                raw.load()
+                raw.until(b"'late'")
+            await_true("it is named", lambda: "library=late" in NODE.log())
+        self.assertEqual(re.findall(r"dialect=(\w+).*first_library=(\w+)", NODE.log()),
+                         [("redis", "early"), ("redis", "late")])
+        for server, is_left_out in ("redis-8.8", True), ("valkey-9.1", False):
+            path = self.enterContext(tempfile.TemporaryDirectory()) + "/dump.rdb"
+            result = subprocess.run(
+                [harness.MINIDB_CLI, "-p", str(NODE.port), "backup", "--for", server, path],
+                capture_output=True, text=True, check=False, timeout=harness.WAIT_S)
+            self.assertEqual([result.returncode, "2 libraries are left out" in result.stdout],
+                             [is_left_out] * 2, result)
+
+    def test_a_deleted_entry_that_is_released_stays_pending(self) -> None:
+        replica = self.replica("redis-7.0", NODE.port)
+        send(NODE.port, lines("""XADD x 1 f v; XGROUP CREATE x g 0
+                                 XREADGROUP GROUP g c STREAMS x >; XDEL x 1"""))
+        await_complete(NODE, replica)
+        send(NODE.port, lines("XNACK x g FAIL IDS 1 1"))
+        await_complete(NODE, replica)
+        with wire.Client(replica.port) as client:
+            self.assertEqual(client.call("XPENDING", "x", "g")[3], [[b"c", b"1"]])
+
+    def test_a_partition_is_read_twice_as_it_was(self) -> None:
+        node = self.enterContext(harness.Server("--partitions", "16"))
+        client = self.enterContext(wire.Client(node.port))
+        send(node.port, [("SADD", "{k}set", *range(2000)),
+                         *(("SET", f"{{k}}{i}", i) for i in range(300))])
+        ticket = sources.fields_of(client.call("READOUT", "k", "ALL"))[b"ticket"]
+        send(node.port, lines("SET {k}1 before; DEL {k}2; SET {k}early 1"))
+        first = client.call("READOUT", "k", ticket, 0, "TWICE")
+        send(node.port, lines("INCR {k}3; DEL {k}4; SET {k}late 1; SREM {k}set 7; FLUSHALL"))
+        self.assertEqual(sources.fields_of(first)[b"keys"], 301)
+        self.assertEqual(client.call("READOUT", "k", ticket, 0), first)
+        self.assertIn("NOREADOUT", str(client.call("READOUT", "k", ticket, 0)))
 
     def test_the_operator_names_the_dialect(self) -> None:
         self.addCleanup(NODE.command, "CONFIG", "SET", "psync-dialect", "auto")

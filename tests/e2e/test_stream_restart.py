@@ -76,7 +76,7 @@ class Restart(Case):
         with Raw(node.port) as raw:
             raw.load()
             ask(node.port, "SET", "key", "kept")
-            name, kept = raw.head[1], len(raw.until(b"kept\r\n"))
+            name, kept = raw.head[1], int(raw.head[2]) + len(raw.until(b"kept\r\n"))
         self.stop(nodes)
         shutil.copytree(node.directory, self.directory)
         self.start(nodes)

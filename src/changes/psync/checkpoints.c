@@ -11,9 +11,9 @@
 
 enum { HISTORY_DIGITS = 16, POSITION_DIGITS = 32 };
 
-/* The end of an id, without and with the expiries of fields.  A build whose encoder or propagator
+/* The end of an id, by first_offset and has_field_expiries.  A build whose encoder or propagator
  * writes other bytes needs other ends; propagate_test.c has a checksum of them. */
-static const char *const formats[] = { "db000100", "db000101" };
+static const char *const formats[2][2] = { { "db000100", "db000101" }, { "db000110", "db000111" } };
 
 struct checkpoint_row {
     struct replication_id id;
@@ -25,7 +25,7 @@ struct checkpoint_row {
 void replication_id_write(const struct replication_id *id, struct buffer *out)
 {
     buffer_printf(out, "%016" PRIx64 "%016" PRIx64 "%s", id->start.history, id->start.stamp,
-                  formats[id->has_field_expiries]);
+                  formats[id->first_offset][id->has_field_expiries]);
 }
 
 bool replication_id_read(struct slice text, struct replication_id *out)
@@ -38,8 +38,9 @@ bool replication_id_read(struct slice text, struct replication_id *out)
     position[HISTORY_DIGITS] = '-';
     memcpy(position + HISTORY_DIGITS + 1, text.data + HISTORY_DIGITS, HISTORY_DIGITS);
     struct slice format = slice_make(text.data + POSITION_DIGITS, text.size - POSITION_DIGITS);
-    out->has_field_expiries = slice_equal(format, slice_from(formats[1]));
-    return slice_equal(format, slice_from(formats[out->has_field_expiries])) &&
+    out->has_field_expiries = format.data[format.size - 1] == '1';
+    out->first_offset = format.data[format.size - 2] == '1';
+    return slice_equal(format, slice_from(formats[out->first_offset][out->has_field_expiries])) &&
            position_read(slice_make(position, sizeof(position)), &out->start);
 }
 
@@ -54,7 +55,8 @@ static struct checkpoint_row *row_find(const struct checkpoints *checkpoints,
     for (uint32_t i = 0; checkpoints->rows != NULL && i < PSYNC_IDS_MAX; i++) {
         struct checkpoint_row *row = &checkpoints->rows[i];
         if (row->id.start.stamp == id->start.stamp && row->id.start.history == id->start.history &&
-            row->id.has_field_expiries == id->has_field_expiries) {
+            row->id.has_field_expiries == id->has_field_expiries &&
+            row->id.first_offset == id->first_offset) {
             return row;
         }
     }
@@ -119,7 +121,7 @@ struct checkpoint checkpoints_find(const struct checkpoints *checkpoints,
                                    const struct replication_id *id, uint64_t offset)
 {
     const struct checkpoint_row *row = row_find(checkpoints, id);
-    struct checkpoint found = { .stamp = id->start.stamp };
+    struct checkpoint found = { id->first_offset, id->start.stamp };
     for (uint32_t i = 0; row != NULL && i < row->count && row->points[i].offset <= offset; i++) {
         found = row->points[i];
     }

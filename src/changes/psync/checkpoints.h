@@ -1,7 +1,7 @@
 /*
  * checkpoints.h — from a replica's id and offset to a position in the stream of changes.
  *
- * The id names the position of the replica's full copy, which is offset 0.  A checkpoint is a later
+ * The id names the position of the replica's full copy, and its offset.  A checkpoint is a later
  * pair of offset and stamp.  It saves counting the bytes from the copy on, which the backlog soon
  * no longer allows.  To lose checkpoints costs at most another full copy.
  */
@@ -13,6 +13,7 @@
 struct replication_id {
     struct position start;
     bool has_field_expiries;
+    uint8_t first_offset; /* 0, or 1 since FEATURE_OFFSETS_FROM_1: RedisShake never confirms 0 */
 };
 
 enum { REPLICATION_ID_BYTES = 40 };

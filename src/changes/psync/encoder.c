@@ -7,6 +7,7 @@
 #include "base/mutant.h"
 #include "base/text.h"
 #include "base/wire.h"
+#include "rdb/rdb_file.h"
 
 enum { STAMPS_PER_PING = 1000000000 };
 
@@ -16,7 +17,8 @@ void encoder_init(struct encoder *encoder, const struct replication_id *id, stru
         .has_field_expiries = id->has_field_expiries,
         .at = from,
         .changes_end = from.offset,
-        .run = slice_from(from.offset == 0 ? "*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n" : ""),
+        .run =
+            slice_from(from.offset == id->first_offset ? "*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n" : ""),
     };
 }
 
@@ -43,12 +45,12 @@ static uint64_t take_count(struct wire *wire)
     return count;
 }
 
-/* The next command, or nothing in its place if it sets the expiry of fields. */
+/* The next command, or nothing in its place if the replica may not know it. */
 static struct slice next_filtered(struct encoder *encoder)
 {
     struct slice all = encoder->commands;
     struct wire wire = wire_of(all);
-    struct slice words[2] = { slice_from(""), slice_from("") };
+    struct slice words[4] = { 0 };
     for (uint64_t i = 0, count = take_count(&wire); i < count && !wire.has_failed; i++) {
         struct slice word = wire_bytes(&wire, take_count(&wire));
         (void)wire_bytes(&wire, 2);
@@ -57,11 +59,16 @@ static struct slice next_filtered(struct encoder *encoder)
         }
     }
     encoder->commands = wire.has_failed ? slice_from("") : wire.left;
-    bool expires = slice_equal(words[0], slice_from("HPEXPIREAT"));
+    bool expires = !encoder->has_field_expiries && slice_equal(words[0], slice_from("HPEXPIREAT"));
     if (expires) {
         rdb_tally_add(&encoder->lost_expiries, words[1]);
     }
-    return slice_make(all.data, expires ? 0 : all.size - encoder->commands.size);
+    if (slice_equal(words[0], slice_from("FUNCTION")) && words[3].size > 0 &&
+        encoder->dialect != NULL && !rdb_dialect_runs(encoder->dialect, words[3])) {
+        rdb_tally_add(&encoder->libraries, rdb_library_name(words[3]));
+    }
+    bool is_unknown = expires || slice_equal(words[0], slice_from("XNACK"));
+    return slice_make(all.data, is_unknown ? 0 : all.size - encoder->commands.size);
 }
 
 static bool next_run(struct encoder *encoder)
@@ -73,11 +80,8 @@ static bool next_run(struct encoder *encoder)
     } else if (encoder->owes_multi) {
         encoder->owes_multi = false;
         encoder->run = slice_from("*1\r\n$5\r\nMULTI\r\n");
-    } else if (encoder->commands.size > 0 && !encoder->has_field_expiries) {
-        encoder->run = next_filtered(encoder);
     } else if (encoder->commands.size > 0) {
-        encoder->run = encoder->commands;
-        encoder->commands.size = 0;
+        encoder->run = next_filtered(encoder);
     } else if (encoder->owes_exec) {
         encoder->owes_exec = false;
         encoder->run = slice_from("*1\r\n$4\r\nEXEC\r\n");

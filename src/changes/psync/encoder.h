@@ -18,6 +18,8 @@ struct encoder {
     struct checkpoint at; /* of all bytes taken; its stamp fits when there are no more */
     uint64_t changes_end; /* the offset after the last byte that is no PING */
     struct rdb_tally lost_expiries;
+    const struct rdb_dialect *dialect; /* may be NULL; it changes no byte */
+    struct rdb_tally libraries;        /* that it cannot run */
     /* What is still to be taken, in this order. */
     struct slice run;
     uint64_t pings;

@@ -41,6 +41,13 @@ static void held_let_go(struct full_copy *copy)
     if (copy->partition == copy->partitions) {
         rdb_put_end(&copy->ready, copy->crc);
     }
+    copy->given += copy->ready.size;
+    if (copy->filter != RDB_FILTER_ALL) {
+        copy->size = copy->given;
+    }
+    bool is_last = copy->partition == copy->partitions;
+    copy->is_lost |=
+        copy->is_sized && (is_last ? copy->given != copy->size : copy->given >= copy->size);
     copy->held.size = 0;
     copy->is_wanted = false;
     gap_wake(copy->gap);
@@ -85,12 +92,27 @@ static bool group_take(struct full_copy *copy, struct slice resp)
                    line_behind(&resp, "count\r\n:", &count) &&
                    line_behind(&resp, "ticket\r\n:", &copy->ticket);
     copy->end = (uint32_t)(first + count);
+    copy->is_counting = copy->is_sized;
+    copy->size = 0;
     if (is_good && copy->converter.dialect != NULL) {
         uint64_t size = 0;
         is_good = line_behind(&resp, "position\r\n$", &size) && size <= resp.size &&
                   position_read(slice_make(resp.data, size), &copy->position);
     }
     return is_good && copy->end > copy->partition && copy->end <= copy->partitions;
+}
+
+static void held_count(struct full_copy *copy)
+{
+    if (copy->partition == copy->end) {
+        rdb_put_head(&copy->held, copy->converter.dialect);
+        rdb_put_end(&copy->held, /* crc= */ 0);
+        rdb_converter_reset(&copy->converter);
+        copy->partition = copy->first;
+        copy->is_counting = false;
+    }
+    copy->size += copy->held.size;
+    copy->held.size = 0;
 }
 
 static bool piece_take(struct full_copy *copy, struct slice resp)
@@ -117,6 +139,10 @@ static bool piece_take(struct full_copy *copy, struct slice resp)
     if (ticket == 0) {
         copy->piece = 0;
         copy->partition += 1;
+    }
+    if (copy->is_counting) {
+        held_count(copy);
+        return true;
     }
     bool is_whole = copy->partition == copy->end;
     if (is_whole || copy->is_begun || copy->held.size >= SYNC_HELD_BYTES) {
@@ -168,7 +194,7 @@ void full_copy_ask(struct full_copy *copy, psync_ask_fn *ask, void *context)
         return;
     }
     char texts[3][TEXT_I64_BYTES_MAX];
-    struct slice argv[4] = { slice_from("READOUT") };
+    struct slice argv[] = { slice_from("READOUT"), [4] = slice_from("TWICE") };
     uint64_t number = 0;
     do { /* a key that lies in the partition */
         argv[1] = slice_make(texts[0], text_from_u64(number++, texts[0]));
@@ -181,6 +207,7 @@ void full_copy_ask(struct full_copy *copy, psync_ask_fn *ask, void *context)
         argv[2] = slice_from(has_all ? "ALL" : "GROUP");
     }
     uint32_t argc = copy->ticket != 0 ? 4 : copy->asks_group ? 3 : 2;
+    argc += copy->ticket != 0 && copy->piece == 0 && copy->is_counting;
     ask(context, copy->gap->conn, argc, argv, &copy->taker);
 }
 
@@ -192,7 +219,7 @@ uint64_t full_copy_due_ms(const struct full_copy *copy)
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
 
 struct full_copy *full_copy_open(const struct shard *shard, struct gap *gap, enum rdb_filter filter,
-                                 const struct rdb_dialect *dialect)
+                                 const struct rdb_dialect *dialect, bool is_sized)
 {
     struct full_copy *copy = mem_alloc(sizeof(*copy));
     *copy = (struct full_copy){
@@ -200,6 +227,7 @@ struct full_copy *full_copy_open(const struct shard *shard, struct gap *gap, enu
         .shard = shard,
         .gap = gap,
         .filter = filter,
+        .is_sized = is_sized,
         .converter = { .dialect = dialect },
         .partitions = filter == RDB_FILTER_NOTHING ? 0 : shard->keyspace.count,
     };

@@ -6,6 +6,8 @@
  * FEATURE_TRANSACTIONS, those of a group.  They are held back until they are whole or large, so
  * that they can be begun anew when their leader changes.  Later than that the copy is lost.
  *
+ * For a client that needs the size first, the same moment is read twice, and only counted at first.
+ *
  * Read next: command/keys/cmd_readout.c, rdb/rdb_convert.h.
  */
 #pragma once
@@ -26,6 +28,9 @@ struct full_copy {
     enum rdb_filter filter;
     struct rdb_converter converter; /* without a dialect: none */
     struct position position;       /* final once there are bytes; of a replica's keys only */
+    bool is_sized, is_counting;
+    uint64_t size;  /* is_sized: of the file; final once there are bytes */
+    uint64_t given; /* of those bytes */
     bool is_asking;
     bool is_wanted; /* the client has taken all there was */
     bool is_lost;
@@ -44,7 +49,7 @@ struct full_copy {
 
 /* dialect: a replica's; NULL: the file is minidb's own, and needs no position. */
 struct full_copy *full_copy_open(const struct shard *shard, struct gap *gap, enum rdb_filter filter,
-                                 const struct rdb_dialect *dialect);
+                                 const struct rdb_dialect *dialect, bool is_sized);
 void full_copy_close(struct full_copy *copy); /* NULL is allowed */
 /* As a gap's fill. */
 enum gap_result full_copy_fill(struct full_copy *copy, struct buffer *out);

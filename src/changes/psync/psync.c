@@ -51,7 +51,7 @@ struct session {
     struct list in_psync;
     struct psync *psync;
     enum state state;
-    bool is_psync, is_replica, is_guessed, is_released;
+    bool is_psync, is_replica, is_guessed, is_sized, is_released;
     bool is_waiting; /* for the cluster, and not for its client */
     bool has_named_loss;
     enum rdb_filter filter;
@@ -85,10 +85,21 @@ static void log_converted(const struct session *session, const struct rdb_tally 
     if (tally->count > 0) {
         log_event(changes->log, LOG_WARN, "psync_converted", LOG_STR("replica", session->address),
                   LOG_STR("dialect", session->server), LOG_STR("what", what),
-                  LOG_U64("count", tally->count),
-                  changes->config->hide_user_data_from_log
-                      ? LOG_SKIP
-                      : LOG_SLICE("first_key", slice_make(tally->key, tally->key_size)));
+                  LOG_U64("count", tally->count), LOG_U64("first_slot", tally->slot));
+    }
+}
+
+/* As soon as they are sent, because the replica may not survive them. */
+static void log_libraries(const struct session *session, struct rdb_tally *tally)
+{
+    if (UNLIKELY(tally->count > 0)) {
+        log_event(
+            session->psync->changes->log, LOG_WARN, "psync_library",
+            LOG_STR("replica", session->address), LOG_STR("dialect", session->server),
+            LOG_U64("count", tally->count),
+            LOG_SLICE("first_library", slice_make(tally->key, tally->key_size)),
+            LOG_STR("advice", "Redis has no Lua table server; load it with redis in its place"));
+        *tally = (struct rdb_tally){ 0 };
     }
 }
 
@@ -176,6 +187,7 @@ static void stream_from(struct session *session, uint64_t offset)
 {
     struct checkpoint from = checkpoints_find(&session->psync->checkpoints, &session->id, offset);
     encoder_init(&session->encoder, &session->id, from);
+    session->encoder.dialect = session->dialect;
     open_cursor(session, &(struct position){ session->id.start.history, from.stamp });
     session->is_reached = checkpoints_reach(&session->psync->checkpoints, &session->id, offset);
     if (!session->is_reached) { /* after a rollback, other bytes would add up to the offset */
@@ -247,8 +259,9 @@ static enum gap_result seek(struct session *session, struct buffer *out)
 
 static void open_copy(struct session *session)
 {
-    session->copy = full_copy_open(session->psync->changes->shard, &session->gap, session->filter,
-                                   session->is_replica ? session->dialect : NULL);
+    session->copy =
+        full_copy_open(session->psync->changes->shard, &session->gap, session->filter,
+                       session->is_replica ? session->dialect : NULL, session->is_sized);
     session->psync->copies++;
 }
 
@@ -280,26 +293,33 @@ static enum gap_result prepare(struct session *session, struct buffer *out)
         return full_copy_fill(session->copy, out) == GAP_LOST ? fail(session, copy_lost, out)
                                                               : GAP_WAITS;
     }
+    uint8_t version = session->psync->changes->shard->keyspace.cluster_version;
     session->id = (struct replication_id){ session->copy->position,
-                                           session->dialect->fields != RDB_FIELDS_NONE };
+                                           session->dialect->fields != RDB_FIELDS_NONE,
+                                           feature_is_on(version, FEATURE_OFFSETS_FROM_1) };
     if (session->is_psync) {
         buffer_append_text(out, "+FULLRESYNC ");
         replication_id_write(&session->id, out);
-        buffer_append_text(out, " 0\r\n");
+        buffer_printf(out, " %u\r\n", session->id.first_offset);
     }
-    buffer_printf(out, "$EOF:%s\r\n", session->mark);
+    if (session->is_sized) {
+        buffer_printf(out, "$%" PRIu64 "\r\n", session->copy->size);
+    } else {
+        buffer_printf(out, "$EOF:%s\r\n", session->mark);
+    }
     session->state = COPYING;
     return GAP_MORE;
 }
 
 static enum gap_result send_copy(struct session *session, struct buffer *out)
 {
-    const struct rdb_converter *converter = &session->copy->converter;
+    struct rdb_converter *converter = &session->copy->converter;
+    log_libraries(session, &converter->libraries);
     enum gap_result result = full_copy_fill(session->copy, out);
     if (result != GAP_DONE) {
         return result == GAP_LOST ? fail(session, copy_lost, out) : result;
     }
-    buffer_append(out, session->mark, MARK_BYTES);
+    buffer_append(out, session->mark, session->is_sized ? 0 : MARK_BYTES);
     session->lost_expiries = converter->lost_expiries.count;
     log_converted(session, &converter->lost_expiries, without_expiries);
     if (session->is_guessed) {
@@ -314,10 +334,10 @@ static enum gap_result send_copy(struct session *session, struct buffer *out)
 
 static enum gap_result await_ack(struct session *session)
 {
-    if (!session->acks.has_any) {
+    if (!session->acks.has_any && !session->is_sized) {
         return GAP_WAITS;
     }
-    stream_from(session, 0);
+    stream_from(session, session->id.first_offset);
     session->state = ONLINE;
     return GAP_MORE;
 }
@@ -335,6 +355,7 @@ static enum gap_result send_commits(struct session *session, struct buffer *out)
         if (session->is_psync && timer_ms(session) >= session->checkpoint_ms) {
             tell_checkpoint(session);
         }
+        log_libraries(session, &encoder->libraries);
         if (encoder->lost_expiries.count > 0 && !session->has_named_loss) {
             session->has_named_loss = true;
             log_converted(session, &encoder->lost_expiries, without_expiries);
@@ -465,7 +486,8 @@ static void begin(struct session *session, const struct slice *id, int64_t next)
     if (!session->is_replica) {
         session->state = PREPARING;
         open_copy(session);
-    } else if (id == NULL || next < 1 || !replication_id_read(*id, &session->id)) {
+    } else if (id == NULL || !replication_id_read(*id, &session->id) ||
+               next <= session->id.first_offset) {
         (void)start_over(session, "it has no copy of this cluster");
     } else if (session->id.has_field_expiries != (session->dialect->fields != RDB_FIELDS_NONE)) {
         (void)start_over(session, "its copy is of another dialect");
@@ -490,6 +512,7 @@ struct gap *psync_open(struct psync *psync, const struct conn *conn, const struc
         .psync = psync,
         .is_psync = id != NULL,
         .is_replica = is_replica,
+        .is_sized = is_replica && !handshake->has_eof,
         .is_waiting = true,
         .filter = handshake->filter,
         .opened_ms = shard->timer_ms,

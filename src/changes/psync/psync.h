@@ -1,7 +1,8 @@
 /*
  * psync.h — Redis's replication, as its primary: the replies to PSYNC and SYNC.
  *
- *   +FULLRESYNC id 0     $EOF:mark, an RDB file, mark;  after the replica's ACK, commands
+ *   +FULLRESYNC id 1     $EOF:mark, an RDB file, mark;  after the replica's ACK, commands
+ *                        or without REPLCONF capa eof: $size, an RDB file, commands
  *   +CONTINUE            commands
  *
  * SYNC has no first line, and after REPLCONF rdb-only no commands.  The node that serves a replica

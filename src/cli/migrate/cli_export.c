@@ -105,7 +105,7 @@ static void code_put(struct export *export, const struct rdb_file *rdb)
 {
     struct slice code;
     for (struct slice rest = buffer_slice(&rdb->libraries); rdb_texts_next(&rest, &code);) {
-        if (export->dialect->streams >= RDB_STREAM_7_0) {
+        if (export->dialect->streams >= RDB_STREAM_7_0 && rdb_dialect_runs(export->dialect, code)) {
             rdb_put_library(&export->out, code);
         } else {
             lose(&export->libraries, rdb_library_name(code));
@@ -240,8 +240,10 @@ int cli_export_run(struct cli *cli, const struct cli_move_options *options, cons
         loss_print(&export.streams, options->server, "streams are left out");
         loss_print(&export.expiries, options->server, "their fields will not expire");
         if (export.libraries.keys > 0) {
-            printf("%s has no functions: %" PRIu64 " libraries are left out, the first is %s\n",
-                   options->server, export.libraries.keys, export.libraries.first);
+            printf("%s has no %s: %" PRIu64 " libraries are left out, the first is %s\n",
+                   options->server,
+                   export.dialect->streams >= RDB_STREAM_7_0 ? "Lua table `server`" : "functions",
+                   export.libraries.keys, export.libraries.first);
         }
     } else if (export.error.size > 0) { /* else the backup has said why */
         (void)fprintf(stderr, "minidb-cli: %.*s\n", (int)export.error.size, export.error.data);

@@ -98,9 +98,15 @@ static bool may_open(struct command_ctx *ctx, bool is_psync)
 {
     const struct conn_handshake *handshake =
         is_resp(ctx) && ctx->reply->gaps_left > 0 ? &conn_info(ctx->conn)->handshake : NULL;
-    if (handshake == NULL || !(handshake->has_eof || handshake->is_rdb_only)) {
-        return refuse(ctx, "ERR minidb takes no replicas without REPLCONF capa eof, on a RESP "
-                           "connection of their own");
+    if (handshake == NULL ||
+        !(handshake->has_eof || handshake->has_port || handshake->is_rdb_only)) {
+        return refuse(ctx,
+                      "ERR minidb takes no replicas without REPLCONF capa eof or listening-port, "
+                      "on a RESP connection of their own");
+    }
+    if (!handshake->has_eof && !handshake->is_rdb_only && !command_has(ctx, FEATURE_SIZED_COPIES)) {
+        return refuse(ctx, "ERR minidb takes no replicas without REPLCONF capa eof before cluster "
+                           "version 0.5");
     }
     /* That is the handshake of `minidb-cli import --follow`, which would compare its offset with
      * master_repl_offset.  It follows keyspace events when it is refused. */

@@ -3,6 +3,7 @@
  *
  *   READOUT key                   begins to read the partition in which the key would lie
  *   READOUT key ticket piece      goes on with piece 1, 2, 3 ...
+ *   READOUT key ticket 0 TWICE    after its last piece the partition begins again at piece 0
  *   READOUT key GROUP             begins to read all partitions of that one's group
  *   READOUT key ALL               begins to read all partitions, of whichever groups
  *   READOUT key ORIGIN            tells of that one's group (cli/migrate/cli_origin.h)
@@ -42,7 +43,7 @@
 #include "storage/kv/kv_entry.h"
 #include "storage/kv/kv_seal.h"
 
-enum { ARGC_BEGIN = 2, ARGC_GROUP = 3, ARGC_GO_ON = 4 };
+enum { ARGC_BEGIN = 2, ARGC_GROUP = 3, ARGC_GO_ON = 4, ARGC_TWICE = 5 };
 
 const char readout_busy[] = "BUSY this partition is being read out, or too many are";
 
@@ -83,6 +84,10 @@ int readout_prepare(struct command_ctx *ctx)
     }
     if (readout_is_of_all(ctx->argc, ctx->argv)) {
         return command_lacks(ctx, FEATURE_TRANSACTIONS);
+    }
+    if (ctx->argc == ARGC_TWICE && args_is(ctx, 3, "0") && args_is(ctx, 4, "twice") &&
+        command_has(ctx, FEATURE_SIZED_COPIES)) {
+        return 0;
     }
     if (ctx->argc != ARGC_BEGIN && ctx->argc != ARGC_GO_ON) {
         return args_syntax_error(ctx);
@@ -321,11 +326,17 @@ static void read_out(struct command_ctx *ctx, uint32_t partition, bool is_copy)
     uint64_t ticket = readout->ticket;
     uint32_t keys = 0;
     struct readout_part *part = readout_part(readout, partition);
-    part->piece += 1;
+    if (part->piece++ == 0 && ctx->argc == ARGC_TWICE) {
+        kv_view_hold(part->view);
+    }
     readout->used_ms = ctx->now_ms;
     uint64_t broken = seals_broken;
     if (!next_piece(part, &piece, &keys) || seals_broken != broken) {
-        readout_end_part(&ctx->keyspace->readouts, readout, partition);
+        if (seals_broken == broken && kv_view_rewind(part->view)) {
+            *part = (struct readout_part){ .view = part->view };
+        } else {
+            readout_end_part(&ctx->keyspace->readouts, readout, partition);
+        }
         ticket = 0;
     }
     if (is_copy && seals_broken != broken) { /* the caller checks only the replies of reads */

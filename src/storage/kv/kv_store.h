@@ -293,6 +293,10 @@ struct kv_view *kv_view_begin(struct kv *kv);
 /* The next entry in order of hash, or NULL at the end.  Valid until the next call on this kv.
  * Includes expired entries that had not been removed. */
 const struct kv_entry *kv_view_next(struct kv_view *view);
+/* Before the first kv_view_next: the view keeps also what it has passed, until it is rewound. */
+void kv_view_hold(struct kv_view *view);
+/* At its end: a view that was held shows the same entries once more.  False: it was not held. */
+bool kv_view_rewind(struct kv_view *view);
 /* A large value that is read in parts: the view keeps a copy of its entry until the next
  * kv_view_part_end.  *out_rank: where to go on; the caller's to change.  NULL: there is none. */
 void kv_view_part_begin(struct kv_view *view, const struct kv_entry *entry);

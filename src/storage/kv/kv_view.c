@@ -38,6 +38,7 @@ struct kv_view {
     struct kv_entry *part; /* owned: a copy of the collection that is read in parts, or NULL */
     uint64_t part_rank;    /* of the item that comes next */
     uint64_t unseen[KV_DIGESTS]; /* the sums at the beginning, less what was shown */
+    uint64_t *held; /* owned: the sums at the beginning; NULL: it is not to be rewound */
 };
 
 static bool view_needs(const struct kv_view *view, struct slice key, uint64_t hash);
@@ -102,6 +103,25 @@ const struct kv_entry *kv_view_next(struct kv_view *view)
     return is_hit ? item.entry : NULL;
 }
 
+void kv_view_hold(struct kv_view *view)
+{
+    ASSERT(view->held == NULL && !view->is_seated);
+    view->held = memcpy(mem_alloc(sizeof(view->unseen)), view->unseen, sizeof(view->unseen));
+}
+
+bool kv_view_rewind(struct kv_view *view)
+{
+    if (view->held == NULL) {
+        return false;
+    }
+    memcpy(view->unseen, view->held, sizeof(view->unseen));
+    mem_free(view->held);
+    view->held = NULL;
+    view->hash = view->at = 0;
+    view->is_done = view->is_seated = false;
+    return true;
+}
+
 void kv_view_part_begin(struct kv_view *view, const struct kv_entry *entry)
 {
     ASSERT(view->part == NULL);
@@ -153,6 +173,7 @@ void kv_view_end(struct kv_view *view)
     } else {
         kv_table_deinit(&view->kept);
     }
+    mem_free(view->held);
     kv_walk_end(&view->base_walk);
     kv_walk_end(&view->kept_walk);
     kv->stats.memory_bytes -= sizeof(*view);
@@ -193,7 +214,8 @@ bool kv_views_keep(struct kv *kv, struct slice key, uint64_t hash, struct kv_ent
 
 static bool view_needs(const struct kv_view *view, struct slice key, uint64_t hash)
 {
-    return view->base == &view->kv->table && !view->is_done && hash >= view->hash &&
+    return view->base == &view->kv->table &&
+           (view->held != NULL || (!view->is_done && hash >= view->hash)) &&
            kv_table_find(&view->kept, key, hash).bucket == NULL;
 }
 
@@ -293,7 +315,7 @@ static bool view_merge(struct kv_view *view, struct kv_walk_item *out_item)
 static void view_trim(struct kv_view *view)
 {
     view->steps = 0;
-    if (view->kept.count == 0) {
+    if (view->kept.count == 0 || view->held != NULL) {
         return;
     }
     struct kv_walk walk;

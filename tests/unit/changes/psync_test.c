@@ -120,4 +120,30 @@ TEST(a_piece_may_end_anywhere)
                                                 "\1b\1y\377\377\377\377\377\377\377\377" OTHERS));
 }
 
+TEST(only_a_global_called_server_needs_valkey)
+{
+    static const struct {
+        bool runs;
+        const char *code;
+    } rows[] = {
+        { false, "server.call()" },
+        { false, "local api = server" },
+        { false, "x = 'a\\'' .. server --[[ ]] ['call']()" },
+        { false, "t = { server = 1 } t.server.x = [=[ ]] ]=] server.log()" },
+        { true, "-- server.call()\n--[[\nserver.call() ]] x = \"\\\" server.x\"" },
+        { true, "x = [=[ ]] server.x ]=] .. my_server.x .. t.server.x" },
+        { true, "local function f(server) return server.name end" },
+        { true, "local a, server = 1, {} server.x = '\\" },
+        { true, "x = '\\" },
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(rows); i++) {
+        struct buffer code = { 0 };
+        buffer_printf(&code, "#!lua name=server\n%s", rows[i].code);
+        CHECK_EQ(rdb_dialect_runs(rdb_dialect_of(BYTES("redis-8.8")), buffer_slice(&code)),
+                 rows[i].runs);
+        CHECK(rdb_dialect_runs(rdb_dialect_of(BYTES("valkey-8.0")), buffer_slice(&code)));
+        buffer_free(&code);
+    }
+}
+
 TEST_MAIN
