@@ -212,6 +212,45 @@ TEST(a_stop_waits_for_an_entry_that_no_client_waits_for)
     many_free(many);
 }
 
+/* Like stops that have waited in vain. */
+static void cut_all(struct many *many)
+{
+    for (uint32_t i = 0; i < many->count; i++) {
+        changes_save(many->machines[i]->minidb->dispatch.changes,
+                     &cluster_on(many->machines[i])->meta);
+        many_crash(many, i, /* power_loss= */ false);
+    }
+}
+
+TEST(a_transaction_that_is_open_at_the_stop_is_one_commit)
+{
+    struct many *many = nodes_new(4);
+    uint32_t committed = 0;
+    for (uint64_t us = 200; us < 20000 && committed < 4; us += us / 4) {
+        struct mark from = now(many);
+        struct machine *first = many->machines[0];
+        (void)sim_client_send(first->client,
+                              slice_from("MSET a 1 b 1 c 1 d 1 e 1 f 1 g 1 h 1\r\n"));
+        pass(first, us * 1000, /* until_answer= */ false);
+        cut_all(many);
+        start_all(many, 0);
+        bool is_committed = number_of(ASK(connected(first), "DEL", "a")) == 1;
+        const char *text = stream(many, from.text);
+        const char *set = strstr(text, "\nSET");
+        CHECK(text[0] == '+');
+        CHECK_EQ(set != NULL, is_committed);
+        uint32_t count = 0;
+        for (const char *end = set != NULL ? strchr(set, '+') : NULL; set != NULL; count++) {
+            CHECK(end != NULL && set < end);
+            set = strstr(set + 1, "\nSET");
+        }
+        CHECK_EQ(count, is_committed ? 8 : 0);
+        committed += is_committed;
+    }
+    CHECK(committed > 0);
+    many_free(many);
+}
+
 /* Their recovery knows less to be committed than they had applied. */
 TEST(entries_that_members_apply_again_are_recorded_once)
 {
@@ -221,11 +260,7 @@ TEST(entries_that_members_apply_again_are_recorded_once)
     put(many, "b");
     many_wait(many, 500);
     uint64_t applied = shard_applied(&many->machines[0]->minidb->shard, 0);
-    for (uint32_t i = 0; i < many->count; i++) {
-        changes_save(many->machines[i]->minidb->dispatch.changes,
-                     &cluster_on(many->machines[i])->meta);
-        many_crash(many, i, /* power_loss= */ false);
-    }
+    cut_all(many);
     for (uint32_t i = 0; i < many->count; i++) {
         many_boot(many, i);
         CHECK(shard_applied(&many->machines[i]->minidb->shard, 0) < applied);
