@@ -20,8 +20,8 @@ WARM_S, WINDOW_S = 0.7, 1.0
 LARGE_BYTES = 1000
 # Fields of INFO, and what is added below; in the order of enum count in tests/sim/capacity.h.
 COUNTS = {"command": ["total_commands_processed"],
-          "more for a read in order across groups": ["spanning_get"],
-          "more for a write in order across groups": ["spanning_set"],
+          "more for a command in order across groups": ["spanning_commands"],
+          "more for a byte that it logs": ["spanning_bytes"],
           "entry": ["rdb_changes_since_last_save"],
           "byte of the log": ["aof_current_size"],
           "message": ["sends"],
@@ -70,9 +70,9 @@ def sample(nodes: list[Server], sends: str, test: str, pipeline: int, is_aware: 
             sys.exit(f"the load of {test.upper()} has failed")
     groups = len({shard["group"] for shard in ask(nodes[0], "SHARDS")})
     for one in grown:
-        one.update(spanning_get=0, spanning_set=0)
-        if groups > 1 and pipeline > 1 and not is_aware:
-            one[f"spanning_{test}"] = one["total_commands_processed"]
+        spans = groups > 1 and pipeline > 1 and not is_aware
+        one.update(spanning_commands=spans * one["total_commands_processed"],
+                   spanning_bytes=spans * one["aof_current_size"])
         if one["rdb_changes_since_last_save"] < 0 or one["aof_current_size"] < 0:
             sys.exit("a snapshot has reset the counters")
     size = len(servers.encode([test, "k" * servers.KEY_BYTES,

@@ -19,9 +19,9 @@ enum { POOL_FACTOR = 3 }; /* a node has at most so many times its share of the c
 /* In the order of COUNTS in bench/model_fit.py. */
 enum count {
     COMMANDS,
-    SPANNING_READS, /* those of the commands whose pipelines keep their order across groups */
-    SPANNING_WRITES,
-    ENTRIES, /* applied */
+    SPANNING_COMMANDS,  /* those whose pipelines keep their order across groups */
+    SPANNING_LOG_BYTES, /* theirs; they stand for the work of locking and preparing */
+    ENTRIES,            /* applied */
     LOG_BYTES,
     MESSAGES, /* sends, to clients and nodes */
     PEER_BYTES,
@@ -99,8 +99,8 @@ static inline uint64_t trial_charge(void *owner, bool is_send)
     station->messages += is_send;
     const uint64_t counts[COUNTS] = {
         [COMMANDS] = commands,
-        [SPANNING_READS] = spans && load->is_read ? commands : 0,
-        [SPANNING_WRITES] = spans && !load->is_read ? commands : 0,
+        [SPANNING_COMMANDS] = spans ? commands : 0,
+        [SPANNING_LOG_BYTES] = spans ? log.log_bytes : 0,
         [ENTRIES] = node->shard.entries_applied,
         [LOG_BYTES] = log.log_bytes,
         [MESSAGES] = station->messages,
