@@ -151,7 +151,7 @@ LONGEST = ("cluster_sim", "workload_sim", "zone_test",
            "raft_random_test", "txn_test", "many_test", "mixed.py", "test_applications.py",
            "test_moving.py", "test_sources.py", "test_upgrade.py", "test_verify.py")
 POINTS = ["--points", "--quiet", *([] if IS_SOAK else ["--sixth"])]
-LINT = [] if IS_SOAK or os.environ.get("CI") else ["LINT_SINCE=" + builds.COMMITS[builds.BEFORE]]
+LINT = [] if IS_SOAK or os.getenv("CI") else ["LINT_SINCE=" + builds.COMMITS[builds.BEFORE]]
 FUZZ = ("VARIANT=fuzz", "CC=clang", f"FUZZ_RUNS={FUZZ_RUNS}")
 
 # Suites that run side by side ask make for these; two of them must not build the same file at once.

@@ -23,4 +23,5 @@ struct thresholds thresholds = {
     .txn_shares_bytes = TXN_SHARES_BYTES_MAX,
     .atomic_flush_keys = 16384,
     .contended_waits = 2,
+    .skipping_requests = 64,
 };

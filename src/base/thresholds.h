@@ -27,6 +27,7 @@ struct thresholds {
     uint32_t txn_shares_bytes;  /* that one step logs in other partitions than its own */
     uint32_t atomic_flush_keys; /* that FLUSHDB deletes as one batch beside other databases */
     uint32_t contended_waits;   /* after which a key is contended; 0: every key is */
+    uint32_t skipping_requests; /* of a batch that may skip locked keys; 0: every batch does */
 };
 
 extern struct thresholds thresholds;

@@ -46,7 +46,8 @@
  *              survey's sized patterns
  *   NAMES      a pattern, or nothing    a text of triples: key, type, expiry
  *   READOUT    ticket                   1 if the partition's view was opened
- *   USE        key, which is not sent   without locks, 1 if it is there; else nothing
+ *   USE        key, which is not sent   without locks, 1 if it is there; with its flag, 1 if it
+ *                                       has got the lock; else nothing
  *   RUN        as CALL                  as CALL.  It is a client's request: the leader prepares it,
  *                                       and runs it by its own time
  *   CHANGED    key, a time              1 if it may have been written or removed after that time
@@ -172,8 +173,9 @@ struct operation {
     enum operation_kind kind;
     struct slice text; /* the key, or the call */
     uint64_t number;   /* the cost, token, seed, ticket or time */
-    bool flag;         /* KEY: it was asked for before; CALL: a script makes it */
-    bool only_reads;   /* KEY, USE: it takes a read lock; cluster version 0.5 */
+    bool
+        flag; /* KEY: it was asked for before; CALL: a script makes it; USE, from cluster version 0.5 on: it is skipped if it is locked */
+    bool only_reads; /* KEY, USE: it takes a read lock; cluster version 0.5 */
 };
 
 void operation_write(struct buffer *to, const struct operation *operation);

@@ -598,6 +598,7 @@ static void plan_extras(struct sim_plan *plan, uint64_t seed, const struct sim_k
     }
     plan->has_consumer = may && consumer_is_drawn(seed);
     thresholds.contended_waits = may && seed / 10 % 2 == 1 ? 0 : 2; /* 0: all is delegated */
+    thresholds.skipping_requests = may && seed / 20 % 2 == 1 ? 0 : 64;
     plan->has_scrub = may && seed % 9 == 3;
     if (may) {
         sim_plan_groups(plan, seed);

@@ -782,6 +782,7 @@ static void info_transactions(struct info *info)
     line_number(info, "txn_runs", txn->runs);
     line_number(info, "txn_pauses", txn->pauses);
     line_number(info, "txn_delegated", txn->delegated);
+    line_number(info, "txn_skipped", txn->skipped);
     line_number(info, "txn_lock_waits", txn->waits);
     line_number(info, "txn_locks_taken_away", txn->wounds);
     line_number(info, "txn_resolved", txn->resolved);

@@ -25,6 +25,7 @@ struct txn_stats {
     uint64_t repeats;      /* attempts that had to begin again */
     uint64_t runs, pauses; /* of requests over their keys; of scripts that wait for one */
     uint64_t delegated;    /* requests that the delegate has run */
+    uint64_t skipped;      /* requests that a batch has left to a later one */
     uint64_t running;      /* now */
     /* In the groups that it leads. */
     uint64_t waits;    /* for a lock, of any request */

@@ -296,6 +296,7 @@ void batch_free(struct batch *batch)
     pool_leave(batch);
     list_remove(&batch->in_list);
     buffer_free(&batch->failure);
+    buffer_free(&batch->skipped.hashes);
     mem_free(batch);
 }
 
@@ -433,29 +434,40 @@ void lanes_split(struct batch *batch)
     batch_attempt(rest); /* it frees an empty one */
 }
 
+void lanes_put_back(struct txn_request *request)
+{
+    struct batch *batch = request->batch;
+    claims_set(batch->txns, request, NULL);
+    request->batch = NULL;
+    request_note_moved(request->record, batch->txns->shard->timer_ms);
+    batch->count--;
+    if (batch->pool != NULL) {
+        batch->pool->requests--;
+    }
+    list_remove(&request->in_list);
+    list_push(batch->txns->waiting.next, &request->in_list);
+    batch->txns->may_launch = true;
+}
+
 void lanes_dissolve(struct batch *batch)
 {
     struct txns *txns = batch->txns;
+    uint32_t count = batch->count;
     while (!list_is_empty(&batch->requests)) {
         struct txn_request *request = request_at(batch->requests.previous);
-        claims_set(txns, request, NULL);
-        request->batch = NULL;
+        lanes_put_back(request);
         request->is_alone |= batch->must_part;
         request->is_apart |= batch->must_divide;
         request->is_divided |= batch->must_divide;
         if (batch->must_divide && !batch->is_shared) {
-            request->batch_max = batch->count / DIVISOR;
+            request->batch_max = count / DIVISOR;
             request->is_alone |= request->batch_max <= 1;
             request_keep_apart(txns, request);
         }
         if (request->is_alone) { /* only its own node can take a bundle apart */
             delegate_hand_back(txns, request);
         }
-        request_note_moved(request->record, txns->shard->timer_ms);
-        list_remove(&request->in_list);
-        list_push(txns->waiting.next, &request->in_list);
     }
-    txns->may_launch = true;
     batch_free(batch);
 }
 

@@ -103,6 +103,7 @@ static enum bundle_kind kind_for_delegate(const struct txns *txns, const struct 
         is_plain &= at->is_plain;
         is_apart |= at->is_apart;
     }
+    is_contended |= is_plain && count < BUNDLE_REQUESTS_MAX && contention_is_crowded(txns);
     if (!is_contended || !writes || (is_plain && is_apart) ||
         !forward_has_route(txns->dispatch->forward, DELEGATE_PARTITION)) {
         return BUNDLE_NONE;

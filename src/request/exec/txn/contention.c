@@ -5,6 +5,10 @@
  * A leader says when a LOCK has waited for another node's transaction, and for which key.  Large
  * batches meet by chance, at another key each time.  So a key is *contended* only when several of
  * the last few rounds have waited for it.  That is forgotten after a while, and found out again.
+ *
+ * With skewed or few keys, too many are hot to name them.  A node is *crowded* when skipping
+ * (skipping.c) leaves little of its batches; then the keys of all its plain pipelines count as
+ * contended.
  */
 #include "request/exec/txn/coordinator.h"
 
@@ -13,13 +17,30 @@
 enum {
     RECENT_ROUNDS = 24, /* a batch has three */
     CONTENDED_MS = 30000,
+    RECENT_MS = 1000,
+    CROWDED_BATCHES = 2,
+    CROWDED_MS = 5000,
 };
+
+void contention_note_any(struct txns *txns)
+{
+    if (!contention_is_recent(txns)) {
+        txns->contention.crowded_batches = 0;
+    }
+    txns->contention.recent_until_ms = txns->shard->timer_ms + RECENT_MS;
+}
+
+bool contention_is_recent(const struct txns *txns)
+{
+    return txns->shard->timer_ms < txns->contention.recent_until_ms;
+}
 
 void contention_note(struct txns *txns, uint64_t hash)
 {
     struct contention *contention = &txns->contention;
     struct awaited_key *key = &contention->keys[hash % ARRAY_COUNT(contention->keys)];
     uint64_t now_ms = txns->shard->timer_ms;
+    contention_note_any(txns);
     if (now_ms < key->until_ms) {
         return;
     }
@@ -32,9 +53,24 @@ void contention_note(struct txns *txns, uint64_t hash)
     }
 }
 
+void contention_note_batch(struct txns *txns, bool is_crowded)
+{
+    struct contention *contention = &txns->contention;
+    contention->crowded_batches = is_crowded ? contention->crowded_batches + 1 : 0;
+    if (contention->crowded_batches >= CROWDED_BATCHES) {
+        contention->crowded_until_ms = txns->shard->timer_ms + CROWDED_MS;
+    }
+}
+
+bool contention_is_crowded(const struct txns *txns)
+{
+    return txns->shard->timer_ms < txns->contention.crowded_until_ms;
+}
+
 bool contention_is_any(const struct txns *txns)
 {
-    return txns->shard->timer_ms < txns->contention.until_ms || thresholds.contended_waits == 0;
+    return txns->shard->timer_ms < txns->contention.until_ms || contention_is_crowded(txns) ||
+           thresholds.contended_waits == 0;
 }
 
 bool contention_concerns(const struct txns *txns, const struct request *record)

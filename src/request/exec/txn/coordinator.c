@@ -305,20 +305,6 @@ static void ask_by_key(struct batch *batch)
     }
 }
 
-/* Before any other part is made, so that the steps go to this very partition. */
-static void home_for_delegated(struct batch *batch)
-{
-    batch->has_delegated = false;
-    for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
-        batch->has_delegated |= request_at(at)->is_delegated && !request_at(at)->is_stopped;
-    }
-    if (batch->has_delegated) {
-        ASSERT(batch->has_locks && batch_first(batch)->record->origin.node == 0);
-        batch->home = workspace_part(batch->workspace, DELEGATE_PARTITION);
-        batch->home->is_wanted = batch->home->is_used = batch->home->is_written = true;
-    }
-}
-
 void batch_attempt(struct batch *batch)
 {
     struct txns *txns = batch->txns;
@@ -336,6 +322,8 @@ void batch_attempt(struct batch *batch)
     batch->has_locks = batch->needs_locks;
     batch->is_confirmed = !batch->has_locks;
     batch->fetches = 0;
+    batch->skipping = skipping_suits(batch) ? SKIPPING_ASKS : SKIPPING_NONE;
+    batch->skipped.hashes.size = 0;
     batch->is_split = false;
     batch->id = (struct txn_id){ txns->shard->consensus->options.start, ++txns->numbers };
     batch->phase = !batch->has_locks && !batch->is_plain && batch->attempts <= ATTEMPTS_BY_KEY &&
@@ -553,40 +541,6 @@ static void commit_others(struct batch *batch)
     }
 }
 
-/* No cut link can leave a decision in doubt that this node's own group takes. */
-static bool is_better_home(const struct part *part, const struct part *best)
-{
-    const struct consensus *consensus = part->batch->txns->shard->consensus;
-    return best == NULL || (part->batch->is_shared &&
-                            replica_is_leader(consensus_replica(consensus, part->partition)));
-}
-
-/* NULL: nothing is to be logged. */
-static struct part *home_of(struct batch *batch)
-{
-    struct workspace *workspace = batch->workspace;
-    struct part *used = NULL, *written = NULL;
-    if (batch->home != NULL) { /* its client's number is used up, unless it has failed */
-        const struct buffer *answer = &batch_first(batch)->answer;
-        if (batch->home->is_written || answer->data[0] != '-') {
-            return batch->home;
-        }
-    }
-    for (uint32_t i = 0; i < workspace->parts_count; i++) {
-        if (workspace->parts[i]->is_written && is_better_home(workspace->parts[i], written)) {
-            written = workspace->parts[i];
-        }
-        used = used == NULL && workspace->parts[i]->is_used ? workspace->parts[i] : used;
-    }
-    if (written != NULL) {
-        return batch->home != NULL ? batch->home : written;
-    }
-    if (workspace->messages.size == 0) {
-        return NULL;
-    }
-    return batch->home != NULL ? batch->home : used != NULL ? used : workspace_part(workspace, 0);
-}
-
 static void commit(struct batch *batch)
 {
     struct workspace *workspace = batch->workspace;
@@ -717,6 +671,9 @@ static void run_on(struct batch *batch)
             run_next(batch);
         } else if (batch->workspace->error != NULL) { /* a read at this node has failed */
             continue;
+        } else if (batch->skipping == SKIPPING_ASKS) {
+            skipping_end(batch);
+            plain_plan(batch->workspace);
         } else if (batch->workspace->calls != NULL) {
             plain_end(batch->workspace);
         } else {

@@ -51,6 +51,8 @@ struct txn_request {
     bool is_divided;      /* a batch that it has shared has failed */
     bool reads_catalog;   /* the code that is attached to it may be outdated */
     bool is_stranded;     /* for lanes_split: it needs a partition that cannot be reached */
+    bool is_skipped;      /* skipping.c: in this round ... */
+    uint8_t skips;        /* ... and how often for a key of its own */
     uint32_t stranded_at; /* such a partition plus one, if it has found it by running; or 0 */
     struct buffer found;  /* sized keys that an earlier attempt has found too late (clock.c) */
     struct buffer answer; /* RESP3 */
@@ -244,7 +246,9 @@ struct batch {
     bool rests;       /* until its next touch, which counts as one of those */
     bool is_split;    /* only its stranded requests are left */
     uint32_t fetches;
-    bool is_confirmed; /* all that was read was so when the attempt began */
+    enum { SKIPPING_NONE, SKIPPING_ASKS, SKIPPING_DONE } skipping;
+    struct hash_set skipped; /* the keys that were not free */
+    bool is_confirmed;       /* all that was read was so when the attempt began */
     struct part *home;
     bool may_be_decided; /* the home was sent the DECIDE, and has not refused it */
     uint64_t attempt_ms, round_ms, touch_ms;
@@ -297,7 +301,10 @@ struct known {
 };
 
 struct contention {
-    uint64_t until_ms; /* the latest of its keys */
+    uint64_t until_ms;         /* the latest of its keys */
+    uint64_t recent_until_ms;  /* some lock was met */
+    uint64_t crowded_until_ms; /* the keys of all plain pipelines count as contended */
+    uint32_t crowded_batches;  /* in a row */
     struct awaited_key {
         uint64_t hash;
         uint64_t round;    /* stats.rounds at its last wait */
@@ -385,7 +392,9 @@ void lanes_pass_begin(struct txns *txns);
 struct request *lanes_pass(struct txns *txns);
 /* Counts the parts that its run has come upon.  False: there is no room for them. */
 bool lanes_grow(struct batch *batch);
-/* Its requests wait again, before all others.  Frees it. */
+/* It leaves its batch, and waits again before all others. */
+void lanes_put_back(struct txn_request *request);
+/* Likewise all its requests.  Frees it. */
 void lanes_dissolve(struct batch *batch);
 /* The batch keeps the requests that are stranded, with the others of their connections, and gives
  * up its claims.  The rest begin at once as a batch of their own. */
@@ -413,6 +422,12 @@ void bundles_deinit(struct txns *txns);
 /* ── contention.c ────────────────────────────────────────────────────────────────────────────── */
 
 void contention_note(struct txns *txns, uint64_t hash);
+/* Whether this node's batches have met any lock lately, if only by chance. */
+void contention_note_any(struct txns *txns);
+bool contention_is_recent(const struct txns *txns);
+/* A shared batch has found most of its requests held up, or not. */
+void contention_note_batch(struct txns *txns, bool is_crowded);
+bool contention_is_crowded(const struct txns *txns);
 bool contention_is_any(const struct txns *txns);
 /* By the keys that it declares. */
 bool contention_concerns(const struct txns *txns, const struct request *record);
@@ -450,6 +465,13 @@ void part_on_reply(struct part *part);
 /* An index of the partition's log that was committed before now. */
 uint64_t known_index(const struct txns *txns, uint32_t partition);
 void known_note(struct txns *txns, uint32_t partition, uint64_t applied);
+
+/* ── home.c ──────────────────────────────────────────────────────────────────────────────────── */
+
+/* Before any other part is made, so that the steps go to the delegate's very partition. */
+void home_for_delegated(struct batch *batch);
+/* When all requests have run.  NULL: nothing is to be logged. */
+struct part *home_of(struct batch *batch);
 
 /* ── sending.c ───────────────────────────────────────────────────────────────────────────────── */
 
@@ -530,7 +552,7 @@ void listing_answer(const struct workspace *workspace, struct txn_request *reque
 /* ── plain.c ─────────────────────────────────────────────────────────────────────────────────── */
 
 bool plain_fits(const struct shard *shard, const struct request *record);
-/* Asks for all requests of the batch. */
+/* Asks for all requests of the batch; with SKIPPING_ASKS only for their keys. */
 void plain_plan(struct workspace *workspace);
 /* The result of a USE or a RUN. */
 void plain_take(struct part *part, const struct operation *operation, struct wire *results);
@@ -538,6 +560,15 @@ void plain_take(struct part *part, const struct operation *operation, struct wir
 void plain_end(struct workspace *workspace);
 /* After that, of a client's request; valid as long as the workspace. */
 struct slice plain_reply(const struct txn_request *request);
+
+/* ── skipping.c ──────────────────────────────────────────────────────────────────────────────── */
+
+bool skipping_suits(const struct batch *batch);
+/* The key was not free. */
+void skipping_note(struct batch *batch, struct slice key);
+/* When all leaders have replied: takes requests out of the batch. */
+void skipping_end(struct batch *batch);
+bool skipping_has_locked(const struct batch *batch, struct slice key);
 
 /* ── by_key.c ────────────────────────────────────────────────────────────────────────────────── */
 

@@ -187,9 +187,37 @@ static void want(struct job *job, struct place place)
     job->partitions |= partition_bit(place.partition);
 }
 
-/* Keys outside of the range get no lock, and so their operations fail. */
-static void want_keys(const struct shard *shard, struct job *job, bool is_first)
+static bool excludes(const struct lock_set *keys, struct place place)
 {
+    return (hash_set_has(&keys->writes, place.hash) && !keys->writes.is_whole) ||
+           (!place.only_reads && hash_set_has(&keys->reads, place.hash));
+}
+
+/* Whether a transaction holds this very key, or waits for it.  Whatever else is in the way,
+ * must_wait finds. */
+static bool is_taken(struct participant *participant, const struct job *job, struct place place)
+{
+    struct list *locks = locks_of(participant->shard, place.partition);
+    for (struct list *at = locks->next; at != locks; at = at->next) {
+        if (excludes(&share_at(at)->lock.keys, place) &&
+            share_at(at)->holder->state != HOLDER_FINISHING) {
+            return true;
+        }
+    }
+    const struct list *jobs = &participant->jobs_of[job->replica->first];
+    for (struct list *at = jobs->next; at != jobs; at = at->next) {
+        const struct job *other = OWNER_OF(at, struct job, in_group);
+        if (other != job && !other->is_cancelled && excludes(&other->wanted, place)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Keys outside of the range get no lock, and so their operations fail. */
+static void want_keys(struct participant *participant, struct job *job, bool is_first)
+{
+    const struct shard *shard = participant->shard;
     struct operation operation;
     for (struct wire wire = wire_of(job->step.body);
          operations_next_use(&wire, /* repeats= */ false, &operation);) {
@@ -198,7 +226,9 @@ static void want_keys(const struct shard *shard, struct job *job, bool is_first)
             place.only_reads =
                 place.only_reads && !kv_is_due(shard->keyspace.partitions[place.partition],
                                                operation.text, place.hash, shard->now_ms);
-            want(job, place);
+            if (!operation.flag || !is_taken(participant, job, place)) {
+                want(job, place);
+            }
         }
     }
     for (struct wire wire = wire_of(job->step.body);
@@ -404,7 +434,6 @@ static void grant_keys(struct participant *participant, const struct job *job,
 
 enum job_outcome lock_begin(struct participant *participant, struct job *job)
 {
-    struct shard *shard = participant->shard;
     const struct step *step = &job->step;
     struct holder *holder = holder_of(participant, job);
     if (step->grant != 0 ? holder == NULL || holder->state != HOLDER_ACTIVE
@@ -412,7 +441,7 @@ enum job_outcome lock_begin(struct participant *participant, struct job *job)
         return job_say(participant, job, STEP_LOST);
     }
     if (job->partitions == 0 && (holder == NULL || !holder->own.lock.keys.writes.is_whole)) {
-        want_keys(shard, job, /* is_first= */ holder == NULL);
+        want_keys(participant, job, /* is_first= */ holder == NULL);
     }
     bool is_more = holder == NULL || job->partitions != 0;
     uint64_t hash = 0;
@@ -471,10 +500,11 @@ static void note_expiries(const struct keyspace *keyspace, const struct job *job
         }
         struct place place = place_of(keyspace, &operation);
         const struct kv *kv = keyspace->partitions[place.partition];
-        const struct kv_entry *entry =
-            kv_has_expiries(kv) && !hash_set_has(&job->wanted.writes, place.hash)
-                ? kv_peek(kv, operation.text, place.hash)
-                : NULL;
+        const struct kv_entry *entry = kv_has_expiries(kv) &&
+                                               hash_set_has(&job->wanted.reads, place.hash) &&
+                                               !hash_set_has(&job->wanted.writes, place.hash)
+                                           ? kv_peek(kv, operation.text, place.hash)
+                                           : NULL;
         uint64_t due_ms =
             entry != NULL && kv_entry_check(entry) ? kv_entry_due_ms(entry) : KV_NO_EXPIRY;
         if (due_ms != KV_NO_EXPIRY && due_ms < holder->expiry_ms) {
@@ -500,7 +530,11 @@ void lock_end(struct participant *participant, struct job *job)
         holder_free(participant, holder);
         (void)job_fail(participant, job, error);
     } else if (participant->results.size <= thresholds.txn_step_bytes) {
-        (void)job_reply(participant, job, holder, STEP_DONE, buffer_slice(&participant->results));
+        /* At the PREPARE its keys would have left the processor's cache. */
+        if (!participant->has_run_requests || holder_end_calls(participant, job, holder)) {
+            (void)job_reply(participant, job, holder, STEP_DONE,
+                            buffer_slice(&participant->results));
+        }
     } else {
         buffer_free(&holder->body);
         holder->body = participant->results;

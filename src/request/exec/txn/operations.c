@@ -59,21 +59,30 @@ bool operations_next_use(struct wire *operations, bool repeats, struct operation
     return false;
 }
 
-/* The next keys wait for memory together. */
-static void fetch_keys(const struct keyspace *keyspace, struct wire *ahead)
+/* The next keys wait for memory together.  A RUN has no USE if its keys are locked already. */
+static void fetch_keys(struct participant *participant, struct wire *ahead)
 {
+    const struct keyspace *keyspace = &participant->shard->keyspace;
     struct kv_wanted wanted[KV_PREFETCH_MAX];
     struct operation operation;
     uint32_t count = 0;
-    while (count < KV_PREFETCH_MAX &&
-           operations_next_use(ahead, /* repeats= */ false, &operation)) {
-        struct key_place place = place_of(keyspace, operation.text);
-        wanted[count++] = (struct kv_wanted){ keyspace->partitions[place.partition], place.hash };
+    for (bool is_key = false; count < KV_PREFETCH_MAX && operation_next(ahead, &operation);) {
+        struct forward_wire_call call;
+        bool is_call = operation.kind == OPERATION_RUN && !is_key &&
+                       forward_wire_call_read(&operation.text, &participant->args, &call) &&
+                       call.argc > 1;
+        is_key =
+            (operation.kind == OPERATION_KEY || operation.kind == OPERATION_USE) && !operation.flag;
+        if (is_key || is_call) {
+            struct key_place place = place_of(keyspace, is_call ? call.argv[1] : operation.text);
+            wanted[count++] =
+                (struct kv_wanted){ keyspace->partitions[place.partition], place.hash };
+        }
     }
     kv_prefetch(wanted, count);
 }
 
-static bool may_touch(const struct running *running, struct slice key)
+static bool may_use(const struct running *running, struct slice key, bool only_reads)
 {
     const struct keyspace *keyspace = running->ctx.keyspace;
     uint32_t partition = keyspace_partition(keyspace, key);
@@ -86,7 +95,13 @@ static bool may_touch(const struct running *running, struct slice key)
     const struct share *share = share_find(running->participant, partition, running->holder->id);
     uint64_t hash = keyspace_hash(keyspace, key);
     return share != NULL && (hash_set_has(&share->lock.keys.writes, hash) ||
-                             hash_set_has(&share->lock.keys.reads, hash));
+                             (only_reads && hash_set_has(&share->lock.keys.reads, hash)));
+}
+
+/* What it writes is judged when it prepares. */
+static bool may_touch(const struct running *running, struct slice key)
+{
+    return may_use(running, key, /* only_reads= */ true);
 }
 
 static uint64_t cost_of(const struct kv_entry *entry)
@@ -259,6 +274,7 @@ static bool run_request(struct running *running, struct command_ctx *ctx)
     if (bytes > TXN_PLAIN_BYTES_MAX || running->growth.bytes > TXN_PLAIN_BYTES_MAX) {
         return false;
     }
+    running->participant->has_run_requests = true;
     ctx->now_ms = shard->now_ms;
     ctx->arena = &running->participant->arena;
     ctx->reply->gaps_left = (ctx->command->flags & COMMAND_WRITE) == 0;
@@ -361,6 +377,10 @@ static bool run_one(struct running *running, const struct operation *operation)
         return run_call(running, operation);
     }
     if (operation->kind == OPERATION_USE) {
+        if (operation->flag) {
+            buffer_append_varint(running->results,
+                                 may_use(running, operation->text, operation->only_reads));
+        }
         return running->holder != NULL || run_use(running, operation->text);
     }
     if (operation->kind == OPERATION_KEY && has_key) {
@@ -415,6 +435,7 @@ const char *operations_run(struct participant *participant, uint32_t partition,
     uint64_t broken = seals_broken;
     uint64_t assured_bytes = 0;
     participant->results.size = 0;
+    participant->has_run_requests = false;
     participant->are_results_newer = running.surveys;
     if (running.surveys) {
         removals_begin(&shard->keyspace);
@@ -424,7 +445,7 @@ const char *operations_run(struct participant *participant, uint32_t partition,
     }
     while (operation_next(&wire, &operation) && seals_broken == broken) {
         if (ahead.left.size > wire.left.size) {
-            fetch_keys(&shard->keyspace, &ahead);
+            fetch_keys(participant, &ahead);
         }
         bool is_long = operation.kind == OPERATION_NAMES ||
                        (operation.kind == OPERATION_KEY && operation.number > TXN_STEP_BYTES);

@@ -113,6 +113,7 @@ struct participant {
     struct journal *journal; /* owned, or NULL (names.c) */
     struct buffer results, scratch;
     bool are_results_newer; /* than the index of their step, or may be */
+    bool has_run_requests;  /* that step had a RUN, so no further call follows */
     struct command_args args;
     struct arena arena;
 };
@@ -241,6 +242,8 @@ void answer_records_free(struct answer_records *answers);
 bool answer_records_log(struct participant *participant, uint32_t partition,
                         const struct answer_records *answers);
 
+/* Turns the holder's overlay into effects.  False: the job is refused, and the holder is gone. */
+bool holder_end_calls(struct participant *participant, struct job *job, struct holder *holder);
 enum job_outcome write_begin(struct participant *participant, struct job *job);
 enum job_outcome prepare_begin(struct participant *participant, struct job *job);
 void prepare_end(struct participant *participant, struct job *job);

@@ -73,21 +73,36 @@ static void publish(struct workspace *workspace, const struct call *call, struct
     meter_share(shard->meter, call->command, /* took_ns= */ 0, /* count= */ 1);
 }
 
+static struct part *ask_for_keys(struct workspace *workspace, const struct request *record,
+                                 const struct call *call)
+{
+    const struct batch *batch = workspace->batch;
+    struct part *part = workspace_part(workspace, partition_of(batch->txns->shard, record, call));
+    struct operation use = {
+        .kind = OPERATION_USE,
+        .flag = batch->skipping == SKIPPING_ASKS,
+        .only_reads = (call->command->flags & COMMAND_WRITE) == 0 &&
+                      read_lock_is_taken(batch, KEY_READ, /* hash= */ 0),
+    };
+    for (struct key_walk walk = { 0 };
+         command_key_next(call->command, call->argc, call->argv, &walk);) {
+        use.text = call->argv[walk.at];
+        if (!skipping_has_locked(batch, use.text)) {
+            operation_write(&part->operations, &use);
+        }
+    }
+    part->is_wanted = true;
+    return part;
+}
+
 static void ask(struct workspace *workspace, struct txn_request *request, const struct call *call,
                 struct plain_call *out)
 {
     const struct shard *shard = workspace->txns->shard;
     const struct request *record = request->record;
-    struct part *part = workspace_part(workspace, partition_of(shard, record, call));
+    struct part *part = ask_for_keys(workspace, record, call);
     struct writer writer = push_writer(shard->keyspace.push, record->conn, /* origin= */ 0, 0);
     bool is_write = (call->command->flags & COMMAND_WRITE) != 0;
-    bool only_reads = !is_write && read_lock_is_taken(workspace->batch, KEY_READ, /* hash= */ 0);
-    for (struct key_walk walk = { 0 };
-         command_key_next(call->command, call->argc, call->argv, &walk);) {
-        operation_write(&part->operations,
-                        &(struct operation){ OPERATION_USE, .text = call->argv[walk.at],
-                                             .only_reads = only_reads });
-    }
     struct slice text =
         shipping_encode(workspace->txns, call->command, call->argc, call->argv, writer);
     uint64_t seed = request->seed + (uint64_t)(call->argv - record->argv);
@@ -95,7 +110,7 @@ static void ask(struct workspace *workspace, struct txn_request *request, const 
     *(part->last_call != NULL ? &part->last_call->next_in_part : &part->unanswered) = out;
     part->last_call = out;
     part->user = request;
-    part->is_wanted = part->is_used = true;
+    part->is_used = true;
     workspace->needs_more |= is_write && (call->command->flags & COMMAND_FREES) == 0;
 }
 
@@ -112,10 +127,17 @@ void plain_plan(struct workspace *workspace)
             if (call.is_mark) {
                 continue;
             }
+            bool is_message = (call.command->flags & COMMAND_PUBSUB) != 0;
+            if (workspace->batch->skipping == SKIPPING_ASKS) {
+                if (!is_message) {
+                    (void)ask_for_keys(workspace, request->record, &call);
+                }
+                continue;
+            }
             struct plain_call *made = *end = arena_alloc(&workspace->arena, sizeof(*made));
             *made = (struct plain_call){ 0 };
             end = &made->next;
-            if (UNLIKELY((call.command->flags & COMMAND_PUBSUB) != 0)) {
+            if (UNLIKELY(is_message)) {
                 publish(workspace, &call, made);
             } else {
                 ask(workspace, request, &call, made);
@@ -131,6 +153,8 @@ void plain_take(struct part *part, const struct operation *operation, struct wir
         if (!part->batch->has_locks) {
             buffer_append_sized(&part->checks, operation->text);
             buffer_append_varint(&part->checks, wire_number(results));
+        } else if (operation->flag && wire_number(results) == 0) {
+            skipping_note(part->batch, operation->text);
         }
         return;
     }

@@ -307,6 +307,15 @@ static const char *take_effects_of_calls(struct participant *participant, struct
     return error;
 }
 
+bool holder_end_calls(struct participant *participant, struct job *job, struct holder *holder)
+{
+    const char *error = take_effects_of_calls(participant, holder);
+    if (error != NULL) {
+        (void)refuse(participant, job, holder, error);
+    }
+    return error == NULL;
+}
+
 static const char *take_shares(struct participant *participant, struct holder *holder,
                                struct wire shares)
 {

@@ -38,6 +38,8 @@
  *   read_locks.c   keys that readers share
  *   lanes.c        requests, by connection
  *   plain.c        commands that leaders run
+ *   skipping.c     those whose keys are locked
+ *   home.c         where the decision is logged
  *   sending.c      the steps
  *   runs.c         running, guessing and pausing
  *   stranding.c    leaders that cannot be reached
