@@ -122,11 +122,11 @@ static bool endpoint_choose(const struct node *node, const struct destinations *
 
 /* ── who ─────────────────────────────────────────────────────────────────────────────────────── */
 
-/* Once node-redis has moved it cannot reconnect, and it forgets a SELECT.  A library without a name
- * may be node-redis.  The clients of other ports find nodes by themselves. */
+/* Once node-redis has moved it cannot reconnect, and it forgets a SELECT.  The clients of other
+ * ports find nodes by themselves. */
 static bool may_move(const struct config *config, const struct conn_info *info)
 {
-    bool is_harmed = (info->lib_name.size == 0 || admin_client_uses(info, "node-redis")) &&
+    bool is_harmed = admin_client_uses(info, "node-redis") &&
                      (config->maint_notifications != MAINT_ALL || info->database != 0);
     return info->protocol == PROTOCOL_RESP3 && !is_harmed && info->subscriber == NULL &&
            info->stream_command == NULL &&

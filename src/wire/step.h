@@ -173,8 +173,9 @@ struct operation {
     enum operation_kind kind;
     struct slice text; /* the key, or the call */
     uint64_t number;   /* the cost, token, seed, ticket or time */
-    bool
-        flag; /* KEY: it was asked for before; CALL: a script makes it; USE, from cluster version 0.5 on: it is skipped if it is locked */
+    /* KEY: it was asked for before.  CALL: a script makes it.  USE, from cluster version 0.5 on:
+     * it is skipped if it is locked. */
+    bool flag;
     bool only_reads; /* KEY, USE: it takes a read lock; cluster version 0.5 */
 };
 

@@ -95,11 +95,11 @@ class Restarts(harness.TestCase):
         left_out = [self.client(line) for line in (
             "CLIENT MAINT_NOTIFICATIONS OFF", "RESET", "HELLO 2", "CLIENT TRACKING ON",
             "CLIENT SETINFO LIB-NAME node-redis(app)", "CLIENT SETINFO LIB-NAME redis-py")]
-        left_out += [self.client(library=None), self.client(port=self.node.slot_port),
+        left_out += [self.client(port=self.node.slot_port),
                      self.client(port=self.node.tls_port, tls=self.tls), self.client()]
         left_out[-1].send("SUBSCRIBE", "news")
         left_out[-1].value()
-        plain, unnamed = self.client("SELECT 2"), self.client(kind="none")
+        plain, unnamed = self.client("SELECT 2", library=None), self.client(kind="none")
         watcher, timed, untimed = self.client("WATCH w"), self.client(), self.client()
         timed.send("BLPOP", "empty", 600)
         untimed.send("BLPOP", "empty", 0)
