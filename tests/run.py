@@ -129,7 +129,7 @@ ELSEWHERE = ("test_hosting.py", "test_membership.py", "test_keyspace.py", "test_
              "test_copies.py")
 # The sanitizer's allocator does not count what maxmemory limits.
 COUNTED = ("test_interface.py", "test_cache.py", "test_maxmemory.py", "test_standby.py",
-           "test_victims.py", "test_demand.py", "test_legacy.py")
+           "test_victims.py", "test_demand.py", "test_copy_room.py")
 # With asan in every run: what clients and files send in, and what no simulated client asks for.
 # The first are not run without it; the others also look at memory, which only jemalloc counts.
 ONLY_SANITIZED = tuple(f"test_{name}.py" for name in (

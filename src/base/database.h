@@ -38,9 +38,9 @@
  *
  *   mark 0 {t}s        tag t, two bytes, whose slot is the partition's
  *
- * and, once data was copied into the cluster, its legacy (storage/kv/kv_store.h):
+ * and, once data was copied into the cluster, its import record (storage/kv/kv_store.h):
  *
- *   mark 0 {t}l
+ *   mark 0 {t}i
  */
 #pragma once
 
@@ -138,14 +138,14 @@ static inline bool database_is_standby(struct slice key)
            key.data[STANDBY_KEY_BYTES - 1] == 's';
 }
 
-/* Makes the key of a partition's legacy out of that of its standby record. */
-static inline struct slice database_legacy_key(char key[STANDBY_KEY_BYTES])
+/* Makes the key of a partition's import record out of that of its standby record. */
+static inline struct slice database_import_key(char key[STANDBY_KEY_BYTES])
 {
-    key[STANDBY_KEY_BYTES - 1] = 'l';
+    key[STANDBY_KEY_BYTES - 1] = 'i';
     return slice_make(key, STANDBY_KEY_BYTES);
 }
 
-static inline bool database_is_legacy(struct slice key)
+static inline bool database_is_import(struct slice key)
 {
     return key.size == STANDBY_KEY_BYTES && database_is_catalog(key) && !database_is_standby(key);
 }

@@ -102,7 +102,7 @@ static uint64_t version_offset(const struct command_ctx *ctx, uint32_t partition
     const struct remote *remote = remote_of(ctx);
     return UNLIKELY(remote != NULL)
                ? remote->version_offset(remote, partition)
-               : kv_legacy(ctx->keyspace->partitions[partition]).version_offset;
+               : kv_import_record(ctx->keyspace->partitions[partition]).version_offset;
 }
 
 uint64_t db_version(const struct command_ctx *ctx, struct slice key, const struct kv_entry *entry)

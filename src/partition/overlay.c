@@ -226,7 +226,7 @@ static uint64_t next_version(const void *context, uint32_t partition)
 static uint64_t next_shown_version(const void *context, uint32_t partition)
 {
     const struct appending *appending = context;
-    return kv_legacy(appending->shard->keyspace.partitions[partition]).version_offset +
+    return kv_import_record(appending->shard->keyspace.partitions[partition]).version_offset +
            next_version(context, partition);
 }
 

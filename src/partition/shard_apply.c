@@ -372,7 +372,7 @@ static bool apply_once(struct shard *shard, const struct shard_stage *stage,
     /* SET ... NX, EXEC behind WATCH: no new version. */
     bool is_refused =
         slice_equal(answer, slice_from("_\r\n")) || slice_equal(answer, slice_from("*-1\r\n"));
-    uint64_t offset = kv_legacy(shard->keyspace.partitions[entry->group]).version_offset;
+    uint64_t offset = kv_import_record(shard->keyspace.partitions[entry->group]).version_offset;
     answer_replay(&shard->answers, asker, command, answer, is_refused ? 0 : offset + entry->index);
     return is_good;
 }

@@ -141,7 +141,7 @@ struct step_reply {
         logged; /* of DECIDE and COMMIT: the index of their entry; 0: another step has logged it */
     uint32_t flags;          /* enum step_reply_flag */
     uint64_t awaited;        /* the hash of a key for which a LOCK has waited for another node */
-    uint64_t version_offset; /* struct kv_legacy */
+    uint64_t version_offset; /* struct kv_import_record */
     struct slice body;
 };
 

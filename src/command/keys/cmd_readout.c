@@ -79,7 +79,7 @@ int readout_prepare(struct command_ctx *ctx)
     /* A leader of 0.4.0 would take ORIGIN for GROUP. */
     if (ctx->argc == ARGC_GROUP &&
         (slice_equal_nocase(ctx->argv[2], "GROUP") ||
-         (slice_equal_nocase(ctx->argv[2], "ORIGIN") && command_has(ctx, FEATURE_LEGACY)))) {
+         (slice_equal_nocase(ctx->argv[2], "ORIGIN") && command_has(ctx, FEATURE_IMPORT_RECORD)))) {
         return 0;
     }
     if (readout_is_of_all(ctx->argc, ctx->argv)) {
@@ -284,8 +284,8 @@ static void tell_origin(struct command_ctx *ctx, uint32_t partition)
     uint32_t first = partition - partition % count;
     uint64_t highest = 0;
     for (uint32_t p = first; p < first + count; p++) {
-        uint64_t version =
-            kv_legacy(keyspace->partitions[p]).version_offset + keyspace_applied(keyspace, p);
+        uint64_t version = kv_import_record(keyspace->partitions[p]).version_offset +
+                           keyspace_applied(keyspace, p);
         highest = version > highest ? version : highest;
     }
     reply_map(ctx->reply, 4);

@@ -46,7 +46,7 @@ struct remote {
     /* In the place of ctx->command->run: the command may run where its key lies. */
     void (*run)(struct remote *remote, struct command_ctx *ctx);
     const struct remote_steps *(*steps)(struct remote *remote, struct slice key);
-    /* Of the legacy of a partition from which a key was fetched. */
+    /* Of the import record of a partition from which a key was fetched. */
     uint64_t (*version_offset)(const struct remote *remote, uint32_t partition);
 
     /* The copies of all partitions share one table, so no partition can be looked at as a whole. */

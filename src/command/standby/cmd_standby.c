@@ -2,7 +2,7 @@
  * cmd_standby.c — STANDBY: the commands that read and change a standby's records (standby.h).
  *
  * BEGIN, CLAIM and APPLY are the applier's.  It may repeat each of them after a lost answer.
- * RAISE and ROOM change the legacy of all partitions (storage/kv/kv_store.h), also for a restore.
+ * RAISE and ROOM change the import record of all partitions (storage/kv/kv_store.h), also for a restore.
  */
 #include "base/text.h"
 #include "command/args.h"
@@ -150,9 +150,9 @@ void standby_apply_command(struct command_ctx *ctx)
 }
 
 /* A leader of 0.4.0 refuses these subcommands as unknown, so intake need not look for them. */
-static bool legacy_is_on(struct command_ctx *ctx)
+static bool import_record_is_on(struct command_ctx *ctx)
 {
-    bool is_on = command_has(ctx, FEATURE_LEGACY);
+    bool is_on = command_has(ctx, FEATURE_IMPORT_RECORD);
     if (!is_on) {
         reply_error(ctx->reply, "ERR STANDBY RAISE or ROOM needs cluster version 0.5");
     }
@@ -160,22 +160,23 @@ static bool legacy_is_on(struct command_ctx *ctx)
 }
 
 /* The offset never falls.  `room_until_ms` NULL: that stays. */
-static void legacy_put(struct command_ctx *ctx, uint64_t offset, const uint64_t *room_until_ms)
+static void import_record_put(struct command_ctx *ctx, uint64_t offset,
+                              const uint64_t *room_until_ms)
 {
     for (uint32_t i = 0; i < ctx->keyspace->count; i++) {
         char name[STANDBY_KEY_BYTES];
-        char bytes[KV_LEGACY_BYTES];
+        char bytes[KV_IMPORT_BYTES];
         (void)standby_key(ctx->keyspace, i, name);
-        struct slice key = database_legacy_key(name);
-        struct kv_legacy old = kv_legacy_read(db_look(ctx, key));
-        struct kv_legacy next = {
+        struct slice key = database_import_key(name);
+        struct kv_import_record old = kv_import_read(db_look(ctx, key));
+        struct kv_import_record next = {
             .version_offset = offset > old.version_offset ? offset : old.version_offset,
             .room_until_ms = room_until_ms != NULL ? *room_until_ms : old.room_until_ms,
         };
         if (next.version_offset == 0 && next.room_until_ms == 0) {
             (void)db_delete(ctx, key);
         } else if (next.version_offset != old.version_offset || room_until_ms != NULL) {
-            db_put(ctx, key, kv_legacy_write(next, bytes), KV_NO_EXPIRY);
+            db_put(ctx, key, kv_import_write(next, bytes), KV_NO_EXPIRY);
         }
     }
 }
@@ -184,14 +185,14 @@ static void legacy_put(struct command_ctx *ctx, uint64_t offset, const uint64_t 
 void standby_raise_command(struct command_ctx *ctx)
 {
     uint64_t version = 0;
-    if (!legacy_is_on(ctx) || !number_read(ctx, 2, &version)) {
+    if (!import_record_is_on(ctx) || !number_read(ctx, 2, &version)) {
         return;
     }
     if (version > RAISE_VERSION_MAX) {
         reply_error(ctx->reply, "ERR versions would not stay below 2^53");
         return;
     }
-    legacy_put(ctx, (version / RAISE_STEP + 1) * RAISE_STEP + RAISE_MARGIN, NULL);
+    import_record_put(ctx, (version / RAISE_STEP + 1) * RAISE_STEP + RAISE_MARGIN, NULL);
     reply_ok(ctx->reply);
 }
 
@@ -199,7 +200,7 @@ void standby_raise_command(struct command_ctx *ctx)
 void standby_room_command(struct command_ctx *ctx)
 {
     uint64_t ms = 0;
-    if (!legacy_is_on(ctx) || !number_read(ctx, 2, &ms)) {
+    if (!import_record_is_on(ctx) || !number_read(ctx, 2, &ms)) {
         return;
     }
     if (ms > STANDBY_ROOM_MS_MAX) {
@@ -207,7 +208,7 @@ void standby_room_command(struct command_ctx *ctx)
         return;
     }
     uint64_t until_ms = ms > 0 ? ctx->now_ms + ms : 0;
-    legacy_put(ctx, 0, &until_ms);
+    import_record_put(ctx, 0, &until_ms);
     reply_ok(ctx->reply);
 }
 
@@ -229,8 +230,9 @@ void standby_promote_command(struct command_ctx *ctx)
         char key[STANDBY_KEY_BYTES];
         (void)db_delete(ctx, standby_key(ctx->keyspace, i, key));
     }
-    if (record.sequence > 0 && command_has(ctx, FEATURE_LEGACY)) {
-        legacy_put(ctx, RAISE_MARGIN, NULL); /* a source or applier of 0.4.0 tells no version */
+    if (record.sequence > 0 && command_has(ctx, FEATURE_IMPORT_RECORD)) {
+        import_record_put(ctx, RAISE_MARGIN,
+                          NULL); /* a source or applier of 0.4.0 tells no version */
     }
     reply_ok(ctx->reply);
 }

@@ -31,7 +31,7 @@ static void count(struct budget *budget)
     budget->room_until_ms = 0;
     for (uint32_t i = 0; i < keyspace->count; i += width) {
         const struct kv *kv = keyspace->partitions[i];
-        uint64_t until_ms = kv_is_standby(kv) ? UINT64_MAX : kv_legacy(kv).room_until_ms;
+        uint64_t until_ms = kv_is_standby(kv) ? UINT64_MAX : kv_import_record(kv).room_until_ms;
         budget->room_until_ms = until_ms > budget->room_until_ms ? until_ms : budget->room_until_ms;
     }
     budget->held = keyspace_stats(keyspace);

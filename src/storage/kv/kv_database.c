@@ -35,7 +35,7 @@ void kv_database_count(struct kv *kv, struct slice key, uint64_t expire_ms, int 
 void kv_databases_clear(struct kv *kv)
 {
     kv->standby_keys = 0;
-    kv->legacy = (struct kv_legacy){ 0 };
+    kv->import = (struct kv_import_record){ 0 };
     if (kv->databases != NULL) {
         memset(kv->databases, 0, COUNTED * sizeof(*kv->databases));
     }
@@ -67,39 +67,39 @@ const struct kv_entry *kv_standby_record(const struct kv *kv)
     return kv->standby_keys > 0 ? kv_peek(kv, key, kv_hash(kv, key)) : NULL;
 }
 
-struct kv_legacy kv_legacy(const struct kv *kv)
+struct kv_import_record kv_import_record(const struct kv *kv)
 {
-    return kv->legacy;
+    return kv->import;
 }
 
-struct kv_legacy kv_legacy_read(const struct kv_entry *entry)
+struct kv_import_record kv_import_read(const struct kv_entry *entry)
 {
     if (entry == NULL || kv_entry_type(entry) != KV_STRING ||
-        kv_entry_value_size(entry) != KV_LEGACY_BYTES) {
-        return (struct kv_legacy){ 0 };
+        kv_entry_value_size(entry) != KV_IMPORT_BYTES) {
+        return (struct kv_import_record){ 0 };
     }
     struct kv_scratch scratch;
     const char *from = kv_entry_value_unchecked(entry, &scratch).data;
-    return (struct kv_legacy){ load_u64(from), load_u64(from + 8) };
+    return (struct kv_import_record){ load_u64(from), load_u64(from + 8) };
 }
 
-struct slice kv_legacy_write(struct kv_legacy legacy, char to[KV_LEGACY_BYTES])
+struct slice kv_import_write(struct kv_import_record import, char to[KV_IMPORT_BYTES])
 {
-    store_u64(to, legacy.version_offset);
-    store_u64(to + 8, legacy.room_until_ms);
-    return slice_make(to, KV_LEGACY_BYTES);
+    store_u64(to, import.version_offset);
+    store_u64(to + 8, import.room_until_ms);
+    return slice_make(to, KV_IMPORT_BYTES);
 }
 
-void kv_legacy_count(struct kv *kv, const struct kv_entry *entry, int add)
+void kv_import_count(struct kv *kv, const struct kv_entry *entry, int add)
 {
-    memcpy(kv->legacy_key, kv_entry_key_slice(entry).data, STANDBY_KEY_BYTES);
-    kv->legacy = kv_legacy_read(add > 0 ? entry : NULL);
+    memcpy(kv->import_key, kv_entry_key_slice(entry).data, STANDBY_KEY_BYTES);
+    kv->import = kv_import_read(add > 0 ? entry : NULL);
 }
 
-const struct kv_entry *kv_legacy_entry(const struct kv *kv)
+const struct kv_entry *kv_import_entry(const struct kv *kv)
 {
-    struct slice key = slice_make(kv->legacy_key, STANDBY_KEY_BYTES);
-    return database_is_legacy(key) ? kv_peek(kv, key, kv_hash(kv, key)) : NULL;
+    struct slice key = slice_make(kv->import_key, STANDBY_KEY_BYTES);
+    return database_is_import(key) ? kv_peek(kv, key, kv_hash(kv, key)) : NULL;
 }
 
 void kv_clear_database(struct kv *kv, uint32_t database, uint32_t part, uint32_t bits)

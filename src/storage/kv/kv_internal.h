@@ -33,7 +33,7 @@ struct kv {
     uint64_t expiring_hashes; /* with fields that have a deadline; each lookup reads it */
     struct kv_table table;
     uint64_t changes;                    /* counts whatever may make a walk's group stale */
-    struct kv_legacy legacy;             /* as under `legacy_key` */
+    struct kv_import_record import;      /* as under `import_key` */
     uint64_t now_s, first_s;             /* of kv_set_time: the latest and the first; 0: none */
     const struct key_changes *report_to; /* while an entry is applied and somebody listens */
     struct kv_observer *observer;        /* borrowed; or NULL */
@@ -61,7 +61,7 @@ struct kv {
     uint64_t entries_bytes;        /* the part of stats.memory_bytes that entries take */
     struct kv_database *databases; /* owned; NULL until a key of another one than 0 comes */
     uint64_t digests[KV_DIGESTS];  /* sums, by the top bits of the hash */
-    char standby_key[STANDBY_KEY_BYTES], legacy_key[STANDBY_KEY_BYTES];
+    char standby_key[STANDBY_KEY_BYTES], import_key[STANDBY_KEY_BYTES];
 };
 
 /* Adds to the sum of the hash's range; to take something out, its negative. */
@@ -120,9 +120,9 @@ static inline void kv_report(const struct kv *kv, enum change_kind kind, struct 
 
 /* An entry whose key has a mark was added (`add` 1) or taken away (-1). */
 void kv_database_count(struct kv *kv, struct slice key, uint64_t expire_ms, int add);
-/* The same for the entry of the legacy, which is also added when it is changed in place. */
-void kv_legacy_count(struct kv *kv, const struct kv_entry *entry, int add);
-const struct kv_entry *kv_legacy_entry(const struct kv *kv);
+/* The same for the entry of the import record, which is also added when it is changed in place. */
+void kv_import_count(struct kv *kv, const struct kv_entry *entry, int add);
+const struct kv_entry *kv_import_entry(const struct kv *kv);
 /* All entries were taken away. */
 void kv_databases_clear(struct kv *kv);
 

@@ -29,8 +29,8 @@ static void kv_replace(struct kv *kv, struct kv_place place, const struct kv_ent
 static void stats_count_marked(struct kv *kv, const struct kv_entry *entry, int sign)
 {
     kv_database_count(kv, kv_entry_key_slice(entry), kv_entry_expiry(entry), sign);
-    if (database_is_legacy(kv_entry_key_slice(entry))) {
-        kv_legacy_count(kv, entry, sign);
+    if (database_is_import(kv_entry_key_slice(entry))) {
+        kv_import_count(kv, entry, sign);
     }
     if (database_is_answer(kv_entry_key_slice(entry)) && !MUTANT(MUT_ANSWERS_ARE_DATA)) {
         kv->stats.data_bytes -= (uint64_t)sign * kv_entry_data_bytes(entry);
@@ -215,8 +215,8 @@ static void kv_replace(struct kv *kv, struct kv_place place, const struct kv_ent
                 kv_database_count(kv, plan->key, plan->expire_ms, 1);
             }
             kv_expiry_entry_set(kv, hash, entry, old_expire_ms, old_marks);
-        } else if (UNLIKELY(database_is_legacy(plan->key))) {
-            kv_legacy_count(kv, entry, 1);
+        } else if (UNLIKELY(database_is_import(plan->key))) {
+            kv_import_count(kv, entry, 1);
         }
         return;
     }
@@ -331,7 +331,7 @@ void kv_remove_all(struct kv *kv)
     }
     const struct kv_entry *kept[2 + CATALOG_KEYS] = { kv_standby_record(kv) };
     uint32_t count = kept[0] != NULL;
-    kept[count] = kv_legacy_entry(kv);
+    kept[count] = kv_import_entry(kv);
     count += kept[count] != NULL;
     for (uint32_t i = 0; kv->databases != NULL && i < CATALOG_KEYS; i++) {
         char room[CATALOG_KEY_BYTES];

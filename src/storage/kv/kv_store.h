@@ -80,14 +80,14 @@ const struct kv_entry *kv_standby_record(const struct kv *kv);
 
 /* What a partition has got with a copy of another cluster's data.  It is the value of a hidden key,
  * so the log, snapshots, transfers and repair carry it.  Without that key both numbers are 0. */
-struct kv_legacy {
+struct kv_import_record {
     uint64_t version_offset; /* clients see each version higher by so much */
     uint64_t room_until_ms;  /* so long the data may exceed maxmemory (node/container.c) */
 };
-enum { KV_LEGACY_BYTES = 16 };
-struct kv_legacy kv_legacy(const struct kv *kv);
-struct kv_legacy kv_legacy_read(const struct kv_entry *entry); /* NULL is allowed */
-struct slice kv_legacy_write(struct kv_legacy legacy, char to[KV_LEGACY_BYTES]);
+enum { KV_IMPORT_BYTES = 16 };
+struct kv_import_record kv_import_record(const struct kv *kv);
+struct kv_import_record kv_import_read(const struct kv_entry *entry); /* NULL is allowed */
+struct slice kv_import_write(struct kv_import_record import, char to[KV_IMPORT_BYTES]);
 
 /* Fetches the memory that finding these keys is going to need.  The keys of a batch wait for memory
  * together, so the more there are the less each costs. */

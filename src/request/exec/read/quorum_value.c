@@ -50,7 +50,7 @@ static uint64_t versions_of(const struct shard *shard, const struct replica *rep
         versions = count == 0 ? version : hash_bytes(&version, sizeof(version), versions);
         if (may_show) {
             uint32_t partition = keyspace_partition(&shard->keyspace, argv[walk.at]);
-            offsets += kv_legacy(shard->keyspace.partitions[partition]).version_offset;
+            offsets += kv_import_record(shard->keyspace.partitions[partition]).version_offset;
         }
     }
     return count > 1 || offsets != 0 ? (versions + offsets) | OF_SEVERAL : versions;

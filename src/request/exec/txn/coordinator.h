@@ -34,7 +34,7 @@ struct txn_request {
     bool spans, keeps_order;     /* enum txn_flag */
     bool is_first;               /* of its batch: it needs the versions that keys have in the log */
     bool answers_versions;       /* perhaps, of keys that it writes: it is alone */
-    bool promotes;               /* a standby, or changes the legacy: it is alone */
+    bool promotes;               /* a standby, or changes the import record: it is alone */
     bool is_alone;               /* in its batch */
     bool is_plain;               /* its leader can run it as it is (plain.c) */
     bool is_apart;               /* its batch is not open to other connections */
@@ -114,7 +114,7 @@ struct part {
     /* That its keys have got.  Until that is known the lowest that it can be, which lies between
      * their earlier and their later ones all the same. */
     uint64_t version;
-    uint64_t version_offset; /* struct kv_legacy */
+    uint64_t version_offset; /* struct kv_import_record */
     enum step_kind step;     /* the last one that was sent */
     bool is_asked;           /* anything at all */
     bool is_awaited;         /* its reply is due */

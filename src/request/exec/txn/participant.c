@@ -138,8 +138,8 @@ static struct step_reply reply_of(const struct participant *participant, uint32_
     return (struct step_reply){
         .status = status,
         .flags = (UNLIKELY(kv_is_standby(kv)) && standby_is_torn(kv) ? STEP_IS_TORN : 0) |
-                 (kv_legacy(kv).version_offset != 0 ? STEP_HAS_OFFSET : 0),
-        .version_offset = kv_legacy(kv).version_offset,
+                 (kv_import_record(kv).version_offset != 0 ? STEP_HAS_OFFSET : 0),
+        .version_offset = kv_import_record(kv).version_offset,
         .stamp = participant->dispatch->lock_clock,
         .now_ms = shard->now_ms,
         .applied = shard_applied(shard, partition),
