@@ -14,7 +14,7 @@ static uint64_t token_of(struct command_ctx *ctx, struct slice key)
     bool is_exact = command_has(ctx, FEATURE_EXACT_WATCH);
     if (entry != NULL) {
         bool is_stream = is_exact && kv_entry_type(entry) == KV_STREAM;
-        return kv_entry_version(entry) | (is_stream ? WATCH_STREAM : 0);
+        return is_stream ? WATCH_STREAM | kv_entry_version(entry) : db_version(ctx, key, entry);
     }
     if (!is_exact) {
         return 0;
@@ -35,9 +35,8 @@ void watch_command(struct command_ctx *ctx)
 bool watch_holds(struct command_ctx *ctx, struct slice key, uint64_t token)
 {
     const struct kv_entry *entry = db_peek(ctx, key);
-    uint64_t version = entry == NULL ? 0 : kv_entry_version(entry);
     if (!watch_needs_history(token) || !command_has(ctx, FEATURE_EXACT_WATCH)) {
-        return version == token;
+        return db_version(ctx, key, entry) == token;
     }
     uint64_t index = token & KV_U48_MAX;
     bool was_missing = (token & WATCH_MISSING) != 0;

@@ -2,8 +2,8 @@
  * watch.h — what WATCH notes of a key, its token, and whether the key has changed since.
  *
  *   the key     token                                      it has not changed if
- *   exists      its version                                it has that version
- *   a stream    WATCH_STREAM and its version               only its groups have changed since
+ *   exists      its version, as clients see it             it has that version
+ *   a stream    WATCH_STREAM and its last write's index    only its groups have changed since
  *   is missing  WATCH_MISSING and the partition's index    no such key was written behind that
  *
  * The first is a fact of the partition, and any replica can tell it at apply.  For the other two a

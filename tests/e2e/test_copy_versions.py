@@ -78,6 +78,32 @@ class Versions(Case):
         self.assertEqual(ask(port, "DELEX", "a", "IFVERSION", ask(port, "SETV", "a", 3)), 1)
         self.assertEqual(ask(port, "GETV", "a"), [None, 0])
         self.assertEqual(ask(port, "SET", "a", 4, "IFVERSION", 0), b"OK")
+        self.watch_agrees(port)
+
+    def watch_agrees(self, port: int) -> None:
+        for keys in KEYS[:1], KEYS:
+            watches = [("WATCH", key, version) for key, version in zip(keys, versions(port))]
+            for answer in [b"OK"], None:
+                self.assertEqual(ask(port, *calls(*watches, ("SET", "a", 5))), answer)
+        ask(port, "XADD", "stream", "*", "f", 1)
+        with wire.Client(port) as client:
+            for key in "a", "b", "stream", "missing":
+                client.call("WATCH", key)
+                replies = client.pipeline([("MULTI",), ("SET", "a", 6), ("EXEC",)])
+                self.assertEqual(replies[-1], [b"OK"])
+        ask(port, "DEL", "stream")
+
+    def test_a_version_from_before_a_raise_passes_no_watch(self) -> None:
+        port = self.server().port
+        old = ask(port, "SETV", "a", 1)
+        ask(port, "STANDBY", "RAISE", 0)
+        self.assertIsNone(ask(port, *calls(("WATCH", "a", old), ("SET", "a", 2))))
+
+    def test_debug_object_shows_the_raised_version(self) -> None:
+        port = self.server("--enable-debug-command", "yes").port
+        ask(port, "STANDBY", "RAISE", 0)
+        version = ask(port, "SETV", "a", 1)
+        self.assertIn(b" version:%d " % version, ask(port, "DEBUG", "OBJECT", "a"))
 
     def test_the_highest_raise_outlives_flush_log_and_snapshot(self) -> None:
         node = self.server()

@@ -143,7 +143,8 @@ void debug_object_command(struct command_ctx *ctx)
                    "Value at:0x0 refcount:1 encoding:%s serializedlength:%zu lru:0 "
                    "lru_seconds_idle:0 version:%" PRIu64 " expires:%" PRIu64 " memory:%zu",
                    encoding_name(ctx->keyspace, entry), kv_entry_value_size(entry) + 1,
-                   kv_entry_version(entry), kv_entry_expire_ms(entry), kv_entry_memory(entry));
+                   db_version(ctx, ctx->argv[2], entry), kv_entry_expire_ms(entry),
+                   kv_entry_memory(entry));
     reply_status(ctx->reply, line);
 }
 

@@ -2,7 +2,7 @@
  * cmd_standby.c — STANDBY: the commands that read and change a standby's records (standby.h).
  *
  * BEGIN, CLAIM and APPLY are the applier's.  It may repeat each of them after a lost answer.
- * RAISE and ROOM change the import record of all partitions (storage/kv/kv_store.h), also for a restore.
+ * RAISE and ROOM change all import records (storage/kv/kv_store.h), also for a restore.
  */
 #include "base/text.h"
 #include "command/args.h"
@@ -231,8 +231,8 @@ void standby_promote_command(struct command_ctx *ctx)
         (void)db_delete(ctx, standby_key(ctx->keyspace, i, key));
     }
     if (record.sequence > 0 && command_has(ctx, FEATURE_IMPORT_RECORD)) {
-        import_record_put(ctx, RAISE_MARGIN,
-                          NULL); /* a source or applier of 0.4.0 tells no version */
+        /* A source or applier of 0.4.0 tells no version. */
+        import_record_put(ctx, RAISE_MARGIN, NULL);
     }
     reply_ok(ctx->reply);
 }

@@ -120,7 +120,7 @@ static inline void kv_report(const struct kv *kv, enum change_kind kind, struct 
 
 /* An entry whose key has a mark was added (`add` 1) or taken away (-1). */
 void kv_database_count(struct kv *kv, struct slice key, uint64_t expire_ms, int add);
-/* The same for the entry of the import record, which is also added when it is changed in place. */
+/* The same for the import record, which is also added when it is changed in place. */
 void kv_import_count(struct kv *kv, const struct kv_entry *entry, int add);
 const struct kv_entry *kv_import_entry(const struct kv *kv);
 /* All entries were taken away. */

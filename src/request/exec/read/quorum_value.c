@@ -42,7 +42,7 @@ static uint64_t versions_of(const struct shard *shard, const struct replica *rep
         return replica->applied;
     }
     /* A reply that shows versions changes with their offset, which is as one more key. */
-    bool may_show = command->id == COMMAND_ID_getv ||
+    bool may_show = command->id == COMMAND_ID_getv || command->id == COMMAND_ID_watch ||
                     (command->flags & (COMMAND_SCRIPT | COMMAND_TRANSACTION)) != 0;
     uint64_t offsets = 0;
     for (struct key_walk walk = { 0 }; command_key_next(command, argc, argv, &walk); count++) {
