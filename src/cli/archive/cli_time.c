@@ -25,7 +25,7 @@ struct typed {
     const char *at;
     int year, month, day, hour, minute, second, ms;
     int days_back, offset_s;
-    bool has_clock, has_offset, has_day_word;
+    bool has_clock, has_half_day, has_offset, has_day_word;
     struct slice zone;  /* an abbreviation, such as CET */
     struct slice place; /* the name of a zone, such as Europe/Berlin */
 };
@@ -177,11 +177,6 @@ static bool clock_take(struct typed *typed)
         is_good = field_take(at, 2, 2, &typed->second);
         typed->ms = fraction_take(at);
     }
-    int half_day = half_day_take(at);
-    if (half_day >= 0) {
-        is_good = is_good && typed->hour >= 1 && typed->hour <= 12;
-        typed->hour = typed->hour % 12 + half_day;
-    }
     typed->has_clock = true;
     return is_good && digits_at(*at) == 0;
 }
@@ -236,6 +231,13 @@ static bool name_take(struct typed *typed, bool *has_weekday)
         "august",    "september", "october", "november", "december", "monday", "tuesday",
         "wednesday", "thursday",  "friday",  "saturday", "sunday",
     };
+    int half_day = half_day_take(&typed->at);
+    if (half_day >= 0) {
+        bool is_good = !typed->has_half_day && typed->hour >= 1 && typed->hour <= 12;
+        typed->has_half_day = true;
+        typed->hour = typed->hour % 12 + half_day;
+        return is_good;
+    }
     struct slice word = word_take(&typed->at);
     for (int i = 0; i < (int)ARRAY_COUNT(names); i++) {
         if (abbreviates(word, names[i], 3)) {
@@ -248,7 +250,7 @@ static bool name_take(struct typed *typed, bool *has_weekday)
     }
     if (slice_equal_nocase(word, "noon")) {
         bool is_good = !typed->has_clock;
-        typed->has_clock = true;
+        typed->has_clock = typed->has_half_day = true;
         typed->hour = 12;
         return is_good;
     }
