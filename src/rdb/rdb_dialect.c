@@ -120,15 +120,27 @@ static bool is(struct slice token, const char *text)
     return slice_equal(token, slice_from(text));
 }
 
-/* The first mention decides.  Unless it reads the variable, it is taken to declare a local. */
+/* A mention that does not clearly read the variable is taken to declare a local for its block. */
 bool rdb_dialect_runs(const struct rdb_dialect *dialect, struct slice library)
 {
+    int64_t depth = 0;               /* of blocks */
+    int64_t local_depth = INT64_MAX; /* of the block that has such a local */
+    bool is_declaring = false;       /* among the names after `local` */
     struct slice before = take_until(&library, '\n');
     for (struct slice token = token_take(&library); !dialect->has_server_table && token.size > 0;) {
         struct slice after = token_take(&library);
-        if (is(token, "server") && !is(before, ".") && !is(before, ":") &&
-            !(is(before, "{") && is(after, "="))) {
-            return !is(before, "=") && !is(after, ".") && !is(after, "[");
+        depth += is(token, "function") + is(token, "do") + is(token, "if") - is(token, "end");
+        local_depth = depth < local_depth ? INT64_MAX : local_depth;
+        is_declaring = is(before, "local") || (is_declaring && (is(before, ",") || is(token, ",")));
+        bool is_field = is(before, ".") || is(before, ":") ||
+                        (is(after, "=") && !is_declaring && !is(before, "for"));
+        if (is(token, "server") && !is_field && local_depth == INT64_MAX) {
+            struct slice rest = library;
+            if (is(before, "=") || is(after, ".") || is(after, "[") ||
+                (is(after, "=") && is(token_take(&rest), "server"))) {
+                return false;
+            }
+            local_depth = depth - is(before, "function");
         }
         before = token;
         token = after;

@@ -128,6 +128,13 @@ TEST(only_a_global_called_server_needs_valkey)
     } rows[] = {
         { false, "server.call()" },
         { false, "local api = server" },
+        { false, "local server = server or redis" },
+        { false, "local t = { port = 1, server = 2 } server.call()" },
+        { false, "local function f(server) if x then return server.x end end server.call()" },
+        { true, "local function f(server) if x then do end end return server.x end" },
+        { true, "local server = redis do local server = server end server.call()" },
+        { true, "local function server() end f{ callback = server }" },
+        { true, "for _, server in ipairs(t) do f(server.x) end" },
         { false, "x = 'a\\'' .. server --[[ ]] ['call']()" },
         { false, "t = { server = 1 } t.server.x = [=[ ]] ]=] server.log()" },
         { true, "-- server.call()\n--[[\nserver.call() ]] x = \"\\\" server.x\"" },
