@@ -16,7 +16,8 @@
  *   - a time of delivery that is ahead of the copy's clock: the copy takes its own time;
  *   - a max-deleted-entry-id of 0-0 after trimming with ACKED has left a hole: it becomes 0-1;
  *   - a group's entries-read above the stream's entries-added, which newer servers cap;
- *   - entries that XNACK has released: in Redis they belong to the consumer STREAM_NOBODY.
+ *   - entries that XNACK has released: in Redis they belong to the consumer STREAM_NOBODY.  For a
+ *     deleted entry the command is XNACK itself, which replicas do not get.
  *
  * Scripts are left out, as Redis leaves them out.
  *
