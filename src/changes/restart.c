@@ -48,11 +48,12 @@ static bool is_to_save(const struct changes *changes)
 
 bool changes_may_stop(const struct changes *changes)
 {
-    const struct shard *shard = changes->shard;
-    for (uint32_t i = 0; is_to_save(changes) && i < shard->keyspace.count; i++) {
-        const struct replica *replica = consensus_replica(shard->consensus, i);
-        if (shard->groups[i].applied < shard->groups[i].last_index ||
-            replica->applied < replica->commit_index) {
+    const struct consensus *consensus = changes->shard->consensus;
+    for (uint32_t i = 0; is_to_save(changes) && i < changes->shard->keyspace.count; i++) {
+        const struct replica *replica = consensus_replica(consensus, i);
+        /* What other members have yet to confirm, no recovery applies. */
+        uint64_t due = consensus->members->count > 1 ? replica->commit_index : replica->window_last;
+        if (replica->applied < due) {
             return false;
         }
     }

@@ -212,6 +212,34 @@ TEST(a_stop_waits_for_an_entry_that_no_client_waits_for)
     many_free(many);
 }
 
+/* Its recovery has found entries that it applied only later, and none is of most partitions. */
+TEST(a_backlog_does_not_hold_up_the_stop_of_a_member_that_has_crashed_before)
+{
+    struct many *many = nodes_new(3);
+    put(many, "a");
+    put(many, "b");
+    many_wait(many, 500);
+    many_crash(many, 0, /* power_loss= */ false);
+    many_boot(many, 0);
+    many_settle(many, many->count);
+    (void)now(many);
+    stop_one(many, 0, 3000);
+    CHECK(many->is_down[0]);
+    many_free(many);
+}
+
+TEST(a_key_that_expires_during_a_restart_is_deleted_in_the_stream)
+{
+    struct many *many = nodes_new(1);
+    struct mark from = now(many);
+    CHECK(begins(ASK(many->machines[0], "SET", "a", "1", "EX", "8"), "+OK"));
+    CHECK(begins(ASK(many->machines[0], "SAVE"), "+OK"));
+    stop_all(many, 0);
+    start_all(many, 0);
+    CHECK(strstr(stream(many, from.text), "DEL\r\n$1\r\na") != NULL);
+    many_free(many);
+}
+
 /* Like stops that have waited in vain. */
 static void cut_all(struct many *many)
 {
