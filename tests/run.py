@@ -137,7 +137,7 @@ ONLY_SANITIZED = tuple(f"test_{name}.py" for name in (
 SANITIZED = [f"tests/e2e/{name}" for name in ONLY_SANITIZED] + [
     f"tests/e2e/test_{name}.py" for name in (
         "limits", "metrics", "operations", "program", "redis_conf", "replicas", "scrub", "seals",
-        "tls", "upkeep")]
+        "tls", "upkeep", "copy_versions")]
 SUITES = ["tests/e2e/test_*.py"]
 SPECS = ["tests/spec/*.py"]
 # `spec asan` sends the same commands.  The tables themselves go to both builds.

@@ -48,6 +48,7 @@ struct cli_origin cli_origin_ask(struct cli_nodes *nodes, bool is_local, uint32_
     const struct cli_reply *reply = &conn.link.parser.reply;
     uint64_t end_ms = client_now_ms() + patience_ms;
     uint32_t slot = 0;
+    bool is_refused = false; /* as by a Redis or an earlier release */
     cli_conn_init_like(&conn, nodes->like);
     conn.connect_ms = conn.greeting_ms = CLI_CONNECT_MS;
     while (slot < HASH_SLOTS && (conn.link.fd >= 0 || cli_nodes_open(nodes, &conn) == 0)) {
@@ -58,14 +59,20 @@ struct cli_origin cli_origin_ask(struct cli_nodes *nodes, bool is_local, uint32_
         }
         if (is_answered && load_error_is(cli_text(reply, 0), "NOCOPY ")) {
             slot += HASH_SLOTS / PARTITIONS_MAX;
-        } else if ((is_answered && !cli_error_passes(cli_text(reply, 0))) ||
-                   client_now_ms() >= end_ms) {
-            break;
-        } else {
-            cli_conn_close(&conn);
-            cli_nodes_pass(nodes);
-            cli_sleep_ms(PAUSE_MS);
+            continue;
         }
+        is_refused = is_answered && !cli_error_passes(cli_text(reply, 0));
+        if (is_refused || client_now_ms() >= end_ms) {
+            break;
+        }
+        cli_conn_close(&conn);
+        cli_nodes_pass(nodes);
+        cli_sleep_ms(PAUSE_MS);
+    }
+    if (slot < HASH_SLOTS && !is_refused && patience_ms > 0) {
+        (void)fputs(
+            "minidb-cli: versions may be lower than at the source: it has stopped answering\n",
+            stderr);
     }
     cli_conn_deinit(&conn);
     return origin;

@@ -189,7 +189,8 @@ void standby_raise_command(struct command_ctx *ctx)
         return;
     }
     if (version > RAISE_VERSION_MAX) {
-        reply_error(ctx->reply, "ERR versions would not stay below 2^53");
+        reply_error(ctx->reply,
+                    "ERR the limit is 8700000000000000, so that versions stay below 2^53");
         return;
     }
     import_record_put(ctx, (version / RAISE_STEP + 1) * RAISE_STEP + RAISE_MARGIN, NULL);
