@@ -34,6 +34,8 @@ UNIT_TESTS := $(call chosen,$(UNIT_TESTS))
 ifneq ($(if $(CROSS)$(filter pgo,$(VARIANT)),,$(shell command -v ld.lld)),)
 $(B)/tests/% $(B)/sim/% $(B)/mutants/% $(B)/fuzz/%: \
   override LDFLAGS += -fuse-ld=lld -Wl,--threads=1,-O0,--build-id=none
+# With --wrap lld takes in the script engine and all that it calls, some of which this test replaces.
+$(B)/tests/common/seen_test: override LDFLAGS += -fuse-ld=bfd
 endif
 
 .PHONY: run test soak check precommit unit unit-build unit-list purity lint lint-new docs format fuzz fuzz-build fuzz-list fuzz-run
