@@ -225,7 +225,9 @@ void coordinator_on_hello(struct cluster *cluster, const struct peer_event *even
 {
     struct node_watch *watch = watch_of(cluster, event->number);
     if (watch != NULL) {
-        watch->is_stopping = watch->is_stopping && watch->hello.boot == event->hello->boot;
+        /* A new or restored data directory counts its boots again. */
+        watch->is_stopping &=
+            watch->hello.boot == event->hello->boot && watch->hello.start == event->hello->start;
         struct peer_member dialed;
         cluster->coordinator->has_moved |= !peers_address(cluster->peers, event->number, &dialed) ||
                                            dialed.port != event->hello->cluster_port ||
