@@ -19,7 +19,7 @@ enum {
     ENDPOINT_BYTES = CONFIG_ENDPOINT_BYTES_MAX + sizeof(":65535"),
 };
 
-/* The other members that serve. */
+/* The other members that serve.  A suspect counts: mostly it is only busy. */
 struct destinations {
     uint32_t count;
     const struct member *members[MEMBERS_MAX];
@@ -33,7 +33,7 @@ static void destinations_find(const struct cluster *cluster, struct destinations
         const struct member *member = &cluster->members.items[i];
         if (strcmp(member->id, cluster->meta.node_id) == 0 ||
             !peers_is_there(cluster->peers, member->number) ||
-            coordinator_state(cluster, member->number) != NODE_ALIVE) {
+            coordinator_state(cluster, member->number) > NODE_SUSPECT) {
             continue;
         }
         if (coordinator_is_stopping(cluster, member->number)) {
