@@ -126,10 +126,13 @@ bool rdb_dialect_runs(const struct rdb_dialect *dialect, struct slice library)
     int64_t depth = 0;               /* of blocks */
     int64_t local_depth = INT64_MAX; /* of the block that has such a local */
     bool is_declaring = false;       /* among the names after `local` */
+    bool is_in_head = false;         /* of a `for`, whose names belong to its block */
     struct slice before = take_until(&library, '\n');
     for (struct slice token = token_take(&library); !dialect->has_server_table && token.size > 0;) {
         struct slice after = token_take(&library);
-        depth += is(token, "function") + is(token, "do") + is(token, "if") - is(token, "end");
+        depth += is(token, "function") + is(token, "for") + (is(token, "do") && !is_in_head) +
+                 is(token, "if") - is(token, "end");
+        is_in_head = is(token, "for") || (is_in_head && !is(token, "do"));
         local_depth = depth < local_depth ? INT64_MAX : local_depth;
         is_declaring = is(before, "local") || (is_declaring && (is(before, ",") || is(token, ",")));
         bool is_field = is(before, ".") || is(before, ":") ||

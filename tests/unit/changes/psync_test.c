@@ -135,6 +135,7 @@ TEST(only_a_global_called_server_needs_valkey)
         { true, "local server = redis do local server = server end server.call()" },
         { true, "local function server() end f{ callback = server }" },
         { true, "for _, server in ipairs(t) do f(server.x) end" },
+        { false, "for _, server in ipairs(t) do f(server.x) end server.call()" },
         { false, "x = 'a\\'' .. server --[[ ]] ['call']()" },
         { false, "t = { server = 1 } t.server.x = [=[ ]] ]=] server.log()" },
         { true, "-- server.call()\n--[[\nserver.call() ]] x = \"\\\" server.x\"" },
