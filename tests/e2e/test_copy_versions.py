@@ -59,6 +59,12 @@ class Versions(Case):
         ask(port, "DEL", "lock")
         return port, last
 
+    def test_an_import_that_may_not_ask_for_them_warns(self) -> None:
+        source, _ = self.source()
+        ask(source, "ACL", "SETUSER", "default", "-readout")
+        self.assertIn("versions may be lower than at the source: NOPERM",
+                      self.tool(self.server().port, "import", f"127.0.0.1:{source}"))
+
     def are_above(self, port: int, last: int) -> None:
         for version in *versions(port), ask(port, "SETV", "lock", "you"):
             self.assertIn(version - last, range(MARGIN, 2 * MARGIN))

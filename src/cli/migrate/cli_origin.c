@@ -69,7 +69,9 @@ struct cli_origin cli_origin_ask(struct cli_nodes *nodes, bool is_local, uint32_
         cli_nodes_pass(nodes);
         cli_sleep_ms(PAUSE_MS);
     }
-    if (slot < HASH_SLOTS && !is_refused && patience_ms > 0) {
+    if (is_refused && patience_ms > 0 && load_error_is(cli_text(reply, 0), "NOPERM ")) {
+        cli_origin_warn(reply);
+    } else if (slot < HASH_SLOTS && !is_refused && patience_ms > 0) {
         (void)fputs(
             "minidb-cli: versions may be lower than at the source: it has stopped answering\n",
             stderr);

@@ -20,7 +20,7 @@ struct cli_origin {
 /* Asks all groups, or with `is_local` the copies of one node.  A group that does not answer within
  * the patience ends the search, with a warning unless that is 0. */
 struct cli_origin cli_origin_ask(struct cli_nodes *nodes, bool is_local, uint32_t patience_ms);
-/* Warns if this reply to STANDBY RAISE is an error. */
+/* Warns if this reply, to that question or to STANDBY RAISE, is an error. */
 void cli_origin_warn(const struct cli_reply *reply);
 
 /* Keeps `origin` up to date: it asks one group a second, and waits for no reply. */

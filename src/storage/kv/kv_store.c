@@ -339,12 +339,14 @@ void kv_remove_all(struct kv *kv)
         kept[count] = kv_peek(kv, key, kv_hash(kv, key));
         count += kept[count] != NULL;
     }
+    struct kv_import_record import = kv->import; /* its entry may have been damaged since */
     table_give_up(kv);
     for (uint32_t i = 0; i < count; i++) {
         struct kv_entry_plan plan;
         kv_entry_plan_from(&plan, kept[i], KV_NO_EXPIRY, kv_entry_version(kept[i]));
         kv_insert(kv, &plan, kv_hash(kv, plan.key));
     }
+    kv->import = import;
 }
 
 static void table_give_up(struct kv *kv)
