@@ -31,11 +31,11 @@ chosen = $(filter-out $(foreach t,$(TESTS_SKIP),%/$t_test),$(filter $(or $(forea
 UNIT_TESTS := $(call chosen,$(UNIT_TESTS))
 
 # Test programs are many, and lld, where there is one, links each in a fraction of the time.
+# But it takes more objects from the archives, and seen_test replaces some of their functions.
+with_lld := -fuse-ld=lld -Wl,--threads=1,-O0,--build-id=none
 ifneq ($(if $(CROSS)$(filter pgo,$(VARIANT)),,$(shell command -v ld.lld)),)
 $(B)/tests/% $(B)/sim/% $(B)/mutants/% $(B)/fuzz/%: \
-  override LDFLAGS += -fuse-ld=lld -Wl,--threads=1,-O0,--build-id=none
-# With --wrap lld takes in the script engine and all that it calls, some of which this test replaces.
-$(B)/tests/common/seen_test: override LDFLAGS += -fuse-ld=bfd
+  override LDFLAGS += $(if $(filter %/seen_test,$@),,$(with_lld))
 endif
 
 .PHONY: run test soak check precommit unit unit-build unit-list purity lint lint-new docs format fuzz fuzz-build fuzz-list fuzz-run
