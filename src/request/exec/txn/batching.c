@@ -434,9 +434,8 @@ void lanes_split(struct batch *batch)
     batch_attempt(rest); /* it frees an empty one */
 }
 
-void lanes_put_back(struct txn_request *request)
+void lanes_put_back(struct batch *batch, struct txn_request *request)
 {
-    struct batch *batch = request->batch;
     claims_set(batch->txns, request, NULL);
     request->batch = NULL;
     request_note_moved(request->record, batch->txns->shard->timer_ms);
@@ -455,7 +454,7 @@ void lanes_dissolve(struct batch *batch)
     uint32_t count = batch->count;
     while (!list_is_empty(&batch->requests)) {
         struct txn_request *request = request_at(batch->requests.previous);
-        lanes_put_back(request);
+        lanes_put_back(batch, request);
         request->is_alone |= batch->must_part;
         request->is_apart |= batch->must_divide;
         request->is_divided |= batch->must_divide;

@@ -393,7 +393,7 @@ struct request *lanes_pass(struct txns *txns);
 /* Counts the parts that its run has come upon.  False: there is no room for them. */
 bool lanes_grow(struct batch *batch);
 /* It leaves its batch, and waits again before all others. */
-void lanes_put_back(struct txn_request *request);
+void lanes_put_back(struct batch *batch, struct txn_request *request);
 /* Likewise all its requests.  Frees it. */
 void lanes_dissolve(struct batch *batch);
 /* The batch keeps the requests that are stranded, with the others of their connections, and gives

@@ -106,7 +106,7 @@ void skipping_end(struct batch *batch)
         at = at->previous;
         if (request->is_skipped && goes_on) {
             batch->txns->stats.skipped++;
-            lanes_put_back(request);
+            lanes_put_back(batch, request);
         }
         request->is_skipped = false;
     }
