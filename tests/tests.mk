@@ -210,6 +210,8 @@ ifeq ($(VARIANT),asan)
 $(OBJS) $(machine_objs) $(sim_parts): private FLAGS += -O1 -w
 # The same checks in objects of half the size: a finding is SIGILL at its line, without a message.
 FLAGS += $(if $(UBSAN_TRAPS),-fsanitize-undefined-trap-on-error)
+# These cost a test at each use of a pointer; an access through a bad one is still asan's finding.
+FLAGS += $(if $(UBSAN_TRAPS),$(addprefix -fno-sanitize=,null object-size pointer-overflow alignment))
 endif
 $(B)/sim/libsim.a: $(sim_parts)
 	@rm -f $@; $(AR) rcs $@ $^
