@@ -37,10 +37,9 @@ struct kv {
     uint64_t now_s, first_s;             /* of kv_set_time: the latest and the first; 0: none */
     const struct key_changes *report_to; /* while an entry is applied and somebody listens */
     struct kv_observer *observer;        /* borrowed; or NULL */
-    bool is_wheel_ahead;  /* the clock was set back: `wheel` finds what is due too late */
-    bool is_lru;          /* kv_set_lru */
-    uint8_t standby_keys; /* entries under `standby_key` */
-    uint16_t generation;  /* KV_ENTRY_GENERATION or 0: entries whose item is in `wheel` */
+    bool is_lru;                         /* kv_set_lru */
+    uint8_t standby_keys;                /* entries under `standby_key` */
+    uint16_t generation; /* KV_ENTRY_GENERATION or 0: entries whose item is in `wheel` */
     uint32_t views_count;
     struct kv_view *views;     /* a list */
     struct kv_table *detached; /* tables that nobody reads any more, for kv_reclaim */
@@ -62,6 +61,7 @@ struct kv {
     struct kv_database *databases; /* owned; NULL until a key of another one than 0 comes */
     uint64_t digests[KV_DIGESTS];  /* sums, by the top bits of the hash */
     char standby_key[STANDBY_KEY_BYTES], import_key[STANDBY_KEY_BYTES];
+    bool is_wheel_ahead; /* the clock was set back: `wheel` finds what is due too late */
 };
 
 /* Adds to the sum of the hash's range; to take something out, its negative. */
