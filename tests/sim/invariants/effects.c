@@ -64,12 +64,16 @@ static bool may_be_guest(const struct sim *sim, const struct sim_op *op)
     return false;
 }
 
-/* Another request of its connection was under way with it, in an ordered pipeline. */
+/* Another request of its connection was under way with it: in an ordered pipeline, or an earlier
+ * one that may span groups, which a transaction follows into its batch. */
 static bool may_be_batched(const struct sim *sim, const struct sim_op *op)
 {
-    for (uint32_t i = sim->history.count; sim->plan.orders_pipelines && i-- > 0;) {
+    const struct sim_key *keys = sim->history.keys;
+    for (uint32_t i = sim->history.count; i-- > 0;) {
         const struct sim_op *other = &sim->history.ops[i];
-        if (other != op && other->client == op->client && other->invoked < op->returned &&
+        bool may_follow = other < op && keys[other->key].is_spread && keys[op->key].is_pair;
+        if ((sim->plan.orders_pipelines || may_follow) && other != op &&
+            other->client == op->client && other->invoked < op->returned &&
             op->invoked < other->returned) {
             return true;
         }
