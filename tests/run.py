@@ -169,8 +169,9 @@ STAGES = [
               # `found_seeds` have no consumer.  1538: a base is taken while the groups merge.
               # 2357: a node is cut off while the stream begins, and still at cluster version 0.2.
               # 20016: one bundle of an unordered pipeline writes a key twice.
+              # 20361: a node with an old list of members leads.
               "cluster_sim": [["1", lives(50)], ["1538", "1"], ["2357", "1"], ["20016", "1"],
-                              POINTS],
+                              ["20361", "1"], POINTS],
               "crash_sim": [["1", lives(60)]],
               "isolation_sim": [["1", lives(78)]],
               "workload_sim": [["1", lives(100)], ["7033", "1"], ["8169", "1"], ["10062", "1"],

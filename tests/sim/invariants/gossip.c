@@ -105,6 +105,10 @@ void check_gossip_group(struct check_gossip *check, const struct sim_machine *ma
     uint64_t epoch = machine->node->cluster.members.epoch;
     check->epoch = epoch > check->epoch ? epoch : check->epoch;
     probe_target(machine, group, config, &target);
+    if (probe->role == RAFT_LEADER && epoch < check->settled[group].epoch &&
+        index > check->settled[group].index) {
+        check->settled[group].index = UINT64_MAX; /* its leader has followed an older list */
+    }
     if (index > raft_commit_index(probe->raft)) {
         return; /* it may yet be replaced */
     }
