@@ -175,7 +175,7 @@ STAGES = [
               "crash_sim": [["1", lives(60)]],
               "isolation_sim": [["1", lives(78)]],
               "workload_sim": [["1", lives(100)], ["7033", "1"], ["8169", "1"], ["10062", "1"],
-                               ["20388", "1"]],
+                               ["20388", "1"], ["21521", "1"]],
           }),
     Stage("sim asan", "programs", make(*ASAN, "sim-list"), 900, build=ASAN_BUILD, env=ROUNDS,
           at_once=CPUS, words={

@@ -180,6 +180,18 @@ static bool is_settled(const struct nodes *nodes)
     return is && (many->count == 1 || all_know_who_is_down(many));
 }
 
+uint32_t nodes_relayed(const struct nodes *nodes)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; nodes->many->count > 1 && i < nodes->many->count; i++) {
+        const struct cluster *cluster = cluster_on(nodes->many->machines[i]);
+        for (uint32_t k = 0; k < cluster->members.count; k++) {
+            count += peers_relay(cluster->peers, cluster->members.items[k].number) != 0;
+        }
+    }
+    return count;
+}
+
 static void settle(struct nodes *nodes)
 {
     for (uint32_t waits = 0; !is_settled(nodes) && !nodes->life->has_failed; waits++) {
