@@ -170,8 +170,9 @@ STAGES = [
               # 2357: a node is cut off while the stream begins, and still at cluster version 0.2.
               # 20016: one bundle of an unordered pipeline writes a key twice.
               # 20361: a node with an old list of members leads.
+              # 20718: a node without a replica hears of a new group's leader before the split.
               "cluster_sim": [["1", lives(50)], ["1538", "1"], ["2357", "1"], ["20016", "1"],
-                              ["20361", "1"], POINTS],
+                              ["20361", "1"], ["20718", "1"], POINTS],
               "crash_sim": [["1", lives(60)]],
               "isolation_sim": [["1", lives(78)]],
               "workload_sim": [["1", lives(100)], ["7033", "1"], ["8169", "1"], ["10062", "1"],

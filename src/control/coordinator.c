@@ -303,7 +303,8 @@ void coordinator_step(struct cluster *cluster)
     wait_replicas_step(cluster->acks);
     uint64_t epoch = coordinator_written_epoch(cluster);
     bool are_many = members_are_many(&cluster->members);
-    leader_hints_step(cluster->hints, are_many ? reports_epoch(cluster, epoch) : epoch);
+    leader_hints_step(cluster->hints, are_many ? reports_epoch(cluster, epoch) : epoch,
+                      cluster->shard->keyspace.cluster_version);
     removal_step(cluster);
     if (LIKELY(consensus->now_ms < coordinator->next_ms)) {
         return;

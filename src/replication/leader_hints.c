@@ -4,6 +4,7 @@
 #include "replication/leader_hints.h"
 
 #include "base/assert.h"
+#include "base/features.h"
 #include "base/grid.h"
 #include "base/mem.h"
 #include "base/mutant.h"
@@ -62,6 +63,7 @@ struct leader_hints {
     struct buffer own;                    /* all, for reports; empty: not made yet */
     uint8_t own_percent;
     bool is_own_new;
+    bool tells_width;
     struct buffer frame; /* scratch */
 };
 
@@ -97,13 +99,15 @@ void leader_hints_free(struct leader_hints *hints)
 
 /* ── looking ─────────────────────────────────────────────────────────────────────────────────── */
 
-/* Hints stand under the first partition of their group, of whichever layout. */
+/* Hints stand under the first partition of their group, of whichever layout.  A node without a
+ * replica may hear of a split late.  With the term of a new group it would get some requests of a
+ * pipeline accepted, ahead of the others. */
 const struct leader_hint *leader_hints_of(const struct leader_hints *hints, uint32_t number)
 {
     const struct replica *replica =
         hints != NULL && number != GROUP_META ? consensus_replica(hints->consensus, number) : NULL;
     const struct leader_hint *hint = replica != NULL ? &hints->hints[replica->first] : NULL;
-    return hint != NULL && hint->term != 0 &&
+    return hint != NULL && hint->term != 0 && (hint->width == 0 || hint->width == replica->width) &&
                    consensus_is_its_term(hints->consensus, replica, hint->term)
                ? hint
                : NULL;
@@ -221,7 +225,9 @@ static bool frame_write(struct leader_hints *hints, bool is_all)
     struct leader_hints_held held = held_now(hints);
     struct leader_hints_wire_head head = { .is_all = is_all,
                                            .epoch = held.epoch,
-                                           .held = held.partitions };
+                                           .held = held.partitions,
+                                           .width =
+                                               hints->tells_width ? 1u << consensus->shift : 0 };
     const struct leader_hints_held *told = &hints->told_held;
     bool has_news =
         held.epoch != told->epoch || held.partitions != told->partitions ||
@@ -295,12 +301,13 @@ bool leader_hints_have_changed(const struct leader_hints *hints)
     return hints->is_own_new;
 }
 
-void leader_hints_step(struct leader_hints *hints, uint64_t written_epoch)
+void leader_hints_step(struct leader_hints *hints, uint64_t written_epoch, uint8_t cluster_version)
 {
     const struct consensus *consensus = hints->consensus;
     uint64_t now_ms = consensus->now_ms;
     hints->look_ms = written_epoch != hints->written_epoch ? 0 : hints->look_ms;
     hints->written_epoch = written_epoch;
+    hints->tells_width = feature_is_on(cluster_version, FEATURE_HINTED_WIDTH);
     bool is_changed = consensus->leadership_changes != hints->changes_seen;
     if (now_ms < hints->changes_ms || (!is_changed && now_ms < hints->look_ms)) {
         return;
@@ -403,7 +410,7 @@ static void hint_drop(struct leader_hints *hints, uint32_t partition, uint64_t f
 }
 
 /* Of one partition the word of the highest term counts. */
-static void entry_take(struct leader_hints *hints, uint64_t from,
+static void entry_take(struct leader_hints *hints, uint64_t from, uint32_t width,
                        const struct leader_hints_wire_entry *entry)
 {
     bool is_leading = (entry->flags & HINT_NOT_LEADING) == 0;
@@ -417,6 +424,7 @@ static void entry_take(struct leader_hints *hints, uint64_t from,
     const struct leader_hint hint = {
         .leader = from,
         .term = entry->term,
+        .width = width,
         .flags = entry->flags,
         .bytes_left = entry->bytes_left,
         .members = entry->members,
@@ -440,7 +448,7 @@ bool leader_hints_take(struct leader_hints *hints, uint64_t from, uint8_t memory
             hint_drop(hints, next, from);
         }
         next = entry.partition + 1;
-        entry_take(hints, from, &entry);
+        entry_take(hints, from, head.width, &entry);
     }
     if (!leader_hints_wire_is_whole(&reader)) {
         return false;

@@ -46,6 +46,7 @@ static inline bool leader_hints_is_full(uint8_t memory_percent)
 struct leader_hint {
     uint64_t leader; /* 0: whoever led in that term does so no more */
     uint64_t term;
+    uint32_t width;             /* of the group; 0: not said */
     uint8_t flags;              /* leader_hints_wire.h */
     uint64_t bytes_left;        /* to move to another node */
     struct raft_config members; /* of the group; as of when the leader said so */
@@ -57,7 +58,7 @@ void leader_hints_free(struct leader_hints *hints); /* NULL is allowed */
 
 /* Once per iteration of a member's loop.  written_epoch: of the list of members, once the disk has
  * just this list; else 0. */
-void leader_hints_step(struct leader_hints *hints, uint64_t written_epoch);
+void leader_hints_step(struct leader_hints *hints, uint64_t written_epoch, uint8_t cluster_version);
 /* How full this node's memory is; told at once when it reaches, passes or leaves its limit. */
 void leader_hints_set_memory(struct leader_hints *hints, uint8_t percent);
 /* Events of the RAFT links.  True: the frame was for us. */

@@ -7,14 +7,14 @@
 #include "base/endian.h"
 #include "replication/raft_wire.h"
 
-enum { HINTS_FORMAT = 2 };
+enum { HINTS_FORMAT = 2, WIDTH_UNIT = 16 };
 
 /* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
 
 void leader_hints_wire_head_write(const struct leader_hints_wire_head *head, char *to)
 {
     to[0] = HINTS_FORMAT;
-    to[1] = head->is_all;
+    to[1] = (char)(head->is_all + WIDTH_UNIT * __builtin_ffs((int)head->width));
     store_u64(to + 2, head->epoch);
     store_u32(to + 10, head->held);
     store_u32(to + 14, head->count);
@@ -44,14 +44,17 @@ bool leader_hints_wire_open(struct slice body, uint32_t partitions,
     if (body.size < HINTS_WIRE_HEAD_BYTES || body.data[0] != HINTS_FORMAT) {
         return false;
     }
-    unsigned is_all = (unsigned char)body.data[1];
+    unsigned is_all = (unsigned char)body.data[1] % WIDTH_UNIT;
+    unsigned digits = (unsigned char)body.data[1] / WIDTH_UNIT;
     struct leader_hints_wire_head head = {
         .is_all = is_all == 1,
         .epoch = load_u64(body.data + 2),
         .held = load_u32(body.data + 10),
         .count = load_u32(body.data + 14),
+        .width = 1u << digits >> 1,
     };
-    if (is_all > 1 || head.held > partitions || head.count > partitions) {
+    if (is_all > 1 || head.held > partitions || head.count > partitions ||
+        head.width > partitions) {
         return false;
     }
     *out_head = head;

@@ -2,7 +2,8 @@
  * leader_hints_wire.h — who leads what, as bytes.  Pure.
  *
  *   PEER_FRAME_HINTS, little-endian:
- *     u8 format (2)   u8 1: all that the sender leads, else 0: what has changed
+ *     u8 format (2)   u8 1: all that the sender leads, else 0: what has changed;
+ *     from cluster version 0.5 on plus 16 times the number of binary digits of `width`
  *     u64 epoch of the list of members that the sender has on its disk   u32 partitions held
  *     u32 count, and as often, by ascending partition:
  *     varint partition   varint term   u8 flags (1: does not lead it any more)
@@ -35,6 +36,7 @@ struct leader_hints_wire_head {
     uint64_t epoch; /* of the list of members that the sender acts on, durably; 0: of none */
     uint32_t held;  /* partitions, by the sender */
     uint32_t count; /* of entries */
+    uint32_t width; /* partitions in each of the sender's groups, a power of two; 0: not said */
 };
 
 struct leader_hints_wire_entry {

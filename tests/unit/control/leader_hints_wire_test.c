@@ -251,6 +251,10 @@ TEST(what_cannot_be_true_is_refused)
     CHECK(!frame_read(slice_make(head, sizeof(head)), &count));
     store_u32(head + 10, PARTITIONS);
     CHECK(frame_read(slice_make(head, sizeof(head)), &count));
+    head[1] = 2 * 16 + 1; /* groups of two partitions */
+    CHECK(frame_read(slice_make(head, sizeof(head)), &count));
+    head[1] = (char)(15 * 16);
+    CHECK(!frame_read(slice_make(head, sizeof(head)), &count));
     head[1] = 2;
     CHECK(!frame_read(slice_make(head, sizeof(head)), &count));
     head[1] = 0;

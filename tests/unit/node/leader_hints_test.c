@@ -265,6 +265,21 @@ TEST(how_many_partitions_each_holds)
 }
 
 /* Advice may be lost: what was read before is kept, and what was not said is not concluded. */
+TEST(the_leader_of_a_group_of_another_width_is_not_this_groups)
+{
+    struct told_world told = told_world_new();
+    char bytes[HINTS_WIRE_HEAD_BYTES + HINTS_WIRE_ENTRY_BYTES_MAX];
+    for (uint32_t width = 1; width <= 2; width++) {
+        struct leader_hints_wire_head head = { .count = 1, .width = width };
+        leader_hints_wire_head_write(&head, bytes);
+        size_t size =
+            leader_hints_wire_entry_write(add(&told, 0, 5 + width), bytes + HINTS_WIRE_HEAD_BYTES);
+        body_take(&told, number_of(1), slice_make(bytes, HINTS_WIRE_HEAD_BYTES + size));
+        CHECK_EQ(leader_hints_of(told.node->cluster.hints, 0) != NULL, width == 1);
+    }
+    told_world_free(&told);
+}
+
 TEST(a_malformed_frame_concludes_nothing)
 {
     struct told_world told = told_world_new();
@@ -290,7 +305,7 @@ TEST(a_malformed_frame_concludes_nothing)
 
 static void turn(struct machine *host)
 {
-    leader_hints_step(host->node.cluster.hints, host->node.cluster.members.epoch);
+    leader_hints_step(host->node.cluster.hints, host->node.cluster.members.epoch, VERSION_0_5);
 }
 
 static bool raft_event(struct machine *host, const struct peer_event *event)
