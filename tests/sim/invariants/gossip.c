@@ -21,8 +21,9 @@ struct check_gossip {
     uint64_t seen[SIM_MACHINES_MAX][SIM_MACHINES_MAX]; /* by the process that runs now */
     uint64_t had[SIM_MACHINES_MAX];                    /* the most, ever */
     struct {
-        uint64_t index; /* of the configuration; 0: none yet */
-        uint64_t epoch; /* of the list that asks for it */
+        uint64_t index;   /* of the configuration; 0: none yet */
+        uint64_t epoch;   /* of the list that asks for it */
+        bool has_strayed; /* since then a leader has followed an older list */
     } settled[SIM_GROUPS];
     uint64_t epoch; /* the newest that any node had: who lags behind may see what it asked for */
 };
@@ -107,18 +108,22 @@ void check_gossip_group(struct check_gossip *check, const struct sim_machine *ma
     probe_target(machine, group, config, &target);
     if (probe->role == RAFT_LEADER && epoch < check->settled[group].epoch &&
         index > check->settled[group].index) {
-        check->settled[group].index = UINT64_MAX; /* its leader has followed an older list */
+        check->settled[group].has_strayed = true;
     }
     if (index > raft_commit_index(probe->raft)) {
         return; /* it may yet be replaced */
     }
     if (raft_config_equal(config, &target)) {
-        if (epoch > check->settled[group].epoch) {
+        bool is_back = check->settled[group].has_strayed && epoch == check->settled[group].epoch &&
+                       index > check->settled[group].index;
+        if (epoch > check->settled[group].epoch || is_back) {
+            check->settled[group].has_strayed = false;
             check->settled[group].epoch = epoch;
             check->settled[group].index = index;
         }
     } else if (epoch == check->epoch && epoch == check->settled[group].epoch &&
-               index > check->settled[group].index && members_stay(check->sim)) {
+               index > check->settled[group].index && !check->settled[group].has_strayed &&
+               members_stay(check->sim)) {
         sim_fail(check->sim, "I24 gossip changes no configuration",
                  "node%u, group %u: not as the list asks any more at index %" PRIu64,
                  machine->number + 1, group, index);

@@ -262,9 +262,10 @@ static bool has_reason(const struct round *round, const struct query *query)
     }
     if (query_is_script(query) && (value_is_error(&query->reply, "NOSCRIPT") ||
                                    value_is_error(&query->reply, "Function not found"))) {
-        /* A node that is cut off from partition 0 may have no copy of the script. */
+        /* A node that is cut off from partition 0 asks for the script until it times out. */
+        uint64_t took_ms = (query->answered_ns - query->sent_ns) / 1000000;
         return (round->event == EVENT_CUT && round->groups_before > 1 &&
-                query->form == FORM_EVALSHA) ||
+                query->form == FORM_EVALSHA && took_ms >= REQUEST_TIMEOUT_MS) ||
                round_has(round, " script|flush function|flush function|restore ", 0, NULL);
     }
     return query->fate == FATE_DONE;

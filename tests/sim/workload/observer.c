@@ -294,7 +294,8 @@ void observer_audit(struct round *round)
     observer->messages_count = 0;
     /* A link that returns to its direct path may lose a message. */
     if (connection_is_broken(&observer->connection) &&
-        (!round_is_healthy(round) || nodes_relayed(life->nodes) < observer->relayed)) {
+        (!round_is_healthy(round) ||
+         nodes_relayed(life->nodes, &observer->connection) < observer->relayed)) {
         reconnect(round);
     }
     round->audit = (struct query){
@@ -326,5 +327,5 @@ void observer_audit(struct round *round)
     }
     memcpy(observer->cached, hashes, sizeof(hashes));
     observer->has_cache = true;
-    observer->relayed = nodes_relayed(life->nodes);
+    observer->relayed = nodes_relayed(life->nodes, &observer->connection);
 }

@@ -264,7 +264,6 @@ TEST(how_many_partitions_each_holds)
     told_world_free(&told);
 }
 
-/* Advice may be lost: what was read before is kept, and what was not said is not concluded. */
 TEST(the_leader_of_a_group_of_another_width_is_not_this_groups)
 {
     struct told_world told = told_world_new();
@@ -280,6 +279,7 @@ TEST(the_leader_of_a_group_of_another_width_is_not_this_groups)
     told_world_free(&told);
 }
 
+/* Advice may be lost: what was read before is kept, and what was not said is not concluded. */
 TEST(a_malformed_frame_concludes_nothing)
 {
     struct told_world told = told_world_new();
