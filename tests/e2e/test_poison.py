@@ -6,7 +6,9 @@ import threading
 import cluster
 import harness
 
-OPTIONS = ("--chaos", "yes", "--partitions", "16", "--request-timeout", "30000")
+# A busy machine must not elect the node that a test has taken for a follower.
+OPTIONS = ("--chaos", "yes", "--partitions", "16", "--request-timeout", "30000",
+           "--election-timeout-ms", "1500")
 WORD = "deadly"
 LOST = "UNKNOWN a node was lost while it ran this request"
 COUNT = "return redis.call('INCR', KEYS[1])"
