@@ -44,6 +44,7 @@ LAYERS := cli node control front remote route $(EXECUTORS) common \
           wire changes pubsub repair partition replication answer \
           config meta command rdb merkle sharding cluster network storage io chaos client judge tls base
 # A layer is the folder of its name in src/, with all below it; but repair/ and request/ hold more.
+dir_command      := db command types services
 dir_merkle       := repair/merkle
 dir_repair       := repair/anti_entropy repair/scrub
 dir_common       := request/request.h request/common
@@ -91,7 +92,7 @@ found      := $(shell $(libraries) flags)
 LIB_CFLAGS := $(patsubst -I%,-isystem %,$(filter -I% -D%,$(found)))
 LIB_DIRS   := $(filter -L%,$(found))
 LIB_RPATH  := $(if $(CROSS),,$(LIB_DIRS:-L%=-Wl$(comma)-rpath$(comma)%))
-# src/command/script/overrides.c replaces four of Lua's calls, which takes a static Lua.
+# src/services/script/overrides.c replaces four of Lua's calls, which takes a static Lua.
 LIBS       := $(filter-out -I% -D% -L%,$(found)) -Wl,--wrap=lua_next
 ifeq ($(filter -llua%,$(LIBS)),)
 LIBS       += -Wl,--wrap=luaS_newlstr,--wrap=strcoll,--wrap=luaO_str2d

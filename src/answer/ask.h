@@ -14,12 +14,12 @@
  *
  * Bounds: ASKS_MAX questions at a time, replies of ASK_REPLY_BYTES_MAX.
  *
- * Read next: command/admin/on_nodes.h (which commands, and whose rights), ask_spread.c.
+ * Read next: services/admin/on_nodes.h (which commands, and whose rights), ask_spread.c.
  */
 #pragma once
 
 #include "answer/answers.h"
-#include "command/admin/on_nodes.h"
+#include "services/admin/on_nodes.h"
 
 struct log;
 struct peer_event;

@@ -15,9 +15,9 @@
 #include "base/prng.h"
 #include "base/text.h"
 #include "command/command_table.h"
-#include "command/keys/scan_request.h"
 #include "network/protocol/reply_check.h"
 #include "network/server/server.h"
+#include "types/generic/scan_request.h"
 
 enum gather_kind {
     GATHER_SCALAR,

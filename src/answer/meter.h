@@ -10,9 +10,9 @@
 
 #include "base/slice.h"
 #include "command/command.h"
-#include "command/stats/latency.h"
-#include "command/stats/slowlog.h"
-#include "command/stats/stats.h"
+#include "services/stats/latency.h"
+#include "services/stats/slowlog.h"
+#include "services/stats/stats.h"
 
 struct conn;
 

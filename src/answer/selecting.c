@@ -5,7 +5,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
-#include "command/push/tentative.h"
+#include "services/push/tentative.h"
 
 struct selecting {
     struct asker client;

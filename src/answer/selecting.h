@@ -6,7 +6,7 @@
  * or that WATCH stopped, leaves the connection as it was.  What the connection sends next waits for
  * that.
  *
- * Read next: request/front/multi.c, command/push/tentative.h.
+ * Read next: request/front/multi.c, services/push/tentative.h.
  */
 #pragma once
 

@@ -16,16 +16,16 @@
  * show database_bare of them.
  *
  * One more database, which no client can select, holds the cluster's scripts and functions
- * (command/catalog/catalog.h).  Its few keys have a form that no other key has, and slot 0:
+ * (services/catalog/catalog.h).  Its few keys have a form that no other key has, and slot 0:
  *
  *   mark 0 {06S} n     number n, one byte
  *
  * In any partition it also holds the pieces and drafts of large effects for a moment
- * (command/effect.h):
+ * (db/effect.h):
  *
  *   mark 0 {piece n    number n, four bytes; of a draft with the highest bit set
  *
- * and what is known of transactions across groups (command/prepared.h):
+ * and what is known of transactions across groups (db/prepared.h):
  *
  *   mark 0 {06S} 7     their records
  *   mark 0 {chunk i n  chunk n, four bytes, of the one with the id i, sixteen
@@ -34,7 +34,7 @@
  *
  *   mark 0 {a n        number n, eight bytes
  *
- * and, in a standby cluster, its record (command/standby/standby.h):
+ * and, in a standby cluster, its record (services/standby/standby.h):
  *
  *   mark 0 {t}s        tag t, two bytes, whose slot is the partition's
  *

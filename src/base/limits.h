@@ -46,7 +46,7 @@ enum {
     CLIENT_NAME_BYTES_MAX =
         1024, /* a client's name and its library's: CLIENT LIST prints them all */
 
-    /* Scripts and functions that a cluster keeps (command/catalog/catalog.h). */
+    /* Scripts and functions that a cluster keeps (services/catalog/catalog.h). */
     SCRIPT_MEMORY_BYTES_MAX = 1 << 30,   /* script-memory-limit: Lua and cjson count in ints */
     SCRIPT_KEPT_BYTES_MAX = 32 << 20,    /* compiled code, and what libraries hold between calls */
     SCRIPT_ERROR_BYTES_MAX = 64 << 10,   /* of the text that a script raises */
@@ -60,7 +60,7 @@ enum {
     CATALOG_COPIED_MAX = 4096,         /* scripts, functions and libraries in one node's copy */
     CATALOG_COPIED_BYTES_MAX = 24 << 20,
 
-    /* Users, as the text of ACL LIST (command/acl/users.h). */
+    /* Users, as the text of ACL LIST (services/acl/users.h). */
     USERS_MAX = 100000,
     USERS_BYTES_MAX = 7 << 20,       /* ACL LOAD passes them to the leader as one argument */
     USERS_0_3_BYTES_MAX = 120 << 10, /* before cluster version 0.4 */
@@ -302,7 +302,7 @@ enum {
     ASK_BYTES_MAX = KEY_BYTES_MAX + 4096,
     ASK_REPLY_BYTES_MAX = 4 << 20, /* one frame, which others wait behind */
 
-    /* Messages, invalidations and MONITOR (command/push, pubsub). */
+    /* Messages, invalidations and MONITOR (services/push, pubsub). */
     SUBSCRIPTIONS_BYTES_MAX = 256 << 20, /* of one kind on a node: a million with short names */
     TRACKING_PREFIXES_MAX = 256,         /* of a client: each is compared with all others */
     MONITOR_LINE_BYTES_MAX = 1 << 20,    /* of the arguments that a line shows */

@@ -1,6 +1,6 @@
 /*
  * faults.h — what goes wrong on purpose on this node: a pure plan.  The node's io asks it and obeys
- * (io/io_chaos.h); FAULT changes it (command/admin/cmd_fault.c).
+ * (io/io_chaos.h); FAULT changes it (services/admin/cmd_fault.c).
  *
  * Faults concern what nodes say to each other, and this node's disk, wall clock and process; never
  * its clients' connections.  Each ends by itself.

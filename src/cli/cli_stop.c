@@ -4,7 +4,7 @@
 #include "cli/cli_stop.h"
 
 #include "cli/cli_nodes.h"
-#include "command/admin/stop_rule.h"
+#include "services/admin/stop_rule.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -5,7 +5,7 @@
  * an upgrade needs the answer most.  So this program dials such members itself, and makes their
  * reports from what they do tell.
  *
- * Read next: command/admin/stop_rule.h.
+ * Read next: services/admin/stop_rule.h.
  */
 #pragma once
 

@@ -9,7 +9,7 @@
 
 #include "base/limits.h"
 #include "cli/cli_nodes.h"
-#include "command/admin/stop_rule.h"
+#include "services/admin/stop_rule.h"
 
 #include <inttypes.h>
 #include <poll.h>

@@ -7,8 +7,8 @@
 #include "base/text.h"
 #include "base/varint.h"
 #include "command/command_table.h"
-#include "command/watch.h"
 #include "network/protocol/reply_check.h"
+#include "services/transaction/watch.h"
 
 enum { WORDS_FIRST = 64 };
 

@@ -13,11 +13,11 @@
 #include "base/endian.h"
 #include "base/mutant.h"
 #include "base/text.h"
-#include "command/admin/on_nodes.h"
 #include "command/calls.h"
 #include "command/command_store.h"
 #include "command/command_table.h"
-#include "command/types/stream_keys.h"
+#include "services/admin/on_nodes.h"
+#include "types/stream/stream_keys.h"
 
 #include <stdio.h>
 

@@ -21,10 +21,10 @@
 #include "base/database.h"
 #include "base/limits.h"
 #include "base/slice.h"
-#include "command/admin/verify_report.h"
 #include "network/protocol/reply.h"
-#include "storage/collections/items.h"
+#include "services/admin/verify_report.h"
 #include "storage/kv/keyspace.h"
+#include "storage/values/items.h"
 
 #include <stdbool.h>
 #include <stdint.h>

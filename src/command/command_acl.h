@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "command/admin/admin.h"
+#include "services/admin/admin.h"
 
 /* A row as COMMAND shows it. */
 struct command_view {

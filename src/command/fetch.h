@@ -9,7 +9,7 @@
 #include "base/assert.h"
 #include "base/prefetch.h"
 #include "command/command.h"
-#include "storage/collections/items_prefetch.h"
+#include "storage/values/items_prefetch.h"
 
 struct fetch {
     uint32_t keys_count, members_count;

@@ -11,8 +11,8 @@
  */
 #pragma once
 
-#include "command/stats/samples.h"
 #include "meta/members.h"
+#include "services/stats/samples.h"
 
 struct cluster;
 struct peer_event;

@@ -1,7 +1,7 @@
 /*
  * user_list.h — the cluster's users: the second part of the meta group's state, beside the members.
  *
- * To the meta group they are a text (command/acl/users.h): lines "user name ..." in the order of
+ * To the meta group they are a text (services/acl/users.h): lines "user name ..." in the order of
  * the names, then a trailer of lines that begin with '#'.  The last, "#revision n", counts the
  * changes.  The text is empty until somebody changes a user.  It travels and is stored together
  * with the list of members, so it is never older than that.  A change raises the epoch, by which

@@ -6,7 +6,7 @@
  * rest is for what nobody can refuse: replies, snapshots, and writes that are under way.
  *
  * A single request that grows is held to what the container, the machine and the limits of the
- * process have left at that moment (command/room.h).
+ * process have left at that moment (db/room.h).
  */
 #pragma once
 

@@ -1,5 +1,5 @@
 /*
- * host.c — the node as admin commands see it (command/admin/host.h).
+ * host.c — the node as admin commands see it (services/admin/host.h).
  */
 #include "answer/trace.h"
 #include "base/assert.h"
@@ -9,8 +9,6 @@
 #include "changes/changes.h"
 #include "changes/psync/psync.h"
 #include "chaos/faults.h"
-#include "command/acl/acl.h"
-#include "command/push/push.h"
 #include "io/io.h"
 #include "io/io_chaos.h"
 #include "io/linux/io_usage.h"
@@ -25,6 +23,8 @@
 #include "replication/consensus.h"
 #include "request/exec/forward/forward.h"
 #include "request/exec/txn/txn.h"
+#include "services/acl/acl.h"
+#include "services/push/push.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -11,7 +11,6 @@
 #include "base/assert.h"
 #include "base/duration.h"
 #include "base/text.h"
-#include "command/catalog/catalog.h"
 #include "control/coordinator.h"
 #include "control/move_wait.h"
 #include "control/quorum_loss.h"
@@ -20,6 +19,7 @@
 #include "node/node.h"
 #include "replication/consensus.h"
 #include "replication/replica.h"
+#include "services/catalog/catalog.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,17 +1,17 @@
 /*
- * host_notify.c — which keyspace events a node publishes (command/notify/notify.h).
+ * host_notify.c — which keyspace events a node publishes (db/notify/notify.h).
  *
  * Until somebody sets notify-keyspace-events on a member of a cluster, each node goes by its own
  * option.  From then on it is a setting of the cluster, which takes the option's place.
  */
 #include "base/assert.h"
-#include "command/notify/notify.h"
-#include "command/push/push.h"
 #include "config/config.h"
+#include "db/notify/notify.h"
 #include "io/log.h"
 #include "meta/roster.h"
 #include "node/node.h"
 #include "replication/consensus.h"
+#include "services/push/push.h"
 
 void host_notify_follow(struct node *node)
 {

@@ -1,11 +1,10 @@
 /*
- * host_scripts.c — the node as a running script needs it (command/script/engine.h).
+ * host_scripts.c — the node as a running script needs it (services/script/engine.h).
  *
  * While a script runs, sockets and links are lent to the standby thread, which keeps the other
  * nodes patient (io/linux/io_standby.h).  Whatever looks at them takes them back for that time.
  */
 #include "base/assert.h"
-#include "command/script/engine.h"
 #include "io/io.h"
 #include "io/log.h"
 #include "node/monitor.h"
@@ -13,6 +12,7 @@
 #include "partition/spoiled.h"
 #include "replication/consensus.h"
 #include "replication/leader_hints.h"
+#include "services/script/engine.h"
 
 static uint64_t scripts_clock_ns(void *context)
 {

@@ -1,12 +1,10 @@
 /*
- * host_users.c — where a node's users come from (command/acl/acl.h).
+ * host_users.c — where a node's users come from (services/acl/acl.h).
  *
  * Until a command changes a user, each node has those of its own options: `aclfile`, or
  * the `user` lines.  From then on they are the cluster's (meta/user_list.h), and the options count
  * only for ACL LOAD, and at a start after they were edited (users_file.h).
  */
-#include "command/acl/acl.h"
-#include "command/push/push.h"
 #include "config/config.h"
 #include "config/config_tls.h"
 #include "io/io.h"
@@ -14,6 +12,8 @@
 #include "meta/user_list.h"
 #include "node/node.h"
 #include "replication/consensus.h"
+#include "services/acl/acl.h"
+#include "services/push/push.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -7,7 +7,6 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/version.h"
-#include "command/script/engine.h"
 #include "config/config_tls.h"
 #include "io/io.h"
 #include "io/io_chaos.h"
@@ -17,6 +16,7 @@
 #include "node/check.h"
 #include "node/node.h"
 #include "node/node_tls.h"
+#include "services/script/engine.h"
 #include "storage/data_aside.h"
 
 #include <errno.h>

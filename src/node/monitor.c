@@ -4,13 +4,13 @@
 #include "node/monitor.h"
 
 #include "base/buffer.h"
-#include "command/stats/metrics.h"
-#include "command/stats/status.h"
 #include "io/io.h"
 #include "io/log.h"
 #include "network/http/http.h"
 #include "node/node.h"
 #include "node/node_load.h"
+#include "services/stats/metrics.h"
+#include "services/stats/status.h"
 
 #include <stdio.h>
 

@@ -2,11 +2,11 @@
  * monitor.h — what a node tells over HTTP on its metrics-port: figures, whether it is well, and a
  * page that shows its cluster.  It reads, and changes nothing.
  *
- *   /metrics       for Prometheus (command/stats/metrics.h)
+ *   /metrics       for Prometheus (services/stats/metrics.h)
  *   /healthz       200: the loop turns, or a script runs that can be killed
  *   /readyz        200: the node is ready (control/readiness.h); 503: the body says why not
  *   /              page.html, which reads
- *   /status.json   (command/stats/status.h), /recent.json and /history.json (monitor_history.c)
+ *   /status.json   (services/stats/status.h), /recent.json and /history.json (monitor_history.c)
  *                  and /survey.json (monitor_survey.c)
  *
  * Everything happens in answer to a question, on the node's own loop.

@@ -9,11 +9,11 @@
  */
 #include "node/monitor.h"
 
-#include "command/admin/admin.h"
 #include "control/vitals.h"
 #include "io/io.h"
 #include "io/log_recent.h"
 #include "node/node.h"
+#include "services/admin/admin.h"
 
 enum { NS_PER_MS = 1000000 };
 

@@ -11,12 +11,12 @@
 
 #include "answer/ask.h"
 #include "base/mem.h"
-#include "command/admin/admin.h"
-#include "command/admin/stop_rule.h"
 #include "control/self_report.h"
 #include "io/io.h"
 #include "node/node.h"
 #include "replication/consensus.h"
+#include "services/admin/admin.h"
+#include "services/admin/stop_rule.h"
 
 enum { PAUSE_MS = 1000, FRESH_MS = 10000 };
 

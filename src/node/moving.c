@@ -4,10 +4,10 @@
 #include "node/moving.h"
 
 #include "base/hash.h"
-#include "command/admin/admin.h"
 #include "control/coordinator.h"
 #include "network/peer/peers.h"
 #include "node/node.h"
+#include "services/admin/admin.h"
 
 #include <stdio.h>
 

@@ -10,10 +10,6 @@
 #include "changes/changes.h"
 #include "changes/restart.h"
 #include "chaos/faults.h"
-#include "command/acl/acl.h"
-#include "command/admin/admin.h"
-#include "command/push/push.h"
-#include "command/script/engine.h"
 #include "control/coordinator.h"
 #include "control/gossip.h"
 #include "control/join.h"
@@ -38,6 +34,10 @@
 #include "request/exec/block/block.h"
 #include "request/exec/forward/forward.h"
 #include "request/exec/forward/poison.h"
+#include "services/acl/acl.h"
+#include "services/admin/admin.h"
+#include "services/push/push.h"
+#include "services/script/engine.h"
 
 #include <errno.h>
 #include <stdio.h>

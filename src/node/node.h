@@ -17,8 +17,6 @@
 #pragma once
 
 #include "answer/meter.h"
-#include "command/admin/host.h"
-#include "command/audit/audit.h"
 #include "config/config.h"
 #include "control/cluster.h"
 #include "node/container.h"
@@ -32,6 +30,8 @@
 #include "partition/snapshot/snapshots.h"
 #include "repair/scrub/scrub.h"
 #include "request/front/front.h"
+#include "services/admin/host.h"
+#include "services/audit/audit.h"
 
 struct http;
 struct survey;

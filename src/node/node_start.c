@@ -17,7 +17,6 @@
 #include "base/version.h"
 #include "changes/changes.h"
 #include "changes/restart.h"
-#include "command/push/push.h"
 #include "config/config_tls.h"
 #include "control/coordinator.h"
 #include "control/join.h"
@@ -32,6 +31,7 @@
 #include "replication/consensus.h"
 #include "request/exec/block/block.h"
 #include "request/exec/txn/txn.h"
+#include "services/push/push.h"
 
 #include <errno.h>
 #include <stdio.h>

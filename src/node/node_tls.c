@@ -3,11 +3,11 @@
  */
 #include "node/node_tls.h"
 
-#include "command/acl/acl.h"
 #include "config/config_tls.h"
 #include "io/log.h"
 #include "network/peer/peers.h"
 #include "node/node.h"
+#include "services/acl/acl.h"
 #include "tls/tls_context.h"
 
 static bool files_load(struct node *node, const struct config *config, struct buffer *error)

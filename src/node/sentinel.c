@@ -4,12 +4,12 @@
 #include "node/sentinel.h"
 
 #include "base/features.h"
-#include "command/admin/roles.h"
-#include "command/push/push.h"
 #include "control/coordinator.h"
 #include "network/peer/peers.h"
 #include "node/node.h"
 #include "replication/consensus.h"
+#include "services/admin/roles.h"
+#include "services/push/push.h"
 
 static struct sentinel_address address_of(const struct node *node, const struct member *member,
                                           bool as_replica)

@@ -2,7 +2,7 @@
  * sentinel.h — publishes Sentinel's events to this node's subscribers: +switch-master on every
  * port, and on the Sentinel port +slave, +sdown and -sdown of replicas.
  *
- * Read next: command/admin/cmd_sentinel.c.
+ * Read next: services/admin/cmd_sentinel.c.
  */
 #pragma once
 

@@ -7,8 +7,8 @@
 #include "base/list.h"
 #include "base/mem.h"
 #include "base/prefetch.h"
-#include "command/propagate/propagate.h"
 #include "partition/shard.h"
+#include "services/propagate/propagate.h"
 #include "storage/kv/kv_seal.h"
 #include "storage/stash.h"
 
@@ -30,7 +30,7 @@ struct chunk {
     bool is_gap; /* it stands for records that are missing */
 };
 
-/* A record of command/prepared.h. */
+/* A record of db/prepared.h. */
 struct open {
     struct txn_id id;
     uint64_t before; /* a stamp below that of its decision */

@@ -17,12 +17,12 @@
 #include "base/mutant.h"
 #include "base/seal.h"
 #include "command/calls.h"
-#include "command/script/engine.h"
 #include "io/io.h"
 #include "meta/members.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
 #include "replication/leader_hints.h"
+#include "services/script/engine.h"
 
 enum { HEAD_BYTES = 25, WANTED_BYTES_MAX = 16 << 10, NS_PER_MS = 1000000 };
 enum {

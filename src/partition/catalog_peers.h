@@ -1,7 +1,7 @@
 /*
  * catalog_peers.h — keeps the nodes' copies of the catalog from going stale, without partition 0.
  *
- * Whatever replaces or removes code raises the catalog's revision (command/catalog/catalog.h).
+ * Whatever replaces or removes code raises the catalog's revision (services/catalog/catalog.h).
  * A node empties its copy when it hears of a higher one.  Two rules make it hear in time:
  *
  *   a call     uses the copy only under a lease: within the last second, half of the members, or a
@@ -30,7 +30,7 @@
  */
 #pragma once
 
-#include "command/catalog/catalog_copy.h"
+#include "services/catalog/catalog_copy.h"
 
 struct catalog_witness;
 struct leader_hints;

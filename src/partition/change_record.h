@@ -3,7 +3,7 @@
  * send it.
  *
  *    0 u64 stamp    8 u64 time_ms   16 u32 size of the commands   20 u32 their count   24 u32 flags
- *   28 the commands (command/propagate/propagate.h)   [u64, u64: the id of a transaction]
+ *   28 the commands (services/propagate/propagate.h)   [u64, u64: the id of a transaction]
  *
  * The records of one batch share a stamp.  A transaction across groups has the stamp of its
  * DECISION.  Its PARTs are applied later, under locks that were taken before the decision.
@@ -12,7 +12,7 @@
  */
 #pragma once
 
-#include "command/prepared.h"
+#include "db/prepared.h"
 
 enum change_flag {
     RECORD_FLUSHED = (1 << DATABASES) - 1, /* a bit for each database that its commit empties */

@@ -6,8 +6,8 @@
 #include "base/text.h"
 #include "command/calls.h"
 #include "replication/consensus.h"
-#include "storage/collections/items_large.h"
 #include "storage/kv/kv_seal.h"
+#include "storage/values/items_large.h"
 
 enum { ITEM_FRAMING_BYTES = 8 }; /* that a protocol puts around an item, about */
 

@@ -8,9 +8,9 @@
 #include "base/mutant.h"
 #include "command/calls.h"
 #include "command/command_table.h"
-#include "command/keys/readout.h"
-#include "command/prepared.h"
+#include "db/prepared.h"
 #include "partition/patterns.h"
+#include "services/backup/readout.h"
 #include "sharding/group_number.h"
 
 #include <stdlib.h>

@@ -2,7 +2,7 @@
  * locks.h — the keys that transactions across groups and large changes hold, and who has to wait.
  *
  * A lock stands in the memory of the group's leader from when it is taken, and in the partition
- * itself from when its transaction is prepared (command/prepared.h).  Both count here.
+ * itself from when its transaction is prepared (db/prepared.h).  Both count here.
  * A large change (pieces.h) locks its keys on the leader until its last entry is logged.
  *
  *   a write   waits for every lock on its keys; so does expiry, and eviction
@@ -26,7 +26,7 @@
 #pragma once
 
 #include "base/list.h"
-#include "command/effect.h"
+#include "db/effect.h"
 #include "partition/shard.h"
 #include "replication/replica.h"
 

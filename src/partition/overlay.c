@@ -9,15 +9,15 @@
 #include "base/mutant.h"
 #include "command/calls.h"
 #include "command/command_table.h"
-#include "command/growth.h"
-#include "command/overlay/overlay.h"
-#include "command/push/push.h"
-#include "command/room.h"
+#include "db/overlay/overlay.h"
+#include "db/room.h"
 #include "io/io.h"
 #include "partition/speculation.h"
 #include "partition/spoiled.h"
 #include "replication/consensus.h"
+#include "services/push/push.h"
 #include "storage/sessions/spill.h"
+#include "types/generic/growth.h"
 
 enum {
     RUN_NS_MAX = 10 * 1000 * 1000, /* then those that have run go ahead of the others */

@@ -2,7 +2,7 @@
  * overlay.h — requests that run once, on the leader, and whose effects are logged.
  *
  * What spans partitions, or is not deterministic, cannot run at apply.  It runs over an overlay
- * (command/effect.h), which has to see all earlier entries of its group: they are applied, or it
+ * (db/effect.h), which has to see all earlier entries of its group: they are applied, or it
  * speculates on them (speculation.h).  Many requests run in order over the same overlay, and share
  * one append.
  *

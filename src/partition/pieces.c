@@ -7,7 +7,7 @@
 #include "base/mem.h"
 #include "base/seal.h"
 #include "base/thresholds.h"
-#include "command/overlay/drafts.h"
+#include "db/overlay/drafts.h"
 #include "partition/locks.h"
 #include "replication/replica.h"
 

@@ -7,7 +7,7 @@
  *   pieces_end
  *
  * Each step logs a megabyte or two, so the node goes on serving.  Pieces change no key
- * (command/effect.h).  The last append applies them in all partitions at once; a leader that never
+ * (db/effect.h).  The last append applies them in all partitions at once; a leader that never
  * gets there has done nothing.
  *
  * The effects hold only for the keys as the command has seen them.  So those are locked
@@ -15,7 +15,7 @@
  * change all the same, the pieces are void.  Other writes may go on: then the group is never
  * drained, and pieces_are_ready says when a step is due.
  *
- * Read next: overlay.h, command/overlay/drafts.h.
+ * Read next: overlay.h, db/overlay/drafts.h.
  */
 #pragma once
 

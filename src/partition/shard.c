@@ -9,12 +9,12 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/varint.h"
-#include "command/standby/standby.h"
 #include "io/io.h"
 #include "partition/locks.h"
 #include "partition/speculation.h"
 #include "partition/spoiled.h"
 #include "replication/consensus.h"
+#include "services/standby/standby.h"
 #include "storage/snapshot/snapshot.h"
 
 static const uint64_t NS_PER_MS = 1000000;

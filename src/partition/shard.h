@@ -33,7 +33,7 @@
 #include "base/stamp.h"
 #include "cluster/raft/quorum.h"
 #include "command/command.h"
-#include "command/effect.h"
+#include "db/effect.h"
 #include "io/linux/io_standby.h"
 #include "partition/current.h"
 #include "partition/memory/promises.h"
@@ -162,7 +162,7 @@ static inline bool origin_is_of_client(const struct request_origin *origin)
 }
 
 /* An origin that a client has numbered gets the fingerprint of its request
- * (command/fingerprint.h); of a part of one, as the part's leader sees it. */
+ * (services/transaction/fingerprint.h); of a part of one, as the part's leader sees it. */
 void shard_seal_origin(struct request_origin *origin, const struct command *command, uint32_t argc,
                        const struct slice *argv);
 /* Logs a write whose keys lie in one partition. */

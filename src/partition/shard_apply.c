@@ -17,8 +17,7 @@
 #include "base/varint.h"
 #include "cluster/raft/confchange.h"
 #include "command/fetch.h"
-#include "command/prepared.h"
-#include "command/push/push.h"
+#include "db/prepared.h"
 #include "io/io.h"
 #include "io/log.h"
 #include "meta/user_list.h"
@@ -28,6 +27,7 @@
 #include "partition/settled.h"
 #include "partition/spoiled.h"
 #include "replication/consensus.h"
+#include "services/push/push.h"
 #include "storage/sessions/spill.h"
 
 enum {

@@ -6,7 +6,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/mutant.h"
-#include "command/overlay/unapplied.h"
+#include "db/overlay/unapplied.h"
 #include "partition/locks.h"
 #include "replication/consensus.h"
 

@@ -3,7 +3,7 @@
  *
  * An overlay has to see all that its group has logged.  A drained log gives it that, at the price
  * of one commit after the other.  So while a group gets such requests, its leader keeps a table of
- * the keys that unapplied entries write (command/overlay/unapplied.h), and they run over that at
+ * the keys that unapplied entries write (db/overlay/unapplied.h), and they run over that at
  * once.  Their effects follow those entries in the log, so they are committed only if those are.
  *
  *   an entry that is appended              leaves in the table

@@ -28,7 +28,7 @@
 #pragma once
 
 #include "answer/answers.h"
-#include "command/push/push.h"
+#include "services/push/push.h"
 
 struct log;
 struct members;

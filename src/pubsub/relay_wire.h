@@ -33,7 +33,7 @@ enum relay_type {
     RELAY_ASK = 10,  /* group, position: for the ENTRYs behind it, and a QUIET */
     /* To it. */
     RELAY_QUIET = 4,     /* group, position, before: no entry between the two has messages */
-    RELAY_EVENTS = 5,    /* events (command/push/push.h) */
+    RELAY_EVENTS = 5,    /* events (services/push/push.h) */
     RELAY_ENTRY = 6,     /* the same as QUIET, and the messages of the entry at the position */
     RELAY_COMMITTED = 7, /* group, position: an entry with messages, to who applies it */
     RELAY_AFTER = 8,     /* group, position: the events that follow wait for that entry */
@@ -47,7 +47,7 @@ struct relay_item {
     enum relay_type type;
     uint64_t numbers[3];
     struct slice bytes;
-    struct kv_block *block; /* borrowed: its text is `bytes` (command/push/push.h); or NULL */
+    struct kv_block *block; /* borrowed: its text is `bytes` (services/push/push.h); or NULL */
 };
 
 static inline bool relay_item_is_long(const struct relay_item *item)

@@ -10,7 +10,7 @@
  */
 #include "pubsub/relay_internal.h"
 
-#include "command/push/key_messages.h"
+#include "db/notify/key_messages.h"
 #include "meta/members.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"

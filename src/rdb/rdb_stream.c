@@ -10,8 +10,8 @@
 #include "rdb/rdb_listpack.h"
 #include "rdb/rdb_packed.h"
 #include "rdb/rdb_value.h"
-#include "storage/collections/stream_idmp.h"
-#include "storage/collections/stream_lag.h"
+#include "storage/values/stream_idmp.h"
+#include "storage/values/stream_lag.h"
 
 enum {
     ID_BYTES = 16,

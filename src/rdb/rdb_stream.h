@@ -19,7 +19,7 @@
 
 #include "rdb/rdb_dialect.h"
 #include "rdb/rdb_string.h"
-#include "storage/collections/stream.h"
+#include "storage/values/stream.h"
 
 /* Into an empty stream.  False: malformed, or reader->is_too_large. */
 MUST_USE bool rdb_take_stream(struct rdb_reader *reader, enum rdb_stream_form form,

@@ -8,7 +8,7 @@
 #include "base/limits.h"
 #include "rdb/rdb_packed.h"
 #include "rdb/rdb_stream.h"
-#include "storage/collections/items_bulk.h"
+#include "storage/values/items_bulk.h"
 
 #include <math.h>
 

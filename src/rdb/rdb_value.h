@@ -18,7 +18,7 @@
 
 #include "rdb/rdb_dialect.h"
 #include "rdb/rdb_string.h"
-#include "storage/collections/items.h"
+#include "storage/values/items.h"
 
 enum rdb_result {
     RDB_OK,

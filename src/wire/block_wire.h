@@ -20,7 +20,7 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "command/types/blocking.h"
+#include "types/generic/blocking.h"
 
 enum { PEER_FRAME_BLOCK = 70 }; /* CLIENT channel */
 

@@ -1,7 +1,7 @@
 /*
  * dictionary.h — the code of scripts crosses a link once, however many calls have it attached.
  *
- * A node numbers the arguments with attached code (command/catalog/attached.h) that it forwards:
+ * A node numbers the arguments with attached code (services/catalog/attached.h) that it forwards:
  * that is its *dictionary*.  The first call that needs one on a link carries its text, and the
  * receiver keeps that for the link.  Later calls carry the number.  A link loses nothing and keeps
  * its order, so the receiver has every text that is referred to, and never has to ask.

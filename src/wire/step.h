@@ -56,7 +56,7 @@
  */
 #pragma once
 
-#include "command/prepared.h"
+#include "db/prepared.h"
 #include "sharding/group_number.h"
 
 enum step_kind {

@@ -17,7 +17,7 @@ MODULES = {"jansson": "jansson*.h", "libxxhash": "xxhash.h", "libssl": "openssl"
            "libcrypto": "*/openssl", "liblzf": "liblzf/*.h", "libedit": "histedit.h",
            "lua5.1": "lua5.1/*.h", "jemalloc": "jemalloc"}
 # Small files with a library's header, and the one that depends on how Lua is linked.
-COMPILED_AGAIN = ("base/hash", "base/mem", "rdb/rdb_string", "command/script/overrides",
+COMPILED_AGAIN = ("base/hash", "base/mem", "rdb/rdb_string", "services/script/overrides",
                   "base/hmac")
 TOOLS = ("as ld ar make pkg-config bash sh awk cat cmp cp cut date dirname find grep ln mkdir mv "
          "nproc od rm sed sort touch uname").split()

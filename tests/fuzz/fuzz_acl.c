@@ -3,7 +3,7 @@
  * written of the users reads back as users who may do the same.
  */
 #include "base/assert.h"
-#include "command/acl/acl.h"
+#include "services/acl/acl.h"
 
 #include <stdint.h>
 

@@ -6,7 +6,7 @@
 #include "base/assert.h"
 #include "base/endian.h"
 #include "rdb/rdb_value.h"
-#include "storage/collections/items_large.h"
+#include "storage/values/items_large.h"
 
 enum { BYTES_MAX = 1 << 20 };
 

@@ -8,8 +8,8 @@
  */
 #include "base/assert.h"
 #include "command/command.h"
-#include "command/script/engine.h"
-#include "command/script/shebang.h"
+#include "services/script/engine.h"
+#include "services/script/shebang.h"
 
 #include <stdint.h>
 

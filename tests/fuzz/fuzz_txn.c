@@ -8,7 +8,7 @@
  *   3  pairs of a number and a text: changes of the transaction with that id.  Whatever they were,
  *      the records can be read, and nothing is left when all transactions have ended
  */
-#include "command/staged.h"
+#include "db/staged.h"
 #include "wire/step.h"
 
 #include "base/assert.h"

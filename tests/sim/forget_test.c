@@ -5,8 +5,8 @@
  */
 #include "several.h"
 
-#include "command/admin/stop_rule.h"
 #include "control/self_report.h"
+#include "services/admin/stop_rule.h"
 
 enum { KEYS = 100 };
 

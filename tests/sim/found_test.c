@@ -4,7 +4,7 @@
  */
 #include "scene.h"
 
-#include "command/script/engine.h"
+#include "services/script/engine.h"
 
 /* After this a guess would repeat too much, so the script pauses for the next key that it lacks. */
 #define WORK                                                                                       \

@@ -7,12 +7,12 @@
  *
  * $SIM_SEED is the first seed, and $SIM_SEEDS their number.
  */
-#include "command/propagate/propagate.h"
+#include "services/propagate/propagate.h"
 
 #include "base/crc64.h"
 #include "base/text.h"
 #include "changes/psync/encoder.h"
-#include "storage/collections/stream.h"
+#include "storage/values/stream.h"
 #include "unit/command/test_lines.h"
 #include "unit/test.h"
 #include "workload/workload.h"

@@ -4,8 +4,8 @@
 #include "scene.h"
 
 #include "base/thresholds.h"
-#include "command/prepared.h"
-#include "command/staged.h"
+#include "db/prepared.h"
+#include "db/staged.h"
 
 static struct kv *kv_of(const struct machine *machine, const char *key)
 {

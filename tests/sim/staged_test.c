@@ -1,6 +1,6 @@
 /*
  * staged_test.c — long effects are staged in the form of their cluster version, and a replica that
- * restarts from a snapshot in between gets all of them (command/staged.h).
+ * restarts from a snapshot in between gets all of them (db/staged.h).
  */
 #include "scene.h"
 

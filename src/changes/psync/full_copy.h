@@ -8,7 +8,7 @@
  *
  * For a client that needs the size first, the same moment is read twice, and only counted at first.
  *
- * Read next: command/keys/cmd_readout.c, rdb/rdb_convert.h.
+ * Read next: services/backup/cmd_readout.c, rdb/rdb_convert.h.
  */
 #pragma once
 

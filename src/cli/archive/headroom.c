@@ -4,7 +4,7 @@
 #include "cli/archive/headroom.h"
 
 #include "base/hash.h"
-#include "command/standby/standby.h"
+#include "services/standby/standby.h"
 #include "storage/btree/tree.h"
 
 #include <inttypes.h>

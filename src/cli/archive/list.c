@@ -39,7 +39,7 @@ static void flush_note(struct listing *listing, const struct increment_record *c
     buffer_printf(&listing->notes, "; just before it: --until %.*s\n", POSITION_TEXT_BYTES, before);
 }
 
-/* A SELECT that changes nothing marks a step of a flush (command/propagate/emit.h). */
+/* A SELECT that changes nothing marks a step of a flush (db/emit.h). */
 static bool flushes_note(void *context, const struct increment_record *commit)
 {
     struct listing *listing = context;

@@ -6,7 +6,7 @@
 #include "base/mutant.h"
 #include "cli/archive/cli_time.h"
 #include "cli/archive/sidecar.h"
-#include "command/standby/standby.h"
+#include "services/standby/standby.h"
 
 #include <dirent.h>
 #include <errno.h>

@@ -15,7 +15,7 @@
  * A local backup reads one node's own copy by groups (READCOPY), and leaves out what that node does
  * not hold.  It only adds to the directory, so that several nodes can complete it.
  *
- * Read next: cli_backup_files.h, command/keys/cmd_readout.c.
+ * Read next: cli_backup_files.h, services/backup/cmd_readout.c.
  */
 #include "base/crc64.h"
 #include "base/hash.h"

@@ -9,7 +9,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/text.h"
-#include "command/room.h"
+#include "db/room.h"
 #include "rdb/rdb_payload.h"
 #include "rdb/rdb_skip.h"
 #include "rdb/rdb_value.h"

@@ -10,7 +10,7 @@
 #include "base/hash.h"
 #include "base/limits.h"
 #include "base/text.h"
-#include "command/room.h"
+#include "db/room.h"
 #include "rdb/rdb_value.h"
 
 #include <stdio.h>

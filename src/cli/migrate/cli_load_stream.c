@@ -4,14 +4,14 @@
  * Such a one is written by the commands that would make it, as Redis does in its log.  An entry
  * that is gone and still pending is there for a moment: else nobody could claim it.
  *
- * Read next: storage/collections/stream.h, cli_load_large.c.
+ * Read next: storage/values/stream.h, cli_load_large.c.
  */
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/text.h"
 #include "cli/migrate/cli_load.h"
 #include "rdb/rdb_value.h"
-#include "storage/collections/stream.h"
+#include "storage/values/stream.h"
 
 #include <stdlib.h>
 

@@ -3,7 +3,7 @@
  *
  * Each group tells its own highest version, and names the slot at which the next group begins.
  *
- * Read next: command/standby/cmd_standby.c (RAISE), cli/archive/headroom.h.
+ * Read next: services/standby/cmd_standby.c (RAISE), cli/archive/headroom.h.
  */
 #pragma once
 

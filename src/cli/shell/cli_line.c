@@ -5,7 +5,7 @@
 
 #include "base/mem.h"
 #include "base/text.h"
-#include "command/secrets.h"
+#include "services/acl/secrets.h"
 
 static bool is_space(char c)
 {

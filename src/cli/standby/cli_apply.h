@@ -8,12 +8,12 @@
  *
  * A function that returns false has said why in the error buffer, and the applier is then useless.
  *
- * Read next: command/standby/standby.h.
+ * Read next: services/standby/standby.h.
  */
 #pragma once
 
 #include "cli/standby/cli_peer.h"
-#include "command/standby/standby.h"
+#include "services/standby/standby.h"
 
 #include <minidb/minidb.h>
 

@@ -353,7 +353,7 @@ struct conn_info {
     uint32_t waiting_bytes; /* charged for the requests that are owed an answer */
     struct rate_limiter
         *rate; /* owned, of its requests (request/front/rates.h); NULL: no limit so far */
-    struct subscriber *subscriber; /* command/push/topics.h; NULL: it is told nothing */
+    struct subscriber *subscriber; /* services/push/topics.h; NULL: it is told nothing */
     uint64_t pushes_behind;        /* conn_push */
     uint32_t publishing;           /* of `owed`: PUBLISHes that wait for other nodes */
     bool is_subscribed;            /* it is never idle */

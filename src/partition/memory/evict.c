@@ -4,7 +4,7 @@
 #include "partition/memory/evict.h"
 
 #include "base/buffer.h"
-#include "command/effect.h"
+#include "db/effect.h"
 #include "partition/locks.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"

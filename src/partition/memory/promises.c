@@ -4,11 +4,11 @@
 #include "partition/memory/promises.h"
 
 #include "base/mem.h"
-#include "command/growth.h"
-#include "command/room.h"
+#include "db/room.h"
 #include "partition/memory/evict.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
+#include "types/generic/growth.h"
 
 enum {
     SAFE_SHARE = 4,          /* of the room: estimates are rough, and the measurement may be old */

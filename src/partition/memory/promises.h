@@ -1,8 +1,8 @@
 /*
  * promises.h — memory that logged writes are going to take when they are applied.
  *
- * A measurement of the node's room (command/room.h) does not show it yet.  So the leader adds up
- * the growth of what it logs (command/growth.h), and forgets it when that has been applied.
+ * A measurement of the node's room (db/room.h) does not show it yet.  So the leader adds up
+ * the growth of what it logs (types/generic/growth.h), and forgets it when that has been applied.
  *
  *   a plain write    is logged as it is while all promises fit into a quarter of the room;
  *                    otherwise it runs over an overlay

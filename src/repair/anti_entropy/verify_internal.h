@@ -12,10 +12,10 @@
 
 #include "chaos/rate_limiter.h"
 #include "cluster/raft/quorum.h"
-#include "command/admin/verify_report.h"
 #include "repair/anti_entropy/verify.h"
 #include "repair/anti_entropy/verify_gift.h"
 #include "repair/anti_entropy/verify_read.h"
+#include "services/admin/verify_report.h"
 
 enum {
     VERIFY_ROUNDS_MAX = 64, /* partitions that one leader compares at a time */

@@ -6,9 +6,9 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/mutant.h"
-#include "command/admin/admin.h"
 #include "io/log.h"
 #include "partition/snapshot/snapshots.h"
+#include "services/admin/admin.h"
 #include "storage/data_dir.h"
 
 static const uint64_t NS_PER_S = 1000000000;

@@ -10,7 +10,7 @@
  */
 #pragma once
 
-#include "command/admin/verify_report.h"
+#include "services/admin/verify_report.h"
 
 struct log;
 struct shard;

@@ -6,11 +6,11 @@
 #include "answer/trace.h"
 #include "command/calls.h"
 #include "command/command_table.h"
-#include "command/keys/readout.h"
 #include "command/sizes.h"
 #include "replication/consensus.h"
 #include "request/common/dispatch.h"
 #include "request/request.h"
+#include "services/backup/readout.h"
 
 struct acl_denial;
 

@@ -5,11 +5,11 @@
 
 #include "base/hash.h"
 #include "base/mem.h"
-#include "command/acl/acl.h"
-#include "command/admin/host.h"
 #include "config/config.h"
 #include "io/io.h"
 #include "partition/settled.h"
+#include "services/acl/acl.h"
+#include "services/admin/host.h"
 
 /* ── replying ────────────────────────────────────────────────────────────────────────────────── */
 

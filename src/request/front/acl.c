@@ -8,9 +8,9 @@
 #include "request/front/front_internal.h"
 
 #include "base/text.h"
-#include "command/acl/acl.h"
-#include "command/admin/host.h"
 #include "network/server/transaction.h"
+#include "services/acl/acl.h"
+#include "services/admin/host.h"
 
 /* Each user numbers its clients' writes for itself: nobody gets another's answer, or uses up its
  * numbers. */

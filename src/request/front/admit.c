@@ -5,8 +5,8 @@
  */
 #include "request/front/front_internal.h"
 
-#include "command/admin/admin.h"
 #include "request/exec/block/block.h"
+#include "services/admin/admin.h"
 
 /* Answers and returns true when its client sends more than it may. */
 COLD static bool refuse_hasty(struct dispatch *dispatch, struct request *request, uint64_t now_ns)

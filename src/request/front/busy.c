@@ -12,10 +12,10 @@
  */
 #include "request/front/front_internal.h"
 
-#include "command/admin/roles.h"
 #include "command/calls.h"
-#include "command/script/engine.h"
 #include "network/server/transaction.h"
+#include "services/admin/roles.h"
+#include "services/script/engine.h"
 
 static bool says_nosave(const struct request *request)
 {

@@ -2,7 +2,7 @@
  * catalog.c — calls of scripts that cannot reach the catalog from where they run, and the commands
  * that have to mind the other nodes' copies of it.
  *
- * The catalog belongs to the group of partition 0 (command/catalog/catalog.h).  With one group a
+ * The catalog belongs to the group of partition 0 (services/catalog/catalog.h).  With one group a
  * write looks there by itself.  Otherwise the client's node attaches the code to EVALSHA and FCALL,
  * from its replica or its copy (partition/catalog_peers.h).  The body of an EVAL goes into the
  * copy, and to the catalog later (script_uses.h).  What cannot go on at once takes these stages,
@@ -20,12 +20,12 @@
 
 #include "base/mem.h"
 #include "base/mutant.h"
-#include "command/catalog/fan_out.h"
 #include "config/config.h"
 #include "io/io.h"
 #include "network/protocol/reply_check.h"
 #include "request/common/replies.h"
 #include "request/route/script_code.h"
+#include "services/catalog/fan_out.h"
 
 enum stage {
     STAGE_PUT_OFF,    /* it runs when somebody else has answered */

@@ -12,7 +12,7 @@
 #include "base/text.h"
 #include "command/calls.h"
 #include "command/command_table.h"
-#include "command/script/caller.h"
+#include "services/script/caller.h"
 
 static bool looks_at_all(const struct command *command)
 {

@@ -3,12 +3,12 @@
  */
 #pragma once
 
-#include "command/audit/audit.h"
-#include "command/push/push.h"
 #include "request/exec/admin/admin.h"
 #include "request/exec/txn/span.h"
 #include "request/front/front.h"
 #include "request/route/route.h"
+#include "services/audit/audit.h"
+#include "services/push/push.h"
 
 /* ── admit.c ─────────────────────────────────────────────────────────────────────────────────── */
 

@@ -13,20 +13,20 @@
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "base/prefetch.h"
-#include "command/admin/roles.h"
 #include "command/fetch.h"
-#include "command/once.h"
 #include "io/io.h"
 #include "network/server/transaction.h"
 #include "request/exec/block/block.h"
 #include "request/front/order.h"
+#include "services/admin/roles.h"
+#include "services/transaction/once.h"
 
 enum { READS_MAX = PIPELINE_BATCH / 2 }; /* the other half is for the next connection */
 
 /* ── taking ──────────────────────────────────────────────────────────────────────────────────── */
 
 /* ONCE client seq command ...: the command becomes the request, and the rest is its origin. What is
- * malformed stays a ONCE, which answers why (command/once.h). */
+ * malformed stays a ONCE, which answers why (services/transaction/once.h). */
 COLD static void once_unwrap(struct request *request)
 {
     struct once once;

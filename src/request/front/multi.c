@@ -14,7 +14,7 @@
  *
  * WATCH reads the keys' versions (answer/watching.h); EXEC carries them, and apply compares.
  *
- * Read next: command/cmd_transaction.c.
+ * Read next: services/transaction/cmd_transaction.c.
  */
 #include "request/front/front_internal.h"
 

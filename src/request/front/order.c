@@ -5,7 +5,6 @@
 
 #include "base/mutant.h"
 #include "base/text.h"
-#include "command/admin/admin.h"
 #include "config/config.h"
 #include "network/server/transaction.h"
 #include "partition/memory/evict.h"
@@ -14,6 +13,7 @@
 #include "request/exec/read/quorum.h"
 #include "request/exec/txn/txn.h"
 #include "request/front/front_internal.h"
+#include "services/admin/admin.h"
 
 static const uint32_t waits_for[ORDER_CLASSES] = {
 #define CLASS(name, text, after) [ORDER_##name] = (after),

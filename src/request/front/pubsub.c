@@ -3,15 +3,15 @@
  */
 #include "request/front/front_internal.h"
 
-#include "command/admin/host.h"
-#include "command/push/monitor.h"
-#include "command/push/tentative.h"
-#include "command/push/tracking.h"
 #include "config/config.h"
 #include "io/io.h"
 #include "network/server/transaction.h"
 #include "pubsub/relay.h"
 #include "request/exec/txn/txn.h"
+#include "services/admin/host.h"
+#include "services/push/monitor.h"
+#include "services/push/tentative.h"
+#include "services/push/tracking.h"
 #include "storage/kv/kv_block.h"
 
 static const char cut_off[] =

@@ -6,10 +6,10 @@
 #include "base/hash.h"
 #include "base/limits.h"
 #include "base/mem.h"
-#include "command/acl/user.h"
 #include "config/config.h"
 #include "network/server/server.h"
 #include "network/server/transaction.h"
+#include "services/acl/user.h"
 
 #include <stdio.h>
 #include <string.h>

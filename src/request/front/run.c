@@ -14,11 +14,11 @@
 
 #include "base/mem.h"
 #include "command/calls.h"
-#include "command/push/monitor.h"
 #include "network/protocol/reply_check.h"
 #include "partition/forecast.h"
 #include "replication/wait_replicas.h"
 #include "request/exec/block/block.h"
+#include "services/push/monitor.h"
 
 struct run_member {
     const struct command *command;

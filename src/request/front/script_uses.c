@@ -4,10 +4,10 @@
 #include "request/front/script_uses.h"
 
 #include "base/list.h"
-#include "command/script/engine.h"
 #include "io/io.h"
 #include "request/front/front_internal.h"
 #include "request/route/script_code.h"
+#include "services/script/engine.h"
 
 enum {
     QUIET_MS = 250, /* after a touch that has moved nothing, and after a failure */

@@ -1,7 +1,7 @@
 /*
  * script_uses.h — what a node tells and asks the catalog in the background.
  *
- * A write in the group of partition 0 keeps its own script cached (command/catalog/catalog.h).  A
+ * A write in the group of partition 0 keeps its own script cached (services/catalog/catalog.h).  A
  * read, or a call for another group, cannot.  The client's node sends one request at a time with
  *
  *   SCRIPT CACHE   for the unsaved bodies of its copy: a first one at once, and others in batches

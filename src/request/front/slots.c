@@ -13,19 +13,19 @@
  *   KEYS, SCAN, DBSIZE ...     what this node leads: such clients ask all nodes and add up
  *                              (with slot-port-per-node a replica answers for its master)
  *
- * Read next: command/admin/cmd_slots.c, route/route.c.
+ * Read next: services/admin/cmd_slots.c, route/route.c.
  */
 #include "request/front/front_internal.h"
 
 #include "base/assert.h"
 #include "base/hash.h"
 #include "base/text.h"
-#include "command/admin/admin.h"
 #include "command/command_table.h"
 #include "config/config.h"
 #include "meta/members.h"
 #include "partition/snapshot/snapshots.h"
 #include "replication/consensus.h"
+#include "services/admin/admin.h"
 
 static bool refuse(struct dispatch *dispatch, struct request *request, const char *message)
 {

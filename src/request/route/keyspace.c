@@ -12,7 +12,7 @@
  * database is done in one call, and in a large one no partition is asked in vain.  What was found
  * beyond COUNT is not used; the cursor stops behind the last partition that was, or inside it.
  *
- * Read next: gather.h, command/keys/scan_request.h, command/keys/cmd_keyspace.c (a part).
+ * Read next: gather.h, types/generic/scan_request.h, types/generic/cmd_keyspace.c (a part).
  */
 #include "answer/gather.h"
 #include "base/assert.h"
@@ -20,7 +20,6 @@
 #include "base/mutant.h"
 #include "base/text.h"
 #include "command/command_table.h"
-#include "command/keys/scan_request.h"
 #include "config/config.h"
 #include "io/io.h"
 #include "meta/members.h"
@@ -28,6 +27,7 @@
 #include "partition/snapshot/snapshots.h"
 #include "request/route/plan.h"
 #include "request/route/route.h"
+#include "types/generic/scan_request.h"
 
 enum { SCAN_PARTS_MAX = 256 }; /* partitions asked in one call, however few keys they hold */
 

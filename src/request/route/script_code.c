@@ -5,7 +5,6 @@
 
 #include "base/seal.h"
 #include "base/text.h"
-#include "command/script/engine.h"
 #include "io/io.h"
 #include "network/protocol/reply_check.h"
 #include "request/common/seen.h"
@@ -13,6 +12,7 @@
 #include "request/exec/forward/forward.h"
 #include "request/exec/txn/span.h"
 #include "request/route/route.h"
+#include "services/script/engine.h"
 
 enum script_need script_need_of(const struct call *call, bool is_far)
 {

@@ -1,14 +1,14 @@
 /*
  * script_code.h — what the scripts of a request need from the catalog, which lives in the group of
- * partition 0 (command/catalog/catalog.h), and how code is attached to a call for another group.
+ * partition 0 (services/catalog/catalog.h), and how code is attached to a call for another group.
  *
  * Read next: front/catalog.c, which holds a request until its code is there.
  */
 #pragma once
 
-#include "command/catalog/attached.h"
 #include "partition/catalog_peers.h"
 #include "request/common/common.h"
+#include "services/catalog/attached.h"
 
 struct dispatch;
 

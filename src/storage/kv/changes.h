@@ -44,7 +44,7 @@ struct key_change {
 struct change_listener {
     void (*on_change)(void *context, const struct key_change *change);
     void *context;
-    /* What the entry publishes (command/push/push.h); may be NULL. */
+    /* What the entry publishes (services/push/push.h); may be NULL. */
     void (*on_messages)(void *context, struct slice messages, struct kv_block *block);
     /* A leader is about to log what this overlay holds, which may be looked at; may be NULL. */
     void (*on_effects)(void *context, struct effects *effects);

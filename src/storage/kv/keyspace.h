@@ -22,7 +22,7 @@ struct keyspace_encodings {
     int32_t list_size; /* elements; -1 to -5: 4 KiB to 64 KiB */
 };
 
-/* What a node has left (command/room.h). */
+/* What a node has left (db/room.h). */
 struct room {
     uint64_t data_bytes;    /* by which the data may grow under maxmemory, here and on replicas */
     uint64_t memory_bytes;  /* that can be allocated and used */
@@ -45,9 +45,9 @@ struct keyspace {
     uint32_t event_classes;     /* enum event_class: that are published; 0: none */
     struct keyspace_encodings encodings;
     struct readouts readouts;
-    bool may_have_prepared;    /* false: no partition has a record of command/prepared.h */
+    bool may_have_prepared;    /* false: no partition has a record of db/prepared.h */
     uint64_t replacements;     /* keyspace_report_replaced */
-    uint64_t catalog_revision; /* the highest that this node knows (command/catalog/catalog.h) */
+    uint64_t catalog_revision; /* the highest that this node knows (services/catalog/catalog.h) */
     struct key_changes changes;
     struct removals *removals; /* owned; NULL until WATCH needs them (removals.h) */
     struct {                   /* whoever applies entries tells the index of a partition's latest */
@@ -65,8 +65,8 @@ struct keyspace {
         struct room (*measure)(void *context, uint32_t partition);
         void *context;
     } room;
-    struct push *push;             /* borrowed: command/push/push.h; NULL: there are no clients */
-    struct script_engine *scripts; /* borrowed: command/script/engine.h; NULL: none run here */
+    struct push *push;             /* borrowed: services/push/push.h; NULL: there are no clients */
+    struct script_engine *scripts; /* borrowed: services/script/engine.h; NULL: none run here */
 };
 
 void keyspace_init(struct keyspace *keyspace, uint32_t count, uint64_t hash_seed);

@@ -1,8 +1,8 @@
 /*
  * kv_corrupt.c — damage on purpose: what bad memory does to a key (DEBUG CORRUPT, FAULT CORRUPT).
  */
-#include "storage/collections/items.h"
 #include "storage/kv/kv_internal.h"
+#include "storage/values/items.h"
 
 /* Bytes of the value that can be any; size 0: it has none. */
 static struct slice loose_bytes(const struct kv_entry *entry, struct kv_scratch *scratch)

@@ -10,9 +10,9 @@
 #include "base/endian.h"
 #include "base/hash.h"
 #include "base/prefetch.h"
-#include "storage/collections/items.h"
-#include "storage/collections/items_large.h"
 #include "storage/kv/kv_internal.h"
+#include "storage/values/items.h"
+#include "storage/values/items_large.h"
 
 enum {
     WINDOW_BYTES = 1 << 20, /* of a long text, read at a time: some hundred microseconds */

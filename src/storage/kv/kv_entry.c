@@ -7,9 +7,9 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/text.h"
-#include "storage/collections/items_large.h"
 #include "storage/kv/kv_block.h"
 #include "storage/kv/kv_seal.h"
+#include "storage/values/items_large.h"
 
 enum { MOVED_BYTES_MAX = 14336 }; /* larger ones have pages of their own */
 

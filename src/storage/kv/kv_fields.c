@@ -7,8 +7,8 @@
  * Read next: fields.h, kv_expiry.c.
  */
 #include "base/assert.h"
-#include "storage/collections/fields.h"
 #include "storage/kv/kv_internal.h"
+#include "storage/values/fields.h"
 
 static const struct items_large *expiring(const struct kv_entry *entry)
 {

@@ -8,8 +8,8 @@
  * Read next: items.h, items_large.h.
  */
 #include "base/assert.h"
-#include "storage/collections/items_large.h"
 #include "storage/kv/kv_internal.h"
+#include "storage/values/items_large.h"
 
 struct tree_heap *kv_heap(struct kv *kv)
 {

@@ -5,8 +5,8 @@
 
 #include "base/assert.h"
 #include "base/text.h"
-#include "storage/collections/items_large.h"
 #include "storage/kv/kv_internal.h"
+#include "storage/values/items_large.h"
 
 #include <stddef.h>
 #include <stdio.h>

@@ -15,10 +15,10 @@
 #include "base/database.h"
 #include "base/mem.h"
 #include "base/mutant.h"
-#include "storage/collections/items_large.h"
-#include "storage/collections/items_long.h"
-#include "storage/collections/stale.h"
 #include "storage/kv/kv_internal.h"
+#include "storage/values/items_large.h"
+#include "storage/values/items_long.h"
+#include "storage/values/stale.h"
 
 enum { DRAIN_BATCH = 64 }; /* entries taken from a detached table at a time */
 

@@ -5,7 +5,7 @@
  * asked.  What it does not know counts as removed.  That is the node's own knowledge, and no state
  * of a partition: nothing that runs from the log may ask.
  *
- * Read next: changes.h, command/watch.h.
+ * Read next: changes.h, services/transaction/watch.h.
  */
 #pragma once
 

@@ -9,7 +9,7 @@
  * with is given up after READOUT_IDLE_MS, and after READOUT_LEFT_MS when somebody else needs its
  * place; so is one for which too much is kept.  Whoever read it begins anew.
  *
- * Read next: command/keys/cmd_readout.c.
+ * Read next: services/backup/cmd_readout.c.
  */
 #pragma once
 

@@ -7,12 +7,12 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
-#include "storage/collections/items_large.h"
-#include "storage/collections/items_long.h"
-#include "storage/collections/packed.h"
 #include "storage/kv/kv_digest.h"
 #include "storage/kv/kv_seal.h"
 #include "storage/snapshot/snapshot_format.h"
+#include "storage/values/items_large.h"
+#include "storage/values/items_long.h"
+#include "storage/values/packed.h"
 
 enum { PART_BYTES = 64 << 10 }; /* of a large collection, about, or a long string, in one entry */
 

@@ -34,7 +34,7 @@
 enum entry_kind {
     ENTRY_NOOP = 0,     /* no body: first entry of a term */
     ENTRY_COMMAND = 1,  /* varint opcode, varint argc, argc x (varint size, bytes): run at apply */
-    ENTRY_EFFECT = 2,   /* resulting values: a list of puts and deletes (command/effect.h) */
+    ENTRY_EFFECT = 2,   /* resulting values: a list of puts and deletes (db/effect.h) */
     ENTRY_EXPIRE = 3,   /* varint count, count x u64 key hash: drop those expired at time_ms */
     ENTRY_CONFIG = 4,   /* reserved: replica set of the group */
     ENTRY_VERIFY = 5,   /* reserved: compare digests at this index */

@@ -9,7 +9,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
-#include "command/admin/command_syntax.h"
+#include "services/admin/command_syntax.h"
 
 #include <stdarg.h>
 

@@ -11,10 +11,10 @@
 
 #include "base/arena.h"
 #include "base/assert.h"
-#include "command/admin/admin.h"
-#include "command/admin/on_nodes.h"
 #include "network/protocol/protocol_resp.h"
 #include "network/protocol/reply.h"
+#include "services/admin/admin.h"
+#include "services/admin/on_nodes.h"
 
 enum { NOW_S = 1700000000 };
 static const uint64_t now_ms = NOW_S * 1000ull + 123;

@@ -5,8 +5,8 @@
 
 #include "base/buffer.h"
 #include "base/mem.h"
-#include "command/admin/command_syntax.h"
 #include "command/command.h"
+#include "services/admin/command_syntax.h"
 
 /* In parentheses behind each node: b for a block, o for a choice; then ? and + for its flags. */
 static void tree_print(const struct syntax *syntax, struct buffer *out)

@@ -3,8 +3,8 @@
  */
 #include "test.h"
 
-#include "command/overlay/drafts.h"
-#include "command/overlay/overlay.h"
+#include "db/overlay/drafts.h"
+#include "db/overlay/overlay.h"
 #include "storage/kv/kv_block.h"
 #include "storage/kv/kv_seal.h"
 #include "test_lines.h"

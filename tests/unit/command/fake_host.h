@@ -8,11 +8,11 @@
 #pragma once
 
 #include "base/mem.h"
-#include "command/acl/acl.h"
-#include "command/admin/host.h"
 #include "command/command.h"
-#include "command/push/push.h"
 #include "network/server/server.h"
+#include "services/acl/acl.h"
+#include "services/admin/host.h"
+#include "services/push/push.h"
 
 #include <stdio.h>
 

@@ -3,7 +3,7 @@
  */
 #include "base/features.h"
 
-#include "command/effect.h"
+#include "db/effect.h"
 #include "storage/snapshot/snapshot_format.h"
 #include "storage/wal/aof_format.h"
 #include "storage/wal/entry.h"

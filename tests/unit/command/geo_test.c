@@ -5,7 +5,7 @@
 #include "test.h"
 
 #include "base/prng.h"
-#include "command/types/geo.h"
+#include "types/zset/geo.h"
 
 #include <math.h>
 

@@ -3,11 +3,11 @@
  */
 #include "test.h"
 
-#include "command/growth.h"
 #include "rdb/rdb_payload.h"
 #include "rdb/rdb_value.h"
 #include "storage/kv/kv_seal.h"
 #include "test_lines.h"
+#include "types/generic/growth.h"
 
 enum { LARGE = 1 << 20 };
 

@@ -1,7 +1,7 @@
 /*
  * hll_test.c — HyperLogLogs count well, and both forms hold the same registers.
  */
-#include "command/types/hll.h"
+#include "types/string/hll.h"
 
 #include "base/prng.h"
 #include "base/text.h"

@@ -5,7 +5,7 @@
  * No test measures time.  The engine looks at its clock once for each megabyte of work, so the
  * looks count the work; and the clock here advances by a millisecond at each look.
  */
-#include "command/script/interpreter.h"
+#include "services/script/interpreter.h"
 
 #include "test.h"
 #include "test_db.h"

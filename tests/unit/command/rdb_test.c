@@ -12,8 +12,8 @@
 #include "rdb/rdb_listpack.h"
 #include "rdb/rdb_payload.h"
 #include "rdb/rdb_value.h"
-#include "storage/collections/items_large.h"
-#include "storage/collections/stream.h"
+#include "storage/values/items_large.h"
+#include "storage/values/stream.h"
 
 #include <math.h>
 

@@ -7,9 +7,9 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/prng.h"
-#include "command/stats/latency.h"
-#include "command/stats/slowlog.h"
-#include "command/stats/stats.h"
+#include "services/stats/latency.h"
+#include "services/stats/slowlog.h"
+#include "services/stats/stats.h"
 
 /* ── histograms ──────────────────────────────────────────────────────────────────────────────── */
 

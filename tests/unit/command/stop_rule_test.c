@@ -1,7 +1,7 @@
 /*
  * stop_rule_test.c — whether a node may stop, against majorities that are counted by brute force.
  */
-#include "command/admin/stop_rule.h"
+#include "services/admin/stop_rule.h"
 
 #include "test.h"
 

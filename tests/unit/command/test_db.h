@@ -11,8 +11,8 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "command/command.h"
-#include "command/effect.h"
-#include "command/script/engine.h"
+#include "db/effect.h"
+#include "services/script/engine.h"
 
 struct test_db {
     struct keyspace keyspace;

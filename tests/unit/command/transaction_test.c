@@ -7,7 +7,7 @@
 
 #include "base/prng.h"
 #include "base/text.h"
-#include "command/effect_internal.h"
+#include "db/effect_internal.h"
 #include "test_db.h"
 
 #include <stdio.h>

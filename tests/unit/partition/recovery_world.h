@@ -12,7 +12,7 @@
 #include "../storage/fake_disk.h"
 #include "base/prng.h"
 #include "cluster/raft/confchange.h"
-#include "command/effect.h"
+#include "db/effect.h"
 #include "meta/members.h"
 #include "partition/snapshot/group_aux.h"
 #include "storage/snapshot/snapshot.h"

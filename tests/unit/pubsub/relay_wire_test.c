@@ -5,7 +5,7 @@
 #include "pubsub/relay_wire.h"
 
 #include "base/mem.h"
-#include "command/push/push.h"
+#include "services/push/push.h"
 #include "test.h"
 
 static const struct event events[] = {

@@ -2,8 +2,8 @@
  * changes_test.c — each way in which a key changes is reported, and only while an entry is applied.
  */
 #include "base/database.h"
-#include "storage/collections/items_large.h"
 #include "storage/kv/keyspace.h"
+#include "storage/values/items_large.h"
 #include "test.h"
 
 enum { PARTITION = 3, VERSION = 9 };

@@ -1,7 +1,7 @@
 /*
  * items_bulk_test.c — all at once gives what one after the other does.
  */
-#include "storage/collections/items_bulk.h"
+#include "storage/values/items_bulk.h"
 
 #include "base/prng.h"
 #include "test.h"

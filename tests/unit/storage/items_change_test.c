@@ -2,11 +2,11 @@
  * items_change_test.c — what differs between a collection and its changed copy makes the one of the
  * other, and is short when little was changed.
  */
-#include "storage/collections/items_change.h"
+#include "storage/values/items_change.h"
 
 #include "base/endian.h"
 #include "base/prng.h"
-#include "storage/collections/stream.h"
+#include "storage/values/stream.h"
 #include "test.h"
 
 enum { MEMBERS = 6000, TEXT_MAX = 64 };

@@ -6,13 +6,13 @@
  * arrays.  What a view shows goes through snapshot blocks into another keyspace, which must answer
  * every question in the same way, by rank too: replicas are made like that.
  */
-#include "storage/collections/items.h"
+#include "storage/values/items.h"
 
 #include "base/mem.h"
 #include "base/prng.h"
-#include "storage/collections/items_large.h"
-#include "storage/collections/items_prefetch.h"
 #include "storage/snapshot/snapshot_block.h"
+#include "storage/values/items_large.h"
+#include "storage/values/items_prefetch.h"
 #include "test.h"
 
 #include <stdio.h>

@@ -4,8 +4,8 @@
 #include "base/database.h"
 #include "base/hash.h"
 #include "base/prng.h"
-#include "storage/collections/items_large.h"
 #include "storage/kv/kv_store.h"
+#include "storage/values/items_large.h"
 #include "test.h"
 
 #include <stdio.h>

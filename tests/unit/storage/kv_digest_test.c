@@ -5,10 +5,10 @@
  */
 #include "base/mem.h"
 #include "base/prng.h"
-#include "storage/collections/items_large.h"
 #include "storage/kv/kv_digest.h"
 #include "storage/kv/kv_internal.h"
 #include "storage/snapshot/snapshot_block.h"
+#include "storage/values/items_large.h"
 #include "test.h"
 
 enum { SEED = 12345, KEYS = 400, STEPS = 60000, VALUE_MAX = 9000 };

@@ -4,13 +4,13 @@
  */
 #include "base/mem.h"
 #include "base/spool.h"
-#include "storage/collections/items_change.h"
-#include "storage/collections/items_long.h"
-#include "storage/collections/stream.h"
 #include "storage/kv/kv_block.h"
 #include "storage/kv/kv_digest.h"
 #include "storage/kv/kv_seal.h"
 #include "storage/snapshot/snapshot_block.h"
+#include "storage/values/items_change.h"
+#include "storage/values/items_long.h"
+#include "storage/values/stream.h"
 
 #include "../test.h"
 

@@ -7,9 +7,9 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/prng.h"
-#include "storage/collections/items_large.h"
 #include "storage/kv/kv_digest.h"
 #include "storage/snapshot/snapshot_block.h"
+#include "storage/values/items_large.h"
 #include "test.h"
 
 enum { HASH_SEED = 5, KEYS = 3000, TEXT_MAX = 6000, NAME_BYTES = 40 };

@@ -2,11 +2,11 @@
  * stale_test.c — sorted sets that lose long ranges, against an array of scores: swept or not, they
  * say the same.
  */
-#include "storage/collections/stale.h"
+#include "storage/values/stale.h"
 
 #include "base/endian.h"
 #include "base/prng.h"
-#include "storage/collections/items_change.h"
+#include "storage/values/items_change.h"
 #include "test.h"
 
 enum { NAMES = 4000, MISSING = 0 };

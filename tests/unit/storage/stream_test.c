@@ -5,14 +5,14 @@
  * view is opened; what it shows, after more changes, goes through snapshot blocks into another
  * keyspace, and is compared with a copy of the arrays.
  */
-#include "storage/collections/stream.h"
+#include "storage/values/stream.h"
 
 #include "base/mem.h"
 #include "base/prng.h"
-#include "storage/collections/packed.h"
-#include "storage/collections/stream_rows.h"
-#include "storage/collections/stream_text.h"
 #include "storage/snapshot/snapshot_block.h"
+#include "storage/values/packed.h"
+#include "storage/values/stream_rows.h"
+#include "storage/values/stream_text.h"
 #include "test.h"
 
 enum {

@@ -2,16 +2,16 @@
  * admin.c — commands that look at a node and not at keys. They run here, or with `ON node` and
  * `ON ALL` on other nodes.
  *
- * Read next: admin_wait.c (replies that come later), command/admin/on_nodes.h, answer/ask.h.
+ * Read next: admin_wait.c (replies that come later), services/admin/on_nodes.h, answer/ask.h.
  */
 #include "request/exec/admin/admin.h"
 
 #include "answer/ask.h"
 #include "base/assert.h"
-#include "command/audit/audit.h"
 #include "config/config.h"
 #include "io/io.h"
 #include "request/exec/forward/forward.h"
+#include "services/audit/audit.h"
 
 static struct command_ctx ctx_of(struct dispatch *dispatch, const struct request *request,
                                  struct reply *reply)

@@ -4,7 +4,6 @@
 #include "request/exec/admin/admin.h"
 
 #include "base/mem.h"
-#include "command/admin/host.h"
 #include "config/config.h"
 #include "partition/memory/relief.h"
 #include "partition/snapshot/snapshots.h"
@@ -12,6 +11,7 @@
 #include "repair/scrub/scrub.h"
 #include "replication/leader_hints.h"
 #include "replication/wait_replicas.h"
+#include "services/admin/host.h"
 
 /* SAVE, WAITAOF, WAIT, CLUSTER DRAIN ...: an answer that waits for the disk, or for other nodes. */
 struct waiting_answer {

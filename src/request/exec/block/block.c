@@ -6,12 +6,12 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/text.h"
-#include "command/acl/acl.h"
-#include "command/admin/host.h"
 #include "io/log.h"
 #include "network/protocol/reply_check.h"
 #include "request/common/common.h"
 #include "request/exec/block/block_internal.h"
+#include "services/acl/acl.h"
+#include "services/admin/host.h"
 
 enum {
     ID_TEXT_BYTES = 2 * TEXT_I64_BYTES_MAX,

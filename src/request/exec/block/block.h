@@ -4,7 +4,7 @@
  * A waiter lives on its client's node, never in the log or among the forwarded requests.  For each
  * of its keys it has a place in a queue at that key's leader (wait_queues.h), which may be this
  * node.  When the leader says READY, the command runs like any other, in its form that does not
- * wait (command/types/blocking.h).  If that finds nothing after all, the waiter goes back to its
+ * wait (types/generic/blocking.h).  If that finds nothing after all, the waiter goes back to its
  * place.
  *
  *   client's node                          leader
@@ -30,8 +30,8 @@
  */
 #pragma once
 
-#include "command/types/blocking.h"
 #include "request/request.h"
+#include "types/generic/blocking.h"
 
 struct block;
 struct peer_event;

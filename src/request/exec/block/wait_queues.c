@@ -5,7 +5,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
-#include "command/overlay/overlay.h"
+#include "db/overlay/overlay.h"
 #include "io/io.h"
 #include "partition/locks.h"
 #include "partition/shard.h"

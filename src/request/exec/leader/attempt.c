@@ -8,8 +8,6 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/mutant.h"
-#include "command/growth.h"
-#include "command/standby/standby.h"
 #include "meta/members.h"
 #include "partition/locks.h"
 #include "partition/memory/evict.h"
@@ -18,6 +16,8 @@
 #include "replication/leader_hints.h"
 #include "request/exec/forward/forward.h"
 #include "request/exec/forward/poison.h"
+#include "services/standby/standby.h"
+#include "types/generic/growth.h"
 
 enum {
     LARGE_WRITE_BYTES = 32 << 10,

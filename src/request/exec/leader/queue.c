@@ -37,10 +37,10 @@
 
 #include "base/mem.h"
 #include "base/mutant.h"
-#include "command/stats/txn_stats.h"
 #include "config/config.h"
 #include "partition/overlay.h"
 #include "request/exec/forward/forward.h"
+#include "services/stats/txn_stats.h"
 
 static void review(struct dispatch *dispatch, uint32_t slot);
 

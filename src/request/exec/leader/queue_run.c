@@ -6,14 +6,14 @@
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "base/thresholds.h"
-#include "command/growth.h"
-#include "command/room.h"
 #include "config/config.h"
+#include "db/room.h"
 #include "partition/forecast.h"
 #include "partition/overlay.h"
 #include "partition/speculation.h"
 #include "request/exec/forward/forward.h"
 #include "request/exec/leader/handoff.h"
+#include "types/generic/growth.h"
 
 enum {
     SPECULATED_BYTES_MAX = 64 << 10, /* of a request */

@@ -19,9 +19,9 @@
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "base/text.h"
-#include "command/catalog/attached.h"
 #include "network/protocol/reply_check.h"
 #include "request/common/seen.h"
+#include "services/catalog/attached.h"
 
 enum { REST_MS = 10000 };
 

@@ -19,7 +19,7 @@
 #include "base/mutant.h"
 #include "base/thresholds.h"
 #include "command/calls.h"
-#include "command/effect_internal.h"
+#include "db/effect_internal.h"
 #include "io/io.h"
 #include "network/protocol/reply_check.h"
 #include "partition/catalog_peers.h"

@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "command/overlay/remote.h"
+#include "db/overlay/remote.h"
 #include "request/exec/txn/participant.h"
 
 struct batch;

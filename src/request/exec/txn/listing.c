@@ -7,9 +7,9 @@
 #include "request/exec/txn/coordinator.h"
 
 #include "base/text.h"
-#include "command/keys/scan_request.h"
-#include "command/standby/standby.h"
 #include "io/linux/io_standby.h"
+#include "services/standby/standby.h"
+#include "types/generic/scan_request.h"
 
 struct name {
     struct slice key;

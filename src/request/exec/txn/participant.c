@@ -6,9 +6,9 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/mutant.h"
-#include "command/standby/standby.h"
 #include "io/io.h"
 #include "partition/spoiled.h"
+#include "services/standby/standby.h"
 
 enum { TICK_MS = 10, QUEUED_PATIENCES = 2, SCRATCH_KEPT_BYTES = 256 << 10 };
 

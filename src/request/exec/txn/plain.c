@@ -10,8 +10,8 @@
  */
 #include "request/exec/txn/coordinator.h"
 
-#include "command/push/push.h"
 #include "network/protocol/reply_check.h"
+#include "services/push/push.h"
 
 /* A request, or one of a bundle.  All lies in the workspace's arena. */
 struct plain_call {

@@ -21,12 +21,12 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/mutant.h"
-#include "command/push/push.h"
-#include "command/room.h"
-#include "command/script/engine.h"
-#include "command/standby/standby.h"
+#include "db/room.h"
 #include "io/linux/io_fiber.h"
 #include "partition/catalog_peers.h"
+#include "services/push/push.h"
+#include "services/script/engine.h"
+#include "services/standby/standby.h"
 
 enum {
     GUESSES_FREE = 2,  /* of a request in an attempt, whatever they repeat */

@@ -15,7 +15,7 @@
 #include "request/exec/txn/coordinator.h"
 
 #include "base/mem.h"
-#include "command/push/key_messages.h"
+#include "db/notify/key_messages.h"
 #include "wire/forward_wire.h"
 
 enum {

@@ -10,10 +10,10 @@
 
 #include "base/mem.h"
 #include "base/text.h"
-#include "command/keys/encoding.h"
-#include "command/push/key_messages.h"
-#include "command/types/blocking.h"
-#include "command/types/stream_keys.h"
+#include "db/notify/key_messages.h"
+#include "types/generic/blocking.h"
+#include "types/generic/encoding.h"
+#include "types/stream/stream_keys.h"
 
 /* ── parts ───────────────────────────────────────────────────────────────────────────────────── */
 

@@ -50,12 +50,12 @@
  *   delegate.c     the node that runs their requests
  *   clock.c        the time by which a request runs
  *
- * Read next: step.h (the messages), partition/locks.h, command/prepared.h.
+ * Read next: step.h (the messages), partition/locks.h, db/prepared.h.
  */
 #pragma once
 
-#include "command/stats/txn_stats.h"
 #include "request/exec/forward/forward.h"
+#include "services/stats/txn_stats.h"
 
 struct conn;
 struct request;

@@ -11,10 +11,10 @@
 #include "base/text.h"
 #include "base/thresholds.h"
 #include "command/calls.h"
-#include "command/room.h"
+#include "db/room.h"
 #include "network/protocol/reply_check.h"
 #include "partition/overlay.h"
-#include "storage/collections/items_large.h"
+#include "storage/values/items_large.h"
 
 enum {
     SPARE_MAX = 64,

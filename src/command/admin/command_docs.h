@@ -1,9 +1,0 @@
-/*
- * command_docs.h — the documentation of a command as COMMAND DOCS shows it.
- */
-#pragma once
-
-#include "command/admin/admin.h"
-
-/* One map; that of a container holds its subcommands. */
-void docs_reply_command(struct reply *reply, const struct command *command);

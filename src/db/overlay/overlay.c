@@ -1,0 +1,630 @@
+/*
+ * overlay.c — finding and changing keys in effects mode (overlay.h).
+ */
+#include "db/overlay/overlay.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "base/prefetch.h"
+#include "db/notify/key_messages.h"
+#include "db/overlay/drafts.h"
+#include "db/overlay/remote.h"
+#include "db/overlay/unapplied.h"
+#include "db/room.h"
+#include "storage/kv/kv_block.h"
+#include "storage/kv/kv_seal.h"
+#include "storage/values/items_large.h"
+#include "storage/values/stale.h"
+
+enum {
+    NOTES_FIRST = 64,
+    BODY_KEPT_BYTES = 16 << 10, /* a larger buffer is not kept for the next use */
+    SEEN_RECENT = 8,            /* a key is looked for among so many before it is added */
+    NOTE_BYTES = 128,           /* with its places in tables, about */
+};
+
+/* ── life ────────────────────────────────────────────────────────────────────────────────────── */
+
+static struct overlay *overlay_of(struct effects *effects)
+{
+    if (UNLIKELY(effects->overlay == NULL)) {
+        uint32_t partitions = effects->keyspace->count;
+        struct overlay *overlay = mem_zalloc(sizeof(*overlay) + partitions * sizeof(struct layer));
+        overlay->trees = kv_new(effects->keyspace->hash_seed);
+        overlay->used = mem_alloc(partitions * sizeof(overlay->used[0]));
+        overlay->partitions = partitions;
+        effects->overlay = overlay;
+    }
+    return effects->overlay;
+}
+
+struct kv *overlay_give_trees(struct effects *effects)
+{
+    struct overlay *overlay = effects->overlay;
+    struct kv *trees = overlay->trees;
+    for (uint32_t i = 0; i < overlay->partitions; i++) {
+        kv_free(overlay->layers[i].kv);
+    }
+    effects_reclaim(effects);
+    stale_unpin_all(&overlay->pins);
+    mem_free(overlay->notes);
+    mem_free(overlay->index);
+    mem_free(overlay->used);
+    arena_free(&overlay->arena);
+    mem_free(overlay);
+    effects->overlay = NULL;
+    return trees;
+}
+
+static void overlay_free(struct effects *effects)
+{
+    if (effects->overlay != NULL) {
+        kv_free(overlay_give_trees(effects));
+    }
+}
+
+static uint32_t *index_place(const struct overlay *overlay, struct slice key, uint64_t hash)
+{
+    uint32_t mask = 2 * overlay->capacity - 1;
+    for (uint32_t at = (uint32_t)hash & mask;; at = (at + 1) & mask) {
+        const struct note *note = note_at(overlay, overlay->index[at]);
+        if (note == NULL || (note->hash == hash && slice_equal(note->key, key))) {
+            return &overlay->index[at];
+        }
+    }
+}
+
+void overlay_release(struct effects *effects)
+{
+    struct overlay *overlay = effects->overlay;
+    if (overlay == NULL || overlay->count > OVERLAY_NOTES_KEPT) {
+        overlay_free(effects);
+        return;
+    }
+    while (overlay->count > 0) { /* the newest first, so that the others are still found */
+        const struct note *note = &overlay->notes[--overlay->count];
+        *index_place(overlay, note->key, note->hash) = 0;
+        (void)kv_delete(overlay->layers[note->partition].kv, note->key, note->hash);
+    }
+    while (overlay->used_count > 0) {
+        struct layer *layer = &overlay->layers[overlay->used[--overlay->used_count]];
+        *layer = (struct layer){ .kv = layer->kv };
+    }
+    effects_reclaim(effects);
+    stale_unpin_all(&overlay->pins);
+    arena_reset(&overlay->arena);
+    overlay->script.body.size = 0;
+    overlay->bytes = overlay->data_bytes = overlay->gone_bytes = 0;
+}
+
+void effects_reclaim(struct effects *effects)
+{
+    while (effects->overlay != NULL && tree_reclaim(kv_heap(effects->overlay->trees), UINT32_MAX)) {
+    }
+}
+
+void effects_deinit(struct effects *effects)
+{
+    for (uint32_t i = 0; i < effects->capacity; i++) {
+        buffer_free(&effects->parts[i].body);
+    }
+    mem_free(effects->parts);
+    mem_free(effects->part_of);
+    buffer_free(&effects->messages);
+    buffer_free(&effects->versions);
+    mem_free(effects->seen);
+    overlay_free(effects);
+    drafts_free(effects->drafts);
+    *effects = (struct effects){ 0 };
+}
+
+void effects_reset(struct effects *effects, const struct keyspace *keyspace)
+{
+    if (effects->keyspace != keyspace) {
+        effects_deinit(effects);
+    }
+    overlay_release(effects);
+    for (uint32_t i = 0; i < effects->count; i++) {
+        struct effects_part *part = &effects->parts[i];
+        effects->part_of[part->partition] = 0;
+        part->body.size = 0;
+        if (part->body.capacity > BODY_KEPT_BYTES) {
+            buffer_free(&part->body);
+        }
+    }
+    buffer_free(&effects->messages);
+    buffer_free(&effects->versions);
+    drafts_free(effects->drafts);
+    *effects = (struct effects){
+        .seen = effects->seen,
+        .seen_capacity = effects->seen_capacity,
+        .keyspace = keyspace,
+        .overlay = effects->overlay,
+        .parts = effects->parts,
+        .capacity = effects->capacity,
+        .part_of = effects->part_of,
+    };
+}
+
+/* ── room ────────────────────────────────────────────────────────────────────────────────────── */
+
+const char *effects_refusal(const struct effects *effects)
+{
+    return effects->lacks_room
+               ? room_lacking
+               : "ERR what it would change is too large for the log; nothing was written";
+}
+
+static void refuse_for_room(struct effects *effects)
+{
+    effects->lacks_room |= !effects->is_too_large;
+    effects->is_too_large = true;
+}
+
+bool effects_have_room(struct effects *effects, uint64_t bytes)
+{
+    while (!effects->is_too_large) {
+        uint64_t messages =
+            LIKELY(effects->messages.size == 0) ? 0 : effects_messages_cost(effects);
+        if (room_has(effects->keyspace, bytes + messages, &effects->assured.memory_bytes)) {
+            break;
+        }
+        if (!effects_drop_key_messages(effects)) {
+            refuse_for_room(effects);
+        }
+    }
+    return !effects->is_too_large;
+}
+
+/* The arguments count for maxmemory already, and go when their values have become data. */
+void effects_mind_maxmemory(struct effects *effects, uint32_t argc, const struct slice *argv)
+{
+    uint64_t bytes = ROOM_OVERDRAFT_BYTES;
+    for (uint32_t i = 0; i < argc; i++) {
+        bytes += argv[i].size;
+    }
+    effects->overdraft_bytes = bytes > effects->overdraft_bytes ? bytes : effects->overdraft_bytes;
+}
+
+uint64_t overlay_held_bytes(const struct overlay *overlay)
+{
+    return overlay->bytes + kv_heap(overlay->trees)->nodes_bytes;
+}
+
+/* Whether the overlay may stay as it is, with so many bytes more of data in a partition. */
+static bool may_grow(struct effects *effects, uint32_t partition, uint64_t more)
+{
+    const struct overlay *overlay = effects->overlay;
+    uint64_t data = overlay->data_bytes + more;
+    uint64_t growth = data > overlay->gone_bytes ? data - overlay->gone_bytes : 0;
+    uint64_t overdraft = effects->overdraft_bytes;
+    if (UNLIKELY(growth > overdraft + effects->assured.data_bytes) && overdraft != 0) {
+        uint32_t place = effects->remote != NULL ? ROOM_NO_PARTITION : partition;
+        effects->assured.data_bytes = room_measure(effects->keyspace, place).data_bytes;
+        if (growth > overdraft + effects->assured.data_bytes) {
+            refuse_for_room(effects);
+        }
+    }
+    uint64_t held = overlay_held_bytes(overlay);
+    return effects_have_room(effects, held > growth ? held : growth);
+}
+
+static void layer_count_data(struct overlay *overlay, struct layer *layer)
+{
+    uint64_t bytes = kv_stats(layer->kv)->data_bytes;
+    overlay->data_bytes += bytes - layer->data_bytes;
+    layer->data_bytes = bytes;
+}
+
+void layer_count_gone(struct effects *effects, uint32_t partition, uint64_t bytes)
+{
+    struct layer *layer = &effects->overlay->layers[partition];
+    uint64_t all = kv_stats(effects->keyspace->partitions[partition])->data_bytes;
+    uint64_t left = all > layer->gone_bytes ? all - layer->gone_bytes : 0;
+    layer->gone_bytes += bytes < left ? bytes : left;
+    effects->overlay->gone_bytes += bytes < left ? bytes : left;
+}
+
+/* ── notes ───────────────────────────────────────────────────────────────────────────────────── */
+
+/* `stored`: the keyspace's entry, if its value is used. */
+static void note_seen(struct effects *effects, struct effects_key key,
+                      const struct kv_entry *stored)
+{
+    const struct items_large *large = stored == NULL ? NULL : kv_entry_large(stored);
+    uint32_t count = effects->seen_count;
+    if (large != NULL && UNLIKELY(large->stale != NULL) && effects->remote == NULL) {
+        stale_pin(&overlay_of(effects)->pins, large);
+    }
+    for (uint32_t i = count; i > 0 && i + SEEN_RECENT > count; i--) {
+        const struct effects_seen *seen = &effects->seen[i - 1];
+        if (seen->hash == key.hash && seen->partition == key.partition &&
+            (large == NULL || seen->large == large)) {
+            return;
+        }
+    }
+    if (UNLIKELY(count == EFFECTS_KEYS_SEEN_MAX)) {
+        effects->has_seen_all = true;
+        return;
+    }
+    if (count == effects->seen_capacity) {
+        effects->seen_capacity = count == 0 ? NOTES_FIRST : 2 * count;
+        effects->seen = mem_realloc(effects->seen, effects->seen_capacity * sizeof(*effects->seen));
+    }
+    effects->seen[effects->seen_count++] = (struct effects_seen){ key.hash, key.partition, large };
+}
+
+struct layer *layer_use(struct effects *effects, uint32_t partition)
+{
+    struct overlay *overlay = overlay_of(effects);
+    struct layer *layer = &overlay->layers[partition];
+    if (!layer->is_used) {
+        layer->is_used = true;
+        overlay->used[overlay->used_count++] = (uint16_t)partition;
+    }
+    effects->steps += 1;
+    return layer;
+}
+
+struct note *note_find(const struct overlay *overlay, struct slice key, uint64_t hash)
+{
+    return overlay->count == 0 ? NULL : note_at(overlay, *index_place(overlay, key, hash));
+}
+
+static void notes_grow(struct overlay *overlay)
+{
+    overlay->capacity = overlay->capacity == 0 ? NOTES_FIRST : 2 * overlay->capacity;
+    overlay->notes = mem_realloc(overlay->notes, overlay->capacity * sizeof(struct note));
+    mem_free(overlay->index);
+    overlay->index = mem_zalloc(overlay->capacity * (2 * sizeof(overlay->index[0])));
+    for (uint32_t i = 0; i < overlay->count; i++) {
+        *index_place(overlay, overlay->notes[i].key, overlay->notes[i].hash) = i + 1;
+    }
+}
+
+/* False: the keyspace has to be asked. */
+static bool find_unapplied(const struct effects *effects, struct effects_key key,
+                           const struct kv_entry **out_entry)
+{
+    return effects->unapplied != NULL &&
+           unapplied_find(effects->unapplied, key.name, key.hash, out_entry) == UNAPPLIED_KNOWN;
+}
+
+static struct note *note_new(struct effects *effects, struct layer *layer, struct effects_key key)
+{
+    struct overlay *overlay = effects->overlay;
+    if (overlay->count == overlay->capacity) {
+        notes_grow(overlay);
+    }
+    ASSERT(overlay->notes != NULL);
+    char *name = arena_alloc(&overlay->arena, key.name.size + 1);
+    if (key.name.size > 0) {
+        memcpy(name, key.name.data, key.name.size);
+    }
+    const struct kv_entry *stored = NULL;
+    if (!find_unapplied(effects, key, &stored)) {
+        stored = kv_peek(effects->keyspace->partitions[key.partition], key.name, key.hash);
+    }
+    uint32_t database = database_of(key.name);
+    note_seen(effects, key, /* stored= */ NULL);
+    effects->has_seen_all |= database == DATABASE_CATALOG; /* its changes are not reported */
+    bool is_origin =
+        stored != NULL && !layer_is_cleared(layer, database) && kv_entry_flaw(stored) == 0;
+    *index_place(overlay, key.name, key.hash) = overlay->count + 1;
+    overlay->notes[overlay->count++] = (struct note){
+        .key = slice_make(name, key.name.size),
+        .hash = key.hash,
+        .stored = stored,
+        .origin = is_origin ? stored : NULL,
+        .writer = effects->writer,
+        .partition = key.partition,
+    };
+    *(layer->last == 0 ? &layer->first : &note_at(overlay, layer->last)->next) = overlay->count;
+    layer->last = overlay->count;
+    layer->hidden[database] += stored != NULL;
+    if (is_origin) {
+        layer_count_gone(effects, key.partition, kv_entry_data_bytes(stored));
+    }
+    overlay->bytes += NOTE_BYTES + key.name.size;
+    return note_at(overlay, overlay->count);
+}
+
+/* A key that is about to be written into `kv`, with `version`. */
+struct writing {
+    struct note *note;
+    struct kv *kv;
+    uint64_t version;
+};
+
+static struct writing write_begin(struct effects *effects, struct effects_key key)
+{
+    (void)effects_reach(effects, key.partition, &key, /* may_change= */ true);
+    (void)remote_need_key(effects, key);
+    struct layer *layer = layer_use(effects, key.partition);
+    if (UNLIKELY(layer->kv == NULL)) {
+        layer->kv = kv_new_overlay(effects->overlay->trees);
+    }
+    struct note *note = note_find(effects->overlay, key.name, key.hash);
+    if (note != NULL) {
+        note->writer = writer_join(note->writer, effects->writer);
+    }
+    return (struct writing){
+        .note = note != NULL ? note : note_new(effects, layer, key),
+        .kv = layer->kv,
+        /* To who compares versions the key is another one now. */
+        .version = EFFECTS_VERSION_LEAST | effects->steps,
+    };
+}
+
+/* The value now takes `bytes` of its own. */
+static void write_end(struct effects *effects, struct note *note, uint64_t bytes, bool is_touched)
+{
+    struct overlay *overlay = effects->overlay;
+    overlay->bytes += bytes - note->bytes;
+    note->bytes = bytes;
+    note->is_touched |= is_touched;
+    layer_count_data(overlay, &overlay->layers[note->partition]);
+    effects->is_too_large |= overlay_held_bytes(overlay) > effects_bytes_max(effects);
+    (void)may_grow(effects, note->partition, /* more= */ 0);
+}
+
+void note_delete(struct overlay *overlay, struct note *note)
+{
+    (void)kv_delete(overlay->layers[note->partition].kv, note->key, note->hash);
+    layer_count_data(overlay, &overlay->layers[note->partition]);
+    overlay->bytes -= note->bytes;
+    note->bytes = 0;
+    note->origin = NULL;
+    note->is_touched = true;
+}
+
+/* ── finding ─────────────────────────────────────────────────────────────────────────────────── */
+
+void layers_prefetch(const struct effects *effects, const struct slice *keys, uint32_t count)
+{
+    struct kv_wanted stored[KV_PREFETCH_MAX], changed[KV_PREFETCH_MAX];
+    uint32_t changed_count = 0;
+    ASSERT(count > 0 && count <= KV_PREFETCH_MAX);
+    for (uint32_t i = 0; i < count; i++) {
+        uint32_t partition = keyspace_partition(effects->keyspace, keys[i]);
+        uint64_t hash = keyspace_hash(effects->keyspace, keys[i]);
+        const struct kv *kv =
+            effects->overlay != NULL ? effects->overlay->layers[partition].kv : NULL;
+        stored[i] = (struct kv_wanted){ effects->keyspace->partitions[partition], hash };
+        prefetch_line(stored[i].kv);
+        if (kv != NULL) {
+            changed[changed_count++] = (struct kv_wanted){ kv, hash };
+            prefetch_line(kv);
+            kv_prefetch_sums(kv, hash);
+        }
+    }
+    kv_prefetch(stored, count);
+    if (changed_count > 0) {
+        kv_prefetch(changed, changed_count);
+    }
+}
+
+bool effects_reach(struct effects *effects, uint32_t partition, const struct effects_key *key,
+                   bool may_change)
+{
+    bool is_inside =
+        effects->range.count == 0 || partition - effects->range.first < effects->range.count;
+    if (UNLIKELY(effects->guard != NULL) && is_inside) {
+        is_inside = !effects->guard->is_locked(effects->guard, partition, key, may_change);
+    }
+    const struct kv_entry *entry = NULL;
+    if (effects->unapplied != NULL && is_inside &&
+        (key == NULL ||
+         unapplied_find(effects->unapplied, key->name, key->hash, &entry) == UNAPPLIED_UNKNOWN)) {
+        effects_need_drain(effects);
+        return false;
+    }
+    effects->is_outside |= !is_inside;
+    return is_inside;
+}
+
+const struct kv_entry *effects_find(struct effects *effects, struct effects_key key,
+                                    uint64_t now_ms)
+{
+    if (!effects_reach(effects, key.partition, &key, /* may_change= */ false)) {
+        return NULL;
+    }
+    bool is_known = remote_need_key(effects, key);
+    const struct layer *layer = layer_look(effects, key.partition);
+    if (layer != NULL && note_find(effects->overlay, key.name, key.hash) != NULL) {
+        return kv_find(layer->kv, key.name, key.hash, now_ms);
+    }
+    if (!is_known || (layer != NULL && layer_is_cleared(layer, database_of(key.name)))) {
+        return NULL;
+    }
+    const struct kv_entry *stored = NULL;
+    if (!find_unapplied(effects, key, &stored)) {
+        stored = kv_find(effects->keyspace->partitions[key.partition], key.name, key.hash, now_ms);
+    } else if (stored != NULL && (!kv_entry_check(stored) || kv_entry_is_gone(stored, now_ms))) {
+        stored = NULL;
+    }
+    note_seen(effects, key, stored);
+    return stored;
+}
+
+bool effects_have_touched(struct effects *effects, struct effects_key key)
+{
+    const struct kv_entry *entry = NULL;
+    if (find_unapplied(effects, key, &entry)) { /* only the keyspace has the history of a key */
+        effects_need_drain(effects);
+    }
+    const struct note *note =
+        effects->overlay == NULL ? NULL : note_find(effects->overlay, key.name, key.hash);
+    return note != NULL && note->is_touched;
+}
+
+const struct kv_entry *overlay_origin(const struct effects *effects, uint32_t partition,
+                                      const struct kv_entry *entry)
+{
+    struct slice key = kv_entry_key(entry);
+    if (keyspace_partition(effects->keyspace, key) != partition) {
+        return NULL;
+    }
+    uint64_t hash = keyspace_hash(effects->keyspace, key);
+    const struct note *note =
+        effects->overlay == NULL ? NULL : note_find(effects->overlay, key, hash);
+    return note != NULL ? note->origin : entry;
+}
+
+/* ── changing ────────────────────────────────────────────────────────────────────────────────── */
+
+static uint64_t own_bytes(const struct kv_entry *entry)
+{
+    return (kv_entry_flags(entry) & KV_ENTRY_SHARED) != 0 ? NOTE_BYTES : kv_entry_memory(entry);
+}
+
+void effects_put(struct effects *effects, struct effects_key key, struct slice value,
+                 uint64_t expire_ms, bool raw)
+{
+    if (!effects_have_room(effects, value.size)) {
+        return;
+    }
+    struct writing to = write_begin(effects, key);
+    if (UNLIKELY(value.size > KV_INLINE_VALUE_MAX) && spool_holds(effects->spool, value)) {
+        kv_put_spooled(to.kv, to.note->key, key.hash, effects->spool, value, expire_ms, to.version);
+    } else {
+        (raw ? kv_put_raw : kv_put)(to.kv, to.note->key, key.hash, value, expire_ms, to.version);
+    }
+    write_end(effects, to.note, key.name.size + value.size, /* is_touched= */ true);
+}
+
+/* A long string is allocated whole as soon as a part of it is written, and its pages are filled
+ * later.  One that is the overlay's own, and has room for the part, is written in place. */
+static bool may_write_part(struct effects *effects, struct effects_key key,
+                           const struct kv_entry *from, size_t end)
+{
+    size_t before = from != NULL ? kv_entry_value_size(from) : 0;
+    size_t size = end > before ? end : before;
+    if (LIKELY(size <= ROOM_UNASKED_BYTES)) {
+        return true;
+    }
+    const struct kv *own = overlay_of(effects)->layers[key.partition].kv;
+    const struct kv_block *block = from != NULL ? kv_entry_block(from) : NULL;
+    if (block != NULL && block->shared.refs == 1 &&
+        kv_block_memory(size) == kv_block_memory(before) && own != NULL &&
+        kv_peek(own, key.name, key.hash) == from) {
+        return true;
+    }
+    if (kv_block_memory(size) > room_measure(effects->keyspace, ROOM_NO_PARTITION).address_bytes) {
+        refuse_for_room(effects);
+    }
+    /* When the write is applied, a string that outgrows its block is copied. */
+    return (kv_block_memory(size) == kv_block_memory(before) || effects_have_room(effects, size)) &&
+           may_grow(effects, key.partition, size - before);
+}
+
+void effects_write(struct effects *effects, struct effects_key key, const struct kv_entry *from,
+                   size_t offset, struct slice part)
+{
+    if (effects->is_too_large || !may_write_part(effects, key, from, offset + part.size)) {
+        return;
+    }
+    struct writing to = write_begin(effects, key);
+    kv_write(to.kv, to.note->key, key.hash, from, offset, part, to.version);
+    uint64_t most = kv_entry_memory(kv_peek(to.kv, to.note->key, key.hash));
+    uint64_t bytes = to.note->bytes + part.size + KV_INLINE_VALUE_MAX;
+    write_end(effects, to.note, bytes < most ? bytes : most, /* is_touched= */ true);
+}
+
+void overlay_put_copy(struct effects *effects, struct effects_key key, const struct kv_entry *from,
+                      const struct kv_entry *origin, uint64_t expire_ms)
+{
+    if (effects->is_too_large) {
+        return;
+    }
+    uint64_t bytes = own_bytes(from);
+    effects->has_moves = true;
+    struct writing to = write_begin(effects, key);
+    if (origin != NULL && (kv_entry_flags(origin) & KV_ENTRY_SHARED) != 0) {
+        to.note->origin = origin; /* a small one is not worth taking from another key */
+    }
+    kv_put_copy(to.kv, to.note->key, key.hash, from, expire_ms, to.version);
+    write_end(effects, to.note, bytes, /* is_touched= */ true);
+}
+
+void effects_put_copy(struct effects *effects, struct effects_key key, const struct kv_entry *from,
+                      uint64_t expire_ms)
+{
+    overlay_put_copy(effects, key, from, overlay_origin(effects, key.partition, from), expire_ms);
+}
+
+void effects_put_moved(struct effects *effects, struct effects_key key, const struct kv_entry *from)
+{
+    struct overlay *overlay = overlay_of(effects);
+    uint64_t bytes = kv_entry_data_bytes(from);
+    overlay->gone_bytes += bytes; /* until the deletion counts them */
+    effects_put_copy(effects, key, from, kv_entry_expire_ms(from));
+    overlay->gone_bytes -= bytes;
+}
+
+void effects_set_expiry(struct effects *effects, struct effects_key key,
+                        const struct kv_entry *entry, uint64_t expire_ms)
+{
+    struct writing to = write_begin(effects, key);
+    uint64_t bytes = to.note->bytes;
+    if (!kv_set_expiry(to.kv, to.note->key, key.hash, expire_ms, to.version)) {
+        kv_put_copy(to.kv, to.note->key, key.hash, entry, expire_ms, to.version);
+        bytes = own_bytes(entry);
+    }
+    write_end(effects, to.note, bytes, /* is_touched= */ true);
+}
+
+void effects_delete(struct effects *effects, struct effects_key key)
+{
+    struct writing to = write_begin(effects, key);
+    note_delete(effects->overlay, to.note);
+}
+
+struct tree_heap *effects_heap(struct effects *effects)
+{
+    struct tree_heap *heap = kv_heap(overlay_of(effects)->trees);
+    heap->spool = effects->spool;
+    return heap;
+}
+
+void effects_edit_begin(struct effects *effects, struct effects_key key,
+                        const struct kv_entry *entry, struct items *items)
+{
+    const struct layer *layer = layer_look(effects, key.partition);
+    items->is_new =
+        layer == NULL || layer->kv == NULL || kv_peek(layer->kv, key.name, key.hash) != entry;
+    struct tree_heap *heap = effects_heap(effects);
+    items->large = items->is_new ? items_large_copy(kv_entry_large(entry), heap)
+                                 : kv_edit_begin(layer->kv, key.name, key.hash);
+}
+
+void effects_edit_end(struct effects *effects, struct effects_key key, bool is_changed,
+                      bool is_touched)
+{
+    if (!is_changed) {
+        struct kv *kv = effects->overlay->layers[key.partition].kv;
+        kv_edit_end(kv, key.name, key.hash, /* version= */ 0);
+        return;
+    }
+    struct writing to = write_begin(effects, key);
+    kv_edit_end(to.kv, key.name, key.hash, to.version);
+    write_end(effects, to.note, to.note->bytes, is_touched);
+}
+
+void effects_put_items(struct effects *effects, struct effects_key key, struct items *items,
+                       bool is_touched)
+{
+    if (effects->is_too_large) {
+        return;
+    }
+    struct writing to = write_begin(effects, key);
+    uint64_t bytes = key.name.size + (items->large != NULL ? NOTE_BYTES : items->text.size);
+    if (items->large != NULL) {
+        kv_put_large(to.kv, to.note->key, key.hash, items->large, items->expire_ms, to.version);
+        items->large = NULL;
+    } else {
+        kv_put_packed(to.kv, to.note->key, key.hash, items->type, items->text, items->expire_ms,
+                      to.version);
+    }
+    write_end(effects, to.note, bytes, is_touched);
+}

@@ -1,0 +1,502 @@
+/*
+ * overlay_log.c — how each partition becomes what the overlay shows: its effects.
+ *
+ * In a body the order is: values that go to other keys, what is emptied, then key by
+ * key.  Between partitions there is none: all parts enter the log as one atomic batch.
+ *
+ * A key that has an origin is told by how it differs from that, unless the whole value is shorter.
+ * When whole values come to more than the loop should handle at once, large ones become drafts.
+ *
+ * Read next: db/effect.h (the layout).
+ */
+#include "db/overlay/overlay.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "base/thresholds.h"
+#include "base/varint.h"
+#include "db/effect_internal.h"
+#include "db/overlay/drafts.h"
+#include "db/overlay/unapplied.h"
+#include "services/push/push.h"
+#include "storage/kv/kv_block.h"
+#include "storage/values/items_change.h"
+#include "storage/values/items_large.h"
+
+enum {
+    SHORT_BYTES = 64, /* such a value is put whatever it was */
+};
+
+struct logging {
+    struct effects *effects;
+    struct buffer *body;
+    struct buffer text; /* scratch */
+    uint64_t room;      /* for this body and those that follow */
+    bool has_parts;     /* FEATURE_SMALL_EFFECTS */
+    size_t end;         /* of the last range in `text` */
+    uint32_t partition;
+    bool may_draft;                        /* there */
+    uint64_t cost;                         /* of the whole values so far */
+    uint64_t earlier_bytes, drafted_bytes; /* of the bodies before this one; of all drafts */
+};
+
+static struct buffer *body_of(struct effects *effects, uint32_t partition)
+{
+    if (effects->part_of == NULL) {
+        effects->part_of = mem_zalloc(effects->keyspace->count * sizeof(effects->part_of[0]));
+    }
+    if (effects->part_of[partition] > 0) {
+        return &effects->parts[effects->part_of[partition] - 1u].body;
+    }
+    if (effects->count == effects->capacity) {
+        effects->capacity = effects->capacity == 0 ? 4 : effects->capacity * 2;
+        effects->parts = mem_realloc(effects->parts, effects->capacity * sizeof(effects->parts[0]));
+        memset(&effects->parts[effects->count], 0,
+               (effects->capacity - effects->count) * sizeof(effects->parts[0]));
+    }
+    struct effects_part *part = &effects->parts[effects->count++];
+    effects->part_of[partition] = (uint16_t)effects->count;
+    part->partition = partition;
+    return &part->body;
+}
+
+static uint64_t room_left(const struct logging *logging)
+{
+    return logging->room > logging->body->size ? logging->room - logging->body->size : 0;
+}
+
+/* Whether the node has memory for this body with so many bytes more.  Each body exists twice, as
+ * itself and as pieces, and a third time while its buffer grows or its pieces are joined.  A draft
+ * is built once.  Across groups the coordinator and a participant each keep their copies, and may
+ * be the same node. */
+static bool has_memory(const struct logging *logging, uint64_t more)
+{
+    uint64_t body = logging->body->size + more;
+    uint64_t bytes = 2 * logging->earlier_bytes + 3 * body + logging->drafted_bytes;
+    return effects_have_room(logging->effects,
+                             logging->effects->remote != NULL ? 2 * bytes : bytes);
+}
+
+/* Whether so many bytes may be appended to the body.  If not, is_too_large is set. */
+static bool may_append(const struct logging *logging, uint64_t bytes)
+{
+    logging->effects->is_too_large |= bytes > room_left(logging);
+    return has_memory(logging, bytes);
+}
+
+/* ── one key ─────────────────────────────────────────────────────────────────────────────────── */
+
+/* A value has to be logged whole.  True: that is seen to. */
+static bool log_draft(struct logging *logging, const struct kv_entry *entry, uint64_t items)
+{
+    uint64_t bytes = kv_entry_value_size(entry);
+    uint64_t cost = drafts_cost(bytes, items);
+    logging->cost += cost;
+    if (LIKELY(logging->cost <= thresholds.whole_values_cost) || cost < thresholds.draft_cost ||
+        !logging->may_draft || (items > 0 && logging->effects->has_seen_all)) {
+        return false;
+    }
+    if (bytes > room_left(logging)) {
+        logging->effects->is_too_large = true;
+        return true;
+    }
+    logging->drafted_bytes += kv_entry_data_bytes(entry);
+    if (!has_memory(logging, /* more= */ 0)) {
+        return true;
+    }
+    logging->room -= bytes;
+    effect_append_adopt(logging->body, entry,
+                        drafts_add(logging->effects, logging->partition, entry));
+    return true;
+}
+
+/* Of a string: it is not worth comparing. */
+static bool is_mostly_new(const struct kv_entry *entry, const struct kv_entry *origin)
+{
+    const struct kv_block *block = kv_entry_block(entry);
+    return block != NULL &&
+           ((origin != NULL && kv_entry_value_size(origin) > block->size) ||
+            kv_block_own_bytes(block, origin == NULL ? NULL : kv_entry_block(origin)) >=
+                block->size / 2);
+}
+
+static void add_range(void *context, size_t offset, struct slice part)
+{
+    struct logging *logging = context;
+    if (!has_memory(logging, logging->text.size + part.size)) {
+        return;
+    }
+    char *to = buffer_reserve(&logging->text, 2 * VARINT_BYTES_MAX);
+    char *end = varint_write(varint_write(to, offset - logging->end), part.size);
+    logging->text.size += (size_t)(end - to);
+    buffer_append_slice(&logging->text, part);
+    logging->end = offset + part.size;
+}
+
+/* Of two entries of one type that have no trees. */
+static bool is_same_text(const struct kv_entry *one, const struct kv_entry *other)
+{
+    if (kv_entry_block(one) != NULL || kv_entry_block(other) != NULL) {
+        return kv_entry_block(one) == kv_entry_block(other);
+    }
+    struct kv_scratch scratch[2];
+    return kv_entry_value_size(one) > SHORT_BYTES &&
+           slice_equal(kv_entry_value(one, &scratch[0]), kv_entry_value(other, &scratch[1]));
+}
+
+/* False: it has to be put whole. */
+static bool log_ranges(struct logging *logging, const struct kv_entry *entry,
+                       const struct kv_entry *origin)
+{
+    size_t size = kv_entry_value_size(entry);
+    const struct kv_block *block = kv_entry_block(entry);
+    size_t before = origin != NULL ? kv_entry_value_size(origin) : 0;
+    /* At a coordinator an empty one may stand for any value that has expired (remote.h). */
+    origin = before > 0 && before <= size ? origin : NULL;
+    if (!logging->has_parts || (kv_entry_flags(entry) & KV_ENTRY_RAW) == 0 || size <= SHORT_BYTES ||
+        (origin == NULL && (block == NULL || block->lazy == NULL))) {
+        return false;
+    }
+    logging->text.size = 0;
+    logging->end = 0;
+    kv_entry_differences(origin, entry, add_range, logging);
+    if (logging->text.size >= size) {
+        return false;
+    }
+    if (origin == NULL) {
+        effect_append_put(logging->body, kv_entry_key(entry), slice_from(""), KV_NO_EXPIRY, true);
+    }
+    effect_append_ranges(logging->body, entry, buffer_slice(&logging->text));
+    return true;
+}
+
+static void log_text(struct logging *logging, const struct kv_entry *entry,
+                     const struct kv_entry *origin)
+{
+    struct slice key = kv_entry_key(entry);
+    bool is_string = kv_entry_type(entry) == KV_STRING;
+    if (origin != NULL && kv_entry_large(origin) == NULL && is_same_text(entry, origin)) {
+        effect_append_expiry(logging->body, key, kv_entry_expiry(entry));
+    } else if (is_string &&
+               ((is_mostly_new(entry, origin) && log_draft(logging, entry, /* items= */ 0)) ||
+                log_ranges(logging, entry, origin))) {
+        return;
+    } else if (may_append(logging, kv_entry_value_size(entry))) {
+        effect_append_value(logging->body, entry);
+    }
+}
+
+static void append_all_items(struct buffer *body, const struct kv_entry *entry, struct buffer *text)
+{
+    for (uint64_t rank = 0, count = 1; count > 0; rank += count) {
+        text->size = 0;
+        count = items_large_write(kv_entry_large(entry), rank, thresholds.items_piece_bytes, text);
+        if (count > 0) {
+            effect_append_items(body, rank == 0 ? ITEMS_FIRST : ITEMS_MORE, entry,
+                                buffer_slice(text));
+        }
+    }
+}
+
+void effect_append_value(struct buffer *body, const struct kv_entry *entry)
+{
+    struct kv_scratch scratch;
+    struct buffer text = { 0 };
+    if (kv_entry_large(entry) != NULL) {
+        append_all_items(body, entry, &text);
+    } else if (kv_entry_type(entry) != KV_STRING) {
+        effect_append_items(body, ITEMS_FIRST, entry, kv_entry_value(entry, &scratch));
+    } else {
+        effect_append_put(body, kv_entry_key(entry), kv_entry_value(entry, &scratch),
+                          kv_entry_expiry(entry), kv_entry_encoding(entry) == KV_ENCODING_RAW);
+    }
+    buffer_free(&text);
+}
+
+/* logging->text is a change with these long texts. */
+static void log_adoption(struct logging *logging, const struct kv_entry *entry, bool is_new,
+                         const struct items_lent *lent)
+{
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < lent->count; i++) {
+        bytes += lent->blocks[i]->size;
+    }
+    logging->drafted_bytes += bytes;
+    logging->effects->is_too_large |= bytes > room_left(logging);
+    logging->room -= logging->effects->is_too_large ? 0 : bytes;
+    if (!may_append(logging, logging->text.size) || logging->effects->is_too_large) {
+        return;
+    }
+    uint32_t end = 0;
+    for (uint32_t i = 0; i < lent->count; i++) {
+        end = drafts_add_text(logging->effects, logging->partition, lent->blocks[i]) + 1;
+    }
+    effect_append_adopt_items(logging->body, entry, buffer_slice(&logging->text), is_new,
+                              end - lent->count, lent->count);
+}
+
+static bool may_draft_texts(const struct logging *logging)
+{
+    return logging->may_draft &&
+           feature_is_on(logging->effects->keyspace->cluster_version, FEATURE_LONG_ELEMENTS);
+}
+
+/* False: the change is longer than the collection, or than there is room for. */
+static bool log_change(struct logging *logging, const struct kv_entry *entry,
+                       const struct items_large *before, bool is_quiet)
+{
+    const struct items_large *large = kv_entry_large(entry);
+    uint64_t bytes = items_large_bytes(large);
+    uint64_t room = room_left(logging);
+    struct items_lent lent;
+    lent.count = 0;
+    logging->text.size = 0;
+    if (!items_change_write(before, large, bytes < room && !is_quiet ? bytes : room,
+                            may_draft_texts(logging) && !is_quiet ? &lent : NULL, &logging->text)) {
+        return false;
+    }
+    if (UNLIKELY(lent.count > 0)) {
+        log_adoption(logging, entry, /* is_new= */ false, &lent);
+    } else {
+        effect_append_items(logging->body, is_quiet ? ITEMS_CHANGE_GROUPS : ITEMS_CHANGE, entry,
+                            buffer_slice(&logging->text));
+    }
+    return true;
+}
+
+/* A whole collection with a long item, which no part of its draft could take. */
+static void log_with_long(struct logging *logging, const struct kv_entry *entry)
+{
+    const struct items_large *large = kv_entry_large(entry);
+    struct items_large *empty = items_large_new(large->type, large->heap);
+    struct items_lent lent;
+    lent.count = 0;
+    logging->text.size = 0;
+    if (items_change_write(empty, large, room_left(logging), &lent, &logging->text)) {
+        log_adoption(logging, entry, /* is_new= */ true, &lent);
+    } else {
+        logging->effects->is_too_large = true;
+    }
+    items_large_unref(empty);
+}
+
+static void log_large(struct logging *logging, const struct kv_entry *entry,
+                      const struct kv_entry *origin, bool is_touched)
+{
+    const struct items_large *large = kv_entry_large(entry);
+    const struct items_large *before = origin == NULL ? NULL : kv_entry_large(origin);
+    if (before != NULL && log_change(logging, entry, before, !is_touched && logging->has_parts)) {
+        return;
+    }
+    if (may_draft_texts(logging) &&
+        (tree_has_long(&large->ranked) || tree_has_long(&large->members))) {
+        log_with_long(logging, entry);
+    } else if (!log_draft(logging, entry, items_large_count(large)) &&
+               may_append(logging, items_large_bytes(large))) {
+        append_all_items(logging->body, entry, &logging->text);
+    }
+}
+
+/* ── one partition ───────────────────────────────────────────────────────────────────────────── */
+
+/* What the key's value can be told from; NULL: nothing. */
+static const struct kv_entry *origin_of(const struct note *note, const struct kv_entry *entry)
+{
+    bool is_alike = entry != NULL && note->origin != NULL &&
+                    kv_entry_type(note->origin) == kv_entry_type(entry);
+    return is_alike ? note->origin : NULL;
+}
+
+/* The origin is not under this key when its turn comes. */
+static bool is_elsewhere(const struct layer *layer, const struct note *note)
+{
+    return note->origin != note->stored || layer_is_cleared(layer, database_of(note->key));
+}
+
+static void log_takes(struct logging *logging, const struct layer *layer)
+{
+    const struct overlay *overlay = logging->effects->overlay;
+    for (struct note *note = note_at(overlay, layer->first); note != NULL;
+         note = note_at(overlay, note->next)) {
+        if (note->origin == NULL || !is_elsewhere(layer, note)) {
+            continue;
+        }
+        const struct kv_entry *entry = kv_peek(layer->kv, note->key, note->hash);
+        note->origin = logging->has_parts ? origin_of(note, entry) : NULL;
+        if (note->origin != NULL) {
+            effect_append_key(logging->body, KEY_TAKE, kv_entry_key(note->origin));
+        }
+    }
+}
+
+/* Whether emptying removes anything. */
+static bool clears_database(const struct effects *effects, const struct layer *layer,
+                            const struct kv *kv, uint32_t database)
+{
+    return layer_is_cleared(layer, database) &&
+           (effects->remote != NULL || kv_database(kv, database).keys > 0);
+}
+
+static bool clears_keys(const struct effects *effects, const struct layer *layer,
+                        const struct kv *kv)
+{
+    for (uint32_t database = 0; layer->cleared >> database != 0; database++) {
+        if (clears_database(effects, layer, kv, database)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void log_clears(struct logging *logging, const struct layer *layer, const struct kv *kv)
+{
+    if (layer->cleared == ALL_DATABASES) {
+        effect_append_clear(logging->body);
+        return;
+    }
+    for (uint32_t database = 0; database < DATABASES; database++) {
+        if (clears_database(logging->effects, layer, kv, database)) {
+            effect_append_clear_database(logging->body, kv, database, /* part= */ 0, /* bits= */ 0);
+        }
+    }
+}
+
+static void log_key(struct logging *logging, const struct layer *layer, struct note *note)
+{
+    const struct kv_entry *entry = note->entry = kv_peek(layer->kv, note->key, note->hash);
+    const struct kv_entry *origin = origin_of(note, entry);
+    if (entry == NULL) { /* also one that was not there: WATCH has to learn of it */
+        effect_append_delete(logging->body, note->key);
+        return;
+    }
+    if (origin != NULL && is_elsewhere(layer, note)) {
+        effect_append_key(logging->body, KEY_PLACE, note->key);
+    }
+    if (kv_entry_large(entry) != NULL) {
+        log_large(logging, entry, origin, note->is_touched);
+    } else {
+        log_text(logging, entry, origin);
+    }
+}
+
+static void log_writer(struct buffer *body, struct writer writer)
+{
+    struct buffer event = { 0 };
+    event_append_writer(&event, writer);
+    effect_append_messages(body, buffer_slice(&event));
+    buffer_free(&event);
+}
+
+static void log_partition(struct logging *logging, uint32_t partition)
+{
+    struct effects *effects = logging->effects;
+    const struct overlay *overlay = effects->overlay;
+    const struct layer *layer = &overlay->layers[partition];
+    const struct kv *kv = effects->keyspace->partitions[partition];
+    bool clears = clears_keys(effects, layer, kv);
+    if (!clears && layer->first == 0) {
+        return;
+    }
+    logging->body = body_of(effects, partition);
+    logging->partition = partition;
+    logging->may_draft = effects->may_draft && !clears && /* which would take the drafts, too */
+                         feature_is_on(effects->keyspace->cluster_version, FEATURE_DRAFTS);
+    log_takes(logging, layer);
+    if (clears) {
+        log_clears(logging, layer, kv);
+    }
+    struct writer writer = { 0 };
+    for (struct note *note = note_at(overlay, layer->first); note != NULL && !effects->is_too_large;
+         note = note_at(overlay, note->next)) {
+        if (UNLIKELY(!writer_equal(note->writer, writer))) {
+            writer = note->writer;
+            log_writer(logging->body, writer);
+        }
+        log_key(logging, layer, note);
+        (void)has_memory(logging, /* more= */ 0);
+    }
+    if (UNLIKELY(writer.origin != 0)) { /* another body may follow in the same entry */
+        log_writer(logging->body, (struct writer){ 0 });
+    }
+    effects->is_too_large |= logging->body->size > logging->room;
+    logging->room = room_left(logging);
+    logging->earlier_bytes += logging->body->size;
+}
+
+/* Takes the messages out of the effects.  The block is lazy, and the caller has its reference. */
+static struct kv_block *messages_block(struct effects *effects)
+{
+    struct buffer *messages = &effects->messages;
+    struct slice text = effects->long_message.text;
+    if (text.size == 0) {
+        struct spool *spool = spool_new(messages);
+        struct kv_block *block = kv_block_borrow(spool, buffer_slice(&spool->bytes));
+        spool_drop(spool);
+        return block;
+    }
+    size_t end = effects->long_message.end;
+    struct buffer before = { 0 };
+    buffer_append(&before, messages->data, end - varint_size(0));
+    buffer_append_varint(&before, text.size);
+    struct kv_block *block =
+        kv_block_borrow_between(effects->long_message.spool, buffer_slice(&before), text,
+                                slice_make(messages->data + end, messages->size - end));
+    buffer_free(&before);
+    buffer_free(messages);
+    return block;
+}
+
+/* With the last part: who gets one finds all that was written. */
+static void log_messages(const struct logging *logging)
+{
+    struct effects *effects = logging->effects;
+    uint32_t partition =
+        effects->count > 0 ? effects->parts[effects->count - 1].partition : effects->range.first;
+    struct buffer *body = body_of(effects, partition);
+    if (LIKELY(effects->published_bytes + effects->long_message.text.size <= VALUE_BYTES_MAX)) {
+        effect_append_messages(body, buffer_slice(&effects->messages));
+        return;
+    }
+    struct kv_block *block = messages_block(effects);
+    if (may_draft_texts(logging) && block->size <= ELEMENT_BYTES_MAX) {
+        effect_append_adopt_messages(body, drafts_add_text(effects, partition, block));
+    } else {
+        kv_block_complete(block);
+        effect_append_messages(body, kv_block_text(block));
+    }
+    kv_block_unref(block);
+}
+
+bool effects_finish(struct effects *effects)
+{
+    const struct overlay *overlay = effects->overlay;
+    struct logging logging = {
+        .effects = effects,
+        .room = effects_bytes_max(effects),
+        .has_parts = feature_is_on(effects->keyspace->cluster_version, FEATURE_SMALL_EFFECTS),
+        .may_draft = effects->may_draft,
+    };
+    effects->assured.memory_bytes = 0; /* a script may have taken more since */
+    for (uint32_t i = 0; overlay != NULL && i < overlay->used_count && !effects->is_too_large;
+         i++) {
+        log_partition(&logging, overlay->used[i]);
+    }
+    if (effects->messages.size > 0 && effects_have_room(effects, /* bytes= */ 0)) {
+        log_messages(&logging);
+    }
+    for (uint32_t i = 0; i < effects->count && !logging.has_parts; i++) { /* nor any pieces */
+        effects->is_too_large |= effects->parts[i].body.size > ENTRY_BYTES_MAX;
+    }
+    buffer_free(&logging.text);
+    if (overlay != NULL && overlay->data_bytes > overlay->gone_bytes) {
+        effects->growth_bytes = overlay->data_bytes - overlay->gone_bytes;
+    }
+    effects->is_overlay_kept = effects->is_overlay_kept && unapplied_may_take(effects);
+    if (effects->drafts != NULL) {
+        drafts_detach(effects);
+    }
+    if (!effects->is_overlay_kept) {
+        overlay_release(effects);
+    }
+    return !effects->is_too_large;
+}

@@ -1,0 +1,41 @@
+/*
+ * room.c — see room.h.
+ */
+#include "db/room.h"
+
+#include "command/command.h"
+#include "db/effect.h"
+#include "storage/values/items.h"
+
+const char room_lacking[] = "OOM the node has no room for what this request needs; nothing was "
+                            "written";
+
+struct room room_measure(const struct keyspace *keyspace, uint32_t partition)
+{
+    if (keyspace->room.measure == NULL) {
+        return (struct room){ ROOM_UNLIMITED, ROOM_UNLIMITED, ROOM_UNLIMITED, ROOM_UNLIMITED };
+    }
+    return keyspace->room.measure(keyspace->room.context, partition);
+}
+
+bool room_has(const struct keyspace *keyspace, uint64_t bytes, uint64_t *assured)
+{
+    if (LIKELY(bytes <= ROOM_UNASKED_BYTES) || (assured != NULL && bytes <= *assured)) {
+        return true;
+    }
+    uint64_t free_bytes = room_measure(keyspace, ROOM_NO_PARTITION).memory_bytes;
+    if (bytes <= free_bytes && assured != NULL) {
+        *assured = bytes + (free_bytes - bytes) / ROOM_ASSURED_SHARE;
+    }
+    return bytes <= free_bytes;
+}
+
+bool room_for_result(const struct command_ctx *ctx, uint64_t bytes)
+{
+    return ctx->effects == NULL || effects_have_room(ctx->effects, bytes);
+}
+
+bool room_for_item(const struct command_ctx *ctx, const struct items *items)
+{
+    return room_for_result(ctx, items->heap->nodes_bytes);
+}

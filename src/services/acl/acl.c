@@ -1,0 +1,219 @@
+/*
+ * acl.c — see acl.h.
+ */
+#include "services/acl/acl.h"
+
+#include "base/assert.h"
+#include "base/hmac.h"
+#include "base/mem.h"
+#include "services/acl/check.h"
+#include "services/admin/admin.h"
+#include "services/audit/audit.h"
+#include "services/push/topics.h"
+
+struct acl_reading acl_reading_of(const struct acl *acl, bool is_stored)
+{
+    return (struct acl_reading){ &acl->table, acl->has_all_channels, is_stored };
+}
+
+struct acl *acl_new(void)
+{
+    struct acl *acl = mem_zalloc(sizeof(*acl));
+    struct buffer error = { 0 };
+    acl_table_init(&acl->table);
+    struct acl_reading reading = acl_reading_of(acl, /* is_stored= */ true);
+    bool is_read = acl_users_read(&acl->users, &reading, slice_from(""), "", &error);
+    ASSERT(is_read);
+    acl->default_user = acl->users.items[0];
+    acl->denials.length_max = ACL_DENIALS_DEFAULT;
+    return acl;
+}
+
+void acl_free(struct acl *acl)
+{
+    if (acl != NULL) {
+        acl_users_free(&acl->users);
+        acl_denials_reset(&acl->denials);
+        mem_free(acl);
+    }
+}
+
+/* ── connections ─────────────────────────────────────────────────────────────────────────────── */
+
+const struct acl_user *acl_user_of(const struct acl *acl, const struct conn_info *info)
+{
+    return info->user != NULL ? info->user : acl->default_user;
+}
+
+static void become(const struct acl *acl, struct conn_info *info, const struct acl_user *user)
+{
+    info->user = user != acl->default_user ? user : NULL;
+    info->is_checked = info->user != NULL || !acl_user_is_almighty(user);
+}
+
+static bool is_set(const char *option)
+{
+    return option != NULL && option[0] != '\0';
+}
+
+bool acl_is_open(const struct host *host)
+{
+    const struct acl_user *user = host->acl->default_user;
+    return user->is_on && user->needs_no_password && !is_set(host->password);
+}
+
+/* A name that is no user's, or of one who is off, leaves the connection as it is. */
+static void log_in_by_certificate(void *owner, struct conn *conn, struct slice name)
+{
+    struct host *host = owner;
+    if (!acl_log_in_named(host, conn, name) && acl_users_find(&host->acl->users, name) != NULL) {
+        audit_login_refused(host, conn, name, "certificate");
+    }
+}
+
+void acl_follow_options(struct host *host)
+{
+    struct server_options *options = server_options(host->server);
+    options->on_named = host->acl->takes_certificates ? log_in_by_certificate : NULL;
+    options->on_tagged_reply = audit_reply;
+    options->owner = host;
+    options->auth_required = !acl_is_open(host);
+    options->is_default_checked = !acl_user_is_almighty(host->acl->default_user);
+}
+
+bool acl_shows_key(const struct acl *acl, const struct conn_info *info, struct slice key)
+{
+    return !info->is_checked ||
+           acl_may_read(acl_user_of(acl, info), database_bare(key), 1u << database_of(key));
+}
+
+bool acl_shows_name(const struct acl *acl, const struct conn_info *info, struct slice name)
+{
+    return !info->is_checked || acl_may_read(acl_user_of(acl, info), name, ACL_ALL_DATABASES);
+}
+
+bool acl_shows_all_keys(const struct acl *acl, const struct conn_info *info)
+{
+    return !info->is_checked || acl_may_read_all(acl_user_of(acl, info));
+}
+
+static bool may_send(const struct acl *acl, const struct acl_user *user, const char *name,
+                     struct slice argument)
+{
+    struct slice argv[] = { slice_from(name), argument };
+    struct call call = { .command = command_resolve(2, argv), .argc = 2, .argv = argv };
+    struct acl_denial denial;
+    return acl_allows(&acl->table, user, &call, /* is_inner= */ false, &denial);
+}
+
+/* Whether `user` could begin everything that the connection listens to.  A client with BCAST is not
+ * told of keys that it may not read, so its cache would go stale if it lost some of `before`. */
+static bool may_keep_listening(const struct acl *acl, const struct acl_user *before,
+                               const struct acl_user *user, const struct subscriber *subscriber)
+{
+    static const char *const commands[] = {
+        [TOPIC_CHANNEL] = "subscribe",          [TOPIC_SHARD_CHANNEL] = "ssubscribe",
+        [TOPIC_PATTERN] = "psubscribe",         [TOPIC_MONITOR] = "monitor",
+        [TOPIC_SENTINEL_CHANNEL] = "subscribe", [TOPIC_SENTINEL_PATTERN] = "psubscribe",
+    };
+    if (subscriber == NULL || user == before || acl_user_is_almighty(user)) {
+        return true;
+    }
+    for (enum topic_kind kind = 0; kind < ARRAY_COUNT(commands); kind++) {
+        for (const struct subscription *at = NULL;
+             commands[kind] != NULL && (at = subscriber_next(subscriber, kind, at));) {
+            if (!may_send(acl, user, commands[kind], topic_name(at->topic))) {
+                return false;
+            }
+        }
+    }
+    return subscriber->counts[TOPIC_TRACKING] == 0 ||
+           (may_send(acl, user, "client", slice_from("tracking")) &&
+            (subscriber->counts[TOPIC_PREFIX] == 0 || acl_reads_as_much(user, before)));
+}
+
+void acl_adopt(struct host *host, struct acl_users *users)
+{
+    struct acl *acl = host->acl;
+    struct acl_users before = acl->users;
+    const struct acl_user *default_before = acl->default_user;
+    acl->users = *users;
+    const struct acl_user *default_user = acl_users_find(users, slice_from("default"));
+    ASSERT(default_user != NULL);
+    acl->default_user = default_user;
+    *users = (struct acl_users){ .count = 0 };
+    acl_follow_options(host);
+    struct conn *next = NULL;
+    for (struct conn *conn = server_next_conn(host->server, NULL); conn != NULL; conn = next) {
+        next = server_next_conn(host->server, conn);
+        struct conn_info *info = conn_info(conn);
+        const struct acl_user *was = info->user != NULL ? info->user : default_before;
+        const struct acl_user *user = acl_users_find(&acl->users, slice_from(was->name));
+        become(acl, info, user != NULL ? user : default_user);
+        const char *stream = info->stream_command;
+        if (user == NULL || !may_keep_listening(acl, was, user, info->subscriber) ||
+            (stream != NULL && !may_send(acl, user, stream, slice_from("")))) {
+            info->authenticated = false; /* what it has sent already does not run */
+            (info->waiter != NULL || stream != NULL ? conn_kill : conn_close_after_reply)(conn);
+        }
+    }
+    acl_users_free(&before);
+}
+
+/* ── logging in ──────────────────────────────────────────────────────────────────────────────── */
+
+/* Hashes are compared, all of them, in a time that does not tell how much of one was right. */
+static bool password_is_right(const struct host *host, const struct acl_user *user,
+                              const char given[ACL_HASH_DIGITS])
+{
+    char options[ACL_OPTIONS][ACL_HASH_DIGITS];
+    bool has_options = user == host->acl->default_user && is_set(host->password);
+    uint32_t count = has_options ? acl_option_hashes(host, options) : 0;
+    bool is_right = user->needs_no_password && !has_options;
+    for (uint32_t i = 0; i < count; i++) {
+        is_right |= hmac_is_equal(given, options[i], ACL_HASH_DIGITS);
+    }
+    for (uint32_t i = 0; i < user->passwords.count; i++) {
+        is_right |= hmac_is_equal(given, user->passwords.items[i].text, ACL_HASH_DIGITS);
+    }
+    return is_right;
+}
+
+bool acl_log_in_named(struct host *host, struct conn *conn, struct slice name)
+{
+    const struct acl_user *user = acl_users_find(&host->acl->users, name);
+    if (user == NULL || !user->is_on) {
+        return false;
+    }
+    struct conn_info *info = conn_info(conn);
+    if (!may_keep_listening(host->acl, acl_user_of(host->acl, info), user, info->subscriber)) {
+        conn_close_after_reply(conn);
+    }
+    become(host->acl, info, user);
+    info->authenticated = true;
+    return true;
+}
+
+bool acl_log_in(struct host *host, struct conn *conn, struct slice name, struct slice password,
+                uint64_t now_ms)
+{
+    char given[ACL_HASH_DIGITS];
+    acl_password_hash(password, given);
+    const struct acl_user *user = acl_users_find(&host->acl->users, name);
+    bool is_in =
+        user != NULL && password_is_right(host, user, given) && acl_log_in_named(host, conn, name);
+    acl_logins_note(&host->acl->logins, conn_info(conn)->address, name, is_in, now_ms);
+    if (!is_in) {
+        struct acl_denial denial = { .reason = ACL_DENIED_AUTH, .object = slice_from("AUTH") };
+        host->auth_failures++;
+        audit_login_refused(host, conn, name, "password");
+        acl_denials_note(&host->acl->denials, &denial, name, conn, now_ms);
+    }
+    return is_in;
+}
+
+void acl_log_out(struct host *host, struct conn *conn)
+{
+    become(host->acl, conn_info(conn), host->acl->default_user);
+    conn_info(conn)->authenticated = acl_is_open(host);
+}

@@ -1,0 +1,344 @@
+/*
+ * cmd_acl_change.c — ACL SETUSER, DELUSER, LOAD and SAVE.
+ *
+ * The leader of the cluster decides a change: it changes a copy of the users, and proposes that.
+ * The node that is asked passes the command on without its passwords, and LOAD with what its own
+ * file says.
+ */
+#include "base/arena.h"
+#include "services/acl/acl.h"
+#include "services/admin/admin.h"
+
+static void error_reply(struct command_ctx *ctx, struct buffer *error)
+{
+    reply_errorf(ctx->reply, "ERR %.*s", (int)error->size, error->data);
+    buffer_free(error);
+}
+
+/* False: it was answered, or is left to the leader of the cluster. */
+static bool is_decided_here(struct command_ctx *ctx)
+{
+    if (command_lacks(ctx, FEATURE_USERS)) {
+        return false;
+    }
+    bool is_here = ctx->host->leads_cluster(ctx->host);
+    ctx->wait = is_here ? COMMAND_WAIT_NONE : COMMAND_WAIT_LEADER;
+    return is_here;
+}
+
+/* A copy of the users as the last change left them.  False: it was answered. */
+static bool users_now(struct command_ctx *ctx, struct acl_users *out)
+{
+    struct buffer error = { 0 };
+    bool is_read = ctx->host->users_get(ctx->host, out, &error);
+    if (!is_read) {
+        error_reply(ctx, &error);
+    }
+    return is_read;
+}
+
+/* True: older nodes could not read these users, and that was answered. */
+static bool are_too_new(struct command_ctx *ctx, const struct acl_users *users)
+{
+    for (uint32_t i = 0; !command_has(ctx, FEATURE_USER_DATABASES) && i < users->count; i++) {
+        if (acl_user_limits_databases(users->items[i])) {
+            return command_lacks(ctx, FEATURE_USER_DATABASES);
+        }
+    }
+    return false;
+}
+
+/* Answers with `count`, or OK if that is negative, when they hold.  Frees them. */
+static void users_propose(struct command_ctx *ctx, struct acl_users *users, int64_t count)
+{
+    if (are_too_new(ctx, users)) {
+        acl_users_free(users);
+        return;
+    }
+    struct buffer error = { 0 };
+    enum host_change change = ctx->host->users_set(ctx->host, users, &error);
+    acl_users_free(users);
+    if (change == HOST_CHANGE_REFUSED) {
+        error_reply(ctx, &error);
+    } else if (change == HOST_CHANGE_BUSY) {
+        reply_error(ctx->reply, "TRYAGAIN the cluster is busy");
+    } else if (change == HOST_CHANGE_OK) {
+        ctx->wait = COMMAND_WAIT_USERS;
+        ctx->wait_count = count;
+    } else if (count < 0) {
+        reply_ok(ctx->reply);
+    } else {
+        reply_integer(ctx->reply, count);
+    }
+}
+
+static bool changes_options(const struct command_ctx *ctx)
+{
+    return slice_equal(ctx->argv[2], slice_from("default")) &&
+           command_has(ctx, FEATURE_ONE_PASSWORD);
+}
+
+static struct slice marked_hash(struct arena *arena, char mark, const char hash[ACL_HASH_DIGITS])
+{
+    char *word = arena_alloc(arena, 1 + ACL_HASH_DIGITS);
+    word[0] = mark;
+    memcpy(word + 1, hash, ACL_HASH_DIGITS);
+    return slice_make(word, 1 + ACL_HASH_DIGITS);
+}
+
+/* ">password" becomes "#hash", and "<password" "!hash".  The rules of `default` follow a word
+ * "=hash" for each password among this node's options, which the leader may not have. */
+static void passwords_hash(struct command_ctx *ctx, struct acl_copy *copy)
+{
+    char hashes[ACL_OPTIONS][ACL_HASH_DIGITS];
+    uint32_t options =
+        changes_options(ctx) && !copy->is_passed_on ? acl_option_hashes(ctx->host, hashes) : 0;
+    struct slice *argv = arena_alloc(ctx->arena, (ctx->argc + options) * sizeof(*argv));
+    uint32_t argc = 3;
+    memcpy(argv, ctx->argv, argc * sizeof(*argv));
+    for (uint32_t i = 0; i < options; i++) {
+        argv[argc++] = marked_hash(ctx->arena, '=', hashes[i]);
+    }
+    for (uint32_t i = 3; i < ctx->argc; i++) {
+        struct slice word = ctx->argv[i];
+        if (word.size > 0 && (word.data[0] == '>' || word.data[0] == '<')) {
+            acl_password_hash(slice_make(word.data + 1, word.size - 1), hashes[0]);
+            word = marked_hash(ctx->arena, word.data[0] == '>' ? '#' : '!', hashes[0]);
+        }
+        argv[argc++] = word;
+    }
+    copy->argc = argc;
+    copy->argv = argv;
+}
+
+static bool rules_apply(struct command_ctx *ctx, struct acl_users *users, struct buffer *error)
+{
+    struct acl_reading reading = acl_reading_of(ctx->host->acl, /* is_stored= */ false);
+    if (!changes_options(ctx)) {
+        return acl_user_apply(acl_users_get(users, &reading, ctx->argv[2]), &reading, ctx->argv + 3,
+                              ctx->argc - 3, error);
+    }
+    struct acl_words options = { .count = 0 };
+    char hashes[ACL_OPTIONS][ACL_HASH_DIGITS];
+    for (uint32_t i = acl_option_hashes(ctx->host, hashes); i-- > 0;) {
+        (void)acl_words_add(&options, slice_make(hashes[i], ACL_HASH_DIGITS), 0);
+    }
+    uint32_t at = 3;
+    for (; at < ctx->argc && ctx->argv[at].size > 0 && ctx->argv[at].data[0] == '='; at++) {
+        struct slice hash = slice_make(ctx->argv[at].data + 1, ctx->argv[at].size - 1);
+        if (ctx->conn != NULL || !acl_is_hash(hash)) {
+            break;
+        }
+        (void)acl_words_add(&options, hash, 0);
+    }
+    bool is_good =
+        acl_default_apply(users, &reading, &options, ctx->argv + at, ctx->argc - at, error);
+    acl_words_clear(&options);
+    return is_good;
+}
+
+static void too_long_reply(struct command_ctx *ctx)
+{
+    reply_errorf(ctx->reply, "ERR the rules of one user would take more than %d bytes",
+                 USER_BYTES_MAX);
+}
+
+/* The size of the rules as they were sent, but with passwords as hashes. */
+static size_t rules_bytes(const struct command_ctx *ctx)
+{
+    size_t size = ctx->argv[2].size;
+    for (uint32_t i = 3; i < ctx->argc; i++) {
+        struct slice word = ctx->argv[i];
+        bool is_password = word.size > 0 && (word.data[0] == '>' || word.data[0] == '<');
+        size += is_password ? ACL_HASH_DIGITS : word.size;
+    }
+    return size;
+}
+
+/* The size of a user's rules, the same whether it is on or off; 0: there is no such user. */
+static size_t user_bytes(const struct acl_users *users, struct slice name)
+{
+    const struct acl_user *user = acl_users_find(users, name);
+    if (user == NULL) {
+        return 0;
+    }
+    struct buffer text = { 0 };
+    acl_user_write(user, &text);
+    size_t size = text.size + user->is_on;
+    buffer_free(&text);
+    return size;
+}
+
+/* ACL SETUSER name [rule ...] */
+void acl_setuser_command(struct command_ctx *ctx)
+{
+    struct acl_copy copy = acl_copy_take(ctx);
+    if (!acl_name_is_good(ctx->argv[2])) {
+        reply_error(ctx->reply, ctx->argv[2].size == 0
+                                    ? "ERR Usernames can't be empty"
+                                    : "ERR Usernames can't contain spaces or null characters");
+        return;
+    }
+    if (!admin_args_bounded(ctx)) {
+        return;
+    }
+    if (rules_bytes(ctx) > USER_BYTES_MAX) {
+        too_long_reply(ctx);
+        return;
+    }
+    passwords_hash(ctx, &copy);
+    if (!is_decided_here(ctx)) {
+        acl_copy_pass_on(ctx, &copy);
+        return;
+    }
+    struct acl_users users;
+    if (!users_now(ctx, &users)) {
+        return;
+    }
+    struct buffer error = { 0 };
+    size_t before = user_bytes(&users, ctx->argv[2]); /* a file may have made it longer */
+    int64_t reply = -1;
+    if (acl_copy_is_done(ctx, &copy, &users, &reply)) {
+        users_propose(ctx, &users, reply);
+    } else if (!rules_apply(ctx, &users, &error)) {
+        acl_users_free(&users);
+        error_reply(ctx, &error);
+    } else if (user_bytes(&users, ctx->argv[2]) >
+               (before > USER_BYTES_MAX ? before : USER_BYTES_MAX)) {
+        acl_users_free(&users);
+        too_long_reply(ctx);
+    } else {
+        acl_copy_remember(ctx, &copy, &users, reply);
+        users_propose(ctx, &users, reply);
+    }
+}
+
+void acl_passwords_propose(struct command_ctx *ctx, struct slice hashes)
+{
+    struct acl_reading reading = acl_reading_of(ctx->host->acl, /* is_stored= */ false);
+    struct acl_users users;
+    if (!users_now(ctx, &users)) {
+        return;
+    }
+    if (acl_passwords_replace(&users, &reading, hashes)) {
+        users_propose(ctx, &users, -1);
+    } else {
+        acl_users_free(&users);
+        reply_syntax_error(ctx->reply);
+    }
+}
+
+/* ACL DELUSER name [name ...] */
+void acl_deluser_command(struct command_ctx *ctx)
+{
+    struct acl_copy copy = acl_copy_take(ctx);
+    for (uint32_t i = 2; i < ctx->argc; i++) {
+        if (slice_equal(ctx->argv[i], slice_from("default"))) {
+            reply_error(ctx->reply, "ERR The 'default' user cannot be removed");
+            return;
+        }
+    }
+    if (!is_decided_here(ctx)) {
+        acl_copy_pass_on(ctx, &copy);
+        return;
+    }
+    struct acl_users users;
+    if (!users_now(ctx, &users)) {
+        return;
+    }
+    int64_t count = 0;
+    if (!acl_copy_is_done(ctx, &copy, &users, &count)) {
+        for (uint32_t i = 2; i < ctx->argc; i++) {
+            count += acl_users_remove(&users, ctx->argv[i]);
+        }
+        acl_copy_remember(ctx, &copy, &users, count);
+    }
+    users_propose(ctx, &users, count);
+}
+
+static void pass_on_loaded(struct command_ctx *ctx, const struct acl_users *users)
+{
+    struct buffer text = { 0 };
+    acl_users_write(users, &text);
+    struct slice *argv = arena_alloc(ctx->arena, 3 * sizeof(*argv));
+    argv[0] = ctx->argv[0];
+    argv[1] = ctx->argv[1];
+    argv[2] =
+        slice_make(memcpy(arena_alloc(ctx->arena, text.size), text.data, text.size), text.size);
+    ctx->asked.argc = 3;
+    ctx->asked.argv = argv;
+    buffer_free(&text);
+}
+
+/* A file replaces the users, but brings back no password that was revoked.  Frees `loaded`. */
+static void loaded_propose(struct command_ctx *ctx, struct acl_users *loaded)
+{
+    struct acl_users before;
+    if (!users_now(ctx, &before)) {
+        acl_users_free(loaded);
+        return;
+    }
+    if (before.revoked.count > 0 &&
+        acl_users_find(loaded, slice_from("default"))->needs_no_password) {
+        reply_error(ctx->reply, "ERR the file gives the user 'default' no password, which would "
+                                "make a revoked requirepass valid again; nothing was loaded. "
+                                "If that is intended, run ACL SETUSER default nopass first");
+        acl_users_free(&before);
+        acl_users_free(loaded);
+        return;
+    }
+    for (uint32_t i = 0; i < before.revoked.count; i++) {
+        (void)acl_words_add(&loaded->revoked, acl_word_text(&before.revoked.items[i]), 0);
+    }
+    acl_users_free(&before);
+    users_propose(ctx, loaded, -1);
+}
+
+/* ACL LOAD text [mark], which nodes send; with a mark if they have started with an edited file. */
+static void load_for_node(struct command_ctx *ctx)
+{
+    const struct acl *acl = ctx->host->acl;
+    struct acl_users users;
+    struct buffer error = { 0 };
+    if (!is_decided_here(ctx)) {
+        return;
+    }
+    if (ctx->argc == 4 && !ctx->host->users_yield_to(ctx->host, ctx->argv[2], ctx->argv[3])) {
+        reply_error(ctx->reply, "ERR users have changed since this node loaded or saved its file");
+    } else if (!acl_users_read_stored(&users, &acl->table, ctx->argv[2], &acl->users, &error)) {
+        error_reply(ctx, &error);
+    } else {
+        loaded_propose(ctx, &users);
+    }
+}
+
+void acl_load_command(struct command_ctx *ctx)
+{
+    struct acl_users users;
+    struct buffer error = { 0 };
+    if (ctx->conn == NULL && (ctx->argc == 3 || ctx->argc == 4)) {
+        load_for_node(ctx);
+    } else if (ctx->argc != 2) {
+        command_reply_arity(ctx->reply, ctx->command);
+    } else if (!ctx->host->users_load(ctx->host, &users, &error)) {
+        error_reply(ctx, &error);
+    } else if (!command_has(ctx, FEATURE_USERS)) { /* each node still has its own */
+        acl_adopt(ctx->host, &users);
+        reply_ok(ctx->reply);
+    } else if (is_decided_here(ctx)) {
+        loaded_propose(ctx, &users);
+    } else {
+        pass_on_loaded(ctx, &users);
+        acl_users_free(&users);
+    }
+}
+
+void acl_save_command(struct command_ctx *ctx)
+{
+    struct buffer error = { 0 };
+    if (ctx->host->users_save(ctx->host, &error)) {
+        reply_ok(ctx->reply);
+    } else {
+        error_reply(ctx, &error);
+    }
+}

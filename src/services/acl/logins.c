@@ -1,0 +1,64 @@
+/*
+ * logins.c — see logins.h.
+ */
+#include "services/acl/logins.h"
+
+#include "base/hash.h"
+
+#include <string.h>
+
+enum { PLACES = 8 }; /* where a source may stand */
+
+static uint64_t source_of(const char *address, struct slice name)
+{
+    const char *port = strrchr(address, ':');
+    size_t size = port != NULL ? (size_t)(port - address) : strlen(address);
+    return hash_key(name, hash_key(slice_make(address, size), /* seed= */ 0));
+}
+
+static uint32_t count_of(const struct acl_failures *failures, uint64_t now_ms)
+{
+    return now_ms - failures->last_ms < ACL_LOGINS_FORGOTTEN_MS ? failures->count : 0;
+}
+
+/* Its own place, or that with the fewest failures: a flood of other names pushes no guesser out. */
+static uint32_t place_of(const struct acl_logins *logins, uint64_t source, uint64_t now_ms)
+{
+    uint32_t first = (uint32_t)(source % (ACL_LOGINS_MAX / PLACES)) * PLACES;
+    uint32_t least = first;
+    for (uint32_t at = first; at < first + PLACES; at++) {
+        if (logins->items[at].source == source) {
+            return at;
+        }
+        if (count_of(&logins->items[at], now_ms) < count_of(&logins->items[least], now_ms)) {
+            least = at;
+        }
+    }
+    return least;
+}
+
+void acl_logins_note(struct acl_logins *logins, const char *address, struct slice name,
+                     bool is_right, uint64_t now_ms)
+{
+    uint64_t source = source_of(address, name);
+    struct acl_failures *failures = &logins->items[place_of(logins, source, now_ms)];
+    uint32_t count = failures->source == source ? count_of(failures, now_ms) : 0;
+    if (!is_right) {
+        *failures = (struct acl_failures){ source, now_ms, count + (count < UINT32_MAX) };
+    } else if (count > 0) {
+        failures->count = 0;
+    }
+}
+
+uint32_t acl_logins_wait_ms(const struct acl_logins *logins, const char *address, struct slice name,
+                            uint64_t now_ms)
+{
+    uint64_t source = source_of(address, name);
+    const struct acl_failures *failures = &logins->items[place_of(logins, source, now_ms)];
+    uint32_t count = failures->source == source ? count_of(failures, now_ms) : 0;
+    uint32_t wait_ms = count >= ACL_LOGINS_FREE ? ACL_LOGIN_WAIT_FIRST_MS : 0;
+    for (; count > ACL_LOGINS_FREE && wait_ms < ACL_LOGIN_WAIT_MAX_MS; count--) {
+        wait_ms *= 2;
+    }
+    return wait_ms < ACL_LOGIN_WAIT_MAX_MS ? wait_ms : ACL_LOGIN_WAIT_MAX_MS;
+}

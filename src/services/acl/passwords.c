@@ -1,0 +1,161 @@
+/*
+ * passwords.c — see passwords.h.
+ */
+#include "services/acl/passwords.h"
+
+#include "services/acl/acl.h"
+#include "services/admin/host.h"
+
+static struct slice hash_text(const char hash[ACL_HASH_DIGITS])
+{
+    return slice_make(hash, ACL_HASH_DIGITS);
+}
+
+/* With `nopass` any password is right, so a revoked one is, too. */
+static bool is_revoked(const struct acl *acl, struct slice hash)
+{
+    return !acl->default_user->needs_no_password &&
+           acl_words_find(&acl->users.revoked, hash) != NULL;
+}
+
+static struct slice option_text(const char *option)
+{
+    return slice_from(option != NULL ? option : "");
+}
+
+uint32_t acl_option_hashes(const struct host *host, char out[ACL_OPTIONS][ACL_HASH_DIGITS])
+{
+    struct slice options[] = { option_text(host->password), option_text(host->password_also) };
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < ACL_OPTIONS && options[i].size > 0; i++) {
+        acl_password_hash(options[i], out[count]);
+        count += !is_revoked(host->acl, hash_text(out[count]));
+    }
+    return count;
+}
+
+/* ── ACL SETUSER default ─────────────────────────────────────────────────────────────────────── */
+
+/* A password that a rule gives is not revoked any more. */
+static void reinstate(struct acl_users *users, const struct acl_user *user)
+{
+    for (uint32_t i = 0; i < user->passwords.count; i++) {
+        acl_words_remove(&users->revoked, acl_word_text(&user->passwords.items[i]));
+    }
+}
+
+bool acl_default_apply(struct acl_users *users, const struct acl_reading *reading,
+                       const struct acl_words *options, const struct slice *words, uint32_t count,
+                       struct buffer *error)
+{
+    struct acl_user *user = acl_users_find(users, slice_from("default"));
+    bool was_open = user->needs_no_password;
+    /* While the rules are applied, the options stand among the user's passwords. */
+    for (uint32_t i = 0; i < options->count; i++) {
+        (void)acl_words_add(&user->passwords, acl_word_text(&options->items[i]), 0);
+        user->needs_no_password = false;
+    }
+    if (!acl_user_apply(user, reading, words, count, error)) {
+        return false;
+    }
+    bool are_all_kept = options->count > 0;
+    for (uint32_t i = 0; i < options->count; i++) {
+        struct slice hash = acl_word_text(&options->items[i]);
+        const struct acl_word *kept = acl_words_find(&user->passwords, hash);
+        are_all_kept &= kept != NULL;
+        if (kept == NULL && !user->needs_no_password) {
+            (void)acl_words_add(&users->revoked, hash, 0);
+        } else if (kept != NULL && kept->number != ACL_PASSWORD_BY_RULE) {
+            acl_words_remove(&user->passwords, hash);
+        }
+    }
+    if (user->needs_no_password) {
+        acl_words_clear(&users->revoked); /* the rule nopass makes every option valid again */
+    }
+    user->needs_no_password |= was_open && are_all_kept && user->passwords.count == 0;
+    reinstate(users, user);
+    return true;
+}
+
+/* ── CONFIG SET requirepass ──────────────────────────────────────────────────────────────────── */
+
+/* One of the two options, as a CONFIG SET leaves it. */
+struct option {
+    bool is_named, is_set;
+    char hash[ACL_HASH_DIGITS];
+};
+
+static struct option option_after(const char *name, const char *now, const struct slice *pairs,
+                                  uint32_t count)
+{
+    struct option option = { .is_named = false };
+    struct slice value = option_text(now);
+    for (uint32_t i = 0; i + 1 < count; i += 2) {
+        if (slice_equal_nocase(pairs[i], name)) {
+            option.is_named = true;
+            value = pairs[i + 1];
+        }
+    }
+    option.is_set = value.size > 0;
+    acl_password_hash(value, option.hash);
+    return option;
+}
+
+static bool option_is(const struct option *option, struct slice hash)
+{
+    return option->is_set && slice_equal(hash_text(option->hash), hash);
+}
+
+void acl_passwords_after(const struct host *host, const struct slice *pairs, uint32_t count,
+                         struct buffer *out_hashes)
+{
+    struct option first = option_after("requirepass", host->password, pairs, count);
+    struct option second = option_after("requirepass-also", host->password_also, pairs, count);
+    struct option former = option_after("requirepass-also", host->password_also, NULL, 0);
+    if (!first.is_set) {
+        return;
+    }
+    const struct acl_words *rules = &host->acl->default_user->passwords;
+    struct acl_words after = { .count = 0 };
+    for (uint32_t i = 0; i < rules->count; i++) {
+        struct slice hash = acl_word_text(&rules->items[i]);
+        bool is_replaced = first.is_named || option_is(&former, hash);
+        if (!is_replaced || option_is(&first, hash) || option_is(&second, hash)) {
+            (void)acl_words_add(&after, hash, 0);
+        }
+    }
+    bool changes = after.count < rules->count ||
+                   (first.is_named && is_revoked(host->acl, hash_text(first.hash)));
+    if (second.is_named && second.is_set && is_revoked(host->acl, hash_text(second.hash))) {
+        changes |= acl_words_add(&after, hash_text(second.hash), 0);
+    }
+    /* Other nodes may have no requirepass, and must not be left without a password.  If the option
+     * is revoked, it cannot be that password: then the rules keep theirs. */
+    changes &= first.is_named || after.count > 0 || !is_revoked(host->acl, hash_text(first.hash));
+    if (first.is_named || after.count == 0) {
+        (void)acl_words_add(&after, hash_text(first.hash), 0);
+    }
+    for (uint32_t i = 0; changes && i < after.count; i++) {
+        buffer_append_slice(out_hashes, acl_word_text(&after.items[i]));
+    }
+    acl_words_clear(&after);
+}
+
+bool acl_passwords_replace(struct acl_users *users, const struct acl_reading *reading,
+                           struct slice hashes)
+{
+    struct acl_user *user = acl_users_find(users, slice_from("default"));
+    struct buffer error = { 0 };
+    bool is_good =
+        hashes.size > 0 && hashes.size <= USER_BYTES_MAX && hashes.size % ACL_HASH_DIGITS == 0;
+    acl_words_clear(&user->passwords);
+    for (size_t at = 0; is_good && at < hashes.size; at += ACL_HASH_DIGITS) {
+        char rule[1 + ACL_HASH_DIGITS] = "#";
+        memcpy(rule + 1, hashes.data + at, ACL_HASH_DIGITS);
+        struct slice word = slice_make(rule, sizeof(rule));
+        is_good = acl_user_apply(user, reading, &word, 1, &error);
+    }
+    reinstate(users, user);
+    buffer_free(&error);
+    return is_good;
+}

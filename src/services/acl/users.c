@@ -1,0 +1,260 @@
+/*
+ * users.c — see users.h.
+ */
+#include "services/acl/users.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "services/admin/admin.h"
+
+/* Where the name stands, or would.  One with a zero in it is found nowhere. */
+static uint32_t place_of(const struct acl_users *users, struct slice name)
+{
+    uint32_t low = 0;
+    uint32_t high = users->count;
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        const char *other = users->items[middle]->name;
+        if (strncmp(other, name.data, name.size) < 0) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
+struct acl_user *acl_users_find(const struct acl_users *users, struct slice name)
+{
+    uint32_t at = place_of(users, name);
+    bool is_there = at < users->count && slice_equal(slice_from(users->items[at]->name), name);
+    return is_there ? users->items[at] : NULL;
+}
+
+/* Words have no quotes, as in Redis's ACL files.  The caller frees them. */
+static uint32_t line_split(struct slice line, struct slice **out_words)
+{
+    struct slice *words = mem_alloc((line.size / 2 + 1) * sizeof(*words));
+    uint32_t count = 0;
+    for (size_t at = 0; at < line.size; at++) {
+        size_t start = at;
+        while (at < line.size && line.data[at] != ' ' && line.data[at] != '\t' &&
+               line.data[at] != '\r') {
+            at++;
+        }
+        if (at > start) {
+            words[count++] = slice_make(line.data + start, at - start);
+        }
+    }
+    *out_words = words;
+    return count;
+}
+
+static void user_insert(struct acl_users *users, uint32_t at, struct acl_user *user)
+{
+    if ((users->count & (users->count - 1)) == 0) { /* it doubles at each power of two */
+        users->items =
+            mem_realloc(users->items, (2 * (size_t)users->count + 1) * sizeof(struct acl_user *));
+    }
+    memmove(users->items + at + 1, users->items + at,
+            (users->count++ - at) * sizeof(struct acl_user *));
+    users->items[at] = user;
+}
+
+/* Gives up a shared user for a copy of it. */
+static struct acl_user *user_unshare(struct acl_user *shared, const struct acl_table *table)
+{
+    struct acl_reading reading = { .table = table, .is_stored = true };
+    struct acl_user *user = acl_user_new(slice_from(shared->name), &reading);
+    struct buffer error = { 0 };
+    struct slice *words = NULL;
+    uint32_t count = line_split(buffer_slice(&shared->line), &words);
+    bool is_read = acl_user_apply(user, &reading, words + 2, count - 2, &error);
+    ASSERT(is_read); /* the line was read before */
+    mem_free(words);
+    acl_user_release(shared);
+    return user;
+}
+
+struct acl_user *acl_users_get(struct acl_users *users, const struct acl_reading *reading,
+                               struct slice name)
+{
+    uint32_t at = place_of(users, name);
+    if (acl_users_find(users, name) == NULL) {
+        user_insert(users, at, acl_user_new(name, reading));
+    } else if (users->items[at]->line.size > 0) {
+        users->items[at] = user_unshare(users->items[at], reading->table);
+    }
+    return users->items[at];
+}
+
+bool acl_users_remove(struct acl_users *users, struct slice name)
+{
+    uint32_t at = place_of(users, name);
+    if (acl_users_find(users, name) == NULL) {
+        return false;
+    }
+    acl_user_release(users->items[at]);
+    memmove(users->items + at, users->items + at + 1,
+            (--users->count - at) * sizeof(struct acl_user *));
+    return true;
+}
+
+void acl_users_free(struct acl_users *users)
+{
+    for (uint32_t i = 0; i < users->count; i++) {
+        acl_user_release(users->items[i]);
+    }
+    mem_free(users->items);
+    acl_words_clear(&users->revoked);
+    *users = (struct acl_users){ .count = 0 };
+}
+
+void acl_users_write(const struct acl_users *users, struct buffer *out)
+{
+    for (uint32_t i = 0; i < users->count; i++) {
+        const struct acl_user *user = users->items[i];
+        if (user->line.size > 0) {
+            buffer_append_slice(out, buffer_slice(&user->line));
+        } else {
+            buffer_printf(out, "user %s", user->name);
+            acl_user_write(user, out);
+        }
+        buffer_append_byte(out, '\n');
+    }
+    for (uint32_t i = 0; i < users->revoked.count; i++) {
+        buffer_printf(out, "#revoked %s\n", users->revoked.items[i].text);
+    }
+}
+
+bool acl_users_fit(const struct acl_users *users, size_t size, struct buffer *error)
+{
+    if (users->count > USERS_MAX) {
+        buffer_printf(error, "there would be more than %d users", USERS_MAX);
+        return false;
+    }
+    for (uint32_t i = 0; i < users->count && size > USERS_BYTES_MAX; i++) {
+        size -= !users->items[i]->is_on; /* "off" counts as "on" */
+    }
+    if (size > USERS_BYTES_MAX) {
+        buffer_printf(error, "the rules of all users together would take more than %d bytes",
+                      USERS_BYTES_MAX);
+    }
+    return size <= USERS_BYTES_MAX;
+}
+
+/* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
+
+struct reader {
+    struct acl_users *users;
+    const struct acl_reading *reading;
+    const struct acl_users *known; /* NULL: nothing is shared */
+    uint32_t known_at;             /* the known user whose line is expected next */
+};
+
+static bool words_read(struct reader *reader, struct slice line, const struct slice *words,
+                       uint32_t count, struct buffer *why)
+{
+    struct acl_users *users = reader->users;
+    if (count == 2 && slice_equal(words[0], slice_from("#revoked")) && acl_is_hash(words[1])) {
+        (void)acl_words_add(&users->revoked, words[1], 0);
+    }
+    if (count == 0 || words[0].data[0] == '#') {
+        return true;
+    }
+    if (count < 2 || !slice_equal_nocase(words[0], "user") || !acl_name_is_good(words[1])) {
+        buffer_append_text(why, "should start with user keyword followed by the username");
+        return false;
+    }
+    if (acl_users_find(users, words[1]) != NULL) {
+        buffer_printf(why, "Duplicate user '%.*s' found", ADMIN_QUOTED(words[1]));
+        return false;
+    }
+    if (!reader->reading->is_stored && line.size > USER_LINE_BYTES_MAX) {
+        buffer_printf(why, "the line has more than %d bytes", USER_LINE_BYTES_MAX);
+        return false;
+    }
+    struct acl_user *user = acl_users_get(users, reader->reading, words[1]);
+    if (reader->known != NULL) {
+        reader->known_at =
+            place_of(reader->known, words[1]) + (acl_users_find(reader->known, words[1]) != NULL);
+        if (strcmp(user->name, "default") != 0) { /* passwords.c changes that one in place */
+            buffer_append_slice(&user->line, line);
+        }
+    }
+    return acl_users_fit(users, 0, why) &&
+           acl_user_apply(user, reader->reading, words + 2, count - 2, why);
+}
+
+/* False: the line is not that of the next known user. */
+static bool line_share(struct reader *reader, struct slice line)
+{
+    struct acl_users *users = reader->users;
+    if (reader->known == NULL || reader->known_at == reader->known->count || line.size == 0) {
+        return false;
+    }
+    struct acl_user *user = reader->known->items[reader->known_at];
+    if (!slice_equal(line, buffer_slice(&user->line)) ||
+        (users->count > 0 && strcmp(users->items[users->count - 1]->name, user->name) >= 0)) {
+        return false;
+    }
+    reader->known_at++;
+    user->references++;
+    user_insert(users, users->count, user);
+    return true;
+}
+
+static bool line_read(struct reader *reader, struct slice line, struct buffer *why)
+{
+    if (line_share(reader, line)) {
+        return true;
+    }
+    struct slice *words = NULL;
+    uint32_t count = line_split(line, &words);
+    bool is_good = words_read(reader, line, words, count, why);
+    mem_free(words);
+    return is_good;
+}
+
+static bool text_read(struct reader *reader, struct slice text, const char *origin,
+                      struct buffer *error)
+{
+    static const char mark[] = "\xEF\xBB\xBF"; /* of UTF-8, as some editors write it */
+    struct buffer why = { 0 };
+    struct acl_users *out = reader->users;
+    *out = (struct acl_users){ .count = 0 };
+    size_t at = text.size >= 3 && memcmp(text.data, mark, 3) == 0 ? 3 : 0;
+    for (uint32_t number = 1; at < text.size; number++) {
+        const char *end = memchr(text.data + at, '\n', text.size - at);
+        size_t size = end != NULL ? (size_t)(end - text.data) - at : text.size - at;
+        if (!line_read(reader, slice_make(text.data + at, size), &why)) {
+            buffer_printf(error, "%s:%u: %.*s", origin, number, (int)why.size, why.data);
+            buffer_free(&why);
+            acl_users_free(out);
+            return false;
+        }
+        at += size + 1;
+    }
+    out->omits_default = acl_users_find(out, slice_from("default")) == NULL;
+    if (out->omits_default &&
+        !line_read(reader, slice_from("user default on nopass ~* &* +@all"), error)) {
+        acl_users_free(out);
+        return false;
+    }
+    return true;
+}
+
+bool acl_users_read(struct acl_users *out, const struct acl_reading *reading, struct slice text,
+                    const char *origin, struct buffer *error)
+{
+    struct reader reader = { .users = out, .reading = reading };
+    return text_read(&reader, text, origin, error);
+}
+
+bool acl_users_read_stored(struct acl_users *out, const struct acl_table *table, struct slice text,
+                           const struct acl_users *known, struct buffer *error)
+{
+    struct acl_reading reading = { .table = table, .is_stored = true };
+    struct reader reader = { .users = out, .reading = &reading, .known = known };
+    return text_read(&reader, text, "stored users", error);
+}

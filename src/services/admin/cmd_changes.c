@@ -1,0 +1,31 @@
+/*
+ * cmd_changes.c — CHANGES [position]: the connection gets the stream of changes.
+ *
+ * Read next: changes/feed.h.
+ */
+#include "base/position.h"
+#include "command/args.h"
+#include "command/command_table.h"
+#include "network/server/server.h"
+#include "services/admin/host.h"
+
+void changes_command(struct command_ctx *ctx)
+{
+    struct position from = { 0 };
+    if (ctx->argc > 2) {
+        (void)args_syntax_error(ctx);
+    } else if (ctx->argc == 2 && !position_read(ctx->argv[1], &from)) {
+        reply_error(ctx->reply, "ERR a position is 16 hexadecimal digits, a hyphen, and 16 more");
+    } else if (ctx->conn == NULL || conn_info(ctx->conn)->protocol == PROTOCOL_JSON ||
+               ctx->reply->gaps_left == 0) {
+        reply_error(ctx->reply, "ERR CHANGES needs a RESP connection of its own");
+    } else if (!command_lacks(ctx, FEATURE_CHANGES)) {
+        struct gap *feed = ctx->host->feed_open(ctx->host, ctx->argc == 2 ? &from : NULL);
+        if (feed == NULL) {
+            reply_error(ctx->reply, "BUSY this node serves too many streams of changes");
+            return;
+        }
+        conn_info(ctx->conn)->stream_command = "changes";
+        reply_gap(ctx->reply, feed);
+    }
+}

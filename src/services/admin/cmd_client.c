@@ -1,0 +1,297 @@
+/*
+ * cmd_client.c — CLIENT: who is connected, and what a connection says of itself.
+ *
+ * Everything is read from and written into struct conn_info; the server does the rest.
+ *
+ * Read next: network/server/server.h, client_filter.h, cmd_client_kill.c.
+ */
+#include "base/text.h"
+#include "network/server/transaction.h"
+#include "services/acl/user.h"
+#include "services/admin/admin.h"
+#include "services/admin/client_filter.h"
+#include "services/push/tracking.h"
+
+#include <inttypes.h>
+
+static void append_clean(struct buffer *out, struct slice text);
+static bool parse_on_off(struct command_ctx *ctx, bool *out);
+
+void client_id_command(struct command_ctx *ctx)
+{
+    reply_integer(ctx->reply, (int64_t)conn_info(ctx->conn)->id);
+}
+
+void client_info_command(struct command_ctx *ctx)
+{
+    struct buffer text = { 0 };
+    admin_client_describe(&text, ctx->conn, ctx->now_ms);
+    reply_verbatim_buffer(ctx->reply, &text);
+}
+
+/* CLIENT LIST [filter value ...]: in the order of the ids that are given, else oldest first. */
+void client_list_command(struct command_ctx *ctx)
+{
+    struct client_filter filter = { .skips_caller = false };
+    if (!client_filter_parse(ctx, &filter)) {
+        return;
+    }
+    struct server *server = ctx->host->server;
+    const struct client_condition *by_id = &filter.wanted[CLIENT_BY_ID];
+    struct buffer text = { 0 };
+    for (uint32_t i = 0; i < by_id->ids_count; i++) {
+        struct conn *conn = server_find_conn(server, (uint64_t)by_id->ids[i]);
+        if (conn != NULL && client_filter_matches(&filter, ctx, conn)) {
+            admin_client_describe(&text, conn, ctx->now_ms);
+        }
+    }
+    struct conn *conn = by_id->is_given ? NULL : server_next_conn(server, NULL);
+    for (; conn != NULL; conn = server_next_conn(server, conn)) {
+        if (client_filter_matches(&filter, ctx, conn)) {
+            admin_client_describe(&text, conn, ctx->now_ms);
+        }
+    }
+    reply_verbatim_buffer(ctx->reply, &text);
+}
+
+void client_setname_command(struct command_ctx *ctx)
+{
+    if (admin_client_name_check(ctx, ctx->argv[2])) {
+        admin_client_name_set(conn_info(ctx->conn), ctx->argv[2]);
+        reply_ok(ctx->reply);
+    }
+}
+
+void client_getname_command(struct command_ctx *ctx)
+{
+    const struct conn_info *info = conn_info(ctx->conn);
+    if (info->name.size == 0) {
+        reply_null(ctx->reply);
+    } else {
+        reply_bulk(ctx->reply, buffer_slice(&info->name));
+    }
+}
+
+/* CLIENT SETINFO <LIB-NAME name | LIB-VER version> */
+void client_setinfo_command(struct command_ctx *ctx)
+{
+    struct conn_info *info = conn_info(ctx->conn);
+    struct buffer *field = NULL;
+    if (admin_word(ctx, 2, "lib-name")) {
+        field = &info->lib_name;
+    } else if (admin_word(ctx, 2, "lib-ver")) {
+        field = &info->lib_version;
+    }
+    struct slice attribute = ctx->argv[2];
+    if (field == NULL) {
+        reply_errorf(ctx->reply, "ERR Unrecognized option '%.*s'", ADMIN_QUOTED(attribute));
+    } else if (!admin_client_text_ok(ctx->argv[3])) {
+        reply_errorf(ctx->reply, "ERR %.*s cannot contain spaces, newlines or special characters.",
+                     ADMIN_QUOTED(attribute));
+    } else if (ctx->argv[3].size > CLIENT_NAME_BYTES_MAX) {
+        reply_errorf(ctx->reply, "ERR %.*s cannot be longer than %d bytes.",
+                     ADMIN_QUOTED(attribute), (int)CLIENT_NAME_BYTES_MAX);
+    } else {
+        field->size = 0;
+        buffer_append_slice(field, ctx->argv[3]);
+        reply_ok(ctx->reply);
+    }
+}
+
+void client_no_evict_command(struct command_ctx *ctx)
+{
+    if (parse_on_off(ctx, &conn_info(ctx->conn)->no_evict)) {
+        reply_ok(ctx->reply);
+    }
+}
+
+void client_no_touch_command(struct command_ctx *ctx)
+{
+    if (parse_on_off(ctx, &conn_info(ctx->conn)->no_touch)) {
+        reply_ok(ctx->reply);
+    }
+}
+
+bool admin_client_uses(const struct conn_info *info, const char *library)
+{
+    struct slice name = slice_from(library); /* frameworks append their own */
+    return info->lib_name.size >= name.size &&
+           memcmp(info->lib_name.data, name.data, name.size) == 0;
+}
+
+/* CLIENT MAINT_NOTIFICATIONS <ON | OFF> [MOVING-ENDPOINT-TYPE type]: see node/moving.h.  A node has
+ * one address, so all types but "none" mean the same. */
+void client_maint_notifications_command(struct command_ctx *ctx)
+{
+    struct conn_info *info = conn_info(ctx->conn);
+    bool is_on = false;
+    if (!parse_on_off(ctx, &is_on)) {
+        return;
+    }
+    if (ctx->argc != 3 && (ctx->argc != 5 || !admin_word(ctx, 3, "moving-endpoint-type"))) {
+        reply_syntax_error(ctx->reply);
+    } else if (ctx->argc == 5 && !admin_word(ctx, 4, "none") &&
+               !admin_word(ctx, 4, "internal-ip") && !admin_word(ctx, 4, "internal-fqdn") &&
+               !admin_word(ctx, 4, "external-ip") && !admin_word(ctx, 4, "external-fqdn")) {
+        reply_error(ctx->reply, "ERR moving-endpoint-type must be internal-ip, internal-fqdn, "
+                                "external-ip, external-fqdn or none");
+    } else if (is_on && info->protocol != PROTOCOL_RESP3) {
+        reply_error(ctx->reply, "ERR maintenance notifications need RESP3: send HELLO 3 first");
+    } else {
+        /* node-redis would move to the database that it began with, whichever it selects later. */
+        is_on = is_on && !(admin_client_uses(info, "node-redis") && info->database != 0);
+        info->moving = is_on ? CONN_MOVING_ASKED : CONN_MOVING_OFF;
+        info->wants_endpoint = !admin_word(ctx, 4, "none");
+        reply_ok(ctx->reply);
+    }
+}
+
+/* CLIENT REPLY <ON | OFF | SKIP>: with OFF and SKIP the server drops this very reply, too. */
+void client_reply_command(struct command_ctx *ctx)
+{
+    struct conn_info *info = conn_info(ctx->conn);
+    if (admin_word(ctx, 2, "on")) {
+        info->reply_mode = CONN_REPLY_ON;
+    } else if (admin_word(ctx, 2, "off")) {
+        info->reply_mode = CONN_REPLY_OFF;
+    } else if (!admin_word(ctx, 2, "skip")) {
+        reply_syntax_error(ctx->reply);
+        return;
+    } else if (info->reply_mode != CONN_REPLY_OFF) {
+        info->reply_mode = CONN_REPLY_SKIP_NEXT;
+    }
+    reply_ok(ctx->reply);
+}
+
+/* CLIENT PAUSE timeout [WRITE | ALL] */
+void client_pause_command(struct command_ctx *ctx)
+{
+    if (ctx->argc > 4) {
+        reply_syntax_error(ctx->reply);
+        return;
+    }
+    bool writes_only = admin_word(ctx, 3, "write");
+    if (ctx->argc == 4 && !writes_only && !admin_word(ctx, 3, "all")) {
+        reply_error(ctx->reply, "ERR CLIENT PAUSE mode must be WRITE or ALL");
+        return;
+    }
+    uint64_t timeout_ms = 0;
+    if (!admin_timeout(ctx, 2, &timeout_ms)) {
+        return;
+    }
+    ctx->host->pause(ctx->host, ctx->now_ms + timeout_ms, writes_only);
+    if (ctx->caller != NULL) { /* with ON the reply says that the data stands still */
+        ctx->wait = COMMAND_WAIT_WRITES;
+    } else {
+        reply_ok(ctx->reply);
+    }
+}
+
+void client_unpause_command(struct command_ctx *ctx)
+{
+    ctx->host->pause(ctx->host, 0, false);
+    reply_ok(ctx->reply);
+}
+
+/* CLIENT UNBLOCK client-id [TIMEOUT | ERROR] */
+void client_unblock_command(struct command_ctx *ctx)
+{
+    int64_t id = 0;
+    if (ctx->argc > 4) {
+        reply_syntax_error(ctx->reply);
+    } else if (ctx->argc == 4 && !admin_word(ctx, 3, "timeout") && !admin_word(ctx, 3, "error")) {
+        reply_error(ctx->reply, "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
+    } else if (admin_integer(ctx, 2, &id)) {
+        struct conn *conn = server_find_conn(ctx->host->server, (uint64_t)id);
+        struct conn_waiter *waiter = conn == NULL ? NULL : conn_info(conn)->waiter;
+        enum conn_interruption why = admin_word(ctx, 3, "error") ? CONN_UNBLOCKED : CONN_TIMED_OUT;
+        reply_integer(ctx->reply, waiter != NULL && waiter->interrupt(waiter, why));
+    }
+}
+
+/* ── helpers ─────────────────────────────────────────────────────────────────────────────────── */
+
+static uint32_t subscriptions_of(const struct conn_info *info, enum topic_kind kind)
+{
+    return info->subscriber != NULL ? info->subscriber->counts[kind] : 0;
+}
+
+static void append_push_flags(struct buffer *out, const struct subscriber *subscriber)
+{
+    if (subscriber != NULL) {
+        buffer_append_text(out, subscriber->counts[TOPIC_MONITOR] > 0 ? "O" : "");
+        buffer_append_text(out, subscriber_has_channels(subscriber) ? "P" : "");
+        buffer_append_text(out, tracking_is_on(subscriber) ? "t" : "");
+        buffer_append_text(out, (subscriber->tracking & TRACKING_BROKEN) != 0 ? "R" : "");
+        buffer_append_text(out, (subscriber->tracking & TRACKING_BCAST) != 0 ? "B" : "");
+    }
+}
+
+void admin_client_flags(struct buffer *out, const struct conn_info *info)
+{
+    size_t flags_at = out->size;
+    append_push_flags(out, info->subscriber);
+    buffer_append_text(out, info->handshake.is_replica ? "S" : "");
+    buffer_append_text(out, info->is_blocked ? "b" : "");
+    buffer_append_text(out, info->read_only ? "r" : "");
+    buffer_append_text(out, transaction_is_open(info) ? "x" : "");
+    buffer_append_text(out, info->no_evict ? "e" : "");
+    buffer_append_text(out, info->no_touch ? "T" : "");
+    if (out->size == flags_at) {
+        buffer_append_byte(out, 'N');
+    }
+}
+
+void admin_client_describe(struct buffer *out, struct conn *conn, uint64_t now_ms)
+{
+    const struct conn_info *info = conn_info_measured(conn);
+    uint64_t age_s = now_ms > info->created_ms ? (now_ms - info->created_ms) / 1000 : 0;
+    uint64_t idle_s = now_ms > info->active_ms ? (now_ms - info->active_ms) / 1000 : 0;
+    buffer_printf(out, "id=%" PRIu64 " addr=%s laddr=%s fd=%d name=", info->id, info->address,
+                  info->local_address, info->descriptor);
+    append_clean(out, buffer_slice(&info->name));
+    buffer_printf(out, " age=%" PRIu64 " idle=%" PRIu64 " flags=", age_s, idle_s);
+    admin_client_flags(out, info);
+    bool is_pending = info->queued_output_bytes > 0;
+    const struct transaction *transaction = info->transaction;
+    bool is_open = transaction_is_open(info);
+    buffer_printf(
+        out, " db=%u sub=%u psub=%u ssub=%u multi=%d qbuf=%u qbuf-free=0 argv-mem=%u",
+        info->database,
+        subscriptions_of(info, TOPIC_CHANNEL) + subscriptions_of(info, TOPIC_SENTINEL_CHANNEL),
+        subscriptions_of(info, TOPIC_PATTERN) + subscriptions_of(info, TOPIC_SENTINEL_PATTERN),
+        subscriptions_of(info, TOPIC_SHARD_CHANNEL), is_open ? (int)transaction->calls : -1,
+        info->queued_input_bytes, info->waiting_bytes);
+    buffer_printf(out, " multi-mem=%zu rbs=0 rbp=0 obl=0 oll=%u omem=%u tot-mem=%" PRIu64,
+                  transaction == NULL ? 0 : transaction->queue.capacity, info->owed,
+                  info->queued_output_bytes,
+                  (uint64_t)info->queued_input_bytes + info->queued_output_bytes +
+                      info->waiting_bytes);
+    buffer_printf(out, " events=%s cmd=%s user=%s redir=%" PRId64 " resp=%d lib-name=",
+                  is_pending ? "rw" : "r", info->last_command == NULL ? "NULL" : info->last_command,
+                  info->user != NULL ? info->user->name : "default",
+                  tracking_redirect_id(info->subscriber), info->protocol == PROTOCOL_RESP3 ? 3 : 2);
+    append_clean(out, buffer_slice(&info->lib_name));
+    buffer_append_text(out, " lib-ver=");
+    append_clean(out, buffer_slice(&info->lib_version));
+    buffer_append_byte(out, '\n');
+}
+
+/* The names were checked when they were set; this keeps one line a client whatever happens. */
+static void append_clean(struct buffer *out, struct slice text)
+{
+    if (admin_client_text_ok(text)) {
+        buffer_append_slice(out, text);
+    }
+}
+
+static bool parse_on_off(struct command_ctx *ctx, bool *out)
+{
+    bool is_on = admin_word(ctx, 2, "on");
+    if (!is_on && !admin_word(ctx, 2, "off")) {
+        reply_syntax_error(ctx->reply);
+        return false;
+    }
+    *out = is_on;
+    return true;
+}

@@ -1,0 +1,274 @@
+/*
+ * cmd_config.c — CONFIG: options by name, in Redis's manner.
+ *
+ * The options themselves belong to the root (host->config_*): here patterns are matched, names
+ * looked up and the errors said that do not depend on what an option means.  CONFIG GET CLUSTER and
+ * CONFIG SET CLUSTER are about what all nodes agree on: cmd_membership.c.  So is one option,
+ * notify-keyspace-events: a member passes it on to the leader of the cluster.  A new requirepass
+ * may change the cluster's users as well (acl/passwords.h).
+ */
+#include "base/arena.h"
+#include "base/event_classes.h"
+#include "base/text.h"
+#include "services/acl/acl.h"
+#include "services/admin/admin.h"
+#include "services/catalog/catalog.h"
+
+enum { CONFIG_NONE = UINT32_MAX };
+
+/* In the place of an option: how a member passes the new hashes of `default` on to the leader. */
+static const char default_hashes[] = "default-hashes";
+
+static uint32_t config_match(const struct command_ctx *ctx, const char *name);
+static bool is_pattern(struct slice text);
+static uint32_t config_find(struct host *host, struct slice name);
+static bool config_set_check(struct command_ctx *ctx);
+
+/* Where a node may call itself a replica, it still takes or redirects writes.  StackExchange.Redis
+ * would refuse them by itself, also after the node has become the master. */
+static bool is_writable_replica(const struct command_ctx *ctx, const char *option)
+{
+    enum port_kind kind = conn_port_kind(ctx->conn);
+    return (kind == PORT_SLOTS || kind == PORT_REPLICA) &&
+           (strcmp(option, "replica-read-only") == 0 || strcmp(option, "slave-read-only") == 0);
+}
+
+/* CONFIG GET [CLUSTER] pattern [pattern ...] */
+void config_get_command(struct command_ctx *ctx)
+{
+    struct host *host = ctx->host;
+    if (!admin_args_bounded(ctx)) {
+        return;
+    }
+    if (ctx->argc > 3 && admin_word(ctx, 2, "cluster")) {
+        admin_settings_get(ctx);
+        return;
+    }
+    uint32_t matches = 0;
+    for (uint32_t i = 0; host->config_name(host, i) != NULL; i++) {
+        matches += config_match(ctx, host->config_name(host, i)) != CONFIG_NONE;
+    }
+    reply_map(ctx->reply, matches);
+    struct buffer value = { 0 };
+    for (uint32_t i = 0; host->config_name(host, i) != NULL; i++) {
+        const char *name = host->config_name(host, i);
+        uint32_t arg = config_match(ctx, name);
+        if (arg != CONFIG_NONE) {
+            value.size = 0;
+            if (is_writable_replica(ctx, name)) {
+                buffer_append_text(&value, "no");
+            } else {
+                host->config_get(host, i, &value);
+            }
+            /* A name that was given in full comes back as it was written (Redis). */
+            reply_bulk(ctx->reply, is_pattern(ctx->argv[arg]) ? slice_from(name) : ctx->argv[arg]);
+            reply_bulk(ctx->reply, buffer_slice(&value));
+        }
+    }
+    buffer_free(&value);
+}
+
+/* False: it was answered. */
+static bool options_set(struct command_ctx *ctx, const struct slice *pairs, uint32_t count)
+{
+    struct buffer error = { 0 };
+    bool is_set = count == 0 || ctx->host->config_set(ctx->host, pairs, count, &error) >= 0;
+    if (!is_set) {
+        buffer_append_byte(&error, '\0');
+        reply_error(ctx->reply, error.data);
+    }
+    buffer_free(&error);
+    return is_set;
+}
+
+/* Where notify-keyspace-events stands with a good value; 0: nowhere. */
+static uint32_t events_find(const struct command_ctx *ctx, uint32_t *out_classes)
+{
+    for (uint32_t i = 2; i + 1 < ctx->argc; i += 2) {
+        if (admin_word(ctx, i, "notify-keyspace-events")) {
+            return event_classes_read(ctx->argv[i + 1], out_classes) ? i : 0;
+        }
+    }
+    return 0;
+}
+
+/* The other options first, on this node; then that one, for the cluster. */
+static void events_set(struct command_ctx *ctx, uint32_t at, uint32_t classes)
+{
+    struct host *host = ctx->host;
+    struct slice *argv = arena_alloc(ctx->arena, ctx->argc * sizeof(*argv));
+    memcpy(argv, ctx->argv, ctx->argc * sizeof(*argv));
+    memmove(argv + 4, argv + 2, (at - 2) * sizeof(*argv));
+    argv[2] = ctx->argv[at];
+    argv[3] = ctx->argv[at + 1];
+    if (!options_set(ctx, argv + 4, ctx->argc - 4)) {
+        return;
+    }
+    if (!host->leads_cluster(host)) {
+        ctx->wait = COMMAND_WAIT_LEADER;
+        ctx->asked.argc = 4;
+        ctx->asked.argv = argv;
+    } else if (host->events_set(host, classes) == HOST_CHANGE_OK) {
+        ctx->wait = COMMAND_WAIT_USERS;
+        ctx->wait_count = -1;
+    } else {
+        reply_error(ctx->reply, "TRYAGAIN the cluster is busy");
+    }
+}
+
+static void hashes_set(struct command_ctx *ctx, struct slice hashes)
+{
+    if (ctx->host->leads_cluster(ctx->host)) {
+        acl_passwords_propose(ctx, hashes);
+        return;
+    }
+    struct slice *argv = arena_alloc(ctx->arena, 4 * sizeof(*argv));
+    memcpy(argv, ctx->argv, 2 * sizeof(*argv));
+    argv[2] = slice_from(default_hashes);
+    argv[3] = slice_make(memcpy(arena_alloc(ctx->arena, hashes.size), hashes.data, hashes.size),
+                         hashes.size);
+    ctx->wait = COMMAND_WAIT_LEADER;
+    ctx->asked.argc = 4;
+    ctx->asked.argv = argv;
+}
+
+/* The options first, on this node; then the passwords of `default`, for the cluster. */
+static void passwords_set(struct command_ctx *ctx, struct slice hashes, bool sets_events)
+{
+    struct host_facts facts;
+    ctx->host->facts(ctx->host, &facts);
+    if (facts.loading) {
+        reply_error(ctx->reply, "LOADING minidb is loading the dataset in memory");
+    } else if (sets_events) {
+        reply_error(ctx->reply, "ERR CONFIG SET failed - the password and notify-keyspace-events "
+                                "both change the cluster: set them one after the other");
+    } else if (options_set(ctx, ctx->argv + 2, ctx->argc - 2)) {
+        hashes_set(ctx, hashes);
+    }
+}
+
+/* CONFIG SET [CLUSTER] name value [name value ...]: all or nothing. */
+void config_set_command(struct command_ctx *ctx)
+{
+    if (ctx->argc % 2 != 0 && admin_word(ctx, 2, "cluster")) {
+        admin_settings_set(ctx);
+        return;
+    }
+    bool has_one_password = command_has(ctx, FEATURE_ONE_PASSWORD);
+    bool is_for_leader = ctx->conn == NULL && ctx->caller == NULL;
+    if (has_one_password && is_for_leader && ctx->argc == 4 && admin_word(ctx, 2, default_hashes)) {
+        hashes_set(ctx, ctx->argv[3]);
+        return;
+    }
+    uint32_t classes = 0;
+    uint32_t events_at = events_find(ctx, &classes);
+    bool is_shared = events_at != 0 && ctx->host->is_member(ctx->host) &&
+                     command_has(ctx, FEATURE_KEYSPACE_EVENTS);
+    /* Another node's connection: its options are none of ours. */
+    if (is_for_leader && !(is_shared && ctx->argc == 4)) {
+        reply_syntax_error(ctx->reply);
+        return;
+    }
+    if (!config_set_check(ctx) ||
+        (events_at != 0 && classes != 0 && command_lacks(ctx, FEATURE_KEYSPACE_EVENTS))) {
+        return;
+    }
+    struct buffer hashes = { 0 };
+    if (has_one_password) {
+        acl_passwords_after(ctx->host, ctx->argv + 2, ctx->argc - 2, &hashes);
+    }
+    if (hashes.size > 0) {
+        passwords_set(ctx, buffer_slice(&hashes), is_shared);
+    } else if (is_shared) {
+        events_set(ctx, events_at, classes);
+    } else if (options_set(ctx, ctx->argv + 2, ctx->argc - 2)) {
+        reply_ok(ctx->reply);
+    }
+    buffer_free(&hashes);
+}
+
+void config_resetstat_command(struct command_ctx *ctx)
+{
+    struct host *host = ctx->host;
+    memset(host->command_stats, 0, command_rows() * sizeof(*host->command_stats));
+    *host->error_stats = (struct error_stats){ .total = 0 };
+    memset(host->samples, 0, sizeof(*host->samples));
+    host->auth_failures = 0;
+    host->evicted_scripts_before = catalog_evicted(host->keyspace);
+    memset(host->acl->denials.counts, 0, sizeof(host->acl->denials.counts));
+    host->stats_reset(host);
+    reply_ok(ctx->reply);
+}
+
+void config_rewrite_command(struct command_ctx *ctx)
+{
+    struct buffer error = { 0 };
+    if (ctx->host->config_rewrite(ctx->host, &error) < 0) {
+        buffer_append_byte(&error, '\0');
+        reply_error(ctx->reply, error.data);
+    } else {
+        reply_ok(ctx->reply);
+    }
+    buffer_free(&error);
+}
+
+/* The first argument that asks for this option. */
+static uint32_t config_match(const struct command_ctx *ctx, const char *name)
+{
+    for (uint32_t i = 2; i < ctx->argc; i++) {
+        if (text_glob(ctx->argv[i], slice_from(name), /* ignore_case= */ true)) {
+            return i;
+        }
+    }
+    return CONFIG_NONE;
+}
+
+static bool is_pattern(struct slice text)
+{
+    for (size_t i = 0; i < text.size; i++) {
+        if (text.data[i] == '*' || text.data[i] == '?' || text.data[i] == '[') {
+            return true;
+        }
+    }
+    return false;
+}
+
+static uint32_t config_find(struct host *host, struct slice name)
+{
+    for (uint32_t i = 0; host->config_name(host, i) != NULL; i++) {
+        if (slice_equal_nocase(name, host->config_name(host, i))) {
+            return i;
+        }
+    }
+    return CONFIG_NONE;
+}
+
+/* Pairs, known names, none of them twice; false when an error has been written.  The search ends
+ * at the first repetition, so it looks at no more names than there are options. */
+static bool config_set_check(struct command_ctx *ctx)
+{
+    if (ctx->argc % 2 != 0) {
+        reply_syntax_error(ctx->reply);
+        return false;
+    }
+    for (uint32_t i = 2; i < ctx->argc; i += 2) {
+        struct slice name = ctx->argv[i];
+        uint32_t at = config_find(ctx->host, name);
+        if (at == CONFIG_NONE) {
+            reply_errorf(ctx->reply,
+                         "ERR Unknown option or number of arguments for CONFIG SET - '%.*s'",
+                         ADMIN_QUOTED(name));
+            return false;
+        }
+        for (uint32_t j = 2; j < i; j += 2) {
+            if (slice_equal_nocase(ctx->argv[j], ctx->host->config_name(ctx->host, at))) {
+                reply_errorf(ctx->reply,
+                             "ERR CONFIG SET failed (possibly related to argument '%.*s') - "
+                             "duplicate parameter",
+                             ADMIN_QUOTED(name));
+                return false;
+            }
+        }
+    }
+    return true;
+}

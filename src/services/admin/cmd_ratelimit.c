@@ -1,0 +1,67 @@
+/*
+ * cmd_ratelimit.c — RATELIMIT: how many requests a second clients may send (request/front/rates.h).
+ *
+ * The limits are options: to set one here is CONFIG SET, and CONFIG REWRITE keeps it.
+ */
+#include "base/assert.h"
+#include "base/text.h"
+#include "services/admin/admin.h"
+
+static const struct {
+    const char *word, *option;
+} limits[] = {
+    { "connection", "rate-limit-connection" },
+    { "address", "rate-limit-address" },
+    { "node", "rate-limit-node" },
+    { "user", "rate-limit-user" },
+};
+
+static uint64_t option_of(struct host *host, const char *option)
+{
+    struct buffer value = { 0 };
+    uint64_t count = 0;
+    const char *name = NULL;
+    for (uint32_t i = 0; (name = host->config_name(host, i)) != NULL; i++) {
+        if (strcmp(name, option) == 0) {
+            host->config_get(host, i, &value);
+        }
+    }
+    bool is_number = text_to_u64(buffer_slice(&value), &count);
+    buffer_free(&value);
+    return is_number ? count : 0;
+}
+
+static void show(struct command_ctx *ctx)
+{
+    struct host_facts facts;
+    ctx->host->facts(ctx->host, &facts);
+    reply_map(ctx->reply, ARRAY_COUNT(limits) + 1);
+    for (uint32_t i = 0; i < ARRAY_COUNT(limits); i++) {
+        reply_field_integer(ctx->reply, limits[i].word, option_of(ctx->host, limits[i].option));
+    }
+    reply_field_integer(ctx->reply, "refused", facts.rate_refused);
+}
+
+/* RATELIMIT [CONNECTION | ADDRESS | USER | NODE requests-per-second] [ON <node-id | ALL>] */
+void ratelimit_command(struct command_ctx *ctx)
+{
+    if (ctx->argc == 1) {
+        show(ctx);
+        return;
+    }
+    for (uint32_t i = 0; ctx->argc == 3 && i < ARRAY_COUNT(limits); i++) {
+        if (admin_word(ctx, 1, limits[i].word)) {
+            struct slice pair[] = { slice_from(limits[i].option), ctx->argv[2] };
+            struct buffer error = { 0 };
+            if (ctx->host->config_set(ctx->host, pair, 2, &error) < 0) {
+                buffer_append_byte(&error, '\0');
+                reply_error(ctx->reply, error.data);
+            } else {
+                reply_ok(ctx->reply);
+            }
+            buffer_free(&error);
+            return;
+        }
+    }
+    reply_syntax_error(ctx->reply);
+}

@@ -1,0 +1,369 @@
+/*
+ * cmd_sentinel.c — SENTINEL: every node answers as one, so that clients find another node when
+ * theirs has died.
+ *
+ * Any node takes writes, so "master" only says where they are quickest: at the leader of the first
+ * partition.  While there is none, or it is out of reach, a node names itself; there requests wait
+ * for the election.  A node that is without a majority or cut off from a leader does not name
+ * itself: it names nobody, and clients ask the next one.  All other members are both replicas and
+ * sentinels.
+ *
+ * A member has one address as master and as replica, since some clients keep their old connections
+ * when they hear of a new address, and then write to two masters.  See port_of.  A client of the
+ * slot port is told of this node alone.
+ *
+ * Read next: roles.h, node/sentinel.h (events).
+ */
+#include "base/features.h"
+#include "base/text.h"
+#include "services/admin/roles.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+enum part { PART_MASTER, PART_REPLICA, PART_SENTINEL };
+
+/* The cluster as one client is told of it. */
+struct view {
+    uint32_t count;
+    struct host_member members[HOST_REPLICAS_MAX];
+    uint32_t self, master;
+    bool is_down; /* the master would be this node, which cannot serve */
+    bool names_tls;
+    bool has_one_address; /* else the master's replica port says replica, and is not named */
+    enum port_kind came_by;
+    uint64_t term;
+};
+
+static bool is_wildcard(const char *host)
+{
+    return host[0] == '\0' || strcmp(host, "0.0.0.0") == 0 || strcmp(host, "::") == 0;
+}
+
+/* A node that does not know its own address has the one that the client has reached it by. */
+static void host_fit(struct host_member *self, const struct conn_info *info)
+{
+    const char *local = info->local_address;
+    const char *colon = strrchr(local, ':');
+    if (colon != NULL && is_wildcard(self->host)) {
+        int brackets = local[0] == '[';
+        (void)snprintf(self->host, sizeof(self->host), "%.*s", (int)(colon - local) - 2 * brackets,
+                       local + brackets);
+    }
+}
+
+bool sentinel_names_tls(const struct conn *conn)
+{
+    enum port_kind kind = conn_port_kind(conn);
+    return kind == PORT_TLS ||
+           ((kind == PORT_SENTINEL || kind == PORT_REPLICA) && conn_is_encrypted(conn));
+}
+
+/* The port at which a member plays a part; 0: it is not named as that. */
+static uint32_t port_of(const struct view *view, uint32_t at, enum part part)
+{
+    const struct host_member *member = &view->members[at];
+    const struct host_member *self = &view->members[view->self];
+    if ((part == PART_REPLICA && at == view->master) ||
+        (part == PART_SENTINEL && at == view->self)) {
+        return 0;
+    }
+    if (part == PART_REPLICA && (member->replica_port != 0 || self->replica_port != 0)) {
+        return member->replica_port;
+    }
+    if (part == PART_SENTINEL && view->came_by == PORT_SENTINEL) {
+        return member->sentinel_port;
+    }
+    if (view->came_by == PORT_SLOTS) {
+        return member->slot_port;
+    }
+    /* Nodes without a plain port have their TLS port in the list of members. */
+    bool is_listed = member->tls_port == 0 && self->port == self->tls_port;
+    uint32_t port = view->names_tls && !is_listed ? member->tls_port : member->port;
+    bool is_by_role = part == PART_MASTER && view->has_one_address && member->replica_port != 0;
+    return port != 0 && is_by_role ? member->replica_port : port;
+}
+
+static uint32_t count_of(const struct view *view, enum part part)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < view->count; i++) {
+        count += port_of(view, i, part) != 0;
+    }
+    return count;
+}
+
+static void view_take(const struct command_ctx *ctx, struct view *view)
+{
+    struct host *host = ctx->host;
+    struct host_partition first;
+    host->partition(host, 0, &first);
+    *view = (struct view){ .master = UINT32_MAX,
+                           .term = first.term,
+                           .names_tls = sentinel_names_tls(ctx->conn),
+                           .came_by = conn_port_kind(ctx->conn) };
+    view->has_one_address = feature_is_on(host->keyspace->cluster_version, FEATURE_ONE_ADDRESS);
+    uint32_t count = host->member_count(host);
+    for (uint32_t at = 0; at < count && view->count < HOST_REPLICAS_MAX; at++) {
+        struct host_member *member = &view->members[view->count];
+        host->member(host, at, member);
+        view->self = member->is_self ? view->count : view->self;
+        if ((int32_t)at == first.leader && member->is_linked) {
+            view->master = view->count;
+        }
+        /* Of a large cluster some are named, and two places are kept: for self and the master. */
+        bool has_room = count <= HOST_REPLICAS_MAX || view->count + 2 < HOST_REPLICAS_MAX;
+        bool is_known = count <= HOST_REPLICAS_MAX || view->came_by != PORT_SENTINEL ||
+                        member->sentinel_port != 0;
+        view->count += member->is_self || view->master == view->count ||
+                       (has_room && is_known && strcmp(member->state, "LEFT") != 0);
+    }
+    struct host_member *self = &view->members[view->self];
+    view->is_down = view->master == UINT32_MAX && self->no_majority_since[0] != '\0';
+    if (view->master == UINT32_MAX || port_of(view, view->master, PART_MASTER) == 0) {
+        view->master = view->self;
+    }
+    if (ctx->conn != NULL) {
+        host_fit(self, conn_info(ctx->conn));
+    }
+    if (view->came_by == PORT_SLOTS) {
+        view->members[0] = *self;
+        view->count = 1;
+        view->self = view->master = 0;
+    }
+    view->is_down |= view->members[view->master].is_cut_off;
+}
+
+static bool is_ours(const struct command_ctx *ctx)
+{
+    return slice_equal(ctx->argv[2], slice_from(ctx->host->sentinel_master_name));
+}
+
+/* False when the error has been written. */
+static bool view_of_named(struct command_ctx *ctx, struct view *view)
+{
+    if (!is_ours(ctx)) {
+        reply_error(ctx->reply, "ERR No such master with that name");
+        return false;
+    }
+    view_take(ctx, view);
+    return true;
+}
+
+static uint32_t majority_of(const struct view *view)
+{
+    return view->count / 2 + 1;
+}
+
+/* ── instances ───────────────────────────────────────────────────────────────────────────────── */
+
+/* Sentinel writes its numbers as text. */
+static void field_number(struct reply *reply, const char *name, uint64_t value)
+{
+    char text[TEXT_I64_BYTES_MAX];
+    reply_text(reply, name);
+    reply_bulk(reply, slice_make(text, text_from_u64(value, text)));
+}
+
+/* The fields that all kinds have; `more` follow. */
+static void instance_begin(struct reply *reply, const struct host_member *member, uint32_t port,
+                           const char *name, const char *flags, uint32_t more)
+{
+    char id[ADMIN_SLOT_ID_BYTES];
+    admin_slot_id(member->number, id);
+    reply_map(reply, 5 + more);
+    reply_field_text(reply, "name", name != NULL ? name : id);
+    reply_field_text(reply, "ip", member->host);
+    field_number(reply, "port", port);
+    reply_field_text(reply, "runid", id);
+    reply_field_text(reply, "flags", flags);
+}
+
+static void reply_master(struct command_ctx *ctx, const struct view *view)
+{
+    struct reply *reply = ctx->reply;
+    instance_begin(reply, &view->members[view->master], port_of(view, view->master, PART_MASTER),
+                   ctx->host->sentinel_master_name,
+                   view->is_down ? "s_down,o_down,master" : "master", 5);
+    reply_field_text(reply, "role-reported", "master");
+    field_number(reply, "config-epoch", view->term);
+    field_number(reply, "num-slaves", count_of(view, PART_REPLICA));
+    field_number(reply, "num-other-sentinels", count_of(view, PART_SENTINEL));
+    field_number(reply, "quorum", majority_of(view));
+}
+
+void sentinel_masters_command(struct command_ctx *ctx)
+{
+    struct view view;
+    view_take(ctx, &view);
+    reply_array(ctx->reply, 1);
+    reply_master(ctx, &view);
+}
+
+void sentinel_master_command(struct command_ctx *ctx)
+{
+    struct view view;
+    if (view_of_named(ctx, &view)) {
+        reply_master(ctx, &view);
+    }
+}
+
+void sentinel_address_command(struct command_ctx *ctx)
+{
+    struct view view;
+    view_take(ctx, &view);
+    if (!is_ours(ctx) || view.is_down) {
+        reply_null_array(ctx->reply);
+        return;
+    }
+    const struct host_member *master = &view.members[view.master];
+    char port[TEXT_I64_BYTES_MAX];
+    reply_array(ctx->reply, 2);
+    reply_text(ctx->reply, master->host);
+    reply_bulk(ctx->reply,
+               slice_make(port, text_from_u64(port_of(&view, view.master, PART_MASTER), port)));
+}
+
+void sentinel_replicas_command(struct command_ctx *ctx)
+{
+    struct view view;
+    if (!view_of_named(ctx, &view)) {
+        return;
+    }
+    struct reply *reply = ctx->reply;
+    const struct host_member *master = &view.members[view.master];
+    reply_array(reply, count_of(&view, PART_REPLICA));
+    for (uint32_t i = 0; i < view.count; i++) {
+        const struct host_member *member = &view.members[i];
+        uint32_t port = port_of(&view, i, PART_REPLICA);
+        if (port != 0) {
+            char name[sizeof(member->address)];
+            (void)snprintf(name, sizeof(name),
+                           strchr(member->host, ':') != NULL ? "[%s]:%u" : "%s:%u", member->host,
+                           port);
+            instance_begin(reply, member, port, name,
+                           member->is_linked ? "slave" : "s_down,slave,disconnected", 4);
+            reply_field_text(reply, "role-reported", "slave");
+            reply_field_text(reply, "master-link-status", member->is_linked ? "ok" : "err");
+            reply_field_text(reply, "master-host", master->host);
+            field_number(reply, "master-port", port_of(&view, view.master, PART_MASTER));
+        }
+    }
+}
+
+void sentinel_sentinels_command(struct command_ctx *ctx)
+{
+    struct view view;
+    if (!view_of_named(ctx, &view)) {
+        return;
+    }
+    reply_array(ctx->reply, count_of(&view, PART_SENTINEL));
+    for (uint32_t i = 0; i < view.count; i++) {
+        const struct host_member *member = &view.members[i];
+        uint32_t port = port_of(&view, i, PART_SENTINEL);
+        if (port != 0) {
+            instance_begin(ctx->reply, member, port, NULL,
+                           member->is_linked ? "sentinel" : "s_down,sentinel,disconnected", 0);
+        }
+    }
+}
+
+void sentinel_myid_command(struct command_ctx *ctx)
+{
+    struct view view;
+    char id[ADMIN_SLOT_ID_BYTES];
+    view_take(ctx, &view);
+    admin_slot_id(view.members[view.self].number, id);
+    reply_text(ctx->reply, id);
+}
+
+void sentinel_ckquorum_command(struct command_ctx *ctx)
+{
+    struct view view;
+    if (!view_of_named(ctx, &view)) {
+        return;
+    }
+    uint32_t usable = 0;
+    for (uint32_t i = 0; i < view.count; i++) {
+        usable += view.members[i].is_linked;
+    }
+    if (usable < majority_of(&view)) {
+        reply_errorf(ctx->reply, "NOQUORUM %u usable Sentinels, and a majority is %u", usable,
+                     majority_of(&view));
+        return;
+    }
+    char text[64];
+    (void)snprintf(text, sizeof(text), "OK %u usable Sentinels, which are a majority", usable);
+    reply_status(ctx->reply, text);
+}
+
+/* ── other commands ──────────────────────────────────────────────────────────────────────────── */
+
+bool sentinel_knows(const struct command *command)
+{
+    static const uint32_t known[] = {
+        COMMAND_ID_sentinel,     COMMAND_ID_ping,        COMMAND_ID_info,
+        COMMAND_ID_role,         COMMAND_ID_auth,        COMMAND_ID_hello,
+        COMMAND_ID_quit,         COMMAND_ID_client,      COMMAND_ID_command,
+        COMMAND_ID_subscribe,    COMMAND_ID_unsubscribe, COMMAND_ID_psubscribe,
+        COMMAND_ID_punsubscribe,
+    };
+    for (size_t i = 0; command != NULL && i < ARRAY_COUNT(known); i++) {
+        if (command_container(command)->id == known[i]) {
+            /* CLIENT may neither watch keys nor act on the clients of other ports. */
+            return known[i] != COMMAND_ID_client || ((command->flags & COMMAND_ADMIN) == 0 &&
+                                                     command->run != client_tracking_command);
+        }
+    }
+    return false;
+}
+
+bool sentinel_runs_aside(const struct command *command, uint32_t argc, const struct slice *argv)
+{
+    /* The script may be publishing, so subscriptions must not change. */
+    return sentinel_knows(command) && (command->flags & COMMAND_PUBSUB) == 0 &&
+           command_check(command, argc, argv) == COMMAND_FITS &&
+           !command_may_wait(command, argv, argc);
+}
+
+bool sentinel_master(const struct command_ctx *ctx, struct master_address *out)
+{
+    struct view view;
+    view_take(ctx, &view);
+    *out = (struct master_address){ .port = port_of(&view, view.master, PART_MASTER),
+                                    .is_up = !view.is_down };
+    memcpy(out->host, view.members[view.master].host, sizeof(out->host));
+    if (view.came_by == PORT_REPLICA) {
+        return view.master != view.self || view.is_down || !view.has_one_address;
+    }
+    return view.master != view.self && view.members[view.self].replica_port == 0;
+}
+
+void sentinel_info_replicas(const struct command_ctx *ctx, uint32_t most, uint64_t offset,
+                            struct buffer *out)
+{
+    struct view view;
+    view_take(ctx, &view);
+    /* On other ports a node is named as it is for a Sentinel: by the port that the client knows. */
+    enum part part = view.came_by == PORT_REPLICA ? PART_REPLICA : PART_SENTINEL;
+    uint32_t named = 0;
+    for (uint32_t i = 0; i < view.count && named < most; i++) {
+        const struct host_member *member = &view.members[i];
+        uint32_t port = port_of(&view, i, part);
+        if (port != 0 && member->is_linked && member->partitions_held > 0 &&
+            strcmp(member->state, "ALIVE") == 0) {
+            buffer_printf(out, "slave%u:ip=%s,port=%u,state=online,offset=%" PRIu64 ",lag=0\r\n",
+                          named++, member->host, port, offset);
+        }
+    }
+}
+
+void sentinel_info(const struct command_ctx *ctx, struct buffer *out)
+{
+    struct view view;
+    view_take(ctx, &view);
+    buffer_printf(out, "master0:name=%s,status=%s,address=%s:%u,slaves=%u,sentinels=%u\r\n",
+                  ctx->host->sentinel_master_name, view.is_down ? "odown" : "ok",
+                  view.members[view.master].host, port_of(&view, view.master, PART_MASTER),
+                  count_of(&view, PART_REPLICA), count_of(&view, PART_SENTINEL) + 1);
+}

@@ -1,0 +1,172 @@
+/*
+ * audit.c — see audit.h.
+ */
+#include "services/audit/audit.h"
+
+#include "base/hash.h"
+#include "command/command_table.h"
+#include "io/log.h"
+#include "network/server/server.h"
+#include "services/acl/acl.h"
+#include "services/admin/host.h"
+#include "services/audit/redact.h"
+
+/* ── commands ────────────────────────────────────────────────────────────────────────────────── */
+
+static const struct {
+    command_fn *run;
+    const char *event;
+} audited[] = {
+    { flushall_command, "audit_flush" },
+    { flushdb_command, "audit_flush" },
+    { swapdb_command, "audit_flush" },
+    { script_flush_command, "audit_flush" },
+    { function_flush_command, "audit_flush" },
+    { acl_setuser_command, "audit_users" },
+    { acl_deluser_command, "audit_users" },
+    { acl_load_command, "audit_users" },
+    { acl_save_command, "audit_users" },
+    { config_set_command, "audit_options" },
+    { config_rewrite_command, "audit_options" },
+    { ratelimit_command, "audit_options" },
+    { cluster_meet_command, "audit_members" },
+    { cluster_drain_command, "audit_members" },
+    { cluster_forget_command, "audit_members" },
+    { cluster_recover_command, "audit_members" },
+    { cluster_upgrade_command, "audit_members" },
+    { standby_begin_command, "audit_members" },
+    { standby_promote_command, "audit_members" },
+    { standby_raise_command, "audit_members" },
+    { failover_command, "audit_members" },
+    { rebalance_command, "audit_members" },
+    { shutdown_command, "audit_members" },
+};
+
+/* NULL: the call is not audited. */
+static const char *event_of(const struct call *call)
+{
+    if (call->command->run == function_restore_command) {
+        return call->argc == 4 && slice_equal_nocase(call->argv[3], "flush") ? "audit_flush" : NULL;
+    }
+    bool only_shows = call->command->run == ratelimit_command &&
+                      (call->argc == 1 || slice_equal_nocase(call->argv[1], "on"));
+    for (size_t i = 0; i < ARRAY_COUNT(audited) && !only_shows; i++) {
+        if (audited[i].run == call->command->run) {
+            return audited[i].event;
+        }
+    }
+    return NULL;
+}
+
+uint32_t audit_call(struct host *host, const struct audit_actor *actor, const struct call *call,
+                    uint32_t id)
+{
+    const char *event = event_of(call);
+    if (event == NULL || host == NULL || host->audit == NULL) {
+        return id;
+    }
+    struct audit *audit = host->audit;
+    if (id == 0) {
+        audit->last_id = audit->last_id % UINT32_MAX + 1;
+        id = audit->last_id;
+    }
+    struct call sent = *call;
+    uint32_t database = 0;
+    if ((call->command->flags & COMMAND_KEYSPACE) != 0) {
+        sent.argc = command_scope(call->argc, call->argv, &database);
+    }
+    struct buffer args = { 0 };
+    if (!audit->hides_users || command_container(call->command)->id != COMMAND_ID_acl) {
+        redact_arguments(host, &sent, LOG_TEXT_BYTES_MAX, &args);
+    }
+    log_event(audit->log, LOG_INFO, event, LOG_U64("id", id),
+              LOG_SLICE("user", audit->hides_users ? slice_from(redacted) : actor->user),
+              actor->address.size > 0 ? LOG_SLICE("address", actor->address) : LOG_SKIP,
+              LOG_STR("command", call->command->full_name),
+              args.size > 0 ? LOG_SLICE("args", buffer_slice(&args)) : LOG_SKIP,
+              call->command->id == COMMAND_ID_flushdb ? LOG_U64("db", database) : LOG_SKIP,
+              actor->via != NULL ? LOG_STR("via", actor->via) : LOG_SKIP);
+    buffer_free(&args);
+    return id;
+}
+
+void audit_request(struct host *host, struct conn *conn, const struct call *call, const char *via)
+{
+    struct conn_info *info = conn_info(conn);
+    struct audit_actor actor = { .user = slice_from(acl_user_of(host->acl, info)->name),
+                                 .address = slice_from(info->address),
+                                 .via = via };
+    info->reply_tag = audit_call(host, &actor, call, info->reply_tag);
+}
+
+void audit_failed(struct host *host, uint32_t id, struct slice code)
+{
+    log_event(host->audit->log, LOG_INFO, "audit_failed", LOG_U64("id", id),
+              LOG_SLICE("error", code));
+}
+
+/* The text of an error may quote a password, so only its code is logged.  Null is the reply of an
+ * EXEC whose watched keys have changed. */
+void audit_reply(void *host, uint32_t id, const struct reply *reply)
+{
+    if (!reply->is_error && !reply_is_null(reply)) {
+        return;
+    }
+    struct slice code = reply->is_error ? reply_error_text(reply) : slice_from("WATCH");
+    const char *space = memchr(code.data, ' ', code.size);
+    code.size = space != NULL ? (size_t)(space - code.data) : code.size;
+    audit_failed(host, id, code);
+}
+
+/* ── refused logins ──────────────────────────────────────────────────────────────────────────── */
+
+void audit_tick(struct audit *audit, uint64_t now_ms)
+{
+    audit->now_ms = now_ms;
+    if (now_ms - audit->period_began_ms < AUDIT_PERIOD_MS) {
+        return;
+    }
+    if (audit->omitted > 0) {
+        log_event(audit->log, LOG_WARN, "audit_logins_omitted", LOG_U64("count", audit->omitted));
+    }
+    audit->logged = 0;
+    audit->omitted = 0;
+}
+
+/* One address gets only a part of the budget, so that its flood does not hide the others. */
+static bool budget_take(struct audit *audit, const char *address)
+{
+    if (audit->logged == 0) {
+        audit->period_began_ms = audit->now_ms;
+    }
+    const char *port = strrchr(address, ':');
+    size_t size = port != NULL ? (size_t)(port - address) : strlen(address);
+    uint64_t source = hash_key(slice_make(address, size), /* seed= */ 0);
+    uint32_t same = 0;
+    for (uint32_t i = 0; i < audit->logged; i++) {
+        same += audit->sources[i] == source;
+    }
+    if (audit->logged == AUDIT_REFUSALS_MAX || same == AUDIT_ADDRESS_REFUSALS_MAX) {
+        audit->omitted++;
+        return false;
+    }
+    audit->sources[audit->logged++] = source;
+    return true;
+}
+
+/* A name that is no user's may be a password in the wrong place, and is not logged. */
+void audit_login_refused(struct host *host, struct conn *conn, struct slice name,
+                         const char *method)
+{
+    const char *address = conn_info(conn)->address;
+    if (host->audit == NULL || !budget_take(host->audit, address)) {
+        return;
+    }
+    const struct acl_user *user = acl_users_find(&host->acl->users, name);
+    const char *reason = user == NULL  ? "no_such_user"
+                         : user->is_on ? "wrong_password"
+                                       : "user_off";
+    log_event(host->audit->log, LOG_WARN, "audit_login_refused",
+              LOG_STR("user", user != NULL && !host->audit->hides_users ? user->name : redacted),
+              LOG_STR("address", address), LOG_STR("method", method), LOG_STR("reason", reason));
+}

@@ -1,0 +1,15 @@
+/*
+ * redact.h — the arguments of an audited command, without passwords and their hashes.
+ *
+ * Unlike MONITOR (secrets.h), the audit trail shows the rules of ACL SETUSER.  The command
+ * has not run yet and may be mistyped, so a rule or an option is shown only if it is recognized.
+ */
+#pragma once
+
+#include "command/calls.h"
+
+extern const char redacted[]; /* stands in the place of a secret */
+
+/* Appends the arguments with spaces between them, and stops once `out` exceeds bytes_max. */
+void redact_arguments(struct host *host, const struct call *call, size_t bytes_max,
+                      struct buffer *out);

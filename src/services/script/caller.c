@@ -1,0 +1,67 @@
+/*
+ * caller.c — see caller.h.
+ */
+#include "services/script/caller.h"
+
+#include "base/arena.h"
+#include "network/server/transaction.h"
+#include "services/acl/acl.h"
+#include "services/admin/host.h"
+#include "services/push/tracking.h"
+
+struct script_caller script_caller_of(uint32_t argc, const struct slice *argv)
+{
+    struct script_caller caller = { .argc = 0 };
+    caller.argc = command_scope(argc, argv, &caller.database);
+    struct slice rest = caller.argc < argc ? database_bare(argv[caller.argc]) : slice_from("");
+    if (rest.size > 0) {
+        size_t size = (uint8_t)rest.data[0] < rest.size ? (uint8_t)rest.data[0] : 0;
+        caller.tracker = slice_make(rest.data + 1, size);
+        caller.user = slice_make(rest.data + 1 + size, rest.size - 1 - size);
+        const char *zero = memchr(caller.user.data, '\0', caller.user.size);
+        if (zero != NULL) {
+            size_t name_size = (size_t)(zero - caller.user.data);
+            caller.address = slice_make(zero + 1, caller.user.size - name_size - 1);
+            caller.user.size = name_size;
+        }
+    }
+    return caller;
+}
+
+/* A user who may do everything may have lost that right when its transaction runs. */
+static bool names_user(const struct conn_info *info)
+{
+    return info->is_checked || transaction_is_open(info);
+}
+
+static bool names_address(const struct host *host)
+{
+    return feature_is_on(host->keyspace->cluster_version, FEATURE_CALLER_ADDRESS);
+}
+
+bool script_needs_caller(const struct host *host, struct conn *conn, const struct command *command)
+{
+    const struct conn_info *info = conn_info(conn);
+    return names_user(info) || info->subscriber != NULL ||
+           ((command->flags & COMMAND_WRITE) != 0 && names_address(host));
+}
+
+struct slice script_caller_write(const struct host *host, struct conn *conn, bool is_numbered,
+                                 struct arena *arena)
+{
+    struct conn_info *info = conn_info(conn);
+    struct slice user = slice_from(names_user(info) ? acl_user_of(host->acl, info)->name : "");
+    struct slice address = slice_from(names_address(host) ? info->address : "");
+    char *bytes = arena_alloc(arena, 1 + TRACKER_BYTES + user.size + 1 + address.size);
+    /* The repetition of a numbered request has to be the same request (fingerprint.h). */
+    size_t tracker_size = is_numbered ? 0 : tracking_name_tracker(info->subscriber, bytes + 1);
+    bytes[0] = (char)tracker_size;
+    memcpy(bytes + 1 + tracker_size, user.data, user.size);
+    size_t size = 1 + tracker_size + user.size;
+    if (address.size > 0) {
+        bytes[size] = '\0';
+        memcpy(bytes + size + 1, address.data, address.size);
+        size += 1 + address.size;
+    }
+    return slice_make(bytes, size > 1 ? size : 0);
+}

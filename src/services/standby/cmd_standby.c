@@ -1,0 +1,239 @@
+/*
+ * cmd_standby.c — STANDBY: the commands that read and change a standby's records (standby.h).
+ *
+ * BEGIN, CLAIM and APPLY are the applier's.  It may repeat each of them after a lost answer.
+ * RAISE and ROOM change all import records (storage/kv/kv_store.h), also for a restore.
+ */
+#include "base/text.h"
+#include "command/args.h"
+#include "command/command_table.h"
+#include "services/standby/standby.h"
+
+enum { SPREAD_MS = 1000 }; /* how often the record of partition 0 is copied to the other groups */
+
+static struct standby_record record_get(const struct command_ctx *ctx)
+{
+    char key[STANDBY_KEY_BYTES];
+    return standby_record_read(db_look(ctx, standby_key(ctx->keyspace, 0, key)));
+}
+
+/* False: there is none, and the error was answered. */
+static bool record_need(struct command_ctx *ctx, struct standby_record *out)
+{
+    *out = record_get(ctx);
+    if (out->state == STANDBY_NONE) {
+        reply_error(ctx->reply, standby_is_none);
+    }
+    return out->state != STANDBY_NONE;
+}
+
+/* Into the partitions 0, stride, 2 * stride ... */
+static void record_put(struct command_ctx *ctx, const struct standby_record *record,
+                       uint32_t stride)
+{
+    char key[STANDBY_KEY_BYTES];
+    char bytes[STANDBY_RECORD_BYTES];
+    struct slice value = standby_record_write(record, bytes);
+    for (uint32_t i = 0; i < ctx->keyspace->count; i += stride) {
+        db_put(ctx, standby_key(ctx->keyspace, i, key), value, KV_NO_EXPIRY);
+    }
+}
+
+static bool number_read(struct command_ctx *ctx, uint32_t at, uint64_t *out)
+{
+    bool is_good = text_to_u64(ctx->argv[at], out) && *out <= INT64_MAX;
+    if (!is_good) {
+        reply_error(ctx->reply, "ERR value is not an integer or out of range");
+    }
+    return is_good;
+}
+
+/* The arguments end before `at`, or with this word there. */
+static bool option_read(struct command_ctx *ctx, uint32_t at, const char *word, bool *out)
+{
+    *out = ctx->argc == at + 1 && slice_equal_nocase(ctx->argv[at], word);
+    if (ctx->argc > at && !*out) {
+        (void)args_syntax_error(ctx);
+        return false;
+    }
+    return true;
+}
+
+void standby_status_command(struct command_ctx *ctx)
+{
+    struct standby_record record = record_get(ctx);
+    standby_reply(ctx->reply, &record, ctx->now_ms);
+}
+
+/* STANDBY BEGIN applier [MOVE] */
+void standby_begin_command(struct command_ctx *ctx)
+{
+    struct standby_record first = { .state = STANDBY_LOADING, .time_ms = ctx->now_ms };
+    if (!number_read(ctx, 2, &first.applier) || !option_read(ctx, 3, "move", &first.is_move)) {
+        return;
+    }
+    struct standby_record record = record_get(ctx);
+    if (record.state == STANDBY_NONE) {
+        record = first;
+        record_put(ctx, &record, /* stride= */ 1);
+    }
+    if (record.applier == first.applier) {
+        standby_reply(ctx->reply, &record, ctx->now_ms);
+    } else {
+        reply_error(ctx->reply, "ERR this cluster is a standby already");
+    }
+}
+
+/* STANDBY CLAIM applier [MOVE].  A move can become a lasting standby, but not the other way. */
+void standby_claim_command(struct command_ctx *ctx)
+{
+    struct standby_record record;
+    uint64_t applier = 0;
+    bool is_move = false;
+    if (number_read(ctx, 2, &applier) && option_read(ctx, 3, "move", &is_move) &&
+        record_need(ctx, &record)) {
+        record.applier = applier;
+        record.is_move = record.is_move && is_move;
+        record_put(ctx, &record, ctx->keyspace->count);
+        standby_reply(ctx->reply, &record, ctx->now_ms);
+    }
+}
+
+/* A part of a commit writes all records again, so it is decided only when all leaders have applied
+ * that they are torn.  A base begins with FLUSHALL, which does the same. */
+static uint32_t stride_of(const struct keyspace *keyspace, const struct standby_record *last,
+                          const struct standby_record *next)
+{
+    if (next->state != last->state || next->state == STANDBY_PARTIAL || last->sequence == 0) {
+        return 1;
+    }
+    bool is_due = next->time_ms / SPREAD_MS != last->time_ms / SPREAD_MS;
+    return is_due ? keyspace_group_width(keyspace) : keyspace->count;
+}
+
+/* STANDBY APPLY applier sequence state position offset time-ms */
+bool standby_advance(struct command_ctx *ctx)
+{
+    struct standby_record last;
+    struct standby_record next = { .state = standby_state_find(ctx->argv[4]) };
+    if (next.state == STANDBY_NONE || !position_read(ctx->argv[5], &next.position)) {
+        (void)args_syntax_error(ctx);
+        return false;
+    }
+    if (!number_read(ctx, 2, &next.applier) || !number_read(ctx, 3, &next.sequence) ||
+        !number_read(ctx, 6, &next.offset) || !number_read(ctx, 7, &next.time_ms) ||
+        !record_need(ctx, &last)) {
+        return false;
+    }
+    if (next.applier != last.applier) {
+        reply_error(ctx->reply, "ERR another applier has taken over this standby");
+        return false;
+    }
+    if (next.sequence == last.sequence) {
+        reply_ok(ctx->reply); /* a repetition */
+        return false;
+    }
+    if (next.sequence != last.sequence + 1) {
+        reply_error(ctx->reply, "ERR these changes do not follow the standby's position");
+        return false;
+    }
+    next.is_move = last.is_move;
+    record_put(ctx, &next, stride_of(ctx->keyspace, &last, &next));
+    return true;
+}
+
+void standby_apply_command(struct command_ctx *ctx)
+{
+    if (standby_advance(ctx)) {
+        reply_ok(ctx->reply);
+    }
+}
+
+/* A leader of 0.4.0 refuses these subcommands as unknown, so intake need not look for them. */
+static bool import_record_is_on(struct command_ctx *ctx)
+{
+    bool is_on = command_has(ctx, FEATURE_IMPORT_RECORD);
+    if (!is_on) {
+        reply_error(ctx->reply, "ERR STANDBY RAISE or ROOM needs cluster version 0.5");
+    }
+    return is_on;
+}
+
+/* The offset never falls.  `room_until_ms` NULL: that stays. */
+static void import_record_put(struct command_ctx *ctx, uint64_t offset,
+                              const uint64_t *room_until_ms)
+{
+    for (uint32_t i = 0; i < ctx->keyspace->count; i++) {
+        char name[STANDBY_KEY_BYTES];
+        char bytes[KV_IMPORT_BYTES];
+        (void)standby_key(ctx->keyspace, i, name);
+        struct slice key = database_import_key(name);
+        struct kv_import_record old = kv_import_read(db_look(ctx, key));
+        struct kv_import_record next = {
+            .version_offset = offset > old.version_offset ? offset : old.version_offset,
+            .room_until_ms = room_until_ms != NULL ? *room_until_ms : old.room_until_ms,
+        };
+        if (next.version_offset == 0 && next.room_until_ms == 0) {
+            (void)db_delete(ctx, key);
+        } else if (next.version_offset != old.version_offset || room_until_ms != NULL) {
+            db_put(ctx, key, kv_import_write(next, bytes), KV_NO_EXPIRY);
+        }
+    }
+}
+
+/* STANDBY RAISE version */
+void standby_raise_command(struct command_ctx *ctx)
+{
+    uint64_t version = 0;
+    if (!import_record_is_on(ctx) || !number_read(ctx, 2, &version)) {
+        return;
+    }
+    if (version > RAISE_VERSION_MAX) {
+        reply_error(ctx->reply,
+                    "ERR the limit is 8700000000000000, so that versions stay below 2^53");
+        return;
+    }
+    import_record_put(ctx, (version / RAISE_STEP + 1) * RAISE_STEP + RAISE_MARGIN, NULL);
+    reply_ok(ctx->reply);
+}
+
+/* STANDBY ROOM milliseconds */
+void standby_room_command(struct command_ctx *ctx)
+{
+    uint64_t ms = 0;
+    if (!import_record_is_on(ctx) || !number_read(ctx, 2, &ms)) {
+        return;
+    }
+    if (ms > STANDBY_ROOM_MS_MAX) {
+        reply_errorf(ctx->reply, "ERR the room lasts at most %d ms", STANDBY_ROOM_MS_MAX);
+        return;
+    }
+    uint64_t until_ms = ms > 0 ? ctx->now_ms + ms : 0;
+    import_record_put(ctx, 0, &until_ms);
+    reply_ok(ctx->reply);
+}
+
+/* STANDBY PROMOTE [FORCE] */
+void standby_promote_command(struct command_ctx *ctx)
+{
+    struct standby_record record;
+    bool is_forced = false;
+    if (!option_read(ctx, 2, "force", &is_forced) || !record_need(ctx, &record)) {
+        return;
+    }
+    if (record.state != STANDBY_CONSISTENT && !is_forced) {
+        reply_errorf(ctx->reply,
+                     "ERR the standby has only a part of %s; FORCE promotes it as it is",
+                     record.state == STANDBY_LOADING ? "its base" : "a large commit");
+        return;
+    }
+    for (uint32_t i = 0; i < ctx->keyspace->count; i++) {
+        char key[STANDBY_KEY_BYTES];
+        (void)db_delete(ctx, standby_key(ctx->keyspace, i, key));
+    }
+    if (record.sequence > 0 && command_has(ctx, FEATURE_IMPORT_RECORD)) {
+        /* A source or applier of 0.4.0 tells no version. */
+        import_record_put(ctx, RAISE_MARGIN, NULL);
+    }
+    reply_ok(ctx->reply);
+}

@@ -1,0 +1,202 @@
+/*
+ * slowlog.c — the ring of slow commands.
+ *
+ * Invariants: count <= capacity <= length_max (or all zero); entries [first, first + count) modulo
+ * capacity own their args.  The ring grows by doubling, so an unused log costs nothing.
+ *
+ * Read next: cmd_slowlog.c.
+ */
+#include "services/stats/slowlog.h"
+
+#include "base/assert.h"
+#include "base/database.h"
+#include "base/limits.h"
+#include "base/mem.h"
+#include "command/command.h"
+#include "services/acl/secrets.h"
+
+#include <stdio.h>
+
+enum { SLOWLOG_NOTE_BYTES = 48 }; /* "... (4294967295 more arguments)" */
+
+static void ring_grow(struct slowlog *log);
+static void drop_oldest(struct slowlog *log);
+
+void slowlog_init(struct slowlog *log, int64_t slower_than_us, uint32_t length_max)
+{
+    ASSERT(length_max <= SLOWLOG_LEN_MAX);
+    *log = (struct slowlog){ .slower_than_us = slower_than_us, .length_max = length_max };
+}
+
+void slowlog_deinit(struct slowlog *log)
+{
+    slowlog_reset(log);
+    mem_free(log->ring);
+    log->ring = NULL;
+    log->capacity = 0;
+}
+
+void slowlog_put(struct slowlog *log, const struct slowlog_entry *entry)
+{
+    ASSERT(entry->args->argc >= 1);
+    if (log->length_max == 0) {
+        mem_free(entry->args);
+        return;
+    }
+    if (log->count == log->length_max) {
+        drop_oldest(log);
+    } else if (log->count == log->capacity) {
+        ring_grow(log);
+    }
+    ASSERT(log->count < log->capacity);
+    struct slowlog_entry *place = &log->ring[(log->first + log->count++) % log->capacity];
+    *place = *entry;
+    place->id = log->next_id++;
+}
+
+void slowlog_entry_name(struct slowlog_entry *entry, const char *address, struct slice client_name)
+{
+    size_t length = strnlen(address, sizeof(entry->address) - 1);
+    memcpy(entry->address, address, length);
+    entry->address[length] = '\0';
+    size_t size = client_name.size < SLOWLOG_TEXT_MAX ? client_name.size : SLOWLOG_TEXT_MAX - 1;
+    if (size > 0) {
+        memcpy(entry->client_name, client_name.data, size);
+    }
+    entry->client_name[size] = '\0';
+}
+
+void slowlog_add(struct slowlog *log, const struct slowlog_record *record)
+{
+    struct slowlog_entry entry = {
+        .time_s = record->time_s,
+        .usec = record->usec,
+        .groups = record->groups,
+        .parts_us[PART_RUN] = record->groups > 0 ? 0 : record->usec,
+        .parts_us[PART_FORWARD] = record->groups > 0 ? record->usec : 0,
+        .args = record->args,
+    };
+    slowlog_entry_name(&entry, record->address, record->client_name);
+    slowlog_put(log, &entry);
+}
+
+static bool args_equal(const struct slowlog_args *a, const struct slowlog_args *b)
+{
+    bool is_equal = a->argc == b->argc;
+    for (uint32_t i = 0; is_equal && i < a->argc; i++) {
+        is_equal = slice_equal(a->argv[i], b->argv[i]);
+    }
+    return is_equal;
+}
+
+struct slowlog_entry *slowlog_find(struct slowlog *log, const struct slowlog_entry *like,
+                                   uint64_t first_id, uint32_t searched)
+{
+    uint64_t newer = log->next_id - first_id;
+    uint32_t count = log->count < searched ? log->count : searched;
+    for (uint32_t age = newer < count ? (uint32_t)newer : count; age-- > 0;) {
+        struct slowlog_entry *entry =
+            &log->ring[(log->first + log->count - 1 - age) % log->capacity];
+        bool is_its = entry->address[0] == '\0' || strcmp(entry->address, like->address) == 0;
+        if (!entry->is_traced && is_its && args_equal(entry->args, like->args)) {
+            return entry;
+        }
+    }
+    return NULL;
+}
+
+void slowlog_reset(struct slowlog *log)
+{
+    while (log->count > 0) {
+        drop_oldest(log);
+    }
+    log->first = 0;
+}
+
+void slowlog_resize(struct slowlog *log, uint32_t length_max)
+{
+    ASSERT(length_max <= SLOWLOG_LEN_MAX);
+    while (log->count > length_max) {
+        drop_oldest(log);
+    }
+    log->length_max = length_max;
+}
+
+const struct slowlog_entry *slowlog_at(const struct slowlog *log, uint32_t age)
+{
+    ASSERT(age < log->count);
+    return &log->ring[(log->first + log->count - 1 - age) % log->capacity];
+}
+
+static void ring_grow(struct slowlog *log)
+{
+    uint32_t capacity = log->capacity == 0 ? 16 : log->capacity * 2;
+    struct slowlog_entry *ring = mem_zalloc(capacity * sizeof(*ring));
+    for (uint32_t i = 0; i < log->count; i++) {
+        ring[i] = log->ring[(log->first + i) % log->capacity];
+    }
+    mem_free(log->ring);
+    log->ring = ring;
+    log->first = 0;
+    log->capacity = capacity;
+}
+
+static void drop_oldest(struct slowlog *log)
+{
+    ASSERT(log->count > 0);
+    mem_free(log->ring[log->first].args);
+    log->ring[log->first].args = NULL;
+    log->first = (log->first + 1) % log->capacity;
+    log->count--;
+}
+
+/* Whether the last argument is the node's own: a database, or the caller of a script. */
+static bool ends_with_scope(const struct slice *argv, uint32_t argc)
+{
+    if (argc < 2 || !database_is_marked(argv[argc - 1])) {
+        return false;
+    }
+    const struct command *command = command_lookup(argv[0]);
+    return database_bare(argv[argc - 1]).size == 0 ||
+           (command != NULL && (command->flags & COMMAND_SCRIPT) != 0);
+}
+
+/* Trims as Redis does: the 32nd of more arguments becomes "... (n more arguments)", an argument of
+ * more than 128 bytes ends in "... (n more bytes)".  Keys are shown without their database, and an
+ * argument that only names the database is left out. */
+struct slowlog_args *slowlog_args_new(const struct slice *argv, uint32_t argc)
+{
+    argc -= ends_with_scope(argv, argc);
+    uint32_t kept = argc < SLOWLOG_ARGS_MAX ? argc : SLOWLOG_ARGS_MAX;
+    size_t room = sizeof(struct slowlog_args) + kept * sizeof(struct slice);
+    for (uint32_t i = 0; i < kept; i++) {
+        size_t size = database_bare(argv[i]).size;
+        size = size < SLOWLOG_TEXT_MAX ? size : SLOWLOG_TEXT_MAX;
+        room += size + SLOWLOG_NOTE_BYTES;
+    }
+    struct slowlog_args *args = mem_alloc(room);
+    args->argc = kept;
+    char *text = (char *)(args->argv + kept);
+    struct secret_walk secrets = { 0 };
+    for (uint32_t i = 0; i < kept; i++) {
+        struct slice arg = database_bare(argv[i]);
+        char *begin = text;
+        if (i == SLOWLOG_ARGS_MAX - 1 && argc > SLOWLOG_ARGS_MAX) {
+            text += snprintf(text, SLOWLOG_NOTE_BYTES, "... (%u more arguments)",
+                             argc - SLOWLOG_ARGS_MAX + 1);
+        } else if (secret_next(&secrets, argv)) {
+            text += snprintf(text, SLOWLOG_NOTE_BYTES, "(redacted)");
+        } else if (arg.size > SLOWLOG_TEXT_MAX) {
+            memcpy(text, arg.data, SLOWLOG_TEXT_MAX);
+            text += SLOWLOG_TEXT_MAX;
+            text += snprintf(text, SLOWLOG_NOTE_BYTES, "... (%zu more bytes)",
+                             arg.size - SLOWLOG_TEXT_MAX);
+        } else if (arg.size > 0) {
+            memcpy(text, arg.data, arg.size);
+            text += arg.size;
+        }
+        args->argv[i] = slice_make(begin, (size_t)(text - begin));
+    }
+    ASSERT((size_t)(text - (char *)args) <= room);
+    return args;
+}

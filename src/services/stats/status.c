@@ -1,0 +1,224 @@
+/*
+ * status.c — see status.h.
+ *
+ *   node, version, cluster_version, upgrade, trouble, split, time_ms, uptime_seconds, standby
+ *   nodes      [{id, address, zone, state, membership, version, leads_cluster, weight, led, held,
+ *              uptime_seconds, self, disk, faults, memory_percent, stuck}]
+ *   partitions [[leader or -1, state, last index, node, applied index or -1, node, ...]]: short, as
+ *              there may be thousands
+ *   moves      [{partition or -1, name, from: [node], to: [node], phase, bytes, bytes_left}]; the
+ *              first ones: moving_partitions says how many are on their way, waiting_partitions who
+ *              waits, and waiting_for why
+ *   slow       [{command, microseconds, part: its longest, groups, time}], newest first
+ *   contended  [{key, waits}]; null without metrics-name-keys
+ *   and figures of their own
+ */
+#include "services/stats/status.h"
+
+#include "services/admin/admin.h"
+#include "services/standby/standby.h"
+
+enum { MOVES_SHOWN = 64, SLOW_SHOWN = 16 };
+
+static void nodes_write(struct reply *reply, struct host *host)
+{
+    uint32_t count = host->member_count(host);
+    reply_text(reply, "nodes");
+    reply_array(reply, count);
+    for (uint32_t i = 0; i < count; i++) {
+        struct host_member member = { .is_self = false };
+        host->member(host, i, &member);
+        reply_map(reply, 17);
+        reply_field_text(reply, "id", member.id);
+        reply_field_text(reply, "address", member.address);
+        reply_field_text(reply, "zone", member.zone);
+        reply_field_text(reply, "state", member.state);
+        reply_field_text(reply, "membership", member.membership);
+        reply_field_text(reply, "version", member.version);
+        reply_field_boolean(reply, "leads_cluster", member.leads_cluster);
+        reply_field_integer(reply, "weight", member.weight);
+        reply_field_integer(reply, "led", member.partitions_led);
+        reply_field_integer(reply, "held", member.partitions_held);
+        reply_field_integer(reply, "uptime_seconds", member.uptime_s);
+        reply_field_boolean(reply, "self", member.is_self);
+        reply_field_text(reply, "disk", member.disk);
+        reply_field_boolean(reply, "faults", member.has_faults);
+        reply_field_integer(reply, "memory_percent", member.memory_percent);
+        reply_field_integer(reply, "stuck", member.replicas_stuck);
+        reply_field_text(reply, "relayed_by", member.relayed_by);
+    }
+}
+
+static void partitions_write(struct reply *reply, struct host *host)
+{
+    reply_text(reply, "partitions");
+    reply_array(reply, host->keyspace->count);
+    for (uint32_t i = 0; i < host->keyspace->count; i++) {
+        struct host_partition partition = { .leader = -1 };
+        host->partition(host, i, &partition);
+        reply_array(reply, 3 + 2 * partition.replica_count);
+        reply_integer(reply, partition.leader);
+        reply_text(reply, partition.state);
+        reply_integer(reply, (int64_t)partition.last_index);
+        for (uint32_t r = 0; r < partition.replica_count; r++) {
+            bool is_known = !partition.replicas[r].is_unknown;
+            reply_integer(reply, partition.replicas[r].member);
+            reply_integer(reply, is_known ? (int64_t)partition.replicas[r].applied_index : -1);
+        }
+    }
+}
+
+static void positions_write(struct reply *reply, const char *name, const uint32_t *members,
+                            uint32_t count)
+{
+    reply_text(reply, name);
+    reply_array(reply, count);
+    for (uint32_t i = 0; i < count; i++) {
+        reply_integer(reply, members[i]);
+    }
+}
+
+static void moves_write(struct reply *reply, struct host *host)
+{
+    struct host_move moves[MOVES_SHOWN];
+    uint32_t count = 0;
+    uint32_t at = 0;
+    while (count < MOVES_SHOWN && host->move_next(host, &at, &moves[count])) {
+        count++;
+    }
+    reply_text(reply, "moves");
+    reply_array(reply, count);
+    for (uint32_t i = 0; i < count; i++) {
+        const struct host_move *move = &moves[i];
+        reply_map(reply, 7);
+        reply_text(reply, "partition");
+        reply_integer(reply, move->partition == HOST_META ? -1 : (int64_t)move->partition);
+        reply_field_text(reply, "name", move->name);
+        positions_write(reply, "from", move->from, move->from_count);
+        positions_write(reply, "to", move->to, move->to_count);
+        reply_field_text(reply, "phase", move->phase);
+        reply_field_integer(reply, "bytes", move->bytes);
+        reply_field_integer(reply, "bytes_left", move->bytes_left);
+    }
+}
+
+/* The name as the table has it: what else was typed is nobody's business here. */
+static void slow_write(struct reply *reply, const struct slowlog *log)
+{
+    uint32_t count = log->count < SLOW_SHOWN ? log->count : SLOW_SHOWN;
+    reply_text(reply, "slow");
+    reply_array(reply, count);
+    for (uint32_t age = 0; age < count; age++) {
+        const struct slowlog_entry *entry = slowlog_at(log, age);
+        const struct command *command = command_resolve(entry->args->argc, entry->args->argv);
+        enum request_part longest = PART_RUN;
+        for (enum request_part part = 0; part < REQUEST_PARTS; part++) {
+            longest = entry->parts_us[part] > entry->parts_us[longest] ? part : longest;
+        }
+        reply_map(reply, 5);
+        reply_field_integer(reply, "groups", entry->groups > 0 ? entry->groups : 1);
+        reply_field_text(reply, "part", request_part_name(longest));
+        reply_field_text(reply, "command", command != NULL ? command->full_name : "");
+        reply_field_integer(reply, "microseconds", entry->usec);
+        reply_field_integer(reply, "time", entry->time_s);
+    }
+}
+
+static void contended_write(struct reply *reply, const struct host_facts *facts)
+{
+    reply_text(reply, "contended");
+    if (!facts->metrics_name_keys) {
+        reply_null(reply);
+        return;
+    }
+    struct contended_shown keys[CONTENDED_KEYS];
+    uint32_t count = txn_stats_contended(&facts->txn, keys);
+    reply_array(reply, count);
+    for (uint32_t i = 0; i < count; i++) {
+        reply_map(reply, 2);
+        reply_field_text(reply, "key", keys[i].name);
+        reply_field_integer(reply, "waits", keys[i].waits);
+    }
+}
+
+static void figures_write(struct reply *reply, struct host *host, const struct host_facts *facts)
+{
+    struct host_moves moves = { 0 };
+    struct kv_stats keys = keyspace_stats(host->keyspace);
+    const struct server_stats *server = server_stats(host->server);
+    host->moves(host, &moves);
+    reply_field_text(reply, "waiting_for", moves.waiting_for);
+    const struct {
+        const char *name;
+        uint64_t value;
+    } figures[] = {
+        { "commands_processed", facts->commands_processed },
+        { "bytes_in", server->bytes_in },
+        { "bytes_out", server->bytes_out },
+        { "clients", server->clients },
+        { "errors", host->error_stats->total },
+        { "hits", facts->hits },
+        { "misses", facts->misses },
+        { "keys", keys.keys },
+        { "dataset_bytes", keys.memory_bytes },
+        { "memory_used", facts->memory_used },
+        { "memory_resident", facts->memory_resident },
+        { "memory_limit", facts->memory_limit_effective },
+        { "cpu_microseconds", facts->cpu_user_us + facts->cpu_system_us },
+        { "millicores", facts->millicores },
+        { "memory_of_machine", facts->system_memory },
+        { "log_pending_bytes", facts->aof_pending_bytes },
+        { "log_disk_bytes", facts->aof_disk_bytes },
+        { "log_sync_microseconds", facts->aof_sync_last_us },
+        { "disk_full", facts->disk_full },
+        { "disk_stalled", facts->disk_stalled },
+        { "faults", facts->faults },
+        { "snapshot_running", facts->snapshot_running },
+        { "snapshot_ok", facts->snapshot_last_ok },
+        { "snapshot_time", facts->snapshot_last_ms / 1000 },
+        { "groups", facts->groups },
+        { "txn_writes", facts->txn.writes },
+        { "txn_reads", facts->txn.reads },
+        { "txn_groups", facts->txn.groups },
+        { "txn_microseconds", facts->txn.time_us },
+        { "txn_repeats", facts->txn.repeats },
+        { "txn_lock_waits", facts->txn.waits },
+        { "moving_partitions", moves.running },
+        { "waiting_partitions", moves.waiting },
+        { "moving_bytes_left", moves.bytes_left },
+        { "moving_bytes_per_second", moves.bytes_per_second },
+    };
+    reply_text(reply, "figures");
+    reply_map(reply, ARRAY_COUNT(figures));
+    for (uint32_t i = 0; i < ARRAY_COUNT(figures); i++) {
+        reply_field_integer(reply, figures[i].name, figures[i].value);
+    }
+}
+
+void status_write(struct host *host, const char *trouble, struct buffer *out)
+{
+    struct host_facts facts;
+    struct reply reply;
+    host->facts(host, &facts);
+    reply_begin(&reply, PROTOCOL_JSON, out, slice_make(NULL, 0));
+    reply_map(&reply, 16);
+    reply_field_text(&reply, "node", facts.node_id);
+    reply_field_text(&reply, "version", facts.version);
+    reply_field_text(&reply, "cluster_version", version_name(host->keyspace->cluster_version).text);
+    const char *advice = host->keyspace->upgrade_advice;
+    reply_field_text(&reply, "upgrade", advice != NULL ? advice : "");
+    reply_field_text(&reply, "trouble", trouble);
+    reply_field_text(&reply, "split", facts.split);
+    reply_field_integer(&reply, "time_ms", facts.now_ms);
+    reply_field_integer(&reply, "uptime_seconds", (facts.now_ms - facts.started_ms) / 1000);
+    struct standby_record standby = standby_here(host->keyspace);
+    reply_text(&reply, "standby");
+    standby_reply(&reply, &standby, facts.now_ms);
+    nodes_write(&reply, host);
+    partitions_write(&reply, host);
+    moves_write(&reply, host);
+    slow_write(&reply, host->slowlog);
+    contended_write(&reply, &facts);
+    figures_write(&reply, host, &facts);
+    reply_end(&reply);
+}

@@ -1,0 +1,53 @@
+/*
+ * watch.c — see watch.h.
+ */
+#include "services/transaction/watch.h"
+
+#include "command/command_table.h"
+#include "db/db_internal.h"
+#include "storage/kv/kv_entry.h"
+#include "storage/kv/removals.h"
+
+static uint64_t token_of(struct command_ctx *ctx, struct slice key)
+{
+    const struct kv_entry *entry = db_peek(ctx, key);
+    bool is_exact = command_has(ctx, FEATURE_EXACT_WATCH);
+    if (entry != NULL) {
+        bool is_stream = is_exact && kv_entry_type(entry) == KV_STREAM;
+        return is_stream ? WATCH_STREAM | kv_entry_version(entry) : db_version(ctx, key, entry);
+    }
+    if (!is_exact) {
+        return 0;
+    }
+    removals_begin(ctx->keyspace);
+    return WATCH_MISSING | keyspace_applied(ctx->keyspace, keyspace_partition(ctx->keyspace, key));
+}
+
+/* WATCH key ...: the tokens.  The front keeps them for EXEC and answers OK. */
+void watch_command(struct command_ctx *ctx)
+{
+    reply_array(ctx->reply, ctx->argc - 1);
+    for (uint32_t i = 1; i < ctx->argc; i++) {
+        reply_integer(ctx->reply, (int64_t)token_of(ctx, ctx->argv[i]));
+    }
+}
+
+bool watch_holds(struct command_ctx *ctx, struct slice key, uint64_t token)
+{
+    const struct kv_entry *entry = db_peek(ctx, key);
+    if (!watch_needs_history(token) || !command_has(ctx, FEATURE_EXACT_WATCH)) {
+        return db_version(ctx, key, entry) == token;
+    }
+    uint64_t index = token & KV_U48_MAX;
+    bool was_missing = (token & WATCH_MISSING) != 0;
+    struct db_place place = db_place_of(ctx, key);
+    if (was_missing != (entry == NULL) ||
+        (ctx->effects != NULL && effects_have_touched(ctx->effects, db_key(key, place)))) {
+        return false;
+    }
+    const struct kv_entry *stored = kv_peek(place.kv, key, place.hash); /* it may have expired */
+    if (stored != NULL && kv_entry_touched(stored) > index) {
+        return false;
+    }
+    return !was_missing || !removals_since(ctx->keyspace, place.partition, place.hash, index);
+}

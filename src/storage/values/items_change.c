@@ -1,0 +1,328 @@
+/*
+ * items_change.c — see items_change.h.
+ */
+#include "storage/values/items_change.h"
+
+#include "base/assert.h"
+#include "base/endian.h"
+#include "base/varint.h"
+#include "storage/btree/tree_diff.h"
+#include "storage/kv/kv_block.h"
+#include "storage/values/fields.h"
+#include "storage/values/stream_text.h"
+
+#include <math.h>
+
+enum { ROW_IS_MEMBER = 1, ROW_GOES = 2, ROW_FLAGS = 4 };
+
+static const uint64_t LENT_FIRST = UINT64_C(1) << 32;
+
+/* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
+
+static void walk_begin(struct tree_walk *walk, const struct tree *tree, uint64_t rank)
+{
+    tree_walk_begin(walk, tree, rank);
+    walk->is_lazy = true;
+}
+
+struct writing {
+    enum kv_type type;
+    struct buffer *out;
+    size_t size_max;
+    const struct items_large *to;
+    struct items_lent *lent;
+};
+
+static void put_text(const struct writing *writing, struct slice text)
+{
+    struct items_lent *lent = writing->lent;
+    if (tree_text_is_long(text) && text.size <= ELEMENT_BYTES_MAX && lent != NULL &&
+        lent->count < ITEMS_LENT_MAX) {
+        buffer_append_varint(writing->out, LENT_FIRST + lent->count);
+        lent->blocks[lent->count++] = tree_text_block(text);
+    } else {
+        tree_text_check(text, text.size);
+        buffer_append_sized(writing->out, text);
+    }
+}
+
+static void put_row(const struct writing *writing, unsigned flags, const struct tree_item *item)
+{
+    bool has_order = writing->type == KV_STREAM;
+    if (writing->type == KV_HASH && (flags & ROW_IS_MEMBER) != 0 && item->order < FIELDS_BY_NAME) {
+        return; /* the same once more, by time */
+    }
+    buffer_append_byte(writing->out, (char)flags);
+    buffer_append_varint(writing->out, has_order ? item->order : 0);
+    put_text(writing, item->key);
+    if ((flags & ROW_GOES) == 0) {
+        put_text(writing, item->value);
+    }
+}
+
+/* Sorted sets are compared by score, where nothing is stale (stale.h), and written by name. */
+static void put_difference(const struct writing *writing, unsigned flags,
+                           const struct tree_item *item)
+{
+    struct item now;
+    if (writing->type == KV_ZSET && (flags & ROW_GOES) != 0) {
+        tree_text_check(item->key, item->key.size);
+    }
+    if (writing->type != KV_ZSET) {
+        put_row(writing, flags, item);
+    } else if ((flags & ROW_GOES) == 0 || !items_large_find(writing->to, item->key, &now)) {
+        double score = items_large_item(writing->to, item).score;
+        struct tree_item row = { .key = item->key, .value = slice_make(&score, sizeof(score)) };
+        put_row(writing, flags | ROW_IS_MEMBER, &row);
+    }
+}
+
+static void write_sorted(const struct writing *writing, unsigned flags, const struct tree *from,
+                         const struct tree *to)
+{
+    struct tree_diff diff;
+    struct tree_difference row;
+    tree_diff_begin(&diff, from, to);
+    while (writing->out->size <= writing->size_max && tree_diff_next(&diff, &row)) {
+        put_difference(writing, row.has_new ? flags : flags | ROW_GOES,
+                       row.has_new ? &row.new : &row.old);
+    }
+}
+
+/* How many elements from these ranks on are the same, or before them. */
+static uint64_t count_same(const struct tree *from, uint64_t old_rank, const struct tree *to,
+                           uint64_t new_rank, uint64_t most, bool is_forward)
+{
+    struct tree_walk old;
+    struct tree_walk new;
+    struct tree_item items[2];
+    uint64_t same = 0;
+    walk_begin(&old, from, old_rank - !is_forward);
+    walk_begin(&new, to, new_rank - !is_forward);
+    while (same < most) {
+        bool are_there = is_forward
+                             ? tree_next(&old, &items[0]) && tree_next(&new, &items[1])
+                             : tree_previous(&old, &items[0]) && tree_previous(&new, &items[1]);
+        if (!are_there || !tree_text_is_same(items[0].key, items[1].key)) {
+            break;
+        }
+        same += 1;
+    }
+    return same;
+}
+
+/* Elements that go, and those that come in their place. */
+struct hunk {
+    uint64_t old_rank, new_rank;
+    uint64_t gone, come;
+    uint64_t kept; /* elements before it, from the last one on */
+};
+
+/* Afterwards it stands behind them. */
+static void write_hunk(const struct writing *writing, const struct tree *from,
+                       const struct tree *to, struct hunk *hunk)
+{
+    uint64_t least = hunk->gone < hunk->come ? hunk->gone : hunk->come;
+    uint64_t old_end = hunk->old_rank + hunk->gone;
+    uint64_t new_end = hunk->new_rank + hunk->come;
+    uint64_t before = count_same(from, hunk->old_rank, to, hunk->new_rank, least, true);
+    uint64_t behind = count_same(from, old_end, to, new_end, least - before, false);
+    uint64_t come = hunk->come - before - behind;
+    struct tree_walk walk;
+    struct tree_item item;
+    buffer_append_varint(writing->out, hunk->kept + before);
+    buffer_append_varint(writing->out, hunk->gone - before - behind);
+    buffer_append_varint(writing->out, come);
+    walk_begin(&walk, to, hunk->new_rank + before);
+    while (come-- > 0 && writing->out->size <= writing->size_max && tree_next(&walk, &item)) {
+        put_text(writing, item.key);
+    }
+    *hunk = (struct hunk){ .old_rank = old_end, .new_rank = new_end, .kept = behind };
+}
+
+static void write_list(const struct writing *writing, const struct tree *from,
+                       const struct tree *to)
+{
+    struct tree_walk old;
+    struct tree_walk new;
+    struct hunk hunk = { .kept = 0 };
+    tree_walk_begin(&old, from, 0);
+    tree_walk_begin(&new, to, 0);
+    while ((old.depth != 0 || new.depth != 0) && writing->out->size <= writing->size_max) {
+        uint64_t shared = tree_skip_shared(&old, &new);
+        hunk.old_rank += shared;
+        hunk.new_rank += shared;
+        hunk.kept += shared;
+        if (shared == 0) {
+            tree_find_shared(&old, &new, &hunk.gone, &hunk.come);
+            write_hunk(writing, from, to, &hunk);
+        }
+    }
+}
+
+bool items_change_write(const struct items_large *from, const struct items_large *to,
+                        size_t size_max, struct items_lent *lent, struct buffer *out)
+{
+    const struct writing writing = { from->type, out, size_max, to, lent };
+    ASSERT(from->type == to->type);
+    if (from->type == KV_LIST) {
+        write_list(&writing, &from->ranked, &to->ranked);
+        return out->size <= size_max;
+    }
+    write_sorted(&writing, 0, &from->ranked, &to->ranked);
+    if (from->type == KV_STREAM || fields_expire(from) || fields_expire(to)) {
+        write_sorted(&writing, ROW_IS_MEMBER, &from->members, &to->members);
+    }
+    return out->size <= size_max;
+}
+
+/* ── applying ────────────────────────────────────────────────────────────────────────────────── */
+
+static const char *read_slice(const struct tree_heap *heap, const char *from, const char *end,
+                              struct slice *out)
+{
+    uint64_t size = 0;
+    from = varint_read_only(from, end, &size);
+    if (UNLIKELY(size - LENT_FIRST < heap->lent_count)) {
+        const struct kv_block *block = heap->lent[size - LENT_FIRST];
+        *out = slice_make(block->bytes, block->size);
+        return from;
+    }
+    if (from == NULL || size > (size_t)(end - from)) {
+        return NULL;
+    }
+    *out = slice_make(from, size);
+    return from + size;
+}
+
+static const char *apply_hunk(struct items_large *list, const char *at, const char *end,
+                              uint64_t *rank)
+{
+    uint64_t kept = 0;
+    uint64_t gone = 0;
+    uint64_t come = 0;
+    uint64_t left = tree_count(&list->ranked) - *rank;
+    at = varint_read_only(at, end, &kept);
+    at = varint_read_only(at, end, &gone);
+    at = varint_read_only(at, end, &come);
+    if (at == NULL || kept > left || gone > left - kept) {
+        return NULL;
+    }
+    *rank += kept;
+    tree_remove(list->heap, &list->ranked, *rank, gone);
+    for (; at != NULL && come > 0; come--) {
+        struct slice element;
+        at = read_slice(list->heap, at, end, &element);
+        if (at != NULL) {
+            tree_insert(list->heap, &list->ranked, (*rank)++, element);
+        }
+    }
+    return at;
+}
+
+static bool apply_list(struct items_large *list, struct slice text)
+{
+    const char *at = text.data;
+    const char *end = text.data + text.size;
+    uint64_t rank = 0;
+    while (at != NULL && at != end) {
+        at = apply_hunk(list, at, end, &rank);
+    }
+    return at != NULL;
+}
+
+static bool apply_stream_row(struct items_large *stream, unsigned flags,
+                             const struct tree_item *row)
+{
+    bool is_entry = (flags & ROW_IS_MEMBER) == 0;
+    struct tree *tree = is_entry ? &stream->ranked : &stream->members;
+    if ((flags & ROW_GOES) != 0) {
+        return tree_delete(stream->heap, tree, row->order, row->key);
+    }
+    if (!stream_row_is_good(is_entry, row)) {
+        return false;
+    }
+    (void)tree_put(stream->heap, tree, row);
+    return true;
+}
+
+/* When a field that is there expires, or that it does not any more. */
+static bool apply_expiry(struct items_large *hash, unsigned flags, const struct tree_item *row)
+{
+    struct item field;
+    bool goes = (flags & ROW_GOES) != 0;
+    uint64_t expire_ms = KV_NO_EXPIRY;
+    if (row->order != 0 || (!goes && row->value.size != sizeof(expire_ms))) {
+        return false;
+    }
+    if (!goes) {
+        expire_ms = load_u64(row->value.data);
+        if (expire_ms > KV_U48_MAX || !items_large_find_lazily(hash, row->key, &field)) {
+            return false;
+        }
+    }
+    fields_set_deadline(hash, row->key, expire_ms);
+    return true;
+}
+
+/* Of a hash, a set, a sorted set. */
+static bool apply_member(struct items_large *large, unsigned flags, const struct tree_item *row)
+{
+    struct item item = { .member = row->key, .value = row->value };
+    bool is_scored = large->type == KV_ZSET;
+    if (large->type == KV_HASH && (flags & ROW_IS_MEMBER) != 0) {
+        return apply_expiry(large, flags, row);
+    }
+    if (is_scored != ((flags & ROW_IS_MEMBER) != 0) || row->order != 0) {
+        return false;
+    }
+    if ((flags & ROW_GOES) != 0) {
+        return items_large_remove(large, item.member);
+    }
+    if (is_scored) {
+        if (row->value.size != sizeof(item.score)) {
+            return false;
+        }
+        memcpy(&item.score, row->value.data, sizeof(item.score));
+        item.value = (struct slice){ "", 0 };
+    } else {
+        item.expire_ms = fields_deadline(large, item.member); /* a row of its own says more */
+    }
+    if (isnan(item.score) || (large->type == KV_SET && row->value.size > 0)) {
+        return false;
+    }
+    (void)items_large_put(large, &item);
+    return true;
+}
+
+static bool apply_rows(struct items_large *large, struct slice text)
+{
+    const char *at = text.data;
+    const char *end = text.data + text.size;
+    while (at != end) {
+        struct tree_item row = { .value = { "", 0 } };
+        unsigned flags = (unsigned char)*at++;
+        at = varint_read_only(at, end, &row.order);
+        at = read_slice(large->heap, at, end, &row.key);
+        if (at != NULL && (flags & ROW_GOES) == 0) {
+            at = read_slice(large->heap, at, end, &row.value);
+        }
+        if (at == NULL || flags >= ROW_FLAGS ||
+            row.key.size + row.value.size > TREE_ITEM_BYTES_MAX ||
+            !(large->type == KV_STREAM ? apply_stream_row : apply_member)(large, flags, &row)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool items_change_apply(struct items_large *large, struct slice text, const struct items_lent *lent)
+{
+    if (lent != NULL) {
+        tree_lend(large->heap, lent->blocks, lent->count);
+        large->heap->has_long_texts = true;
+    }
+    bool is_good = large->type == KV_LIST ? apply_list(large, text) : apply_rows(large, text);
+    tree_lend(large->heap, NULL, 0);
+    return is_good && items_large_count(large) > 0;
+}

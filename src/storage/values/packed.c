@@ -1,0 +1,137 @@
+/*
+ * packed.c — see packed.h.
+ */
+#include "storage/values/packed.h"
+
+#include "base/endian.h"
+#include "base/varint.h"
+#include "storage/values/stream_text.h"
+
+#include <math.h>
+
+size_t packed_size(enum kv_type type, const struct item *item)
+{
+    size_t size = varint_size(item->member.size) + item->member.size;
+    if (type == KV_HASH) {
+        size += varint_size(item->value.size) + item->value.size;
+    }
+    return size + (type == KV_ZSET ? sizeof(double) : 0);
+}
+
+static char *write_slice(struct slice slice, char *to)
+{
+    to = varint_write(to, slice.size);
+    if (slice.size > 0) {
+        memcpy(to, slice.data, slice.size);
+    }
+    return to + slice.size;
+}
+
+char *packed_write(enum kv_type type, const struct item *item, char *to)
+{
+    to = write_slice(item->member, to);
+    if (type == KV_HASH) {
+        to = write_slice(item->value, to);
+    } else if (type == KV_ZSET) {
+        memcpy(to, &item->score, sizeof(item->score));
+        to += sizeof(item->score);
+    }
+    return to;
+}
+
+/* Sizes are short nearly always. */
+static inline const char *read_slice(const char *from, struct slice *out)
+{
+    uint64_t size = (unsigned char)*from++;
+    if (size >= 0x80) {
+        from = varint_read(from - 1, from - 1 + VARINT_BYTES_MAX, &size);
+    }
+    *out = slice_make(from, size);
+    return from + size;
+}
+
+const char *packed_read(enum kv_type type, const char *from, struct item *out_item)
+{
+    out_item->value = (struct slice){ "", 0 };
+    out_item->score = 0;
+    from = read_slice(from, &out_item->member);
+    if (type == KV_HASH) {
+        return read_slice(from, &out_item->value);
+    }
+    if (type == KV_ZSET) {
+        memcpy(&out_item->score, from, sizeof(out_item->score));
+        from += sizeof(out_item->score);
+    }
+    return from;
+}
+
+static const char *check_slice(const char *from, const char *end)
+{
+    uint64_t size = 0;
+    from = from == NULL ? NULL : varint_read_only(from, end, &size);
+    return from == NULL || size > (size_t)(end - from) ? NULL : from + size;
+}
+
+/* The byte after an item of untrusted bytes, or NULL. */
+static const char *check_item(enum kv_type type, const char *from, const char *end)
+{
+    from = check_slice(from, end);
+    if (type == KV_HASH) {
+        return check_slice(from, end);
+    }
+    if (from == NULL || type != KV_ZSET) {
+        return from;
+    }
+    return (size_t)(end - from) < sizeof(double) ? NULL : from + sizeof(double);
+}
+
+static const char *check_expiry(const char *from, const char *end)
+{
+    bool is_good = (size_t)(end - from) >= sizeof(uint64_t) && load_u64(from) >> 48 == 0;
+    return is_good ? from + sizeof(uint64_t) : NULL;
+}
+
+bool packed_is_good(enum kv_type type, struct slice text)
+{
+    if (type == KV_STREAM) {
+        return stream_text_is_good(text);
+    }
+    bool has_expiries = packed_has_expiries(text);
+    uint32_t count = packed_count(text) & ~(uint32_t)PACKED_HAS_EXPIRIES;
+    if (count == 0 || (has_expiries && type != KV_HASH)) {
+        return false;
+    }
+    const char *at = text.data + 1;
+    const char *end = text.data + text.size;
+    struct item before = { 0 };
+    for (uint32_t i = 0; i < count; i++) {
+        const char *next = check_item(type, at, end);
+        if (next != NULL && has_expiries) {
+            next = check_expiry(next, end);
+        }
+        if (next == NULL) {
+            return false;
+        }
+        if (type == KV_ZSET) {
+            struct item item;
+            (void)packed_read(type, at, &item);
+            if (isnan(item.score) || (i > 0 && item_compare_scored(&before, &item) >= 0)) {
+                return false;
+            }
+            before = item;
+        }
+        at = next;
+    }
+    return at == end;
+}
+
+int item_compare_scored(const struct item *a, const struct item *b)
+{
+    if (a->score != b->score) {
+        return a->score < b->score ? -1 : 1;
+    }
+    size_t common = a->member.size < b->member.size ? a->member.size : b->member.size;
+    int order = common == 0 ? 0 : memcmp(a->member.data, b->member.data, common);
+    return order != 0 ? order
+                      : (a->member.size > b->member.size) - (a->member.size < b->member.size);
+}

@@ -1,0 +1,223 @@
+/*
+ * growth.c — see growth.h.
+ */
+#include "types/generic/growth.h"
+
+#include "base/text.h"
+#include "command/calls.h"
+#include "command/command_store.h"
+#include "db/room.h"
+#include "rdb/rdb_payload.h"
+#include "rdb/rdb_value.h"
+#include "storage/kv/kv_block.h"
+#include "storage/kv/kv_seal.h"
+
+/* A computed result needs scratch space, and a sorted set is larger than a set. */
+enum { COMPUTED_TIMES = 3 };
+
+/* An estimate ends here, so that its sums cannot overflow. */
+static const uint64_t BEYOND_ANY_ROOM = UINT64_C(1) << 48;
+
+/* A damaged entry counts as missing: its pointers must not be followed. */
+static const struct kv_entry *stored(const struct kv *kv, struct slice key)
+{
+    const struct kv_entry *entry = kv_peek(kv, key, kv_hash(kv, key));
+    return entry != NULL && kv_entry_flaw(entry) == 0 ? entry : NULL;
+}
+
+static uint64_t stored_bytes(const struct kv *kv, struct slice key)
+{
+    const struct kv_entry *entry = stored(kv, key);
+    return entry != NULL ? kv_entry_data_bytes(entry) : 0;
+}
+
+static uint64_t larger(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+static uint64_t own_bytes(const struct call *call)
+{
+    uint64_t bytes = 0;
+    for (uint32_t at = 1; at < call->argc; at++) {
+        bytes += call->argv[at].size;
+    }
+    return bytes;
+}
+
+/* ── padding ─────────────────────────────────────────────────────────────────────────────────── */
+
+/* The highest byte offset that SETRANGE, SETBIT or BITFIELD writes at. */
+static uint64_t offset_of(const struct call *call)
+{
+    uint32_t id = call->command->id;
+    uint64_t most = 0;
+    for (uint32_t at = 2; at < call->argc; at++) {
+        bool is_offset = id != COMMAND_ID_bitfield
+                             ? at == 2
+                             : slice_equal_nocase(call->argv[at - 2], "set") ||
+                                   slice_equal_nocase(call->argv[at - 2], "incrby");
+        struct slice word = call->argv[at];
+        size_t in_fields = word.size > 0 && word.data[0] == '#'; /* of up to 8 bytes */
+        uint64_t offset = 0;
+        if (is_offset && word.size > in_fields &&
+            text_to_u64(slice_make(word.data + in_fields, word.size - in_fields), &offset)) {
+            offset = offset < UINT32_MAX ? offset : UINT32_MAX;
+            offset = id == COMMAND_ID_setrange ? offset : in_fields ? offset * 8 : offset / 8;
+            most = offset > most ? offset : most;
+        }
+    }
+    return most;
+}
+
+/* A string gets a new block beside its old one when it outgrows that, or shares it. */
+static struct growth of_padding(const struct kv *kv, struct growth earlier, const struct call *call)
+{
+    const struct kv_entry *entry = stored(kv, call->argv[1]);
+    const struct kv_block *block = entry != NULL ? kv_entry_block(entry) : NULL;
+    uint64_t size = block != NULL ? block->size : 0;
+    bool is_append = call->command->id == COMMAND_ID_append;
+    if (earlier.has_moves) { /* the key may hold its own string, a moved one, or none */
+        uint64_t all = kv_stats(kv)->data_bytes + earlier.fresh_bytes;
+        uint64_t moved = earlier.moved_bytes < all ? earlier.moved_bytes : all;
+        uint64_t offset = is_append ? 0 : offset_of(call);
+        return (struct growth){ .bytes = larger(larger(size, moved), offset),
+                                .fresh_bytes = offset };
+    }
+    uint64_t offset = is_append ? size : offset_of(call);
+    uint64_t end = offset + call->argv[call->argc - 1].size;
+    uint64_t padding = offset > size ? offset - size : 0;
+    bool is_in_place = block != NULL && block->shared.refs == 1 && kv_entry_has_room(entry, end);
+    return (struct growth){ .bytes = is_in_place ? padding : size + padding,
+                            .fresh_bytes = padding };
+}
+
+/* ── copies and payloads ─────────────────────────────────────────────────────────────────────── */
+
+/* Whether a SORT stores the values of keys that it does not name. */
+static bool stores_fetched(const struct call *call)
+{
+    uint32_t keys = 0; /* the second is that of STORE */
+    for (struct key_walk walk = { 0 }; call_key_next(call, &walk);) {
+        keys += 1;
+    }
+    return keys > 1 && sort_reach(call->command, call->argc, call->argv) != SORT_NAMED_KEYS;
+}
+
+/* A copy adds no element that its sources lack, so copies of copies do not compound. */
+static struct growth of_copying(const struct kv *kv, struct growth earlier, const struct call *call)
+{
+    uint64_t sources = earlier.has_moves ? kv_stats(kv)->data_bytes : 0;
+    for (struct key_walk walk = { 0 }; !earlier.has_moves && call_key_next(call, &walk);) {
+        sources += stored_bytes(kv, call->argv[walk.at]);
+    }
+    uint64_t repeats = 1; /* SORT stores each element once for each GET */
+    for (uint32_t at = 2; call->command->id == COMMAND_ID_sort && at < call->argc; at++) {
+        repeats += slice_equal_nocase(call->argv[at], "get");
+    }
+    uint64_t result = sources + earlier.fresh_bytes;
+    uint64_t repeated = 0;
+    if (__builtin_mul_overflow(result, repeats - 1, &repeated) ||
+        repeated > REPLY_VALUES_BYTES_MAX || (repeats > 1 && stores_fetched(call))) {
+        repeated = REPLY_VALUES_BYTES_MAX; /* SORT refuses more */
+    }
+    uint64_t times = call->command->id == COMMAND_ID_copy ? 1 : COMPUTED_TIMES;
+    return (struct growth){ .bytes = times * (result + repeated),
+                            .fresh_bytes = sources + repeated };
+}
+
+/* The moved value may come from an earlier move, or from a write that is not applied yet. */
+static struct growth of_moving(const struct kv *kv, struct growth earlier, const struct call *call)
+{
+    uint64_t bytes = stored_bytes(kv, call->argv[1]) + earlier.fresh_bytes;
+    return (struct growth){ .has_moves = true, .moved_bytes = larger(bytes, earlier.moved_bytes) };
+}
+
+uint64_t growth_of_payload(struct slice payload)
+{
+    if (payload.size < RDB_FOOTER_BYTES) {
+        return 0;
+    }
+    struct rdb_reader reader = { .rest = rdb_payload_value(payload),
+                                 .bytes_left = ROOM_UNASKED_BYTES };
+    struct rdb_form form;
+    struct buffer room = { 0 };
+    struct slice text = { 0 };
+    enum rdb_result result = rdb_take_form(&reader, &form);
+    if (result == RDB_OK) {
+        result = form.type == KV_STRING ? rdb_take_text(&reader, &room, &text)
+                                        : rdb_take_items(&reader, form, NULL);
+    }
+    buffer_free(&room);
+    if (result == RDB_TOO_LARGE) {
+        return larger(RESTORE_BYTES_MAX, (uint64_t)RESTORE_GROWTH_MAX * payload.size);
+    }
+    return result == RDB_OK ? ROOM_UNASKED_BYTES - reader.bytes_left + text.size : 0;
+}
+
+/* ── requests ────────────────────────────────────────────────────────────────────────────────── */
+
+static struct growth of_call(const struct kv *kv, struct growth earlier, const struct call *call)
+{
+    struct growth growth = { 0 };
+    switch (growth_kind_of(call->command)) {
+    case GROWTH_NONE:
+        break;
+    case GROWTH_PADS:
+        growth = of_padding(kv, earlier, call);
+        break;
+    case GROWTH_COPIES:
+        growth = of_copying(kv, earlier, call);
+        break;
+    case GROWTH_UNPACKS:
+        growth.bytes = growth.fresh_bytes = growth_of_payload(call->argv[3]);
+        break;
+    case GROWTH_MOVES:
+        growth = of_moving(kv, earlier, call);
+        break;
+    }
+    growth.fresh_bytes += own_bytes(call);
+    return growth;
+}
+
+/* A call that does not fit its command is answered with an error. */
+static bool may_run(const struct call *call)
+{
+    return call->command != NULL &&
+           command_check(call->command, call->argc, call->argv) == COMMAND_FITS;
+}
+
+struct growth growth_of(const struct kv *kv, struct growth earlier, const struct command *command,
+                        uint32_t argc, const struct slice *argv)
+{
+    struct call call = { .command = command, .argc = argc, .argv = argv };
+    if (command->id != COMMAND_ID_exec) {
+        return of_call(kv, earlier, &call);
+    }
+    struct growth sum = { 0 };
+    for (uint32_t at = 1; calls_next(argc, argv, &at, &call) && sum.bytes < BEYOND_ANY_ROOM;) {
+        if (may_run(&call)) {
+            struct growth growth = of_call(kv, earlier, &call);
+            growth_add(&earlier, growth);
+            growth_add(&sum, growth);
+        }
+    }
+    return sum;
+}
+
+static bool grows(const struct command *command)
+{
+    return command != NULL && growth_kind_of(command) != GROWTH_NONE &&
+           growth_kind_of(command) != GROWTH_MOVES;
+}
+
+bool growth_is_possible(const struct command *command, uint32_t argc, const struct slice *argv)
+{
+    bool is_possible = grows(command);
+    struct call call;
+    for (uint32_t at = 1;
+         command->id == COMMAND_ID_exec && !is_possible && calls_next(argc, argv, &at, &call);) {
+        is_possible = grows(call.command);
+    }
+    return is_possible;
+}

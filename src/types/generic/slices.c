@@ -1,0 +1,66 @@
+/*
+ * slices.c — see slices.h.
+ */
+#include "types/generic/slices.h"
+
+#include "base/hash.h"
+#include "base/mem.h"
+
+/* The slot of this word, or the free one where it belongs. */
+static uint64_t *slot_of(const struct slices_index *index, struct slice word)
+{
+    uint64_t slot = hash_key(word, index->seed) & (index->slots - 1);
+    while (index->places[slot] != 0 &&
+           !slice_equal(index->words.at[index->places[slot] - 1], word)) {
+        slot = (slot + 1) & (index->slots - 1);
+    }
+    return &index->places[slot];
+}
+
+void slices_index_add(struct slices_index *index, struct slice word)
+{
+    if (index->words.count == index->capacity) {
+        index->capacity = index->capacity == 0 ? 64 : 2 * index->capacity;
+        index->words.at = mem_realloc(index->words.at, index->capacity * sizeof(word));
+    }
+    index->words.at[index->words.count++] = word;
+}
+
+/* The table is twice as long as the words are many.  Of equal ones the first stays. */
+void slices_index_build(struct slices_index *index, uint64_t seed)
+{
+    index->seed = seed;
+    index->slots = 4;
+    while (index->slots < 2 * index->words.count) {
+        index->slots *= 2;
+    }
+    index->places = mem_zalloc(index->slots * sizeof(index->places[0]));
+    uint64_t kept = 0;
+    for (uint64_t i = 0; i < index->words.count; i++) {
+        uint64_t *slot = slot_of(index, index->words.at[i]);
+        if (*slot == 0) {
+            index->words.at[kept++] = index->words.at[i];
+            *slot = kept;
+        }
+    }
+    index->words.count = kept;
+}
+
+bool slices_index_has(const struct slices_index *index, struct slice word)
+{
+    return index->words.count > 0 && *slot_of(index, word) != 0;
+}
+
+void slices_index_free(struct slices_index *index)
+{
+    mem_free(index->words.at);
+    mem_free(index->places);
+}
+
+void slices_once_each(struct slices *slices, uint64_t seed)
+{
+    struct slices_index index = { .words = *slices };
+    slices_index_build(&index, seed);
+    slices->count = index.words.count;
+    mem_free(index.places);
+}

@@ -1,0 +1,171 @@
+/*
+ * hunks.c — see hunks.h.
+ */
+#include "types/list/hunks.h"
+
+#include "base/list.h"
+#include "base/mem.h"
+
+enum {
+    COMPARED_MAX = 4096, /* elements of a hunk, old and new, that are searched for common ones */
+    SKIPPED_MAX = 16,    /* elements, old and new, between two common ones */
+    DEEP_RANK = 256,     /* from here on an insertion costs more than to overwrite an element */
+};
+
+/* Adds a hunk after the others, or joins it to the last one. */
+static void hunks_add(struct hunks *hunks, struct hunk hunk)
+{
+    struct hunk *last = hunks_count(hunks) > 0 ? hunks_at(hunks, hunks_count(hunks) - 1) : NULL;
+    if (last != NULL && last->rank + last->gone == hunk.rank) {
+        last->gone += hunk.gone;
+        last->come += hunk.come;
+    } else if (hunk.gone + hunk.come > 0) {
+        buffer_append(&hunks->all, &hunk, sizeof(hunk));
+    }
+}
+
+/* ── recording ───────────────────────────────────────────────────────────────────────────────── */
+
+/* Commands and effects go through a list in one direction, so a splice meets only the last hunk. */
+static void on_splice(struct tree_observer *observer, uint64_t rank, uint64_t gone, uint64_t come)
+{
+    struct hunks *hunks = OWNER_OF(observer, struct hunks, observer);
+    if (gone + come == 0 || hunks->order == HUNKS_UNKNOWN) {
+        return;
+    }
+    if (hunks_count(hunks) == 0) {
+        hunks_add(hunks, (struct hunk){ rank, gone, come });
+        hunks->last_rank = rank;
+        return;
+    }
+    struct hunk *last = hunks_at(hunks, hunks_count(hunks) - 1);
+    uint64_t end = hunks->last_rank + last->come;
+    uint64_t below = rank < hunks->last_rank ? hunks->last_rank - rank : 0;
+    uint64_t above = rank + gone > end ? rank + gone - end : 0;
+    if ((below > 0 && hunks->order == HUNKS_ASCENDING) ||
+        (above > 0 && hunks->order == HUNKS_DESCENDING)) {
+        hunks->order = HUNKS_UNKNOWN;
+    } else if (above > gone || below > gone) {
+        hunks->order = above > gone ? HUNKS_ASCENDING : HUNKS_DESCENDING;
+        hunks->last_rank = rank;
+        uint64_t old_rank = above > gone ? last->rank + last->gone + rank - end : rank;
+        hunks_add(hunks, (struct hunk){ old_rank, gone, come });
+    } else {
+        hunks->last_rank -= below;
+        last->rank -= below;
+        last->gone += below + above;
+        last->come = last->come + below + above + come - gone;
+    }
+}
+
+void hunks_init(struct hunks *hunks, bool is_observed)
+{
+    *hunks = (struct hunks){ .observer = { on_splice },
+                             .order = is_observed ? HUNKS_ONE : HUNKS_UNKNOWN };
+}
+
+void hunks_deinit(struct hunks *hunks)
+{
+    buffer_free(&hunks->all);
+}
+
+/* ── comparing ───────────────────────────────────────────────────────────────────────────────── */
+
+static void elements_read(const struct items *list, uint64_t rank, uint64_t count,
+                          struct slice *out)
+{
+    struct items_walk walk;
+    struct item item;
+    items_walk_begin(&walk, list, rank);
+    for (uint64_t i = 0; i < count; i++) {
+        out[i] = items_next(&walk, &item) ? item.member : slice_from("");
+    }
+}
+
+/* The shortest beginning of `rest` that a common element follows; or all of it. */
+static struct hunk first_difference(struct hunk rest, const struct slice *was,
+                                    const struct slice *now)
+{
+    for (uint64_t skipped = 0; skipped <= SKIPPED_MAX; skipped++) {
+        for (uint64_t gone = 0; gone <= skipped && gone < rest.gone; gone++) {
+            if (skipped - gone < rest.come && slice_equal(was[gone], now[skipped - gone])) {
+                return (struct hunk){ rest.rank, gone, skipped - gone };
+            }
+        }
+    }
+    return rest;
+}
+
+/* Adds the parts of `rest` in which its old and its new elements differ. */
+static void add_differences(struct hunks *hunks, struct hunk rest, const struct slice *was,
+                            const struct slice *now)
+{
+    if (rest.gone == rest.come && rest.rank >= DEEP_RANK) {
+        for (uint64_t i = 0; i < rest.gone; i++) {
+            uint64_t differs = !slice_equal(was[i], now[i]);
+            hunks_add(hunks, (struct hunk){ rest.rank + i, differs, differs });
+        }
+        return;
+    }
+    uint64_t least = rest.gone < rest.come ? rest.gone : rest.come;
+    uint64_t same = 0;
+    while (same < least && slice_equal(was[same], now[same])) {
+        same += 1;
+    }
+    /* Among equal elements, a change at the tail must not look like one in the middle. */
+    while (same < least && rest.gone > 0 && rest.come > 0 &&
+           slice_equal(was[rest.gone - 1], now[rest.come - 1])) {
+        rest.gone -= 1;
+        rest.come -= 1;
+    }
+    for (;;) {
+        struct hunk first = first_difference(rest, was, now);
+        hunks_add(hunks, first);
+        if (first.gone == rest.gone) {
+            return;
+        }
+        was += first.gone + 1;
+        now += first.come + 1;
+        rest.rank += first.gone + 1;
+        rest.gone -= first.gone + 1;
+        rest.come -= first.come + 1;
+    }
+}
+
+static bool are_complete(const struct hunks *hunks, uint64_t count_before, uint64_t count_after)
+{
+    for (size_t i = 0; i < hunks_count(hunks); i++) {
+        count_before += hunks_at(hunks, i)->come;
+        count_after += hunks_at(hunks, i)->gone;
+    }
+    return hunks->order != HUNKS_UNKNOWN && count_before == count_after;
+}
+
+void hunks_finish(struct hunks *hunks, const struct items *before, const struct items *after)
+{
+    if (!are_complete(hunks, items_count(before), items_count(after))) {
+        hunks->all.size = 0;
+        hunks_add(hunks, (struct hunk){ 0, items_count(before), items_count(after) });
+    }
+    struct hunks recorded = *hunks;
+    size_t count = hunks_count(&recorded);
+    uint64_t gone = 0;
+    uint64_t come = 0;
+    hunks->all = (struct buffer){ 0 };
+    for (size_t i = 0; i < count; i++) {
+        struct hunk hunk =
+            *hunks_at(&recorded, recorded.order == HUNKS_DESCENDING ? count - 1 - i : i);
+        if (hunk.gone == 0 || hunk.come == 0 || hunk.gone + hunk.come > COMPARED_MAX) {
+            hunks_add(hunks, hunk);
+        } else {
+            struct slice *elements = mem_alloc((hunk.gone + hunk.come) * sizeof(*elements));
+            elements_read(before, hunk.rank, hunk.gone, elements);
+            elements_read(after, hunk.rank + come - gone, hunk.come, elements + hunk.gone);
+            add_differences(hunks, hunk, elements, elements + hunk.gone);
+            mem_free(elements);
+        }
+        gone += hunk.gone;
+        come += hunk.come;
+    }
+    hunks_deinit(&recorded);
+}

@@ -1,0 +1,432 @@
+/*
+ * cmd_stream_claim.c — XCLAIM and XAUTOCLAIM: a consumer takes over what others have pending.
+ * XNACK: it lets go of what it has.
+ *
+ * Read next: stream_request.h, storage/values/stream.h.
+ */
+#include "base/limits.h"
+#include "base/mem.h"
+#include "base/text.h"
+#include "command/args.h"
+#include "command/command_table.h"
+#include "db/notify/notify.h"
+#include "types/generic/items_reply.h"
+#include "types/stream/stream_request.h"
+
+/* Who takes over entries, and how. */
+struct claim {
+    struct command_ctx *ctx;
+    struct items items;
+    struct stream_group group;
+    struct stream_consumer consumer;
+    uint64_t nobody; /* stream_nobody */
+    int64_t min_idle_ms;
+    int64_t delivered_ms;
+    int64_t times; /* -1: one more */
+    bool is_forced, only_ids, is_new_consumer;
+    struct stream_id last; /* of the group, at least */
+    struct stream_id from; /* XAUTOCLAIM: where to begin, and how many to claim */
+    uint64_t limit;
+    struct stream_id *taken; /* owned: the entries that were taken over */
+    uint32_t count;
+};
+
+static bool idle_read(struct command_ctx *ctx, struct claim *claim)
+{
+    if (!text_to_i64(ctx->argv[4], &claim->min_idle_ms)) {
+        reply_errorf(ctx->reply, "ERR Invalid min-idle-time argument for %s",
+                     ctx->command->id == COMMAND_ID_xclaim ? "XCLAIM" : "XAUTOCLAIM");
+        return false;
+    }
+    claim->min_idle_ms = claim->min_idle_ms < 0 ? 0 : claim->min_idle_ms;
+    return true;
+}
+
+static void claim_begin(struct claim *claim, uint64_t most)
+{
+    claim->consumer =
+        stream_consumer_open(claim->ctx, claim->items.large, &claim->group, claim->ctx->argv[3]);
+    claim->is_new_consumer = claim->consumer.number == 0;
+    stream_consumer_put(claim->items.large, &claim->group, claim->ctx->argv[3], &claim->consumer);
+    claim->nobody = stream_nobody(claim->ctx, claim->items.large, &claim->group);
+    claim->items.is_changed = true;
+    claim->taken = mem_alloc((most + 1) * sizeof(claim->taken[0]));
+}
+
+enum claimed { CLAIM_NOTHING, CLAIM_TAKEN, CLAIM_GONE };
+
+/* CLAIM_GONE: the entry was deleted, and is not pending any more. */
+static enum claimed claim_one(struct claim *claim, struct stream_id id)
+{
+    struct items_large *stream = claim->items.large;
+    struct stream_pending pending = { .id = id };
+    bool is_pending = stream_pending_find(stream, &claim->group, id, &pending);
+    if (!stream_has(stream, id)) {
+        return is_pending && stream_pending_delete(stream, &claim->group, id) ? CLAIM_GONE
+                                                                              : CLAIM_NOTHING;
+    }
+    int64_t idle_ms = (int64_t)claim->ctx->now_ms - pending.delivered_ms;
+    bool is_idle =
+        claim->min_idle_ms == 0 || idle_ms >= claim->min_idle_ms || pending.owner == claim->nobody;
+    if (!(is_pending ? is_idle : claim->is_forced)) {
+        return CLAIM_NOTHING;
+    }
+    pending.times = is_pending ? pending.times : 1;
+    if (claim->times >= 0) {
+        pending.times = (uint64_t)claim->times;
+    } else if (!claim->only_ids) {
+        pending.times = stream_times_more(claim->ctx, pending.times);
+    }
+    pending.owner = claim->consumer.number;
+    pending.delivered_ms = claim->delivered_ms;
+    stream_pending_put(stream, &claim->group, &pending);
+    claim->taken[claim->count++] = id;
+    return CLAIM_TAKEN;
+}
+
+static void claim_reply(const struct claim *claim)
+{
+    struct reply *reply = claim->ctx->reply;
+    reply_array(reply, claim->count);
+    for (uint32_t i = 0; i < claim->count; i++) {
+        if (claim->only_ids) {
+            reply_stream_id(reply, claim->taken[i]);
+        } else {
+            (void)reply_stream_entry(reply, claim->items.large, claim->taken[i]);
+        }
+    }
+}
+
+static void claim_end(struct claim *claim)
+{
+    if (claim->count > 0) {
+        claim->consumer.active_ms = claim->consumer.seen_ms;
+        stream_consumer_put(claim->items.large, &claim->group, claim->ctx->argv[3],
+                            &claim->consumer);
+    }
+    mem_free(claim->taken);
+}
+
+/* The words behind the ids of XCLAIM. */
+static bool claim_options(struct claim *claim, uint32_t at)
+{
+    struct command_ctx *ctx = claim->ctx;
+    int64_t now_ms = (int64_t)ctx->now_ms;
+    const struct {
+        const char *word;
+        const char *wrong;
+        int64_t *out;
+    } numbers[] = {
+        { "idle", "ERR Invalid IDLE option argument for XCLAIM", &claim->delivered_ms },
+        { "time", "ERR Invalid TIME option argument for XCLAIM", &claim->delivered_ms },
+        { "retrycount", "ERR Invalid RETRYCOUNT option argument for XCLAIM", &claim->times },
+    };
+    for (; at < ctx->argc; at++) {
+        uint32_t i = 0;
+        while (i < ARRAY_COUNT(numbers) &&
+               !(at + 1 < ctx->argc && args_is(ctx, at, numbers[i].word))) {
+            i++;
+        }
+        if (i < ARRAY_COUNT(numbers)) {
+            if (!text_to_i64(ctx->argv[++at], numbers[i].out)) {
+                reply_error(ctx->reply, numbers[i].wrong);
+                return false;
+            }
+            if (i == 0 && __builtin_sub_overflow(now_ms, *numbers[i].out, numbers[i].out)) {
+                *numbers[i].out = now_ms;
+            }
+        } else if (args_is(ctx, at, "force")) {
+            claim->is_forced = true;
+        } else if (args_is(ctx, at, "justid")) {
+            claim->only_ids = true;
+        } else if (at + 1 < ctx->argc && args_is(ctx, at, "lastid")) {
+            if (!args_stream_id(ctx, ++at, &claim->last)) {
+                return false;
+            }
+        } else {
+            struct slice word = ctx->argv[at];
+            reply_errorf(ctx->reply, "ERR Unrecognized XCLAIM option '%.*s'", (int)word.size,
+                         word.data);
+            return false;
+        }
+    }
+    if (claim->delivered_ms < 0 || claim->delivered_ms > now_ms) {
+        claim->delivered_ms = now_ms; /* clients' clocks differ */
+    }
+    return true;
+}
+
+static bool claim_fits(struct claim *claim, uint32_t end)
+{
+    uint64_t bytes = 0;
+    struct stream_id id;
+    for (uint32_t i = 5; !claim->only_ids && i < end; i++) {
+        if (stream_id_from_text(claim->ctx->argv[i], 0, &id) &&
+            stream_has(claim->items.large, id)) {
+            stream_measure(claim->items.large, stream_rank(claim->items.large, id), 1, &bytes);
+        }
+    }
+    return items_reply_fits(claim->ctx, 0, bytes);
+}
+
+/* XCLAIM key group consumer min-idle-time id [id ...] [option ...] */
+static void claim_ids(struct claim *claim)
+{
+    const struct command_ctx *ctx = claim->ctx;
+    struct stream_id id;
+    uint32_t end = 5;
+    while (end < ctx->argc && stream_id_from_text(ctx->argv[end], 0, &id)) {
+        end++;
+    }
+    if (!idle_read(claim->ctx, claim) || !claim_options(claim, end) || !claim_fits(claim, end)) {
+        return;
+    }
+    if (stream_id_compare(claim->last, claim->group.last) > 0) {
+        claim->group.last = claim->last;
+        stream_group_put(claim->items.large, ctx->argv[2], &claim->group);
+    }
+    claim_begin(claim, end - 5);
+    for (uint32_t i = 5; i < end; i++) {
+        if (stream_id_from_text(ctx->argv[i], 0, &id)) {
+            (void)claim_one(claim, id);
+        }
+    }
+    claim_reply(claim);
+    claim_end(claim);
+}
+
+/* Opens the group, and lets `fn` claim from it. */
+static void claim_from(struct command_ctx *ctx, struct claim *claim, void (*fn)(struct claim *))
+{
+    struct slice key = ctx->argv[1];
+    if (!db_stream_edit(ctx, key, &claim->items)) {
+        return;
+    }
+    if (claim->items.large == NULL) {
+        notify_miss(ctx, key);
+    }
+    if (stream_group_open(ctx, claim->items.large, key, ctx->argv[2], &claim->group) &&
+        stream_takes_consumer(ctx, claim->items.large, &claim->group, ctx->argv[3])) {
+        fn(claim);
+    }
+    db_items_end(ctx, key, &claim->items);
+    if (claim->is_new_consumer) {
+        notify(ctx, NOTIFY_XGROUP_CREATECONSUMER, key);
+    }
+}
+
+void xclaim_command(struct command_ctx *ctx)
+{
+    struct claim claim = { .ctx = ctx, .delivered_ms = (int64_t)ctx->now_ms, .times = -1 };
+    claim_from(ctx, &claim, claim_ids);
+}
+
+/* ── XAUTOCLAIM ──────────────────────────────────────────────────────────────────────────────── */
+
+enum { AUTOCLAIM_COUNT = 100, AUTOCLAIM_LOOKS = 10 /* for each that may be claimed */ };
+
+/* XAUTOCLAIM key group consumer min-idle-time start [COUNT count] [JUSTID] */
+static bool autoclaim_read(struct command_ctx *ctx, struct claim *claim)
+{
+    int64_t limit = AUTOCLAIM_COUNT;
+    if (!idle_read(ctx, claim) || !args_stream_first(ctx, 5, &claim->from)) {
+        return false;
+    }
+    for (uint32_t i = 6; i < ctx->argc; i++) {
+        if (i + 1 < ctx->argc && args_is(ctx, i, "count")) {
+            if (!text_to_i64(ctx->argv[++i], &limit) || limit < 1 ||
+                limit > INT64_MAX / (int64_t)sizeof(struct stream_id)) {
+                reply_error(ctx->reply, "ERR COUNT must be > 0");
+                return false;
+            }
+        } else if (args_is(ctx, i, "justid")) {
+            claim->only_ids = true;
+        } else {
+            return args_syntax_error(ctx) == 0;
+        }
+    }
+    claim->limit = (uint64_t)limit;
+    return true;
+}
+
+int xautoclaim_prepare(struct command_ctx *ctx)
+{
+    struct claim claim = { .ctx = ctx };
+    return autoclaim_read(ctx, &claim) ? 0 : 1;
+}
+
+/* Ends early when the answer becomes large: the client goes on from the id that it is told. */
+static void claim_idle(struct claim *claim)
+{
+    const struct stream_id zero = { 0 };
+    struct items_large *stream = claim->items.large;
+    struct reply *reply = claim->ctx->reply;
+    uint64_t there = stream_pending_count(stream, &claim->group, 0, claim->from);
+    uint64_t limit = claim->limit < there ? claim->limit : there;
+    uint64_t looks = limit * AUTOCLAIM_LOOKS;
+    uint64_t bytes = 0;
+    uint32_t gone_count = 0;
+    struct stream_pending next = { .id = claim->from };
+    bool is_over = false;
+    claim_begin(claim, limit);
+    struct stream_id *gone = mem_alloc((limit + 1) * sizeof(*gone));
+    while (looks-- > 0 && claim->count + gone_count < limit && bytes < REPLY_VALUES_BYTES_MAX / 2 &&
+           !is_over && stream_pending_from(stream, &claim->group, 0, next.id, &next)) {
+        uint64_t with_next = bytes;
+        if (bytes > 0 && UNLIKELY(items_large_bytes(stream) > REPLY_VALUES_BYTES_MAX)) {
+            stream_measure(stream, stream_rank(stream, next.id), 1, &with_next);
+        }
+        if (with_next > REPLY_VALUES_BYTES_MAX) {
+            break;
+        }
+        enum claimed claimed = claim_one(claim, next.id);
+        if (claimed == CLAIM_GONE) {
+            gone[gone_count++] = next.id;
+        } else if (claimed == CLAIM_TAKEN && !claim->only_ids) {
+            stream_measure(stream, stream_rank(stream, next.id), 1, &bytes);
+        }
+        is_over = !stream_id_next(&next.id);
+    }
+    is_over = is_over || !stream_pending_from(stream, &claim->group, 0, next.id, &next);
+    reply_array(reply, 3);
+    reply_stream_id(reply, is_over ? zero : next.id);
+    claim_reply(claim);
+    reply_array(reply, gone_count);
+    for (uint32_t i = 0; i < gone_count; i++) {
+        reply_stream_id(reply, gone[i]);
+    }
+    mem_free(gone);
+    claim_end(claim);
+}
+
+void xautoclaim_command(struct command_ctx *ctx)
+{
+    struct claim claim = { .ctx = ctx, .delivered_ms = (int64_t)ctx->now_ms, .times = -1 };
+    if (autoclaim_read(ctx, &claim)) {
+        claim_from(ctx, &claim, claim_idle);
+    }
+}
+
+/* ── XNACK key group <SILENT | FAIL | FATAL> IDS numids id [id ...] [option ...] ─────────────── */
+
+struct release {
+    enum { RELEASE_SILENT, RELEASE_FAIL, RELEASE_FATAL } mode;
+    uint32_t first, count; /* of the ids */
+    int64_t times;         /* RETRYCOUNT; -1: as the mode says */
+    bool is_forced;
+};
+
+/* The option at *at, which moves on to its last word; false when the error has been written. */
+static bool release_option(struct command_ctx *ctx, uint32_t *at, struct release *out)
+{
+    const char *wrong = NULL;
+    int64_t count = 0;
+    bool has_more = *at + 1 < ctx->argc;
+    if (has_more && args_is(ctx, *at, "ids")) {
+        if (!text_to_i64(ctx->argv[*at + 1], &count) || count < 1) {
+            wrong = "ERR numids must be a positive integer";
+        } else if (count > ctx->argc - *at - 2) {
+            wrong = "ERR number of IDs doesn't match numids";
+        }
+        out->first = *at + 2;
+        out->count = (uint32_t)count;
+        *at += 1 + out->count;
+    } else if (has_more && args_is(ctx, *at, "retrycount")) {
+        if (!args_i64(ctx, ++*at, &out->times)) {
+            return false;
+        }
+        wrong = out->times < 0 ? "ERR Invalid RETRYCOUNT value, must be >= 0" : NULL;
+    } else if (args_is(ctx, *at, "force")) {
+        out->is_forced = true;
+    } else {
+        struct slice word = ctx->argv[*at];
+        reply_errorf(ctx->reply, "ERR Unrecognized XNACK option '%.*s'",
+                     (int)(word.size < 128 ? word.size : 128), word.data);
+        return false;
+    }
+    if (wrong != NULL) {
+        reply_error(ctx->reply, wrong);
+    }
+    return wrong == NULL;
+}
+
+static bool release_read(struct command_ctx *ctx, struct release *out)
+{
+    struct stream_id id;
+    *out = (struct release){ .mode = RELEASE_FAIL, .times = -1 };
+    if (args_is(ctx, 3, "silent") || args_is(ctx, 3, "fatal")) {
+        out->mode = args_is(ctx, 3, "silent") ? RELEASE_SILENT : RELEASE_FATAL;
+    } else if (!args_is(ctx, 3, "fail")) {
+        reply_error(ctx->reply, "ERR mode must be SILENT, FAIL, or FATAL");
+        return false;
+    }
+    for (uint32_t at = 4; at < ctx->argc; at++) {
+        if (!release_option(ctx, &at, out)) {
+            return false;
+        }
+    }
+    if (out->count == 0) {
+        reply_error(ctx->reply, "ERR syntax error, expected IDS keyword");
+        return false;
+    }
+    for (uint32_t i = 0; i < out->count; i++) {
+        if (!args_stream_id(ctx, out->first + i, &id)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* SILENT takes the delivery back, FAIL lets it count, FATAL counts it as the last there can be. */
+static uint64_t release_times(const struct release *release, uint64_t times)
+{
+    if (release->times >= 0) {
+        return (uint64_t)release->times;
+    }
+    return release->mode == RELEASE_FATAL ? INT64_MAX
+                                          : times - (release->mode == RELEASE_SILENT && times > 0);
+}
+
+/* Returns how many. */
+static int64_t release_all(const struct command_ctx *ctx, struct items_large *stream,
+                           const struct stream_group *group, const struct release *release)
+{
+    int64_t count = 0;
+    struct stream_consumer nobody = { stream_nobody(ctx, stream, group), 0, STREAM_NEVER };
+    for (uint32_t i = 0; i < release->count; i++) {
+        struct stream_pending pending = { 0 };
+        if (!stream_id_from_text(ctx->argv[release->first + i], 0, &pending.id) ||
+            !(stream_pending_find(stream, group, pending.id, &pending) ||
+              (release->is_forced && stream_has(stream, pending.id)))) {
+            continue;
+        }
+        if (nobody.number == 0) {
+            stream_consumer_put(stream, group, STREAM_NOBODY, &nobody);
+        }
+        pending.owner = nobody.number;
+        pending.delivered_ms = 0;
+        pending.times = release_times(release, pending.times);
+        stream_pending_put(stream, group, &pending);
+        count++;
+    }
+    return count;
+}
+
+void xnack_command(struct command_ctx *ctx)
+{
+    struct items items;
+    struct stream_group group;
+    struct release release;
+    struct slice key = ctx->argv[1];
+    if (!db_stream_edit(ctx, key, &items)) {
+        return;
+    }
+    if (stream_group_open(ctx, items.large, key, ctx->argv[2], &group) &&
+        release_read(ctx, &release) &&
+        stream_takes_consumer(ctx, items.large, &group, STREAM_NOBODY)) {
+        int64_t count = release_all(ctx, items.large, &group, &release);
+        items.is_changed = count > 0;
+        reply_integer(ctx->reply, count);
+    }
+    db_items_end(ctx, key, &items);
+}

@@ -1,0 +1,414 @@
+/*
+ * cmd_zset.c — single members of a sorted set.
+ *
+ *   ZADD ZINCRBY ZREM      ZSCORE ZMSCORE ZCARD ZRANK ZREVRANK      ZPOPMIN ZPOPMAX ZMPOP
+ *
+ * Scores are doubles, and only compared and added.  -0 is stored as 0: the two are equal, and a
+ * score has one place in the order.
+ *
+ * Read next: zset_range.h, storage/values/items.h.
+ */
+#include "base/text.h"
+#include "command/args.h"
+#include "command/command_table.h"
+#include "db/notify/notify.h"
+#include "types/generic/items_range.h"
+#include "types/generic/items_reply.h"
+#include "types/zset/zset_range.h"
+
+#include <math.h>
+
+/* ── ZADD, ZINCRBY ───────────────────────────────────────────────────────────────────────────── */
+
+struct add_request {
+    bool nx, xx, gt, lt;
+    bool counts_changed; /* CH */
+    bool increments;     /* INCR, ZINCRBY */
+    uint32_t first;      /* where the first score stands; members follow their scores */
+};
+
+static bool add_option(const struct command_ctx *ctx, uint32_t at, struct add_request *out)
+{
+    const struct {
+        const char *word;
+        bool *flag;
+    } options[] = {
+        { "nx", &out->nx },
+        { "xx", &out->xx },
+        { "gt", &out->gt },
+        { "lt", &out->lt },
+        { "ch", &out->counts_changed },
+        { "incr", &out->increments },
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(options); i++) {
+        if (args_is(ctx, at, options[i].word)) {
+            *options[i].flag = true;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* NULL, or what is wrong. */
+static const char *add_request_read(const struct command_ctx *ctx, struct add_request *out)
+{
+    *out = (struct add_request){ .first = 2, .increments = ctx->command->id == COMMAND_ID_zincrby };
+    while (add_option(ctx, out->first, out)) {
+        out->first++;
+    }
+    uint32_t words = ctx->argc - out->first;
+    if (words == 0 || words % 2 != 0) {
+        return "ERR syntax error";
+    }
+    if (out->nx && out->xx) {
+        return "ERR XX and NX options at the same time are not compatible";
+    }
+    if ((out->gt && out->nx) || (out->lt && out->nx) || (out->gt && out->lt)) {
+        return "ERR GT, LT, and/or NX options at the same time are not compatible";
+    }
+    if (out->increments && words > 2) {
+        return "ERR INCR option supports a single increment-element pair";
+    }
+    double score = 0;
+    for (uint32_t i = out->first; i < ctx->argc; i += 2) {
+        if (!text_to_double(ctx->argv[i], &score)) {
+            return "ERR value is not a valid float";
+        }
+    }
+    return NULL;
+}
+
+int zadd_prepare(struct command_ctx *ctx)
+{
+    struct add_request request;
+    const char *wrong = add_request_read(ctx, &request);
+    if (wrong != NULL) {
+        reply_error(ctx->reply, wrong);
+    }
+    return wrong != NULL ? 1 : 0;
+}
+
+enum added { ADD_NOTHING, ADD_SAME, ADD_CHANGED, ADD_NEW, ADD_NOT_A_NUMBER };
+
+/* *score: what is given; then what the member has, unless nothing was done. */
+static enum added add_member(const struct add_request *request, struct items *items,
+                             struct slice member, double *score)
+{
+    struct item old;
+    if (!items_find(items, member, &old)) {
+        return !request->xx && items_set_score(items, member, *score) ? ADD_NEW : ADD_NOTHING;
+    }
+    double wanted = request->increments ? old.score + *score : *score;
+    if (request->nx) {
+        return ADD_NOTHING;
+    }
+    if (isnan(wanted)) {
+        return ADD_NOT_A_NUMBER;
+    }
+    if ((request->gt && wanted <= old.score) || (request->lt && wanted >= old.score)) {
+        return ADD_NOTHING;
+    }
+    *score = wanted + 0.0; /* -0 becomes 0 */
+    if (wanted == old.score) {
+        return ADD_SAME;
+    }
+    (void)items_set_score(items, member, *score);
+    return ADD_CHANGED;
+}
+
+static void add_reply(struct command_ctx *ctx, const struct add_request *request, enum added last,
+                      double score, int64_t count)
+{
+    if (last == ADD_NOT_A_NUMBER) {
+        reply_error(ctx->reply, "ERR resulting score is not a number (NaN)");
+    } else if (!request->increments) {
+        reply_integer(ctx->reply, count);
+    } else if (last == ADD_NOTHING) {
+        reply_null(ctx->reply);
+    } else {
+        reply_score(ctx, score);
+    }
+}
+
+void zadd_command(struct command_ctx *ctx)
+{
+    struct items items;
+    struct add_request request;
+    const char *wrong = add_request_read(ctx, &request);
+    if (wrong != NULL) {
+        reply_error(ctx->reply, wrong);
+        return;
+    }
+    if (!db_items_edit(ctx, ctx->argv[1], KV_ZSET, &items)) {
+        return;
+    }
+    enum added last = ADD_NOTHING;
+    double score = 0;
+    int64_t count = 0;
+    for (uint32_t i = request.first; i < ctx->argc; i += 2) {
+        (void)text_to_double(ctx->argv[i], &score);
+        score += 0.0;
+        last = add_member(&request, &items, ctx->argv[i + 1], &score);
+        count += last == ADD_NEW || (last == ADD_CHANGED && request.counts_changed);
+    }
+    bool is_changed = items.is_changed;
+    db_items_end(ctx, ctx->argv[1], &items);
+    if (is_changed) {
+        notify(ctx, request.increments ? NOTIFY_ZINCR : NOTIFY_ZADD, ctx->argv[1]);
+    }
+    add_reply(ctx, &request, last, score, count);
+}
+
+void zrem_command(struct command_ctx *ctx)
+{
+    struct items items;
+    if (!db_items_edit(ctx, ctx->argv[1], KV_ZSET, &items)) {
+        return;
+    }
+    int64_t removed = 0;
+    for (uint32_t i = 2; i < ctx->argc; i++) {
+        removed += items_remove(&items, ctx->argv[i]);
+    }
+    db_items_end(ctx, ctx->argv[1], &items);
+    if (removed > 0) {
+        notify_removal(ctx, NOTIFY_ZREM, ctx->argv[1]);
+    }
+    reply_integer(ctx->reply, removed);
+}
+
+/* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
+
+void zcard_command(struct command_ctx *ctx)
+{
+    struct items items;
+    if (db_items(ctx, ctx->argv[1], KV_ZSET, &items)) {
+        reply_integer(ctx->reply, (int64_t)items_count(&items));
+    }
+}
+
+static void reply_member_score(struct command_ctx *ctx, const struct items *items,
+                               struct slice member)
+{
+    struct item item;
+    if (items_find(items, member, &item)) {
+        reply_score(ctx, item.score);
+    } else {
+        reply_null(ctx->reply);
+    }
+}
+
+void zscore_command(struct command_ctx *ctx)
+{
+    struct items items;
+    if (db_items(ctx, ctx->argv[1], KV_ZSET, &items)) {
+        reply_member_score(ctx, &items, ctx->argv[2]);
+    }
+}
+
+void zmscore_command(struct command_ctx *ctx)
+{
+    struct items items;
+    if (!db_items(ctx, ctx->argv[1], KV_ZSET, &items)) {
+        return;
+    }
+    reply_array(ctx->reply, ctx->argc - 2);
+    for (uint32_t i = 2; i < ctx->argc; i++) {
+        reply_member_score(ctx, &items, ctx->argv[i]);
+    }
+}
+
+static void rank(struct command_ctx *ctx, bool is_reverse)
+{
+    struct items items;
+    struct item item;
+    bool with_score = ctx->argc > 3;
+    if (ctx->argc > 4) {
+        command_reply_arity(ctx->reply, ctx->command);
+        return;
+    }
+    if (with_score && !args_is(ctx, 3, "withscore")) {
+        (void)args_syntax_error(ctx);
+        return;
+    }
+    if (!db_items(ctx, ctx->argv[1], KV_ZSET, &items)) {
+        return;
+    }
+    if (!items_find(&items, ctx->argv[2], &item)) {
+        if (with_score) {
+            reply_null_array(ctx->reply);
+        } else {
+            reply_null(ctx->reply);
+        }
+        return;
+    }
+    double score = item.score;
+    int64_t before = (int64_t)items_rank(&items, score, ctx->argv[2]);
+    if (with_score) {
+        reply_array(ctx->reply, 2);
+    }
+    reply_integer(ctx->reply, is_reverse ? (int64_t)items_count(&items) - 1 - before : before);
+    if (with_score) {
+        reply_score(ctx, score);
+    }
+}
+
+void zrank_command(struct command_ctx *ctx)
+{
+    rank(ctx, /* is_reverse= */ false);
+}
+
+void zrevrank_command(struct command_ctx *ctx)
+{
+    rank(ctx, /* is_reverse= */ true);
+}
+
+/* ── taking from an end ──────────────────────────────────────────────────────────────────────── */
+
+/* The members at one end, up to `count`, in the order in which they are taken. */
+static struct zset_span end_span(const struct items *items, bool is_max, uint64_t count)
+{
+    uint64_t size = items_count(items);
+    uint64_t taken = count < size ? count : size;
+    return is_max ? (struct zset_span){ size - taken, size } : (struct zset_span){ 0, taken };
+}
+
+/* ZPOPMIN key [count]; without a count one pair that stands in no array of its own. */
+static bool pop_count(struct command_ctx *ctx, uint64_t *out)
+{
+    int64_t count = 1;
+    if (ctx->argc > 3) {
+        (void)args_syntax_error(ctx);
+        return false;
+    }
+    if (ctx->argc == 3 && (!text_to_i64(ctx->argv[2], &count) || count < 0)) {
+        reply_error(ctx->reply, "ERR value is out of range, must be positive");
+        return false;
+    }
+    *out = (uint64_t)count;
+    return true;
+}
+
+int zpop_prepare(struct command_ctx *ctx)
+{
+    uint64_t count = 0;
+    return pop_count(ctx, &count) ? 0 : 1;
+}
+
+static void pop(struct command_ctx *ctx, bool is_max)
+{
+    uint64_t count = 0;
+    struct items items;
+    struct item item;
+    if (!pop_count(ctx, &count) || !db_items_edit(ctx, ctx->argv[1], KV_ZSET, &items)) {
+        return;
+    }
+    struct zset_span span = end_span(&items, is_max, count);
+    bool is_one = ctx->argc == 2 && items_at_lazily(&items, span.begin, &item);
+    bool is_answered = is_one && items_reply_fits_text(ctx, item.member);
+    if (is_answered) {
+        reply_array(ctx->reply, 2);
+        items_reply_text(ctx->reply, &items, item.member);
+        reply_score(ctx, item.score);
+    } else if (!is_one) {
+        is_answered = zset_span_reply(ctx, &items, span, is_max, /* with_scores= */ ctx->argc > 2);
+    }
+    if (is_answered) {
+        items_remove_range(&items, span.begin, zset_span_count(span));
+    }
+    db_items_end(ctx, ctx->argv[1], &items);
+    if (is_answered && zset_span_count(span) > 0) {
+        notify_removal(ctx, is_max ? NOTIFY_ZPOPMAX : NOTIFY_ZPOPMIN, ctx->argv[1]);
+    }
+}
+
+void zpopmin_command(struct command_ctx *ctx)
+{
+    pop(ctx, /* is_max= */ false);
+}
+
+void zpopmax_command(struct command_ctx *ctx)
+{
+    pop(ctx, /* is_max= */ true);
+}
+
+/* ZMPOP numkeys key [key ...] MIN|MAX [COUNT count] */
+struct mpop_request {
+    uint32_t keys; /* argv[2] is the first */
+    bool is_max;
+    uint64_t count;
+};
+
+static bool read_positive(struct slice text, int64_t *out)
+{
+    return text_to_i64(text, out) && *out > 0;
+}
+
+/* NULL, or what is wrong. */
+static const char *mpop_request_read(const struct command_ctx *ctx, struct mpop_request *out)
+{
+    static const char syntax[] = "ERR syntax error";
+    int64_t keys = 0;
+    int64_t count = 1;
+    if (!read_positive(ctx->argv[1], &keys)) {
+        return "ERR numkeys should be greater than 0";
+    }
+    if (keys >= ctx->argc - 2) {
+        return syntax;
+    }
+    uint32_t where = (uint32_t)keys + 2;
+    bool is_max = args_is(ctx, where, "max");
+    bool has_count = args_is(ctx, where + 1, "count") && ctx->argc > where + 2;
+    if ((!is_max && !args_is(ctx, where, "min")) || (!has_count && ctx->argc > where + 1)) {
+        return syntax;
+    }
+    if (has_count && !read_positive(ctx->argv[where + 2], &count)) {
+        return "ERR count should be greater than 0";
+    }
+    *out = (struct mpop_request){ (uint32_t)keys, is_max, (uint64_t)count };
+    return ctx->argc > where + 3 ? syntax : NULL;
+}
+
+int zmpop_prepare(struct command_ctx *ctx)
+{
+    struct mpop_request request;
+    const char *wrong = mpop_request_read(ctx, &request);
+    if (wrong != NULL) {
+        reply_error(ctx->reply, wrong);
+    }
+    return wrong != NULL ? 1 : 0;
+}
+
+void zmpop_command(struct command_ctx *ctx)
+{
+    struct mpop_request request;
+    struct items items;
+    const char *wrong = mpop_request_read(ctx, &request);
+    if (wrong != NULL) {
+        reply_error(ctx->reply, wrong);
+        return;
+    }
+    for (uint32_t i = 2; i < 2 + request.keys; i++) {
+        if (!db_items_edit(ctx, ctx->argv[i], KV_ZSET, &items)) {
+            return;
+        }
+        struct zset_span span = end_span(&items, request.is_max, request.count);
+        if (zset_span_count(span) > 0) {
+            if (items_reply_fits_range(ctx, &items, span.begin, zset_span_count(span))) {
+                reply_array(ctx->reply, 2);
+                reply_bulk(ctx->reply, database_bare(ctx->argv[i]));
+                struct items_range popped = { RANGE_NESTED, request.is_max, span.begin,
+                                              zset_span_count(span), scores_are_short(ctx) };
+                items_range_write(ctx->reply, &items, popped);
+                items_remove_range(&items, span.begin, zset_span_count(span));
+            }
+            bool is_changed = items.is_changed;
+            db_items_end(ctx, ctx->argv[i], &items);
+            if (is_changed) {
+                notify_removal(ctx, request.is_max ? NOTIFY_ZPOPMAX : NOTIFY_ZPOPMIN, ctx->argv[i]);
+            }
+            return;
+        }
+        db_items_end(ctx, ctx->argv[i], &items);
+    }
+    reply_null_array(ctx->reply);
+}
