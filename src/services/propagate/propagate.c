@@ -16,7 +16,7 @@
 #include "storage/kv/kv_block.h"
 #include "storage/kv/kv_observer.h"
 #include "storage/kv/kv_seal.h"
-#include "types/list/hunks.h"
+#include "storage/values/hunks.h"
 
 enum {
     COMPARED_ITEMS_MAX = 1024, /* in the place of a small collection; more are written whole */

@@ -6,7 +6,7 @@
  */
 #include "base/text.h"
 #include "services/propagate/types.h"
-#include "types/list/hunks.h"
+#include "storage/values/hunks.h"
 
 enum {
     SEARCHED_PER_WRITTEN = 256, /* elements: to search so many costs as much as to write one */

@@ -1,7 +1,7 @@
 /*
  * hunks.c — see hunks.h.
  */
-#include "types/list/hunks.h"
+#include "storage/values/hunks.h"
 
 #include "base/list.h"
 #include "base/mem.h"
