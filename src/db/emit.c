@@ -127,14 +127,17 @@ void emit_close(struct emitter *emitter)
     emitter->name = NULL;
     if (emitter->words < 10) {
         out->data[at] = (char)('0' + emitter->words);
-        return;
+    } else {
+        char digits[TEXT_I64_BYTES_MAX];
+        size_t size = text_from_u64(emitter->words, digits);
+        (void)buffer_reserve(out, size);
+        memmove(out->data + at + size, out->data + at + 1, out->size - at - 1);
+        memcpy(out->data + at, digits, size);
+        out->size += size - 1;
     }
-    char digits[TEXT_I64_BYTES_MAX];
-    size_t size = text_from_u64(emitter->words, digits);
-    (void)buffer_reserve(out, size);
-    memmove(out->data + at + size, out->data + at + 1, out->size - at - 1);
-    memcpy(out->data + at, digits, size);
-    out->size += size - 1;
+    if (emitter->on_command != NULL && !emitter->is_lost) {
+        emitter->on_command(emitter);
+    }
 }
 
 void emit_select(struct emitter *emitter, uint32_t database)

@@ -6,7 +6,7 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "base/compiler.h"
+#include "storage/values/items_large.h"
 
 struct emitter {
     struct buffer *out; /* borrowed */
@@ -14,6 +14,16 @@ struct emitter {
     uint32_t count;     /* of the commands */
     uint32_t selected;  /* the copy's database */
     bool is_lost;       /* a word was left out, and the commands are good for nothing */
+    /* Is called after each command, and may empty `out` or set is_lost; or NULL. */
+    void (*on_command)(struct emitter *emitter);
+    size_t piece_bytes; /* a longer string is written in such pieces; 0: whole */
+
+    /* Where there is a value before: */
+    const struct key_change *change;
+    bool is_edit; /* the two are large, and share the nodes that are the same */
+    uint64_t now_ms;
+    uint64_t nonce; /* a number that no client can foresee */
+    uint8_t cluster_version;
 
     struct slice key; /* borrowed; without the mark of its database */
     uint32_t database;
@@ -23,6 +33,21 @@ struct emitter {
     size_t begun;     /* where it stands in `out` */
     uint32_t words;
 };
+
+/* Writes the commands that make `after` of `before`, which has the same type, under the emitter's
+ * key.  False: nothing was written, and the value has to be made anew.  `before` NULL: the copy
+ * lacks the key.  If the key is deleted or emptied on the way, out->expire_ms says so. */
+typedef bool emit_fn(const struct items *before, const struct items *after, struct emitter *out);
+emit_fn string_emit, list_emit, members_emit, stream_emit;
+/* Writes emitter->change, which is CHANGE_BY_PART. */
+void string_emit_part(struct emitter *emitter);
+
+/* Whether two collections that share nothing are small enough to be compared. */
+static inline bool emit_may_compare(const struct items *before, const struct items *after)
+{
+    enum { COMPARED_ITEMS_MAX = 1024 };
+    return items_count(before) <= ITEMS_SMALL_MAX && items_count(after) <= COMPARED_ITEMS_MAX;
+}
 
 /* The following commands are about this stored key, which has this expiry in the copy. */
 void emit_about(struct emitter *emitter, struct slice key, uint64_t expire_ms);

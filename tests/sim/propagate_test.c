@@ -283,6 +283,7 @@ static void apply(struct model *model, struct replica *replica, const struct ent
     replica->out.size = 0;
     replica->db.index = entry->index;
     propagate_begin(replica->propagator, entry, &replica->out, model->bytes_max);
+    keyspace_apply_begin(&replica->db.keyspace, entry->group, entry->index);
     if (entry->kind == ENTRY_COMMAND) {
         run_steps(replica, entry, steps, count);
     } else if (entry->kind == ENTRY_EFFECT) {
@@ -290,6 +291,7 @@ static void apply(struct model *model, struct replica *replica, const struct ent
     } else {
         expire_some(replica, entry);
     }
+    keyspace_apply_end(&replica->db.keyspace);
     model->result = propagate_end(replica->propagator);
     (void)kv_reclaim(replica->kv, UINT32_MAX);
 }

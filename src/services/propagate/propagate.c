@@ -1,31 +1,22 @@
 /*
- * propagate.c — observes the mutations of a partition, and has each written by its type.
+ * propagate.c — listens to the changes of a partition, and has each written by its type.
  *
- * The copy follows the partition mutation by mutation, with two exceptions.  A new stream may
+ * The copy follows the partition mutation by mutation, with two exceptions.  A new value may
  * arrive in several effects, and is written when it is whole.  The libraries are compared once, at
  * the end of the entry.
  */
 #include "services/propagate/propagate.h"
 
-#include "base/assert.h"
-#include "base/list.h"
 #include "base/mem.h"
 #include "db/effect.h"
+#include "db/emit.h"
 #include "services/catalog/catalog_tables.h"
-#include "services/propagate/types.h"
-#include "storage/kv/kv_block.h"
-#include "storage/kv/kv_observer.h"
 #include "storage/kv/kv_seal.h"
-#include "storage/values/hunks.h"
 
-enum {
-    COMPARED_ITEMS_MAX = 1024, /* in the place of a small collection; more are written whole */
-    RECLAIMED_NODES = 64,      /* after an edit: more than a usual one has copied */
-    SCAN_STEP = 256,
-};
+enum { SCAN_STEP = 256 };
 
 struct propagator {
-    struct kv_observer observer;
+    struct change_listener listener;
     struct keyspace *keyspace;
     const struct entry *entry;
     struct kv *kv;
@@ -36,341 +27,283 @@ struct propagator {
 
     uint32_t marked; /* a bit for each database that has got emit_flush_mark */
 
-    bool is_editing;
-    struct items_large before; /* the edited collection as it was: shares of its trees */
-    struct hunks hunks;        /* of an edited list */
-
-    bool has_new_stream; /* that is yet to be written */
-    struct buffer stream_key;
+    bool has_arriving; /* a new value that is yet to be written */
+    struct buffer arriving_key;
 
     bool are_libraries_changed;
-    struct kv_entry *libraries; /* owned: as they were; NULL: there were none */
+    struct items libraries; /* owned: as they were */
 };
 
-static struct propagator *propagator_of(struct kv_observer *observer)
-{
-    return OWNER_OF(observer, struct propagator, observer);
-}
+static emit_fn *const emits[] = {
+    [KV_STRING] = string_emit, [KV_LIST] = list_emit,    [KV_SET] = members_emit,
+    [KV_ZSET] = members_emit,  [KV_HASH] = members_emit, [KV_STREAM] = stream_emit,
+};
 
 static const struct kv_entry *stored(const struct propagator *propagator, struct slice key)
 {
     return kv_peek(propagator->kv, key, kv_hash(propagator->kv, key));
 }
 
-static void write_new_stream(struct propagator *propagator)
+/* ── values ──────────────────────────────────────────────────────────────────────────────────── */
+
+static void write_whole(struct emitter *emitter, const struct items *value)
 {
-    struct emitter *emitter = &propagator->emitter;
-    if (propagator->has_new_stream && !emitter->is_lost) {
-        const struct kv_entry *entry = stored(propagator, buffer_slice(&propagator->stream_key));
-        emit_about(emitter, kv_entry_key(entry), KV_NO_EXPIRY);
-        propagate_stream_new(emitter, kv_entry_large(entry));
-        emit_expiry(emitter, kv_entry_expiry(entry));
+    if (!emits[value->type](NULL, value, emitter)) {
+        emitter->is_lost = true;
     }
-    propagator->has_new_stream = false;
+    emit_expiry(emitter, value->expire_ms);
 }
 
-/* A key is about to change; `old` is its entry, or NULL.  False: no commands are to be written. */
+static void write_arrived(struct propagator *propagator)
+{
+    if (propagator->has_arriving && !propagator->emitter.is_lost) {
+        const struct kv_entry *entry = stored(propagator, buffer_slice(&propagator->arriving_key));
+        struct items value;
+        items_of(&value, entry);
+        emit_about(&propagator->emitter, kv_entry_key(entry), KV_NO_EXPIRY);
+        write_whole(&propagator->emitter, &value);
+    }
+    propagator->has_arriving = false;
+}
+
+/* A key changes; `old` is its entry, or NULL.  False: no commands are to be written. */
 static bool turn_to(struct propagator *propagator, struct slice key, const struct kv_entry *old)
 {
     struct emitter *emitter = &propagator->emitter;
-    char room[CATALOG_KEY_BYTES];
-    bool is_hidden = database_is_catalog(key);
-    if (is_hidden && (propagator->are_libraries_changed ||
-                      !slice_equal(key, database_catalog_key(room, CATALOG_LIBRARIES)))) {
-        return false;
-    }
     propagator->is_plain = false;
-    write_new_stream(propagator);
-    if (emitter->is_lost || (old != NULL && kv_entry_flaw(old) != 0)) {
-        emitter->is_lost = true;
-        return false;
+    write_arrived(propagator);
+    emitter->is_lost |= old != NULL && kv_entry_flaw(old) != 0;
+    if (!emitter->is_lost) {
+        emit_about(emitter, key, old != NULL ? kv_entry_expiry(old) : KV_NO_EXPIRY);
     }
-    if (is_hidden) {
-        propagator->are_libraries_changed = true;
-        propagator->libraries = old != NULL ? kv_entry_share(old) : NULL;
-        return false;
-    }
-    emit_about(emitter, key, old != NULL ? kv_entry_expiry(old) : KV_NO_EXPIRY);
-    return true;
+    return !emitter->is_lost;
 }
 
-/* Uses up propagator->hunks. */
-static void write_list(struct propagator *propagator, const struct items *before,
-                       const struct items *after)
+static bool write_difference(struct propagator *propagator, const struct items *after)
 {
+    struct emitter *emitter = &propagator->emitter;
     const uint64_t unique[] = { propagator->entry->stamp, propagator->entry->index };
-    uint64_t nonce = kv_hash(propagator->kv, slice_make(unique, sizeof(unique)));
-    hunks_finish(&propagator->hunks, before, after);
-    propagate_list_changed(&propagator->emitter, before, after, &propagator->hunks, nonce);
-    hunks_deinit(&propagator->hunks);
-}
-
-/* ── values that are put ─────────────────────────────────────────────────────────────────────── */
-
-/* A small collection is put anew with each change.  False: the two are not worth comparing. */
-static bool write_difference(struct propagator *propagator, const struct kv_entry *old,
-                             const struct items *after)
-{
-    if (kv_entry_type(old) != after->type || after->type == KV_STREAM) {
-        return false;
-    }
     struct items before;
-    items_of(&before, old);
-    if (items_count(&before) > ITEMS_SMALL_MAX || items_count(after) > COMPARED_ITEMS_MAX) {
-        return false;
-    }
-    if (after->type == KV_LIST) {
-        hunks_init(&propagator->hunks, /* is_observed= */ false);
-        write_list(propagator, &before, after);
-    } else {
-        propagate_members_replaced(&propagator->emitter, &before, after,
-                                   propagator->entry->time_ms);
-    }
-    return true;
+    change_before(emitter->change, &before);
+    emitter->nonce = kv_hash(propagator->kv, slice_make(unique, sizeof(unique)));
+    emitter->now_ms = propagator->entry->time_ms;
+    emitter->cluster_version = propagator->entry->cluster_version;
+    return before.type == after->type && emits[after->type](&before, after, emitter);
 }
 
-static void put_collection(struct propagator *propagator, const struct kv_entry *old,
-                           const struct kv_entry_plan *plan, enum kv_type type)
+static void write_value(struct propagator *propagator, const struct key_change *change)
 {
     struct emitter *emitter = &propagator->emitter;
+    const struct kv_entry *old = change->entry;
     struct items after;
-    items_init(&after, type, /* heap= */ NULL);
-    after.text = plan->text;
-    after.large = plan->shared != NULL ? OWNER_OF(plan->shared, struct items_large, shared) : NULL;
-    if (old != NULL && write_difference(propagator, old, &after)) {
+    change_after(change, &after);
+    emitter->is_edit = change->way == CHANGE_BY_EDIT;
+    /* The key of an empty collection is removed next. */
+    if (emitter->is_edit &&
+        (items_large_count(after.large) == 0 || seals_broken != propagator->seals_broken)) {
         return;
     }
-    if (old != NULL) {
+    bool is_gone =
+        old != NULL && !emitter->is_edit && kv_entry_is_gone(old, propagator->entry->time_ms);
+    if (old != NULL && !is_gone && write_difference(propagator, &after)) {
+        emit_expiry(emitter, after.expire_ms);
+        return;
+    }
+    if (is_gone || (old != NULL && after.type != KV_STRING)) { /* SET replaces any value */
         emit_delete(emitter);
     }
-    switch (type) {
-    case KV_STREAM:
-        propagator->has_new_stream = true;
-        propagator->stream_key.size = 0;
-        buffer_append_slice(&propagator->stream_key, plan->key);
-        break;
-    case KV_LIST:
-        (void)emit_has_room(emitter, items_bytes(&after));
-        propagate_list_new(emitter, &after);
-        break;
-    case KV_SET:
-    case KV_ZSET:
-    case KV_HASH:
-        (void)emit_has_room(emitter, items_bytes(&after));
-        propagate_members_new(emitter, &after);
-        break;
-    case KV_STRING:
-        UNREACHABLE();
+    if (!emitter->is_edit && after.type == KV_STREAM) {
+        propagator->has_arriving = true;
+        propagator->arriving_key.size = 0;
+        buffer_append_slice(&propagator->arriving_key, change->key);
+    } else {
+        write_whole(emitter, &after);
     }
 }
 
-static __attribute__((noinline)) void
-put_any(struct propagator *propagator, const struct kv_entry *old, const struct kv_entry_plan *plan)
+static void write_key(struct propagator *propagator, const struct key_change *change)
 {
     struct emitter *emitter = &propagator->emitter;
-    enum kv_type type = (enum kv_type)((plan->flags & KV_ENTRY_TYPE) >> KV_ENTRY_TYPE_SHIFT);
-    if (!turn_to(propagator, plan->key, old)) {
+    bool is_arriving = change->way == CHANGE_BY_EDIT && propagator->has_arriving &&
+                       slice_equal(change->key, buffer_slice(&propagator->arriving_key));
+    if (is_arriving || !turn_to(propagator, change->key, change->entry)) {
         return;
     }
-    if (old != NULL && kv_entry_is_gone(old, propagator->entry->time_ms)) {
+    emitter->change = change;
+    if (change->kind != CHANGE_WRITTEN) {
         emit_delete(emitter);
-        old = NULL;
-    }
-    if (type == KV_STRING) {
-        struct slice value = plan->shared == NULL
-                                 ? plan->text
-                                 : kv_block_text(OWNER_OF(plan->shared, struct kv_block, shared));
-        propagate_string(emitter, old != NULL && kv_entry_type(old) == KV_STRING ? old : NULL,
-                         value, plan->expire_ms);
+    } else if (change->way == CHANGE_BY_EXPIRY) {
+        emit_expiry(emitter, change->expire_ms);
+    } else if (change->way == CHANGE_BY_PART) {
+        if (change->part->is_anew && change->entry != NULL) {
+            emit_delete(emitter);
+        }
+        string_emit_part(emitter);
     } else {
-        put_collection(propagator, old, plan, type);
-    }
-    if (!propagator->has_new_stream) {
-        emit_expiry(emitter, plan->expire_ms);
+        write_value(propagator, change);
     }
 }
 
-static void on_put(struct kv_observer *observer, const struct kv_entry *old,
-                   const struct kv_entry_plan *plan)
-{
-    struct propagator *propagator = propagator_of(observer);
-    unsigned flags = plan->flags | (old != NULL ? kv_entry_flags(old) : 0);
-    if (LIKELY((flags & (KV_ENTRY_TYPE | KV_ENTRY_EXPIRES | KV_ENTRY_SHARED)) == 0 &&
-               propagator->is_plain && !database_is_marked(plan->key))) {
-        emit_plain_set(&propagator->emitter, plan->key, plan->text);
-    } else {
-        put_any(propagator, old, plan);
-    }
-}
+/* ── flushes ─────────────────────────────────────────────────────────────────────────────────── */
 
-/* ── values that change in place ─────────────────────────────────────────────────────────────── */
-
-static void on_write(struct kv_observer *observer, struct slice key, const struct kv_entry *from,
-                     size_t offset, struct slice part)
+static void write_flushed_key(struct propagator *propagator, const struct key_change *flush,
+                              const struct kv_entry *entry)
 {
-    struct propagator *propagator = propagator_of(observer);
-    const struct kv_entry *old = from != NULL ? from : stored(propagator, key);
-    if (!turn_to(propagator, key, old)) {
-        return;
-    }
-    if (old != from) { /* it has expired */
-        emit_delete(&propagator->emitter);
-    }
-    propagate_string_part(&propagator->emitter, from, offset, part);
-}
-
-static void on_expiry(struct kv_observer *observer, const struct kv_entry *entry,
-                      uint64_t expire_ms)
-{
-    struct propagator *propagator = propagator_of(observer);
-    if (turn_to(propagator, kv_entry_key(entry), entry)) {
-        emit_expiry(&propagator->emitter, expire_ms);
-    }
-}
-
-static void on_edit(struct kv_observer *observer, const struct kv_entry *entry)
-{
-    struct propagator *propagator = propagator_of(observer);
     struct slice key = kv_entry_key(entry);
-    if ((propagator->has_new_stream && slice_equal(key, buffer_slice(&propagator->stream_key))) ||
+    if (database_is_catalog(key) || kv_hash(propagator->kv, key) > flush->last_hash ||
+        (flush->database != CHANGE_ALL_DATABASES && flush->database != database_of(key)) ||
         !turn_to(propagator, key, entry)) {
         return;
     }
-    const struct items_large *large = kv_entry_large(entry);
-    propagator->is_editing = true;
-    propagator->before = (struct items_large){
-        .type = large->type,
-        .heap = kv_heap(propagator->kv),
-        .ranked = tree_share(&large->ranked),
-    };
-    if (large->type == KV_LIST) {
-        hunks_init(&propagator->hunks, /* is_observed= */ true);
-        propagator->before.heap->observer = &propagator->hunks.observer;
-    } else if (large->type != KV_ZSET) {
-        propagator->before.members = tree_share(&large->members);
+    uint32_t bit = 1u << propagator->emitter.database;
+    if ((propagator->marked & bit) == 0 &&
+        feature_is_on(propagator->entry->cluster_version, FEATURE_MARKED_FLUSHES)) {
+        propagator->marked |= bit;
+        emit_flush_mark(&propagator->emitter);
     }
+    emit_delete(&propagator->emitter);
 }
 
-static void write_edit(struct propagator *propagator, const struct kv_entry *entry)
+static void write_flush(struct propagator *propagator, const struct key_change *flush)
 {
-    struct emitter *emitter = &propagator->emitter;
-    struct items before;
-    struct items after;
-    items_of(&after, entry);
-    items_init(&before, after.type, /* heap= */ NULL);
-    before.large = &propagator->before;
-    emit_about(emitter, kv_entry_key(entry), after.expire_ms);
-    if (after.type == KV_LIST) {
-        write_list(propagator, &before, &after);
-    } else if (after.type == KV_STREAM) {
-        propagate_stream_edited(
-            emitter, before.large, after.large,
-            feature_is_on(propagator->entry->cluster_version, FEATURE_XNACK_CHANGES));
-    } else {
-        propagate_members_edited(emitter, before.large, after.large, propagator->entry->time_ms);
-    }
-    emit_expiry(emitter, after.expire_ms);
-}
-
-static void on_edited(struct kv_observer *observer, const struct kv_entry *entry)
-{
-    struct propagator *propagator = propagator_of(observer);
-    struct items_large *before = &propagator->before;
-    if (!propagator->is_editing) {
-        return;
-    }
-    propagator->is_editing = false;
-    before->heap->observer = NULL;
-    /* The key of an empty collection is removed next. */
-    if (items_large_count(kv_entry_large(entry)) > 0 && seals_broken == propagator->seals_broken) {
-        write_edit(propagator, entry);
-    }
-    hunks_deinit(&propagator->hunks);
-    tree_free(before->heap, &before->ranked);
-    tree_free(before->heap, &before->members);
-    (void)tree_reclaim(before->heap, RECLAIMED_NODES);
-}
-
-static void on_spoil(struct kv_observer *observer)
-{
-    propagator_of(observer)->emitter.is_lost = true;
-}
-
-/* ── keys that go ────────────────────────────────────────────────────────────────────────────── */
-
-static void on_remove(struct kv_observer *observer, const struct kv_entry *entry,
-                      enum change_kind why)
-{
-    struct propagator *propagator = propagator_of(observer);
-    if ((why != CHANGE_FLUSHED || propagator->flushed == 0) &&
-        turn_to(propagator, kv_entry_key(entry), entry)) {
-        uint32_t bit = 1u << propagator->emitter.database;
-        if (why == CHANGE_FLUSHED && (propagator->marked & bit) == 0 &&
-            feature_is_on(propagator->entry->cluster_version, FEATURE_MARKED_FLUSHES)) {
-            propagator->marked |= bit;
-            emit_flush_mark(&propagator->emitter);
-        }
-        emit_delete(&propagator->emitter);
-    }
-}
-
-static void on_flush(struct kv_observer *observer, uint32_t database)
-{
-    struct propagator *propagator = propagator_of(observer);
     const struct entry *entry = propagator->entry;
-    write_new_stream(propagator);
+    bool is_of_all = flush->database == CHANGE_ALL_DATABASES;
+    write_arrived(propagator);
     if (entry->kind == ENTRY_EFFECT && !effects_are_partial(entry->body)) {
         /* An overlay logs its clears first.  Other commands could not be moved after the flush. */
         propagator->emitter.is_lost |= propagator->emitter.count > 0;
-        propagator->flushed |=
-            database == CHANGE_ALL_DATABASES ? PROPAGATE_ALL_DATABASES : UINT64_C(1) << database;
+        propagator->flushed |= is_of_all ? PROPAGATE_ALL_DATABASES : UINT64_C(1) << flush->database;
+        return;
     }
-}
-
-static void on_empty(struct kv_observer *observer)
-{
-    struct propagator *propagator = propagator_of(observer);
     const struct kv_entry *entries[SCAN_STEP + KV_SCAN_SLACK];
-    uint64_t position = 0;
-    bool has_more = propagator->flushed == 0;
+    uint64_t position = flush->hash;
+    bool has_more = is_of_all || kv_database(propagator->kv, flush->database).keys > 0;
     while (has_more && !propagator->emitter.is_lost) {
         uint32_t count =
             kv_scan(propagator->kv, &position, SCAN_STEP, entries, ARRAY_COUNT(entries));
         for (uint32_t i = 0; i < count; i++) {
-            if (!database_is_catalog(kv_entry_key(entries[i]))) {
-                on_remove(observer, entries[i], CHANGE_FLUSHED);
-            }
+            write_flushed_key(propagator, flush, entries[i]);
         }
-        has_more = position != 0;
+        has_more = position != 0 && position <= flush->last_hash;
+    }
+}
+
+/* ── libraries of functions ──────────────────────────────────────────────────────────────────── */
+
+/* Keeps them as they are before the entry's first change. */
+static void libraries_keep(struct propagator *propagator, const struct key_change *change)
+{
+    struct items *kept = &propagator->libraries;
+    char room[CATALOG_KEY_BYTES];
+    if (propagator->are_libraries_changed ||
+        !slice_equal(change->key, database_catalog_key(room, CATALOG_LIBRARIES)) ||
+        !turn_to(propagator, change->key, change->entry)) {
+        return;
+    }
+    propagator->are_libraries_changed = true;
+    items_init(kept, KV_HASH, /* heap= */ NULL);
+    if (change->entry != NULL) {
+        change_before(change, kept);
+    }
+    if (kept->large != NULL) {
+        kept->large = items_large_copy(kept->large, kept->large->heap);
+    } else if (kept->text.size > 0) {
+        items_take_text(kept, kept->text);
+    }
+}
+
+static bool has_same(const struct items *libraries, const struct item *library)
+{
+    struct item found;
+    return items_find(libraries, library->member, &found) &&
+           slice_equal(found.value, library->value);
+}
+
+static void emit_function(struct emitter *emitter, const char *subcommand)
+{
+    emit_keyless(emitter, "FUNCTION");
+    emit_text(emitter, subcommand);
+}
+
+/* `after`: the entry of CATALOG_LIBRARIES; NULL: there are no libraries. */
+static void write_libraries(struct emitter *emitter, const struct items *was,
+                            const struct kv_entry *after)
+{
+    if (after == NULL) {
+        if (items_count(was) > 0) {
+            emit_function(emitter, "FLUSH");
+        }
+        return;
+    }
+    struct items now;
+    struct items_walk walk;
+    struct item library;
+    struct item successor;
+    items_of(&now, after);
+    uint64_t loads = 0;
+    for (items_walk_begin(&walk, &now, 0); items_next(&walk, &library);) {
+        loads += !has_same(was, &library);
+    }
+    /* A function may have moved between two libraries, and must never be in both. */
+    for (items_walk_begin(&walk, was, 0); items_next(&walk, &library);) {
+        if (loads > 1 ? !has_same(&now, &library) : !items_find(&now, library.member, &successor)) {
+            emit_function(emitter, "DELETE");
+            emit_word(emitter, library.member);
+        }
+    }
+    for (items_walk_begin(&walk, &now, 0); items_next(&walk, &library);) {
+        if (!has_same(was, &library)) {
+            emit_function(emitter, "LOAD");
+            emit_text(emitter, "REPLACE");
+            emit_word(emitter, library.value);
+        }
     }
 }
 
 /* ── an entry ────────────────────────────────────────────────────────────────────────────────── */
 
+static __attribute__((noinline)) void write_any(struct propagator *propagator,
+                                                const struct key_change *change)
+{
+    if (change->kind == CHANGE_REPLACED) {
+        propagator->emitter.is_lost |= change->partition == propagator->entry->group;
+    } else if (change->kind == CHANGE_FLUSHED) {
+        write_flush(propagator, change);
+    } else if (database_is_catalog(change->key)) {
+        libraries_keep(propagator, change);
+    } else if (change->kind == CHANGE_WRITTEN || change->entry != NULL) {
+        write_key(propagator, change);
+    }
+}
+
+static void on_change(void *context, const struct key_change *change)
+{
+    struct propagator *propagator = context;
+    const unsigned unusual = KV_ENTRY_TYPE | KV_ENTRY_EXPIRES | KV_ENTRY_SHARED;
+    unsigned old_flags = change->entry != NULL ? kv_entry_flags(change->entry) : 0;
+    if (LIKELY(change->kind == CHANGE_WRITTEN && change->way == CHANGE_BY_PUT &&
+               ((change->plan->flags | old_flags) & unusual) == 0 && propagator->is_plain &&
+               !database_is_marked(change->key))) {
+        emit_plain_set(&propagator->emitter, change->key, change->plan->text);
+    } else {
+        write_any(propagator, change);
+    }
+}
+
 struct propagator *propagator_new(struct keyspace *keyspace)
 {
     struct propagator *propagator = mem_zalloc(sizeof(*propagator));
-    propagator->observer = (struct kv_observer){
-        .on_put = on_put,
-        .on_write = on_write,
-        .on_expiry = on_expiry,
-        .on_edit = on_edit,
-        .on_edited = on_edited,
-        .on_remove = on_remove,
-        .on_flush = on_flush,
-        .on_empty = on_empty,
-        .on_spoil = on_spoil,
-    };
+    propagator->listener = (struct change_listener){ on_change, propagator, .wants_values = true };
     propagator->keyspace = keyspace;
     propagator->is_plain = true;
-    (void)buffer_reserve(&propagator->stream_key, 1); /* the empty key has an address, too */
+    (void)buffer_reserve(&propagator->arriving_key, 1); /* the empty key has an address, too */
     return propagator;
 }
 
 void propagator_free(struct propagator *propagator)
 {
     if (propagator != NULL) {
-        buffer_free(&propagator->stream_key);
+        buffer_free(&propagator->arriving_key);
         mem_free(propagator);
     }
 }
@@ -386,22 +319,19 @@ void propagate_begin(struct propagator *propagator, const struct entry *entry, s
     propagator->emitter.size_max = out->size + bytes_max;
     propagator->emitter.count = 0;
     propagator->emitter.is_lost = false;
-    kv_observe(propagator->kv, &propagator->observer);
+    changes_listen(&propagator->keyspace->changes, &propagator->listener);
 }
 
 static __attribute__((noinline)) void write_rest(struct propagator *propagator)
 {
     struct emitter *emitter = &propagator->emitter;
-    write_new_stream(propagator);
+    write_arrived(propagator);
     if (propagator->are_libraries_changed && !emitter->is_lost) {
         char room[CATALOG_KEY_BYTES];
-        propagate_libraries(emitter, propagator->libraries,
-                            stored(propagator, database_catalog_key(room, CATALOG_LIBRARIES)));
+        write_libraries(emitter, &propagator->libraries,
+                        stored(propagator, database_catalog_key(room, CATALOG_LIBRARIES)));
     }
-    if (propagator->libraries != NULL) {
-        kv_entry_free(propagator->libraries);
-    }
-    propagator->libraries = NULL;
+    items_drop(&propagator->libraries);
     propagator->are_libraries_changed = false;
     propagator->marked = 0;
     emit_select(emitter, 0);
@@ -411,7 +341,7 @@ static __attribute__((noinline)) void write_rest(struct propagator *propagator)
 
 struct propagated propagate_end(struct propagator *propagator)
 {
-    kv_observe(propagator->kv, NULL);
+    changes_unlisten(&propagator->keyspace->changes, &propagator->listener);
     if (!propagator->is_plain) {
         write_rest(propagator);
     }

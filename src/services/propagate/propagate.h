@@ -2,7 +2,7 @@
  * propagate.h — what a log entry changes, as the commands that change a Redis replica likewise.
  *
  * The commands depend only on the entry and on the partition's contents, so every replica writes
- * the same bytes.  They are made from the mutations of the store (storage/kv/kv_observer.h) and not
+ * the same bytes.  They are made from the mutations of the store (storage/kv/changes.h) and not
  * from the request, so a new command or effect needs nothing here.  INCR reads as SET, SPOP as
  * SREM, and whatever removes the last item as DEL.
  *
@@ -21,7 +21,7 @@
  *
  * Scripts are left out, as Redis leaves them out.
  *
- * Read next: types.h, emit.h.
+ * Read next: db/emit.h.
  */
 #pragma once
 

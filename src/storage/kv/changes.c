@@ -4,7 +4,12 @@
 #include "storage/kv/changes.h"
 
 #include "base/database.h"
+#include "base/list.h"
+#include "storage/kv/kv_block.h"
 #include "storage/kv/kv_internal.h"
+#include "storage/values/items_large.h"
+
+enum { RECLAIMED_NODES = 64 }; /* after an edit: more than a usual one has copied */
 
 void changes_listen(struct key_changes *changes, struct change_listener *listener)
 {
@@ -27,10 +32,13 @@ void changes_unlisten(struct key_changes *changes, struct change_listener *liste
     }
 }
 
-void changes_report(const struct key_changes *changes, const struct key_change *change)
+void changes_report(const struct key_changes *changes, const struct key_change *change,
+                    bool is_hidden)
 {
     for (const struct change_listener *at = changes->listeners; at != NULL; at = at->next) {
-        at->on_change(at->context, change);
+        if (!is_hidden || at->wants_values) {
+            at->on_change(at->context, change);
+        }
     }
 }
 
@@ -65,45 +73,96 @@ void changes_detach(struct key_changes *changes)
     changes->is_attached = false;
 }
 
-void kv_observe(struct kv *kv, struct kv_observer *observer)
+void change_before(const struct key_change *change, struct items *out)
 {
-    kv->observer = observer;
+    items_init(out, kv_entry_type(change->entry), /* heap= */ NULL);
+    out->expire_ms = kv_entry_expiry(change->entry);
+    out->large =
+        change->way == CHANGE_BY_EDIT ? change->edit->before : kv_entry_large(change->entry);
+    if (out->large == NULL) {
+        out->text = kv_entry_value_unchecked(change->entry, (struct kv_scratch *)out->room);
+    }
 }
 
-void kv_report_key(const struct kv *kv, enum change_kind kind, struct slice key, uint64_t hash,
-                   const struct kv_entry *removed, bool is_new)
+void change_after(const struct key_change *change, struct items *out)
 {
-    const struct key_changes *to = kv->report_to;
-    if (database_is_catalog(key)) {
+    if (change->way == CHANGE_BY_EDIT) {
+        items_of(out, change->entry);
         return;
     }
-    struct key_change change = {
-        .kind = kind,
-        .partition = to->partition,
-        .database = database_of(key),
-        .key = key,
-        .hash = hash,
-        .version = to->version,
-        .written = removed != NULL ? kv_entry_version(removed) : 0,
-        .is_new = is_new,
-    };
-    changes_report(to, &change);
+    const struct kv_entry_plan *plan = change->plan;
+    items_init(out, (enum kv_type)((plan->flags & KV_ENTRY_TYPE) >> KV_ENTRY_TYPE_SHIFT),
+               /* heap= */ NULL);
+    out->expire_ms = plan->expire_ms;
+    if (plan->shared == NULL) {
+        out->text = plan->text;
+    } else if (out->type == KV_STRING) {
+        out->text = kv_block_text(OWNER_OF(plan->shared, struct kv_block, shared));
+    } else {
+        out->large = OWNER_OF(plan->shared, struct items_large, shared);
+    }
 }
 
-void kv_report_flush(const struct kv *kv, uint32_t database)
+const struct hunks *change_splices(const struct key_change *change)
 {
-    if (UNLIKELY(kv->observer != NULL)) {
-        kv->observer->on_flush(kv->observer, database);
+    return change->way == CHANGE_BY_EDIT ? &change->edit->splices : NULL;
+}
+
+static ALWAYS_INLINE void report(const struct kv *kv, struct key_change *change, bool is_hidden)
+{
+    change->partition = kv->report_to->partition;
+    change->version = kv->report_to->version;
+    changes_report(kv->report_to, change, is_hidden);
+}
+
+void kv_report(const struct kv *kv, struct key_change *change)
+{
+    change->database = database_of(change->key);
+    report(kv, change, database_is_catalog(change->key));
+}
+
+void kv_report_put(const struct kv *kv, const struct kv_entry *old,
+                   const struct kv_entry_plan *plan, uint64_t hash)
+{
+    kv_report(kv,
+              &(struct key_change){ .key = plan->key, .hash = hash, .entry = old, .plan = plan });
+}
+
+void kv_report_edit_begin(struct kv *kv, const struct items_large *large)
+{
+    const struct change_listener *at = kv->report_to->listeners;
+    while (at != NULL && !at->wants_values) {
+        at = at->next;
     }
-    const struct key_changes *to = kv->report_to;
-    if (to != NULL) {
-        struct key_change change = {
-            .kind = CHANGE_FLUSHED,
-            .partition = to->partition,
-            .database = database,
-            .version = to->version,
-        };
-        changes_report(to, &change);
+    if (at != NULL) {
+        kv->edit.before = items_large_freeze(large, 0, tree_count(&large->ranked));
+        hunks_init(&kv->edit.splices);
+        kv->heap.observer = large->ranked.kind == TREE_LIST ? &kv->edit.splices.observer : NULL;
+    }
+}
+
+void kv_report_edit_end(struct kv *kv, const struct kv_entry *entry, uint64_t hash, bool is_hidden)
+{
+    struct slice key = kv_entry_key_slice(entry);
+    struct key_change change = { .way = CHANGE_BY_EDIT, .key = key, .hash = hash, .entry = entry };
+    change.database = database_of(key);
+    change.edit = &kv->edit;
+    kv->heap.observer = NULL;
+    report(kv, &change, is_hidden || database_is_catalog(key));
+    if (kv->edit.before != NULL) {
+        hunks_deinit(&kv->edit.splices);
+        items_large_thaw(kv->edit.before);
+        kv->edit.before = NULL;
+        (void)tree_reclaim(&kv->heap, RECLAIMED_NODES);
+    }
+}
+
+void kv_report_range(const struct kv *kv, enum change_kind kind, uint32_t database, uint64_t first,
+                     uint64_t last)
+{
+    struct key_change change = { kind, .database = database, .hash = first, .last_hash = last };
+    if (kv->report_to != NULL) {
+        report(kv, &change, /* is_hidden= */ kind == CHANGE_REPLACED);
     }
 }
 

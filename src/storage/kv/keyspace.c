@@ -79,7 +79,7 @@ void keyspace_report_replaced(struct keyspace *keyspace, uint32_t partition)
         .partition = partition,
         .database = CHANGE_ALL_DATABASES,
     };
-    changes_report(&keyspace->changes, &change);
+    changes_report(&keyspace->changes, &change, /* is_hidden= */ false);
 }
 
 struct kv_stats keyspace_stats(const struct keyspace *keyspace)

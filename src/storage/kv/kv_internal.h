@@ -17,7 +17,7 @@
  * Whoever changes an entry calls, in this order: kv_views_keep (while the old entry is still
  * there), then makes the change, then kv_expiry_entry_set or kv_expiry_entry_gone.  And it takes
  * the old entry's digest out of the sums, and puts the new one's in (kv_digest_add).  Before
- * all that it tells the observer (kv_observer.h).
+ * all that it tells the listeners (changes.h).
  */
 #pragma once
 
@@ -25,9 +25,14 @@
 #include "storage/btree/tree.h"
 #include "storage/kv/changes.h"
 #include "storage/kv/kv_digest.h"
-#include "storage/kv/kv_observer.h"
 #include "storage/kv/kv_walk.h"
 #include "storage/kv/kv_wheel.h"
+#include "storage/values/hunks.h"
+
+struct change_edit {
+    struct items_large *before; /* owned, frozen; NULL: no listener wants values */
+    struct hunks splices;
+};
 
 struct kv {
     uint64_t expiring_hashes; /* with fields that have a deadline; each lookup reads it */
@@ -36,7 +41,6 @@ struct kv {
     struct kv_import_record import;      /* as under `import_key` */
     uint64_t now_s, first_s;             /* of kv_set_time: the latest and the first; 0: none */
     const struct key_changes *report_to; /* while an entry is applied and somebody listens */
-    struct kv_observer *observer;        /* borrowed; or NULL */
     bool is_lru;                         /* kv_set_lru */
     uint8_t standby_keys;                /* entries under `standby_key` */
     uint16_t generation; /* KV_ENTRY_GENERATION or 0: entries whose item is in `wheel` */
@@ -61,7 +65,8 @@ struct kv {
     struct kv_database *databases; /* owned; NULL until a key of another one than 0 comes */
     uint64_t digests[KV_DIGESTS];  /* sums, by the top bits of the hash */
     char standby_key[STANDBY_KEY_BYTES], import_key[STANDBY_KEY_BYTES];
-    bool is_wheel_ahead; /* the clock was set back: `wheel` finds what is due too late */
+    bool is_wheel_ahead;     /* the clock was set back: `wheel` finds what is due too late */
+    struct change_edit edit; /* of `edited` */
 };
 
 /* Adds to the sum of the hash's range; to take something out, its negative. */
@@ -103,18 +108,15 @@ void kv_remove_all(struct kv *kv);
 
 /* ── reports (changes.h) ─────────────────────────────────────────────────────────────────────── */
 
-/* `removed`: the entry that goes, or NULL. */
-void kv_report_key(const struct kv *kv, enum change_kind kind, struct slice key, uint64_t hash,
-                   const struct kv_entry *removed, bool is_new);
-void kv_report_flush(const struct kv *kv, uint32_t database);
-
-static inline void kv_report(const struct kv *kv, enum change_kind kind, struct slice key,
-                             uint64_t hash)
-{
-    if (UNLIKELY(kv->report_to != NULL)) {
-        kv_report_key(kv, kind, key, hash, NULL, /* is_new= */ false);
-    }
-}
+/* Only while kv->report_to is set.  kv_report fills in database, partition and version. */
+void kv_report(const struct kv *kv, struct key_change *change);
+void kv_report_put(const struct kv *kv, const struct kv_entry *old,
+                   const struct kv_entry_plan *plan, uint64_t hash);
+void kv_report_edit_begin(struct kv *kv, const struct items_large *large);
+void kv_report_edit_end(struct kv *kv, const struct kv_entry *entry, uint64_t hash, bool is_hidden);
+/* At any time: the keys with these hashes are flushed, or damaged (CHANGE_REPLACED). */
+void kv_report_range(const struct kv *kv, enum change_kind kind, uint32_t database, uint64_t first,
+                     uint64_t last);
 
 /* ── databases ───────────────────────────────────────────────────────────────────────────────── */
 

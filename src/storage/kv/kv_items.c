@@ -64,8 +64,8 @@ struct items_large *kv_edit_found(struct kv *kv, struct slice key, uint64_t hash
                                   const struct kv_entry *found)
 {
     ASSERT(found != NULL);
-    if (UNLIKELY(kv->observer != NULL)) {
-        kv->observer->on_edit(kv->observer, found);
+    if (UNLIKELY(kv->report_to != NULL)) {
+        kv_report_edit_begin(kv, kv_entry_large(found));
     }
     kv->changes += 1;
     struct kv_entry *entry = LIKELY(kv->views_count == 0) ? (struct kv_entry *)(uintptr_t)found
@@ -93,12 +93,11 @@ void kv_edit_end(struct kv *kv, struct slice key, uint64_t hash, uint64_t versio
     struct kv_entry *entry = kv->edited;
     ASSERT(entry != NULL && kv_entry_has_key(entry, key));
     kv->edited = NULL;
-    if (UNLIKELY(kv->observer != NULL)) {
-        kv->observer->on_edited(kv->observer, entry);
+    if (UNLIKELY(kv->report_to != NULL)) {
+        kv_report_edit_end(kv, entry, hash, /* is_hidden= */ version == 0);
     }
     struct items_large *large = kv_entry_large(entry);
     if (version != 0) {
-        kv_report(kv, CHANGE_WRITTEN, key, hash);
         kv_entry_set_version(entry, version);
         large->touched = 0;
     }

@@ -51,9 +51,7 @@ void kv_entry_spoil(const struct kv_entry *entry)
 
 void kv_spoil(struct kv *kv, uint64_t hash)
 {
-    if (UNLIKELY(kv->observer != NULL)) {
-        kv->observer->on_spoil(kv->observer);
-    }
+    kv_report_range(kv, CHANGE_REPLACED, CHANGE_ALL_DATABASES, hash, hash);
     struct kv_walk walk;
     kv_walk_begin(&walk, &kv->table, hash);
     uint32_t count = kv_walk_range(&walk, hash, hash);

@@ -168,11 +168,7 @@ void kv_put_plan(struct kv *kv, struct kv_entry_plan *plan, uint64_t hash)
     kv->changes += 1;
     struct kv_place place = kv_table_find(&kv->table, plan->key, hash);
     if (UNLIKELY(kv->report_to != NULL)) {
-        kv_report_key(kv, CHANGE_WRITTEN, plan->key, hash, NULL, place.bucket == NULL);
-    }
-    if (UNLIKELY(kv->observer != NULL)) {
-        kv->observer->on_put(kv->observer, place.bucket != NULL ? kv_place_entry(place) : NULL,
-                             plan);
+        kv_report_put(kv, place.bucket != NULL ? kv_place_entry(place) : NULL, plan, hash);
     }
     if (place.bucket != NULL) {
         plan->flags |= kv_entry_flags(kv_place_entry(place)) & KV_ENTRY_USES;
@@ -248,9 +244,11 @@ bool kv_set_expiry(struct kv *kv, struct slice key, uint64_t hash, uint64_t expi
         return false;
     }
     kv->changes += 1;
-    kv_report(kv, CHANGE_WRITTEN, key, hash);
-    if (UNLIKELY(kv->observer != NULL)) {
-        kv->observer->on_expiry(kv->observer, kv_place_entry(place), clamp_expiry(expire_ms));
+    if (UNLIKELY(kv->report_to != NULL)) {
+        struct key_change change = { .way = CHANGE_BY_EXPIRY, .key = key, .hash = hash };
+        change.entry = kv_place_entry(place);
+        change.expire_ms = clamp_expiry(expire_ms);
+        kv_report(kv, &change);
     }
     struct items_large *large = kv_entry_large(kv_place_entry(place));
     if (large != NULL) {
@@ -288,8 +286,8 @@ bool kv_delete(struct kv *kv, struct slice key, uint64_t hash)
 bool kv_remove(struct kv *kv, struct slice key, uint64_t hash, enum change_kind why)
 {
     bool was_there = remove_key(kv, key, hash, why);
-    if (!was_there && why == CHANGE_DELETED) {
-        kv_report(kv, why, key, hash);
+    if (!was_there && why == CHANGE_DELETED && kv->report_to != NULL) {
+        kv_report(kv, &(struct key_change){ why, .key = key, .hash = hash });
     }
     return was_there;
 }
@@ -298,10 +296,8 @@ void kv_remove_place(struct kv *kv, struct kv_place place, uint64_t hash, enum c
 {
     struct kv_entry *entry = kv_place_entry(place);
     if (UNLIKELY(kv->report_to != NULL) && why != CHANGE_FLUSHED) {
-        kv_report_key(kv, why, kv_entry_key_slice(entry), hash, entry, /* is_new= */ false);
-    }
-    if (UNLIKELY(kv->observer != NULL)) {
-        kv->observer->on_remove(kv->observer, entry, why);
+        struct slice key = kv_entry_key_slice(entry);
+        kv_report(kv, &(struct key_change){ why, .key = key, .hash = hash, .entry = entry });
     }
     bool had_expiry = kv_entry_due_ms(entry) != KV_NO_EXPIRY;
     kv->changes += 1;
@@ -319,16 +315,13 @@ void kv_remove_place(struct kv *kv, struct kv_place place, uint64_t hash, enum c
 
 void kv_clear(struct kv *kv)
 {
-    kv_report_flush(kv, CHANGE_ALL_DATABASES);
+    kv_report_range(kv, CHANGE_FLUSHED, CHANGE_ALL_DATABASES, 0, UINT64_MAX);
     kv_remove_all(kv);
 }
 
 /* The old entries are there until kv_reclaim: those of the catalog are copied from them. */
 void kv_remove_all(struct kv *kv)
 {
-    if (UNLIKELY(kv->observer != NULL)) {
-        kv->observer->on_empty(kv->observer);
-    }
     const struct kv_entry *kept[2 + CATALOG_KEYS] = { kv_standby_record(kv) };
     uint32_t count = kept[0] != NULL;
     kept[count] = kv_import_entry(kv);

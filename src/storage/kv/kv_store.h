@@ -121,7 +121,7 @@ void kv_put(struct kv *kv, struct slice key, uint64_t hash, struct slice value, 
 void kv_put_raw(struct kv *kv, struct slice key, uint64_t hash, struct slice value,
                 uint64_t expire_ms, uint64_t version);
 /* Writes over part of the text of an existing entry where it is, or behind its end.  False: the
- * value is short, or has no room for that, and kv_put_raw has to do it. */
+ * value is short, or has no room for that, and kv_put_raw has to do it.  No listener is told. */
 MUST_USE bool kv_overwrite(struct kv *kv, struct slice key, uint64_t hash, size_t offset,
                            struct slice part, uint64_t version);
 /* The key becomes the text of `from` (NULL: an empty one) with `part` written over it, and zeros up

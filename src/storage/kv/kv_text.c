@@ -62,7 +62,6 @@ bool kv_overwrite(struct kv *kv, struct slice key, uint64_t hash, size_t offset,
         return false;
     }
     kv->changes += 1;
-    kv_report(kv, CHANGE_WRITTEN, key, hash);
     struct kv_entry *entry = kv_entry_to_change(kv, key, hash);
     uint64_t old_digest = kv_entry_digest(entry, hash);
     kv->stats.value_bytes += kv_entry_write(entry, offset, part);
@@ -107,13 +106,16 @@ static void write_part(struct kv *kv, struct slice key, uint64_t hash, const str
 void kv_write(struct kv *kv, struct slice key, uint64_t hash, const struct kv_entry *from,
               size_t offset, struct slice part, uint64_t version)
 {
-    struct kv_observer *observer = kv->observer;
-    if (UNLIKELY(observer != NULL)) {
-        observer->on_write(observer, key, from, offset, part);
+    const struct key_changes *report_to = kv->report_to;
+    if (UNLIKELY(report_to != NULL)) {
+        struct key_change change = { .way = CHANGE_BY_PART, .key = key, .hash = hash };
+        change.entry = from != NULL ? from : kv_peek(kv, key, hash);
+        change.part = &(struct change_part){ offset, part, .is_anew = from == NULL };
+        kv_report(kv, &change);
     }
-    kv->observer = NULL; /* whether the value is put anew differs between replicas */
+    kv->report_to = NULL; /* whether the value is put anew differs between replicas */
     write_part(kv, key, hash, from, offset, part, version);
-    kv->observer = observer;
+    kv->report_to = report_to;
 }
 
 /* ── comparing ───────────────────────────────────────────────────────────────────────────────── */

@@ -92,7 +92,7 @@ static void on_change(void *context, const struct key_change *change)
         break;
     case CHANGE_EXPIRED:
     case CHANGE_EVICTED:
-        note(removals, change, change->written);
+        note(removals, change, kv_entry_version(change->entry));
         break;
     case CHANGE_FLUSHED: /* what its own entry has written is deleted by name */
         forget(removals, change->partition, removals->written[change->partition]);

@@ -58,10 +58,9 @@ static void on_splice(struct tree_observer *observer, uint64_t rank, uint64_t go
     }
 }
 
-void hunks_init(struct hunks *hunks, bool is_observed)
+void hunks_init(struct hunks *hunks)
 {
-    *hunks = (struct hunks){ .observer = { on_splice },
-                             .order = is_observed ? HUNKS_ONE : HUNKS_UNKNOWN };
+    *hunks = (struct hunks){ .observer = { on_splice }, .order = HUNKS_ONE };
 }
 
 void hunks_deinit(struct hunks *hunks)
@@ -141,20 +140,20 @@ static bool are_complete(const struct hunks *hunks, uint64_t count_before, uint6
     return hunks->order != HUNKS_UNKNOWN && count_before == count_after;
 }
 
-void hunks_finish(struct hunks *hunks, const struct items *before, const struct items *after)
+void hunks_find(struct hunks *hunks, const struct hunks *recorded, const struct items *before,
+                const struct items *after)
 {
-    if (!are_complete(hunks, items_count(before), items_count(after))) {
-        hunks->all.size = 0;
-        hunks_add(hunks, (struct hunk){ 0, items_count(before), items_count(after) });
-    }
-    struct hunks recorded = *hunks;
-    size_t count = hunks_count(&recorded);
+    const struct hunk all = { 0, items_count(before), items_count(after) };
+    bool is_known = recorded != NULL && are_complete(recorded, all.gone, all.come);
+    size_t count = is_known ? hunks_count(recorded) : 1;
     uint64_t gone = 0;
     uint64_t come = 0;
-    hunks->all = (struct buffer){ 0 };
+    hunks_init(hunks);
     for (size_t i = 0; i < count; i++) {
         struct hunk hunk =
-            *hunks_at(&recorded, recorded.order == HUNKS_DESCENDING ? count - 1 - i : i);
+            !is_known
+                ? all
+                : *hunks_at(recorded, recorded->order == HUNKS_DESCENDING ? count - 1 - i : i);
         if (hunk.gone == 0 || hunk.come == 0 || hunk.gone + hunk.come > COMPARED_MAX) {
             hunks_add(hunks, hunk);
         } else {
@@ -167,5 +166,4 @@ void hunks_finish(struct hunks *hunks, const struct items *before, const struct 
         gone += hunk.gone;
         come += hunk.come;
     }
-    hunks_deinit(&recorded);
 }

@@ -22,11 +22,12 @@ struct hunks {
     enum { HUNKS_ONE, HUNKS_ASCENDING, HUNKS_DESCENDING, HUNKS_UNKNOWN } order;
 };
 
-/* is_observed: `observer` is told of every splice.  Else anything may have changed. */
-void hunks_init(struct hunks *hunks, bool is_observed);
+/* `observer` is to be told of every splice. */
+void hunks_init(struct hunks *hunks);
 void hunks_deinit(struct hunks *hunks);
-/* Afterwards the hunks ascend, with elements that stay between them. */
-void hunks_finish(struct hunks *hunks, const struct items *before, const struct items *after);
+/* Makes hunks that ascend, with elements that stay between them.  `recorded` may be NULL. */
+void hunks_find(struct hunks *hunks, const struct hunks *recorded, const struct items *before,
+                const struct items *after);
 
 static inline size_t hunks_count(const struct hunks *hunks)
 {

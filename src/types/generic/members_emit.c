@@ -1,10 +1,10 @@
 /*
- * members_emit.c — hashes, sets and sorted sets as commands (types.h).
+ * members_emit.c — hashes, sets and sorted sets as commands (db/emit.h).
  *
  * Removals come first, then the members that are put, then the deadlines of fields.
  */
 #include "base/text.h"
-#include "services/propagate/types.h"
+#include "db/emit.h"
 #include "storage/btree/tree_diff.h"
 #include "storage/values/fields.h"
 
@@ -13,7 +13,6 @@ enum { NAMED_RUN_MAX = 128 }; /* more neighbours leave a sorted set by rank, not
 struct update {
     struct emitter *emitter;
     enum kv_type type;
-    uint64_t now_ms;
     uint64_t removed;
     struct buffer puts, deadlines; /* owned: of struct item */
 };
@@ -40,7 +39,7 @@ static void emit_deadline(struct emitter *emitter, const struct item *field)
     emit_word(emitter, field->member);
 }
 
-void propagate_members_new(struct emitter *emitter, const struct items *after)
+static void emit_whole(struct emitter *emitter, const struct items *after)
 {
     struct items_walk walk;
     struct item item;
@@ -81,7 +80,7 @@ static void update_field(struct update *update, const struct item *was, const st
     if (is_same && was->expire_ms == now->expire_ms) {
         return;
     }
-    bool was_due = was->expire_ms != KV_NO_EXPIRY && was->expire_ms <= update->now_ms;
+    bool was_due = was->expire_ms != KV_NO_EXPIRY && was->expire_ms <= update->emitter->now_ms;
     if (was_due) {
         update_remove(update, now->member);
     }
@@ -126,10 +125,9 @@ static uint32_t find_from(const struct item *items, uint32_t count, uint32_t hin
     return count;
 }
 
-void propagate_members_replaced(struct emitter *emitter, const struct items *before,
-                                const struct items *after, uint64_t now_ms)
+static void compare_small(struct update *update, const struct items *before,
+                          const struct items *after)
 {
-    struct update update = { .emitter = emitter, .type = after->type, .now_ms = now_ms };
     struct item was[ITEMS_SMALL_MAX];
     bool stays[ITEMS_SMALL_MAX] = { false };
     struct items_walk walk;
@@ -142,10 +140,10 @@ void propagate_members_replaced(struct emitter *emitter, const struct items *bef
     }
     for (items_walk_begin(&walk, after, 0); items_next(&walk, &item);) {
         uint32_t at = find_from(was, count, hint, item.member);
-        if (at >= count || (update.type == KV_ZSET && was[at].score != item.score)) {
-            update_put(&update, &item);
-        } else if (update.type == KV_HASH) {
-            update_field(&update, &was[at], &item);
+        if (at >= count || (update->type == KV_ZSET && was[at].score != item.score)) {
+            update_put(update, &item);
+        } else if (update->type == KV_HASH) {
+            update_field(update, &was[at], &item);
         }
         if (at < count) {
             stays[at] = true;
@@ -154,10 +152,9 @@ void propagate_members_replaced(struct emitter *emitter, const struct items *bef
     }
     for (uint32_t i = 0; i < count; i++) {
         if (!stays[i]) {
-            update_remove(&update, was[i].member);
+            update_remove(update, was[i].member);
         }
     }
-    update_finish(&update, count);
 }
 
 /* ── large collections ───────────────────────────────────────────────────────────────────────── */
@@ -231,13 +228,24 @@ static void compare_deadlines(struct update *update, const struct items_large *b
     }
 }
 
-void propagate_members_edited(struct emitter *emitter, const struct items_large *before,
-                              const struct items_large *after, uint64_t now_ms)
+bool members_emit(const struct items *before, const struct items *after, struct emitter *out)
 {
-    struct update update = { .emitter = emitter, .type = after->type, .now_ms = now_ms };
-    compare_members(&update, before, after);
-    if (after->type == KV_HASH) {
-        compare_deadlines(&update, before, after);
+    struct update update = { .emitter = out, .type = after->type };
+    if (before == NULL) {
+        (void)emit_has_room(out, items_bytes(after));
+        emit_whole(out, after);
+        return true;
     }
-    update_finish(&update, items_large_count(before));
+    if (out->is_edit) {
+        compare_members(&update, before->large, after->large);
+        if (after->type == KV_HASH) {
+            compare_deadlines(&update, before->large, after->large);
+        }
+    } else if (emit_may_compare(before, after)) {
+        compare_small(&update, before, after);
+    } else {
+        return false;
+    }
+    update_finish(&update, items_count(before));
+    return true;
 }

@@ -1,11 +1,11 @@
 /*
- * list_emit.c — lists as commands (types.h).
+ * list_emit.c — lists as commands (db/emit.h).
  *
  * Redis inserts and removes in the middle of a list only by value.  Where the value is ambiguous,
  * LSET first puts a marker in its place, which is gone again after the last command.
  */
 #include "base/text.h"
-#include "services/propagate/types.h"
+#include "db/emit.h"
 #include "storage/values/hunks.h"
 
 enum {
@@ -18,7 +18,6 @@ enum {
 struct rewrite {
     struct emitter *emitter;
     const struct items *after;
-    uint64_t nonce;
     uint64_t done, marked;
     uint64_t first_marked; /* its rank */
 };
@@ -81,11 +80,6 @@ static void trim(struct emitter *emitter, uint64_t head, uint64_t tail)
         emit_number(emitter, (int64_t)head);
         emit_number(emitter, -1 - (int64_t)tail);
     }
-}
-
-void propagate_list_new(struct emitter *emitter, const struct items *after)
-{
-    push_tail(emitter, after, 0);
 }
 
 /* ── the middle ──────────────────────────────────────────────────────────────────────────────── */
@@ -151,7 +145,7 @@ static void insert(struct rewrite *rewrite, uint64_t count)
     struct slice pivot = previous;
     bool is_ambiguous = !occurs(rewrite->after, 0, rank, previous, /* times= */ 0);
     if (is_ambiguous) {
-        pivot = marker_make(room, slice_from("minidb-pivot-"), rewrite->nonce);
+        pivot = marker_make(room, slice_from("minidb-pivot-"), emitter->nonce);
         emit_lset(emitter, rank + rewrite->marked, pivot);
     }
     for (uint64_t i = count; i > 0 && !emitter->is_lost; i--) {
@@ -190,15 +184,15 @@ static bool is_at_tail(struct hunk hunk, uint64_t length)
     return rest < hunk.gone || rest <= inserts * hunk.rank / SEARCHED_PER_WRITTEN;
 }
 
-void propagate_list_changed(struct emitter *emitter, const struct items *before,
-                            const struct items *after, const struct hunks *hunks, uint64_t nonce)
+static void write_hunks(struct emitter *emitter, const struct items *before,
+                        const struct items *after, const struct hunks *hunks)
 {
     if (hunks_count(hunks) == 0 || remove_by_value(emitter, before, hunks)) {
         return;
     }
     char room[MARKER_BYTES_MAX];
-    struct slice marker = marker_make(room, slice_from("minidb-gone-"), nonce);
-    struct rewrite rewrite = { .emitter = emitter, .after = after, .nonce = nonce };
+    struct slice marker = marker_make(room, slice_from("minidb-gone-"), emitter->nonce);
+    struct rewrite rewrite = { .emitter = emitter, .after = after };
     uint64_t length = items_count(before);
     uint64_t end = 0;
     for (size_t i = 0; i < hunks_count(hunks) && !emitter->is_lost; i++) {
@@ -224,4 +218,20 @@ void propagate_list_changed(struct emitter *emitter, const struct items *before,
     if (rewrite.marked > 0) {
         emit_lrem(emitter, rewrite.marked, rewrite.first_marked < length / 2, marker);
     }
+}
+
+bool list_emit(const struct items *before, const struct items *after, struct emitter *out)
+{
+    if (before == NULL) {
+        (void)emit_has_room(out, items_bytes(after));
+        push_tail(out, after, 0);
+    } else if (out->is_edit || emit_may_compare(before, after)) {
+        struct hunks hunks;
+        hunks_find(&hunks, change_splices(out->change), before, after);
+        write_hunks(out, before, after, &hunks);
+        hunks_deinit(&hunks);
+    } else {
+        return false;
+    }
+    return true;
 }

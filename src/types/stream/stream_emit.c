@@ -1,5 +1,5 @@
 /*
- * stream_emit.c — streams as commands (types.h).
+ * stream_emit.c — streams as commands (db/emit.h).
  *
  * The rows that differ (storage/values/stream_rows.h) are collected first.  Then the commands
  * follow in the one order in which Redis takes them all:
@@ -14,8 +14,9 @@
  * Only an entry that exists can be claimed, so a placeholder stands in for one that is pending and
  * deleted.  Entries can only be appended: a change that needs more writes the stream anew.
  */
+#include "base/features.h"
 #include "base/text.h"
-#include "services/propagate/types.h"
+#include "db/emit.h"
 #include "storage/btree/tree_diff.h"
 #include "storage/values/stream_rows.h"
 
@@ -477,18 +478,22 @@ static void write_all(struct update *update)
     }
 }
 
-/* False: no commands lead there, and nothing was written. */
-static bool update_stream(struct emitter *emitter, const struct items_large *before,
-                          const struct items_large *after, bool has_xnack)
+bool stream_emit(const struct items *before, const struct items *after, struct emitter *out)
 {
+    static const struct items_large none = { .type = KV_STREAM,
+                                             .ranked.kind = TREE_SORTED,
+                                             .members.kind = TREE_SORTED };
     struct update update = {
-        .emitter = emitter,
-        .before = before,
-        .after = after,
-        .head = stream_head(before),
-        .exists = items_large_count(before) > 0,
-        .has_xnack = has_xnack,
+        .emitter = out,
+        .before = before != NULL ? before->large : &none,
+        .after = after->large,
+        .has_xnack = before != NULL && feature_is_on(out->cluster_version, FEATURE_XNACK_CHANGES),
     };
+    if (before != NULL ? !out->is_edit : !emit_has_room(out, tree_bytes(&after->large->ranked))) {
+        return false;
+    }
+    update.head = stream_head(update.before);
+    update.exists = items_large_count(update.before) > 0;
     bool is_possible = compare(&update);
     if (is_possible) {
         write_all(&update);
@@ -497,24 +502,4 @@ static bool update_stream(struct emitter *emitter, const struct items_large *bef
     buffer_free(&update.deleted);
     buffer_free(&update.placeholders);
     return is_possible;
-}
-
-void propagate_stream_new(struct emitter *emitter, const struct items_large *after)
-{
-    const struct items_large none = { .type = KV_STREAM,
-                                      .ranked.kind = TREE_SORTED,
-                                      .members.kind = TREE_SORTED };
-    if (emit_has_room(emitter, tree_bytes(&after->ranked)) &&
-        !update_stream(emitter, &none, after, /* has_xnack= */ false)) {
-        emitter->is_lost = true;
-    }
-}
-
-void propagate_stream_edited(struct emitter *emitter, const struct items_large *before,
-                             const struct items_large *after, bool has_xnack)
-{
-    if (!update_stream(emitter, before, after, has_xnack)) {
-        emit_delete(emitter);
-        propagate_stream_new(emitter, after);
-    }
 }

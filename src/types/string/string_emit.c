@@ -1,9 +1,9 @@
 /*
- * string_emit.c — strings, bitmaps and HyperLogLogs as commands (types.h).
+ * string_emit.c — strings, bitmaps and HyperLogLogs as commands (db/emit.h).
  *
  * A HyperLogLog travels as bytes, since servers differ in when they make one dense.
  */
-#include "services/propagate/types.h"
+#include "db/emit.h"
 
 enum {
     HLL_CACHE_AT = 8, /* the cached cardinality ends the header */
@@ -48,6 +48,7 @@ static struct slice patch_find(struct slice was, struct slice value, size_t *at)
 static bool patch_hll(struct emitter *emitter, struct slice was, struct slice value)
 {
     size_t commands = 1;
+    kv_entry_check_part(emitter->change->entry, 0, was.size);
     for (size_t at = 0; patch_find(was, value, &at).size > 0; at += PATCH_BYTES) {
         commands += 1;
     }
@@ -62,26 +63,39 @@ static bool patch_hll(struct emitter *emitter, struct slice was, struct slice va
     return true;
 }
 
-void propagate_string(struct emitter *emitter, const struct kv_entry *old, struct slice value,
-                      uint64_t expire_ms)
+/* The end comes first, so that the copy makes room once. */
+static void emit_pieces(struct emitter *emitter, struct slice value)
 {
-    struct kv_scratch scratch;
-    if (old != NULL && is_hll(value) && kv_entry_value_size(old) == value.size &&
-        patch_hll(emitter, kv_entry_value(old, &scratch), value)) {
-        return;
+    for (size_t end = value.size, begin; end > 0; end = begin) {
+        begin = end > emitter->piece_bytes ? end - emitter->piece_bytes : 0;
+        emit_range(emitter, begin, slice_make(value.data + begin, end - begin));
     }
-    emit_command(emitter, "SET");
-    emit_word(emitter, value);
-    if (expire_ms != KV_NO_EXPIRY) {
-        emit_text(emitter, "PXAT");
-        emit_number(emitter, (int64_t)expire_ms);
-    }
-    emitter->expire_ms = expire_ms;
 }
 
-void propagate_string_part(struct emitter *emitter, const struct kv_entry *old, size_t offset,
-                           struct slice part)
+bool string_emit(const struct items *before, const struct items *after, struct emitter *out)
 {
+    struct slice value = after->text;
+    if (before == NULL && out->piece_bytes > 0 && value.size > out->piece_bytes) {
+        emit_pieces(out, value);
+    } else if (before == NULL || !is_hll(value) || before->text.size != value.size ||
+               !patch_hll(out, before->text, value)) {
+        emit_command(out, "SET");
+        emit_word(out, value);
+        if (after->expire_ms != KV_NO_EXPIRY) {
+            emit_text(out, "PXAT");
+            emit_number(out, (int64_t)after->expire_ms);
+        }
+        out->expire_ms = after->expire_ms;
+    }
+    return true;
+}
+
+void string_emit_part(struct emitter *emitter)
+{
+    const struct key_change *change = emitter->change;
+    const struct kv_entry *old = change->part->is_anew ? NULL : change->entry;
+    size_t offset = change->part->offset;
+    struct slice part = change->part->text;
     struct kv_scratch scratch;
     struct slice was = old == NULL ? slice_from("") : kv_entry_value_unchecked(old, &scratch);
     if (part.size == 0 && offset > was.size) { /* an empty SETRANGE would not pad the value */

@@ -42,7 +42,7 @@ static void change_values(struct kv *kv, struct heard *heard)
     uint64_t hash = kv_hash(kv, key);
     kv_put_raw(kv, key, hash, slice_make(text, sizeof(text)), KV_NO_EXPIRY, VERSION);
     expect(heard, CHANGE_WRITTEN, "k", 0);
-    CHECK(kv_overwrite(kv, key, hash, 1, key, VERSION));
+    kv_write(kv, key, hash, kv_peek(kv, key, hash), 1, key, VERSION);
     expect(heard, CHANGE_WRITTEN, "k", 0);
     CHECK(kv_set_expiry(kv, key, hash, 100, VERSION));
     expect(heard, CHANGE_WRITTEN, "k", 0);
@@ -95,6 +95,60 @@ TEST(every_change_is_reported_once)
     changes_unlisten(&keyspace.changes, &listener);
     keyspace_report_replaced(&keyspace, PARTITION);
     CHECK_EQ(heard.count, 0);
+    keyspace_deinit(&keyspace);
+}
+
+struct counts {
+    uint64_t before, after, calls;
+};
+
+static void count_items(void *context, const struct key_change *change)
+{
+    struct counts *counts = context;
+    struct items value;
+    change_before(change, &value);
+    counts->before = items_count(&value);
+    change_after(change, &value);
+    counts->after = items_count(&value);
+    counts->calls += 1;
+}
+
+/* Returns how many earlier states were kept meanwhile. */
+static uint64_t push(struct kv *kv, struct slice key, uint64_t version)
+{
+    struct items_large *list = kv_edit_begin(kv, key, kv_hash(kv, key));
+    uint64_t kept = kv_heap(kv)->frozen;
+    (void)items_large_put(list, &(struct item){ .member = key, .value = { "", 0 } });
+    kv_edit_end(kv, key, kv_hash(kv, key), version);
+    return kept;
+}
+
+TEST(values_are_kept_once_and_only_for_those_who_want_them)
+{
+    static struct keyspace keyspace;
+    keyspace_init(&keyspace, PARTITIONS_MIN, 7);
+    struct kv *kv = keyspace.partitions[PARTITION];
+    struct slice key = slice_from("k");
+    struct heard heard = { 0 };
+    struct counts counts[2] = { 0 };
+    struct change_listener listeners[] = {
+        { .on_change = hear, .context = &heard },
+        { .on_change = count_items, .context = &counts[0], .wants_values = true },
+        { .on_change = count_items, .context = &counts[1], .wants_values = true },
+    };
+    kv_put_large(kv, key, kv_hash(kv, key), items_large_new(KV_LIST, kv_heap(kv)), KV_NO_EXPIRY, 1);
+    keyspace_apply_begin(&keyspace, PARTITION, VERSION);
+    for (uint32_t i = 0; i < ARRAY_COUNT(listeners); i++) {
+        changes_listen(&keyspace.changes, &listeners[i]);
+        CHECK_EQ(push(kv, key, VERSION), i > 0);
+    }
+    CHECK_EQ(push(kv, key, /* version= */ 0), 1);
+    keyspace_apply_end(&keyspace);
+    CHECK_EQ(heard.count, 3);
+    for (uint32_t i = 0; i < ARRAY_COUNT(counts); i++) {
+        CHECK(counts[i].before == 3 && counts[i].after == 4 && counts[i].calls == 3 - i);
+    }
+    CHECK_EQ(kv_heap(kv)->frozen, 0);
     keyspace_deinit(&keyspace);
 }
 

@@ -52,7 +52,7 @@ static void on_change(void *context, const struct key_change *change)
 {
     struct journal *journal = context;
     struct page *page = &journal->pages[change->partition];
-    if (!page->is_kept || (change->kind == CHANGE_WRITTEN && !change->is_new)) {
+    if (!page->is_kept || (change->kind == CHANGE_WRITTEN && change->entry != NULL)) {
         return;
     }
     if (change->kind == CHANGE_FLUSHED || change->kind == CHANGE_REPLACED) {
