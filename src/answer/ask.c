@@ -164,10 +164,10 @@ void asks_put(struct asks *asks, const struct ask *ask, uint64_t now_ms)
     bool fits = call_write(ask, command, &call);
     if (asks->count >= most || !fits) {
         buffer_free(&call);
-        answer_error(
-            asks->answers, &ask->asker, NULL,
-            !fits ? "ERR this is too large to be passed on to another node"
-                  : "BUSY too much is asked of other nodes already (nothing was done there)");
+        answer_error(asks->answers, &ask->asker, NULL,
+                     !fits
+                         ? "ERR the request is too large to forward; send it to the node itself"
+                         : "BUSY too many requests to other nodes (nothing was done); retry later");
         return;
     }
     struct question *question = asks->questions;
@@ -322,8 +322,7 @@ static void running_end(struct answer_taker *taker, struct slice resp)
         return; /* the node ends, and `asks` may be gone */
     }
     if (resp.size > ASK_REPLY_BYTES_MAX) {
-        resp = slice_from("-ERR the reply is larger than one node may tell another: ask the node "
-                          "itself\r\n");
+        resp = slice_from("-ERR the reply is too large to forward; ask the node itself\r\n");
     }
     if (asks->late == NULL && reply_send(asks, running.link, running.id, resp)) {
         return;

@@ -60,8 +60,7 @@ static const char *versions_keep(struct transaction *transaction, const struct w
 {
     uint64_t count = 0;
     if (!text_to_u64(line_take(&resp, '*'), &count) || count != watching->count) {
-        return "ERR the partition's leader understands WATCH in another way: it is of another "
-               "version";
+        return "ERR the partition's leader runs another version of WATCH; finish the upgrade";
     }
     for (uint32_t i = 0; i < watching->count; i++) {
         uint64_t version = 0;
@@ -71,7 +70,7 @@ static const char *versions_keep(struct transaction *transaction, const struct w
         }
         struct slice words[] = { slice_from("3"), slice_from("watch"), watching->keys[i], text };
         if (!transaction_add(transaction, &transaction->watches, 4, words)) {
-            return "ERR the watched keys are too large together";
+            return "ERR the watched keys are too large; watch fewer";
         }
         transaction->keys++;
     }

@@ -265,7 +265,7 @@ bool quorum_loss_begin(struct cluster *cluster, const struct node_set *named, st
     }
     if (loss->state != LOSS_IDLE || cluster->meta.is_outside) {
         buffer_append_text(error, cluster->meta.is_outside
-                                      ? "ERR this node waits to be admitted: ask another one"
+                                      ? "ERR this node has not joined yet; ask another node"
                                       : "TRYAGAIN another CLUSTER RECOVER is under way");
         return false;
     }
@@ -449,10 +449,10 @@ static void decide(struct cluster *cluster)
     struct buffer orders[MEMBERS_MAX] = { 0 };
     uint32_t slots = cluster->consensus->count;
     if (!plan_make(cluster, orders)) {
-        fail(loss, "ERR a node's report makes no sense; nothing was changed", "");
+        fail(loss, "ERR a node sent a malformed report; nothing was changed", "");
     } else if (plan_count(loss, slots, LOSS_STUCK) > 0) {
         fail(loss,
-             "ERR every copy that is left of some partition is damaged or still being fetched; "
+             "ERR all remaining replicas of a partition are damaged or still being fetched; "
              "nothing was changed",
              "");
     } else if (plan_count(loss, slots, LOSS_NONE) == slots && !is_fence_owed(loss)) {

@@ -142,7 +142,7 @@ static enum host_change host_drain(struct host *host, uint32_t at, bool is_cance
     }
     if (!is_cancelled && !members_can_spare(&node->cluster.members, &member)) {
         return refused(error, members_active(&node->cluster.members) == 1
-                                  ? "ERR there is no other node that could take over"
+                                  ? "ERR no other node could take over; add one first"
                                   : two_left);
     }
     log_event(node->log, LOG_INFO, "drain_asked", LOG_STR("node", member.id),
@@ -191,7 +191,7 @@ static enum host_change host_meet(struct host *host, const char *seed, struct bu
                   LOG_STR("meaning", "a node that joins a cluster gives up its own users"));
     }
     if (aof_is_full(node->shard.aof)) {
-        return refused(error, "ERR the disk of this node is full: it could not begin anew");
+        return refused(error, "ERR this node's disk is full; free some space and retry");
     }
     buffer_append_text(error, "ERR ");
     if (!config_seeds_ok(slice_from(seed), error)) {
@@ -401,8 +401,9 @@ static enum host_change host_settings_set(struct host *host, const struct slice 
         }
     }
     if (node->cluster.consensus->is_lone) {
-        return refused(error, "ERR this node is alone: the options of a cluster are set when it "
-                              "has become one");
+        return refused(
+            error,
+            "ERR this node is standalone; set cluster options after another node has joined");
     }
     return roster_propose(&node->cluster, &change) ? HOST_CHANGE_OK : HOST_CHANGE_BUSY;
 }

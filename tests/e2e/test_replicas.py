@@ -195,8 +195,8 @@ class Replicas(unittest.TestCase):
                                lambda k=key, n=wrong: n.command("GET", k, "ANY") == LONG)
 
     def test_arguments(self):
-        for words, error in ((("VERIFY", 256), "a partition is a number"),
-                             (("VERIFY", "x"), "a partition is a number"),
+        for words, error in ((("VERIFY", 256), "partition must be from"),
+                             (("VERIFY", "x"), "partition must be from"),
                              (("REPAIR", 1, "FROM", "nobody"), "there is no node 'nobody'"),
                              (("REPAIR", 1, "AND", "n1"), "syntax error"),
                              (("MERKLE", "ROOT", 1, "nobody"), "there is no node 'nobody'")):

@@ -494,7 +494,7 @@ void verify_ask_answer(struct verify *verify, uint64_t id, struct host *host, st
 {
     struct wait *wait = wait_find(verify, id);
     if (wait == NULL) {
-        reply_error(reply, "BUSY too many clients have replicas compared already");
+        reply_error(reply, "BUSY too many replica checks are running; retry later");
         return;
     }
     wait->report->missing = wanted_of(verify, wait) - wait->report->partitions;

@@ -12,7 +12,7 @@ enum { WRITE_ARG_BYTES = 32 };
 
 const char error_disk_full[] =
     "MISCONF the disk is full: writes are refused until there is space again (nothing was written)";
-const char error_client_gone[] = "ERR the client had gone before the write could be carried out";
+const char error_client_gone[] = "ERR the client disconnected; the write was not carried out";
 const char error_out_of_memory[] = "OOM command not allowed when used memory > 'maxmemory'.";
 
 /* ── room for a write ────────────────────────────────────────────────────────────────────────── */

@@ -133,8 +133,8 @@ static bool answer_take_whole(struct forward *forward, struct kept *kept,
     bool says_undone =
         is_away || (!kept->request.is_step && error_is(answer->resp, spoiled_try_again));
     if (says_undone && kept->request.is_write && kept->doubts > 1) {
-        static const char doubtful[] = "-UNKNOWN the write was sent again and turned away; it may "
-                                       "or may not have taken effect before\r\n";
+        static const char doubtful[] = "-UNKNOWN a retry of the write was refused; the first "
+                                       "attempt may or may not have taken effect\r\n";
         static const struct forward_wire_answer unknown = { .kind = FORWARD_ANSWER_WHOLE };
         return kept_answered(forward, kept, slice_from(doubtful), &unknown);
     }

@@ -46,8 +46,8 @@ static const char *call_trouble(const struct forward_wire_request *request,
                                 const struct command *command, const struct forward_wire_call *call)
 {
     if (command == NULL) {
-        return "-ERR the partition's leader does not know the command: it is of another "
-               "version\r\n";
+        return "-ERR the partition's leader runs another version, without this command; upgrade "
+               "it\r\n";
     }
     if (request->is_step) {
         return call->argc == 2 && request->group < GROUP_WIDE ? NULL : "-ERR malformed step\r\n";
@@ -58,8 +58,8 @@ static const char *call_trouble(const struct forward_wire_request *request,
         (UNLIKELY(call->bytes > VALUE_BYTES_MAX) &&
          sizes_trouble(command, call->argc, call->argv, VERSION_NEWEST) != NULL) ||
         (!is_for_cluster && request->is_write != writes(command, call))) {
-        return "-ERR the partition's leader understands the command in another way: it is of "
-               "another version\r\n";
+        return "-ERR the partition's leader runs another version of this command; finish the "
+               "upgrade\r\n";
     }
     return NULL;
 }

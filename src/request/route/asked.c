@@ -17,8 +17,7 @@ static enum outcome run_for_cluster(struct dispatch *dispatch, struct request *r
         return admin_run(dispatch, request);
     }
     request_fail(dispatch, request,
-                 "ERR the cluster's leader does not take this command from others: it "
-                 "is of another version");
+                 "ERR the cluster's leader runs another version; send the command to it directly");
     return OUTCOME_DONE;
 }
 

@@ -316,7 +316,7 @@ bool code_attach_fetched(struct dispatch *dispatch, struct request *request,
         }
         bool is_new = need != NEED_NOTHING && catalog_names_add(&names, &call, &found);
         if ((is_new && !code_take(&rest, found)) || to.code_bytes > REPLY_VALUES_BYTES_MAX) {
-            *answer = slice_from("-EXECABORT the code of its calls exceeds 256 MiB together\r\n");
+            *answer = slice_from("-EXECABORT the transaction's scripts exceed 256 MiB\r\n");
             return false;
         }
         if (is_new && found->code.data != NULL && is_current &&

@@ -15,14 +15,15 @@ void changes_command(struct command_ctx *ctx)
     if (ctx->argc > 2) {
         (void)args_syntax_error(ctx);
     } else if (ctx->argc == 2 && !position_read(ctx->argv[1], &from)) {
-        reply_error(ctx->reply, "ERR a position is 16 hexadecimal digits, a hyphen, and 16 more");
+        reply_error(ctx->reply,
+                    "ERR invalid position; expected 16 hex digits, a hyphen and 16 more");
     } else if (ctx->conn == NULL || conn_info(ctx->conn)->protocol == PROTOCOL_JSON ||
                ctx->reply->gaps_left == 0) {
         reply_error(ctx->reply, "ERR CHANGES needs a RESP connection of its own");
     } else if (!command_lacks(ctx, FEATURE_CHANGES)) {
         struct gap *feed = ctx->host->feed_open(ctx->host, ctx->argc == 2 ? &from : NULL);
         if (feed == NULL) {
-            reply_error(ctx->reply, "BUSY this node serves too many streams of changes");
+            reply_error(ctx->reply, "BUSY too many streams of changes; try another node");
             return;
         }
         conn_info(ctx->conn)->stream_command = "changes";

@@ -216,7 +216,7 @@ void failover_command(struct command_ctx *ctx)
         break;
     case HOST_FAILOVER_NOT_LEADER:
         if (partition == HOST_ALL) {
-            reply_error(reply, "ERR this node leads nothing");
+            reply_error(reply, "ERR this node leads no partition");
         } else {
             led_elsewhere_reply(reply, host, partition, what);
         }

@@ -103,7 +103,7 @@ void cluster_drain_command(struct command_ctx *ctx)
         return;
     }
     if (host->member_count(host) < 2) {
-        reply_error(ctx->reply, "ERR there is no other node that could take over");
+        reply_error(ctx->reply, "ERR no other node could take over; add one first");
         return;
     }
     change_reply(ctx, host->drain(host, (uint32_t)at, is_cancelled, &error), &error);
@@ -124,7 +124,7 @@ void cluster_recover_command(struct command_ctx *ctx)
         node_set_add(&lost, (uint32_t)at);
     }
     if (host->member_count(host) < 2) {
-        reply_error(ctx->reply, "ERR this node is alone: there is no majority to lose");
+        reply_error(ctx->reply, "ERR a standalone node has no majority to recover");
     } else if (host->recover(host, &lost, &error) == HOST_CHANGE_OK) {
         ctx->wait = COMMAND_WAIT_RECOVER;
     } else {

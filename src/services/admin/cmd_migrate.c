@@ -52,7 +52,7 @@ void migrate_command(struct command_ctx *ctx)
     struct host_move move;
     uint32_t count = 0;
     if (ctx->argc != 2 || !admin_word(ctx, 1, "status")) {
-        reply_error(reply, "ERR MIGRATE STATUS is all there is: partitions move by themselves");
+        reply_error(reply, "ERR only MIGRATE STATUS is supported; partitions move automatically");
         return;
     }
     host->moves(host, &moves);

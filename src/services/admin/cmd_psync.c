@@ -54,7 +54,7 @@ static bool take_option(struct command_ctx *ctx, uint32_t at, struct conn_handsh
         handshake->has_port = true;
     } else if (admin_word(ctx, at, "version")) {
         if (value.size >= sizeof(handshake->version)) {
-            return refuse(ctx, "ERR a version is three numbers, such as 9.1.0");
+            return refuse(ctx, "ERR invalid version; expected one like 9.1.0");
         }
         memcpy(handshake->version, value.data, value.size);
         handshake->version[value.size] = '\0';
@@ -125,7 +125,7 @@ static void open_reply(struct command_ctx *ctx, const struct slice *id, int64_t 
     struct gap *gap = ctx->host->psync_open(ctx->host, ctx->conn, id, next);
     if (gap == NULL) {
         reply_error(ctx->reply, info->handshake.is_rdb_only
-                                    ? "BUSY too many RDB files are being sent"
+                                    ? "BUSY too many RDB files are being sent; retry later"
                                     : "NOMASTERLINK this node serves too many streams of changes");
         return;
     }
@@ -145,7 +145,7 @@ void psync_command(struct command_ctx *ctx)
 {
     int64_t next = 0;
     if (ctx->argc > 3) {
-        reply_error(ctx->reply, "ERR PSYNC takes no FAILOVER here: minidb is nobody's replica");
+        reply_error(ctx->reply, "ERR PSYNC FAILOVER is not supported: minidb cannot be a replica");
     } else if (!text_to_i64(ctx->argv[2], &next)) {
         reply_error(ctx->reply, no_integer);
     } else {

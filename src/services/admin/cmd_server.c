@@ -52,7 +52,7 @@ void bgsave_command(struct command_ctx *ctx)
         ctx->host->facts(ctx->host, &facts);
         reply_error(ctx->reply,
                     facts.snapshot_running
-                        ? "ERR a snapshot cannot be cancelled: it is what shortens the log"
+                        ? "ERR a snapshot cannot be cancelled: log compaction needs it"
                         : "ERR Background saving is currently not in progress or scheduled");
     } else if (ctx->argc > 2 || (ctx->argc == 2 && !admin_word(ctx, 1, "schedule"))) {
         reply_syntax_error(ctx->reply);

@@ -28,7 +28,7 @@ static bool read_partition(struct command_ctx *ctx, uint32_t at, uint32_t *out)
     int64_t number = 0;
     if (!text_to_i64(ctx->argv[at], &number) || number < 0 || number >= ctx->keyspace->count) {
         reply_errorf(ctx->reply,
-                     "ERR a partition is a number from 0 to %u (ROUTE key names a key's)",
+                     "ERR partition must be from 0 to %u; ROUTE shows a key's partition",
                      ctx->keyspace->count - 1);
         return false;
     }

@@ -175,8 +175,8 @@ bool on_admits(struct command_ctx *ctx)
     const struct command *command = ctx->command;
     if (command == NULL || (command->flags & COMMAND_FOR_NODES) == 0 ||
         (ctx->caller == NULL && !needs_no_caller(command))) {
-        reply_error(ctx->reply, "ERR the node does not run this command for others: it is of "
-                                "another version");
+        reply_error(ctx->reply,
+                    "ERR the node runs another version; send the command to it directly");
         return false;
     }
     enum command_fault fault = command_check(command, ctx->argc, ctx->argv);

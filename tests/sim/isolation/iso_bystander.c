@@ -223,8 +223,8 @@ static enum iso_symptom symptom_of(struct iso *iso, struct slice reply, struct s
     if (reply.data[0] == '-' || contains(reply, "\n-")) {
         /* A write that meets OOM when it is repeated at a new leader is answered UNKNOWN. */
         iso->has_seen_oom = iso->has_seen_oom || contains(reply, "OOM");
-        bool is_oom =
-            contains(reply, "OOM") || (iso->has_seen_oom && contains(reply, "turned away"));
+        bool is_oom = contains(reply, "OOM") ||
+                      (iso->has_seen_oom && contains(reply, "a retry of the write"));
         return is_oom ? ISO_OOM : is_unavailable(reply) ? ISO_UNAVAILABLE : ISO_ERROR;
     }
     /* In a container a node sets itself a maxmemory. */

@@ -365,7 +365,7 @@ TEST(moving_leadership_and_forgetting_nodes)
     CHECK_EQ(f.wait, COMMAND_WAIT_REPLICAS);
     f.fake.failover_result = HOST_FAILOVER_NOT_LEADER;
     f.fake.partition.leader = 1;
-    ANSWERS("FAILOVER", "-ERR this node leads nothing\r\n");
+    ANSWERS("FAILOVER", "-ERR this node leads no partition\r\n");
     ANSWERS("FAILOVER 3", "-ERR partition 3 is led by 7 (127.0.0.1:7001): ask there\r\n");
     f.fake.partition.leader = -1;
     ANSWERS("FAILOVER META", "-ERR the cluster has no leader right now\r\n");
@@ -484,7 +484,7 @@ TEST(partitions_on_their_way)
              "phase\r\n$7\r\ncopying\r\n$5\r\nbytes\r\n:1000\r\n$10\r\nbytes_done\r\n:750\r\n"
              "$7\r\npercent\r\n:75\r\n");
     ANSWERS("MIGRATE host 6379 key 0 100",
-            "-ERR MIGRATE STATUS is all there is: partitions move by themselves\r\n");
+            "-ERR only MIGRATE STATUS is supported; partitions move automatically\r\n");
     ANSWERS("REBALANCE", "*4\r\n$7\r\nleaders\r\n:7\r\n$5\r\nmoves\r\n:2\r\n");
     end(&f);
 }

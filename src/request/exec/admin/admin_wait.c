@@ -87,10 +87,10 @@ static void answer_proposed(struct dispatch *dispatch, const struct waiting_answ
     } else if (is_decided) {
         reply_ok(reply);
     } else {
-        reply_error(reply, in_time ? "UNKNOWN another node leads the cluster now: see whether it "
-                                     "has happened"
-                                   : "UNKNOWN no majority has answered in time: it may still "
-                                     "happen");
+        reply_error(reply,
+                    in_time
+                        ? "UNKNOWN the cluster's leader changed; check if the command took effect"
+                        : "UNKNOWN no majority answered in time; it may still take effect");
     }
 }
 

@@ -281,10 +281,10 @@ static const char *refusal(const struct block *block, const struct request *requ
 {
     if (blocking->condition.group.size > KEY_BYTES_MAX ||
         blocking->condition.consumer.size > KEY_BYTES_MAX) {
-        return "ERR with BLOCK the names of a group and a consumer may be as long as a key";
+        return "ERR group or consumer name is too long";
     }
     if (block->bytes + request_bytes(request, blocking) > BLOCKED_BYTES_MAX) {
-        return "ERR the clients of this node wait for too many keys";
+        return "ERR clients block on too many keys; try another node";
     }
     return NULL;
 }

@@ -416,8 +416,8 @@ static void doubts_settle(struct forward *forward, struct kept_group *group)
         at = at->next;
         if (kept->doubts > 0) {
             kept_fail(forward, kept,
-                      "UNKNOWN the way to the cluster's leader was lost, or another node leads it "
-                      "now: see whether it has happened");
+                      "UNKNOWN the cluster's leader changed or became unreachable; check if the "
+                      "command took effect");
         }
     }
 }

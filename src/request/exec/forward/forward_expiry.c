@@ -46,10 +46,9 @@ void kept_abandon(struct forward *forward, struct kept *kept)
     bool is_doubtful = kept->request.is_write && kept->doubts > 0;
     forward->stats.abandoned++;
     kept_fail(forward, kept,
-              is_doubtful ? "UNKNOWN the client had gone before the write was acknowledged; it may "
-                            "or may not take effect"
-                          : "NOQUORUM the client had gone before the request could be carried out; "
-                            "it was not");
+              is_doubtful ? "UNKNOWN the client disconnected before the write was acknowledged; it "
+                            "may or may not take effect"
+                          : "NOQUORUM the client disconnected; the request was not carried out");
 }
 
 static void kept_expire(struct forward *forward, struct kept *kept)

@@ -130,7 +130,7 @@ void forward_answer(struct forward *forward, uint64_t link, uint64_t request, st
     enum { PART_BYTES = FORWARD_FRAME_BYTES - FORWARD_WIRE_ANSWER_HEAD_BYTES_MAX };
     struct asking_link *asking = forward_link_get(forward, link);
     if (resp.size > FORWARD_ANSWERS_BYTES_MAX) {
-        resp = slice_from("-ERR the answer is too large to be passed on to another node\r\n");
+        resp = slice_from("-ERR the reply is too large to forward between nodes\r\n");
     }
     if (link != 0 && asking->bytes + resp.size > FORWARD_ANSWERS_BYTES_MAX) {
         const struct peer_hello *hello = peers_hello(forward->peers, link);
@@ -172,8 +172,7 @@ void forward_answers_take(struct forward *forward)
     size_t at = 0;
     while (answers_take_passed(forward->answers, &at, &answer)) {
         if (answer.is_bulky && answer.resp.size > bulky_room(forward, answer.link)) {
-            answer.resp = slice_from("-ERR the keys exceed what one node may tell another at once; "
-                                     "ask with SCAN\r\n");
+            answer.resp = slice_from("-ERR too many keys to forward between nodes; use SCAN\r\n");
         }
         if (UNLIKELY(answer.gaps != NULL)) {
             loans_lend(&forward->loans, answer.link, answer.request, answer.gaps);

@@ -373,8 +373,8 @@ bool forward_long_begin(struct forward *forward, uint64_t link,
     }
     if (forward->arriving_bytes + bytes > FORWARD_ARRIVING_BYTES_MAX) {
         forward_answer(forward, link, request->id,
-                       slice_from("-BUSY too many very large requests are on their way to the "
-                                  "leader; nothing was done\r\n"),
+                       slice_from("-BUSY too many large requests are being forwarded; nothing was "
+                                  "done, retry later\r\n"),
                        0, 0);
         return true;
     }

@@ -324,7 +324,7 @@ static void bundle_end(struct bundle *bundle)
     while (!list_is_empty(&bundle->requests)) {
         fail_with(bundle->txns, request_at(bundle->requests.next), "",
                   answer.data[0] == '-' ? answer
-                                        : slice_from("-UNKNOWN the answer was not understood\r\n"));
+                                        : slice_from("-UNKNOWN a node sent a malformed reply\r\n"));
     }
 }
 

@@ -37,8 +37,8 @@ enum {
 
 static const char locked[] = "TRYAGAIN its keys stayed locked by other transactions, or their "
                              "leaders kept changing; nothing was written";
-static const char too_slow[] = "ERR it needs too many rounds between groups; nothing was written. "
-                               "Declare its keys, or give them one {tag}";
+static const char too_slow[] = "ERR the request needs too many rounds between groups; nothing was "
+                               "written. Declare its keys, or give them one {tag}";
 
 static void run_on(struct batch *batch);
 static void abort_end(struct batch *batch);
@@ -286,9 +286,9 @@ static void drop_late_requests(struct batch *batch)
                                                    batch->longest_run_ms)) {
             struct buffer error = { 0 };
             buffer_printf(&error, "-%s\r\n",
-                          has_left ? "NOQUORUM the client had gone before the request could be "
-                                     "carried out; it was not"
-                                   : locked);
+                          has_left
+                              ? "NOQUORUM the client disconnected; the request was not carried out"
+                              : locked);
             fail_with(batch->txns, request, buffer_slice(&error));
             buffer_free(&error);
         }
@@ -765,7 +765,7 @@ static void on_error(struct part *part)
     }
     if (part->step == STEP_DECIDE && (is_doubt || !is_error) && !MUTANT(MUT_DOUBT_ABORTS)) {
         buffer_append_text(&batch->failure,
-                           is_error ? "" : "-UNKNOWN the decision was not understood\r\n");
+                           is_error ? "" : "-UNKNOWN the commit's reply is malformed\r\n");
         abort_end(batch); /* the others ask the home */
     } else if (is_error) {
         abort_some(batch, part);

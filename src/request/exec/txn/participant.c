@@ -13,7 +13,7 @@
 enum { TICK_MS = 10, QUEUED_PATIENCES = 2, SCRATCH_KEPT_BYTES = 256 << 10 };
 
 const char step_malformed[] =
-    "ERR a node does not understand a step of this transaction: it is of another version";
+    "ERR a node in this transaction runs another version; finish the upgrade";
 
 static const struct {
     enum job_outcome (*begin)(struct participant *participant, struct job *job);
