@@ -32,7 +32,7 @@ LONG_FUNCTIONS = {
 
 # file -> why it may have longer lines
 LONG_LINES = {
-    "src/command/command_table.def": "a table: one row a command",
+    "src/services/table.def": "a table: one row a command",
     "src/base/limits.h": "a table: one row a bound",
 }
 

@@ -5,9 +5,9 @@
 
 #include "answer/gather.h"
 #include "base/assert.h"
-#include "command/command_table.h"
 #include "services/admin/host.h"
 #include "services/admin/stop_rule.h"
+#include "services/table.h"
 
 _Static_assert((int)GATHER_NAME_BYTES == (int)HOST_ID_MAX, "a node's name fits");
 

@@ -14,10 +14,10 @@
 #include "base/mutant.h"
 #include "base/prng.h"
 #include "base/text.h"
-#include "command/command_table.h"
 #include "network/protocol/reply_check.h"
 #include "network/server/server.h"
-#include "types/generic/scan_request.h"
+#include "services/table.h"
+#include "types/common/scan_request.h"
 
 enum gather_kind {
     GATHER_SCALAR,

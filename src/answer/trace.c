@@ -5,8 +5,8 @@
 
 #include "answer/gather.h"
 #include "base/mem.h"
-#include "command/command_table.h"
 #include "io/io.h"
+#include "services/table.h"
 
 enum {
     STRIDE_MAX = 1 << 16,

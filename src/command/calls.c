@@ -6,8 +6,8 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "base/varint.h"
-#include "command/command_table.h"
 #include "network/protocol/reply_check.h"
+#include "services/table.h"
 #include "services/transaction/watch.h"
 
 enum { WORDS_FIRST = 64 };

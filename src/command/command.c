@@ -15,9 +15,9 @@
 #include "base/text.h"
 #include "command/calls.h"
 #include "command/command_store.h"
-#include "command/command_table.h"
+#include "command/stream_keys.h"
 #include "services/admin/on_nodes.h"
-#include "types/stream/stream_keys.h"
+#include "services/table.h"
 
 #include <stdio.h>
 
@@ -78,7 +78,7 @@ static const struct command command_table[ROWS_COUNT] = {
         .arguments = (ARGUMENTS),                                                                  \
         .id = COMMANDS_COUNT + SUBCOMMAND_AT(__LINE__),                                            \
     },
-#include "command/command_table.def"
+#include "services/table.def"
 #undef COMMAND
 #undef SUBCOMMAND
 };
@@ -89,7 +89,7 @@ static const struct command *const command_opcodes[COMMAND_OPCODE_END + COMMANDS
     [(OPCODE) != 0 ? (OPCODE) : COMMAND_OPCODE_END + COMMAND_ID_##NAME] =                          \
         &command_table[COMMAND_ID_##NAME],
 #define SUBCOMMAND(...)
-#include "command/command_table.def"
+#include "services/table.def"
 #undef COMMAND
 #undef SUBCOMMAND
 };
@@ -98,7 +98,7 @@ static const struct command *const command_opcodes[COMMAND_OPCODE_END + COMMANDS
     _Static_assert(sizeof(#NAME) - 1 >= 2, "lookup knows this length");                            \
     _Static_assert((OPCODE) < COMMAND_OPCODE_END, "raise COMMAND_OPCODE_END");
 #define SUBCOMMAND(...)
-#include "command/command_table.def"
+#include "services/table.def"
 #undef COMMAND
 #undef SUBCOMMAND
 
@@ -170,7 +170,7 @@ lookup_of_size(struct name_words lower, size_t size)
         return &command_table[COMMAND_ID_##NAME];                                                  \
     }
 #define SUBCOMMAND(...)
-#include "command/command_table.def"
+#include "services/table.def"
 #undef COMMAND
 #undef SUBCOMMAND
     return NULL;
@@ -184,7 +184,7 @@ COLD static const struct command *lookup_long(struct slice name)
         return &command_table[COMMAND_ID_##NAME];                                                  \
     }
 #define SUBCOMMAND(...)
-#include "command/command_table.def"
+#include "services/table.def"
 #undef COMMAND
 #undef SUBCOMMAND
     return NULL;

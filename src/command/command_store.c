@@ -5,7 +5,7 @@
 
 #include "base/assert.h"
 #include "base/hash.h"
-#include "command/command_table.h"
+#include "services/table.h"
 
 bool command_may_store(const struct command *command)
 {

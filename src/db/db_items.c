@@ -6,11 +6,11 @@
  *
  * Read next: db.c, storage/values/items.h.
  */
-#include "command/command_table.h"
 #include "db/db_internal.h"
 #include "db/effect.h"
 #include "db/notify/notify.h"
 #include "db/overlay/remote.h"
+#include "services/table.h"
 #include "storage/kv/kv_seal.h"
 #include "storage/values/items_large.h"
 

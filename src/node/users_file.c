@@ -4,13 +4,13 @@
 #include "node/users_file.h"
 
 #include "base/endian.h"
-#include "command/command_table.h"
 #include "io/log.h"
 #include "meta/user_list.h"
 #include "node/node.h"
 #include "request/exec/admin/admin.h"
 #include "services/acl/acl.h"
 #include "services/audit/audit.h"
+#include "services/table.h"
 
 enum { MARK_BYTES = 8 + 4, RETRY_MS = 500 };
 

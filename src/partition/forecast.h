@@ -12,8 +12,8 @@
  */
 #pragma once
 
-#include "command/command_table.h"
 #include "partition/shard.h"
+#include "services/table.h"
 
 /* What a command's reply consists of. */
 enum reply_shape {

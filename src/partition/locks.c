@@ -7,10 +7,10 @@
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "command/calls.h"
-#include "command/command_table.h"
 #include "db/prepared.h"
 #include "partition/patterns.h"
 #include "services/backup/readout.h"
+#include "services/table.h"
 #include "sharding/group_number.h"
 
 #include <stdlib.h>

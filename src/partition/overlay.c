@@ -8,7 +8,6 @@
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "command/calls.h"
-#include "command/command_table.h"
 #include "db/overlay/overlay.h"
 #include "db/room.h"
 #include "io/io.h"
@@ -16,6 +15,7 @@
 #include "partition/spoiled.h"
 #include "replication/consensus.h"
 #include "services/push/push.h"
+#include "services/table.h"
 #include "storage/sessions/spill.h"
 #include "types/generic/growth.h"
 

@@ -25,9 +25,9 @@
 #include "base/endian.h"
 #include "base/mem.h"
 #include "base/mutant.h"
-#include "command/command_table.h"
 #include "partition/speculation.h"
 #include "replication/consensus.h"
+#include "services/table.h"
 #include "services/transaction/fingerprint.h"
 
 enum { KEY_MARKS = 4096 }; /* among some 80 keys two have the same, and count as one key */

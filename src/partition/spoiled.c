@@ -7,10 +7,10 @@
 #include "base/mutant.h"
 #include "base/text.h"
 #include "command/calls.h"
-#include "command/command_table.h"
 #include "io/log.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
+#include "services/table.h"
 #include "storage/kv/keyspace.h"
 #include "storage/kv/kv_seal.h"
 

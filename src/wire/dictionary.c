@@ -7,8 +7,8 @@
 #include "base/mem.h"
 #include "base/spool.h"
 #include "base/wire.h"
-#include "command/command_table.h"
 #include "services/catalog/attached.h"
+#include "services/table.h"
 
 enum { MARK_BYTES = 2, NOT_KEPT = DICTIONARY_TEXTS_MAX };
 

@@ -218,7 +218,7 @@ class Manual(harness.TestCase):
         sources = "".join(map(read, ROOT.glob("src/**/*.[ch]")))
         # Errors are made in many ways, so every text that begins with a word in capitals is one,
         # unless that word belongs to a command or is among NO_ERROR_WORDS.
-        table = read("src/command/command_table.def").upper()
+        table = read("src/services/table.def").upper()
         others = NO_ERROR_WORDS | set(re.findall(r"\w+", table))
         texts = re.sub(r'"(\w+) ', lambda m: "" if m[1] in others else m[0], sources)
         first_cells = "".join(re.findall(r"(?m)^\|[^|]*", read(TROUBLESHOOTING)))
@@ -234,7 +234,7 @@ class Manual(harness.TestCase):
             self.assertEqual({name for name in names if f"`{name}`" not in first_cells}, set())
 
     def test_the_commands_for_a_full_disk_are_those_of_the_table(self):
-        rows = re.split(r"(?m)^(?=(?:SUB)?COMMAND\()", read("src/command/command_table.def"))[1:]
+        rows = re.split(r"(?m)^(?=(?:SUB)?COMMAND\()", read("src/services/table.def"))[1:]
         names = {" ".join(re.findall(r"\w+", row)[1:2 + row.startswith("SUB")]).upper()
                  for row in rows if "COMMAND_FREES" in row}
         section = read("docs/operations/DISK.md").split("| of | commands |")[1].split("\n\n")[0]

@@ -4,9 +4,9 @@
  */
 #include "several.h"
 
-#include "command/command_table.h"
 #include "request/exec/txn/coordinator.h"
 #include "services/script/interpreter.h"
+#include "services/table.h"
 
 static const char one_sha[] = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db"; /* of "return 1" */
 

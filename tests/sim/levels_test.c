@@ -7,9 +7,9 @@
  */
 #include "several.h"
 
-#include "command/command_table.h"
 #include "network/protocol/protocol_resp.h"
 #include "request/exec/read/quorum.h"
+#include "services/table.h"
 
 #include <glob.h>
 

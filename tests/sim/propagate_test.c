@@ -13,7 +13,7 @@
 #include "base/text.h"
 #include "changes/psync/encoder.h"
 #include "storage/values/stream.h"
-#include "unit/command/test_lines.h"
+#include "unit/services/test_lines.h"
 #include "unit/test.h"
 #include "workload/workload.h"
 

@@ -68,12 +68,12 @@ def rows_of(paths):
 
 
 def in_process_program():
-    """Beside the server: build/<variant>/tests/command/spec_stdio_test."""
+    """Beside the server: build/<variant>/tests/services/spec_stdio_test."""
     folder = os.path.dirname(harness.MINIDB)
     if os.path.basename(folder) == "build":
         folder = os.path.join(folder, "release")
     return os.environ.get("SPEC_STDIO",
-                          os.path.join(folder, "tests", "command", "spec_stdio_test"))
+                          os.path.join(folder, "tests", "services", "spec_stdio_test"))
 
 
 def witness(server):

@@ -12,8 +12,8 @@
 #include "cli/archive/sidecar.h"
 #include "cli/migrate/cli_key_set.h"
 #include "cli/migrate/cli_replay.h"
-#include "command/command_table.h"
 #include "io/linux/io_machine.h"
+#include "services/table.h"
 
 #include <errno.h>
 #include <inttypes.h>

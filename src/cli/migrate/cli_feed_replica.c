@@ -9,7 +9,7 @@
  */
 #include "base/text.h"
 #include "cli/migrate/cli_feed.h"
-#include "command/command_table.h"
+#include "services/table.h"
 
 #include <fcntl.h>
 #include <signal.h>

@@ -7,8 +7,8 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "cli/migrate/cli_key_set.h"
-#include "command/command_table.h"
-#include "command/sizes.h"
+#include "services/sizes.h"
+#include "services/table.h"
 
 enum { STILL_MS = 1 };
 

@@ -23,7 +23,7 @@ static const struct builtin builtins[] = {
 #define SUBCOMMAND(parent, name, function, arity, flags, first, last, step, since, complexity,     \
                    arguments, summary)                                                             \
     { #parent, #name, "", since, complexity, arguments, summary },
-#include "command/command_table.def"
+#include "services/table.def"
 #undef COMMAND
 #undef SUBCOMMAND
 };

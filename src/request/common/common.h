@@ -5,12 +5,12 @@
 
 #include "answer/trace.h"
 #include "command/calls.h"
-#include "command/command_table.h"
-#include "command/sizes.h"
 #include "replication/consensus.h"
 #include "request/common/dispatch.h"
 #include "request/request.h"
 #include "services/backup/readout.h"
+#include "services/sizes.h"
+#include "services/table.h"
 
 struct acl_denial;
 
@@ -94,7 +94,7 @@ static inline bool request_is_pop(const struct request *request)
            (command_effect(request->command, request->argc, request->argv) & COMMAND_POPS) != 0;
 }
 
-/* See command/sizes.h. */
+/* See services/sizes.h. */
 static inline bool request_is_oversized(const struct shard *shard, const struct request *request)
 {
     return UNLIKELY(request->wire_bytes > SIZES_PLAIN_BYTES) &&

@@ -11,8 +11,8 @@
 
 #include "base/text.h"
 #include "command/calls.h"
-#include "command/command_table.h"
 #include "services/script/caller.h"
+#include "services/table.h"
 
 static bool looks_at_all(const struct command *command)
 {

@@ -7,7 +7,7 @@
  */
 #include "request/front/front_internal.h"
 
-#include "command/command_table.h"
+#include "services/table.h"
 
 static bool leaves_state(const struct command *command)
 {

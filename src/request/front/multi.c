@@ -23,12 +23,12 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "command/calls.h"
-#include "command/command_table.h"
 #include "config/config.h"
 #include "meta/members.h"
 #include "network/server/transaction.h"
 #include "partition/snapshot/snapshots.h"
 #include "request/common/replies.h"
+#include "services/table.h"
 #include "storage/kv/kv_entry.h"
 
 static const char not_allowed[] = "ERR Command not allowed inside a transaction";

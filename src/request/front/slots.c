@@ -20,12 +20,12 @@
 #include "base/assert.h"
 #include "base/hash.h"
 #include "base/text.h"
-#include "command/command_table.h"
 #include "config/config.h"
 #include "meta/members.h"
 #include "partition/snapshot/snapshots.h"
 #include "replication/consensus.h"
 #include "services/admin/admin.h"
+#include "services/table.h"
 
 static bool refuse(struct dispatch *dispatch, struct request *request, const char *message)
 {

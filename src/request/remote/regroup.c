@@ -13,12 +13,12 @@
 
 #include "base/mem.h"
 #include "base/mutant.h"
-#include "command/command_table.h"
 #include "partition/overlay.h"
 #include "request/common/seen.h"
 #include "request/exec/forward/forward_internal.h"
 #include "request/exec/txn/span.h"
 #include "request/route/route.h"
+#include "services/table.h"
 
 /* A request may become one for each partition.  With so many kept, no further read is split. */
 enum { SPLIT_KEPT_MAX = 1 << 21 };

@@ -8,10 +8,10 @@
 #include "request/remote/remote.h"
 
 #include "base/mem.h"
-#include "command/sizes.h"
 #include "io/log.h"
 #include "request/exec/forward/forward_internal.h"
 #include "request/route/route.h"
+#include "services/sizes.h"
 
 enum { GROUP_NUMBERS_MAX = 1 << 16 }; /* GROUP_META is the last of them */
 enum { ARGS_KEPT_MAX = 64 << 10 };    /* a larger scratch array of arguments is given back */

@@ -22,10 +22,10 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "base/thresholds.h"
-#include "command/command_table.h"
 #include "request/exec/forward/forward.h"
 #include "request/exec/leader/leader.h"
 #include "request/exec/txn/span.h"
+#include "services/table.h"
 
 #include <stdio.h>
 

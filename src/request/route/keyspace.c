@@ -12,14 +12,13 @@
  * database is done in one call, and in a large one no partition is asked in vain.  What was found
  * beyond COUNT is not used; the cursor stops behind the last partition that was, or inside it.
  *
- * Read next: gather.h, types/generic/scan_request.h, types/generic/cmd_keyspace.c (a part).
+ * Read next: gather.h, types/common/scan_request.h, types/generic/cmd_keyspace.c (a part).
  */
 #include "answer/gather.h"
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "base/text.h"
-#include "command/command_table.h"
 #include "config/config.h"
 #include "io/io.h"
 #include "meta/members.h"
@@ -27,7 +26,8 @@
 #include "partition/snapshot/snapshots.h"
 #include "request/route/plan.h"
 #include "request/route/route.h"
-#include "types/generic/scan_request.h"
+#include "services/table.h"
+#include "types/common/scan_request.h"
 
 enum { SCAN_PARTS_MAX = 256 }; /* partitions asked in one call, however few keys they hold */
 

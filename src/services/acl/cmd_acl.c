@@ -2,8 +2,8 @@
  * cmd_acl.c — the subcommands of ACL that change no user.
  */
 #include "base/arena.h"
-#include "command/command_acl.h"
 #include "services/acl/acl.h"
+#include "services/acl/categories.h"
 
 enum { LOG_SHOWN = 10, GENPASS_BITS = 256, GENPASS_BITS_MAX = 4096 };
 

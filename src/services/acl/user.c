@@ -6,7 +6,7 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/text.h"
-#include "command/command_acl.h"
+#include "services/acl/categories.h"
 #include "services/admin/command_specs.h"
 
 #include <ctype.h>

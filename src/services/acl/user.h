@@ -13,7 +13,7 @@
 #include "base/database.h"
 #include "base/endian.h"
 #include "base/sha256.h"
-#include "command/command_table.h"
+#include "services/table.h"
 
 enum { ACL_ROWS = COMMANDS_COUNT + SUBCOMMANDS_COUNT, ACL_HASH_DIGITS = 2 * SHA256_BYTES };
 enum { ACL_ROW_WORDS = (ACL_ROWS + 63) / 64, ACL_CATEGORIES_MAX = 32 };

@@ -7,9 +7,9 @@
 #pragma once
 
 #include "base/compiler.h"
-#include "command/command_table.h"
 #include "network/server/server.h"
 #include "services/admin/host.h"
+#include "services/table.h"
 
 /* The version of Redis whose replies minidb copies: libraries refuse servers they think too old. */
 #define REDIS_VERSION "7.2.4"

@@ -5,9 +5,9 @@
  */
 #include "base/position.h"
 #include "command/args.h"
-#include "command/command_table.h"
 #include "network/server/server.h"
 #include "services/admin/host.h"
+#include "services/table.h"
 
 void changes_command(struct command_ctx *ctx)
 {

@@ -9,12 +9,12 @@
  */
 #include "base/assert.h"
 #include "base/text.h"
-#include "command/command_acl.h"
 #include "command/command_store.h"
+#include "command/stream_keys.h"
+#include "services/acl/categories.h"
 #include "services/admin/admin.h"
 #include "services/admin/command_docs.h"
 #include "services/admin/command_specs.h"
-#include "types/stream/stream_keys.h"
 
 #include <stdio.h>
 

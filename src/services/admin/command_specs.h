@@ -3,9 +3,9 @@
  */
 #pragma once
 
-#include "command/command_acl.h"
-#include "command/command_table.h"
 #include "network/protocol/reply.h"
+#include "services/acl/categories.h"
+#include "services/table.h"
 
 /* Where the keys are and what is done with them, as Redis's key specifications. */
 void command_key_specs_reply(struct reply *reply, const struct command_view *view);

@@ -4,12 +4,12 @@
 #include "services/audit/audit.h"
 
 #include "base/hash.h"
-#include "command/command_table.h"
 #include "io/log.h"
 #include "network/server/server.h"
 #include "services/acl/acl.h"
 #include "services/admin/host.h"
 #include "services/audit/redact.h"
+#include "services/table.h"
 
 /* ── commands ────────────────────────────────────────────────────────────────────────────────── */
 

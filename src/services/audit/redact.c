@@ -3,9 +3,9 @@
  */
 #include "services/audit/redact.h"
 
-#include "command/command_table.h"
 #include "services/acl/secrets.h"
 #include "services/admin/host.h"
+#include "services/table.h"
 
 const char redacted[] = "(redacted)";
 

@@ -34,12 +34,12 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "command/args.h"
-#include "command/command_table.h"
 #include "rdb/rdb_file.h"
 #include "rdb/rdb_value.h"
 #include "services/admin/admin.h"
 #include "services/admin/host.h"
 #include "services/catalog/catalog.h"
+#include "services/table.h"
 #include "storage/kv/kv_entry.h"
 #include "storage/kv/kv_seal.h"
 

@@ -5,7 +5,7 @@
 
 #include "base/database.h"
 #include "base/endian.h"
-#include "command/command_table.h"
+#include "services/table.h"
 
 enum { SHA_AT = CATALOG_KEY_BYTES, SIZE_AT = SHA_AT + CATALOG_SHA_DIGITS, NAME_AT = SIZE_AT + 4 };
 

@@ -11,11 +11,11 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "command/calls.h"
-#include "command/command_table.h"
 #include "rdb/rdb_file.h"
 #include "rdb/rdb_payload.h"
 #include "services/catalog/catalog_tables.h"
 #include "services/script/engine.h"
+#include "services/table.h"
 
 enum { HAS_DESCRIPTION = 128, QUOTED_BYTES_MAX = 128 };
 

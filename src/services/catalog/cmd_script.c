@@ -5,9 +5,9 @@
  */
 #include "base/text.h"
 #include "command/args.h"
-#include "command/command_table.h"
 #include "services/catalog/catalog_tables.h"
 #include "services/script/engine.h"
+#include "services/table.h"
 
 /* False: it does not compile, and that was answered. */
 static bool body_is_good(struct command_ctx *ctx)

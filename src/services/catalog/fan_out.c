@@ -3,7 +3,7 @@
  */
 #include "services/catalog/fan_out.h"
 
-#include "command/command_table.h"
+#include "services/table.h"
 
 void fan_out_rewrite(const struct command *command, uint32_t *argc, const struct slice **argv,
                      struct arena *arena)

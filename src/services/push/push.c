@@ -16,7 +16,7 @@
 #include "services/push/tracking.h"
 #include "storage/kv/kv_block.h"
 #include "storage/wal/entry.h"
-#include "types/string/text_reply.h"
+#include "types/common/text_reply.h"
 
 enum { SCRATCH_BYTES_MAX = 64 << 10 }; /* a larger buffer is not kept */
 

@@ -11,7 +11,6 @@
 
 #include "base/seal.h"
 #include "base/text.h"
-#include "command/sizes.h"
 #include "db/effect.h"
 #include "db/overlay/remote.h"
 #include "services/acl/acl.h"
@@ -22,6 +21,7 @@
 #include "services/push/tracking.h"
 #include "services/script/convert.h"
 #include "services/script/overrides.h"
+#include "services/sizes.h"
 
 #include <math.h>
 #include <stdio.h>

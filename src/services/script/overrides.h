@@ -14,7 +14,7 @@
  * on `10 / 2 .. ''`.  tests/spec/commands/lua.txt has more.
  *
  * A script can be suspended anywhere, also inside pcall, by running it on a C stack of its own:
- * Lua 5.1 keeps protected calls by Lua thread (tests/unit/command/interpreter_test.c).
+ * Lua 5.1 keeps protected calls by Lua thread (tests/unit/services/interpreter_test.c).
  */
 #pragma once
 

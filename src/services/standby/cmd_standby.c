@@ -6,8 +6,8 @@
  */
 #include "base/text.h"
 #include "command/args.h"
-#include "command/command_table.h"
 #include "services/standby/standby.h"
+#include "services/table.h"
 
 enum { SPREAD_MS = 1000 }; /* how often the record of partition 0 is copied to the other groups */
 

@@ -5,8 +5,8 @@
 
 #include "base/assert.h"
 #include "command/calls.h"
-#include "command/command_table.h"
 #include "services/admin/admin.h"
+#include "services/table.h"
 #include "storage/kv/kv_entry.h"
 #include "storage/kv/kv_seal.h"
 

@@ -5,9 +5,9 @@
 
 #include "base/hash.h"
 #include "command/calls.h"
-#include "command/command_table.h"
 #include "services/catalog/attached.h"
 #include "services/script/caller.h"
+#include "services/table.h"
 
 static bool is_script(const struct call *call)
 {

@@ -3,8 +3,8 @@
  */
 #include "services/transaction/watch.h"
 
-#include "command/command_table.h"
 #include "db/db_internal.h"
+#include "services/table.h"
 #include "storage/kv/kv_entry.h"
 #include "storage/kv/removals.h"
 

@@ -4,7 +4,7 @@
 #include "types/generic/blocking.h"
 
 #include "base/assert.h"
-#include "command/command_table.h"
+#include "services/table.h"
 #include "types/stream/stream_request.h"
 
 /* ── the request ─────────────────────────────────────────────────────────────────────────────── */

@@ -9,11 +9,11 @@
  */
 #include "base/text.h"
 #include "command/args.h"
-#include "command/command_table.h"
+#include "command/stream_keys.h"
 #include "db/notify/notify.h"
+#include "services/table.h"
+#include "types/common/items_reply.h"
 #include "types/generic/blocking.h"
-#include "types/generic/items_reply.h"
-#include "types/stream/stream_keys.h"
 
 /* ── the request ─────────────────────────────────────────────────────────────────────────────── */
 

@@ -12,9 +12,9 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "command/args.h"
-#include "command/command_table.h"
 #include "db/effect.h"
 #include "db/notify/notify.h"
+#include "services/table.h"
 
 static const char out_of_range[] = "ERR DB index is out of range";
 

@@ -14,13 +14,13 @@
 #include "base/limits.h"
 #include "base/text.h"
 #include "command/args.h"
-#include "command/command_table.h"
 #include "db/notify/notify.h"
 #include "db/room.h"
 #include "rdb/rdb_payload.h"
 #include "rdb/rdb_value.h"
+#include "services/table.h"
+#include "types/common/text_reply.h"
 #include "types/stream/stream_request.h"
-#include "types/string/text_reply.h"
 
 enum { DUMP_ITEM_BYTES_MAX = 40 }; /* beside its text: sizes, and the score */
 

@@ -9,8 +9,8 @@
  */
 #include "base/text.h"
 #include "command/args.h"
-#include "command/command_table.h"
 #include "db/notify/notify.h"
+#include "services/table.h"
 
 struct expire_conditions {
     bool nx, xx, gt, lt;

@@ -9,10 +9,10 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "command/args.h"
-#include "command/command_table.h"
-#include "types/generic/items_reply.h"
-#include "types/generic/members.h"
-#include "types/generic/scan_request.h"
+#include "services/table.h"
+#include "types/common/items_reply.h"
+#include "types/common/members.h"
+#include "types/common/scan_request.h"
 
 /* ── at random ───────────────────────────────────────────────────────────────────────────────── */
 

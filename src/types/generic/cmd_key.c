@@ -9,8 +9,8 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "command/args.h"
-#include "command/command_table.h"
 #include "db/notify/notify.h"
+#include "services/table.h"
 #include "storage/kv/kv_entry.h"
 #include "types/generic/encoding.h"
 

@@ -17,11 +17,11 @@
 #include "base/prng.h"
 #include "base/text.h"
 #include "command/args.h"
-#include "command/command_table.h"
 #include "db/effect.h"
+#include "services/table.h"
 #include "storage/kv/kv_random.h"
+#include "types/common/scan_request.h"
 #include "types/generic/encoding.h"
-#include "types/generic/scan_request.h"
 
 enum {
     WALK_STEP = 1024, /* entries taken from a partition at once */

@@ -14,11 +14,11 @@
 #include "base/sort.h"
 #include "base/text.h"
 #include "command/args.h"
-#include "command/command_table.h"
 #include "db/notify/notify.h"
 #include "db/room.h"
-#include "types/generic/items_reply.h"
-#include "types/generic/members.h"
+#include "services/table.h"
+#include "types/common/items_reply.h"
+#include "types/common/members.h"
 
 #include <math.h>
 

@@ -10,7 +10,7 @@
  */
 #pragma once
 
-#include "command/command_table.h"
+#include "services/table.h"
 
 /* Less than this beyond the size of the request is not worth counting. */
 enum { GROWTH_IGNORED_BYTES = 4 << 10 };

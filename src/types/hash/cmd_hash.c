@@ -7,11 +7,11 @@
  */
 #include "base/text.h"
 #include "command/args.h"
-#include "command/command_table.h"
 #include "db/notify/notify.h"
-#include "types/generic/decimal.h"
-#include "types/generic/items_range.h"
-#include "types/generic/items_reply.h"
+#include "services/table.h"
+#include "types/common/decimal.h"
+#include "types/common/items_range.h"
+#include "types/common/items_reply.h"
 
 /* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
 

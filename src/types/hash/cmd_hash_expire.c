@@ -12,9 +12,9 @@
  */
 #include "base/text.h"
 #include "command/args.h"
-#include "command/command_table.h"
 #include "db/notify/notify.h"
-#include "types/generic/items_reply.h"
+#include "services/table.h"
+#include "types/common/items_reply.h"
 
 /* Redis's: 46 bits. */
 static const int64_t FIELD_EXPIRE_MS_MAX = (INT64_C(1) << 46) - 1;

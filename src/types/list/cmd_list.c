@@ -11,14 +11,14 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "command/args.h"
-#include "command/command_table.h"
 #include "db/notify/key_messages.h"
 #include "db/notify/notify.h"
 #include "db/overlay/remote.h"
+#include "services/table.h"
 #include "storage/kv/kv_block.h"
-#include "types/generic/items_range.h"
-#include "types/generic/items_reply.h"
-#include "types/generic/ranks.h"
+#include "types/common/items_range.h"
+#include "types/common/items_reply.h"
+#include "types/common/ranks.h"
 
 enum end { LEFT, RIGHT };
 

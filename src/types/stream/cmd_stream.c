@@ -12,11 +12,11 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "command/args.h"
-#include "command/command_table.h"
 #include "db/notify/notify.h"
+#include "services/table.h"
 #include "storage/values/stream_idmp.h"
-#include "types/generic/items_range.h"
-#include "types/generic/items_reply.h"
+#include "types/common/items_range.h"
+#include "types/common/items_reply.h"
 #include "types/stream/stream_references.h"
 
 /* ── XADD, XTRIM ─────────────────────────────────────────────────────────────────────────────── */

@@ -6,8 +6,8 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "command/args.h"
-#include "command/command_table.h"
 #include "db/notify/notify.h"
+#include "services/table.h"
 #include "types/stream/stream_references.h"
 
 enum { NOT_FOUND = -1, DELETED = 1, STILL_NEEDED = 2 };

@@ -10,9 +10,9 @@
  */
 #include "base/text.h"
 #include "command/args.h"
-#include "command/command_table.h"
 #include "db/notify/notify.h"
-#include "types/generic/items_reply.h"
+#include "services/table.h"
+#include "types/common/items_reply.h"
 #include "types/stream/stream_request.h"
 
 /* ── XGROUP ──────────────────────────────────────────────────────────────────────────────────── */

@@ -6,9 +6,9 @@
 #include "base/assert.h"
 #include "base/limits.h"
 #include "base/text.h"
-#include "command/command_table.h"
-#include "types/generic/items_range.h"
-#include "types/string/text_reply.h"
+#include "services/table.h"
+#include "types/common/items_range.h"
+#include "types/common/text_reply.h"
 
 enum { ID_TEXT_MAX = 2 * TEXT_I64_BYTES_MAX + 1, FIELD_FRAME_BYTES = 8, ENTRY_FRAME_BYTES = 48 };
 

@@ -8,10 +8,10 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "command/args.h"
-#include "command/command_table.h"
 #include "db/notify/notify.h"
+#include "services/table.h"
+#include "types/common/text_reply.h"
 #include "types/string/bits.h"
-#include "types/string/text_reply.h"
 
 enum overflow { OVERFLOW_WRAP, OVERFLOW_SAT, OVERFLOW_FAIL };
 

@@ -10,11 +10,11 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "command/args.h"
-#include "command/command_table.h"
 #include "db/notify/notify.h"
 #include "db/room.h"
+#include "services/table.h"
+#include "types/common/text_reply.h"
 #include "types/string/bits.h"
-#include "types/string/text_reply.h"
 
 /* ── bits.h ──────────────────────────────────────────────────────────────────────────────────── */
 

@@ -6,14 +6,14 @@
  * Everything is checked before it is logged; so a wrong condition is an error for a key that does
  * not exist as well, where Redis answers 0.
  *
- * Read next: condition.h, cmd_set.c (SET and SETV).
+ * Read next: condition.h, cmd_get_set.c (SET and SETV).
  */
 #include "command/args.h"
-#include "command/command_table.h"
 #include "db/effect.h"
 #include "db/notify/notify.h"
+#include "services/table.h"
+#include "types/common/text_reply.h"
 #include "types/string/condition.h"
-#include "types/string/text_reply.h"
 
 /* A value and its version, for IFVERSION: nil and 0 when there is none. */
 void getv_command(struct command_ctx *ctx)

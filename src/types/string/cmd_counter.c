@@ -7,9 +7,9 @@
  */
 #include "base/text.h"
 #include "command/args.h"
-#include "command/command_table.h"
 #include "db/notify/notify.h"
-#include "types/generic/decimal.h"
+#include "services/table.h"
+#include "types/common/decimal.h"
 
 static void add_integer(struct command_ctx *ctx, int64_t increment)
 {

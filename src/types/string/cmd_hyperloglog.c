@@ -8,9 +8,9 @@
  * Read next: hll.h.
  */
 #include "base/mem.h"
-#include "command/command_table.h"
 #include "db/notify/notify.h"
-#include "types/generic/slices.h"
+#include "services/table.h"
+#include "types/common/slices.h"
 #include "types/string/hll.h"
 
 /* Merges what an entry holds, if there is one; false when an error has been written. */

@@ -8,9 +8,9 @@
  */
 #include "base/text.h"
 #include "command/args.h"
-#include "command/command_table.h"
 #include "db/notify/notify.h"
-#include "types/generic/decimal.h"
+#include "services/table.h"
+#include "types/common/decimal.h"
 
 #include <math.h>
 

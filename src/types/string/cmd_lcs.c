@@ -11,7 +11,7 @@
 #include "base/buffer.h"
 #include "base/mem.h"
 #include "command/args.h"
-#include "command/command_table.h"
+#include "services/table.h"
 
 struct lcs_options {
     bool len;

@@ -10,10 +10,10 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "command/args.h"
-#include "command/command_table.h"
 #include "db/notify/notify.h"
-#include "types/generic/items_reply.h"
-#include "types/string/text_reply.h"
+#include "services/table.h"
+#include "types/common/items_reply.h"
+#include "types/common/text_reply.h"
 
 /* ── several keys ────────────────────────────────────────────────────────────────────────────── */
 

@@ -11,7 +11,7 @@
  * back is another version.
  *
  * Conditions are checked when the write is applied, on every replica alike: between check and write
- * there is nothing.  Read next: cmd_set.c, cmd_condition.c.
+ * there is nothing.  Read next: cmd_get_set.c, cmd_condition.c.
  */
 #pragma once
 

@@ -10,8 +10,8 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "command/calls.h"
-#include "command/command_table.h"
-#include "types/generic/decimal.h"
+#include "services/table.h"
+#include "types/common/decimal.h"
 #include "types/zset/geo_args.h"
 
 #include <stdio.h>

@@ -12,10 +12,10 @@
 #include "base/mem.h"
 #include "base/sort.h"
 #include "base/text.h"
-#include "command/command_table.h"
 #include "db/notify/notify.h"
 #include "db/room.h"
-#include "types/generic/items_reply.h"
+#include "services/table.h"
+#include "types/common/items_reply.h"
 #include "types/zset/geo_args.h"
 
 /* Which commands these are; bits, since options belong to some of them. */

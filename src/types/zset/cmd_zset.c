@@ -10,10 +10,10 @@
  */
 #include "base/text.h"
 #include "command/args.h"
-#include "command/command_table.h"
 #include "db/notify/notify.h"
-#include "types/generic/items_range.h"
-#include "types/generic/items_reply.h"
+#include "services/table.h"
+#include "types/common/items_range.h"
+#include "types/common/items_reply.h"
 #include "types/zset/zset_range.h"
 
 #include <math.h>

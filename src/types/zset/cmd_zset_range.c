@@ -8,9 +8,9 @@
  * Read next: zset_range.h.
  */
 #include "command/args.h"
-#include "command/command_table.h"
 #include "db/notify/notify.h"
 #include "db/room.h"
+#include "services/table.h"
 #include "types/zset/zset_range.h"
 
 /* ── ranges with options ─────────────────────────────────────────────────────────────────────── */

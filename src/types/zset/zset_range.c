@@ -7,8 +7,8 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "storage/values/packed.h"
-#include "types/generic/items_range.h"
-#include "types/generic/items_reply.h"
+#include "types/common/items_range.h"
+#include "types/common/items_reply.h"
 
 #include <math.h>
 

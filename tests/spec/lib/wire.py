@@ -4,7 +4,7 @@ A reply is: int, float, bool, None, bytes (bulk), Status, Error, list, Map (list
 JSON cannot tell a status from a bulk: both come as bytes.
 
 Targets are endpoints with connect(protocol): Tcp (minidb or redis on a port) and InProcess (the
-program tests/unit/command/spec_stdio_test).
+program tests/unit/services/spec_stdio_test).
 """
 
 import base64

@@ -21,9 +21,9 @@
 #pragma once
 
 #include "base/list.h"
-#include "command/command_table.h"
 #include "request/exec/block/block_links.h"
 #include "request/request.h"
+#include "services/table.h"
 
 enum standing_state {
     STANDING_NONE,

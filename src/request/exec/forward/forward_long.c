@@ -17,10 +17,10 @@
 #include "base/assert.h"
 #include "base/endian.h"
 #include "base/mem.h"
-#include "command/command_table.h"
 #include "meta/members.h"
 #include "replication/consensus.h"
 #include "request/common/dispatch.h"
+#include "services/table.h"
 
 enum {
     PART_HEAD_BYTES = 8,                    /* the id */

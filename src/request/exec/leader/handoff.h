@@ -17,8 +17,8 @@
  */
 #pragma once
 
-#include "command/command_table.h"
 #include "request/request.h"
+#include "services/table.h"
 
 struct dispatch;
 

@@ -5,10 +5,10 @@
 
 #include "base/hash.h"
 #include "base/mutant.h"
-#include "command/command_table.h"
 #include "network/protocol/reply_check.h"
 #include "partition/settled.h"
 #include "replication/consensus.h"
+#include "services/table.h"
 
 /* Log indexes have 48 bits: a digest of several versions is told from one. */
 static const uint64_t OF_SEVERAL = 1ull << 63;

@@ -9,12 +9,12 @@
 #include "base/endian.h"
 #include "base/limits.h"
 #include "base/mutant.h"
-#include "command/command_table.h"
 #include "partition/locks.h"
 #include "partition/settled.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
 #include "request/common/common.h"
+#include "services/table.h"
 
 enum { FRAME_BYTES = 128 << 10 }; /* a frame with so much is full */
 

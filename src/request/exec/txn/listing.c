@@ -9,7 +9,7 @@
 #include "base/text.h"
 #include "io/linux/io_standby.h"
 #include "services/standby/standby.h"
-#include "types/generic/scan_request.h"
+#include "types/common/scan_request.h"
 
 struct name {
     struct slice key;

@@ -10,10 +10,10 @@
 
 #include "base/mem.h"
 #include "base/text.h"
+#include "command/stream_keys.h"
 #include "db/notify/key_messages.h"
 #include "types/generic/blocking.h"
 #include "types/generic/encoding.h"
-#include "types/stream/stream_keys.h"
 
 /* ── parts ───────────────────────────────────────────────────────────────────────────────────── */
 

@@ -1,7 +1,7 @@
 /*
  * ranks_test.c — random choices are fair, and what is removed is what was meant.
  */
-#include "types/generic/ranks.h"
+#include "types/common/ranks.h"
 
 #include "base/text.h"
 #include "test.h"

@@ -7,7 +7,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/prng.h"
-#include "types/generic/decimal.h"
+#include "types/common/decimal.h"
 
 /* The sum as text, or "nan" / "inf" for the errors. */
 static const char *add(const char *a, const char *b, char out[DECIMAL_BYTES_MAX + 1])

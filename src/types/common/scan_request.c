@@ -1,7 +1,7 @@
 /*
  * scan_request.c — see scan_request.h.
  */
-#include "types/generic/scan_request.h"
+#include "types/common/scan_request.h"
 
 #include "base/text.h"
 #include "command/command.h"

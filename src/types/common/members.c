@@ -1,7 +1,7 @@
 /*
  * members.c — see members.h.
  */
-#include "types/generic/members.h"
+#include "types/common/members.h"
 
 #include "base/mem.h"
 #include "base/text.h"

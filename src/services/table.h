@@ -1,5 +1,5 @@
 /*
- * command_table.h — what expanding command_table.def gives: ids and prototypes.
+ * table.h — what expanding command_table.def gives: ids and prototypes.
  *
  * Included by command.c and by every cmd_*.c (so that each function is checked against its row).
  * A function may serve several rows and is then declared several times, which is harmless.
@@ -12,7 +12,7 @@
 enum command_id {
 #define COMMAND(NAME, ...) COMMAND_ID_##NAME,
 #define SUBCOMMAND(...)
-#include "command/command_table.def"
+#include "services/table.def"
 #undef COMMAND
 #undef SUBCOMMAND
     COMMANDS_COUNT
@@ -25,7 +25,7 @@ enum {
 /* How many there are before the command: where its own begin.  It takes no number itself. */
 #define COMMAND(NAME, ...) SUBCOMMANDS_##NAME, SUBCOMMANDS_BEFORE_##NAME = SUBCOMMANDS_##NAME - 1,
 #define SUBCOMMAND(...) SUBCOMMAND_AT(__LINE__),
-#include "command/command_table.def"
+#include "services/table.def"
 #undef COMMAND
 #undef SUBCOMMAND
     SUBCOMMANDS_COUNT
@@ -33,7 +33,7 @@ enum {
 
 #define COMMAND(NAME, FUNCTION, ...) command_fn FUNCTION;
 #define SUBCOMMAND(PARENT, NAME, FUNCTION, ...) command_fn FUNCTION;
-#include "command/command_table.def"
+#include "services/table.def"
 #undef COMMAND
 #undef SUBCOMMAND
 

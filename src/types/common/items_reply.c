@@ -1,7 +1,7 @@
 /*
  * items_reply.c — see items_reply.h.
  */
-#include "types/generic/items_reply.h"
+#include "types/common/items_reply.h"
 
 #include "base/assert.h"
 #include "db/room.h"

@@ -1,7 +1,7 @@
 /*
  * text_reply.c — see text_reply.h.
  */
-#include "types/string/text_reply.h"
+#include "types/common/text_reply.h"
 
 #include "base/crc64.h"
 #include "base/mem.h"
@@ -10,7 +10,7 @@
 #include "storage/kv/kv_block.h"
 #include "storage/kv/kv_seal.h"
 #include "storage/values/items_large.h"
-#include "types/generic/items_reply.h"
+#include "types/common/items_reply.h"
 
 struct frozen_text {
     struct gap gap;

@@ -1,10 +1,10 @@
 /*
  * sizes.c — see sizes.h.
  */
-#include "command/sizes.h"
+#include "services/sizes.h"
 
 #include "command/calls.h"
-#include "command/command_table.h"
+#include "services/table.h"
 
 const char sizes_too_large[] =
     "ERR what this command needs in one place is more than 8 MiB: send it in smaller pieces "

@@ -1,7 +1,7 @@
 /*
  * slices.c — see slices.h.
  */
-#include "types/generic/slices.h"
+#include "types/common/slices.h"
 
 #include "base/hash.h"
 #include "base/mem.h"

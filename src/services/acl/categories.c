@@ -1,12 +1,12 @@
 /*
- * command_acl.c — ACL categories out of flags and groups.
+ * categories.c — ACL categories out of flags and groups.
  *
  * Read next: cmd_acl.c, cmd_command.c.
  */
-#include "command/command_acl.h"
+#include "services/acl/categories.h"
 
 #include "base/assert.h"
-#include "command/command_table.h"
+#include "services/table.h"
 
 #include <stdio.h>
 

@@ -1,5 +1,5 @@
 /*
- * cmd_set.c — SET and its relatives: whole values, conditions and expiries.
+ * cmd_get_set.c — SET and its relatives: whole values, conditions and expiries.
  *
  *   SET SETV SETNX SETEX PSETEX GETSET GET GETDEL GETEX MSETEX
  *
@@ -18,10 +18,10 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "command/args.h"
-#include "command/command_table.h"
 #include "db/notify/notify.h"
+#include "services/table.h"
+#include "types/common/text_reply.h"
 #include "types/string/condition.h"
-#include "types/string/text_reply.h"
 
 enum expiry_kind {
     EXPIRY_NONE,

@@ -1,14 +1,14 @@
 /*
  * items_range.c — see items_range.h.
  */
-#include "types/generic/items_range.h"
+#include "types/common/items_range.h"
 
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/thresholds.h"
 #include "network/protocol/gap.h"
 #include "storage/kv/kv_seal.h"
-#include "types/generic/items_reply.h"
+#include "types/common/items_reply.h"
 #include "types/stream/stream_request.h"
 
 enum { ELEMENTS_AT_ONCE = 64 };

@@ -9,8 +9,8 @@
 #include "base/compiler.h"
 #include "base/text.h"
 #include "command/command.h"
-#include "types/generic/ranks.h"
-#include "types/string/text_reply.h"
+#include "types/common/ranks.h"
+#include "types/common/text_reply.h"
 
 enum { ITEM_FRAME_BYTES = 8 }; /* around an element, about */
 

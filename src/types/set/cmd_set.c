@@ -1,5 +1,5 @@
 /*
- * cmd_members.c — sets: members under one key (SET the command is in cmd_set.c).
+ * cmd_set.c — sets: members under one key (SET the command is in cmd_get_set.c).
  *
  *   SADD SREM SPOP SMOVE SISMEMBER SMISMEMBER SMEMBERS SCARD
  *   SINTER SINTERSTORE SINTERCARD SUNION SUNIONSTORE SDIFF SDIFFSTORE
@@ -10,15 +10,15 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "command/args.h"
-#include "command/command_table.h"
 #include "db/notify/key_messages.h"
 #include "db/notify/notify.h"
 #include "db/overlay/remote.h"
 #include "db/room.h"
-#include "types/generic/items_range.h"
-#include "types/generic/items_reply.h"
-#include "types/generic/members.h"
-#include "types/generic/ranks.h"
+#include "services/table.h"
+#include "types/common/items_range.h"
+#include "types/common/items_reply.h"
+#include "types/common/members.h"
+#include "types/common/ranks.h"
 
 static const struct slice no_value = { "", 0 };
 

@@ -1,5 +1,5 @@
 /*
- * command_acl.h — commands and subcommands seen alike, and the ACL categories they belong to.
+ * categories.h — commands and subcommands seen alike, and the ACL categories they belong to.
  *
  * Categories are not stored: they follow from a command's flags and group, with a list of the
  * dangerous ones that do not show it.

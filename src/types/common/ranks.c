@@ -1,7 +1,7 @@
 /*
  * ranks.c — see ranks.h.
  */
-#include "types/generic/ranks.h"
+#include "types/common/ranks.h"
 
 #include "base/assert.h"
 #include "base/mem.h"

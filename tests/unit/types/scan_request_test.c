@@ -2,7 +2,7 @@
  * scan_request_test.c — cursors say where they stand, and what SCAN is asked.  (Its error texts:
  * tests/spec/commands/keys.txt.)
  */
-#include "types/generic/scan_request.h"
+#include "types/common/scan_request.h"
 
 #include "base/prng.h"
 #include "test.h"

@@ -8,7 +8,7 @@
 
 #include "base/compiler.h"
 #include "command/command.h"
-#include "types/generic/slices.h"
+#include "types/common/slices.h"
 
 enum { INTEGER_SET_MAX = 512 }; /* Redis's default; no option, since all replicas answer alike */
 

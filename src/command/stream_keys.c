@@ -1,9 +1,9 @@
 /*
  * stream_keys.c — see stream_keys.h.
  */
-#include "types/stream/stream_keys.h"
+#include "command/stream_keys.h"
 
-#include "command/command_table.h"
+#include "services/table.h"
 
 bool command_reads_streams(const struct command *command)
 {

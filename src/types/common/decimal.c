@@ -3,7 +3,7 @@
  *
  * Read next: decimal.h (why not simply doubles).
  */
-#include "types/generic/decimal.h"
+#include "types/common/decimal.h"
 
 #include "base/assert.h"
 #include "base/compiler.h"
