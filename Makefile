@@ -4,6 +4,10 @@
 # side (a forbidden #include does not compile).  `make purity` proves that the pure layers call
 # neither clock, nor I/O, nor heap, nor randomness.
 
+# Each data type is a layer, which sees no other one.
+TYPES    := $(filter-out common generic,$(patsubst src/types/%/,%,$(sort $(dir $(wildcard src/types/*/*.c)))))
+COMMANDS := services generic $(TYPES) types command db
+
 deps_base        :=
 deps_chaos       := base
 deps_tls         := base
@@ -14,12 +18,17 @@ deps_cluster     := base
 deps_sharding    := base
 deps_merkle      := base
 deps_rdb         := storage base
-deps_command     := rdb storage network io chaos base
+deps_db          := rdb storage network io base
+deps_command     := db $(deps_db)
+deps_types       := command $(deps_command)
+$(foreach l,$(TYPES),$(eval deps_$l := types $(deps_types)))
+deps_generic     := $(TYPES) types $(deps_types)
+deps_services    := generic $(deps_generic) chaos
 deps_meta        := sharding cluster base
 deps_config      := storage network io tls base
-deps_answer      := command storage network io base
+deps_answer      := $(COMMANDS) storage network io base
 deps_wire        := answer sharding cluster $(deps_answer)
-deps_replication := answer meta sharding cluster command storage network io base
+deps_replication := answer meta sharding cluster $(COMMANDS) storage network io base
 deps_partition   := replication $(deps_replication) chaos
 deps_repair      := merkle partition $(deps_partition)
 deps_pubsub      := partition $(deps_partition)
@@ -38,13 +47,14 @@ deps_control     := front remote $(deps_front)
 deps_node        := control $(deps_control) tls
 deps_client      := tls base
 deps_judge       := base
-deps_cli         := client judge command rdb storage network io tls base
+deps_cli         := client judge $(COMMANDS) rdb storage network io tls base
 EXECUTORS := txn leader block read admin forward
 LAYERS := cli node control front remote route $(EXECUTORS) common \
           wire changes pubsub repair partition replication answer \
-          config meta command rdb merkle sharding cluster network storage io chaos client judge tls base
-# A layer is the folder of its name in src/, with all below it; but repair/ and request/ hold more.
-dir_command      := db command types services
+          config meta $(COMMANDS) rdb merkle sharding cluster network storage io chaos client judge tls base
+# A layer is the folder of its name in src/, with all below it; but types/, repair/ and request/ hold more.
+dir_types        := types/common
+$(foreach l,generic $(TYPES),$(eval dir_$l := types/$l))
 dir_merkle       := repair/merkle
 dir_repair       := repair/anti_entropy repair/scrub
 dir_common       := request/request.h request/common
@@ -168,7 +178,7 @@ $(B)/flags: FORCE
 define layer
 srcs_$(1) := $$(wildcard $(foreach d,$(call folder,$1),src/$d/*.c src/$d/*/*.c))
 objs_$(1) := $$(srcs_$(1):%.c=$(B)/%.o)
-$(B)/inc/$(1)/.ok: Makefile
+$(B)/inc/$(1)/.ok: Makefile $(if $(filter generic,$1 $(deps_$1)),src/types)
 	@rm -rf $$(@D) && mkdir -p $$(@D)
 	@for d in $(foreach d,$(1) $(deps_$(1)),$(call folder,$d)); do \
 	  mkdir -p $$$$(dirname $$(@D)/$$$$d) && ln -sr src/$$$$d $$(@D)/$$$$d; done; touch $$@

@@ -118,7 +118,8 @@ PLAN_OK := $(PLAN_OK)|local_reads_precede|raft_lease_until_ms|request_level
 PLAN_OK := $(PLAN_OK)|seen_compares|seen_may_read|shard_lacks_partition|txns_may_survey
 .PHONY: direction
 direction: $(LAYERS:%=$(B)/lib%.a)
-	@{ $(call calls,$^); printf '%s\n' $^ | awk 'NR>1{print above,$$0} {above=$$0}'; } | sort -u | tsort >/dev/null
+	@! $(call calls,$^) | sed -E 's|$(B)/lib(\w+)\.a|\1|g; s/ /:/' | sort -u \
+	  | grep -vxF $(foreach l,$(LAYERS),$(addprefix -e$l:,$l $(call need,$l))) | sed 's/:/ may not call /' | grep .
 	@$(call calls,$(objs_remote) $(objs_route) $(objs_leader)) | sort -u | tsort >/dev/null
 	@! nm -u $(B)/src/request/route/plan.o | awk '/ U /{print $$2}' | grep -vxE '$(PLAN_OK)|$(LIBC_OK)' \
 	  | sed 's/^/not a listed question in plan.c: /' | grep .

@@ -30,9 +30,9 @@ LONG_FUNCTIONS = {
     "request_table": "a table of requests and what they parse to",
 }
 
-# file -> why it may have longer lines
+# end of a file's name -> why it may have longer lines
 LONG_LINES = {
-    "src/services/table.def": "a table: one row a command",
+    "commands.def": "a table: one row a command",
     "src/base/limits.h": "a table: one row a bound",
 }
 
@@ -103,7 +103,7 @@ def without_comments(text):
 
 def check_lines(tidy, path, text):
     for number, line in enumerate(text.split("\n"), 1):
-        if len(line) > LINE_COLUMNS_MAX and path not in LONG_LINES:
+        if len(line) > LINE_COLUMNS_MAX and not path.endswith(tuple(LONG_LINES)):
             tidy.report(path, number, f"{len(line)} columns, at most {LINE_COLUMNS_MAX}")
         if "\t" in line and path.endswith((".c", ".h", ".py", ".def")):
             tidy.report(path, number, "a tab")

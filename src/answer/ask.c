@@ -13,6 +13,7 @@
 #include "io/log.h"
 #include "network/peer/peers.h"
 #include "network/protocol/reply_check.h"
+#include "services/table.h"
 
 #include <stdio.h>
 

@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "network/server/server.h"
+#include "services/table.h"
 
 enum { TIMING_EACH_BELOW_US = 1000 };
 

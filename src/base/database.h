@@ -53,6 +53,7 @@ enum {
     DATABASES = 16,
     DATABASE_MARK_BYTES = 8, /* with the number, which is the last of them */
     DATABASE_CATALOG = DATABASES,
+    CATALOG_SHA_DIGITS = 40, /* the name of a script: its SHA-1 in hex, lower case */
     CATALOG_KEYS = 8,
     CATALOG_KEY_BYTES = DATABASE_MARK_BYTES + 6,
     STANDBY_KEY_BYTES = DATABASE_MARK_BYTES + 5,

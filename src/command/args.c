@@ -65,9 +65,9 @@ bool args_expiry(struct command_ctx *ctx, struct slice text, enum args_time_unit
     return true;
 }
 
-void args_begin(struct command_ctx *ctx, uint32_t id)
+void args_begin(struct command_ctx *ctx, uint32_t opcode)
 {
-    ctx->command = command_at(id);
+    ctx->command = ctx->command->table->by_opcode(opcode);
     ctx->prepared.argc = 0;
     args_add_word(ctx, ctx->command->name);
 }

@@ -28,7 +28,7 @@ MUST_USE bool args_expiry(struct command_ctx *ctx, struct slice text, enum args_
 void args_expiry_error(struct command_ctx *ctx);
 
 /* Begins the rewritten command with its name. */
-void args_begin(struct command_ctx *ctx, uint32_t id);
+void args_begin(struct command_ctx *ctx, uint32_t opcode);
 void args_add(struct command_ctx *ctx, struct slice arg);
 void args_add_word(struct command_ctx *ctx, const char *word);
 /* One number a command: it is kept in prepared.text. */

@@ -7,8 +7,6 @@
 #include "base/text.h"
 #include "base/varint.h"
 #include "network/protocol/reply_check.h"
-#include "services/table.h"
-#include "services/transaction/watch.h"
 
 enum { WORDS_FIRST = 64 };
 
@@ -16,7 +14,8 @@ const char calls_too_large[] = "ERR the commands of the transaction are too larg
 
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
 
-bool calls_next(uint32_t argc, const struct slice *argv, uint32_t *at, struct call *out)
+bool calls_read(const struct command_table *table, uint32_t argc, const struct slice *argv,
+                uint32_t *at, struct call *out)
 {
     uint64_t words = 0;
     if (*at >= argc || !text_to_u64(argv[*at], &words) || words == 0 || words >= argc - *at) {
@@ -26,7 +25,7 @@ bool calls_next(uint32_t argc, const struct slice *argv, uint32_t *at, struct ca
     *at += (uint32_t)words + 1;
     struct slice name = out->argv[0];
     if (name.size < 2 || name.data[0] != '\0') {
-        out->command = command_resolve(out->argc, out->argv);
+        out->command = table->resolve(out->argc, out->argv);
         return true;
     }
     uint64_t opcode = 0;
@@ -34,7 +33,7 @@ bool calls_next(uint32_t argc, const struct slice *argv, uint32_t *at, struct ca
     if (varint_read(name.data + 1, end, &opcode) != end) {
         return true; /* unknown */
     }
-    const struct command *command = command_by_opcode(opcode);
+    const struct command *command = table->by_opcode(opcode);
     out->command = command == NULL ? NULL : command_within(command, out->argc, out->argv);
     out->is_reply = opcode == 0 && words == 2;
     out->is_stop = opcode == 0 && words == 1;
@@ -118,7 +117,7 @@ void words_add_stop(struct words *words)
 
 static bool is_watch(const struct call *call)
 {
-    return call->command != NULL && call->command->id == COMMAND_ID_watch;
+    return call->command != NULL && call->command->opcode == CALLS_WATCH_OPCODE;
 }
 
 static bool watch_is_sound(const struct call *call)
@@ -161,13 +160,13 @@ bool exec_is_refusal(struct slice answer)
     return false;
 }
 
-bool exec_is_sound(uint32_t argc, const struct slice *argv)
+bool exec_is_sound(const struct command_table *table, uint32_t argc, const struct slice *argv)
 {
     struct call call;
     bool is_run = false;
     for (uint32_t at = 1; at < argc;) {
         bool is_first = at == 1;
-        if (!calls_next(argc, argv, &at, &call)) {
+        if (!calls_read(table, argc, argv, &at, &call)) {
             return false;
         }
         if (is_first && exec_bundle_kind(argc, argv) != BUNDLE_NONE) {
@@ -185,7 +184,7 @@ bool exec_is_sound(uint32_t argc, const struct slice *argv)
  * nesting may become ours. */
 static bool is_nested(const struct call *call)
 {
-    return call->command != NULL && call->command->id == COMMAND_ID_exec;
+    return call->command != NULL && call->command->keys == KEYS_CALLS;
 }
 
 bool call_key_run(const struct call *call, struct key_walk *walk)
@@ -205,11 +204,12 @@ bool call_key_run(const struct call *call, struct key_walk *walk)
 
 /* walk->position: where the call begins whose keys come next; walk->inner: where it stands in
  * them. */
-bool exec_key_run(uint32_t argc, const struct slice *argv, struct key_walk *walk)
+bool exec_key_run(const struct command_table *table, uint32_t argc, const struct slice *argv,
+                  struct key_walk *walk)
 {
     uint32_t at = walk->position == 0 ? 1 : walk->position;
     struct call call;
-    for (uint32_t next = at; calls_next(argc, argv, &next, &call); at = next) {
+    for (uint32_t next = at; calls_read(table, argc, argv, &next, &call); at = next) {
         struct key_walk inner = { .position = walk->inner };
         if (call_key_run(&call, &inner)) {
             walk->at = at + 1 + inner.at;
@@ -237,12 +237,12 @@ static bool needs_history(const struct call *call)
 }
 
 /* A condition that only one node can judge takes the transaction out of the log. */
-uint32_t exec_effect(uint32_t argc, const struct slice *argv)
+uint32_t exec_effect(const struct command_table *table, uint32_t argc, const struct slice *argv)
 {
     uint32_t effect = 0;
     bool runs_once = false;
     struct call call;
-    for (uint32_t at = 1; calls_next(argc, argv, &at, &call);) {
+    for (uint32_t at = 1; calls_read(table, argc, argv, &at, &call);) {
         bool has_effect = call.command != NULL && !is_nested(&call);
         effect |= has_effect ? command_effect(call.command, call.argc, call.argv) : 0;
         runs_once |= call.is_stop || call.is_mark || needs_history(&call);

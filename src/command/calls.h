@@ -30,6 +30,15 @@
 #include "base/arena.h"
 #include "command/command.h"
 
+enum { CALLS_WATCH_OPCODE = 277 };
+#define WATCH_MISSING (UINT64_C(1) << 60)
+#define WATCH_STREAM (UINT64_C(1) << 61)
+
+static inline bool watch_needs_history(uint64_t token)
+{
+    return token >> 48 == WATCH_MISSING >> 48 || token >> 48 == WATCH_STREAM >> 48;
+}
+
 struct call {
     const struct command *command; /* NULL: unknown, or none is needed */
     bool is_reply;                 /* argv[1] is the answer */
@@ -40,7 +49,8 @@ struct call {
 
 /* Reads the call whose number of words is argv[*at] and moves *at behind it; the first is at 1.
  * False: there is none there. */
-MUST_USE bool calls_next(uint32_t argc, const struct slice *argv, uint32_t *at, struct call *out);
+MUST_USE bool calls_read(const struct command_table *table, uint32_t argc, const struct slice *argv,
+                         uint32_t *at, struct call *out);
 
 /* As command_key_run; the keys of WATCH have versions between them. */
 bool call_key_run(const struct call *call, struct key_walk *walk);
@@ -119,7 +129,8 @@ bool exec_is_refusal(struct slice answer);
 
 /* True when a partition's leader, or apply, can run these calls: data commands, conditions and
  * known replies. */
-bool exec_is_sound(uint32_t argc, const struct slice *argv);
-bool exec_key_run(uint32_t argc, const struct slice *argv, struct key_walk *walk);
+bool exec_is_sound(const struct command_table *table, uint32_t argc, const struct slice *argv);
+bool exec_key_run(const struct command_table *table, uint32_t argc, const struct slice *argv,
+                  struct key_walk *walk);
 /* The flags of all calls together. */
-uint32_t exec_effect(uint32_t argc, const struct slice *argv);
+uint32_t exec_effect(const struct command_table *table, uint32_t argc, const struct slice *argv);

@@ -1,225 +1,21 @@
 /*
- * command.c — the table itself, and finding rows in it.
- *
- * Lookup needs no index: for each length of name the table is expanded into comparisons with
- * constants, and the compiler drops the rows of other lengths.  What is left is a handful of
- * word-wide compares, with nothing to build at start and nothing global to change.
- *
- * Read next: command_table.def (the rows), db.c (how commands touch data).
+ * command.c — see command.h.
  */
 #include "command/command.h"
 
 #include "base/assert.h"
-#include "base/endian.h"
 #include "base/mutant.h"
 #include "base/text.h"
 #include "command/calls.h"
 #include "command/command_store.h"
 #include "command/stream_keys.h"
-#include "services/admin/on_nodes.h"
-#include "services/table.h"
 
 #include <stdio.h>
 
 enum {
-    COMMAND_NAME_BYTES_MAX = 16, /* lookup holds a name in two words; longer ones are few */
     SUBCOMMAND_NAME_BYTES_MAX = 32,
-    COMMAND_OPCODE_END = 1024,    /* opcodes are below this */
     UNKNOWN_ARGS_BYTES_MAX = 128, /* of the arguments quoted in "unknown command" (Redis) */
 };
-
-enum { ROWS_COUNT = COMMANDS_COUNT + SUBCOMMANDS_COUNT };
-
-/* A subcommand has at most one key, unless its flags say that it finds its keys by itself. */
-#define SUBCOMMAND_SPREAD(FLAGS)                                                                   \
-    (((FLAGS)&COMMAND_OTHER_KEYS) == 0 ? SPREAD_NONE                                               \
-     : ((FLAGS)&COMMAND_WRITE) != 0    ? SPREAD_EFFECTS                                            \
-                                       : SPREAD_READ)
-
-static const struct command command_table[ROWS_COUNT] = {
-#define COMMAND(NAME, RUN, PREPARE, ARITY, OPCODE, FLAGS, SPREAD, FIRST, LAST, STEP, GROUP, SINCE, \
-                COMPLEXITY, ARGUMENTS, SUMMARY)                                                    \
-    [COMMAND_ID_##NAME] = {                                                                        \
-        .name = #NAME,                                                                             \
-        .full_name = #NAME,                                                                        \
-        .run = (RUN),                                                                              \
-        .prepare = (PREPARE),                                                                      \
-        .arity = (ARITY),                                                                          \
-        .opcode = (OPCODE),                                                                        \
-        .flags = (FLAGS),                                                                          \
-        .spread = (SPREAD),                                                                        \
-        .first_key = (FIRST),                                                                      \
-        .last_key = (LAST),                                                                        \
-        .key_step = (STEP),                                                                        \
-        .group = (GROUP),                                                                          \
-        .since = (SINCE),                                                                          \
-        .summary = (SUMMARY),                                                                      \
-        .complexity = (COMPLEXITY),                                                                \
-        .arguments = (ARGUMENTS),                                                                  \
-        .id = COMMAND_ID_##NAME,                                                                   \
-        .first_subcommand = COMMANDS_COUNT + SUBCOMMANDS_##NAME,                                   \
-    },
-#define SUBCOMMAND(PARENT, NAME, RUN, ARITY, FLAGS, FIRST, LAST, STEP, SINCE, COMPLEXITY,          \
-                   ARGUMENTS, SUMMARY)                                                             \
-    [COMMANDS_COUNT + SUBCOMMAND_AT(__LINE__)] = {                                                 \
-        .name = #NAME,                                                                             \
-        .full_name = #PARENT "|" #NAME,                                                            \
-        .parent = &command_table[COMMAND_ID_##PARENT],                                             \
-        .run = (RUN),                                                                              \
-        .arity = (ARITY),                                                                          \
-        .flags = (FLAGS),                                                                          \
-        .spread = SUBCOMMAND_SPREAD(FLAGS),                                                        \
-        .first_key = (FIRST),                                                                      \
-        .last_key = (LAST),                                                                        \
-        .key_step = (STEP),                                                                        \
-        .since = (SINCE),                                                                          \
-        .summary = (SUMMARY),                                                                      \
-        .complexity = (COMPLEXITY),                                                                \
-        .arguments = (ARGUMENTS),                                                                  \
-        .id = COMMANDS_COUNT + SUBCOMMAND_AT(__LINE__),                                            \
-    },
-#include "services/table.def"
-#undef COMMAND
-#undef SUBCOMMAND
-};
-
-/* Rows without an opcode (0) are parked behind the end; an opcode used twice does not compile. */
-static const struct command *const command_opcodes[COMMAND_OPCODE_END + COMMANDS_COUNT] = {
-#define COMMAND(NAME, RUN, PREPARE, ARITY, OPCODE, ...)                                            \
-    [(OPCODE) != 0 ? (OPCODE) : COMMAND_OPCODE_END + COMMAND_ID_##NAME] =                          \
-        &command_table[COMMAND_ID_##NAME],
-#define SUBCOMMAND(...)
-#include "services/table.def"
-#undef COMMAND
-#undef SUBCOMMAND
-};
-
-#define COMMAND(NAME, RUN, PREPARE, ARITY, OPCODE, ...)                                            \
-    _Static_assert(sizeof(#NAME) - 1 >= 2, "lookup knows this length");                            \
-    _Static_assert((OPCODE) < COMMAND_OPCODE_END, "raise COMMAND_OPCODE_END");
-#define SUBCOMMAND(...)
-#include "services/table.def"
-#undef COMMAND
-#undef SUBCOMMAND
-
-uint32_t command_count(void)
-{
-    return COMMANDS_COUNT;
-}
-
-uint32_t command_rows(void)
-{
-    return ROWS_COUNT;
-}
-
-const struct command *command_at(uint32_t id)
-{
-    ASSERT(id < ROWS_COUNT);
-    return &command_table[id];
-}
-
-const struct command *command_by_opcode(uint64_t opcode)
-{
-    return opcode > 0 && opcode < COMMAND_OPCODE_END ? command_opcodes[opcode] : NULL;
-}
-
-/* ── lookup ──────────────────────────────────────────────────────────────────────────────────── */
-
-/* Lower-cases eight characters at once: the high bit of each byte of `is_upper` says A..Z. */
-static inline uint64_t lower_word(uint64_t word)
-{
-    const uint64_t ones = 0x0101010101010101u;
-    uint64_t low_bits = word & (0x7f * ones);
-    uint64_t is_ge_a = low_bits + (0x80 - 'A') * ones;
-    uint64_t is_gt_z = low_bits + (0x7f - 'Z') * ones;
-    uint64_t is_upper = ~word & (is_ge_a ^ is_gt_z) & (0x80 * ones);
-    return word | is_upper >> 2;
-}
-
-/* A name as two words, zero behind its end.  Reads the bytes in overlapping words: copying them one
- * by one and loading a word from the copy would cost more than the whole lookup. */
-struct name_words {
-    uint64_t head;
-    uint64_t tail;
-};
-
-static inline struct name_words name_load(struct slice name)
-{
-    ASSERT(name.size >= 2 && name.size <= COMMAND_NAME_BYTES_MAX);
-    const char *at = name.data;
-    size_t size = name.size;
-    if (size >= 8) {
-        uint64_t last = load_u64(at + size - 8);
-        return (struct name_words){ load_u64(at), size == 8 ? 0 : last >> 8 * (16 - size) };
-    }
-    uint64_t head = size >= 4 ? load_u32(at) : load_u16(at);
-    uint64_t last = size >= 4 ? load_u32(at + size - 4) : load_u16(at + size - 2);
-    return (struct name_words){ head | last << 8 * (size - (size >= 4 ? 4 : 2)), 0 };
-}
-
-/* Sixteen zeros behind a row's name: its words are constants that the compiler computes. */
-#define NAME_ZEROS "\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0"
-
-/* Inlined once for each length, where the rows of other lengths vanish. */
-__attribute__((always_inline)) static inline const struct command *
-lookup_of_size(struct name_words lower, size_t size)
-{
-#define COMMAND(NAME, ...)                                                                         \
-    if (sizeof(#NAME) - 1 == size && lower.head == load_u64(#NAME NAME_ZEROS) &&                   \
-        lower.tail == load_u64(&(#NAME NAME_ZEROS)[8])) {                                          \
-        return &command_table[COMMAND_ID_##NAME];                                                  \
-    }
-#define SUBCOMMAND(...)
-#include "services/table.def"
-#undef COMMAND
-#undef SUBCOMMAND
-    return NULL;
-}
-
-/* georadiusbymember */
-COLD static const struct command *lookup_long(struct slice name)
-{
-#define COMMAND(NAME, ...)                                                                         \
-    if (sizeof(#NAME) - 1 > COMMAND_NAME_BYTES_MAX && slice_equal_nocase(name, #NAME)) {           \
-        return &command_table[COMMAND_ID_##NAME];                                                  \
-    }
-#define SUBCOMMAND(...)
-#include "services/table.def"
-#undef COMMAND
-#undef SUBCOMMAND
-    return NULL;
-}
-
-static inline const struct command *lookup(struct slice name)
-{
-    if (UNLIKELY(name.size < 2 || name.size > COMMAND_NAME_BYTES_MAX)) {
-        return name.size < 2 ? NULL : lookup_long(name);
-    }
-    struct name_words words = name_load(name);
-    words.head = lower_word(words.head);
-    words.tail = lower_word(words.tail);
-    switch (name.size) {
-    case 3:
-        return lookup_of_size(words, 3);
-    case 4:
-        return lookup_of_size(words, 4);
-    case 5:
-        return lookup_of_size(words, 5);
-    case 6:
-        return lookup_of_size(words, 6);
-    case 7:
-        return lookup_of_size(words, 7);
-    case 8:
-        return lookup_of_size(words, 8);
-    default:
-        return lookup_of_size(words, name.size);
-    }
-}
-
-const struct command *command_lookup(struct slice name)
-{
-    return lookup(name);
-}
 
 /* ── arity, keys ─────────────────────────────────────────────────────────────────────────────── */
 
@@ -228,11 +24,21 @@ static bool arity_fits(int arity, uint32_t argc)
     return arity >= 0 ? argc == (uint32_t)arity : argc >= (uint32_t)-arity;
 }
 
+uint32_t command_on_at(const struct command *command, uint32_t argc, const struct slice *argv)
+{
+    uint32_t at = argc > ON_WORDS ? argc - ON_WORDS : 0;
+    if (command_container(command)->takes_duration && at > ON_WORDS &&
+        slice_equal_nocase(argv[at], "for")) {
+        at -= ON_WORDS; /* FOR duration may follow */
+    }
+    return at != 0 && slice_equal_nocase(argv[at], "on") ? at : 0;
+}
+
 /* The client's arguments are counted, not what names the database or the node. */
 static uint32_t typed_argc(const struct command *command, uint32_t argc, const struct slice *argv)
 {
     if (UNLIKELY((command->flags & COMMAND_FOR_NODES) != 0)) {
-        return on_clause_at(command, argc, argv) != 0 ? argc - ON_WORDS : argc;
+        return command_on_at(command, argc, argv) != 0 ? argc - ON_WORDS : argc;
     }
     uint32_t database = 0;
     bool may_have_scope = (command->flags & (COMMAND_KEYSPACE | COMMAND_SCRIPT)) != 0;
@@ -288,7 +94,7 @@ static bool fixed_key_run(const struct command *command, uint32_t argc, struct k
 /* From one counted key to the next: those of MSETEX have values. */
 static uint32_t counted_step(const struct command *command)
 {
-    return command->id == COMMAND_ID_msetex ? 2 : 1;
+    return command->keys == KEYS_PAIRS ? 2 : 1;
 }
 
 uint32_t command_counted_keys(const struct command *command, uint32_t argc,
@@ -347,10 +153,10 @@ bool command_key_run(const struct command *command, uint32_t argc, const struct 
     if ((command->flags & COMMAND_SCRIPT) != 0) {
         return script_key_run(argc, argv, walk);
     }
-    if (command->id == COMMAND_ID_exec) {
-        return exec_key_run(argc, argv, walk);
+    if (command->keys == KEYS_CALLS) {
+        return exec_key_run(command->table, argc, argv, walk);
     }
-    if (command_reads_streams(command)) {
+    if (command->keys == KEYS_STREAMS) {
         return stream_key_run(argc, argv, walk);
     }
     return command_may_store(command) ? stored_key_run(command, argc, argv, walk)
@@ -364,21 +170,21 @@ uint32_t command_effect(const struct command *command, uint32_t argc, const stru
     if (LIKELY((command->flags & COMMAND_MOVABLE_KEYS) == 0)) {
         return command->flags;
     }
-    if (command->id == COMMAND_ID_exec) {
-        return exec_effect(argc, argv);
+    if (command->keys == KEYS_CALLS) {
+        return exec_effect(command->table, argc, argv);
     }
     bool leaves =
         (command->flags & COMMAND_SCRIPT) != 0 || sort_reach(command, argc, argv) == SORT_ANY_SLOT;
     return command->flags | (leaves ? (uint32_t)COMMAND_OTHER_KEYS : 0);
 }
 
-static bool calls_name_their_keys(uint32_t argc, const struct slice *argv)
+static bool calls_name_their_keys(const struct command_table *table, uint32_t argc,
+                                  const struct slice *argv)
 {
     bool do_all = true;
     struct call call;
-    for (uint32_t at = 1; do_all && calls_next(argc, argv, &at, &call);) {
-        do_all = call.command == NULL ||
-                 call.command->id == COMMAND_ID_exec /* it does not run */ ||
+    for (uint32_t at = 1; do_all && calls_read(table, argc, argv, &at, &call);) {
+        do_all = call.command == NULL || call.command->keys == KEYS_CALLS /* it does not run */ ||
                  command_names_its_keys(call.command, call.argc, call.argv);
     }
     return do_all;
@@ -386,8 +192,8 @@ static bool calls_name_their_keys(uint32_t argc, const struct slice *argv)
 
 bool command_names_its_keys(const struct command *command, uint32_t argc, const struct slice *argv)
 {
-    if (command->id == COMMAND_ID_exec) {
-        return calls_name_their_keys(argc, argv);
+    if (command->keys == KEYS_CALLS) {
+        return calls_name_their_keys(command->table, argc, argv);
     }
     return (command_effect(command, argc, argv) & (COMMAND_KEYSPACE | COMMAND_SCRIPT)) == 0 &&
            (sort_reach(command, argc, argv) == SORT_NAMED_KEYS || MUTANT(MUT_PATTERNS_UNSEEN));
@@ -399,7 +205,7 @@ check_any(const struct command *command, uint32_t argc, const struct slice *argv
     if (UNLIKELY(!command_arity_ok(command, typed_argc(command, argc, argv)))) {
         return COMMAND_BAD_ARITY;
     }
-    if (UNLIKELY(command->id == COMMAND_ID_exec) && !exec_is_sound(argc, argv)) {
+    if (UNLIKELY(command->keys == KEYS_CALLS) && !exec_is_sound(command->table, argc, argv)) {
         return COMMAND_MALFORMED;
     }
     for (struct key_walk walk = { 0 }; command_key_next(command, argc, argv, &walk);) {
@@ -505,9 +311,8 @@ void command_reply_arity(struct reply *reply, const struct command *command)
 
 const struct command *command_subcommand_at(const struct command *parent, uint32_t at)
 {
-    uint32_t id = parent->first_subcommand + at;
-    bool is_one = parent->parent == NULL && id < ROWS_COUNT && command_table[id].parent == parent;
-    return is_one ? &command_table[id] : NULL;
+    bool is_one = parent->parent == NULL && parent->subcommands[at].parent == parent;
+    return is_one ? &parent->subcommands[at] : NULL;
 }
 
 const struct command *command_subcommand_lookup(const struct command *parent, struct slice name)
@@ -530,16 +335,6 @@ const struct command *command_within(const struct command *container, uint32_t a
     return found != NULL ? found : container; /* whose function says that it is unknown */
 }
 
-const struct command *command_resolve(uint32_t argc, const struct slice *argv)
-{
-    const struct command *command = lookup(argv[0]);
-    if (UNLIKELY(command != NULL && (command->flags & COMMAND_MOVABLE_KEYS) != 0)) {
-        return command_without_store(command, argc, argv);
-    }
-    bool is_container = command != NULL && command->run == subcommand_command;
-    return UNLIKELY(is_container) ? command_within(command, argc, argv) : command;
-}
-
 /* Writes a name in capitals, as Redis quotes a container; returns `to`. */
 static const char *name_upper(const char *name, char to[SUBCOMMAND_NAME_BYTES_MAX + 1])
 {
@@ -551,21 +346,9 @@ static const char *name_upper(const char *name, char to[SUBCOMMAND_NAME_BYTES_MA
     return to;
 }
 
-static bool has_flag(const struct command *command, const struct slice *argv, uint32_t argc,
-                     uint32_t flag)
-{
-    return (command_within(command, argc, argv)->flags & flag) != 0;
-}
-
 bool command_may_propose(const struct command *command, const struct slice *argv, uint32_t argc)
 {
-    return has_flag(command, argv, argc, COMMAND_PROPOSES);
-}
-
-bool command_may_wait(const struct command *command, const struct slice *argv, uint32_t argc)
-{
-    return has_flag(command, argv, argc, COMMAND_BLOCKING | COMMAND_PROPOSES) ||
-           on_is_named(command, argc, argv);
+    return (command_within(command, argc, argv)->flags & COMMAND_PROPOSES) != 0;
 }
 
 /* Of a container: runs the subcommand.  Requests that name one that there is come to its own row at

@@ -67,14 +67,15 @@ bool command_first_argument(struct slice body, struct slice *out)
     return true;
 }
 
-bool command_decode(struct slice body, struct command_args *args, struct command_decoded *out)
+bool command_decode(const struct command_table *table, struct slice body, struct command_args *args,
+                    struct command_decoded *out)
 {
     const char *end = body.data + body.size;
     uint64_t opcode = 0;
     uint64_t count = 0;
     const char *at = varint_read(body.data, end, &opcode);
     at = at == NULL ? NULL : varint_read(at, end, &count);
-    const struct command *command = command_by_opcode(opcode);
+    const struct command *command = table->by_opcode(opcode);
     /* An argument takes at least a byte: a count beyond that is a lie. */
     if (at == NULL || command == NULL || count > (size_t)(end - at) || count >= REQUEST_ARGS_MAX) {
         return false;

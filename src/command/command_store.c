@@ -5,12 +5,10 @@
 
 #include "base/assert.h"
 #include "base/hash.h"
-#include "services/table.h"
 
 bool command_may_store(const struct command *command)
 {
-    return command->id == COMMAND_ID_sort || command->id == COMMAND_ID_sort_ro ||
-           command->id == COMMAND_ID_georadius || command->id == COMMAND_ID_georadiusbymember;
+    return command->keys == KEYS_STORE || command->keys == KEYS_SORT;
 }
 
 /* ── options ─────────────────────────────────────────────────────────────────────────────────── */
@@ -45,9 +43,8 @@ static uint32_t destination_at(const struct command *command, uint32_t argc,
     uint32_t found = 0;
     bool can_store = (command->flags & COMMAND_WRITE) != 0;
     for (uint32_t at = options_begin(command); can_store && at + 1 < argc; at++) {
-        bool is_store =
-            slice_equal_nocase(argv[at], "store") ||
-            (command->id != COMMAND_ID_sort && slice_equal_nocase(argv[at], "storedist"));
+        bool is_store = slice_equal_nocase(argv[at], "store") ||
+                        (command->keys != KEYS_SORT && slice_equal_nocase(argv[at], "storedist"));
         found = is_store ? at + 1 : found;
         at += option_values(argv, at);
     }
@@ -59,21 +56,11 @@ static uint32_t destination_at(const struct command *command, uint32_t argc,
 const struct command *command_without_store(const struct command *command, uint32_t argc,
                                             const struct slice *argv)
 {
-    if (!command_may_store(command) || !command_arity_ok(command, argc) ||
+    if (command->reader == 0 || !command_arity_ok(command, argc) ||
         destination_at(command, argc, argv) != 0) {
         return command;
     }
-    static const enum command_id readers[][2] = {
-        { COMMAND_ID_sort, COMMAND_ID_sort_ro },
-        { COMMAND_ID_georadius, COMMAND_ID_georadius_ro },
-        { COMMAND_ID_georadiusbymember, COMMAND_ID_georadiusbymember_ro },
-    };
-    for (uint32_t i = 0; i < ARRAY_COUNT(readers); i++) {
-        if (readers[i][0] == command->id) {
-            return command_at(readers[i][1]);
-        }
-    }
-    return command;
+    return command->table->by_opcode(command->reader);
 }
 
 bool stored_key_run(const struct command *command, uint32_t argc, const struct slice *argv,
@@ -106,7 +93,7 @@ static bool stays_in_slot(struct slice pattern, const char *star, uint16_t slot)
 enum sort_reach sort_reach(const struct command *command, uint32_t argc, const struct slice *argv)
 {
     enum sort_reach reach = SORT_NAMED_KEYS;
-    if (command->id != COMMAND_ID_sort && command->id != COMMAND_ID_sort_ro) {
+    if (command->keys != KEYS_SORT) {
         return reach;
     }
     for (uint32_t at = options_begin(command); at + 1 < argc; at++) {

@@ -3,13 +3,6 @@
  */
 #include "command/stream_keys.h"
 
-#include "services/table.h"
-
-bool command_reads_streams(const struct command *command)
-{
-    return command->id == COMMAND_ID_xread || command->id == COMMAND_ID_xreadgroup;
-}
-
 bool stream_keys_find(uint32_t argc, const struct slice *argv, uint32_t *out_first,
                       uint32_t *out_count)
 {

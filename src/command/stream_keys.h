@@ -8,7 +8,6 @@
 
 #include "command/command.h"
 
-bool command_reads_streams(const struct command *command);
 /* Where the keys begin, and how many they are; false: there are none. */
 MUST_USE bool stream_keys_find(uint32_t argc, const struct slice *argv, uint32_t *out_first,
                                uint32_t *out_count);

@@ -6,8 +6,8 @@
  *
  * Read next: command.h (the three ways a command runs), effect.h.
  */
+#include "db/db.h"
 #include "base/assert.h"
-#include "command/command.h"
 #include "db/db_internal.h"
 #include "db/effect.h"
 #include "db/notify/notify.h"

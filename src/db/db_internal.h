@@ -4,7 +4,7 @@
 #pragma once
 
 #include "base/assert.h"
-#include "command/command.h"
+#include "db/db.h"
 #include "db/effect.h"
 
 struct db_place {

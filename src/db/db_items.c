@@ -6,11 +6,11 @@
  *
  * Read next: db.c, storage/values/items.h.
  */
+#include "db/db.h"
 #include "db/db_internal.h"
 #include "db/effect.h"
 #include "db/notify/notify.h"
 #include "db/overlay/remote.h"
-#include "services/table.h"
 #include "storage/kv/kv_seal.h"
 #include "storage/values/items_large.h"
 
@@ -133,7 +133,7 @@ void db_items_new(struct command_ctx *ctx, struct slice key, enum kv_type type,
 /* As in Redis, WATCH sees of a stream only that entries come or go. */
 static bool is_touched(const struct command_ctx *ctx, const struct items *items)
 {
-    return !items->was_there || ctx->command->id == COMMAND_ID_xadd ||
+    return !items->was_there || ctx->command->always_touches ||
            tree_count(&items->large->ranked) != items->entries_before;
 }
 

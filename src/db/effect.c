@@ -8,7 +8,7 @@
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "base/varint.h"
-#include "command/command.h"
+#include "db/db.h"
 #include "db/prepared.h"
 #include "db/staged.h"
 #include "network/protocol/reply_check.h"

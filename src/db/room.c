@@ -3,7 +3,7 @@
  */
 #include "db/room.h"
 
-#include "command/command.h"
+#include "db/db.h"
 #include "db/effect.h"
 #include "storage/values/items.h"
 

@@ -24,6 +24,7 @@
 #include "replication/group.h"
 #include "replication/log_begin.h"
 #include "replication/replica.h"
+#include "services/table.h"
 #include "storage/data_dir.h"
 #include "storage/snapshot/snapshot.h"
 #include "storage/wal/aof_reader.h"

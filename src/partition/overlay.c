@@ -138,7 +138,7 @@ static bool run_one(struct shard *shard, struct overlay_request *request, uint64
     struct effects *effects = &shard->effects;
     uint64_t steps = effects->steps;
     size_t messages_size = effects->messages.size;
-    uint64_t shown = push_soon_mark(shard->keyspace.push);
+    uint64_t shown = postbox_soon_mark(shard->keyspace.postbox);
     uint64_t broken = seals_broken;
     struct reply reply;
     request->answer.size = 0;
@@ -167,7 +167,7 @@ static bool run_one(struct shard *shard, struct overlay_request *request, uint64
         reply_end(&reply);
         effects->is_abandoned = effects->is_outside = effects->needs_drain = false;
         effects->versions.size = 0;
-        push_soon_take_back(shard->keyspace.push, shown);
+        postbox_soon_take_back(shard->keyspace.postbox, shown);
         return effects->steps == steps && effects->messages.size == messages_size &&
                !effects->is_too_large;
     }
@@ -195,7 +195,7 @@ static bool run_one(struct shard *shard, struct overlay_request *request, uint64
     }
     bool is_clean = !request->is_abandoned || (!has_changed && !effects->is_too_large);
     if (UNLIKELY(effects->is_outside)) { /* MONITOR gets its calls from its next run */
-        push_soon_take_back(shard->keyspace.push, shown);
+        postbox_soon_take_back(shard->keyspace.postbox, shown);
     }
     effects->is_abandoned = effects->is_outside = false;
     if (!request->is_abandoned) {
@@ -526,10 +526,10 @@ uint32_t overlay_run(struct shard *shard, struct replica *replica, struct overla
     ASSERT(count > 0);
     struct logged logged = { 0 };
     uint64_t began_ns = io_clock_ns(shard->io);
-    uint64_t shown = push_soon_mark(shard->keyspace.push);
+    uint64_t shown = postbox_soon_mark(shard->keyspace.postbox);
     while (!run_all(shard, replica, requests, &count, /* is_tracked= */ speculation != NULL) ||
            !commit(shard, replica, requests, &count, &logged)) {
-        push_soon_take_back(shard->keyspace.push, shown);
+        postbox_soon_take_back(shard->keyspace.postbox, shown);
     }
     current_end(&shard->current);
     uint64_t now_ns = io_clock_ns(shard->io);

@@ -7,6 +7,7 @@
 #include "base/mutant.h"
 #include "base/varint.h"
 #include "replication/consensus.h"
+#include "services/table.h"
 
 enum { LOOKED_AT_MAX = 64 }; /* entries: more are on their way only for a moment */
 
@@ -85,7 +86,8 @@ static bool commands_concern(const struct read *read, struct entry left, struct 
     struct command_decoded write;
     for (struct entry command; entry_next_command(&left, &command);) {
         if (reads_partition(read, command.group) &&
-            (!command_decode(command.body, args, &write) || command_concerns(read, &write))) {
+            (!command_decode(&command_table, command.body, args, &write) ||
+             command_concerns(read, &write))) {
             return true;
         }
     }
@@ -123,7 +125,8 @@ static bool entry_concerns(const struct read *read, struct slice bytes, struct c
     case ENTRY_CONFIG:
         return false;
     case ENTRY_COMMAND:
-        return !command_decode(entry.body, args, &write) || command_concerns(read, &write);
+        return !command_decode(&command_table, entry.body, args, &write) ||
+               command_concerns(read, &write);
     case ENTRY_COMMANDS:
         return commands_concern(read, entry, args);
     case ENTRY_EXPIRE:

@@ -9,6 +9,7 @@
  * that they wait for memory together.
  */
 #include "partition/shard.h"
+#include "services/table.h"
 
 #include "answer/trace.h"
 #include "base/assert.h"
@@ -259,7 +260,8 @@ static ALWAYS_INLINE void stage_decode(struct shard *shard, struct shard_stage *
     if (stage->entry.kind != ENTRY_COMMAND) {
         return;
     }
-    bool is_command = command_decode(stage->entry.body, &stage->args, &stage->decoded);
+    bool is_command =
+        command_decode(&command_table, stage->entry.body, &stage->args, &stage->decoded);
     ASSERT(is_command); /* a leader encoded it, and its checksum was right */
     stage->asked = stage->decoded.command;
     ASSERT(stage->entry.group < shard->keyspace.count);
@@ -897,7 +899,7 @@ bool shard_apply_recovered(struct shard *shard, const struct entry *entry)
     stage->has_key = false;
     bool is_good = false;
     if (entry->kind == ENTRY_COMMAND) {
-        is_good = command_decode(entry->body, &stage->args, &stage->decoded);
+        is_good = command_decode(&command_table, entry->body, &stage->args, &stage->decoded);
         stage->asked = stage->decoded.command;
         is_good = is_good && apply_write(shard, stage, &nobody);
     } else if (entry->kind == ENTRY_EFFECT) {

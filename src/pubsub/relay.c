@@ -463,7 +463,8 @@ static void on_opened(struct relay *relay)
 {
     const struct consensus *consensus = relay->shard->consensus;
     for (uint32_t i = 0; i + 1 < consensus->count; i++) {
-        relay->push->is_flushed |= consensus->replicas[i]->is_vacant && relay->push->is_in_use;
+        relay->push->is_flushed |=
+            consensus->replicas[i]->is_vacant && relay->push->postbox.is_in_use;
     }
 }
 

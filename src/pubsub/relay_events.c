@@ -102,7 +102,7 @@ bool relay_send_to(struct push_router *router, uint64_t id, const struct event *
 void relay_on_numbered(struct relay *relay, const struct asker *asker,
                        const struct request_origin *origin)
 {
-    if (relay->push != NULL && UNLIKELY(relay->push->is_in_use)) {
+    if (relay->push != NULL && UNLIKELY(relay->push->postbox.is_in_use)) {
         push_note_forwarded(relay->push, asker_conn(asker), origin->node, origin->seq);
     }
 }

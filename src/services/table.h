@@ -1,60 +1,55 @@
 /*
- * table.h — what expanding command_table.def gives: ids and prototypes.
+ * table.h — the table of all commands (table.def): their ids, their functions, and lookup.
  *
- * Included by command.c and by every cmd_*.c (so that each function is checked against its row).
- * A function may serve several rows and is then declared several times, which is harmless.
+ * The same rows give dispatch, COMMAND and its subcommands, JSON names, statistics and the check
+ * that every command has a spec test.
  */
 #pragma once
 
-#include "command/command.h"
+#include "command/calls.h"
+
+#define COMMAND_ROWS "services/table.def"
 
 /* A command's place in the table: COMMAND_ID_get ... */
 enum command_id {
-#define COMMAND(NAME, ...) COMMAND_ID_##NAME,
-#define SUBCOMMAND(...)
-#include "services/table.def"
-#undef COMMAND
-#undef SUBCOMMAND
+#define ROW(ID, ...) COMMAND_ID_##ID,
+#include "command/rows.def"
     COMMANDS_COUNT
 };
 
-/* Subcommands are numbered in the order of the table, and named by their line in it. */
-#define SUBCOMMAND_PASTE(LINE) SUBCOMMAND_AT_##LINE
-#define SUBCOMMAND_AT(LINE) SUBCOMMAND_PASTE(LINE)
+/* Subcommands are numbered in the order of the table, and named by their parent and their line. */
+#define SUBCOMMAND_PASTE(PARENT, LINE) SUBCOMMAND_##PARENT##_##LINE
+#define SUBCOMMAND_AT(PARENT, LINE) SUBCOMMAND_PASTE(PARENT, LINE)
 enum {
 /* How many there are before the command: where its own begin.  It takes no number itself. */
-#define COMMAND(NAME, ...) SUBCOMMANDS_##NAME, SUBCOMMANDS_BEFORE_##NAME = SUBCOMMANDS_##NAME - 1,
-#define SUBCOMMAND(...) SUBCOMMAND_AT(__LINE__),
-#include "services/table.def"
-#undef COMMAND
-#undef SUBCOMMAND
+#define ROW(ID, ...) SUBCOMMANDS_##ID, SUBCOMMANDS_BEFORE_##ID = SUBCOMMANDS_##ID - 1,
+#define SUBCOMMAND(PARENT, ...) SUBCOMMAND_AT(PARENT, __LINE__),
+#include "command/rows.def"
     SUBCOMMANDS_COUNT
 };
 
-#define COMMAND(NAME, FUNCTION, ...) command_fn FUNCTION;
-#define SUBCOMMAND(PARENT, NAME, FUNCTION, ...) command_fn FUNCTION;
-#include "services/table.def"
-#undef COMMAND
-#undef SUBCOMMAND
+#define ROW(ID, NAME, RUN, PREPARE, ...)                                                           \
+    command_fn RUN;                                                                                \
+    command_prepare_fn PREPARE;
+#define SUBCOMMAND(PARENT, NAME, RUN, ...) command_fn RUN;
+#include "command/rows.def"
+#undef COMMAND_ROWS
 
-/* Prepare functions: by hand, since most rows have none. */
-command_prepare_fn zadd_prepare, zpop_prepare, zmpop_prepare, zstore_prepare;
-command_prepare_fn zrangestore_prepare, zremrange_prepare;
-command_prepare_fn sort_prepare, geoadd_prepare, geosearch_prepare, polygon_prepare;
-command_prepare_fn get_prepare, set_prepare, setv_prepare, setex_prepare, psetex_prepare;
-command_prepare_fn getex_prepare, delex_prepare;
-command_prepare_fn incrby_prepare, decrby_prepare, incrbyfloat_prepare;
-command_prepare_fn exec_prepare;
-command_prepare_fn setrange_prepare, restore_prepare, copy_prepare, flush_prepare;
-command_prepare_fn readout_prepare, publish_prepare;
-command_prepare_fn move_prepare, swapdb_prepare;
-command_prepare_fn expire_prepare, pexpire_prepare, expireat_prepare, pexpireat_prepare;
-command_prepare_fn hset_prepare, hincrby_prepare, hincrbyfloat_prepare, spop_prepare;
-command_prepare_fn hexpire_prepare, hpexpire_prepare, hexpireat_prepare, hpexpireat_prepare;
-command_prepare_fn hfields_prepare, hgetex_prepare, hsetex_prepare;
-command_prepare_fn pop_prepare, lmpop_prepare, linsert_prepare, lrem_prepare, ltrim_prepare;
-command_prepare_fn lmove_prepare, bpop_prepare;
-command_prepare_fn xadd_prepare, xtrim_prepare, xsetid_prepare, xreadgroup_prepare;
-command_prepare_fn xautoclaim_prepare, xread_prepare;
-command_prepare_fn setbit_prepare, bitop_prepare, bitfield_prepare, bitcount_prepare;
-command_prepare_fn msetex_prepare, increx_prepare, scan_items_prepare, zcombine_prepare;
+extern const struct command_table command_table;
+
+uint32_t command_count(void); /* without subcommands */
+uint32_t command_rows(void);  /* with them */
+const struct command *command_at(uint32_t id);
+/* By name, any case; NULL when unknown. */
+const struct command *command_lookup(struct slice name);
+/* By opcode of the log; NULL when unknown. */
+const struct command *command_by_opcode(uint64_t opcode);
+/* Which row a request is about: of a container the subcommand's, when there is such a one; of SORT
+ * and the like without STORE that of SORT_RO (command_store.h). */
+const struct command *command_resolve(uint32_t argc, const struct slice *argv);
+
+MUST_USE static inline bool calls_next(uint32_t argc, const struct slice *argv, uint32_t *at,
+                                       struct call *out)
+{
+    return calls_read(&command_table, argc, argv, at, out);
+}

@@ -61,6 +61,11 @@ def listening():
     return set(re.findall(r"(?m)^ *\d+: (\S+) \S+ 0A ", read("/proc/net/tcp")))
 
 
+def command_rows():
+    text = "".join(map(read, ROOT.glob("src/*/*/*commands.def")))
+    return re.sub(r"(?m)^DOTTED\((\w+), ", r"COMMAND(\1.", text)
+
+
 class Reader(contextlib.ExitStack):
     """A terminal in a directory that looks like the built sources."""
 
@@ -218,7 +223,7 @@ class Manual(harness.TestCase):
         sources = "".join(map(read, ROOT.glob("src/**/*.[ch]")))
         # Errors are made in many ways, so every text that begins with a word in capitals is one,
         # unless that word belongs to a command or is among NO_ERROR_WORDS.
-        table = read("src/services/table.def").upper()
+        table = command_rows().upper()
         others = NO_ERROR_WORDS | set(re.findall(r"\w+", table))
         texts = re.sub(r'"(\w+) ', lambda m: "" if m[1] in others else m[0], sources)
         first_cells = "".join(re.findall(r"(?m)^\|[^|]*", read(TROUBLESHOOTING)))
@@ -234,8 +239,8 @@ class Manual(harness.TestCase):
             self.assertEqual({name for name in names if f"`{name}`" not in first_cells}, set())
 
     def test_the_commands_for_a_full_disk_are_those_of_the_table(self):
-        rows = re.split(r"(?m)^(?=(?:SUB)?COMMAND\()", read("src/services/table.def"))[1:]
-        names = {" ".join(re.findall(r"\w+", row)[1:2 + row.startswith("SUB")]).upper()
+        rows = re.split(r"(?m)^(?=(?:SUB)?COMMAND\()", command_rows())[1:]
+        names = {" ".join(re.findall(r"[\w.]+", row)[1:2 + row.startswith("SUB")]).upper()
                  for row in rows if "COMMAND_FREES" in row}
         section = read("docs/operations/DISK.md").split("| of | commands |")[1].split("\n\n")[0]
         self.assertEqual(set(re.findall(r"`(.*?)`", section)), names)

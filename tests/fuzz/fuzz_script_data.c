@@ -10,6 +10,7 @@
 #include "command/command.h"
 #include "services/script/engine.h"
 #include "services/script/shebang.h"
+#include "services/table.h"
 
 #include <stdint.h>
 

@@ -1,6 +1,7 @@
 /*
  * sharing_test.c — the commands of a turn share an entry of the log, wherever nobody can tell.
  */
+#include "services/table.h"
 #include "several.h"
 
 #include "partition/settled.h"

@@ -4,6 +4,7 @@
  * On a machine where only syncs take time, or only the ways between nodes, the virtual time until
  * the last reply is their count.  WAITS=1 in the environment prints each count above one.
  */
+#include "services/table.h"
 #include "several.h"
 
 #include "request/exec/forward/forward.h"

@@ -24,6 +24,7 @@
  * usage: workload_sim [first seed] [count] [--trace] [--first]
  * --trace prints all requests and replies, and SIM_LOG=1 the events of the nodes.
  */
+#include "services/table.h"
 #include "workload/workload.h"
 
 #include "crash_report.h"

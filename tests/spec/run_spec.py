@@ -207,11 +207,13 @@ def run_redis(paths, protocols, tally):
 # ── coverage ────────────────────────────────────────────────────────────────────────────────────
 
 def table_commands():
-    """The names in command_table.def: commands, and "parent|name" for subcommands."""
-    path = os.path.join(HERE, "..", "..", "src", "command", "command_table.def")
-    with open(path, encoding="utf-8") as file:
-        text = re.sub(r"/\*.*?\*/", "", file.read(), flags=re.DOTALL)
+    """The names in table.def: commands, and "parent|name" for subcommands."""
+    text = ""
+    for path in sorted(glob.glob(os.path.join(HERE, "../../src/*/*/*commands.def"))):
+        with open(path, encoding="utf-8") as file:
+            text += file.read()
     names = re.findall(r"^COMMAND\((\w+),", text, re.MULTILINE)
+    names += map(".".join, re.findall(r"^DOTTED\((\w+), (\w+),", text, re.MULTILINE))
     pairs = re.findall(r"^SUBCOMMAND\((\w+),\s*([\w-]+|\"[\w-]+\"),", text, re.MULTILINE)
     return names, [f"{parent}|{name.strip(chr(34))}" for parent, name in pairs]
 

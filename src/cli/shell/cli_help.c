@@ -17,15 +17,14 @@ struct builtin {
 };
 
 static const struct builtin builtins[] = {
-#define COMMAND(name, function, prepare, arity, opcode, flags, spread, first, last, step, group,   \
-                since, complexity, arguments, summary)                                             \
-    { "", #name, group, since, complexity, arguments, summary },
+#define COMMAND_ROWS "services/table.def"
+#define ROW(id, name, function, prepare, arity, opcode, flags, spread, first, last, step, group,   \
+            since, complexity, arguments, summary, ...)                                            \
+    { "", name, group, since, complexity, arguments, summary },
 #define SUBCOMMAND(parent, name, function, arity, flags, first, last, step, since, complexity,     \
                    arguments, summary)                                                             \
     { #parent, #name, "", since, complexity, arguments, summary },
-#include "services/table.def"
-#undef COMMAND
-#undef SUBCOMMAND
+#include "command/rows.def"
 };
 
 static const size_t builtins_count = sizeof(builtins) / sizeof(builtins[0]);

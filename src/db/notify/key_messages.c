@@ -41,11 +41,10 @@ bool key_message_read(const struct event *event, struct key_message *out)
 }
 
 /* A pattern is judged by what stands before its first special character. */
-bool key_messages_may_reach(const struct topic *topic)
+bool key_messages_may_reach(struct slice name, bool is_pattern)
 {
     static const char specials[] = { '*', '?', '[', '\\' };
-    struct slice name = topic_name(topic);
-    for (size_t i = 0; topic->kind == TOPIC_PATTERN && i < name.size; i++) {
+    for (size_t i = 0; is_pattern && i < name.size; i++) {
         if (memchr(specials, name.data[i], sizeof(specials)) != NULL) {
             return fits_prefix(name.data, i);
         }

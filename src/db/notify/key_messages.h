@@ -13,7 +13,7 @@
  */
 #pragma once
 
-#include "services/push/push.h"
+#include "db/notify/event.h"
 
 /* Whether it is a message on a channel of keyspace events, no matter who has published it. */
 bool key_message_is(const struct event *event);
@@ -23,7 +23,7 @@ struct key_message {
 /* False: it does not have the form of a keyspace event. */
 bool key_message_read(const struct event *event, struct key_message *out);
 /* Whether the subscribers of a channel or pattern might receive such a message. */
-bool key_messages_may_reach(const struct topic *topic);
+bool key_messages_may_reach(struct slice name, bool is_pattern);
 
 /* Adds any message, or a gap, to those that are logged with the effects.  This may drop the key
  * messages among them, or set is_too_large. */

@@ -4,7 +4,7 @@
 #include "db/notify/notify.h"
 
 #include "base/text.h"
-#include "services/push/push.h"
+#include "db/notify/postbox.h"
 #include "storage/kv/kv_entry.h"
 
 static const struct {
@@ -24,11 +24,11 @@ static void publish(const struct keyspace *keyspace, const struct command_ctx *c
 {
     struct event event = { EVENT_MESSAGE, channel, .text = text };
     if (ctx == NULL) {
-        push_with_entry(keyspace, &event);
+        postbox_with_entry(keyspace, &event);
     } else if (ctx->effects != NULL || ctx->version != 0) {
-        push_with_commit(ctx, &event);
+        postbox_with_commit(ctx, &event);
     } else {
-        push_soon(keyspace, &event);
+        postbox_soon(keyspace, &event);
     }
 }
 

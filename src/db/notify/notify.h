@@ -11,7 +11,7 @@
 #pragma once
 
 #include "base/event_classes.h"
-#include "command/command.h"
+#include "db/db.h"
 
 enum key_event {
 #define KEY_EVENT(ID, NAME, CLASS) NOTIFY_##ID,

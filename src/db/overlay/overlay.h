@@ -24,8 +24,8 @@
 
 #include "base/arena.h"
 #include "base/database.h"
+#include "db/db.h"
 #include "db/effect.h"
-#include "services/catalog/catalog.h"
 
 struct note {
     struct slice key; /* in the arena */

@@ -11,7 +11,7 @@
  */
 #pragma once
 
-#include "command/command.h"
+#include "db/db.h"
 #include "db/effect.h"
 
 /* In place of an enum kv_type. */
@@ -27,13 +27,14 @@ struct remote_move {
     struct buffer kept;  /* owned: what those lie in */
 };
 
-/* What a command that moves an element does to a large key that has stayed where it lies.  `id` is
- * a command of that one key, which runs there. */
+/* What a command that moves an element does to a large key that has stayed where it lies.  The
+ * opcode is of a command of that one key, which runs there. */
 struct remote_steps {
     int (*type)(struct command_ctx *ctx, struct slice key);
     /* Takes move->element, or else pops one.  Its reply is the command's.  False: it got none. */
-    bool (*take)(struct command_ctx *ctx, uint32_t id, struct slice key, struct remote_move *move);
-    void (*put)(struct command_ctx *ctx, uint32_t id, struct slice key, struct slice element);
+    bool (*take)(struct command_ctx *ctx, uint32_t opcode, struct slice key,
+                 struct remote_move *move);
+    void (*put)(struct command_ctx *ctx, uint32_t opcode, struct slice key, struct slice element);
 };
 
 struct remote {

@@ -483,3 +483,33 @@ void reply_gap(struct reply *reply, struct gap *gap)
         put_number(reply, '&', (int64_t)gap->bytes);
     }
 }
+
+void reply_field_text(struct reply *reply, const char *name, const char *value)
+{
+    reply_text(reply, name);
+    reply_text(reply, value == NULL ? "" : value);
+}
+
+void reply_field_integer(struct reply *reply, const char *name, uint64_t value)
+{
+    reply_text(reply, name);
+    reply_integer(reply, value > INT64_MAX ? INT64_MAX : (int64_t)value);
+}
+
+void reply_field_double(struct reply *reply, const char *name, double value)
+{
+    reply_text(reply, name);
+    reply_double(reply, value);
+}
+
+void reply_field_boolean(struct reply *reply, const char *name, bool value)
+{
+    reply_text(reply, name);
+    reply_boolean(reply, value);
+}
+
+void reply_verbatim_buffer(struct reply *reply, struct buffer *text)
+{
+    reply_verbatim(reply, "txt", buffer_slice(text));
+    buffer_free(text);
+}

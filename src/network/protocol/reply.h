@@ -111,6 +111,14 @@ void reply_bulk_slice(struct buffer *out, enum protocol protocol, struct slice s
 /* JSON: the version to show beside the data.  RESP: nothing. */
 void reply_version(struct reply *reply, uint64_t version);
 
+/* The members of a map, name first. */
+void reply_field_text(struct reply *reply, const char *name, const char *value);
+void reply_field_integer(struct reply *reply, const char *name, uint64_t value);
+void reply_field_double(struct reply *reply, const char *name, double value);
+void reply_field_boolean(struct reply *reply, const char *name, bool value);
+/* Replies with the text and frees it. */
+void reply_verbatim_buffer(struct reply *reply, struct buffer *text);
+
 /* ── replies kept for later ──────────────────────────────────────────────────────────────────── */
 
 /* Writes again, in the reply's own protocol, what a whole reply in RESP2 or RESP3 says (as this

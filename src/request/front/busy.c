@@ -11,6 +11,7 @@
  * Read next: network/server/server_aside.c, control/busy_script.h.
  */
 #include "request/front/front_internal.h"
+#include "services/admin/on_nodes.h"
 
 #include "command/calls.h"
 #include "network/server/transaction.h"

@@ -127,7 +127,7 @@ bool pubsub_sees(struct dispatch *dispatch, struct request *request);
  * While nobody in the cluster subscribes, other commands pay one test. */
 static inline bool pubsub_takes(struct dispatch *dispatch, struct request *request)
 {
-    return UNLIKELY(dispatch->push->is_in_use || pubsub_is_for(request->command)) &&
+    return UNLIKELY(dispatch->push->postbox.is_in_use || pubsub_is_for(request->command)) &&
            pubsub_sees(dispatch, request);
 }
 

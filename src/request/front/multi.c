@@ -17,6 +17,7 @@
  * Read next: services/transaction/cmd_transaction.c.
  */
 #include "request/front/front_internal.h"
+#include "services/admin/on_nodes.h"
 
 #include "answer/selecting.h"
 #include "answer/watching.h"

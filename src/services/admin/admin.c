@@ -66,36 +66,6 @@ bool admin_word(const struct command_ctx *ctx, uint32_t at, const char *word)
     return at < ctx->argc && slice_equal_nocase(ctx->argv[at], word);
 }
 
-void reply_field_text(struct reply *reply, const char *name, const char *value)
-{
-    reply_text(reply, name);
-    reply_text(reply, value == NULL ? "" : value);
-}
-
-void reply_field_integer(struct reply *reply, const char *name, uint64_t value)
-{
-    reply_text(reply, name);
-    reply_integer(reply, value > INT64_MAX ? INT64_MAX : (int64_t)value);
-}
-
-void reply_field_double(struct reply *reply, const char *name, double value)
-{
-    reply_text(reply, name);
-    reply_double(reply, value);
-}
-
-void reply_field_boolean(struct reply *reply, const char *name, bool value)
-{
-    reply_text(reply, name);
-    reply_boolean(reply, value);
-}
-
-void reply_verbatim_buffer(struct reply *reply, struct buffer *text)
-{
-    reply_verbatim(reply, "txt", buffer_slice(text));
-    buffer_free(text);
-}
-
 bool admin_client_text_ok(struct slice text)
 {
     for (size_t i = 0; i < text.size; i++) {

@@ -2,7 +2,7 @@
  * admin.h — what the admin and connection commands share: replies of frequent shapes, and the few
  * rules that several files need.
  *
- * Read next: host.h, then any cmd_*.c named in command_table.def.
+ * Read next: host.h, then any cmd_*.c named in table.def.
  */
 #pragma once
 
@@ -26,14 +26,6 @@ MUST_USE bool admin_args_bounded(struct command_ctx *ctx);
 #define ADMIN_QUOTED(arg) (int)((arg).size > 128 ? 128 : (arg).size), (arg).data
 /* True for argv[at] being `word` in any case; false when there is no such argument. */
 bool admin_word(const struct command_ctx *ctx, uint32_t at, const char *word);
-
-/* The members of a map, name first. */
-void reply_field_text(struct reply *reply, const char *name, const char *value);
-void reply_field_integer(struct reply *reply, const char *name, uint64_t value);
-void reply_field_double(struct reply *reply, const char *name, double value);
-void reply_field_boolean(struct reply *reply, const char *name, bool value);
-/* Replies with the text and frees it. */
-void reply_verbatim_buffer(struct reply *reply, struct buffer *text);
 
 /* What a client says of itself must fit into a line of CLIENT LIST: printable and no spaces. */
 bool admin_client_text_ok(struct slice text);

@@ -264,7 +264,7 @@ static uint32_t getkeys_count(const struct command *command, uint32_t argc,
 {
     uint32_t first = 0;
     uint32_t streams = 0;
-    if (command_reads_streams(command)) {
+    if (command->keys == KEYS_STREAMS) {
         return stream_keys_find(argc, argv, &first, &streams) ? streams : 0;
     }
     bool is_counted = (command->flags & COMMAND_MOVABLE_KEYS) != 0 && !command_may_store(command);

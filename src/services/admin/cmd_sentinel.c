@@ -16,6 +16,7 @@
  */
 #include "base/features.h"
 #include "base/text.h"
+#include "services/admin/on_nodes.h"
 #include "services/admin/roles.h"
 
 #include <inttypes.h>

@@ -8,7 +8,7 @@
  *   TOKEN word          an argument announced   [word ...]   may be repeated; behind the same
  *                       by the token                         words it repeats those
  *
- * The lines stand in command_table.def and are written by us: a malformed one is a bug (ASSERT),
+ * The lines stand in table.def and are written by us: a malformed one is a bug (ASSERT),
  * and a test parses them all.
  */
 #pragma once

@@ -27,12 +27,8 @@ static bool reads_clause(const struct command *command)
 
 uint32_t on_clause_at(const struct command *command, uint32_t argc, const struct slice *argv)
 {
-    uint32_t at = argc > ON_WORDS ? argc - ON_WORDS : 0;
-    if (command_container(command)->id == COMMAND_ID_fault && at > ON_WORDS &&
-        slice_equal_nocase(argv[at], "for")) {
-        at -= ON_WORDS; /* FOR duration may follow */
-    }
-    if (at == 0 || !slice_equal_nocase(argv[at], "on")) {
+    uint32_t at = command_on_at(command, argc, argv);
+    if (at == 0) {
         return 0;
     }
     const struct command *row =
@@ -53,6 +49,13 @@ bool on_is_named(const struct command *command, uint32_t argc, const struct slic
         }
     }
     return on_clause_at(command, argc, argv) != 0;
+}
+
+bool command_may_wait(const struct command *command, const struct slice *argv, uint32_t argc)
+{
+    return (command_within(command, argc, argv)->flags & (COMMAND_BLOCKING | COMMAND_PROPOSES)) !=
+               0 ||
+           on_is_named(command, argc, argv);
 }
 
 static void clause_remove(struct command_ctx *ctx, uint32_t at)

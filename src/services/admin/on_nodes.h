@@ -11,8 +11,6 @@
 
 #include "command/command.h"
 
-enum { ON_WORDS = 2 };
-
 /* The position of the clause; 0: the request has none. */
 uint32_t on_clause_at(const struct command *command, uint32_t argc, const struct slice *argv);
 /* Whether the request has the clause, or an ON in the wrong place that its command would skip. */
@@ -39,3 +37,6 @@ MUST_USE bool on_plan(struct command_ctx *ctx, struct on_plan *out);
 MUST_USE bool on_admits(struct command_ctx *ctx);
 /* Logs a command with ON on the node that is about to run it.  Returns as audit_call. */
 uint32_t on_audit(const struct command_ctx *ctx);
+
+/* True for those that may leave their answer to the root (command_wait). */
+bool command_may_wait(const struct command *command, const struct slice *argv, uint32_t argc);

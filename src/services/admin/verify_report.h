@@ -5,6 +5,7 @@
 #pragma once
 
 #include "base/buffer.h"
+#include "db/context.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -37,19 +38,6 @@ struct verify_finding {
 struct verify_tree {
     uint64_t node;
     uint64_t leaves[VERIFY_LEAVES];
-};
-
-struct verify_request {
-    uint32_t partition; /* or VERIFY_ALL */
-    uint64_t trusted;   /* the node that is right where no majority is; 0: none */
-    bool is_for_asker;  /* a comparison counts only if the replica of the asking node took part */
-    enum verify_shape {
-        VERIFY_TOTALS, /* VERIFY, REPAIR */
-        VERIFY_ROOT,   /* MERKLE ROOT ... */
-        VERIFY_TREE,
-        VERIFY_DIFF,
-    } shape;       /* of the reply */
-    uint64_t node; /* whose tree is shown; 0: all */
 };
 
 struct verify_report {

@@ -28,8 +28,6 @@
 
 struct words;
 
-enum { CATALOG_SHA_DIGITS = 40 }; /* a SHA-1 in hex, lower case */
-
 /* The body that EVALSHA means by its first argument.  False: NOSCRIPT is the caller's to say. */
 MUST_USE bool catalog_script(struct command_ctx *ctx, struct slice argument,
                              char out_sha[CATALOG_SHA_DIGITS], struct slice *out_body);

@@ -168,7 +168,7 @@ void publish_command(struct command_ctx *ctx)
 {
     struct event event = event_published(ctx->command, ctx->argv);
     const struct push *push = ctx->keyspace->push;
-    push_with_commit(ctx, &event);
+    postbox_with_commit(ctx, &event);
     reply_integer(ctx->reply, push == NULL ? 0 : push_audience(push, &event).count);
 }
 

@@ -81,7 +81,7 @@ void monitor_show(const struct keyspace *keyspace, const struct call *call, uint
     }
     struct buffer line = { 0 };
     line_write(&line, call, database, address, time_us);
-    push_soon(keyspace, &(struct event){ .kind = EVENT_MONITOR, .text = buffer_slice(&line) });
+    postbox_soon(keyspace, &(struct event){ .kind = EVENT_MONITOR, .text = buffer_slice(&line) });
     buffer_free(&line);
 }
 

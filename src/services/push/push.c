@@ -1,5 +1,5 @@
 /*
- * push.c — see push.h.  Order: connections, events, delivery, entries, life.
+ * push.c — see push.h.  Order: connections, delivery, entries, life.
  */
 #include "services/push/push.h"
 
@@ -8,7 +8,6 @@
 #include "base/mutant.h"
 #include "base/seal.h"
 #include "base/text.h"
-#include "base/varint.h"
 #include "db/notify/key_messages.h"
 #include "network/server/server.h"
 #include "services/push/monitor.h"
@@ -146,66 +145,6 @@ void push_send(const struct subscriber *to, struct push_value *value)
     }
 }
 
-/* ── events ──────────────────────────────────────────────────────────────────────────────────── */
-
-static bool take_sized(struct slice *from, struct slice *out)
-{
-    uint64_t size = 0;
-    const char *end = from->data + from->size;
-    const char *at = varint_read(from->data, end, &size);
-    if (at == NULL || size > (size_t)(end - at)) {
-        return false;
-    }
-    *out = slice_make(at, size);
-    *from = slice_make(at + size, (size_t)(end - at) - size);
-    return true;
-}
-
-void event_append(struct buffer *events, const struct event *event)
-{
-    if (UNLIKELY(event->reporter != 0)) {
-        buffer_append_byte(events, (char)(event->kind | (unsigned)EVENT_HAS_REPORTER));
-        store_u64(buffer_reserve(events, sizeof(uint64_t)), event->reporter);
-        events->size += sizeof(uint64_t);
-    } else {
-        buffer_append_byte(events, (char)event->kind);
-    }
-    buffer_append_sized(events, event->name);
-    buffer_append_sized(events, event->text);
-}
-
-void event_borrow(struct event *event, struct spool *spool)
-{
-    if (LIKELY(!event_is_long(event)) || !spool_holds(spool, event->text)) {
-        return;
-    }
-    struct buffer head = { 0 };
-    buffer_append_byte(&head, (char)event->kind);
-    buffer_append_sized(&head, event->name);
-    buffer_append_varint(&head, event->text.size);
-    event->block = kv_block_borrow_between(spool, buffer_slice(&head), event->text, slice_from(""));
-    event->text.data = event->block->bytes + head.size;
-    buffer_free(&head);
-}
-
-bool event_next(struct slice *events, struct event *out)
-{
-    int kind = events->size > 0 ? events->data[0] & ~EVENT_HAS_REPORTER : 0;
-    size_t head = events->size > 0 && events->data[0] != kind ? 1 + sizeof(uint64_t) : 1;
-    if (kind < EVENT_MESSAGE || kind > EVENT_GAP || events->size < head) {
-        return false;
-    }
-    struct slice rest = slice_make(events->data + head, events->size - head);
-    out->kind = (enum event_kind)kind;
-    out->reporter = head > 1 ? load_u64(events->data + 1) : 0;
-    out->block = NULL;
-    if (!take_sized(&rest, &out->name) || !take_sized(&rest, &out->text)) {
-        return false;
-    }
-    *events = rest;
-    return true;
-}
-
 /* ── delivery ────────────────────────────────────────────────────────────────────────────────── */
 
 /* Of those who get the event, but for patterns. */
@@ -254,7 +193,7 @@ static const struct topic *gap_next(const struct push *push, const struct topic 
             kind = TOPIC_PATTERN;
             at = topics_next(&push->topics, kind, NULL);
         }
-    } while (at != NULL && !key_messages_may_reach(at));
+    } while (at != NULL && !key_messages_may_reach(topic_name(at), kind == TOPIC_PATTERN));
     return at;
 }
 
@@ -375,20 +314,6 @@ static uint64_t client_of_write(const struct push_forwarded *table, uint64_t ori
     return sent->origin == origin && sent->seq == seq ? sent->client : 0;
 }
 
-static struct writer writer_of(const struct event *event)
-{
-    const char *text = event->text.data;
-    return event->kind == EVENT_WRITER && event->text.size == sizeof(struct writer)
-               ? (struct writer){ load_u64(text), load_u64(text + 8), load_u64(text + 16) }
-               : (struct writer){ 0 };
-}
-
-struct writer events_writer(struct slice events)
-{
-    struct event first;
-    return event_next(&events, &first) ? writer_of(&first) : (struct writer){ 0 };
-}
-
 /* The one that has sent all of them; else 0. */
 static uint64_t client_of_writer(const struct push *push, struct writer writer)
 {
@@ -483,7 +408,7 @@ void push_deliver(struct push *push, const struct event *event)
     } else if (event->kind == EVENT_FLUSH) {
         push->is_flushed = true;
     } else if (event->kind == EVENT_WRITER) {
-        push->writer = client_of_writer(push, writer_of(event));
+        push->writer = client_of_writer(push, event_writer(event));
     } else if (event->kind == EVENT_GAP) {
         gap_deliver(push);
     } else if (event->kind >= EVENT_READ) {
@@ -513,17 +438,9 @@ bool push_has_subscribers(const struct push *push)
            0;
 }
 
-void push_soon(const struct keyspace *keyspace, const struct event *event)
-{
-    struct push *push = keyspace->push;
-    if (push != NULL && push->is_in_use && push->soon.size < RELAY_BYTES_MAX) {
-        event_append(&push->soon, event);
-    }
-}
-
 static void soon_flush(struct push *push)
 {
-    struct slice events = buffer_slice(&push->soon);
+    struct slice events = buffer_slice(&push->postbox.soon);
     for (struct event event; event_next(&events, &event);) {
         if (push->router != NULL) {
             push->router->on_soon(push->router, &event);
@@ -531,38 +448,11 @@ static void soon_flush(struct push *push)
             push_deliver(push, &event);
         }
     }
-    push->soon_sent += push->soon.size;
-    push->soon.size = 0;
+    push->postbox.soon_sent += push->postbox.soon.size;
+    push->postbox.soon.size = 0;
 }
 
 /* ── entries ─────────────────────────────────────────────────────────────────────────────────── */
-
-void push_with_entry(const struct keyspace *keyspace, const struct event *event)
-{
-    struct push *push = keyspace->push;
-    if (keyspace->changes.kv == NULL || push == NULL || !push->is_listening) {
-        return;
-    }
-    if (LIKELY(push->events.size <= KEY_MESSAGES_BYTES_MAX) || !key_message_is(event) ||
-        !feature_is_on(keyspace->cluster_version, FEATURE_EVENT_GAPS)) {
-        event_append(&push->events, event);
-    } else if (!push->has_gap) {
-        event_append(&push->events, &(struct event){ .kind = EVENT_GAP });
-        push->has_gap = true;
-    }
-}
-
-void push_with_commit(const struct command_ctx *ctx, const struct event *event)
-{
-    struct effects *effects = ctx->effects;
-    if (effects == NULL) {
-        push_with_entry(ctx->keyspace, event);
-    } else {
-        /* Also when nobody subscribes: somebody may begin to before the commit. */
-        effects_add_message(effects, event);
-        effects->steps++;
-    }
-}
 
 static bool has_message(struct slice events)
 {
@@ -581,7 +471,7 @@ static void join_long_messages(struct push *push)
     uint64_t broken = seals_broken;
     kv_block_check(block, 0, block->size);
     if (seals_broken == broken) {
-        buffer_append_slice(&push->events, kv_block_text(block));
+        buffer_append_slice(&push->postbox.events, kv_block_text(block));
     }
     push->gap_disconnects += seals_broken == broken ? 0 : push_disconnect_all(push);
     kv_block_unref(block);
@@ -615,7 +505,7 @@ static void on_messages(void *context, struct slice messages, struct kv_block *b
     } else if (UNLIKELY(messages.size > ENTRY_BYTES_MAX)) {
         push->long_messages = kv_block_new(messages);
     } else {
-        buffer_append_slice(&push->events, messages);
+        buffer_append_slice(&push->postbox.events, messages);
     }
 }
 
@@ -631,9 +521,9 @@ static void on_change(void *context, const struct key_change *change)
                (MUTANT(MUT_EXPIRY_UNTOLD) && change->kind == CHANGE_EXPIRED)) {
         return;
     } else if (change->kind == CHANGE_FLUSHED) {
-        event_append(&push->events, &(struct event){ .kind = EVENT_FLUSH });
+        event_append(&push->postbox.events, &(struct event){ .kind = EVENT_FLUSH });
     } else {
-        event_append(&push->events,
+        event_append(&push->postbox.events,
                      &(struct event){ .kind = EVENT_CHANGE, .name = database_bare(change->key) });
     }
 }
@@ -674,32 +564,22 @@ struct writer push_writer(const struct push *push, struct conn *conn, uint64_t o
     return conn == NULL && origin != 0 ? (struct writer){ origin, seq, seq } : (struct writer){ 0 };
 }
 
-void event_append_writer(struct buffer *events, struct writer writer)
-{
-    char text[sizeof(writer)];
-    store_u64(text, writer.origin);
-    store_u64(text + 8, writer.first);
-    store_u64(text + 16, writer.last);
-    event_append(events,
-                 &(struct event){ .kind = EVENT_WRITER, .text = slice_make(text, sizeof(text)) });
-}
-
 /* Effects may be those of several clients, and name them themselves. */
 void push_entry_by(struct push *push, const struct entry *entry, struct conn *conn)
 {
     uint64_t origin = (entry->flags & ENTRY_HAS_ORIGIN) != 0 ? entry->origin_node : 0;
     struct writer writer = push_writer(push, conn, origin, entry->origin_seq);
     if (writer.origin != 0 && entry->kind == ENTRY_COMMAND) {
-        event_append_writer(&push->events, writer);
+        event_append_writer(&push->postbox.events, writer);
     }
 }
 
 void push_entry_events(struct push *push, uint32_t partition, uint64_t index)
 {
-    struct slice events = buffer_slice(&push->events);
+    struct slice events = buffer_slice(&push->postbox.events);
     if (UNLIKELY(push->long_messages != NULL) && has_message(events)) {
         join_long_messages(push);
-        events = buffer_slice(&push->events);
+        events = buffer_slice(&push->postbox.events);
     }
     struct kv_block *block = push->long_messages;
     if (push->router != NULL) {
@@ -714,8 +594,8 @@ void push_entry_events(struct push *push, uint32_t partition, uint64_t index)
         kv_block_unref(block);
         push->long_messages = NULL;
     }
-    push->events.size = 0;
-    push->has_gap = false;
+    push->postbox.events.size = 0;
+    push->postbox.has_gap = false;
 }
 
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
@@ -732,6 +612,7 @@ struct push *push_new(struct keyspace *keyspace, struct server *server)
     list_init(&push->subscribers);
     server_options(server)->on_subscriber_gone = subscriber_gone;
     keyspace->push = push;
+    keyspace->postbox = &push->postbox;
     return push;
 }
 
@@ -745,9 +626,10 @@ void push_free(struct push *push)
     }
     changes_unlisten(&push->keyspace->changes, &push->listener);
     push->keyspace->push = NULL;
+    push->keyspace->postbox = NULL;
     topics_deinit(&push->topics);
-    buffer_free(&push->events);
-    buffer_free(&push->soon);
+    buffer_free(&push->postbox.events);
+    buffer_free(&push->postbox.soon);
     for (uint32_t i = 0; i < ARRAY_COUNT(push->encoded); i++) {
         buffer_free(&push->encoded[i]);
     }
@@ -760,11 +642,12 @@ void push_refresh(struct push *push)
     bool has_topics =
         push->topics.by_name.count > push->topics.counts[TOPIC_SENTINEL_CHANNEL].topics +
                                          push->topics.counts[TOPIC_SENTINEL_PATTERN].topics;
-    push->is_in_use = has_topics || !list_is_empty(&push->subscribers) || push->publishing > 0;
+    push->postbox.is_in_use =
+        has_topics || !list_is_empty(&push->subscribers) || push->publishing > 0;
     /* A connection may be closed in the middle of an entry: push_flush ends the listening. */
-    if ((has_topics || push->keeps_listening) && !push->is_listening) {
+    if ((has_topics || push->keeps_listening) && !push->postbox.is_listening) {
         changes_listen(&push->keyspace->changes, &push->listener);
-        push->is_listening = push->has_unheard_entries = true;
+        push->postbox.is_listening = push->has_unheard_entries = true;
     }
     /* Not without a subscriber: the router's frames would keep idle links open. */
     if (has_topics && push->has_unheard_entries && push->router != NULL) {
@@ -788,19 +671,19 @@ static void scratch_trim(struct buffer *buffer)
 
 void push_flush(struct push *push)
 {
-    if (LIKELY(!push->is_in_use && !push->is_listening)) {
+    if (LIKELY(!push->postbox.is_in_use && !push->postbox.is_listening)) {
         return;
     }
     soon_flush(push);
     tracking_flush(push);
-    scratch_trim(&push->soon);
-    scratch_trim(&push->events);
+    scratch_trim(&push->postbox.soon);
+    scratch_trim(&push->postbox.events);
     for (uint32_t i = 0; i < ARRAY_COUNT(push->encoded); i++) {
         scratch_trim(&push->encoded[i]);
     }
     push_refresh(push);
     if (push->topics.by_name.count == 0 && !push->keeps_listening) {
         changes_unlisten(&push->keyspace->changes, &push->listener);
-        push->is_listening = false;
+        push->postbox.is_listening = false;
     }
 }

@@ -21,7 +21,7 @@
 
 #include "base/node_set.h"
 #include "command/command.h"
-#include "db/effect.h"
+#include "db/notify/postbox.h"
 #include "services/push/topics.h"
 
 struct acl;
@@ -30,44 +30,6 @@ struct kv_block;
 struct server;
 
 enum { PUSH_FORWARDED_MAX = 4096, PUSH_CHANGED_MAX = 4096 };
-
-/* Stand in the log and in frames: never renumber. */
-enum event_kind {
-    EVENT_MESSAGE = 1,
-    EVENT_SHARD_MESSAGE = 2,
-    EVENT_CHANGE = 3,  /* a key, without its database, has changed */
-    EVENT_FLUSH = 4,   /* any key may have */
-    EVENT_MONITOR = 5, /* a line */
-    EVENT_WRITER = 6,  /* a struct writer: who has made the changes that follow */
-    /* For one node.  The text is a struct addressed. */
-    EVENT_READ = 7,         /* a script has read the key; the number is the tracker's moment */
-    EVENT_INVALIDATION = 8, /* the name has a CHANGE for each key, none for all; redirected by the
-                               client with that number */
-    EVENT_BROKEN = 9,       /* the client that it redirects to, with that number, is gone */
-    EVENT_GAP = 10,         /* among messages: keyspace events are left out here (key_messages.h) */
-};
-
-enum { EVENT_HAS_REPORTER = 64 };
-
-/* Encoded: u8 kind, [u64 reporter: the kind has that bit], name and text with varint sizes. */
-struct event {
-    enum event_kind kind;
-    struct slice name; /* the channel, or the key */
-    struct slice text;
-    struct kv_block *block; /* borrowed: the text is long and lies in it; else NULL */
-    uint64_t reporter;      /* a node (pubsub/reporter.c), from cluster version 0.4 on; 0: none */
-};
-
-static inline bool event_is_message(const struct event *event)
-{
-    return event->kind == EVENT_MESSAGE || event->kind == EVENT_SHARD_MESSAGE ||
-           event->kind == EVENT_GAP;
-}
-
-static inline bool event_is_long(const struct event *event)
-{
-    return event->text.size > VALUE_BYTES_MAX;
-}
 
 /* Encoded: three u64. */
 struct addressed {
@@ -102,21 +64,16 @@ struct push {
     const struct acl *acl;
     struct push_router *router; /* NULL: a lone node */
     uint64_t id;                /* of this process among those of a cluster; else 0 */
+    struct postbox postbox;
     struct topics topics;
     struct list subscribers;
     uint32_t publishing;      /* PUBLISHes whose answers wait for other nodes */
-    bool is_in_use;           /* else only the commands of this folder have to do with it */
-    bool is_listening;        /* to the keyspace's changes */
     bool keeps_listening;     /* though no subscriber is known */
     bool has_unheard_entries; /* and the router was not told: on_listening */
     struct change_listener listener;
-    struct buffer events;           /* of the entry that is being applied */
-    bool has_gap;                   /* among those */
-    struct kv_block *long_messages; /* a share: all of its messages; NULL: they are in `events` */
+    struct kv_block *long_messages; /* a share: an entry's messages; NULL: in the postbox */
     uint32_t gap_disconnects;       /* of subscribers; the node logs and clears it */
-    struct buffer soon;             /* push_soon */
     uint64_t tentative_bytes;       /* that all subscribers keep (tentative.h) */
-    uint64_t soon_sent;             /* bytes, before those */
     uint64_t writer;                /* the client of this node that made a change; 0: not known */
     struct push_forwarded {
         uint64_t origin, seq, client;
@@ -144,26 +101,6 @@ void push_free(struct push *push); /* NULL is allowed */
 
 /* ── publishing ──────────────────────────────────────────────────────────────────────────────── */
 
-/* From a write: the message arrives on every node if and when the write is committed.  In effects
- * mode it is logged; at apply each replica makes it anew. */
-void push_with_commit(const struct command_ctx *ctx, const struct event *event);
-/* The same for who applies an entry without a command (expiry); a change's listener may call it. */
-void push_with_entry(const struct keyspace *keyspace, const struct event *event);
-/* From anywhere: it goes to all nodes at the end of this iteration.  Nobody waits for it, and a
- * broken link may lose it. */
-void push_soon(const struct keyspace *keyspace, const struct event *event);
-/* For a run that does not count: what push_soon has got since the mark is taken back, unless some
- * of it has gone out.  `push` may be NULL. */
-static inline uint64_t push_soon_mark(const struct push *push)
-{
-    return push != NULL ? push->soon_sent + push->soon.size : 0;
-}
-static inline void push_soon_take_back(struct push *push, uint64_t mark)
-{
-    if (push != NULL && mark >= push->soon_sent) {
-        push->soon.size = mark - push->soon_sent;
-    }
-}
 /* To this node's subscribers, now.  Not while a reply to one of them is being written. */
 void push_deliver(struct push *push, const struct event *event);
 /* The same for the node's own message on a channel of Sentinel, which push_deliver drops: to the
@@ -188,12 +125,6 @@ struct audience push_audience(const struct push *push, const struct event *event
 
 /* Of PUBLISH or SPUBLISH. */
 struct event event_published(const struct command *command, const struct slice *argv);
-void event_append(struct buffer *events, const struct event *event);
-/* An event whose text is long and lies in the spool moves into a block of its own, without a copy.
- * The caller then has the reference. */
-void event_borrow(struct event *event, struct spool *spool);
-/* Takes the first one off untrusted bytes; false: there is none, or it is malformed. */
-MUST_USE bool event_next(struct slice *events, struct event *out);
 
 /* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
 
@@ -206,16 +137,13 @@ void push_note_numbered(struct push *push, struct conn *conn, uint64_t origin, u
  * if it has none.  `conn` and `push` may be NULL. */
 struct writer push_writer(const struct push *push, struct conn *conn, uint64_t origin,
                           uint64_t seq);
-void event_append_writer(struct buffer *events, struct writer writer);
-/* That which untrusted events begin with; else zeros. */
-struct writer events_writer(struct slice events);
 /* Before an entry is applied.  `conn` waits for it here; it and `push` may be NULL. */
 void push_entry_by(struct push *push, const struct entry *entry, struct conn *conn);
 void push_entry_events(struct push *push, uint32_t partition, uint64_t index);
 /* Behind each entry that is applied, and its answer.  `push` may be NULL. */
 static inline void push_entry_end(struct push *push, uint32_t partition, uint64_t index)
 {
-    if (push != NULL && UNLIKELY(push->is_listening)) {
+    if (push != NULL && UNLIKELY(push->postbox.is_listening)) {
         push_entry_events(push, partition, index);
     }
 }

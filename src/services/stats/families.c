@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "command/command.h"
+#include "services/table.h"
 
 static struct family *family_of(struct family *families, uint32_t *count, const char *name)
 {

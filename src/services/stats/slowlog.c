@@ -14,6 +14,7 @@
 #include "base/mem.h"
 #include "command/command.h"
 #include "services/acl/secrets.h"
+#include "services/table.h"
 
 #include <stdio.h>
 

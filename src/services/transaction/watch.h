@@ -14,14 +14,6 @@
  */
 #pragma once
 
-#include "command/command.h"
-
-#define WATCH_MISSING (UINT64_C(1) << 60)
-#define WATCH_STREAM (UINT64_C(1) << 61)
-
-static inline bool watch_needs_history(uint64_t token)
-{
-    return token >> 48 == WATCH_MISSING >> 48 || token >> 48 == WATCH_STREAM >> 48;
-}
+#include "command/calls.h"
 
 bool watch_holds(struct command_ctx *ctx, struct slice key, uint64_t token);

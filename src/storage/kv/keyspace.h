@@ -66,6 +66,7 @@ struct keyspace {
         void *context;
     } room;
     struct push *push;             /* borrowed: services/push/push.h; NULL: there are no clients */
+    struct postbox *postbox;       /* the part of that which commands fill */
     struct script_engine *scripts; /* borrowed: services/script/engine.h; NULL: none run here */
 };
 

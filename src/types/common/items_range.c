@@ -9,7 +9,6 @@
 #include "network/protocol/gap.h"
 #include "storage/kv/kv_seal.h"
 #include "types/common/items_reply.h"
-#include "types/stream/stream_request.h"
 
 enum { ELEMENTS_AT_ONCE = 64 };
 

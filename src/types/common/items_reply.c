@@ -4,6 +4,7 @@
 #include "types/common/items_reply.h"
 
 #include "base/assert.h"
+#include "base/text.h"
 #include "db/room.h"
 
 #include <math.h>
@@ -117,5 +118,37 @@ void reply_score_as(struct reply *reply, double score, bool is_short)
         reply_double(reply, score);
     } else {
         reply_number(reply, slice_make(text, score_to_text(score, is_short, text)));
+    }
+}
+
+void reply_stream_id(struct reply *reply, struct stream_id id)
+{
+    char text[2 * TEXT_I64_BYTES_MAX + 1];
+    size_t size = text_from_u64(id.ms, text);
+    text[size++] = '-';
+    size += text_from_u64(id.seq, text + size);
+    reply_bulk(reply, slice_make(text, size));
+}
+
+void reply_stream_fields(struct reply *reply, struct stream_entry *entry)
+{
+    reply_array(reply, 2);
+    reply_stream_pairs(reply, entry);
+}
+
+void reply_stream_pairs(struct reply *reply, struct stream_entry *entry)
+{
+    reply_stream_id(reply, entry->id);
+    reply_array(reply, 2 * entry->fields);
+    for (uint32_t i = 0; i < entry->fields; i++) {
+        struct slice name;
+        struct slice value;
+        stream_entry_next(entry, &name, &value);
+        reply_bulk(reply, name);
+        if (entry->lazy != NULL && tree_text_is_long(value)) {
+            text_reply_block(reply, entry->stream, entry->lazy, value);
+        } else {
+            reply_bulk(reply, value);
+        }
     }
 }

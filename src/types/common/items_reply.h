@@ -9,6 +9,7 @@
 #include "base/compiler.h"
 #include "base/text.h"
 #include "command/command.h"
+#include "storage/values/stream.h"
 #include "types/common/ranks.h"
 #include "types/common/text_reply.h"
 
@@ -70,3 +71,9 @@ static inline void reply_score(struct command_ctx *ctx, double score)
 {
     reply_score_as(ctx->reply, score, scores_are_short(ctx));
 }
+
+void reply_stream_id(struct reply *reply, struct stream_id id);
+/* An entry: its id and its fields. */
+void reply_stream_fields(struct reply *reply, struct stream_entry *entry);
+/* The same two, in an array that has been begun. */
+void reply_stream_pairs(struct reply *reply, struct stream_entry *entry);

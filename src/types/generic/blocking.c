@@ -4,8 +4,9 @@
 #include "types/generic/blocking.h"
 
 #include "base/assert.h"
-#include "services/table.h"
+#include "types/list/commands.h"
 #include "types/stream/stream_request.h"
+#include "types/zset/commands.h"
 
 /* ── the request ─────────────────────────────────────────────────────────────────────────────── */
 
@@ -26,8 +27,8 @@ struct wait_condition blocking_condition(const struct blocking *blocking, const 
 
 bool blocking_chooses_key(const struct command *command)
 {
-    return command->last_key == -2 || command->id == COMMAND_ID_blmpop ||
-           command->id == COMMAND_ID_bzmpop;
+    return command->last_key == -2 || command->opcode == OPCODE_blmpop ||
+           command->opcode == OPCODE_bzmpop;
 }
 
 uint32_t blocking_narrow(const struct blocking *blocking, uint32_t nth, uint32_t argc,

@@ -8,39 +8,10 @@
 #pragma once
 
 #include "command/command.h"
-#include "storage/values/stream.h"
-
-/* The numbers stand in frames between nodes. */
-enum wait_kind {
-    WAIT_LIST = 0,
-    WAIT_ZSET = 1,
-    WAIT_STREAM = 2, /* XREAD: an entry behind an id; it takes nothing away */
-    WAIT_GROUP = 3,  /* XREADGROUP: an entry that the group has not seen */
-};
-
-/* What a command wants of one key. */
-struct wait_condition {
-    enum wait_kind kind;
-    struct slice key;
-    uint64_t count;               /* it takes at most so many; 0: all */
-    struct slice group, consumer; /* WAIT_GROUP */
-    bool claims;                  /* WAIT_GROUP: also what has been pending for min_idle_ms */
-    uint64_t min_idle_ms;
-    bool is_after_last; /* WAIT_STREAM: "$", which is not known yet */
-    struct stream_id after;
-};
-
-/* A request that may have to wait. */
-struct blocking {
-    uint64_t timeout_ms;             /* 0: for ever */
-    uint32_t first_key, keys;        /* the arguments that it waits for */
-    struct wait_condition condition; /* what they have in common; blocking_condition has the rest */
-};
+#include "types/common/wait_condition.h"
 
 /* False: the request never waits (XREAD without BLOCK), or is wrong and has written why. */
 MUST_USE bool blocking_read(struct command_ctx *ctx, struct blocking *out);
-/* The same of XREAD and XREADGROUP (cmd_stream_read.c). */
-MUST_USE bool xread_blocking_read(struct command_ctx *ctx, struct blocking *out);
 struct wait_condition blocking_condition(const struct blocking *blocking, const struct slice *argv,
                                          uint32_t nth);
 /* True for a pop that takes from the first of its keys that has something: it can be sent with that

@@ -9,11 +9,12 @@
  */
 #include "base/text.h"
 #include "command/args.h"
-#include "command/stream_keys.h"
 #include "db/notify/notify.h"
-#include "services/table.h"
 #include "types/common/items_reply.h"
 #include "types/generic/blocking.h"
+#include "types/list/commands.h"
+#include "types/stream/stream_request.h"
+#include "types/zset/commands.h"
 
 /* ── the request ─────────────────────────────────────────────────────────────────────────────── */
 
@@ -55,15 +56,15 @@ static struct command_ctx plain_ctx(const struct command_ctx *ctx)
 
 static bool pop_read(struct command_ctx *ctx, struct blocking *out)
 {
-    uint32_t id = ctx->command->id;
+    uint32_t opcode = ctx->command->opcode;
     struct command_ctx plain = plain_ctx(ctx);
-    if ((id == COMMAND_ID_blmpop && lmpop_prepare(&plain) != 0) ||
-        (id == COMMAND_ID_bzmpop && zmpop_prepare(&plain) != 0) ||
-        (id == COMMAND_ID_blmove && lmove_prepare(&plain) != 0)) {
+    if ((opcode == OPCODE_blmpop && lmpop_prepare(&plain) != 0) ||
+        (opcode == OPCODE_bzmpop && zmpop_prepare(&plain) != 0) ||
+        (opcode == OPCODE_blmove && lmove_prepare(&plain) != 0)) {
         return false;
     }
     bool is_zset =
-        id == COMMAND_ID_bzpopmin || id == COMMAND_ID_bzpopmax || id == COMMAND_ID_bzmpop;
+        opcode == OPCODE_bzpopmin || opcode == OPCODE_bzpopmax || opcode == OPCODE_bzmpop;
     *out = (struct blocking){
         .first_key = 1,
         .keys = blocking_chooses_key(ctx->command) ? ctx->argc - 2 : 1,
@@ -82,7 +83,7 @@ static bool pop_read(struct command_ctx *ctx, struct blocking *out)
 
 bool blocking_read(struct command_ctx *ctx, struct blocking *out)
 {
-    return command_reads_streams(ctx->command) ? xread_blocking_read(ctx, out) : pop_read(ctx, out);
+    return ctx->command->keys == KEYS_STREAMS ? xread_blocking_read(ctx, out) : pop_read(ctx, out);
 }
 
 int bpop_prepare(struct command_ctx *ctx)

@@ -14,7 +14,7 @@
 #include "command/args.h"
 #include "db/effect.h"
 #include "db/notify/notify.h"
-#include "services/table.h"
+#include "types/generic/commands.h"
 
 static const char out_of_range[] = "ERR DB index is out of range";
 

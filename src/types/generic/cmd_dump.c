@@ -18,8 +18,8 @@
 #include "db/room.h"
 #include "rdb/rdb_payload.h"
 #include "rdb/rdb_value.h"
-#include "services/table.h"
 #include "types/common/text_reply.h"
+#include "types/generic/commands.h"
 #include "types/stream/stream_request.h"
 
 enum { DUMP_ITEM_BYTES_MAX = 40 }; /* beside its text: sizes, and the score */
@@ -213,7 +213,7 @@ int restore_prepare(struct command_ctx *ctx)
         rdb_payload_restamp(stamped, payload.size);
         payload.data = stamped;
     }
-    args_begin(ctx, COMMAND_ID_restore);
+    args_begin(ctx, OPCODE_restore);
     args_add(ctx, key);
     args_add_u64(ctx, expire_ms);
     args_add(ctx, payload);

@@ -10,7 +10,7 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "db/notify/notify.h"
-#include "services/table.h"
+#include "types/generic/commands.h"
 
 struct expire_conditions {
     bool nx, xx, gt, lt;
@@ -76,7 +76,7 @@ static int log_pexpireat(struct command_ctx *ctx, enum args_time_unit unit, bool
         return 1;
     }
     struct slice key = ctx->argv[1];
-    args_begin(ctx, COMMAND_ID_pexpireat);
+    args_begin(ctx, OPCODE_pexpireat);
     args_add(ctx, key);
     args_add_u64(ctx, expire_ms);
     const char *words[] = { conditions.nx ? "NX" : NULL, conditions.xx ? "XX" : NULL,

@@ -9,10 +9,12 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "command/args.h"
-#include "services/table.h"
 #include "types/common/items_reply.h"
 #include "types/common/members.h"
 #include "types/common/scan_request.h"
+#include "types/hash/commands.h"
+#include "types/set/commands.h"
+#include "types/zset/commands.h"
 
 /* ── at random ───────────────────────────────────────────────────────────────────────────────── */
 
@@ -191,8 +193,8 @@ static void reply_found(struct command_ctx *ctx, enum kv_type type, const struct
 /* The word that asks for names alone; NULL: there is none. */
 static const char *names_word(const struct command_ctx *ctx)
 {
-    uint32_t id = ctx->command->id;
-    return id == COMMAND_ID_hscan ? "novalues" : id == COMMAND_ID_zscan ? "noscores" : NULL;
+    uint32_t opcode = ctx->command->opcode;
+    return opcode == OPCODE_hscan ? "novalues" : opcode == OPCODE_zscan ? "noscores" : NULL;
 }
 
 int scan_items_prepare(struct command_ctx *ctx)

@@ -10,8 +10,8 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "db/notify/notify.h"
-#include "services/table.h"
 #include "storage/kv/kv_entry.h"
+#include "types/generic/commands.h"
 #include "types/generic/encoding.h"
 
 void del_command(struct command_ctx *ctx)
@@ -28,7 +28,7 @@ void exists_command(struct command_ctx *ctx)
     int64_t found = 0;
     for (uint32_t i = 1; i < ctx->argc; i++) {
         found +=
-            (ctx->command->id == COMMAND_ID_touch ? db_read : db_ask)(ctx, ctx->argv[i]) != NULL;
+            (ctx->command->opcode == OPCODE_touch ? db_read : db_ask)(ctx, ctx->argv[i]) != NULL;
     }
     reply_integer(ctx->reply, found);
 }

@@ -18,9 +18,9 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "db/effect.h"
-#include "services/table.h"
 #include "storage/kv/kv_random.h"
 #include "types/common/scan_request.h"
+#include "types/generic/commands.h"
 #include "types/generic/encoding.h"
 
 enum {

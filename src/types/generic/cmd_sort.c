@@ -16,9 +16,9 @@
 #include "command/args.h"
 #include "db/notify/notify.h"
 #include "db/room.h"
-#include "services/table.h"
 #include "types/common/items_reply.h"
 #include "types/common/members.h"
+#include "types/generic/commands.h"
 
 #include <math.h>
 

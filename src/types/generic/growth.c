@@ -11,6 +11,8 @@
 #include "rdb/rdb_value.h"
 #include "storage/kv/kv_block.h"
 #include "storage/kv/kv_seal.h"
+#include "types/generic/commands.h"
+#include "types/string/commands.h"
 
 /* A computed result needs scratch space, and a sorted set is larger than a set. */
 enum { COMPUTED_TIMES = 3 };
@@ -50,10 +52,10 @@ static uint64_t own_bytes(const struct call *call)
 /* The highest byte offset that SETRANGE, SETBIT or BITFIELD writes at. */
 static uint64_t offset_of(const struct call *call)
 {
-    uint32_t id = call->command->id;
+    uint32_t opcode = call->command->opcode;
     uint64_t most = 0;
     for (uint32_t at = 2; at < call->argc; at++) {
-        bool is_offset = id != COMMAND_ID_bitfield
+        bool is_offset = opcode != OPCODE_bitfield
                              ? at == 2
                              : slice_equal_nocase(call->argv[at - 2], "set") ||
                                    slice_equal_nocase(call->argv[at - 2], "incrby");
@@ -63,7 +65,7 @@ static uint64_t offset_of(const struct call *call)
         if (is_offset && word.size > in_fields &&
             text_to_u64(slice_make(word.data + in_fields, word.size - in_fields), &offset)) {
             offset = offset < UINT32_MAX ? offset : UINT32_MAX;
-            offset = id == COMMAND_ID_setrange ? offset : in_fields ? offset * 8 : offset / 8;
+            offset = opcode == OPCODE_setrange ? offset : in_fields ? offset * 8 : offset / 8;
             most = offset > most ? offset : most;
         }
     }
@@ -76,7 +78,7 @@ static struct growth of_padding(const struct kv *kv, struct growth earlier, cons
     const struct kv_entry *entry = stored(kv, call->argv[1]);
     const struct kv_block *block = entry != NULL ? kv_entry_block(entry) : NULL;
     uint64_t size = block != NULL ? block->size : 0;
-    bool is_append = call->command->id == COMMAND_ID_append;
+    bool is_append = call->command->opcode == OPCODE_append;
     if (earlier.has_moves) { /* the key may hold its own string, a moved one, or none */
         uint64_t all = kv_stats(kv)->data_bytes + earlier.fresh_bytes;
         uint64_t moved = earlier.moved_bytes < all ? earlier.moved_bytes : all;
@@ -112,7 +114,7 @@ static struct growth of_copying(const struct kv *kv, struct growth earlier, cons
         sources += stored_bytes(kv, call->argv[walk.at]);
     }
     uint64_t repeats = 1; /* SORT stores each element once for each GET */
-    for (uint32_t at = 2; call->command->id == COMMAND_ID_sort && at < call->argc; at++) {
+    for (uint32_t at = 2; call->command->opcode == OPCODE_sort && at < call->argc; at++) {
         repeats += slice_equal_nocase(call->argv[at], "get");
     }
     uint64_t result = sources + earlier.fresh_bytes;
@@ -121,7 +123,7 @@ static struct growth of_copying(const struct kv *kv, struct growth earlier, cons
         repeated > REPLY_VALUES_BYTES_MAX || (repeats > 1 && stores_fetched(call))) {
         repeated = REPLY_VALUES_BYTES_MAX; /* SORT refuses more */
     }
-    uint64_t times = call->command->id == COMMAND_ID_copy ? 1 : COMPUTED_TIMES;
+    uint64_t times = call->command->opcode == OPCODE_copy ? 1 : COMPUTED_TIMES;
     return (struct growth){ .bytes = times * (result + repeated),
                             .fresh_bytes = sources + repeated };
 }
@@ -191,11 +193,12 @@ struct growth growth_of(const struct kv *kv, struct growth earlier, const struct
                         uint32_t argc, const struct slice *argv)
 {
     struct call call = { .command = command, .argc = argc, .argv = argv };
-    if (command->id != COMMAND_ID_exec) {
+    if (command->keys != KEYS_CALLS) {
         return of_call(kv, earlier, &call);
     }
     struct growth sum = { 0 };
-    for (uint32_t at = 1; calls_next(argc, argv, &at, &call) && sum.bytes < BEYOND_ANY_ROOM;) {
+    for (uint32_t at = 1;
+         calls_read(command->table, argc, argv, &at, &call) && sum.bytes < BEYOND_ANY_ROOM;) {
         if (may_run(&call)) {
             struct growth growth = of_call(kv, earlier, &call);
             growth_add(&earlier, growth);
@@ -215,8 +218,8 @@ bool growth_is_possible(const struct command *command, uint32_t argc, const stru
 {
     bool is_possible = grows(command);
     struct call call;
-    for (uint32_t at = 1;
-         command->id == COMMAND_ID_exec && !is_possible && calls_next(argc, argv, &at, &call);) {
+    for (uint32_t at = 1; command->keys == KEYS_CALLS && !is_possible &&
+                          calls_read(command->table, argc, argv, &at, &call);) {
         is_possible = grows(call.command);
     }
     return is_possible;

@@ -10,7 +10,10 @@
  */
 #pragma once
 
-#include "services/table.h"
+#include "types/generic/commands.h"
+#include "types/set/commands.h"
+#include "types/string/commands.h"
+#include "types/zset/commands.h"
 
 /* Less than this beyond the size of the request is not worth counting. */
 enum { GROWTH_IGNORED_BYTES = 4 << 10 };
@@ -27,31 +30,31 @@ enum growth_kind { GROWTH_NONE, GROWTH_PADS, GROWTH_COPIES, GROWTH_UNPACKS, GROW
 
 static inline enum growth_kind growth_kind_of(const struct command *command)
 {
-    switch (command->id) {
-    case COMMAND_ID_append:
-    case COMMAND_ID_setrange:
-    case COMMAND_ID_setbit:
-    case COMMAND_ID_bitfield:
+    switch (command->opcode) {
+    case OPCODE_append:
+    case OPCODE_setrange:
+    case OPCODE_setbit:
+    case OPCODE_bitfield:
         return GROWTH_PADS;
-    case COMMAND_ID_copy:
-    case COMMAND_ID_bitop:
-    case COMMAND_ID_sort:
-    case COMMAND_ID_sdiffstore:
-    case COMMAND_ID_sinterstore:
-    case COMMAND_ID_sunionstore:
-    case COMMAND_ID_zdiffstore:
-    case COMMAND_ID_zinterstore:
-    case COMMAND_ID_zunionstore:
-    case COMMAND_ID_zrangestore:
-    case COMMAND_ID_georadius:
-    case COMMAND_ID_georadiusbymember:
-    case COMMAND_ID_geosearchstore:
+    case OPCODE_copy:
+    case OPCODE_bitop:
+    case OPCODE_sort:
+    case OPCODE_sdiffstore:
+    case OPCODE_sinterstore:
+    case OPCODE_sunionstore:
+    case OPCODE_zdiffstore:
+    case OPCODE_zinterstore:
+    case OPCODE_zunionstore:
+    case OPCODE_zrangestore:
+    case OPCODE_georadius:
+    case OPCODE_georadiusbymember:
+    case OPCODE_geosearchstore:
         return GROWTH_COPIES;
-    case COMMAND_ID_restore:
+    case OPCODE_restore:
         return GROWTH_UNPACKS;
-    case COMMAND_ID_rename:
-    case COMMAND_ID_renamenx:
-    case COMMAND_ID_move:
+    case OPCODE_rename:
+    case OPCODE_renamenx:
+    case OPCODE_move:
         return GROWTH_MOVES;
     default:
         return GROWTH_NONE;

@@ -8,10 +8,10 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "db/notify/notify.h"
-#include "services/table.h"
 #include "types/common/decimal.h"
 #include "types/common/items_range.h"
 #include "types/common/items_reply.h"
+#include "types/hash/commands.h"
 
 /* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
 

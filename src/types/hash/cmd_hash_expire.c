@@ -13,8 +13,8 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "db/notify/notify.h"
-#include "services/table.h"
 #include "types/common/items_reply.h"
+#include "types/hash/commands.h"
 
 /* Redis's: 46 bits. */
 static const int64_t FIELD_EXPIRE_MS_MAX = (INT64_C(1) << 46) - 1;
@@ -229,11 +229,11 @@ static bool request_read(struct command_ctx *ctx, const struct syntax *syntax,
 }
 
 /* The same arguments, with an absolute time; `word_at` 0: no word says what it is. */
-static void log_time(struct command_ctx *ctx, uint32_t id, uint32_t word_at, uint32_t time_at,
+static void log_time(struct command_ctx *ctx, uint32_t opcode, uint32_t word_at, uint32_t time_at,
                      uint64_t expire_ms)
 {
     struct slice *argv = args_copy(ctx);
-    ctx->command = command_at(id);
+    ctx->command = ctx->command->table->by_opcode(opcode);
     argv[0] = slice_from(ctx->command->name);
     argv[time_at] = args_number(ctx, expire_ms);
     if (word_at != 0) {
@@ -251,7 +251,7 @@ static int log_hpexpireat(struct command_ctx *ctx, enum args_time_unit unit, boo
         !request_read(ctx, &hexpire_syntax, &request)) {
         return 1;
     }
-    log_time(ctx, COMMAND_ID_hpexpireat, 0, 2, expire_ms);
+    log_time(ctx, OPCODE_hpexpireat, 0, 2, expire_ms);
     return 0;
 }
 
@@ -467,7 +467,7 @@ static int log_expiry(struct command_ctx *ctx, const struct syntax *syntax)
         return 1;
     }
     if (request.expiry != NULL && request.expiry->kind == TIME) {
-        log_time(ctx, ctx->command->id, request.expiry_at, request.expiry_at + 1,
+        log_time(ctx, ctx->command->opcode, request.expiry_at, request.expiry_at + 1,
                  request.expire_ms);
     }
     return 0;

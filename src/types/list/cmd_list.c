@@ -14,11 +14,11 @@
 #include "db/notify/key_messages.h"
 #include "db/notify/notify.h"
 #include "db/overlay/remote.h"
-#include "services/table.h"
 #include "storage/kv/kv_block.h"
 #include "types/common/items_range.h"
 #include "types/common/items_reply.h"
 #include "types/common/ranks.h"
+#include "types/list/commands.h"
 
 enum end { LEFT, RIGHT };
 
@@ -290,8 +290,7 @@ static void put(struct command_ctx *ctx, struct move *move)
     const struct remote_steps *there = remote_steps(ctx, key);
     struct items list;
     if (there != NULL) {
-        there->put(ctx, move->to == LEFT ? COMMAND_ID_lpush : COMMAND_ID_rpush, key,
-                   move->moved.element);
+        there->put(ctx, move->to == LEFT ? OPCODE_lpush : OPCODE_rpush, key, move->moved.element);
         return;
     }
     if (!move->is_within) {
@@ -312,7 +311,7 @@ static void move(struct command_ctx *ctx, enum end from, enum end to)
     }
     struct move move = { from, to, .is_within = slice_equal(source, ctx->argv[2]) };
     const struct remote_steps *there = remote_steps(ctx, source);
-    uint32_t pop = from == LEFT ? COMMAND_ID_lpop : COMMAND_ID_rpop;
+    uint32_t pop = from == LEFT ? OPCODE_lpop : OPCODE_rpop;
     if (there != NULL ? there->take(ctx, pop, source, &move.moved) : take_here(ctx, &move)) {
         put(ctx, &move);
         there != NULL ? effects_add_messages(ctx->effects, move.moved.events)

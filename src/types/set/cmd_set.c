@@ -14,11 +14,11 @@
 #include "db/notify/notify.h"
 #include "db/overlay/remote.h"
 #include "db/room.h"
-#include "services/table.h"
 #include "types/common/items_range.h"
 #include "types/common/items_reply.h"
 #include "types/common/members.h"
 #include "types/common/ranks.h"
+#include "types/set/commands.h"
 
 static const struct slice no_value = { "", 0 };
 
@@ -114,11 +114,11 @@ void smove_command(struct command_ctx *ctx)
         return;
     }
     const struct remote_steps *there = remote_steps(ctx, from);
-    if (there != NULL ? there->take(ctx, COMMAND_ID_srem, from, &move)
+    if (there != NULL ? there->take(ctx, OPCODE_srem, from, &move)
                       : change_and_reply(ctx, /* adds= */ false, 3)) {
         effects_add_messages(ctx->effects, move.events);
         there = remote_steps(ctx, to);
-        there != NULL ? there->put(ctx, COMMAND_ID_sadd, to, move.element)
+        there != NULL ? there->put(ctx, OPCODE_sadd, to, move.element)
                       : (void)change(ctx, to, /* adds= */ true, &move.element, 1);
     }
     buffer_free(&move.kept);

@@ -13,10 +13,10 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "db/notify/notify.h"
-#include "services/table.h"
 #include "storage/values/stream_idmp.h"
 #include "types/common/items_range.h"
 #include "types/common/items_reply.h"
+#include "types/stream/commands.h"
 #include "types/stream/stream_references.h"
 
 /* ── XADD, XTRIM ─────────────────────────────────────────────────────────────────────────────── */

@@ -9,8 +9,8 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "db/notify/notify.h"
-#include "services/table.h"
 #include "types/common/items_reply.h"
+#include "types/stream/commands.h"
 #include "types/stream/stream_request.h"
 
 /* Who takes over entries, and how. */
@@ -35,7 +35,7 @@ static bool idle_read(struct command_ctx *ctx, struct claim *claim)
 {
     if (!text_to_i64(ctx->argv[4], &claim->min_idle_ms)) {
         reply_errorf(ctx->reply, "ERR Invalid min-idle-time argument for %s",
-                     ctx->command->id == COMMAND_ID_xclaim ? "XCLAIM" : "XAUTOCLAIM");
+                     ctx->command->opcode == OPCODE_xclaim ? "XCLAIM" : "XAUTOCLAIM");
         return false;
     }
     claim->min_idle_ms = claim->min_idle_ms < 0 ? 0 : claim->min_idle_ms;

@@ -7,7 +7,7 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "db/notify/notify.h"
-#include "services/table.h"
+#include "types/stream/commands.h"
 #include "types/stream/stream_references.h"
 
 enum { NOT_FOUND = -1, DELETED = 1, STILL_NEEDED = 2 };

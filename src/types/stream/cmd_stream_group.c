@@ -11,8 +11,8 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "db/notify/notify.h"
-#include "services/table.h"
 #include "types/common/items_reply.h"
+#include "types/stream/commands.h"
 #include "types/stream/stream_request.h"
 
 /* ── XGROUP ──────────────────────────────────────────────────────────────────────────────────── */

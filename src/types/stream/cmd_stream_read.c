@@ -16,10 +16,9 @@
 #include "command/args.h"
 #include "command/stream_keys.h"
 #include "db/notify/notify.h"
-#include "services/table.h"
 #include "types/common/items_range.h"
 #include "types/common/items_reply.h"
-#include "types/generic/blocking.h"
+#include "types/stream/commands.h"
 #include "types/stream/stream_request.h"
 
 /* ── the request ─────────────────────────────────────────────────────────────────────────────── */
@@ -64,7 +63,7 @@ static bool limit_read(struct command_ctx *ctx, uint32_t at, struct read_request
 
 static bool is_group_read(const struct command_ctx *ctx)
 {
-    return ctx->command->id == COMMAND_ID_xreadgroup;
+    return ctx->command->opcode == OPCODE_xreadgroup;
 }
 
 /* GROUP and NOACK. */

@@ -6,11 +6,12 @@
 #include "base/assert.h"
 #include "base/limits.h"
 #include "base/text.h"
-#include "services/table.h"
 #include "types/common/items_range.h"
+#include "types/common/items_reply.h"
 #include "types/common/text_reply.h"
+#include "types/stream/commands.h"
 
-enum { ID_TEXT_MAX = 2 * TEXT_I64_BYTES_MAX + 1, FIELD_FRAME_BYTES = 8, ENTRY_FRAME_BYTES = 48 };
+enum { FIELD_FRAME_BYTES = 8, ENTRY_FRAME_BYTES = 48 };
 
 /* ── ids ─────────────────────────────────────────────────────────────────────────────────────── */
 
@@ -127,7 +128,7 @@ void stream_subcommand_error(struct command_ctx *ctx)
     reply_errorf(ctx->reply,
                  "ERR unknown subcommand or wrong number of arguments for '%.*s'. Try %s HELP.",
                  (int)word.size, word.data,
-                 command_container(ctx->command)->id == COMMAND_ID_xinfo ? "XINFO" : "XGROUP");
+                 command_container(ctx->command)->opcode == OPCODE_xinfo ? "XINFO" : "XGROUP");
 }
 
 /* ── opening ─────────────────────────────────────────────────────────────────────────────────── */
@@ -232,38 +233,6 @@ struct slice stream_owner_name(const struct items_large *stream, const struct st
 }
 
 /* ── answering ───────────────────────────────────────────────────────────────────────────────── */
-
-void reply_stream_id(struct reply *reply, struct stream_id id)
-{
-    char text[ID_TEXT_MAX];
-    size_t size = text_from_u64(id.ms, text);
-    text[size++] = '-';
-    size += text_from_u64(id.seq, text + size);
-    reply_bulk(reply, slice_make(text, size));
-}
-
-void reply_stream_fields(struct reply *reply, struct stream_entry *entry)
-{
-    reply_array(reply, 2);
-    reply_stream_pairs(reply, entry);
-}
-
-void reply_stream_pairs(struct reply *reply, struct stream_entry *entry)
-{
-    reply_stream_id(reply, entry->id);
-    reply_array(reply, 2 * entry->fields);
-    for (uint32_t i = 0; i < entry->fields; i++) {
-        struct slice name;
-        struct slice value;
-        stream_entry_next(entry, &name, &value);
-        reply_bulk(reply, name);
-        if (entry->lazy != NULL && tree_text_is_long(value)) {
-            text_reply_block(reply, entry->stream, entry->lazy, value);
-        } else {
-            reply_bulk(reply, value);
-        }
-    }
-}
 
 void reply_stream_entries(struct reply *reply, const struct items_large *stream, uint64_t rank,
                           uint64_t count, bool is_reverse)

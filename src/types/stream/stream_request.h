@@ -9,6 +9,7 @@
 #include "base/compiler.h"
 #include "command/command.h"
 #include "storage/values/stream_lag.h"
+#include "types/common/wait_condition.h"
 
 /* ── reading requests: false when the error has been written ─────────────────────────────────── */
 
@@ -23,6 +24,8 @@ MUST_USE bool args_stream_first(struct command_ctx *ctx, uint32_t at, struct str
 MUST_USE bool args_stream_last(struct command_ctx *ctx, uint32_t at, struct stream_id *out);
 /* Any of these but the last. */
 MUST_USE bool args_stream_bound(struct command_ctx *ctx, uint32_t at, struct stream_id *out);
+/* blocking_read of XREAD and XREADGROUP. */
+MUST_USE bool xread_blocking_read(struct command_ctx *ctx, struct blocking *out);
 void stream_id_error(struct command_ctx *ctx);
 /* Of XGROUP and XINFO: too many words, or other ones. */
 void stream_subcommand_error(struct command_ctx *ctx);
@@ -63,11 +66,6 @@ struct slice stream_owner_name(const struct items_large *stream, const struct st
 
 /* ── answering ───────────────────────────────────────────────────────────────────────────────── */
 
-void reply_stream_id(struct reply *reply, struct stream_id id);
-/* An entry: its id and its fields. */
-void reply_stream_fields(struct reply *reply, struct stream_entry *entry);
-/* The same two, in an array that has been begun. */
-void reply_stream_pairs(struct reply *reply, struct stream_entry *entry);
 /* The entries of these ranks, the last one first when is_reverse. */
 void reply_stream_entries(struct reply *reply, const struct items_large *stream, uint64_t rank,
                           uint64_t count, bool is_reverse);

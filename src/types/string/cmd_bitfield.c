@@ -9,9 +9,9 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "db/notify/notify.h"
-#include "services/table.h"
 #include "types/common/text_reply.h"
 #include "types/string/bits.h"
+#include "types/string/commands.h"
 
 enum overflow { OVERFLOW_WRAP, OVERFLOW_SAT, OVERFLOW_FAIL };
 

@@ -12,9 +12,9 @@
 #include "command/args.h"
 #include "db/notify/notify.h"
 #include "db/room.h"
-#include "services/table.h"
 #include "types/common/text_reply.h"
 #include "types/string/bits.h"
+#include "types/string/commands.h"
 
 /* ── bits.h ──────────────────────────────────────────────────────────────────────────────────── */
 

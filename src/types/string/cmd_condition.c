@@ -11,8 +11,8 @@
 #include "command/args.h"
 #include "db/effect.h"
 #include "db/notify/notify.h"
-#include "services/table.h"
 #include "types/common/text_reply.h"
+#include "types/string/commands.h"
 #include "types/string/condition.h"
 
 /* A value and its version, for IFVERSION: nil and 0 when there is none. */

@@ -8,8 +8,8 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "db/notify/notify.h"
-#include "services/table.h"
 #include "types/common/decimal.h"
+#include "types/string/commands.h"
 
 static void add_integer(struct command_ctx *ctx, int64_t increment)
 {

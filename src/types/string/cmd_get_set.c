@@ -19,8 +19,8 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "db/notify/notify.h"
-#include "services/table.h"
 #include "types/common/text_reply.h"
+#include "types/string/commands.h"
 #include "types/string/condition.h"
 
 enum expiry_kind {
@@ -139,7 +139,7 @@ static int log_set(struct command_ctx *ctx, struct slice value, const struct set
         return 1;
     }
     struct slice key = ctx->argv[1];
-    args_begin(ctx, is_plain ? COMMAND_ID_set : COMMAND_ID_setv);
+    args_begin(ctx, is_plain ? OPCODE_set : OPCODE_setv);
     args_add(ctx, key);
     args_add(ctx, value);
     if (!is_plain) {
@@ -362,7 +362,7 @@ int getex_prepare(struct command_ctx *ctx)
         return 1;
     }
     struct slice key = ctx->argv[1];
-    args_begin(ctx, COMMAND_ID_getex);
+    args_begin(ctx, OPCODE_getex);
     args_add(ctx, key);
     if (options.expiry == EXPIRY_PERSIST) {
         args_add_word(ctx, "PERSIST");
@@ -443,7 +443,7 @@ static uint32_t take_expiry(const struct command_ctx *ctx, uint32_t at, bool is_
 /* Reads options from argv[from] on; false when a syntax error has been written. */
 static bool options_parse(struct command_ctx *ctx, uint32_t from, struct set_options *out)
 {
-    bool is_set = ctx->command->id != COMMAND_ID_getex;
+    bool is_set = ctx->command->opcode != OPCODE_getex;
     *out = (struct set_options){ .answer = SET_ANSWERS_OK };
     uint32_t at = from;
     while (at < ctx->argc) {
@@ -456,7 +456,7 @@ static bool options_parse(struct command_ctx *ctx, uint32_t from, struct set_opt
             continue;
         }
         uint32_t taken = take_expiry(ctx, at, is_set, out);
-        if (ctx->command->id == COMMAND_ID_set && args_is(ctx, at, "get")) {
+        if (ctx->command->opcode == OPCODE_set && args_is(ctx, at, "get")) {
             out->answer = SET_ANSWERS_OLD;
             taken = 1;
         }

@@ -9,8 +9,8 @@
  */
 #include "base/mem.h"
 #include "db/notify/notify.h"
-#include "services/table.h"
 #include "types/common/slices.h"
+#include "types/string/commands.h"
 #include "types/string/hll.h"
 
 /* Merges what an entry holds, if there is one; false when an error has been written. */

@@ -9,8 +9,8 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "db/notify/notify.h"
-#include "services/table.h"
 #include "types/common/decimal.h"
+#include "types/string/commands.h"
 
 #include <math.h>
 

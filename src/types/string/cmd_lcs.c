@@ -11,7 +11,7 @@
 #include "base/buffer.h"
 #include "base/mem.h"
 #include "command/args.h"
-#include "services/table.h"
+#include "types/string/commands.h"
 
 struct lcs_options {
     bool len;

@@ -11,9 +11,9 @@
 #include "base/mem.h"
 #include "command/args.h"
 #include "db/notify/notify.h"
-#include "services/table.h"
 #include "types/common/items_reply.h"
 #include "types/common/text_reply.h"
+#include "types/string/commands.h"
 
 /* ── several keys ────────────────────────────────────────────────────────────────────────────── */
 

@@ -10,8 +10,8 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "command/calls.h"
-#include "services/table.h"
 #include "types/common/decimal.h"
+#include "types/zset/commands.h"
 #include "types/zset/geo_args.h"
 
 #include <stdio.h>
@@ -96,7 +96,7 @@ int geoadd_prepare(struct command_ctx *ctx)
         words_add_number(&words, geo_score(point));
         words_add(&words, ctx->argv[at + 2]);
     }
-    ctx->command = command_at(COMMAND_ID_zadd);
+    ctx->command = ctx->command->table->by_opcode(OPCODE_zadd);
     ctx->argv = words.argv;
     ctx->argc = words.argc;
     return 0;

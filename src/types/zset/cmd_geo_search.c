@@ -14,8 +14,8 @@
 #include "base/text.h"
 #include "db/notify/notify.h"
 #include "db/room.h"
-#include "services/table.h"
 #include "types/common/items_reply.h"
+#include "types/zset/commands.h"
 #include "types/zset/geo_args.h"
 
 /* Which commands these are; bits, since options belong to some of them. */
@@ -424,7 +424,7 @@ static void store_places(struct command_ctx *ctx, const struct geo_request *requ
         double score = by_distance ? place->distance / request->unit : place->score;
         (void)items_set_score(&items, place->member, score);
     }
-    bool is_search = ctx->command->id == COMMAND_ID_geosearchstore;
+    bool is_search = ctx->command->opcode == OPCODE_geosearchstore;
     notify_store(ctx, is_search ? NOTIFY_GEOSEARCHSTORE : NOTIFY_GEORADIUSSTORE, key, &items);
     reply_integer(ctx->reply, count);
 }

@@ -11,9 +11,9 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "db/notify/notify.h"
-#include "services/table.h"
 #include "types/common/items_range.h"
 #include "types/common/items_reply.h"
+#include "types/zset/commands.h"
 #include "types/zset/zset_range.h"
 
 #include <math.h>
@@ -52,7 +52,7 @@ static bool add_option(const struct command_ctx *ctx, uint32_t at, struct add_re
 /* NULL, or what is wrong. */
 static const char *add_request_read(const struct command_ctx *ctx, struct add_request *out)
 {
-    *out = (struct add_request){ .first = 2, .increments = ctx->command->id == COMMAND_ID_zincrby };
+    *out = (struct add_request){ .first = 2, .increments = ctx->command->opcode == OPCODE_zincrby };
     while (add_option(ctx, out->first, out)) {
         out->first++;
     }

@@ -17,9 +17,9 @@
 #include "command/args.h"
 #include "db/notify/notify.h"
 #include "db/room.h"
-#include "services/table.h"
 #include "types/common/items_reply.h"
 #include "types/common/members.h"
+#include "types/zset/commands.h"
 
 #include <math.h>
 #include <stdlib.h>
@@ -62,19 +62,19 @@ struct combine {
 static void combine_begin(struct combine *combine, struct command_ctx *ctx)
 {
     static const struct {
-        enum command_id id;
+        uint32_t opcode;
         enum combine_op op;
     } ops[] = {
-        { COMMAND_ID_zinter, COMBINE_INTER },      { COMMAND_ID_zintercard, COMBINE_INTER },
-        { COMMAND_ID_zinterstore, COMBINE_INTER }, { COMMAND_ID_zdiff, COMBINE_DIFF },
-        { COMMAND_ID_zdiffstore, COMBINE_DIFF },
+        { OPCODE_zinter, COMBINE_INTER },      { OPCODE_zintercard, COMBINE_INTER },
+        { OPCODE_zinterstore, COMBINE_INTER }, { OPCODE_zdiff, COMBINE_DIFF },
+        { OPCODE_zdiffstore, COMBINE_DIFF },
     };
     *combine = (struct combine){ .ctx = ctx, .op = COMBINE_UNION };
     for (size_t i = 0; i < ARRAY_COUNT(ops); i++) {
-        combine->op = ops[i].id == ctx->command->id ? ops[i].op : combine->op;
+        combine->op = ops[i].opcode == ctx->command->opcode ? ops[i].op : combine->op;
     }
     combine->stores = (ctx->command->flags & COMMAND_WRITE) != 0;
-    combine->counts = ctx->command->id == COMMAND_ID_zintercard;
+    combine->counts = ctx->command->opcode == OPCODE_zintercard;
     combine->first = command_count_at(ctx->command) + 1;
 }
 

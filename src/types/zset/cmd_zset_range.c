@@ -10,7 +10,7 @@
 #include "command/args.h"
 #include "db/notify/notify.h"
 #include "db/room.h"
-#include "services/table.h"
+#include "types/zset/commands.h"
 #include "types/zset/zset_range.h"
 
 /* ── ranges with options ─────────────────────────────────────────────────────────────────────── */
@@ -191,8 +191,8 @@ void zlexcount_command(struct command_ctx *ctx)
 
 static bool remove_range_read(struct command_ctx *ctx, struct zset_range *out)
 {
-    enum zset_by by = ctx->command->id == COMMAND_ID_zremrangebyrank    ? ZSET_BY_RANK
-                      : ctx->command->id == COMMAND_ID_zremrangebyscore ? ZSET_BY_SCORE
+    enum zset_by by = ctx->command->opcode == OPCODE_zremrangebyrank    ? ZSET_BY_RANK
+                      : ctx->command->opcode == OPCODE_zremrangebyscore ? ZSET_BY_SCORE
                                                                         : ZSET_BY_LEX;
     return zset_range_read(ctx, by, 2, 3, out);
 }

@@ -10,6 +10,7 @@
 #include "command/command.h"
 #include "rdb/rdb_file.h"
 #include "rdb/rdb_payload.h"
+#include "services/table.h"
 
 enum { LIBRARIES = DATABASES, SLOT_BITS = 14, NOW_MS = 1 };
 

@@ -5,6 +5,7 @@
  * An argument with an unknown name is a small number.  A run fails if some row never succeeds, so a
  * new row that needs more than that shows itself.
  */
+#include "services/table.h"
 #include "workload/workload.h"
 
 #include "base/assert.h"

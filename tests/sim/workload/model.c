@@ -6,6 +6,7 @@
  * Databases are its own work too.  The keys of the selected one stand under their names, and all
  * other keys, saved states included, are parked under names that no command sees.
  */
+#include "services/table.h"
 #include "workload/workload.h"
 
 #include "base/assert.h"

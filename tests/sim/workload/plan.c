@@ -1,6 +1,7 @@
 /*
  * plan.c — what a seed decides for a whole life.
  */
+#include "services/table.h"
 #include "workload/workload.h"
 
 #include "base/assert.h"

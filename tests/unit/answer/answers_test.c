@@ -5,6 +5,7 @@
  * Read next: ../network/server_world.h.
  */
 #include "answer/answers.h"
+#include "services/table.h"
 
 #pragma GCC diagnostic push
 #pragma GCC diagnostic ignored "-Wunused-function" /* of a world made for other tests */

@@ -5,6 +5,7 @@
  * Gathers of commands over keys: answers_test.c.
  */
 #include "answer/gather.h"
+#include "services/table.h"
 
 #include "base/mem.h"
 #include "base/prng.h"

@@ -2,6 +2,7 @@
  * rates_test.c — connections, addresses and the whole node are each held to their own rate.
  */
 #include "request/front/rates.h"
+#include "services/table.h"
 
 #include "base/mem.h"
 #include "command/command.h"

@@ -3,6 +3,7 @@
  * out, whatever is damaged.  (Members: recovery_test.c, whose recoveries take turns.)
  */
 #include "recovery_world.h"
+#include "services/table.h"
 
 #include "command/command.h"
 

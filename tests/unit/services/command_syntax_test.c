@@ -1,6 +1,7 @@
 /*
  * command_syntax_test.c — syntax lines parsed and written down again as the tree that came of them.
  */
+#include "services/table.h"
 #include "test.h"
 
 #include "base/buffer.h"

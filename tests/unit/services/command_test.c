@@ -330,13 +330,13 @@ TEST(what_is_encoded_decodes)
         size_t size = command_encode(command, argc, argv, body);
         CHECK(size <= command_encode_max(argc, argv));
         struct command_decoded out;
-        CHECK(command_decode((struct slice){ body, size }, &args, &out));
+        CHECK(command_decode(&command_table, (struct slice){ body, size }, &args, &out));
         CHECK(out.command == command && out.argc == argc);
         for (uint32_t i = 0; i < argc; i++) {
             CHECK(slice_equal(out.argv[i], argv[i]));
         }
         size_t cut = prng_below(&prng, size);
-        CHECK(!command_decode((struct slice){ body, cut }, &args, &out));
+        CHECK(!command_decode(&command_table, (struct slice){ body, cut }, &args, &out));
         mem_free(body);
     }
     mem_free(args.argv);
@@ -355,7 +355,7 @@ TEST(hostile_log_bytes_are_refused_or_decode_within_bounds)
             body[i] = (char)prng_below(&prng, prng_chance(&prng, 1, 2) ? 4 : 256);
         }
         struct command_decoded out;
-        if (command_decode((struct slice){ body, size }, &args, &out)) {
+        if (command_decode(&command_table, (struct slice){ body, size }, &args, &out)) {
             accepted++;
             CHECK(command_arity_ok(out.command, out.argc));
             for (uint32_t i = 1; i < out.argc; i++) {

@@ -13,6 +13,7 @@
 #include "command/command.h"
 #include "db/effect.h"
 #include "services/script/engine.h"
+#include "services/table.h"
 
 struct test_db {
     struct keyspace keyspace;
@@ -79,7 +80,7 @@ static inline void test_db_apply(struct test_db *db, const struct command *comma
     size_t size = command_encode(command, argc, argv, body);
     ASSERT(size <= command_encode_max(argc, argv));
     struct command_decoded decoded;
-    bool ok = command_decode((struct slice){ body, size }, &db->args, &decoded);
+    bool ok = command_decode(&command_table, (struct slice){ body, size }, &db->args, &decoded);
     ASSERT(ok);
     db->index++;
     struct command_ctx ctx = test_db_ctx(db, decoded.command, decoded.argc, decoded.argv, reply);

@@ -195,7 +195,7 @@ bool bundle_takes(struct txns *txns, struct txn_request *first)
     whole.argc = words.argc;
     whole.argv = words.argv;
     whole.wire_bytes = words.bytes;
-    whole.is_write = (exec_effect(whole.argc, whole.argv) & COMMAND_WRITE) != 0;
+    whole.is_write = (exec_effect(&command_table, whole.argc, whole.argv) & COMMAND_WRITE) != 0;
     whole.scope = kind == BUNDLE_OF_GROUP ? request_scope(txns->shard, &whole) : DELEGATE_PARTITION;
     ASSERT(whole.scope != SCOPE_NONE);
     txns->bundles.delegated += kind != BUNDLE_OF_GROUP;

@@ -74,6 +74,7 @@ static void keyspace_fill(struct keyspace *keyspace, const struct workspace *wor
     keyspace->groups = real->groups;
     keyspace->room = real->room;
     keyspace->push = real->push;
+    keyspace->postbox = real->postbox;
     keyspace->scripts = real->scripts;
     keyspace->catalog_revision = request->reads_catalog ? UINT64_MAX : real->catalog_revision;
 }

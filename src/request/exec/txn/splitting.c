@@ -173,12 +173,13 @@ static bool run_streams(struct parts *parts)
 /* ── moves ───────────────────────────────────────────────────────────────────────────────────── */
 
 /* Its keyspace events are held back, and stand behind its reply.  word.data NULL: it has none. */
-static struct slice run_held(struct parts *parts, uint32_t id, struct slice key, struct slice word)
+static struct slice run_held(struct parts *parts, uint32_t opcode, struct slice key,
+                             struct slice word)
 {
     struct effects *effects = parts->ctx->effects;
-    struct slice argv[] = { slice_from(command_at(id)->name), key, word };
+    struct slice argv[] = { slice_from(command_by_opcode(opcode)->name), key, word };
     size_t before = effects->messages.size;
-    size_t size = run_part(parts, command_at(id), word.data != NULL ? 3 : 2, argv).size;
+    size_t size = run_part(parts, command_by_opcode(opcode), word.data != NULL ? 3 : 2, argv).size;
     if (!effects->has_gap && effects->messages.size > before) {
         buffer_append(&parts->said, effects->messages.data + before,
                       effects->messages.size - before);
@@ -190,7 +191,8 @@ static struct slice run_held(struct parts *parts, uint32_t id, struct slice key,
 static int type_there(struct command_ctx *ctx, struct slice key)
 {
     struct parts parts = parts_begin(ctx);
-    struct slice said = run_held(&parts, COMMAND_ID_type, key, (struct slice){ 0 });
+    struct slice said =
+        run_held(&parts, command_at(COMMAND_ID_type)->opcode, key, (struct slice){ 0 });
     struct slice name = slice_make(said.data + 1, said.size - 3);
     int type = KV_TYPE_LAST;
     while (type != REMOTE_NO_KEY && !slice_equal(name, slice_from(type_name((enum kv_type)type)))) {
@@ -204,11 +206,11 @@ static int type_there(struct command_ctx *ctx, struct slice key)
     return type;
 }
 
-static bool take_there(struct command_ctx *ctx, uint32_t id, struct slice key,
+static bool take_there(struct command_ctx *ctx, uint32_t opcode, struct slice key,
                        struct remote_move *move)
 {
     struct parts parts = parts_begin(ctx);
-    struct slice said = run_held(&parts, id, key, move->element);
+    struct slice said = run_held(&parts, opcode, key, move->element);
     move->kept = parts.said;
     if (!are_answered(&parts)) {
         shipping_halt(parts.workspace, ctx->reply);
@@ -222,11 +224,12 @@ static bool take_there(struct command_ctx *ctx, uint32_t id, struct slice key,
     return said.data[0] == '$' || integer_of(said) > 0;
 }
 
-static void put_there(struct command_ctx *ctx, uint32_t id, struct slice key, struct slice element)
+static void put_there(struct command_ctx *ctx, uint32_t opcode, struct slice key,
+                      struct slice element)
 {
     struct parts parts = parts_begin(ctx);
-    struct slice argv[] = { slice_from(command_at(id)->name), key, element };
-    (void)run_part(&parts, command_at(id), ARRAY_COUNT(argv), argv);
+    struct slice argv[] = { slice_from(command_by_opcode(opcode)->name), key, element };
+    (void)run_part(&parts, command_by_opcode(opcode), ARRAY_COUNT(argv), argv);
     buffer_free(&parts.said);
 }
 
@@ -268,7 +271,7 @@ static parts_fn *parts_of(const struct command_ctx *ctx)
     case COMMAND_ID_smove:
         return run_itself;
     default:
-        return command_reads_streams(ctx->command)    ? run_streams
+        return ctx->command->keys == KEYS_STREAMS     ? run_streams
                : ctx->command->spread == SPREAD_SPLIT ? run_by_key
                                                       : NULL;
     }
