@@ -9,10 +9,10 @@
  */
 #pragma once
 
-#include "answer/meter.h"
 #include "base/buffer.h"
 #include "base/compiler.h"
 #include "network/server/server.h"
+#include "services/stats/meter.h"
 
 struct command;
 struct gather;

@@ -16,7 +16,6 @@
  */
 #pragma once
 
-#include "answer/meter.h"
 #include "config/config.h"
 #include "control/cluster.h"
 #include "node/container.h"
@@ -32,6 +31,7 @@
 #include "request/front/front.h"
 #include "services/admin/host.h"
 #include "services/audit/audit.h"
+#include "services/stats/meter.h"
 
 struct http;
 struct survey;

@@ -27,7 +27,6 @@
 #pragma once
 
 #include "answer/answers.h"
-#include "answer/meter.h"
 #include "answer/pending.h"
 #include "base/prng.h"
 #include "base/stamp.h"
@@ -38,6 +37,7 @@
 #include "partition/current.h"
 #include "partition/memory/promises.h"
 #include "replication/group.h"
+#include "services/stats/meter.h"
 #include "storage/kv/keyspace.h"
 #include "storage/sessions/sessions.h"
 #include "storage/wal/aof.h"

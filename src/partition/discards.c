@@ -1,5 +1,5 @@
 /*
- * shard_discard.c — contents of partitions that nobody needs any more are freed bit by bit.
+ * discards.c — contents of partitions that nobody needs any more are freed bit by bit.
  */
 #include "partition/shard.h"
 
