@@ -63,8 +63,7 @@ SEAM = {
     "src/control/join.c": 1,
     "src/control/upgrade.c": 1,
     "src/node/host_cluster.c": 2,
-    "src/node/host_membership.c": 2,
-    "src/node/host_notify.c": 1,
+    "src/node/host_membership.c": 3,
     "src/node/host_users.c": 1,
 }
 ASKS_ALONE = re.compile(r"(->|\.)is_lone\b(?! = )|[!=]= &(lone|member)_role\b")

@@ -30,9 +30,8 @@ static struct asker ask_all(struct asks *asks, const struct command_ctx *ctx, st
     uint64_t nodes[MEMBERS_MAX];
     char names[MEMBERS_MAX][GATHER_NAME_BYTES];
     uint32_t count = 0;
-    for (uint32_t i = 0; i < ctx->host->member_count(ctx->host); i++) {
-        struct host_member member;
-        ctx->host->member(ctx->host, i, &member);
+    for (uint32_t i = 0; i < host_member_count(ctx->host); i++) {
+        struct host_member member = host_member(ctx->host, i);
         if (member.is_self || strcmp(member.membership, "LEFT") != 0) {
             memcpy(names[count], member.id, sizeof(member.id));
             nodes[count++] = member.is_self ? 0 : member.number;
@@ -65,8 +64,7 @@ bool asks_spread(struct asks *asks, const struct command_ctx *ctx, const struct 
         .asker = *asker,
     };
     if (plan->target == ON_MEMBER) {
-        struct host_member member;
-        ctx->host->member(ctx->host, plan->member, &member);
+        struct host_member member = host_member(ctx->host, plan->member);
         ask.node = member.number;
         ask.name = member.id;
         asks_put(asks, &ask, now_ms);

@@ -9,28 +9,24 @@
 
 struct selecting {
     struct asker client;
-    /* As they were. */
-    uint8_t database;
-    enum consistency consistency;
-    bool no_evict, no_touch, read_only;
-    struct buffer name, lib_name, lib_version;
+    struct conn_settings before;
 };
+
+static struct buffer copy_of(const struct buffer *text)
+{
+    struct buffer copy = { 0 };
+    buffer_append_slice(&copy, buffer_slice(text));
+    return copy;
+}
 
 struct selecting *selecting_new(struct conn *conn)
 {
-    const struct conn_info *info = conn_info(conn);
+    const struct conn_settings *now = &conn_info(conn)->settings;
     struct selecting *selecting = mem_alloc(sizeof(*selecting));
-    *selecting = (struct selecting){
-        .client = asker_client(conn, 0),
-        .database = info->database,
-        .consistency = info->consistency,
-        .no_evict = info->no_evict,
-        .no_touch = info->no_touch,
-        .read_only = info->read_only,
-    };
-    buffer_append_slice(&selecting->name, buffer_slice(&info->name));
-    buffer_append_slice(&selecting->lib_name, buffer_slice(&info->lib_name));
-    buffer_append_slice(&selecting->lib_version, buffer_slice(&info->lib_version));
+    *selecting = (struct selecting){ .client = asker_client(conn, 0), .before = *now };
+    selecting->before.name = copy_of(&now->name);
+    selecting->before.lib_name = copy_of(&now->lib_name);
+    selecting->before.lib_version = copy_of(&now->lib_version);
     return selecting;
 }
 
@@ -42,18 +38,13 @@ static bool differ(const struct buffer *one, const struct buffer *other)
 bool selecting_has_changed(const struct selecting *selecting)
 {
     const struct conn_info *info = conn_info(selecting_conn(selecting));
-    return info->database != selecting->database || info->consistency != selecting->consistency ||
-           info->no_evict != selecting->no_evict || info->no_touch != selecting->no_touch ||
-           info->read_only != selecting->read_only || differ(&info->name, &selecting->name) ||
-           differ(&info->lib_name, &selecting->lib_name) ||
-           differ(&info->lib_version, &selecting->lib_version) ||
+    const struct conn_settings *now = &info->settings;
+    const struct conn_settings *was = &selecting->before;
+    return now->database != was->database || now->consistency != was->consistency ||
+           now->no_evict != was->no_evict || now->no_touch != was->no_touch ||
+           now->read_only != was->read_only || differ(&now->name, &was->name) ||
+           differ(&now->lib_name, &was->lib_name) || differ(&now->lib_version, &was->lib_version) ||
            (info->subscriber != NULL && info->subscriber->tentative != NULL);
-}
-
-static void put_back(struct buffer *to, const struct buffer *before)
-{
-    to->size = 0;
-    buffer_append_slice(to, buffer_slice(before));
 }
 
 void selecting_undo(struct selecting *selecting)
@@ -62,14 +53,9 @@ void selecting_undo(struct selecting *selecting)
         return;
     }
     struct conn_info *info = conn_info(selecting_conn(selecting));
-    info->database = selecting->database;
-    info->consistency = selecting->consistency;
-    info->no_evict = selecting->no_evict;
-    info->no_touch = selecting->no_touch;
-    info->read_only = selecting->read_only;
-    put_back(&info->name, &selecting->name);
-    put_back(&info->lib_name, &selecting->lib_name);
-    put_back(&info->lib_version, &selecting->lib_version);
+    struct conn_settings undone = info->settings;
+    info->settings = selecting->before;
+    selecting->before = undone;
     tentative_end(info->subscriber, /* has_run= */ false);
     selecting_drop(selecting);
 }
@@ -77,7 +63,7 @@ void selecting_undo(struct selecting *selecting)
 struct asker selecting_asker(struct selecting *selecting, uint64_t ticket)
 {
     selecting->client.client.ticket = ticket;
-    conn_info(selecting_conn(selecting))->selecting++;
+    conn_info(selecting_conn(selecting))->order.selecting++;
     return (struct asker){ .kind = ASKER_SELECTING, .selecting = selecting };
 }
 
@@ -86,8 +72,8 @@ void selecting_answered(struct answers *answers, struct selecting *selecting, st
 {
     struct asker client = selecting->client;
     struct conn_info *info = conn_info(client.client.conn);
-    ASSERT(info->selecting > 0);
-    info->selecting--;
+    ASSERT(info->order.selecting > 0);
+    info->order.selecting--;
     if (resp.size > 1 && resp.data[0] == '*' && resp.data[1] != '-') {
         tentative_end(info->subscriber, /* has_run= */ true);
         selecting_drop(selecting);
@@ -114,8 +100,8 @@ struct asker selecting_client(const struct selecting *selecting)
 
 void selecting_drop(struct selecting *selecting)
 {
-    buffer_free(&selecting->name);
-    buffer_free(&selecting->lib_name);
-    buffer_free(&selecting->lib_version);
+    buffer_free(&selecting->before.name);
+    buffer_free(&selecting->before.lib_name);
+    buffer_free(&selecting->before.lib_version);
     mem_free(selecting);
 }

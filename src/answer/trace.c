@@ -110,7 +110,7 @@ static void client_note(struct tracer *tracer, struct trace *trace,
         trace->since_ns = now_ns - waited_ns; /* the loop was busy, or did not read */
     }
     const struct conn_info *info = conn_info(conn);
-    slowlog_entry_name(&trace->entry, info->address, buffer_slice(&info->name));
+    slowlog_entry_name(&trace->entry, info->address, buffer_slice(&info->settings.name));
     if (request->command->first_key == 1 && request->argc > 1 && conn_is_authenticated(conn)) {
         samples_count_key(&tracer->samples, request->argv[1], trace->weight);
     }

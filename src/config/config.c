@@ -186,7 +186,9 @@ uint32_t config_count(void)
 
 const char *config_name(uint32_t at)
 {
-    ASSERT(at < config_count());
+    if (at >= config_count()) {
+        return NULL;
+    }
     return at < CONFIG_OPTIONS_COUNT ? options[at].name : aliases[at - CONFIG_OPTIONS_COUNT].name;
 }
 

@@ -251,7 +251,7 @@ void config_commented(struct buffer *out);
 
 /* ── at run time ─────────────────────────────────────────────────────────────────────────────── */
 
-/* Names that CONFIG GET knows, aliases included, [0, config_count()). */
+/* Names that CONFIG GET knows, aliases included, [0, config_count()); then NULL. */
 uint32_t config_count(void);
 const char *config_name(uint32_t at);
 /* The value as CONFIG GET shows it. */

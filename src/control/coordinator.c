@@ -596,10 +596,10 @@ static uint64_t successor_of(const struct cluster *cluster, const struct replica
     return best;
 }
 
-enum failover_result coordinator_failover(struct cluster *cluster, uint32_t group, uint64_t target)
+enum host_failover coordinator_failover(struct cluster *cluster, uint32_t group, uint64_t target)
 {
     if (cluster->members.count < 2) {
-        return FAILOVER_LONE;
+        return HOST_FAILOVER_LONE;
     }
     const struct consensus *consensus = cluster->consensus;
     uint32_t led = 0;
@@ -622,7 +622,9 @@ enum failover_result coordinator_failover(struct cluster *cluster, uint32_t grou
         begun += successor != 0 && hand_over(cluster, replica, successor);
     }
     log_event(cluster->log, LOG_INFO, "failover", LOG_U64("groups", begun), LOG_U64("of", led));
-    return led == 0 ? FAILOVER_NOT_LEADER : begun == 0 ? FAILOVER_NO_TARGET : FAILOVER_OK;
+    return led == 0     ? HOST_FAILOVER_NOT_LEADER
+           : begun == 0 ? HOST_FAILOVER_NO_TARGET
+                        : HOST_FAILOVER_OK;
 }
 
 /* What FAILOVER has kept back. */

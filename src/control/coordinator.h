@@ -22,6 +22,7 @@
 #include "base/compiler.h"
 #include "meta/members.h"
 #include "network/peer/protocol_peer.h"
+#include "services/admin/host_cluster.h"
 
 struct coordinator;
 struct cluster;
@@ -79,13 +80,7 @@ void coordinator_hand_over(struct cluster *cluster, struct replica *replica, uin
 
 /* An operator moves leadership away from this node: of one group, or of all (group UINT32_MAX).
  * target: who shall lead; 0: whoever is best placed. */
-enum failover_result {
-    FAILOVER_OK,
-    FAILOVER_NOT_LEADER, /* of that group, or of any */
-    FAILOVER_NO_TARGET,  /* nobody can take over right now */
-    FAILOVER_LONE,       /* there is nobody else */
-};
-enum failover_result coordinator_failover(struct cluster *cluster, uint32_t group, uint64_t target);
+enum host_failover coordinator_failover(struct cluster *cluster, uint32_t group, uint64_t target);
 
 /* What an operator has asked for before (FAILOVER) is over: leaders go home, here and elsewhere.
  * Returns how many partitions are led by another node than they should, as far as this one knows.

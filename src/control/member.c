@@ -214,7 +214,7 @@ static void step(struct cluster *cluster)
     reports_step(cluster);
     quorum_loss_step(cluster);
     regrouping_step(cluster);
-    shard_reclaim(cluster->shard);
+    discards_reclaim(&cluster->shard->discards);
     consensus_flush(consensus); /* what the steps above proposed */
 }
 
@@ -277,8 +277,8 @@ void member_stand_in(void *context)
 static bool has_work(const struct cluster *cluster)
 {
     return consensus_has_work(cluster->consensus) || relay_has_work(cluster->relay) ||
-           snapshot_transfers_has_work(cluster->transfers) || shard_has_discarded(cluster->shard) ||
-           removal_has_work(cluster);
+           snapshot_transfers_has_work(cluster->transfers) ||
+           discards_have_work(&cluster->shard->discards) || removal_has_work(cluster);
 }
 
 static uint64_t earlier(uint64_t a, uint64_t b)

@@ -340,7 +340,7 @@ static void note_moves(struct cluster *cluster)
 static void sample(struct cluster *cluster)
 {
     struct rebalance *moves = cluster->moves;
-    struct rebalance_sum sum;
+    struct host_moves sum;
     if (cluster->consensus->now_ms < moves->sampled_ms + SAMPLE_MS) {
         return;
     }
@@ -462,11 +462,11 @@ static bool is_waiting(const struct move *move)
                               move->phase == MIGRATION_UNSAFE);
 }
 
-void rebalance_sum(struct cluster *cluster, struct rebalance_sum *out_sum)
+void rebalance_sum(struct cluster *cluster, struct host_moves *out_sum)
 {
     struct move move;
     const struct rebalance *moves = cluster->moves;
-    *out_sum = (struct rebalance_sum){ .running = 0 };
+    *out_sum = (struct host_moves){ .running = 0 };
     for (uint32_t at = 0; rebalance_next(cluster, &at, &move);) {
         uint32_t partitions = group_width(move.group) + (move.group == GROUP_META);
         *(is_waiting(&move) ? &out_sum->waiting : &out_sum->running) += partitions;

@@ -11,6 +11,7 @@
 #pragma once
 
 #include "meta/members.h"
+#include "services/admin/host_cluster.h"
 #include "sharding/migration.h"
 
 struct rebalance;
@@ -28,13 +29,6 @@ struct move {
     uint64_t bytes_left; /* of them */
 };
 
-/* All moves together, as this node sees them. */
-struct rebalance_sum {
-    uint32_t running, waiting;
-    uint64_t bytes_left;
-    uint64_t bytes_per_second;
-};
-
 struct rebalance *rebalance_new(uint32_t groups);
 void rebalance_free(struct rebalance *moves); /* NULL is allowed */
 /* The groups are others now. */
@@ -48,4 +42,4 @@ const struct raft_config *rebalance_config(const struct cluster *cluster,
                                            const struct replica *replica);
 /* The groups that are not where they should be, one after the other: *at is 0 to begin. */
 bool rebalance_next(struct cluster *cluster, uint32_t *at, struct move *out_move);
-void rebalance_sum(struct cluster *cluster, struct rebalance_sum *out_sum);
+void rebalance_sum(struct cluster *cluster, struct host_moves *out_sum);

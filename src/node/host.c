@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "base/version.h"
 #include "changes/changes.h"
+#include "changes/feed.h"
 #include "changes/psync/psync.h"
 #include "chaos/faults.h"
 #include "io/io.h"
@@ -45,17 +46,13 @@ static void facts_of_build(const struct node *node, struct host_facts *out)
 {
     out->version = MINIDB_VERSION;
     out->git_revision = MINIDB_REVISION;
-    out->build_id = MINIDB_REVISION;
     out->node_id = node->cluster.meta.node_id;
     out->run_id = node->run_id;
-    out->executable = "minidb";
     out->config_file = node->config->file;
     struct io_threads_stats threads = io_threads_stats(node->io);
     out->io_threads = threads.threads;
     out->io_threaded_clients = threads.connections;
     out->io_backend = io_backend_name(node->io);
-    out->compiler = __VERSION__;
-    out->allocator = mem_allocator_name();
 }
 
 static void facts_of_changes(const struct node *node, struct host_facts *out)
@@ -181,15 +178,15 @@ static void facts_of_loading(const struct node *node, struct host_facts *out)
     }
 }
 
-static void host_facts(struct host *host, struct host_facts *out)
+static void facts_of_node(struct host *host, struct host_facts *out)
 {
     const struct node *node = node_of(host);
     const struct node_rates *rates = &node->rates;
     *out = (struct host_facts){
         .now_ms = node->shard.now_ms,
         .started_ms = wall_of(node, node->started_ms),
-        .clock_steps = node->shard.clock_steps,
-        .clock_step_ms = node->shard.clock_step_ms,
+        .clock_steps = node->shard.steps.count,
+        .clock_step_ms = node->shard.steps.last_ms,
         .port = node_port(node),
         .hz = node->config->hz,
         .commands_processed = node->dispatch.commands_processed,
@@ -226,17 +223,6 @@ static void host_stats_reset(struct host *host)
 }
 
 /* ── options ─────────────────────────────────────────────────────────────────────────────────── */
-
-static const char *host_config_name(struct host *host, uint32_t at)
-{
-    (void)host;
-    return at < config_count() ? config_name(at) : NULL;
-}
-
-static void host_config_get(struct host *host, uint32_t at, struct buffer *out)
-{
-    config_get_text(node_of(host)->config, at, out);
-}
 
 /* A member that syncs less says so on disk first: after a power loss its next start must know. */
 static void relax_sync(struct node *node)
@@ -276,6 +262,26 @@ void node_tell_scrub(const struct config *config, struct scrub *scrub)
     scrub->rate_bytes_per_s = config->scrub_rate;
 }
 
+/* At the start, and after each change. */
+static void tell_services(struct node *node)
+{
+    const struct config *config = node->config;
+    rates_set(&node->front.rates, config);
+    node->dispatch.push->tracked_keys_max = config->tracking_table_max_keys;
+    node->audit.hides_users = config->hide_user_data_from_log;
+    node->acl->password = config->requirepass;
+    node->acl->password_also = config->requirepass_also;
+    node->acl->has_all_channels = config->acl_pubsub_default != 0;
+    node->acl->takes_certificates = config->tls_auth_clients_user != 0;
+    node->acl->denials.length_max = config->acllog_max_len;
+    acl_follow_options(&node->host);
+    node->host.options.consistency_default = config->consistency;
+    node->host.options.sentinel_master_name = config->sentinel_master_name;
+    node->host.options.lists_all_clients = config->client_list == CLIENT_LIST_CLUSTER;
+    node->host.options.slots_per_node = node->dispatch.push->slots_per_node =
+        config->slot_port_per_node;
+}
+
 /* Puts the options that are held elsewhere where they are read. */
 static void apply_options(struct node *node)
 {
@@ -291,20 +297,8 @@ static void apply_options(struct node *node)
     node->meter.latency.threshold_ms = config->latency_monitor_threshold;
     node->snapshots.log_bytes_max = config->snapshot_log_size;
     node_tell_scrub(config, &node->scrub);
-    rates_set(&node->front.rates, config);
-    node->dispatch.push->tracked_keys_max = config->tracking_table_max_keys;
-    node->audit.hides_users = config->hide_user_data_from_log;
-    node->host.password = config->requirepass;
-    node->host.password_also = config->requirepass_also;
-    node->acl->has_all_channels = config->acl_pubsub_default != 0;
-    node->acl->takes_certificates = config->tls_auth_clients_user != 0;
-    node->acl->denials.length_max = config->acllog_max_len;
-    acl_follow_options(&node->host);
+    tell_services(node);
     host_scripts_follow(node);
-    node->host.consistency_default = config->consistency;
-    node->host.sentinel_master_name = config->sentinel_master_name;
-    node->host.lists_all_clients = config->client_list == CLIENT_LIST_CLUSTER;
-    node->host.slots_per_node = node->dispatch.push->slots_per_node = config->slot_port_per_node;
     aof_set_sync(node->shard.aof, config->appendfsync);
     node_tell_keyspace(config, &node->shard.keyspace);
     host_notify_follow(node);
@@ -384,11 +378,6 @@ static int host_config_set(struct host *host, const struct slice *pairs, uint32_
     return status;
 }
 
-static int host_config_rewrite(struct host *host, struct buffer *error)
-{
-    return config_rewrite(node_of(host)->config, error);
-}
-
 /* ── actions ─────────────────────────────────────────────────────────────────────────────────── */
 
 static int host_snapshot_start(struct host *host)
@@ -396,10 +385,9 @@ static int host_snapshot_start(struct host *host)
     return snapshots_start(&node_of(host)->snapshots);
 }
 
-static int host_shutdown(struct host *host, enum host_shutdown how, bool now)
+static int host_shutdown(struct host *host, enum host_shutdown how)
 {
     struct node *node = node_of(host);
-    (void)now; /* a stop waits for nothing but what is under way */
     if (how == HOST_SHUTDOWN_SAVE) {
         int started = snapshots_start(&node->snapshots);
         if (started < 0 && started != -EALREADY) {
@@ -452,45 +440,41 @@ static uint64_t host_time_us(struct host *host)
     return node->time_told_us;
 }
 
-static void host_set_active_expire(struct host *host, bool active)
-{
-    node_of(host)->is_expiry_active = active;
-}
-
 void host_init(struct node *node)
 {
+    struct changes *changes = node->dispatch.changes;
     io_os_name(node->os, sizeof(node->os));
     node->host = (struct host){
         .node = node,
         .version = MINIDB_VERSION,
         .keyspace = &node->shard.keyspace,
         .server = node->server,
-        .command_stats = node->meter.commands,
-        .error_stats = &node->meter.errors,
-        .slowlog = &node->meter.slowlog,
+        .meter = &node->meter,
         .samples = &node->shard.answers.tracer->samples,
-        .latency = &node->meter.latency,
-        .password = node->config->requirepass,
-        .password_also = node->config->requirepass_also,
-        .sentinel_master_name = node->config->sentinel_master_name,
-        .lists_all_clients = node->config->client_list == CLIENT_LIST_CLUSTER,
-        .consistency_default = node->config->consistency,
-        .debug = (enum host_debug)node->config->debug_command,
+        .acl = node->acl,
+        .audit = &node->audit,
+        .options = { .config = node->config,
+                     .debug = (enum host_debug)node->config->debug_command,
+                     .name = config_name,
+                     .get = config_get_text,
+                     .set = host_config_set,
+                     .rewrite = config_rewrite },
+        .stream = { changes, changes->psync, feed_open, psync_open, psync_describe },
+        .users = &host_users,
+        .cluster = &node->cluster,
+        .view = &host_view,
+        .control = &host_control,
+        .is_expiry_active = &node->is_expiry_active,
         .faults = io_faults(node->io),
-        .facts = host_facts,
+        .facts = facts_of_node,
         .time_us = host_time_us,
         .stats_reset = host_stats_reset,
-        .config_name = host_config_name,
-        .config_get = host_config_get,
-        .config_set = host_config_set,
-        .config_rewrite = host_config_rewrite,
         .snapshot_start = host_snapshot_start,
         .shutdown = host_shutdown,
         .pause = host_pause,
         .pause_left_ms = host_pause_left_ms,
         .sleep = host_sleep,
-        .set_active_expire = host_set_active_expire,
     };
     node->shard.current.faults = node->host.faults;
-    host_cluster_init(&node->host);
+    tell_services(node);
 }

@@ -1,6 +1,5 @@
 /*
- * host_cluster.c — the cluster as admin commands see it: members, partitions, and moving
- * leadership.
+ * host_cluster.c — the cluster as admin commands see it: members and partitions.
  *
  * Of groups it leads this node knows everything; of the others what their leaders tell it: who
  * leads, and up to where they are committed.
@@ -8,10 +7,8 @@
  * Read next: host.c, coordinator.h.
  */
 #include "base/assert.h"
+#include "base/list.h"
 #include "base/version.h"
-#include "changes/changes.h"
-#include "changes/feed.h"
-#include "changes/psync/psync.h"
 #include "control/census.h"
 #include "control/coordinator.h"
 #include "control/gossip.h"
@@ -30,33 +27,28 @@
 
 #include <stdio.h>
 
-static struct node *node_of(struct host *host)
-{
-    return host->node;
-}
-
 /* ── members ─────────────────────────────────────────────────────────────────────────────────── */
 
-static uint32_t host_member_count(struct host *host)
+static uint32_t view_member_count(struct cluster *cluster)
 {
-    return node_of(host)->cluster.members.count;
+    return cluster->members.count;
 }
 
-static int32_t position_of(const struct node *node, uint64_t number)
+static int32_t position_of(const struct cluster *cluster, uint64_t number)
 {
-    for (uint32_t i = 0; i < node->cluster.members.count; i++) {
-        if (node->cluster.members.items[i].number == number) {
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        if (cluster->members.items[i].number == number) {
             return (int32_t)i;
         }
     }
     return -1;
 }
 
-static uint32_t groups_led_by(const struct node *node, uint64_t number)
+static uint32_t groups_led_by(const struct cluster *cluster, uint64_t number)
 {
     uint32_t led = 0;
-    for (uint32_t i = 0; i < node->shard.keyspace.count; i++) {
-        led += consensus_replica(node->cluster.consensus, i)->leader == number;
+    for (uint32_t i = 0; i < cluster->shard->keyspace.count; i++) {
+        led += consensus_replica(cluster->consensus, i)->leader == number;
     }
     return led;
 }
@@ -87,65 +79,64 @@ static void member_self(const struct node *node, struct host_member *out)
     out->slot_port = self.slot_port;
 }
 
-static uint32_t groups_held_by(const struct node *node, uint64_t number)
+static uint32_t groups_held_by(const struct cluster *cluster, uint64_t number)
 {
     uint32_t held = 0;
-    if (number != node->cluster.consensus->options.node) {
-        return leader_hints_held(node->cluster.hints, number).partitions;
+    if (number != cluster->consensus->options.node) {
+        return leader_hints_held(cluster->hints, number).partitions;
     }
-    for (uint32_t i = 0; i < node->shard.keyspace.count; i++) {
-        held += !replica_is_empty(consensus_replica(node->cluster.consensus, i));
+    for (uint32_t i = 0; i < cluster->shard->keyspace.count; i++) {
+        held += !replica_is_empty(consensus_replica(cluster->consensus, i));
     }
     return held;
 }
 
 /* The time since when a group has had no majority; "": all have one. */
-static void since_write(const struct node *node, const struct trouble_quorum *quorum,
+static void since_write(const struct cluster *cluster, const struct trouble_quorum *quorum,
                         char out[LOG_TIME_BYTES])
 {
     out[0] = '\0';
     if (quorum->since_ms != 0) {
-        uint64_t passed_ms = node->cluster.consensus->now_ms - quorum->since_ms;
-        log_time_write(io_wall_ms(node->io) - passed_ms, out);
+        uint64_t passed_ms = cluster->consensus->now_ms - quorum->since_ms;
+        log_time_write(io_wall_ms(cluster->io) - passed_ms, out);
     }
 }
 
-static void member_trouble(const struct node *node, uint64_t number, struct host_member *out)
+static void member_trouble(const struct cluster *cluster, uint64_t number, struct host_member *out)
 {
-    struct trouble_quorum quorum = trouble_quorum(&node->cluster, number);
-    out->replicas_stuck = trouble_stuck(&node->cluster, number);
-    out->has_faults = trouble_has_faults(&node->cluster, number);
-    out->disk = disk_state_name(trouble_disk(&node->cluster, number));
-    since_write(node, &quorum, out->no_majority_since);
-    uint64_t relay = node->cluster.peers != NULL ? peers_relay(node->cluster.peers, number) : 0;
+    struct trouble_quorum quorum = trouble_quorum(cluster, number);
+    out->replicas_stuck = trouble_stuck(cluster, number);
+    out->has_faults = trouble_has_faults(cluster, number);
+    out->disk = disk_state_name(trouble_disk(cluster, number));
+    since_write(cluster, &quorum, out->no_majority_since);
+    uint64_t relay = cluster->peers != NULL ? peers_relay(cluster->peers, number) : 0;
     if (relay != 0) {
         (void)snprintf(out->relayed_by, sizeof(out->relayed_by), "%s",
-                       members_id(&node->cluster.members, relay));
+                       members_id(&cluster->members, relay));
     }
 }
 
-static void host_member(struct host *host, uint32_t at, struct host_member *out)
+static void view_member(struct cluster *cluster, uint32_t at, struct host_member *out)
 {
-    struct node *node = node_of(host);
-    ASSERT(at < node->cluster.members.count);
-    const struct member *member = &node->cluster.members.items[at];
+    struct node *node = OWNER_OF(cluster, struct node, cluster);
+    ASSERT(at < cluster->members.count);
+    const struct member *member = &cluster->members.items[at];
     bool has_left = member->state == MEMBER_LEFT;
-    uint64_t leader = consensus_replica(node->cluster.consensus, GROUP_META)->leader;
-    struct peer_ports ports = coordinator_ports(&node->cluster, member->number);
-    enum node_state state = coordinator_state(&node->cluster, member->number);
+    uint64_t leader = consensus_replica(cluster->consensus, GROUP_META)->leader;
+    struct peer_ports ports = coordinator_ports(cluster, member->number);
+    enum node_state state = coordinator_state(cluster, member->number);
     /* A group without a majority has no later leader to take the place of a dead one. */
     uint32_t led =
-        state == NODE_DEAD || state == NODE_LEFT ? 0 : groups_led_by(node, member->number);
+        state == NODE_DEAD || state == NODE_LEFT ? 0 : groups_led_by(cluster, member->number);
     *out = (struct host_member){
         .role = led > 0 ? "leader" : "follower",
-        .will_lead = led == 0 && coordinator_will_lead(&node->cluster, member->number),
+        .will_lead = led == 0 && coordinator_will_lead(cluster, member->number),
         .leads_cluster = member->number == leader,
         .state = has_left ? "LEFT" : coordinator_state_name(state),
         .membership = member_state_name(member->state),
-        .is_linked =
-            node->cluster.peers != NULL && peers_is_there(node->cluster.peers, member->number),
+        .is_linked = cluster->peers != NULL && peers_is_there(cluster->peers, member->number),
         .weight = member->weight,
-        .version = coordinator_version(&node->cluster, member->number),
+        .version = coordinator_version(cluster, member->number),
         .number = member->number,
         .port = member->port,
         .slot_port = member->slot_port,
@@ -154,29 +145,29 @@ static void host_member(struct host *host, uint32_t at, struct host_member *out)
         .replica_port = ports.replica,
         .cluster_port = member->cluster_port,
         .partitions_led = led,
-        .partitions_held = groups_held_by(node, member->number),
-        .memory_percent = leader_hints_held(node->cluster.hints, member->number).memory_percent,
-        .virtual_nodes = cluster_targets(&node->cluster)->virtual_nodes[at],
-        .uptime_s = coordinator_uptime_ms(&node->cluster, member->number) / 1000,
+        .partitions_held = groups_held_by(cluster, member->number),
+        .memory_percent = leader_hints_held(cluster->hints, member->number).memory_percent,
+        .virtual_nodes = cluster_targets(cluster)->virtual_nodes[at],
+        .uptime_s = coordinator_uptime_ms(cluster, member->number) / 1000,
     };
     memcpy(out->id, member->id, sizeof(out->id));
     memcpy(out->zone, member->zone, sizeof(out->zone));
     memcpy(out->host, member->host, sizeof(out->host));
     address_write(member->host, member->port, out->address, sizeof(out->address));
-    member_trouble(node, member->number, out);
-    if (strcmp(member->id, node->cluster.meta.node_id) == 0) {
+    member_trouble(cluster, member->number, out);
+    if (strcmp(member->id, cluster->meta.node_id) == 0) {
         member_self(node, out);
     }
 }
 
-static uint32_t host_ring_count(struct host *host)
+static uint32_t view_ring_count(struct cluster *cluster)
 {
-    return cluster_targets(&node_of(host)->cluster)->points_count;
+    return cluster_targets(cluster)->points_count;
 }
 
-static void host_ring_point(struct host *host, uint32_t at, struct host_ring_point *out)
+static void view_ring_point(struct cluster *cluster, uint32_t at, struct host_ring_point *out)
 {
-    const struct targets *targets = cluster_targets(&node_of(host)->cluster);
+    const struct targets *targets = cluster_targets(cluster);
     ASSERT(at < targets->points_count);
     *out = (struct host_ring_point){
         .position = targets->points[at].position,
@@ -186,9 +177,10 @@ static void host_ring_point(struct host *host, uint32_t at, struct host_ring_poi
 
 /* ── partitions ──────────────────────────────────────────────────────────────────────────────── */
 
-static void lone_partition(const struct node *node, uint32_t partition, struct host_partition *out)
+static void lone_partition(const struct cluster *cluster, uint32_t partition,
+                           struct host_partition *out)
 {
-    const struct group *group = &node->shard.groups[partition == HOST_META ? 0 : partition];
+    const struct group *group = &cluster->shard->groups[partition == HOST_META ? 0 : partition];
     *out = (struct host_partition){
         .state = group->is_damaged ? "DAMAGED" : "OK",
         .leader = 0,
@@ -207,24 +199,24 @@ static bool is_doubtful(const struct replica *replica)
     return raft_is_suspect(replica->raft) && !replica->is_vacated && !replica_is_bystander(replica);
 }
 
-static const char *state_of(const struct node *node, const struct replica *replica)
+static const char *state_of(const struct cluster *cluster, const struct replica *replica)
 {
-    if (!trouble_has_leader(&node->cluster, replica)) {
+    if (!trouble_has_leader(cluster, replica)) {
         return "NOQUORUM";
     }
     return replica->is_fetching ? "LOADING" : is_doubtful(replica) ? "SUSPECT" : "OK";
 }
 
 /* Adds a member of the group; what is known of it. */
-static void replica_add(const struct node *node, const struct replica *replica,
+static void replica_add(const struct cluster *cluster, const struct replica *replica,
                         const struct raft_member *member, struct host_partition *out)
 {
-    int32_t at = position_of(node, member->node);
+    int32_t at = position_of(cluster, member->node);
     struct raft_peer_view view = { .match = 0 };
     if (at < 0 || out->replica_count == HOST_REPLICAS_MAX) {
         return; /* it is leaving */
     }
-    bool is_self = member->node == node->cluster.consensus->options.node;
+    bool is_self = member->node == cluster->consensus->options.node;
     bool is_leader = member->node == replica->leader;
     bool is_known = is_self || raft_peer(replica->raft, member->node, &view);
     uint64_t matched = view.match < replica->commit_index ? view.match : replica->commit_index;
@@ -237,27 +229,26 @@ static void replica_add(const struct node *node, const struct replica *replica,
                                                     : replica->commit_index;
 }
 
-static void host_partition(struct host *host, uint32_t partition, struct host_partition *out)
+static void view_partition(struct cluster *cluster, uint32_t partition, struct host_partition *out)
 {
-    const struct node *node = node_of(host);
-    if (node->cluster.consensus->is_lone) {
-        lone_partition(node, partition, out);
+    if (cluster->consensus->is_lone) {
+        lone_partition(cluster, partition, out);
         return;
     }
     const struct replica *replica =
-        consensus_replica(node->cluster.consensus, partition == HOST_META ? GROUP_META : partition);
+        consensus_replica(cluster->consensus, partition == HOST_META ? GROUP_META : partition);
     uint64_t at = 0;
     const struct raft_config *config = raft_config(replica->raft, &at);
-    const struct leader_hint *hint = leader_hints_of(node->cluster.hints, replica->group);
+    const struct leader_hint *hint = leader_hints_of(cluster->hints, replica->group);
     if (replica->is_vacant) { /* what its leader says, if it has said anything */
         static const struct raft_config unknown;
         config = hint != NULL ? &hint->members : &unknown;
     }
-    bool is_damaged = partition != HOST_META && node->shard.groups[partition].is_damaged;
+    bool is_damaged = partition != HOST_META && cluster->shard->groups[partition].is_damaged;
     *out = (struct host_partition){
         .group = replica->slot,
-        .state = is_damaged ? "DAMAGED" : state_of(node, replica),
-        .leader = position_of(node, replica->leader),
+        .state = is_damaged ? "DAMAGED" : state_of(cluster, replica),
+        .leader = position_of(cluster, replica->leader),
         .term = replica->term,
         .first_index = raft_first_index(replica->raft),
         .last_index = raft_last_index(replica->raft),
@@ -265,43 +256,11 @@ static void host_partition(struct host *host, uint32_t partition, struct host_pa
                    (!replica->is_fetching || replica->is_repairing),
     };
     for (uint32_t i = 0; i < config->members_count; i++) {
-        replica_add(node, replica, &config->members[i], out);
+        replica_add(cluster, replica, &config->members[i], out);
     }
 }
 
-static void host_report(struct host *host, struct buffer *out)
-{
-    self_report_write(&node_of(host)->cluster, out);
-}
-
 /* ── facts ───────────────────────────────────────────────────────────────────────────────────── */
-
-static struct gap *host_feed_open(struct host *host, const struct position *from)
-{
-    return feed_open(node_of(host)->dispatch.changes, from);
-}
-
-static struct gap *host_psync_open(struct host *host, struct conn *conn, const struct slice *id,
-                                   int64_t next)
-{
-    return psync_open(node_of(host)->dispatch.changes->psync, conn, id, next);
-}
-
-static void host_psync_describe(struct host *host, struct buffer *out)
-{
-    psync_describe(node_of(host)->dispatch.changes->psync, out);
-}
-
-static bool host_census_awaits(struct host *host, struct conn *conn)
-{
-    return census_awaits(&node_of(host)->cluster, conn);
-}
-
-static struct kv_database host_census_count(struct host *host, uint32_t partition,
-                                            uint32_t database)
-{
-    return census_count(&node_of(host)->cluster, partition, database);
-}
 
 static uint64_t follower_lag(const struct replica *replica, uint64_t self)
 {
@@ -319,17 +278,17 @@ static uint64_t follower_lag(const struct replica *replica, uint64_t self)
     return most;
 }
 
-static void facts_of_groups(const struct node *node, struct host_facts *out)
+static void facts_of_groups(const struct cluster *cluster, struct host_facts *out)
 {
-    const struct consensus *consensus = node->cluster.consensus;
-    struct trouble_quorum quorum = trouble_quorum(&node->cluster, /* node= */ 0);
+    const struct consensus *consensus = cluster->consensus;
+    struct trouble_quorum quorum = trouble_quorum(cluster, /* node= */ 0);
     out->raft_no_majority = quorum.groups;
     out->groups = consensus->count - 1;
-    struct demand_figures demand = demand_figures(&node->cluster);
+    struct demand_figures demand = demand_figures(cluster);
     out->split_data_percent = demand.data_percent;
     out->split_spanning_percent = demand.spanning_percent;
-    demand_explain(&node->cluster, out->split, sizeof(out->split));
-    since_write(node, &quorum, out->raft_no_majority_since);
+    demand_explain(cluster, out->split, sizeof(out->split));
+    since_write(cluster, &quorum, out->raft_no_majority_since);
     out->raft_groups = consensus->count;
     out->raft_elections = consensus->elections;
     out->raft_leader_changes = consensus->leader_changes;
@@ -348,9 +307,9 @@ static void facts_of_groups(const struct node *node, struct host_facts *out)
     }
 }
 
-static void facts_of_gossip(const struct node *node, struct host_facts *out)
+static void facts_of_gossip(const struct cluster *cluster, struct host_facts *out)
 {
-    struct gossip_stats all = gossip_stats(node->cluster.gossip);
+    struct gossip_stats all = gossip_stats(cluster->gossip);
     const struct membership_stats *stats = &all.membership;
     out->gossip_incarnation = stats->incarnation;
     out->gossip_health = stats->health;
@@ -390,8 +349,8 @@ void host_cluster_facts(const struct node *node, struct host_facts *out)
         out->term = 1;
         return;
     }
-    facts_of_groups(node, out);
-    facts_of_gossip(node, out);
+    facts_of_groups(&node->cluster, out);
+    facts_of_gossip(&node->cluster, out);
     out->txn = *txns_stats(node->cluster.txns);
     out->metrics_name_keys = node->config->metrics_name_keys;
     struct forward_stats forward = forward_stats(node->cluster.forward);
@@ -419,41 +378,13 @@ void host_cluster_facts(const struct node *node, struct host_facts *out)
     out->delta_whole_bytes = transfers.deltas.whole_bytes;
 }
 
-/* ── by hand ─────────────────────────────────────────────────────────────────────────────────── */
-
-static enum host_failover host_failover(struct host *host, uint32_t partition, int32_t member)
-{
-    struct node *node = node_of(host);
-    uint32_t group = partition == HOST_META  ? (uint32_t)GROUP_META
-                     : partition == HOST_ALL ? UINT32_MAX
-                                             : partition;
-    uint64_t target = member < 0 ? 0 : node->cluster.members.items[member].number;
-    switch (coordinator_failover(&node->cluster, group, target)) {
-    case FAILOVER_OK:
-        return HOST_FAILOVER_OK;
-    case FAILOVER_NOT_LEADER:
-        return HOST_FAILOVER_NOT_LEADER;
-    case FAILOVER_NO_TARGET:
-        return HOST_FAILOVER_NO_TARGET;
-    case FAILOVER_LONE:
-        return HOST_FAILOVER_LONE;
-    }
-    UNREACHABLE();
-}
-
-void host_cluster_init(struct host *host)
-{
-    host->member_count = host_member_count;
-    host->member = host_member;
-    host->partition = host_partition;
-    host->feed_open = host_feed_open;
-    host->psync_open = host_psync_open;
-    host->psync_describe = host_psync_describe;
-    host->census_awaits = host_census_awaits;
-    host->census_count = host_census_count;
-    host->report = host_report;
-    host->ring_count = host_ring_count;
-    host->ring_point = host_ring_point;
-    host->failover = host_failover;
-    host_membership_init(host);
-}
+const struct host_view host_view = {
+    .member_count = view_member_count,
+    .member = view_member,
+    .partition = view_partition,
+    .census_awaits = census_awaits,
+    .census_count = census_count,
+    .report = self_report_write,
+    .ring_count = view_ring_count,
+    .ring_point = view_ring_point,
+};

@@ -10,6 +10,7 @@
  */
 #include "base/assert.h"
 #include "base/duration.h"
+#include "base/list.h"
 #include "base/text.h"
 #include "control/coordinator.h"
 #include "control/move_wait.h"
@@ -30,61 +31,51 @@ static const char two_left[] =
     "ERR with two nodes left, one of them alone would acknowledge writes: let the new node join "
     "first";
 
-static struct node *node_of(struct host *host)
-{
-    return host->node;
-}
-
-static bool host_leads_cluster(struct host *host)
-{
-    return cluster_decides_here(&node_of(host)->cluster);
-}
-
 static enum host_change refused(struct buffer *error, const char *text)
 {
     buffer_append_text(error, text);
     return HOST_CHANGE_REFUSED;
 }
 
-static enum host_change propose(struct node *node, enum member_change change,
+static enum host_change propose(struct cluster *cluster, enum member_change change,
                                 const struct member *member)
 {
     struct roster_change proposal = { .change = change, .member = *member };
-    return roster_propose(&node->cluster, &proposal) ? HOST_CHANGE_OK : HOST_CHANGE_BUSY;
+    return roster_propose(cluster, &proposal) ? HOST_CHANGE_OK : HOST_CHANGE_BUSY;
 }
 
 /* ── CLUSTER FORGET ──────────────────────────────────────────────────────────────────────────── */
 
 /* Whether those who live make up a majority of one half of the configuration, `but` apart. */
-static bool half_lives(const struct node *node, const struct raft_config *config, unsigned role,
-                       uint64_t but)
+static bool half_lives(const struct cluster *cluster, const struct raft_config *config,
+                       unsigned role, uint64_t but)
 {
     uint32_t voters = 0;
     uint32_t alive = 0;
     for (uint32_t i = 0; i < config->members_count; i++) {
         const struct raft_member *member = &config->members[i];
         bool votes = (member->roles & role) != 0;
-        const struct member *listed = members_find(&node->cluster.members, member->node);
+        const struct member *listed = members_find(&cluster->members, member->node);
         bool is_replaced = listed == NULL || listed->incarnation != member->incarnation;
         voters += votes;
         alive += votes && member->node != but && !is_replaced &&
-                 coordinator_state(&node->cluster, member->node) == NODE_ALIVE;
+                 coordinator_state(cluster, member->node) == NODE_ALIVE;
     }
     return voters == 0 || alive > voters / 2;
 }
 
 /* A group that can do nothing without this member: only its return would help.  Or one of which
  * that is not known. */
-static const struct replica *group_that_needs(const struct node *node, uint64_t number)
+static const struct replica *group_that_needs(const struct cluster *cluster, uint64_t number)
 {
-    for (uint32_t i = 0; i < node->cluster.consensus->count; i++) {
-        const struct replica *replica = node->cluster.consensus->replicas[i];
-        const struct raft_config *config = rebalance_config(&node->cluster, replica);
+    for (uint32_t i = 0; i < cluster->consensus->count; i++) {
+        const struct replica *replica = cluster->consensus->replicas[i];
+        const struct raft_config *config = rebalance_config(cluster, replica);
         if (config == NULL || config->members_count == 0) {
             return replica; /* no leader has told of it since this node started */
         }
-        bool lives = half_lives(node, config, RAFT_VOTER, number) &&
-                     half_lives(node, config, RAFT_OUTGOING, number);
+        bool lives = half_lives(cluster, config, RAFT_VOTER, number) &&
+                     half_lives(cluster, config, RAFT_OUTGOING, number);
         if (raft_config_is_voter(config, number) && !lives) {
             return replica;
         }
@@ -92,19 +83,17 @@ static const struct replica *group_that_needs(const struct node *node, uint64_t 
     return NULL;
 }
 
-static enum host_change host_forget(struct host *host, uint32_t at, struct buffer *error)
+static enum host_change host_forget(struct cluster *cluster, uint32_t at, struct buffer *error)
 {
-    struct node *node = node_of(host);
-    ASSERT(at < node->cluster.members.count);
-    const struct member *member = &node->cluster.members.items[at];
-    if (member->state != MEMBER_LEFT &&
-        coordinator_state(&node->cluster, member->number) == NODE_ALIVE) {
+    ASSERT(at < cluster->members.count);
+    const struct member *member = &cluster->members.items[at];
+    if (member->state != MEMBER_LEFT && coordinator_state(cluster, member->number) == NODE_ALIVE) {
         buffer_printf(error,
                       "ERR node %s is alive: stop it first, or let it leave with CLUSTER DRAIN %s",
                       member->id, member->id);
         return HOST_CHANGE_REFUSED;
     }
-    const struct replica *needing = group_that_needs(node, member->number);
+    const struct replica *needing = group_that_needs(cluster, member->number);
     if (needing != NULL && needing->group == GROUP_META) {
         return refused(error, "ERR without that node the cluster itself would have no majority "
                               "any more: bring it, or others, back first");
@@ -116,21 +105,20 @@ static enum host_change host_forget(struct host *host, uint32_t at, struct buffe
                       needing->width > 1 ? "s" : "", group_name(needing->group).text);
         return HOST_CHANGE_REFUSED;
     }
-    if (!members_can_spare(&node->cluster.members, member)) {
+    if (!members_can_spare(&cluster->members, member)) {
         return refused(error, two_left);
     }
-    log_event(node->log, LOG_INFO, "forget_asked", LOG_STR("node", member->id));
-    return propose(node, MEMBER_REMOVE, member);
+    log_event(cluster->log, LOG_INFO, "forget_asked", LOG_STR("node", member->id));
+    return propose(cluster, MEMBER_REMOVE, member);
 }
 
 /* ── CLUSTER DRAIN ───────────────────────────────────────────────────────────────────────────── */
 
-static enum host_change host_drain(struct host *host, uint32_t at, bool is_cancelled,
+static enum host_change host_drain(struct cluster *cluster, uint32_t at, bool is_cancelled,
                                    struct buffer *error)
 {
-    struct node *node = node_of(host);
-    ASSERT(at < node->cluster.members.count);
-    struct member member = node->cluster.members.items[at];
+    ASSERT(at < cluster->members.count);
+    struct member member = cluster->members.items[at];
     if (member.state == MEMBER_LEFT) {
         return refused(error, "ERR that node has left already");
     }
@@ -140,53 +128,34 @@ static enum host_change host_drain(struct host *host, uint32_t at, bool is_cance
     if (!is_cancelled && member.state == MEMBER_DRAINING) {
         return HOST_CHANGE_OK;
     }
-    if (!is_cancelled && !members_can_spare(&node->cluster.members, &member)) {
-        return refused(error, members_active(&node->cluster.members) == 1
+    if (!is_cancelled && !members_can_spare(&cluster->members, &member)) {
+        return refused(error, members_active(&cluster->members) == 1
                                   ? "ERR no other node could take over; add one first"
                                   : two_left);
     }
-    log_event(node->log, LOG_INFO, "drain_asked", LOG_STR("node", member.id),
+    log_event(cluster->log, LOG_INFO, "drain_asked", LOG_STR("node", member.id),
               LOG_BOOL("cancel", is_cancelled));
     member.state = is_cancelled ? MEMBER_ACTIVE : MEMBER_DRAINING;
-    return propose(node, MEMBER_STATE, &member);
-}
-
-/* ── CLUSTER RECOVER ─────────────────────────────────────────────────────────────────────────── */
-
-static enum host_change host_recover(struct host *host, const struct node_set *lost,
-                                     struct buffer *error)
-{
-    return quorum_loss_begin(&node_of(host)->cluster, lost, error) ? HOST_CHANGE_OK
-                                                                   : HOST_CHANGE_REFUSED;
-}
-
-static bool host_is_recovered(struct host *host)
-{
-    return quorum_loss_is_over(&node_of(host)->cluster);
-}
-
-static void host_recover_answer(struct host *host, struct reply *reply)
-{
-    quorum_loss_answer(&node_of(host)->cluster, reply);
+    return propose(cluster, MEMBER_STATE, &member);
 }
 
 /* ── CLUSTER MEET ────────────────────────────────────────────────────────────────────────────── */
 
-static enum host_change host_meet(struct host *host, const char *seed, struct buffer *error)
+static enum host_change host_meet(struct cluster *cluster, const char *seed, struct buffer *error)
 {
-    struct node *node = node_of(host);
+    struct node *node = OWNER_OF(cluster, struct node, cluster);
     uint64_t keys = keyspace_stats(&node->shard.keyspace).keys;
-    if (!node->cluster.consensus->is_lone) {
+    if (!cluster->consensus->is_lone) {
         return refused(error, "ERR this node is a member of a cluster already");
     }
-    if (node->cluster.data_dir == NULL || node->cluster.peers == NULL) {
+    if (cluster->data_dir == NULL || cluster->peers == NULL) {
         return refused(error, "ERR this node has no cluster port (its log says why)");
     }
     struct command_ctx reader = { .keyspace = &node->shard.keyspace };
     if (keys > 0 || catalog_counts(&reader).libraries > 0 || dispatch_is_busy(&node->dispatch)) {
         return refused(error, "ERR this node has data of its own: only an empty one can join");
     }
-    if (node->cluster.users.size > 0) {
+    if (cluster->users.size > 0) {
         log_event(node->log, LOG_WARN, "users_differ",
                   LOG_STR("meaning", "a node that joins a cluster gives up its own users"));
     }
@@ -206,9 +175,8 @@ static enum host_change host_meet(struct host *host, const char *seed, struct bu
 /* ── CLUSTER UPGRADE ─────────────────────────────────────────────────────────────────────────── */
 
 /* Whoever is asked names the nodes that run the release before: one of them may lead. */
-static enum host_change host_upgrade(struct host *host, struct buffer *error)
+static enum host_change host_upgrade(struct cluster *cluster, struct buffer *error)
 {
-    struct cluster *cluster = &node_of(host)->cluster;
     if (cluster->meta.cluster_version == VERSION_NEWEST) {
         return HOST_CHANGE_DONE;
     }
@@ -238,24 +206,23 @@ static enum host_change host_upgrade(struct host *host, struct buffer *error)
 /* ── moves ───────────────────────────────────────────────────────────────────────────────────── */
 
 /* Positions of nodes in the list; those who have gone from it are left out. */
-static uint32_t positions(const struct node *node, const uint64_t *numbers, uint32_t count,
+static uint32_t positions(const struct cluster *cluster, const uint64_t *numbers, uint32_t count,
                           uint32_t *out)
 {
     uint32_t found = 0;
     for (uint32_t i = 0; i < count; i++) {
-        const struct member *member = members_find(&node->cluster.members, numbers[i]);
+        const struct member *member = members_find(&cluster->members, numbers[i]);
         if (member != NULL) {
-            out[found++] = (uint32_t)(member - node->cluster.members.items);
+            out[found++] = (uint32_t)(member - cluster->members.items);
         }
     }
     return found;
 }
 
-static bool host_move_next(struct host *host, uint32_t *at, struct host_move *out)
+static bool host_move_next(struct cluster *cluster, uint32_t *at, struct host_move *out)
 {
-    struct node *node = node_of(host);
     struct move move;
-    if (!rebalance_next(&node->cluster, at, &move)) {
+    if (!rebalance_next(cluster, at, &move)) {
         return false;
     }
     *out = (struct host_move){
@@ -265,52 +232,47 @@ static bool host_move_next(struct host *host, uint32_t *at, struct host_move *ou
         .bytes_left = move.bytes_left,
     };
     memcpy(out->name, group_name(move.group).text, sizeof(out->name));
-    out->from_count = positions(node, move.from, move.from_count, out->from);
-    out->to_count = positions(node, move.to, move.to_count, out->to);
+    out->from_count = positions(cluster, move.from, move.from_count, out->from);
+    out->to_count = positions(cluster, move.to, move.to_count, out->to);
     return true;
 }
 
-static void host_moves(struct host *host, struct host_moves *out)
+static void host_moves(struct cluster *cluster, struct host_moves *out)
 {
-    struct rebalance_sum sum;
-    rebalance_sum(&node_of(host)->cluster, &sum);
-    *out = (struct host_moves){
-        .running = sum.running,
-        .waiting = sum.waiting,
-        .bytes_left = sum.bytes_left,
-        .bytes_per_second = sum.bytes_per_second,
-    };
-    if (sum.running + sum.waiting > 0) {
-        move_wait_write(&node_of(host)->cluster, out->waiting_for, sizeof(out->waiting_for));
+    rebalance_sum(cluster, out);
+    if (out->running + out->waiting > 0) {
+        move_wait_write(cluster, out->waiting_for, sizeof(out->waiting_for));
     }
 }
 
-static uint32_t host_rebalance(struct host *host)
+static enum host_failover host_failover(struct cluster *cluster, uint32_t partition, int32_t member)
 {
-    return coordinator_rebalance(&node_of(host)->cluster);
+    uint32_t group = partition == HOST_META  ? (uint32_t)GROUP_META
+                     : partition == HOST_ALL ? UINT32_MAX
+                                             : partition;
+    uint64_t target = member < 0 ? 0 : cluster->members.items[member].number;
+    return coordinator_failover(cluster, group, target);
 }
 
 /* ── settings ────────────────────────────────────────────────────────────────────────────────── */
 
-static const char *host_setting_name(struct host *host, uint32_t at)
+static const char *host_setting_name(uint32_t at)
 {
-    (void)host;
     return at < SETTINGS_BY_NAME ? setting_name((enum setting)at) : NULL;
 }
 
-static void host_setting_get(struct host *host, uint32_t at, struct buffer *out)
+static void host_setting_get(struct cluster *cluster, uint32_t at, struct buffer *out)
 {
-    const struct node *node = node_of(host);
     ASSERT(at < SETTINGS_COUNT);
-    uint64_t value = node->cluster.members.settings.values[at];
+    uint64_t value = cluster->members.settings.values[at];
     if (value == 0 && at == SETTING_REPLICATION_FACTOR) {
-        value = node->config->replication_factor;
+        value = cluster->config->replication_factor;
     } else if (value == 0 && at == SETTING_GROUPS) {
-        value = node->shard.keyspace.count;
+        value = cluster->shard->keyspace.count;
     }
     if (at == SETTING_GROUPS && setting_groups_are_automatic(value)) {
         /* A lone node has only its option. */
-        value = setting_groups_to_store(value, node->shard.keyspace.cluster_version);
+        value = setting_groups_to_store(value, cluster->shard->keyspace.cluster_version);
         buffer_append_text(out, value == GROUPS_ON_DEMAND ? "on-demand" : "auto");
     } else {
         buffer_printf(out, "%" PRIu64, value);
@@ -372,58 +334,72 @@ static bool setting_parse(const struct slice *pair, uint32_t partitions,
     return true;
 }
 
-static enum host_change host_settings_set(struct host *host, const struct slice *pairs,
+static enum host_change host_settings_set(struct cluster *cluster, const struct slice *pairs,
                                           uint32_t count, struct buffer *error)
 {
-    struct node *node = node_of(host);
     struct roster_change change = { .change = MEMBER_SETTING };
     for (uint32_t i = 0; i < count; i += 2) {
-        if (!setting_parse(&pairs[i], node->shard.keyspace.count, &change, error)) {
+        if (!setting_parse(&pairs[i], cluster->shard->keyspace.count, &change, error)) {
             return HOST_CHANGE_REFUSED;
         }
     }
     for (uint32_t i = 0; i < change.settings_count; i++) {
         enum setting setting = change.settings[i].setting;
         if (setting == SETTING_GROUPS && change.settings[i].value == GROUPS_ON_DEMAND &&
-            !feature_is_on(node->cluster.meta.cluster_version, FEATURE_ON_DEMAND)) {
+            !feature_is_on(cluster->meta.cluster_version, FEATURE_ON_DEMAND)) {
             buffer_printf(error, "ERR groups on-demand needs cluster version 0.5: %s",
-                          node->cluster.upgrade.advice);
+                          cluster->upgrade.advice);
             return HOST_CHANGE_REFUSED;
         }
         if (setting == SETTING_GROUPS) {
-            change.settings[i].value = setting_groups_to_store(change.settings[i].value,
-                                                               node->cluster.meta.cluster_version);
+            change.settings[i].value =
+                setting_groups_to_store(change.settings[i].value, cluster->meta.cluster_version);
         }
-        if (!version_allows(node->cluster.meta.cluster_version, KIND_SETTING, setting)) {
+        if (!version_allows(cluster->meta.cluster_version, KIND_SETTING, setting)) {
             buffer_printf(error, "ERR %s needs a later cluster version: %s", setting_name(setting),
-                          node->cluster.upgrade.advice);
+                          cluster->upgrade.advice);
             return HOST_CHANGE_REFUSED;
         }
     }
-    if (node->cluster.consensus->is_lone) {
+    if (cluster->consensus->is_lone) {
         return refused(
             error,
             "ERR this node is standalone; set cluster options after another node has joined");
     }
-    return roster_propose(&node->cluster, &change) ? HOST_CHANGE_OK : HOST_CHANGE_BUSY;
+    return roster_propose(cluster, &change) ? HOST_CHANGE_OK : HOST_CHANGE_BUSY;
 }
 
-void host_membership_init(struct host *host)
+static bool host_is_member(struct cluster *cluster)
 {
-    host->leads_cluster = host_leads_cluster;
-    host->forget = host_forget;
-    host->drain = host_drain;
-    host->recover = host_recover;
-    host->is_recovered = host_is_recovered;
-    host->recover_answer = host_recover_answer;
-    host->meet = host_meet;
-    host->upgrade = host_upgrade;
-    host->move_next = host_move_next;
-    host->moves = host_moves;
-    host->rebalance = host_rebalance;
-    host->setting_name = host_setting_name;
-    host->setting_get = host_setting_get;
-    host->settings_set = host_settings_set;
-    host->is_member = host_is_member;
-    host->events_set = host_events_set;
+    return !cluster->consensus->is_lone;
 }
+
+static enum host_change host_events_set(struct cluster *cluster, uint32_t classes)
+{
+    struct roster_change change = {
+        .change = MEMBER_SETTING,
+        .settings = { { SETTING_KEYSPACE_EVENTS, classes | SETTING_IS_SET } },
+        .settings_count = 1,
+    };
+    return roster_propose(cluster, &change) ? HOST_CHANGE_OK : HOST_CHANGE_BUSY;
+}
+
+const struct host_control host_control = {
+    .failover = host_failover,
+    .leads_cluster = cluster_decides_here,
+    .forget = host_forget,
+    .drain = host_drain,
+    .recover = quorum_loss_begin,
+    .is_recovered = quorum_loss_is_over,
+    .recover_answer = quorum_loss_answer,
+    .meet = host_meet,
+    .upgrade = host_upgrade,
+    .move_next = host_move_next,
+    .moves = host_moves,
+    .rebalance = coordinator_rebalance,
+    .setting_name = host_setting_name,
+    .setting_get = host_setting_get,
+    .settings_set = host_settings_set,
+    .is_member = host_is_member,
+    .events_set = host_events_set,
+};

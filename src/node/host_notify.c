@@ -8,9 +8,7 @@
 #include "config/config.h"
 #include "db/notify/notify.h"
 #include "io/log.h"
-#include "meta/roster.h"
 #include "node/node.h"
-#include "replication/consensus.h"
 #include "services/push/push.h"
 
 void host_notify_follow(struct node *node)
@@ -38,20 +36,4 @@ void host_notify_report(struct node *node)
                   LOG_STR("reason", "a write has caused too many keyspace events"));
         push->gap_disconnects = 0;
     }
-}
-
-bool host_is_member(struct host *host)
-{
-    return !((const struct node *)host->node)->cluster.consensus->is_lone;
-}
-
-enum host_change host_events_set(struct host *host, uint32_t classes)
-{
-    struct node *node = host->node;
-    struct roster_change change = {
-        .change = MEMBER_SETTING,
-        .settings = { { SETTING_KEYSPACE_EVENTS, classes | SETTING_IS_SET } },
-        .settings_count = 1,
-    };
-    return roster_propose(&node->cluster, &change) ? HOST_CHANGE_OK : HOST_CHANGE_BUSY;
 }

@@ -334,20 +334,18 @@ static void warn_of_passwords(struct node *node)
     }
 }
 
+const struct host_users host_users = {
+    .get = host_users_get,
+    .set = host_users_set,
+    .yield_to = users_file_may_replace,
+    .load = host_users_load,
+    .save = host_users_save,
+    .random = host_random,
+};
+
 void host_users_init(struct node *node)
 {
-    struct host *host = &node->host;
-    host->acl = node->acl;
     node->dispatch.push->acl = node->acl;
-    host->users_get = host_users_get;
-    host->users_set = host_users_set;
-    host->users_yield_to = users_file_may_replace;
-    host->users_load = host_users_load;
-    host->users_save = host_users_save;
-    host->random = host_random;
-    node->acl->takes_certificates = node->config->tls_auth_clients_user != 0;
-    node->acl->denials.length_max = node->config->acllog_max_len;
-    acl_follow_options(host);
     host_users_follow(node);
     warn_of_passwords(node);
 }

@@ -127,7 +127,7 @@ static bool endpoint_choose(const struct node *node, const struct destinations *
 static bool may_move(const struct config *config, const struct conn_info *info)
 {
     bool is_harmed = admin_client_uses(info, "node-redis") &&
-                     (config->maint_notifications != MAINT_ALL || info->database != 0);
+                     (config->maint_notifications != MAINT_ALL || info->settings.database != 0);
     return info->protocol == PROTOCOL_RESP3 && !is_harmed && info->subscriber == NULL &&
            info->stream_command == NULL &&
            (info->port_kind == PORT_PLAIN || info->port_kind == PORT_TLS);

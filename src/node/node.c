@@ -458,15 +458,14 @@ static void note_faults(struct node *node)
 static void note_clock(struct node *node)
 {
     const struct shard *shard = &node->shard;
-    if (LIKELY(node->clock_steps == shard->clock_steps)) {
+    if (LIKELY(node->steps.count == shard->steps.count)) {
         return;
     }
-    server_clock_stepped(node->server, shard->clock_steps_ms - node->clock_steps_ms);
-    node->clock_steps = shard->clock_steps;
-    node->clock_steps_ms = shard->clock_steps_ms;
-    log_event(node->log, LOG_WARN, "clock_stepped", LOG_I64("by_ms", shard->clock_step_ms),
-              LOG_U64("steps", shard->clock_steps),
-              LOG_STR("meaning", shard->clock_step_ms < 0
+    server_clock_stepped(node->server, shard->steps.sum_ms - node->steps.sum_ms);
+    node->steps = shard->steps;
+    log_event(node->log, LOG_WARN, "clock_stepped", LOG_I64("by_ms", shard->steps.last_ms),
+              LOG_U64("steps", shard->steps.count),
+              LOG_STR("meaning", shard->steps.last_ms < 0
                                      ? "keys with an expiry live so much longer"
                                      : "keys expire so much earlier"));
 }

@@ -90,8 +90,7 @@ struct node {
     bool has_tls_reload_failed; /* the last time that the files were read again */
     uint64_t faults_seen;       /* faults.changes, as logged last */
     uint64_t corrupted_seen;
-    uint64_t clock_steps; /* of the wall clock, as last logged */
-    int64_t clock_steps_ms;
+    struct clock_steps steps; /* of the wall clock, as last logged */
     bool is_joining;          /* no member yet: nothing but `join` runs */
     bool rejoins;             /* it was found to be no member any more, and shall ask anew */
     bool is_moving_clients;   /* moving.h */
@@ -145,8 +144,6 @@ void node_tell_scrub(const struct config *config, struct scrub *scrub);
 void host_notify_follow(struct node *node);
 /* Logs that a gap in the events has disconnected subscribers. */
 void host_notify_report(struct node *node);
-bool host_is_member(struct host *host);
-enum host_change host_events_set(struct host *host, uint32_t classes);
 void node_tell_keyspace(const struct config *config, struct keyspace *keyspace);
 /* node_start.c: recovers, starts what a member needs, and listens for clients. */
 MUST_USE int node_serve(struct node *node, char *error, size_t error_size);
@@ -164,11 +161,10 @@ MUST_USE int node_loaded(struct node *node, int status, struct recovery_result *
 MUST_USE int node_joined(struct node *node, const struct join_welcome *welcome);
 /* host.c: fills in node->host. */
 void host_init(struct node *node);
-/* host_cluster.c: its part of that, and of the facts. */
-void host_cluster_init(struct host *host);
+extern const struct host_view host_view;
+extern const struct host_control host_control;
+extern const struct host_users host_users;
 void host_cluster_facts(const struct node *node, struct host_facts *out);
-/* host_membership.c: who belongs to the cluster. */
-void host_membership_init(struct host *host);
 
 /* host_scripts.c: gives the keyspace its engine of scripts, with the limits of the options. */
 void host_scripts_init(struct node *node);

@@ -353,17 +353,11 @@ void node_open_pipeline(struct node *node)
             .changes = changes_new(&node->shard, node->config, node->log),
         };
         dispatch->changes->memory_bytes = container_memory(node);
-        dispatch->push->tracked_keys_max = node->config->tracking_table_max_keys;
         dispatch->block = block_new(dispatch);
         catalog_peers_init(&node->front.catalog, &node->shard);
-        rates_set(&node->front.rates, node->config);
         host_init(node);
         node->audit.log = node->log;
-        node->audit.hides_users = node->config->hide_user_data_from_log;
         audit_tick(&node->audit, node->shard.timer_ms);
-        node->host.audit = &node->audit;
-        node->host.slots_per_node = dispatch->push->slots_per_node =
-            node->config->slot_port_per_node;
         host_users_init(node);
         host_scripts_init(node);
     }

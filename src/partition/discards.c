@@ -1,51 +1,57 @@
 /*
- * discards.c — contents of partitions that nobody needs any more are freed bit by bit.
+ * discards.c — see discards.h.
  */
-#include "partition/shard.h"
+#include "partition/discards.h"
 
 #include "base/mem.h"
 
-void shard_discard(struct shard *shard, struct kv *kv)
+void discards_add(struct discards *discards, struct kv *kv)
 {
-    if (shard->discarded_count == shard->discarded_capacity) {
-        shard->discarded_capacity =
-            shard->discarded_capacity == 0 ? 4 : 2 * shard->discarded_capacity;
-        shard->discarded =
-            mem_realloc(shard->discarded, shard->discarded_capacity * sizeof(struct kv *));
+    if (discards->count == discards->capacity) {
+        discards->capacity = discards->capacity == 0 ? 4 : 2 * discards->capacity;
+        discards->items = mem_realloc(discards->items, discards->capacity * sizeof(struct kv *));
     }
     kv_clear(kv); /* views go on with what was there */
-    shard->discarded[shard->discarded_count++] = kv;
+    discards->items[discards->count++] = kv;
 }
 
-void shard_take_discarded(struct shard *shard, struct shard *lane)
+void discards_take(struct discards *discards, struct discards *from)
 {
-    for (uint32_t i = 0; i < lane->discarded_count; i++) {
-        shard_discard(shard, lane->discarded[i]);
+    for (uint32_t i = 0; i < from->count; i++) {
+        discards_add(discards, from->items[i]);
     }
-    lane->discarded_count = 0;
+    from->count = 0;
 }
 
-/* The first that nothing shows any more; discarded_count: none. */
-static uint32_t discarded_first(const struct shard *shard)
+/* The first that nothing shows any more; count: none. */
+static uint32_t discarded_first(const struct discards *discards)
 {
     uint32_t at = 0;
-    while (at < shard->discarded_count && kv_is_shown(shard->discarded[at])) {
+    while (at < discards->count && kv_is_shown(discards->items[at])) {
         at++;
     }
     return at;
 }
 
-bool shard_has_discarded(const struct shard *shard)
+bool discards_have_work(const struct discards *discards)
 {
-    return discarded_first(shard) < shard->discarded_count;
+    return discarded_first(discards) < discards->count;
 }
 
-void shard_reclaim(struct shard *shard)
+void discards_reclaim(struct discards *discards)
 {
-    uint32_t at = discarded_first(shard);
-    if (at == shard->discarded_count || kv_reclaim(shard->discarded[at], RECLAIM_BATCH)) {
+    uint32_t at = discarded_first(discards);
+    if (at == discards->count || kv_reclaim(discards->items[at], RECLAIM_BATCH)) {
         return;
     }
-    kv_free(shard->discarded[at]);
-    shard->discarded[at] = shard->discarded[--shard->discarded_count];
+    kv_free(discards->items[at]);
+    discards->items[at] = discards->items[--discards->count];
+}
+
+void discards_free(struct discards *discards)
+{
+    for (uint32_t i = 0; i < discards->count; i++) {
+        kv_free(discards->items[i]);
+    }
+    mem_free(discards->items);
 }

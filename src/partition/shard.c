@@ -1,5 +1,5 @@
 /*
- * shard.c — see shard.h.  Order of this file: life, expiry, splitting keys, reads.
+ * shard.c — see shard.h.  Order of this file: life, expiry, reads.
  *
  * Read next: shard_propose.c, shard_apply.c.
  */
@@ -8,7 +8,6 @@
 #include "answer/trace.h"
 #include "base/assert.h"
 #include "base/mem.h"
-#include "base/varint.h"
 #include "io/io.h"
 #include "partition/locks.h"
 #include "partition/speculation.h"
@@ -84,7 +83,7 @@ void shard_init(struct shard *shard, struct io *io, uint64_t node, uint32_t part
     shard->answers.tracer = tracer_new(io, meter);
     prng_init(&shard->prng, io_random(io));
     shard->run = hash_key(slice_make((char *)&shard->prng, sizeof(shard->prng)), hash_seed);
-    shard->stage = shard_stage_new();
+    shard->apply.stage = shard_stage_new();
     clocks_read(io, &shard->now_sampled_ns, &shard->now_ms);
     stamp_tick(&shard->clock, shard->now_ms, /* passed_ns= */ 0);
     shard->timer_ms = shard->now_ms;
@@ -94,22 +93,13 @@ void shard_init(struct shard *shard, struct io *io, uint64_t node, uint32_t part
     }
 }
 
-static void parts_free(struct key_parts *parts)
-{
-    mem_free(parts->partitions);
-    mem_free(parts->ends);
-    mem_free(parts->order);
-    mem_free((void *)(uintptr_t)parts->argv);
-}
-
 void shard_deinit(struct shard *shard)
 {
     speculations_free(shard);
     readouts_end(&shard->keyspace.readouts);
     consensus_free(shard->first);
-    shard_stage_free(shard->stage);
-    parts_free(&shard->parts);
-    mem_free(shard->part_argv);
+    shard_stage_free(shard->apply.stage);
+    key_parts_free(&shard->parts);
     for (uint32_t i = 0; i < shard->keyspace.count; i++) {
         sessions_deinit(&shard->sessions[i]);
     }
@@ -120,10 +110,7 @@ void shard_deinit(struct shard *shard)
     effects_deinit(&shard->effects);
     buffer_free(&shard->captured);
     answers_deinit(&shard->answers);
-    for (uint32_t i = 0; i < shard->discarded_count; i++) {
-        kv_free(shard->discarded[i]);
-    }
-    mem_free(shard->discarded);
+    discards_free(&shard->discards);
     keyspace_deinit(&shard->keyspace);
 }
 
@@ -134,7 +121,7 @@ void shard_borrow(struct shard *lane, const struct shard *whole)
         .keyspace = whole->keyspace,
         .groups = whole->groups,
         .sessions = whole->sessions,
-        .stage = shard_stage_new(),
+        .apply.stage = shard_stage_new(),
         .meter = whole->meter, /* nobody is answered: it counts nothing */
     };
     lane->keyspace.changes = (struct key_changes){ 0 }; /* recovery reports nothing */
@@ -143,11 +130,11 @@ void shard_borrow(struct shard *lane, const struct shard *whole)
 
 void shard_give_back(struct shard *lane)
 {
-    ASSERT(lane->discarded_count == 0);
-    shard_stage_free(lane->stage);
+    ASSERT(lane->discards.count == 0);
+    shard_stage_free(lane->apply.stage);
     answers_deinit(&lane->answers);
     buffer_free(&lane->captured);
-    mem_free(lane->discarded);
+    discards_free(&lane->discards);
 }
 
 void shard_exchange(struct shard *shard, struct shard *loaded)
@@ -167,14 +154,14 @@ void shard_exchange(struct shard *shard, struct shard *loaded)
     loaded->sessions = sessions;
     shard->damaged_count = loaded->damaged_count;
     stamp_hear(&shard->clock, loaded->clock.last);
-    shard_take_discarded(shard, loaded);
+    discards_take(&shard->discards, &loaded->discards);
 }
 
 /* Keys are due by the wall clock as it is now: what was arranged by the one before starts anew. */
 static void clock_stepped(struct shard *shard, int64_t step_ms)
 {
-    shard->clock_steps++;
-    shard->clock_step_ms = step_ms;
+    shard->steps.count++;
+    shard->steps.last_ms = step_ms;
     for (uint32_t i = 0; step_ms < 0 && i < shard->keyspace.count; i++) {
         kv_expiry_turn_back(shard->keyspace.partitions[i], shard->now_ms);
     }
@@ -210,7 +197,7 @@ void shard_tick(struct shard *shard)
         readouts_expire(&shard->keyspace.readouts, wall_ms);
     }
     if (UNLIKELY(is_step(step_ms))) {
-        shard->clock_steps_ms += step_ms;
+        shard->steps.sum_ms += step_ms;
         clock_stepped(shard, step_ms);
     }
 }
@@ -243,103 +230,6 @@ bool shard_may_remove(const struct shard *shard, uint32_t partition)
 {
     return !kv_is_standby(shard->keyspace.partitions[partition]) &&
            shard_may_tidy(shard, partition);
-}
-
-/* ── split ───────────────────────────────────────────────────────────────────────────────────── */
-
-/* Of two chunks that follow each other one has more than half of what a part may have. */
-enum { CHUNKS_MAX = 4 * (REQUEST_BYTES_MAX / VALUE_BYTES_MAX) };
-
-static void parts_reserve(struct shard *shard, uint32_t argc)
-{
-    struct key_parts *parts = &shard->parts;
-    if (parts->partitions == NULL) {
-        size_t size = (shard->keyspace.count + CHUNKS_MAX) * sizeof(uint32_t);
-        parts->partitions = mem_alloc(size);
-        parts->ends = mem_alloc(size);
-    }
-    if (shard->parts_capacity < argc) {
-        shard->parts_capacity = argc;
-        parts->argv = mem_realloc((void *)(uintptr_t)parts->argv, argc * sizeof(struct slice));
-        parts->order = mem_realloc(parts->order, argc * sizeof(uint32_t));
-        shard->part_argv = mem_realloc(shard->part_argv, argc * sizeof(struct slice));
-    }
-}
-
-/* What a key and its value take in an entry. */
-static size_t key_group_bytes(const struct slice *args, uint32_t count)
-{
-    size_t size = 0;
-    for (uint32_t i = 0; i < count; i++) {
-        size += VARINT_BYTES_MAX + args[i].size;
-    }
-    return size;
-}
-
-/* Cuts the parts that are too large. */
-COLD static void parts_cut(struct key_parts *parts, uint32_t step)
-{
-    uint32_t whole_count = parts->count;
-    uint32_t *whole = mem_alloc(2 * whole_count * sizeof(*whole));
-    memcpy(whole, parts->partitions, whole_count * sizeof(*whole));
-    memcpy(whole + whole_count, parts->ends, whole_count * sizeof(*whole));
-    parts->count = 0;
-    uint32_t at = 0;
-    for (uint32_t i = 0; i < whole_count; i++) {
-        size_t size = 0;
-        for (; at < whole[whole_count + i]; at += step) {
-            size_t group = key_group_bytes(parts->argv + at, step);
-            if (size > 0 && size + group > COMMAND_BYTES_MAX) {
-                parts->partitions[parts->count] = whole[i];
-                parts->ends[parts->count++] = at;
-                parts->has_chunks = true;
-                size = 0;
-            }
-            size += group;
-        }
-        parts->partitions[parts->count] = whole[i];
-        parts->ends[parts->count++] = at;
-    }
-    mem_free(whole);
-}
-
-const struct key_parts *shard_split_keys(struct shard *shard, const struct command *command,
-                                         uint32_t argc, const struct slice *argv)
-{
-    ASSERT(command->first_key == 1 && command->key_step > 0);
-    parts_reserve(shard, argc);
-    struct key_parts *parts = &shard->parts;
-    struct slice *to = (struct slice *)(uintptr_t)parts->argv;
-    uint32_t step = (uint32_t)command->key_step;
-    uint32_t at[PARTITIONS_MAX] = { 0 }; /* a counting sort: first sizes, then places */
-    for (uint32_t i = 1; i < argc; i += step) {
-        at[keyspace_partition(&shard->keyspace, argv[i])] += step;
-    }
-    uint32_t start = 0;
-    parts->count = 0;
-    for (uint32_t p = 0; p < shard->keyspace.count; p++) {
-        uint32_t size = at[p];
-        at[p] = start;
-        start += size;
-        if (size > 0) {
-            parts->partitions[parts->count] = p;
-            parts->ends[parts->count++] = start;
-        }
-    }
-    ASSERT(start + 1 == argc);
-    parts->keys = start / step;
-    for (uint32_t i = 1; i < argc; i += step) {
-        uint32_t *place = &at[keyspace_partition(&shard->keyspace, argv[i])];
-        parts->order[*place / step] = (i - 1) / step;
-        for (uint32_t k = 0; k < step; k++) {
-            to[(*place)++] = argv[i + k];
-        }
-    }
-    parts->has_chunks = false;
-    if (UNLIKELY(command_encode_max(argc, argv) > COMMAND_BYTES_MAX)) {
-        parts_cut(parts, step);
-    }
-    return parts;
 }
 
 /* ── reads ───────────────────────────────────────────────────────────────────────────────────── */

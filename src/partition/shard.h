@@ -35,7 +35,10 @@
 #include "db/effect.h"
 #include "io/linux/io_standby.h"
 #include "partition/current.h"
+#include "partition/discards.h"
+#include "partition/key_parts.h"
 #include "partition/memory/promises.h"
+#include "partition/speculation.h"
 #include "replication/group.h"
 #include "services/stats/meter.h"
 #include "storage/kv/keyspace.h"
@@ -49,16 +52,18 @@ struct replica;
 struct request_origin;
 struct snapshot_meta;
 
-/* The arguments of a command, put together by partition.  No part has more than COMMAND_BYTES_MAX:
- * what is more is cut into chunks, which stand side by side. */
-struct key_parts {
-    uint32_t count;
-    bool has_chunks;          /* several parts are of one partition */
-    uint32_t *partitions;     /* of each part */
-    uint32_t *ends;           /* where each part's arguments end in argv */
-    const struct slice *argv; /* key groups only, without the command's name */
-    uint32_t *order;          /* place in the command of the i-th key of argv: 0, 1, 2 ... */
-    uint32_t keys;
+/* How the wall clock was set since the start; < 0: back. */
+struct clock_steps {
+    uint64_t count;
+    int64_t last_ms, sum_ms;
+};
+
+/* What only shard_apply.c uses. */
+struct shard_apply {
+    struct shard_stage *stage;  /* owned scratch: PIPELINE_BATCH of them */
+    uint64_t batch_stamp;       /* a standalone node's, while it applies a batch; else 0 */
+    uint64_t parts_ns;          /* what the parts of a split command took so far */
+    struct command_ctx writing; /* like shard.reading */
 };
 
 struct shard {
@@ -67,21 +72,17 @@ struct shard {
     struct keyspace keyspace;
     struct group *groups;      /* owned; keyspace.count of them */
     struct sessions *sessions; /* owned; likewise */
-    struct kv **discarded;     /* owned, and each of them: contents that are being freed */
-    uint32_t discarded_count, discarded_capacity;
+    struct discards discards;
     struct prng prng;
     /* Refreshed once per iteration. */
     uint64_t now_ms;   /* the wall clock as it is now, of keys and people: it may step, back too */
     uint64_t timer_ms; /* for waiting: the wall clock of the start, going on steadily */
     uint64_t now_sampled_ns, timer_start_ms;
-    uint64_t clock_steps;   /* seen since the start */
-    int64_t clock_step_ms;  /* the last one; < 0: back */
-    int64_t clock_steps_ms; /* all of them */
+    struct clock_steps steps;
 
     struct stamp_clock clock;
     struct backlog *backlog; /* borrowed; NULL: nobody wants the changes */
     uint64_t run; /* random: a standalone node logs no stamps, so a crash ends its history */
-    uint64_t batch_stamp; /* a standalone node's, while it applies a batch; else 0 */
 
     struct consensus *consensus;   /* `first`, or a member's, which is borrowed */
     struct consensus *first;       /* owned: the group of one that every node begins as */
@@ -96,25 +97,18 @@ struct shard {
     uint32_t locks_count;
     uint64_t unlogged_answer_bytes; /* of requests whose effects go in pieces (overlay.h) */
     struct promises promises;
-    struct speculations {        /* speculation.h */
-        struct speculation **of; /* owned, by a group's first partition; NULL until there is one */
-        uint32_t *used;          /* owned: those partitions */
-        uint32_t count;
-    } speculations;
+    struct speculations speculations;
 
     struct effects effects; /* scratch of effects mode */
     struct buffer captured; /* scratch: a reply in RESP3 that is given later or elsewhere */
-    struct key_parts parts; /* scratch of shard_split_keys; owned */
-    uint32_t parts_capacity;
-    struct slice *part_argv;          /* owned scratch: one part with the command's name */
-    struct shard_stage *stage;        /* scratch of apply: PIPELINE_BATCH of them */
-    struct meter *meter;              /* borrowed */
-    uint64_t parts_ns;                /* what the parts of a split command took so far */
+    struct key_parts parts; /* scratch */
+    struct meter *meter;    /* borrowed */
     struct command_stats_delta delta; /* hits and misses since the start (or RESETSTAT) */
     uint64_t entries_applied;
     uint64_t sessions_refused; /* writes of clients that there was no room for (SESSION_FULL) */
     /* Of the command that runs.  Most fields stay zero: clearing them takes 3 % of a GET. */
-    struct command_ctx reading, writing;
+    struct command_ctx reading;
+    struct shard_apply apply;
 };
 
 /* Allocates the partitions; the AOF is attached after recovery. */
@@ -236,11 +230,6 @@ bool shard_may_tidy(const struct shard *shard, uint32_t partition);
 /* The same for expiry and eviction, which a standby leaves to its source. */
 bool shard_may_remove(const struct shard *shard, uint32_t partition);
 
-/* Sorts the key groups of a command (its first key is argv[1]) by partition, in linear time.  Valid
- * until the next call. */
-const struct key_parts *shard_split_keys(struct shard *shard, const struct command *command,
-                                         uint32_t argc, const struct slice *argv);
-
 /* ── apply ───────────────────────────────────────────────────────────────────────────────────── */
 
 /* Takes what the AOF made durable.  Lone node: applies it in order and answers. */
@@ -259,8 +248,6 @@ void shard_fetch_recovered(const struct shard *shard, const struct slice *entrie
  * Partitions that it has replaced stand in lane->keyspace: the caller takes them from there. */
 void shard_borrow(struct shard *lane, const struct shard *whole);
 void shard_give_back(struct shard *lane);
-/* What the lane has discarded is the shard's. */
-void shard_take_discarded(struct shard *shard, struct shard *lane);
 /* What another shard has loaded becomes this one's, and the other way round: partitions, groups,
  * sessions. */
 void shard_exchange(struct shard *shard, struct shard *loaded);
@@ -276,11 +263,6 @@ void shard_adopt(struct shard *shard, uint32_t partition, struct kv *kv, struct 
 void shard_vacate(struct shard *shard, uint32_t partition);
 /* See struct group. */
 void shard_set_disputed(struct shard *shard, uint32_t partition, uint64_t disputed);
-/* Takes over contents that nobody needs any more, but for views that are still open. */
-void shard_discard(struct shard *shard, struct kv *kv);
-/* Frees a bounded part of what was discarded. */
-void shard_reclaim(struct shard *shard);
-bool shard_has_discarded(const struct shard *shard); /* something can be freed right now */
 
 /* ── reads ───────────────────────────────────────────────────────────────────────────────────── */
 

@@ -81,7 +81,7 @@ static void apply_lone(struct shard *shard)
     struct aof_record record;
     uint32_t count = 0;
     while (aof_durable_next(shard->aof, &record)) {
-        struct shard_stage *stage = &shard->stage[count];
+        struct shard_stage *stage = &shard->apply.stage[count];
         stage->position = record.sequence;
         stage->is_part = record.more;
         stage->replica = replica;
@@ -133,7 +133,7 @@ static inline uint32_t stage_next(struct shard *shard, uint32_t count)
 static inline uint32_t stage_add(struct shard *shard, struct replica *replica, struct slice bytes,
                                  const struct entry *batch, uint32_t count)
 {
-    struct shard_stage *stage = &shard->stage[count];
+    struct shard_stage *stage = &shard->apply.stage[count];
     stage->replica = replica;
     stage->is_part = batch != NULL;
     bool is_entry = entry_decode(bytes, &stage->entry);
@@ -155,7 +155,7 @@ static uint32_t stage_commands(struct shard *shard, struct replica *replica, str
     bool is_entry = entry_decode(bytes, &commands);
     ASSERT(is_entry);
     for (uint32_t place = 0; commands.body.size > 0; place++) {
-        struct shard_stage *stage = &shard->stage[count];
+        struct shard_stage *stage = &shard->apply.stage[count];
         if (commands.body.size > BYTES_AHEAD) {
             prefetch(commands.body.data + BYTES_AHEAD - USUAL_ENTRY_BYTES, USUAL_ENTRY_BYTES);
         }
@@ -273,7 +273,7 @@ static ALWAYS_INLINE void stage_decode(struct shard *shard, struct shard_stage *
 
 static void run_command(struct shard *shard, const struct shard_stage *stage, struct reply *reply)
 {
-    struct command_ctx *ctx = &shard->writing;
+    struct command_ctx *ctx = &shard->apply.writing;
     ctx->command = stage->decoded.command;
     ctx->argv = stage->decoded.argv;
     ctx->argc = stage->decoded.argc;
@@ -597,12 +597,12 @@ static ALWAYS_INLINE void apply_owned(struct shard *shard, struct shard_stage *s
     } else {
         uint64_t start_ns = io_clock_ns(shard->io);
         is_good = apply_write(shard, stage, &owner.asker);
-        shard->parts_ns += io_clock_ns(shard->io) - start_ns;
+        shard->apply.parts_ns += io_clock_ns(shard->io) - start_ns;
         if (!is_owned || !owner.is_partial) {
             struct conn *conn = owner.asker.kind == ASKER_CLIENT ? owner.asker.client.conn : NULL;
             meter_typed(shard->meter, stage->asked, owner.typed, conn, shard->now_ms,
-                        shard->parts_ns);
-            shard->parts_ns = 0;
+                        shard->apply.parts_ns);
+            shard->apply.parts_ns = 0;
         }
     }
     ASSERT(is_good); /* a leader made it, and its checksum was right */
@@ -711,8 +711,8 @@ static void apply_record(struct shard *shard, struct shard_stage *stage)
     replica->applied = replica->commit_index = stage->position;
     if (UNLIKELY(shard->backlog != NULL)) {
         stage->entry.stamp =
-            shard->batch_stamp != 0 ? shard->batch_stamp : stamp_next(&shard->clock);
-        shard->batch_stamp = stage->is_part ? stage->entry.stamp : 0;
+            shard->apply.batch_stamp != 0 ? shard->apply.batch_stamp : stamp_next(&shard->clock);
+        shard->apply.batch_stamp = stage->is_part ? stage->entry.stamp : 0;
     }
     if (LIKELY(!shard->groups[stage->entry.group].is_spoiled)) {
         apply_to_partition(shard, stage);
@@ -810,7 +810,7 @@ static void fetch_for_effects(const struct shard *shard, uint32_t count,
     struct fetch fetch;
     fetch_begin(&fetch);
     for (uint32_t i = 0; i < count; i++) {
-        const struct entry *entry = &shard->stage[i].entry;
+        const struct entry *entry = &shard->apply.stage[i].entry;
         if (entry->kind == ENTRY_EFFECT && entry->group != GROUP_META) {
             add(shard, entry, &fetch);
         }
@@ -826,7 +826,7 @@ static ALWAYS_INLINE void apply_staged(struct shard *shard, uint32_t count,
     struct fetch fetch;
     fetch_begin(&fetch);
     for (uint32_t i = 0; i < count; i++) {
-        struct shard_stage *stage = &shard->stage[i];
+        struct shard_stage *stage = &shard->apply.stage[i];
         stage_decode(shard, stage);
         if (stage->has_key) {
             prefetch_line(&shard->groups[stage->entry.group].applied);
@@ -845,11 +845,11 @@ static ALWAYS_INLINE void apply_staged(struct shard *shard, uint32_t count,
         fetch_for_effects(shard, count, fetch_prepared_keys);
     }
     for (uint32_t i = 0; i < count; i++) {
-        apply_one(shard, &shard->stage[i]);
+        apply_one(shard, &shard->apply.stage[i]);
     }
     uint64_t took_ns = io_clock_ns(shard->io) - start_ns;
     for (uint32_t i = 0; i < count; i++) {
-        const struct shard_stage *stage = &shard->stage[i];
+        const struct shard_stage *stage = &shard->apply.stage[i];
         if (stage->entry.kind == ENTRY_COMMAND && !stage->is_metered) {
             meter_share(shard->meter, stage->asked, took_ns, count);
         }
@@ -867,7 +867,7 @@ static void fetch_sessions(const struct shard *shard, uint32_t count)
     struct sessions_wanted wanted[PIPELINE_BATCH];
     uint32_t wanted_count = 0;
     for (uint32_t i = 0; i < count; i++) {
-        const struct entry *entry = &shard->stage[i].entry;
+        const struct entry *entry = &shard->apply.stage[i].entry;
         if ((entry->flags & ENTRY_HAS_ORIGIN) != 0 && entry->group < shard->keyspace.count) {
             wanted[wanted_count++] =
                 (struct sessions_wanted){ &shard->sessions[entry->group], entry->origin_node };
@@ -883,8 +883,8 @@ static void apply_entries(struct shard *shard, uint32_t count)
     fetch_sessions(shard, count);
     apply_staged(shard, count, apply_entry);
     for (uint32_t i = 0; i < count; i++) {
-        struct replica *replica = shard->stage[i].replica;
-        bool is_last = i + 1 == count || shard->stage[i + 1].replica != replica;
+        struct replica *replica = shard->apply.stage[i].replica;
+        bool is_last = i + 1 == count || shard->apply.stage[i + 1].replica != replica;
         if (is_last) {
             consensus_applied(shard->consensus, replica);
         }
@@ -893,7 +893,7 @@ static void apply_entries(struct shard *shard, uint32_t count)
 
 bool shard_apply_recovered(struct shard *shard, const struct entry *entry)
 {
-    struct shard_stage *stage = &shard->stage[0];
+    struct shard_stage *stage = &shard->apply.stage[0];
     stage->entry = *entry;
     stage->replica = NULL;
     stage->has_key = false;

@@ -350,8 +350,8 @@ enum propose_result shard_propose_command(struct shard *shard, uint32_t partitio
 enum propose_result shard_propose_split(struct shard *shard, struct replica *replica,
                                         const struct proposal *proposal)
 {
-    const struct key_parts *parts =
-        shard_split_keys(shard, proposal->command, proposal->argc, proposal->argv);
+    const struct key_parts *parts = key_parts_split(
+        &shard->parts, &shard->keyspace, proposal->command, proposal->argc, proposal->argv);
     struct append append = { .shard = shard, .replica = replica };
     struct speculation *speculation = speculation_of(&append);
     struct entry batch;
@@ -368,15 +368,15 @@ enum propose_result shard_propose_split(struct shard *shard, struct replica *rep
     for (uint32_t i = 0; i < parts->count; start = parts->ends[i], i++) {
         bool is_last = i + 1 == parts->count;
         uint32_t size = parts->ends[i] - start;
-        shard->part_argv[0] = proposal->argv[0];
-        memcpy(shard->part_argv + 1, parts->argv + start, size * sizeof(struct slice));
+        shard->parts.call[0] = proposal->argv[0];
+        memcpy(shard->parts.call + 1, parts->argv + start, size * sizeof(struct slice));
         struct request_origin origin = *proposal->origin;
-        shard_seal_origin(&origin, proposal->asked, size + 1, shard->part_argv);
+        shard_seal_origin(&origin, proposal->asked, size + 1, shard->parts.call);
         struct proposal part = {
             .command = proposal->command,
             .asked = proposal->asked,
             .argc = size + 1,
-            .argv = shard->part_argv,
+            .argv = shard->parts.call,
             .origin = &origin,
             .typed = is_last ? proposal->typed : NULL,
             .is_partial = !is_last,

@@ -21,7 +21,7 @@ void shard_adopt(struct shard *shard, uint32_t partition, struct kv *kv, struct 
 {
     struct replica *replica = consensus_replica(shard->consensus, partition);
     struct group *group = &shard->groups[partition];
-    shard_discard(shard, shard->keyspace.partitions[partition]);
+    discards_add(&shard->discards, shard->keyspace.partitions[partition]);
     shard->keyspace.partitions[partition] = kv;
     sessions_deinit(&shard->sessions[partition]);
     kv_set_time(shard->keyspace.partitions[partition], shard->now_ms);
@@ -42,7 +42,7 @@ void shard_adopt(struct shard *shard, uint32_t partition, struct kv *kv, struct 
 void shard_vacate(struct shard *shard, uint32_t partition)
 {
     struct group *group = &shard->groups[partition];
-    shard_discard(shard, shard->keyspace.partitions[partition]);
+    discards_add(&shard->discards, shard->keyspace.partitions[partition]);
     shard->keyspace.partitions[partition] = kv_new(shard->keyspace.hash_seed);
     keyspace_report_replaced(&shard->keyspace, partition);
     sessions_deinit(&shard->sessions[partition]);

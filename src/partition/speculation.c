@@ -8,6 +8,7 @@
 #include "base/mutant.h"
 #include "db/overlay/unapplied.h"
 #include "partition/locks.h"
+#include "partition/shard.h"
 #include "replication/consensus.h"
 
 enum {

@@ -23,10 +23,18 @@
  */
 #pragma once
 
-#include "partition/shard.h"
+#include "command/command.h"
 
-struct speculation;
+struct replica;
+struct request_origin;
+struct shard;
 struct unapplied;
+
+struct speculations {
+    struct speculation **of; /* owned, by a group's first partition; NULL until there is one */
+    uint32_t *used;          /* owned: those partitions */
+    uint32_t count;
+};
 
 /* Once per iteration, after apply: lets go of what is not needed any more. */
 void speculations_step(struct shard *shard);

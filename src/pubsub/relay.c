@@ -214,7 +214,7 @@ static void waiter_answer(struct relay *relay, const struct relay_waiter *waiter
     }
     if (waiter->answer == NULL) {
         ASSERT(relay->push != NULL);
-        conn_info(waiter->asker.client.conn)->publishing--;
+        conn_info(waiter->asker.client.conn)->order.publishing--;
         relay->push->publishing--;
     }
     answer_end(&relay->shard->answers, &waiter->asker, NULL);

@@ -65,7 +65,7 @@ void relay_publish(struct relay *relay, const struct event *event, const struct 
         relay_add_listeners(relay, &waiter.nodes);
     }
     relay_await(relay, &waiter);
-    conn_info(asker->client.conn)->publishing++;
+    conn_info(asker->client.conn)->order.publishing++;
     relay->push->publishing++;
     push_refresh(relay->push);
 }

@@ -112,7 +112,7 @@ static inline struct machine *many_add(struct many *many)
 static inline bool is_settled_on(const struct machine *machine, uint32_t members)
 {
     struct cluster *cluster = cluster_on(machine);
-    struct rebalance_sum sum;
+    struct host_moves sum;
     if (!machine->minidb->is_serving || cluster->members.count != members) {
         return false;
     }

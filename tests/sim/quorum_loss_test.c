@@ -72,7 +72,7 @@ static void restart(const struct several *nodes, struct machine *machine, bool i
 /* Every partition is where it belongs, and all of it outlasts a restart of everybody. */
 static void end_whole(const struct several *nodes, struct machine *asked)
 {
-    struct rebalance_sum sum;
+    struct host_moves sum;
     wait_ms(nodes, 15000);
     rebalance_sum(&asked->minidb->cluster, &sum);
     CHECK_EQ(sum.running + sum.waiting, 0);

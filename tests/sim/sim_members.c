@@ -275,7 +275,7 @@ static void forget_at(struct node *node, uint32_t at)
 {
     struct buffer error = { 0 };
     struct buffer body = { 0 };
-    if (node->host.forget(&node->host, at, &error) == HOST_CHANGE_REFUSED) {
+    if (host_control.forget(&node->cluster, at, &error) == HOST_CHANGE_REFUSED) {
         members_change_encode(MEMBER_REMOVE, &node->cluster.members.items[at], &body);
         (void)shard_propose_entry(&node->shard, GROUP_META, ENTRY_META, buffer_slice(&body));
     }
@@ -320,8 +320,8 @@ static void ask_to_drain(struct sim_machine *coordinator, const struct sim_machi
     if (member->state != MEMBER_DRAINING) {
         sim_say(coordinator->sim, "%s: CLUSTER DRAIN %s", sim_node_name(coordinator->machine),
                 member->id);
-        (void)node->host.drain(&node->host, (uint32_t)(member - node->cluster.members.items),
-                               /* is_cancelled= */ false, &error);
+        (void)host_control.drain(&node->cluster, (uint32_t)(member - node->cluster.members.items),
+                                 /* is_cancelled= */ false, &error);
     }
     buffer_free(&error);
 }
@@ -338,7 +338,7 @@ static void set_down_replace(struct sim *sim)
         coordinator->node->cluster.members.settings.values[SETTING_DOWN_REPLACE_AFTER] !=
             sim->plan.down_replace_s) {
         struct host *host = &coordinator->node->host;
-        (void)host->settings_set(host, pair, ARRAY_COUNT(pair), &error);
+        (void)host->control->settings_set(host->cluster, pair, ARRAY_COUNT(pair), &error);
     }
     buffer_free(&error);
 }
@@ -354,7 +354,7 @@ void sim_members_regroup(struct sim *sim)
     if (coordinator != NULL) {
         struct host *host = &coordinator->node->host;
         sim_say(sim, "%s: groups %s", sim_node_name(coordinator->machine), value);
-        (void)host->settings_set(host, pair, ARRAY_COUNT(pair), &error);
+        (void)host->control->settings_set(host->cluster, pair, ARRAY_COUNT(pair), &error);
     }
     buffer_free(&error);
 }

@@ -32,9 +32,8 @@ void conn_open(struct server *server, struct io_socket *socket, enum port_kind k
     conn->server = server;
     conn->socket = socket;
     conn->info.id = ++server->next_id;
-    conn->info.authenticated = !server->options.auth_required;
-    conn->info.is_checked = server->options.is_default_checked;
-    conn->info.by_slots = kind == PORT_SLOTS;
+    conn->info.login.authenticated = !server->options.auth_required;
+    conn->info.login.is_checked = server->options.is_default_checked;
     conn->info.port_kind = (uint8_t)kind;
     conn->info.created_ms = server->now_ms;
     conn->info.active_ms = server->now_ms;
@@ -104,9 +103,9 @@ void conn_free(struct conn *conn)
     conn_reply_free(conn);
     transaction_free(&conn->info);
     conn_count(conn);
-    buffer_free(&conn->info.name);
-    buffer_free(&conn->info.lib_name);
-    buffer_free(&conn->info.lib_version);
+    buffer_free(&conn->info.settings.name);
+    buffer_free(&conn->info.settings.lib_name);
+    buffer_free(&conn->info.settings.lib_version);
     mem_free(conn->info.rate);
     mem_free(conn->info.seen);
     mem_free(conn);
@@ -183,9 +182,9 @@ void conn_kill(struct conn *conn)
     if (conn->info.subscriber != NULL) {
         server->options.on_subscriber_gone(conn->info.subscriber);
     }
-    if (conn->info.user != NULL) { /* which may go before its requests are answered */
-        conn->info.user = NULL;
-        conn->info.authenticated = false;
+    if (conn->info.login.user != NULL) { /* which may go before its requests are answered */
+        conn->info.login.user = NULL;
+        conn->info.login.authenticated = false;
     }
     if (!conn->is_in_pass) {
         input_free(conn); /* in a pass its arguments are still in use */
@@ -218,9 +217,9 @@ void conn_steer(struct conn *conn)
     /* A client that only waits for its requests to be carried out cannot deadlock. */
     bool may_deadlock = conn->sends_first && conn_queued_weight(conn) >= conn->output_room / 2;
     /* Only reading shows that the client has given up meanwhile. */
-    bool waits =
-        conn->info.stopped_ms != 0 || (conn->info.waiter == NULL && conn->rest_until_ms == 0 &&
-                                       conn_awaits(conn, conn->answers_first));
+    bool waits = conn->info.order.stopped_ms != 0 ||
+                 (conn->info.waiter == NULL && conn->rest_until_ms == 0 &&
+                  conn_awaits(conn, conn->answers_first));
     bool is_read = !conn->is_blocked || (may_deadlock && !server->is_held) ||
                    has_listening_gap(conn) || conn->is_closing ||
                    (conn->info.waiter != NULL && conn_input_bytes(conn) < COMMAND_BYTES_MAX) ||
@@ -548,7 +547,7 @@ static enum parse_result parse_next(struct conn *conn, struct slice input,
         }
     }
     const struct parse_limits *limits =
-        LIKELY(conn->info.authenticated) ? &conn->server->limits : &limits_noauth;
+        LIKELY(conn->info.login.authenticated) ? &conn->server->limits : &limits_noauth;
     struct arena *arena = &conn->server->arena;
     if (UNLIKELY(conn->is_json)) {
         return json_parse(&conn->json, input, limits, arena, out_request, out_consumed);
@@ -864,11 +863,11 @@ uint32_t conn_input_waited_ms(const struct conn *conn)
     return conn->socket != NULL ? io_socket_silent_ms(conn->server->io, conn->socket) : 0;
 }
 
-const struct conn_info *conn_info_measured(struct conn *conn)
+struct conn_bytes conn_bytes(const struct conn *conn)
 {
-    conn->info.queued_input_bytes = saturate_u32(conn_input_bytes(conn) + conn->fresh.size);
-    conn->info.queued_output_bytes = saturate_u32(conn_queued_bytes(conn));
-    return &conn->info;
+    return (struct conn_bytes){ .input = saturate_u32(conn_input_bytes(conn) + conn->fresh.size),
+                                .output = saturate_u32(conn_queued_bytes(conn)),
+                                .waiting = saturate_u32(conn->counted_waiting) };
 }
 
 struct conn_seen *conn_seen(struct conn *conn, uint32_t partition)
@@ -887,7 +886,7 @@ const struct conn_seen *conn_seen_of(const struct conn *conn, uint32_t partition
 uint32_t conn_database(const struct conn *conn)
 {
     bool is_queueing = UNLIKELY(conn->info.transaction != NULL) && conn->info.transaction->is_open;
-    return is_queueing ? conn->info.transaction->database : conn->info.database;
+    return is_queueing ? conn->info.transaction->database : conn->info.settings.database;
 }
 
 struct server *conn_server(struct conn *conn)

@@ -49,7 +49,7 @@ struct server_options {
     uint32_t clients_max;
     uint64_t now_ms;
     bool auth_required;           /* new connections must AUTH */
-    bool is_default_checked;      /* and begin with conn_info.is_checked */
+    bool is_default_checked;      /* and begin with conn_login.is_checked */
     uint64_t output_limit_bytes;  /* hard: a connection over it is closed.  0: none */
     uint64_t pubsub_limit_bytes;  /* replaces that for a connection with channels.  0: does not */
     uint64_t pubsub_soft_bytes;   /* such a connection is closed when it has stayed over it ... */
@@ -311,60 +311,79 @@ struct conn_handshake {
     bool is_replica; /* PSYNC or SYNC has followed */
 };
 
+/* Who the client is (services/acl/acl.h). */
+struct conn_login {
+    const struct acl_user *user; /* borrowed; NULL: default */
+    bool authenticated;
+    bool is_checked; /* its requests are held against its user's rules */
+};
+
+/* What the client has chosen, and an EXEC that fails takes back (answer/selecting.h). */
+struct conn_settings {
+    enum consistency consistency; /* CONSISTENCY command; DEFAULT: the node's */
+    uint8_t database;             /* SELECT */
+    bool no_evict, no_touch, read_only;
+    struct buffer name, lib_name, lib_version; /* owned */
+};
+
+/* What its next request may have to wait for (request/front/order.h). */
+struct conn_order {
+    uint64_t subscribing; /* the tickets up to its last SUBSCRIBE, which others must know of */
+    uint64_t of_keys;     /* and up to its last read or write that is no PUBLISH */
+    uint64_t stopped_ms;  /* since when its next request waits; or 0 */
+    uint32_t selecting;   /* open EXECs that change the connection */
+    uint32_t lookups;     /* requests that wait for the code of a script */
+    uint32_t publishing;  /* of `owed`: PUBLISHes that wait for other nodes */
+    uint8_t parking;      /* enum conn_parking */
+    bool has_met_pause;   /* since stopped_ms */
+    bool has_stopped_run; /* at its next request (request/front/run.c) */
+};
+
+/* Its requests across groups (request/exec/txn/span.h). */
+struct conn_spanning {
+    struct txn_request *last; /* borrowed; NULL: none waits */
+    uint64_t apart_until_ms;  /* until then it shares no transaction with others */
+    uint64_t direct_tickets;  /* what is under way below these ... */
+    uint32_t direct_group;    /* ... has gone straight to this group */
+};
+
 struct conn_info {
+    /* The server's. */
     uint64_t id;
     enum protocol protocol; /* HELLO changes it: takes effect with the reply to HELLO itself */
-    bool authenticated;
-    bool is_checked;             /* its requests are held against its user's rules */
-    bool is_in_reserve;          /* it is beyond maxclients (server_reserve.c) */
-    bool has_rested;             /* conn_rest is over; whoever asked for it clears this */
-    const struct acl_user *user; /* borrowed; NULL: default */
-    bool no_evict, no_touch, read_only, is_blocked;
-    bool by_slots;        /* came by the slot port: wants to be told where a key's leader is */
-    uint8_t port_kind;    /* enum port_kind */
-    uint8_t parking;      /* enum conn_parking */
-    uint8_t database;     /* SELECT */
-    uint64_t subscribing; /* the tickets up to its last SUBSCRIBE, which others must know of */
-    uint64_t writing;     /* the tickets up to its last write */
-    uint64_t of_keys;     /* and up to its last read or write that is no PUBLISH */
-    uint32_t selecting;   /* open EXECs that change the connection */
-    uint32_t reply_tag;   /* of the request that is answered or deferred next; 0: none */
-    uint32_t lookups;     /* requests that wait for the code of a script */
     enum conn_reply_mode reply_mode; /* CLIENT REPLY; SKIP_NEXT becomes SKIP at the next request */
-    enum consistency consistency;    /* CONSISTENCY command; DEFAULT: the node's */
-    int descriptor;
+    uint32_t reply_tag;              /* of the request that is answered or deferred next; 0: none */
+    uint32_t owed;                   /* answers that are deferred, and not given yet */
+    uint64_t writing;                /* the tickets up to its last write */
+    uint64_t pushes_behind;          /* conn_push */
     uint64_t created_ms, active_ms;
     uint64_t commands, bytes_in, bytes_out;
+    const char *last_command;   /* static; NULL at first */
+    const char *stream_command; /* static: the name of one whose reply never ends; or NULL */
     char address[64], local_address[64];
-    struct buffer name, lib_name, lib_version; /* owned by the connection */
-    struct transaction *transaction;           /* owned; NULL: nothing queued, nothing watched */
-    struct txn_request *last_spanning; /* borrowed: request/exec/txn/txn.h; NULL: none waits */
-    uint64_t apart_until_ms;           /* until then it shares no transaction with others */
-    uint64_t direct_tickets;    /* request/exec/txn/span.c: what is under way below these ... */
-    uint32_t direct_group;      /* ... has gone straight to this group */
-    bool has_stopped_run;       /* at its next request (request/front/run.c) */
-    bool has_slept;             /* in its last blocking command (request/exec/block/block.h) */
+    int descriptor;
+    uint8_t port_kind;  /* enum port_kind */
+    bool is_in_reserve; /* it is beyond maxclients (server_reserve.c) */
+    bool has_rested;    /* conn_rest is over; whoever asked for it clears this */
+    bool is_reset;      /* by its client, whom no reply reaches any more */
+    bool is_subscribed; /* it is never idle */
+    bool has_channels;  /* it is in the class pubsub of client-output-buffer-limit */
+
+    /* Kept for the layers above. */
+    bool is_blocked, has_slept; /* now; in its last blocking command (request/exec/block/block.h) */
     uint8_t moving;             /* enum conn_moving */
     bool wants_endpoint;        /* in the push MOVING */
-    struct conn_waiter *waiter; /* borrowed; NULL: none */
-    const char *last_command;   /* static; NULL at first */
-    uint32_t queued_input_bytes, queued_output_bytes;
-    uint32_t owed;          /* answers that are deferred, and not given yet */
-    uint32_t waiting_bytes; /* charged for the requests that are owed an answer */
-    struct rate_limiter
-        *rate; /* owned, of its requests (request/front/rates.h); NULL: no limit so far */
-    struct subscriber *subscriber; /* services/push/topics.h; NULL: it is told nothing */
-    uint64_t pushes_behind;        /* conn_push */
-    uint32_t publishing;           /* of `owed`: PUBLISHes that wait for other nodes */
-    bool is_subscribed;            /* it is never idle */
-    bool has_channels;             /* it is in the class pubsub of client-output-buffer-limit */
-    bool is_reset;                 /* by its client, whom no reply reaches any more */
-    bool has_met_pause;            /* since stopped_ms */
-    uint64_t stopped_ms;   /* since when its next request waits (request/front/order.h); or 0 */
-    uint64_t census_round; /* that its INFO waits for (control/census.h); 0: none */
+    struct conn_login login;
+    struct conn_order order;
+    struct transaction *transaction; /* owned; NULL: nothing queued, nothing watched */
+    struct subscriber *subscriber;   /* services/push/topics.h; NULL: it is told nothing */
+    struct conn_waiter *waiter;      /* borrowed; NULL: none */
+    struct conn_seen *seen;          /* owned; CONN_SEEN of them, or NULL: nothing yet */
+    struct rate_limiter *rate;       /* owned (request/front/rates.h); NULL: no limit so far */
+    struct conn_settings settings;
+    struct conn_spanning spanning;
     struct conn_handshake handshake;
-    const char *stream_command; /* static: the name of one whose reply never ends; or NULL */
-    struct conn_seen *seen;     /* owned; CONN_SEEN of them, or NULL: nothing yet */
+    uint64_t census_round; /* that its INFO waits for (control/census.h); 0: none */
 };
 
 /* It is the first member of struct conn, since each request looks at it several times. */
@@ -384,28 +403,31 @@ static inline uint32_t conn_owed(const struct conn *conn)
 {
     return conn_state(conn)->owed;
 }
-/* conn_info with the fields that count bytes in its buffers, which are stale otherwise. */
-const struct conn_info *conn_info_measured(struct conn *conn);
+struct conn_bytes {
+    uint32_t input, output; /* queued */
+    uint32_t waiting;       /* charged for the requests that are owed an answer */
+};
+struct conn_bytes conn_bytes(const struct conn *conn);
 struct conn_seen *conn_seen(struct conn *conn, uint32_t partition);
 /* NULL: it knows nothing of any. */
 const struct conn_seen *conn_seen_of(const struct conn *conn, uint32_t partition);
 static inline bool conn_is_authenticated(const struct conn *conn)
 {
-    return conn_state(conn)->authenticated;
+    return conn_state(conn)->login.authenticated;
 }
 /* Logged in, within maxclients, and neither MULTI nor WATCH is in force: a command simply runs. */
 static inline bool conn_is_plain(const struct conn *conn)
 {
-    return conn_state(conn)->authenticated && conn_state(conn)->transaction == NULL &&
+    return conn_state(conn)->login.authenticated && conn_state(conn)->transaction == NULL &&
            !conn_state(conn)->is_in_reserve;
 }
 static inline bool conn_is_checked(const struct conn *conn)
 {
-    return conn_state(conn)->is_checked;
+    return conn_state(conn)->login.is_checked;
 }
 static inline bool conn_by_slots(const struct conn *conn)
 {
-    return conn_state(conn)->by_slots;
+    return conn_state(conn)->port_kind == PORT_SLOTS;
 }
 /* Scripts and other nodes have no connection: NULL counts as the plain port. */
 static inline enum port_kind conn_port_kind(const struct conn *conn)
@@ -417,7 +439,7 @@ uint32_t conn_database(const struct conn *conn);
 /* The CONSISTENCY command's level; DEFAULT: the node's. */
 static inline enum consistency conn_consistency(const struct conn *conn)
 {
-    return conn_state(conn)->consistency;
+    return conn_state(conn)->settings.consistency;
 }
 /* NULL: the wait is over. */
 void conn_set_waiter(struct conn *conn, struct conn_waiter *waiter);

@@ -98,7 +98,6 @@ void conn_count(struct conn *conn)
     if (conn->info.owed > 0 || conn->counted_waiting > 0) {
         recount(&server->counted_requests, &conn->counted_requests, request_bytes(conn));
         recount(&server->stats.waiting_bytes, &conn->counted_waiting, conn_waiting_bytes(conn));
-        conn->info.waiting_bytes = (uint32_t)least(conn->counted_waiting, UINT32_MAX);
     } else if (input == conn->counted_input && output == conn->counted_output) {
         return;
     }

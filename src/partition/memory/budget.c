@@ -62,8 +62,8 @@ static uint64_t overhead_of(const struct shard *shard, uint64_t allocated)
         bytes += are_released ? kv_allocated_data_bytes(kv) + shard->sessions[i].long_bytes
                               : kv_allocated_data_bytes(kv) - kv_stats(kv)->answer_bytes;
     }
-    for (uint32_t i = 0; i < shard->discarded_count; i++) {
-        bytes += kv_stats(shard->discarded[i])->memory_bytes;
+    for (uint32_t i = 0; i < shard->discards.count; i++) {
+        bytes += kv_stats(shard->discards.items[i])->memory_bytes;
     }
     return allocated > bytes ? allocated - bytes : 0;
 }

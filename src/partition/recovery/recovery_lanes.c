@@ -237,7 +237,7 @@ static void gather_lane(struct recovery *whole, struct lane *lane)
     }
     gather_rejected(whole, from);
     whole->has_foreign |= from->has_foreign;
-    shard_take_discarded(whole->shard, &lane->shard);
+    discards_take(&whole->shard->discards, &lane->shard.discards);
     whole->shard->damaged_count += lane->shard.damaged_count;
 }
 

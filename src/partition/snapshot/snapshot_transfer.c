@@ -455,7 +455,7 @@ static void fetch_end(struct snapshot_transfers *transfers, struct fetch *fetch,
     }
     delta_taker_free(fetch->taker);
     if (fetch->kv != NULL) {
-        shard_discard(transfers->shard, fetch->kv);
+        discards_add(&transfers->shard->discards, fetch->kv);
     }
     sessions_deinit(&fetch->sessions);
     buffer_free(&fetch->aux);

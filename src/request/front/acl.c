@@ -67,8 +67,8 @@ bool acl_admits(struct dispatch *dispatch, struct request *request)
         request_deny(dispatch, request, &denial);
         return false;
     }
-    if (UNLIKELY(request->origin_node != 0) && info->user != NULL) {
-        request->origin_node = session_of(info->user, request->origin_node);
+    if (UNLIKELY(request->origin_node != 0) && info->login.user != NULL) {
+        request->origin_node = session_of(info->login.user, request->origin_node);
     }
     return true;
 }

@@ -146,7 +146,7 @@ void admit_and_run(struct dispatch *dispatch, struct request *request, uint64_t 
     }
     if (conn_owed(request->conn) > 0 && (flags & (COMMAND_READ | COMMAND_WRITE)) != 0 &&
         (flags & COMMAND_PUBSUB) == 0) {
-        conn_info(request->conn)->of_keys = conn_tickets(request->conn);
+        conn_info(request->conn)->order.of_keys = conn_tickets(request->conn);
     }
     if (UNLIKELY(trace != NULL)) {
         trace_dispatched(dispatch->shard->answers.tracer, trace);

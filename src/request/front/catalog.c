@@ -101,7 +101,7 @@ static struct lookup *lookup_new(struct dispatch *dispatch, struct request *requ
         .stage = stage,
         .shift = dispatch->shard->consensus->shift,
     };
-    conn_info(request->conn)->lookups++;
+    conn_info(request->conn)->order.lookups++;
     return lookup;
 }
 
@@ -109,7 +109,7 @@ static struct lookup *lookup_new(struct dispatch *dispatch, struct request *requ
 static void lookup_end(struct lookup *lookup, void (*go_on)(struct dispatch *, struct request *),
                        struct slice resp)
 {
-    conn_info(lookup->request->conn)->lookups--;
+    conn_info(lookup->request->conn)->order.lookups--;
     conn_wake(lookup->request->conn);
     if (go_on != NULL) {
         go_on(lookup->dispatch, lookup->request);

@@ -334,7 +334,8 @@ static void exec(struct dispatch *dispatch, struct request *request)
     }
     struct spool *spool = queue.size > VALUE_BYTES_MAX ? spool_new(&queue) : NULL;
     request->spool = spool != NULL ? spool : request->spool;
-    bool may_run = !info->is_checked || acl_admits_calls(dispatch, request, given.argc, given.argv);
+    bool may_run =
+        !info->login.is_checked || acl_admits_calls(dispatch, request, given.argc, given.argv);
     if (may_run && has_lost_watch) {
         exec_fail(dispatch, request, &given);
     } else if (may_run) {

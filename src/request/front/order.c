@@ -26,7 +26,7 @@ static const uint32_t waits_for[ORDER_CLASSES] = {
 /* It will publish or change subscriptions, and is neither refused nor queued. */
 static bool is_pubsub(const struct request *request, const struct conn_info *info)
 {
-    return UNLIKELY(pubsub_is_for(request->command)) && info->authenticated &&
+    return UNLIKELY(pubsub_is_for(request->command)) && info->login.authenticated &&
            !transaction_is_open(info);
 }
 
@@ -50,7 +50,7 @@ bool order_is_by_log(const struct dispatch *dispatch, const struct request *requ
 {
     const struct shard *shard = dispatch->shard;
     return consensus_whole(shard->consensus) != NULL && !request->by_slots &&
-           conn_state(request->conn)->last_spanning == NULL && request_is_resp(request) &&
+           conn_state(request->conn)->spanning.last == NULL && request_is_resp(request) &&
            feature_is_on(shard->keyspace.cluster_version, FEATURE_RUNS);
 }
 
@@ -149,16 +149,16 @@ static uint32_t group_of(const struct dispatch *dispatch, const struct request *
 static bool has_under_way(const struct dispatch *dispatch, const struct request *request,
                           const struct conn_info *info, uint32_t kinds)
 {
-    uint32_t earlier = (info->owed > info->publishing ? AFTER_PLAIN : 0) |
-                       (info->publishing > 0 ? AFTER_PUBLISH : 0);
-    if (UNLIKELY(info->last_spanning != NULL) && !MUTANT(MUT_SPANNING_OVERTAKEN)) {
+    uint32_t earlier = (info->owed > info->order.publishing ? AFTER_PLAIN : 0) |
+                       (info->order.publishing > 0 ? AFTER_PUBLISH : 0);
+    if (UNLIKELY(info->spanning.last != NULL) && !MUTANT(MUT_SPANNING_OVERTAKEN)) {
         earlier |= txns_keep_order(request->conn) ? AFTER_ORDERED : AFTER_SPANNING;
     }
     if (UNLIKELY(info->transaction != NULL) && info->transaction->awaited > 0) {
         earlier |= AFTER_WATCH;
     }
-    return (earlier & kinds) != 0 || info->selecting > 0 ||
-           conn_awaits(request->conn, info->subscribing) ||
+    return (earlier & kinds) != 0 || info->order.selecting > 0 ||
+           conn_awaits(request->conn, info->order.subscribing) ||
            (info->seen != NULL && quorum_holds(request->conn, group_of(dispatch, request),
                                                (kinds & AFTER_QUORUM_READ) != 0));
 }
@@ -171,8 +171,9 @@ static bool surely_follows(const struct dispatch *dispatch, const struct request
                            const struct conn_info *info)
 {
     const struct command *command = request->command;
-    return (info->publishing | info->selecting | info->subscribing | info->lookups) == 0 &&
-           info->last_spanning == NULL && info->transaction == NULL && info->seen == NULL &&
+    return (info->order.publishing | info->order.selecting | info->order.subscribing |
+            info->order.lookups) == 0 &&
+           info->spanning.last == NULL && info->transaction == NULL && info->seen == NULL &&
            command != NULL && !pubsub_is_for(command) && !block_is_for(command) &&
            !must_be_alone(dispatch, request);
 }
@@ -183,7 +184,8 @@ static bool waits_for_connection(struct dispatch *dispatch, const struct request
     if (LIKELY(surely_follows(dispatch, request, info))) {
         return false;
     }
-    if (UNLIKELY(info->lookups > 0)) { /* an earlier script has not been routed yet (catalog.c) */
+    if (UNLIKELY(info->order.lookups >
+                 0)) { /* an earlier script has not been routed yet (catalog.c) */
         conn_suspend(request->conn);
         return true;
     }
@@ -197,7 +199,7 @@ static bool waits_for_connection(struct dispatch *dispatch, const struct request
 static bool write_waits(struct dispatch *dispatch, const struct request *request)
 {
     if (UNLIKELY(dispatch->pause_until_ms != 0)) {
-        conn_info(request->conn)->has_met_pause = true;
+        conn_info(request->conn)->order.has_met_pause = true;
         conn_suspend(request->conn);
         return true;
     }
@@ -232,9 +234,10 @@ COLD static bool is_dropped(const struct dispatch *dispatch, const struct reques
                             struct conn_info *info)
 {
     const struct command *command = request->command;
-    uint64_t waited_ms = info->stopped_ms != 0 ? dispatch->shard->timer_ms - info->stopped_ms : 0;
+    uint64_t waited_ms =
+        info->order.stopped_ms != 0 ? dispatch->shard->timer_ms - info->order.stopped_ms : 0;
     if (!conn_has_left(request->conn, waited_ms)) {
-        info->stopped_ms = 0;
+        info->order.stopped_ms = 0;
         return false;
     }
     if (command == NULL || (command->flags & COMMAND_WRITE) == 0) {
@@ -264,19 +267,20 @@ enum order_verdict order_decide(struct dispatch *dispatch, const struct request 
         return ORDER_WAIT;
     }
     struct conn_info *info = conn_info(request->conn);
-    if (UNLIKELY(info->has_met_pause) && conn_is_gone(request->conn) &&
-        conn_drops(
-            request->conn, conn_tickets(request->conn),
-            (struct conn_wait){ .stalled_ms = dispatch->shard->timer_ms - info->stopped_ms })) {
+    if (UNLIKELY(info->order.has_met_pause) && conn_is_gone(request->conn) &&
+        conn_drops(request->conn, conn_tickets(request->conn),
+                   (struct conn_wait){ .stalled_ms =
+                                           dispatch->shard->timer_ms - info->order.stopped_ms })) {
         return ORDER_DROP;
     }
     if ((info->owed > 0 && waits_for_connection(dispatch, request, info)) ||
         (request->command != NULL && waits_for_node(dispatch, request, info))) {
-        info->stopped_ms = info->stopped_ms != 0 ? info->stopped_ms : dispatch->shard->timer_ms;
+        info->order.stopped_ms =
+            info->order.stopped_ms != 0 ? info->order.stopped_ms : dispatch->shard->timer_ms;
         return ORDER_WAIT;
     }
-    if (UNLIKELY(info->stopped_ms != 0 || info->is_reset)) {
-        info->has_met_pause = false;
+    if (UNLIKELY(info->order.stopped_ms != 0 || info->is_reset)) {
+        info->order.has_met_pause = false;
         if (is_dropped(dispatch, request, info)) {
             return ORDER_DROP;
         }
@@ -288,6 +292,6 @@ enum order_verdict order_decide(struct dispatch *dispatch, const struct request 
         return ORDER_START;
     }
     bool is_run = run_is_wanted(dispatch, request);
-    info->has_stopped_run = false;
+    info->order.has_stopped_run = false;
     return is_run ? ORDER_START_RUN : ORDER_START_BARRIER;
 }

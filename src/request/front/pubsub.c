@@ -59,7 +59,7 @@ bool pubsub_may_log(const struct dispatch *dispatch, const struct request *reque
     const struct conn_info *info = conn_state(request->conn);
     bool joins_batch = txns_keep_order(request->conn) && request_is_resp(request) &&
                        feature_is_on(dispatch->shard->keyspace.cluster_version, FEATURE_RUNS);
-    return conn_awaits(request->conn, info->of_keys) && conn_has_input(request->conn) &&
+    return conn_awaits(request->conn, info->order.of_keys) && conn_has_input(request->conn) &&
            request->wire_bytes <= LOGGED_PUBLISH_BYTES_MAX && dispatch->config->ordered_pipelines &&
            !info->has_channels && (joins_batch || order_is_by_log(dispatch, request)) &&
            pubsub_is_ready(dispatch) && log_is_sound(dispatch, request);
@@ -129,7 +129,7 @@ static void subscribe(struct dispatch *dispatch, struct request *request)
         conn_port_kind(request->conn) != PORT_SENTINEL) {
         relay_confirm(dispatch->relay, asker, answer);
         if (!ends) { /* or a write behind it might publish before its leader knows */
-            conn_info(request->conn)->subscribing = conn_tickets(request->conn);
+            conn_info(request->conn)->order.subscribing = conn_tickets(request->conn);
         }
         return;
     }
@@ -195,7 +195,7 @@ static bool refuse_restricted(struct dispatch *dispatch, struct request *request
 static void show(struct dispatch *dispatch, const struct request *request, const struct call *call)
 {
     const struct conn_info *info = conn_info(request->conn);
-    monitor_show(&dispatch->shard->keyspace, call, info->database, info->address,
+    monitor_show(&dispatch->shard->keyspace, call, info->settings.database, info->address,
                  dispatch->host->time_us(dispatch->host));
 }
 
@@ -293,7 +293,7 @@ bool pubsub_sees(struct dispatch *dispatch, struct request *request)
         info->subscriber->tracking &= ~(uint32_t)TRACKING_CACHING;
     }
     /* The gate lets one start behind reads or writes only if it may be logged. */
-    if (pubsub_is_publish(request) && !conn_awaits(request->conn, info->of_keys)) {
+    if (pubsub_is_publish(request) && !conn_awaits(request->conn, info->order.of_keys)) {
         publish(dispatch, request);
     } else if (changes_subscriptions(command)) {
         subscribe(dispatch, request);

@@ -69,9 +69,9 @@ static struct rate_limiter *source_of(struct rate_source *table, uint64_t addres
 /* Users have a table of their own behind that of the addresses.  Who has not logged in is none. */
 static struct rate_limiter *user_limiter_of(struct rates *rates, const struct conn_info *info)
 {
-    const char *name = info->user != NULL ? info->user->name : "default";
+    const char *name = info->login.user != NULL ? info->login.user->name : "default";
     uint64_t hash = hash_key(slice_from(name), /* seed= */ 0) | 1;
-    return info->authenticated ? source_of(rates->sources + RATE_SOURCES_MAX, hash) : NULL;
+    return info->login.authenticated ? source_of(rates->sources + RATE_SOURCES_MAX, hash) : NULL;
 }
 
 static struct rate_limiter *connection_of(const struct rates *rates, struct conn_info *info)

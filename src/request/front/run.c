@@ -92,8 +92,8 @@ static bool is_observed(const struct dispatch *dispatch, const struct conn_info 
 bool run_is_wanted(struct dispatch *dispatch, const struct request *pop)
 {
     const struct conn_info *info = conn_state(pop->conn);
-    bool follows = conn_awaits(pop->conn, info->of_keys);
-    if ((!follows && !conn_has_input(pop->conn)) || info->has_stopped_run ||
+    bool follows = conn_awaits(pop->conn, info->order.of_keys);
+    if ((!follows && !conn_has_input(pop->conn)) || info->order.has_stopped_run ||
         (pop->command->flags & COMMAND_WRITE) == 0 || pop->origin_node != 0 ||
         is_observed(dispatch, info) || !order_is_by_log(dispatch, pop) ||
         !may_join(dispatch, pop)) {
@@ -233,7 +233,7 @@ static void run_end(struct dispatch *dispatch, struct run *run)
         asker_note_error(&client, run->members[0].command, reply_error_text(reply));
     }
     dispatch->commands_processed += count;
-    conn_info(conn)->has_stopped_run = count < run->count && run->members[count].may_block;
+    conn_info(conn)->order.has_stopped_run = count < run->count && run->members[count].may_block;
     conn_deferred_end(conn, run->taker.ticket);
 }
 

@@ -56,7 +56,7 @@ static bool may_read_replica(const struct dispatch *dispatch, struct request *re
         return false;
     }
     bool is_any =
-        conn_info(request->conn)->read_only && request->consistency == CONSISTENCY_DEFAULT;
+        conn_info(request->conn)->settings.read_only && request->consistency == CONSISTENCY_DEFAULT;
     if (is_any) {
         request->consistency = CONSISTENCY_ANY;
     }

@@ -87,7 +87,7 @@ static void park_behind(struct forward *forward, struct conn *conn)
 {
     if (conn != NULL && !MUTANT(MUT_STRAY_OVERTAKEN)) {
         forward->has_parked = true;
-        conn_info(conn)->parking = CONN_PARKS;
+        conn_info(conn)->order.parking = CONN_PARKS;
         conn_await_answers(conn);
     }
 }
@@ -95,7 +95,7 @@ static void park_behind(struct forward *forward, struct conn *conn)
 static void enqueue_or_park(struct forward *forward, struct kept *kept)
 {
     struct conn *conn = asker_conn(&kept->request.asker);
-    if (forward->has_parked && conn != NULL && conn_info(conn)->parking == CONN_PARKS) {
+    if (forward->has_parked && conn != NULL && conn_info(conn)->order.parking == CONN_PARKS) {
         kept->group = &forward->parked;
         list_push(&forward->parked.requests, &kept->in_group);
         return;
@@ -161,7 +161,7 @@ static void note_asked(struct forward *forward)
         const struct kept *kept = OWNER_OF(at, struct kept, in_age);
         struct conn *conn = asker_conn(&kept->request.asker);
         if (conn != NULL) {
-            conn_info(conn)->parking = CONN_PARKS_NOTHING;
+            conn_info(conn)->order.parking = CONN_PARKS_NOTHING;
         }
         if (conn != NULL && kept->request.scope != GROUP_META && kept->group != &forward->parked) {
             seen_ask(conn, group_first(kept->group->number));
@@ -172,8 +172,8 @@ static void note_asked(struct forward *forward)
 /* True: it is with the coordinator now, and freed. */
 static bool hands_over(struct forward *forward, struct kept *kept, struct conn_info *info)
 {
-    bool is_first = info->parking != CONN_HANDS_OVER;
-    info->parking = is_first ? info->parking : CONN_PARKS;
+    bool is_first = info->order.parking != CONN_HANDS_OVER;
+    info->order.parking = is_first ? info->order.parking : CONN_PARKS;
     if (kept->doubts > 0 || (is_first && !asker_has_its_turn(&kept->request.asker))) {
         return false;
     }
@@ -181,7 +181,7 @@ static bool hands_over(struct forward *forward, struct kept *kept, struct conn_i
     if (!route_in_order(forward->dispatch, &request, is_first)) {
         return false;
     }
-    info->parking = CONN_HANDS_OVER;
+    info->order.parking = CONN_HANDS_OVER;
     forward_settle(forward, kept);
     return true;
 }
@@ -199,11 +199,12 @@ void remote_unpark(struct forward *forward)
         if (hands_over(forward, kept, conn_info(conn))) {
             continue;
         }
-        if ((conn_info(conn)->parking == CONN_UNPARKS && !forward->unparks_singly) ||
+        if ((conn_info(conn)->order.parking == CONN_UNPARKS && !forward->unparks_singly) ||
             asker_has_its_turn(&kept->request.asker)) {
             list_remove(at);
             forward_enqueue(forward, kept);
-            conn_info(conn)->parking = may_stray(forward, kept, conn) ? CONN_PARKS : CONN_UNPARKS;
+            conn_info(conn)->order.parking =
+                may_stray(forward, kept, conn) ? CONN_PARKS : CONN_UNPARKS;
         }
     }
     note_asked(forward);

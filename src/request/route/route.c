@@ -24,7 +24,8 @@ static void route_split(struct dispatch *dispatch, struct request *request)
 {
     struct shard *shard = dispatch->shard;
     const struct command *command = request->command;
-    const struct key_parts *parts = shard_split_keys(shard, command, request->argc, request->argv);
+    const struct key_parts *parts =
+        key_parts_split(&shard->parts, &shard->keyspace, command, request->argc, request->argv);
     if (UNLIKELY(request->is_write &&
                  parts->has_chunks)) { /* a partition's part would not be atomic */
         request_reject(dispatch, request, sizes_too_large);

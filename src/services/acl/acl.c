@@ -42,13 +42,13 @@ void acl_free(struct acl *acl)
 
 const struct acl_user *acl_user_of(const struct acl *acl, const struct conn_info *info)
 {
-    return info->user != NULL ? info->user : acl->default_user;
+    return info->login.user != NULL ? info->login.user : acl->default_user;
 }
 
 static void become(const struct acl *acl, struct conn_info *info, const struct acl_user *user)
 {
-    info->user = user != acl->default_user ? user : NULL;
-    info->is_checked = info->user != NULL || !acl_user_is_almighty(user);
+    info->login.user = user != acl->default_user ? user : NULL;
+    info->login.is_checked = info->login.user != NULL || !acl_user_is_almighty(user);
 }
 
 static bool is_set(const char *option)
@@ -56,10 +56,10 @@ static bool is_set(const char *option)
     return option != NULL && option[0] != '\0';
 }
 
-bool acl_is_open(const struct host *host)
+bool acl_is_open(const struct acl *acl)
 {
-    const struct acl_user *user = host->acl->default_user;
-    return user->is_on && user->needs_no_password && !is_set(host->password);
+    const struct acl_user *user = acl->default_user;
+    return user->is_on && user->needs_no_password && !is_set(acl->password);
 }
 
 /* A name that is no user's, or of one who is off, leaves the connection as it is. */
@@ -77,24 +77,24 @@ void acl_follow_options(struct host *host)
     options->on_named = host->acl->takes_certificates ? log_in_by_certificate : NULL;
     options->on_tagged_reply = audit_reply;
     options->owner = host;
-    options->auth_required = !acl_is_open(host);
+    options->auth_required = !acl_is_open(host->acl);
     options->is_default_checked = !acl_user_is_almighty(host->acl->default_user);
 }
 
 bool acl_shows_key(const struct acl *acl, const struct conn_info *info, struct slice key)
 {
-    return !info->is_checked ||
+    return !info->login.is_checked ||
            acl_may_read(acl_user_of(acl, info), database_bare(key), 1u << database_of(key));
 }
 
 bool acl_shows_name(const struct acl *acl, const struct conn_info *info, struct slice name)
 {
-    return !info->is_checked || acl_may_read(acl_user_of(acl, info), name, ACL_ALL_DATABASES);
+    return !info->login.is_checked || acl_may_read(acl_user_of(acl, info), name, ACL_ALL_DATABASES);
 }
 
 bool acl_shows_all_keys(const struct acl *acl, const struct conn_info *info)
 {
-    return !info->is_checked || acl_may_read_all(acl_user_of(acl, info));
+    return !info->login.is_checked || acl_may_read_all(acl_user_of(acl, info));
 }
 
 static bool may_send(const struct acl *acl, const struct acl_user *user, const char *name,
@@ -147,13 +147,13 @@ void acl_adopt(struct host *host, struct acl_users *users)
     for (struct conn *conn = server_next_conn(host->server, NULL); conn != NULL; conn = next) {
         next = server_next_conn(host->server, conn);
         struct conn_info *info = conn_info(conn);
-        const struct acl_user *was = info->user != NULL ? info->user : default_before;
+        const struct acl_user *was = info->login.user != NULL ? info->login.user : default_before;
         const struct acl_user *user = acl_users_find(&acl->users, slice_from(was->name));
         become(acl, info, user != NULL ? user : default_user);
         const char *stream = info->stream_command;
         if (user == NULL || !may_keep_listening(acl, was, user, info->subscriber) ||
             (stream != NULL && !may_send(acl, user, stream, slice_from("")))) {
-            info->authenticated = false; /* what it has sent already does not run */
+            info->login.authenticated = false; /* what it has sent already does not run */
             (info->waiter != NULL || stream != NULL ? conn_kill : conn_close_after_reply)(conn);
         }
     }
@@ -163,12 +163,12 @@ void acl_adopt(struct host *host, struct acl_users *users)
 /* ── logging in ──────────────────────────────────────────────────────────────────────────────── */
 
 /* Hashes are compared, all of them, in a time that does not tell how much of one was right. */
-static bool password_is_right(const struct host *host, const struct acl_user *user,
+static bool password_is_right(const struct acl *acl, const struct acl_user *user,
                               const char given[ACL_HASH_DIGITS])
 {
     char options[ACL_OPTIONS][ACL_HASH_DIGITS];
-    bool has_options = user == host->acl->default_user && is_set(host->password);
-    uint32_t count = has_options ? acl_option_hashes(host, options) : 0;
+    bool has_options = user == acl->default_user && is_set(acl->password);
+    uint32_t count = has_options ? acl_option_hashes(acl, options) : 0;
     bool is_right = user->needs_no_password && !has_options;
     for (uint32_t i = 0; i < count; i++) {
         is_right |= hmac_is_equal(given, options[i], ACL_HASH_DIGITS);
@@ -190,7 +190,7 @@ bool acl_log_in_named(struct host *host, struct conn *conn, struct slice name)
         conn_close_after_reply(conn);
     }
     become(host->acl, info, user);
-    info->authenticated = true;
+    info->login.authenticated = true;
     return true;
 }
 
@@ -200,12 +200,12 @@ bool acl_log_in(struct host *host, struct conn *conn, struct slice name, struct 
     char given[ACL_HASH_DIGITS];
     acl_password_hash(password, given);
     const struct acl_user *user = acl_users_find(&host->acl->users, name);
-    bool is_in =
-        user != NULL && password_is_right(host, user, given) && acl_log_in_named(host, conn, name);
+    bool is_in = user != NULL && password_is_right(host->acl, user, given) &&
+                 acl_log_in_named(host, conn, name);
     acl_logins_note(&host->acl->logins, conn_info(conn)->address, name, is_in, now_ms);
     if (!is_in) {
         struct acl_denial denial = { .reason = ACL_DENIED_AUTH, .object = slice_from("AUTH") };
-        host->auth_failures++;
+        host->acl->auth_failures++;
         audit_login_refused(host, conn, name, "password");
         acl_denials_note(&host->acl->denials, &denial, name, conn, now_ms);
     }
@@ -215,5 +215,5 @@ bool acl_log_in(struct host *host, struct conn *conn, struct slice name, struct 
 void acl_log_out(struct host *host, struct conn *conn)
 {
     become(host->acl, conn_info(conn), host->acl->default_user);
-    conn_info(conn)->authenticated = acl_is_open(host);
+    conn_info(conn)->login.authenticated = acl_is_open(host->acl);
 }

@@ -24,9 +24,11 @@ struct host;
 struct acl {
     struct acl_table table;
     struct acl_users users;
-    const struct acl_user *default_user; /* one of them */
-    bool has_all_channels;               /* acl-pubsub-default */
-    bool takes_certificates;             /* tls-auth-clients-user */
+    const struct acl_user *default_user;  /* one of them */
+    bool has_all_channels;                /* acl-pubsub-default */
+    bool takes_certificates;              /* tls-auth-clients-user */
+    const char *password, *password_also; /* requirepass, -also; NULL or "": none */
+    uint64_t auth_failures;               /* of AUTH and HELLO, since RESETSTAT */
     struct acl_denials denials;
     struct acl_logins logins;
     struct acl_changes changes;
@@ -43,7 +45,7 @@ void acl_adopt(struct host *host, struct acl_users *users);
 /* Tells the server how new connections begin; `requirepass` has changed. */
 void acl_follow_options(struct host *host);
 /* A connection is `default` without a password. */
-bool acl_is_open(const struct host *host);
+bool acl_is_open(const struct acl *acl);
 
 const struct acl_user *acl_user_of(const struct acl *acl, const struct conn_info *info);
 /* The connection is that user from now on.  False: the user is unknown or off, or the password is

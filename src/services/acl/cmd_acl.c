@@ -27,7 +27,7 @@ static struct acl_user in_force(struct command_ctx *ctx, const struct acl_user *
     char hashes[ACL_OPTIONS][ACL_HASH_DIGITS];
     struct acl_user shown = *user;
     uint32_t options =
-        user == ctx->host->acl->default_user ? acl_option_hashes(ctx->host, hashes) : 0;
+        user == ctx->host->acl->default_user ? acl_option_hashes(ctx->host->acl, hashes) : 0;
     struct acl_word *words =
         arena_alloc(ctx->arena, (user->passwords.count + ACL_OPTIONS) * sizeof(*words));
     uint32_t count = 0;
@@ -184,7 +184,7 @@ void acl_genpass_command(struct command_ctx *ctx)
     size_t count = (size_t)(bits + 3) / 4;
     uint64_t random = 0;
     for (size_t i = 0; i < count; i++, random >>= 4) {
-        random = i % 16 == 0 ? ctx->host->random(ctx->host) : random;
+        random = i % 16 == 0 ? ctx->host->users->random(ctx->host) : random;
         digits[i] = "0123456789abcdef"[random & 15];
     }
     reply_bulk(ctx->reply, slice_make(digits, count));

@@ -21,7 +21,7 @@ static bool is_decided_here(struct command_ctx *ctx)
     if (command_lacks(ctx, FEATURE_USERS)) {
         return false;
     }
-    bool is_here = ctx->host->leads_cluster(ctx->host);
+    bool is_here = ctx->host->control->leads_cluster(ctx->host->cluster);
     ctx->wait = is_here ? COMMAND_WAIT_NONE : COMMAND_WAIT_LEADER;
     return is_here;
 }
@@ -30,7 +30,7 @@ static bool is_decided_here(struct command_ctx *ctx)
 static bool users_now(struct command_ctx *ctx, struct acl_users *out)
 {
     struct buffer error = { 0 };
-    bool is_read = ctx->host->users_get(ctx->host, out, &error);
+    bool is_read = ctx->host->users->get(ctx->host, out, &error);
     if (!is_read) {
         error_reply(ctx, &error);
     }
@@ -56,7 +56,7 @@ static void users_propose(struct command_ctx *ctx, struct acl_users *users, int6
         return;
     }
     struct buffer error = { 0 };
-    enum host_change change = ctx->host->users_set(ctx->host, users, &error);
+    enum host_change change = ctx->host->users->set(ctx->host, users, &error);
     acl_users_free(users);
     if (change == HOST_CHANGE_REFUSED) {
         error_reply(ctx, &error);
@@ -92,7 +92,7 @@ static void passwords_hash(struct command_ctx *ctx, struct acl_copy *copy)
 {
     char hashes[ACL_OPTIONS][ACL_HASH_DIGITS];
     uint32_t options =
-        changes_options(ctx) && !copy->is_passed_on ? acl_option_hashes(ctx->host, hashes) : 0;
+        changes_options(ctx) && !copy->is_passed_on ? acl_option_hashes(ctx->host->acl, hashes) : 0;
     struct slice *argv = arena_alloc(ctx->arena, (ctx->argc + options) * sizeof(*argv));
     uint32_t argc = 3;
     memcpy(argv, ctx->argv, argc * sizeof(*argv));
@@ -120,7 +120,7 @@ static bool rules_apply(struct command_ctx *ctx, struct acl_users *users, struct
     }
     struct acl_words options = { .count = 0 };
     char hashes[ACL_OPTIONS][ACL_HASH_DIGITS];
-    for (uint32_t i = acl_option_hashes(ctx->host, hashes); i-- > 0;) {
+    for (uint32_t i = acl_option_hashes(ctx->host->acl, hashes); i-- > 0;) {
         (void)acl_words_add(&options, slice_make(hashes[i], ACL_HASH_DIGITS), 0);
     }
     uint32_t at = 3;
@@ -303,7 +303,7 @@ static void load_for_node(struct command_ctx *ctx)
     if (!is_decided_here(ctx)) {
         return;
     }
-    if (ctx->argc == 4 && !ctx->host->users_yield_to(ctx->host, ctx->argv[2], ctx->argv[3])) {
+    if (ctx->argc == 4 && !ctx->host->users->yield_to(ctx->host, ctx->argv[2], ctx->argv[3])) {
         reply_error(ctx->reply, "ERR users have changed since this node loaded or saved its file");
     } else if (!acl_users_read_stored(&users, &acl->table, ctx->argv[2], &acl->users, &error)) {
         error_reply(ctx, &error);
@@ -320,7 +320,7 @@ void acl_load_command(struct command_ctx *ctx)
         load_for_node(ctx);
     } else if (ctx->argc != 2) {
         command_reply_arity(ctx->reply, ctx->command);
-    } else if (!ctx->host->users_load(ctx->host, &users, &error)) {
+    } else if (!ctx->host->users->load(ctx->host, &users, &error)) {
         error_reply(ctx, &error);
     } else if (!command_has(ctx, FEATURE_USERS)) { /* each node still has its own */
         acl_adopt(ctx->host, &users);
@@ -336,7 +336,7 @@ void acl_load_command(struct command_ctx *ctx)
 void acl_save_command(struct command_ctx *ctx)
 {
     struct buffer error = { 0 };
-    if (ctx->host->users_save(ctx->host, &error)) {
+    if (ctx->host->users->save(ctx->host, &error)) {
         reply_ok(ctx->reply);
     } else {
         error_reply(ctx, &error);

@@ -33,10 +33,9 @@ struct acl_copy acl_copy_take(struct command_ctx *ctx)
     if (ctx->argc > 3 && sender_parse(ctx->argv[ctx->argc - 1], &copy.sender)) {
         copy.is_fanned_out = copy.is_passed_on = true;
         copy.argc = --ctx->argc;
-    } else if (host->slots_per_node && ctx->conn != NULL && conn_info(ctx->conn)->by_slots) {
-        for (uint32_t at = 0; at < host->member_count(host) && !copy.is_fanned_out; at++) {
-            struct host_member member;
-            host->member(host, at, &member);
+    } else if (host->options.slots_per_node && conn_port_kind(ctx->conn) == PORT_SLOTS) {
+        for (uint32_t at = 0; at < host_member_count(host) && !copy.is_fanned_out; at++) {
+            struct host_member member = host_member(host, at);
             copy.is_fanned_out = member.is_self;
             copy.sender = at;
         }

@@ -4,7 +4,6 @@
 #include "services/acl/passwords.h"
 
 #include "services/acl/acl.h"
-#include "services/admin/host.h"
 
 static struct slice hash_text(const char hash[ACL_HASH_DIGITS])
 {
@@ -23,13 +22,13 @@ static struct slice option_text(const char *option)
     return slice_from(option != NULL ? option : "");
 }
 
-uint32_t acl_option_hashes(const struct host *host, char out[ACL_OPTIONS][ACL_HASH_DIGITS])
+uint32_t acl_option_hashes(const struct acl *acl, char out[ACL_OPTIONS][ACL_HASH_DIGITS])
 {
-    struct slice options[] = { option_text(host->password), option_text(host->password_also) };
+    struct slice options[] = { option_text(acl->password), option_text(acl->password_also) };
     uint32_t count = 0;
     for (uint32_t i = 0; i < ACL_OPTIONS && options[i].size > 0; i++) {
         acl_password_hash(options[i], out[count]);
-        count += !is_revoked(host->acl, hash_text(out[count]));
+        count += !is_revoked(acl, hash_text(out[count]));
     }
     return count;
 }
@@ -106,16 +105,16 @@ static bool option_is(const struct option *option, struct slice hash)
     return option->is_set && slice_equal(hash_text(option->hash), hash);
 }
 
-void acl_passwords_after(const struct host *host, const struct slice *pairs, uint32_t count,
+void acl_passwords_after(const struct acl *acl, const struct slice *pairs, uint32_t count,
                          struct buffer *out_hashes)
 {
-    struct option first = option_after("requirepass", host->password, pairs, count);
-    struct option second = option_after("requirepass-also", host->password_also, pairs, count);
-    struct option former = option_after("requirepass-also", host->password_also, NULL, 0);
+    struct option first = option_after("requirepass", acl->password, pairs, count);
+    struct option second = option_after("requirepass-also", acl->password_also, pairs, count);
+    struct option former = option_after("requirepass-also", acl->password_also, NULL, 0);
     if (!first.is_set) {
         return;
     }
-    const struct acl_words *rules = &host->acl->default_user->passwords;
+    const struct acl_words *rules = &acl->default_user->passwords;
     struct acl_words after = { .count = 0 };
     for (uint32_t i = 0; i < rules->count; i++) {
         struct slice hash = acl_word_text(&rules->items[i]);
@@ -124,14 +123,14 @@ void acl_passwords_after(const struct host *host, const struct slice *pairs, uin
             (void)acl_words_add(&after, hash, 0);
         }
     }
-    bool changes = after.count < rules->count ||
-                   (first.is_named && is_revoked(host->acl, hash_text(first.hash)));
-    if (second.is_named && second.is_set && is_revoked(host->acl, hash_text(second.hash))) {
+    bool changes =
+        after.count < rules->count || (first.is_named && is_revoked(acl, hash_text(first.hash)));
+    if (second.is_named && second.is_set && is_revoked(acl, hash_text(second.hash))) {
         changes |= acl_words_add(&after, hash_text(second.hash), 0);
     }
     /* Other nodes may have no requirepass, and must not be left without a password.  If the option
      * is revoked, it cannot be that password: then the rules keep theirs. */
-    changes &= first.is_named || after.count > 0 || !is_revoked(host->acl, hash_text(first.hash));
+    changes &= first.is_named || after.count > 0 || !is_revoked(acl, hash_text(first.hash));
     if (first.is_named || after.count == 0) {
         (void)acl_words_add(&after, hash_text(first.hash), 0);
     }

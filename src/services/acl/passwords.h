@@ -16,12 +16,12 @@
 #include "services/acl/users.h"
 
 struct command_ctx;
-struct host;
+struct acl;
 
 enum { ACL_OPTIONS = 2 }; /* requirepass and requirepass-also */
 
 /* The hashes of the options that are set and not revoked; returns how many there are. */
-uint32_t acl_option_hashes(const struct host *host, char out[ACL_OPTIONS][ACL_HASH_DIGITS]);
+uint32_t acl_option_hashes(const struct acl *acl, char out[ACL_OPTIONS][ACL_HASH_DIGITS]);
 
 /* acl_user_apply for `default`.  Its rules can also remove the passwords in `options`, which are
  * hashes; those are then revoked. */
@@ -31,7 +31,7 @@ MUST_USE bool acl_default_apply(struct acl_users *users, const struct acl_readin
 
 /* Before CONFIG SET sets these names and values: the hashes that the rules of `default` must have
  * afterwards, one after the other.  Nothing is appended if the rules stay as they are. */
-void acl_passwords_after(const struct host *host, const struct slice *pairs, uint32_t count,
+void acl_passwords_after(const struct acl *acl, const struct slice *pairs, uint32_t count,
                          struct buffer *out_hashes);
 /* Gives `default` these hashes and no others.  False: they are malformed. */
 MUST_USE bool acl_passwords_replace(struct acl_users *users, const struct acl_reading *reading,

@@ -93,8 +93,8 @@ bool admin_client_name_check(struct command_ctx *ctx, struct slice name)
 
 void admin_client_name_set(struct conn_info *info, struct slice name)
 {
-    info->name.size = 0;
-    buffer_append_slice(&info->name, name);
+    info->settings.name.size = 0;
+    buffer_append_slice(&info->settings.name, name);
 }
 
 enum reserve_claim admin_reserve_claim(const struct command *command)
@@ -116,9 +116,9 @@ bool admin_has_log(struct host *host)
 {
     struct buffer value = { 0 };
     const char *name = NULL;
-    for (uint32_t i = 0; (name = host->config_name(host, i)) != NULL; i++) {
+    for (uint32_t i = 0; (name = host->options.name(i)) != NULL; i++) {
         if (strcmp(name, "appendonly") == 0) {
-            host->config_get(host, i, &value);
+            host->options.get(host->options.config, i, &value);
         }
     }
     bool has_log = !slice_equal_nocase(buffer_slice(&value), "no");

@@ -227,13 +227,13 @@ static bool holds(enum client_field field, const struct client_condition *condit
     case CLIENT_BY_USER:
         return slice_equal(text, slice_from(acl_user_of(ctx->host->acl, info)->name));
     case CLIENT_BY_NAME:
-        return is_named(&info->name, text);
+        return is_named(&info->settings.name, text);
     case CLIENT_BY_LIB_NAME:
-        return is_named(&info->lib_name, text);
+        return is_named(&info->settings.lib_name, text);
     case CLIENT_BY_LIB_VER:
-        return is_named(&info->lib_version, text);
+        return is_named(&info->settings.lib_version, text);
     case CLIENT_BY_DB:
-        return info->database == condition->number;
+        return info->settings.database == condition->number;
     case CLIENT_BY_FLAGS:
         return has_flags(info, text);
     case CLIENT_BY_CAPA:

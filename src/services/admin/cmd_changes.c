@@ -21,7 +21,8 @@ void changes_command(struct command_ctx *ctx)
                ctx->reply->gaps_left == 0) {
         reply_error(ctx->reply, "ERR CHANGES needs a RESP connection of its own");
     } else if (!command_lacks(ctx, FEATURE_CHANGES)) {
-        struct gap *feed = ctx->host->feed_open(ctx->host, ctx->argc == 2 ? &from : NULL);
+        struct gap *feed =
+            ctx->host->stream.feed_open(ctx->host->stream.changes, ctx->argc == 2 ? &from : NULL);
         if (feed == NULL) {
             reply_error(ctx->reply, "BUSY too many streams of changes; try another node");
             return;

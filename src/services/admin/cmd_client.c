@@ -65,10 +65,10 @@ void client_setname_command(struct command_ctx *ctx)
 void client_getname_command(struct command_ctx *ctx)
 {
     const struct conn_info *info = conn_info(ctx->conn);
-    if (info->name.size == 0) {
+    if (info->settings.name.size == 0) {
         reply_null(ctx->reply);
     } else {
-        reply_bulk(ctx->reply, buffer_slice(&info->name));
+        reply_bulk(ctx->reply, buffer_slice(&info->settings.name));
     }
 }
 
@@ -78,9 +78,9 @@ void client_setinfo_command(struct command_ctx *ctx)
     struct conn_info *info = conn_info(ctx->conn);
     struct buffer *field = NULL;
     if (admin_word(ctx, 2, "lib-name")) {
-        field = &info->lib_name;
+        field = &info->settings.lib_name;
     } else if (admin_word(ctx, 2, "lib-ver")) {
-        field = &info->lib_version;
+        field = &info->settings.lib_version;
     }
     struct slice attribute = ctx->argv[2];
     if (field == NULL) {
@@ -100,14 +100,14 @@ void client_setinfo_command(struct command_ctx *ctx)
 
 void client_no_evict_command(struct command_ctx *ctx)
 {
-    if (parse_on_off(ctx, &conn_info(ctx->conn)->no_evict)) {
+    if (parse_on_off(ctx, &conn_info(ctx->conn)->settings.no_evict)) {
         reply_ok(ctx->reply);
     }
 }
 
 void client_no_touch_command(struct command_ctx *ctx)
 {
-    if (parse_on_off(ctx, &conn_info(ctx->conn)->no_touch)) {
+    if (parse_on_off(ctx, &conn_info(ctx->conn)->settings.no_touch)) {
         reply_ok(ctx->reply);
     }
 }
@@ -115,8 +115,8 @@ void client_no_touch_command(struct command_ctx *ctx)
 bool admin_client_uses(const struct conn_info *info, const char *library)
 {
     struct slice name = slice_from(library); /* frameworks append their own */
-    return info->lib_name.size >= name.size &&
-           memcmp(info->lib_name.data, name.data, name.size) == 0;
+    return info->settings.lib_name.size >= name.size &&
+           memcmp(info->settings.lib_name.data, name.data, name.size) == 0;
 }
 
 /* CLIENT MAINT_NOTIFICATIONS <ON | OFF> [MOVING-ENDPOINT-TYPE type]: see node/moving.h.  A node has
@@ -139,7 +139,7 @@ void client_maint_notifications_command(struct command_ctx *ctx)
         reply_error(ctx->reply, "ERR maintenance notifications need RESP3: send HELLO 3 first");
     } else {
         /* node-redis would move to the database that it began with, whichever it selects later. */
-        is_on = is_on && !(admin_client_uses(info, "node-redis") && info->database != 0);
+        is_on = is_on && !(admin_client_uses(info, "node-redis") && info->settings.database != 0);
         info->moving = is_on ? CONN_MOVING_ASKED : CONN_MOVING_OFF;
         info->wants_endpoint = !admin_word(ctx, 4, "none");
         reply_ok(ctx->reply);
@@ -233,10 +233,10 @@ void admin_client_flags(struct buffer *out, const struct conn_info *info)
     append_push_flags(out, info->subscriber);
     buffer_append_text(out, info->handshake.is_replica ? "S" : "");
     buffer_append_text(out, info->is_blocked ? "b" : "");
-    buffer_append_text(out, info->read_only ? "r" : "");
+    buffer_append_text(out, info->settings.read_only ? "r" : "");
     buffer_append_text(out, transaction_is_open(info) ? "x" : "");
-    buffer_append_text(out, info->no_evict ? "e" : "");
-    buffer_append_text(out, info->no_touch ? "T" : "");
+    buffer_append_text(out, info->settings.no_evict ? "e" : "");
+    buffer_append_text(out, info->settings.no_touch ? "T" : "");
     if (out->size == flags_at) {
         buffer_append_byte(out, 'N');
     }
@@ -244,36 +244,35 @@ void admin_client_flags(struct buffer *out, const struct conn_info *info)
 
 void admin_client_describe(struct buffer *out, struct conn *conn, uint64_t now_ms)
 {
-    const struct conn_info *info = conn_info_measured(conn);
+    const struct conn_info *info = conn_info(conn);
+    struct conn_bytes bytes = conn_bytes(conn);
     uint64_t age_s = now_ms > info->created_ms ? (now_ms - info->created_ms) / 1000 : 0;
     uint64_t idle_s = now_ms > info->active_ms ? (now_ms - info->active_ms) / 1000 : 0;
     buffer_printf(out, "id=%" PRIu64 " addr=%s laddr=%s fd=%d name=", info->id, info->address,
                   info->local_address, info->descriptor);
-    append_clean(out, buffer_slice(&info->name));
+    append_clean(out, buffer_slice(&info->settings.name));
     buffer_printf(out, " age=%" PRIu64 " idle=%" PRIu64 " flags=", age_s, idle_s);
     admin_client_flags(out, info);
-    bool is_pending = info->queued_output_bytes > 0;
+    bool is_pending = bytes.output > 0;
     const struct transaction *transaction = info->transaction;
     bool is_open = transaction_is_open(info);
     buffer_printf(
         out, " db=%u sub=%u psub=%u ssub=%u multi=%d qbuf=%u qbuf-free=0 argv-mem=%u",
-        info->database,
+        info->settings.database,
         subscriptions_of(info, TOPIC_CHANNEL) + subscriptions_of(info, TOPIC_SENTINEL_CHANNEL),
         subscriptions_of(info, TOPIC_PATTERN) + subscriptions_of(info, TOPIC_SENTINEL_PATTERN),
         subscriptions_of(info, TOPIC_SHARD_CHANNEL), is_open ? (int)transaction->calls : -1,
-        info->queued_input_bytes, info->waiting_bytes);
+        bytes.input, bytes.waiting);
     buffer_printf(out, " multi-mem=%zu rbs=0 rbp=0 obl=0 oll=%u omem=%u tot-mem=%" PRIu64,
-                  transaction == NULL ? 0 : transaction->queue.capacity, info->owed,
-                  info->queued_output_bytes,
-                  (uint64_t)info->queued_input_bytes + info->queued_output_bytes +
-                      info->waiting_bytes);
+                  transaction == NULL ? 0 : transaction->queue.capacity, info->owed, bytes.output,
+                  (uint64_t)bytes.input + bytes.output + bytes.waiting);
     buffer_printf(out, " events=%s cmd=%s user=%s redir=%" PRId64 " resp=%d lib-name=",
                   is_pending ? "rw" : "r", info->last_command == NULL ? "NULL" : info->last_command,
-                  info->user != NULL ? info->user->name : "default",
+                  info->login.user != NULL ? info->login.user->name : "default",
                   tracking_redirect_id(info->subscriber), info->protocol == PROTOCOL_RESP3 ? 3 : 2);
-    append_clean(out, buffer_slice(&info->lib_name));
+    append_clean(out, buffer_slice(&info->settings.lib_name));
     buffer_append_text(out, " lib-ver=");
-    append_clean(out, buffer_slice(&info->lib_version));
+    append_clean(out, buffer_slice(&info->settings.lib_version));
     buffer_append_byte(out, '\n');
 }
 

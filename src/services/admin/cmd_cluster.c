@@ -11,8 +11,6 @@
 
 #include <stdio.h>
 
-static struct host_member member_at(struct host *host, uint32_t at);
-static struct host_partition partition_at(struct host *host, uint32_t partition);
 static void leader_reply(struct reply *reply, struct host *host,
                          const struct host_partition *partition);
 static void replicas_reply(struct reply *reply, struct host *host,
@@ -26,10 +24,10 @@ void nodes_command(struct command_ctx *ctx)
 {
     struct reply *reply = ctx->reply;
     struct host *host = ctx->host;
-    uint32_t count = host->member_count(host);
+    uint32_t count = host_member_count(host);
     reply_array(reply, count);
     for (uint32_t i = 0; i < count; i++) {
-        struct host_member member = member_at(host, i);
+        struct host_member member = host_member(host, i);
         reply_map(reply, 20);
         reply_field_text(reply, "id", member.id);
         reply_field_text(reply, "address", member.address);
@@ -59,7 +57,7 @@ void nodes_command(struct command_ctx *ctx)
 void cluster_report_command(struct command_ctx *ctx)
 {
     struct buffer report = { 0 };
-    ctx->host->report(ctx->host, &report);
+    ctx->host->view->report(ctx->host->cluster, &report);
     reply_bulk(ctx->reply, buffer_slice(&report));
     buffer_free(&report);
 }
@@ -73,7 +71,7 @@ void leader_command(struct command_ctx *ctx)
         command_reply_arity(ctx->reply, ctx->command);
         return;
     }
-    struct host_partition partition = partition_at(host, at);
+    struct host_partition partition = host_partition(host, at);
     reply_map(ctx->reply, ctx->argc == 2 ? 5 : 3);
     leader_reply(ctx->reply, host, &partition);
     reply_field_integer(ctx->reply, "term", partition.term);
@@ -88,7 +86,7 @@ void route_command(struct command_ctx *ctx)
 {
     struct host *host = ctx->host;
     uint32_t at = keyspace_partition(host->keyspace, ctx->argv[1]);
-    struct host_partition partition = partition_at(host, at);
+    struct host_partition partition = host_partition(host, at);
     reply_map(ctx->reply, 7);
     reply_field_integer(ctx->reply, "slot", hash_slot(ctx->argv[1]));
     reply_field_integer(ctx->reply, "partition", at);
@@ -97,7 +95,7 @@ void route_command(struct command_ctx *ctx)
     reply_text(ctx->reply, "replicas");
     reply_array(ctx->reply, partition.replica_count);
     for (uint32_t i = 0; i < partition.replica_count; i++) {
-        reply_text(ctx->reply, member_at(host, partition.replicas[i].member).id);
+        reply_text(ctx->reply, host_member(host, partition.replicas[i].member).id);
     }
     reply_field_integer(ctx->reply, "group", partition.group);
 }
@@ -106,7 +104,7 @@ void route_command(struct command_ctx *ctx)
 void replicas_command(struct command_ctx *ctx)
 {
     uint32_t at = keyspace_partition(ctx->host->keyspace, ctx->argv[1]);
-    struct host_partition partition = partition_at(ctx->host, at);
+    struct host_partition partition = host_partition(ctx->host, at);
     replicas_reply(ctx->reply, ctx->host, &partition);
 }
 
@@ -114,8 +112,7 @@ void replicas_command(struct command_ctx *ctx)
 void shards_command(struct command_ctx *ctx)
 {
     struct host *host = ctx->host;
-    struct host_facts facts;
-    host->facts(host, &facts);
+    struct host_facts facts = host_facts(host);
     reply_array(ctx->reply, host->keyspace->count);
     for (uint32_t at = 0; at < host->keyspace->count; at++) {
         shard_reply(ctx->reply, host, at, facts.split);
@@ -127,7 +124,7 @@ void ring_command(struct command_ctx *ctx)
 {
     struct reply *reply = ctx->reply;
     struct host *host = ctx->host;
-    uint32_t points = host->ring_count(host);
+    uint32_t points = host->view->ring_count(host->cluster);
     int64_t wanted = 0;
     if (ctx->argc > 2) {
         command_reply_arity(reply, ctx->command);
@@ -138,13 +135,13 @@ void ring_command(struct command_ctx *ctx)
         return;
     }
     uint32_t shown = wanted < points ? (uint32_t)wanted : points;
-    uint32_t members = host->member_count(host);
+    uint32_t members = host_member_count(host);
     reply_map(reply, 3);
     reply_field_integer(reply, "points_count", points);
     reply_text(reply, "nodes");
     reply_array(reply, members);
     for (uint32_t i = 0; i < members; i++) {
-        struct host_member member = member_at(host, i);
+        struct host_member member = host_member(host, i);
         reply_map(reply, 4);
         reply_field_text(reply, "id", member.id);
         reply_field_integer(reply, "virtual_nodes", member.virtual_nodes);
@@ -157,11 +154,11 @@ void ring_command(struct command_ctx *ctx)
     for (uint32_t i = 0; i < shown; i++) {
         struct host_ring_point point = { 0, 0 };
         char position[24];
-        host->ring_point(host, i, &point);
+        host->view->ring_point(host->cluster, i, &point);
         reply_array(reply, 2);
         /* Positions use all 64 bits: as text, so that no client rounds them. */
         reply_bulk(reply, slice_make(position, text_from_u64(point.position, position)));
-        reply_text(reply, member_at(host, point.member).id);
+        reply_text(reply, host_member(host, point.member).id);
     }
 }
 
@@ -169,8 +166,8 @@ void ring_command(struct command_ctx *ctx)
 
 int32_t admin_member_find(struct host *host, struct slice id)
 {
-    for (uint32_t i = 0; i < host->member_count(host); i++) {
-        struct host_member member = member_at(host, i);
+    for (uint32_t i = 0; i < host_member_count(host); i++) {
+        struct host_member member = host_member(host, i);
         char slot_id[ADMIN_SLOT_ID_BYTES];
         admin_slot_id(member.number, slot_id);
         if (slice_equal(id, slice_from(member.id)) || slice_equal(id, slice_from(slot_id))) {
@@ -200,7 +197,7 @@ void failover_command(struct command_ctx *ctx)
     if (ctx->argc == 2 && !failover_target(ctx, &partition, &member)) {
         return;
     }
-    if (member >= 0 && member_at(host, (uint32_t)member).is_self) {
+    if (member >= 0 && host_member(host, (uint32_t)member).is_self) {
         if (ctx->caller != NULL) { /* in FAILOVER n1 ON ALL, n1 is the one that takes over */
             reply_ok(reply);
             return;
@@ -210,7 +207,7 @@ void failover_command(struct command_ctx *ctx)
     if (partition < HOST_ALL) { /* HOST_META is above it */
         (void)snprintf(what, sizeof(what), "partition %u", partition);
     }
-    switch (host->failover(host, partition, member)) {
+    switch (host->control->failover(host->cluster, partition, member)) {
     case HOST_FAILOVER_OK:
         reply_ok(reply);
         break;
@@ -235,12 +232,12 @@ void failover_command(struct command_ctx *ctx)
 static void led_elsewhere_reply(struct reply *reply, struct host *host, uint32_t partition,
                                 const char *what)
 {
-    struct host_partition found = partition_at(host, partition);
+    struct host_partition found = host_partition(host, partition);
     if (found.leader < 0) {
         reply_errorf(reply, "ERR %s has no leader right now", what);
         return;
     }
-    struct host_member leader = member_at(host, (uint32_t)found.leader);
+    struct host_member leader = host_member(host, (uint32_t)found.leader);
     reply_errorf(reply, "ERR %s is led by %s (%s): ask there", what, leader.id, leader.address);
 }
 
@@ -265,23 +262,6 @@ static bool failover_target(struct command_ctx *ctx, uint32_t *out_partition, in
     return true;
 }
 
-static struct host_member member_at(struct host *host, uint32_t at)
-{
-    struct host_member member = { .is_self = false };
-    ASSERT(at < host->member_count(host));
-    host->member(host, at, &member);
-    return member;
-}
-
-static struct host_partition partition_at(struct host *host, uint32_t partition)
-{
-    struct host_partition found = { .leader = -1 };
-    ASSERT(partition < host->keyspace->count || partition == HOST_META);
-    host->partition(host, partition, &found);
-    ASSERT(found.replica_count <= HOST_REPLICAS_MAX);
-    return found;
-}
-
 /* Two members of a map. */
 static void leader_reply(struct reply *reply, struct host *host,
                          const struct host_partition *partition)
@@ -293,7 +273,7 @@ static void leader_reply(struct reply *reply, struct host *host,
         reply_null(reply);
         return;
     }
-    struct host_member leader = member_at(host, (uint32_t)partition->leader);
+    struct host_member leader = host_member(host, (uint32_t)partition->leader);
     reply_field_text(reply, "leader", leader.id);
     reply_field_text(reply, "address", leader.address);
 }
@@ -304,7 +284,7 @@ static void replicas_reply(struct reply *reply, struct host *host,
     reply_array(reply, partition->replica_count);
     for (uint32_t i = 0; i < partition->replica_count; i++) {
         uint32_t at = partition->replicas[i].member;
-        struct host_member member = member_at(host, at);
+        struct host_member member = host_member(host, at);
         bool is_leader = partition->leader >= 0 && (uint32_t)partition->leader == at;
         uint64_t applied = partition->replicas[i].applied_index;
         reply_map(reply, 6);
@@ -331,7 +311,7 @@ static void replicas_reply(struct reply *reply, struct host *host,
 static void shard_reply(struct reply *reply, struct host *host, uint32_t at, const char *split)
 {
     const struct kv_stats *kv = kv_stats(host->keyspace->partitions[at]);
-    struct host_partition partition = partition_at(host, at);
+    struct host_partition partition = host_partition(host, at);
     uint32_t shift = host->keyspace->slot_shift;
     reply_map(reply, 12 + (split[0] != '\0'));
     reply_field_integer(reply, "partition", at);

@@ -1,7 +1,7 @@
 /*
  * cmd_config.c — CONFIG: options by name, in Redis's manner.
  *
- * The options themselves belong to the root (host->config_*): here patterns are matched, names
+ * The options themselves belong to the root (host->options): here patterns are matched, names
  * looked up and the errors said that do not depend on what an option means.  CONFIG GET CLUSTER and
  * CONFIG SET CLUSTER are about what all nodes agree on: cmd_membership.c.  So is one option,
  * notify-keyspace-events: a member passes it on to the leader of the cluster.  A new requirepass
@@ -45,20 +45,20 @@ void config_get_command(struct command_ctx *ctx)
         return;
     }
     uint32_t matches = 0;
-    for (uint32_t i = 0; host->config_name(host, i) != NULL; i++) {
-        matches += config_match(ctx, host->config_name(host, i)) != CONFIG_NONE;
+    for (uint32_t i = 0; host->options.name(i) != NULL; i++) {
+        matches += config_match(ctx, host->options.name(i)) != CONFIG_NONE;
     }
     reply_map(ctx->reply, matches);
     struct buffer value = { 0 };
-    for (uint32_t i = 0; host->config_name(host, i) != NULL; i++) {
-        const char *name = host->config_name(host, i);
+    for (uint32_t i = 0; host->options.name(i) != NULL; i++) {
+        const char *name = host->options.name(i);
         uint32_t arg = config_match(ctx, name);
         if (arg != CONFIG_NONE) {
             value.size = 0;
             if (is_writable_replica(ctx, name)) {
                 buffer_append_text(&value, "no");
             } else {
-                host->config_get(host, i, &value);
+                host->options.get(host->options.config, i, &value);
             }
             /* A name that was given in full comes back as it was written (Redis). */
             reply_bulk(ctx->reply, is_pattern(ctx->argv[arg]) ? slice_from(name) : ctx->argv[arg]);
@@ -72,7 +72,7 @@ void config_get_command(struct command_ctx *ctx)
 static bool options_set(struct command_ctx *ctx, const struct slice *pairs, uint32_t count)
 {
     struct buffer error = { 0 };
-    bool is_set = count == 0 || ctx->host->config_set(ctx->host, pairs, count, &error) >= 0;
+    bool is_set = count == 0 || ctx->host->options.set(ctx->host, pairs, count, &error) >= 0;
     if (!is_set) {
         buffer_append_byte(&error, '\0');
         reply_error(ctx->reply, error.data);
@@ -104,11 +104,11 @@ static void events_set(struct command_ctx *ctx, uint32_t at, uint32_t classes)
     if (!options_set(ctx, argv + 4, ctx->argc - 4)) {
         return;
     }
-    if (!host->leads_cluster(host)) {
+    if (!host->control->leads_cluster(host->cluster)) {
         ctx->wait = COMMAND_WAIT_LEADER;
         ctx->asked.argc = 4;
         ctx->asked.argv = argv;
-    } else if (host->events_set(host, classes) == HOST_CHANGE_OK) {
+    } else if (host->control->events_set(host->cluster, classes) == HOST_CHANGE_OK) {
         ctx->wait = COMMAND_WAIT_USERS;
         ctx->wait_count = -1;
     } else {
@@ -118,7 +118,7 @@ static void events_set(struct command_ctx *ctx, uint32_t at, uint32_t classes)
 
 static void hashes_set(struct command_ctx *ctx, struct slice hashes)
 {
-    if (ctx->host->leads_cluster(ctx->host)) {
+    if (ctx->host->control->leads_cluster(ctx->host->cluster)) {
         acl_passwords_propose(ctx, hashes);
         return;
     }
@@ -135,8 +135,7 @@ static void hashes_set(struct command_ctx *ctx, struct slice hashes)
 /* The options first, on this node; then the passwords of `default`, for the cluster. */
 static void passwords_set(struct command_ctx *ctx, struct slice hashes, bool sets_events)
 {
-    struct host_facts facts;
-    ctx->host->facts(ctx->host, &facts);
+    struct host_facts facts = host_facts(ctx->host);
     if (facts.loading) {
         reply_error(ctx->reply, "LOADING minidb is loading the dataset in memory");
     } else if (sets_events) {
@@ -162,7 +161,7 @@ void config_set_command(struct command_ctx *ctx)
     }
     uint32_t classes = 0;
     uint32_t events_at = events_find(ctx, &classes);
-    bool is_shared = events_at != 0 && ctx->host->is_member(ctx->host) &&
+    bool is_shared = events_at != 0 && ctx->host->control->is_member(ctx->host->cluster) &&
                      command_has(ctx, FEATURE_KEYSPACE_EVENTS);
     /* Another node's connection: its options are none of ours. */
     if (is_for_leader && !(is_shared && ctx->argc == 4)) {
@@ -175,7 +174,7 @@ void config_set_command(struct command_ctx *ctx)
     }
     struct buffer hashes = { 0 };
     if (has_one_password) {
-        acl_passwords_after(ctx->host, ctx->argv + 2, ctx->argc - 2, &hashes);
+        acl_passwords_after(ctx->host->acl, ctx->argv + 2, ctx->argc - 2, &hashes);
     }
     if (hashes.size > 0) {
         passwords_set(ctx, buffer_slice(&hashes), is_shared);
@@ -190,10 +189,10 @@ void config_set_command(struct command_ctx *ctx)
 void config_resetstat_command(struct command_ctx *ctx)
 {
     struct host *host = ctx->host;
-    memset(host->command_stats, 0, command_rows() * sizeof(*host->command_stats));
-    *host->error_stats = (struct error_stats){ .total = 0 };
+    memset(host->meter->commands, 0, command_rows() * sizeof(*host->meter->commands));
+    host->meter->errors = (struct error_stats){ .total = 0 };
     memset(host->samples, 0, sizeof(*host->samples));
-    host->auth_failures = 0;
+    host->acl->auth_failures = 0;
     host->evicted_scripts_before = catalog_evicted(host->keyspace);
     memset(host->acl->denials.counts, 0, sizeof(host->acl->denials.counts));
     host->stats_reset(host);
@@ -203,7 +202,7 @@ void config_resetstat_command(struct command_ctx *ctx)
 void config_rewrite_command(struct command_ctx *ctx)
 {
     struct buffer error = { 0 };
-    if (ctx->host->config_rewrite(ctx->host, &error) < 0) {
+    if (ctx->host->options.rewrite(ctx->host->options.config, &error) < 0) {
         buffer_append_byte(&error, '\0');
         reply_error(ctx->reply, error.data);
     } else {
@@ -235,8 +234,8 @@ static bool is_pattern(struct slice text)
 
 static uint32_t config_find(struct host *host, struct slice name)
 {
-    for (uint32_t i = 0; host->config_name(host, i) != NULL; i++) {
-        if (slice_equal_nocase(name, host->config_name(host, i))) {
+    for (uint32_t i = 0; host->options.name(i) != NULL; i++) {
+        if (slice_equal_nocase(name, host->options.name(i))) {
             return i;
         }
     }
@@ -261,7 +260,7 @@ static bool config_set_check(struct command_ctx *ctx)
             return false;
         }
         for (uint32_t j = 2; j < i; j += 2) {
-            if (slice_equal_nocase(ctx->argv[j], ctx->host->config_name(ctx->host, at))) {
+            if (slice_equal_nocase(ctx->argv[j], ctx->host->options.name(at))) {
                 reply_errorf(ctx->reply,
                              "ERR CONFIG SET failed (possibly related to argument '%.*s') - "
                              "duplicate parameter",

@@ -47,7 +47,7 @@ void echo_command(struct command_ctx *ctx)
 
 void auth_command(struct command_ctx *ctx)
 {
-    const char *secret = ctx->host->password;
+    const char *secret = ctx->host->acl->password;
     if (ctx->argc > 3) {
         reply_syntax_error(ctx->reply);
         return;
@@ -75,7 +75,7 @@ void hello_command(struct command_ctx *ctx)
     if (options.has_auth && authenticate(ctx, options.user, options.password) == AUTH_WRONG) {
         return;
     }
-    if (!info->authenticated) {
+    if (!info->login.authenticated) {
         reply_error(ctx->reply,
                     "NOAUTH HELLO must be called with the client already authenticated, otherwise "
                     "the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the "
@@ -103,7 +103,7 @@ void select_command(struct command_ctx *ctx)
         reply_error(ctx->reply, "ERR DB index is out of range");
         return;
     }
-    conn_info(ctx->conn)->database = (uint8_t)database;
+    conn_info(ctx->conn)->settings.database = (uint8_t)database;
     reply_ok(ctx->reply);
 }
 
@@ -122,14 +122,14 @@ void reset_command(struct command_ctx *ctx)
         ctx->reply->protocol = PROTOCOL_RESP2;
     }
     acl_log_out(ctx->host, ctx->conn);
-    info->no_evict = false;
-    info->no_touch = false;
+    info->settings.no_evict = false;
+    info->settings.no_touch = false;
     info->moving = CONN_MOVING_OFF;
-    info->read_only = false;
+    info->settings.read_only = false;
     info->reply_mode = CONN_REPLY_ON;
-    info->consistency = CONSISTENCY_DEFAULT;
-    info->name.size = 0;
-    info->database = 0;
+    info->settings.consistency = CONSISTENCY_DEFAULT;
+    info->settings.name.size = 0;
+    info->settings.database = 0;
     transaction_end(info);
     push_reset(info->subscriber);
     reply_status(ctx->reply, "RESET");
@@ -152,14 +152,14 @@ void consistency_command(struct command_ctx *ctx)
         return;
     }
     if (ctx->argc == 1) {
-        bool is_default = info->consistency == CONSISTENCY_DEFAULT;
-        reply_text(ctx->reply, consistency_name(is_default ? ctx->host->consistency_default
-                                                           : info->consistency));
+        bool is_default = info->settings.consistency == CONSISTENCY_DEFAULT;
+        reply_text(ctx->reply, consistency_name(is_default ? ctx->host->options.consistency_default
+                                                           : info->settings.consistency));
         return;
     }
     for (uint32_t i = 0; i < ARRAY_COUNT(levels); i++) {
         if (slice_equal_nocase(ctx->argv[1], levels[i].name)) {
-            info->consistency = levels[i].level;
+            info->settings.consistency = levels[i].level;
             reply_ok(ctx->reply);
             return;
         }

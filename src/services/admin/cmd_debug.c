@@ -55,7 +55,7 @@ void debug_command(struct command_ctx *ctx)
     bool is_local = strncmp(info->address, "127.", 4) == 0 ||
                     strncmp(info->address, "[::1]", 5) == 0 ||
                     strncmp(info->address, "::1", 3) == 0;
-    enum host_debug allowed = ctx->host->debug;
+    enum host_debug allowed = ctx->host->options.debug;
     if (allowed == HOST_DEBUG_NO || (allowed == HOST_DEBUG_LOCAL && !is_local)) {
         reply_error(ctx->reply,
                     "ERR DEBUG command not allowed. If the enable-debug-command option is set to "
@@ -63,7 +63,7 @@ void debug_command(struct command_ctx *ctx)
                     "this option in the configuration file, and then restart the server.");
         return;
     }
-    run_in_database(ctx, info->database);
+    run_in_database(ctx, info->settings.database);
 }
 
 /* DEBUG SLEEP seconds */
@@ -180,7 +180,7 @@ void debug_set_active_expire_command(struct command_ctx *ctx)
 {
     int64_t active = 0;
     if (admin_integer(ctx, 2, &active)) {
-        ctx->host->set_active_expire(ctx->host, active != 0);
+        *ctx->host->is_expiry_active = active != 0;
         reply_ok(ctx->reply);
     }
 }

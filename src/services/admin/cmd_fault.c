@@ -131,9 +131,8 @@ void fault_clear_command(struct command_ctx *ctx)
 static void node_name(struct host *host, uint64_t number, char out[HOST_ID_MAX])
 {
     (void)snprintf(out, HOST_ID_MAX, number == 0 ? "all" : "?");
-    for (uint32_t i = 0; number != 0 && i < host->member_count(host); i++) {
-        struct host_member member;
-        host->member(host, i, &member);
+    for (uint32_t i = 0; number != 0 && i < host_member_count(host); i++) {
+        struct host_member member = host_member(host, i);
         if (member.number == number) {
             memcpy(out, member.id, HOST_ID_MAX);
         }
@@ -260,7 +259,7 @@ static bool other_node(struct command_ctx *ctx, uint64_t *out)
             reply_errorf(ctx->reply, "ERR Unknown node %.*s", ADMIN_QUOTED(ctx->argv[2]));
             return false;
         }
-        ctx->host->member(ctx->host, (uint32_t)at, &member);
+        member = host_member(ctx->host, (uint32_t)at);
     }
     *out = member.is_self ? 0 : member.number;
     return true;

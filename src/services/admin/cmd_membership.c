@@ -42,7 +42,7 @@ static void change_reply(struct command_ctx *ctx, enum host_change change, struc
 /* False: the command is left to the leader of the cluster, who answers. */
 static bool is_decided_here(struct command_ctx *ctx)
 {
-    bool is_here = ctx->host->leads_cluster(ctx->host);
+    bool is_here = ctx->host->control->leads_cluster(ctx->host->cluster);
     ctx->wait = is_here ? COMMAND_WAIT_NONE : COMMAND_WAIT_LEADER;
     return is_here;
 }
@@ -62,7 +62,7 @@ static bool names_this_node(struct command_ctx *ctx)
     struct host_member member = { .is_self = false };
     int32_t at = admin_member_find(ctx->host, ctx->argv[2]);
     if (at >= 0) {
-        ctx->host->member(ctx->host, (uint32_t)at, &member);
+        member = host_member(ctx->host, (uint32_t)at);
     }
     return member.is_self;
 }
@@ -73,7 +73,7 @@ void cluster_forget_command(struct command_ctx *ctx)
     struct host *host = ctx->host;
     struct buffer error = { 0 };
     bool is_asked_here = ctx->conn != NULL;
-    if (is_asked_here && host->member_count(host) < 2) {
+    if (is_asked_here && host_member_count(host) < 2) {
         cluster_by_itself_command(ctx);
         return;
     }
@@ -85,7 +85,7 @@ void cluster_forget_command(struct command_ctx *ctx)
     if (at < 0) {
         return;
     }
-    change_reply(ctx, host->forget(host, (uint32_t)at, &error), &error);
+    change_reply(ctx, host->control->forget(host->cluster, (uint32_t)at, &error), &error);
 }
 
 /* CLUSTER DRAIN node [CANCEL]: what it leads and holds moves away; then it leaves. */
@@ -102,11 +102,12 @@ void cluster_drain_command(struct command_ctx *ctx)
     if (at < 0) {
         return;
     }
-    if (host->member_count(host) < 2) {
+    if (host_member_count(host) < 2) {
         reply_error(ctx->reply, "ERR no other node could take over; add one first");
         return;
     }
-    change_reply(ctx, host->drain(host, (uint32_t)at, is_cancelled, &error), &error);
+    change_reply(ctx, host->control->drain(host->cluster, (uint32_t)at, is_cancelled, &error),
+                 &error);
 }
 
 /* CLUSTER RECOVER [node ...]: their disks are lost for good.  It needs no leader. */
@@ -123,9 +124,9 @@ void cluster_recover_command(struct command_ctx *ctx)
         }
         node_set_add(&lost, (uint32_t)at);
     }
-    if (host->member_count(host) < 2) {
+    if (host_member_count(host) < 2) {
         reply_error(ctx->reply, "ERR a standalone node has no majority to recover");
-    } else if (host->recover(host, &lost, &error) == HOST_CHANGE_OK) {
+    } else if (host->control->recover(host->cluster, &lost, &error)) {
         ctx->wait = COMMAND_WAIT_RECOVER;
     } else {
         change_reply(ctx, HOST_CHANGE_REFUSED, &error);
@@ -158,12 +159,12 @@ void cluster_meet_command(struct command_ctx *ctx)
     }
     (void)snprintf(seed, sizeof(seed), is_v6 ? "[%.*s]:%u" : "%.*s:%u", (int)ctx->argv[2].size,
                    ctx->argv[2].data, (unsigned)cluster_port);
-    if (host->member_count(host) > 1) {
+    if (host_member_count(host) > 1) {
         reply_error(ctx->reply, "ERR this node is a member of a cluster already: start another one "
                                 "with --seed");
         return;
     }
-    if (host->meet(host, seed, &error) == HOST_CHANGE_OK) {
+    if (host->control->meet(host->cluster, seed, &error) == HOST_CHANGE_OK) {
         reply_ok(ctx->reply);
     } else {
         buffer_append_byte(&error, '\0');
@@ -176,7 +177,7 @@ void cluster_meet_command(struct command_ctx *ctx)
 void cluster_upgrade_command(struct command_ctx *ctx)
 {
     struct buffer error = { 0 };
-    change_reply(ctx, ctx->host->upgrade(ctx->host, &error), &error);
+    change_reply(ctx, ctx->host->control->upgrade(ctx->host->cluster, &error), &error);
 }
 
 /* ── what all nodes agree on ─────────────────────────────────────────────────────────────────── */
@@ -195,15 +196,15 @@ void admin_settings_get(struct command_ctx *ctx)
 {
     struct host *host = ctx->host;
     uint32_t matches = 0;
-    for (uint32_t i = 0; host->setting_name(host, i) != NULL; i++) {
-        matches += is_asked_for(ctx, host->setting_name(host, i));
+    for (uint32_t i = 0; host->control->setting_name(i) != NULL; i++) {
+        matches += is_asked_for(ctx, host->control->setting_name(i));
     }
     reply_map(ctx->reply, matches);
-    for (uint32_t i = 0; host->setting_name(host, i) != NULL; i++) {
-        const char *name = host->setting_name(host, i);
+    for (uint32_t i = 0; host->control->setting_name(i) != NULL; i++) {
+        const char *name = host->control->setting_name(i);
         struct buffer value = { 0 };
         if (is_asked_for(ctx, name)) {
-            host->setting_get(host, i, &value);
+            host->control->setting_get(host->cluster, i, &value);
             reply_text(ctx->reply, name);
             reply_bulk(ctx->reply, buffer_slice(&value));
             buffer_free(&value);
@@ -220,5 +221,7 @@ void admin_settings_set(struct command_ctx *ctx)
     if (!is_decided_here(ctx)) {
         return;
     }
-    change_reply(ctx, host->settings_set(host, ctx->argv + 3, ctx->argc - 3, &error), &error);
+    change_reply(ctx,
+                 host->control->settings_set(host->cluster, ctx->argv + 3, ctx->argc - 3, &error),
+                 &error);
 }

@@ -11,8 +11,7 @@ static void members_reply(struct reply *reply, struct host *host, const char *na
     reply_text(reply, name);
     reply_array(reply, count);
     for (uint32_t i = 0; i < count; i++) {
-        struct host_member member = { .is_self = false };
-        host->member(host, members[i], &member);
+        struct host_member member = host_member(host, members[i]);
         reply_text(reply, member.id);
     }
 }
@@ -55,8 +54,8 @@ void migrate_command(struct command_ctx *ctx)
         reply_error(reply, "ERR only MIGRATE STATUS is supported; partitions move automatically");
         return;
     }
-    host->moves(host, &moves);
-    for (uint32_t at = 0; host->move_next(host, &at, &move);) {
+    host->control->moves(host->cluster, &moves);
+    for (uint32_t at = 0; host->control->move_next(host->cluster, &at, &move);) {
         count++;
     }
     reply_map(reply, 7);
@@ -67,7 +66,7 @@ void migrate_command(struct command_ctx *ctx)
     time_left_reply(reply, &moves);
     reply_text(reply, "moves");
     reply_map(reply, count);
-    for (uint32_t at = 0; host->move_next(host, &at, &move);) {
+    for (uint32_t at = 0; host->control->move_next(host->cluster, &at, &move);) {
         move_reply(reply, host, &move);
     }
     reply_field_text(reply, "waiting_for", moves.waiting_for);
@@ -78,8 +77,8 @@ void rebalance_command(struct command_ctx *ctx)
 {
     struct host *host = ctx->host;
     struct host_moves moves = { .running = 0 };
-    uint32_t leaders = host->rebalance(host);
-    host->moves(host, &moves);
+    uint32_t leaders = host->control->rebalance(host->cluster);
+    host->control->moves(host->cluster, &moves);
     reply_map(ctx->reply, 2);
     reply_field_integer(ctx->reply, "leaders", leaders);
     reply_field_integer(ctx->reply, "moves", moves.running + moves.waiting);

@@ -122,7 +122,7 @@ static void open_reply(struct command_ctx *ctx, const struct slice *id, int64_t 
         return;
     }
     struct conn_info *info = conn_info(ctx->conn);
-    struct gap *gap = ctx->host->psync_open(ctx->host, ctx->conn, id, next);
+    struct gap *gap = ctx->host->stream.psync_open(ctx->host->stream.psync, ctx->conn, id, next);
     if (gap == NULL) {
         reply_error(ctx->reply, info->handshake.is_rdb_only
                                     ? "BUSY too many RDB files are being sent; retry later"

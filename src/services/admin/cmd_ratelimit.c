@@ -21,9 +21,9 @@ static uint64_t option_of(struct host *host, const char *option)
     struct buffer value = { 0 };
     uint64_t count = 0;
     const char *name = NULL;
-    for (uint32_t i = 0; (name = host->config_name(host, i)) != NULL; i++) {
+    for (uint32_t i = 0; (name = host->options.name(i)) != NULL; i++) {
         if (strcmp(name, option) == 0) {
-            host->config_get(host, i, &value);
+            host->options.get(host->options.config, i, &value);
         }
     }
     bool is_number = text_to_u64(buffer_slice(&value), &count);
@@ -33,8 +33,7 @@ static uint64_t option_of(struct host *host, const char *option)
 
 static void show(struct command_ctx *ctx)
 {
-    struct host_facts facts;
-    ctx->host->facts(ctx->host, &facts);
+    struct host_facts facts = host_facts(ctx->host);
     reply_map(ctx->reply, ARRAY_COUNT(limits) + 1);
     for (uint32_t i = 0; i < ARRAY_COUNT(limits); i++) {
         reply_field_integer(ctx->reply, limits[i].word, option_of(ctx->host, limits[i].option));
@@ -53,7 +52,7 @@ void ratelimit_command(struct command_ctx *ctx)
         if (admin_word(ctx, 1, limits[i].word)) {
             struct slice pair[] = { slice_from(limits[i].option), ctx->argv[2] };
             struct buffer error = { 0 };
-            if (ctx->host->config_set(ctx->host, pair, 2, &error) < 0) {
+            if (ctx->host->options.set(ctx->host, pair, 2, &error) < 0) {
                 buffer_append_byte(&error, '\0');
                 reply_error(ctx->reply, error.data);
             } else {

@@ -97,17 +97,16 @@ static uint32_t count_of(const struct view *view, enum part part)
 static void view_take(const struct command_ctx *ctx, struct view *view)
 {
     struct host *host = ctx->host;
-    struct host_partition first;
-    host->partition(host, 0, &first);
+    struct host_partition first = host_partition(host, 0);
     *view = (struct view){ .master = UINT32_MAX,
                            .term = first.term,
                            .names_tls = sentinel_names_tls(ctx->conn),
                            .came_by = conn_port_kind(ctx->conn) };
     view->has_one_address = feature_is_on(host->keyspace->cluster_version, FEATURE_ONE_ADDRESS);
-    uint32_t count = host->member_count(host);
+    uint32_t count = host_member_count(host);
     for (uint32_t at = 0; at < count && view->count < HOST_REPLICAS_MAX; at++) {
         struct host_member *member = &view->members[view->count];
-        host->member(host, at, member);
+        *member = host_member(host, at);
         view->self = member->is_self ? view->count : view->self;
         if ((int32_t)at == first.leader && member->is_linked) {
             view->master = view->count;
@@ -137,7 +136,7 @@ static void view_take(const struct command_ctx *ctx, struct view *view)
 
 static bool is_ours(const struct command_ctx *ctx)
 {
-    return slice_equal(ctx->argv[2], slice_from(ctx->host->sentinel_master_name));
+    return slice_equal(ctx->argv[2], slice_from(ctx->host->options.sentinel_master_name));
 }
 
 /* False when the error has been written. */
@@ -184,7 +183,7 @@ static void reply_master(struct command_ctx *ctx, const struct view *view)
 {
     struct reply *reply = ctx->reply;
     instance_begin(reply, &view->members[view->master], port_of(view, view->master, PART_MASTER),
-                   ctx->host->sentinel_master_name,
+                   ctx->host->options.sentinel_master_name,
                    view->is_down ? "s_down,o_down,master" : "master", 5);
     reply_field_text(reply, "role-reported", "master");
     field_number(reply, "config-epoch", view->term);
@@ -364,7 +363,7 @@ void sentinel_info(const struct command_ctx *ctx, struct buffer *out)
     struct view view;
     view_take(ctx, &view);
     buffer_printf(out, "master0:name=%s,status=%s,address=%s:%u,slaves=%u,sentinels=%u\r\n",
-                  ctx->host->sentinel_master_name, view.is_down ? "odown" : "ok",
+                  ctx->host->options.sentinel_master_name, view.is_down ? "odown" : "ok",
                   view.members[view.master].host, port_of(&view, view.master, PART_MASTER),
                   count_of(&view, PART_REPLICA), count_of(&view, PART_SENTINEL) + 1);
 }

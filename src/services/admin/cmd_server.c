@@ -31,8 +31,7 @@ void time_command(struct command_ctx *ctx)
 
 void lastsave_command(struct command_ctx *ctx)
 {
-    struct host_facts facts = { .now_ms = 0 };
-    ctx->host->facts(ctx->host, &facts);
+    struct host_facts facts = host_facts(ctx->host);
     reply_integer(ctx->reply, (int64_t)(facts.snapshot_last_ms / 1000));
 }
 
@@ -48,8 +47,7 @@ void save_command(struct command_ctx *ctx)
 void bgsave_command(struct command_ctx *ctx)
 {
     if (ctx->argc == 2 && admin_word(ctx, 1, "cancel")) {
-        struct host_facts facts = { .now_ms = 0 };
-        ctx->host->facts(ctx->host, &facts);
+        struct host_facts facts = host_facts(ctx->host);
         reply_error(ctx->reply,
                     facts.snapshot_running
                         ? "ERR a snapshot cannot be cancelled: log compaction needs it"
@@ -88,18 +86,15 @@ static bool snapshot_begin(struct command_ctx *ctx, const char *busy)
 void shutdown_command(struct command_ctx *ctx)
 {
     enum host_shutdown how = HOST_SHUTDOWN_DEFAULT;
-    bool now = false;
     bool abort = false;
     for (uint32_t i = 1; i < ctx->argc; i++) {
         if (admin_word(ctx, i, "nosave") && how != HOST_SHUTDOWN_SAVE) {
             how = HOST_SHUTDOWN_NOSAVE;
         } else if (admin_word(ctx, i, "save") && how != HOST_SHUTDOWN_NOSAVE) {
             how = HOST_SHUTDOWN_SAVE;
-        } else if (admin_word(ctx, i, "now")) {
-            now = true;
         } else if (admin_word(ctx, i, "abort")) {
             abort = true;
-        } else if (!admin_word(ctx, i, "force")) {
+        } else if (!admin_word(ctx, i, "force") && !admin_word(ctx, i, "now")) {
             reply_syntax_error(ctx->reply);
             return;
         }
@@ -108,7 +103,7 @@ void shutdown_command(struct command_ctx *ctx)
         reply_syntax_error(ctx->reply);
     } else if (abort) {
         reply_error(ctx->reply, "ERR No shutdown in progress.");
-    } else if (ctx->host->shutdown(ctx->host, how, now) < 0) {
+    } else if (ctx->host->shutdown(ctx->host, how) < 0) {
         reply_error(ctx->reply, "ERR Errors trying to SHUTDOWN. Check logs.");
     } else {
         reply_ok(ctx->reply);
@@ -134,7 +129,7 @@ void wait_command(struct command_ctx *ctx)
     if (!admin_integer(ctx, 1, &replicas) || !admin_timeout(ctx, 2, &timeout_ms)) {
         return;
     }
-    if (ctx->host->member_count(ctx->host) < 2) {
+    if (host_member_count(ctx->host) < 2) {
         reply_integer(ctx->reply, 0);
         return;
     }
@@ -166,10 +161,9 @@ void waitaof_command(struct command_ctx *ctx)
                                 "disabled.");
         return;
     }
-    struct host_facts facts = { .now_ms = 0 };
-    ctx->host->facts(ctx->host, &facts);
+    struct host_facts facts = host_facts(ctx->host);
     bool is_synced = has_log && admin_synced_sequence(&facts) == facts.aof_sequence;
-    bool has_replicas = has_log && ctx->host->member_count(ctx->host) > 1;
+    bool has_replicas = has_log && host_member_count(ctx->host) > 1;
     ctx->wait_replicas = has_replicas ? replicas_of(replicas) : 0;
     if ((local == 0 || is_synced) && ctx->wait_replicas == 0) {
         admin_reply_sync(ctx->reply, is_synced);
@@ -234,8 +228,7 @@ void lolwut_command(struct command_ctx *ctx)
         }
         buffer_append_byte(&text, '\n');
     }
-    struct host_facts facts = { .version = "" };
-    ctx->host->facts(ctx->host, &facts);
+    struct host_facts facts = host_facts(ctx->host);
     buffer_printf(&text, "\nThe lights of a small city. minidb ver. %s\n", facts.version);
     reply_verbatim_buffer(ctx->reply, &text);
 }

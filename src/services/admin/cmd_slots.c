@@ -70,7 +70,7 @@ void cluster_by_itself_command(struct command_ctx *ctx)
 static void set_read_only(struct command_ctx *ctx, bool is_read_only)
 {
     if (is_on_slot_port(ctx)) {
-        conn_info(ctx->conn)->read_only = is_read_only;
+        conn_info(ctx->conn)->settings.read_only = is_read_only;
         reply_ok(ctx->reply);
     }
 }
@@ -351,7 +351,7 @@ static void walk_begin(struct slot_walk *walk, const struct command_ctx *ctx, ui
     const struct keyspace *keyspace = ctx->host->keyspace;
     walk->kv = keyspace->partitions[slot >> keyspace->slot_shift];
     walk->slot = slot;
-    walk->database = conn_info(ctx->conn)->database;
+    walk->database = conn_info(ctx->conn)->settings.database;
     walk->now_ms = ctx->now_ms;
     walk->position = 0;
     walk->found_count = 0;
@@ -434,7 +434,7 @@ void cluster_getkeysinslot_command(struct command_ctx *ctx)
  * may run on any node: it gets the same. */
 static bool is_on_slot_port(struct command_ctx *ctx)
 {
-    bool is_on = ctx->conn != NULL && conn_info(ctx->conn)->by_slots;
+    bool is_on = conn_port_kind(ctx->conn) == PORT_SLOTS;
     if (!is_on) {
         reply_error(ctx->reply, "ERR This instance has cluster support disabled");
     }
@@ -467,8 +467,7 @@ static void host_from_connection(struct command_ctx *ctx, struct host_member *se
 
 static void map_partition(struct slot_map *map, struct host *host, uint32_t at)
 {
-    struct host_partition found = { .leader = -1 };
-    host->partition(host, at, &found);
+    struct host_partition found = host_partition(host, at);
     bool is_led = found.leader >= 0 && (uint32_t)found.leader < map->count;
     map->unled += !is_led;
     bool is_shown_leader = is_led && map->members[found.leader].slot_port != 0;
@@ -522,12 +521,12 @@ static struct slot_map *map_new(struct command_ctx *ctx)
     struct slot_map *map =
         mem_zalloc(sizeof(*map) + host->keyspace->count * sizeof(map->replicas[0]));
     map->keyspace = host->keyspace;
-    map->count = host->member_count(host);
+    map->count = host_member_count(host);
     map->partitions = host->keyspace->count;
     ASSERT(map->count >= 1 && map->count <= MEMBERS_MAX);
     for (uint32_t i = 0; i < map->count; i++) {
         struct host_member *member = &map->members[i];
-        host->member(host, i, member);
+        *member = host_member(host, i);
         if (member->is_self) {
             map->self = i;
             host_from_connection(ctx, member);
@@ -537,7 +536,7 @@ static struct slot_map *map_new(struct command_ctx *ctx)
     for (uint32_t at = 0; at < map->partitions; at++) {
         map_partition(map, host, at);
     }
-    map_replicas(map, /* has_one_master= */ host->slots_per_node);
+    map_replicas(map, /* has_one_master= */ host->options.slots_per_node);
     return map;
 }
 
@@ -555,7 +554,7 @@ bool slots_master(struct command_ctx *ctx, struct master_address *out)
 void slots_counted(struct command_ctx *ctx, bool *out)
 {
     struct slot_map *map = map_new(ctx);
-    uint32_t master = ctx->host->slots_per_node ? map->masters[map->self] : map->self;
+    uint32_t master = ctx->host->options.slots_per_node ? map->masters[map->self] : map->self;
     for (uint32_t at = 0; at < map->partitions; at++) {
         out[at] = map->owners[at] == master;
     }

@@ -44,8 +44,7 @@ static bool read_node(struct command_ctx *ctx, uint32_t at, uint64_t *out)
                      ADMIN_QUOTED(ctx->argv[at]));
         return false;
     }
-    struct host_member member = { .is_self = false };
-    ctx->host->member(ctx->host, (uint32_t)found, &member);
+    struct host_member member = host_member(ctx->host, (uint32_t)found);
     *out = member.number;
     return true;
 }
@@ -109,10 +108,9 @@ void merkle_diff_command(struct command_ctx *ctx)
 /* The id of a member by its number; "": it has left. */
 static void reply_node(struct reply *reply, struct host *host, uint64_t number)
 {
-    struct host_member member = { .is_self = false };
-    uint32_t count = host->member_count(host);
+    uint32_t count = host_member_count(host);
     for (uint32_t i = 0; i < count; i++) {
-        host->member(host, i, &member);
+        struct host_member member = host_member(host, i);
         if (member.number == number || number == 0) {
             reply_text(reply, member.id);
             return;

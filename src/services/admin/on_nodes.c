@@ -73,8 +73,7 @@ static void clause_remove(struct command_ctx *ctx, uint32_t at)
 
 static bool is_loading(struct host *host)
 {
-    struct host_facts facts = { .loading = false };
-    host->facts(host, &facts);
+    struct host_facts facts = host_facts(host);
     return facts.loading;
 }
 
@@ -91,7 +90,7 @@ bool on_applies(struct host *host, const struct command *command, uint32_t argc,
                 const struct slice *argv)
 {
     return on_is_named(command, argc, argv) ||
-           (command->run == client_list_command && host->lists_all_clients &&
+           (command->run == client_list_command && host->options.lists_all_clients &&
             !(argc > 2 && slice_equal_nocase(argv[2], "id")) && !is_loading(host));
 }
 
@@ -108,8 +107,7 @@ static bool target_find(struct command_ctx *ctx, struct slice name, struct on_pl
             reply_errorf(ctx->reply, "ERR Unknown node %.*s", ADMIN_QUOTED(name));
             return false;
         }
-        struct host_member member;
-        ctx->host->member(ctx->host, (uint32_t)at, &member);
+        struct host_member member = host_member(ctx->host, (uint32_t)at);
         plan->target = member.is_self ? ON_SELF : ON_MEMBER;
         plan->member = (uint32_t)at;
     }

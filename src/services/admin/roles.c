@@ -19,17 +19,16 @@ bool roles_is_replica(struct command_ctx *ctx, struct master_address *out)
 uint32_t roles_replica_count(struct host *host, uint32_t groups)
 {
     struct node_set alive = { 0 };
-    for (uint32_t i = 0; i < host->member_count(host); i++) {
-        struct host_member member;
-        host->member(host, i, &member);
+    for (uint32_t i = 0; i < host_member_count(host); i++) {
+        struct host_member member = host_member(host, i);
         if (member.is_self || (member.is_linked && strcmp(member.state, "ALIVE") == 0)) {
             node_set_add(&alive, i);
         }
     }
     uint32_t fewest = groups > 0 ? HOST_REPLICAS_MAX : 0;
     for (uint32_t group = 0; group < groups; group++) {
-        struct host_partition first;
-        host->partition(host, group * (host->keyspace->count / groups), &first);
+        struct host_partition first =
+            host_partition(host, group * (host->keyspace->count / groups));
         uint32_t copies = 0;
         for (uint32_t i = 0; i < first.replica_count; i++) {
             /* A learner is still copying, unless it is the second of two nodes. */
@@ -47,13 +46,12 @@ void role_command(struct command_ctx *ctx)
     struct reply *reply = ctx->reply;
     enum port_kind kind = conn_port_kind(ctx->conn);
     struct master_address master;
-    struct host_facts facts = { .now_ms = 0 };
-    ctx->host->facts(ctx->host, &facts);
+    struct host_facts facts = host_facts(ctx->host);
     if (kind == PORT_SENTINEL) {
         reply_array(reply, 2);
         reply_text(reply, "sentinel");
         reply_array(reply, 1);
-        reply_text(reply, ctx->host->sentinel_master_name);
+        reply_text(reply, ctx->host->options.sentinel_master_name);
     } else if (kind == PORT_SLOTS ? slots_master(ctx, &master) : sentinel_master(ctx, &master)) {
         reply_array(reply, 5);
         reply_text(reply, "slave");

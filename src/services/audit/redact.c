@@ -69,11 +69,10 @@ static bool setuser_shows(const struct call *call, uint32_t at, struct slice wor
 
 /* ── CONFIG SET ──────────────────────────────────────────────────────────────────────────────── */
 
-static bool is_listed(struct host *host, const char *(*name_at)(struct host *, uint32_t),
-                      struct slice word)
+static bool is_listed(const char *(*name_at)(uint32_t), struct slice word)
 {
-    for (uint32_t i = 0; name_at(host, i) != NULL; i++) {
-        if (slice_equal_nocase(word, name_at(host, i))) {
+    for (uint32_t i = 0; name_at(i) != NULL; i++) {
+        if (slice_equal_nocase(word, name_at(i))) {
             return true;
         }
     }
@@ -93,7 +92,7 @@ static bool config_shows(struct host *host, const struct call *call, uint32_t at
     if (name_at > first && name_at + 2 == call->argc && slice_equal_nocase(name, "on")) {
         return true;
     }
-    return is_listed(host, is_cluster ? host->setting_name : host->config_name, name) &&
+    return is_listed(is_cluster ? host->control->setting_name : host->options.name, name) &&
            (at == name_at || !(secret_is_option(name) || slice_equal_nocase(name, "user")));
 }
 

@@ -367,7 +367,6 @@ void readcopy_command(struct command_ctx *ctx)
 {
     const struct keyspace *keyspace = ctx->keyspace;
     uint32_t partition = keyspace_partition(keyspace, ctx->argv[1]);
-    struct host_partition copy = { .is_held = false };
     if (readout_is_of_all(ctx->argc, ctx->argv)) {
         (void)args_syntax_error(ctx);
         return;
@@ -375,7 +374,7 @@ void readcopy_command(struct command_ctx *ctx)
     if (readout_prepare(ctx) != 0) {
         return;
     }
-    ctx->host->partition(ctx->host, partition, &copy);
+    struct host_partition copy = host_partition(ctx->host, partition);
     if (!copy.is_held) {
         reply_error(ctx->reply, "NOCOPY this node has no whole copy of the partition");
     } else if (keyspace->groups.context != NULL &&

@@ -319,7 +319,7 @@ static void run_call(lua_State *lua, const struct call *call, struct reply *repl
 void api_count_error(const struct script_engine *engine, struct script_run *run)
 {
     if (run->error_code[0] != '\0') {
-        error_stats_add(engine->node.host->error_stats, slice_from(run->error_code));
+        error_stats_add(&engine->node.host->meter->errors, slice_from(run->error_code));
         run->error_code[0] = '\0';
     }
 }
@@ -331,7 +331,7 @@ static void count_call(const struct script_engine *engine, const struct command 
     if (engine->node.host == NULL) {
         return;
     }
-    struct command_stats *stats = &engine->node.host->command_stats[command->id];
+    struct command_stats *stats = &engine->node.host->meter->commands[command->id];
     stats->calls += has_run;
     stats->failed += has_run && reply->is_error;
     stats->rejected += !has_run;

@@ -31,7 +31,7 @@ struct script_caller script_caller_of(uint32_t argc, const struct slice *argv)
 /* A user who may do everything may have lost that right when its transaction runs. */
 static bool names_user(const struct conn_info *info)
 {
-    return info->is_checked || transaction_is_open(info);
+    return info->login.is_checked || transaction_is_open(info);
 }
 
 static bool names_address(const struct host *host)

@@ -5,8 +5,9 @@
  * exist here and is parsed by nobody is left out rather than invented.  minidb's own sections are
  * Raft, Gossip and Partitions.
  *
- * Read next: host.h (host_facts), cmd_stats.c (the same as a map).
+ * Read next: facts.h, cmd_stats.c (the same as a map).
  */
+#include "base/mem.h"
 #include "base/sort.h"
 #include "network/server/transaction.h"
 #include "services/acl/acl.h"
@@ -149,11 +150,10 @@ static void info_begin(struct info *info, struct command_ctx *ctx)
 {
     struct host *host = ctx->host;
     *info = (struct info){ .ctx = ctx };
-    host->facts(host, &info->facts);
+    info->facts = host_facts(host);
     info->kv = keyspace_stats(host->keyspace);
-    for (uint32_t i = 0; i < host->member_count(host); i++) {
-        struct host_member member = { .is_self = false };
-        host->member(host, i, &member);
+    for (uint32_t i = 0; i < host_member_count(host); i++) {
+        struct host_member member = host_member(host, i);
         if (member.is_self) {
             info->self = member;
             info->self_at = (int32_t)i;
@@ -167,7 +167,7 @@ bool info_waits(struct host *host, struct conn *conn, uint32_t argc, const struc
     for (uint32_t i = 0; conn_is_authenticated(conn) && i < ARRAY_COUNT(info_sections); i++) {
         if (info_sections[i].write == info_keyspace && section_wanted(&ctx, i)) {
             return !on_is_named(command_at(COMMAND_ID_info), argc, argv) &&
-                   host->census_awaits(host, conn);
+                   host->view->census_awaits(host->cluster, conn);
         }
     }
     return false;
@@ -259,9 +259,8 @@ static void info_versions(struct info *info)
     line_text(info, "minidb_cluster_version", version_name(host->keyspace->cluster_version).text);
     line_text(info, "minidb_upgrade", advice != NULL && advice[0] != '\0' ? advice : "none");
     buffer_append_text(&info->text, "minidb_node_versions:");
-    for (uint32_t i = 0; i < host->member_count(host); i++) {
-        struct host_member member = { .is_self = false };
-        host->member(host, i, &member);
+    for (uint32_t i = 0; i < host_member_count(host); i++) {
+        struct host_member member = host_member(host, i);
         buffer_printf(&info->text, "%s%s=%s", i > 0 ? "," : "", member.id,
                       member.version[0] != '\0' ? member.version : "unknown");
     }
@@ -275,7 +274,7 @@ static void info_server(struct info *info)
     line_text(info, "redis_version", REDIS_VERSION);
     line_text(info, "redis_git_sha1", facts->git_revision);
     line_number(info, "redis_git_dirty", 0);
-    line_text(info, "redis_build_id", facts->build_id);
+    line_text(info, "redis_build_id", facts->git_revision);
     line_text(info, "redis_mode", roles_mode(info->ctx->conn));
     line_text(info, "server_name", "minidb");
     info_versions(info);
@@ -284,7 +283,7 @@ static void info_server(struct info *info)
     line_number(info, "arch_bits", 64);
     line_text(info, "monotonic_clock", "POSIX clock_gettime");
     line_text(info, "multiplexing_api", facts->io_backend);
-    line_text(info, "gcc_version", facts->compiler);
+    line_text(info, "gcc_version", __VERSION__);
     line_number(info, "process_id", facts->process_id);
     line_text(info, "process_supervised", facts->is_by_systemd ? "systemd" : "no");
     line_text(info, "run_id", facts->run_id);
@@ -297,7 +296,7 @@ static void info_server(struct info *info)
     line_number(info, "hz", facts->hz);
     line_number(info, "configured_hz", facts->hz);
     line_number(info, "lru_clock", facts->now_ms / 1000 & 0xffffff);
-    line_text(info, "executable", facts->executable);
+    line_text(info, "executable", "minidb");
     line_text(info, "config_file", facts->config_file);
     line_number(info, "io_threads_active", facts->io_threaded_clients > 0);
     line_number(info, "io_threads_started", facts->io_threads);
@@ -353,13 +352,14 @@ static void info_clients(struct info *info)
     uint32_t subscribers = 0;
     struct conn *conn = server_next_conn(server, NULL);
     for (; conn != NULL; conn = server_next_conn(server, conn)) {
-        const struct conn_info *one = conn_info_measured(conn);
+        const struct conn_info *one = conn_info(conn);
+        struct conn_bytes bytes = conn_bytes(conn);
         blocked += one->is_blocked;
         subscribers += subscriber_has_channels(one->subscriber);
         timed += one->is_blocked && one->waiter->has_timeout;
         watching += one->transaction != NULL && one->transaction->keys > 0;
-        input_max = one->queued_input_bytes > input_max ? one->queued_input_bytes : input_max;
-        output_max = one->queued_output_bytes > output_max ? one->queued_output_bytes : output_max;
+        input_max = bytes.input > input_max ? bytes.input : input_max;
+        output_max = bytes.output > output_max ? bytes.output : output_max;
     }
     line_number(info, "connected_clients", stats->clients);
     line_number(info, "cluster_connections", 0);
@@ -390,9 +390,8 @@ static void info_full_nodes(struct info *info)
 {
     struct host *host = info->ctx->host;
     const char *before = "maxmemory_full_nodes:";
-    for (uint32_t i = 0; i < host->member_count(host); i++) {
-        struct host_member member = { .is_self = false };
-        host->member(host, i, &member);
+    for (uint32_t i = 0; i < host_member_count(host); i++) {
+        struct host_member member = host_member(host, i);
         if (member.memory_percent > 100) {
             buffer_printf(&info->text, "%s%s", before, member.id);
             before = ",";
@@ -436,7 +435,7 @@ static void info_memory(struct info *info)
     line_number(info, "mem_clients_normal", server_charged_bytes(stats));
     line_number(info, "mem_aof_buffer", facts->aof_pending_bytes);
     line_number(info, "mem_snapshot_kept", facts->snapshot_kept_bytes);
-    line_text(info, "mem_allocator", facts->allocator);
+    line_text(info, "mem_allocator", mem_allocator_name());
     line_ratio(info, "allocator_frag_ratio", facts->memory_active, facts->memory_used);
     line_number(info, "allocator_frag_bytes", since(facts->memory_active, facts->memory_used));
     line_ratio(info, "allocator_rss_ratio", facts->memory_resident, facts->memory_active);
@@ -544,8 +543,8 @@ static void info_stats(struct info *info)
                "latest_fork_usec total_forks migrate_cached_sockets "
                "slave_expires_tracked_keys unexpected_error_replies io_threaded_reads_processed "
                "io_threaded_writes_processed");
-    line_number(info, "total_error_replies", host->error_stats->total);
-    line_number(info, "acl_access_denied_auth", host->auth_failures);
+    line_number(info, "total_error_replies", host->meter->errors.total);
+    line_number(info, "acl_access_denied_auth", host->acl->auth_failures);
     const uint64_t *denied = host->acl->denials.counts;
     line_number(info, "acl_access_denied_cmd", denied[ACL_DENIED_COMMAND]);
     line_number(info, "acl_access_denied_key",
@@ -604,7 +603,7 @@ static void info_replication(struct info *info)
     line_number(info, "repl_backlog_histlen", 0);
     line_number(info, "psync_replicas", info->facts.psync_replicas);
     if (info->facts.psync_replicas > 0) {
-        info->ctx->host->psync_describe(info->ctx->host, &info->text);
+        info->ctx->host->stream.psync_describe(info->ctx->host->stream.psync, &info->text);
     }
 }
 
@@ -625,7 +624,7 @@ static void info_modules(struct info *info)
 
 static void info_commandstats(struct info *info)
 {
-    const struct command_stats *all = info->ctx->host->command_stats;
+    const struct command_stats *all = info->ctx->host->meter->commands;
     for (uint32_t id = 0; id < command_rows(); id++) {
         const struct command_stats *stats = &all[id];
         if (stats->calls == 0 && stats->rejected == 0 && stats->failed == 0) {
@@ -643,7 +642,7 @@ static void info_commandstats(struct info *info)
 
 static void info_errorstats(struct info *info)
 {
-    const struct error_stats *stats = info->ctx->host->error_stats;
+    const struct error_stats *stats = &info->ctx->host->meter->errors;
     for (uint32_t i = 0; i < stats->count; i++) {
         buffer_printf(&info->text, "errorstat_%s:count=%" PRIu64 "\r\n", stats->words[i].word,
                       stats->words[i].count);
@@ -652,7 +651,7 @@ static void info_errorstats(struct info *info)
 
 static void info_latencystats(struct info *info)
 {
-    const struct command_stats *all = info->ctx->host->command_stats;
+    const struct command_stats *all = info->ctx->host->meter->commands;
     for (uint32_t id = 0; id < command_rows(); id++) {
         if (all[id].calls > 0) {
             buffer_printf(
@@ -666,8 +665,7 @@ static void info_latencystats(struct info *info)
 
 static void info_cluster(struct info *info)
 {
-    line_number(info, "cluster_enabled",
-                info->ctx->conn != NULL && conn_info(info->ctx->conn)->by_slots);
+    line_number(info, "cluster_enabled", conn_port_kind(info->ctx->conn) == PORT_SLOTS);
 }
 
 /* The nodes with replicas that stand still: n2=85,n3=1. */
@@ -676,9 +674,8 @@ static void info_raft_stuck(struct info *info)
     struct host *host = info->ctx->host;
     const char *separator = "";
     buffer_append_text(&info->text, "raft_replicas_stuck:");
-    for (uint32_t i = 0; i < host->member_count(host); i++) {
-        struct host_member member = { .is_self = false };
-        host->member(host, i, &member);
+    for (uint32_t i = 0; i < host_member_count(host); i++) {
+        struct host_member member = host_member(host, i);
         if (member.replicas_stuck > 0) {
             buffer_printf(&info->text, "%s%s=%u", separator, member.id, member.replicas_stuck);
             separator = ",";
@@ -807,14 +804,13 @@ static void info_gossip(struct info *info)
     static const char *const lines[] = { "gossip_members_alive", "gossip_members_suspect",
                                          "gossip_members_dead", "gossip_members_left" };
     uint32_t counts[ARRAY_COUNT(states)] = { 0 };
-    for (uint32_t i = 0; i < host->member_count(host); i++) {
-        struct host_member member = { .is_self = false };
-        host->member(host, i, &member);
+    for (uint32_t i = 0; i < host_member_count(host); i++) {
+        struct host_member member = host_member(host, i);
         for (uint32_t s = 0; s < ARRAY_COUNT(states); s++) {
             counts[s] += strcmp(states[s], member.state) == 0;
         }
     }
-    line_number(info, "gossip_members", host->member_count(host));
+    line_number(info, "gossip_members", host_member_count(host));
     for (uint32_t s = 0; s < ARRAY_COUNT(states); s++) {
         line_number(info, lines[s], counts[s]);
     }
@@ -831,7 +827,7 @@ static void lines_of_share(struct info *info)
     struct host_partition group = { .leader = -1 };
     for (uint32_t at = 0; at < host->keyspace->count; at++) {
         if (at % width == 0) {
-            host->partition(host, at, &group);
+            group = host_partition(host, at);
         }
         for (uint32_t i = 0; i < DATABASES; i++) {
             uint64_t keys = kv_database(host->keyspace->partitions[at], i).keys;
@@ -869,7 +865,7 @@ static struct kv_database database_count(struct host *host, const bool *counted,
     struct kv_database sum = { 0 };
     for (uint32_t i = 0; i < host->keyspace->count; i++) {
         if (counted[i]) {
-            struct kv_database one = host->census_count(host, i, database);
+            struct kv_database one = host->view->census_count(host->cluster, i, database);
             sum.keys += one.keys;
             sum.volatile_keys += one.volatile_keys;
             sum.expire_ms_sum += one.expire_ms_sum;

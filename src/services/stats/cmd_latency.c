@@ -20,7 +20,7 @@ static uint64_t bucket_usec(uint32_t bucket);
 
 void latency_latest_command(struct command_ctx *ctx)
 {
-    const struct latency *latency = ctx->host->latency;
+    const struct latency *latency = &ctx->host->meter->latency;
     reply_array(ctx->reply, latency->count);
     for (uint32_t i = 0; i < latency->count; i++) {
         const struct latency_event *event = &latency->events[i];
@@ -49,7 +49,7 @@ void latency_history_command(struct command_ctx *ctx)
 /* LATENCY RESET [event ...]: answers how many classes were forgotten. */
 void latency_reset_command(struct command_ctx *ctx)
 {
-    struct latency *latency = ctx->host->latency;
+    struct latency *latency = &ctx->host->meter->latency;
     int64_t reset = 0;
     if (ctx->argc == 2) {
         reset = latency->count;
@@ -89,7 +89,7 @@ void latency_graph_command(struct command_ctx *ctx)
 
 void latency_doctor_command(struct command_ctx *ctx)
 {
-    const struct latency *latency = ctx->host->latency;
+    const struct latency *latency = &ctx->host->meter->latency;
     struct buffer text = { 0 };
     if (latency->threshold_ms == 0) {
         buffer_append_text(&text,
@@ -118,7 +118,7 @@ void latency_doctor_command(struct command_ctx *ctx)
 /* LATENCY HISTOGRAM [command ...]: those that were called; unknown names are passed over. */
 void latency_histogram_command(struct command_ctx *ctx)
 {
-    const struct command_stats *stats = ctx->host->command_stats;
+    const struct command_stats *stats = ctx->host->meter->commands;
     bool *is_wanted = mem_zalloc(command_rows() * sizeof(*is_wanted));
     for (uint32_t i = 2; i < ctx->argc; i++) {
         const struct command *command = command_lookup(ctx->argv[i]);
@@ -142,7 +142,7 @@ void latency_histogram_command(struct command_ctx *ctx)
 
 static struct latency_event *event_find(struct command_ctx *ctx, uint32_t at)
 {
-    return latency_event_find(ctx->host->latency, ctx->argv[at].data, ctx->argv[at].size);
+    return latency_event_find(&ctx->host->meter->latency, ctx->argv[at].data, ctx->argv[at].size);
 }
 
 static uint64_t sample_min_ms(const struct latency_event *event)

@@ -11,7 +11,7 @@ static void parts_reply(struct reply *reply, const struct slowlog_entry *entry);
 static void entries_reply(struct command_ctx *ctx,
                           void (*one)(struct reply *reply, const struct slowlog_entry *entry))
 {
-    const struct slowlog *log = ctx->host->slowlog;
+    const struct slowlog *log = &ctx->host->meter->slowlog;
     int64_t wanted = 10;
     if (ctx->argc > 3) {
         reply_syntax_error(ctx->reply);
@@ -41,12 +41,12 @@ void slowlog_parts_command(struct command_ctx *ctx)
 
 void slowlog_len_command(struct command_ctx *ctx)
 {
-    reply_integer(ctx->reply, ctx->host->slowlog->count);
+    reply_integer(ctx->reply, ctx->host->meter->slowlog.count);
 }
 
 void slowlog_reset_command(struct command_ctx *ctx)
 {
-    slowlog_reset(ctx->host->slowlog);
+    slowlog_reset(&ctx->host->meter->slowlog);
     reply_ok(ctx->reply);
 }
 

@@ -21,8 +21,7 @@ void stats_command(struct command_ctx *ctx)
 {
     struct reply *reply = ctx->reply;
     struct host *host = ctx->host;
-    struct host_facts facts = { .now_ms = 0 };
-    host->facts(host, &facts);
+    struct host_facts facts = host_facts(host);
     struct kv_stats kv = keyspace_stats(host->keyspace);
     uint64_t lookups = facts.hits + facts.misses;
     uint64_t uptime_ms = facts.now_ms > facts.started_ms ? facts.now_ms - facts.started_ms : 0;
@@ -39,9 +38,9 @@ void stats_command(struct command_ctx *ctx)
     reply_field_integer(reply, "evicted", facts.evicted);
     reply_field_integer(reply, "commands_processed", facts.commands_processed);
     reply_field_integer(reply, "ops_per_second", facts.ops_per_second);
-    reply_field_integer(reply, "errors", host->error_stats->total);
+    reply_field_integer(reply, "errors", host->meter->errors.total);
     reply_field_integer(reply, "clients", server_stats(host->server)->clients);
-    commands_reply(reply, host->command_stats);
+    commands_reply(reply, host->meter->commands);
     memory_reply(reply, &facts, &kv);
     aof_reply(reply, &facts);
     snapshot_reply(reply, &facts);

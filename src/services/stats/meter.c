@@ -53,7 +53,7 @@ static void note_slow(struct meter *meter, struct slowlog_args *args, struct con
     if (conn != NULL) {
         const struct conn_info *info = conn_info(conn);
         record.address = info->address;
-        record.client_name = buffer_slice(&info->name);
+        record.client_name = buffer_slice(&info->settings.name);
     }
     slowlog_add(&meter->slowlog, &record);
 }

@@ -5,7 +5,7 @@
  * Those with labels follow, each a function.  Labels come from the program's own tables (commands,
  * their groups, states), so their number is bounded.
  *
- * Read next: host.h (host_facts), stats.h.
+ * Read next: facts.h, stats.h.
  */
 #include "services/stats/metrics.h"
 
@@ -349,9 +349,8 @@ static void versions(struct buffer *out, struct host *host)
     heading(out, "upgrade_pending", "gauge", "1: this program has a later cluster version.");
     buffer_printf(out, "minidb_upgrade_pending %d\n", version < VERSION_NEWEST);
     heading(out, "member_info", "gauge", "Always 1: the program that each member last ran.");
-    for (uint32_t i = 0; i < host->member_count(host); i++) {
-        struct host_member member = { .is_self = false };
-        host->member(host, i, &member);
+    for (uint32_t i = 0; i < host_member_count(host); i++) {
+        struct host_member member = host_member(host, i);
         buffer_printf(out, "minidb_member_info{member=\"%s\",version=\"%.*s\"} 1\n", member.id,
                       (int)strcspn(member.version, "\"\\\n"), member.version);
     }
@@ -363,9 +362,8 @@ static void members(struct buffer *out, struct host *host)
     static const char *const names[] = { "alive", "suspect", "dead", "left" };
     uint32_t counts[ARRAY_COUNT(states)] = { 0 };
     struct host_member self = { .is_self = false };
-    for (uint32_t i = 0; i < host->member_count(host); i++) {
-        struct host_member member = { .is_self = false };
-        host->member(host, i, &member);
+    for (uint32_t i = 0; i < host_member_count(host); i++) {
+        struct host_member member = host_member(host, i);
         self = member.is_self ? member : self;
         for (uint32_t s = 0; s < ARRAY_COUNT(states); s++) {
             counts[s] += strcmp(states[s], member.state) == 0;
@@ -385,7 +383,7 @@ static void members(struct buffer *out, struct host *host)
 static void moves(struct buffer *out, struct host *host)
 {
     struct host_moves all = { 0 };
-    host->moves(host, &all);
+    host->control->moves(host->cluster, &all);
     heading(out, "moves", "gauge", "Partitions that are not where they should be.");
     sample(out, "moves", "state", "running", all.running);
     sample(out, "moves", "state", "waiting", all.waiting);
@@ -407,9 +405,9 @@ static void contended(struct buffer *out, const struct host_facts *facts)
 static void slow(struct buffer *out, const struct host *host)
 {
     heading(out, "slow_commands_total", "counter", "Commands that went into SLOWLOG.");
-    buffer_printf(out, "minidb_slow_commands_total %" PRIu64 "\n", host->slowlog->next_id);
+    buffer_printf(out, "minidb_slow_commands_total %" PRIu64 "\n", host->meter->slowlog.next_id);
     heading(out, "auth_failures_total", "counter", "Wrong passwords.");
-    buffer_printf(out, "minidb_auth_failures_total %" PRIu64 "\n", host->auth_failures);
+    buffer_printf(out, "minidb_auth_failures_total %" PRIu64 "\n", host->acl->auth_failures);
     const uint64_t *denied = host->acl->denials.counts;
     heading(out, "acl_denied_total", "counter", "Requests that their user may not send.");
     sample(out, "acl_denied_total", "reason", "command", denied[ACL_DENIED_COMMAND]);
@@ -421,8 +419,7 @@ static void slow(struct buffer *out, const struct host *host)
 
 void metrics_write(struct host *host, struct buffer *out)
 {
-    struct host_facts facts;
-    host->facts(host, &facts);
+    struct host_facts facts = host_facts(host);
     struct kv_stats keys = keyspace_stats(host->keyspace);
     const void *sources[SOURCES] = {
         [FACTS] = &facts, [SERVER] = server_stats(host->server), [KEYS] = &keys
@@ -433,9 +430,9 @@ void metrics_write(struct host *host, struct buffer *out)
     }
     certificates(out, &facts);
     standby(out, host, facts.now_ms);
-    calls(out, host->command_stats);
-    errors(out, host->error_stats);
-    durations(out, host->command_stats);
+    calls(out, host->meter->commands);
+    errors(out, &host->meter->errors);
+    durations(out, host->meter->commands);
     versions(out, host);
     requests(out, host->samples);
     members(out, host);

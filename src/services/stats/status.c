@@ -22,12 +22,11 @@ enum { MOVES_SHOWN = 64, SLOW_SHOWN = 16 };
 
 static void nodes_write(struct reply *reply, struct host *host)
 {
-    uint32_t count = host->member_count(host);
+    uint32_t count = host_member_count(host);
     reply_text(reply, "nodes");
     reply_array(reply, count);
     for (uint32_t i = 0; i < count; i++) {
-        struct host_member member = { .is_self = false };
-        host->member(host, i, &member);
+        struct host_member member = host_member(host, i);
         reply_map(reply, 17);
         reply_field_text(reply, "id", member.id);
         reply_field_text(reply, "address", member.address);
@@ -54,8 +53,7 @@ static void partitions_write(struct reply *reply, struct host *host)
     reply_text(reply, "partitions");
     reply_array(reply, host->keyspace->count);
     for (uint32_t i = 0; i < host->keyspace->count; i++) {
-        struct host_partition partition = { .leader = -1 };
-        host->partition(host, i, &partition);
+        struct host_partition partition = host_partition(host, i);
         reply_array(reply, 3 + 2 * partition.replica_count);
         reply_integer(reply, partition.leader);
         reply_text(reply, partition.state);
@@ -83,7 +81,7 @@ static void moves_write(struct reply *reply, struct host *host)
     struct host_move moves[MOVES_SHOWN];
     uint32_t count = 0;
     uint32_t at = 0;
-    while (count < MOVES_SHOWN && host->move_next(host, &at, &moves[count])) {
+    while (count < MOVES_SHOWN && host->control->move_next(host->cluster, &at, &moves[count])) {
         count++;
     }
     reply_text(reply, "moves");
@@ -146,7 +144,7 @@ static void figures_write(struct reply *reply, struct host *host, const struct h
     struct host_moves moves = { 0 };
     struct kv_stats keys = keyspace_stats(host->keyspace);
     const struct server_stats *server = server_stats(host->server);
-    host->moves(host, &moves);
+    host->control->moves(host->cluster, &moves);
     reply_field_text(reply, "waiting_for", moves.waiting_for);
     const struct {
         const char *name;
@@ -156,7 +154,7 @@ static void figures_write(struct reply *reply, struct host *host, const struct h
         { "bytes_in", server->bytes_in },
         { "bytes_out", server->bytes_out },
         { "clients", server->clients },
-        { "errors", host->error_stats->total },
+        { "errors", host->meter->errors.total },
         { "hits", facts->hits },
         { "misses", facts->misses },
         { "keys", keys.keys },
@@ -197,9 +195,8 @@ static void figures_write(struct reply *reply, struct host *host, const struct h
 
 void status_write(struct host *host, const char *trouble, struct buffer *out)
 {
-    struct host_facts facts;
+    struct host_facts facts = host_facts(host);
     struct reply reply;
-    host->facts(host, &facts);
     reply_begin(&reply, PROTOCOL_JSON, out, slice_make(NULL, 0));
     reply_map(&reply, 16);
     reply_field_text(&reply, "node", facts.node_id);
@@ -217,7 +214,7 @@ void status_write(struct host *host, const char *trouble, struct buffer *out)
     nodes_write(&reply, host);
     partitions_write(&reply, host);
     moves_write(&reply, host);
-    slow_write(&reply, host->slowlog);
+    slow_write(&reply, &host->meter->slowlog);
     contended_write(&reply, &facts);
     figures_write(&reply, host, &facts);
     reply_end(&reply);

@@ -38,7 +38,7 @@ void multi_command(struct command_ctx *ctx)
         return;
     }
     transaction_of(info)->is_open = true;
-    info->transaction->database = info->database;
+    info->transaction->database = info->settings.database;
     reply_ok(ctx->reply);
 }
 

@@ -100,7 +100,7 @@ TEST(a_deferred_request_is_charged_with_its_copies_until_it_is_answered)
     deliver_text(world, socket, "LATER b\n");
     uint64_t waiting = server_stats(world->server)->waiting_bytes;
     CHECK(waiting > 4000 && waiting < 5000);
-    CHECK_EQ(conn_info_measured(conn)->waiting_bytes, waiting);
+    CHECK_EQ(conn_bytes(conn).waiting, waiting);
     CHECK_EQ(server_memory(world->server).request_bytes, waiting - 3000);
     conn_kill(conn);
     CHECK_EQ(server_stats(world->server)->waiting_bytes, waiting);

@@ -21,12 +21,12 @@ TEST(answers_now)
     server_flush(world->server);
     CHECK(sent_is(socket, "$1\r\na\r\n$1\r\nb\r\n$1\r\nc\r\n$1\r\nd\r\n"));
     CHECK(!server_has_work(world->server));
-    const struct conn_info *info = conn_info_measured(conn_of(socket));
+    const struct conn_info *info = conn_info(conn_of(socket));
     CHECK_EQ(info->commands, 4);
     CHECK_EQ(info->bytes_out, socket->sent.size);
     CHECK_EQ(info->protocol, PROTOCOL_RESP2);
     CHECK(strcmp(info->address, "127.0.0.1:5000") == 0);
-    CHECK_EQ(info->queued_input_bytes, 0);
+    CHECK_EQ(conn_bytes(conn_of(socket)).input, 0);
     world_free(world);
 }
 

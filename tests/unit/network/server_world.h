@@ -302,7 +302,7 @@ static void serve_other(struct conn *conn, const struct parsed_request *request)
         reply_text(reply, "never seen");
         conn_kill(conn);
     } else if (slice_equal(request->argv[0], slice_from("AUTH"))) {
-        conn_info(conn)->authenticated = true;
+        conn_info(conn)->login.authenticated = true;
         reply_ok(reply);
     } else {
         reply_errorf(reply, "ERR unknown %u", request->argc);

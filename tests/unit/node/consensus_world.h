@@ -336,7 +336,7 @@ static bool host_has_work(const struct node *node)
 {
     return peers_has_work(node->cluster.peers) || node->cluster.consensus->dirty_count > 0 ||
            snapshot_transfers_has_work(node->cluster.transfers) ||
-           shard_has_discarded(&node->shard);
+           discards_have_work(&node->shard.discards);
 }
 
 static void host_sleep(struct machine *host)
@@ -385,7 +385,7 @@ static void host_turn(struct machine *host)
     shard_apply_committed(shard);
     queues_resume(&node->dispatch);
     snapshot_transfers_step(node->cluster.transfers);
-    shard_reclaim(shard);
+    discards_reclaim(&shard->discards);
     if (host->world->on_turn != NULL) {
         host->world->on_turn(host);
     }

@@ -107,7 +107,7 @@ static void check_quiet(const struct world *world)
         struct transfer_stats stats = snapshot_transfers_stats(node->cluster.transfers);
         CHECK_EQ(stats.fetching, 0);
         CHECK_EQ(stats.sending, 0);
-        CHECK_EQ(node->shard.discarded_count, 0);
+        CHECK_EQ(node->shard.discards.count, 0);
         for (uint32_t g = 0; g < GROUPS; g++) {
             CHECK_EQ(kv_views_count(node->shard.keyspace.partitions[g]), 0);
         }
@@ -644,7 +644,7 @@ TEST(a_view_of_what_was_replaced)
     struct kv_view *view = kv_view_begin(before);
     come_back(world);
     CHECK(shard->keyspace.partitions[0] != before);
-    CHECK_EQ(shard->discarded_count, 1);
+    CHECK_EQ(shard->discards.count, 1);
     while (kv_view_next(view) != NULL) {
         keys--;
     }

@@ -45,25 +45,25 @@ TEST(auth)
     ANSWERS("AUTH default anything", "+OK\r\n");
     ANSWERS("AUTH somebody anything", wrong_password);
     ANSWERS("AUTH a b c", "-ERR syntax error\r\n");
-    f.fake.host.auth_failures = 0;
-    f.fake.host.password = "secret";
-    f.conn->info.authenticated = false;
+    f.fake.host.acl->auth_failures = 0;
+    f.fake.host.acl->password = "secret";
+    f.conn->info.login.authenticated = false;
     static const char *const wrong[] = { "AUTH secre",        "AUTH secret1",
                                          "AUTH ''",           "AUTH Secret",
                                          "AUTH secretsecret", "AUTH default secre",
                                          "AUTH other secret", "AUTH Default secret" };
     for (uint32_t i = 0; i < ARRAY_COUNT(wrong); i++) {
         ANSWERS(wrong[i], wrong_password);
-        CHECK(!f.conn->info.authenticated);
-        CHECK_EQ(f.fake.host.auth_failures, i + 1);
+        CHECK(!f.conn->info.login.authenticated);
+        CHECK_EQ(f.fake.host.acl->auth_failures, i + 1);
     }
     ANSWERS("AUTH secret", "+OK\r\n");
-    CHECK(f.conn->info.authenticated);
-    f.conn->info.authenticated = false;
+    CHECK(f.conn->info.login.authenticated);
+    f.conn->info.login.authenticated = false;
     ANSWERS("AUTH default secret", "+OK\r\n");
-    CHECK(f.conn->info.authenticated);
+    CHECK(f.conn->info.login.authenticated);
     ANSWERS("RESET", "+RESET\r\n");
-    CHECK(!f.conn->info.authenticated);
+    CHECK(!f.conn->info.login.authenticated);
     end(&f);
 }
 
@@ -98,16 +98,16 @@ TEST(hello_logs_in)
 {
     struct fixture f;
     begin(&f);
-    f.fake.host.password = "secret";
-    f.conn->info.authenticated = false;
+    f.fake.host.acl->password = "secret";
+    f.conn->info.login.authenticated = false;
     CONTAINS("HELLO 3", "-NOAUTH HELLO must be called with the client already authenticated");
     CHECK_EQ(f.conn->info.protocol, PROTOCOL_RESP2);
     ANSWERS("HELLO 3 AUTH default wrong SETNAME x", wrong_password);
-    CHECK_EQ(f.conn->info.name.size, 0);
+    CHECK_EQ(f.conn->info.settings.name.size, 0);
     CHECK_EQ(f.conn->info.protocol, PROTOCOL_RESP2);
     CONTAINS("HELLO 3 SETNAME x AUTH default secret", "%8\r\n");
-    CHECK(f.conn->info.authenticated);
-    CHECK_EQ(f.conn->info.name.size, 1);
+    CHECK(f.conn->info.login.authenticated);
+    CHECK_EQ(f.conn->info.settings.name.size, 1);
     end(&f);
 }
 
@@ -132,12 +132,12 @@ TEST(reset_makes_the_connection_new)
     ANSWERS("CLIENT NO-TOUCH on", "+OK\r\n");
     ANSWERS("CONSISTENCY any", "+OK\r\n");
     ANSWERS("CONSISTENCY", "$3\r\nANY\r\n");
-    CHECK(f.conn->info.no_evict && f.conn->info.no_touch);
+    CHECK(f.conn->info.settings.no_evict && f.conn->info.settings.no_touch);
     ANSWERS("RESET", "+RESET\r\n");
-    CHECK(!f.conn->info.no_evict && !f.conn->info.no_touch);
+    CHECK(!f.conn->info.settings.no_evict && !f.conn->info.settings.no_touch);
     CHECK_EQ(f.conn->info.protocol, PROTOCOL_RESP2);
-    CHECK_EQ(f.conn->info.name.size, 0);
-    CHECK(f.conn->info.authenticated);
+    CHECK_EQ(f.conn->info.settings.name.size, 0);
+    CHECK(f.conn->info.login.authenticated);
     ANSWERS("CONSISTENCY", "$6\r\nSTRONG\r\n");
     end(&f);
 }
@@ -146,13 +146,13 @@ TEST(consistency)
 {
     struct fixture f;
     begin(&f);
-    f.fake.host.consistency_default = CONSISTENCY_QUORUM;
+    f.fake.host.options.consistency_default = CONSISTENCY_QUORUM;
     ANSWERS("CONSISTENCY", "$6\r\nQUORUM\r\n");
     ANSWERS("CONSISTENCY all", "+OK\r\n");
     ANSWERS("CONSISTENCY", "$3\r\nALL\r\n");
     ANSWERS("CONSISTENCY weak", "-ERR unknown consistency level, must be ANY, QUORUM, ALL, STRONG "
                                 "or DEFAULT\r\n");
-    CHECK_EQ(f.conn->info.consistency, CONSISTENCY_ALL);
+    CHECK_EQ(f.conn->info.settings.consistency, CONSISTENCY_ALL);
     ANSWERS("CONSISTENCY DEFAULT", "+OK\r\n");
     ANSWERS("CONSISTENCY", "$6\r\nQUORUM\r\n");
     ANSWERS("CONSISTENCY a b", "-ERR wrong number of arguments for 'consistency' command\r\n");
@@ -325,7 +325,7 @@ TEST(config)
     ANSWERS("CONFIG SET timeout 5 maxmemory 7", "+OK\r\n");
     ANSWERS("CONFIG GET timeout", "*2\r\n$7\r\ntimeout\r\n$1\r\n5\r\n");
     ANSWERS("CONFIG REWRITE", "-ERR The server is running without a config file\r\n");
-    f.fake.can_rewrite = true;
+    f.fake.config.can_rewrite = true;
     ANSWERS("CONFIG REWRITE", "+OK\r\n");
     f.conn->info.protocol = PROTOCOL_RESP3;
     ANSWERS("CONFIG GET timeout", "%1\r\n$7\r\ntimeout\r\n$1\r\n5\r\n");
@@ -336,14 +336,14 @@ TEST(config_resetstat)
 {
     struct fixture f;
     begin(&f);
-    command_stats_add(&f.fake.host.command_stats[3], 100, 1);
-    error_stats_add(&f.fake.errors, slice_from("ERR x"));
-    f.fake.host.auth_failures = 3;
+    command_stats_add(&f.fake.host.meter->commands[3], 100, 1);
+    error_stats_add(&f.fake.meter.errors, slice_from("ERR x"));
+    f.fake.host.acl->auth_failures = 3;
     ANSWERS("CONFIG RESETSTAT", "+OK\r\n");
-    CHECK_EQ(f.fake.host.command_stats[3].calls, 0);
-    CHECK_EQ(f.fake.errors.total, 0);
-    CHECK_EQ(f.fake.errors.count, 0);
-    CHECK_EQ(f.fake.host.auth_failures, 0);
+    CHECK_EQ(f.fake.host.meter->commands[3].calls, 0);
+    CHECK_EQ(f.fake.meter.errors.total, 0);
+    CHECK_EQ(f.fake.meter.errors.count, 0);
+    CHECK_EQ(f.fake.host.acl->auth_failures, 0);
     CHECK_EQ(f.fake.stat_resets, 1);
     end(&f);
 }

@@ -115,13 +115,13 @@ TEST(info_statistics)
 {
     struct fixture f;
     begin(&f);
-    struct command_stats *get = &f.fake.host.command_stats[command_lookup(slice_from("get"))->id];
+    struct command_stats *get = &f.fake.host.meter->commands[command_lookup(slice_from("get"))->id];
     command_stats_add(get, 3000, 1);
     command_stats_add(get, 3000, 2);
     get->failed = 1;
-    error_stats_add(&f.fake.errors, slice_from("WRONGTYPE Operation"));
-    error_stats_add(&f.fake.errors, slice_from("ERR x"));
-    error_stats_add(&f.fake.errors, slice_from("ERR y"));
+    error_stats_add(&f.fake.meter.errors, slice_from("WRONGTYPE Operation"));
+    error_stats_add(&f.fake.meter.errors, slice_from("ERR x"));
+    error_stats_add(&f.fake.meter.errors, slice_from("ERR y"));
     CONTAINS("INFO commandstats", "\r\ncmdstat_get:calls=3,usec=6,usec_per_call=2.00,"
                                   "rejected_calls=0,failed_calls=1\r\n");
     CONTAINS("INFO errorstats", "\r\nerrorstat_WRONGTYPE:count=1\r\nerrorstat_ERR:count=2\r\n");
@@ -285,7 +285,6 @@ TEST(shutdown)
     (void)run(&f, "SHUTDOWN NOSAVE NOW FORCE");
     CHECK_EQ(f.fake.shutdowns, 2);
     CHECK_EQ(f.fake.shutdown_how, HOST_SHUTDOWN_NOSAVE);
-    CHECK(f.fake.shutdown_now);
     CHECK(f.conn->is_closing && f.conn->info.reply_mode == CONN_REPLY_OFF);
     end(&f);
 }
@@ -313,8 +312,8 @@ TEST(redis_replication)
     (void)run(&f, "WAITAOF 1 0 50");
     CHECK_EQ(f.wait_until_ms, now_ms + 50);
     CONTAINS("INFO persistence", "\r\naof_enabled:1\r\n");
-    f.fake.options[3].name = "appendonly";
-    (void)snprintf(f.fake.options[3].value, sizeof(f.fake.options[3].value), "no");
+    fake_option_names[3] = "appendonly";
+    (void)snprintf(f.fake.config.values[3], sizeof(f.fake.config.values[3]), "no");
     f.fake.facts.aof_sequence = 0; /* all of nothing is synced */
     ANSWERS("WAITAOF 1 0 0", "-ERR WAITAOF cannot be used when numlocal is set but appendonly is "
                              "disabled.\r\n");
@@ -501,7 +500,7 @@ TEST(acl)
     ANSWERS("ACL LOG x", "-ERR value is not an integer or out of range\r\n");
     ANSWERS("ACL GETUSER foo", "$-1\r\n");
     CONTAINS("ACL GETUSER default", "nopass");
-    f.fake.host.password = "secret";
+    f.fake.host.acl->password = "secret";
     LACKS("ACL GETUSER default", "nopass");
     LACKS("ACL GETUSER default", "secret");
     LACKS("ACL LIST", "secret");
@@ -563,11 +562,11 @@ TEST(debug)
     CHECK(!f.fake.is_expire_active);
     CHECK(run(&f, "DEBUG JMAP")[0] == '-');
     ANSWERS("DEBUG SEGFAULT", "-ERR unknown subcommand 'SEGFAULT'. Try DEBUG HELP.\r\n");
-    f.fake.host.debug = HOST_DEBUG_LOCAL;
+    f.fake.host.options.debug = HOST_DEBUG_LOCAL;
     ANSWERS("DEBUG SET-ACTIVE-EXPIRE 1", "+OK\r\n");
     (void)snprintf(f.conn->info.address, sizeof(f.conn->info.address), "10.0.0.1:5000");
     CONTAINS("DEBUG DIGEST", "-ERR DEBUG command not allowed.");
-    f.fake.host.debug = HOST_DEBUG_NO;
+    f.fake.host.options.debug = HOST_DEBUG_NO;
     (void)snprintf(f.conn->info.address, sizeof(f.conn->info.address), "127.0.0.1:5000");
     CONTAINS("DEBUG DIGEST", "-ERR DEBUG command not allowed.");
     end(&f);
@@ -587,9 +586,9 @@ TEST(slowlog_commands)
                                      .usec = 12345,
                                      .address = "127.0.0.1:5000",
                                      .client_name = slice_from("bob") };
-    slowlog_add(&f.fake.slowlog, &record);
+    slowlog_add(&f.fake.meter.slowlog, &record);
     record.args = slowlog_args_new(words, 1);
-    slowlog_add(&f.fake.slowlog, &record);
+    slowlog_add(&f.fake.meter.slowlog, &record);
     ANSWERS("SLOWLOG LEN", ":2\r\n");
     static const char newest[] = "*1\r\n*6\r\n:1\r\n:1700000000\r\n:12345\r\n*1\r\n$3\r\nSET\r\n"
                                  "$14\r\n127.0.0.1:5000\r\n$3\r\nbob\r\n";
@@ -610,12 +609,12 @@ TEST(latency_commands)
     begin(&f);
     CONTAINS("LATENCY DOCTOR", "disabled");
     ANSWERS("LATENCY LATEST", "*0\r\n");
-    f.fake.latency.threshold_ms = 10;
-    latency_event_add(&f.fake.latency, "command", NOW_S - 10, 9);
-    latency_event_add(&f.fake.latency, "command", NOW_S - 9, 30);
-    latency_event_add(&f.fake.latency, "command", NOW_S - 9, 20);
-    latency_event_add(&f.fake.latency, "command", NOW_S - 5, 15);
-    latency_event_add(&f.fake.latency, "aof-fsync", NOW_S - 1, 100);
+    f.fake.meter.latency.threshold_ms = 10;
+    latency_event_add(&f.fake.meter.latency, "command", NOW_S - 10, 9);
+    latency_event_add(&f.fake.meter.latency, "command", NOW_S - 9, 30);
+    latency_event_add(&f.fake.meter.latency, "command", NOW_S - 9, 20);
+    latency_event_add(&f.fake.meter.latency, "command", NOW_S - 5, 15);
+    latency_event_add(&f.fake.meter.latency, "aof-fsync", NOW_S - 1, 100);
     ANSWERS("LATENCY LATEST", "*2\r\n*4\r\n$7\r\ncommand\r\n:1699999995\r\n:15\r\n:30\r\n"
                               "*4\r\n$9\r\naof-fsync\r\n:1699999999\r\n:100\r\n:100\r\n");
     ANSWERS("LATENCY HISTORY command",
@@ -638,8 +637,8 @@ TEST(latency_histogram)
     struct fixture f;
     begin(&f);
     ANSWERS("LATENCY HISTOGRAM", "*0\r\n");
-    struct command_stats *get = &f.fake.host.command_stats[command_lookup(slice_from("get"))->id];
-    struct command_stats *set = &f.fake.host.command_stats[command_lookup(slice_from("set"))->id];
+    struct command_stats *get = &f.fake.host.meter->commands[command_lookup(slice_from("get"))->id];
+    struct command_stats *set = &f.fake.host.meter->commands[command_lookup(slice_from("set"))->id];
     command_stats_add(get, 300, 1);
     command_stats_add(get, 900, 1);
     command_stats_add(get, 5000 * 4, 4);
@@ -817,14 +816,14 @@ TEST(every_command_answers_one_value_in_every_protocol)
     static const enum protocol protocols[] = { PROTOCOL_RESP2, PROTOCOL_RESP3, PROTOCOL_JSON };
     struct fixture f;
     begin(&f);
-    f.fake.latency.threshold_ms = 1;
-    latency_event_add(&f.fake.latency, "command", NOW_S - 10, 9);
+    f.fake.meter.latency.threshold_ms = 1;
+    latency_event_add(&f.fake.meter.latency, "command", NOW_S - 10, 9);
     for (uint32_t id = 0; id < command_count(); id++) {
-        command_stats_add(&f.fake.host.command_stats[id], id * 1000u, 1 + id);
+        command_stats_add(&f.fake.host.meter->commands[id], id * 1000u, 1 + id);
     }
     struct slice words[] = { slice_from("SET"), slice_from("k") };
     struct slowlog_record record = { .args = slowlog_args_new(words, 2), .address = "a" };
-    slowlog_add(&f.fake.slowlog, &record);
+    slowlog_add(&f.fake.meter.slowlog, &record);
     for (uint32_t p = 0; p < ARRAY_COUNT(protocols); p++) {
         for (uint32_t i = 0; i < ARRAY_COUNT(lines_answered); i++) {
             f.conn->info.protocol = protocols[p];

@@ -30,6 +30,15 @@ struct server {
     struct conn conns[FAKE_CONNS_MAX];
 };
 
+struct cluster {
+    struct fake_host *fake;
+};
+
+struct config {
+    char values[FAKE_OPTIONS_MAX][64];
+    bool can_rewrite;
+};
+
 struct fake_host {
     struct host host;
     struct server server;
@@ -40,14 +49,12 @@ struct fake_host {
     struct host_partition partition;
     struct host_ring_point points[8];
     uint32_t ring_count;
-    struct error_stats errors;
-    struct slowlog slowlog;
+    struct meter meter;
+    struct host_view view;
+    struct host_control control;
+    struct cluster cluster;
+    struct config config;
     struct samples samples;
-    struct latency latency;
-    struct {
-        const char *name;
-        char value[64];
-    } options[FAKE_OPTIONS_MAX];
     enum host_failover failover_result;
     enum host_change change_result;
     const char *change_error;
@@ -59,20 +66,20 @@ struct fake_host {
     uint32_t failover_partition, forgotten, drained;
     bool drain_cancelled;
     int32_t failover_member;
-    bool can_rewrite;
     int snapshot_result, shutdown_result;
     uint32_t snapshots, shutdowns, stat_resets;
     uint64_t times_told;
     enum host_shutdown shutdown_how;
-    bool shutdown_now, pause_writes_only, is_expire_active, is_led_elsewhere;
+    bool pause_writes_only, is_expire_active, is_led_elsewhere;
     uint64_t pause_until_ms, slept_ms;
 };
 
 /* ── server.h ────────────────────────────────────────────────────────────────────────── */
 
-const struct conn_info *conn_info_measured(struct conn *conn)
+struct conn_bytes conn_bytes(const struct conn *conn)
 {
-    return &conn->info;
+    (void)conn;
+    return (struct conn_bytes){ 0 };
 }
 
 bool conn_is_encrypted(const struct conn *conn)
@@ -83,7 +90,7 @@ bool conn_is_encrypted(const struct conn *conn)
 
 uint32_t conn_database(const struct conn *conn)
 {
-    return conn->info.database;
+    return conn->info.settings.database;
 }
 
 struct server *conn_server(struct conn *conn)
@@ -177,14 +184,16 @@ static void fake_stats_reset(struct host *host)
     fake_of(host)->stat_resets++;
 }
 
-static const char *fake_config_name(struct host *host, uint32_t at)
+static const char *fake_option_names[FAKE_OPTIONS_MAX];
+
+static const char *fake_config_name(uint32_t at)
 {
-    return fake_of(host)->options[at].name;
+    return fake_option_names[at];
 }
 
-static void fake_config_get(struct host *host, uint32_t at, struct buffer *out)
+static void fake_config_get(const struct config *config, uint32_t at, struct buffer *out)
 {
-    buffer_append_text(out, fake_of(host)->options[at].value);
+    buffer_append_text(out, config->values[at]);
 }
 
 /* The value "bad" is refused, whatever the option. */
@@ -200,9 +209,9 @@ static int fake_config_set(struct host *host, const struct slice *pairs, uint32_
         }
     }
     for (uint32_t i = 0; i < count; i += 2) {
-        for (uint32_t at = 0; fake_of(host)->options[at].name != NULL; at++) {
-            if (slice_equal_nocase(pairs[i], fake_of(host)->options[at].name)) {
-                (void)snprintf(fake_of(host)->options[at].value, 64, "%.*s", (int)pairs[i + 1].size,
+        for (uint32_t at = 0; fake_option_names[at] != NULL; at++) {
+            if (slice_equal_nocase(pairs[i], fake_option_names[at])) {
+                (void)snprintf(fake_of(host)->config.values[at], 64, "%.*s", (int)pairs[i + 1].size,
                                pairs[i + 1].data);
             }
         }
@@ -210,9 +219,9 @@ static int fake_config_set(struct host *host, const struct slice *pairs, uint32_
     return 0;
 }
 
-static int fake_config_rewrite(struct host *host, struct buffer *error)
+static int fake_config_rewrite(struct config *config, struct buffer *error)
 {
-    if (fake_of(host)->can_rewrite) {
+    if (config->can_rewrite) {
         return 0;
     }
     buffer_append_text(error, "ERR The server is running without a config file");
@@ -225,11 +234,10 @@ static int fake_snapshot_start(struct host *host)
     return fake_of(host)->snapshot_result;
 }
 
-static int fake_shutdown(struct host *host, enum host_shutdown how, bool now)
+static int fake_shutdown(struct host *host, enum host_shutdown how)
 {
     fake_of(host)->shutdowns++;
     fake_of(host)->shutdown_how = how;
-    fake_of(host)->shutdown_now = now;
     return fake_of(host)->shutdown_result;
 }
 
@@ -244,126 +252,120 @@ static void fake_sleep(struct host *host, uint64_t ms)
     fake_of(host)->slept_ms += ms;
 }
 
-static void fake_set_active_expire(struct host *host, bool active)
+static uint32_t fake_member_count(struct cluster *cluster)
 {
-    fake_of(host)->is_expire_active = active;
+    return cluster->fake->member_count;
 }
 
-static uint32_t fake_member_count(struct host *host)
+static void fake_member(struct cluster *cluster, uint32_t at, struct host_member *out)
 {
-    return fake_of(host)->member_count;
+    *out = cluster->fake->members[at];
 }
 
-static void fake_member(struct host *host, uint32_t at, struct host_member *out)
-{
-    *out = fake_of(host)->members[at];
-}
-
-static void fake_partition(struct host *host, uint32_t partition, struct host_partition *out)
+static void fake_partition(struct cluster *cluster, uint32_t partition, struct host_partition *out)
 {
     (void)partition;
-    *out = fake_of(host)->partition;
+    *out = cluster->fake->partition;
 }
 
-static struct kv_database fake_census_count(struct host *host, uint32_t partition,
+static struct kv_database fake_census_count(const struct cluster *cluster, uint32_t partition,
                                             uint32_t database)
 {
-    return kv_database(host->keyspace->partitions[partition], database);
+    return kv_database(cluster->fake->keyspace.partitions[partition], database);
 }
 
-static enum host_failover fake_failover(struct host *host, uint32_t partition, int32_t member)
+static enum host_failover fake_failover(struct cluster *cluster, uint32_t partition, int32_t member)
 {
-    fake_of(host)->failover_partition = partition;
-    fake_of(host)->failover_member = member;
-    return fake_of(host)->failover_result;
+    cluster->fake->failover_partition = partition;
+    cluster->fake->failover_member = member;
+    return cluster->fake->failover_result;
 }
 
-static bool fake_leads_cluster(struct host *host)
+static bool fake_leads_cluster(const struct cluster *cluster)
 {
-    return !fake_of(host)->is_led_elsewhere;
+    return !cluster->fake->is_led_elsewhere;
 }
 
-static enum host_change fake_change(struct host *host, struct buffer *error)
+static enum host_change fake_change(struct cluster *cluster, struct buffer *error)
 {
-    CHECK(fake_leads_cluster(host)); /* changes are decided there alone */
-    if (fake_of(host)->change_result == HOST_CHANGE_REFUSED) {
-        buffer_append_text(error, fake_of(host)->change_error);
+    CHECK(fake_leads_cluster(cluster)); /* changes are decided there alone */
+    if (cluster->fake->change_result == HOST_CHANGE_REFUSED) {
+        buffer_append_text(error, cluster->fake->change_error);
     }
-    return fake_of(host)->change_result;
+    return cluster->fake->change_result;
 }
 
-static enum host_change fake_forget(struct host *host, uint32_t member, struct buffer *error)
+static enum host_change fake_forget(struct cluster *cluster, uint32_t member, struct buffer *error)
 {
-    fake_of(host)->forgotten = member;
-    return fake_change(host, error);
+    cluster->fake->forgotten = member;
+    return fake_change(cluster, error);
 }
 
-static enum host_change fake_drain(struct host *host, uint32_t member, bool is_cancelled,
+static enum host_change fake_drain(struct cluster *cluster, uint32_t member, bool is_cancelled,
                                    struct buffer *error)
 {
-    fake_of(host)->drained = member;
-    fake_of(host)->drain_cancelled = is_cancelled;
-    return fake_change(host, error);
+    cluster->fake->drained = member;
+    cluster->fake->drain_cancelled = is_cancelled;
+    return fake_change(cluster, error);
 }
 
-static enum host_change fake_meet(struct host *host, const char *seed, struct buffer *error)
+static enum host_change fake_meet(struct cluster *cluster, const char *seed, struct buffer *error)
 {
-    (void)snprintf(fake_of(host)->met, sizeof(fake_of(host)->met), "%s", seed);
-    return fake_change(host, error);
+    (void)snprintf(cluster->fake->met, sizeof(cluster->fake->met), "%s", seed);
+    return fake_change(cluster, error);
 }
 
-static bool fake_move_next(struct host *host, uint32_t *at, struct host_move *out)
+static bool fake_move_next(struct cluster *cluster, uint32_t *at, struct host_move *out)
 {
-    *out = fake_of(host)->move;
+    *out = cluster->fake->move;
     out->partition += *at;
     (void)snprintf(out->name, sizeof(out->name), "%u", out->partition);
-    return (*at)++ < fake_of(host)->move_count;
+    return (*at)++ < cluster->fake->move_count;
 }
 
-static void fake_moves(struct host *host, struct host_moves *out)
+static void fake_moves(struct cluster *cluster, struct host_moves *out)
 {
-    *out = fake_of(host)->moves;
+    *out = cluster->fake->moves;
 }
 
-static uint32_t fake_rebalance(struct host *host)
+static uint32_t fake_rebalance(struct cluster *cluster)
 {
-    (void)host;
+    (void)cluster;
     return 7;
 }
 
-static const char *fake_setting_name(struct host *host, uint32_t at)
+static const char *fake_setting_name(uint32_t at)
 {
-    (void)host;
     static const char *const names[] = { "apples", "pears", NULL };
     return names[at];
 }
 
-static void fake_setting_get(struct host *host, uint32_t at, struct buffer *out)
+static void fake_setting_get(struct cluster *cluster, uint32_t at, struct buffer *out)
 {
-    buffer_printf(out, "%llu", (unsigned long long)fake_of(host)->settings[at]);
+    buffer_printf(out, "%llu", (unsigned long long)cluster->fake->settings[at]);
 }
 
-static enum host_change fake_settings_set(struct host *host, const struct slice *pairs,
+static enum host_change fake_settings_set(struct cluster *cluster, const struct slice *pairs,
                                           uint32_t count, struct buffer *error)
 {
-    fake_of(host)->settings[0] = count;
-    fake_of(host)->settings[1] = pairs[count - 1].size;
-    return fake_change(host, error);
+    cluster->fake->settings[0] = count;
+    cluster->fake->settings[1] = pairs[count - 1].size;
+    return fake_change(cluster, error);
 }
 
-static void fake_report(struct host *host, struct buffer *out)
+static void fake_report(const struct cluster *cluster, struct buffer *out)
 {
-    buffer_printf(out, "partitions %u\n", host->keyspace->count);
+    buffer_printf(out, "partitions %u\n", cluster->fake->keyspace.count);
 }
 
-static uint32_t fake_ring_count(struct host *host)
+static uint32_t fake_ring_count(struct cluster *cluster)
 {
-    return fake_of(host)->ring_count;
+    return cluster->fake->ring_count;
 }
 
-static void fake_ring_point(struct host *host, uint32_t at, struct host_ring_point *out)
+static void fake_ring_point(struct cluster *cluster, uint32_t at, struct host_ring_point *out)
 {
-    *out = fake_of(host)->points[at];
+    *out = cluster->fake->points[at];
 }
 
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
@@ -375,7 +377,7 @@ static inline struct conn *fake_conn_add(struct fake_host *fake, uint32_t at)
     *conn = (struct conn){ .is_live = true, .server = &fake->server };
     conn->info.id = at + 1;
     conn->info.protocol = PROTOCOL_RESP2;
-    conn->info.authenticated = true;
+    conn->info.login.authenticated = true;
     conn->info.created_ms = fake->facts.now_ms - 5000;
     conn->info.active_ms = fake->facts.now_ms;
     conn->info.descriptor = (int)at + 8;
@@ -384,46 +386,47 @@ static inline struct conn *fake_conn_add(struct fake_host *fake, uint32_t at)
     return conn;
 }
 
-static inline void fake_host_functions(struct host *host)
+static inline void fake_host_functions(struct fake_host *fake)
 {
+    struct host *host = &fake->host;
     host->facts = fake_facts;
     host->time_us = fake_time_us;
     host->stats_reset = fake_stats_reset;
-    host->config_name = fake_config_name;
-    host->config_get = fake_config_get;
-    host->config_set = fake_config_set;
-    host->config_rewrite = fake_config_rewrite;
+    host->options.name = fake_config_name;
+    host->options.get = fake_config_get;
+    host->options.set = fake_config_set;
+    host->options.rewrite = fake_config_rewrite;
     host->snapshot_start = fake_snapshot_start;
     host->shutdown = fake_shutdown;
     host->pause = fake_pause;
     host->sleep = fake_sleep;
-    host->set_active_expire = fake_set_active_expire;
-    host->member_count = fake_member_count;
-    host->member = fake_member;
-    host->partition = fake_partition;
-    host->census_count = fake_census_count;
-    host->failover = fake_failover;
-    host->leads_cluster = fake_leads_cluster;
-    host->forget = fake_forget;
-    host->drain = fake_drain;
-    host->meet = fake_meet;
-    host->upgrade = fake_change;
-    host->move_next = fake_move_next;
-    host->moves = fake_moves;
-    host->rebalance = fake_rebalance;
-    host->setting_name = fake_setting_name;
-    host->setting_get = fake_setting_get;
-    host->settings_set = fake_settings_set;
-    host->report = fake_report;
-    host->ring_count = fake_ring_count;
-    host->ring_point = fake_ring_point;
+    host->is_expiry_active = &fake->is_expire_active;
+    fake->view.member_count = fake_member_count;
+    fake->view.member = fake_member;
+    fake->view.partition = fake_partition;
+    fake->view.census_count = fake_census_count;
+    fake->control.failover = fake_failover;
+    fake->control.leads_cluster = fake_leads_cluster;
+    fake->control.forget = fake_forget;
+    fake->control.drain = fake_drain;
+    fake->control.meet = fake_meet;
+    fake->control.upgrade = fake_change;
+    fake->control.move_next = fake_move_next;
+    fake->control.moves = fake_moves;
+    fake->control.rebalance = fake_rebalance;
+    fake->control.setting_name = fake_setting_name;
+    fake->control.setting_get = fake_setting_get;
+    fake->control.settings_set = fake_settings_set;
+    fake->view.report = fake_report;
+    fake->view.ring_count = fake_ring_count;
+    fake->view.ring_point = fake_ring_point;
 }
 
 static inline void fake_option_add(struct fake_host *fake, uint32_t at, const char *name,
                                    const char *value)
 {
-    fake->options[at].name = name;
-    (void)snprintf(fake->options[at].value, sizeof(fake->options[at].value), "%s", value);
+    fake_option_names[at] = name;
+    (void)snprintf(fake->config.values[at], sizeof(fake->config.values[at]), "%s", value);
 }
 
 static inline struct host_facts fake_facts_make(uint64_t now_ms)
@@ -433,7 +436,6 @@ static inline struct host_facts fake_facts_make(uint64_t now_ms)
         .started_ms = now_ms - 90061000,
         .version = "0.1.0",
         .git_revision = "abcdef",
-        .build_id = "build",
         .node_id = "node1",
         .run_id = "1b8e2f7601b7d66c5d234706e2ee75b0593f26f9",
         .io_backend = "epoll",
@@ -458,7 +460,9 @@ static inline void fake_host_init(struct fake_host *fake, uint64_t now_ms)
                                 .is_expire_active = true,
                                 .failover_result = HOST_FAILOVER_LONE };
     keyspace_init(&fake->keyspace, PARTITIONS_MIN, 7);
-    slowlog_init(&fake->slowlog, 10000, 128);
+    meter_init(&fake->meter, 10000, 128, 0);
+    fake->cluster.fake = fake;
+    memset(fake_option_names, 0, sizeof(fake_option_names));
     fake->facts = fake_facts_make(now_ms);
     fake->members[0] = (struct host_member){
         .id = "node1",
@@ -492,18 +496,19 @@ static inline void fake_host_init(struct fake_host *fake, uint64_t now_ms)
         .node = fake,
         .keyspace = &fake->keyspace,
         .server = &fake->server,
-        .command_stats = mem_zalloc(command_rows() * sizeof(struct command_stats)),
-        .error_stats = &fake->errors,
+        .meter = &fake->meter,
+        .cluster = &fake->cluster,
+        .view = &fake->view,
+        .control = &fake->control,
+        .options.config = &fake->config,
         .acl = acl_new(),
-        .slowlog = &fake->slowlog,
         .samples = &fake->samples,
-        .latency = &fake->latency,
         .version = "0.1.0",
-        .sentinel_master_name = "mymaster",
-        .consistency_default = CONSISTENCY_STRONG,
-        .debug = HOST_DEBUG_YES,
+        .options.sentinel_master_name = "mymaster",
+        .options.consistency_default = CONSISTENCY_STRONG,
+        .options.debug = HOST_DEBUG_YES,
     };
-    fake_host_functions(&fake->host);
+    fake_host_functions(fake);
     (void)push_new(&fake->keyspace, &fake->server);
     (void)fake_conn_add(fake, 0);
     (void)fake_conn_add(fake, 1);
@@ -514,13 +519,12 @@ static inline void fake_host_init(struct fake_host *fake, uint64_t now_ms)
 static inline void fake_host_deinit(struct fake_host *fake)
 {
     for (uint32_t i = 0; i < FAKE_CONNS_MAX; i++) {
-        buffer_free(&fake->server.conns[i].info.name);
-        buffer_free(&fake->server.conns[i].info.lib_name);
-        buffer_free(&fake->server.conns[i].info.lib_version);
+        buffer_free(&fake->server.conns[i].info.settings.name);
+        buffer_free(&fake->server.conns[i].info.settings.lib_name);
+        buffer_free(&fake->server.conns[i].info.settings.lib_version);
     }
     push_free(fake->keyspace.push);
-    slowlog_deinit(&fake->slowlog);
+    meter_deinit(&fake->meter);
     acl_free(fake->host.acl);
-    mem_free(fake->host.command_stats);
     keyspace_deinit(&fake->keyspace);
 }

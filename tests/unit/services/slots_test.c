@@ -17,9 +17,9 @@ struct plan {
 
 static const struct plan *plan; /* of the test that runs: the fake takes no other word */
 
-static void plan_partition(struct host *host, uint32_t partition, struct host_partition *out)
+static void plan_partition(struct cluster *cluster, uint32_t partition, struct host_partition *out)
 {
-    (void)host;
+    (void)cluster;
     *out = (struct host_partition){
         .state = "OK",
         .leader = plan->leaders[partition],
@@ -50,8 +50,7 @@ static void begin_three(struct fixture *f)
 {
     begin(f);
     f->fake.member_count = 3;
-    f->fake.host.partition = plan_partition;
-    f->conn->info.by_slots = true;
+    f->fake.view.partition = plan_partition;
     f->conn->info.port_kind = PORT_SLOTS;
     for (uint32_t i = 0; i < 3; i++) {
         member_set(f, i, 9000 + i, "ALIVE");
@@ -220,9 +219,9 @@ TEST(the_rest_of_it)
     CONTAINS("CLUSTER ADDSLOTS 1", "-ERR not supported");
     CONTAINS("CLUSTER FAILOVER", "-ERR not supported");
     ANSWERS("READONLY", "+OK\r\n");
-    CHECK(f.conn->info.read_only);
+    CHECK(f.conn->info.settings.read_only);
     ANSWERS("READWRITE", "+OK\r\n");
-    CHECK(!f.conn->info.read_only);
+    CHECK(!f.conn->info.settings.read_only);
     ANSWERS("ASKING", "+OK\r\n");
     CONTAINS("HELLO 2", "$4\r\nmode\r\n$7\r\ncluster\r\n");
     CONTAINS("INFO cluster", "cluster_enabled:1\r\n");

@@ -111,7 +111,7 @@ static void answer_waiting(struct dispatch *dispatch, const struct waiting_answe
     } else if (waiting->wait == COMMAND_WAIT_CLUSTER || waiting->wait == COMMAND_WAIT_USERS) {
         answer_proposed(dispatch, waiting, in_time, reply);
     } else if (waiting->wait == COMMAND_WAIT_RECOVER) {
-        dispatch->host->recover_answer(dispatch->host, reply);
+        dispatch->host->control->recover_answer(dispatch->host->cluster, reply);
     } else if (waiting->wait == COMMAND_WAIT_SCRUB) {
         scrub_answer(dispatch->scrub, reply);
     } else if (waiting->wait == COMMAND_WAIT_VERIFY) {
@@ -194,7 +194,7 @@ static bool waiting_is_done(const struct dispatch *dispatch, struct waiting_answ
                conn_is_gone(waiting->asker.client.conn);
     }
     if (waiting->wait == COMMAND_WAIT_RECOVER) {
-        return dispatch->host->is_recovered(dispatch->host);
+        return dispatch->host->control->is_recovered(dispatch->host->cluster);
     }
     if (waiting->wait == COMMAND_WAIT_SCRUB) {
         return scrub_is_done(dispatch->scrub, waiting->round);

@@ -370,7 +370,8 @@ static void join(struct txns *txns, struct batch *batch, struct txn_request *req
 void request_keep_apart(struct txns *txns, const struct txn_request *request)
 {
     if (request->record->conn != NULL) {
-        conn_info(request->record->conn)->apart_until_ms = txns->shard->timer_ms + APART_MS;
+        conn_info(request->record->conn)->spanning.apart_until_ms =
+            txns->shard->timer_ms + APART_MS;
     } else if (request->is_delegated) {
         *delegate_apart_until_ms(txns, request->record) = txns->shard->timer_ms + APART_MS;
     }

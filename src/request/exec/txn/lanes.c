@@ -82,9 +82,10 @@ void txns_add(struct txns *txns, const struct request *record, uint32_t flags)
     if (record->conn != NULL) {
         struct conn_info *info = conn_info(record->conn);
         /* A pop's decision may stay in doubt long after `request-timeout`. */
-        request->is_apart = txns->shard->timer_ms < info->apart_until_ms || request_is_pop(record);
-        request->previous = info->last_spanning;
-        info->last_spanning = request;
+        request->is_apart =
+            txns->shard->timer_ms < info->spanning.apart_until_ms || request_is_pop(record);
+        request->previous = info->spanning.last;
+        info->spanning.last = request;
     }
     if (request->previous != NULL) {
         request->previous->next = request;
@@ -93,7 +94,7 @@ void txns_add(struct txns *txns, const struct request *record, uint32_t flags)
 
 bool txns_keep_order(struct conn *conn)
 {
-    const struct txn_request *last = conn_info(conn)->last_spanning;
+    const struct txn_request *last = conn_info(conn)->spanning.last;
     return last != NULL && last->keeps_order;
 }
 
@@ -102,8 +103,8 @@ void txns_add_strayed(struct txns *txns, const struct request *record)
 {
     struct txn_request *request = txn_request_new(txns, request_copy(record), /* spans= */ true);
     request->is_apart = true; /* it is going to need further rounds */
-    if (record->conn != NULL && conn_info(record->conn)->last_spanning == NULL) {
-        conn_info(record->conn)->last_spanning = request;
+    if (record->conn != NULL && conn_info(record->conn)->spanning.last == NULL) {
+        conn_info(record->conn)->spanning.last = request;
     }
 }
 
@@ -129,8 +130,8 @@ static void request_leave(struct txns *txns, struct txn_request *request)
     if (request->next != NULL) {
         request->next->previous = request->previous;
     }
-    if (conn != NULL && conn_info(conn)->last_spanning == request) {
-        conn_info(conn)->last_spanning = request->previous;
+    if (conn != NULL && conn_info(conn)->spanning.last == request) {
+        conn_info(conn)->spanning.last = request->previous;
     }
     if (request->batch != NULL) {
         claims_set(txns, request, NULL);

@@ -67,9 +67,9 @@ bool span_may_follow(const struct dispatch *dispatch, const struct request *requ
         return false;
     }
     const struct conn_info *info = conn_info(request->conn);
-    return info->direct_tickets == request->asker.client.ticket &&
-           info->direct_group != SCOPE_NONE &&
-           (info->direct_group == span_group_of(dispatch, request) ||
+    return info->spanning.direct_tickets == request->asker.client.ticket &&
+           info->spanning.direct_group != SCOPE_NONE &&
+           (info->spanning.direct_group == span_group_of(dispatch, request) ||
             MUTANT(MUT_FOLLOWS_ANY_GROUP));
 }
 
@@ -83,8 +83,8 @@ void span_note_direct(const struct dispatch *dispatch, const struct request *req
     } else if (request->asker.kind == ASKER_CLIENT &&
                (request->is_write || request->level == CONSISTENCY_STRONG) &&
                (asker_has_its_turn(&request->asker) || span_may_follow(dispatch, request))) {
-        conn_info(request->conn)->direct_group = span_group_of(dispatch, request);
-        conn_info(request->conn)->direct_tickets = request->asker.client.ticket + 1;
+        conn_info(request->conn)->spanning.direct_group = span_group_of(dispatch, request);
+        conn_info(request->conn)->spanning.direct_tickets = request->asker.client.ticket + 1;
     }
 }
 

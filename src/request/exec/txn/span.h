@@ -13,7 +13,7 @@ static inline bool span_is_on(const struct dispatch *dispatch)
 /* The connection has requests with the coordinator. */
 static inline bool span_holds(struct conn *conn)
 {
-    return conn != NULL && UNLIKELY(conn_info(conn)->last_spanning != NULL);
+    return conn != NULL && UNLIKELY(conn_info(conn)->spanning.last != NULL);
 }
 /* With ordered-pipelines: it must not take effect before an earlier one of its connection. */
 bool span_keeps_order(const struct dispatch *dispatch, const struct request *request);

@@ -1,0 +1,118 @@
+/*
+ * facts.h — what INFO and STATS show that only the node knows.
+ */
+#pragma once
+
+#include "services/stats/txn_stats.h"
+
+/* Why packets of gossip were dropped. */
+enum host_gossip_drop {
+    HOST_GOSSIP_KEY, /* sealed with another key */
+    HOST_GOSSIP_MALFORMED,
+    HOST_GOSSIP_CLUSTER,
+    HOST_GOSSIP_TARGET,
+    HOST_GOSSIP_STRANGER,
+    HOST_GOSSIP_IDENTITY,
+    HOST_GOSSIP_STALE,
+    HOST_GOSSIP_REPLAYED,
+    HOST_GOSSIP_DROPS,
+};
+
+enum host_certificate {
+    HOST_CERTIFICATE_SERVER,
+    HOST_CERTIFICATE_CLIENT,
+    HOST_CERTIFICATE_AUTHORITY,
+    HOST_CERTIFICATES,
+};
+
+struct host_tls {
+    int64_t expiry_s[HOST_CERTIFICATES]; /* since 1970; 0: there is no such certificate */
+    uint32_t port, connections;
+    uint32_t plain_links; /* to and from members */
+    uint64_t handshakes, handshakes_failed;
+    bool has_reload_failed;
+};
+
+struct host_facts {
+    uint64_t now_ms, started_ms; /* wall clock */
+    uint64_t clock_steps;        /* times that it was set since the start */
+    int64_t clock_step_ms;       /* by how much the last time */
+    const char *version, *git_revision, *node_id, *run_id, *config_file;
+    uint32_t io_threads, io_threaded_clients; /* beside the loop's; that they serve */
+    const char *io_backend, *aof_sync_name;
+    const char *os;     /* "Linux 6.1.0 x86_64" */
+    bool is_by_systemd; /* it is told how the node is */
+    uint32_t port, process_id, hz;
+    struct host_tls tls;
+    uint64_t rate_refused; /* requests over a limit (RATELIMIT) */
+    uint64_t commands_processed, ops_per_second, bytes_in_per_second, bytes_out_per_second;
+    uint64_t hits, misses, evicted, expired_per_second_x100;
+    uint64_t memory_used, memory_resident, memory_peak, memory_limit, system_memory;
+    uint64_t memory_counted;              /* against memory_limit */
+    uint64_t memory_in_transit;           /* buffers of clients, log and links: not counted */
+    uint64_t memory_limit_effective;      /* maxmemory, or less in a container; 0: none */
+    uint64_t millicores;                  /* that a container has; 0: all processors */
+    uint64_t memory_active, defrag_moved; /* bytes of pages in use; entries moved together */
+    bool is_defragmenting, evicts;
+    const char *maxmemory_policy;
+    uint64_t cpu_user_us, cpu_system_us, cpu_user_children_us, cpu_system_children_us;
+    bool loading, snapshot_running, snapshot_last_ok, disk_full;
+    bool disk_stalled; /* writes to the log have not come back for a while */
+    uint32_t faults;   /* on purpose, in force (FAULT) */
+    uint64_t loading_total_bytes, loading_done_bytes;
+    int64_t loading_left_s; /* -1: it is too early to tell */
+    uint64_t
+        snapshot_last_ms; /* when the last good one ended (or the data was loaded); wall clock */
+    uint64_t snapshot_last_duration_ms, snapshot_count, snapshot_groups_done;
+    uint64_t snapshot_started_ms; /* of the running one; wall clock */
+    uint64_t writes_since_snapshot, snapshot_kept_bytes;
+    uint64_t aof_disk_bytes, aof_log_bytes, aof_pending_bytes;
+    uint64_t aof_sequence;        /* of the newest record appended; 0: none */
+    uint64_t aof_synced_sequence; /* every record below it is on the platter */
+    uint64_t aof_writes, aof_syncs, aof_sync_last_us, aof_sync_max_us;
+    bool scrub_running;
+    uint64_t scrub_last_ms; /* when the last pass ended; wall clock; 0: none has */
+    uint64_t scrub_passes, scrub_bytes_read, scrub_files_found, scrub_files_mended;
+    uint64_t damaged_files; /* found, and not mended yet */
+    uint64_t damaged_partitions;
+    uint64_t disputed_partitions; /* replicas differ, and no majority agrees */
+    uint64_t verify_rounds, verify_keys_read, verify_keys_wrong, verify_keys_mended,
+        verify_handed_over;
+    uint64_t session_clients, sessions_memory, sessions_refused; /* clients that number writes */
+    bool is_ready; /* it counts in all its groups, and serves most keys */
+    char not_ready_reason[128];
+    /* Replication; of a lone node: the term, and all groups led. */
+    uint32_t groups;                                     /* that share the partitions */
+    uint32_t split_data_percent, split_spanning_percent; /* control/demand.h */
+    char split[384];                                     /* why it is one group; may be "" */
+    uint32_t raft_groups, raft_groups_led, raft_suspects;
+    uint32_t raft_no_majority;       /* groups without one */
+    char raft_no_majority_since[32]; /* a time; "": all have one */
+    uint32_t raft_leaderless;        /* held here, and nobody leads them with a majority */
+    uint64_t term;                   /* the highest of all groups */
+    uint64_t raft_elections, raft_leader_changes;
+    uint64_t raft_apply_lag;    /* entries committed and not applied yet */
+    uint64_t raft_commit_lag;   /* entries logged and not committed yet */
+    uint64_t raft_follower_lag; /* groups led: entries that the slowest follower lacks, the most */
+    struct txn_stats txn;
+    struct {
+        uint64_t consumers, bytes, limit_bytes, kept_s;
+    } backlog; /* of changes */
+    uint64_t psync_replicas, psync_lag_ms;
+    bool metrics_name_keys;
+    uint64_t forward_sent, forward_answered, forward_repeated, forward_expired, forward_waiting;
+    /* Reads at QUORUM and ALL, by partition: asked, handed on to the leader, failed, and those for
+     * which replicas contradicted each other. */
+    uint64_t local_reads, local_reads_to_leader;
+    uint64_t quorum_reads, quorum_to_leader, quorum_failed, quorum_contradictions;
+    uint64_t snapshot_transfers_fetched, snapshot_transfers_sent, snapshot_transfers_failed,
+        snapshot_transfers_running;
+    uint64_t deltas_fetched, deltas_sent, deltas_rejected, delta_bytes, delta_whole_bytes;
+    uint64_t cluster_links, nodes_relayed, cluster_bytes_in, cluster_bytes_out;
+    /* Gossip; of a lone node: 0. */
+    uint64_t gossip_incarnation, gossip_health;
+    uint64_t gossip_probes, gossip_probes_indirect, gossip_probes_failed;
+    uint64_t gossip_refutations, gossip_late_steps;
+    uint64_t gossip_packets_in, gossip_packets_out;
+    uint64_t gossip_dropped[HOST_GOSSIP_DROPS];
+};
