@@ -20,7 +20,7 @@ enum event_class {
     CLASS_EXPIRED = 1 << 6,        /* x */
     CLASS_EVICTED = 1 << 7,        /* e */
     CLASS_STREAM = 1 << 8,         /* t */
-    CLASS_MODULE = 1 << 9,         /* d: no event has it */
+    CLASS_MODULE = 1 << 9,         /* d */
     CLASS_NEW = 1 << 10,           /* n */
     CLASS_OVERWRITTEN = 1 << 11,   /* o */
     CLASS_TYPE_CHANGED = 1 << 12,  /* c */

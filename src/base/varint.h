@@ -6,6 +6,8 @@
  */
 #pragma once
 
+#include "base/slice.h"
+
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -56,4 +58,16 @@ static inline const char *varint_read_only(const char *from, const char *end, ui
 {
     const char *after = from != NULL ? varint_read(from, end, out) : NULL;
     return after != NULL && (size_t)(after - from) == varint_size(*out) ? after : NULL;
+}
+
+/* Likewise a size and so many bytes. */
+static inline const char *varint_read_sized(const char *from, const char *end, struct slice *out)
+{
+    uint64_t size = 0;
+    from = varint_read_only(from, end, &size);
+    if (from == NULL || size > (size_t)(end - from)) {
+        return NULL;
+    }
+    *out = slice_make(from, size);
+    return from + size;
 }

@@ -114,7 +114,7 @@ bool db_items_edit(struct command_ctx *ctx, struct slice key, enum kv_type type,
     } else {
         out_items->large = kv_edit_found(place.kv, key, place.hash, entry);
     }
-    if (type == KV_STREAM) {
+    if (value_ops_of(type)->has_quiet_edits) {
         out_items->was_there = true;
         out_items->entries_before = tree_count(&out_items->large->ranked);
     }
@@ -168,7 +168,7 @@ static void put(struct command_ctx *ctx, struct slice key, struct db_place place
 void db_items_end(struct command_ctx *ctx, struct slice key, struct items *items)
 {
     struct db_place place = db_place_of(ctx, key);
-    bool is_empty = items_count(items) == 0;
+    bool is_empty = items_is_empty(items);
     if (items->large != NULL && !items->is_new) {
         edit_end(ctx, key, place, items);
     } else if (items->is_changed && !is_empty) {

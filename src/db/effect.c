@@ -16,7 +16,6 @@
 #include "storage/kv/kv_seal.h"
 #include "storage/values/items_change.h"
 #include "storage/values/items_large.h"
-#include "storage/values/packed.h"
 
 /* Stand in the log: never renumber. */
 enum effect_kind {
@@ -276,15 +275,11 @@ static const char *read_items(const char *at, const char *end, struct effect *ou
     type &= ~(unsigned)TYPE_IS_LARGE;
     at = read_slice(at, end, &out->value);
     out->type = (enum kv_type)type;
-    if (out->kind == EFFECT_CHANGE_ITEMS || out->kind == EFFECT_CHANGE_GROUPS ||
-        out->kind == EFFECT_ADOPT_ITEMS) {
-        return type > KV_STRING && type <= KV_TYPE_LAST && out->is_large ? at : NULL;
-    }
-    bool is_good =
-        at != NULL && type > KV_STRING && type <= KV_TYPE_LAST &&
-        packed_is_good(out->type, out->value) &&
-        (out->is_large || (out->type != KV_STREAM && out->value.size <= ITEMS_SMALL_BYTES_MAX &&
-                           out->kind == EFFECT_ITEMS && !packed_has_expiries(out->value)));
+    bool is_diff = out->kind == EFFECT_CHANGE_ITEMS || out->kind == EFFECT_CHANGE_GROUPS ||
+                   out->kind == EFFECT_ADOPT_ITEMS;
+    bool is_good = at != NULL && type > KV_STRING && type < KV_TYPES &&
+                   (out->is_large || out->kind == EFFECT_ITEMS) &&
+                   (is_diff || value_is_good(out->type, out->is_large, out->value));
     return is_good ? at : NULL;
 }
 
@@ -434,7 +429,7 @@ static void run_items(struct kv *kv, const struct effect *effect, uint64_t hash,
         return;
     }
     struct items_large *large = items_large_new(effect->type, kv_heap(kv));
-    items_large_read(large, effect->value);
+    value_ops_of(effect->type)->read_piece(large, effect->value);
     kv_put_large(kv, effect->key, hash, large, effect->expire_ms, version);
 }
 
@@ -449,7 +444,7 @@ static bool run_more_items(struct kv *kv, const struct effect *effect, uint64_t 
     if (!is_collection(kv_find(kv, effect->key, hash, /* now_ms= */ 0), effect->type)) {
         return false;
     }
-    items_large_read(kv_edit_begin(kv, effect->key, hash), effect->value);
+    value_ops_of(effect->type)->read_piece(kv_edit_begin(kv, effect->key, hash), effect->value);
     kv_edit_end(kv, effect->key, hash, version);
     return true;
 }

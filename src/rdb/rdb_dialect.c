@@ -5,23 +5,31 @@
 
 #include "base/text.h"
 
-const struct rdb_dialect rdb_own_dialect = { "REDIS0006", RDB_STREAM_7_0, RDB_FIELDS_REDIS, false,
-                                             true };
+const struct rdb_dialect rdb_own_dialect = { "REDIS0006", RDB_STREAM_7_0, RDB_FIELDS_REDIS,
+                                             false,       true,           RDB_REDIS | RDB_VALKEY };
+
+#define SERVER(NAME, major, minor, ...)                                                            \
+    {                                                                                              \
+#NAME, major, minor, { __VA_ARGS__, 0 },                                                   \
+        {                                                                                          \
+            __VA_ARGS__, RDB_##NAME                                                                \
+        }                                                                                          \
+    }
 
 /* Each row holds from its version on; the newest first. */
 static const struct {
     const char *name;
     uint64_t major, minor;
-    struct rdb_dialect dialect;
+    struct rdb_dialect plain, with_modules;
 } servers[] = {
-    { "redis", 8, 8, { "REDIS0012", RDB_STREAM_7_0, RDB_FIELDS_REDIS, true, false } },
-    { "redis", 7, 4, { "REDIS0012", RDB_STREAM_7_0, RDB_FIELDS_REDIS, false, false } },
-    { "redis", 7, 0, { "REDIS0010", RDB_STREAM_7_0, RDB_FIELDS_NONE, false, false } },
-    { "redis", 5, 0, { "REDIS0009", RDB_STREAM_5_0, RDB_FIELDS_NONE, false, false } },
-    { "redis", 2, 6, { "REDIS0006", RDB_STREAM_NONE, RDB_FIELDS_NONE, false, false } },
-    { "valkey", 9, 1, { "VALKEY080", RDB_STREAM_7_0, RDB_FIELDS_VALKEY, true, true } },
-    { "valkey", 9, 0, { "VALKEY080", RDB_STREAM_7_0, RDB_FIELDS_VALKEY, false, true } },
-    { "valkey", 7, 2, { "REDIS0010", RDB_STREAM_7_0, RDB_FIELDS_NONE, false, true } },
+    SERVER(REDIS, 8, 8, "REDIS0012", RDB_STREAM_7_0, RDB_FIELDS_REDIS, true, false),
+    SERVER(REDIS, 7, 4, "REDIS0012", RDB_STREAM_7_0, RDB_FIELDS_REDIS, false, false),
+    SERVER(REDIS, 7, 0, "REDIS0010", RDB_STREAM_7_0, RDB_FIELDS_NONE, false, false),
+    SERVER(REDIS, 5, 0, "REDIS0009", RDB_STREAM_5_0, RDB_FIELDS_NONE, false, false),
+    SERVER(REDIS, 2, 6, "REDIS0006", RDB_STREAM_NONE, RDB_FIELDS_NONE, false, false),
+    SERVER(VALKEY, 9, 1, "VALKEY080", RDB_STREAM_7_0, RDB_FIELDS_VALKEY, true, true),
+    SERVER(VALKEY, 9, 0, "VALKEY080", RDB_STREAM_7_0, RDB_FIELDS_VALKEY, false, true),
+    SERVER(VALKEY, 7, 2, "REDIS0010", RDB_STREAM_7_0, RDB_FIELDS_NONE, false, true),
 };
 
 /* What stands before the mark, or all. */
@@ -39,16 +47,20 @@ const struct rdb_dialect *rdb_dialect_of(struct slice server)
     uint64_t major = 0;
     uint64_t minor = 0;
     uint64_t patch = 0;
+    struct slice suffix = server;
+    server = take_until(&suffix, '+');
     struct slice name = take_until(&server, '-');
-    if (!text_to_u64(take_until(&server, '.'), &major) ||
+    bool has_modules = slice_equal_nocase(suffix, "modules");
+    if ((suffix.size > 0 && !has_modules) || !text_to_u64(take_until(&server, '.'), &major) ||
         !text_to_u64(take_until(&server, '.'), &minor) ||
         (server.size > 0 && !text_to_u64(server, &patch))) {
         return NULL;
     }
     for (size_t i = 0; i < ARRAY_COUNT(servers); i++) {
-        if (slice_equal_nocase(name, servers[i].name) &&
+        if (name.size == strlen(servers[i].name) &&
+            strncasecmp(name.data, servers[i].name, name.size) == 0 &&
             (major != servers[i].major ? major > servers[i].major : minor >= servers[i].minor)) {
-            return &servers[i].dialect;
+            return has_modules ? &servers[i].with_modules : &servers[i].plain;
         }
     }
     return NULL;

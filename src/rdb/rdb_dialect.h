@@ -26,18 +26,21 @@ enum rdb_stream_form {
 /* Of a hash some of whose fields expire. */
 enum rdb_fields_form { RDB_FIELDS_NONE, RDB_FIELDS_REDIS, RDB_FIELDS_VALKEY };
 
+enum { RDB_REDIS = 1, RDB_VALKEY = 2 };
+
 struct rdb_dialect {
     const char *head;             /* of a file */
     enum rdb_stream_form streams; /* at most RDB_STREAM_7_0 */
     enum rdb_fields_form fields;
     bool has_short_back_lengths;
     bool has_server_table; /* in Lua, beside `redis` */
+    unsigned modules;      /* whose it has: RDB_REDIS, RDB_VALKEY */
 };
 
 /* Of DUMP and READOUT. */
 extern const struct rdb_dialect rdb_own_dialect;
 
-/* Of "redis-7.0", "valkey-9.1.2"; NULL: that is no such server. */
+/* Of "redis-7.0", "valkey-9.1.2+modules"; NULL: that is no such server. */
 const struct rdb_dialect *rdb_dialect_of(struct slice server);
 /* False: the library of functions uses a global `server`, and this server has none. */
 bool rdb_dialect_runs(const struct rdb_dialect *dialect, struct slice library);

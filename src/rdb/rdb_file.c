@@ -33,37 +33,6 @@ enum { HEAD_BYTES = 9, CRC_BYTES = 8, CRC_VERSION_MIN = 5 };
 
 static const char script_name[] = "\003lua"; /* as a string of the file */
 
-/* How to pass over a value (rdb_skip.h), by its first byte. */
-static const char *const shapes[] = {
-    [0] = "s",
-    [1] = "[s]",
-    [2] = "[s]",
-    [3] = "[sd]",
-    [4] = "[ss]",
-    [5] = "[s8]",
-    [7] = "lm",
-    [9] = "s",
-    [10] = "s",
-    [11] = "s",
-    [12] = "s",
-    [13] = "s",
-    [14] = "[s]",
-    [15] = "[ss]lll[sll[R8l][s8[R]]]", /* streams: entries, ids, groups with what is pending */
-    [16] = "s",
-    [17] = "s",
-    [18] = "[ls]",
-    [19] = "[ss]llllllll[slll[R8l][s8[R]]]",
-    [20] = "s",
-    [21] = "[ss]llllllll[slll[R8l][s88[R]]]",
-    [22] = "[lss]", /* hashes whose fields expire */
-    [23] = "s",
-    [24] = "8[lss]",
-    [25] = "8s",
-    [26] = "[ss]llllllll[slll[R8l][s88[R]]]ll[s[sll]]ll",
-    [27] = "[ss]llllllll[slll[R8l][s88[R]][R]]ll[s[sll]]ll",
-    [28] = "a",
-};
-
 /* Up to here Valkey's forms are Redis's.  Redis had the next two in candidates for 7.4 only. */
 enum { FORM_SHARED_MAX = 21, FORM_VALKEY_FIELDS = 22, FORM_CANDIDATE_MAX = 23 };
 
@@ -249,7 +218,7 @@ static const char *shape_of(const struct rdb_file *file, unsigned form)
     if (file->is_valkey && form > FORM_SHARED_MAX) {
         return form == FORM_VALKEY_FIELDS ? "[ss8]" : NULL;
     }
-    return form < ARRAY_COUNT(shapes) ? shapes[form] : NULL;
+    return rdb_form_shape(form);
 }
 
 static const char *unfit(const struct rdb_file *file, const struct rdb_record *record)

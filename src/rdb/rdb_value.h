@@ -7,18 +7,17 @@
  *   listpacks, lists of them            since 7.0, sets since 7.2
  *
  *   hashes some of whose fields expire  Redis 7.4, whose form we write, and Valkey 9
- *   streams                             5.0 to 8.8 (rdb_stream.h); we write those of 7.0
+ *   streams                             5.0 to 8.8; we write those of 7.0
  *
  * Nobody has to vouch for the bytes.  What is read depends on them alone: members that come twice
  * count once, with what was said last.  A collection without members is refused, but for a stream.
  *
- * Read next: rdb_string.h, rdb_packed.h.
+ * Read next: forms.def, rdb_module.h, types/generic/values.h.
  */
 #pragma once
 
-#include "rdb/rdb_dialect.h"
-#include "rdb/rdb_string.h"
-#include "storage/values/items.h"
+#include "rdb/rdb_module.h"
+#include "rdb/rdb_packed.h"
 
 enum rdb_result {
     RDB_OK,
@@ -30,41 +29,58 @@ enum rdb_result {
 /* Each item takes its bytes and this much out of reader->bytes_left: a million small ones take
  * seconds. */
 enum { RDB_ITEM_BYTES = 64 };
+/* Takes them.  False: there are not so many, or is_too_large was set before. */
+MUST_USE bool rdb_spend(struct rdb_reader *reader, uint64_t bytes);
+enum rdb_result rdb_result_of(const struct rdb_reader *reader, bool is_read);
 
-/* What the first byte says. */
+/* How the items of a value follow each other. */
+enum rdb_layout {
+    LAYOUT_UNKNOWN,
+    LAYOUT_TEXT,      /* a string */
+    LAYOUT_PLAIN,     /* a count, and each by itself */
+    LAYOUT_PLAIN_F64, /* the same, and scores are no text */
+    LAYOUT_PACKED,    /* all in one string */
+    LAYOUT_NODES,     /* a count, and as many packed strings */
+    LAYOUT_NODES_2,   /* the same, and each says whether it is one, or a large element */
+    LAYOUT_STREAM,    /* stream_type.c */
+    /* Hashes whose fields expire: */
+    LAYOUT_FIELDS,        /* the first expiry, a count; before each field its own, less that */
+    LAYOUT_FIELDS_PACKED, /* the first expiry, and all in one string, each with its own behind it */
+    LAYOUT_FIELDS_VALKEY, /* a count, and each field with its expiry behind it, or -1 */
+};
+
+/* What the first byte says, and the id of a module. */
 struct rdb_form {
     unsigned char number;
     enum kv_type type;
+    enum rdb_module module;
+    enum rdb_layout layout;
+    enum rdb_packing packing;
+    enum rdb_stream_form stream;
+    const char *shape;
 };
-/* Since Redis 8.6 this byte and what modules keep about the key may stand before it. */
-enum { RDB_KEY_METADATA = 0xf3 };
-bool rdb_form_is_module(unsigned char number);
-/* Why there is no place for such a value; NULL: there is, or the form is not known at all. */
-const char *rdb_form_lack(unsigned char number);
+enum {
+    RDB_FORM_STRING = 0,
+    RDB_FORM_HASH = 4,
+    RDB_FORM_MODULE = 7,
+    RDB_FORM_FIELDS_VALKEY = 22,
+    RDB_FORM_FIELDS_REDIS = 24,
+    RDB_FORM_ARRAY = 28,
+    RDB_KEY_METADATA = 0xf3, /* since Redis 8.6: what modules keep about the key, then the form */
+};
+const char *rdb_form_shape(unsigned number);     /* NULL: it is not known */
+const char *rdb_form_lack(unsigned char number); /* why it is RDB_UNSUPPORTED */
+/* Whether that server can have such a value, perhaps in another form. */
+bool rdb_dialect_holds(const struct rdb_dialect *dialect, struct rdb_form form);
+/* `value`: the other bytes. */
+bool rdb_is_of_unknown_module(unsigned char number, struct slice value);
+MUST_USE enum rdb_result rdb_form_of(unsigned char number, struct slice value,
+                                     struct rdb_form *out);
 MUST_USE enum rdb_result rdb_take_form(struct rdb_reader *reader, struct rdb_form *out);
 /* A string; points into `reader->rest` or into `room`, which may grow. */
 MUST_USE enum rdb_result rdb_take_text(struct rdb_reader *reader, struct buffer *room,
                                        struct slice *out);
-/* Any other.  `items`: of the form's type, without any; NULL: it is only checked.  After an error
- * there are some. */
-MUST_USE enum rdb_result rdb_take_items(struct rdb_reader *reader, struct rdb_form form,
-                                        struct items *items);
-
-/* The same, item after item in the order of the bytes, for whoever does not keep them. */
-typedef void rdb_visit_fn(void *context, const struct item *item);
-MUST_USE enum rdb_result rdb_visit_items(struct rdb_reader *reader, struct rdb_form form,
-                                         rdb_visit_fn *visit, void *context);
 
 void rdb_put_text(struct buffer *out, struct slice text);
 /* The same up to the bytes themselves. */
 void rdb_put_text_head(struct buffer *out, size_t size);
-void rdb_put_items(struct buffer *out, const struct items *items);
-/* Fields lose their expiries in a dialect that has none.  One without streams is given none. */
-void rdb_put_items_for(struct buffer *out, const struct items *items,
-                       const struct rdb_dialect *dialect);
-/* In parts, as a file has them: the first byte; behind the key, how many there are; then the items
- * from `rank` on, until `out` has grown by so many bytes.  Returns the rank where to go on. */
-void rdb_put_form(struct buffer *out, enum kv_type type);
-void rdb_put_expiring_form(struct buffer *out); /* of a hash some of whose fields expire */
-void rdb_put_count(struct buffer *out, const struct items *items);
-uint64_t rdb_put_part(struct buffer *out, const struct items *items, uint64_t rank, size_t bytes);

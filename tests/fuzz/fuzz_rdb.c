@@ -5,8 +5,8 @@
  */
 #include "base/assert.h"
 #include "base/endian.h"
-#include "rdb/rdb_value.h"
 #include "storage/values/items_large.h"
+#include "types/generic/values.h"
 
 enum { BYTES_MAX = 1 << 20 };
 

@@ -68,18 +68,12 @@ static uint64_t collection_bytes(const struct rdb_record *record)
 {
     struct rdb_reader reader = { .rest = record->value, .bytes_left = UINT64_MAX };
     struct rdb_form form;
-    struct items items;
-    uint64_t held = 0;
-    struct tree_heap heap = { .memory_bytes = &held };
+    struct rdb_loaded loaded;
     if (load_form(record, &form) != RDB_OK) {
         return 0;
     }
-    items_init(&items, form.type, &heap);
-    uint64_t bytes = rdb_take_items(&reader, form, &items) == RDB_OK ? held : 0;
-    items_drop(&items);
-    while (heap.trash != NULL) {
-        (void)tree_reclaim(&heap, UINT32_MAX);
-    }
+    uint64_t bytes = rdb_load(&loaded, &reader, form) == RDB_OK ? loaded.memory_bytes : 0;
+    rdb_unload(&loaded);
     return bytes != 0 ? bytes : record->value.size;
 }
 

@@ -551,7 +551,8 @@ bool cli_load_write(struct cli_load *load, const struct rdb_record *record, uint
         load->expired += 1;
         return !load->is_mirror || cli_load_delete(load, record);
     }
-    if (rdb_form_is_module(record->form)) { /* it may have replaced a key that was taken */
+    if (rdb_is_of_unknown_module(record->form,
+                                 record->value)) { /* it may have replaced a key that was taken */
         rdb_tally_add(&load->module_keys, record->key);
         return !load->is_mirror || record->database >= DATABASES ||
                record->key.size > KEY_BYTES_MAX || cli_load_delete(load, record);

@@ -16,7 +16,7 @@
 #include "cli/migrate/cli_move.h"
 #include "rdb/rdb_convert.h"
 #include "rdb/rdb_file.h"
-#include "rdb/rdb_value.h"
+#include "types/generic/values.h"
 
 enum {
     LOAD_LANES = 4,

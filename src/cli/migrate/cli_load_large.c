@@ -53,8 +53,7 @@ struct large {
 
 enum rdb_result load_form(const struct rdb_record *record, struct rdb_form *out)
 {
-    struct rdb_reader reader = { .rest = slice_make(&record->form, 1) };
-    return rdb_take_form(&reader, out);
+    return rdb_form_of(record->form, record->value, out);
 }
 
 bool load_is_large(const struct rdb_record *record)

@@ -93,30 +93,15 @@ static enum rdb_result value_put(struct replay *replay, const struct rdb_record 
     uint64_t expire_ms = record->expire_ms < EXPIRE_MS_MAX ? record->expire_ms : EXPIRE_MS_MAX;
     struct rdb_form form;
     enum rdb_result result = load_form(record, &form);
-    if (result == RDB_OK && form.type == KV_STRING) {
-        struct slice text;
-        result = rdb_take_text(&reader, &replay->out, &text);
-        if (result == RDB_OK) {
-            db_put(&ctx, key, text, expire_ms);
-        }
-    } else if (result == RDB_OK) {
-        struct items items;
-        db_items_new(&ctx, key, form.type, &items);
-        items.expire_ms = expire_ms;
-        result = rdb_take_items(&reader, form, &items);
-        db_items_end(&ctx, key, &items);
-        if (result != RDB_OK) {
-            (void)db_delete(&ctx, key);
-        }
-    }
-    return result;
+    return result == RDB_OK ? rdb_restore(&ctx, key, expire_ms, &reader, form) : result;
 }
 
 /* To later commands such a key does not exist.  They have succeeded in the source, so those that
  * name it have deleted, replaced or moved it, or changed its expiry. */
 static bool skips_module_key(struct replay *replay, const struct rdb_record *record)
 {
-    bool skips = replay->import->options->skips_modules && rdb_form_is_module(record->form);
+    bool skips = replay->import->options->skips_modules &&
+                 rdb_is_of_unknown_module(record->form, record->value);
     if (skips && import_wants(replay->import, record->database)) {
         rdb_tally_add(&replay->import->load.module_keys, record->key);
     }
@@ -153,14 +138,7 @@ static bool entry_tell(struct replay *replay, const struct kv_entry *entry, uint
         record.database += 1;
     }
     replay->out.size = 0;
-    if (kv_entry_type(entry) == KV_STRING) {
-        struct kv_scratch scratch;
-        rdb_put_text(&replay->out, kv_entry_value(entry, &scratch));
-    } else {
-        struct items items;
-        items_of(&items, entry);
-        rdb_put_items(&replay->out, &items);
-    }
+    rdb_put_entry(&replay->out, entry, /* now_ms= */ 0);
     record.form = (unsigned char)replay->out.data[0];
     record.value = slice_make(replay->out.data + 1, replay->out.size - 1);
     return fn(context, &record, position);

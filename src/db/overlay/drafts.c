@@ -36,18 +36,6 @@ struct drafts {
     struct buffer part; /* scratch */
 };
 
-/* Good for items_large_write alone. */
-static struct items_large *items_share(const struct items_large *large, struct tree_heap *heap)
-{
-    struct items_large *share = items_large_new(large->type, heap);
-    share->key_hash = large->key_hash;
-    share->ranked = tree_share(&large->ranked);
-    if (large->type != KV_ZSET) {
-        share->members = tree_share(&large->members);
-    }
-    return share;
-}
-
 static uint32_t add(struct effects *effects, struct draft draft)
 {
     if (effects->drafts == NULL) {
@@ -74,7 +62,7 @@ uint32_t drafts_add(struct effects *effects, uint32_t partition, const struct kv
         return drafts_add_text(effects, partition, kv_entry_block(entry));
     }
     ASSERT(!effects->has_seen_all);
-    struct items_large *items = items_share(kv_entry_large(entry), effects_heap(effects));
+    struct items_large *items = items_large_share(kv_entry_large(entry), effects_heap(effects));
     return add(
         effects,
         (struct draft){ .partition = partition, .items = items, .size = items_large_count(items) });
@@ -108,7 +96,7 @@ void drafts_detach(struct effects *effects)
     for (uint32_t i = 0; i < effects->seen_count; i++) {
         const struct items_large *large = effects->seen[i].large;
         if (large != NULL) {
-            drafts->pins[drafts->pins_count++] = items_share(large, large->heap);
+            drafts->pins[drafts->pins_count++] = items_large_share(large, large->heap);
             large->heap->frozen += 1;
         }
     }
@@ -158,7 +146,8 @@ static uint64_t items_write(struct draft *draft, struct effect_draft to, struct 
 {
     part->size = 0;
     uint32_t count =
-        items_large_write(draft->items, draft->logged, thresholds.items_piece_bytes, part);
+        value_ops_of(draft->items->type)
+            ->write_piece(draft->items, draft->logged, thresholds.items_piece_bytes, part);
     effect_append_draft_items(body, to, draft->items->type, draft->logged == 0, buffer_slice(part));
     draft->logged = count > 0 ? draft->logged + count : draft->size; /* 0: it is damaged */
     return drafts_cost(part->size, count);

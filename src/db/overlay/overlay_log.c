@@ -188,9 +188,10 @@ static void log_text(struct logging *logging, const struct kv_entry *entry,
 
 static void append_all_items(struct buffer *body, const struct kv_entry *entry, struct buffer *text)
 {
+    const struct value_ops *ops = value_ops_of(kv_entry_type(entry));
     for (uint64_t rank = 0, count = 1; count > 0; rank += count) {
         text->size = 0;
-        count = items_large_write(kv_entry_large(entry), rank, thresholds.items_piece_bytes, text);
+        count = ops->write_piece(kv_entry_large(entry), rank, thresholds.items_piece_bytes, text);
         if (count > 0) {
             effect_append_items(body, rank == 0 ? ITEMS_FIRST : ITEMS_MORE, entry,
                                 buffer_slice(text));
@@ -251,8 +252,9 @@ static bool log_change(struct logging *logging, const struct kv_entry *entry,
     struct items_lent lent;
     lent.count = 0;
     logging->text.size = 0;
-    if (!items_change_write(before, large, bytes < room && !is_quiet ? bytes : room,
-                            may_draft_texts(logging) && !is_quiet ? &lent : NULL, &logging->text)) {
+    if (!value_ops_of(large->type)
+             ->diff(before, large, bytes < room && !is_quiet ? bytes : room,
+                    may_draft_texts(logging) && !is_quiet ? &lent : NULL, &logging->text)) {
         return false;
     }
     if (UNLIKELY(lent.count > 0)) {
@@ -272,7 +274,7 @@ static void log_with_long(struct logging *logging, const struct kv_entry *entry)
     struct items_lent lent;
     lent.count = 0;
     logging->text.size = 0;
-    if (items_change_write(empty, large, room_left(logging), &lent, &logging->text)) {
+    if (value_ops_of(large->type)->diff(empty, large, room_left(logging), &lent, &logging->text)) {
         log_adoption(logging, entry, /* is_new= */ true, &lent);
     } else {
         logging->effects->is_too_large = true;

@@ -67,8 +67,7 @@ static void record_set(struct unapplied *table, struct record *record, struct kv
 
 static void reclaim(struct unapplied *table)
 {
-    while (table->heap.trash != NULL) {
-        (void)tree_reclaim(&table->heap, UINT32_MAX);
+    while (tree_reclaim(&table->heap, UINT32_MAX)) {
     }
 }
 

@@ -6,12 +6,11 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/text.h"
-#include "rdb/rdb_value.h"
 #include "services/admin/admin.h"
 #include "storage/kv/kv_digest.h"
 #include "storage/kv/kv_entry.h"
 #include "storage/values/items.h"
-#include "types/generic/encoding.h"
+#include "types/generic/values.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -217,7 +216,7 @@ static struct digest items_digest(const struct kv_entry *entry, uint64_t seed, u
     struct item item;
     items_of(&items, entry);
     items.now_ms = now_ms;
-    if (items.type == KV_STREAM) { /* its rows depend on how it came to be */
+    if (!type_is_collection(items.type)) { /* its layout depends on how it came to be */
         struct buffer dumped = { 0 };
         rdb_put_items(&dumped, &items);
         sum = digest_of(buffer_slice(&dumped), seed);

@@ -35,13 +35,13 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "rdb/rdb_file.h"
-#include "rdb/rdb_value.h"
 #include "services/admin/admin.h"
 #include "services/admin/host.h"
 #include "services/catalog/catalog.h"
 #include "services/table.h"
 #include "storage/kv/kv_entry.h"
 #include "storage/kv/kv_seal.h"
+#include "types/generic/values.h"
 
 enum { ARGC_BEGIN = 2, ARGC_GROUP = 3, ARGC_GO_ON = 4, ARGC_TWICE = 5 };
 
@@ -101,16 +101,6 @@ int readout_prepare(struct command_ctx *ctx)
     return 0;
 }
 
-static bool has_expiring_fields(const struct kv_entry *entry)
-{
-    struct items items;
-    if (kv_entry_type(entry) != KV_HASH) {
-        return false;
-    }
-    items_of(&items, entry);
-    return items_first_expiry(&items) != KV_NO_EXPIRY;
-}
-
 /* All of a record but its value. */
 static void put_head(struct readout_part *part, const struct kv_entry *entry, struct buffer *out)
 {
@@ -123,10 +113,12 @@ static void put_head(struct readout_part *part, const struct kv_entry *entry, st
     if (kv_entry_expire_ms(entry) != KV_NO_EXPIRY) {
         rdb_put_expiry(out, kv_entry_expire_ms(entry));
     }
-    if (has_expiring_fields(entry)) {
-        rdb_put_expiring_form(out);
+    if (kv_entry_type(entry) == KV_STRING) {
+        buffer_append_byte(out, RDB_FORM_STRING);
     } else {
-        rdb_put_form(out, kv_entry_type(entry));
+        struct items items;
+        items_of(&items, entry);
+        rdb_put_form(out, &items, &rdb_own_dialect);
     }
     rdb_put_string(out, database_bare(key));
 }
@@ -160,10 +152,11 @@ static bool put_part(struct kv_view *view, struct buffer *out)
     }
     struct items items;
     items_of(&items, entry);
-    *rank = database_is_catalog(kv_entry_key(entry))
-                ? catalog_put_records(entry, *rank, READOUT_PIECE_BYTES, out)
-                : rdb_put_part(out, &items, *rank, READOUT_PIECE_BYTES - out->size);
-    if (*rank == items_count(&items)) {
+    bool is_catalog = database_is_catalog(kv_entry_key(entry));
+    *rank = is_catalog ? catalog_put_records(entry, *rank, READOUT_PIECE_BYTES, out)
+                       : rdb_put_part(out, &items, *rank, READOUT_PIECE_BYTES - out->size,
+                                      &rdb_own_dialect);
+    if (*rank == (is_catalog ? items_count(&items) : 0)) {
         kv_view_part_end(view);
     }
     return true;
@@ -185,11 +178,10 @@ static void put_entry(struct readout_part *part, const struct kv_entry *entry, s
     }
     struct items items;
     items_of(&items, entry);
-    rdb_put_count(out, &items);
     if (kv_entry_large(entry) != NULL) {
         kv_view_part_begin(part->view, entry);
     } else {
-        (void)rdb_put_part(out, &items, 0, SIZE_MAX);
+        (void)rdb_put_part(out, &items, 0, SIZE_MAX, &rdb_own_dialect);
     }
 }
 

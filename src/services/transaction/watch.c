@@ -7,14 +7,15 @@
 #include "services/table.h"
 #include "storage/kv/kv_entry.h"
 #include "storage/kv/removals.h"
+#include "storage/values/value_ops.h"
 
 static uint64_t token_of(struct command_ctx *ctx, struct slice key)
 {
     const struct kv_entry *entry = db_peek(ctx, key);
     bool is_exact = command_has(ctx, FEATURE_EXACT_WATCH);
     if (entry != NULL) {
-        bool is_stream = is_exact && kv_entry_type(entry) == KV_STREAM;
-        return is_stream ? WATCH_STREAM | kv_entry_version(entry) : db_version(ctx, key, entry);
+        bool is_quiet = is_exact && value_ops_of(kv_entry_type(entry))->has_quiet_edits;
+        return is_quiet ? WATCH_STREAM | kv_entry_version(entry) : db_version(ctx, key, entry);
     }
     if (!is_exact) {
         return 0;

@@ -26,15 +26,13 @@ struct tree_node *tree_node_new(struct tree_heap *heap, size_t size, unsigned le
     ASSERT(level < TREE_DEPTH_MAX && size >= sizeof(struct tree_trash));
     struct tree_node *node = mem_alloc(size);
     *node = (struct tree_node){ .refs = 1, .size = (uint32_t)size, .level = (uint8_t)level };
-    *heap->memory_bytes += size;
-    heap->nodes_bytes += size;
+    tree_heap_count(heap, (int64_t)size);
     return node;
 }
 
 void tree_node_free(struct tree_heap *heap, struct tree_node *node)
 {
-    *heap->memory_bytes -= node->size;
-    heap->nodes_bytes -= node->size;
+    tree_heap_count(heap, -(int64_t)node->size);
     mem_free_sized(node, node->size);
 }
 
@@ -736,7 +734,12 @@ bool tree_reclaim(struct tree_heap *heap, uint32_t budget)
         }
         tree_node_free(heap, node);
     }
-    return heap->trash != NULL;
+    for (; budget > 0 && heap->litter != NULL; budget--) {
+        struct tree_litter *litter = heap->litter;
+        heap->litter = litter->next;
+        litter->free_step(litter, heap);
+    }
+    return tree_heap_has_trash(heap);
 }
 
 /* ── checking ────────────────────────────────────────────────────────────────────────────────── */

@@ -36,8 +36,10 @@ enum {
     TREE_ITEM_BYTES_MAX = 1 << 30,     /* sums of a few stay below 32 bits */
 };
 
+struct buffer;
 struct kv_block;
 struct spool;
+struct tree_heap;
 struct tree_node; /* tree.c */
 struct stale;     /* stale.c */
 
@@ -47,13 +49,21 @@ struct tree_observer {
     void (*on_splice)(struct tree_observer *, uint64_t rank, uint64_t gone, uint64_t come);
 };
 
+/* What a value outside trees has left to free.  tree_reclaim takes it off the heap's list; the
+ * step frees about as much as a node, and puts on the list what remains. */
+struct tree_litter {
+    struct tree_litter *next;
+    void (*free_step)(struct tree_litter *, struct tree_heap *);
+};
+
 /* Where nodes are allocated and counted.  Zeroed but for the pointer: ready. */
 struct tree_heap {
     uint64_t *memory_bytes;  /* what all nodes take is kept here; not owned */
     uint64_t nodes_bytes;    /* the same by itself: that count may have more in it */
     struct tree_node *trash; /* nodes that nobody points to any more */
-    struct stale *stale;     /* what sorted sets have yet to sweep */
-    uint64_t frozen; /* values that replies still read (items_large_freeze): it has to stay */
+    struct tree_litter *litter;
+    struct stale *stale; /* what sorted sets have yet to sweep */
+    uint64_t frozen;     /* values that replies still read (items_large_freeze): it has to stay */
 
     struct spool *spool; /* borrowed, or NULL: long texts that lie in it are not copied at once */
     struct kv_block *const *lent; /* tree_lend */
@@ -61,7 +71,20 @@ struct tree_heap {
     bool has_long_texts;            /* from a draft, or in parts (items_long.h) */
     struct kv_block *arriving[2];   /* owned (items_long.h) */
     struct tree_observer *observer; /* borrowed, while one list is edited; or NULL */
+    struct buffer *journal;         /* borrowed, while an edit is observed; or NULL */
 };
+
+/* Counts memory that was allocated, or freed. */
+static inline void tree_heap_count(struct tree_heap *heap, int64_t bytes)
+{
+    *heap->memory_bytes += (uint64_t)bytes;
+    heap->nodes_bytes += (uint64_t)bytes;
+}
+
+static inline bool tree_heap_has_trash(const struct tree_heap *heap)
+{
+    return heap->trash != NULL || heap->litter != NULL;
+}
 
 /* Until the next call, a long item that is put shares those of the blocks that are its texts. */
 static inline void tree_lend(struct tree_heap *heap, struct kv_block *const *blocks, uint32_t count)

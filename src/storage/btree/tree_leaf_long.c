@@ -61,8 +61,7 @@ struct tree_node *tree_leaf_long_new(struct tree_heap *heap, uint8_t order_width
     };
     size_t memory = blocks_memory(long_item_of(leaf));
     node->size += (uint32_t)memory;
-    *heap->memory_bytes += memory;
-    heap->nodes_bytes += memory;
+    tree_heap_count(heap, (int64_t)memory);
     return node;
 }
 
@@ -72,8 +71,7 @@ void tree_leaf_long_empty(struct tree_heap *heap, struct tree_node *node)
     size_t memory = blocks_memory(item);
     ASSERT(node->refs == 0);
     node->size -= (uint32_t)memory;
-    *heap->memory_bytes -= memory;
-    heap->nodes_bytes -= memory;
+    tree_heap_count(heap, -(int64_t)memory);
     kv_block_unref(item->key);
     kv_block_unref(item->value);
 }

@@ -15,8 +15,8 @@ static struct slice loose_bytes(const struct kv_entry *entry, struct kv_scratch 
     }
     struct items items;
     struct item item;
-    if (kv_entry_type(entry) == KV_STREAM) {
-        return slice_make(NULL, 0); /* its rows are read with trust in their form */
+    if (!type_is_collection(kv_entry_type(entry))) {
+        return slice_make(NULL, 0); /* it is read with trust in its form */
     }
     items_of(&items, entry);
     if (!items_at(&items, items_count(&items) / 2, &item)) {

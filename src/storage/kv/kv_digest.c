@@ -122,7 +122,9 @@ uint64_t kv_entry_contents(const struct kv_entry *entry, uint64_t salt, bool cut
     uint64_t broken = seals_broken;
     uint64_t more = 0;
     if (kv_entry_large(entry) != NULL) {
-        more = items_contents(entry, salt, cuts_items, cost);
+        const struct value_ops *ops = value_ops_of(kv_entry_type(entry));
+        more = ops->digest != NULL ? ops->digest(kv_entry_large(entry), salt, cost)
+                                   : items_contents(entry, salt, cuts_items, cost);
     } else if ((kv_entry_flags(entry) & KV_ENTRY_SHARED) != 0) {
         more = text_contents(entry, salt, cost);
     } else {

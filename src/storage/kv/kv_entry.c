@@ -64,7 +64,7 @@ void kv_entry_plan_large(struct kv_entry_plan *plan, struct slice key, struct it
         .shared = &large->shared,
         .expire_ms = expire_ms,
         .version = version,
-        .flags = KV_ENTRY_WORD | KV_ENTRY_SHARED | (unsigned)large->type << KV_ENTRY_TYPE_SHIFT,
+        .flags = KV_ENTRY_WORD | KV_ENTRY_SHARED | kv_type_flags(large->type),
     };
     plan_finish(plan);
 }
@@ -500,7 +500,7 @@ uint64_t kv_entry_expire_ms(const struct kv_entry *entry)
 
 enum kv_type kv_entry_type(const struct kv_entry *entry)
 {
-    return (enum kv_type)((kv_entry_flags(entry) & KV_ENTRY_TYPE) >> KV_ENTRY_TYPE_SHIFT);
+    return kv_flags_type(kv_entry_flags(entry));
 }
 
 enum kv_encoding kv_entry_encoding(const struct kv_entry *entry)
@@ -522,7 +522,7 @@ size_t kv_entry_memory(const struct kv_entry *entry)
 {
     size_t size = kv_size_class(entry_size(entry));
     if ((kv_entry_flags(entry) & KV_ENTRY_SHARED) != 0) {
-        size += kv_entry_large(entry) != NULL ? sizeof(struct items_large)
+        size += kv_entry_large(entry) != NULL ? items_large_size(kv_entry_type(entry))
                                               : kv_block_memory(entry_block(entry)->size);
     }
     return size;
@@ -532,7 +532,7 @@ size_t kv_entry_memory_with_trees(const struct kv_entry *entry)
 {
     const struct items_large *large = kv_entry_large(entry);
     return kv_entry_memory(entry) +
-           (large == NULL ? 0 : items_large_memory(large) - sizeof(*large));
+           (large == NULL ? 0 : items_large_memory(large) - items_large_size(large->type));
 }
 
 size_t kv_entry_data_bytes(const struct kv_entry *entry)

@@ -51,7 +51,7 @@ enum {
     KV_ENTRY_RAW = 1 << 5,        /* modified in place: OBJECT ENCODING says raw */
     KV_ENTRY_SHARED = 1 << 6,     /* the word is a pointer to what entries share */
     KV_ENTRY_TOMBSTONE = 1 << 7,  /* in a view only: the key did not exist */
-    KV_ENTRY_TYPE_SHIFT = 8,      /* 3 bits of enum kv_type */
+    KV_ENTRY_TYPE_SHIFT = 8,      /* 3 bits (kv_type_flags) */
     KV_ENTRY_TYPE = 7 << KV_ENTRY_TYPE_SHIFT,
     KV_ENTRY_STAMPED = 1 << 11,    /* the version shares its bits with a time */
     KV_ENTRY_GENERATION = 1 << 12, /* kv_expiry.c: which wheel holds its item */
@@ -62,7 +62,7 @@ enum {
     KV_ENTRY_LAYOUT = KV_ENTRY_KEY_WIDTH | KV_ENTRY_VALUE_FORM | KV_ENTRY_EXPIRES | KV_ENTRY_SHARED,
 };
 
-_Static_assert(KV_TYPE_LAST <= 7, "a type has three bits");
+_Static_assert(KV_TYPES <= 15, "entries and snapshots have room for codes up to 14");
 
 enum {
     KV_STAMP_SHIFT = 22,
@@ -101,11 +101,17 @@ static inline unsigned kv_entry_flags(const struct kv_entry *entry)
     return (unsigned)(entry->word >> 48);
 }
 
-/* Only such a hash can have fields that expire (fields.h). */
-static inline bool kv_entry_is_large_hash(const struct kv_entry *entry)
+/* Only strings are raw, so beside another type that flag adds 7 to the code. */
+static inline unsigned kv_type_flags(enum kv_type type)
 {
-    unsigned mask = KV_ENTRY_SHARED | KV_ENTRY_TYPE;
-    return (kv_entry_flags(entry) & mask) == (KV_ENTRY_SHARED | KV_HASH << KV_ENTRY_TYPE_SHIFT);
+    return type > 7 ? (type - 7) << KV_ENTRY_TYPE_SHIFT | KV_ENTRY_RAW
+                    : type << KV_ENTRY_TYPE_SHIFT;
+}
+
+static inline enum kv_type kv_flags_type(unsigned flags)
+{
+    unsigned code = (flags & KV_ENTRY_TYPE) >> KV_ENTRY_TYPE_SHIFT;
+    return LIKELY(code == KV_STRING) || (flags & KV_ENTRY_RAW) == 0 ? code : code + 7;
 }
 
 static inline void kv_entry_set_marks(struct kv_entry *entry, unsigned marks)

@@ -12,7 +12,8 @@
 
 static const struct items_large *expiring(const struct kv_entry *entry)
 {
-    const struct items_large *large = kv_entry_is_large_hash(entry) ? kv_entry_large(entry) : NULL;
+    const struct items_large *large =
+        (kv_entry_flags(entry) & KV_ENTRY_SHARED) != 0 ? kv_entry_large(entry) : NULL;
     return large != NULL && fields_expire(large) ? large : NULL;
 }
 

@@ -21,7 +21,7 @@ void kv_put_packed(struct kv *kv, struct slice key, uint64_t hash, enum kv_type 
 {
     ASSERT(type != KV_STRING && text.size > 0);
     struct kv_entry_plan plan;
-    kv_entry_plan(&plan, key, text, expire_ms, version, (unsigned)type << KV_ENTRY_TYPE_SHIFT);
+    kv_entry_plan(&plan, key, text, expire_ms, version, kv_type_flags(type));
     kv_put_plan(kv, &plan, hash);
 }
 

@@ -29,9 +29,12 @@ uint32_t kv_entry_sum(const struct kv_entry *entry)
     uint64_t number =
         (entry->word & (kv_word_version_mask(entry->word) | type)) ^ kv_entry_expiry(entry) << 16;
     const char *sizes = kv_entry_sizes(entry);
-    if (LIKELY((flags & (KV_ENTRY_KEY_WIDTH | KV_ENTRY_VALUE_FORM)) == 0)) {
+    if (LIKELY((flags & (KV_ENTRY_KEY_WIDTH | KV_ENTRY_VALUE_FORM | KV_ENTRY_RAW)) == 0)) {
         size_t size = (size_t)(unsigned char)sizes[0] + (unsigned char)sizes[1];
         return seal_sum(number, slice_make(sizes + 2, size));
+    }
+    if ((flags & KV_ENTRY_TYPE) != 0) { /* the flag is a part of the type */
+        number ^= (uint64_t)(flags & KV_ENTRY_RAW) << 48;
     }
     struct slice bytes = kv_entry_key_slice(entry);
     if ((flags & KV_ENTRY_VALUE_FORM) != KV_ENTRY_WORD) {

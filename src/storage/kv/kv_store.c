@@ -406,7 +406,7 @@ bool kv_reclaim(struct kv *kv, uint32_t budget)
 
 bool kv_has_trash(const struct kv *kv)
 {
-    return kv->detached != NULL || kv->heap.trash != NULL;
+    return kv->detached != NULL || tree_heap_has_trash(&kv->heap);
 }
 
 /* Removes what has this hash and had expired at this time. */

@@ -28,16 +28,12 @@ struct items_large;
 struct spool;
 struct tree_heap;
 
-/* 4 bits; they stand in snapshots: never renumber. */
 enum kv_type {
-    KV_STRING = 0,
-    KV_LIST = 1,
-    KV_SET = 2,
-    KV_ZSET = 3,
-    KV_HASH = 4,
-    KV_STREAM = 5,
+#define TYPE(ID, id, code, ...) KV_##ID = (code),
+#include "storage/types.def"
+#undef TYPE
+    KV_TYPES
 };
-enum { KV_TYPE_LAST = KV_STREAM };
 
 enum { KV_NO_EXPIRY = 0 };
 

@@ -12,7 +12,6 @@
 #include "storage/snapshot/snapshot_format.h"
 #include "storage/values/items_large.h"
 #include "storage/values/items_long.h"
-#include "storage/values/packed.h"
 
 enum { PART_BYTES = 64 << 10 }; /* of a large collection, about, or a long string, in one entry */
 
@@ -37,7 +36,7 @@ static bool write_items(const struct kv_entry *entry, uint64_t *place, struct bu
     uint32_t offset = (uint32_t)(*place >> RANK_BITS);
     uint32_t count = offset > 0 || items_long_is_at(large, rank)
                          ? items_long_write(large, rank, &offset, &text)
-                         : items_large_write(large, rank, PART_BYTES, &text);
+                         : value_ops_of(large->type)->write_piece(large, rank, PART_BYTES, &text);
     bool has_written = text.size > 0;
     if (has_written) {
         write_entry(entry, buffer_slice(&text), rank > 0 || count == 0, out);
@@ -166,14 +165,12 @@ void snapshot_pick_free(struct snapshot_pick *pick)
 static void pick_entry(void *context, uint64_t hash, const struct kv_entry *entry)
 {
     struct snapshot_pick *pick = context;
-    struct kv_entry_plan plan;
     (void)hash;
     if (pick->count == pick->capacity) {
         pick->capacity = pick->capacity == 0 ? 16 : 2 * pick->capacity;
         pick->entries = mem_realloc(pick->entries, pick->capacity * sizeof(struct kv_entry *));
     }
-    kv_entry_plan_from(&plan, entry, kv_entry_expiry(entry), kv_entry_version(entry));
-    pick->entries[pick->count++] = kv_entry_new(&plan);
+    pick->entries[pick->count++] = kv_entry_share(entry);
 }
 
 void snapshot_pick_add(struct snapshot_pick *pick, const struct kv *kv, uint64_t hash)
@@ -224,19 +221,18 @@ static bool load_items(struct kv *kv, const struct snapshot_entry *entry)
         if (read != LONG_WHOLE) {
             return read == LONG_MORE && entry->goes_on;
         }
-    } else if (!packed_is_good(type, entry->value) ||
-               (is_small &&
-                (entry->goes_on || type == KV_STREAM || entry->value.size > ITEMS_SMALL_BYTES_MAX ||
-                 packed_has_expiries(entry->value)))) {
+    } else if (!value_is_good(type, !is_small, entry->value) || (is_small && entry->goes_on)) {
         return false;
     }
     if (is_small) {
         kv_put_packed(kv, entry->key, hash, type, entry->value, entry->expire_ms, entry->version);
         return true;
     }
+    void (*put)(struct items_large *, struct slice) =
+        is_long ? items_long_put : value_ops_of(type)->read_piece;
     if (!entry->goes_on) {
         struct items_large *large = items_large_new(type, kv_heap(kv));
-        (is_long ? items_long_put : items_large_read)(large, entry->value);
+        put(large, entry->value);
         kv_put_large(kv, entry->key, hash, large, entry->expire_ms, entry->version);
         return true;
     }
@@ -245,8 +241,7 @@ static bool load_items(struct kv *kv, const struct snapshot_entry *entry)
         kv_entry_version(begun) != entry->version) {
         return false;
     }
-    (is_long ? items_long_put : items_large_read)(kv_edit_begin(kv, entry->key, hash),
-                                                  entry->value);
+    put(kv_edit_begin(kv, entry->key, hash), entry->value);
     kv_edit_end(kv, entry->key, hash, entry->version);
     return true;
 }
@@ -292,7 +287,7 @@ enum snapshot_check snapshot_block_check_load(struct kv *kv, struct slice body, 
             *out_detail = "a block holds a malformed entry";
             return SNAPSHOT_DAMAGED;
         }
-        if (entry.type > KV_TYPE_LAST) {
+        if (entry.type >= KV_TYPES) {
             *out_detail = "holds a type of value that is not known";
             return SNAPSHOT_TOO_NEW;
         }

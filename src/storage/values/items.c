@@ -143,7 +143,7 @@ static void grow(struct items *items)
     items->large = items_large_new(items->type, items->heap);
     items->is_new = true;
     if (items->text.size > 0) {
-        items_large_read(items->large, items->text);
+        value_ops_of(items->type)->read_piece(items->large, items->text);
         items->text = (struct slice){ NULL, 0 };
     }
 }
@@ -174,6 +174,11 @@ uint64_t items_count(const struct items *items)
 {
     return items->large != NULL ? items_large_count(items->large) - items_due(items)
                                 : packed_count(items->text);
+}
+
+bool items_is_empty(const struct items *items)
+{
+    return items->large != NULL ? items_count(items) == 0 : items->text.size == 0;
 }
 
 /* A field that is not there any more. */
@@ -270,11 +275,10 @@ static void small_read_at(struct items_walk *walk, uint64_t rank, struct item *o
     (void)packed_read(walk->items->type, text.data + walk->offsets[rank], out_item);
 }
 
-/* A stream's rows stand in two trees: the entries behind all others. */
 static void large_turn(struct items_walk *walk, int direction, uint64_t rank)
 {
     const struct items_large *large = walk->items->large;
-    uint64_t others = large->type == KV_STREAM ? tree_count(&large->members) : 0;
+    uint64_t others = items_large_first_ranked(large);
     bool is_edge = others != 0 && rank == others - (direction < 0);
     if (walk->direction != direction || is_edge) {
         walk->direction = direction;

@@ -1,7 +1,7 @@
 /*
  * items.h — the elements of a collection: a list, a hash, a set, a sorted set.
- * (A stream is one, too.  Its items are rows, whose scores are no numbers: whoever compares two
- * streams can walk over them, and all else is in stream.h.)
+ * A `struct items` also opens a value of any other type but string, as `text` or `large`.  The
+ * rows of such a one (rows.h) can be walked like items, whose scores are no numbers.
  *
  * A small collection is packed text (packed.h) inside its entry; one that has outgrown
  * ITEMS_SMALL_MAX or ITEMS_SMALL_BYTES_MAX is kept in trees (items_large.h), and stays so.  Who
@@ -49,7 +49,7 @@ struct items {
     enum kv_type type;
     bool is_changed;
     bool is_new;               /* no entry has it yet, or another value is replaced */
-    bool was_there;            /* a stream that is changed: it is not a new one, and had ... */
+    bool was_there;            /* with value_ops.has_quiet_edits: it is not new, and had ... */
     uint64_t entries_before;   /* ... so many entries */
     struct slice text;         /* small: packed; of an entry, or in `room` */
     struct items_large *large; /* or NULL: it is small */
@@ -61,6 +61,12 @@ struct items {
 
 /* ── reading: slices are valid until the next change ─────────────────────────────────────────── */
 
+static inline bool type_is_collection(enum kv_type type)
+{
+    return type >= KV_LIST && type <= KV_HASH;
+}
+
+bool items_is_empty(const struct items *items); /* of any type */
 uint64_t items_count(const struct items *items);
 /* Hashes: fields that are due and not there any more, but stand among the others until they are
  * removed.  Ranks are those of the fields that are there only while this is 0. */

@@ -9,7 +9,6 @@
 #include "storage/btree/tree_diff.h"
 #include "storage/kv/kv_block.h"
 #include "storage/values/fields.h"
-#include "storage/values/stream_text.h"
 
 #include <math.h>
 
@@ -48,7 +47,7 @@ static void put_text(const struct writing *writing, struct slice text)
 
 static void put_row(const struct writing *writing, unsigned flags, const struct tree_item *item)
 {
-    bool has_order = writing->type == KV_STREAM;
+    bool has_order = !type_is_collection(writing->type);
     if (writing->type == KV_HASH && (flags & ROW_IS_MEMBER) != 0 && item->order < FIELDS_BY_NAME) {
         return; /* the same once more, by time */
     }
@@ -160,8 +159,8 @@ static void write_list(const struct writing *writing, const struct tree *from,
     }
 }
 
-bool items_change_write(const struct items_large *from, const struct items_large *to,
-                        size_t size_max, struct items_lent *lent, struct buffer *out)
+bool items_diff(const struct items_large *from, const struct items_large *to, size_t size_max,
+                struct items_lent *lent, struct buffer *out)
 {
     const struct writing writing = { from->type, out, size_max, to, lent };
     ASSERT(from->type == to->type);
@@ -170,7 +169,7 @@ bool items_change_write(const struct items_large *from, const struct items_large
         return out->size <= size_max;
     }
     write_sorted(&writing, 0, &from->ranked, &to->ranked);
-    if (from->type == KV_STREAM || fields_expire(from) || fields_expire(to)) {
+    if (!type_is_collection(from->type) || fields_expire(from) || fields_expire(to)) {
         write_sorted(&writing, ROW_IS_MEMBER, &from->members, &to->members);
     }
     return out->size <= size_max;
@@ -182,17 +181,13 @@ static const char *read_slice(const struct tree_heap *heap, const char *from, co
                               struct slice *out)
 {
     uint64_t size = 0;
-    from = varint_read_only(from, end, &size);
+    const char *after = varint_read_only(from, end, &size);
     if (UNLIKELY(size - LENT_FIRST < heap->lent_count)) {
         const struct kv_block *block = heap->lent[size - LENT_FIRST];
         *out = slice_make(block->bytes, block->size);
-        return from;
+        return after;
     }
-    if (from == NULL || size > (size_t)(end - from)) {
-        return NULL;
-    }
-    *out = slice_make(from, size);
-    return from + size;
+    return varint_read_sized(from, end, out);
 }
 
 static const char *apply_hunk(struct items_large *list, const char *at, const char *end,
@@ -231,18 +226,17 @@ static bool apply_list(struct items_large *list, struct slice text)
     return at != NULL;
 }
 
-static bool apply_stream_row(struct items_large *stream, unsigned flags,
-                             const struct tree_item *row)
+static bool apply_row(struct items_large *large, unsigned flags, const struct tree_item *row)
 {
-    bool is_entry = (flags & ROW_IS_MEMBER) == 0;
-    struct tree *tree = is_entry ? &stream->ranked : &stream->members;
+    bool is_ranked = (flags & ROW_IS_MEMBER) == 0;
+    struct tree *tree = is_ranked ? &large->ranked : &large->members;
     if ((flags & ROW_GOES) != 0) {
-        return tree_delete(stream->heap, tree, row->order, row->key);
+        return tree_delete(large->heap, tree, row->order, row->key);
     }
-    if (!stream_row_is_good(is_entry, row)) {
+    if (!value_ops_of(large->type)->check_row(is_ranked, row)) {
         return false;
     }
-    (void)tree_put(stream->heap, tree, row);
+    (void)tree_put(large->heap, tree, row);
     return true;
 }
 
@@ -309,11 +303,16 @@ static bool apply_rows(struct items_large *large, struct slice text)
         }
         if (at == NULL || flags >= ROW_FLAGS ||
             row.key.size + row.value.size > TREE_ITEM_BYTES_MAX ||
-            !(large->type == KV_STREAM ? apply_stream_row : apply_member)(large, flags, &row)) {
+            !(type_is_collection(large->type) ? apply_member : apply_row)(large, flags, &row)) {
             return false;
         }
     }
     return true;
+}
+
+bool items_apply_diff(struct items_large *large, struct slice text)
+{
+    return large->type == KV_LIST ? apply_list(large, text) : apply_rows(large, text);
 }
 
 bool items_change_apply(struct items_large *large, struct slice text, const struct items_lent *lent)
@@ -322,7 +321,7 @@ bool items_change_apply(struct items_large *large, struct slice text, const stru
         tree_lend(large->heap, lent->blocks, lent->count);
         large->heap->has_long_texts = true;
     }
-    bool is_good = large->type == KV_LIST ? apply_list(large, text) : apply_rows(large, text);
+    bool is_good = value_ops_of(large->type)->apply_diff(large, text);
     tree_lend(large->heap, NULL, 0);
     return is_good && items_large_count(large) > 0;
 }

@@ -10,7 +10,7 @@
  *            and unless it goes varint size and value
  *
  * A row of a hash or set is its member, of a sorted set the member with its score, without an order
- * of their own; of a stream those of stream_rows.h.  Rows of `members` of a hash are fields with
+ * of their own; other types have any (rows.h).  Rows of `members` of a hash are fields with
  * their expiry (u64).
  *
  * In the place of a long text (tree.h) and its size may stand varint 2^32 + n: the n-th of some
@@ -29,11 +29,11 @@ struct items_lent {
     struct kv_block *blocks[ITEMS_LENT_MAX]; /* borrowed */
 };
 
-/* Both have the same type.  False: `out` became longer than size_max; then the text is good for
- * nothing.  Long texts are added to `lent`, unless that is NULL. */
-MUST_USE bool items_change_write(const struct items_large *from, const struct items_large *to,
-                                 size_t size_max, struct items_lent *lent, struct buffer *out);
-/* Untrusted bytes: false when they are no such text, or leave nothing; the collection is good for
+/* The value_ops of collections and rows.  Long texts are added to `lent`, unless that is NULL. */
+MUST_USE bool items_diff(const struct items_large *from, const struct items_large *to,
+                         size_t size_max, struct items_lent *lent, struct buffer *out);
+MUST_USE bool items_apply_diff(struct items_large *large, struct slice text);
+/* For any type.  False: the untrusted bytes are no diff, or leave nothing; the value is good for
  * nothing but freeing then.  lent may be NULL. */
 MUST_USE bool items_change_apply(struct items_large *large, struct slice text,
                                  const struct items_lent *lent);

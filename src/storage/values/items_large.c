@@ -10,9 +10,9 @@
 #include "base/mem.h"
 #include "base/thresholds.h"
 #include "storage/values/fields.h"
+#include "storage/values/items_change.h"
 #include "storage/values/packed.h"
 #include "storage/values/stale.h"
-#include "storage/values/stream_text.h"
 
 #include <math.h>
 
@@ -45,7 +45,7 @@ static double score_of_order(uint64_t order)
 struct items_large *items_large_new(enum kv_type type, struct tree_heap *heap)
 {
     ASSERT(type != KV_STRING);
-    struct items_large *large = mem_alloc(sizeof(*large));
+    struct items_large *large = mem_zalloc(items_large_size(type));
     *large = (struct items_large){
         .shared.refs = 1,
         .type = type,
@@ -56,13 +56,27 @@ struct items_large *items_large_new(enum kv_type type, struct tree_heap *heap)
     return large;
 }
 
+struct items_large *items_large_share(const struct items_large *large, struct tree_heap *heap)
+{
+    struct items_large *share = items_large_new(large->type, heap);
+    share->key_hash = large->key_hash;
+    share->ranked = tree_share(&large->ranked);
+    if (large->type != KV_ZSET) {
+        share->members = tree_share(&large->members);
+    }
+    if (value_ops_of(large->type)->share != NULL) {
+        value_ops_of(large->type)->share(share, large);
+    }
+    return share;
+}
+
 struct items_large *items_large_copy(const struct items_large *large, struct tree_heap *heap)
 {
-    struct items_large *copy = items_large_new(large->type, heap);
-    copy->key_hash = large->key_hash;
-    copy->ranked = tree_share(&large->ranked);
-    copy->members = tree_share(&large->members);
-    stale_copy(copy, large);
+    struct items_large *copy = items_large_share(large, heap);
+    if (large->type == KV_ZSET) {
+        copy->members = tree_share(&large->members);
+        stale_copy(copy, large);
+    }
     return copy;
 }
 
@@ -71,10 +85,13 @@ void items_large_unref(struct items_large *large)
     ASSERT(large->shared.refs > 0);
     large->shared.refs -= 1;
     if (large->shared.refs == 0) {
+        if (value_ops_of(large->type)->release != NULL) {
+            value_ops_of(large->type)->release(large);
+        }
         stale_forget(large);
         tree_free(large->heap, &large->ranked);
         tree_free(large->heap, &large->members);
-        mem_free_sized(large, sizeof(*large));
+        mem_free_sized(large, items_large_size(large->type));
     }
 }
 
@@ -101,19 +118,24 @@ void items_large_thaw(struct items_large *frozen)
 
 uint64_t items_large_count(const struct items_large *large)
 {
-    return tree_count(&large->ranked) +
-           (large->type == KV_STREAM ? tree_count(&large->members) : 0);
+    return value_ops_of(large->type)->count(large);
 }
 
 uint64_t items_large_bytes(const struct items_large *large)
 {
-    return tree_bytes(&large->ranked) +
-           (large->type == KV_STREAM ? tree_bytes(&large->members) : 0);
+    return value_ops_of(large->type)->bytes(large);
+}
+
+static uint64_t own_memory(const struct items_large *large)
+{
+    const struct value_ops *ops = value_ops_of(large->type);
+    return ops->memory != NULL ? ops->memory(large) : 0;
 }
 
 uint64_t items_large_memory(const struct items_large *large)
 {
-    return sizeof(*large) + tree_memory(&large->ranked) + tree_memory(&large->members);
+    return items_large_size(large->type) + own_memory(large) + tree_memory(&large->ranked) +
+           tree_memory(&large->members);
 }
 
 void items_large_measure(struct items_large *large)
@@ -123,7 +145,7 @@ void items_large_measure(struct items_large *large)
     if (names > tree_count(&large->ranked)) {
         members_bytes = members_bytes / names * tree_count(&large->ranked);
     }
-    large->trees_bytes = tree_memory(&large->ranked) + members_bytes;
+    large->trees_bytes = tree_memory(&large->ranked) + members_bytes + own_memory(large);
 }
 
 struct item items_large_item(const struct items_large *large, const struct tree_item *from)
@@ -133,7 +155,7 @@ struct item items_large_item(const struct items_large *large, const struct tree_
         .value = from->value,
         .score = large->type == KV_ZSET ? score_of_order(from->order) : 0,
     };
-    if (large->type == KV_STREAM) {
+    if (!type_is_collection(large->type)) {
         memcpy(&item.score, &from->order, sizeof(item.score));
     } else if (fields_expire(large)) {
         tree_text_check(from->key, from->key.size);
@@ -296,14 +318,12 @@ void items_large_remove_range(struct items_large *large, uint64_t rank, uint64_t
     tree_remove(large->heap, &large->ranked, rank, count);
 }
 
-/* ── pieces ──────────────────────────────────────────────────────────────────────────────────── */
+/* ── value_ops ───────────────────────────────────────────────────────────────────────────────── */
 
-uint32_t items_large_write(const struct items_large *large, uint64_t rank, size_t bytes_target,
-                           struct buffer *out)
+/* An item with a long text can only be the first. */
+static uint32_t write_piece(const struct items_large *large, uint64_t rank, size_t bytes_target,
+                            struct buffer *out)
 {
-    if (large->type == KV_STREAM) {
-        return stream_write(large, rank, bytes_target, out);
-    }
     struct tree_walk walk;
     struct tree_item from;
     uint32_t count = 0;
@@ -328,12 +348,8 @@ uint32_t items_large_write(const struct items_large *large, uint64_t rank, size_
     return count;
 }
 
-void items_large_read(struct items_large *large, struct slice text)
+static void read_piece(struct items_large *large, struct slice text)
 {
-    if (large->type == KV_STREAM) {
-        stream_read(large, text);
-        return;
-    }
     const char *at = text.data + 1;
     uint32_t count = packed_count(text) & ~(uint32_t)PACKED_HAS_EXPIRIES;
     for (uint32_t i = 0; i < count; i++) {
@@ -346,3 +362,28 @@ void items_large_read(struct items_large *large, struct slice text)
         (void)items_large_put(large, &item);
     }
 }
+
+static bool check_packed(enum kv_type type, struct slice text)
+{
+    return !packed_has_expiries(text) && packed_is_good(type, text);
+}
+
+static uint64_t ranked_count(const struct items_large *large)
+{
+    return tree_count(&large->ranked);
+}
+
+static uint64_t ranked_bytes(const struct items_large *large)
+{
+    return tree_bytes(&large->ranked);
+}
+
+#define COLLECTION_VALUE_OPS                                                                       \
+    .check_packed = check_packed, .count = ranked_count, .bytes = ranked_bytes,                    \
+    .write_piece = write_piece, .check_piece = packed_is_good, .read_piece = read_piece,           \
+    .diff = items_diff, .apply_diff = items_apply_diff
+
+const struct value_ops list_value_ops = { COLLECTION_VALUE_OPS };
+const struct value_ops set_value_ops = { COLLECTION_VALUE_OPS };
+const struct value_ops zset_value_ops = { COLLECTION_VALUE_OPS };
+const struct value_ops hash_value_ops = { COLLECTION_VALUE_OPS };

@@ -1,5 +1,5 @@
 /*
- * items_large.h — a collection in trees: what the entry of a large one points to.
+ * items_large.h — what the entry of a large value points to, and collections in its trees.
  *
  *                  ranked (the order of items.h)        members
  *   list           the elements                         -
@@ -7,7 +7,7 @@
  *                  value: of the field
  *   sorted set     order: the score                     order: hash of the member
  *                                                       value: the score
- *   stream         its entries (stream.h)                 all else it has
+ *   other types    rows (rows.h), or nothing            likewise
  *
  * Entries may share one, as they share long texts: a view that keeps an entry, COPY.  It is changed
  * only while one entry has it; its copy costs nothing, since trees share their nodes.
@@ -19,6 +19,7 @@
 #include "base/buffer.h"
 #include "storage/kv/kv_entry.h"
 #include "storage/values/items.h"
+#include "storage/values/value_ops.h"
 
 struct items_large {
     struct kv_shared shared;
@@ -31,9 +32,22 @@ struct items_large {
     uint64_t touched;     /* kv_entry_touched, if that is not the entry's version; else 0 */
 };
 
+static inline size_t items_large_size(enum kv_type type)
+{
+    return sizeof(struct items_large) + value_ops_of(type)->own_bytes;
+}
+
+/* The rank of the first item of `ranked`: rows of `members` come before it. */
+static inline uint64_t items_large_first_ranked(const struct items_large *large)
+{
+    return type_is_collection(large->type) ? 0 : tree_count(&large->members);
+}
+
 /* With one reference, the caller's. */
 struct items_large *items_large_new(enum kv_type type, struct tree_heap *heap);
 struct items_large *items_large_copy(const struct items_large *large, struct tree_heap *heap);
+/* A copy that is good only for pieces, and as the `from` of a difference. */
+struct items_large *items_large_share(const struct items_large *large, struct tree_heap *heap);
 void items_large_unref(struct items_large *large);
 /* A copy that has only `count` items from this rank on, and is good for nothing but walking over
  * them.  In logarithmic time.  items_large_thaw lets go of it. */
@@ -62,12 +76,3 @@ uint64_t items_large_rank(const struct items_large *large, double score, struct 
 bool items_large_put(struct items_large *large, const struct item *item);
 bool items_large_remove(struct items_large *large, struct slice member);
 void items_large_remove_range(struct items_large *large, uint64_t rank, uint64_t count);
-
-/* ── pieces ──────────────────────────────────────────────────────────────────────────────────── */
-
-/* Appends packed text of the items from this rank on, not much more than bytes_target unless one
- * alone is; returns how many: 0 at the end.  One with a long text can only be the first. */
-uint32_t items_large_write(const struct items_large *large, uint64_t rank, size_t bytes_target,
-                           struct buffer *out);
-/* Puts the items of checked text behind those there are. */
-void items_large_read(struct items_large *large, struct slice text);

@@ -6,7 +6,6 @@
 #include "base/assert.h"
 #include "base/endian.h"
 #include "storage/kv/kv_block.h"
-#include "storage/values/stream_text.h"
 
 #include <math.h>
 
@@ -16,14 +15,9 @@ enum { MEMBER, VALUE, TEXTS };
 
 /* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
 
-static uint64_t others_count(const struct items_large *large)
-{
-    return large->type == KV_STREAM ? tree_count(&large->members) : 0;
-}
-
 static bool row_at(const struct items_large *large, uint64_t rank, struct tree_item *out)
 {
-    uint64_t others = others_count(large);
+    uint64_t others = items_large_first_ranked(large);
     return rank < others ? tree_at_lazily(&large->members, rank, out)
                          : tree_at_lazily(&large->ranked, rank - others, out);
 }
@@ -47,7 +41,7 @@ bool items_long_write(const struct items_large *large, uint64_t rank, uint32_t *
     size_t at = is_key ? *offset : *offset - row.key.size;
     size_t size = text.size - at < PART_BYTES ? text.size - at : PART_BYTES;
     bool is_last = *offset + size == row.key.size + row.value.size;
-    char head[HEAD_BYTES] = { [IS_OTHER_AT] = (char)(rank < others_count(large)) };
+    char head[HEAD_BYTES] = { [IS_OTHER_AT] = (char)(rank < items_large_first_ranked(large)) };
     store_u32(head + SIZES_AT, (uint32_t)row.key.size);
     store_u32(head + SIZES_AT + sizeof(uint32_t), (uint32_t)row.value.size);
     store_u32(head + OFFSET_AT, *offset);
@@ -85,8 +79,9 @@ static struct item item_of(const struct tree_item *row)
 
 static bool is_good(enum kv_type type, const struct tree_item *row, bool is_other)
 {
-    if (type == KV_STREAM) {
-        return stream_row_is_good(!is_other, row);
+    if (!type_is_collection(type)) {
+        return value_ops_of(type)->check_row != NULL &&
+               value_ops_of(type)->check_row(!is_other, row);
     }
     return type == KV_HASH ? row->order <= KV_U48_MAX
                            : row->value.size == 0 &&
@@ -115,7 +110,8 @@ static bool sizes_take(struct tree_heap *heap, const char *head, bool is_first)
 
 enum long_read items_long_read(struct tree_heap *heap, enum kv_type type, struct slice part)
 {
-    if (part.size <= HEAD_BYTES || (unsigned char)part.data[IS_OTHER_AT] > (type == KV_STREAM)) {
+    if (part.size <= HEAD_BYTES ||
+        (unsigned char)part.data[IS_OTHER_AT] > (type_is_collection(type) ? 0 : 1)) {
         return LONG_MALFORMED;
     }
     size_t at = load_u32(part.data + OFFSET_AT);
@@ -146,7 +142,7 @@ void items_long_put(struct items_large *large, struct slice last_part)
     struct item item = item_of(&row);
     heap->has_long_texts = true;
     tree_lend(heap, heap->arriving, TEXTS);
-    if (large->type == KV_STREAM) {
+    if (!type_is_collection(large->type)) {
         (void)tree_put(heap, last_part.data[IS_OTHER_AT] != 0 ? &large->members : &large->ranked,
                        &row);
     } else {

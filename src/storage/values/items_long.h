@@ -2,11 +2,11 @@
  * items_long.h — an item with a long text (tree.h) as parts, so that a snapshot never handles it
  * whole.  A part stands where packed text may (packed.h):
  *
- *   u8 0, u8 1 for a stream's row that is no entry, u32 size of the member, u32 size of the value,
+ *   u8 0, u8 1 for a row of `members`, u32 size of the member, u32 size of the value,
  *   u32 offset in the one behind the other, u64 number, bytes of one of them
  *
- * The number counts in the last part: the score, the field's expiry, or the order of a stream's
- * row.  The parts wait in the heap, and the last one puts the item.
+ * The number counts in the last part: the score, the field's expiry, or the order of a row
+ * (rows.h).  The parts wait in the heap, and the last one puts the item.
  */
 #pragma once
 

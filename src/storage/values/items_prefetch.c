@@ -17,7 +17,7 @@ void items_prefetch(const struct items_wanted *wanted, uint32_t count)
             const struct kv_entry *entry = kv_peek(wanted[i].kv, wanted[i].key, wanted[i].hash);
             large = entry == NULL ? NULL : kv_entry_large(entry);
         }
-        if (large != NULL && large->type != KV_LIST && large->type != KV_STREAM) {
+        if (large != NULL && large->type != KV_LIST && type_is_collection(large->type)) {
             struct slice member = large->type == KV_ZSET ? wanted[i].last : wanted[i].first;
             trees[trees_count] = items_large_wanted(large, member);
             trees[trees_count++].to_change = wanted[i].to_change;

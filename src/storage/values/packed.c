@@ -5,7 +5,6 @@
 
 #include "base/endian.h"
 #include "base/varint.h"
-#include "storage/values/stream_text.h"
 
 #include <math.h>
 
@@ -65,19 +64,13 @@ const char *packed_read(enum kv_type type, const char *from, struct item *out_it
     return from;
 }
 
-static const char *check_slice(const char *from, const char *end)
-{
-    uint64_t size = 0;
-    from = from == NULL ? NULL : varint_read_only(from, end, &size);
-    return from == NULL || size > (size_t)(end - from) ? NULL : from + size;
-}
-
 /* The byte after an item of untrusted bytes, or NULL. */
 static const char *check_item(enum kv_type type, const char *from, const char *end)
 {
-    from = check_slice(from, end);
+    struct slice text;
+    from = varint_read_sized(from, end, &text);
     if (type == KV_HASH) {
-        return check_slice(from, end);
+        return varint_read_sized(from, end, &text);
     }
     if (from == NULL || type != KV_ZSET) {
         return from;
@@ -93,9 +86,6 @@ static const char *check_expiry(const char *from, const char *end)
 
 bool packed_is_good(enum kv_type type, struct slice text)
 {
-    if (type == KV_STREAM) {
-        return stream_text_is_good(text);
-    }
     bool has_expiries = packed_has_expiries(text);
     uint32_t count = packed_count(text) & ~(uint32_t)PACKED_HAS_EXPIRIES;
     if (count == 0 || (has_expiries && type != KV_HASH)) {

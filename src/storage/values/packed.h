@@ -8,8 +8,7 @@
  *       f64                    of a sorted set only: the score
  *
  * Pieces of a hash whose fields expire (fields.h) have the top bit of the count set, and after each
- * field a u64: its deadline or 0.  No bytes at all: no items.  A stream's pieces are rows
- * (stream_text.h).
+ * field a u64: its deadline or 0.  No bytes at all: no items.
  *
  * Read next: items.h.
  */

@@ -12,10 +12,10 @@
  * Whatever changes takes logarithmic time, trimming too; only to delete a consumer costs as much as
  * it has pending, and to delete a group as many consumers as it has.
  *
- * Rows that came from another node or from the disk were checked one by one (stream_text.c), but
+ * Rows that came from another node or from the disk were checked one by one (stream_value.c), but
  * not whether they fit together: what they name may be missing, and then is empty.
  *
- * Read next: stream_rows.h, stream_text.c.
+ * Read next: stream_rows.h, stream_value.c.
  */
 #pragma once
 

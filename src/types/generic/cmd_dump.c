@@ -17,35 +17,21 @@
 #include "db/notify/notify.h"
 #include "db/room.h"
 #include "rdb/rdb_payload.h"
-#include "rdb/rdb_value.h"
 #include "types/common/text_reply.h"
 #include "types/generic/commands.h"
-#include "types/stream/stream_request.h"
+#include "types/generic/values.h"
 
-enum { DUMP_ITEM_BYTES_MAX = 40 }; /* beside its text: sizes, and the score */
-
-static bool dump_value(const struct kv_entry *entry, uint64_t now_ms, struct buffer *payload)
+static uint64_t dump_bytes(const struct kv_entry *entry, uint64_t now_ms)
 {
-    struct kv_scratch scratch;
-    if (kv_entry_type(entry) == KV_STRING) {
-        bool fits = kv_entry_value_unchecked(entry, &scratch).size <= REPLY_VALUES_BYTES_MAX;
-        if (fits) {
-            rdb_put_text(payload, kv_entry_value(entry, &scratch));
-        }
-        return fits;
-    }
+    const struct type_ops *ops = type_ops_of(kv_entry_type(entry));
     struct items items;
+    if (kv_entry_large(entry) == NULL) {
+        return kv_entry_value_size(entry);
+    }
     items_of(&items, entry);
     items.now_ms = now_ms;
-    uint64_t bytes = items_bytes(&items) + items_count(&items) * DUMP_ITEM_BYTES_MAX;
-    if (items.type == KV_STREAM) { /* each entry may have to tell its names */
-        stream_measure(items.large, 0, stream_length(items.large), &bytes);
-    }
-    if (bytes > REPLY_VALUES_BYTES_MAX) {
-        return false;
-    }
-    rdb_put_items(payload, &items);
-    return true;
+    return ops->rdb_bytes != NULL ? ops->rdb_bytes(&items)
+                                  : items_bytes(&items) + items_count(&items) * RDB_UNIT_BYTES_MAX;
 }
 
 void dump_command(struct command_ctx *ctx)
@@ -59,7 +45,8 @@ void dump_command(struct command_ctx *ctx)
         return;
     }
     struct buffer payload = { 0 };
-    if (dump_value(entry, ctx->now_ms, &payload)) {
+    if (dump_bytes(entry, ctx->now_ms) <= REPLY_VALUES_BYTES_MAX) {
+        rdb_put_entry(&payload, entry, ctx->now_ms);
         rdb_payload_end(&payload, 0);
         reply_bulk(ctx->reply, buffer_slice(&payload));
     } else {
@@ -143,17 +130,9 @@ static enum rdb_result check_value(const struct command_ctx *ctx, struct slice v
                                  .bytes_left = bytes,
                                  .is_0_3 = !command_has(ctx, FEATURE_LONG_ELEMENTS),
                                  .is_0_2 = is_0_2 };
-    struct rdb_form form;
-    enum rdb_result result = rdb_take_form(&reader, &form);
-    if (result == RDB_OK && form.type == KV_STRING) {
-        struct buffer room = { 0 };
-        struct slice text;
-        result = rdb_take_text(&reader, &room, &text);
-        result = result == RDB_OK && text.size > text_bytes_max(ctx) ? RDB_TOO_LARGE : result;
-        buffer_free(&room);
-    } else if (result == RDB_OK) {
-        result = rdb_take_items(&reader, form, NULL);
-    }
+    uint64_t text_bytes = 0;
+    enum rdb_result result = rdb_check(&reader, &text_bytes);
+    result = text_bytes > text_bytes_max(ctx) ? RDB_TOO_LARGE : result;
     return result == RDB_OK && reader.rest.size > 0 ? RDB_MALFORMED : result;
 }
 
@@ -165,6 +144,11 @@ static bool payload_check(struct command_ctx *ctx, struct slice payload)
         return false;
     }
     struct slice value = rdb_payload_value(payload);
+    struct rdb_form form;
+    if (rdb_take_form(&(struct rdb_reader){ .rest = value }, &form) == RDB_OK &&
+        form.number == RDB_FORM_MODULE && command_lacks(ctx, type_rows[form.type].feature)) {
+        return false;
+    }
     bool is_0_2 = !command_has(ctx, FEATURE_RESTORE_8_8);
     uint64_t grown = (uint64_t)RESTORE_GROWTH_MAX * value.size;
     uint64_t most = grown > RESTORE_BYTES_MAX ? grown : RESTORE_BYTES_MAX;
@@ -231,28 +215,13 @@ int restore_prepare(struct command_ctx *ctx)
 /* restore_prepare has read this value: whoever cannot must not go on without it. */
 static enum kv_type restore_put(struct command_ctx *ctx, struct slice value, uint64_t expire_ms)
 {
-    struct slice key = ctx->argv[1];
     struct rdb_reader reader = { .rest = value,
                                  .bytes_left = UINT64_MAX,
                                  .is_0_2 = !command_has(ctx, FEATURE_RESTORE_8_8) };
     struct rdb_form form;
-    enum rdb_result result = rdb_take_form(&reader, &form);
-    ASSERT(result == RDB_OK);
-    if (form.type == KV_STRING) {
-        struct buffer room = { 0 };
-        struct slice text;
-        result = rdb_take_text(&reader, &room, &text);
-        ASSERT(result == RDB_OK);
-        db_put(ctx, key, text, expire_ms);
-        buffer_free(&room);
-        return KV_STRING;
-    }
-    struct items items;
-    db_items_new(ctx, key, form.type, &items);
-    items.expire_ms = expire_ms;
-    result = rdb_take_items(&reader, form, &items);
-    ASSERT(result == RDB_OK);
-    db_items_end(ctx, key, &items);
+    bool is_put = rdb_take_form(&reader, &form) == RDB_OK &&
+                  rdb_restore(ctx, ctx->argv[1], expire_ms, &reader, form) == RDB_OK;
+    ASSERT(is_put);
     return form.type;
 }
 

@@ -12,7 +12,7 @@
 #include "db/notify/notify.h"
 #include "storage/kv/kv_entry.h"
 #include "types/generic/commands.h"
-#include "types/generic/encoding.h"
+#include "types/generic/values.h"
 
 void del_command(struct command_ctx *ctx)
 {
@@ -39,7 +39,7 @@ void type_command(struct command_ctx *ctx)
     if (entry == NULL) {
         notify_miss(ctx, ctx->argv[1]);
     }
-    reply_status(ctx->reply, entry == NULL ? "none" : type_name(kv_entry_type(entry)));
+    reply_status(ctx->reply, entry == NULL ? "none" : type_rows[kv_entry_type(entry)].name);
 }
 
 /* ── moving and copying ──────────────────────────────────────────────────────────────────────── */

@@ -21,7 +21,7 @@
 #include "storage/kv/kv_random.h"
 #include "types/common/scan_request.h"
 #include "types/generic/commands.h"
-#include "types/generic/encoding.h"
+#include "types/generic/values.h"
 
 enum {
     WALK_STEP = 1024, /* entries taken from a partition at once */
@@ -85,7 +85,7 @@ static bool walk_wants(struct walk *walk, const struct kv_entry *entry)
         return false;
     }
     if (walk->type.data != NULL &&
-        !slice_equal_nocase(walk->type, type_name(kv_entry_type(entry)))) {
+        !slice_equal_nocase(walk->type, type_rows[kv_entry_type(entry)].name)) {
         return false;
     }
     if (!walk->has_pattern) {

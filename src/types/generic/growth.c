@@ -8,10 +8,10 @@
 #include "command/command_store.h"
 #include "db/room.h"
 #include "rdb/rdb_payload.h"
-#include "rdb/rdb_value.h"
 #include "storage/kv/kv_block.h"
 #include "storage/kv/kv_seal.h"
 #include "types/generic/commands.h"
+#include "types/generic/values.h"
 #include "types/string/commands.h"
 
 /* A computed result needs scratch space, and a sorted set is larger than a set. */
@@ -142,22 +142,23 @@ uint64_t growth_of_payload(struct slice payload)
     }
     struct rdb_reader reader = { .rest = rdb_payload_value(payload),
                                  .bytes_left = ROOM_UNASKED_BYTES };
-    struct rdb_form form;
-    struct buffer room = { 0 };
-    struct slice text = { 0 };
-    enum rdb_result result = rdb_take_form(&reader, &form);
-    if (result == RDB_OK) {
-        result = form.type == KV_STRING ? rdb_take_text(&reader, &room, &text)
-                                        : rdb_take_items(&reader, form, NULL);
-    }
-    buffer_free(&room);
+    uint64_t text_bytes = 0;
+    enum rdb_result result = rdb_check(&reader, &text_bytes);
     if (result == RDB_TOO_LARGE) {
         return larger(RESTORE_BYTES_MAX, (uint64_t)RESTORE_GROWTH_MAX * payload.size);
     }
-    return result == RDB_OK ? ROOM_UNASKED_BYTES - reader.bytes_left + text.size : 0;
+    return result == RDB_OK ? ROOM_UNASKED_BYTES - reader.bytes_left + text_bytes : 0;
 }
 
 /* ── requests ────────────────────────────────────────────────────────────────────────────────── */
+
+static uint64_t of_type(const struct kv *kv, struct growth earlier, const struct call *call)
+{
+    enum kv_type type = type_of_opcode(call->command->opcode);
+    const struct kv_entry *entry = stored(kv, call->argv[1]);
+    entry = entry != NULL && kv_entry_type(entry) == type ? entry : NULL;
+    return type_ops_of(type)->growth(entry, call, earlier.fresh_bytes + earlier.moved_bytes);
+}
 
 static struct growth of_call(const struct kv *kv, struct growth earlier, const struct call *call)
 {
@@ -173,6 +174,9 @@ static struct growth of_call(const struct kv *kv, struct growth earlier, const s
         break;
     case GROWTH_UNPACKS:
         growth.bytes = growth.fresh_bytes = growth_of_payload(call->argv[3]);
+        break;
+    case GROWTH_BY_TYPE:
+        growth.bytes = of_type(kv, earlier, call);
         break;
     case GROWTH_MOVES:
         growth = of_moving(kv, earlier, call);

@@ -26,7 +26,14 @@ struct growth {
     bool has_moves;       /* a value may have left its key, or be under any other */
 };
 
-enum growth_kind { GROWTH_NONE, GROWTH_PADS, GROWTH_COPIES, GROWTH_UNPACKS, GROWTH_MOVES };
+enum growth_kind {
+    GROWTH_NONE,
+    GROWTH_PADS,
+    GROWTH_COPIES,
+    GROWTH_UNPACKS,
+    GROWTH_MOVES,
+    GROWTH_BY_TYPE
+};
 
 static inline enum growth_kind growth_kind_of(const struct command *command)
 {
@@ -57,7 +64,7 @@ static inline enum growth_kind growth_kind_of(const struct command *command)
     case OPCODE_move:
         return GROWTH_MOVES;
     default:
-        return GROWTH_NONE;
+        return (command->flags & COMMAND_GROWS) != 0 ? GROWTH_BY_TYPE : GROWTH_NONE;
     }
 }
 

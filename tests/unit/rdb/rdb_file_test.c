@@ -24,7 +24,7 @@ static struct buffer file_with(unsigned char form, struct slice value)
     buffer_append_byte(&out, (char)form);
     rdb_put_string(&out, slice_from("k"));
     buffer_append_slice(&out, value);
-    rdb_put_form(&out, KV_STRING);
+    buffer_append_byte(&out, KV_STRING);
     rdb_put_string(&out, slice_from("next"));
     rdb_put_string(&out, slice_from("v"));
     rdb_put_end(&out, crc64(0, out.data, out.size));

@@ -92,7 +92,7 @@ TEST(small_payloads_are_read_exactly_and_large_ones_in_part)
     CHECK_EQ(estimate_restore(&db, slice_from("this is no payload")), 0);
 
     payload.size = 0;
-    rdb_put_form(&payload, KV_LIST);
+    buffer_append_byte(&payload, KV_LIST);
     rdb_put_length(&payload, 100000);
     for (unsigned i = 0; i < 100000; i++) {
         rdb_put_string(&payload, slice_from("e"));

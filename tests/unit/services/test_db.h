@@ -9,6 +9,7 @@
 
 #include "base/arena.h"
 #include "base/assert.h"
+#include "base/crc32c.h"
 #include "base/mem.h"
 #include "command/command.h"
 #include "db/effect.h"
@@ -28,6 +29,7 @@ struct test_db {
     struct effects effects;
     bool keeps_overlay;  /* all commands run over it, until test_db_commit */
     size_t logged_bytes; /* of effects, so far */
+    uint32_t logged_crc; /* of them */
     struct buffer out;   /* the reply to the last command */
 };
 
@@ -148,6 +150,7 @@ static inline void test_db_commit(struct test_db *db)
         keyspace_apply_end(&db->keyspace);
         ASSERT(ok);
         db->logged_bytes += part->body.size;
+        db->logged_crc = crc32c(db->logged_crc, part->body.data, part->body.size);
     }
     effects_reset(effects, &db->keyspace);
 }

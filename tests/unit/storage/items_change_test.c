@@ -124,7 +124,7 @@ static void check_changes(enum kv_type type)
             change(&items, &prng);
         }
         text.size = 0;
-        CHECK(items_change_write(old.large, items.large, SIZE_MAX, NULL, &text));
+        CHECK(items_diff(old.large, items.large, SIZE_MAX, NULL, &text));
         CHECK(text.size <= 6 + changes * 200 || type == KV_LIST);
         CHECK(items_change_apply(other.large, buffer_slice(&text), NULL));
         check_same(&items, &other);
@@ -189,7 +189,7 @@ TEST(ends_of_a_list)
         if (ends == 2 || ends == 3) {
             items_insert(&list, ends == 2 ? 0 : items_count(&list), slice_from("the same"));
         }
-        CHECK(items_change_write(old, list.large, SIZE_MAX, NULL, &text));
+        CHECK(items_diff(old, list.large, SIZE_MAX, NULL, &text));
         CHECK(text.size < 20);
         CHECK(items_change_apply(old, buffer_slice(&text), NULL));
         CHECK_EQ(items_large_count(old), items_count(&list));

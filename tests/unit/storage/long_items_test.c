@@ -143,7 +143,7 @@ TEST(a_change_names_borrowed_texts_without_touching_them)
         struct items_large *made = items_large_new(types[i], kv_heap(kv));
         struct items_lent lent = { 0 };
         struct buffer change = { 0 };
-        CHECK(items_change_write(made, borrowing, STEP_BYTES, &lent, &change));
+        CHECK(items_diff(made, borrowing, STEP_BYTES, &lent, &change));
         CHECK_EQ(lent.count, 2);
         for (uint32_t at = 0; at < lent.count; at++) {
             CHECK(lent.blocks[at]->lazy != NULL);

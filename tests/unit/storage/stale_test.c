@@ -86,7 +86,7 @@ TEST(against_a_model)
         change(zset, &model, &prng, 100);
         unswept += tree_count(&zset->members) > items_large_count(zset);
         struct buffer text = { 0 };
-        CHECK(items_change_write(before, zset, SIZE_MAX, NULL, &text));
+        CHECK(items_diff(before, zset, SIZE_MAX, NULL, &text));
         CHECK(items_change_apply(before, buffer_slice(&text), NULL));
         buffer_free(&text);
         CHECK_EQ(compare(zset, &model), compare(before, &model));

@@ -11,8 +11,8 @@
 #include "base/prng.h"
 #include "storage/snapshot/snapshot_block.h"
 #include "storage/values/packed.h"
+#include "storage/values/rows.h"
 #include "storage/values/stream_rows.h"
-#include "storage/values/stream_text.h"
 #include "test.h"
 
 enum {
@@ -510,12 +510,12 @@ TEST(damaged_rows_are_refused_or_do_no_harm)
         struct items_large *other = stream_new(&heap);
         for (uint32_t count = 1, rank = 0; count > 0; rank += count) {
             text.size = 0;
-            count = stream_write(stream, rank, 1 << 16, &text);
+            count = rows_write(stream, rank, 1 << 16, &text);
             if (count > 0 && rank == 0) {
                 text.data[prng_below(&world->prng, text.size)] = (char)prng_next(&world->prng);
             }
-            if (count > 0 && stream_text_is_good(buffer_slice(&text))) {
-                stream_read(other, buffer_slice(&text));
+            if (count > 0 && rows_check(KV_STREAM, buffer_slice(&text))) {
+                rows_read(other, buffer_slice(&text));
                 good += rank == 0;
             }
         }

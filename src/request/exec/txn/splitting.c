@@ -12,8 +12,8 @@
 #include "base/text.h"
 #include "command/stream_keys.h"
 #include "db/notify/key_messages.h"
+#include "storage/values/value_ops.h"
 #include "types/generic/blocking.h"
-#include "types/generic/encoding.h"
 
 /* ── parts ───────────────────────────────────────────────────────────────────────────────────── */
 
@@ -194,8 +194,8 @@ static int type_there(struct command_ctx *ctx, struct slice key)
     struct slice said =
         run_held(&parts, command_at(COMMAND_ID_type)->opcode, key, (struct slice){ 0 });
     struct slice name = slice_make(said.data + 1, said.size - 3);
-    int type = KV_TYPE_LAST;
-    while (type != REMOTE_NO_KEY && !slice_equal(name, slice_from(type_name((enum kv_type)type)))) {
+    int type = KV_TYPES - 1;
+    while (type != REMOTE_NO_KEY && !slice_equal(name, slice_from(type_rows[type].name))) {
         type--;
     }
     if (!are_answered(&parts)) {

@@ -678,7 +678,7 @@ static void take_names(struct workspace *workspace, struct part *part, struct wi
     struct wire names = wire_of(wire_text(results));
     while (names.left.size > 0) {
         struct slice key = wire_text(&names);
-        enum kv_type type = wire_below(&names, KV_TYPE_LAST + 1);
+        enum kv_type type = wire_below(&names, KV_TYPES);
         uint64_t expire_ms = wire_number(&names);
         uint64_t hash = kv_hash(kv, key);
         const struct copy *copy = *copy_place(workspace, key, hash);

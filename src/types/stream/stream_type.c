@@ -1,17 +1,27 @@
 /*
- * rdb_stream.c — see rdb_stream.h.
+ * stream_type.c — the type_ops of streams.  RDB files and DUMP payloads hold them so:
+ *
+ *   nodes: an id, and a listpack of entries, whose ids are told by their distance to that id, and
+ *          whose names once when they are those of the first one
+ *   the number of entries, the last id; the first one, the highest deleted, entries ever    not 5.0
+ *   groups: name, last id, entries read (not 5.0)
+ *       pending: id, u64 time, times
+ *       consumers: name, u64 seen, u64 active (7.2), ids of what is theirs
+ *       ids of what is pending and was released by XNACK (8.8)
+ *   what XADD IDMP remembers of producers (8.6)
+ *
+ * We read all forms, and write none after that of 7.0.  What was released belongs to a hidden
+ * consumer here (STREAM_NOBODY), and is written as that one's.
  */
-#include "rdb/rdb_stream.h"
-
 #include "base/assert.h"
 #include "base/endian.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "command/type_ops.h"
 #include "rdb/rdb_listpack.h"
-#include "rdb/rdb_packed.h"
-#include "rdb/rdb_value.h"
 #include "storage/values/stream_idmp.h"
 #include "storage/values/stream_lag.h"
+#include "types/stream/stream_request.h"
 
 enum {
     ID_BYTES = 16,
@@ -77,13 +87,8 @@ static bool take_fields(struct reading *reading, uint32_t *out)
 /* What a collection costs when it is restored (rdb_value.h). */
 static bool charge(struct rdb_reader *reader, uint64_t bytes)
 {
-    if (bytes > (reader->is_0_3 ? PART_0_3_BYTES_MAX : ELEMENT_BYTES_MAX) ||
-        bytes + RDB_ITEM_BYTES > reader->bytes_left) {
-        reader->is_too_large = true;
-        return false;
-    }
-    reader->bytes_left -= bytes + RDB_ITEM_BYTES;
-    return true;
+    reader->is_too_large |= bytes > (reader->is_0_3 ? PART_0_3_BYTES_MAX : ELEMENT_BYTES_MAX);
+    return rdb_spend(reader, bytes + RDB_ITEM_BYTES);
 }
 
 static bool append(struct reading *reading, struct stream_id id, uint32_t fields)
@@ -391,17 +396,17 @@ static bool take_producers(struct reading *reading)
     return true;
 }
 
-bool rdb_take_stream(struct rdb_reader *reader, enum rdb_stream_form form,
-                     struct items_large *stream)
+static bool rdb_read(struct rdb_reader *reader, struct rdb_form form, struct items *value)
 {
-    struct reading reading = { .reader = reader, .stream = stream };
+    value->large = stream_new(value->heap);
+    struct reading reading = { .reader = reader, .stream = value->large };
     uint64_t groups = 0;
-    bool is_good = take_nodes(&reading) && take_head(&reading, form) &&
+    bool is_good = take_nodes(&reading) && take_head(&reading, form.stream) &&
                    rdb_take_length(&reader->rest, &groups);
     for (; is_good && groups > 0; groups--) {
-        is_good = take_group(&reading, form);
+        is_good = take_group(&reading, form.stream);
     }
-    is_good = is_good && (form < RDB_STREAM_8_6 || take_producers(&reading));
+    is_good = is_good && (form.stream < RDB_STREAM_8_6 || take_producers(&reading));
     buffer_free(&reading.room[0]);
     buffer_free(&reading.room[1]);
     return is_good;
@@ -575,7 +580,7 @@ static void put_rest(struct buffer *out, const struct items_large *stream,
     }
 }
 
-uint64_t rdb_stream_nodes(const struct items_large *stream)
+static uint64_t nodes_count(const struct items_large *stream)
 {
     if (!tree_has_long(&stream->ranked)) {
         return (stream_length(stream) + NODE_ENTRIES - 1) / NODE_ENTRIES;
@@ -587,9 +592,13 @@ uint64_t rdb_stream_nodes(const struct items_large *stream)
     return nodes;
 }
 
-uint64_t rdb_put_stream(struct buffer *out, const struct items_large *stream, uint64_t rank,
-                        size_t bytes, const struct rdb_dialect *dialect)
+static uint64_t rdb_write(struct buffer *out, const struct items *value, uint64_t rank,
+                          size_t bytes, const struct rdb_dialect *dialect)
 {
+    const struct items_large *stream = value->large;
+    if (rank == 0) {
+        rdb_put_length(out, nodes_count(stream));
+    }
     size_t before = out->size;
     while (rank < stream_length(stream)) {
         if (out->size - before >= bytes) {
@@ -600,5 +609,35 @@ uint64_t rdb_put_stream(struct buffer *out, const struct items_large *stream, ui
         rank += entries;
     }
     put_rest(out, stream, dialect->streams);
-    return items_large_count(stream);
+    return 0;
 }
+
+static unsigned char rdb_form(const struct items *value, const struct rdb_dialect *dialect)
+{
+    enum { FORM_5_0 = 15, FORM_7_0 = 19 };
+    ASSERT(value->large != NULL && dialect->streams != RDB_STREAM_NONE);
+    return dialect->streams == RDB_STREAM_5_0 ? FORM_5_0 : FORM_7_0;
+}
+
+/* Each entry may have to tell its names. */
+static uint64_t rdb_bytes(const struct items *value)
+{
+    uint64_t bytes = items_bytes(value) + items_count(value) * RDB_UNIT_BYTES_MAX;
+    stream_measure(value->large, 0, stream_length(value->large), &bytes);
+    return bytes;
+}
+
+static const char *encoding(const struct kv_entry *entry, const struct keyspace_encodings *limits)
+{
+    (void)entry;
+    (void)limits;
+    return "stream";
+}
+
+const struct type_ops stream_type_ops = {
+    .encoding = encoding,
+    .rdb_read = rdb_read,
+    .rdb_form = rdb_form,
+    .rdb_write = rdb_write,
+    .rdb_bytes = rdb_bytes,
+};

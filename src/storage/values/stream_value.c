@@ -1,100 +1,17 @@
 /*
- * stream_text.c — see stream_text.h.
+ * stream_value.c — a stream's value_ops: which rows are well-formed (stream_rows.h).
  */
-#include "storage/values/stream_text.h"
-
-#include "base/assert.h"
 #include "base/endian.h"
 #include "base/varint.h"
-#include "storage/values/packed.h"
+#include "storage/values/rows.h"
 #include "storage/values/stream_rows.h"
-
-enum part { PART_ENTRIES, PART_OTHERS, PARTS };
-
-struct row {
-    enum part part;
-    struct tree_item item;
-};
-
-/* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
-
-static char *write_slice(char *to, struct slice slice)
-{
-    to = varint_write(to, slice.size);
-    if (slice.size > 0) {
-        memcpy(to, slice.data, slice.size);
-    }
-    return to + slice.size;
-}
-
-static void write_row(struct buffer *out, const struct row *row)
-{
-    const struct tree_item *item = &row->item;
-    char *from = buffer_reserve(out, 1 + 3 * VARINT_BYTES_MAX + item->key.size + item->value.size);
-    char *to = from;
-    *to++ = (char)row->part;
-    to = varint_write(to, item->order);
-    to = write_slice(write_slice(to, item->key), item->value);
-    out->size += (size_t)(to - from);
-}
-
-uint32_t stream_write(const struct items_large *stream, uint64_t rank, size_t bytes_target,
-                      struct buffer *out)
-{
-    uint64_t others = tree_count(&stream->members);
-    struct row row = { .part = rank < others ? PART_OTHERS : PART_ENTRIES };
-    struct tree_walk walk;
-    uint32_t count = 0;
-    size_t start = out->size;
-    if (row.part == PART_OTHERS) {
-        tree_walk_begin(&walk, &stream->members, rank);
-    } else {
-        tree_walk_begin(&walk, &stream->ranked, rank - others);
-    }
-    walk.is_lazy = true;
-    while (count < ITEMS_SMALL_MAX && out->size - start < bytes_target &&
-           tree_next(&walk, &row.item) && (count == 0 || !tree_item_has_long_text(&row.item))) {
-        tree_item_check(&row.item);
-        if (count == 0) {
-            buffer_append_byte(out, 0);
-        }
-        write_row(out, &row);
-        out->data[start] = (char)++count;
-    }
-    return count;
-}
-
-/* ── checking and reading ────────────────────────────────────────────────────────────────────── */
-
-static const char *read_slice(const char *from, const char *end, struct slice *out)
-{
-    uint64_t size = 0;
-    from = varint_read_only(from, end, &size);
-    if (from == NULL || size > (size_t)(end - from)) {
-        return NULL;
-    }
-    *out = slice_make(from, size);
-    return from + size;
-}
-
-/* The byte after it, or NULL. */
-static const char *read_row(const char *from, const char *end, struct row *out)
-{
-    if (from == end || (unsigned char)*from >= PARTS) {
-        return NULL;
-    }
-    out->part = (enum part) * from++;
-    from = varint_read_only(from, end, &out->item.order);
-    from = read_slice(from, end, &out->item.key);
-    return from == NULL ? NULL : read_slice(from, end, &out->item.value);
-}
 
 /* So many names or values, and nothing behind them. */
 static bool are_slices(const char *from, const char *end, uint64_t count)
 {
     struct slice slice;
     for (uint64_t i = 0; from != NULL && i < count; i++) {
-        from = read_slice(from, end, &slice);
+        from = varint_read_sized(from, end, &slice);
     }
     return from == end;
 }
@@ -131,7 +48,7 @@ static bool is_entry_row(const struct tree_item *item)
     }
     struct slice value;
     while (at != NULL && at < end) {
-        at = read_slice(at, end, &value);
+        at = varint_read_sized(at, end, &value);
     }
     return at == end;
 }
@@ -223,37 +140,9 @@ static bool is_other_row(const struct tree_item *item)
     return false;
 }
 
-bool stream_row_is_good(bool is_entry, const struct tree_item *row)
+static bool check_row(bool is_entry, const struct tree_item *row)
 {
     return (is_entry ? is_entry_row : is_other_row)(row);
 }
 
-bool stream_text_is_good(struct slice text)
-{
-    uint32_t count = packed_count(text);
-    if (count == 0 || count > ITEMS_SMALL_MAX) {
-        return false;
-    }
-    const char *at = text.data + 1;
-    const char *end = text.data + text.size;
-    for (uint32_t i = 0; i < count; i++) {
-        struct row row;
-        at = read_row(at, end, &row);
-        if (at == NULL || !stream_row_is_good(row.part == PART_ENTRIES, &row.item)) {
-            return false;
-        }
-    }
-    return at == end;
-}
-
-void stream_read(struct items_large *stream, struct slice text)
-{
-    const char *at = text.data + 1;
-    for (uint32_t i = 0; i < packed_count(text); i++) {
-        struct row row;
-        at = read_row(at, text.data + text.size, &row);
-        ASSERT(at != NULL); /* checked before */
-        (void)tree_put(stream->heap, row.part == PART_ENTRIES ? &stream->ranked : &stream->members,
-                       &row.item);
-    }
-}
+const struct value_ops stream_value_ops = { ROWS_VALUE_OPS(check_row), .has_quiet_edits = true };

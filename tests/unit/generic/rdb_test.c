@@ -11,9 +11,9 @@
 #include "base/text.h"
 #include "rdb/rdb_listpack.h"
 #include "rdb/rdb_payload.h"
-#include "rdb/rdb_value.h"
 #include "storage/values/items_large.h"
 #include "storage/values/stream.h"
+#include "types/generic/values.h"
 
 #include <math.h>
 

@@ -1,0 +1,25 @@
+/*
+ * rows.h — the value_ops of a type that keeps rows in the two sorted trees of an items_large.
+ *
+ * The type reads and changes them with tree.h, and says which rows are well-formed.  Rows of
+ * `members` rank before those of `ranked`.  A diff is as in items_change.h.  A piece is:
+ *
+ *   u8 count (1 to ITEMS_SMALL_MAX), and for each row:
+ *       u8 0: of `ranked`, 1: of `members`; varint order, varint size and key, varint size and
+ *       value
+ */
+#pragma once
+
+#include "storage/values/items_change.h"
+
+#define ROWS_VALUE_OPS(CHECK_ROW)                                                                  \
+    .count = rows_count, .bytes = rows_bytes, .write_piece = rows_write,                           \
+    .check_piece = rows_check, .read_piece = rows_read, .diff = items_diff,                        \
+    .apply_diff = items_apply_diff, .check_row = (CHECK_ROW)
+
+uint64_t rows_count(const struct items_large *large);
+uint64_t rows_bytes(const struct items_large *large);
+uint32_t rows_write(const struct items_large *large, uint64_t rank, size_t bytes_target,
+                    struct buffer *out);
+MUST_USE bool rows_check(enum kv_type type, struct slice piece);
+void rows_read(struct items_large *large, struct slice piece);

@@ -1,0 +1,333 @@
+/*
+ * items_rdb.c — lists, sets, sorted sets and hashes in RDB (items_type.h).
+ */
+#include "base/assert.h"
+#include "storage/values/items_bulk.h"
+#include "types/common/items_type.h"
+
+#include <math.h>
+
+/* The first byte of a score that is text is its size, or one of these. */
+enum { SCORE_NAN = 253, SCORE_INFINITE = 254, SCORE_MINUS_INFINITE = 255 };
+
+enum { QUICKLIST_PLAIN = 1, QUICKLIST_PACKED = 2 }; /* what a node of LAYOUT_NODES_2 is */
+
+/* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
+
+/* A collection that is being read. */
+struct reading {
+    struct rdb_reader *reader;
+    const struct rdb_form *form;
+    struct items *items;    /* or NULL */
+    rdb_visit_fn *visit;    /* or NULL */
+    void *context;          /* of it */
+    struct items_bulk bulk; /* for `items`, once they are many */
+    uint64_t count;
+    uint64_t first_ms;           /* when the first field of a hash expires */
+    struct buffer first, second; /* room for strings */
+};
+
+static bool add_item(struct reading *reading, const struct item *item)
+{
+    struct rdb_reader *reader = reading->reader;
+    struct items *items = reading->items;
+    uint64_t size = item->member.size + item->value.size;
+    reader->is_too_large |= size > (reader->is_0_3 ? VALUE_BYTES_MAX : ELEMENT_BYTES_MAX) ||
+                            item->member.size > STRING_BYTES_MAX ||
+                            item->value.size > STRING_BYTES_MAX;
+    if (!rdb_spend(reader, size + RDB_ITEM_BYTES)) {
+        return false;
+    }
+    reading->count += 1;
+    if (reading->visit != NULL) {
+        reading->visit(reading->context, item);
+    }
+    if (items == NULL) {
+        return true;
+    }
+    if (items->large != NULL && reading->form->layout < LAYOUT_FIELDS) {
+        items_bulk_add(&reading->bulk, items->large, item);
+    } else if (reading->form->type == KV_LIST) {
+        items_insert(items, items_count(items), item->member);
+    } else if (reading->form->type == KV_ZSET) {
+        (void)items_set_score(items, item->member, item->score);
+    } else {
+        (void)items_set(items, item->member, item->value);
+        if (item->expire_ms != KV_NO_EXPIRY) {
+            items_set_expiry(items, item->member, item->expire_ms);
+        }
+    }
+    return true;
+}
+
+/* There is one zero. */
+static bool score_from_text(struct slice text, double *out)
+{
+    bool is_number = text_to_double(text, out);
+    *out += 0.0;
+    return is_number;
+}
+
+static bool take_score_text(struct slice *rest, double *out)
+{
+    struct slice size;
+    struct slice text;
+    if (!rdb_take(rest, 1, &size)) {
+        return false;
+    }
+    switch ((unsigned char)size.data[0]) {
+    case SCORE_NAN:
+        return false;
+    case SCORE_INFINITE:
+        *out = INFINITY;
+        return true;
+    case SCORE_MINUS_INFINITE:
+        *out = -INFINITY;
+        return true;
+    default:
+        return rdb_take(rest, (unsigned char)size.data[0], &text) && score_from_text(text, out);
+    }
+}
+
+static bool take_score(struct slice *rest, double *out)
+{
+    struct slice bytes;
+    if (!rdb_take(rest, sizeof(*out), &bytes)) {
+        return false;
+    }
+    memcpy(out, bytes.data, sizeof(*out));
+    *out += 0.0;
+    return !isnan(*out);
+}
+
+/* Of a field; behind_ms: one more than the time from the first expiry on, 0: it has none. */
+static bool take_expiry(struct reading *reading, uint64_t behind_ms, uint64_t *out_ms)
+{
+    int64_t expire_ms = -1;
+    *out_ms = behind_ms == 0 ? KV_NO_EXPIRY : reading->first_ms + behind_ms - 1;
+    if (reading->form->layout == LAYOUT_FIELDS_VALKEY) {
+        if (!rdb_take_integer(&reading->reader->rest, sizeof(expire_ms), &expire_ms)) {
+            return false;
+        }
+        *out_ms = expire_ms < 0 ? KV_NO_EXPIRY : (uint64_t)expire_ms;
+    }
+    return *out_ms <= EXPIRE_MS_MAX && behind_ms <= EXPIRE_MS_MAX;
+}
+
+static bool take_item(struct reading *reading, struct item *out)
+{
+    struct rdb_reader *reader = reading->reader;
+    uint64_t behind_ms = 0;
+    if (reading->form->layout == LAYOUT_FIELDS && !rdb_take_length(&reader->rest, &behind_ms)) {
+        return false;
+    }
+    if (!rdb_take_string(reader, &reading->first, &out->member)) {
+        return false;
+    }
+    if (reading->form->type == KV_HASH) {
+        return rdb_take_string(reader, &reading->second, &out->value) &&
+               take_expiry(reading, behind_ms, &out->expire_ms);
+    }
+    if (reading->form->type == KV_ZSET) {
+        return reading->form->layout == LAYOUT_PLAIN_F64
+                   ? take_score(&reader->rest, &out->score)
+                   : take_score_text(&reader->rest, &out->score);
+    }
+    return true;
+}
+
+static bool take_plain(struct reading *reading)
+{
+    uint64_t count = 0;
+    if (!rdb_take_length(&reading->reader->rest, &count)) {
+        return false;
+    }
+    for (; count > 0; count--) {
+        struct item item = { .value = { "", 0 } };
+        if (!take_item(reading, &item) || !add_item(reading, &item)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool unpack(struct reading *reading, struct slice bytes)
+{
+    struct rdb_packed packed;
+    char numbers[2][TEXT_I64_BYTES_MAX];
+    char number[TEXT_I64_BYTES_MAX];
+    struct slice expiry;
+    struct item item = { .value = { "", 0 } };
+    if (!rdb_packed_begin(&packed, reading->form->packing, bytes)) {
+        return false;
+    }
+    packed.is_0_2 = reading->reader->is_0_2;
+    while (rdb_packed_next(&packed, numbers[0], &item.member)) {
+        struct slice score;
+        if (reading->form->type == KV_HASH && !rdb_packed_next(&packed, numbers[1], &item.value)) {
+            return false;
+        }
+        if (reading->form->layout == LAYOUT_FIELDS_PACKED &&
+            (!rdb_packed_next(&packed, number, &expiry) || !text_to_u64(expiry, &item.expire_ms) ||
+             item.expire_ms > EXPIRE_MS_MAX)) {
+            return false;
+        }
+        if (reading->form->type == KV_ZSET && (!rdb_packed_next(&packed, numbers[1], &score) ||
+                                               !score_from_text(score, &item.score))) {
+            return false;
+        }
+        if (!add_item(reading, &item)) {
+            return false;
+        }
+    }
+    return rdb_packed_is_over(&packed);
+}
+
+static bool take_packed(struct reading *reading)
+{
+    struct slice bytes;
+    return rdb_take_string(reading->reader, &reading->first, &bytes) && unpack(reading, bytes);
+}
+
+static bool take_node(struct reading *reading)
+{
+    uint64_t kind = QUICKLIST_PACKED;
+    struct item item = { .value = { "", 0 } };
+    if (reading->form->layout == LAYOUT_NODES_2 &&
+        !rdb_take_length(&reading->reader->rest, &kind)) {
+        return false;
+    }
+    if (kind == QUICKLIST_PACKED) {
+        return take_packed(reading);
+    }
+    return kind == QUICKLIST_PLAIN && take_item(reading, &item) && add_item(reading, &item);
+}
+
+static bool take_nodes(struct reading *reading)
+{
+    uint64_t nodes = 0;
+    bool is_good = rdb_take_length(&reading->reader->rest, &nodes);
+    for (; is_good && nodes > 0; nodes--) {
+        is_good = take_node(reading);
+    }
+    return is_good;
+}
+
+static bool take_first_expiry(struct reading *reading)
+{
+    int64_t first_ms = 0;
+    if (!rdb_take_integer(&reading->reader->rest, sizeof(first_ms), &first_ms)) {
+        return false;
+    }
+    reading->first_ms = (uint64_t)first_ms;
+    return reading->first_ms <= EXPIRE_MS_MAX;
+}
+
+static bool take_collection(struct reading *reading)
+{
+    switch (reading->form->layout) {
+    case LAYOUT_FIELDS:
+        return take_first_expiry(reading) && take_plain(reading);
+    case LAYOUT_FIELDS_PACKED:
+        return take_first_expiry(reading) && take_packed(reading);
+    case LAYOUT_PLAIN:
+    case LAYOUT_PLAIN_F64:
+    case LAYOUT_FIELDS_VALKEY:
+        return take_plain(reading);
+    case LAYOUT_PACKED:
+        return take_packed(reading);
+    case LAYOUT_NODES:
+    case LAYOUT_NODES_2:
+        return take_nodes(reading);
+    case LAYOUT_UNKNOWN:
+    case LAYOUT_TEXT:
+    case LAYOUT_STREAM:
+        break;
+    }
+    UNREACHABLE();
+}
+
+static bool read_items(struct reading *reading)
+{
+    bool is_read = take_collection(reading) && reading->count > 0;
+    items_bulk_end(&reading->bulk);
+    buffer_free(&reading->first);
+    buffer_free(&reading->second);
+    return is_read;
+}
+
+bool items_rdb_read(struct rdb_reader *reader, struct rdb_form form, struct items *items)
+{
+    return read_items(&(struct reading){ .reader = reader, .form = &form, .items = items });
+}
+
+enum rdb_result rdb_visit_items(struct rdb_reader *reader, struct rdb_form form,
+                                rdb_visit_fn *visit, void *context)
+{
+    struct reading reading = { reader, &form, .visit = visit, .context = context };
+    return rdb_result_of(reader, read_items(&reading));
+}
+
+/* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
+
+/* The shortest text that reads back to the same score. */
+static void put_score(struct buffer *out, double score)
+{
+    if (isinf(score)) {
+        buffer_append_byte(out, (char)(score > 0 ? SCORE_INFINITE : SCORE_MINUS_INFINITE));
+        return;
+    }
+    char text[TEXT_DOUBLE_BYTES_MAX];
+    size_t size = text_from_double(score, text);
+    buffer_append_byte(out, (char)size);
+    buffer_append(out, text, size);
+}
+
+/* The form in which the expiries of its fields are written. */
+static enum rdb_fields_form fields_form(const struct items *items,
+                                        const struct rdb_dialect *dialect)
+{
+    return items_first_expiry(items) != KV_NO_EXPIRY ? dialect->fields : RDB_FIELDS_NONE;
+}
+
+/* The codes of these types are the numbers of their plain forms. */
+unsigned char items_rdb_form(const struct items *items, const struct rdb_dialect *dialect)
+{
+    enum rdb_fields_form fields = fields_form(items, dialect);
+    return fields == RDB_FIELDS_NONE    ? (unsigned char)items->type
+           : fields == RDB_FIELDS_REDIS ? RDB_FORM_FIELDS_REDIS
+                                        : RDB_FORM_FIELDS_VALKEY;
+}
+
+uint64_t items_rdb_write(struct buffer *out, const struct items *items, uint64_t rank, size_t bytes,
+                         const struct rdb_dialect *dialect)
+{
+    struct items_walk walk;
+    struct item item;
+    uint64_t first_ms = items_first_expiry(items);
+    enum rdb_fields_form fields = fields_form(items, dialect);
+    if (rank == 0) {
+        buffer_append(out, &first_ms, fields == RDB_FIELDS_REDIS ? sizeof(first_ms) : 0);
+        rdb_put_length(out, items_count(items));
+    }
+    size_t before = out->size;
+    items_walk_begin(&walk, items, rank);
+    while (out->size - before < bytes && items_next(&walk, &item)) {
+        if (fields == RDB_FIELDS_REDIS) {
+            bool expires = item.expire_ms != KV_NO_EXPIRY;
+            rdb_put_length(out, expires ? item.expire_ms - first_ms + 1 : 0);
+        }
+        rdb_put_string(out, item.member);
+        if (items->type == KV_HASH) {
+            rdb_put_string(out, item.value);
+        } else if (items->type == KV_ZSET) {
+            put_score(out, item.score);
+        }
+        if (fields == RDB_FIELDS_VALKEY) {
+            uint64_t expire_ms = item.expire_ms != KV_NO_EXPIRY ? item.expire_ms : UINT64_MAX;
+            buffer_append(out, &expire_ms, sizeof(expire_ms));
+        }
+        rank += 1;
+    }
+    return rank < items_count(items) ? rank : 0;
+}

@@ -1,0 +1,25 @@
+/*
+ * items_type.h — what the type_ops of lists, sets, sorted sets and hashes share.
+ */
+#pragma once
+
+#include "command/type_ops.h"
+
+#define ITEMS_TYPE_OPS                                                                             \
+    .rdb_read = items_rdb_read, .rdb_form = items_rdb_form, .rdb_write = items_rdb_write
+
+bool items_rdb_read(struct rdb_reader *reader, struct rdb_form form, struct items *items);
+unsigned char items_rdb_form(const struct items *items, const struct rdb_dialect *dialect);
+uint64_t items_rdb_write(struct buffer *out, const struct items *items, uint64_t rank, size_t bytes,
+                         const struct rdb_dialect *dialect);
+/* Reads item after item in the order of the bytes, and keeps none.  `visit` may be NULL. */
+typedef void rdb_visit_fn(void *context, const struct item *item);
+MUST_USE enum rdb_result rdb_visit_items(struct rdb_reader *reader, struct rdb_form form,
+                                         rdb_visit_fn *visit, void *context);
+
+/* What Redis chooses an encoding by.  With more than count_max items it is as large as can be. */
+struct items_shape {
+    uint64_t bytes, longest;
+    bool is_all_integers;
+};
+struct items_shape items_shape(const struct kv_entry *entry, uint64_t count_max);

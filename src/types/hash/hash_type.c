@@ -1,0 +1,12 @@
+/*
+ * hash_type.c — the type_ops of hashes.
+ */
+#include "types/common/items_type.h"
+
+static const char *encoding(const struct kv_entry *entry, const struct keyspace_encodings *limits)
+{
+    bool is_packed = items_shape(entry, limits->hash_entries).longest <= limits->hash_bytes;
+    return is_packed ? "listpack" : "hashtable";
+}
+
+const struct type_ops hash_type_ops = { ITEMS_TYPE_OPS, .encoding = encoding };

@@ -1,0 +1,13 @@
+/*
+ * set_type.c — the type_ops of sets.
+ */
+#include "types/common/items_type.h"
+
+static const char *encoding(const struct kv_entry *entry, const struct keyspace_encodings *limits)
+{
+    bool is_packed = items_shape(entry, limits->set_entries).longest <= limits->set_bytes;
+    bool is_intset = items_shape(entry, limits->intset_entries).is_all_integers;
+    return is_intset ? "intset" : is_packed ? "listpack" : "hashtable";
+}
+
+const struct type_ops set_type_ops = { ITEMS_TYPE_OPS, .encoding = encoding };

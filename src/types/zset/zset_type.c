@@ -1,0 +1,12 @@
+/*
+ * zset_type.c — the type_ops of sorted sets.
+ */
+#include "types/common/items_type.h"
+
+static const char *encoding(const struct kv_entry *entry, const struct keyspace_encodings *limits)
+{
+    bool is_packed = items_shape(entry, limits->zset_entries).longest <= limits->zset_bytes;
+    return is_packed ? "listpack" : "skiplist";
+}
+
+const struct type_ops zset_type_ops = { ITEMS_TYPE_OPS, .encoding = encoding };
