@@ -68,6 +68,21 @@ SEAM = {
 }
 ASKS_ALONE = re.compile(r"(->|\.)is_lone\b(?! = )|[!=]= &(lone|member)_role\b")
 
+# Generic code knows no type but strings (ADD-A-TYPE.md).  Beside its folder, these may name one.
+KNOW_TYPES = {
+    "src/storage/values/": "the value_ops",
+    "src/types/common/": "what the collections share",
+    "src/types/zset/cmd_zset_combine.c": "ZUNION also takes sets",
+    "src/types/generic/cmd_items.c": "commands of several collections",
+    "src/types/generic/cmd_blocking.c": "likewise",
+    "src/types/generic/cmd_sort.c": "likewise",
+    "src/types/generic/blocking.c": "what those commands wait for",
+    "src/services/catalog/": "it keeps its tables in hashes and a list",
+    "src/cli/": "it still writes large values by itself",
+    "src/services/propagate/": "it still has its own table",
+    "src/services/admin/cmd_debug.c": "only the digest of a list depends on the order",
+}
+
 
 class Tidy:
     def __init__(self):
@@ -87,6 +102,9 @@ def repository_files():
 def read(path):
     with open(os.path.join(ROOT, path), encoding="utf-8") as file:
         return file.read()
+
+
+TYPES = re.findall(r"^TYPE\((\w+)", read("src/storage/types.def"), flags=re.M)
 
 
 def without_comments(text):
@@ -144,6 +162,16 @@ def check_banned(tidy, path, lines):
                 tidy.report(path, number, f"{match.group(0).strip()}: use {instead}")
 
 
+def check_types(tidy, path, lines):
+    if not path.startswith("src/") or path.startswith(tuple(KNOW_TYPES)):
+        return
+    for number, line in enumerate(lines, 1):
+        for name in re.findall(r"\bKV_(\w+)", line):
+            is_own = path.startswith(f"src/types/{name.lower()}/")
+            if name in TYPES and not is_own and (name != "STRING" or "case " in line):
+                tidy.report(path, number, f"KV_{name}: use value_ops or type_ops")
+
+
 # What a signal handler can reach has nowhere else to be.
 MUTABLE_STATICS = {"src/node/main.c": {"stop_signals", "stop_signal", "wants_files_reopened",
                                        "has_told", "signal_io", "signal_log", "signal_node"}}
@@ -177,6 +205,7 @@ def check_c(tidy, path):
         tidy.report(path, 1, f"{len(lines) - 1} lines, at most {FILE_LINES_MAX}")
     check_functions(tidy, path, lines)
     check_banned(tidy, path, lines)
+    check_types(tidy, path, lines)
     if path.startswith(STRICT):
         check_statics(tidy, path, lines)
         check_seam(tidy, path, lines)
