@@ -7,6 +7,7 @@
 
 #include "base/assert.h"
 #include "services/table.h"
+#include "storage/values/value_ops.h"
 
 #include <stdio.h>
 
@@ -32,11 +33,12 @@ enum {
     ACL_CONNECTION,
     ACL_TRANSACTION,
     ACL_SCRIPTING,
-    ACL_COUNT,
+    ACL_MODULES, /* one for each such type */
+    ACL_COUNT = ACL_MODULES + KV_TYPES - KV_FIRST_MODULE,
 };
 
 /* In the order of the enum. */
-static const char *const acl_names[ACL_COUNT] = {
+static const char *const acl_names[ACL_MODULES] = {
     "keyspace", "read",   "write",       "set",       "sortedset",  "list",        "hash",
     "string",   "bitmap", "hyperloglog", "geo",       "stream",     "pubsub",      "admin",
     "fast",     "slow",   "blocking",    "dangerous", "connection", "transaction", "scripting",
@@ -90,13 +92,14 @@ uint32_t acl_category_count(void)
 const char *acl_category_name(uint32_t category)
 {
     ASSERT(category < ACL_COUNT);
-    return acl_names[category];
+    return category < ACL_MODULES ? acl_names[category]
+                                  : type_rows[category - ACL_MODULES + KV_FIRST_MODULE].id;
 }
 
 bool acl_category_find(struct slice name, uint32_t *out_category)
 {
     for (uint32_t i = 0; i < ACL_COUNT; i++) {
-        if (slice_equal_nocase(name, acl_names[i])) {
+        if (slice_equal_nocase(name, acl_category_name(i))) {
             *out_category = i;
             return true;
         }
@@ -146,18 +149,8 @@ uint32_t acl_categories_of(const struct command_view *view)
         uint32_t category;
     } by_group[] = {
         { "generic", ACL_KEYSPACE },
-        { "string", ACL_STRING },
-        { "connection", ACL_CONNECTION },
-        { "bitmap", ACL_BITMAP },
-        { "hyperloglog", ACL_HYPERLOGLOG },
-        { "hash", ACL_HASH },
-        { "list", ACL_LIST },
-        { "set", ACL_SET },
         { "sorted-set", ACL_SORTEDSET },
-        { "geo", ACL_GEO },
-        { "stream", ACL_STREAM },
         { "transactions", ACL_TRANSACTION },
-        { "scripting", ACL_SCRIPTING },
     };
     uint32_t mask = (view->flags & COMMAND_FAST) != 0 ? 1u << ACL_FAST : 1u << ACL_SLOW;
     if (view->is_container) {
@@ -168,6 +161,10 @@ uint32_t acl_categories_of(const struct command_view *view)
     }
     for (uint32_t i = 0; i < ARRAY_COUNT(by_group); i++) {
         mask |= strcmp(view->group, by_group[i].group) == 0 ? 1u << by_group[i].category : 0;
+    }
+    uint32_t named = 0; /* other groups are called as their category, but @pubsub goes by flag */
+    if (acl_category_find(slice_from(view->group), &named) && named != ACL_PUBSUB) {
+        mask |= 1u << named;
     }
     if ((mask & 1u << ACL_ADMIN) != 0) { /* SAVE waits, but +@blocking must not allow it */
         mask &= ~(1u << ACL_BLOCKING);
@@ -193,7 +190,7 @@ void acl_categories_reply(struct reply *reply, uint32_t categories)
     for (uint32_t i = 0; i < ACL_COUNT; i++) {
         if ((categories >> i & 1) != 0) {
             char text[24];
-            (void)snprintf(text, sizeof(text), "@%s", acl_names[i]);
+            (void)snprintf(text, sizeof(text), "@%s", acl_category_name(i));
             reply_status(reply, text);
         }
     }

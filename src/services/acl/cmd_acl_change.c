@@ -8,6 +8,7 @@
 #include "base/arena.h"
 #include "services/acl/acl.h"
 #include "services/admin/admin.h"
+#include "storage/values/value_ops.h"
 
 static void error_reply(struct command_ctx *ctx, struct buffer *error)
 {
@@ -43,6 +44,11 @@ static bool are_too_new(struct command_ctx *ctx, const struct acl_users *users)
     for (uint32_t i = 0; !command_has(ctx, FEATURE_USER_DATABASES) && i < users->count; i++) {
         if (acl_user_limits_databases(users->items[i])) {
             return command_lacks(ctx, FEATURE_USER_DATABASES);
+        }
+        for (unsigned type = KV_FIRST_MODULE; type < KV_TYPES; type++) {
+            if (acl_user_names_category(users->items[i], type_rows[type].id)) {
+                return command_lacks(ctx, type_rows[type].feature);
+            }
         }
     }
     return false;

@@ -74,6 +74,7 @@ struct acl_user *acl_user_new(struct slice name, const struct acl_reading *readi
 void acl_user_release(struct acl_user *user);
 /* Whether some selector lacks a database. */
 bool acl_user_limits_databases(const struct acl_user *user);
+bool acl_user_names_category(const struct acl_user *user, const char *name);
 bool acl_name_is_good(struct slice name);
 
 /* Applies the words in order; those from "(" to ")" are one selector.  False: `error` says which is

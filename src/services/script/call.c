@@ -22,6 +22,7 @@
 #include "services/script/convert.h"
 #include "services/script/overrides.h"
 #include "services/sizes.h"
+#include "storage/values/value_ops.h"
 
 #include <math.h>
 #include <stdio.h>
@@ -260,6 +261,13 @@ static void run_data(lua_State *lua, struct script_engine *engine, struct comman
         (inner->command->flags & (COMMAND_WRITE | COMMAND_PUBSUB)) == COMMAND_WRITE;
     if (inner->effects != NULL) {
         effects_reclaim(inner->effects);
+    }
+    if (UNLIKELY(inner->keyspace->cluster_version < VERSION_ALL_REQUESTS)) {
+        const struct type_row *type =
+            &type_rows[type_of_opcode(command_container(inner->command)->opcode)];
+        if (type->module != NULL && command_lacks(inner, type->feature)) {
+            return;
+        }
     }
     if (command_needs_prepare(inner->command, inner->argc) && command_prepare(inner) != 0) {
         return;

@@ -65,6 +65,8 @@ struct type_row {
 };
 extern const struct type_row type_rows[KV_TYPES];
 
+enum { KV_FIRST_MODULE = KV_STREAM + 1 }; /* the types from here on have one */
+
 static inline const struct value_ops *value_ops_of(enum kv_type type)
 {
     return type_rows[type].ops;

@@ -6,6 +6,7 @@
 #include "test.h"
 
 #include "storage/kv/kv_digest.h"
+#include "storage/kv/kv_seal.h"
 #include "storage/snapshot/snapshot_block.h"
 #include "test_lines.h"
 
@@ -110,6 +111,20 @@ TEST(bytes_are_as_recorded)
         test_db_deinit(&db);
     }
     CHECK(are_same);
+}
+
+TEST(an_entry_holds_and_seals_every_code)
+{
+    for (unsigned code = 1; code < 15; code++) {
+        struct kv_entry_plan plan;
+        kv_entry_plan(&plan, slice_from("k"), slice_from("v"), KV_NO_EXPIRY, 1,
+                      kv_type_flags(code));
+        struct kv_entry *entry = kv_entry_new(&plan);
+        CHECK(kv_entry_type(entry) == code && kv_entry_flaw(entry) == 0);
+        entry->word ^= (uint64_t)KV_ENTRY_RAW << 48;
+        CHECK(kv_entry_flaw(entry) != 0);
+        kv_entry_free(entry);
+    }
 }
 
 TEST_MAIN
