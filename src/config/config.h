@@ -181,6 +181,7 @@ struct config {
     uint64_t maxmemory_clients; /* read it with config_share_bytes */
     uint64_t changes_backlog;
     uint32_t changes_backlog_ttl;
+    bool psync_modules;
     uint32_t psync_dialect; /* Redis's version, 74 for 7.4; 0: guessed */
     uint32_t psync_timeout;
     uint64_t client_query_buffer_limit;

@@ -8,30 +8,27 @@
 #include "base/hash.h"
 #include "rdb/rdb_file.h"
 #include "rdb/rdb_listpack.h"
-#include "rdb/rdb_packed.h"
 #include "rdb/rdb_skip.h"
-#include "rdb/rdb_string.h"
+#include "rdb/rdb_value.h"
 
 enum {
-    FORM_HASH = 4,
-    FORM_FIELDS_VALKEY = 22,
-    FORM_FIELDS_REDIS = 24,
+    OPCODE_EXPIRY_MS = 0xfc,
     FIRST_EDGE_BYTES = 16383, /* shorter entries have the same back length everywhere */
 };
 
 /* Beside the letters of rdb_skip.h: k the key, n a node of a stream, F the first expiry of a hash,
- * < a field's expiry as Redis has it, > its place for Valkey, L a library. */
+ * < a field's expiry as Redis has it, > its place for Valkey, L a library, M a module's field. */
 static const char *const shapes[UINT8_MAX + 1] = {
     [0] = "ss",
     [1] = "s[s]",
     [2] = "s[s]",
     [3] = "s[sd]",
-    [FORM_HASH] = "s[ss]",
+    [RDB_FORM_HASH] = "s[ss]",
+    [RDB_FORM_MODULE] = "slM",
     [19] = "k[sn]llllllll[slll[R8l][s8[R]]]",
-    [FORM_FIELDS_REDIS] = "s8[lss]",
+    [RDB_FORM_FIELDS_REDIS] = "s8[lss]",
     [0xf5] = "L",
     [0xfa] = "ss", /* a script */
-    [0xfc] = "8",  /* the next key's expiry */
     [0xfe] = "l",  /* a database */
 };
 static const char converted_fields[] = "kF[<ss>]";
@@ -45,17 +42,45 @@ void rdb_tally_add(struct rdb_tally *tally, struct slice key)
     }
 }
 
-static bool begin_record(struct rdb_converter *converter, struct slice *rest, struct buffer *out)
+/* Looks ahead at the key and the id. */
+static bool judge_module(struct rdb_converter *converter, struct slice rest)
 {
-    struct slice byte;
-    if (!rdb_take(rest, 1, &byte)) {
+    struct rdb_reader reader = { .rest = rest, .bytes_left = UINT32_MAX };
+    struct slice key;
+    if (!rdb_skip(&rest, "sl") || !rdb_take_string(&reader, &converter->room, &key)) {
         return false;
     }
-    unsigned char form = (unsigned char)byte.data[0];
+    enum rdb_module module = rdb_module_of(reader.rest);
+    converter->is_dropping =
+        !rdb_dialect_loads(converter->dialect, module) ||
+        !rdb_modules_follow(converter->dialect->modules, rdb_module_type(module));
+    if (converter->is_dropping) {
+        rdb_tally_add(&converter->lost_keys, key);
+    }
+    return true;
+}
+
+/* A key's expiry is taken with its form, so that both can be left out. */
+static bool begin_record(struct rdb_converter *converter, struct slice *rest, struct buffer *out)
+{
+    struct slice after = *rest;
+    struct slice head;
+    bool expires = rest->size > 0 && (unsigned char)rest->data[0] == OPCODE_EXPIRY_MS;
+    if (!rdb_take(&after, expires ? 2 + sizeof(uint64_t) : 1, &head)) {
+        return false;
+    }
+    unsigned char form = (unsigned char)head.data[head.size - 1];
+    converter->is_dropping = false;
+    if (form == RDB_FORM_MODULE && !judge_module(converter, after)) {
+        return false;
+    }
+    *rest = after;
+    buffer_append(out, head.data, head.size - 1);
     converter->shape = shapes[form];
     converter->has_failed = converter->shape == NULL;
-    if (form == FORM_FIELDS_REDIS && converter->dialect->fields != RDB_FIELDS_REDIS) {
-        form = converter->dialect->fields == RDB_FIELDS_VALKEY ? FORM_FIELDS_VALKEY : FORM_HASH;
+    if (form == RDB_FORM_FIELDS_REDIS && converter->dialect->fields != RDB_FIELDS_REDIS) {
+        form = converter->dialect->fields == RDB_FIELDS_VALKEY ? RDB_FORM_FIELDS_VALKEY
+                                                               : RDB_FORM_HASH;
         converter->shape = converted_fields;
     }
     buffer_append_byte(out, (char)form);
@@ -81,6 +106,18 @@ static bool copy_length(struct slice *rest, uint64_t *out_length, struct buffer 
     }
     rdb_put_length(out, length);
     *out_length = length;
+    return true;
+}
+
+static bool begin_field(struct rdb_converter *converter, struct slice *rest, struct buffer *out)
+{
+    static const char *const by_tag[] = { "", "lM", "lM", "4M", "8M", "sM" };
+    uint64_t tag = 0;
+    if (!copy_length(rest, &tag, out)) {
+        return false;
+    }
+    converter->has_failed = tag >= ARRAY_COUNT(by_tag);
+    converter->shape = converter->has_failed ? "" : by_tag[tag];
     return true;
 }
 
@@ -206,6 +243,8 @@ static bool convert_letter(struct rdb_converter *converter, struct slice *rest, 
         return copy_key(converter, rest, out);
     case 'L':
         return copy_library(converter, rest, out);
+    case 'M':
+        return begin_field(converter, rest, out);
     case 'n':
         return convert_node(converter, rest, out);
     case 'F':
@@ -252,7 +291,10 @@ bool rdb_convert(struct rdb_converter *converter, struct slice piece, struct buf
 {
     buffer_append_slice(&converter->input, piece);
     struct slice rest = buffer_slice(&converter->input);
-    while (piece.size > 0 && !converter->has_failed && advance(converter, &rest, out)) {
+    for (size_t kept = out->size;
+         piece.size > 0 && !converter->has_failed && advance(converter, &rest, out);
+         kept = out->size) {
+        out->size = converter->is_dropping ? kept : out->size;
     }
     if (rest.size < converter->input.size) {
         buffer_consume(&converter->input, converter->input.size - rest.size);
@@ -262,7 +304,7 @@ bool rdb_convert(struct rdb_converter *converter, struct slice piece, struct buf
 
 bool rdb_converter_is_between_records(const struct rdb_converter *converter)
 {
-    return is_shape_over(converter) && converter->passing == 0;
+    return is_shape_over(converter) && converter->passing == 0 && converter->input.size == 0;
 }
 
 void rdb_converter_reset(struct rdb_converter *converter)

@@ -1,6 +1,7 @@
 /*
  * rdb_convert.h — rewrites the pieces of READOUT for another server, as they come.
  *
+ * Keys of modules that the server lacks are left out.
  * Two things differ between the servers since Redis 7.0: the expiries of fields, and the back
  * lengths in the nodes of a stream.  A piece may end anywhere.  Only a key, a library or one node
  * of a stream is ever held back.  The bytes are not trusted.
@@ -30,6 +31,7 @@ struct rdb_converter {
     struct rdb_tally lost_expiries; /* hashes whose fields have lost them */
     struct rdb_tally back_lengths;  /* nodes that a server with the other form cannot read */
     struct rdb_tally libraries;     /* that the server cannot run, by their names */
+    struct rdb_tally lost_keys;     /* of modules that the server lacks */
     struct buffer input, key, room;
     const char *shape; /* what is left of the record; NULL or empty: nothing */
     struct {
@@ -39,6 +41,7 @@ struct rdb_converter {
     uint32_t depth;
     uint64_t passing;             /* bytes of a string that are still to be copied */
     uint64_t first_ms, expire_ms; /* of the hash, and of its field */
+    bool is_dropping;             /* this record */
     bool has_failed;
 };
 

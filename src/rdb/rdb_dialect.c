@@ -57,8 +57,7 @@ const struct rdb_dialect *rdb_dialect_of(struct slice server)
         return NULL;
     }
     for (size_t i = 0; i < ARRAY_COUNT(servers); i++) {
-        if (name.size == strlen(servers[i].name) &&
-            strncasecmp(name.data, servers[i].name, name.size) == 0 &&
+        if (slice_equal_nocase(name, servers[i].name) &&
             (major != servers[i].major ? major > servers[i].major : minor >= servers[i].minor)) {
             return has_modules ? &servers[i].with_modules : &servers[i].plain;
         }

@@ -48,6 +48,16 @@ bool rdb_dialect_loads(const struct rdb_dialect *dialect, enum rdb_module module
     return (dialect->modules & modules[module].readers) != 0;
 }
 
+bool rdb_modules_follow(unsigned readers, enum kv_type type)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(modules); i++) {
+        if (modules[i].type == type) {
+            return (modules[i].readers & readers) != 0;
+        }
+    }
+    return false;
+}
+
 bool rdb_take_tag(struct rdb_reader *reader, enum rdb_tag tag)
 {
     struct slice byte;

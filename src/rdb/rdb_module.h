@@ -32,6 +32,8 @@ enum rdb_module {
 enum rdb_module rdb_module_of(struct slice value);
 enum kv_type rdb_module_type(enum rdb_module module);
 bool rdb_dialect_loads(const struct rdb_dialect *dialect, enum rdb_module module);
+/* Whether those modules (RDB_REDIS ...) load what the commands of this type make here. */
+bool rdb_modules_follow(unsigned readers, enum kv_type type);
 
 /* False: the field is malformed, or has another tag, and then nothing was taken. */
 MUST_USE bool rdb_take_tag(struct rdb_reader *reader, enum rdb_tag tag);

@@ -4,7 +4,7 @@
 #include "rdb/rdb_skip.h"
 
 #include "base/assert.h"
-#include "rdb/rdb_string.h"
+#include "rdb/rdb_module.h"
 
 enum { SHAPE_DEPTH_MAX = 4 };
 
@@ -41,25 +41,6 @@ static bool skip_score(struct slice *rest)
     return skip(rest, size >= SCORE_SPECIAL ? 1 : 1 + size);
 }
 
-/* A row of what each says by its number: an end, integers, a float, a double, a string. */
-static bool skip_module_data(struct slice *rest)
-{
-    enum { MODULE_END, MODULE_SIGNED, MODULE_UNSIGNED, MODULE_FLOAT, MODULE_DOUBLE, MODULE_STRING };
-    uint64_t kind = MODULE_STRING;
-    bool is_good = true;
-    while (is_good && kind != MODULE_END) {
-        is_good = rdb_take_length(rest, &kind) && kind <= MODULE_STRING;
-        if (is_good && (kind == MODULE_SIGNED || kind == MODULE_UNSIGNED)) {
-            is_good = skip_length(rest);
-        } else if (is_good && (kind == MODULE_FLOAT || kind == MODULE_DOUBLE)) {
-            is_good = skip(rest, kind == MODULE_FLOAT ? 4 : 8);
-        } else if (is_good && kind == MODULE_STRING) {
-            is_good = skip_string(rest);
-        }
-    }
-    return is_good;
-}
-
 /* How many elements, whether it has a cursor, that, and each element with its index and kind. */
 static bool skip_array(struct slice *rest)
 {
@@ -90,8 +71,6 @@ static bool skip_one(struct slice *rest, char what)
         return skip(rest, 8);
     case 'R':
         return skip(rest, 16);
-    case 'm':
-        return skip_module_data(rest);
     case '4':
         return skip(rest, 4);
     case 'a':
@@ -99,6 +78,17 @@ static bool skip_one(struct slice *rest, char what)
     default:
         UNREACHABLE();
     }
+}
+
+static bool skip_module_data(struct slice *rest)
+{
+    uint64_t tag = 0;
+    while (rdb_take_length(rest, &tag) && tag <= RDB_TAG_STRING) {
+        if (tag == RDB_TAG_END || !skip_one(rest, " ll48s"[tag])) {
+            return tag == RDB_TAG_END;
+        }
+    }
+    return false;
 }
 
 const char *rdb_shape_close(const char *at)
@@ -137,7 +127,9 @@ bool rdb_skip(struct slice *rest, const char *shape)
             bool is_over = loops[depth - 1].left == 0;
             shape = is_over ? shape + 1 : loops[depth - 1].begin;
             depth -= is_over;
-        } else if (!skip_one(rest, *shape++)) {
+        } else if (*shape == 'm' ? skip_module_data(rest) : skip_one(rest, *shape)) {
+            shape += 1;
+        } else {
             return false;
         }
     }

@@ -8,12 +8,14 @@
 #include "base/wire.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
 enum { HISTORY_DIGITS = 16, POSITION_DIGITS = 32 };
 
-/* The end of an id, by first_offset and has_field_expiries.  A build whose encoder or propagator
- * writes other bytes needs other ends; propagate_test.c has a checksum of them. */
-static const char *const formats[2][2] = { { "db000100", "db000101" }, { "db000110", "db000111" } };
+/* An id ends with "db", and digits for modules, 001, first_offset and has_field_expiries.  A build
+ * whose encoder or propagator writes other bytes needs another number than 001; propagate_test.c
+ * has a checksum of them. */
+#define ID_END "db%d001%d%d"
 
 struct checkpoint_row {
     struct replication_id id;
@@ -24,8 +26,8 @@ struct checkpoint_row {
 
 void replication_id_write(const struct replication_id *id, struct buffer *out)
 {
-    buffer_printf(out, "%016" PRIx64 "%016" PRIx64 "%s", id->start.history, id->start.stamp,
-                  formats[id->first_offset][id->has_field_expiries]);
+    buffer_printf(out, "%016" PRIx64 "%016" PRIx64 ID_END, id->start.history, id->start.stamp,
+                  id->modules, id->first_offset, id->has_field_expiries);
 }
 
 bool replication_id_read(struct slice text, struct replication_id *out)
@@ -40,7 +42,11 @@ bool replication_id_read(struct slice text, struct replication_id *out)
     struct slice format = slice_make(text.data + POSITION_DIGITS, text.size - POSITION_DIGITS);
     out->has_field_expiries = format.data[format.size - 1] == '1';
     out->first_offset = format.data[format.size - 2] == '1';
-    return slice_equal(format, slice_from(formats[out->first_offset][out->has_field_expiries])) &&
+    out->modules = format.data[2] & 3;
+    char end[16];
+    (void)snprintf(end, sizeof(end), ID_END, out->modules, out->first_offset,
+                   out->has_field_expiries);
+    return slice_equal(format, slice_from(end)) &&
            position_read(slice_make(position, sizeof(position)), &out->start);
 }
 
@@ -56,7 +62,7 @@ static struct checkpoint_row *row_find(const struct checkpoints *checkpoints,
         struct checkpoint_row *row = &checkpoints->rows[i];
         if (row->id.start.stamp == id->start.stamp && row->id.start.history == id->start.history &&
             row->id.has_field_expiries == id->has_field_expiries &&
-            row->id.first_offset == id->first_offset) {
+            row->id.first_offset == id->first_offset && row->id.modules == id->modules) {
             return row;
         }
     }

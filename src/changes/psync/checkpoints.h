@@ -14,6 +14,7 @@ struct replication_id {
     struct position start;
     bool has_field_expiries;
     uint8_t first_offset; /* 0, or 1 since FEATURE_OFFSETS_FROM_1: RedisShake never confirms 0 */
+    uint8_t modules;      /* of its dialect */
 };
 
 enum { REPLICATION_ID_BYTES = 40 };

@@ -8,6 +8,9 @@
 #include "base/text.h"
 #include "base/wire.h"
 #include "rdb/rdb_file.h"
+#include "rdb/rdb_module.h"
+#include "services/table.h"
+#include "storage/values/value_ops.h"
 
 enum { STAMPS_PER_PING = 1000000000 };
 
@@ -15,6 +18,7 @@ void encoder_init(struct encoder *encoder, const struct replication_id *id, stru
 {
     *encoder = (struct encoder){
         .has_field_expiries = id->has_field_expiries,
+        .modules = id->modules,
         .at = from,
         .changes_end = from.offset,
         .run =
@@ -67,7 +71,14 @@ static struct slice next_filtered(struct encoder *encoder)
         encoder->dialect != NULL && !rdb_dialect_runs(encoder->dialect, words[3])) {
         rdb_tally_add(&encoder->libraries, rdb_library_name(words[3]));
     }
-    bool is_unknown = expires || slice_equal(words[0], slice_from("XNACK"));
+    bool is_dotted = words[0].size > 0 && memchr(words[0].data, '.', words[0].size) != NULL;
+    const struct command *command = is_dotted ? command_lookup(words[0]) : NULL;
+    bool lacks_module =
+        command != NULL && !rdb_modules_follow(encoder->modules, type_of_opcode(command->opcode));
+    if (lacks_module) {
+        rdb_tally_add(&encoder->lost_keys, words[1]);
+    }
+    bool is_unknown = expires || lacks_module || slice_equal(words[0], slice_from("XNACK"));
     return slice_make(all.data, is_unknown ? 0 : all.size - encoder->commands.size);
 }
 

@@ -15,9 +15,10 @@
 
 struct encoder {
     bool has_field_expiries;
+    uint8_t modules;
     struct checkpoint at; /* of all bytes taken; its stamp fits when there are no more */
     uint64_t changes_end; /* the offset after the last byte that is no PING */
-    struct rdb_tally lost_expiries;
+    struct rdb_tally lost_expiries, lost_keys;
     const struct rdb_dialect *dialect; /* may be NULL; it changes no byte */
     struct rdb_tally libraries;        /* that it cannot run */
     /* What is still to be taken, in this order. */

@@ -53,10 +53,10 @@ struct session {
     enum state state;
     bool is_psync, is_replica, is_guessed, is_sized, is_released;
     bool is_waiting; /* for the cluster, and not for its client */
-    bool has_named_loss;
+    bool has_named_loss, has_named_module;
     enum rdb_filter filter;
     const char *error; /* static, or the cursor's: why it ends */
-    char address[64], server[32], mark[MARK_BYTES + 1];
+    char address[64], server[48], mark[MARK_BYTES + 1];
     const struct rdb_dialect *dialect;
     struct replication_id id;
     struct cursor *cursor;
@@ -67,7 +67,7 @@ struct session {
     bool is_reached; /* a checkpoint lies at or beyond the offset from which it streams */
     uint32_t heartbeats;
     uint64_t sought;                                         /* the replica's offset */
-    uint64_t lost_expiries;                                  /* in the copy */
+    uint64_t lost_expiries, lost_keys;                       /* in the copy */
     uint64_t opened_ms, alive_ms, newline_ms, checkpoint_ms; /* in the shard's timer_ms */
 };
 
@@ -110,6 +110,7 @@ static void log_begun(const struct session *session, const char *how, const char
               LOG_STR("how", how), reason != NULL ? LOG_STR("reason", reason) : LOG_SKIP);
 }
 
+static const char without_module[] = "keys of modules are left out; see psync-modules";
 static const char without_expiries[] = "fields are sent without their expiries";
 
 /* ── checkpoints ─────────────────────────────────────────────────────────────────────────────── */
@@ -296,7 +297,8 @@ static enum gap_result prepare(struct session *session, struct buffer *out)
     uint8_t version = session->psync->changes->shard->keyspace.cluster_version;
     session->id = (struct replication_id){ session->copy->position,
                                            session->dialect->fields != RDB_FIELDS_NONE,
-                                           feature_is_on(version, FEATURE_OFFSETS_FROM_1) };
+                                           feature_is_on(version, FEATURE_OFFSETS_FROM_1),
+                                           (uint8_t)session->dialect->modules };
     if (session->is_psync) {
         buffer_append_text(out, "+FULLRESYNC ");
         replication_id_write(&session->id, out);
@@ -322,6 +324,8 @@ static enum gap_result send_copy(struct session *session, struct buffer *out)
     buffer_append(out, session->mark, session->is_sized ? 0 : MARK_BYTES);
     session->lost_expiries = converter->lost_expiries.count;
     log_converted(session, &converter->lost_expiries, without_expiries);
+    session->lost_keys = converter->lost_keys.count;
+    log_converted(session, &converter->lost_keys, without_module);
     if (session->is_guessed) {
         log_converted(session, &converter->back_lengths,
                       "streams are readable only if the dialect is right; see psync-dialect");
@@ -359,6 +363,10 @@ static enum gap_result send_commits(struct session *session, struct buffer *out)
         if (encoder->lost_expiries.count > 0 && !session->has_named_loss) {
             session->has_named_loss = true;
             log_converted(session, &encoder->lost_expiries, without_expiries);
+        }
+        if (encoder->lost_keys.count > 0 && !session->has_named_module) {
+            session->has_named_module = true;
+            log_converted(session, &encoder->lost_keys, without_module);
         }
         enum cursor_result result = cursor_next(session->cursor, &commit);
         if (result == CURSOR_WAITS || result == CURSOR_FAILED) {
@@ -456,15 +464,17 @@ static void release(struct gap *gap)
 static void choose_dialect(struct session *session, const struct conn_handshake *handshake)
 {
     enum { REDIS_7_0 = 70, REDIS_8_8 = 88 }; /* as in the option */
-    (void)snprintf(session->server, sizeof(session->server), "valkey-%s", handshake->version);
+    const char *suffix = session->psync->changes->config->psync_modules ? "+modules" : "";
+    (void)snprintf(session->server, sizeof(session->server), "valkey-%s%s", handshake->version,
+                   suffix);
     if (rdb_dialect_of(slice_from(session->server)) == NULL) {
         uint32_t option = session->psync->changes->config->psync_dialect;
         uint32_t guess = handshake->has_rdb_channel ? REDIS_8_8 : REDIS_7_0;
         bool only_watches = handshake->filter == RDB_FILTER_NOTHING;
         uint32_t version = only_watches ? REDIS_8_8 : option != 0 ? option : guess;
         session->is_guessed = option == 0;
-        (void)snprintf(session->server, sizeof(session->server), "redis-%u.%u", version / 10,
-                       version % 10);
+        (void)snprintf(session->server, sizeof(session->server), "redis-%u.%u%s", version / 10,
+                       version % 10, suffix);
     }
     session->dialect = rdb_dialect_of(slice_from(session->server));
 }
@@ -489,7 +499,8 @@ static void begin(struct session *session, const struct slice *id, int64_t next)
     } else if (id == NULL || !replication_id_read(*id, &session->id) ||
                next <= session->id.first_offset) {
         (void)start_over(session, "it has no copy of this cluster");
-    } else if (session->id.has_field_expiries != (session->dialect->fields != RDB_FIELDS_NONE)) {
+    } else if (session->id.has_field_expiries != (session->dialect->fields != RDB_FIELDS_NONE) ||
+               session->id.modules != session->dialect->modules) {
         (void)start_over(session, "its copy is of another dialect");
     } else {
         session->sought = (uint64_t)next - 1;
@@ -652,13 +663,15 @@ void psync_describe(const struct psync *psync, struct buffer *out)
     for (struct list *at = psync->sessions.next; at != &psync->sessions; at = at->next) {
         const struct session *session = session_at(at);
         if (is_shown(session)) {
-            buffer_printf(
-                out,
-                "psync_replica%u:address=%s,dialect=%s,state=%s,sent=%" PRIu64 ",offset=%" PRIu64
-                ",complete_ms=%" PRIu64 ",lag_ms=%" PRIu64 ",lost_expiries=%" PRIu64 "\r\n",
-                number++, session->address, session->server, states[session->state],
-                session->encoder.at.offset, session->acks.offset, session->acks.complete_ms,
-                lag_ms(session), session->lost_expiries + session->encoder.lost_expiries.count);
+            buffer_printf(out,
+                          "psync_replica%u:address=%s,dialect=%s,state=%s,sent=%" PRIu64
+                          ",offset=%" PRIu64 ",complete_ms=%" PRIu64 ",lag_ms=%" PRIu64
+                          ",lost_module_data=%" PRIu64 ",lost_expiries=%" PRIu64 "\r\n",
+                          number++, session->address, session->server, states[session->state],
+                          session->encoder.at.offset, session->acks.offset,
+                          session->acks.complete_ms, lag_ms(session),
+                          session->lost_keys + session->encoder.lost_keys.count,
+                          session->lost_expiries + session->encoder.lost_expiries.count);
         }
     }
 }

@@ -92,11 +92,16 @@ TEST(a_checkpoint_is_at_most_twice_as_old_as_the_offset)
 }
 
 /* A database, a string that is a number, a sorted set, and an empty stream with a group. */
-#define OTHERS "\376\3\0\3key\301\1\2\3\1z\1\1m\0031.5\23\1s\0\0\0\0\0\0\0\0\0\1\1g\0\0\0\0\0"
+#define OTHERS                                                                                     \
+    "\376\3\374expiries\0\3key\301\1\2\3\1z\1\1m\0031.5\23\1s\0\0\0\0\0\0\0\0\0\1\1g\0\0\0\0\0"
+
+/* With an expiry, and a field of each kind. */
+#define OF_MODULE "\374expiries\7\1m\201moduleid\1\5\2\100\0\3four\4doubling\5\2ab\0"
 
 static void check_conversion(const char *server, struct slice expected)
 {
-    struct slice own = BYTES(OTHERS "\30\1h\5\0\0\0\0\0\0\0\2\100\3\1a\1x\0\1b\1y" OTHERS);
+    struct slice own =
+        BYTES(OTHERS OF_MODULE "\30\1h\5\0\0\0\0\0\0\0\2\100\3\1a\1x\0\1b\1y" OTHERS);
     for (size_t size = 1; size <= own.size; size++) {
         struct rdb_converter converter = { .dialect = rdb_dialect_of(slice_from(server)) };
         struct buffer out = { 0 };
@@ -105,6 +110,7 @@ static void check_conversion(const char *server, struct slice expected)
             CHECK(rdb_convert(&converter, slice_make(own.data + at, left < size ? left : size),
                               &out));
         }
+        CHECK_EQ(converter.lost_keys.count, 1);
         CHECK(rdb_converter_is_between_records(&converter));
         CHECK(slice_equal(buffer_slice(&out), expected));
         CHECK(!rdb_convert(&converter, BYTES("\77"), &out));
