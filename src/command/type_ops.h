@@ -5,6 +5,7 @@
  */
 #pragma once
 
+#include "db/emit.h"
 #include "rdb/rdb_value.h"
 #include "storage/kv/keyspace.h"
 #include "storage/values/items_large.h"
@@ -16,6 +17,13 @@ enum { RDB_UNIT_BYTES_MAX = 40 }; /* beside its text: sizes, and a score */
 struct type_ops {
     /* For OBJECT ENCODING: what Redis would use with these settings.  NULL: "raw". */
     const char *(*encoding)(const struct kv_entry *entry, const struct keyspace_encodings *limits);
+
+    /* What `minidb-cli --bigkeys` measures it with, and in.  NULL: its memory. */
+    const char *length_command, *length_unit;
+
+    /* For the stream of changes, and for values that are too large for RESTORE. */
+    emit_fn *emit;
+    bool is_emitted_whole; /* a new value that arrives in several effects waits for the last */
 
     /* Reads untrusted bytes into a blank value, and pays for its memory with rdb_spend.  Of a
      * module's value it takes only the fields.  After false the caller drops what there is. */

@@ -5,14 +5,15 @@
 
 #include "base/text.h"
 
-const struct rdb_dialect rdb_own_dialect = { "REDIS0006", RDB_STREAM_7_0, RDB_FIELDS_REDIS,
-                                             false,       true,           RDB_REDIS | RDB_VALKEY };
+const struct rdb_dialect rdb_own_dialect = {
+    "REDIS0006", RDB_STREAM_7_0, RDB_FIELDS_REDIS, false, true, .modules = RDB_REDIS | RDB_VALKEY
+};
 
 #define SERVER(NAME, major, minor, ...)                                                            \
     {                                                                                              \
-#NAME, major, minor, { __VA_ARGS__, 0 },                                                   \
+#NAME, major, minor, { __VA_ARGS__, .modules = 0 },                                        \
         {                                                                                          \
-            __VA_ARGS__, RDB_##NAME                                                                \
+            __VA_ARGS__, .modules = RDB_##NAME                                                     \
         }                                                                                          \
     }
 

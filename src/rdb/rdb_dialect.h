@@ -35,6 +35,7 @@ struct rdb_dialect {
     bool has_short_back_lengths;
     bool has_server_table; /* in Lua, beside `redis` */
     unsigned modules;      /* whose it has: RDB_REDIS, RDB_VALKEY */
+    bool omits_times;      /* of use, in which equal values differ: only for digests */
 };
 
 /* Of DUMP and READOUT. */

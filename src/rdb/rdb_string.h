@@ -29,6 +29,8 @@ static inline bool rdb_take(struct slice *rest, uint64_t size, struct slice *out
 MUST_USE bool rdb_take_integer(struct slice *rest, unsigned bytes, int64_t *out);
 MUST_USE bool rdb_take_length(struct slice *rest, uint64_t *out);
 
+struct items;
+
 /* What is left to read, and how much may come of it: LZF makes up to 88 bytes of one. */
 struct rdb_reader {
     struct slice rest;
@@ -36,6 +38,8 @@ struct rdb_reader {
     bool is_too_large; /* this is why something was not read */
     bool is_0_3;       /* as releases up to 0.3 read: no long elements */
     bool is_0_2;       /* as release 0.2 reads: no streams of Redis 8.6, no short back lengths */
+    /* If set, a type whose parts add up may hand over what it has read, and go on with a blank. */
+    void (*on_piece)(struct rdb_reader *reader, const struct items *piece);
 };
 
 /* Points into `reader->rest` or into `room`, which may grow. */

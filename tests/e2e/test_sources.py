@@ -8,6 +8,7 @@ import json
 import os
 import shutil
 import signal
+import socket
 import socketserver
 import struct
 import subprocess
@@ -428,7 +429,38 @@ class WithClock(socketserver.StreamRequestHandler):
             self.wfile.write(answers.get(words[0], b"-ERR unknown command\r\n"))
 
 
+class ShortOfRoom(socketserver.StreamRequestHandler):
+    """Passes requests on to NODE, but for those RPUSHes that it is to refuse."""
+
+    def handle(self):
+        with socket.create_connection(("127.0.0.1", NODE.port)) as node:
+            def answer():
+                with contextlib.suppress(OSError):
+                    while data := node.recv(1 << 16):
+                        self.request.sendall(data)
+            threading.Thread(target=answer, daemon=True).start()
+            while line := self.rfile.readline():
+                words = [self.rfile.read(int(self.rfile.readline()[1:]) + 2)[:-2]
+                         for _ in range(int(line[1:]))]
+                if words[0] == b"RPUSH" and self.server.refusals and self.server.refusals.pop():
+                    words = ["EVAL", "return {err = ARGV[1]}", 0, "OOM the node has no room for "
+                             "what this request needs; nothing was written"]
+                node.sendall(wire.encode(*words))
+            node.shutdown(socket.SHUT_RDWR)
+
+
 class Doubts(Case):
+    def test_a_large_value_waits_for_room(self):
+        server = self.enterContext(socketserver.ThreadingTCPServer(("127.0.0.1", 0), ShortOfRoom))
+        server.daemon_threads = True
+        server.refusals = [True] + [False] * 5
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        self.addCleanup(server.shutdown)
+        source = self.source("--rdbcompression", "no")
+        send(source.port, [("RPUSH", "list", *(f"{i}".ljust(1000) for i in range(1200)))])
+        self.cli("import", source.address, port=server.server_address[1])
+        self.assertEqual((state(NODE.port), server.refusals), (state(source.port), []))
+
     def test_clocks_differ(self):
         server = self.enterContext(socketserver.ThreadingTCPServer(("127.0.0.1", 0), WithClock))
         server.daemon_threads = True

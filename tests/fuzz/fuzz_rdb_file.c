@@ -20,9 +20,9 @@ static void check_record(const struct rdb_file *file, const struct rdb_record *r
 
 static void take_value(const struct rdb_record *record)
 {
-    struct load_digest digest;
+    struct rdb_digest digest;
     if (load_digest(record, 0, &digest)) {
-        struct load_digest later;
+        struct rdb_digest later;
         bool is_read = load_digest(record, UINT64_MAX, &later);
         ASSERT(is_read && later.bytes == digest.bytes);
     }

@@ -24,6 +24,7 @@ static const char unknown[] = "write it as 2026-12-26T14:02:59Z, \"2026-12-26 14
 struct typed {
     const char *at;
     int year, month, day, hour, minute, second, ms;
+    int weekday; /* Monday is 1 */
     int days_back, offset_s;
     bool has_clock, has_half_day, has_offset, has_day_word;
     struct slice zone;  /* an abbreviation, such as CET */
@@ -224,7 +225,7 @@ static const char *date_take(struct typed *typed)
     return NULL;
 }
 
-static bool name_take(struct typed *typed, bool *has_weekday)
+static bool name_take(struct typed *typed)
 {
     static const char *const names[] = {
         "january",   "february",  "march",   "april",    "may",      "june",   "july",
@@ -241,8 +242,8 @@ static bool name_take(struct typed *typed, bool *has_weekday)
     struct slice word = word_take(&typed->at);
     for (int i = 0; i < (int)ARRAY_COUNT(names); i++) {
         if (abbreviates(word, names[i], 3)) {
-            bool is_new = i >= 12 || typed->month == 0;
-            *has_weekday |= i >= 12;
+            bool is_new = (i < 12 ? typed->month : typed->weekday) == 0;
+            typed->weekday = i >= 12 ? i - 11 : typed->weekday;
             typed->month = i < 12 ? i + 1 : typed->month;
             (void)skip(&typed->at, '.');
             return is_new;
@@ -275,11 +276,10 @@ static bool name_take(struct typed *typed, bool *has_weekday)
 static bool named_date_take(struct typed *typed, char mark)
 {
     const char **at = &typed->at;
-    bool has_weekday = false;
     bool is_good = typed->year + typed->month + typed->day == 0 &&
-                   field_take(at, 1, 2, &typed->day) && skip(at, mark) &&
-                   name_take(typed, &has_weekday) && typed->month != 0 && skip(at, mark) &&
-                   field_take(at, 4, 4, &typed->year) && digits_at(*at) == 0;
+                   field_take(at, 1, 2, &typed->day) && skip(at, mark) && name_take(typed) &&
+                   typed->month != 0 && skip(at, mark) && field_take(at, 4, 4, &typed->year) &&
+                   digits_at(*at) == 0;
     (void)skip(at, ':');
     return is_good;
 }
@@ -305,7 +305,6 @@ static bool place_take(struct typed *typed)
 
 static const char *parts_take(struct typed *typed)
 {
-    bool has_weekday = false;
     for (; *typed->at != '\0'; typed->at += strspn(typed->at, between_parts)) {
         size_t digits = digits_at(typed->at);
         const char *after = typed->at + digits;
@@ -315,8 +314,7 @@ static const char *parts_take(struct typed *typed)
         if (*typed->at != '/' && typed->at[strspn(typed->at, LETTERS)] == '/') {
             is_good = place_take(typed);
         } else if (digits == 0) {
-            is_good =
-                next == '+' || next == '-' ? offset_take(typed) : name_take(typed, &has_weekday);
+            is_good = next == '+' || next == '-' ? offset_take(typed) : name_take(typed);
         } else if (next == ':' || (digits == 6 && typed->day != 0) || half_day_take(&after) >= 0) {
             is_good = clock_take(typed);
         } else if ((next == '-' || next == '/') && strspn(after + 1, LETTERS) > 0) {
@@ -332,7 +330,7 @@ static const char *parts_take(struct typed *typed)
     }
     bool has_date = typed->month != 0 && typed->day != 0;
     if (has_date ? typed->has_day_word
-                 : has_weekday || typed->year + typed->month + typed->day != 0) {
+                 : typed->weekday + typed->year + typed->month + typed->day != 0) {
         return unknown;
     }
     return typed->has_clock ? NULL
@@ -402,6 +400,9 @@ static const char *resolve(struct typed typed, uint64_t now_ms, uint64_t *out_ms
     if (parts.tm_mon != typed.month - 1 || parts.tm_mday != typed.day || typed.minute > 59 ||
         typed.second > 59) {
         return "there is no such date or time";
+    }
+    if (typed.weekday != 0 && typed.weekday % 7 != parts.tm_wday) {
+        return "that date falls on another day of the week";
     }
     const char *why = typed.has_offset ? NULL : offset_find(&typed, shown);
     *out_ms = (uint64_t)(shown - typed.offset_s) * 1000 + (uint64_t)typed.ms;

@@ -39,7 +39,7 @@ struct export
     struct buffer out, value;
     uint64_t crc, keys;
     uint32_t database;
-    struct loss streams, expiries, libraries;
+    struct loss types[KV_TYPES], expiries, libraries;
     struct buffer error;
 };
 
@@ -90,8 +90,11 @@ static bool put_one(void *context, const struct rdb_record *record, uint64_t pos
     if (result == LOAD_FITS || result == LOAD_WITHOUT_EXPIRIES) {
         record_put(export, &converted);
     }
-    if (result == LOAD_WITHOUT_EXPIRIES || result == LOAD_NO_STREAMS) {
-        lose(result == LOAD_NO_STREAMS ? &export->streams : &export->expiries, record->key);
+    struct rdb_form form;
+    if (result == LOAD_WITHOUT_EXPIRIES) {
+        lose(&export->expiries, record->key);
+    } else if (result == LOAD_NO_SUCH_TYPE && load_form(record, &form) == RDB_OK) {
+        lose(&export->types[form.type], record->key);
     } else if (result == LOAD_UNREADABLE) {
         char key[LOAD_SAMPLE_BYTES * 4];
         load_show_key(record->key, key);
@@ -235,9 +238,16 @@ int cli_export_run(struct cli *cli, const struct cli_move_options *options, cons
         moment_take(&export, options) &&
         (export.moment != NULL || source_open(cli, options->from, parts, &files, &export.error)) &&
         file_write(&export, &files, path);
+    uint64_t lost = export.expiries.keys + export.libraries.keys;
     if (is_good) {
         printf("%s: %" PRIu64 " keys for %s\n", path, export.keys, options->server);
-        loss_print(&export.streams, options->server, "streams are left out");
+        for (uint32_t i = 0; i < KV_TYPES; i++) {
+            char what[64];
+            (void)snprintf(what, sizeof(what), "%s%s are left out", type_rows[i].name,
+                           type_rows[i].module != NULL ? " values" : "s");
+            loss_print(&export.types[i], options->server, what);
+            lost += export.types[i].keys;
+        }
         loss_print(&export.expiries, options->server, "their fields will not expire");
         if (export.libraries.keys > 0) {
             printf("%s has no %s: %" PRIu64 " libraries are left out, the first is %s\n",
@@ -257,6 +267,5 @@ int cli_export_run(struct cli *cli, const struct cli_move_options *options, cons
     buffer_free(&export.out);
     buffer_free(&export.value);
     buffer_free(&export.error);
-    uint64_t lost = export.streams.keys + export.expiries.keys + export.libraries.keys;
     return is_good && lost == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -264,7 +264,7 @@ void follow_copied(struct redis *redis, const struct rdb_record *record)
     struct follow *follow = redis->follow;
     struct rdb_form form;
     if (record->database < DATABASES && load_form(record, &form) == RDB_OK &&
-        form.type == KV_STREAM) {
+        value_ops_of(form.type)->has_quiet_edits) {
         changes_add(&follow->feeds[redis->at].streams, record->database, record->key);
     }
     if (follow->is_copied && record->value.size >= REST_BYTES_MIN &&

@@ -26,7 +26,6 @@ enum {
     LANE_BYTES = 4 << 20, /* or one larger request */
     BATCH_REQUESTS = 512, /* until it is the next lane's turn */
     PAUSE_MS = 200,       /* before what failed for a moment is asked again */
-    ROOM_MS = 5000,       /* a leader keeps room for others while its data has just grown */
 };
 
 enum sent_kind {
@@ -220,7 +219,7 @@ static bool is_as_expected(const struct sent *sent, const struct cli_reply *repl
 {
     const struct cli_node *node = &reply->nodes[0];
     struct slice text = cli_text(reply, 0);
-    struct load_digest digest;
+    struct rdb_digest digest;
     struct rdb_record found = { 0 };
     switch (sent->kind) {
     case SENT_CHECK_TEXT:
@@ -292,7 +291,7 @@ static void error_take(struct cli_load *load, struct load_lane *lane, const stru
 {
     bool lacks_room = load_error_is(error, room_lacking);
     bool passes = lacks_room || cli_error_passes(error);
-    uint64_t patience_ms = lacks_room ? ROOM_MS : CLI_PATIENCE_MS;
+    uint64_t patience_ms = lacks_room ? LOAD_ROOM_MS : CLI_PATIENCE_MS;
     bool is_patient = lane->trouble_ms == 0 || client_now_ms() - lane->trouble_ms < patience_ms;
     if (passes && is_patient && sent->kind != SENT_SELECT) {
         lane_repeat(lane, sent, request);
@@ -500,6 +499,15 @@ bool load_take_payload(struct slice payload, struct rdb_record *record)
     return is_good;
 }
 
+struct slice load_payload(const struct rdb_record *record, struct buffer *room)
+{
+    room->size = 0;
+    buffer_append_byte(room, (char)record->form);
+    buffer_append_slice(room, record->value);
+    rdb_payload_end(room, 0);
+    return buffer_slice(room);
+}
+
 /* False: it is larger than a value may be, or malformed. */
 static bool text_of(struct cli_load *load, const struct rdb_record *record, struct slice *out)
 {
@@ -527,13 +535,9 @@ static void write_payload(struct cli_load *load, struct load_lane *lane,
                           const struct rdb_record *record, const struct sent *sent)
 {
     char time[TEXT_I64_BYTES_MAX];
-    load->payload.size = 0;
-    buffer_append_byte(&load->payload, (char)record->form);
-    buffer_append_slice(&load->payload, record->value);
-    rdb_payload_end(&load->payload, 0);
     struct slice args[6] = { slice_from("RESTORE"), record->key };
     args[2] = slice_make(time, text_from_u64(record->expire_ms, time));
-    args[3] = buffer_slice(&load->payload);
+    args[3] = load_payload(record, &load->payload);
     args[4] = slice_from("ABSTTL");
     args[5] = slice_from("REPLACE");
     lane_add(lane, sent, args, load->existing == CLI_EXISTING_KEEP ? 5 : 6);
@@ -542,7 +546,7 @@ static void write_payload(struct cli_load *load, struct load_lane *lane,
 bool cli_load_write(struct cli_load *load, const struct rdb_record *record, uint64_t position)
 {
     struct slice text = { NULL, 0 };
-    bool is_text = record->form == 0;
+    bool is_text = record->form == RDB_FORM_STRING;
     struct rdb_record converted = *record;
     enum load_conversion conversion = load_convert_for_target(load, &converted);
     record = &converted;
@@ -601,13 +605,13 @@ bool cli_load_delete(struct cli_load *load, const struct rdb_record *record)
 
 /* What the answer to GET or DUMP is to be; false: the value was refused, and counted then. */
 static bool check_of(struct cli_load *load, const struct rdb_record *record, struct sent *sent,
-                     struct load_digest *digest)
+                     struct rdb_digest *digest)
 {
     struct slice text;
     if (load_unfit(record) != NULL) {
         return false;
     }
-    if (record->form == 0) {
+    if (record->form == RDB_FORM_STRING) {
         bool is_read = text_of(load, record, &text);
         sent->kind = SENT_CHECK_TEXT;
         sent->expected = is_read ? hash_key(text, 0) : 0;
@@ -625,7 +629,7 @@ static bool check_of(struct cli_load *load, const struct rdb_record *record, str
 
 bool cli_load_compare(struct cli_load *load, const struct rdb_record *record)
 {
-    struct load_digest digest = { 0 };
+    struct rdb_digest digest = { 0 };
     struct sent sent = {
         .database = record->database,
         .expire_ms = record->expire_ms,
@@ -645,7 +649,8 @@ bool cli_load_compare(struct cli_load *load, const struct rdb_record *record)
     if (lane == NULL) {
         return false;
     }
-    struct slice args[2] = { slice_from(record->form == 0 ? "GET" : "DUMP"), record->key };
+    struct slice args[2] = { slice_from(record->form == RDB_FORM_STRING ? "GET" : "DUMP"),
+                             record->key };
     lane_select(lane, record->database);
     lane_add(lane, &sent, args, 2);
     if (record->expire_ms != 0 || load->is_live) {

@@ -23,7 +23,8 @@ enum {
     LOAD_REFUSALS_MAX = 8,
     LOAD_SAMPLE_BYTES = 48,
     LOAD_SLACK_MS =
-        2000, /* clocks differ, and a running Redis may say only how much time is left */
+        2000,            /* clocks differ, and a running Redis may say only how much time is left */
+    LOAD_ROOM_MS = 5000, /* a leader keeps room for others while its data has just grown */
     LOAD_DUMP_BYTES_MAX = 32 << 20, /* DUMP of more would hold a node up, or be refused */
 };
 
@@ -88,6 +89,8 @@ void load_differs(struct cli_load *load, uint64_t *counter, struct slice key);
 const char *load_unfit(const struct rdb_record *record);
 /* Form and value out of what DUMP answers; false: it is damaged. */
 MUST_USE bool load_take_payload(struct slice payload, struct rdb_record *record);
+/* The reverse, in `room`. */
+struct slice load_payload(const struct rdb_record *record, struct buffer *room);
 /* Whether what expires then may be gone, here or in the source.  0: never. */
 static inline bool load_is_due(uint64_t expire_ms)
 {
@@ -107,6 +110,8 @@ const struct cli_reply *load_ask(struct cli_load *load, uint32_t database, const
 MUST_USE enum rdb_result load_form(const struct rdb_record *record, struct rdb_form *out);
 /* Whether the value is more than a RESTORE takes. */
 bool load_is_large(const struct rdb_record *record);
+/* Writes the commands that make the value, without its expiry, under the emitter's key. */
+MUST_USE enum rdb_result load_emit(const struct rdb_record *record, struct emitter *emitter);
 MUST_USE bool load_large(struct cli_load *load, const struct rdb_record *record);
 
 /* ── cli_load_convert.c ──────────────────────────────────────────────────────────────────────── */
@@ -115,7 +120,7 @@ enum load_conversion {
     LOAD_FITS,
     LOAD_WITHOUT_EXPIRIES, /* of its fields */
     LOAD_EXPIRED,          /* all its fields have */
-    LOAD_NO_STREAMS,       /* in that dialect */
+    LOAD_NO_SUCH_TYPE,     /* in that dialect */
     LOAD_UNREADABLE,
 };
 
@@ -128,32 +133,12 @@ enum load_conversion load_convert_for_target(struct cli_load *load, struct rdb_r
 
 /* ── cli_load_compare.c ──────────────────────────────────────────────────────────────────────── */
 
-struct load_digest {
-    uint64_t sum;      /* equal values have the same, in whatever order they tell their items */
-    uint64_t bytes;    /* of a DUMP, at most */
-    uint64_t until_ms; /* the first field in the sum expires, or the last of all; 0: never */
-};
-
 /* Of a value that is no string, without the fields that expire by after_ms.  False: it cannot be
  * read here. */
 MUST_USE bool load_digest(const struct rdb_record *record, uint64_t after_ms,
-                          struct load_digest *out);
+                          struct rdb_digest *out);
 /* As cli_load_compare, whatever its size. */
 MUST_USE bool load_compare_large(struct cli_load *load, const struct rdb_record *record);
-
-/* ── cli_load_stream.c ───────────────────────────────────────────────────────────────────────── */
-
-/* As load_digest. */
-MUST_USE bool load_stream_digest(struct slice value, struct rdb_form form, struct load_digest *out);
-/* Hands on the commands that make the stream under this name, until `put` returns false. */
-typedef bool load_command_fn(void *context, const struct slice *words, uint32_t count);
-MUST_USE enum rdb_result load_stream_commands(struct slice name, struct slice value,
-                                              struct rdb_form form, load_command_fn *put,
-                                              void *context);
-/* Makes the stream under this name; false: conn->error, or its last reply, says why not. */
-MUST_USE bool load_stream_send(struct cli_conn *conn, struct slice name, struct slice value,
-                               struct rdb_form form, enum rdb_result *out_read,
-                               uint32_t *out_unanswered);
 
 /* Readable, and cut if it is long. */
 void load_show_key(struct slice key, char out[LOAD_SAMPLE_BYTES * 4]);

@@ -1,5 +1,5 @@
 /*
- * cli_load_compare.c — what collections are compared by, and the comparison of very large ones.
+ * cli_load_compare.c — what values are compared by, and the comparison of very large ones.
  *
  * Those are read like a backup, piece by piece with all of their partition.
  */
@@ -7,52 +7,34 @@
 #include "base/text.h"
 #include "cli/migrate/cli_load.h"
 
-enum { ITEM_BYTES = 40, TRIES_MAX = 10 }; /* of a DUMP, beside its text */
+enum { PART_BYTES = 256 << 10, TRIES_MAX = 10 };
 
-/* ── digests ─────────────────────────────────────────────────────────────────────────────────── */
-
-struct summing {
-    enum kv_type type;
-    uint64_t after_ms;
-    uint64_t count;
-    struct load_digest *digest;
-};
-
-static void item_add(void *context, const struct item *item)
-{
-    struct summing *summing = context;
-    struct load_digest *digest = summing->digest;
-    digest->bytes += item->member.size + item->value.size + ITEM_BYTES;
-    if (summing->type == KV_HASH && item->expire_ms != KV_NO_EXPIRY) {
-        if (item->expire_ms <= summing->after_ms) {
-            return;
-        }
-        bool is_first = digest->until_ms == 0 || item->expire_ms < digest->until_ms;
-        digest->until_ms = is_first ? item->expire_ms : digest->until_ms;
-    }
-    uint64_t score = 0;
-    memcpy(&score, &item->score, sizeof(score));
-    digest->sum = summing->type == KV_LIST
-                      ? hash_key(item->member, digest->sum)
-                      : digest->sum + hash_key(item->member, hash_key(item->value, score));
-    summing->count += 1;
-}
-
-bool load_digest(const struct rdb_record *record, uint64_t after_ms, struct load_digest *out)
+/* A collection is summed as it is read.  Any other value is built, and written in one form. */
+bool load_digest(const struct rdb_record *record, uint64_t after_ms, struct rdb_digest *out)
 {
     struct rdb_reader reader = { .rest = record->value, .bytes_left = UINT64_MAX };
     struct rdb_form form;
-    *out = (struct load_digest){ 0 };
-    if (load_form(record, &form) != RDB_OK || form.type == KV_STRING) {
+    if (load_form(record, &form) != RDB_OK || form.number == RDB_FORM_STRING) {
         return false;
     }
-    out->sum = form.type;
-    if (form.type == KV_STREAM) {
-        return load_stream_digest(record->value, form, out);
+    *out = (struct rdb_digest){ .after_ms = after_ms, .sum = form.type };
+    if (type_is_collection(form.type)) {
+        return items_rdb_digest(&reader, form, out);
     }
-    struct summing summing = { .type = form.type, .after_ms = after_ms, .digest = out };
-    bool is_read = rdb_visit_items(&reader, form, item_add, &summing) == RDB_OK;
-    out->until_ms = summing.count == 0 ? 1 : out->until_ms;
+    struct rdb_dialect dialect = rdb_own_dialect;
+    struct rdb_loaded loaded;
+    struct buffer part = { 0 };
+    uint64_t cursor = 0;
+    bool is_read = rdb_load(&loaded, &reader, form) == RDB_OK;
+    dialect.omits_times = true;
+    for (bool has_more = is_read; has_more; has_more = cursor != 0) {
+        part.size = 0;
+        cursor = rdb_put_part(&part, &loaded.items, cursor, PART_BYTES, &dialect);
+        out->sum = hash_key(buffer_slice(&part), out->sum);
+        out->bytes += part.size;
+    }
+    buffer_free(&part);
+    rdb_unload(&loaded);
     return is_read;
 }
 
@@ -97,7 +79,7 @@ static uint64_t *difference(struct cli_load *load, const struct rdb_record *reco
 {
     struct rdb_file file;
     struct rdb_record found;
-    struct load_digest digests[2] = { 0 };
+    struct rdb_digest digests[2] = { 0 };
     uint64_t after_ms = cli_wall_ms() + LOAD_SLACK_MS;
     uint64_t *counter = &load->missing;
     bool is_read = rdb_file_begin(&file, partition) && load_digest(record, after_ms, &digests[0]);

@@ -19,29 +19,24 @@ enum load_conversion load_convert(const struct rdb_dialect *dialect, struct rdb_
     if (record->form <= FORM_PLAIN_MAX) {
         return LOAD_FITS;
     }
-    if (form.type == KV_STREAM && dialect->streams == RDB_STREAM_NONE) {
-        return LOAD_NO_STREAMS;
+    if (!rdb_dialect_holds(dialect, form)) {
+        return LOAD_NO_SUCH_TYPE;
     }
-    uint64_t memory_bytes = 0;
-    struct tree_heap heap = { .memory_bytes = &memory_bytes };
     struct rdb_reader reader = { .rest = record->value, .bytes_left = UINT64_MAX };
-    struct items items;
-    items_init(&items, form.type, &heap);
-    bool is_read = rdb_take_items(&reader, form, &items) == RDB_OK;
+    struct rdb_loaded loaded;
+    struct items *items = &loaded.items;
+    bool is_read = rdb_load(&loaded, &reader, form) == RDB_OK;
+    bool expires = is_read && items_first_expiry(items) != KV_NO_EXPIRY;
     enum load_conversion result = is_read ? LOAD_EXPIRED : LOAD_UNREADABLE;
-    items.now_ms = cli_wall_ms(); /* without their expiries, fields that are gone would be back */
-    if (is_read && (form.type == KV_STREAM || items_count(&items) > 0)) {
-        bool loses =
-            items_first_expiry(&items) != KV_NO_EXPIRY && dialect->fields == RDB_FIELDS_NONE;
-        result = loses ? LOAD_WITHOUT_EXPIRIES : LOAD_FITS;
+    items->now_ms = cli_wall_ms(); /* without their expiries, fields that are gone would be back */
+    if (is_read && (!expires || items_count(items) > 0)) {
+        result = expires && dialect->fields == RDB_FIELDS_NONE ? LOAD_WITHOUT_EXPIRIES : LOAD_FITS;
         room->size = 0;
-        rdb_put_items_for(room, &items, dialect);
+        rdb_put_items_for(room, items, dialect);
         record->form = (unsigned char)room->data[0];
         record->value = slice_make(room->data + 1, room->size - 1);
     }
-    items_drop(&items);
-    while (tree_reclaim(&heap, UINT32_MAX)) {
-    }
+    rdb_unload(&loaded);
     return result;
 }
 

@@ -9,6 +9,7 @@
 
 #include "base/hash.h"
 #include "base/limits.h"
+#include "base/list.h"
 #include "base/text.h"
 #include "db/room.h"
 #include "rdb/rdb_value.h"
@@ -16,11 +17,10 @@
 #include <stdio.h>
 
 enum {
-    WHOLE_BYTES_MAX = 1 << 20,        /* a value of more goes in pieces */
-    WHOLE_STREAM_BYTES_MAX = 7 << 20, /* ... which of a stream does not bring everything over */
-    SURE_BYTES_MAX = 4 << 10,         /* whatever a value of less becomes, RESTORE takes it */
-    PIECE_BYTES = 256 << 10,
-    PIECE_ITEMS_MAX = 4096,
+    WHOLE_BYTES_MAX = 1 << 20,       /* a collection or a string of more goes in pieces */
+    WHOLE_OTHER_BYTES_MAX = 7 << 20, /* of other types, commands may not bring everything over */
+    SURE_BYTES_MAX = 4 << 10,        /* whatever a value of less becomes, RESTORE takes it */
+    PIPELINE_BYTES = 256 << 10,
     NAME_BYTES = 48,
     PAUSE_MS = 200,
 };
@@ -40,15 +40,11 @@ void load_show_key(struct slice key, char out[LOAD_SAMPLE_BYTES * 4])
 struct large {
     struct cli_load *load;
     struct cli_conn *conn;
-    enum kv_type type;
     struct slice key;
     char name[NAME_BYTES]; /* meanwhile */
-    struct buffer body;    /* items, as arguments of the next request */
-    uint32_t args;
-    uint64_t expire_ms;  /* of all fields in it; 0: they never do */
-    uint64_t last_ms;    /* when the last field of a hash expires; UINT64_MAX: never */
-    uint32_t unanswered; /* requests behind one that failed */
-    bool is_failed;      /* conn->error or the last reply says why */
+    struct emitter emitter;
+    uint32_t unanswered;
+    uint64_t lacking_ms; /* when room was lacking first; 0: never */
 };
 
 enum rdb_result load_form(const struct rdb_record *record, struct rdb_form *out)
@@ -63,110 +59,69 @@ bool load_is_large(const struct rdb_record *record)
         return false;
     }
     struct rdb_reader reader = { .rest = record->value, .bytes_left = RESTORE_BYTES_MAX };
-    size_t whole_max = form.type == KV_STREAM ? WHOLE_STREAM_BYTES_MAX : WHOLE_BYTES_MAX;
+    size_t whole_max = type_is_collection(form.type) ? WHOLE_BYTES_MAX : WHOLE_OTHER_BYTES_MAX;
     return record->value.size > whole_max || rdb_take_items(&reader, form, NULL) == RDB_TOO_LARGE;
 }
 
-/* Sends what stands in conn->output and takes one reply. */
-static bool ask(struct large *large, const char *command, struct slice second, struct slice third)
+struct emitting {
+    struct rdb_reader reader;
+    struct emitter *emitter;
+    bool is_impossible;
+};
+
+static void piece_emit(struct rdb_reader *reader, const struct items *piece)
 {
-    struct slice args[3] = { slice_from(command), second, third };
-    bool is_good = cli_conn_command(large->conn, args, third.data != NULL ? 3 : 2) == 0 &&
-                   large->conn->link.parser.reply.nodes[0].kind != CLI_ERROR;
-    large->is_failed = !is_good;
+    struct emitting *emitting = OWNER_OF(reader, struct emitting, reader);
+    emitting->is_impossible |= !type_ops_of(piece->type)->emit(NULL, piece, emitting->emitter);
+}
+
+enum rdb_result load_emit(const struct rdb_record *record, struct emitter *emitter)
+{
+    struct emitting emitting = { { record->value, UINT64_MAX, .on_piece = piece_emit },
+                                 .emitter = emitter };
+    struct rdb_loaded loaded = { 0 };
+    struct buffer room = { 0 };
+    struct rdb_form form;
+    enum rdb_result result = load_form(record, &form);
+    emitter->size_max = SIZE_MAX;
+    if (result == RDB_OK) {
+        result = form.number == RDB_FORM_STRING
+                     ? rdb_take_text(&emitting.reader, &room, &loaded.items.text)
+                     : rdb_load(&loaded, &emitting.reader, form);
+    }
+    if (result == RDB_OK) {
+        piece_emit(&emitting.reader, &loaded.items);
+    }
+    rdb_unload(&loaded);
+    buffer_free(&room);
+    emit_close(emitter);
+    return emitting.is_impossible ? RDB_MALFORMED : result;
+}
+
+/* Here and below, after false conn->error or the last reply says why. */
+static bool answers_take(struct large *large)
+{
+    bool is_good = true;
+    for (; large->unanswered > 0 && is_good; large->unanswered--) {
+        is_good = cli_conn_answer(large->conn) == 0 &&
+                  large->conn->link.parser.reply.nodes[0].kind != CLI_ERROR;
+    }
     return is_good;
 }
 
-/* HSETEX name PXAT ms FIELDS count, before so many arguments. */
-static void put_expiry(struct buffer *out, struct slice name, uint64_t expire_ms, uint32_t args)
+static bool ask(struct large *large, const char *command, struct slice second, struct slice third)
 {
-    char numbers[2][TEXT_I64_BYTES_MAX];
-    struct slice words[] = {
-        slice_from("HSETEX"), name,
-        slice_from("PXAT"),   slice_make(numbers[0], text_from_u64(expire_ms, numbers[0])),
-        slice_from("FIELDS"), slice_make(numbers[1], text_from_u64(args / 2, numbers[1])),
-    };
-    buffer_printf(out, "*%u\r\n", args + (uint32_t)ARRAY_COUNT(words));
-    for (size_t i = 0; i < ARRAY_COUNT(words); i++) {
-        cli_request_arg(out, words[i]);
-    }
+    struct slice args[3] = { slice_from(command), second, third };
+    cli_request(&large->conn->output, args, third.data != NULL ? 3 : 2);
+    large->unanswered += 1;
+    return answers_take(large);
 }
 
-static void items_send(struct large *large)
+static void on_command(struct emitter *emitter)
 {
-    static const char *const commands[] = {
-        [KV_LIST] = "RPUSH", [KV_SET] = "SADD", [KV_ZSET] = "ZADD", [KV_HASH] = "HSET"
-    };
-    struct slice args[3] = { slice_from(commands[large->type]), slice_from(large->name) };
-    if (large->args == 0 || large->is_failed) {
-        return;
-    }
-    struct buffer *out = &large->conn->output;
-    if (large->expire_ms != 0) {
-        put_expiry(out, args[1], large->expire_ms, large->args);
-    } else {
-        buffer_printf(out, "*%u\r\n", large->args + 2);
-        cli_request_arg(out, args[0]);
-        cli_request_arg(out, args[1]);
-    }
-    buffer_append_slice(out, buffer_slice(&large->body));
-    large->is_failed = cli_conn_answer(large->conn) < 0 ||
-                       large->conn->link.parser.reply.nodes[0].kind == CLI_ERROR;
-    large->body.size = 0;
-    large->args = 0;
-}
-
-static void item_add(void *context, const struct item *item)
-{
-    struct large *large = context;
-    if (large->is_failed) {
-        return;
-    }
-    uint64_t last_ms =
-        large->type == KV_HASH && item->expire_ms != 0 ? item->expire_ms : UINT64_MAX;
-    large->last_ms = last_ms > large->last_ms ? last_ms : large->last_ms;
-    if (large->type == KV_HASH && item->expire_ms != large->expire_ms) {
-        items_send(large);
-        large->expire_ms = item->expire_ms;
-    }
-    if (large->type == KV_ZSET) {
-        char score[TEXT_DOUBLE_BYTES_MAX];
-        cli_request_arg(&large->body, slice_make(score, text_from_double(item->score, score)));
-        large->args += 1;
-    }
-    cli_request_arg(&large->body, item->member);
-    large->args += 1;
-    if (large->type == KV_HASH) {
-        cli_request_arg(&large->body, item->value);
-        large->args += 1;
-    }
-    if (large->body.size >= PIECE_BYTES || large->args >= PIECE_ITEMS_MAX) {
-        items_send(large);
-    }
-}
-
-/* The end comes first, so that the server makes room once.  One of several leaders grants such
- * padding only a share of the room, but takes the string whole. */
-static enum rdb_result text_send(struct large *large, struct rdb_reader *reader)
-{
-    struct slice text;
-    enum rdb_result read = rdb_take_text(reader, &large->body, &text);
-    for (size_t end = read == RDB_OK ? text.size : 0; end > 0 && !large->is_failed;) {
-        char number[TEXT_I64_BYTES_MAX];
-        size_t begin = end > WHOLE_BYTES_MAX ? end - WHOLE_BYTES_MAX : 0;
-        struct slice args[] = { slice_from("SETRANGE"), slice_from(large->name),
-                                slice_make(number, text_from_u64(begin, number)),
-                                slice_make(text.data + begin, end - begin) };
-        large->is_failed = cli_conn_command(large->conn, args, ARRAY_COUNT(args)) != 0 ||
-                           large->conn->link.parser.reply.nodes[0].kind == CLI_ERROR;
-        if (large->is_failed && large->conn->link.fd >= 0 &&
-            load_error_is(cli_text(&large->conn->link.parser.reply, 0), room_lacking)) {
-            (void)ask(large, "SET", args[1], text);
-            break;
-        }
-        end = begin;
-    }
-    return read;
+    struct large *large = OWNER_OF(emitter, struct large, emitter);
+    large->unanswered += 1;
+    emitter->is_lost = emitter->out->size >= PIPELINE_BYTES && !answers_take(large);
 }
 
 /* A name of the same slot. */
@@ -222,10 +177,13 @@ static bool put_in_place(struct large *large, const struct rdb_record *record)
         return false;
     }
     if (!ask(large, keeps ? "RENAMENX" : "RENAME", name, large->key)) {
+        struct rdb_digest left;
         bool is_gone =
             large->conn->link.fd >= 0 &&
             load_error_is(cli_text(&large->conn->link.parser.reply, 0), "ERR no such key") &&
-            (load_is_due(record->expire_ms) || load_is_due(large->last_ms));
+            (load_is_due(record->expire_ms) ||
+             (load_digest(record, cli_wall_ms() + LOAD_SLACK_MS, &left) &&
+              load_is_due(left.until_ms)));
         large->load->expired += is_gone;
         return is_gone && (!large->load->is_mirror || ask(large, "DEL", large->key, none));
     }
@@ -235,31 +193,21 @@ static bool put_in_place(struct large *large, const struct rdb_record *record)
     return !is_kept || ask(large, "DEL", name, none);
 }
 
-static bool try_once(struct large *large, const struct rdb_record *record, struct rdb_form form,
+static bool try_once(struct large *large, const struct rdb_record *record,
                      enum rdb_result *out_read)
 {
     const struct slice none = { NULL, 0 };
-    struct rdb_reader reader = { .rest = record->value, .bytes_left = UINT64_MAX };
-    if (!conn_ready(large->load, record->database)) {
-        large->is_failed = true;
+    struct slice name = slice_from(large->name);
+    if (!conn_ready(large->load, record->database) || !ask(large, "DEL", name, none)) {
         return false;
     }
-    if (!ask(large, "DEL", slice_from(large->name), none)) {
-        return false;
-    }
-    if (form.type == KV_STREAM) {
-        large->is_failed = !load_stream_send(large->conn, slice_from(large->name), record->value,
-                                             form, out_read, &large->unanswered);
-    } else if (form.type == KV_STRING) {
-        *out_read = text_send(large, &reader);
-    } else {
-        *out_read = rdb_visit_items(&reader, form, item_add, large);
-        items_send(large);
-    }
-    if (*out_read != RDB_OK && !large->is_failed) {
-        return ask(large, "DEL", slice_from(large->name), none);
-    }
-    return !large->is_failed && put_in_place(large, record);
+    large->emitter =
+        (struct emitter){ &large->conn->output, .on_command = on_command, .key = name };
+    /* One of several leaders grants padding only a share of the room, but takes a string whole. */
+    large->emitter.piece_bytes = large->lacking_ms == 0 ? WHOLE_BYTES_MAX : 0;
+    *out_read = load_emit(record, &large->emitter);
+    return !large->emitter.is_lost && answers_take(large) &&
+           (*out_read == RDB_OK ? put_in_place(large, record) : ask(large, "DEL", name, none));
 }
 
 /* Requests behind the one that failed may still be on their way.  Their answers must not be taken
@@ -281,8 +229,12 @@ static enum after_error after_error(struct large *large, uint64_t started_ms)
     bool is_open = large->conn->link.fd >= 0;
     struct slice error =
         is_open ? cli_text(&large->conn->link.parser.reply, 0) : slice_from(large->conn->error);
-    if (!is_open || cli_error_passes(error)) {
-        if (client_now_ms() - started_ms < 2 * CLI_PATIENCE_MS) {
+    uint64_t now_ms = client_now_ms();
+    bool lacks_room = load_error_is(error, room_lacking);
+    large->lacking_ms = lacks_room && large->lacking_ms == 0 ? now_ms : large->lacking_ms;
+    if (lacks_room || !is_open || cli_error_passes(error)) {
+        if (now_ms <
+            (lacks_room ? large->lacking_ms + LOAD_ROOM_MS : started_ms + 2 * CLI_PATIENCE_MS)) {
             answers_drop(large);
             cli_sleep_ms(PAUSE_MS);
             return AGAIN;
@@ -301,22 +253,16 @@ static enum after_error after_error(struct large *large, uint64_t started_ms)
 
 bool load_large(struct cli_load *load, const struct rdb_record *record)
 {
-    struct rdb_form form;
     struct large large = { .load = load, .conn = &load->large, .key = record->key };
-    enum rdb_result read = load_form(record, &form);
-    large.type = form.type;
+    enum rdb_result read = RDB_OK;
     name_make(&large);
     uint64_t started_ms = client_now_ms();
     bool is_done = false;
     enum after_error next = AGAIN;
     while (!is_done && next == AGAIN) {
-        large.is_failed = false;
-        large.body.size = 0;
-        large.args = 0;
-        is_done = try_once(&large, record, form, &read);
+        is_done = try_once(&large, record, &read);
         next = is_done ? LEAVE_IT : after_error(&large, started_ms);
     }
-    buffer_free(&large.body);
     if (is_done && read != RDB_OK) {
         const char *why = read == RDB_TOO_LARGE ? "an item of more than 512 MiB" : "malformed";
         cli_load_refuse(load, slice_from(why), record->key);

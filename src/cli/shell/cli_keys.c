@@ -11,18 +11,13 @@
 #include "base/text.h"
 #include "cli/cli.h"
 #include "cli/cli_nodes.h"
+#include "types/generic/values.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-static const struct type {
-    const char *name, *length_command, *unit;
-} types[] = {
-    { "string", "STRLEN", "bytes" }, { "list", "LLEN", "items" },  { "set", "SCARD", "members" },
-    { "zset", "ZCARD", "members" },  { "hash", "HLEN", "fields" }, { "stream", "XLEN", "entries" },
-};
-enum { TYPES = ARRAY_COUNT(types), HOT_KEYS_SHOWN = 16 };
+enum { HOT_KEYS_SHOWN = 16 };
 
 struct ranked {
     struct buffer key;
@@ -36,14 +31,14 @@ struct walk {
     struct buffer names; /* of the page's keys, one after the other */
     struct page_key {
         struct slice name;
-        uint32_t type; /* TYPES: it is gone, or of a type that is not known here */
+        uint32_t type; /* KV_TYPES: it is gone, or of a type that is not known here */
     } * keys;          /* owned */
     uint32_t count;
     uint64_t seen;
     struct {
         uint64_t keys, total;
         struct ranked largest;
-    } of_type[TYPES];
+    } of_type[KV_TYPES];
     struct ranked hot[HOT_KEYS_SHOWN]; /* the hottest first */
     bool lacks_topkeys; /* the user may not run it, so the eviction policy is not to blame */
 };
@@ -128,7 +123,7 @@ static bool page_types(struct walk *walk)
         }
         struct slice name = cli_text(&walk->cli->conn.link.parser.reply, 0);
         uint32_t type = 0;
-        while (type < TYPES && !slice_equal_nocase(name, types[type].name)) {
+        while (type < KV_TYPES && !slice_equal(name, slice_from(type_rows[type].name))) {
             type++;
         }
         walk->keys[i].type = type;
@@ -172,13 +167,14 @@ static void key_note(struct walk *walk, const struct page_key *key, uint64_t sco
 static void measure_ask(struct walk *walk, const struct page_key *key)
 {
     enum cli_keys_task task = walk->options->task;
-    const struct slice length[] = { slice_from(types[key->type].length_command), key->name };
+    const char *command = type_ops_of(key->type)->length_command;
     const struct slice memory[] = { slice_from("MEMORY"), slice_from("USAGE"), key->name };
     const struct slice uses[] = { slice_from("OBJECT"), slice_from("FREQ"), key->name };
-    if (task == CLI_KEYS_BIG) {
+    if (task == CLI_KEYS_BIG && command != NULL) {
+        const struct slice length[] = { slice_from(command), key->name };
         cli_request(&walk->cli->conn.output, length, ARRAY_COUNT(length));
     } else {
-        cli_request(&walk->cli->conn.output, task == CLI_KEYS_MEMORY ? memory : uses, 3);
+        cli_request(&walk->cli->conn.output, task == CLI_KEYS_HOT ? uses : memory, 3);
     }
 }
 
@@ -188,12 +184,12 @@ static bool page_measure(struct walk *walk)
         return false;
     }
     for (uint32_t i = 0; i < walk->count; i++) {
-        if (walk->keys[i].type < TYPES) {
+        if (walk->keys[i].type < KV_TYPES) {
             measure_ask(walk, &walk->keys[i]);
         }
     }
     for (uint32_t i = 0; i < walk->count; i++) {
-        if (walk->keys[i].type == TYPES) {
+        if (walk->keys[i].type == KV_TYPES) {
             continue;
         }
         if (!answer(walk) || is_refused(walk)) {
@@ -209,16 +205,17 @@ static bool page_measure(struct walk *walk)
 
 static void sizes_print(const struct walk *walk, struct buffer *out)
 {
-    buffer_printf(out, "%-6s  %10s  %14s  %12s  %12s  %-7s  %s\n", "type", "keys", "total",
+    buffer_printf(out, "%-9s  %10s  %14s  %12s  %12s  %-7s  %s\n", "type", "keys", "total",
                   "average", "largest", "unit", "largest key");
-    for (uint32_t i = 0; i < TYPES; i++) {
+    for (uint32_t i = 0; i < KV_TYPES; i++) {
         uint64_t keys = walk->of_type[i].keys;
+        const char *unit = type_ops_of(i)->length_unit;
         if (keys > 0) {
-            buffer_printf(out, "%-6s  %10" PRIu64 "  %14" PRIu64 "  %12.1f  %12" PRIu64 "  %-7s  ",
-                          types[i].name, keys, walk->of_type[i].total,
+            buffer_printf(out, "%-9s  %10" PRIu64 "  %14" PRIu64 "  %12.1f  %12" PRIu64 "  %-7s  ",
+                          type_rows[i].name, keys, walk->of_type[i].total,
                           (double)walk->of_type[i].total / (double)keys,
                           walk->of_type[i].largest.score,
-                          walk->options->task == CLI_KEYS_BIG ? types[i].unit : "bytes");
+                          walk->options->task == CLI_KEYS_BIG && unit != NULL ? unit : "bytes");
             cli_print_text(out, CLI_STYLE_TTY, buffer_slice(&walk->of_type[i].largest.key));
         }
     }
@@ -235,7 +232,7 @@ static void hot_print(const struct ranked hot[HOT_KEYS_SHOWN], const char *unit,
 
 static void walk_free(struct walk *walk)
 {
-    for (uint32_t i = 0; i < TYPES; i++) {
+    for (uint32_t i = 0; i < KV_TYPES; i++) {
         buffer_free(&walk->of_type[i].largest.key);
     }
     for (uint32_t i = 0; i < HOT_KEYS_SHOWN; i++) {

@@ -250,6 +250,18 @@ bool cli_apply_command(struct cli_apply *apply, uint32_t database, const struct 
     return !is_full(apply) || cli_apply_send(apply);
 }
 
+bool cli_apply_request(struct cli_apply *apply, uint32_t database, struct slice request,
+                       uint32_t count)
+{
+    const char *words = (const char *)memchr(request.data, '\n', request.size) + 1;
+    database_select(apply, database);
+    pairs_end(apply);
+    number_put(&apply->calls, count);
+    buffer_append(&apply->calls, words, (size_t)(request.data + request.size - words));
+    apply->calls_words += 1 + count;
+    return !is_full(apply) || cli_apply_send(apply);
+}
+
 /* ── commits ─────────────────────────────────────────────────────────────────────────────────── */
 
 static struct slice word_of(const struct minidb_change *change, size_t at)

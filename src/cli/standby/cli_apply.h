@@ -47,6 +47,9 @@ MUST_USE bool cli_apply_retry_singly(struct cli_apply *apply);
 /* Adds a command of a base.  The batch may end after any of these. */
 MUST_USE bool cli_apply_command(struct cli_apply *apply, uint32_t database,
                                 const struct slice *words, uint32_t count);
+/* The same for one in RESP, of so many words. */
+MUST_USE bool cli_apply_request(struct cli_apply *apply, uint32_t database, struct slice request,
+                                uint32_t count);
 /* Adds the commit or heartbeat that follows the position.  It stays in one batch if it can. */
 MUST_USE bool cli_apply_commit(struct cli_apply *apply, const struct minidb_commit *commit);
 /* Waits for the batch that is under way, and sends this one, even if only the record is new. */

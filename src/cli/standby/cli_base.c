@@ -4,14 +4,14 @@
 #include "cli/standby/cli_base.h"
 
 #include "base/hash.h"
+#include "base/list.h"
 #include "base/text.h"
 #include "cli/changes/cli_guard.h"
 #include "cli/migrate/cli_redis.h"
-#include "rdb/rdb_payload.h"
 
 #include <inttypes.h>
 
-enum { TRIES = 10, PAUSE_MS = 500, ITEMS_BYTES = 64 << 10, ITEMS_WORDS = 512 };
+enum { TRIES = 10, PAUSE_MS = 500 };
 
 struct base {
     struct import *import;
@@ -20,11 +20,8 @@ struct base {
     uint64_t ticket;
     uint32_t partitions;
     struct buffer file, scratch;
-    /* The value that is being written, and those of its items that wait for a command. */
-    const struct rdb_record *record;
-    enum kv_type type;
-    struct buffer items; /* as keys_add writes them */
-    uint32_t items_words;
+    const struct rdb_record *record; /* that is being written */
+    struct emitter emitter;
 };
 
 static bool is_good(const struct base *base)
@@ -34,83 +31,37 @@ static bool is_good(const struct base *base)
 
 /* ── values ──────────────────────────────────────────────────────────────────────────────────── */
 
-static bool put(void *context, const struct slice *words, uint32_t count)
+static bool put(struct base *base, const struct slice *words, uint32_t count)
 {
-    struct base *base = context;
     uint32_t database = base->record != NULL ? base->record->database : 0;
     return is_good(base) && cli_apply_command(base->apply, database, words, count);
 }
 
-static void items_put(struct base *base)
+static void on_command(struct emitter *emitter)
 {
-    static const char *const commands[] = {
-        [KV_LIST] = "RPUSH", [KV_SET] = "SADD", [KV_ZSET] = "ZADD", [KV_HASH] = "HSET"
-    };
-    struct slice words[2 + ITEMS_WORDS] = { slice_from(commands[base->type]), base->record->key };
-    struct slice rest = buffer_slice(&base->items);
-    for (uint32_t i = 0; i < base->items_words; i++) {
-        words[2 + i] = keys_next(&rest);
-    }
-    if (base->items_words > 0) {
-        (void)put(base, words, 2 + base->items_words);
-    }
-    base->items.size = 0;
-    base->items_words = 0;
-}
-
-static void item_put(void *context, const struct item *item)
-{
-    struct base *base = context;
-    char score[TEXT_DOUBLE_BYTES_MAX];
-    char time[TEXT_I64_BYTES_MAX];
-    if (base->type == KV_HASH && item->expire_ms != 0) {
-        struct slice at = slice_make(time, text_from_u64(item->expire_ms, time));
-        struct slice words[] = { slice_from("HSETEX"), base->record->key,
-                                 slice_from("PXAT"),   at,
-                                 slice_from("FIELDS"), slice_from("1"),
-                                 item->member,         item->value };
-        (void)put(base, words, ARRAY_COUNT(words));
-        return;
-    }
-    if (base->type == KV_ZSET) {
-        keys_add(&base->items, slice_make(score, text_from_double(item->score, score)));
-    }
-    keys_add(&base->items, item->member);
-    if (base->type == KV_HASH) {
-        keys_add(&base->items, item->value);
-    }
-    base->items_words += base->type == KV_ZSET || base->type == KV_HASH ? 2 : 1;
-    if (base->items_words == ITEMS_WORDS || base->items.size >= ITEMS_BYTES) {
-        items_put(base);
-    }
+    struct base *base = OWNER_OF(emitter, struct base, emitter);
+    emitter->is_lost = !cli_apply_request(base->apply, base->record->database,
+                                          buffer_slice(emitter->out), emitter->words);
+    emitter->out->size = 0;
 }
 
 static enum rdb_result value_put(struct base *base, const struct rdb_record *record)
 {
     struct rdb_reader reader = { .rest = record->value, .bytes_left = UINT64_MAX };
-    struct rdb_form form;
-    enum rdb_result result = load_form(record, &form);
-    if (result != RDB_OK) {
-        return result;
-    }
-    if (form.type == KV_STRING) {
+    enum rdb_result result = load_unfit(record) == NULL ? RDB_OK : RDB_UNSUPPORTED;
+    if (record->form == RDB_FORM_STRING) {
         struct slice words[3] = { slice_from("SET"), record->key };
         result = rdb_take_text(&reader, &base->scratch, &words[2]);
         (void)(result == RDB_OK && put(base, words, ARRAY_COUNT(words)));
-    } else if (!load_is_large(record)) {
+    } else if (load_is_large(record)) {
         base->scratch.size = 0;
-        buffer_append_byte(&base->scratch, (char)record->form);
-        buffer_append_slice(&base->scratch, record->value);
-        rdb_payload_end(&base->scratch, 0);
+        base->emitter =
+            (struct emitter){ &base->scratch, .on_command = on_command, .key = record->key };
+        result = load_emit(record, &base->emitter);
+    } else if (result == RDB_OK) {
         struct slice words[] = { slice_from("RESTORE"), record->key, slice_from("0"),
-                                 buffer_slice(&base->scratch) };
+                                 load_payload(record, &base->scratch) };
         (void)put(base, words, ARRAY_COUNT(words));
-    } else if (form.type == KV_STREAM) {
-        result = load_stream_commands(record->key, record->value, form, put, base);
-    } else {
-        base->type = form.type;
-        result = rdb_visit_items(&reader, form, item_put, base);
-        items_put(base);
     }
     return result;
 }
@@ -268,7 +219,6 @@ bool cli_base_copy(struct import *import, struct cli_peer *source, struct minidb
     }
     buffer_free(&base.file);
     buffer_free(&base.scratch);
-    buffer_free(&base.items);
     if (!is_whole) {
         return cli_fail(&import->error,
                         "leaders or too many keys of the source changed during each of %d copies",

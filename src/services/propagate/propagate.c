@@ -9,9 +9,9 @@
 
 #include "base/mem.h"
 #include "db/effect.h"
-#include "db/emit.h"
 #include "services/catalog/catalog_tables.h"
 #include "storage/kv/kv_seal.h"
+#include "types/generic/values.h"
 
 enum { SCAN_STEP = 256 };
 
@@ -34,11 +34,6 @@ struct propagator {
     struct items libraries; /* owned: as they were */
 };
 
-static emit_fn *const emits[] = {
-    [KV_STRING] = string_emit, [KV_LIST] = list_emit,    [KV_SET] = members_emit,
-    [KV_ZSET] = members_emit,  [KV_HASH] = members_emit, [KV_STREAM] = stream_emit,
-};
-
 static const struct kv_entry *stored(const struct propagator *propagator, struct slice key)
 {
     return kv_peek(propagator->kv, key, kv_hash(propagator->kv, key));
@@ -48,7 +43,7 @@ static const struct kv_entry *stored(const struct propagator *propagator, struct
 
 static void write_whole(struct emitter *emitter, const struct items *value)
 {
-    if (!emits[value->type](NULL, value, emitter)) {
+    if (!type_ops_of(value->type)->emit(NULL, value, emitter)) {
         emitter->is_lost = true;
     }
     emit_expiry(emitter, value->expire_ms);
@@ -88,7 +83,7 @@ static bool write_difference(struct propagator *propagator, const struct items *
     emitter->nonce = kv_hash(propagator->kv, slice_make(unique, sizeof(unique)));
     emitter->now_ms = propagator->entry->time_ms;
     emitter->cluster_version = propagator->entry->cluster_version;
-    return before.type == after->type && emits[after->type](&before, after, emitter);
+    return before.type == after->type && type_ops_of(after->type)->emit(&before, after, emitter);
 }
 
 static void write_value(struct propagator *propagator, const struct key_change *change)
@@ -112,7 +107,7 @@ static void write_value(struct propagator *propagator, const struct key_change *
     if (is_gone || (old != NULL && after.type != KV_STRING)) { /* SET replaces any value */
         emit_delete(emitter);
     }
-    if (!emitter->is_edit && after.type == KV_STREAM) {
+    if (!emitter->is_edit && type_ops_of(after.type)->is_emitted_whole) {
         propagator->has_arriving = true;
         propagator->arriving_key.size = 0;
         buffer_append_slice(&propagator->arriving_key, change->key);

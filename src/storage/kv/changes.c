@@ -91,7 +91,7 @@ void change_after(const struct key_change *change, struct items *out)
         return;
     }
     const struct kv_entry_plan *plan = change->plan;
-    items_init(out, (enum kv_type)((plan->flags & KV_ENTRY_TYPE) >> KV_ENTRY_TYPE_SHIFT),
+    items_init(out, kv_flags_type(plan->flags),
                /* heap= */ NULL);
     out->expire_ms = plan->expire_ms;
     if (plan->shared == NULL) {
@@ -135,7 +135,7 @@ void kv_report_edit_begin(struct kv *kv, const struct items_large *large)
         at = at->next;
     }
     if (at != NULL) {
-        kv->edit.before = items_large_freeze(large, 0, tree_count(&large->ranked));
+        kv->edit.before = items_large_share(large, &kv->heap);
         hunks_init(&kv->edit.splices);
         kv->heap.observer = large->ranked.kind == TREE_LIST ? &kv->edit.splices.observer : NULL;
     }
@@ -151,7 +151,7 @@ void kv_report_edit_end(struct kv *kv, const struct kv_entry *entry, uint64_t ha
     report(kv, &change, is_hidden || database_is_catalog(key));
     if (kv->edit.before != NULL) {
         hunks_deinit(&kv->edit.splices);
-        items_large_thaw(kv->edit.before);
+        items_large_unref(kv->edit.before);
         kv->edit.before = NULL;
         (void)tree_reclaim(&kv->heap, RECLAIMED_NODES);
     }

@@ -30,7 +30,7 @@
 #include "storage/values/hunks.h"
 
 struct change_edit {
-    struct items_large *before; /* owned, frozen; NULL: no listener wants values */
+    struct items_large *before; /* owned; NULL: no listener wants values */
     struct hunks splices;
 };
 

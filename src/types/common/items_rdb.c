@@ -2,6 +2,7 @@
  * items_rdb.c — lists, sets, sorted sets and hashes in RDB (items_type.h).
  */
 #include "base/assert.h"
+#include "base/hash.h"
 #include "storage/values/items_bulk.h"
 #include "types/common/items_type.h"
 
@@ -10,6 +11,7 @@
 /* The first byte of a score that is text is its size, or one of these. */
 enum { SCORE_NAN = 253, SCORE_INFINITE = 254, SCORE_MINUS_INFINITE = 255 };
 
+enum { PIECE_BYTES = 256 << 10 };                   /* as rdb_spend counts them */
 enum { QUICKLIST_PLAIN = 1, QUICKLIST_PACKED = 2 }; /* what a node of LAYOUT_NODES_2 is */
 
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
@@ -18,14 +20,43 @@ enum { QUICKLIST_PLAIN = 1, QUICKLIST_PACKED = 2 }; /* what a node of LAYOUT_NOD
 struct reading {
     struct rdb_reader *reader;
     const struct rdb_form *form;
-    struct items *items;    /* or NULL */
-    rdb_visit_fn *visit;    /* or NULL */
-    void *context;          /* of it */
-    struct items_bulk bulk; /* for `items`, once they are many */
-    uint64_t count;
+    struct items *items;       /* or NULL */
+    struct rdb_digest *digest; /* or NULL */
+    struct items_bulk bulk;    /* for `items`, once they are many */
+    uint64_t count, digested, piece_bytes;
     uint64_t first_ms;           /* when the first field of a hash expires */
     struct buffer first, second; /* room for strings */
 };
+
+static void digest_add(struct reading *reading, const struct item *item)
+{
+    struct rdb_digest *digest = reading->digest;
+    digest->bytes += item->member.size + item->value.size + RDB_UNIT_BYTES_MAX;
+    if (reading->form->type == KV_HASH && item->expire_ms != KV_NO_EXPIRY) {
+        if (item->expire_ms <= digest->after_ms) {
+            return;
+        }
+        bool is_first = digest->until_ms == 0 || item->expire_ms < digest->until_ms;
+        digest->until_ms = is_first ? item->expire_ms : digest->until_ms;
+    }
+    digest->sum =
+        reading->form->type == KV_LIST
+            ? hash_key(item->member, digest->sum)
+            : digest->sum + hash_key(item->member, hash_key(item->value, load_u64(&item->score)));
+    reading->digested += 1;
+}
+
+static void piece_hand_over(struct reading *reading)
+{
+    struct items *items = reading->items;
+    items_bulk_end(&reading->bulk);
+    reading->bulk = (struct items_bulk){ 0 };
+    reading->piece_bytes = 0;
+    reading->reader->on_piece(reading->reader, items);
+    items_drop(items);
+    items_init(items, items->type, items->heap);
+    (void)tree_reclaim(items->heap, UINT32_MAX);
+}
 
 static bool add_item(struct reading *reading, const struct item *item)
 {
@@ -39,12 +70,16 @@ static bool add_item(struct reading *reading, const struct item *item)
         return false;
     }
     reading->count += 1;
-    if (reading->visit != NULL) {
-        reading->visit(reading->context, item);
+    if (reading->digest != NULL) {
+        digest_add(reading, item);
     }
     if (items == NULL) {
         return true;
     }
+    if (reader->on_piece != NULL && reading->piece_bytes >= PIECE_BYTES) {
+        piece_hand_over(reading);
+    }
+    reading->piece_bytes += size + RDB_ITEM_BYTES;
     if (items->large != NULL && reading->form->layout < LAYOUT_FIELDS) {
         items_bulk_add(&reading->bulk, items->large, item);
     } else if (reading->form->type == KV_LIST) {
@@ -261,11 +296,12 @@ bool items_rdb_read(struct rdb_reader *reader, struct rdb_form form, struct item
     return read_items(&(struct reading){ .reader = reader, .form = &form, .items = items });
 }
 
-enum rdb_result rdb_visit_items(struct rdb_reader *reader, struct rdb_form form,
-                                rdb_visit_fn *visit, void *context)
+bool items_rdb_digest(struct rdb_reader *reader, struct rdb_form form, struct rdb_digest *digest)
 {
-    struct reading reading = { reader, &form, .visit = visit, .context = context };
-    return rdb_result_of(reader, read_items(&reading));
+    struct reading reading = { reader, &form, .digest = digest };
+    bool is_read = read_items(&reading);
+    digest->until_ms = reading.digested == 0 ? 1 : digest->until_ms;
+    return is_read;
 }
 
 /* ── writing ─────────────────────────────────────────────────────────────────────────────────── */

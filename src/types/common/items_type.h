@@ -12,10 +12,15 @@ bool items_rdb_read(struct rdb_reader *reader, struct rdb_form form, struct item
 unsigned char items_rdb_form(const struct items *items, const struct rdb_dialect *dialect);
 uint64_t items_rdb_write(struct buffer *out, const struct items *items, uint64_t rank, size_t bytes,
                          const struct rdb_dialect *dialect);
-/* Reads item after item in the order of the bytes, and keeps none.  `visit` may be NULL. */
-typedef void rdb_visit_fn(void *context, const struct item *item);
-MUST_USE enum rdb_result rdb_visit_items(struct rdb_reader *reader, struct rdb_form form,
-                                         rdb_visit_fn *visit, void *context);
+
+struct rdb_digest {
+    uint64_t after_ms; /* given: fields that expire by then are left out */
+    uint64_t sum;      /* equal values have the same, in whatever order they tell their items */
+    uint64_t bytes;    /* of a DUMP, about */
+    uint64_t until_ms; /* the first field in the sum expires; 1: none is in it; 0: never */
+};
+/* Adds the items to the digest, and keeps none. */
+bool items_rdb_digest(struct rdb_reader *reader, struct rdb_form form, struct rdb_digest *digest);
 
 /* What Redis chooses an encoding by.  With more than count_max items it is as large as can be. */
 struct items_shape {

@@ -9,4 +9,7 @@ static const char *encoding(const struct kv_entry *entry, const struct keyspace_
     return is_packed ? "listpack" : "hashtable";
 }
 
-const struct type_ops hash_type_ops = { ITEMS_TYPE_OPS, .encoding = encoding };
+const struct type_ops hash_type_ops = {
+    ITEMS_TYPE_OPS,          .encoding = encoding, .length_command = "HLEN",
+    .length_unit = "fields", .emit = members_emit,
+};

@@ -11,4 +11,7 @@ static const char *encoding(const struct kv_entry *entry, const struct keyspace_
     return items_shape(entry, count_max).bytes <= bytes_max ? "listpack" : "quicklist";
 }
 
-const struct type_ops list_type_ops = { ITEMS_TYPE_OPS, .encoding = encoding };
+const struct type_ops list_type_ops = {
+    ITEMS_TYPE_OPS,         .encoding = encoding, .length_command = "LLEN",
+    .length_unit = "items", .emit = list_emit,
+};

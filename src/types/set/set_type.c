@@ -10,4 +10,7 @@ static const char *encoding(const struct kv_entry *entry, const struct keyspace_
     return is_intset ? "intset" : is_packed ? "listpack" : "hashtable";
 }
 
-const struct type_ops set_type_ops = { ITEMS_TYPE_OPS, .encoding = encoding };
+const struct type_ops set_type_ops = {
+    ITEMS_TYPE_OPS,           .encoding = encoding, .length_command = "SCARD",
+    .length_unit = "members", .emit = members_emit,
+};

@@ -517,7 +517,7 @@ static void put_node(struct buffer *out, const struct items_large *stream, uint6
 }
 
 static void put_consumers(struct buffer *out, const struct items_large *stream,
-                          const struct stream_group *group)
+                          const struct stream_group *group, const struct rdb_dialect *dialect)
 {
     struct stream_names names;
     struct stream_consumer consumer;
@@ -528,7 +528,7 @@ static void put_consumers(struct buffer *out, const struct items_large *stream,
         struct stream_pending pending = { 0 };
         uint64_t count = stream_pending_count(stream, group, consumer.number, pending.id);
         rdb_put_string(out, name);
-        buffer_append(out, &consumer.seen_ms, sizeof(consumer.seen_ms));
+        buffer_append(out, &consumer.seen_ms, dialect->omits_times ? 0 : sizeof(consumer.seen_ms));
         rdb_put_length(out, count);
         for (; count > 0; count--) {
             (void)stream_pending_from(stream, group, consumer.number, pending.id, &pending);
@@ -539,28 +539,29 @@ static void put_consumers(struct buffer *out, const struct items_large *stream,
 }
 
 static void put_group(struct buffer *out, const struct items_large *stream, struct slice name,
-                      const struct stream_group *group, enum rdb_stream_form form)
+                      const struct stream_group *group, const struct rdb_dialect *dialect)
 {
     struct stream_pending pending = { 0 };
     uint64_t count = stream_pending_count(stream, group, 0, pending.id);
     rdb_put_string(out, name);
     put_id(out, group->last);
-    if (form != RDB_STREAM_5_0) {
+    if (dialect->streams != RDB_STREAM_5_0) {
         rdb_put_length(out, (uint64_t)group->read);
     }
     rdb_put_length(out, count);
     for (; count > 0; count--) {
         (void)stream_pending_from(stream, group, 0, pending.id, &pending);
         put_id_bytes(out, pending.id);
-        buffer_append(out, &pending.delivered_ms, sizeof(pending.delivered_ms));
+        buffer_append(out, &pending.delivered_ms,
+                      dialect->omits_times ? 0 : sizeof(pending.delivered_ms));
         rdb_put_length(out, pending.times);
         (void)stream_id_next(&pending.id);
     }
-    put_consumers(out, stream, group);
+    put_consumers(out, stream, group, dialect);
 }
 
 static void put_rest(struct buffer *out, const struct items_large *stream,
-                     enum rdb_stream_form form)
+                     const struct rdb_dialect *dialect)
 {
     struct stream_head head = stream_head(stream);
     struct stream_names groups;
@@ -568,7 +569,7 @@ static void put_rest(struct buffer *out, const struct items_large *stream,
     struct slice name;
     rdb_put_length(out, stream_length(stream));
     put_id(out, head.last);
-    if (form != RDB_STREAM_5_0) {
+    if (dialect->streams != RDB_STREAM_5_0) {
         put_id(out, stream_first(stream));
         put_id(out, head.max_deleted);
         rdb_put_length(out, head.added);
@@ -576,7 +577,7 @@ static void put_rest(struct buffer *out, const struct items_large *stream,
     stream_groups(stream, &groups);
     rdb_put_length(out, groups.left);
     while (stream_groups_next(&groups, &name, &group)) {
-        put_group(out, stream, name, &group, form);
+        put_group(out, stream, name, &group, dialect);
     }
 }
 
@@ -608,7 +609,7 @@ static uint64_t rdb_write(struct buffer *out, const struct items *value, uint64_
         put_node(out, stream, rank, entries, dialect->has_short_back_lengths);
         rank += entries;
     }
-    put_rest(out, stream, dialect->streams);
+    put_rest(out, stream, dialect);
     return 0;
 }
 
@@ -636,6 +637,10 @@ static const char *encoding(const struct kv_entry *entry, const struct keyspace_
 
 const struct type_ops stream_type_ops = {
     .encoding = encoding,
+    .length_command = "XLEN",
+    .length_unit = "entries",
+    .emit = stream_emit,
+    .is_emitted_whole = true,
     .rdb_read = rdb_read,
     .rdb_form = rdb_form,
     .rdb_write = rdb_write,

@@ -10,4 +10,9 @@ static const char *encoding(const struct kv_entry *entry, const struct keyspace_
     return is == KV_ENCODING_INT ? "int" : is == KV_ENCODING_EMBSTR ? "embstr" : "raw";
 }
 
-const struct type_ops string_type_ops = { .encoding = encoding };
+const struct type_ops string_type_ops = {
+    .encoding = encoding,
+    .length_command = "STRLEN",
+    .length_unit = "bytes",
+    .emit = string_emit,
+};

@@ -9,4 +9,7 @@ static const char *encoding(const struct kv_entry *entry, const struct keyspace_
     return is_packed ? "listpack" : "skiplist";
 }
 
-const struct type_ops zset_type_ops = { ITEMS_TYPE_OPS, .encoding = encoding };
+const struct type_ops zset_type_ops = {
+    ITEMS_TYPE_OPS,           .encoding = encoding, .length_command = "ZCARD",
+    .length_unit = "members", .emit = members_emit,
+};

@@ -60,6 +60,8 @@ static const char *const rows[][2] = {
     { "2026-12-26", "a day alone" },
     { "14:02 IST", "names of zones" },
     { "2026-02-29 14:02", "no such date" },
+    { "Fri, 26 Dec 2026 14:02:59 GMT", "another day of the week" },
+    { "Sun, 20 Dec 2026 00:30 +0100", "2026-12-19T23:30:00.000Z" },
     { "14:60", "no such date" },
     { "25:00", "no such date" },
     { "1969-12-31 12:00", "before 1970" },

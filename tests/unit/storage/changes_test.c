@@ -3,6 +3,7 @@
  */
 #include "base/database.h"
 #include "storage/kv/keyspace.h"
+#include "storage/kv/kv_internal.h"
 #include "storage/values/items_large.h"
 #include "test.h"
 
@@ -113,14 +114,14 @@ static void count_items(void *context, const struct key_change *change)
     counts->calls += 1;
 }
 
-/* Returns how many earlier states were kept meanwhile. */
-static uint64_t push(struct kv *kv, struct slice key, uint64_t version)
+/* Returns whether the earlier state was kept meanwhile. */
+static bool push(struct kv *kv, struct slice key, uint64_t version)
 {
     struct items_large *list = kv_edit_begin(kv, key, kv_hash(kv, key));
-    uint64_t kept = kv_heap(kv)->frozen;
+    bool is_kept = kv->edit.before != NULL;
     (void)items_large_put(list, &(struct item){ .member = key, .value = { "", 0 } });
     kv_edit_end(kv, key, kv_hash(kv, key), version);
-    return kept;
+    return is_kept;
 }
 
 TEST(values_are_kept_once_and_only_for_those_who_want_them)
@@ -148,7 +149,7 @@ TEST(values_are_kept_once_and_only_for_those_who_want_them)
     for (uint32_t i = 0; i < ARRAY_COUNT(counts); i++) {
         CHECK(counts[i].before == 3 && counts[i].after == 4 && counts[i].calls == 3 - i);
     }
-    CHECK_EQ(kv_heap(kv)->frozen, 0);
+    CHECK(kv->edit.before == NULL);
     keyspace_deinit(&keyspace);
 }
 
