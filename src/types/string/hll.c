@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/endian.h"
+#include "base/murmur.h"
 
 #include <math.h>
 
@@ -21,30 +22,9 @@ enum {
 
 /* ── elements ────────────────────────────────────────────────────────────────────────────────── */
 
-/* MurmurHash64A by Austin Appleby, with Redis's seed. */
-static uint64_t hash(struct slice element)
-{
-    const uint64_t m = 0xc6a4a7935bd1e995;
-    uint64_t h = UINT64_C(0xadc83b19) ^ element.size * m;
-    size_t at = 0;
-    for (; at + 8 <= element.size; at += 8) {
-        uint64_t k = load_u64(element.data + at) * m;
-        h = (h ^ (k ^ k >> 47) * m) * m;
-    }
-    if (at < element.size) {
-        uint64_t rest = 0;
-        for (size_t i = at; i < element.size; i++) {
-            rest |= (uint64_t)(unsigned char)element.data[i] << 8 * (i - at);
-        }
-        h = (h ^ rest) * m;
-    }
-    h = (h ^ h >> 47) * m;
-    return h ^ h >> 47;
-}
-
 bool hll_add(struct hll *hll, struct slice element)
 {
-    uint64_t bits = hash(element);
+    uint64_t bits = murmur_hash(element, /* seed= */ 0xadc83b19);
     unsigned char *reg = &hll->registers[bits % HLL_REGISTERS];
     /* How many bits up to the first that is set; one behind the last always is. */
     uint64_t rest = bits >> INDEX_BITS | UINT64_C(1) << HASH_BITS;

@@ -1,0 +1,27 @@
+/*
+ * murmur.h — MurmurHash64A by Austin Appleby, on which formats of Redis rest.
+ */
+#pragma once
+
+#include "base/endian.h"
+#include "base/slice.h"
+
+static inline uint64_t murmur_hash(struct slice bytes, uint64_t seed)
+{
+    const uint64_t m = 0xc6a4a7935bd1e995;
+    uint64_t h = seed ^ bytes.size * m;
+    size_t at = 0;
+    for (; at + 8 <= bytes.size; at += 8) {
+        uint64_t k = load_u64(bytes.data + at) * m;
+        h = (h ^ (k ^ k >> 47) * m) * m;
+    }
+    if (at < bytes.size) {
+        uint64_t rest = 0;
+        for (size_t i = at; i < bytes.size; i++) {
+            rest |= (uint64_t)(unsigned char)bytes.data[i] << 8 * (i - at);
+        }
+        h = (h ^ rest) * m;
+    }
+    h = (h ^ h >> 47) * m;
+    return h ^ h >> 47;
+}
