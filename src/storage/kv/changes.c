@@ -108,6 +108,11 @@ const struct hunks *change_splices(const struct key_change *change)
     return change->way == CHANGE_BY_EDIT ? &change->edit->splices : NULL;
 }
 
+struct slice change_journal(const struct key_change *change)
+{
+    return buffer_slice(&change->edit->journal);
+}
+
 static ALWAYS_INLINE void report(const struct kv *kv, struct key_change *change, bool is_hidden)
 {
     change->partition = kv->report_to->partition;
@@ -135,7 +140,10 @@ void kv_report_edit_begin(struct kv *kv, const struct items_large *large)
         at = at->next;
     }
     if (at != NULL) {
-        kv->edit.before = items_large_share(large, &kv->heap);
+        kv->edit.before = value_ops_of(large->type)->has_journal
+                              ? items_large_new(large->type, &kv->heap)
+                              : items_large_share(large, &kv->heap);
+        kv->heap.journal = &kv->edit.journal;
         hunks_init(&kv->edit.splices);
         kv->heap.observer = large->ranked.kind == TREE_LIST ? &kv->edit.splices.observer : NULL;
     }
@@ -150,6 +158,8 @@ void kv_report_edit_end(struct kv *kv, const struct kv_entry *entry, uint64_t ha
     kv->heap.observer = NULL;
     report(kv, &change, is_hidden || database_is_catalog(key));
     if (kv->edit.before != NULL) {
+        kv->heap.journal = NULL;
+        buffer_free(&kv->edit.journal);
         hunks_deinit(&kv->edit.splices);
         items_large_unref(kv->edit.before);
         kv->edit.before = NULL;

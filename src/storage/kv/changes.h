@@ -69,6 +69,8 @@ void change_before(const struct key_change *change, struct items *out);
 void change_after(const struct key_change *change, struct items *out);
 /* Where an edit has spliced a list (storage/values/hunks.h); NULL: it is no edit. */
 const struct hunks *change_splices(const struct key_change *change);
+/* What a type with value_ops.has_journal has noted of an edit. */
+struct slice change_journal(const struct key_change *change);
 
 struct change_listener {
     void (*on_change)(void *context, const struct key_change *change);

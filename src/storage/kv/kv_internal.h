@@ -21,6 +21,7 @@
  */
 #pragma once
 
+#include "base/buffer.h"
 #include "base/database.h"
 #include "storage/btree/tree.h"
 #include "storage/kv/changes.h"
@@ -32,6 +33,7 @@
 struct change_edit {
     struct items_large *before; /* owned; NULL: no listener wants values */
     struct hunks splices;
+    struct buffer journal;
 };
 
 struct kv {

@@ -38,6 +38,8 @@ struct value_ops {
     bool (*diff)(const struct items_large *from, const struct items_large *to, size_t size_max,
                  struct items_lent *lent, struct buffer *out);
     bool (*apply_diff)(struct items_large *large, struct slice untrusted);
+    /* An observed edit tells what it does in heap->journal, and its value before is blank. */
+    bool has_journal;
 
     /* Only for rows: whether an untrusted one may stand in `ranked`, or else in `members`. */
     bool (*check_row)(bool is_ranked, const struct tree_item *row);
