@@ -46,9 +46,10 @@ enum command_flag {
                                       that no argument names (SORT k BY w_*) */
     COMMAND_FOR_NODES = 1 << 21,   /* takes ON (admin/on_nodes.h), so it runs without a conn */
     COMMAND_PREPARES_OPTIONS = 1 << 22, /* without optional arguments `prepare` has nothing to do */
-    COMMAND_POPS = 1 << 23,   /* hands out a job: its answer must not be lost (forward.h) */
-    COMMAND_GROWS = 1 << 24,  /* may need much more memory than it brings (type_ops.growth) */
-    COMMAND_SCRIPT = 1 << 29, /* runs a script: it has one more argument (script/caller.h) */
+    COMMAND_POPS = 1 << 23,      /* hands out a job: its answer must not be lost (forward.h) */
+    COMMAND_GROWS = 1 << 24,     /* may need much more memory than it brings (type_ops.growth) */
+    COMMAND_LONG_ARGS = 1 << 25, /* an argument may exceed VALUE_BYTES_MAX */
+    COMMAND_SCRIPT = 1 << 29,    /* runs a script: it has one more argument (script/caller.h) */
 };
 
 /* What happens when the keys of a command lie in different partitions. */

@@ -88,7 +88,8 @@ static const char *call_trouble(const struct command *command, uint32_t argc,
     if (!may_be || !has_pieces) {
         return sizes_too_large;
     }
-    bool takes_strings = is_of(command, "string") || command->id == COMMAND_ID_restore || is_script;
+    bool takes_strings = is_of(command, "string") || command->id == COMMAND_ID_restore ||
+                         is_script || (command->flags & COMMAND_LONG_ARGS) != 0;
     return takes_strings || sizes_of(argc, argv).longest <= VALUE_BYTES_MAX ? NULL
            : has_long
                ? "ERR an argument exceeds maximum allowed size (8 MiB)"
