@@ -403,7 +403,7 @@ static bool is_host(int argc, char **argv, int at)
     bool port_follows = at + 1 < argc && !slice_equal_nocase(slice_from(word), "safe-to-stop") &&
                         port_parse(argv[at + 1], &port);
     return strspn(word, "0123456789") < strlen(word) &&
-           (strchr(word, '.') != NULL || (port_follows && !cli_help_is_command(slice_from(word))));
+           (strchr(word, '.') != NULL || port_follows) && !cli_help_is_command(slice_from(word));
 }
 
 /* The command's word as work of this program; MODE_COMMANDS: it is the server's.  RESTORE is both:
