@@ -510,17 +510,12 @@ static bool lines_add(struct buffer *text, struct slice resp, const char *name)
     return true;
 }
 
-static bool begins(struct slice resp, const char *with)
-{
-    return resp.size >= strlen(with) && memcmp(resp.data, with, strlen(with)) == 0;
-}
-
 static void write_clients(const struct gather *gather, struct reply *reply)
 {
     struct buffer text = { 0 };
     for (uint32_t i = 0; i < gather->parts; i++) {
         struct slice said = buffer_slice(&gather->pieces[i].answer);
-        if (!begins(said, "-NOQUORUM ") && !begins(said, "-UNKNOWN ") &&
+        if (!slice_begins(said, "-NOQUORUM ") && !slice_begins(said, "-UNKNOWN ") &&
             !lines_add(&text, said, gather->names[i])) {
             reply_replay(reply, said);
             buffer_free(&text);

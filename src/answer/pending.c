@@ -42,9 +42,7 @@ struct slice *argv_copy(void *room, uint32_t argc, const struct slice *argv,
             continue;
         }
         copy[i] = slice_make(to, argv[i].size);
-        if (argv[i].size > 0) {
-            memcpy(to, argv[i].data, argv[i].size);
-        }
+        slice_copy(to, argv[i]);
         to += argv[i].size;
     }
     return copy;

@@ -59,3 +59,21 @@ void buffer_consume(struct buffer *buffer, size_t count)
         buffer->size -= count;
     }
 }
+
+void buffer_append_base64(struct buffer *buffer, struct slice data)
+{
+    static const char letters[] =
+        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+    char *to = buffer_reserve(buffer, (data.size + 2) / 3 * 4);
+    for (size_t i = 0; i < data.size; i += 3) {
+        size_t left = data.size - i;
+        uint32_t bits = (uint32_t)(unsigned char)data.data[i] << 16;
+        bits |= left > 1 ? (uint32_t)(unsigned char)data.data[i + 1] << 8 : 0;
+        bits |= left > 2 ? (uint32_t)(unsigned char)data.data[i + 2] : 0;
+        *to++ = letters[bits >> 18];
+        *to++ = letters[bits >> 12 & 63];
+        *to++ = left > 1 ? letters[bits >> 6 & 63] : '=';
+        *to++ = left > 2 ? letters[bits & 63] : '=';
+    }
+    buffer->size = (size_t)(to - buffer->data);
+}

@@ -19,6 +19,7 @@ struct buffer {
 void buffer_free(struct buffer *buffer);              /* back to the empty state */
 void buffer_grow(struct buffer *buffer, size_t more); /* out of line: called by buffer_reserve */
 void buffer_append_text(struct buffer *buffer, const char *text);
+void buffer_append_base64(struct buffer *buffer, struct slice data);
 void buffer_printf(struct buffer *buffer, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 /* Drops the first `count` bytes (count <= size), moving the rest down. */

@@ -8,7 +8,6 @@
 #define NORETURN __attribute__((noreturn))
 #define COLD __attribute__((cold, noinline))
 #define ALWAYS_INLINE inline __attribute__((always_inline)) /* a call costs 20 instructions */
-#define CLEANUP(function) __attribute__((cleanup(function)))
 #define LIKELY(condition) __builtin_expect(!!(condition), 1)
 #define UNLIKELY(condition) __builtin_expect(!!(condition), 0)
 #define ARRAY_COUNT(array) (sizeof(array) / sizeof((array)[0]))

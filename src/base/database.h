@@ -112,9 +112,7 @@ static inline struct slice database_key(char *to, uint32_t database, struct slic
         return bare;
     }
     char *at = database_mark(to, database);
-    if (bare.size > 0) {
-        memcpy(at, bare.data, bare.size);
-    }
+    slice_copy(at, bare);
     return slice_make(to, DATABASE_MARK_BYTES + bare.size);
 }
 

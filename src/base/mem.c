@@ -283,3 +283,11 @@ const char *mem_allocator_name(void)
 }
 
 #endif
+
+char *mem_string(struct slice text)
+{
+    char *copy = mem_alloc(text.size + 1);
+    slice_copy(copy, text);
+    copy[text.size] = '\0';
+    return copy;
+}

@@ -8,6 +8,7 @@
 #pragma once
 
 #include "base/compiler.h"
+#include "base/slice.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -21,6 +22,7 @@ MUST_USE void *mem_zalloc(size_t size);
 MUST_USE void *mem_zalloc_aligned(size_t alignment, size_t size);
 /* As realloc; `memory` may be NULL. */
 MUST_USE void *mem_realloc(void *memory, size_t size);
+MUST_USE char *mem_string(struct slice text); /* a copy that ends in a NUL */
 /* NULL is allowed. */
 void mem_free(void *memory);
 /* As mem_free, for a caller that knows the size it asked for (cheaper with jemalloc). */

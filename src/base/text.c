@@ -144,9 +144,7 @@ static bool read_double(struct slice text, double *out)
     if (text.size >= sizeof(copy)) {
         return false;
     }
-    if (text.size > 0) {
-        memcpy(copy, text.data, text.size);
-    }
+    slice_copy(copy, text);
     copy[text.size] = '\0';
     char *end = NULL;
     errno = 0;

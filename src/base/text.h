@@ -17,6 +17,16 @@ static inline char text_lower(char c)
     return c >= 'A' && c <= 'Z' ? (char)(c - 'A' + 'a') : c;
 }
 
+/* The value of a hexadecimal digit in either case; -1: it is none. */
+static inline int text_hex_digit(char c)
+{
+    if (c >= '0' && c <= '9') {
+        return c - '0';
+    }
+    c = text_lower(c);
+    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
+}
+
 /* Strict decimal int64: no spaces, no '+', no leading zeros (but "0"), no "-0", no overflow.
  * Exactly the strings that print back to themselves.  `out` is written only on success. */
 bool text_to_i64(struct slice text, int64_t *out);

@@ -30,6 +30,14 @@ static inline char *varint_write(char *to, uint64_t value)
     return to;
 }
 
+/* Its size, then its bytes. */
+static inline char *varint_write_sized(char *to, struct slice bytes)
+{
+    to = varint_write(to, bytes.size);
+    slice_copy(to, bytes);
+    return to + bytes.size;
+}
+
 /* Reads one; returns the byte after it, or NULL when the bytes up to `end` hold no valid varint. */
 static inline const char *varint_read(const char *from, const char *end, uint64_t *out)
 {

@@ -26,5 +26,3 @@ void cli_report_fetch(const struct cli_conn *like, struct slice id, struct slice
 /* Sends words with spaces between them, and waits for a few seconds at most.  False: conn->error
  * says why there is no reply of that kind, and the connection is open if the server has refused. */
 MUST_USE bool cli_ask(struct cli_conn *conn, const char *words, enum cli_kind kind);
-/* The text of a map's field; empty if there is none. */
-struct slice cli_field(const struct cli_reply *reply, uint32_t map, const char *name);

@@ -17,12 +17,6 @@
 
 enum { CATCH_UP_MS = 500, ANSWER_MS = 10000, POLL_MS = 20, WORDS_MAX = 4 };
 
-struct slice cli_field(const struct cli_reply *reply, uint32_t map, const char *name)
-{
-    uint32_t at = cli_map_find(reply, map, name);
-    return at != 0 ? cli_text(reply, at) : slice_from("");
-}
-
 static int64_t number_field(const struct cli_reply *reply, uint32_t map, const char *name)
 {
     uint32_t at = cli_map_find(reply, map, name);

@@ -290,3 +290,9 @@ void cli_request_arg(struct buffer *out, struct slice arg)
     buffer_append_slice(out, arg);
     buffer_append(out, "\r\n", 2);
 }
+
+struct slice cli_field(const struct cli_reply *reply, uint32_t map, const char *name)
+{
+    uint32_t at = cli_map_find(reply, map, name);
+    return at != 0 ? cli_text(reply, at) : slice_from("");
+}

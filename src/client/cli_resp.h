@@ -88,6 +88,8 @@ static inline bool cli_is_aggregate(const struct cli_node *node)
 
 /* The value of a key (any case) in the map, or array of pairs, at `node`; 0 when there is none. */
 uint32_t cli_map_find(const struct cli_reply *reply, uint32_t node, const char *key);
+/* The text of a map's field; empty if there is none. */
+struct slice cli_field(const struct cli_reply *reply, uint32_t map, const char *name);
 /* Appends the request. */
 void cli_request(struct buffer *out, const struct slice *args, uint32_t count);
 /* One argument of it. */

@@ -101,12 +101,6 @@ static void end(struct minidb_feed *feed, enum minidb_feed_event event, struct s
     feed->end = event;
 }
 
-static bool begins(struct slice text, const char *with)
-{
-    size_t size = strlen(with);
-    return text.size >= size && memcmp(text.data, with, size) == 0;
-}
-
 static void refused(struct minidb_feed *feed, struct slice error)
 {
     static const char *const transient[] = {
@@ -114,12 +108,12 @@ static void refused(struct minidb_feed *feed, struct slice error)
         "CLUSTERDOWN ", "RATELIMIT ", "OOM ",     "ERR max number of clients",
     };
     for (size_t i = 0; i < ARRAY_COUNT(transient); i++) {
-        if (begins(error, transient[i])) {
+        if (slice_begins(error, transient[i])) {
             leave(feed, error);
             return;
         }
     }
-    end(feed, begins(error, "TOOOLD") ? MINIDB_FEED_TOO_OLD : MINIDB_FEED_FAILED, error);
+    end(feed, slice_begins(error, "TOOOLD") ? MINIDB_FEED_TOO_OLD : MINIDB_FEED_FAILED, error);
 }
 
 /* ── the protocol ────────────────────────────────────────────────────────────────────────────── */
@@ -163,8 +157,9 @@ static void reply_take(struct minidb_feed *feed)
     }
     if (reply->nodes[0].kind != CLI_ERROR) {
         client_nodes_learn_all(&feed->nodes, reply);
-    } else if (feed->state == FEED_AUTH || !(begins(cli_text(reply, 0), "NOPERM ") ||
-                                             begins(cli_text(reply, 0), "ERR unknown command"))) {
+    } else if (feed->state == FEED_AUTH ||
+               !(slice_begins(cli_text(reply, 0), "NOPERM ") ||
+                 slice_begins(cli_text(reply, 0), "ERR unknown command"))) {
         refused(feed, cli_text(reply, 0));
         return;
     }
@@ -189,7 +184,7 @@ static bool commit_take(struct minidb_feed *feed)
     struct client_link *link = &feed->link;
     struct slice rest =
         slice_make(link->input.data + link->input_at, link->input.size - link->input_at);
-    if (begins(rest, "-") && rest.size < CLI_LINE_BYTES_MAX) {
+    if (slice_begins(rest, "-") && rest.size < CLI_LINE_BYTES_MAX) {
         const char *line_end = memchr(rest.data, '\r', rest.size);
         if (line_end != NULL) {
             refused(feed, slice_make(rest.data + 1, (size_t)(line_end - rest.data) - 1));

@@ -62,18 +62,12 @@ static void refuse(struct client_greeting *greeting, struct slice why)
     (void)snprintf(greeting->refusal, sizeof(greeting->refusal), "%.*s", size, why.data);
 }
 
-static bool begins(struct slice text, const char *word)
-{
-    size_t size = strlen(word);
-    return text.size >= size && memcmp(text.data, word, size) == 0;
-}
-
 /* Redis says here whether it is a replica, which would refuse writes and answer old values. */
 static void take_hello(struct client_greeting *greeting, const struct cli_reply *reply)
 {
     greeting->is_resp3 = !is_error(reply); /* else it knows no HELLO, or wants AUTH first */
     uint32_t role = is_error(reply) || greeting->takes_any ? 0 : cli_map_find(reply, 0, "role");
-    if (is_error(reply) && begins(cli_text(reply, 0), "ERR this port speaks TLS only")) {
+    if (is_error(reply) && slice_begins(cli_text(reply, 0), "ERR this port speaks TLS only")) {
         refuse(greeting, cli_text(reply, 0));
         greeting->is_hopeless = true;
     }
@@ -86,7 +80,7 @@ bool client_greet_take(struct client_greeting *greeting, const struct cli_reply 
                        struct client_nodes *nodes)
 {
     enum client_greet_step step = greeting->steps[greeting->answered++];
-    if (is_error(reply) && begins(cli_text(reply, 0), "ERR max number of clients")) {
+    if (is_error(reply) && slice_begins(cli_text(reply, 0), "ERR max number of clients")) {
         refuse(greeting, cli_text(reply, 0)); /* whatever was asked; another node may have room */
         return false;
     }
@@ -96,14 +90,15 @@ bool client_greet_take(struct client_greeting *greeting, const struct cli_reply 
     case GREET_PING: /* LOADING, NOAUTH ... */
         if (is_error(reply)) {
             refuse(greeting, cli_text(reply, 0));
-            greeting->is_hopeless = step != GREET_PING || begins(cli_text(reply, 0), "NOAUTH");
+            greeting->is_hopeless =
+                step != GREET_PING || slice_begins(cli_text(reply, 0), "NOAUTH");
         }
         break;
     case GREET_HELLO:
         take_hello(greeting, reply);
         break;
     case GREET_ONCE:
-        if (is_error(reply) && begins(cli_text(reply, 0), "RATELIMIT")) {
+        if (is_error(reply) && slice_begins(cli_text(reply, 0), "RATELIMIT")) {
             refuse(greeting, cli_text(reply, 0)); /* it knows, and does not say it now */
         }
         greeting->has_numbers = reply->nodes[0].kind == CLI_ARRAY && reply->count > 1 &&

@@ -6,6 +6,7 @@
  * From anywhere a failure leads back to AWAY, and from there to the next node at once; one that
  * failed rests for a while.  What was under way is sent again in its order.
  */
+#include "base/order.h"
 #include "client/client.h"
 
 #include "base/mem.h"
@@ -47,12 +48,6 @@ static const struct {
     { "MISCONF ", MEANS_REFUSED },
 };
 
-static bool begins(struct slice text, const char *with)
-{
-    size_t size = strlen(with);
-    return text.size >= size && memcmp(text.data, with, size) == 0;
-}
-
 static bool holds(struct slice text, const char *part)
 {
     return memmem(text.data, text.size, part, strlen(part)) != NULL;
@@ -80,7 +75,7 @@ static bool script_has_run(struct slice error)
     };
     bool has_run = !holds(error, "othing was written");
     for (size_t i = 0; has_run && i < ARRAY_COUNT(before); i++) {
-        has_run = !begins(error, before[i]);
+        has_run = !slice_begins(error, before[i]);
     }
     return has_run || is_raised_by_script(error);
 }
@@ -93,7 +88,7 @@ static enum meaning meaning_of(const struct cli_reply *reply, const struct clien
     }
     struct slice text = cli_text(reply, 0);
     for (size_t i = 0; i < ARRAY_COUNT(meanings); i++) {
-        if (begins(text, meanings[i].begin)) {
+        if (slice_begins(text, meanings[i].begin)) {
             return meanings[i].meaning;
         }
     }
@@ -133,11 +128,6 @@ static bool is_answered(const struct minidb *db)
     return db->awaited != NULL && db->awaited->is_over;
 }
 
-static uint64_t earlier(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 /* ── blocking commands ───────────────────────────────────────────────────────────────────────── */
 
 /* The blocking command that the node is at; NULL: none. */
@@ -162,7 +152,7 @@ static void excuse_silence(struct minidb *db, uint64_t now_ms)
         first->blocked_until_ms =
             first->block_ms == UINT64_MAX ? UINT64_MAX : now_ms + first->block_ms;
     }
-    uint64_t until_ms = earlier(now_ms, first->blocked_until_ms);
+    uint64_t until_ms = min_u64(now_ms, first->blocked_until_ms);
     db->heard_ms = until_ms > db->heard_ms ? until_ms : db->heard_ms;
     client_queue_postpone(&db->queue, until_ms + db->timeout_ms);
 }
@@ -257,7 +247,8 @@ static enum minidb_outcome outcome_of(const struct cli_reply *reply, enum meanin
     if (request->is_script && meaning == MEANS_RESULT && script_has_run(text)) {
         return MINIDB_DONE;
     }
-    bool is_own = meaning == MEANS_RESULT && (begins(text, "ERR ") || begins(text, "WRONGTYPE "));
+    bool is_own =
+        meaning == MEANS_RESULT && (slice_begins(text, "ERR ") || slice_begins(text, "WRONGTYPE "));
     return request->is_doubtful && !is_own ? MINIDB_UNKNOWN : MINIDB_NOT_DONE;
 }
 
@@ -505,17 +496,17 @@ void client_step(struct minidb *db, uint64_t now_ms)
 
 uint64_t client_due_ms(const struct minidb *db)
 {
-    uint64_t due_ms = earlier(client_queue_deadline_ms(&db->queue), client_listen_due_ms(db));
+    uint64_t due_ms = min_u64(client_queue_deadline_ms(&db->queue), client_listen_due_ms(db));
     if (db->has_input) {
         return 0;
     }
     if (db->state == CLIENT_AWAY) {
-        return db->queue.pending == 0 ? due_ms : earlier(due_ms, db->dial_ms);
+        return db->queue.pending == 0 ? due_ms : min_u64(due_ms, db->dial_ms);
     }
     if (blocked(db) != NULL && blocked(db)->blocked_until_ms > db->heard_ms) {
         return blocked(db)->blocked_until_ms;
     }
     bool sends = db->state == CLIENT_SERVED && db->queue.ready > db->queue.sent;
-    due_ms = sends && db->send_ms > db->heard_ms ? earlier(due_ms, db->send_ms) : due_ms;
-    return earlier(due_ms, patience_end_ms(db));
+    due_ms = sends && db->send_ms > db->heard_ms ? min_u64(due_ms, db->send_ms) : due_ms;
+    return min_u64(due_ms, patience_end_ms(db));
 }

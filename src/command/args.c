@@ -9,7 +9,7 @@
 
 int args_syntax_error(struct command_ctx *ctx)
 {
-    reply_error(ctx->reply, "ERR syntax error");
+    reply_error(ctx->reply, SYNTAX_ERROR);
     return 1;
 }
 
@@ -17,8 +17,7 @@ bool args_i64(struct command_ctx *ctx, uint32_t at, int64_t *out)
 {
     ASSERT(at < ctx->argc);
     if (!text_to_i64(ctx->argv[at], out)) {
-        reply_error(ctx->reply, "ERR value is not an integer or out of range");
-        return false;
+        return args_refuse(ctx, "ERR value is not an integer or out of range");
     }
     return true;
 }
@@ -29,9 +28,8 @@ bool args_signed(struct command_ctx *ctx, uint32_t at, int64_t *out)
         return false;
     }
     if (*out == INT64_MIN) {
-        reply_error(ctx->reply, "ERR value is out of range, value must between "
+        return args_refuse(ctx, "ERR value is out of range, value must between "
                                 "-9223372036854775807 and 9223372036854775807");
-        return false;
     }
     return true;
 }
@@ -51,8 +49,7 @@ bool args_expiry(struct command_ctx *ctx, struct slice text, enum args_time_unit
 {
     int64_t time = 0;
     if (!text_to_i64(text, &time)) {
-        reply_error(ctx->reply, "ERR value is not an integer or out of range");
-        return false;
+        return args_refuse(ctx, "ERR value is not an integer or out of range");
     }
     int64_t factor = unit == ARGS_SECONDS ? 1000 : 1;
     int64_t base_ms = is_relative ? (int64_t)ctx->now_ms : 0;

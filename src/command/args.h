@@ -10,7 +10,15 @@
 #include "base/compiler.h"
 #include "command/command.h"
 
-/* Writes "ERR syntax error"; returns 1, as a prepare function that has replied does. */
+#define SYNTAX_ERROR "ERR syntax error"
+
+/* Writes the error; returns false, as a function that reads arguments then does. */
+static inline bool args_refuse(struct command_ctx *ctx, const char *error)
+{
+    reply_error(ctx->reply, error);
+    return false;
+}
+/* Writes SYNTAX_ERROR; returns 1, as a prepare function that has replied does. */
 int args_syntax_error(struct command_ctx *ctx);
 /* argv[at] as an integer; false when it is none and the error has been written. */
 MUST_USE bool args_i64(struct command_ctx *ctx, uint32_t at, int64_t *out);

@@ -67,9 +67,7 @@ void words_add(struct words *words, struct slice word)
 void words_add_copy(struct words *words, struct slice word)
 {
     char *copy = arena_alloc(words->arena, word.size + 1);
-    if (word.size > 0) {
-        memcpy(copy, word.data, word.size);
-    }
+    slice_copy(copy, word);
     words_add(words, slice_make(copy, word.size));
 }
 

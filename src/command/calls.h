@@ -119,7 +119,6 @@ static inline enum bundle_kind exec_bundle_kind(uint32_t argc, const struct slic
     return has_mark ? (enum bundle_kind)argv[3].data[0] : BUNDLE_NONE;
 }
 
-#define EXEC_ABORTED "EXECABORT Transaction discarded because of: "
 #define BUNDLE_UNDONE "EXECABORT at call "
 extern const char calls_too_large[];
 /* This answer says that nothing was done, and some of the calls may fare better by themselves. */

@@ -30,11 +30,7 @@ size_t command_encode(const struct command *command, uint32_t argc, const struct
     char *at = varint_write(to, opcode);
     at = varint_write(at, argc - 1);
     for (uint32_t i = 1; i < argc; i++) {
-        at = varint_write(at, argv[i].size);
-        if (argv[i].size > 0) {
-            memcpy(at, argv[i].data, argv[i].size);
-            at += argv[i].size;
-        }
+        at = varint_write_sized(at, argv[i]);
     }
     return (size_t)(at - to);
 }

@@ -277,16 +277,6 @@ static const void *field_in(const struct config *config, const struct config_opt
     return (const char *)config + option->offset;
 }
 
-static char *text_copy(struct slice text)
-{
-    char *copy = mem_alloc(text.size + 1);
-    if (text.size > 0) {
-        memcpy(copy, text.data, text.size);
-    }
-    copy[text.size] = '\0';
-    return copy;
-}
-
 static void addresses_free(struct config_addresses *addresses)
 {
     for (uint32_t i = 0; i < addresses->count; i++) {
@@ -483,7 +473,7 @@ static bool text_set(const struct config_option *option, char **field, struct sl
         value = slice_from(letters.text);
     }
     mem_free(*field);
-    *field = text_copy(value);
+    *field = mem_string(value);
     return true;
 }
 
@@ -520,7 +510,7 @@ static bool addresses_add(struct config_addresses *addresses, struct slice value
         word = is_optional ? slice_make(word.data + 1, word.size - 1) : word;
         word = slice_equal(word, slice_from("*")) ? slice_from("0.0.0.0") : word;
         word = slice_equal(word, slice_from("::*")) ? slice_from("::") : word;
-        char *host = text_copy(word);
+        char *host = mem_string(word);
         addresses->is_optional[addresses->count] = is_optional;
         addresses->items[addresses->count++] = host;
         if (strlen(host) < word.size || !config_is_host(host)) {
@@ -537,7 +527,7 @@ static bool addresses_set(struct config_addresses *field, bool keep, struct slic
     struct config_addresses fresh = { 0 };
     for (uint32_t i = 0; keep && i < field->count; i++) {
         fresh.is_optional[fresh.count] = field->is_optional[i];
-        fresh.items[fresh.count++] = text_copy(slice_from(field->items[i]));
+        fresh.items[fresh.count++] = mem_string(slice_from(field->items[i]));
     }
     if (!addresses_add(&fresh, value, error)) {
         addresses_free(&fresh);
@@ -742,7 +732,7 @@ void config_get_text(const struct config *config, uint32_t at, struct buffer *ou
 void config_defaults(struct config *config)
 {
     *config = (struct config){ 0 };
-    config->file = text_copy(slice_from(""));
+    config->file = mem_string(slice_from(""));
     for (uint32_t id = 0; id < CONFIG_OPTIONS_COUNT; id++) {
         struct buffer error = { 0 };
         bool ok = config_value_set(config, id, slice_from(options[id].initial), &error);
@@ -769,7 +759,7 @@ void config_deinit(struct config *config)
 static void config_copy(const struct config *config, struct config *out)
 {
     *out = *config;
-    out->file = text_copy(slice_from(config->file));
+    out->file = mem_string(slice_from(config->file));
     out->user_lines = (struct buffer){ 0 };
     buffer_append_slice(&out->user_lines, buffer_slice(&config->user_lines));
     out->warnings = (struct buffer){ 0 };
@@ -778,11 +768,11 @@ static void config_copy(const struct config *config, struct config *out)
         void *field = field_of(out, &options[id]);
         if (options[id].kind == CONFIG_TEXT || options[id].kind == CONFIG_PASSWORD) {
             char **text = field;
-            *text = text_copy(slice_from(*text));
+            *text = mem_string(slice_from(*text));
         } else if (options[id].kind == CONFIG_ADDRESSES) {
             struct config_addresses *addresses = field;
             for (uint32_t i = 0; i < addresses->count; i++) {
-                addresses->items[i] = text_copy(slice_from(addresses->items[i]));
+                addresses->items[i] = mem_string(slice_from(addresses->items[i]));
             }
         }
     }

@@ -169,10 +169,6 @@ void cluster_keep_promises(struct cluster *cluster);
 /* Writes the meta file, with the list as it stands.  Whoever writes it does so here. */
 MUST_USE int cluster_meta_write(struct cluster *cluster);
 
-/* identity.c.  The log is a copy, or went back: what it promises from now on it promises under
- * another incarnation, which the others have to admit.  False: it votes alone, and there is nobody
- * to ask.  *out_status < 0: the disk failed. */
-MUST_USE bool cluster_renounce(struct cluster *cluster, const char *reason, int *out_status);
 /* The data directory may be a copy.  < 0: the node must not start, and `error` says why. */
 MUST_USE int cluster_look_at_copy(struct cluster *cluster, char *error, size_t error_size);
 /* A member has said HELLO: it may know that this node's data is from a time that is over. */

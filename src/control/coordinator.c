@@ -278,7 +278,8 @@ static void meta_follow(struct cluster *cluster)
     }
 }
 
-uint64_t coordinator_written_epoch(const struct cluster *cluster)
+/* The epoch of the list of members, once the disk has just this list; else 0. */
+static uint64_t coordinator_written_epoch(const struct cluster *cluster)
 {
     const struct coordinator *coordinator = cluster->coordinator;
     bool is_written = coordinator != NULL && coordinator->written_index == cluster->members.index;

@@ -43,8 +43,6 @@ void coordinator_free(struct coordinator *coordinator); /* NULL is allowed */
 /* Once per iteration of a member's loop. */
 void coordinator_step(struct cluster *cluster);
 uint64_t coordinator_deadline_ms(const struct coordinator *coordinator);
-/* The epoch of the list of members, once the disk has just this list; else 0. */
-uint64_t coordinator_written_epoch(const struct cluster *cluster);
 /* The list of members has changed: the next step is due. */
 void coordinator_hurry(struct coordinator *coordinator);
 /* What FAILOVER has asked for is over. */

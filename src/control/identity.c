@@ -33,7 +33,10 @@ enum {
     COPY_LOG_MS = 60000,  /* a copy says so often whom it waits for */
 };
 
-bool cluster_renounce(struct cluster *cluster, const char *reason, int *out_status)
+/* The log is a copy, or went back: what it promises from now on it promises under
+ * another incarnation, which the others have to admit.  False: it votes alone, and there is nobody
+ * to ask.  *out_status < 0: the disk failed. */
+static bool cluster_renounce(struct cluster *cluster, const char *reason, int *out_status)
 {
     struct data_dir_meta *meta = &cluster->meta;
     struct members members;

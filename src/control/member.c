@@ -9,6 +9,7 @@
  *
  * Read next: consensus.h, forward.h, snapshot_transfer.h, join.h.
  */
+#include "base/order.h"
 #include "control/cluster.h"
 
 #include "answer/ask.h"
@@ -281,11 +282,6 @@ static bool has_work(const struct cluster *cluster)
            discards_have_work(&cluster->shard->discards) || removal_has_work(cluster);
 }
 
-static uint64_t earlier(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 static uint64_t next_deadline_ns(const struct cluster *cluster)
 {
     if (has_work(cluster)) {
@@ -293,20 +289,20 @@ static uint64_t next_deadline_ns(const struct cluster *cluster)
     }
     uint64_t deadline_ns = UINT64_MAX;
     uint64_t forward_ms =
-        earlier(forward_deadline_ms(cluster->forward), asks_deadline_ms(cluster->asks));
-    forward_ms = earlier(forward_ms, coordinator_deadline_ms(cluster->coordinator));
-    forward_ms = earlier(forward_ms, regrouping_deadline_ms(cluster));
-    forward_ms = earlier(forward_ms, census_deadline_ms(cluster->census));
-    forward_ms = earlier(forward_ms, reports_deadline_ms(cluster));
-    forward_ms = earlier(forward_ms, local_reads_deadline_ms(&cluster->dispatch->local_reads));
-    forward_ms = earlier(forward_ms, quorum_deadline_ms(cluster->quorum));
-    deadline_ns = earlier(deadline_ns, consensus_deadline_ns(cluster->consensus));
-    deadline_ns = earlier(deadline_ns, snapshot_transfers_deadline_ns(cluster->transfers));
+        min_u64(forward_deadline_ms(cluster->forward), asks_deadline_ms(cluster->asks));
+    forward_ms = min_u64(forward_ms, coordinator_deadline_ms(cluster->coordinator));
+    forward_ms = min_u64(forward_ms, regrouping_deadline_ms(cluster));
+    forward_ms = min_u64(forward_ms, census_deadline_ms(cluster->census));
+    forward_ms = min_u64(forward_ms, reports_deadline_ms(cluster));
+    forward_ms = min_u64(forward_ms, local_reads_deadline_ms(&cluster->dispatch->local_reads));
+    forward_ms = min_u64(forward_ms, quorum_deadline_ms(cluster->quorum));
+    deadline_ns = min_u64(deadline_ns, consensus_deadline_ns(cluster->consensus));
+    deadline_ns = min_u64(deadline_ns, snapshot_transfers_deadline_ns(cluster->transfers));
     if (LIKELY(!cluster->meta.is_outside)) {
-        deadline_ns = earlier(deadline_ns, gossip_deadline_ns(cluster->gossip));
+        deadline_ns = min_u64(deadline_ns, gossip_deadline_ns(cluster->gossip));
     }
     if (forward_ms < UINT64_MAX / NS_PER_MS) {
-        deadline_ns = earlier(deadline_ns, forward_ms * NS_PER_MS);
+        deadline_ns = min_u64(deadline_ns, forward_ms * NS_PER_MS);
     }
     return deadline_ns;
 }
@@ -318,7 +314,7 @@ uint64_t member_deadline_ns(const struct cluster *cluster)
     }
     return peers_has_work(cluster->peers)
                ? 0
-               : earlier(peers_deadline_ns(cluster->peers), cluster->role->deadline_ns(cluster));
+               : min_u64(peers_deadline_ns(cluster->peers), cluster->role->deadline_ns(cluster));
 }
 
 static bool may_stop(struct cluster *cluster)

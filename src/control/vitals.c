@@ -7,6 +7,7 @@
 #include "base/endian.h"
 #include "base/features.h"
 #include "base/mem.h"
+#include "base/order.h"
 #include "config/config.h"
 #include "control/cluster.h"
 #include "io/io.h"
@@ -77,11 +78,6 @@ static struct vitals_node *place_of(struct cluster *cluster, uint64_t number)
     return free;
 }
 
-static uint64_t higher(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 static void report_take(struct cluster *cluster, uint64_t number, const uint64_t report[VITALS])
 {
     struct vitals_node *node = place_of(cluster, number);
@@ -104,8 +100,8 @@ static void report_take(struct cluster *cluster, uint64_t number, const uint64_t
     point->reports++;
     point->requests += report[VITAL_REQUESTS];
     point->errors += report[VITAL_ERRORS];
-    point->p99 = higher(point->p99, report[VITAL_P99]);
-    point->memory = higher(point->memory, report[VITAL_MEMORY]);
+    point->p99 = max_u64(point->p99, report[VITAL_P99]);
+    point->memory = max_u64(point->memory, report[VITAL_MEMORY]);
 }
 
 static void tell(struct cluster *cluster, uint64_t link, const uint64_t report[VITALS])

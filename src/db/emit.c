@@ -28,9 +28,7 @@ static ALWAYS_INLINE char *word_write(char *to, struct slice word)
         to += text_from_u64(word.size, to);
     }
     to = line_end(to);
-    if (word.size > 0) {
-        memcpy(to, word.data, word.size);
-    }
+    slice_copy(to, word);
     return line_end(to + word.size);
 }
 

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/database.h"
+#include "base/order.h"
 #include "base/seal.h"
 #include "base/thresholds.h"
 #include "storage/kv/kv_block.h"
@@ -17,11 +18,6 @@ static struct slice key_of(char to[CHUNK_KEY_BYTES], struct slice first, uint32_
     return slice_make(to, first.size);
 }
 
-static size_t least(size_t one, size_t other)
-{
-    return one < other ? one : other;
-}
-
 uint32_t staged_count(size_t size)
 {
     return (uint32_t)((size + thresholds.draft_bytes - 1) / thresholds.draft_bytes);
@@ -30,12 +26,12 @@ uint32_t staged_count(size_t size)
 size_t staged_append(struct buffer *body, struct effect_draft first, struct slice effects,
                      size_t done, size_t budget)
 {
-    for (size_t end = least(effects.size, done + budget); done < end;) {
+    for (size_t end = min_u64(effects.size, done + budget); done < end;) {
         char room[CHUNK_KEY_BYTES];
         struct effect_draft draft = first;
         draft.key = key_of(room, first.key, (uint32_t)(done / thresholds.draft_bytes));
         size_t offset = done % thresholds.draft_bytes;
-        size_t whole = least(effects.size - (done - offset), thresholds.draft_bytes);
+        size_t whole = min_u64(effects.size - (done - offset), thresholds.draft_bytes);
         size_t size = effect_draft_text_size(whole, offset, end - done);
         memcpy(effect_append_draft_text(body, draft, whole, offset, size), effects.data + done,
                size);

@@ -10,8 +10,10 @@
 #include "base/assert.h"
 #include "base/buffer.h"
 #include "base/mem.h"
+#include "base/order.h"
 #include "chaos/faults.h"
 #include "io/io_backend.h"
+#include "io/io_pass.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -81,11 +83,6 @@ static struct chaos_io *chaos_of(struct io *io)
 struct faults *io_faults(struct io *io)
 {
     return io->backend == &chaos_backend ? &chaos_of(io)->faults : NULL;
-}
-
-static uint64_t earlier(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
 }
 
 /* ── connections ─────────────────────────────────────────────────────────────────────────────── */
@@ -436,13 +433,13 @@ static uint64_t chaos_deadline_ns(const struct chaos_io *chaos)
     for (const struct toward *link = chaos->links; link != NULL; link = link->next) {
         bool goes = link->first != NULL && !link->is_full && link->error == 0 &&
                     !is_cut(chaos, link, FAULT_OUT);
-        deadline_ns = goes ? earlier(deadline_ns, link->first->due_ns) : deadline_ns;
+        deadline_ns = goes ? min_u64(deadline_ns, link->first->due_ns) : deadline_ns;
     }
     for (const struct late_packet *packet = chaos->packets; packet != NULL; packet = packet->next) {
-        deadline_ns = earlier(deadline_ns, packet->due_ns);
+        deadline_ns = min_u64(deadline_ns, packet->due_ns);
     }
     for (const struct late_file *file = chaos->files; file != NULL; file = file->next) {
-        deadline_ns = earlier(deadline_ns, file_due_ns(chaos, file));
+        deadline_ns = min_u64(deadline_ns, file_due_ns(chaos, file));
     }
     return deadline_ns;
 }
@@ -475,7 +472,7 @@ static void chaos_wait(struct io *io, uint64_t deadline_ns)
 {
     struct chaos_io *chaos = chaos_of(io);
     chaos_step(chaos);
-    deadline_ns = has_own(chaos) ? 0 : earlier(deadline_ns, chaos_deadline_ns(chaos));
+    deadline_ns = has_own(chaos) ? 0 : min_u64(deadline_ns, chaos_deadline_ns(chaos));
     io_wait(chaos->io.inner, deadline_ns);
     chaos->has_waited = true;
 }
@@ -566,51 +563,10 @@ static void chaos_free(struct io *io)
 
 /* ── the rest goes on as it is ───────────────────────────────────────────────────────────────── */
 
-static uint64_t chaos_clock_ns(struct io *io)
-{
-    return io_clock_ns(io->inner);
-}
-
 static uint64_t chaos_wall_us(struct io *io)
 {
     struct chaos_io *chaos = chaos_of(io);
     return io_wall_us(chaos->io.inner) + (uint64_t)(faults_clock_ms(&chaos->faults) * 1000);
-}
-
-static uint64_t chaos_random(struct io *io)
-{
-    return io_random(io->inner);
-}
-
-static void chaos_machine_boot(struct io *io, char *out)
-{
-    io_machine_boot(io->inner, out);
-}
-
-static bool chaos_is_virtual(struct io *io)
-{
-    return io_is_virtual(io->inner);
-}
-
-/* The threads of a start meet no faults: these come by command, when all is loaded. */
-static uint32_t chaos_processors(struct io *io)
-{
-    return io_processors(io->inner);
-}
-
-static struct io_quota chaos_quota(struct io *io)
-{
-    return io_quota(io->inner);
-}
-
-static int chaos_notify(struct io *io, const char *state)
-{
-    return io_notify(io->inner, state);
-}
-
-static void chaos_wake(struct io *io)
-{
-    io_wake(io->inner);
 }
 
 static int chaos_listen(struct io *io, const char *host, uint16_t port, void *owner,
@@ -719,19 +675,19 @@ static uint32_t chaos_connections_limit(struct io *io, uint32_t wanted)
 
 static const struct io_backend chaos_backend = {
     .name = "chaos",
-    .clock_ns = chaos_clock_ns,
+    .clock_ns = io_pass_clock_ns,
     .wall_us = chaos_wall_us,
-    .random = chaos_random,
-    .machine_boot = chaos_machine_boot,
-    .is_virtual = chaos_is_virtual,
-    .processors = chaos_processors,
-    .quota = chaos_quota,
-    .notify = chaos_notify,
+    .random = io_pass_random,
+    .machine_boot = io_pass_machine_boot,
+    .is_virtual = io_pass_is_virtual,
+    .processors = io_pass_processors,
+    .quota = io_pass_quota,
+    .notify = io_pass_notify,
     .wait = chaos_wait,
     .yield = chaos_yield,
     .next = chaos_next,
     .poll = chaos_poll,
-    .wake = chaos_wake,
+    .wake = io_pass_wake,
     .listen = chaos_listen,
     .connect = chaos_connect,
     .socket_own = chaos_socket_own,

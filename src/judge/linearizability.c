@@ -170,12 +170,8 @@ static int64_t state_append(struct search *search, uint32_t before, struct slice
     }
     size_t size = state->text.size + tail.size;
     char *joined = mem_alloc(size + 1);
-    if (state->text.size > 0) {
-        memcpy(joined, state->text.data, state->text.size);
-    }
-    if (tail.size > 0) {
-        memcpy(joined + state->text.size, tail.data, tail.size);
-    }
+    slice_copy(joined, state->text);
+    slice_copy(joined + state->text.size, tail);
     int64_t after = state_of_text(search, slice_make(joined, size));
     mem_free(joined);
     return after;
@@ -487,7 +483,6 @@ static bool handle_return(struct search *search, size_t op)
     }
     for (uint32_t i = 0; i < search->queue.count; i++) {
         struct config config = search->queue.items[i];
-        search->report->configs_tried += 1;
         if (!config_expand(search, &config, wanted)) {
             return false;
         }

@@ -72,9 +72,8 @@ enum lin_verdict {
 };
 
 struct lin_report {
-    size_t op;              /* LIN_NO: the operation whose answer is inexplicable */
-    const char *why;        /* LIN_GAVE_UP */
-    uint64_t configs_tried; /* work done */
+    size_t op;       /* LIN_NO: the operation whose answer is inexplicable */
+    const char *why; /* LIN_GAVE_UP */
     uint32_t configs_peak;
 };
 

@@ -4,6 +4,7 @@
 #include "node/container.h"
 
 #include "base/mem.h"
+#include "base/order.h"
 #include "changes/changes.h"
 #include "io/linux/io_usage.h"
 #include "io/log.h"
@@ -32,16 +33,6 @@ static const uint64_t READ_EVERY_NS = 1000000000;
 
 static uint64_t limit_of(const struct node *node, bool takes_copy);
 
-static uint64_t least(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
-static uint64_t most(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 static uint64_t ceiling_of(const struct container *container)
 {
     return container->quota.memory_bytes - container->quota.memory_bytes / LAST_SHARE;
@@ -64,7 +55,7 @@ static void quota_read(struct node *node)
 
 static uint64_t minus(uint64_t a, uint64_t b)
 {
-    return a - least(a, b);
+    return a - min_u64(a, b);
 }
 
 /* What COPY shares is allocated when one of the keys changes, or at the next start. */
@@ -83,21 +74,21 @@ static struct room room_of(void *context, uint32_t partition)
     struct io_headroom headroom = io_headroom_read();
     mem_stats_refresh();
     uint64_t idle = minus(mem_resident_bytes(), mem_active_bytes());
-    uint64_t address = least(headroom.address_bytes, ROOM_UNLIMITED);
+    uint64_t address = min_u64(headroom.address_bytes, ROOM_UNLIMITED);
     uint64_t shared = shared_bytes(node);
     uint64_t kept = RESERVE_BYTES + shared;
-    uint64_t memory = minus(least(headroom.available_bytes, ROOM_UNLIMITED) + idle, kept);
+    uint64_t memory = minus(min_u64(headroom.available_bytes, ROOM_UNLIMITED) + idle, kept);
     if (node->container.quota.memory_bytes != 0) {
         struct io_usage usage;
         io_usage_read(&usage);
         uint64_t used = minus(usage.resident_bytes, idle) + shared;
-        memory = least(memory, minus(ceiling_of(&node->container), used));
+        memory = min_u64(memory, minus(ceiling_of(&node->container), used));
     }
     return (struct room){
         .data_bytes = evict_room(&node->evict, partition),
-        .memory_bytes = least(memory, minus(address, kept)),
+        .memory_bytes = min_u64(memory, minus(address, kept)),
         .address_bytes = minus(address, RESERVE_BYTES),
-        .small_bytes = least(memory, minus(address + (idle + mem_retained_bytes()) / 2, kept)),
+        .small_bytes = min_u64(memory, minus(address + (idle + mem_retained_bytes()) / 2, kept)),
     };
 }
 
@@ -115,11 +106,11 @@ void container_start(struct node *node)
     struct io_usage usage;
     io_usage_read(&usage);
     node->container.machine_bytes =
-        least(usage.system_memory_bytes, io_headroom_read().address_bytes);
+        min_u64(usage.system_memory_bytes, io_headroom_read().address_bytes);
     container_sample(node);
     uint64_t mebibytes = (node->container.quota.memory_bytes / SEGMENT_SHARE) >> 20;
     if (mebibytes != 0 && config->source[CONFIG_ID_aof_segment_size] == SOURCE_DEFAULT) {
-        config->aof_segment_size = least(config->aof_segment_size, mebibytes << 20);
+        config->aof_segment_size = min_u64(config->aof_segment_size, mebibytes << 20);
     }
 }
 
@@ -195,21 +186,21 @@ static uint64_t limit_of(const struct node *node, bool takes_copy)
     uint64_t wanted = node->config->maxmemory;
     if (wanted == 0 && memory != 0) {
         uint64_t spare = memory / SPARE_SHARE;
-        wanted = memory - (spare > SPARE_BYTES_MIN ? spare : least(SPARE_BYTES_MIN, memory / 2));
+        wanted = memory - (spare > SPARE_BYTES_MIN ? spare : min_u64(SPARE_BYTES_MIN, memory / 2));
     }
     if (UNLIKELY(takes_copy) && wanted != 0 && wanted < ROOM_UNLIMITED) {
-        wanted += most(wanted / COPY_SHARE, COPY_BYTES_MIN);
+        wanted += max_u64(wanted / COPY_SHARE, COPY_BYTES_MIN);
     }
     if (memory == 0) {
         return wanted;
     }
     uint64_t highest = ceiling_of(container);
     if (node->config->maxmemory_policy == MAXMEMORY_NOEVICTION) {
-        highest -= least(container->uncounted_bytes, highest / 2);
+        highest -= min_u64(container->uncounted_bytes, highest / 2);
     } else {
         highest -= memory / LAST_SHARE;
     }
-    return least(wanted, highest);
+    return min_u64(wanted, highest);
 }
 
 /* A full source is somewhat above its limit, and the same keys never take quite the same memory. */
@@ -225,13 +216,14 @@ static uint64_t clients_most(const struct node *node)
     uint64_t wanted = config_share_bytes(node->config->maxmemory_clients, node->config->maxmemory);
     uint64_t memory = container->quota.memory_bytes;
     if (wanted == 0) {
-        wanted = least(memory != 0 ? memory : UINT64_MAX, container->machine_bytes) / CLIENTS_SHARE;
+        wanted =
+            min_u64(memory != 0 ? memory : UINT64_MAX, container->machine_bytes) / CLIENTS_SHARE;
     }
     if (memory == 0) {
         return wanted;
     }
     uint64_t left = minus(ceiling_of(container), budget_used(&node->evict.budget));
-    return least(wanted, most(left, memory / CLIENTS_SHARE_LAST));
+    return min_u64(wanted, max_u64(left, memory / CLIENTS_SHARE_LAST));
 }
 
 void container_limit_clients(struct node *node)
@@ -247,8 +239,8 @@ void container_limit_clients(struct node *node)
     options->buffers_limit_bytes = clients_most(node);
     options->memory_target_bytes = options->buffers_limit_bytes;
     if (config->maxmemory_clients == 0 && config->maxmemory != 0) {
-        uint64_t target = most(config->maxmemory / CLIENTS_MAXMEMORY_SHARE, CLIENTS_BYTES_MIN);
-        options->memory_target_bytes = least(target, options->buffers_limit_bytes);
+        uint64_t target = max_u64(config->maxmemory / CLIENTS_MAXMEMORY_SHARE, CLIENTS_BYTES_MIN);
+        options->memory_target_bytes = min_u64(target, options->buffers_limit_bytes);
     }
     options->extra_copies =
         COPIES_IN_LOG + (node->cluster.members.count > 1 ? COPIES_FOR_REPLICAS : 0);

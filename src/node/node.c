@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/grid.h"
 #include "base/mem.h"
+#include "base/order.h"
 #include "changes/changes.h"
 #include "changes/restart.h"
 #include "chaos/faults.h"
@@ -238,11 +239,6 @@ static uint32_t handle_events(struct node *node)
     return count;
 }
 
-static uint64_t earlier(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 static uint64_t next_deadline_ns(const struct node *node)
 {
     bool has_work = server_has_work(node->server) ||
@@ -252,20 +248,20 @@ static uint64_t next_deadline_ns(const struct node *node)
     if (has_work) {
         return 0;
     }
-    uint64_t deadline_ns = earlier(node->next_tick_ns, aof_deadline_ns(node->shard.aof));
-    deadline_ns = earlier(deadline_ns, member_deadline_ns(&node->cluster));
-    deadline_ns = earlier(deadline_ns, node->stop_look_ns != 0 ? node->stop_look_ns : UINT64_MAX);
-    deadline_ns = earlier(deadline_ns, defrag_deadline_ns(&node->defrag));
-    deadline_ns = earlier(deadline_ns, scrub_deadline_ns(&node->scrub));
+    uint64_t deadline_ns = min_u64(node->next_tick_ns, aof_deadline_ns(node->shard.aof));
+    deadline_ns = min_u64(deadline_ns, member_deadline_ns(&node->cluster));
+    deadline_ns = min_u64(deadline_ns, node->stop_look_ns != 0 ? node->stop_look_ns : UINT64_MAX);
+    deadline_ns = min_u64(deadline_ns, defrag_deadline_ns(&node->defrag));
+    deadline_ns = min_u64(deadline_ns, scrub_deadline_ns(&node->scrub));
     if (may_evict(node)) {
-        deadline_ns = earlier(deadline_ns, evict_deadline_ns(&node->evict));
+        deadline_ns = min_u64(deadline_ns, evict_deadline_ns(&node->evict));
     }
     uint64_t resume_ms =
-        earlier(front_deadline_ms(&node->dispatch), changes_deadline_ms(node->dispatch.changes));
+        min_u64(front_deadline_ms(&node->dispatch), changes_deadline_ms(node->dispatch.changes));
     if (resume_ms != UINT64_MAX) {
         uint64_t now_ms = node->shard.timer_ms;
         uint64_t left_ms = resume_ms > now_ms ? resume_ms - now_ms : 0;
-        deadline_ns = earlier(deadline_ns, node->shard.now_sampled_ns + left_ms * NS_PER_MS);
+        deadline_ns = min_u64(deadline_ns, node->shard.now_sampled_ns + left_ms * NS_PER_MS);
     }
     return deadline_ns;
 }

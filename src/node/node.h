@@ -145,8 +145,6 @@ void host_notify_follow(struct node *node);
 /* Logs that a gap in the events has disconnected subscribers. */
 void host_notify_report(struct node *node);
 void node_tell_keyspace(const struct config *config, struct keyspace *keyspace);
-/* node_start.c: recovers, starts what a member needs, and listens for clients. */
-MUST_USE int node_serve(struct node *node, char *error, size_t error_size);
 /* ... in parts, for node_load.c.  What a recovery is to do: */
 struct recovery_options node_recovery_options(const struct node *node);
 /* A log that is kept nowhere. */

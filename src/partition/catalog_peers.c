@@ -15,6 +15,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "base/order.h"
 #include "base/seal.h"
 #include "command/calls.h"
 #include "io/io.h"
@@ -51,11 +52,6 @@ struct catalog_witness {
 static uint64_t now_ns(const struct catalog_peers *peers)
 {
     return io_clock_ns(peers->shard->io);
-}
-
-static uint64_t later(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
 }
 
 static bool is_self(const struct catalog_peers *peers, const struct catalog_witness *witness)
@@ -163,7 +159,7 @@ static void revision_raise(struct catalog_peers *peers, uint64_t revision)
             peers->resume_ms = peers->shard->timer_ms + RESUME_MS;
         }
         peers->revision = revision;
-        *known = later(*known, revision);
+        *known = max_u64(*known, revision);
         peers->revised_ns = now_ns(peers);
         peers->is_ahead = false;
         catalog_copy_clear(peers->copy);
@@ -231,7 +227,7 @@ static bool is_settled(struct catalog_peers *peers, uint64_t unsaved, uint64_t r
 void catalog_peers_learn(struct catalog_peers *peers, uint64_t revision, uint64_t asked_ns)
 {
     revision_raise(peers, revision);
-    peers->leased_ns = later(peers->leased_ns, asked_ns);
+    peers->leased_ns = max_u64(peers->leased_ns, asked_ns);
     peers->is_informed |= asked_ns >= peers->roster_ns;
     peers->must_read = false;
     peers->is_ahead |= revision < peers->revision && asked_ns > peers->revised_ns;
@@ -286,7 +282,7 @@ static void lease_extend(struct catalog_peers *peers, uint64_t round_ns)
         vouching += is_self(peers, witness) ? peers->is_informed : witness->vouched_ns >= round_ns;
     }
     if (vouching >= quorum_of(peers->count)) {
-        peers->leased_ns = later(peers->leased_ns, round_ns);
+        peers->leased_ns = max_u64(peers->leased_ns, round_ns);
     }
 }
 
@@ -310,7 +306,7 @@ bool catalog_peers_have_spread(struct catalog_peers *peers, const struct leader_
     if (silent == 0 ||
         (spreading->enough_ns != 0 && (now_ns(peers) >= spreading->enough_ns + LEASE_OVER_NS ||
                                        MUTANT(MUT_CATALOG_LEASE_IGNORED)))) {
-        peers->spread = later(peers->spread, spreading->revision);
+        peers->spread = max_u64(peers->spread, spreading->revision);
     }
     return peers->spread >= spreading->revision;
 }
@@ -336,7 +332,7 @@ void catalog_peers_want(struct catalog_peers *peers, enum catalog_kind kind, str
 
 uint64_t catalog_peers_ask(struct catalog_peers *peers, bool settles)
 {
-    peers->round_ns = later(now_ns(peers), peers->round_ns + 1);
+    peers->round_ns = max_u64(now_ns(peers), peers->round_ns + 1);
     peers->settle_ns = settles ? peers->round_ns : peers->settle_ns;
     peers->is_open = peers->is_due = true;
     peers->is_awaited |= settles;
@@ -383,9 +379,7 @@ static bool frame_send(struct catalog_peers *peers, uint64_t link, uint64_t roun
     store_u64(to + 8, peers->revision);
     store_u64(to + 16, peers->roster);
     to[24] = (char)(flags | (peers->is_informed ? FLAG_INFORMED : 0));
-    if (texts.size > 0) {
-        memcpy(to + HEAD_BYTES, texts.data, texts.size);
-    }
+    slice_copy(to + HEAD_BYTES, texts);
     peers_frame_end(links, link, HEAD_BYTES + texts.size);
     return true;
 }
@@ -419,16 +413,16 @@ static void answer_take(struct catalog_peers *peers, struct catalog_witness *wit
         enum catalog_kind kind = name.data[0] == CATALOG_SCRIPT ? CATALOG_SCRIPT : CATALOG_FUNCTION;
         catalog_copy_put(peers->copy, kind, slice_make(name.data + 1, name.size - 1), code, 0);
     }
-    witness->answered_ns = later(witness->answered_ns, round_ns);
+    witness->answered_ns = max_u64(witness->answered_ns, round_ns);
     if ((head[24] & FLAG_SETTLE) != 0) {
-        witness->settled_ns = later(witness->settled_ns, round_ns);
+        witness->settled_ns = max_u64(witness->settled_ns, round_ns);
         /* It keeps one such question at a time, and may have passed over a later one. */
         witness->asked_ns = round_ns < peers->settle_ns ? 0 : witness->asked_ns;
     }
     if (load_u64(head + 16) == peers->roster) {
-        witness->revision = later(witness->revision, revision);
+        witness->revision = max_u64(witness->revision, revision);
         if ((head[24] & FLAG_INFORMED) != 0) {
-            witness->vouched_ns = later(witness->vouched_ns, round_ns);
+            witness->vouched_ns = max_u64(witness->vouched_ns, round_ns);
             lease_extend(peers, round_ns);
         }
     }

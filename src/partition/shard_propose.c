@@ -191,9 +191,7 @@ static bool append_body(struct append *append, struct entry *entry, struct slice
     if (to == NULL) {
         return false;
     }
-    if (body.size > 0) {
-        memcpy(to, body.data, body.size);
-    }
+    slice_copy(to, body);
     append_end(append, entry, body.size, more);
     return true;
 }

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/order.h"
 #include "sharding/group_number.h"
 
 /* Leaves out what the nodes above it were raised to. */
@@ -12,11 +13,6 @@ struct position_node {
     uint64_t raised; /* as a whole */
     uint64_t lowest, highest;
 };
-
-static uint64_t higher(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
 
 void positions_init(struct positions *positions, uint32_t partitions)
 {
@@ -41,14 +37,14 @@ void positions_raise(struct positions *positions, uint32_t group, uint64_t posit
 {
     struct position_node *nodes = positions->nodes;
     size_t at = node_of(positions, group);
-    nodes[at].raised = higher(nodes[at].raised, position);
-    nodes[at].lowest = higher(nodes[at].lowest, position);
-    nodes[at].highest = higher(nodes[at].highest, position);
+    nodes[at].raised = max_u64(nodes[at].raised, position);
+    nodes[at].lowest = max_u64(nodes[at].lowest, position);
+    nodes[at].highest = max_u64(nodes[at].highest, position);
     for (at /= 2; at > 0; at /= 2) {
         uint64_t left = nodes[2 * at].lowest;
         uint64_t right = nodes[2 * at + 1].lowest;
-        nodes[at].lowest = higher(nodes[at].raised, left < right ? left : right);
-        nodes[at].highest = higher(nodes[at].highest, position);
+        nodes[at].lowest = max_u64(nodes[at].raised, left < right ? left : right);
+        nodes[at].highest = max_u64(nodes[at].highest, position);
     }
 }
 
@@ -56,7 +52,7 @@ static uint64_t raised_above(const struct positions *positions, size_t at)
 {
     uint64_t raised = 0;
     for (at /= 2; at > 0; at /= 2) {
-        raised = higher(raised, positions->nodes[at].raised);
+        raised = max_u64(raised, positions->nodes[at].raised);
     }
     return raised;
 }
@@ -64,11 +60,11 @@ static uint64_t raised_above(const struct positions *positions, size_t at)
 uint64_t positions_lowest(const struct positions *positions, uint32_t group)
 {
     size_t at = node_of(positions, group);
-    return higher(positions->nodes[at].lowest, raised_above(positions, at));
+    return max_u64(positions->nodes[at].lowest, raised_above(positions, at));
 }
 
 uint64_t positions_highest(const struct positions *positions, uint32_t group)
 {
     size_t at = node_of(positions, group);
-    return higher(positions->nodes[at].highest, raised_above(positions, at));
+    return max_u64(positions->nodes[at].highest, raised_above(positions, at));
 }

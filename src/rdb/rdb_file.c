@@ -38,14 +38,9 @@ enum { FORM_SHARED_MAX = 21, FORM_VALKEY_FIELDS = 22, FORM_CANDIDATE_MAX = 23 };
 
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
 
-static bool begins_with(struct slice bytes, const char *word)
-{
-    return bytes.size >= strlen(word) && memcmp(bytes.data, word, strlen(word)) == 0;
-}
-
 bool rdb_file_is_one(struct slice bytes)
 {
-    return begins_with(bytes, "REDIS") || begins_with(bytes, "VALKEY");
+    return slice_begins(bytes, "REDIS") || slice_begins(bytes, "VALKEY");
 }
 
 bool rdb_file_begin(struct rdb_file *file, struct slice bytes)
@@ -53,7 +48,7 @@ bool rdb_file_begin(struct rdb_file *file, struct slice bytes)
     *file = (struct rdb_file){ .bytes = bytes, .rest = bytes };
     struct slice head = { 0 };
     bool is_good = rdb_file_is_one(bytes) && rdb_take(&file->rest, HEAD_BYTES, &head);
-    file->is_valkey = begins_with(bytes, "VALKEY");
+    file->is_valkey = slice_begins(bytes, "VALKEY");
     for (size_t i = strlen(file->is_valkey ? "VALKEY" : "REDIS"); is_good && i < HEAD_BYTES; i++) {
         is_good = head.data[i] >= '0' && head.data[i] <= '9';
         file->version = file->version * 10 + (uint32_t)(head.data[i] - '0');
@@ -155,7 +150,7 @@ static bool take_code(struct rdb_file *file, struct slice *rest, struct buffer *
 static bool take_about(struct rdb_file *file, struct slice *rest)
 {
     struct slice name;
-    if (!begins_with(*rest, script_name)) {
+    if (!slice_begins(*rest, script_name)) {
         return rdb_skip(rest, "ss");
     }
     return rdb_take(rest, strlen(script_name), &name) && take_code(file, rest, &file->scripts);

@@ -48,7 +48,8 @@ int64_t tls_certificate_expiry_s(const X509 *certificate)
     return ASN1_TIME_to_tm(X509_get0_notAfter(certificate), &fields) == 1 ? timegm(&fields) : 0;
 }
 
-void tls_certificate_subject(const X509 *certificate, struct buffer *out)
+/* Appends "CN=db1,O=Example". */
+static void tls_certificate_subject(const X509 *certificate, struct buffer *out)
 {
     quote_name(X509_get_subject_name(certificate), out);
 }

@@ -16,8 +16,6 @@ enum { TLS_ERROR_NO_USAGE = X509_V_ERR_APPLICATION_VERIFICATION };
 
 /* When it expires, in seconds since 1970. */
 int64_t tls_certificate_expiry_s(const X509 *certificate);
-/* Appends "CN=db1,O=Example". */
-void tls_certificate_subject(const X509 *certificate, struct buffer *out);
 /* Appends its common name.  False: it has none or several, or the name holds a NUL. */
 MUST_USE bool tls_certificate_common_name(const X509 *certificate, struct buffer *out);
 /* Whether it has an extended key usage.  Without one it is good for every use. */

@@ -29,15 +29,6 @@ static size_t text_size(size_t bytes)
     return varint_size(bytes) + bytes;
 }
 
-static char *text_write(char *to, struct slice text)
-{
-    to = varint_write(to, text.size);
-    if (text.size > 0) {
-        memcpy(to, text.data, text.size);
-    }
-    return to + text.size;
-}
-
 size_t forward_wire_call_size(const struct command *command, uint32_t argc,
                               const struct slice *argv)
 {
@@ -53,10 +44,10 @@ void forward_wire_call_write(const struct command *command, uint32_t argc, const
                              char *to)
 {
     ASSERT(argc > 0);
-    to = text_write(to, slice_from(command_container(command)->name));
+    to = varint_write_sized(to, slice_from(command_container(command)->name));
     to = varint_write(to, argc - 1);
     for (uint32_t i = 1; i < argc; i++) {
-        to = text_write(to, argv[i]);
+        to = varint_write_sized(to, argv[i]);
     }
 }
 
@@ -74,7 +65,7 @@ void forward_wire_outline_write(const struct command *command, uint32_t argc,
                                 const struct slice *argv, char *to)
 {
     *to++ = 0;
-    to = text_write(to, slice_from(command_container(command)->name));
+    to = varint_write_sized(to, slice_from(command_container(command)->name));
     to = varint_write(to, argc - 1);
     for (uint32_t i = 1; i < argc; i++) {
         to = varint_write(to, argv[i].size);
@@ -120,7 +111,7 @@ size_t forward_wire_answer_write(const struct forward_wire_answer *answer, char 
         to[8] = (char)((unsigned)answer->kind | FORWARD_ANSWER_APPLIED);
         at = varint_write(at, answer->applied);
     }
-    return (size_t)(text_write(varint_write(at, answer->version), answer->resp) - to);
+    return (size_t)(varint_write_sized(varint_write(at, answer->version), answer->resp) - to);
 }
 
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */

@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "base/order.h"
 #include "cli/archive/cli_time.h"
 #include "cli/archive/sidecar.h"
 
@@ -46,19 +47,12 @@ static void name_take(struct archive *archive, const char *name)
     }
 }
 
-static int id_compare(const void *a, const void *b)
-{
-    uint64_t first = *(const uint64_t *)a;
-    uint64_t second = *(const uint64_t *)b;
-    return (first > second) - (first < second);
-}
-
 /* A copy may have an increment both open and finished. */
 static void ids_sort(struct archive_ids *ids)
 {
     uint32_t kept = 0;
     if (ids->count > 0) {
-        qsort(ids->at, ids->count, sizeof(*ids->at), id_compare);
+        qsort(ids->at, ids->count, sizeof(*ids->at), compare_u64);
     }
     for (uint32_t i = 0; i < ids->count; i++) {
         if (kept == 0 || ids->at[kept - 1] != ids->at[i]) {

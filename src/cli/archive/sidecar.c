@@ -150,7 +150,7 @@ bool sidecars_save(struct cli_nodes *nodes, struct cli_conn *conn, const char *d
     /* An older server may not know the settings of a cluster. */
     bool is_told = lines_ask(nodes, conn, "CONFIG GET notify-keyspace-events", 2, &text, &why) &&
                    (lines_ask(nodes, conn, "CONFIG GET CLUSTER *", 2, &text, &why) ||
-                    load_error_is(why, "ERR "));
+                    slice_begins(why, "ERR "));
     if (conn->link.fd < 0) {
         buffer_free(&text);
         return cli_fail_text(error, why);

@@ -224,8 +224,8 @@ static bool partitions_learn(struct backup *backup)
         return cli_fail(&backup->error, "%s", conn->error);
     }
     const struct cli_reply *reply = &conn->link.parser.reply;
-    if (reply->nodes[0].kind == CLI_ERROR && (load_error_is(cli_text(reply, 0), "NOAUTH ") ||
-                                              load_error_is(cli_text(reply, 0), "NOPERM "))) {
+    if (reply->nodes[0].kind == CLI_ERROR && (slice_begins(cli_text(reply, 0), "NOAUTH ") ||
+                                              slice_begins(cli_text(reply, 0), "NOPERM "))) {
         return cli_fail(&backup->error, "%.*s", (int)cli_text(reply, 0).size,
                         cli_text(reply, 0).data);
     }
@@ -463,19 +463,19 @@ static bool partition_again(struct backup *backup, struct lane *lane, struct sli
         (is_out || !cli_error_passes(error) || backup->losses + 1 == GROUP_TRIES)) {
         return cli_fail_text(&backup->error, error);
     }
-    if (backup->asks_all && lacks_ticket(backup) && (is_out || load_error_is(error, "ERR "))) {
+    if (backup->asks_all && lacks_ticket(backup) && (is_out || slice_begins(error, "ERR "))) {
         bool tears = is_out && backup->group_width < backup->manifest.partitions;
         narrow(backup, tears);
         piece_ask(backup, lane);
         return true;
     }
-    if (is_out || load_error_is(error, "NOCOPY ")) {
+    if (is_out || slice_begins(error, "NOCOPY ")) {
         return partition_leave_out(backup, lane, error);
     }
     if (!cli_error_passes(error) || client_now_ms() - backup->moved_ms > CLI_PATIENCE_MS) {
         return cli_fail_text(&backup->error, error);
     }
-    if (backup->group.ticket != 0 && load_error_is(error, "NOREADOUT ")) {
+    if (backup->group.ticket != 0 && slice_begins(error, "NOREADOUT ")) {
         group_abandon(backup);
         if (backup->asks_all && backup->group_width < backup->manifest.partitions) {
             (void)poll(NULL, 0, (int)(backup->losses * SETTLE_MS)); /* leaders move in waves */

@@ -69,7 +69,7 @@ static void library_write(struct cli_catalog *catalog, struct cli_load *load, st
     }
     size_t left_before = catalog->left.size;
     struct slice why = cli_text(reply, 0);
-    bool exists = load_error_is(why, "ERR Library '");
+    bool exists = slice_begins(why, "ERR Library '");
     buffer_printf(&catalog->left, "not taken: the library %.*s: %.*s%s\n", (int)name.size,
                   name.data, (int)why.size, why.data,
                   exists ? "; --replace or --keep says what becomes of it" : "");

@@ -161,7 +161,7 @@ static bool answer_take(struct feed *feed, struct slice line)
 static bool head_take(struct feed *feed, struct slice line)
 {
     struct replica_feed *replica = &feed->replica;
-    replica->has_mark = load_error_is(line, "$EOF:") && line.size == 5 + sizeof(replica->mark);
+    replica->has_mark = slice_begins(line, "$EOF:") && line.size == 5 + sizeof(replica->mark);
     replica->is_beginning = true;
     replica->state = REPLICA_SNAPSHOT;
     if (replica->has_mark) {

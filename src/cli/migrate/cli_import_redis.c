@@ -61,9 +61,9 @@ static bool record_take(struct redis *redis, const struct rdb_record *record, en
 /* An error that says nothing about the key. */
 static bool is_of_the_server(struct slice error)
 {
-    return cli_error_passes(error) || load_error_is(error, "MOVED ") ||
-           load_error_is(error, "ASK ") || load_error_is(error, "REDIRECT ") ||
-           load_error_is(error, "NOAUTH ") || load_error_is(error, "ERR unknown command");
+    return cli_error_passes(error) || slice_begins(error, "MOVED ") ||
+           slice_begins(error, "ASK ") || slice_begins(error, "REDIRECT ") ||
+           slice_begins(error, "NOAUTH ") || slice_begins(error, "ERR unknown command");
 }
 
 /* `kind` and redis->payload: what DUMP has answered.  The connection holds the key's expiry. */

@@ -253,18 +253,12 @@ static void check_take(struct cli_load *load, const struct sent *sent, struct sl
     }
 }
 
-bool load_error_is(struct slice text, const char *word)
-{
-    size_t size = strlen(word);
-    return text.size >= size && memcmp(text.data, word, size) == 0;
-}
-
 bool load_error_ends_all(struct slice error)
 {
     static const char *const words[] = { "OOM ",    "MISCONF ",  "NOAUTH ",
                                          "NOPERM ", "READONLY ", "ERR DB index" };
     for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++) {
-        if (load_error_is(error, words[i])) {
+        if (slice_begins(error, words[i])) {
             return true;
         }
     }
@@ -289,7 +283,7 @@ static void lane_repeat(struct load_lane *lane, const struct sent *sent, struct 
 static void error_take(struct cli_load *load, struct load_lane *lane, const struct sent *sent,
                        struct slice request, struct slice error)
 {
-    bool lacks_room = load_error_is(error, room_lacking);
+    bool lacks_room = slice_begins(error, room_lacking);
     bool passes = lacks_room || cli_error_passes(error);
     uint64_t patience_ms = lacks_room ? LOAD_ROOM_MS : CLI_PATIENCE_MS;
     bool is_patient = lane->trouble_ms == 0 || client_now_ms() - lane->trouble_ms < patience_ms;
@@ -301,7 +295,7 @@ static void error_take(struct cli_load *load, struct load_lane *lane, const stru
         lane->ended_at -= sent->size;
     } else if (sent->kind != SENT_WRITE) {
         load_differs(load, &load->different, request_arg(request, 1)); /* WRONGTYPE */
-    } else if (load_error_is(error, "BUSYKEY ")) {
+    } else if (slice_begins(error, "BUSYKEY ")) {
         load->kept += 1;
     } else {
         cli_load_refuse(load, error, request_arg(request, 1));

@@ -97,7 +97,6 @@ static inline bool load_is_due(uint64_t expire_ms)
     return expire_ms != 0 && expire_ms <= cli_wall_ms() + LOAD_SLACK_MS;
 }
 bool load_expiry_is(uint64_t expected_ms, uint64_t found_ms);
-bool load_error_is(struct slice text, const char *word); /* by its beginning */
 /* Whether an error would meet any other key as well: no memory, no permission. */
 bool load_error_ends_all(struct slice error);
 

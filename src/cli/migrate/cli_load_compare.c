@@ -55,7 +55,7 @@ static bool partition_read(struct cli_load *load, struct slice key, struct buffe
             return false;
         }
         if (reply->nodes[0].kind == CLI_ERROR) {
-            return !load_error_is(cli_text(reply, 0), "NOREADOUT ") &&
+            return !slice_begins(cli_text(reply, 0), "NOREADOUT ") &&
                    cli_fail_text(load->error, cli_text(reply, 0));
         }
         uint32_t data = cli_map_find(reply, 0, "data");

@@ -151,7 +151,7 @@ const struct cli_reply *load_ask(struct cli_load *load, uint32_t database, const
         bool is_answered = cli_conn_command(&load->large, args, count) == 0;
         if (is_answered &&
             (reply->nodes[0].kind != CLI_ERROR || !cli_error_passes(cli_text(reply, 0)) ||
-             load_error_is(cli_text(reply, 0), "NOREADOUT "))) {
+             slice_begins(cli_text(reply, 0), "NOREADOUT "))) {
             return reply;
         }
         if (client_now_ms() > end_ms) {
@@ -180,7 +180,7 @@ static bool put_in_place(struct large *large, const struct rdb_record *record)
         struct rdb_digest left;
         bool is_gone =
             large->conn->link.fd >= 0 &&
-            load_error_is(cli_text(&large->conn->link.parser.reply, 0), "ERR no such key") &&
+            slice_begins(cli_text(&large->conn->link.parser.reply, 0), "ERR no such key") &&
             (load_is_due(record->expire_ms) ||
              (load_digest(record, cli_wall_ms() + LOAD_SLACK_MS, &left) &&
               load_is_due(left.until_ms)));
@@ -230,7 +230,7 @@ static enum after_error after_error(struct large *large, uint64_t started_ms)
     struct slice error =
         is_open ? cli_text(&large->conn->link.parser.reply, 0) : slice_from(large->conn->error);
     uint64_t now_ms = client_now_ms();
-    bool lacks_room = load_error_is(error, room_lacking);
+    bool lacks_room = slice_begins(error, room_lacking);
     large->lacking_ms = lacks_room && large->lacking_ms == 0 ? now_ms : large->lacking_ms;
     if (lacks_room || !is_open || cli_error_passes(error)) {
         if (now_ms <

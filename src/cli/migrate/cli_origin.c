@@ -57,7 +57,7 @@ struct cli_origin cli_origin_ask(struct cli_nodes *nodes, bool is_local, uint32_
         if (is_answered && reply_take(&origin, reply, &slot)) {
             continue;
         }
-        if (is_answered && load_error_is(cli_text(reply, 0), "NOCOPY ")) {
+        if (is_answered && slice_begins(cli_text(reply, 0), "NOCOPY ")) {
             slot += HASH_SLOTS / PARTITIONS_MAX;
             continue;
         }
@@ -69,7 +69,7 @@ struct cli_origin cli_origin_ask(struct cli_nodes *nodes, bool is_local, uint32_
         cli_nodes_pass(nodes);
         cli_sleep_ms(PAUSE_MS);
     }
-    if (is_refused && patience_ms > 0 && load_error_is(cli_text(reply, 0), "NOPERM ")) {
+    if (is_refused && patience_ms > 0 && slice_begins(cli_text(reply, 0), "NOPERM ")) {
         cli_origin_warn(reply);
     } else if (slot < HASH_SLOTS && !is_refused && patience_ms > 0) {
         (void)fputs(
@@ -84,7 +84,7 @@ void cli_origin_warn(const struct cli_reply *reply)
 {
     struct slice why = cli_text(reply, 0);
     /* A target without STANDBY may be a Redis, which has no versions. */
-    if (reply->nodes[0].kind == CLI_ERROR && !load_error_is(why, "ERR unknown command")) {
+    if (reply->nodes[0].kind == CLI_ERROR && !slice_begins(why, "ERR unknown command")) {
         (void)fprintf(stderr, "minidb-cli: versions may be lower than at the source: %.*s\n",
                       (int)why.size, why.data);
     }

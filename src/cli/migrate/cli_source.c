@@ -320,7 +320,7 @@ static bool source_open(struct source *source, struct import *import,
     source->conn.link.tls = import->options->source_tls;
     const struct cli_reply *reply = source_check(source) ? source_try_args(source, args, 2) : NULL;
     source->says_when =
-        reply != NULL && (!is_error(reply) || load_error_is(cli_text(reply, 0), "MOVED "));
+        reply != NULL && (!is_error(reply) || slice_begins(cli_text(reply, 0), "MOVED "));
     return reply != NULL;
 }
 

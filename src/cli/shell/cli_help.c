@@ -41,20 +41,10 @@ bool cli_help_is_command(struct slice word)
 
 /* ── the list ────────────────────────────────────────────────────────────────────────────────── */
 
-static char *text_own(struct slice text)
-{
-    char *copy = mem_alloc(text.size + 1);
-    if (text.size > 0) {
-        memcpy(copy, text.data, text.size);
-    }
-    copy[text.size] = '\0';
-    return copy;
-}
-
 /* "config|get" or "config get" as "CONFIG GET". */
 static char *name_own(struct slice name)
 {
-    char *copy = text_own(name);
+    char *copy = mem_string(name);
     for (char *c = copy; *c != '\0'; c++) {
         *c = *c == '|' ? ' ' : (char)toupper((unsigned char)*c);
     }
@@ -85,11 +75,11 @@ static void builtins_load(struct cli_help *help)
         buffer_printf(&name, "%s%s%s", row->parent, row->parent[0] != '\0' ? "|" : "", row->name);
         struct cli_command *command = command_add(help, buffer_slice(&name));
         buffer_free(&name);
-        command->syntax = text_own(slice_from(row->syntax));
-        command->summary = text_own(slice_from(row->summary));
-        command->since = text_own(slice_from(row->since));
-        command->group = text_own(slice_from(row->group));
-        command->complexity = text_own(slice_from(row->complexity));
+        command->syntax = mem_string(slice_from(row->syntax));
+        command->summary = mem_string(slice_from(row->summary));
+        command->since = mem_string(slice_from(row->since));
+        command->group = mem_string(slice_from(row->group));
+        command->complexity = mem_string(slice_from(row->complexity));
     }
 }
 
@@ -245,12 +235,12 @@ static void docs_add(struct cli_help *help, const struct cli_reply *reply, struc
     if (arguments != 0) {
         syntax_append(&syntax, reply, arguments);
     }
-    command->syntax = text_own(buffer_slice(&syntax));
+    command->syntax = mem_string(buffer_slice(&syntax));
     buffer_free(&syntax);
-    command->summary = text_own(field(reply, map, "summary"));
-    command->since = text_own(field(reply, map, "since"));
-    command->group = text_own(field(reply, map, "group"));
-    command->complexity = text_own(field(reply, map, "complexity"));
+    command->summary = mem_string(field(reply, map, "summary"));
+    command->since = mem_string(field(reply, map, "since"));
+    command->group = mem_string(field(reply, map, "group"));
+    command->complexity = mem_string(field(reply, map, "complexity"));
 }
 
 /* Adds the commands in the map (or, in RESP2, list of pairs) at `node`; subcommands too. */

@@ -12,21 +12,12 @@ static bool is_space(char c)
     return c == ' ' || c == '\t' || c == '\r' || c == '\n' || c == '\v' || c == '\f';
 }
 
-static int hex_digit(char c)
-{
-    if (c >= '0' && c <= '9') {
-        return c - '0';
-    }
-    c = text_lower(c);
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 /* What stands behind a backslash in double quotes; returns how many bytes of it were used. */
 static size_t escape_read(struct slice rest, char *out)
 {
-    if (rest.data[0] == 'x' && rest.size >= 3 && hex_digit(rest.data[1]) >= 0 &&
-        hex_digit(rest.data[2]) >= 0) {
-        *out = (char)(hex_digit(rest.data[1]) * 16 + hex_digit(rest.data[2]));
+    if (rest.data[0] == 'x' && rest.size >= 3 && text_hex_digit(rest.data[1]) >= 0 &&
+        text_hex_digit(rest.data[2]) >= 0) {
+        *out = (char)(text_hex_digit(rest.data[1]) * 16 + text_hex_digit(rest.data[2]));
         return 3;
     }
     static const char from[] = "nrtba";

@@ -220,33 +220,17 @@ static void json_string(struct buffer *out, struct slice text)
     buffer_append_byte(out, '"');
 }
 
-static void base64(struct buffer *out, struct slice bytes)
-{
-    static const char letters[] =
-        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    for (size_t i = 0; i < bytes.size; i += 3) {
-        size_t left = bytes.size - i;
-        uint32_t word = (uint32_t)(unsigned char)bytes.data[i] << 16;
-        word |= left > 1 ? (uint32_t)(unsigned char)bytes.data[i + 1] << 8 : 0;
-        word |= left > 2 ? (uint32_t)(unsigned char)bytes.data[i + 2] : 0;
-        buffer_append_byte(out, letters[word >> 18 & 63]);
-        buffer_append_byte(out, letters[word >> 12 & 63]);
-        buffer_append_byte(out, left > 1 ? letters[word >> 6 & 63] : '=');
-        buffer_append_byte(out, left > 2 ? letters[word & 63] : '=');
-    }
-}
-
 static void json_bytes(struct buffer *out, struct slice text, bool is_key)
 {
     if (text_is_utf8(text)) {
         json_string(out, text);
     } else if (is_key) { /* a key must be a string */
         buffer_append_text(out, "\"base64:");
-        base64(out, text);
+        buffer_append_base64(out, text);
         buffer_append_byte(out, '"');
     } else {
         buffer_append_text(out, "{\"base64\":\"");
-        base64(out, text);
+        buffer_append_base64(out, text);
         buffer_append_text(out, "\"}");
     }
 }

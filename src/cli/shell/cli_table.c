@@ -203,13 +203,6 @@ static void list_of_maps_print(struct buffer *out, const struct cli_reply *reply
 
 /* ── NODES ───────────────────────────────────────────────────────────────────────────────────── */
 
-/* Empty when the server does not say it. */
-static struct slice field_text(const struct cli_reply *reply, uint32_t map, const char *name)
-{
-    uint32_t at = cli_map_find(reply, map, name);
-    return at != 0 ? cli_text(reply, at) : slice_from("");
-}
-
 static int64_t field_number(const struct cli_reply *reply, uint32_t map, const char *name)
 {
     uint32_t at = cli_map_find(reply, map, name);
@@ -228,18 +221,18 @@ static void amount_add(struct table *table, int64_t number, const char *unit)
 static void node_row_add(struct table *table, const struct cli_reply *reply, uint32_t map)
 {
     struct buffer name = { 0 };
-    buffer_append_slice(&name, field_text(reply, map, "id"));
+    buffer_append_slice(&name, cli_field(reply, map, "id"));
     buffer_append_text(&name, field_number(reply, map, "self") != 0 ? "*" : "");
     cell_add(table, buffer_slice(&name), /* is_number= */ false);
     buffer_free(&name);
-    cell_add(table, field_text(reply, map, "address"), /* is_number= */ false);
-    cell_add(table, field_text(reply, map, "state"), /* is_number= */ false);
-    cell_add(table, field_text(reply, map, "role"), /* is_number= */ false);
-    cell_add(table, field_text(reply, map, "partitions_led"), /* is_number= */ true);
-    cell_add(table, field_text(reply, map, "partitions_held"), /* is_number= */ true);
+    cell_add(table, cli_field(reply, map, "address"), /* is_number= */ false);
+    cell_add(table, cli_field(reply, map, "state"), /* is_number= */ false);
+    cell_add(table, cli_field(reply, map, "role"), /* is_number= */ false);
+    cell_add(table, cli_field(reply, map, "partitions_led"), /* is_number= */ true);
+    cell_add(table, cli_field(reply, map, "partitions_held"), /* is_number= */ true);
     amount_add(table, field_number(reply, map, "maxmemory_percent"), "%");
-    struct slice program = field_text(reply, map, "program");
-    cell_add(table, program.size > 0 ? program : field_text(reply, map, "version"), false);
+    struct slice program = cli_field(reply, map, "program");
+    cell_add(table, program.size > 0 ? program : cli_field(reply, map, "version"), false);
     int64_t up = field_number(reply, map, "uptime_seconds");
     int64_t unit = up >= 86400 ? 86400 : up >= 3600 ? 3600 : up >= 60 ? 60 : 1;
     amount_add(table, up / unit, unit == 86400 ? "d" : unit == 3600 ? "h" : unit == 60 ? "m" : "s");
@@ -277,7 +270,7 @@ static bool are_many(const struct cli_reply *reply)
 
 static bool is_in_zone(const struct cli_reply *reply, uint32_t map, struct slice zone)
 {
-    return slice_equal(field_text(reply, map, "zone"), zone);
+    return slice_equal(cli_field(reply, map, "zone"), zone);
 }
 
 /* "zone a: 67 nodes, 2 not ALIVE: n4 n9" */
@@ -291,9 +284,9 @@ static void zone_print(struct buffer *out, const struct cli_reply *reply, struct
             continue;
         }
         count++;
-        if (!slice_equal_nocase(field_text(reply, at, "state"), "ALIVE") && ++missed <= NAMED_MAX) {
+        if (!slice_equal_nocase(cli_field(reply, at, "state"), "ALIVE") && ++missed <= NAMED_MAX) {
             buffer_append_byte(&names, ' ');
-            (void)text_copy(&names, field_text(reply, at, "id"));
+            (void)text_copy(&names, cli_field(reply, at, "id"));
         }
     }
     if (zone.size > 0) {
@@ -315,11 +308,11 @@ static void zones_print(struct buffer *out, const struct cli_reply *reply)
 {
     for (uint32_t at = 1; at < reply->nodes[0].end; at = reply->nodes[at].end) {
         uint32_t first = 1;
-        while (!is_in_zone(reply, first, field_text(reply, at, "zone"))) {
+        while (!is_in_zone(reply, first, cli_field(reply, at, "zone"))) {
             first = reply->nodes[first].end;
         }
         if (first == at) {
-            zone_print(out, reply, field_text(reply, at, "zone"));
+            zone_print(out, reply, cli_field(reply, at, "zone"));
         }
     }
 }
@@ -349,7 +342,7 @@ static void node_notes_print(struct buffer *out, const struct cli_reply *reply, 
             line = out->size;
         }
         if (out->size == line) {
-            (void)text_copy(out, field_text(reply, map, "id"));
+            (void)text_copy(out, cli_field(reply, map, "id"));
             buffer_append_byte(out, ':');
         }
         buffer_printf(out, " %s=", usual[i][0]);
@@ -370,7 +363,7 @@ static void nodes_print(struct buffer *out, const struct cli_reply *reply)
     for (uint32_t at = 1; at < reply->nodes[0].end; at = reply->nodes[at].end) {
         node_row_add(&table, reply, at);
         if (are_many(reply)) {
-            cell_add(&table, field_text(reply, at, "zone"), /* is_number= */ false);
+            cell_add(&table, cli_field(reply, at, "zone"), /* is_number= */ false);
         }
     }
     addresses_fit(&table);
@@ -391,7 +384,7 @@ static bool shards_are_alike(const struct cli_reply *reply, uint32_t a, uint32_t
 {
     return b < reply->nodes[0].end && cli_map_find(reply, a, "group") != 0 &&
            field_number(reply, a, "group") == field_number(reply, b, "group") &&
-           slice_equal(field_text(reply, a, "state"), field_text(reply, b, "state"));
+           slice_equal(cli_field(reply, a, "state"), cli_field(reply, b, "state"));
 }
 
 static void field_add(struct table *table, const struct cli_reply *reply, uint32_t map,

@@ -58,7 +58,7 @@ bool cli_apply_status(struct cli_apply *apply)
 {
     const struct cli_reply *reply = cli_peer_ask(&apply->target, "STANDBY STATUS");
     if (reply != NULL && reply->nodes[0].kind == CLI_ERROR &&
-        load_error_is(cli_text(reply, 0), "ERR unknown command")) {
+        slice_begins(cli_text(reply, 0), "ERR unknown command")) {
         return cli_fail(apply->target.error, "the target is not minidb 0.4 or later");
     }
     return record_take(apply, reply);
@@ -78,7 +78,7 @@ bool cli_apply_claim(struct cli_apply *apply, bool is_move)
 static bool says_promoted(const struct cli_reply *reply)
 {
     return reply != NULL && reply->nodes[0].kind == CLI_ERROR &&
-           load_error_is(cli_text(reply, 0), standby_is_none);
+           slice_begins(cli_text(reply, 0), standby_is_none);
 }
 
 bool cli_apply_promote(struct cli_apply *apply, bool is_forced)
@@ -117,7 +117,7 @@ bool cli_apply_retry_singly(struct cli_apply *apply)
 {
     struct buffer *error = apply->target.error;
     struct standby_record failed = apply->record;
-    if (!load_error_is(buffer_slice(error), "OOM ") ||
+    if (!slice_begins(buffer_slice(error), "OOM ") ||
         failed.position.stamp <= apply->single_until) {
         return false;
     }

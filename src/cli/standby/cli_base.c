@@ -113,7 +113,7 @@ static bool is_answer(struct base *base, const struct cli_reply *reply)
         return cli_fail(&base->import->error, "interrupted before the standby had all keys");
     }
     bool is_lost = reply != NULL && reply->nodes[0].kind == CLI_ERROR &&
-                   load_error_is(cli_text(reply, 0), "NOREADOUT ");
+                   slice_begins(cli_text(reply, 0), "NOREADOUT ");
     return !is_lost && cli_peer_check(base->source, reply);
 }
 

@@ -77,7 +77,7 @@ static bool reply_await(struct cli_peer *peer)
 static bool is_final(const struct cli_reply *reply)
 {
     return reply->nodes[0].kind != CLI_ERROR || !cli_error_passes(cli_text(reply, 0)) ||
-           load_error_is(cli_text(reply, 0), "NOREADOUT ");
+           slice_begins(cli_text(reply, 0), "NOREADOUT ");
 }
 
 const struct cli_reply *cli_peer_reply(struct cli_peer *peer)

@@ -18,6 +18,7 @@
  *
  * Read next: replication.c.
  */
+#include "base/order.h"
 #include "cluster/raft/raft_internal.h"
 
 #include "base/assert.h"
@@ -30,11 +31,6 @@ static void become_leader(struct raft *raft, const struct raft_config *config);
 static void leader_tick(struct raft *raft);
 static void request_votes(struct raft *raft);
 static void count_votes(struct raft *raft);
-
-static uint64_t later(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
 
 static void election_timer_reset(struct raft *raft)
 {
@@ -61,7 +57,7 @@ static bool is_candidate_by_config(const struct raft *raft)
 }
 
 /* By configuration, with a disk that moves, a trusted log, and room for its first entry. */
-bool raft_is_promotable(const struct raft *raft)
+static bool raft_is_promotable(const struct raft *raft)
 {
     return is_candidate_by_config(raft) && !raft->is_suspect && raft->installing_index == 0 &&
            !raft_disk_is_stalled(raft) && raft_log_room(&raft->log) > 0;
@@ -399,8 +395,8 @@ static uint64_t quorum_lived_ms(const struct raft *raft)
     uint64_t values[RAFT_PEERS_MAX] = { 0 };
     for (uint32_t i = 0; i < raft->config.config.members_count; i++) {
         const struct raft_progress *progress = &raft->progress[i];
-        values[i] =
-            raft_is_self(raft, i) ? raft->now_ms : later(progress->ack_sent_ms, progress->busy_ms);
+        values[i] = raft_is_self(raft, i) ? raft->now_ms
+                                          : max_u64(progress->ack_sent_ms, progress->busy_ms);
     }
     return quorum_reached(&raft->config.config, values);
 }
@@ -408,7 +404,7 @@ static uint64_t quorum_lived_ms(const struct raft *raft)
 /* CheckQuorum and the disk watchdog: a leader that cannot lead makes room (pitfalls 11 and 12). */
 static bool must_step_down(const struct raft *raft)
 {
-    uint64_t since_ms = later(quorum_lived_ms(raft), raft->waits_since_ms);
+    uint64_t since_ms = max_u64(quorum_lived_ms(raft), raft->waits_since_ms);
     return raft_disk_is_stalled(raft) ||
            raft->now_ms >= since_ms + raft->options.election_timeout_ms + raft->slack_ms;
 }

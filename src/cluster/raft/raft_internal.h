@@ -140,7 +140,6 @@ void raft_election_timer_draw(struct raft *raft);
 void raft_become_follower(struct raft *raft, uint64_t term, uint64_t leader);
 void raft_election_tick(struct raft *raft);
 void raft_leader_heard(struct raft *raft, uint64_t leader);
-bool raft_is_promotable(const struct raft *raft);
 void raft_on_vote_request(struct raft *raft, const struct raft_message *message);
 void raft_on_vote_response(struct raft *raft, const struct raft_message *message);
 void raft_on_timeout_now(struct raft *raft, const struct raft_message *message);
@@ -197,5 +196,3 @@ void raft_reads_settle(struct raft *raft);
 /* Leadership changed: rounds and attempts are void, their reads wait for the next ones. */
 void raft_reads_restart(struct raft *raft);
 uint64_t raft_reads_deadline(const struct raft *raft);
-/* Our clock at the latest moment at which a majority was still ours; 0: never yet. */
-uint64_t raft_quorum_heard_ms(const struct raft *raft);

@@ -80,7 +80,8 @@ static void confirm(struct raft *raft, uint64_t read_id, uint64_t index)
 
 /* ── the lease ──────────────────────────────────────────────────────────────────────────────── */
 
-uint64_t raft_quorum_heard_ms(const struct raft *raft)
+/* Our clock at the latest moment at which a majority was still ours; 0: never yet. */
+static uint64_t raft_quorum_heard_ms(const struct raft *raft)
 {
     uint64_t values[RAFT_PEERS_MAX] = { 0 };
     for (uint32_t i = 0; i < raft->config.config.members_count; i++) {

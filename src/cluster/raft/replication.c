@@ -16,6 +16,7 @@
  *
  * Read next: snapshot.c, read_index.c.
  */
+#include "base/order.h"
 #include "cluster/raft/raft_internal.h"
 
 #include "base/assert.h"
@@ -25,16 +26,6 @@ static void append_entries(struct raft *raft, uint64_t prev, const struct raft_e
                            uint32_t count);
 static void reject_append(struct raft *raft, const struct raft_message *message);
 static bool send_append(struct raft *raft, uint32_t i, uint32_t entries_max);
-
-static uint64_t min_u64(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
-static uint64_t max_u64(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
 
 /* ── the leader's log ───────────────────────────────────────────────────────────────────────── */
 

@@ -3,21 +3,8 @@
  */
 #include "db/notify/event.h"
 
-#include "base/varint.h"
+#include "base/wire.h"
 #include "storage/kv/kv_block.h"
-
-static bool take_sized(struct slice *from, struct slice *out)
-{
-    uint64_t size = 0;
-    const char *end = from->data + from->size;
-    const char *at = varint_read(from->data, end, &size);
-    if (at == NULL || size > (size_t)(end - at)) {
-        return false;
-    }
-    *out = slice_make(at, size);
-    *from = slice_make(at + size, (size_t)(end - at) - size);
-    return true;
-}
 
 void event_append(struct buffer *events, const struct event *event)
 {
@@ -53,14 +40,16 @@ bool event_next(struct slice *events, struct event *out)
     if (kind < EVENT_MESSAGE || kind > EVENT_GAP || events->size < head) {
         return false;
     }
-    struct slice rest = slice_make(events->data + head, events->size - head);
+    struct wire rest = wire_of(slice_make(events->data + head, events->size - head));
     out->kind = (enum event_kind)kind;
     out->reporter = head > 1 ? load_u64(events->data + 1) : 0;
     out->block = NULL;
-    if (!take_sized(&rest, &out->name) || !take_sized(&rest, &out->text)) {
+    out->name = wire_text(&rest);
+    out->text = wire_text(&rest);
+    if (rest.has_failed) {
         return false;
     }
-    *events = rest;
+    *events = rest.left;
     return true;
 }
 

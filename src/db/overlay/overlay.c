@@ -298,9 +298,7 @@ static struct note *note_new(struct effects *effects, struct layer *layer, struc
     }
     ASSERT(overlay->notes != NULL);
     char *name = arena_alloc(&overlay->arena, key.name.size + 1);
-    if (key.name.size > 0) {
-        memcpy(name, key.name.data, key.name.size);
-    }
+    slice_copy(name, key.name);
     const struct kv_entry *stored = NULL;
     if (!find_unapplied(effects, key, &stored)) {
         stored = kv_peek(effects->keyspace->partitions[key.partition], key.name, key.hash);

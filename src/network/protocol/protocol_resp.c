@@ -14,6 +14,7 @@
 #include "base/endian.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/text.h"
 
 #include <stdio.h>
 
@@ -428,15 +429,6 @@ static bool is_space(char c)
     return c == ' ' || (c >= '\t' && c <= '\r');
 }
 
-static int hex_value(char c)
-{
-    if (c >= '0' && c <= '9') {
-        return c - '0';
-    }
-    c = (char)(c | 0x20);
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 static char escaped_byte(char c)
 {
     switch (c) {
@@ -464,8 +456,9 @@ static const char *split_quoted(const char *p, const char *end, char quote, char
             c = *++p;
         } else if (c == '\\' && quote == '"' && end - p > 1) {
             c = escaped_byte(*++p);
-            if (*p == 'x' && end - p > 2 && hex_value(p[1]) >= 0 && hex_value(p[2]) >= 0) {
-                c = (char)(hex_value(p[1]) << 4 | hex_value(p[2]));
+            if (*p == 'x' && end - p > 2 && text_hex_digit(p[1]) >= 0 &&
+                text_hex_digit(p[2]) >= 0) {
+                c = (char)(text_hex_digit(p[1]) << 4 | text_hex_digit(p[2]));
                 p += 2;
             }
         }

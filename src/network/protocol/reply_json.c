@@ -20,7 +20,6 @@ static bool json_at_key(const struct reply *reply);
 static void json_value_begin(struct reply *reply);
 static void json_value_end(struct reply *reply);
 static void json_quote(struct buffer *out, struct slice text);
-static void json_base64(struct buffer *out, struct slice data);
 
 void reply_json_error(struct reply *reply, struct slice message)
 {
@@ -54,7 +53,7 @@ void reply_json_string(struct reply *reply, struct slice value)
         json_quote(reply->out, value);
     } else {
         buffer_append_text(reply->out, is_key ? "\"base64:" : "{\"base64\":\"");
-        json_base64(reply->out, value);
+        buffer_append_base64(reply->out, value);
         buffer_append_text(reply->out, is_key ? "\"" : "\"}");
     }
     json_value_end(reply);
@@ -100,7 +99,7 @@ size_t reply_json_gap(struct reply *reply)
 void reply_json_slice(struct buffer *out, struct slice slice, bool is_first, bool is_last)
 {
     buffer_append_text(out, is_first ? "{\"base64\":\"" : "");
-    json_base64(out, slice);
+    buffer_append_base64(out, slice);
     buffer_append_text(out, is_last ? "\"}" : "");
 }
 
@@ -207,22 +206,4 @@ static void json_quote(struct buffer *out, struct slice text)
         at = plain;
     }
     buffer_append_byte(out, '"');
-}
-
-static void json_base64(struct buffer *out, struct slice data)
-{
-    static const char letters[] =
-        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    char *to = buffer_reserve(out, (data.size + 2) / 3 * 4);
-    for (size_t i = 0; i < data.size; i += 3) {
-        size_t left = data.size - i;
-        uint32_t bits = (uint32_t)(unsigned char)data.data[i] << 16;
-        bits |= left > 1 ? (uint32_t)(unsigned char)data.data[i + 1] << 8 : 0;
-        bits |= left > 2 ? (uint32_t)(unsigned char)data.data[i + 2] : 0;
-        *to++ = letters[bits >> 18];
-        *to++ = letters[bits >> 12 & 63];
-        *to++ = left > 1 ? letters[bits >> 6 & 63] : '=';
-        *to++ = left > 2 ? letters[bits & 63] : '=';
-    }
-    out->size = (size_t)(to - out->data);
 }

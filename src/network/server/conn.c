@@ -888,8 +888,3 @@ uint32_t conn_database(const struct conn *conn)
     bool is_queueing = UNLIKELY(conn->info.transaction != NULL) && conn->info.transaction->is_open;
     return is_queueing ? conn->info.transaction->database : conn->info.settings.database;
 }
-
-struct server *conn_server(struct conn *conn)
-{
-    return conn->server;
-}

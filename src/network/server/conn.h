@@ -246,10 +246,9 @@ struct server {
     struct taken taken[PIPELINE_BATCH]; /* the requests handed out last; a ring */
     uint32_t taken_count;
 
-    struct reply reply;       /* the one answer being written */
-    struct conn *reply_conn;  /* NULL: none is being written */
-    struct buffer *reply_out; /* where it goes */
-    struct buffer scratch;    /* for answers nobody will read */
+    struct reply reply;      /* the one answer being written */
+    struct conn *reply_conn; /* NULL: none is being written */
+    struct buffer scratch;   /* for answers nobody will read */
 
     struct buffer spares[SERVER_SPARES_MAX]; /* empty output buffers */
     uint32_t spares_count;

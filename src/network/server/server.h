@@ -449,7 +449,6 @@ static inline void conn_note_command(struct conn *conn, const char *name)
     conn_info(conn)->last_command = name;
 }
 bool conn_is_encrypted(const struct conn *conn);
-struct server *conn_server(struct conn *conn);
 /* Iterates over live connections in order of id: NULL to begin. */
 struct conn *server_next_conn(struct server *server, struct conn *after);
 struct conn *server_find_conn(struct server *server, uint64_t id);

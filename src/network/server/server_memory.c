@@ -19,6 +19,7 @@
  *
  * Read next: conn.h, node/container.c (where the limits come from).
  */
+#include "base/order.h"
 #include "network/server/conn.h"
 
 #include "base/mutant.h"
@@ -36,19 +37,9 @@ enum {
     STALLED_ALONE_MS = 10000, /* ... and in all other cases */
 };
 
-static uint64_t least(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
-static uint64_t most(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 static uint64_t minus(uint64_t a, uint64_t b)
 {
-    return a - least(a, b);
+    return a - min_u64(a, b);
 }
 
 /* ── counting ────────────────────────────────────────────────────────────────────────────────── */
@@ -62,7 +53,7 @@ static size_t request_bytes(const struct conn *conn)
 size_t conn_waiting_bytes(const struct conn *conn)
 {
     return request_bytes(conn) +
-           conn->server->options.extra_copies * least(conn->owed_bytes, VALUE_BYTES_MAX);
+           conn->server->options.extra_copies * min_u64(conn->owed_bytes, VALUE_BYTES_MAX);
 }
 
 static uint64_t buffers_of(const struct conn *conn)
@@ -108,8 +99,8 @@ void conn_count(struct conn *conn)
     recount(&server->counted_blocked, &conn->counted_blocked, blocked);
     /* A connection that is over every share is stopped, and what it has beyond slows no other. */
     recount(&server->counted_shares, &conn->counted_share,
-            least(input + output + conn->counted_waiting - blocked,
-                  server->options.memory_target_bytes / 4));
+            min_u64(input + output + conn->counted_waiting - blocked,
+                    server->options.memory_target_bytes / 4));
     server_share_update(server);
 }
 
@@ -140,12 +131,12 @@ static uint64_t share_of(const struct server *server)
     uint64_t held = buffers_of_all(server) + server->stats.waiting_bytes - server->counted_blocked;
     const struct conn *grower = server->grower;
     uint64_t others = server->counted_shares -
-                      (grower != NULL ? least(grower->counted_share, grower->counted_input) : 0);
-    uint64_t share = most(minus(target / 2, others) / 2, minus(target, others) / 64);
+                      (grower != NULL ? min_u64(grower->counted_share, grower->counted_input) : 0);
+    uint64_t share = max_u64(minus(target / 2, others) / 2, minus(target, others) / 64);
     if (server->options.buffers_limit_bytes != 0) {
-        share = least(share, minus(server->options.buffers_limit_bytes, held) / 4);
+        share = min_u64(share, minus(server->options.buffers_limit_bytes, held) / 4);
     }
-    return most(share, SHARE_BYTES_MIN);
+    return max_u64(share, SHARE_BYTES_MIN);
 }
 
 void server_share_update(struct server *server)
@@ -156,7 +147,7 @@ void server_share_update(struct server *server)
     share = UNLIKELY(server->is_throttled) ? SHARE_BYTES_MIN : share;
     server->owed_room =
         LIKELY(share >= copies * CONN_OWED_BYTES_MAX) ? CONN_OWED_BYTES_MAX : share / copies;
-    server->slots_room = (uint32_t)least(share / REQUEST_RECORD_BYTES, CONN_SLOTS_MAX);
+    server->slots_room = (uint32_t)min_u64(share / REQUEST_RECORD_BYTES, CONN_SLOTS_MAX);
 }
 
 void server_throttle(struct server *server, bool is_on)
@@ -175,7 +166,7 @@ static uint64_t input_wanted(const struct conn *conn)
     const struct transaction *transaction = conn->info.transaction;
     uint64_t bytes = conn_input_bytes(conn);
     if (!conn->is_json && bytes > CONN_RECV_BYTES) {
-        bytes = most(bytes, conn->resp.awaited);
+        bytes = max_u64(bytes, conn->resp.awaited);
     }
     return transaction != NULL ? bytes + transaction->queue.size + transaction->watches.size
                                : bytes;
@@ -186,7 +177,7 @@ static bool needs_turn(const struct conn *conn)
     /* A blocked connection receives nothing, so the rest of a receive is no reason for a turn. */
     bool receives = !conn->is_blocked || conn->sends_first || conn->info.waiter != NULL;
     uint64_t free_bytes = receives ? CONN_RECV_BYTES : SMALL_BYTES;
-    return input_wanted(conn) > most(conn->server->share_bytes, free_bytes);
+    return input_wanted(conn) > max_u64(conn->server->share_bytes, free_bytes);
 }
 
 void conn_leave_turns(struct conn *conn)
@@ -314,7 +305,7 @@ static struct conn *largest_over_limit(const struct server *server)
     uint64_t largest_bytes = 0, excused = 0;
     for (struct conn *conn = server->open.first; conn != NULL;
          conn = conn->links[CONN_LIST_LIFE].next) {
-        uint64_t small = is_slowed(conn) ? least(conn->counted_input, SMALL_BYTES) : 0;
+        uint64_t small = is_slowed(conn) ? min_u64(conn->counted_input, SMALL_BYTES) : 0;
         uint64_t bytes = buffers_of(conn) - small;
         bool is_larger = bytes > largest_bytes;
         excused += small;
@@ -351,7 +342,7 @@ static struct conn *furthest_behind(const struct server *server, uint64_t silent
          conn = conn->links[CONN_LIST_CLOGGED].next) {
         bool counts = stalled_ms(conn) >= silent_ms;
         uint64_t unsent = conn_queued_bytes(conn) + conn->pushed_gaps_bytes;
-        uint64_t bytes = counts ? least(conn->pushed_bytes, unsent) : 0;
+        uint64_t bytes = counts ? min_u64(conn->pushed_bytes, unsent) : 0;
         all += bytes;
         if (bytes > furthest_bytes) {
             furthest = conn;
@@ -418,7 +409,7 @@ static uint64_t most_waiting_bytes(const struct server *server)
     uint64_t bytes = 0;
     for (const struct conn *conn = server->open.first; conn != NULL;
          conn = conn->links[CONN_LIST_LIFE].next) {
-        bytes = most(bytes, conn->counted_waiting - conn->counted_blocked);
+        bytes = max_u64(bytes, conn->counted_waiting - conn->counted_blocked);
     }
     return bytes;
 }

@@ -4,6 +4,7 @@
 #include "partition/memory/expiry.h"
 
 #include "base/mutant.h"
+#include "base/order.h"
 #include "base/varint.h"
 #include "partition/locks.h"
 #include "partition/shard.h"
@@ -16,11 +17,6 @@ struct round {
     uint64_t work, work_max;
     uint64_t removed; /* once it is applied */
 };
-
-static uint64_t lesser(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
 
 static bool propose(struct shard *shard, uint32_t partition, const uint64_t *hashes, uint32_t count)
 {
@@ -61,7 +57,7 @@ static bool batch_propose(struct shard *shard, uint32_t partition, struct round 
         if (!propose(shard, partition, hashes, unlocked)) {
             return false;
         }
-        uint64_t taken = lesser(fields, EXPIRED_FIELDS_MAX);
+        uint64_t taken = min_u64(fields, EXPIRED_FIELDS_MAX);
         fields -= taken;
         round->work += taken;
         round->removed += taken;
@@ -86,7 +82,7 @@ static uint64_t round_run(struct expiry_group *group, struct shard *shard,
     uint64_t share = (uint64_t)REMOVAL_ROUND * replica->width / shard->keyspace.count;
     share = share > EXPIRY_BATCH ? share : EXPIRY_BATCH;
     uint64_t held = group->is_behind ? expiries_of(shard, replica) : 0;
-    uint64_t added = held - lesser(held, group->left);
+    uint64_t added = held - min_u64(held, group->left);
     struct round round = { .work_max = share + 2 * added }; /* a key is looked at twice */
     for (uint32_t i = 0; i < replica->width && round.work < round.work_max; i++) {
         uint32_t partition = replica->first + group->hand++ % replica->width;
@@ -99,9 +95,9 @@ static uint64_t round_run(struct expiry_group *group, struct shard *shard,
     group->last_index = round.removed > 0 ? replica->window_last : 0;
     if (group->is_behind) {
         held = expiries_of(shard, replica);
-        group->left = held - lesser(held, round.removed);
+        group->left = held - min_u64(held, round.removed);
     }
-    return round.work - lesser(round.work, 2 * added);
+    return round.work - min_u64(round.work, 2 * added);
 }
 
 static bool can_begin(const struct expiry_group *group, const struct replica *replica)

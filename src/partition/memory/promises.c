@@ -4,6 +4,7 @@
 #include "partition/memory/promises.h"
 
 #include "base/mem.h"
+#include "base/order.h"
 #include "db/room.h"
 #include "partition/memory/evict.h"
 #include "partition/shard.h"
@@ -29,11 +30,6 @@ struct group_promises {
     uint64_t older_bytes, newer_bytes;       /* the partition's data at the last two samples */
     uint64_t sampled_ms;
 };
-
-static uint64_t least(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
 
 static uint64_t data_bytes_of(const struct shard *shard, uint32_t partition)
 {
@@ -100,7 +96,7 @@ static uint64_t recent_bytes(const struct shard *shard)
         const struct group_promises *group = &shard->promises.groups[i];
         if (replica_is_leader(consensus_replica(shard->consensus, i))) {
             now += data_bytes_of(shard, i);
-            before += least(group->older_bytes, group->newer_bytes);
+            before += min_u64(group->older_bytes, group->newer_bytes);
         }
     }
     return now > before ? now - before : 0;
@@ -141,9 +137,10 @@ bool promises_are_safe(struct shard *shard, const struct replica *replica, uint6
         (bytes > ROOM_UNASKED_BYTES || shard->timer_ms >= group->safe_until_ms ||
          ever_bytes + bytes > group->safe_ever_bytes)) {
         struct room room = room_measure(&shard->keyspace, replica->first);
-        uint64_t data = least(room.data_bytes + ROOM_OVERDRAFT_BYTES, spare_bytes(shard, replica));
+        uint64_t data =
+            min_u64(room.data_bytes + ROOM_OVERDRAFT_BYTES, spare_bytes(shard, replica));
         uint64_t safe =
-            share_of(shard, leaders_of(shard, replica), least(room.memory_bytes, data)) /
+            share_of(shard, leaders_of(shard, replica), min_u64(room.memory_bytes, data)) /
             SAFE_SHARE;
         uint64_t open = open_bytes(shard);
         group->safe_ever_bytes = ever_bytes + (safe > open ? safe - open : 0);
@@ -171,7 +168,7 @@ bool promises_can_be_kept(struct shard *shard, const struct replica *replica, ui
     uint64_t spare = spare_bytes(shard, replica);
     /* One result at a time may exceed what is spare, or a full cache would never take it. */
     if (!is_single || open > GROWTH_IGNORED_BYTES || spare < ROOM_OVERDRAFT_BYTES) {
-        data = least(data, spare);
+        data = min_u64(data, spare);
     }
     /* Plain writes count as recent growth too, and must not keep out a small result. */
     leaders = open + bytes <= SMALL_BYTES ? 1 : leaders;

@@ -310,9 +310,7 @@ void recovery_lanes_replay(struct recovery_lanes *lanes, const struct aof_record
     size_t size = record_bytes(record);
     char *to = buffer_reserve(records, size);
     memcpy(to, record, sizeof(*record));
-    if (record->body.size > 0) {
-        memcpy(to + sizeof(*record), record->body.data, record->body.size);
-    }
+    slice_copy(to + sizeof(*record), record->body);
     records->size += size;
     if (records->size >= BATCH_BYTES) {
         put(lanes, lane);

@@ -350,9 +350,7 @@ static void fetch_copy(struct snapshot_transfers *transfers, struct fetch *fetch
         return;
     }
     store_u64(to, fetch->since);
-    if (fetch->outline.size > 0) {
-        memcpy(to + OUTLINE_HEADER_BYTES, fetch->outline.data, fetch->outline.size);
-    }
+    slice_copy(to + OUTLINE_HEADER_BYTES, buffer_slice(&fetch->outline));
     peers_frame_flags(transfers->peers, fetch->link, has_more ? 0 : FLAG_LAST);
     peers_frame_end(transfers->peers, fetch->link, size);
     fetch->outline.size = 0;

@@ -36,9 +36,8 @@ struct verify;
 struct verify_request;
 
 struct verify_stats {
-    uint64_t rounds;        /* partitions compared */
-    uint64_t keys_compared; /* by this node as a leader */
-    uint64_t keys_read;     /* for anybody */
+    uint64_t rounds;    /* partitions compared */
+    uint64_t keys_read; /* for anybody */
     uint64_t keys_wrong, keys_mended, handed_over;
     uint64_t keys_fetched; /* mended in this node's own replicas */
     uint32_t disputed;     /* partitions, now */

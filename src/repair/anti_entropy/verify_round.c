@@ -176,9 +176,7 @@ void verify_round_answer(struct verify *verify, uint64_t node, const struct veri
             member->seen = *seen;
             mem_free(member->pairs);
             member->pairs = mem_alloc(pairs.size + 1);
-            if (pairs.size > 0) {
-                memcpy(member->pairs, pairs.data, pairs.size);
-            }
+            slice_copy(member->pairs, pairs);
             member->seen.pairs = member->pairs;
         }
     }
@@ -433,7 +431,6 @@ static bool see_leaves(struct verify *verify, struct verify_round *round)
     if (lacks_learners && !MUTANT(MUT_DISPUTE_ENDS_ALONE)) {
         found |= group->contested & round->look.mask; /* the other side is only silent */
     }
-    verify->stats.keys_compared += round->members[round->self].seen.entries;
     if (round->look.mask == ALL_LEAVES) {
         verify_asks_note_tree(verify, round);
     }

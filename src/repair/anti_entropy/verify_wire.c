@@ -80,9 +80,7 @@ void verify_piece_write(const struct verify_piece *piece, char *to)
     store_u16(to + 8, (uint16_t)piece->group);
     to[10] = (char)piece->part;
     to[11] = 0;
-    if (piece->body.size > 0) {
-        memcpy(to + VERIFY_MEND_BYTES, piece->body.data, piece->body.size);
-    }
+    slice_copy(to + VERIFY_MEND_BYTES, piece->body);
 }
 
 bool verify_piece_read(struct slice frame, struct verify_piece *out)

@@ -65,14 +65,3 @@ static inline uint64_t repair_sum(const uint64_t children[REPAIR_CHILDREN])
     }
     return sum;
 }
-
-/* A bit for each child that is not the same. */
-static inline uint64_t repair_differing(const uint64_t a[REPAIR_CHILDREN],
-                                        const uint64_t b[REPAIR_CHILDREN])
-{
-    uint64_t differing = 0;
-    for (uint32_t i = 0; i < REPAIR_CHILDREN; i++) {
-        differing |= (uint64_t)(a[i] != b[i]) << i;
-    }
-    return differing;
-}

@@ -122,7 +122,6 @@ struct dispatch {
     struct buffer captured;         /* scratch: a reply in RESP3 that may not be the final one */
     struct arena arena;             /* scratch: prepared arguments */
     uint64_t commands_processed;
-    uint64_t writes_refused;
 };
 
 /* Some group has entries under way, or requests wait for one to drain. */

@@ -56,7 +56,8 @@ static bool is_set(const char *option)
     return option != NULL && option[0] != '\0';
 }
 
-bool acl_is_open(const struct acl *acl)
+/* A connection is `default` without a password. */
+static bool acl_is_open(const struct acl *acl)
 {
     const struct acl_user *user = acl->default_user;
     return user->is_on && user->needs_no_password && !is_set(acl->password);

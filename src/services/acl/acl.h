@@ -44,8 +44,6 @@ struct acl_reading acl_reading_of(const struct acl *acl, bool is_stored);
 void acl_adopt(struct host *host, struct acl_users *users);
 /* Tells the server how new connections begin; `requirepass` has changed. */
 void acl_follow_options(struct host *host);
-/* A connection is `default` without a password. */
-bool acl_is_open(const struct acl *acl);
 
 const struct acl_user *acl_user_of(const struct acl *acl, const struct conn_info *info);
 /* The connection is that user from now on.  False: the user is unknown or off, or the password is

@@ -120,7 +120,7 @@ void acl_cat_command(struct command_ctx *ctx)
 {
     uint32_t category = 0;
     if (ctx->argc > 3) {
-        reply_syntax_error(ctx->reply);
+        (void)args_syntax_error(ctx);
         return;
     }
     if (ctx->argc == 2) {
@@ -153,11 +153,11 @@ void acl_log_command(struct command_ctx *ctx)
     struct acl_denials *denials = &ctx->host->acl->denials;
     int64_t count = LOG_SHOWN;
     if (ctx->argc > 3) {
-        reply_syntax_error(ctx->reply);
-    } else if (admin_word(ctx, 2, "reset")) {
+        (void)args_syntax_error(ctx);
+    } else if (args_is(ctx, 2, "reset")) {
         acl_denials_reset(denials);
         reply_ok(ctx->reply);
-    } else if (ctx->argc == 2 || admin_integer(ctx, 2, &count)) {
+    } else if (ctx->argc == 2 || args_i64(ctx, 2, &count)) {
         acl_denials_reply(denials, count < 0 ? 0 : (uint64_t)count, ctx->now_ms, ctx->reply);
     }
 }
@@ -168,10 +168,10 @@ void acl_genpass_command(struct command_ctx *ctx)
     char digits[GENPASS_BITS_MAX / 4];
     int64_t bits = GENPASS_BITS;
     if (ctx->argc > 3) {
-        reply_syntax_error(ctx->reply);
+        (void)args_syntax_error(ctx);
         return;
     }
-    if (ctx->argc == 3 && !admin_integer(ctx, 2, &bits)) {
+    if (ctx->argc == 3 && !args_i64(ctx, 2, &bits)) {
         return;
     }
     if (bits <= 0 || bits > GENPASS_BITS_MAX) {

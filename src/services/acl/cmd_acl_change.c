@@ -230,7 +230,7 @@ void acl_passwords_propose(struct command_ctx *ctx, struct slice hashes)
         users_propose(ctx, &users, -1);
     } else {
         acl_users_free(&users);
-        reply_syntax_error(ctx->reply);
+        (void)args_syntax_error(ctx);
     }
 }
 

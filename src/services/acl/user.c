@@ -60,12 +60,6 @@ void acl_table_init(struct acl_table *table)
 
 /* ── words ───────────────────────────────────────────────────────────────────────────────────── */
 
-static char *text_copy(struct slice text)
-{
-    char *copy = mem_zalloc(text.size + 1);
-    return text.size > 0 ? memcpy(copy, text.data, text.size) : copy;
-}
-
 static struct slice behind(struct slice text, size_t count)
 {
     return slice_make(text.data + count, text.size - count);
@@ -96,8 +90,9 @@ static void words_append(struct acl_words *words, struct slice text, uint32_t nu
 {
     words->items = mem_realloc(words->items, (words->count + 1) * sizeof(*words->items));
     struct acl_word *word = &words->items[words->count++];
-    *word =
-        (struct acl_word){ .text = text_copy(text), .size = (uint32_t)text.size, .number = number };
+    *word = (struct acl_word){ .text = mem_string(text),
+                               .size = (uint32_t)text.size,
+                               .number = number };
     word->hash = (uint32_t)hash_key(text, 0);
     word->literal = (uint32_t)strcspn(word->text, "*?[\\");
     word->head = acl_head_of(slice_make(word->text, word->literal));
@@ -176,7 +171,7 @@ static void selectors_keep(struct acl_user *user, uint32_t count)
 struct acl_user *acl_user_new(struct slice name, const struct acl_reading *reading)
 {
     struct acl_user *user = mem_zalloc(sizeof(*user));
-    user->name = text_copy(name);
+    user->name = mem_string(name);
     user->references = 1;
     (void)selector_add(user, reading);
     return user;

@@ -10,42 +10,19 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-void reply_syntax_error(struct reply *reply)
-{
-    reply_error(reply, "ERR syntax error");
-}
-
-void reply_not_an_integer(struct reply *reply)
-{
-    reply_error(reply, "ERR value is not an integer or out of range");
-}
-
-bool admin_integer(struct command_ctx *ctx, uint32_t at, int64_t *out)
-{
-    ASSERT(at < ctx->argc);
-    if (!text_to_i64(ctx->argv[at], out)) {
-        reply_not_an_integer(ctx->reply);
-        return false;
-    }
-    return true;
-}
-
 bool admin_timeout(struct command_ctx *ctx, uint32_t at, uint64_t *out_ms)
 {
     ASSERT(at < ctx->argc);
     int64_t timeout_ms = 0;
     if (!text_to_i64(ctx->argv[at], &timeout_ms)) {
-        reply_error(ctx->reply, "ERR timeout is not an integer or out of range");
-        return false;
+        return args_refuse(ctx, "ERR timeout is not an integer or out of range");
     }
     if (timeout_ms < 0) {
-        reply_error(ctx->reply, "ERR timeout is negative");
-        return false;
+        return args_refuse(ctx, "ERR timeout is negative");
     }
     int64_t end_ms = 0;
     if (__builtin_add_overflow(timeout_ms, (int64_t)ctx->now_ms, &end_ms)) {
-        reply_error(ctx->reply, "ERR timeout is out of range");
-        return false;
+        return args_refuse(ctx, "ERR timeout is out of range");
     }
     *out_ms = (uint64_t)timeout_ms;
     return true;
@@ -61,11 +38,6 @@ bool admin_args_bounded(struct command_ctx *ctx)
     return true;
 }
 
-bool admin_word(const struct command_ctx *ctx, uint32_t at, const char *word)
-{
-    return at < ctx->argc && slice_equal_nocase(ctx->argv[at], word);
-}
-
 bool admin_client_text_ok(struct slice text)
 {
     for (size_t i = 0; i < text.size; i++) {
@@ -79,9 +51,8 @@ bool admin_client_text_ok(struct slice text)
 bool admin_client_name_check(struct command_ctx *ctx, struct slice name)
 {
     if (!admin_client_text_ok(name)) {
-        reply_error(ctx->reply,
-                    "ERR Client names cannot contain spaces, newlines or special characters.");
-        return false;
+        return args_refuse(
+            ctx, "ERR Client names cannot contain spaces, newlines or special characters.");
     }
     if (name.size > CLIENT_NAME_BYTES_MAX) {
         reply_errorf(ctx->reply, "ERR Client names cannot be longer than %d bytes.",
@@ -161,15 +132,6 @@ void admin_human_bytes(uint64_t bytes, char out[32])
         (void)snprintf(out, 32, "%" PRIu64 "B", bytes);
     } else {
         (void)snprintf(out, 32, "%.2f%c", value, units[unit]);
-    }
-}
-
-void admin_reply_snapshot(struct reply *reply, bool ok)
-{
-    if (ok) {
-        reply_ok(reply);
-    } else {
-        reply_error(reply, "ERR the snapshot failed; the server's log says why");
     }
 }
 

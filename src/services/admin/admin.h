@@ -7,6 +7,7 @@
 #pragma once
 
 #include "base/compiler.h"
+#include "command/args.h"
 #include "network/server/server.h"
 #include "services/admin/host.h"
 #include "services/table.h"
@@ -14,18 +15,12 @@
 /* The version of Redis whose replies minidb copies: libraries refuse servers they think too old. */
 #define REDIS_VERSION "7.2.4"
 
-void reply_syntax_error(struct reply *reply);
-void reply_not_an_integer(struct reply *reply);
-/* An integer argument; false when a reply has been written ("ERR value is not an integer ..."). */
-MUST_USE bool admin_integer(struct command_ctx *ctx, uint32_t at, int64_t *out);
 /* A timeout in milliseconds, with the error texts of Redis. */
 MUST_USE bool admin_timeout(struct command_ctx *ctx, uint32_t at, uint64_t *out_ms);
 /* False when there are so many arguments that the reply had no bound; an error has been written. */
 MUST_USE bool admin_args_bounded(struct command_ctx *ctx);
 /* An argument as it may be quoted in an error text: cut, for reply_errorf's "%.*s". */
 #define ADMIN_QUOTED(arg) (int)((arg).size > 128 ? 128 : (arg).size), (arg).data
-/* True for argv[at] being `word` in any case; false when there is no such argument. */
-bool admin_word(const struct command_ctx *ctx, uint32_t at, const char *word);
 
 /* What a client says of itself must fit into a line of CLIENT LIST: printable and no spaces. */
 bool admin_client_text_ok(struct slice text);
@@ -62,7 +57,5 @@ void admin_human_bytes(uint64_t bytes, char out[32]);
 /* "delay 100 ms, partition n2": the faults in force; nothing when there are none. */
 void admin_faults_text(struct host *host, struct buffer *out);
 
-/* Replies to what COMMAND_WAIT_SNAPSHOT and COMMAND_WAIT_SYNC had to wait for; called by the root
- * with the deferred reply. */
-void admin_reply_snapshot(struct reply *reply, bool ok);
+/* The deferred reply of COMMAND_WAIT_SYNC. */
 void admin_reply_sync(struct reply *reply, bool synced);

@@ -46,9 +46,8 @@ static bool ids_parse(struct command_ctx *ctx, uint32_t *at, struct client_condi
         condition->ids[condition->ids_count++] = id;
     }
     if (*at == first || !are_valid) {
-        reply_error(ctx->reply,
-                    is_list ? "ERR Invalid client ID" : "ERR client-id should be greater than 0");
-        return false;
+        return args_refuse(ctx, is_list ? "ERR Invalid client ID"
+                                        : "ERR client-id should be greater than 0");
     }
     return true;
 }
@@ -157,10 +156,10 @@ bool client_filter_parse(struct command_ctx *ctx, struct client_filter *filter)
             is_good = value_parse(ctx, &at, field, is_negated,
                                   is_negated ? &filter->unwanted[field] : &filter->wanted[field]);
         } else if (slice_equal_nocase(word, "skipme") &&
-                   (admin_word(ctx, at, "yes") || admin_word(ctx, at, "no"))) {
-            filter->skips_caller = admin_word(ctx, at++, "yes");
+                   (args_is(ctx, at, "yes") || args_is(ctx, at, "no"))) {
+            filter->skips_caller = args_is(ctx, at++, "yes");
         } else {
-            reply_syntax_error(ctx->reply);
+            (void)args_syntax_error(ctx);
             is_good = false;
         }
     }

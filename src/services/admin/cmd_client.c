@@ -77,9 +77,9 @@ void client_setinfo_command(struct command_ctx *ctx)
 {
     struct conn_info *info = conn_info(ctx->conn);
     struct buffer *field = NULL;
-    if (admin_word(ctx, 2, "lib-name")) {
+    if (args_is(ctx, 2, "lib-name")) {
         field = &info->settings.lib_name;
-    } else if (admin_word(ctx, 2, "lib-ver")) {
+    } else if (args_is(ctx, 2, "lib-ver")) {
         field = &info->settings.lib_version;
     }
     struct slice attribute = ctx->argv[2];
@@ -128,11 +128,11 @@ void client_maint_notifications_command(struct command_ctx *ctx)
     if (!parse_on_off(ctx, &is_on)) {
         return;
     }
-    if (ctx->argc != 3 && (ctx->argc != 5 || !admin_word(ctx, 3, "moving-endpoint-type"))) {
-        reply_syntax_error(ctx->reply);
-    } else if (ctx->argc == 5 && !admin_word(ctx, 4, "none") &&
-               !admin_word(ctx, 4, "internal-ip") && !admin_word(ctx, 4, "internal-fqdn") &&
-               !admin_word(ctx, 4, "external-ip") && !admin_word(ctx, 4, "external-fqdn")) {
+    if (ctx->argc != 3 && (ctx->argc != 5 || !args_is(ctx, 3, "moving-endpoint-type"))) {
+        (void)args_syntax_error(ctx);
+    } else if (ctx->argc == 5 && !args_is(ctx, 4, "none") && !args_is(ctx, 4, "internal-ip") &&
+               !args_is(ctx, 4, "internal-fqdn") && !args_is(ctx, 4, "external-ip") &&
+               !args_is(ctx, 4, "external-fqdn")) {
         reply_error(ctx->reply, "ERR moving-endpoint-type must be internal-ip, internal-fqdn, "
                                 "external-ip, external-fqdn or none");
     } else if (is_on && info->protocol != PROTOCOL_RESP3) {
@@ -141,7 +141,7 @@ void client_maint_notifications_command(struct command_ctx *ctx)
         /* node-redis would move to the database that it began with, whichever it selects later. */
         is_on = is_on && !(admin_client_uses(info, "node-redis") && info->settings.database != 0);
         info->moving = is_on ? CONN_MOVING_ASKED : CONN_MOVING_OFF;
-        info->wants_endpoint = !admin_word(ctx, 4, "none");
+        info->wants_endpoint = !args_is(ctx, 4, "none");
         reply_ok(ctx->reply);
     }
 }
@@ -150,12 +150,12 @@ void client_maint_notifications_command(struct command_ctx *ctx)
 void client_reply_command(struct command_ctx *ctx)
 {
     struct conn_info *info = conn_info(ctx->conn);
-    if (admin_word(ctx, 2, "on")) {
+    if (args_is(ctx, 2, "on")) {
         info->reply_mode = CONN_REPLY_ON;
-    } else if (admin_word(ctx, 2, "off")) {
+    } else if (args_is(ctx, 2, "off")) {
         info->reply_mode = CONN_REPLY_OFF;
-    } else if (!admin_word(ctx, 2, "skip")) {
-        reply_syntax_error(ctx->reply);
+    } else if (!args_is(ctx, 2, "skip")) {
+        (void)args_syntax_error(ctx);
         return;
     } else if (info->reply_mode != CONN_REPLY_OFF) {
         info->reply_mode = CONN_REPLY_SKIP_NEXT;
@@ -167,11 +167,11 @@ void client_reply_command(struct command_ctx *ctx)
 void client_pause_command(struct command_ctx *ctx)
 {
     if (ctx->argc > 4) {
-        reply_syntax_error(ctx->reply);
+        (void)args_syntax_error(ctx);
         return;
     }
-    bool writes_only = admin_word(ctx, 3, "write");
-    if (ctx->argc == 4 && !writes_only && !admin_word(ctx, 3, "all")) {
+    bool writes_only = args_is(ctx, 3, "write");
+    if (ctx->argc == 4 && !writes_only && !args_is(ctx, 3, "all")) {
         reply_error(ctx->reply, "ERR CLIENT PAUSE mode must be WRITE or ALL");
         return;
     }
@@ -198,13 +198,13 @@ void client_unblock_command(struct command_ctx *ctx)
 {
     int64_t id = 0;
     if (ctx->argc > 4) {
-        reply_syntax_error(ctx->reply);
-    } else if (ctx->argc == 4 && !admin_word(ctx, 3, "timeout") && !admin_word(ctx, 3, "error")) {
+        (void)args_syntax_error(ctx);
+    } else if (ctx->argc == 4 && !args_is(ctx, 3, "timeout") && !args_is(ctx, 3, "error")) {
         reply_error(ctx->reply, "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
-    } else if (admin_integer(ctx, 2, &id)) {
+    } else if (args_i64(ctx, 2, &id)) {
         struct conn *conn = server_find_conn(ctx->host->server, (uint64_t)id);
         struct conn_waiter *waiter = conn == NULL ? NULL : conn_info(conn)->waiter;
-        enum conn_interruption why = admin_word(ctx, 3, "error") ? CONN_UNBLOCKED : CONN_TIMED_OUT;
+        enum conn_interruption why = args_is(ctx, 3, "error") ? CONN_UNBLOCKED : CONN_TIMED_OUT;
         reply_integer(ctx->reply, waiter != NULL && waiter->interrupt(waiter, why));
     }
 }
@@ -286,10 +286,9 @@ static void append_clean(struct buffer *out, struct slice text)
 
 static bool parse_on_off(struct command_ctx *ctx, bool *out)
 {
-    bool is_on = admin_word(ctx, 2, "on");
-    if (!is_on && !admin_word(ctx, 2, "off")) {
-        reply_syntax_error(ctx->reply);
-        return false;
+    bool is_on = args_is(ctx, 2, "on");
+    if (!is_on && !args_is(ctx, 2, "off")) {
+        return args_refuse(ctx, SYNTAX_ERROR);
     }
     *out = is_on;
     return true;

@@ -131,7 +131,7 @@ void ring_command(struct command_ctx *ctx)
         return;
     }
     if (ctx->argc == 2 && (!text_to_i64(ctx->argv[1], &wanted) || wanted < 0)) {
-        reply_not_an_integer(reply);
+        reply_error(reply, "ERR value is not an integer or out of range");
         return;
     }
     uint32_t shown = wanted < points ? (uint32_t)wanted : points;
@@ -187,10 +187,10 @@ void failover_command(struct command_ctx *ctx)
     int32_t member = -1;
     char what[48] = "the cluster";
     if (ctx->argc > 2) {
-        reply_syntax_error(reply);
+        (void)args_syntax_error(ctx);
         return;
     }
-    if (admin_word(ctx, 1, "abort")) {
+    if (args_is(ctx, 1, "abort")) {
         reply_error(reply, "ERR No failover in progress.");
         return;
     }
@@ -247,7 +247,7 @@ static bool failover_target(struct command_ctx *ctx, uint32_t *out_partition, in
     struct host *host = ctx->host;
     int64_t number = 0;
     int32_t at = admin_member_find(host, ctx->argv[1]);
-    if (admin_word(ctx, 1, "meta")) {
+    if (args_is(ctx, 1, "meta")) {
         *out_partition = HOST_META;
     } else if (at >= 0) {
         *out_member = at;

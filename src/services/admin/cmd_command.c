@@ -137,21 +137,19 @@ static bool list_filter_parse(struct command_ctx *ctx, struct list_filter *out)
     if (ctx->argc == 2) {
         return true;
     }
-    if (ctx->argc != 5 || !admin_word(ctx, 2, "filterby")) {
-        reply_syntax_error(ctx->reply);
-        return false;
+    if (ctx->argc != 5 || !args_is(ctx, 2, "filterby")) {
+        return args_refuse(ctx, SYNTAX_ERROR);
     }
     out->pattern = ctx->argv[4];
-    if (admin_word(ctx, 3, "module")) {
+    if (args_is(ctx, 3, "module")) {
         out->kind = LIST_NONE;
-    } else if (admin_word(ctx, 3, "aclcat")) {
+    } else if (args_is(ctx, 3, "aclcat")) {
         bool known = acl_category_find(ctx->argv[4], &out->category);
         out->kind = known ? LIST_CATEGORY : LIST_NONE;
-    } else if (admin_word(ctx, 3, "pattern")) {
+    } else if (args_is(ctx, 3, "pattern")) {
         out->kind = LIST_PATTERN;
     } else {
-        reply_syntax_error(ctx->reply);
-        return false;
+        return args_refuse(ctx, SYNTAX_ERROR);
     }
     return true;
 }

@@ -40,7 +40,7 @@ void config_get_command(struct command_ctx *ctx)
     if (!admin_args_bounded(ctx)) {
         return;
     }
-    if (ctx->argc > 3 && admin_word(ctx, 2, "cluster")) {
+    if (ctx->argc > 3 && args_is(ctx, 2, "cluster")) {
         admin_settings_get(ctx);
         return;
     }
@@ -85,7 +85,7 @@ static bool options_set(struct command_ctx *ctx, const struct slice *pairs, uint
 static uint32_t events_find(const struct command_ctx *ctx, uint32_t *out_classes)
 {
     for (uint32_t i = 2; i + 1 < ctx->argc; i += 2) {
-        if (admin_word(ctx, i, "notify-keyspace-events")) {
+        if (args_is(ctx, i, "notify-keyspace-events")) {
             return event_classes_read(ctx->argv[i + 1], out_classes) ? i : 0;
         }
     }
@@ -149,13 +149,13 @@ static void passwords_set(struct command_ctx *ctx, struct slice hashes, bool set
 /* CONFIG SET [CLUSTER] name value [name value ...]: all or nothing. */
 void config_set_command(struct command_ctx *ctx)
 {
-    if (ctx->argc % 2 != 0 && admin_word(ctx, 2, "cluster")) {
+    if (ctx->argc % 2 != 0 && args_is(ctx, 2, "cluster")) {
         admin_settings_set(ctx);
         return;
     }
     bool has_one_password = command_has(ctx, FEATURE_ONE_PASSWORD);
     bool is_for_leader = ctx->conn == NULL && ctx->caller == NULL;
-    if (has_one_password && is_for_leader && ctx->argc == 4 && admin_word(ctx, 2, default_hashes)) {
+    if (has_one_password && is_for_leader && ctx->argc == 4 && args_is(ctx, 2, default_hashes)) {
         hashes_set(ctx, ctx->argv[3]);
         return;
     }
@@ -165,7 +165,7 @@ void config_set_command(struct command_ctx *ctx)
                      command_has(ctx, FEATURE_KEYSPACE_EVENTS);
     /* Another node's connection: its options are none of ours. */
     if (is_for_leader && !(is_shared && ctx->argc == 4)) {
-        reply_syntax_error(ctx->reply);
+        (void)args_syntax_error(ctx);
         return;
     }
     if (!config_set_check(ctx) ||
@@ -247,8 +247,7 @@ static uint32_t config_find(struct host *host, struct slice name)
 static bool config_set_check(struct command_ctx *ctx)
 {
     if (ctx->argc % 2 != 0) {
-        reply_syntax_error(ctx->reply);
-        return false;
+        return args_refuse(ctx, SYNTAX_ERROR);
     }
     for (uint32_t i = 2; i < ctx->argc; i += 2) {
         struct slice name = ctx->argv[i];

@@ -49,7 +49,7 @@ void auth_command(struct command_ctx *ctx)
 {
     const char *secret = ctx->host->acl->password;
     if (ctx->argc > 3) {
-        reply_syntax_error(ctx->reply);
+        (void)args_syntax_error(ctx);
         return;
     }
     if (ctx->argc == 2 && (secret == NULL || *secret == '\0') &&
@@ -96,7 +96,7 @@ void hello_command(struct command_ctx *ctx)
 void select_command(struct command_ctx *ctx)
 {
     int64_t database = 0;
-    if (!admin_integer(ctx, 1, &database)) {
+    if (!args_i64(ctx, 1, &database)) {
         return;
     }
     if (database < 0 || database >= DATABASES) {
@@ -186,20 +186,18 @@ static bool hello_parse(struct command_ctx *ctx, struct hello_options *out)
         return true;
     }
     if (!text_to_i64(ctx->argv[1], &out->version)) {
-        reply_error(ctx->reply, "ERR Protocol version is not an integer or out of range");
-        return false;
+        return args_refuse(ctx, "ERR Protocol version is not an integer or out of range");
     }
     if (out->version < 2 || out->version > 3) {
-        reply_error(ctx->reply, "NOPROTO unsupported protocol version");
-        return false;
+        return args_refuse(ctx, "NOPROTO unsupported protocol version");
     }
     for (uint32_t i = 2; i < ctx->argc; i++) {
         uint32_t more = ctx->argc - 1 - i;
-        if (more >= 2 && admin_word(ctx, i, "AUTH")) {
+        if (more >= 2 && args_is(ctx, i, "AUTH")) {
             out->has_auth = true;
             out->user = ctx->argv[++i];
             out->password = ctx->argv[++i];
-        } else if (more >= 1 && admin_word(ctx, i, "SETNAME")) {
+        } else if (more >= 1 && args_is(ctx, i, "SETNAME")) {
             out->has_name = true;
             out->name = ctx->argv[++i];
         } else {

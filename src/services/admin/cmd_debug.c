@@ -82,11 +82,11 @@ void debug_sleep_command(struct command_ctx *ctx)
  * version, its seal nor the partition's sums know of it. */
 static void corrupt_much(struct command_ctx *ctx, struct kv *kv, struct slice key)
 {
-    bool drops = admin_word(ctx, 3, "drop");
+    bool drops = args_is(ctx, 3, "drop");
     uint64_t hash = kv_hash(kv, key);
     const struct kv_entry *entry = kv_find(kv, key, hash, ctx->now_ms);
-    if (ctx->argc > 4 || !(drops || admin_word(ctx, 3, "cut"))) {
-        reply_syntax_error(ctx->reply);
+    if (ctx->argc > 4 || !(drops || args_is(ctx, 3, "cut"))) {
+        (void)args_syntax_error(ctx);
         return;
     }
     if (entry == NULL || (!drops && kv_entry_type(entry) != KV_STRING)) {
@@ -115,9 +115,9 @@ void debug_corrupt_command(struct command_ctx *ctx)
     struct slice key = ctx->argv[2];
     struct kv *kv = ctx->keyspace->partitions[keyspace_partition(ctx->keyspace, key)];
     enum kv_harm harm = KV_HARM_FLIP;
-    if (ctx->argc == 4 && admin_word(ctx, 3, "zero")) {
+    if (ctx->argc == 4 && args_is(ctx, 3, "zero")) {
         harm = KV_HARM_ZERO;
-    } else if (ctx->argc == 4 && admin_word(ctx, 3, "lose")) {
+    } else if (ctx->argc == 4 && args_is(ctx, 3, "lose")) {
         harm = KV_HARM_LOSE;
     }
     if (ctx->argc > 3 && harm == KV_HARM_FLIP) {
@@ -178,7 +178,7 @@ void debug_jmap_command(struct command_ctx *ctx)
 void debug_set_active_expire_command(struct command_ctx *ctx)
 {
     int64_t active = 0;
-    if (admin_integer(ctx, 2, &active)) {
+    if (args_i64(ctx, 2, &active)) {
         *ctx->host->is_expiry_active = active != 0;
         reply_ok(ctx->reply);
     }

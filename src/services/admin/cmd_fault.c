@@ -29,9 +29,8 @@ static const uint64_t NS_PER_S = 1000000000;
 static bool fault_begin(struct command_ctx *ctx)
 {
     if (ctx->host->faults == NULL) {
-        reply_error(ctx->reply,
-                    "ERR FAULT needs a node that was started with --chaos yes (nothing was done)");
-        return false;
+        return args_refuse(
+            ctx, "ERR FAULT needs a node that was started with --chaos yes (nothing was done)");
     }
     return true;
 }
@@ -40,14 +39,13 @@ static bool fault_begin(struct command_ctx *ctx)
 static bool duration_take(struct command_ctx *ctx, uint64_t *out_ns)
 {
     *out_ns = FOR_DEFAULT_S * NS_PER_S;
-    if (ctx->argc < 3 + ENDING_WORDS || !admin_word(ctx, ctx->argc - 2, "for")) {
+    if (ctx->argc < 3 + ENDING_WORDS || !args_is(ctx, ctx->argc - 2, "for")) {
         return true;
     }
     uint64_t ms = 0;
     if (!duration_parse(ctx->argv[ctx->argc - 1], DURATION_S, DURATION_MS, &ms) || ms == 0 ||
         ms > FOR_MAX_S * UINT64_C(1000)) {
-        reply_error(ctx->reply, "ERR FOR takes a duration up to 24h: 30s, 500ms, 5m, 1h");
-        return false;
+        return args_refuse(ctx, "ERR FOR takes a duration up to 24h: 30s, 500ms, 5m, 1h");
     }
     *out_ns = ms * (NS_PER_S / 1000);
     ctx->argc -= ENDING_WORDS;
@@ -59,7 +57,7 @@ static void fault_add(struct command_ctx *ctx, const struct fault *fault, uint32
                       uint64_t duration_ns)
 {
     if (ctx->argc != argc) {
-        reply_syntax_error(ctx->reply);
+        (void)args_syntax_error(ctx);
     } else if (!faults_add(ctx->host->faults, fault, duration_ns)) {
         reply_errorf(ctx->reply, "ERR there are %d faults already: FAULT CLEAR ends them",
                      (int)FAULTS_MAX);
@@ -83,10 +81,9 @@ static bool number_read(struct command_ctx *ctx, uint32_t at, int64_t min, int64
                         int64_t *out)
 {
     if (at >= ctx->argc) {
-        reply_syntax_error(ctx->reply);
-        return false;
+        return args_refuse(ctx, SYNTAX_ERROR);
     }
-    return admin_integer(ctx, at, out) && is_in_range(ctx, *out, min, max);
+    return args_i64(ctx, at, out) && is_in_range(ctx, *out, min, max);
 }
 
 /* Milliseconds, or a duration with its unit; either may have a minus sign. */
@@ -253,7 +250,7 @@ void fault_drop_command(struct command_ctx *ctx)
 static bool other_node(struct command_ctx *ctx, uint64_t *out)
 {
     struct host_member member = { .number = 0 };
-    if (!admin_word(ctx, 2, "all")) {
+    if (!args_is(ctx, 2, "all")) {
         int32_t at = admin_member_find(ctx->host, ctx->argv[2]);
         if (at < 0) {
             reply_errorf(ctx->reply, "ERR Unknown node %.*s", ADMIN_QUOTED(ctx->argv[2]));
@@ -273,8 +270,8 @@ void fault_partition_command(struct command_ctx *ctx)
     if (!fault_begin(ctx) || !duration_take(ctx, &duration_ns) || !other_node(ctx, &fault.node)) {
         return;
     }
-    bool is_in = admin_word(ctx, 3, "in");
-    bool is_out = admin_word(ctx, 3, "out");
+    bool is_in = args_is(ctx, 3, "in");
+    bool is_out = args_is(ctx, 3, "out");
     if (is_in || is_out) {
         fault.ways = is_in ? FAULT_IN : FAULT_OUT;
     }
@@ -300,16 +297,16 @@ void fault_disk_command(struct command_ctx *ctx)
     if (!fault_begin(ctx) || !duration_take(ctx, &duration_ns)) {
         return;
     }
-    if (admin_word(ctx, 2, "delay")) {
+    if (args_is(ctx, 2, "delay")) {
         if (ms_read(ctx, 3, 0, DELAY_MS_MAX, &delay_ms)) {
             struct fault fault = { .kind = FAULT_DISK_DELAY, .delay_ms = (uint32_t)delay_ms };
             fault_add(ctx, &fault, 4, duration_ns);
         }
         return;
     }
-    bool is_full = admin_word(ctx, 2, "full");
+    bool is_full = args_is(ctx, 2, "full");
     struct fault fault = { .kind = is_full ? FAULT_DISK_FULL : FAULT_DISK_ERROR };
-    fault_add(ctx, &fault, is_full || admin_word(ctx, 2, "error") ? 3 : 0, duration_ns);
+    fault_add(ctx, &fault, is_full || args_is(ctx, 2, "error") ? 3 : 0, duration_ns);
 }
 
 /* FAULT CLOCK ms */
@@ -361,7 +358,7 @@ void fault_corrupt_command(struct command_ctx *ctx)
     struct slice key = ctx->argv[2];
     struct kv *kv = ctx->keyspace->partitions[keyspace_partition(ctx->keyspace, key)];
     if (ctx->argc != 3) {
-        reply_syntax_error(ctx->reply);
+        (void)args_syntax_error(ctx);
     } else if (kv_corrupt(kv, key, kv_hash(kv, key), KV_HARM_FLIP)) {
         ctx->host->faults->corrupted++;
         reply_ok(ctx->reply);

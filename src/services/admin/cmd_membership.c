@@ -93,9 +93,9 @@ void cluster_drain_command(struct command_ctx *ctx)
 {
     struct host *host = ctx->host;
     struct buffer error = { 0 };
-    bool is_cancelled = admin_word(ctx, 3, "cancel");
+    bool is_cancelled = args_is(ctx, 3, "cancel");
     if (ctx->argc > 4 || (ctx->argc == 4 && !is_cancelled)) {
-        reply_syntax_error(ctx->reply);
+        (void)args_syntax_error(ctx);
         return;
     }
     int32_t at = is_decided_here(ctx) ? member_named(ctx) : -1;
@@ -143,11 +143,10 @@ void cluster_meet_command(struct command_ctx *ctx)
     int64_t port = 0;
     int64_t cluster_port = 0;
     if (ctx->argc > 5) {
-        reply_syntax_error(ctx->reply);
+        (void)args_syntax_error(ctx);
         return;
     }
-    if (!admin_integer(ctx, 3, &port) ||
-        (ctx->argc == 5 && !admin_integer(ctx, 4, &cluster_port))) {
+    if (!args_i64(ctx, 3, &port) || (ctx->argc == 5 && !args_i64(ctx, 4, &cluster_port))) {
         return;
     }
     cluster_port = ctx->argc == 5 ? cluster_port : port + CLUSTER_PORT_ABOVE;

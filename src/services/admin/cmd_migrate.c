@@ -50,7 +50,7 @@ void migrate_command(struct command_ctx *ctx)
     struct host_moves moves = { .running = 0 };
     struct host_move move;
     uint32_t count = 0;
-    if (ctx->argc != 2 || !admin_word(ctx, 1, "status")) {
+    if (ctx->argc != 2 || !args_is(ctx, 1, "status")) {
         reply_error(reply, "ERR only MIGRATE STATUS is supported; partitions move automatically");
         return;
     }

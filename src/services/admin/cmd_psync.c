@@ -12,12 +12,6 @@
 
 static const char no_integer[] = "ERR value is not an integer or out of range";
 
-static bool refuse(struct command_ctx *ctx, const char *error)
-{
-    reply_error(ctx->reply, error);
-    return false;
-}
-
 static bool take_filter(struct command_ctx *ctx, struct slice value,
                         struct conn_handshake *handshake)
 {
@@ -37,29 +31,29 @@ static bool take_option(struct command_ctx *ctx, uint32_t at, struct conn_handsh
 {
     struct slice value = ctx->argv[at + 1];
     uint64_t port = 0;
-    if (admin_word(ctx, at, "rdb-filter-only")) {
+    if (args_is(ctx, at, "rdb-filter-only")) {
         return take_filter(ctx, value, handshake);
     }
-    if (admin_word(ctx, at, "capa")) {
+    if (args_is(ctx, at, "capa")) {
         handshake->has_eof |= slice_equal_nocase(value, "eof");
         handshake->has_rdb_channel |= slice_equal_nocase(value, "rdb-channel-repl");
         handshake->has_lone_psync2 |= slice_equal_nocase(value, "psync2") && ctx->argc == 3;
-    } else if (admin_word(ctx, at, "rdb-only")) {
+    } else if (args_is(ctx, at, "rdb-only")) {
         handshake->is_rdb_only = slice_equal_nocase(value, "1");
-    } else if (admin_word(ctx, at, "listening-port")) {
+    } else if (args_is(ctx, at, "listening-port")) {
         if (!text_to_u64(value, &port) || port > UINT16_MAX) {
-            return refuse(ctx, no_integer);
+            return args_refuse(ctx, no_integer);
         }
         handshake->port = (uint16_t)port;
         handshake->has_port = true;
-    } else if (admin_word(ctx, at, "version")) {
+    } else if (args_is(ctx, at, "version")) {
         if (value.size >= sizeof(handshake->version)) {
-            return refuse(ctx, "ERR invalid version; expected one like 9.1.0");
+            return args_refuse(ctx, "ERR invalid version; expected one like 9.1.0");
         }
         memcpy(handshake->version, value.data, value.size);
         handshake->version[value.size] = '\0';
-    } else if (!admin_word(ctx, at, "ip-address") && !admin_word(ctx, at, "rdb-no-compress") &&
-               !admin_word(ctx, at, "rdb-no-checksum")) {
+    } else if (!args_is(ctx, at, "ip-address") && !args_is(ctx, at, "rdb-no-compress") &&
+               !args_is(ctx, at, "rdb-no-checksum")) {
         reply_errorf(ctx->reply, "ERR Unrecognized REPLCONF option: %.*s",
                      ADMIN_QUOTED(ctx->argv[at]));
         return false;
@@ -81,7 +75,7 @@ void replconf_command(struct command_ctx *ctx)
         return;
     }
     for (uint32_t i = 1; i < ctx->argc; i += 2) {
-        if (admin_word(ctx, i, "ack") || admin_word(ctx, i, "getack")) {
+        if (args_is(ctx, i, "ack") || args_is(ctx, i, "getack")) {
             if (is_resp(ctx) && conn_info(ctx->conn)->reply_mode == CONN_REPLY_ON) {
                 conn_info(ctx->conn)->reply_mode = CONN_REPLY_SKIP;
             }
@@ -100,18 +94,19 @@ static bool may_open(struct command_ctx *ctx, bool is_psync)
         is_resp(ctx) && ctx->reply->gaps_left > 0 ? &conn_info(ctx->conn)->handshake : NULL;
     if (handshake == NULL ||
         !(handshake->has_eof || handshake->has_port || handshake->is_rdb_only)) {
-        return refuse(ctx,
-                      "ERR minidb takes no replicas without REPLCONF capa eof or listening-port, "
-                      "on a RESP connection of their own");
+        return args_refuse(
+            ctx, "ERR minidb takes no replicas without REPLCONF capa eof or listening-port, "
+                 "on a RESP connection of their own");
     }
     if (!handshake->has_eof && !handshake->is_rdb_only && !command_has(ctx, FEATURE_SIZED_COPIES)) {
-        return refuse(ctx, "ERR minidb takes no replicas without REPLCONF capa eof before cluster "
+        return args_refuse(ctx,
+                           "ERR minidb takes no replicas without REPLCONF capa eof before cluster "
                            "version 0.5");
     }
     /* That is the handshake of `minidb-cli import --follow`, which would compare its offset with
      * master_repl_offset.  It follows keyspace events when it is refused. */
     if (is_psync && handshake->has_lone_psync2 && !handshake->has_port) {
-        return refuse(ctx, "ERR PSYNC needs REPLCONF listening-port first");
+        return args_refuse(ctx, "ERR PSYNC needs REPLCONF listening-port first");
     }
     return handshake->is_rdb_only || !command_lacks(ctx, FEATURE_PSYNC);
 }

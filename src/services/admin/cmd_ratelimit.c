@@ -49,7 +49,7 @@ void ratelimit_command(struct command_ctx *ctx)
         return;
     }
     for (uint32_t i = 0; ctx->argc == 3 && i < ARRAY_COUNT(limits); i++) {
-        if (admin_word(ctx, 1, limits[i].word)) {
+        if (args_is(ctx, 1, limits[i].word)) {
             struct slice pair[] = { slice_from(limits[i].option), ctx->argv[2] };
             struct buffer error = { 0 };
             if (ctx->host->options.set(ctx->host, pair, 2, &error) < 0) {
@@ -62,5 +62,5 @@ void ratelimit_command(struct command_ctx *ctx)
             return;
         }
     }
-    reply_syntax_error(ctx->reply);
+    (void)args_syntax_error(ctx);
 }

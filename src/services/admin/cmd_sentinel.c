@@ -143,8 +143,7 @@ static bool is_ours(const struct command_ctx *ctx)
 static bool view_of_named(struct command_ctx *ctx, struct view *view)
 {
     if (!is_ours(ctx)) {
-        reply_error(ctx->reply, "ERR No such master with that name");
-        return false;
+        return args_refuse(ctx, "ERR No such master with that name");
     }
     view_take(ctx, view);
     return true;

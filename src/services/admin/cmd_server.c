@@ -47,14 +47,14 @@ void save_command(struct command_ctx *ctx)
 /* BGSAVE [SCHEDULE], SNAPSHOT */
 void bgsave_command(struct command_ctx *ctx)
 {
-    if (ctx->argc == 2 && admin_word(ctx, 1, "cancel")) {
+    if (ctx->argc == 2 && args_is(ctx, 1, "cancel")) {
         struct host_facts facts = host_facts(ctx->host);
         reply_error(ctx->reply,
                     facts.snapshot_running
                         ? "ERR a snapshot cannot be cancelled: log compaction needs it"
                         : "ERR Background saving is currently not in progress or scheduled");
-    } else if (ctx->argc > 2 || (ctx->argc == 2 && !admin_word(ctx, 1, "schedule"))) {
-        reply_syntax_error(ctx->reply);
+    } else if (ctx->argc > 2 || (ctx->argc == 2 && !args_is(ctx, 1, "schedule"))) {
+        (void)args_syntax_error(ctx);
     } else if (snapshot_begin(ctx, "ERR Background save already in progress")) {
         reply_status(ctx->reply, "Background saving started");
     }
@@ -89,19 +89,19 @@ void shutdown_command(struct command_ctx *ctx)
     enum host_shutdown how = HOST_SHUTDOWN_DEFAULT;
     bool abort = false;
     for (uint32_t i = 1; i < ctx->argc; i++) {
-        if (admin_word(ctx, i, "nosave") && how != HOST_SHUTDOWN_SAVE) {
+        if (args_is(ctx, i, "nosave") && how != HOST_SHUTDOWN_SAVE) {
             how = HOST_SHUTDOWN_NOSAVE;
-        } else if (admin_word(ctx, i, "save") && how != HOST_SHUTDOWN_NOSAVE) {
+        } else if (args_is(ctx, i, "save") && how != HOST_SHUTDOWN_NOSAVE) {
             how = HOST_SHUTDOWN_SAVE;
-        } else if (admin_word(ctx, i, "abort")) {
+        } else if (args_is(ctx, i, "abort")) {
             abort = true;
-        } else if (!admin_word(ctx, i, "force") && !admin_word(ctx, i, "now")) {
-            reply_syntax_error(ctx->reply);
+        } else if (!args_is(ctx, i, "force") && !args_is(ctx, i, "now")) {
+            (void)args_syntax_error(ctx);
             return;
         }
     }
     if (abort && ctx->argc > 2) {
-        reply_syntax_error(ctx->reply);
+        (void)args_syntax_error(ctx);
     } else if (abort) {
         reply_error(ctx->reply, "ERR No shutdown in progress.");
     } else if (ctx->host->shutdown(ctx->host, how) < 0) {
@@ -127,7 +127,7 @@ void wait_command(struct command_ctx *ctx)
 {
     int64_t replicas = 0;
     uint64_t timeout_ms = 0;
-    if (!admin_integer(ctx, 1, &replicas) || !admin_timeout(ctx, 2, &timeout_ms)) {
+    if (!args_i64(ctx, 1, &replicas) || !admin_timeout(ctx, 2, &timeout_ms)) {
         return;
     }
     if (host_member_count(ctx->host) < 2) {
@@ -179,7 +179,7 @@ void waitaof_command(struct command_ctx *ctx)
 void replicaof_command(struct command_ctx *ctx)
 {
     int64_t port = 0;
-    if (admin_word(ctx, 1, "no") && admin_word(ctx, 2, "one")) {
+    if (args_is(ctx, 1, "no") && args_is(ctx, 2, "one")) {
         if (standby_here(ctx->host->keyspace).state == STANDBY_NONE) {
             reply_ok(ctx->reply);
         } else {

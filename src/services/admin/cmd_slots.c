@@ -371,7 +371,7 @@ void cluster_countkeysinslot_command(struct command_ctx *ctx)
     struct slot_walk walk;
     int64_t slot = 0;
     uint64_t count = 0;
-    if (!is_on_slot_port(ctx) || !admin_integer(ctx, 2, &slot)) {
+    if (!is_on_slot_port(ctx) || !args_i64(ctx, 2, &slot)) {
         return;
     }
     if (slot < 0 || slot >= SLOTS) {
@@ -393,7 +393,7 @@ void cluster_getkeysinslot_command(struct command_ctx *ctx)
     struct slot_walk walk;
     int64_t slot = 0;
     int64_t wanted = 0;
-    if (!is_on_slot_port(ctx) || !admin_integer(ctx, 2, &slot) || !admin_integer(ctx, 3, &wanted)) {
+    if (!is_on_slot_port(ctx) || !args_i64(ctx, 2, &slot) || !args_i64(ctx, 3, &wanted)) {
         return;
     }
     if (slot < 0 || slot >= SLOTS || wanted < 0) {

@@ -64,8 +64,8 @@ void verify_command(struct command_ctx *ctx)
 void repair_command(struct command_ctx *ctx)
 {
     struct verify_request request = { .partition = VERIFY_ALL };
-    if (ctx->argc == 3 || ctx->argc > 4 || (ctx->argc == 4 && !admin_word(ctx, 2, "from"))) {
-        reply_syntax_error(ctx->reply);
+    if (ctx->argc == 3 || ctx->argc > 4 || (ctx->argc == 4 && !args_is(ctx, 2, "from"))) {
+        (void)args_syntax_error(ctx);
     } else if ((ctx->argc == 1 || read_partition(ctx, 1, &request.partition)) &&
                (ctx->argc < 4 || read_node(ctx, 3, &request.trusted))) {
         ask(ctx, &request);

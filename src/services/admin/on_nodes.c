@@ -25,7 +25,8 @@ static bool reads_clause(const struct command *command)
            strcmp(group, "server") == 0 || strcmp(group, "cluster") == 0;
 }
 
-uint32_t on_clause_at(const struct command *command, uint32_t argc, const struct slice *argv)
+/* The position of the clause; 0: the request has none. */
+static uint32_t on_clause_at(const struct command *command, uint32_t argc, const struct slice *argv)
 {
     uint32_t at = command_on_at(command, argc, argv);
     if (at == 0) {
@@ -97,8 +98,7 @@ bool on_applies(struct host *host, const struct command *command, uint32_t argc,
 static bool target_find(struct command_ctx *ctx, struct slice name, struct on_plan *plan)
 {
     if (is_loading(ctx->host)) {
-        reply_error(ctx->reply, "LOADING minidb is loading the dataset in memory");
-        return false;
+        return args_refuse(ctx, "LOADING minidb is loading the dataset in memory");
     }
     plan->target = ON_ALL;
     if (!slice_equal_nocase(name, "all")) {
@@ -129,9 +129,8 @@ bool on_plan(struct command_ctx *ctx, struct on_plan *out)
                      command->full_name);
         return false;
     }
-    if (command->run == config_set_command && admin_word(ctx, 2, "cluster")) {
-        reply_error(ctx->reply, "ERR CONFIG SET CLUSTER does not take ON: it is for all nodes");
-        return false;
+    if (command->run == config_set_command && args_is(ctx, 2, "cluster")) {
+        return args_refuse(ctx, "ERR CONFIG SET CLUSTER does not take ON: it is for all nodes");
     }
     uint32_t at = on_clause_at(command, ctx->argc, ctx->argv);
     if (at != 0) {
@@ -141,8 +140,7 @@ bool on_plan(struct command_ctx *ctx, struct on_plan *out)
         clause_remove(ctx, at);
     }
     if (on_is_named(command, ctx->argc, ctx->argv)) {
-        reply_error(ctx->reply, "ERR ON takes one node or ALL, at the end of the command");
-        return false;
+        return args_refuse(ctx, "ERR ON takes one node or ALL, at the end of the command");
     }
     return true;
 }

@@ -11,8 +11,6 @@
 
 #include "command/command.h"
 
-/* The position of the clause; 0: the request has none. */
-uint32_t on_clause_at(const struct command *command, uint32_t argc, const struct slice *argv);
 /* Whether the request has the clause, or an ON in the wrong place that its command would skip. */
 bool on_is_named(const struct command *command, uint32_t argc, const struct slice *argv);
 /* Whether a client's request needs on_plan: it names ON, or an option sends it to all nodes. */

@@ -124,12 +124,8 @@ void catalog_attach(struct catalog_attaching *to, const struct call *call,
     (void)database_catalog_key(bytes, revision != NULL);
     memcpy(bytes + SHA_AT, found->sha, CATALOG_SHA_DIGITS);
     store_u32(bytes + SIZE_AT, (uint32_t)name.size);
-    if (name.size > 0) {
-        memcpy(bytes + NAME_AT, name.data, name.size);
-    }
-    if (code.size > 0) {
-        memcpy(bytes + NAME_AT + name.size, code.data, code.size);
-    }
+    slice_copy(bytes + NAME_AT, name);
+    slice_copy(bytes + NAME_AT + name.size, code);
     if (revision != NULL) {
         store_u64(bytes + size - sizeof(*revision), *revision);
     }

@@ -118,9 +118,7 @@ static struct copy_entry *entry_put(struct catalog_copy *copy, char of, struct s
         entry = mem_zalloc(sizeof(*entry) + 1 + name.size + value.size);
         entry->key = key_make(entry->bytes, of, name);
         entry->value = slice_make(entry->bytes + entry->key.size, value.size);
-        if (value.size > 0) {
-            memcpy(entry->bytes + entry->key.size, value.data, value.size);
-        }
+        slice_copy(entry->bytes + entry->key.size, value);
         list_push(bucket_of(copy, entry->key), &entry->in_bucket);
         shelve(copy, entry);
     }

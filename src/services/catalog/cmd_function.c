@@ -320,9 +320,8 @@ static bool policy_read(struct command_ctx *ctx, enum policy *out)
     } else if (args_is(ctx, 3, "flush")) {
         *out = POLICY_FLUSH;
     } else {
-        reply_error(ctx->reply, "ERR Wrong restore policy given, value should be either FLUSH, "
+        return args_refuse(ctx, "ERR Wrong restore policy given, value should be either FLUSH, "
                                 "APPEND or REPLACE.");
-        return false;
     }
     return true;
 }

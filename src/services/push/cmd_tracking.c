@@ -22,13 +22,6 @@ static struct subscriber *tracker_of(const struct command_ctx *ctx)
     return tracking_is_on(subscriber) ? subscriber : NULL;
 }
 
-/* Writes the error; returns false. */
-static bool refuse(struct command_ctx *ctx, const char *message)
-{
-    reply_error(ctx->reply, message);
-    return false;
-}
-
 /* ── CLIENT TRACKING ─────────────────────────────────────────────────────────────────────────── */
 
 static bool refuse_prefixes(struct command_ctx *ctx)
@@ -44,9 +37,9 @@ static bool redirect_parse(struct command_ctx *ctx, uint32_t at, struct tracking
 {
     int64_t id = 0;
     if (out->redirect != NULL || out->redirect_node != 0) {
-        return refuse(ctx, "ERR A client can only redirect to a single other client");
+        return args_refuse(ctx, "ERR A client can only redirect to a single other client");
     }
-    if (!admin_integer(ctx, at, &id)) {
+    if (!args_i64(ctx, at, &id)) {
         return false;
     }
     out->redirect = server_find_conn(ctx->host->server, (uint64_t)id);
@@ -56,33 +49,33 @@ static bool redirect_parse(struct command_ctx *ctx, uint32_t at, struct tracking
         out->redirect_node = router->node_of_client(router, (uint64_t)id);
     }
     return out->redirect != NULL || out->redirect_node != 0 ||
-           refuse(ctx, "ERR The client ID you want redirect to does not exist");
+           args_refuse(ctx, "ERR The client ID you want redirect to does not exist");
 }
 
 static bool options_parse(struct command_ctx *ctx, struct tracking_options *out)
 {
     for (uint32_t i = 3; i < ctx->argc; i++) {
         bool has_value = i + 1 < ctx->argc;
-        if (has_value && admin_word(ctx, i, "redirect")) {
+        if (has_value && args_is(ctx, i, "redirect")) {
             if (!redirect_parse(ctx, ++i, out)) {
                 return false;
             }
-        } else if (has_value && admin_word(ctx, i, "prefix")) {
+        } else if (has_value && args_is(ctx, i, "prefix")) {
             if (out->prefixes_count == TRACKING_PREFIXES_MAX ||
                 ctx->argv[++i].size > KEY_BYTES_MAX) {
                 return refuse_prefixes(ctx);
             }
             out->prefixes[out->prefixes_count++] = ctx->argv[i];
-        } else if (admin_word(ctx, i, "bcast")) {
+        } else if (args_is(ctx, i, "bcast")) {
             out->flags |= TRACKING_BCAST;
-        } else if (admin_word(ctx, i, "optin")) {
+        } else if (args_is(ctx, i, "optin")) {
             out->flags |= TRACKING_OPTIN;
-        } else if (admin_word(ctx, i, "optout")) {
+        } else if (args_is(ctx, i, "optout")) {
             out->flags |= TRACKING_OPTOUT;
-        } else if (admin_word(ctx, i, "noloop")) {
+        } else if (args_is(ctx, i, "noloop")) {
             out->flags |= TRACKING_NOLOOP;
         } else {
-            return refuse(ctx, "ERR syntax error");
+            return args_refuse(ctx, "ERR syntax error");
         }
     }
     return true;
@@ -95,20 +88,22 @@ static bool modes_agree(struct command_ctx *ctx, const struct tracking_options *
     uint32_t flags = options->flags;
     uint32_t before = tracker != NULL ? tracker->tracking : flags;
     if ((flags & TRACKING_BCAST) == 0 && options->prefixes_count > 0) {
-        return refuse(ctx, "ERR PREFIX option requires BCAST mode to be enabled");
+        return args_refuse(ctx, "ERR PREFIX option requires BCAST mode to be enabled");
     }
     if (((flags ^ before) & TRACKING_BCAST) != 0) {
-        return refuse(ctx, "ERR You can't switch BCAST mode on/off before disabling tracking for "
+        return args_refuse(ctx,
+                           "ERR You can't switch BCAST mode on/off before disabling tracking for "
                            "this client, and then re-enabling it with a different mode.");
     }
     if ((flags & TRACKING_BCAST) != 0 && (flags & opt) != 0) {
-        return refuse(ctx, "ERR OPTIN and OPTOUT are not compatible with BCAST");
+        return args_refuse(ctx, "ERR OPTIN and OPTOUT are not compatible with BCAST");
     }
     if ((flags & opt) == opt) {
-        return refuse(ctx, "ERR You can't specify both OPTIN mode and OPTOUT mode");
+        return args_refuse(ctx, "ERR You can't specify both OPTIN mode and OPTOUT mode");
     }
     if (((flags | before) & opt) == opt) {
-        return refuse(ctx, "ERR You can't switch OPTIN/OPTOUT mode before disabling tracking for "
+        return args_refuse(ctx,
+                           "ERR You can't switch OPTIN/OPTOUT mode before disabling tracking for "
                            "this client, and then re-enabling it with a different mode.");
     }
     return true;
@@ -194,7 +189,7 @@ void client_tracking_command(struct command_ctx *ctx)
     if (!options_parse(ctx, &options)) {
         return;
     }
-    if (admin_word(ctx, 2, "off")) {
+    if (args_is(ctx, 2, "off")) {
         struct subscriber *tracker = tracker_of(ctx);
         if (tracker != NULL) {
             note_change(tracker);
@@ -202,8 +197,8 @@ void client_tracking_command(struct command_ctx *ctx)
             push_settle(tracker);
         }
         reply_ok(ctx->reply);
-    } else if (!admin_word(ctx, 2, "on")) {
-        reply_syntax_error(ctx->reply);
+    } else if (!args_is(ctx, 2, "on")) {
+        (void)args_syntax_error(ctx);
     } else if (!command_lacks(ctx, FEATURE_PUSH_FRAME) && modes_agree(ctx, &options) &&
                prefixes_fit(ctx, &options)) {
         tracking_begin(ctx, &options);
@@ -216,12 +211,12 @@ void client_tracking_command(struct command_ctx *ctx)
 void client_caching_command(struct command_ctx *ctx)
 {
     struct subscriber *tracker = tracker_of(ctx);
-    bool is_yes = admin_word(ctx, 2, "yes");
+    bool is_yes = args_is(ctx, 2, "yes");
     if (tracker == NULL) {
         reply_error(ctx->reply, "ERR CLIENT CACHING can be called only when the client is in "
                                 "tracking mode with OPTIN or OPTOUT mode enabled");
-    } else if (!is_yes && !admin_word(ctx, 2, "no")) {
-        reply_syntax_error(ctx->reply);
+    } else if (!is_yes && !args_is(ctx, 2, "no")) {
+        (void)args_syntax_error(ctx);
     } else if ((tracker->tracking & (is_yes ? TRACKING_OPTIN : TRACKING_OPTOUT)) == 0) {
         reply_errorf(ctx->reply,
                      "ERR CLIENT CACHING %s is only valid when tracking is enabled in %s mode.",

@@ -121,9 +121,7 @@ struct topic *topics_get(struct topics *topics, enum topic_kind kind, struct sli
     topic->node.hash = name_hash(topics, kind, name);
     topic->kind = kind;
     topic->size = (uint32_t)name.size;
-    if (name.size > 0) {
-        memcpy(topic->name, name.data, name.size);
-    }
+    slice_copy(topic->name, name);
     list_init(&topic->subscriptions);
     list_init(&topic->of_changed);
     list_push(&topics->of_kind[kind], &topic->of_kind);

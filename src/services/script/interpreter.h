@@ -214,8 +214,6 @@ void script_stop_soon(lua_State *lua);
 void sandbox_open(lua_State *lua);
 /* Chooses what is behind _G: SLOT_GLOBALS or SLOT_LOADING_GLOBALS. */
 void sandbox_show(lua_State *lua, enum script_slot globals);
-/* Replaces the table on top by one through which it can only be read. */
-void sandbox_freeze(lua_State *lua);
 /* From now on reading what the table on top lacks is an error. */
 void sandbox_make_strict(lua_State *lua);
 

@@ -54,7 +54,8 @@ static void make_proxy(lua_State *lua)
     lua_pop(lua, 1);
 }
 
-void sandbox_freeze(lua_State *lua)
+/* Replaces the table on top by one through which it can only be read. */
+static void sandbox_freeze(lua_State *lua)
 {
     lua_pushboolean(lua, false);
     lua_insert(lua, -2);

@@ -53,8 +53,7 @@ static bool option_read(struct command_ctx *ctx, uint32_t at, const char *word, 
 {
     *out = ctx->argc == at + 1 && slice_equal_nocase(ctx->argv[at], word);
     if (ctx->argc > at && !*out) {
-        (void)args_syntax_error(ctx);
-        return false;
+        return args_refuse(ctx, SYNTAX_ERROR);
     }
     return true;
 }
@@ -117,8 +116,7 @@ bool standby_advance(struct command_ctx *ctx)
     struct standby_record last;
     struct standby_record next = { .state = standby_state_find(ctx->argv[4]) };
     if (next.state == STANDBY_NONE || !position_read(ctx->argv[5], &next.position)) {
-        (void)args_syntax_error(ctx);
-        return false;
+        return args_refuse(ctx, SYNTAX_ERROR);
     }
     if (!number_read(ctx, 2, &next.applier) || !number_read(ctx, 3, &next.sequence) ||
         !number_read(ctx, 6, &next.offset) || !number_read(ctx, 7, &next.time_ms) ||
@@ -126,16 +124,14 @@ bool standby_advance(struct command_ctx *ctx)
         return false;
     }
     if (next.applier != last.applier) {
-        reply_error(ctx->reply, "ERR another applier has taken over this standby");
-        return false;
+        return args_refuse(ctx, "ERR another applier has taken over this standby");
     }
     if (next.sequence == last.sequence) {
         reply_ok(ctx->reply); /* a repetition */
         return false;
     }
     if (next.sequence != last.sequence + 1) {
-        reply_error(ctx->reply, "ERR these changes do not follow the standby's position");
-        return false;
+        return args_refuse(ctx, "ERR these changes do not follow the standby's position");
     }
     next.is_move = last.is_move;
     record_put(ctx, &next, stride_of(ctx->keyspace, &last, &next));

@@ -186,10 +186,10 @@ static bool section_wanted(const struct command_ctx *ctx, uint32_t section)
     }
     uint32_t when = ctx->argc == 1 ? INFO_DEFAULT : 0;
     for (uint32_t i = 1; i < ctx->argc; i++) {
-        when |= admin_word(ctx, i, "default") ? INFO_DEFAULT : 0;
-        when |= admin_word(ctx, i, "all") ? INFO_ALL : 0;
-        when |= admin_word(ctx, i, "everything") ? INFO_EVERYTHING : 0;
-        if (admin_word(ctx, i, info_sections[section].name)) {
+        when |= args_is(ctx, i, "default") ? INFO_DEFAULT : 0;
+        when |= args_is(ctx, i, "all") ? INFO_ALL : 0;
+        when |= args_is(ctx, i, "everything") ? INFO_EVERYTHING : 0;
+        if (args_is(ctx, i, info_sections[section].name)) {
             return true;
         }
     }

@@ -14,15 +14,15 @@ void memory_usage_command(struct command_ctx *ctx)
 {
     for (uint32_t i = 3; i < ctx->argc; i += 2) {
         int64_t samples = 0;
-        if (i + 1 == ctx->argc || !admin_word(ctx, i, "samples")) {
-            reply_syntax_error(ctx->reply);
+        if (i + 1 == ctx->argc || !args_is(ctx, i, "samples")) {
+            (void)args_syntax_error(ctx);
             return;
         }
-        if (!admin_integer(ctx, i + 1, &samples)) {
+        if (!args_i64(ctx, i + 1, &samples)) {
             return;
         }
         if (samples < 0) {
-            reply_syntax_error(ctx->reply);
+            (void)args_syntax_error(ctx);
             return;
         }
     }

@@ -14,7 +14,7 @@ static void entries_reply(struct command_ctx *ctx,
     const struct slowlog *log = &ctx->host->meter->slowlog;
     int64_t wanted = 10;
     if (ctx->argc > 3) {
-        reply_syntax_error(ctx->reply);
+        (void)args_syntax_error(ctx);
         return;
     }
     if (ctx->argc == 3 && (!text_to_i64(ctx->argv[2], &wanted) || wanted < -1)) {

@@ -143,7 +143,7 @@ COLD static void reply_aborted(struct reply *reply, bool is_bundle, uint32_t num
     if (is_bundle) {
         buffer_printf(&why, BUNDLE_UNDONE "%u ", number);
     } else {
-        buffer_append_text(&why, EXEC_ABORTED);
+        buffer_append_text(&why, EXEC_DISCARDED);
     }
     buffer_append_slice(&why, reply_error_text(reply));
     reply_retract(reply);

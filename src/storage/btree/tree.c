@@ -36,7 +36,8 @@ void tree_node_free(struct tree_heap *heap, struct tree_node *node)
     mem_free_sized(node, node->size);
 }
 
-void tree_node_drop(struct tree_heap *heap, struct tree_node *node)
+/* One reference less; without any left the node becomes trash. */
+static void tree_node_drop(struct tree_heap *heap, struct tree_node *node)
 {
     ASSERT(node->refs > 0);
     node->refs -= 1;

@@ -123,12 +123,8 @@ static inline void leaf_write(struct tree_leaf *leaf, uint32_t at, uint32_t offs
 {
     size_t size = item->key.size + item->value.size;
     char *key = (char *)leaf + leaf_data(leaf, offset) - leaf_item_bytes(item);
-    if (item->key.size > 0) {
-        memcpy(key, item->key.data, item->key.size);
-    }
-    if (item->value.size > 0) {
-        memcpy(key + item->key.size, item->value.data, item->value.size);
-    }
+    slice_copy(key, item->key);
+    slice_copy(key + item->key.size, item->value);
     if (leaf->node.widths[LEAF_ORDERS] != 0) {
         store_u64(leaf->columns + (size_t)at * 8, item->order);
     }

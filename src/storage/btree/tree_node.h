@@ -49,8 +49,6 @@ struct tree_sums tree_node_sums(const struct tree_node *node);
 struct tree_node *tree_node_new(struct tree_heap *heap, size_t size, unsigned level);
 /* Frees the node itself, not what is below it. */
 void tree_node_free(struct tree_heap *heap, struct tree_node *node);
-/* One reference less; without any left the node becomes trash. */
-void tree_node_drop(struct tree_heap *heap, struct tree_node *node);
 
 static inline void tree_node_ref(struct tree_node *node)
 {

@@ -184,9 +184,7 @@ static void plan_write(const struct kv_entry_plan *plan, struct kv_entry *entry)
         at += plan->key.size;
     }
     if (form != 3) {
-        if (plan->text.size > 0) {
-            memcpy(at, plan->text.data, plan->text.size);
-        }
+        slice_copy(at, plan->text);
         return;
     }
     uint64_t word = plan->word;
@@ -225,9 +223,7 @@ bool kv_entry_patch(struct kv_entry *entry, const struct kv_entry_plan *plan, ui
     uint16_t text_size = (uint16_t)plan->text.size;
     memcpy(at, &text_size, (size_t)1 << form);
     at += ((size_t)1 << form) + plan->key.size;
-    if (plan->text.size > 0) {
-        memcpy(at, plan->text.data, plan->text.size);
-    }
+    slice_copy(at, plan->text);
     kv_entry_seal(entry, plan->flaw);
     *text_bytes += plan->text.size - old_text_size;
     return true;

@@ -43,7 +43,6 @@ struct kv_view {
 
 static bool view_needs(const struct kv_view *view, struct slice key, uint64_t hash);
 static void view_keep(struct kv_view *view, uint64_t hash, struct kv_entry *entry);
-static struct kv_entry *entry_copy(const struct kv_entry *entry);
 static struct kv_entry *tombstone_new(struct slice key);
 
 static void view_seat(struct kv_view *view);
@@ -125,7 +124,7 @@ bool kv_view_rewind(struct kv_view *view)
 void kv_view_part_begin(struct kv_view *view, const struct kv_entry *entry)
 {
     ASSERT(view->part == NULL);
-    view->part = entry_copy(entry);
+    view->part = kv_entry_share(entry);
     view->part_rank = 0;
 }
 
@@ -203,7 +202,7 @@ bool kv_views_keep(struct kv *kv, struct slice key, uint64_t hash, struct kv_ent
         if (old == NULL) {
             entry = tombstone_new(key);
         } else if (is_taken) {
-            entry = entry_copy(old);
+            entry = kv_entry_share(old);
         } else {
             is_taken = true;
         }
@@ -231,13 +230,6 @@ static void view_keep(struct kv_view *view, uint64_t hash, struct kv_entry *entr
     kv_table_insert(&view->kept, hash, entry);
     view->kept_bytes += kept_size(entry);
     kv_count_entry(view->kv, kv_entry_memory(entry));
-}
-
-static struct kv_entry *entry_copy(const struct kv_entry *entry)
-{
-    struct kv_entry_plan plan;
-    kv_entry_plan_from(&plan, entry, kv_entry_expiry(entry), kv_entry_version(entry));
-    return kv_entry_new(&plan);
 }
 
 static struct kv_entry *tombstone_new(struct slice key)

@@ -194,9 +194,7 @@ static void answer_keep(struct clients *clients, struct client *client, struct s
         client->memory = mem_alloc(answer.size);
         to = client->memory;
     }
-    if (answer.size > 0) {
-        memcpy(to, answer.data, answer.size);
-    }
+    slice_copy(to, answer);
 }
 
 static struct slice answer_of(const struct client *client)

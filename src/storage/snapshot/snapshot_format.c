@@ -19,6 +19,7 @@
 #include "base/hash.h"
 #include "base/mutant.h"
 #include "base/varint.h"
+#include "storage/kv/kv_entry.h"
 
 #include <stdio.h>
 
@@ -338,11 +339,6 @@ bool snapshot_decode_pass(struct snapshot_decoder *decoder, struct slice bytes, 
     return true;
 }
 
-static uint64_t read_u48(const char *from)
-{
-    return load_u32(from) | (uint64_t)load_u16(from + 4) << 32;
-}
-
 const char *snapshot_entry_read(const char *from, const char *end, struct snapshot_entry *out_entry)
 {
     if (from == end) {
@@ -368,8 +364,8 @@ const char *snapshot_entry_read(const char *from, const char *end, struct snapsh
     *out_entry = (struct snapshot_entry){
         .key = slice_make(key, key_size),
         .value = slice_make(key + key_size, value_size),
-        .version = read_u48(from),
-        .expire_ms = (flags & ENTRY_HAS_EXPIRY) != 0 ? read_u48(from + 6) : KV_NO_EXPIRY,
+        .version = kv_load_u48(from),
+        .expire_ms = (flags & ENTRY_HAS_EXPIRY) != 0 ? kv_load_u48(from + 6) : KV_NO_EXPIRY,
         .is_raw = (flags & ENTRY_IS_RAW) != 0,
         .goes_on = (flags & ENTRY_GOES_ON) != 0,
         .type = flags & ENTRY_TYPE_MASK,

@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/endian.h"
 #include "base/hash.h"
+#include "base/order.h"
 
 #include <stdlib.h>
 
@@ -31,13 +32,6 @@ uint64_t fields_due(const struct items_large *large, uint64_t now_ms)
     return tree_rank(&large->members, now_ms + 1, (struct slice){ "", 0 });
 }
 
-static int compare(const void *a, const void *b)
-{
-    uint64_t left = *(const uint64_t *)a;
-    uint64_t right = *(const uint64_t *)b;
-    return (left > right) - (left < right);
-}
-
 void fields_due_ranks(const struct items_large *large, uint64_t count, uint64_t *out)
 {
     struct tree_walk walk;
@@ -48,7 +42,7 @@ void fields_due_ranks(const struct items_large *large, uint64_t count, uint64_t 
         ASSERT(is_there);
         out[i] = tree_rank(&large->ranked, hash_key(item.key, /* seed= */ 0), item.key);
     }
-    qsort(out, count, sizeof(out[0]), compare);
+    qsort(out, count, sizeof(out[0]), compare_u64);
 }
 
 /* Fields without a deadline stand in no tree of their own.  But both trees can count the fields

@@ -17,20 +17,11 @@ size_t packed_size(enum kv_type type, const struct item *item)
     return size + (type == KV_ZSET ? sizeof(double) : 0);
 }
 
-static char *write_slice(struct slice slice, char *to)
-{
-    to = varint_write(to, slice.size);
-    if (slice.size > 0) {
-        memcpy(to, slice.data, slice.size);
-    }
-    return to + slice.size;
-}
-
 char *packed_write(enum kv_type type, const struct item *item, char *to)
 {
-    to = write_slice(item->member, to);
+    to = varint_write_sized(to, item->member);
     if (type == KV_HASH) {
-        to = write_slice(item->value, to);
+        to = varint_write_sized(to, item->value);
     } else if (type == KV_ZSET) {
         memcpy(to, &item->score, sizeof(item->score));
         to += sizeof(item->score);

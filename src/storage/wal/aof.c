@@ -28,6 +28,7 @@
 #include "base/buffer.h"
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "base/order.h"
 #include "base/prefetch.h"
 #include "io/io.h"
 #include "storage/wal/aof_segments.h"
@@ -99,7 +100,6 @@ struct aof {
     struct io_file_op sync_op;
     bool sync_busy;
     bool sync_wanted; /* aof_sync_soon */
-    bool sync_is_of_retired;
     uint64_t sync_covers;
     uint64_t sync_began_ns;
 
@@ -771,21 +771,6 @@ uint64_t aof_durable_take(struct aof *aof)
     return batch->end_sequence - 1;
 }
 
-bool aof_durable_peek(const struct aof *aof, struct aof_peek *peek, struct aof_record *out_record)
-{
-    if (aof->flight != FLIGHT_DURABLE || aof_failure(aof) != 0) {
-        return false;
-    }
-    const struct batch *batch = &aof->batches[aof->filling ^ 1u];
-    const char *end = batch->bytes.data + batch->bytes.size;
-    const char *at = peek->at != NULL ? peek->at : batch->bytes.data + aof->taken;
-    ASSERT(at <= end);
-    struct slice left = { at, (size_t)(end - at) };
-    bool found = record_take(&left, out_record);
-    peek->at = left.data;
-    return found;
-}
-
 /* ── state ───────────────────────────────────────────────────────────────────────────────────── */
 
 uint64_t aof_ready_bytes(const struct aof *aof)
@@ -867,29 +852,24 @@ const char *aof_failure_what(const struct aof *aof)
     return aof->failure != 0 ? aof->failure_what : aof->segments.failure_what;
 }
 
-static uint64_t earlier(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 uint64_t aof_deadline_ns(const struct aof *aof)
 {
     uint64_t deadline_ns = UINT64_MAX;
     bool is_dirty = aof->synced_sequence < aof->written_sequence && !aof->sync_busy;
     if (is_dirty && aof->sync == AOF_SYNC_EVERYSEC) {
-        deadline_ns = earlier(deadline_ns, aof->sync_began_ns + SYNC_EVERY_MS * NS_PER_MS);
+        deadline_ns = min_u64(deadline_ns, aof->sync_began_ns + SYNC_EVERY_MS * NS_PER_MS);
     }
     if (aof->flight == FLIGHT_STALLED) {
-        deadline_ns = earlier(deadline_ns, aof->stalled_until_ns);
+        deadline_ns = min_u64(deadline_ns, aof->stalled_until_ns);
     }
     if (aof->unnoted_since_ns != UINT64_MAX) {
-        deadline_ns = earlier(deadline_ns, aof->unnoted_since_ns + WATERMARK_AFTER_MS * NS_PER_MS);
+        deadline_ns = min_u64(deadline_ns, aof->unnoted_since_ns + WATERMARK_AFTER_MS * NS_PER_MS);
     }
     if (aof_segments_are_full(&aof->segments)) {
-        deadline_ns = earlier(deadline_ns, aof->segments.retry_at_ns);
+        deadline_ns = min_u64(deadline_ns, aof->segments.retry_at_ns);
     }
     if (mark_is_wanted(aof)) {
-        deadline_ns = earlier(deadline_ns, aof->last_write_ns + MARK_AFTER_MS * NS_PER_MS);
+        deadline_ns = min_u64(deadline_ns, aof->last_write_ns + MARK_AFTER_MS * NS_PER_MS);
     }
     return deadline_ns;
 }
@@ -976,7 +956,7 @@ bool aof_extent_from(const struct aof *aof, uint64_t number, struct aof_extent *
         .end = aof->written_sequence,
     };
     for (uint32_t i = segments->closed_count; i-- > 0 && segments->closed[i].number >= number;) {
-        out->end = earlier(out->end, out->first);
+        out->end = min_u64(out->end, out->first);
         out->first = segments->closed[i].first_sequence;
         out->number = segments->closed[i].number;
         out->is_released = out->end <= segments->release_sequence;

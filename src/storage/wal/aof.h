@@ -113,12 +113,6 @@ bool aof_durable_next(struct aof *aof, struct aof_record *out_record);
 /* Takes all that is left of the durable batch without looking at it; returns the sequence number of
  * its last record, 0 when there is none. */
 uint64_t aof_durable_take(struct aof *aof);
-/* The record `ahead` places behind the one aof_durable_next will return next, without taking it
- * (for prefetching).  Cost: constant when called with the cursor of an earlier call. */
-struct aof_peek {
-    const char *at; /* NULL to begin */
-};
-bool aof_durable_peek(const struct aof *aof, struct aof_peek *peek, struct aof_record *out_record);
 
 /* Bytes that the next aof_flush could begin to write; 0: none, or a write is in flight. */
 uint64_t aof_ready_bytes(const struct aof *aof);

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/order.h"
 #include "storage/values/fields.h"
 
 #include <stdlib.h>
@@ -38,16 +39,9 @@ void ranks_reverse(struct ranks *ranks)
 
 /* ── choosing ────────────────────────────────────────────────────────────────────────────────── */
 
-static int compare(const void *a, const void *b)
-{
-    uint64_t left = *(const uint64_t *)a;
-    uint64_t right = *(const uint64_t *)b;
-    return (left > right) - (left < right);
-}
-
 void ranks_sort(struct ranks *ranks)
 {
-    qsort(ranks->at, ranks->count, sizeof(ranks->at[0]), compare);
+    qsort(ranks->at, ranks->count, sizeof(ranks->at[0]), compare_u64);
     uint64_t kept = 0;
     for (uint64_t i = 0; i < ranks->count; i++) {
         if (kept == 0 || ranks->at[i] != ranks->at[kept - 1]) {

@@ -23,17 +23,14 @@ static bool timeout_read(struct command_ctx *ctx, uint32_t at, uint64_t *out_ms)
 {
     double seconds = 0;
     if (!text_to_double(ctx->argv[at], &seconds)) {
-        reply_error(ctx->reply, "ERR timeout is not a float or out of range");
-        return false;
+        return args_refuse(ctx, "ERR timeout is not a float or out of range");
     }
     double ms = seconds * 1000;
     if (ms <= -1) {
-        reply_error(ctx->reply, "ERR timeout is negative");
-        return false;
+        return args_refuse(ctx, "ERR timeout is negative");
     }
     if (ms >= (double)(INT64_MAX - (int64_t)ctx->now_ms)) {
-        reply_error(ctx->reply, "ERR timeout is out of range");
-        return false;
+        return args_refuse(ctx, "ERR timeout is out of range");
     }
     uint64_t whole = ms > 0 ? (uint64_t)ms : 0;
     *out_ms = whole + ((double)whole < ms);

@@ -73,8 +73,7 @@ static bool swap_read(struct command_ctx *ctx, uint32_t *out)
                         : !is_database(numbers[0]) || !is_database(numbers[1]) ? out_of_range
                                                                                : NULL;
     if (wrong != NULL) {
-        reply_error(ctx->reply, wrong);
-        return false;
+        return args_refuse(ctx, wrong);
     }
     out[0] = (uint32_t)numbers[0];
     out[1] = (uint32_t)numbers[1];

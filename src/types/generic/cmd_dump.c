@@ -71,8 +71,7 @@ static bool restore_number(struct command_ctx *ctx, uint32_t at, int64_t max, co
         return false;
     }
     if (value < 0 || value > max) {
-        reply_error(ctx->reply, error);
-        return false;
+        return args_refuse(ctx, error);
     }
     return true;
 }
@@ -140,8 +139,7 @@ static enum rdb_result check_value(const struct command_ctx *ctx, struct slice v
 static bool payload_check(struct command_ctx *ctx, struct slice payload)
 {
     if (!rdb_payload_is_whole(payload)) {
-        reply_error(ctx->reply, "ERR DUMP payload version or checksum are wrong");
-        return false;
+        return args_refuse(ctx, "ERR DUMP payload version or checksum are wrong");
     }
     struct slice value = rdb_payload_value(payload);
     struct rdb_form form;
@@ -169,9 +167,8 @@ static bool payload_check(struct command_ctx *ctx, struct slice payload)
         }
         return false;
     case RDB_TOO_LARGE:
-        reply_error(ctx->reply,
-                    bytes < most ? room_lacking : "ERR the value exceeds the maximum allowed size");
-        return false;
+        return args_refuse(ctx, bytes < most ? room_lacking
+                                             : "ERR the value exceeds the maximum allowed size");
     case RDB_UNSUPPORTED:
         reply_errorf(ctx->reply, "ERR %s", rdb_form_lack((unsigned char)value.data[0]));
         return false;

@@ -37,13 +37,11 @@ static bool conditions_parse(struct command_ctx *ctx, struct expire_conditions *
         }
     }
     if (out->nx && (out->xx || out->gt || out->lt)) {
-        reply_error(ctx->reply, "ERR NX and XX, GT or LT options at the same time are not "
+        return args_refuse(ctx, "ERR NX and XX, GT or LT options at the same time are not "
                                 "compatible");
-        return false;
     }
     if (out->gt && out->lt) {
-        reply_error(ctx->reply, "ERR GT and LT options at the same time are not compatible");
-        return false;
+        return args_refuse(ctx, "ERR GT and LT options at the same time are not compatible");
     }
     return true;
 }

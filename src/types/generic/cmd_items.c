@@ -43,8 +43,7 @@ static bool sample_read(struct command_ctx *ctx, const char *with, struct sample
         return args_syntax_error(ctx) == 0;
     }
     if (out->has_values && (out->count < -INT64_MAX / 2 || out->count > INT64_MAX / 2)) {
-        reply_error(ctx->reply, "ERR value is out of range");
-        return false;
+        return args_refuse(ctx, "ERR value is out of range");
     }
     return true;
 }

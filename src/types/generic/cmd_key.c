@@ -109,23 +109,19 @@ static bool copy_parse(struct command_ctx *ctx, struct copy *out)
                 return false;
             }
             if (db < INT32_MIN || db > INT32_MAX) {
-                reply_error(ctx->reply, "ERR value is out of range, value must between -2147483648 "
+                return args_refuse(ctx, "ERR value is out of range, value must between -2147483648 "
                                         "and 2147483647");
-                return false;
             }
             if (db < 0 || db >= DATABASES) {
-                reply_error(ctx->reply, "ERR DB index is out of range");
-                return false;
+                return args_refuse(ctx, "ERR DB index is out of range");
             }
             out->database = (uint32_t)db;
         } else {
-            (void)args_syntax_error(ctx);
-            return false;
+            return args_refuse(ctx, SYNTAX_ERROR);
         }
     }
     if (slice_equal(ctx->argv[1], ctx->argv[2]) && out->database == database_of(ctx->argv[1])) {
-        reply_error(ctx->reply, "ERR source and destination objects are the same");
-        return false;
+        return args_refuse(ctx, "ERR source and destination objects are the same");
     }
     return true;
 }

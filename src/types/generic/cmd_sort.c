@@ -273,8 +273,7 @@ static bool sort_run(struct sort *sort)
         weigh(sort, &sort->elements[i]);
     }
     if (sort->is_not_a_number) {
-        reply_error(ctx->reply, "ERR One or more scores can't be converted into double");
-        return false;
+        return args_refuse(ctx, "ERR One or more scores can't be converted into double");
     }
     sort_first(sort->elements, sort->count, sizeof(sort->elements[0]), sort->end, compare, request);
     return true;

@@ -3,6 +3,7 @@
  */
 #include "types/generic/growth.h"
 
+#include "base/order.h"
 #include "base/text.h"
 #include "command/calls.h"
 #include "command/command_store.h"
@@ -31,11 +32,6 @@ static uint64_t stored_bytes(const struct kv *kv, struct slice key)
 {
     const struct kv_entry *entry = stored(kv, key);
     return entry != NULL ? kv_entry_data_bytes(entry) : 0;
-}
-
-static uint64_t larger(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
 }
 
 static uint64_t own_bytes(const struct call *call)
@@ -83,7 +79,7 @@ static struct growth of_padding(const struct kv *kv, struct growth earlier, cons
         uint64_t all = kv_stats(kv)->data_bytes + earlier.fresh_bytes;
         uint64_t moved = earlier.moved_bytes < all ? earlier.moved_bytes : all;
         uint64_t offset = is_append ? 0 : offset_of(call);
-        return (struct growth){ .bytes = larger(larger(size, moved), offset),
+        return (struct growth){ .bytes = max_u64(max_u64(size, moved), offset),
                                 .fresh_bytes = offset };
     }
     uint64_t offset = is_append ? size : offset_of(call);
@@ -132,7 +128,7 @@ static struct growth of_copying(const struct kv *kv, struct growth earlier, cons
 static struct growth of_moving(const struct kv *kv, struct growth earlier, const struct call *call)
 {
     uint64_t bytes = stored_bytes(kv, call->argv[1]) + earlier.fresh_bytes;
-    return (struct growth){ .has_moves = true, .moved_bytes = larger(bytes, earlier.moved_bytes) };
+    return (struct growth){ .has_moves = true, .moved_bytes = max_u64(bytes, earlier.moved_bytes) };
 }
 
 uint64_t growth_of_payload(struct slice payload)
@@ -145,7 +141,7 @@ uint64_t growth_of_payload(struct slice payload)
     uint64_t text_bytes = 0;
     enum rdb_result result = rdb_check(&reader, &text_bytes);
     if (result == RDB_TOO_LARGE) {
-        return larger(RESTORE_BYTES_MAX, (uint64_t)RESTORE_GROWTH_MAX * payload.size);
+        return max_u64(RESTORE_BYTES_MAX, (uint64_t)RESTORE_GROWTH_MAX * payload.size);
     }
     return result == RDB_OK ? ROOM_UNASKED_BYTES - reader.bytes_left + text_bytes : 0;
 }

@@ -9,6 +9,7 @@
 #include "command/args.h"
 #include "db/notify/notify.h"
 #include "types/common/decimal.h"
+#include "types/common/items_commands.h"
 #include "types/common/items_range.h"
 #include "types/common/items_reply.h"
 #include "types/hash/commands.h"
@@ -77,19 +78,7 @@ void hsetnx_command(struct command_ctx *ctx)
 
 void hdel_command(struct command_ctx *ctx)
 {
-    struct items hash;
-    if (!db_items_edit(ctx, ctx->argv[1], KV_HASH, &hash)) {
-        return;
-    }
-    int64_t removed = 0;
-    for (uint32_t i = 2; i < ctx->argc; i++) {
-        removed += items_remove(&hash, ctx->argv[i]);
-    }
-    db_items_end(ctx, ctx->argv[1], &hash);
-    if (removed > 0) {
-        notify_removal(ctx, NOTIFY_HDEL, ctx->argv[1]);
-    }
-    reply_integer(ctx->reply, removed);
+    items_remove_run(ctx, KV_HASH, NOTIFY_HDEL);
 }
 
 /* ── numbers ─────────────────────────────────────────────────────────────────────────────────── */
@@ -228,10 +217,7 @@ void hexists_command(struct command_ctx *ctx)
 
 void hlen_command(struct command_ctx *ctx)
 {
-    struct items hash;
-    if (db_items(ctx, ctx->argv[1], KV_HASH, &hash)) {
-        reply_integer(ctx->reply, (int64_t)items_count(&hash));
-    }
+    items_count_run(ctx, KV_HASH);
 }
 
 /* ── reading all ─────────────────────────────────────────────────────────────────────────────── */

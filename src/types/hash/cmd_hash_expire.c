@@ -120,8 +120,7 @@ static bool time_read(struct command_ctx *ctx, uint32_t at, enum args_time_unit 
         return false;
     }
     if (time < 0) {
-        reply_error(ctx->reply, "ERR invalid expire time, must be >= 0");
-        return false;
+        return args_refuse(ctx, "ERR invalid expire time, must be >= 0");
     }
     if (__builtin_mul_overflow(time, unit == ARGS_SECONDS ? 1000 : 1, &time) ||
         __builtin_add_overflow(time, is_relative ? (int64_t)ctx->now_ms : 0, &time) ||

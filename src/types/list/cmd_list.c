@@ -15,6 +15,7 @@
 #include "db/notify/notify.h"
 #include "db/overlay/remote.h"
 #include "storage/kv/kv_block.h"
+#include "types/common/items_commands.h"
 #include "types/common/items_range.h"
 #include "types/common/items_reply.h"
 #include "types/common/ranks.h"
@@ -30,8 +31,7 @@ static bool end_read(struct command_ctx *ctx, uint32_t at, enum end *out)
     } else if (args_is(ctx, at, "right")) {
         *out = RIGHT;
     } else {
-        (void)args_syntax_error(ctx);
-        return false;
+        return args_refuse(ctx, SYNTAX_ERROR);
     }
     return true;
 }
@@ -134,15 +134,6 @@ static void pop_one(struct command_ctx *ctx, struct items *list, enum end end, s
     items_remove_range(list, rank, 1);
 }
 
-static bool pop_count(struct command_ctx *ctx, int64_t *out)
-{
-    if (text_to_i64(ctx->argv[2], out) && *out >= 0) {
-        return true;
-    }
-    reply_error(ctx->reply, "ERR value is out of range, must be positive");
-    return false;
-}
-
 int pop_prepare(struct command_ctx *ctx)
 {
     int64_t count = 0;
@@ -150,7 +141,7 @@ int pop_prepare(struct command_ctx *ctx)
         command_reply_arity(ctx->reply, ctx->command);
         return 1;
     }
-    return ctx->argc == 2 || pop_count(ctx, &count) ? 0 : 1;
+    return pop_count_read(ctx, &count) ? 0 : 1;
 }
 
 static void pop(struct command_ctx *ctx, enum end end)
@@ -158,7 +149,7 @@ static void pop(struct command_ctx *ctx, enum end end)
     bool has_count = ctx->argc > 2;
     int64_t count = 0;
     struct items list;
-    if ((has_count && !pop_count(ctx, &count)) ||
+    if ((has_count && !pop_count_read(ctx, &count)) ||
         !db_items_edit(ctx, ctx->argv[1], KV_LIST, &list)) {
         return;
     }
@@ -187,53 +178,16 @@ void rpop_command(struct command_ctx *ctx)
 }
 
 /* LMPOP numkeys key [key ...] <LEFT | RIGHT> [COUNT count] */
-struct mpop {
-    uint32_t keys;
-    enum end end;
-    uint64_t count;
-};
-
-static bool mpop_read(struct command_ctx *ctx, struct mpop *out)
-{
-    int64_t keys = 0;
-    int64_t count = 1;
-    if (!text_to_i64(ctx->argv[1], &keys) || keys <= 0) {
-        reply_error(ctx->reply, "ERR numkeys should be greater than 0");
-        return false;
-    }
-    if (keys >= ctx->argc - 2) {
-        (void)args_syntax_error(ctx);
-        return false;
-    }
-    uint32_t at = (uint32_t)keys + 2;
-    if (!end_read(ctx, at, &out->end)) {
-        return false;
-    }
-    for (uint32_t i = at + 1; i < ctx->argc; i += 2) {
-        if (i > at + 1 || i + 1 == ctx->argc || !args_is(ctx, i, "count")) {
-            (void)args_syntax_error(ctx);
-            return false;
-        }
-        if (!text_to_i64(ctx->argv[i + 1], &count) || count <= 0) {
-            reply_error(ctx->reply, "ERR count should be greater than 0");
-            return false;
-        }
-    }
-    out->keys = (uint32_t)keys;
-    out->count = (uint64_t)count;
-    return true;
-}
-
 int lmpop_prepare(struct command_ctx *ctx)
 {
     struct mpop mpop;
-    return mpop_read(ctx, &mpop) ? 0 : 1;
+    return mpop_read(ctx, "left", "right", &mpop) ? 0 : 1;
 }
 
 void lmpop_command(struct command_ctx *ctx)
 {
     struct mpop mpop;
-    if (!mpop_read(ctx, &mpop)) {
+    if (!mpop_read(ctx, "left", "right", &mpop)) {
         return;
     }
     for (uint32_t i = 0; i < mpop.keys; i++) {
@@ -244,12 +198,12 @@ void lmpop_command(struct command_ctx *ctx)
         }
         bool is_found = items_count(&list) > 0;
         if (is_found) {
-            pop_many(ctx, &list, mpop.end, mpop.count, key);
+            pop_many(ctx, &list, mpop.is_last ? RIGHT : LEFT, mpop.count, key);
         }
         bool is_changed = list.is_changed;
         db_items_end(ctx, key, &list);
         if (is_changed) {
-            notify_removal(ctx, mpop.end == LEFT ? NOTIFY_LPOP : NOTIFY_RPOP, key);
+            notify_removal(ctx, mpop.is_last ? NOTIFY_RPOP : NOTIFY_LPOP, key);
         }
         if (is_found) {
             return;
@@ -347,10 +301,7 @@ void rpoplpush_command(struct command_ctx *ctx)
 
 void llen_command(struct command_ctx *ctx)
 {
-    struct items list;
-    if (db_items(ctx, ctx->argv[1], KV_LIST, &list)) {
-        reply_integer(ctx->reply, (int64_t)items_count(&list));
-    }
+    items_count_run(ctx, KV_LIST);
 }
 
 /* From `first` on `count` elements: of places `start` to `end`, both included, negative ones
@@ -516,8 +467,7 @@ static bool is_before(struct command_ctx *ctx, bool *out)
 {
     *out = args_is(ctx, 2, "before");
     if (!*out && !args_is(ctx, 2, "after")) {
-        (void)args_syntax_error(ctx);
-        return false;
+        return args_refuse(ctx, SYNTAX_ERROR);
     }
     return true;
 }
@@ -592,8 +542,7 @@ static bool lpos_limit(struct command_ctx *ctx, uint32_t at, const char *error, 
 {
     int64_t limit = 0;
     if (!text_to_i64(ctx->argv[at], &limit) || limit < 0) {
-        reply_error(ctx->reply, error);
-        return false;
+        return args_refuse(ctx, error);
     }
     *out = limit == 0 ? UINT64_MAX : (uint64_t)limit;
     return true;
@@ -606,10 +555,9 @@ static bool lpos_rank(struct command_ctx *ctx, uint32_t at, struct search *searc
         return false;
     }
     if (rank == 0) {
-        reply_error(ctx->reply, "ERR RANK can't be zero: use 1 to start from the first match, 2 "
+        return args_refuse(ctx, "ERR RANK can't be zero: use 1 to start from the first match, 2 "
                                 "from the second ... or use negative to start from the end of the "
                                 "list");
-        return false;
     }
     search->is_backwards = rank < 0;
     search->skip = (uint64_t)(rank < 0 ? -rank : rank) - 1;

@@ -14,6 +14,7 @@
 #include "db/notify/notify.h"
 #include "db/overlay/remote.h"
 #include "db/room.h"
+#include "types/common/items_commands.h"
 #include "types/common/items_range.h"
 #include "types/common/items_reply.h"
 #include "types/common/members.h"
@@ -91,10 +92,7 @@ void smismember_command(struct command_ctx *ctx)
 
 void scard_command(struct command_ctx *ctx)
 {
-    struct items set;
-    if (db_items(ctx, ctx->argv[1], KV_SET, &set)) {
-        reply_integer(ctx->reply, (int64_t)items_count(&set));
-    }
+    items_count_run(ctx, KV_SET);
 }
 
 void smove_command(struct command_ctx *ctx)
@@ -126,23 +124,10 @@ void smove_command(struct command_ctx *ctx)
 
 /* ── SPOP ────────────────────────────────────────────────────────────────────────────────────── */
 
-static bool spop_count(struct command_ctx *ctx, int64_t *out)
-{
-    if (ctx->argc > 3) {
-        (void)args_syntax_error(ctx);
-        return false;
-    }
-    if (text_to_i64(ctx->argv[2], out) && *out >= 0) {
-        return true;
-    }
-    reply_error(ctx->reply, "ERR value is out of range, must be positive");
-    return false;
-}
-
 int spop_prepare(struct command_ctx *ctx)
 {
     int64_t count = 0;
-    return ctx->argc == 2 || spop_count(ctx, &count) ? 0 : 1;
+    return pop_count_read(ctx, &count) ? 0 : 1;
 }
 
 /* The entry's seed chooses: every replica removes the same. */
@@ -151,7 +136,7 @@ void spop_command(struct command_ctx *ctx)
     bool is_many = ctx->argc > 2;
     int64_t count = 1;
     struct items set;
-    if ((is_many && !spop_count(ctx, &count)) || !db_items_edit(ctx, ctx->argv[1], KV_SET, &set)) {
+    if (!pop_count_read(ctx, &count) || !db_items_edit(ctx, ctx->argv[1], KV_SET, &set)) {
         return;
     }
     uint64_t total = items_count(&set);
@@ -377,22 +362,18 @@ void sdiffstore_command(struct command_ctx *ctx)
 static bool intercard_read(struct command_ctx *ctx, int64_t *out_keys, int64_t *out_limit)
 {
     if (!text_to_i64(ctx->argv[1], out_keys) || *out_keys <= 0) {
-        reply_error(ctx->reply, "ERR numkeys should be greater than 0");
-        return false;
+        return args_refuse(ctx, "ERR numkeys should be greater than 0");
     }
     if (*out_keys > ctx->argc - 2) {
-        reply_error(ctx->reply, "ERR Number of keys can't be greater than number of args");
-        return false;
+        return args_refuse(ctx, "ERR Number of keys can't be greater than number of args");
     }
     *out_limit = 0;
     for (uint32_t i = (uint32_t)*out_keys + 2; i < ctx->argc; i += 2) {
         if (!args_is(ctx, i, "limit") || i + 1 == ctx->argc) {
-            (void)args_syntax_error(ctx);
-            return false;
+            return args_refuse(ctx, SYNTAX_ERROR);
         }
         if (!text_to_i64(ctx->argv[i + 1], out_limit) || *out_limit < 0) {
-            reply_error(ctx->reply, "ERR LIMIT can't be negative");
-            return false;
+            return args_refuse(ctx, "ERR LIMIT can't be negative");
         }
     }
     return true;

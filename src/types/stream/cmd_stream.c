@@ -56,9 +56,8 @@ static bool trim_read(struct command_ctx *ctx, uint32_t *at, struct add_request 
 {
     bool is_length = args_is(ctx, *at, "maxlen");
     if (out->trim != TRIM_NOT) {
-        reply_error(ctx->reply, "ERR syntax error, MAXLEN and MINID options at the same time are "
+        return args_refuse(ctx, "ERR syntax error, MAXLEN and MINID options at the same time are "
                                 "not compatible");
-        return false;
     }
     out->trim = is_length ? TRIM_LENGTH : TRIM_ID;
     *at += 1;
@@ -412,8 +411,7 @@ static bool setid_read(struct command_ctx *ctx, struct setid_request *out)
             wrong = "ERR syntax error";
         }
         if (wrong != NULL) {
-            reply_error(ctx->reply, wrong);
-            return false;
+            return args_refuse(ctx, wrong);
         }
     }
     return true;
@@ -479,8 +477,7 @@ static bool settings_read(struct command_ctx *ctx, struct stream_idmp *idmp)
         { "IDMP-MAXSIZE", "entries", 10000, &idmp->size },
     };
     if (ctx->argc == 2) {
-        reply_error(ctx->reply, "ERR At least one parameter must be specified");
-        return false;
+        return args_refuse(ctx, "ERR At least one parameter must be specified");
     }
     for (uint32_t at = 2; at < ctx->argc; at += 2) {
         size_t i = args_is(ctx, at, settings[0].word) ? 0 : 1;

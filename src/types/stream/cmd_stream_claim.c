@@ -129,8 +129,7 @@ static bool claim_options(struct claim *claim, uint32_t at)
         }
         if (i < ARRAY_COUNT(numbers)) {
             if (!text_to_i64(ctx->argv[++at], numbers[i].out)) {
-                reply_error(ctx->reply, numbers[i].wrong);
-                return false;
+                return args_refuse(ctx, numbers[i].wrong);
             }
             if (i == 0 && __builtin_sub_overflow(now_ms, *numbers[i].out, numbers[i].out)) {
                 *numbers[i].out = now_ms;
@@ -236,8 +235,7 @@ static bool autoclaim_read(struct command_ctx *ctx, struct claim *claim)
         if (i + 1 < ctx->argc && args_is(ctx, i, "count")) {
             if (!text_to_i64(ctx->argv[++i], &limit) || limit < 1 ||
                 limit > INT64_MAX / (int64_t)sizeof(struct stream_id)) {
-                reply_error(ctx->reply, "ERR COUNT must be > 0");
-                return false;
+                return args_refuse(ctx, "ERR COUNT must be > 0");
             }
         } else if (args_is(ctx, i, "justid")) {
             claim->only_ids = true;
@@ -357,8 +355,7 @@ static bool release_read(struct command_ctx *ctx, struct release *out)
     if (args_is(ctx, 3, "silent") || args_is(ctx, 3, "fatal")) {
         out->mode = args_is(ctx, 3, "silent") ? RELEASE_SILENT : RELEASE_FATAL;
     } else if (!args_is(ctx, 3, "fail")) {
-        reply_error(ctx->reply, "ERR mode must be SILENT, FAIL, or FATAL");
-        return false;
+        return args_refuse(ctx, "ERR mode must be SILENT, FAIL, or FATAL");
     }
     for (uint32_t at = 4; at < ctx->argc; at++) {
         if (!release_option(ctx, &at, out)) {
@@ -366,8 +363,7 @@ static bool release_read(struct command_ctx *ctx, struct release *out)
         }
     }
     if (out->count == 0) {
-        reply_error(ctx->reply, "ERR syntax error, expected IDS keyword");
-        return false;
+        return args_refuse(ctx, "ERR syntax error, expected IDS keyword");
     }
     for (uint32_t i = 0; i < out->count; i++) {
         if (!args_stream_id(ctx, out->first + i, &id)) {

@@ -36,10 +36,9 @@ static bool group_request_begin(struct command_ctx *ctx, bool makes_stream, bool
     }
     if (items->large == NULL && !makes_stream) {
         db_items_end(ctx, key, items);
-        reply_error(ctx->reply, "ERR The XGROUP subcommand requires the key to exist. Note that "
+        return args_refuse(ctx, "ERR The XGROUP subcommand requires the key to exist. Note that "
                                 "for CREATE you may want to use the MKSTREAM option to create an "
                                 "empty stream automatically.");
-        return false;
     }
     out->has_group =
         items->large != NULL && stream_group_find(items->large, out->name, &out->group);
@@ -74,8 +73,7 @@ static bool group_options(struct command_ctx *ctx, bool *out_makes_stream, int64
                 return false;
             }
             if (*out_read < STREAM_READ_UNKNOWN) {
-                reply_error(ctx->reply, "ERR value for ENTRIESREAD must be positive or -1");
-                return false;
+                return args_refuse(ctx, "ERR value for ENTRIESREAD must be positive or -1");
             }
         } else {
             stream_subcommand_error(ctx);

@@ -39,12 +39,10 @@ static bool block_read(struct command_ctx *ctx, uint32_t at, struct read_request
 {
     int64_t timeout = 0;
     if (!text_to_i64(ctx->argv[at], &timeout)) {
-        reply_error(ctx->reply, "ERR timeout is not an integer or out of range");
-        return false;
+        return args_refuse(ctx, "ERR timeout is not an integer or out of range");
     }
     if (timeout < 0) {
-        reply_error(ctx->reply, "ERR timeout is negative");
-        return false;
+        return args_refuse(ctx, "ERR timeout is negative");
     }
     out->blocks = true;
     out->timeout_ms = (uint64_t)timeout;
@@ -84,12 +82,10 @@ static bool claim_read(struct command_ctx *ctx, uint32_t at, struct read_request
         return false;
     }
     if (!text_to_i64(ctx->argv[at], &out->min_idle_ms)) {
-        reply_error(ctx->reply, "ERR min-idle-time is not an integer or out of range");
-        return false;
+        return args_refuse(ctx, "ERR min-idle-time is not an integer or out of range");
     }
     if (out->min_idle_ms < 0) {
-        reply_error(ctx->reply, "ERR min-idle-time must be a positive integer");
-        return false;
+        return args_refuse(ctx, "ERR min-idle-time must be a positive integer");
     }
     return true;
 }
@@ -98,14 +94,12 @@ static bool streams_read(struct command_ctx *ctx, uint32_t at, struct read_reque
 {
     uint32_t words = ctx->argc - at;
     if (words % 2 != 0 && is_group_read(ctx) && command_has(ctx, FEATURE_NEWER_ERRORS)) {
-        reply_error(ctx->reply, "ERR Unbalanced 'xreadgroup' list of streams: for each stream key "
+        return args_refuse(ctx, "ERR Unbalanced 'xreadgroup' list of streams: for each stream key "
                                 "an ID or '>' must be specified.");
-        return false;
     }
     if (words % 2 != 0) {
-        reply_error(ctx->reply, "ERR Unbalanced XREAD list of streams: for each stream key an ID "
+        return args_refuse(ctx, "ERR Unbalanced XREAD list of streams: for each stream key an ID "
                                 "or '$' must be specified.");
-        return false;
     }
     out->first = at;
     out->streams = words / 2;
@@ -141,12 +135,10 @@ static bool read_request_read(struct command_ctx *ctx, struct read_request *out)
         }
     }
     if (out->streams == 0) {
-        (void)args_syntax_error(ctx);
-        return false;
+        return args_refuse(ctx, SYNTAX_ERROR);
     }
     if (is_group_read(ctx) && out->group == 0) {
-        reply_error(ctx->reply, "ERR Missing GROUP option for XREADGROUP");
-        return false;
+        return args_refuse(ctx, "ERR Missing GROUP option for XREADGROUP");
     }
     return true;
 }
@@ -242,9 +234,8 @@ static bool part_read(struct command_ctx *ctx, const struct read_request *reques
         return false;
     }
     if (is_word(ctx, id_at, ">")) {
-        reply_error(ctx->reply, "ERR The > ID can be specified only when calling XREADGROUP using "
+        return args_refuse(ctx, "ERR The > ID can be specified only when calling XREADGROUP using "
                                 "the GROUP <group> <consumer> option.");
-        return false;
     }
     if (is_word(ctx, id_at, "+") && command_has(ctx, FEATURE_XREAD_LAST)) { /* the last entry */
         uint64_t length = stream == NULL ? 0 : stream_length(stream);

@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/limits.h"
 #include "base/text.h"
+#include "command/args.h"
 #include "types/common/items_range.h"
 #include "types/common/items_reply.h"
 #include "types/common/text_reply.h"
@@ -93,8 +94,7 @@ bool args_stream_first(struct command_ctx *ctx, uint32_t at, struct stream_id *o
         return false;
     }
     if (is_open && !stream_id_next(out)) {
-        reply_error(ctx->reply, "ERR invalid start ID for the interval");
-        return false;
+        return args_refuse(ctx, "ERR invalid start ID for the interval");
     }
     return true;
 }
@@ -106,8 +106,7 @@ bool args_stream_last(struct command_ctx *ctx, uint32_t at, struct stream_id *ou
         return false;
     }
     if (is_open && !stream_id_previous(out)) {
-        reply_error(ctx->reply, "ERR invalid end ID for the interval");
-        return false;
+        return args_refuse(ctx, "ERR invalid end ID for the interval");
     }
     return true;
 }

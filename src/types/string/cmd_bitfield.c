@@ -43,8 +43,7 @@ static bool overflow_read(struct command_ctx *ctx, uint32_t at, enum overflow *o
             return true;
         }
     }
-    reply_error(ctx->reply, "ERR Invalid OVERFLOW type specified");
-    return false;
+    return args_refuse(ctx, "ERR Invalid OVERFLOW type specified");
 }
 
 /* i1 to i64, u1 to u63. */
@@ -59,9 +58,8 @@ static bool type_read(struct command_ctx *ctx, uint32_t at, struct operation *ou
         out->width = (uint32_t)width;
         return true;
     }
-    reply_error(ctx->reply, "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 "
+    return args_refuse(ctx, "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 "
                             "is not supported but i64 is.");
-    return false;
 }
 
 /* The operation at argv[walk->at]; moves on behind it. */
@@ -121,12 +119,10 @@ static bool summary_read(struct command_ctx *ctx, struct summary *out)
         return false;
     }
     if (out->writes && (ctx->command->flags & COMMAND_WRITE) == 0) {
-        reply_error(ctx->reply, "ERR BITFIELD_RO only supports the GET subcommand");
-        return false;
+        return args_refuse(ctx, "ERR BITFIELD_RO only supports the GET subcommand");
     }
     if (out->last_bit / 8 >= text_bytes_max(ctx)) {
-        reply_error(ctx->reply, "ERR bit offset is not an integer or out of range");
-        return false;
+        return args_refuse(ctx, "ERR bit offset is not an integer or out of range");
     }
     return true;
 }

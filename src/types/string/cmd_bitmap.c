@@ -34,8 +34,7 @@ bool bits_read_offset(struct command_ctx *ctx, uint32_t at, uint32_t width, uint
         *out = (uint64_t)offset;
         return true;
     }
-    reply_error(ctx->reply, "ERR bit offset is not an integer or out of range");
-    return false;
+    return args_refuse(ctx, "ERR bit offset is not an integer or out of range");
 }
 
 void bits_write(struct command_ctx *ctx, struct slice text, size_t offset, struct slice part)
@@ -56,8 +55,7 @@ static bool setbit_read(struct command_ctx *ctx, uint64_t *out_offset, bool *out
         return false;
     }
     if (!text_to_i64(ctx->argv[3], &bit) || (bit != 0 && bit != 1)) {
-        reply_error(ctx->reply, "ERR bit is not an integer or out of range");
-        return false;
+        return args_refuse(ctx, "ERR bit is not an integer or out of range");
     }
     *out_bit = bit == 1;
     return true;
@@ -297,8 +295,7 @@ static bool operation_read(struct command_ctx *ctx, enum operation *out)
             return false;
         }
         if (at == BITS_NOT && ctx->argc != 4) {
-            reply_error(ctx->reply, "ERR BITOP NOT must be called with a single source key.");
-            return false;
+            return args_refuse(ctx, "ERR BITOP NOT must be called with a single source key.");
         }
         if (at > BITS_NOT && at < BITS_ONE && ctx->argc == 4) {
             reply_errorf(ctx->reply, "ERR BITOP %s must be called with at least two source keys.",

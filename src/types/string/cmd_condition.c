@@ -77,8 +77,7 @@ static bool delex_condition(struct command_ctx *ctx, struct condition *out)
     case CONDITION_OTHER:
         break;
     }
-    reply_error(ctx->reply, "ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, IFDNE, or IFVERSION");
-    return false;
+    return args_refuse(ctx, "ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, IFDNE, or IFVERSION");
 }
 
 int delex_prepare(struct command_ctx *ctx)

@@ -70,8 +70,7 @@ static bool decrement_ok(struct command_ctx *ctx, int64_t *out)
         return false;
     }
     if (*out == INT64_MIN) {
-        reply_error(ctx->reply, "ERR decrement would overflow");
-        return false;
+        return args_refuse(ctx, "ERR decrement would overflow");
     }
     return true;
 }

@@ -297,8 +297,7 @@ static bool msetex_read(struct command_ctx *ctx, uint32_t *out_end, struct set_o
 {
     int64_t keys = 0;
     if (!text_to_i64(ctx->argv[1], &keys) || keys < 1 || keys > INT32_MAX) {
-        reply_error(ctx->reply, "ERR invalid numkeys value or out of range");
-        return false;
+        return args_refuse(ctx, "ERR invalid numkeys value or out of range");
     }
     if (keys > (ctx->argc - 2) / 2) {
         return args_syntax_error(ctx) == 0;
@@ -461,8 +460,7 @@ static bool options_parse(struct command_ctx *ctx, uint32_t from, struct set_opt
             taken = 1;
         }
         if (taken == 0) {
-            (void)args_syntax_error(ctx);
-            return false;
+            return args_refuse(ctx, SYNTAX_ERROR);
         }
         at += taken;
     }

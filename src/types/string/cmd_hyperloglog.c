@@ -8,6 +8,7 @@
  * Read next: hll.h.
  */
 #include "base/mem.h"
+#include "command/args.h"
 #include "db/notify/notify.h"
 #include "types/common/slices.h"
 #include "types/string/commands.h"
@@ -25,11 +26,9 @@ static bool merge_entry(struct command_ctx *ctx, const struct kv_entry *entry, s
     case HLL_OK:
         return true;
     case HLL_NOT_ONE:
-        reply_error(ctx->reply, "WRONGTYPE Key is not a valid HyperLogLog string value.");
-        return false;
+        return args_refuse(ctx, "WRONGTYPE Key is not a valid HyperLogLog string value.");
     case HLL_CORRUPT:
-        reply_error(ctx->reply, "INVALIDOBJ Corrupted HLL object detected");
-        return false;
+        return args_refuse(ctx, "INVALIDOBJ Corrupted HLL object detected");
     }
     return false;
 }

@@ -81,8 +81,7 @@ static bool numbers_read(struct command_ctx *ctx, struct increx *out)
             return false;
         }
         if (i == INCREMENT && isinf(real)) {
-            reply_error(ctx->reply, "ERR BYFLOAT increment cannot be Infinity");
-            return false;
+            return args_refuse(ctx, "ERR BYFLOAT increment cannot be Infinity");
         }
         out->numbers[i] = text;
     }
@@ -100,8 +99,7 @@ static bool expiry_read(struct command_ctx *ctx, struct increx *out)
 {
     uint32_t at = out->at[EXPIRY];
     if (at == 0 && out->at[ENX] != 0) {
-        reply_error(ctx->reply, "ERR ENX flag requires an expiration");
-        return false;
+        return args_refuse(ctx, "ERR ENX flag requires an expiration");
     }
     if (at == 0 || args_is(ctx, at, "persist")) {
         return true;

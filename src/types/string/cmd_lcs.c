@@ -48,14 +48,12 @@ static bool lcs_options_parse(struct command_ctx *ctx, struct lcs_options *out)
                 return false;
             }
         } else {
-            (void)args_syntax_error(ctx);
-            return false;
+            return args_refuse(ctx, SYNTAX_ERROR);
         }
     }
     if (out->idx && out->len) {
-        reply_error(ctx->reply,
-                    "ERR If you want both the length and indexes, please just use IDX.");
-        return false;
+        return args_refuse(ctx,
+                           "ERR If you want both the length and indexes, please just use IDX.");
     }
     return true;
 }
@@ -153,8 +151,7 @@ static bool text_of(struct command_ctx *ctx, uint32_t at, struct kv_scratch *scr
 {
     const struct kv_entry *entry = db_read(ctx, ctx->argv[at]);
     if (entry != NULL && kv_entry_type(entry) != KV_STRING) {
-        reply_error(ctx->reply, "ERR The specified keys must contain string values");
-        return false;
+        return args_refuse(ctx, "ERR The specified keys must contain string values");
     }
     *out_text = entry == NULL ? (struct slice){ "", 0 } : kv_entry_value(entry, scratch);
     return true;

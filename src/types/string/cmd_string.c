@@ -139,8 +139,7 @@ static bool check_size(struct command_ctx *ctx, uint64_t offset, uint64_t size)
 {
     uint64_t sum = 0;
     if (__builtin_add_overflow(offset, size, &sum) || sum > text_bytes_max(ctx)) {
-        reply_error(ctx->reply, "ERR string exceeds maximum allowed size (proto-max-bulk-len)");
-        return false;
+        return args_refuse(ctx, "ERR string exceeds maximum allowed size (proto-max-bulk-len)");
     }
     return true;
 }

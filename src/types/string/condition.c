@@ -33,13 +33,11 @@ static bool operand_read(struct command_ctx *ctx, struct condition *condition)
 {
     bool is_digest = condition->kind == CONDITION_IFDEQ || condition->kind == CONDITION_IFDNE;
     if (is_digest && condition->operand.size != DIGEST_BYTES) {
-        reply_error(ctx->reply, "ERR must be exactly 16 hexadecimal characters");
-        return false;
+        return args_refuse(ctx, "ERR must be exactly 16 hexadecimal characters");
     }
     if (condition->kind == CONDITION_IFVERSION &&
         !text_to_u64(condition->operand, &condition->version)) {
-        reply_error(ctx->reply, "ERR value is not an integer or out of range");
-        return false;
+        return args_refuse(ctx, "ERR value is not an integer or out of range");
     }
     return true;
 }

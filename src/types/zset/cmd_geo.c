@@ -22,8 +22,7 @@ bool geo_args_point(struct command_ctx *ctx, uint32_t at, struct geo_point *out)
 {
     if (!text_to_double(ctx->argv[at], &out->longitude) ||
         !text_to_double(ctx->argv[at + 1], &out->latitude)) {
-        reply_error(ctx->reply, "ERR value is not a valid float");
-        return false;
+        return args_refuse(ctx, "ERR value is not a valid float");
     }
     if (!(out->longitude >= -GEO_LONGITUDE_MAX && out->longitude <= GEO_LONGITUDE_MAX &&
           out->latitude >= -GEO_LATITUDE_MAX && out->latitude <= GEO_LATITUDE_MAX)) {
@@ -46,8 +45,7 @@ bool geo_args_unit(struct command_ctx *ctx, uint32_t at, double *out_metres)
             return true;
         }
     }
-    reply_error(ctx->reply, "ERR unsupported unit provided. please use M, KM, FT, MI");
-    return false;
+    return args_refuse(ctx, "ERR unsupported unit provided. please use M, KM, FT, MI");
 }
 
 /* ── answers ─────────────────────────────────────────────────────────────────────────────────── */

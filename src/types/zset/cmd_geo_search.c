@@ -70,8 +70,7 @@ static bool read_member(struct command_ctx *ctx, uint32_t at, struct geo_request
         return true;
     }
     if (!items_find(out->items, ctx->argv[at], &item)) {
-        reply_error(ctx->reply, "ERR could not decode requested zset member");
-        return false;
+        return args_refuse(ctx, "ERR could not decode requested zset member");
     }
     out->shape.centre = geo_point_of(item.score);
     return true;
@@ -98,8 +97,7 @@ static bool read_circle(struct command_ctx *ctx, uint32_t at, struct geo_request
         return false;
     }
     if (radius < 0) {
-        reply_error(ctx->reply, "ERR radius cannot be negative");
-        return false;
+        return args_refuse(ctx, "ERR radius cannot be negative");
     }
     if (!geo_args_unit(ctx, at + 1, &out->unit)) {
         return false;
@@ -116,8 +114,7 @@ static bool read_box(struct command_ctx *ctx, uint32_t at, struct geo_request *o
         return false;
     }
     if (width < 0 || height < 0) {
-        reply_error(ctx->reply, "ERR height or width cannot be negative");
-        return false;
+        return args_refuse(ctx, "ERR height or width cannot be negative");
     }
     if (!geo_args_unit(ctx, at + 2, &out->unit)) {
         return false;
@@ -134,12 +131,10 @@ static bool read_polygon(struct command_ctx *ctx, uint32_t at, struct geo_reques
     struct geo_shape *shape = &out->shape;
     int64_t count = 0;
     if (!text_to_i64(ctx->argv[at], &count)) {
-        reply_error(ctx->reply, "ERR invalid number of vertices");
-        return false;
+        return args_refuse(ctx, "ERR invalid number of vertices");
     }
     if (count < 3 || count > (ctx->argc - at - 1) / 2) {
-        reply_error(ctx->reply, "ERR GEOSEARCH BYPOLYGON must have at least 3 vertices");
-        return false;
+        return args_refuse(ctx, "ERR GEOSEARCH BYPOLYGON must have at least 3 vertices");
     }
     shape->vertex_count = (uint32_t)count;
     shape->vertices = mem_realloc(shape->vertices, (size_t)count * sizeof(shape->vertices[0]));
@@ -158,8 +153,7 @@ static bool read_count(struct command_ctx *ctx, uint32_t at, struct geo_request 
         return false;
     }
     if (out->count <= 0) {
-        reply_error(ctx->reply, "ERR COUNT must be > 0");
-        return false;
+        return args_refuse(ctx, "ERR COUNT must be > 0");
     }
     return true;
 }

@@ -11,6 +11,7 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "db/notify/notify.h"
+#include "types/common/items_commands.h"
 #include "types/common/items_range.h"
 #include "types/common/items_reply.h"
 #include "types/zset/commands.h"
@@ -161,29 +162,14 @@ void zadd_command(struct command_ctx *ctx)
 
 void zrem_command(struct command_ctx *ctx)
 {
-    struct items items;
-    if (!db_items_edit(ctx, ctx->argv[1], KV_ZSET, &items)) {
-        return;
-    }
-    int64_t removed = 0;
-    for (uint32_t i = 2; i < ctx->argc; i++) {
-        removed += items_remove(&items, ctx->argv[i]);
-    }
-    db_items_end(ctx, ctx->argv[1], &items);
-    if (removed > 0) {
-        notify_removal(ctx, NOTIFY_ZREM, ctx->argv[1]);
-    }
-    reply_integer(ctx->reply, removed);
+    items_remove_run(ctx, KV_ZSET, NOTIFY_ZREM);
 }
 
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
 
 void zcard_command(struct command_ctx *ctx)
 {
-    struct items items;
-    if (db_items(ctx, ctx->argv[1], KV_ZSET, &items)) {
-        reply_integer(ctx->reply, (int64_t)items_count(&items));
-    }
+    items_count_run(ctx, KV_ZSET);
 }
 
 static void reply_member_score(struct command_ctx *ctx, const struct items *items,
@@ -272,37 +258,21 @@ static struct zset_span end_span(const struct items *items, bool is_max, uint64_
     return is_max ? (struct zset_span){ size - taken, size } : (struct zset_span){ 0, taken };
 }
 
-/* ZPOPMIN key [count]; without a count one pair that stands in no array of its own. */
-static bool pop_count(struct command_ctx *ctx, uint64_t *out)
-{
-    int64_t count = 1;
-    if (ctx->argc > 3) {
-        (void)args_syntax_error(ctx);
-        return false;
-    }
-    if (ctx->argc == 3 && (!text_to_i64(ctx->argv[2], &count) || count < 0)) {
-        reply_error(ctx->reply, "ERR value is out of range, must be positive");
-        return false;
-    }
-    *out = (uint64_t)count;
-    return true;
-}
-
 int zpop_prepare(struct command_ctx *ctx)
 {
-    uint64_t count = 0;
-    return pop_count(ctx, &count) ? 0 : 1;
+    int64_t count = 0;
+    return pop_count_read(ctx, &count) ? 0 : 1;
 }
 
 static void pop(struct command_ctx *ctx, bool is_max)
 {
-    uint64_t count = 0;
+    int64_t count = 0;
     struct items items;
     struct item item;
-    if (!pop_count(ctx, &count) || !db_items_edit(ctx, ctx->argv[1], KV_ZSET, &items)) {
+    if (!pop_count_read(ctx, &count) || !db_items_edit(ctx, ctx->argv[1], KV_ZSET, &items)) {
         return;
     }
-    struct zset_span span = end_span(&items, is_max, count);
+    struct zset_span span = end_span(&items, is_max, (uint64_t)count);
     bool is_one = ctx->argc == 2 && items_at_lazily(&items, span.begin, &item);
     bool is_answered = is_one && items_reply_fits_text(ctx, item.member);
     if (is_answered) {
@@ -332,71 +302,29 @@ void zpopmax_command(struct command_ctx *ctx)
 }
 
 /* ZMPOP numkeys key [key ...] MIN|MAX [COUNT count] */
-struct mpop_request {
-    uint32_t keys; /* argv[2] is the first */
-    bool is_max;
-    uint64_t count;
-};
-
-static bool read_positive(struct slice text, int64_t *out)
-{
-    return text_to_i64(text, out) && *out > 0;
-}
-
-/* NULL, or what is wrong. */
-static const char *mpop_request_read(const struct command_ctx *ctx, struct mpop_request *out)
-{
-    static const char syntax[] = "ERR syntax error";
-    int64_t keys = 0;
-    int64_t count = 1;
-    if (!read_positive(ctx->argv[1], &keys)) {
-        return "ERR numkeys should be greater than 0";
-    }
-    if (keys >= ctx->argc - 2) {
-        return syntax;
-    }
-    uint32_t where = (uint32_t)keys + 2;
-    bool is_max = args_is(ctx, where, "max");
-    bool has_count = args_is(ctx, where + 1, "count") && ctx->argc > where + 2;
-    if ((!is_max && !args_is(ctx, where, "min")) || (!has_count && ctx->argc > where + 1)) {
-        return syntax;
-    }
-    if (has_count && !read_positive(ctx->argv[where + 2], &count)) {
-        return "ERR count should be greater than 0";
-    }
-    *out = (struct mpop_request){ (uint32_t)keys, is_max, (uint64_t)count };
-    return ctx->argc > where + 3 ? syntax : NULL;
-}
-
 int zmpop_prepare(struct command_ctx *ctx)
 {
-    struct mpop_request request;
-    const char *wrong = mpop_request_read(ctx, &request);
-    if (wrong != NULL) {
-        reply_error(ctx->reply, wrong);
-    }
-    return wrong != NULL ? 1 : 0;
+    struct mpop request;
+    return mpop_read(ctx, "min", "max", &request) ? 0 : 1;
 }
 
 void zmpop_command(struct command_ctx *ctx)
 {
-    struct mpop_request request;
+    struct mpop request;
     struct items items;
-    const char *wrong = mpop_request_read(ctx, &request);
-    if (wrong != NULL) {
-        reply_error(ctx->reply, wrong);
+    if (!mpop_read(ctx, "min", "max", &request)) {
         return;
     }
     for (uint32_t i = 2; i < 2 + request.keys; i++) {
         if (!db_items_edit(ctx, ctx->argv[i], KV_ZSET, &items)) {
             return;
         }
-        struct zset_span span = end_span(&items, request.is_max, request.count);
+        struct zset_span span = end_span(&items, request.is_last, request.count);
         if (zset_span_count(span) > 0) {
             if (items_reply_fits_range(ctx, &items, span.begin, zset_span_count(span))) {
                 reply_array(ctx->reply, 2);
                 reply_bulk(ctx->reply, database_bare(ctx->argv[i]));
-                struct items_range popped = { RANGE_NESTED, request.is_max, span.begin,
+                struct items_range popped = { RANGE_NESTED, request.is_last, span.begin,
                                               zset_span_count(span), scores_are_short(ctx) };
                 items_range_write(ctx->reply, &items, popped);
                 items_remove_range(&items, span.begin, zset_span_count(span));
@@ -404,7 +332,8 @@ void zmpop_command(struct command_ctx *ctx)
             bool is_changed = items.is_changed;
             db_items_end(ctx, ctx->argv[i], &items);
             if (is_changed) {
-                notify_removal(ctx, request.is_max ? NOTIFY_ZPOPMAX : NOTIFY_ZPOPMIN, ctx->argv[i]);
+                notify_removal(ctx, request.is_last ? NOTIFY_ZPOPMAX : NOTIFY_ZPOPMIN,
+                               ctx->argv[i]);
             }
             return;
         }

@@ -63,14 +63,12 @@ static bool range_request_read(struct command_ctx *ctx, uint32_t first, struct r
         }
     }
     if (out->count != -1 && form.by == ZSET_BY_RANK) {
-        reply_error(ctx->reply, "ERR syntax error, LIMIT is only supported in combination with "
+        return args_refuse(ctx, "ERR syntax error, LIMIT is only supported in combination with "
                                 "either BYSCORE or BYLEX");
-        return false;
     }
     if (out->with_scores && form.by == ZSET_BY_LEX) {
-        reply_error(ctx->reply,
-                    "ERR syntax error, WITHSCORES not supported in combination with BYLEX");
-        return false;
+        return args_refuse(ctx,
+                           "ERR syntax error, WITHSCORES not supported in combination with BYLEX");
     }
     out->is_reverse = form.is_reverse;
     bool is_swapped = form.is_reverse && form.by != ZSET_BY_RANK; /* the higher bound comes first */

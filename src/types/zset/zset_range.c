@@ -51,14 +51,12 @@ bool zset_range_read(struct command_ctx *ctx, enum zset_by by, uint32_t low, uin
         if (read_score(argv[low], &out->low) && read_score(argv[high], &out->high)) {
             return true;
         }
-        reply_error(ctx->reply, "ERR min or max is not a float");
-        return false;
+        return args_refuse(ctx, "ERR min or max is not a float");
     case ZSET_BY_LEX:
         if (read_member(argv[low], &out->low) && read_member(argv[high], &out->high)) {
             return true;
         }
-        reply_error(ctx->reply, "ERR min or max not valid string range item");
-        return false;
+        return args_refuse(ctx, "ERR min or max not valid string range item");
     }
     UNREACHABLE();
 }

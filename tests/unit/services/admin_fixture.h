@@ -83,7 +83,7 @@ static inline const char *run(struct fixture *fixture, const char *line)
     /* The pipeline gives a place to wait only to commands that say so. */
     CHECK(ctx.wait == COMMAND_WAIT_NONE || command_may_wait(ctx.command, ctx.argv, ctx.argc));
     if (ctx.wait == COMMAND_WAIT_SNAPSHOT) {
-        admin_reply_snapshot(&reply, true);
+        reply_ok(&reply);
     } else if (ctx.wait == COMMAND_WAIT_SYNC) {
         admin_reply_sync(&reply, false);
     } else if (ctx.wait == COMMAND_WAIT_MEMORY || ctx.wait == COMMAND_WAIT_SCRUB) {

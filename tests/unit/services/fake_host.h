@@ -93,11 +93,6 @@ uint32_t conn_database(const struct conn *conn)
     return conn->info.settings.database;
 }
 
-struct server *conn_server(struct conn *conn)
-{
-    return conn->server;
-}
-
 struct conn *server_next_conn(struct server *server, struct conn *after)
 {
     struct conn *conn = after == NULL ? server->conns : after + 1;

@@ -123,12 +123,7 @@ static unsigned take(struct model *model)
 {
     unsigned count = 0;
     struct aof_record record;
-    struct aof_record peeked;
-    struct aof_peek peek = { 0 };
-    while (aof_durable_peek(model->aof, &peek, &peeked)) {
-        CHECK(aof_durable_next(model->aof, &record));
-        CHECK_EQ(record.sequence, peeked.sequence);
-        CHECK(record.body.data == peeked.body.data);
+    while (aof_durable_next(model->aof, &record)) {
         CHECK_EQ(record.sequence, skip_own(model, model->acked));
         CHECK(record_is_right(model, &record));
         model->acked = record.sequence + 1;

@@ -301,7 +301,7 @@ void forward_settle(struct forward *forward, struct kept *kept)
     group_place(forward, group);
 }
 
-void kept_partial_free(struct forward *forward, struct kept *kept)
+static void kept_partial_free(struct forward *forward, struct kept *kept)
 {
     forward->stats.bytes -= kept->partial.capacity;
     buffer_free(&kept->partial);

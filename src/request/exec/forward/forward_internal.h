@@ -149,7 +149,6 @@ void forward_settle(struct forward *forward, struct kept *kept);
 
 /* The request one of whose sendings had this id; NULL: it is settled, or never was. */
 struct kept *kept_find(const struct forward *forward, uint64_t id);
-void kept_partial_free(struct forward *forward, struct kept *kept);
 /* Looks where the group's leader is. */
 void kept_group_route(struct forward *forward, struct kept_group *group);
 

@@ -123,7 +123,6 @@ static bool refuse_over_memory(struct dispatch *dispatch, const struct replica *
     if (leader_answer_again(dispatch, request)) {
         return true;
     }
-    dispatch->writes_refused++;
     request_rejectf(
         dispatch, request,
         "OOM command not allowed when used memory > 'maxmemory'. Node %s is full, which "
@@ -183,7 +182,6 @@ static ALWAYS_INLINE enum admission admits(struct dispatch *dispatch, const stru
             disks_await_successor(dispatch->shard->consensus, replica)) {
             return ADMISSION_WAITS;
         }
-        dispatch->writes_refused++;
         request_reject(dispatch, request, refused);
         return ADMISSION_ANSWERED;
     }

@@ -281,7 +281,7 @@ static void fail_call(struct bundle *bundle, uint64_t number, struct slice why)
         before += request_calls(record);
         if (number <= before) {
             fail_with(bundle->txns, request_at(at),
-                      record->command->id == COMMAND_ID_exec ? "-" EXEC_ABORTED : "-", why);
+                      record->command->id == COMMAND_ID_exec ? "-" EXEC_DISCARDED : "-", why);
             return;
         }
     }

@@ -271,9 +271,7 @@ struct txn_request *part_suspect(const struct part *part)
 struct slice workspace_keep(struct workspace *workspace, struct slice bytes)
 {
     char *to = arena_alloc(&workspace->arena, bytes.size + 1);
-    if (bytes.size > 0) {
-        memcpy(to, bytes.data, bytes.size);
-    }
+    slice_copy(to, bytes);
     return slice_make(to, bytes.size);
 }
 
