@@ -11,7 +11,6 @@
 #include "answer/trace.h"
 #include "answer/watching.h"
 #include "base/assert.h"
-#include "command/command.h"
 
 enum { CAPTURED_KEPT_BYTES = 1 << 20 }; /* a larger scratch buffer is given back to the heap */
 

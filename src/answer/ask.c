@@ -7,7 +7,6 @@
 #include "base/endian.h"
 #include "base/limits.h"
 #include "base/mem.h"
-#include "base/varint.h"
 #include "base/wire.h"
 #include "command/command.h"
 #include "io/log.h"

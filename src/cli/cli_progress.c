@@ -3,7 +3,6 @@
  */
 #include "cli/cli_progress.h"
 
-#include "cli/cli_nodes.h"
 #include "cli/migrate/cli_move.h"
 
 #include <stdarg.h>

@@ -7,11 +7,7 @@
  */
 #include "config/config.h"
 
-#include "base/mem.h"
-#include "base/text.h"
-
 #include <ctype.h>
-#include <stdlib.h>
 
 enum { ENV_NAME_MAX = 64 };
 

@@ -49,7 +49,6 @@
 #include "request/exec/read/quorum.h"
 #include "request/exec/txn/txn.h"
 
-#include <errno.h>
 #include <stdio.h>
 
 enum {

@@ -6,7 +6,6 @@
  */
 #include "control/coordinator.h"
 
-#include "base/assert.h"
 #include "base/endian.h"
 #include "base/grid.h"
 #include "base/mem.h"

@@ -11,7 +11,6 @@
 #include "network/peer/peers.h"
 #include "partition/memory/evict.h"
 #include "replication/consensus.h"
-#include "request/common/dispatch.h"
 #include "request/front/front.h"
 
 #include <stdio.h>

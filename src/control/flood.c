@@ -4,7 +4,6 @@
 #include "control/flood.h"
 
 #include "base/endian.h"
-#include "base/mem.h"
 #include "network/peer/peers.h"
 
 enum {

@@ -3,7 +3,6 @@
  */
 #include "control/gossip_seal.h"
 
-#include "base/assert.h"
 #include "base/endian.h"
 #include "base/hmac.h"
 #include "base/mem.h"

@@ -13,8 +13,6 @@
  */
 #include "control/cluster.h"
 
-#include "base/assert.h"
-#include "cluster/raft/confchange.h"
 #include "config/config.h"
 #include "control/join.h"
 #include "io/io.h"
@@ -22,7 +20,6 @@
 #include "meta/user_list.h"
 #include "network/peer/peers.h"
 #include "partition/recovery/recovery.h"
-#include "partition/shard.h"
 #include "replication/consensus.h"
 
 #include <errno.h>

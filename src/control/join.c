@@ -25,7 +25,6 @@
 #include "replication/replica.h"
 #include "request/front/front.h"
 
-#include <errno.h>
 #include <stdio.h>
 
 enum {

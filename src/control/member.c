@@ -30,7 +30,6 @@
 #include "pubsub/relay.h"
 #include "repair/anti_entropy/verify.h"
 #include "replication/consensus.h"
-#include "request/common/dispatch.h"
 #include "request/exec/admin/admin.h"
 #include "request/exec/block/block.h"
 #include "request/exec/forward/forward.h"

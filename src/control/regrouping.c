@@ -21,8 +21,6 @@
 #include "replication/leader_hints.h"
 #include "replication/regroup.h"
 #include "replication/wait_replicas.h"
-#include "request/common/dispatch.h"
-#include "request/exec/forward/forward.h"
 #include "request/exec/leader/leader.h"
 #include "request/exec/read/local_reads.h"
 #include "request/exec/read/quorum.h"

@@ -6,7 +6,6 @@
  */
 #include "control/trouble.h"
 
-#include "base/assert.h"
 #include "base/mem.h"
 #include "chaos/faults.h"
 #include "cluster/raft/progress.h"

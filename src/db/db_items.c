@@ -11,7 +11,6 @@
 #include "db/effect.h"
 #include "db/notify/notify.h"
 #include "db/overlay/remote.h"
-#include "storage/kv/kv_seal.h"
 #include "storage/values/items_large.h"
 
 static const char wrong_type[] =

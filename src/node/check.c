@@ -17,8 +17,6 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/varint.h"
-#include "cluster/raft/confchange.h"
-#include "command/command.h"
 #include "meta/members.h"
 #include "partition/snapshot/group_aux.h"
 #include "replication/group.h"

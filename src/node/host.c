@@ -2,7 +2,6 @@
  * host.c — the node as admin commands see it (services/admin/host.h).
  */
 #include "answer/trace.h"
-#include "base/assert.h"
 #include "base/mem.h"
 #include "base/text.h"
 #include "base/version.h"
@@ -28,7 +27,6 @@
 #include "services/push/push.h"
 
 #include <errno.h>
-#include <stdio.h>
 
 _Static_assert((int)DEBUG_COMMAND_NO == HOST_DEBUG_NO &&
                    (int)DEBUG_COMMAND_LOCAL == HOST_DEBUG_LOCAL &&

@@ -13,7 +13,6 @@
 #include "io/io.h"
 #include "io/log_recent.h"
 #include "node/node.h"
-#include "services/admin/admin.h"
 
 enum { NS_PER_MS = 1000000 };
 

@@ -15,7 +15,6 @@
 #include "io/io.h"
 #include "node/node.h"
 #include "replication/consensus.h"
-#include "services/admin/admin.h"
 #include "services/admin/stop_rule.h"
 
 enum { PAUSE_MS = 1000, FRESH_MS = 10000 };

@@ -30,7 +30,6 @@
 #include "repair/anti_entropy/verify.h"
 #include "replication/consensus.h"
 #include "replication/leader_hints.h"
-#include "replication/wait_replicas.h"
 #include "request/exec/admin/admin.h"
 #include "request/exec/block/block.h"
 #include "request/exec/forward/forward.h"

@@ -13,7 +13,6 @@
 #include "node/node.h"
 #include "partition/recovery/recovery.h"
 
-#include <errno.h>
 #include <stdio.h>
 
 enum {

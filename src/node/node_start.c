@@ -12,13 +12,10 @@
  */
 #include "node/node.h"
 
-#include "base/assert.h"
-#include "base/mem.h"
 #include "base/version.h"
 #include "changes/changes.h"
 #include "changes/restart.h"
 #include "config/config_tls.h"
-#include "control/coordinator.h"
 #include "control/join.h"
 #include "control/vitals.h"
 #include "io/io.h"
@@ -28,7 +25,6 @@
 #include "node/node_load.h"
 #include "partition/recovery/recovery.h"
 #include "repair/anti_entropy/verify.h"
-#include "replication/consensus.h"
 #include "request/exec/block/block.h"
 #include "request/exec/txn/txn.h"
 #include "services/push/push.h"

@@ -6,7 +6,6 @@
 #include "base/crc64.h"
 #include "base/endian.h"
 #include "base/hash.h"
-#include "base/text.h"
 #include "rdb/rdb_payload.h"
 #include "rdb/rdb_skip.h"
 #include "rdb/rdb_value.h"

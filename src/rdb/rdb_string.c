@@ -3,7 +3,6 @@
  */
 #include "rdb/rdb_string.h"
 
-#include "base/assert.h"
 #include "base/endian.h"
 #include "base/text.h"
 

@@ -5,9 +5,7 @@
 
 #include "base/assert.h"
 #include "base/grid.h"
-#include "base/mem.h"
 #include "base/mutant.h"
-#include "command/command.h"
 #include "replication/consensus.h"
 
 enum { SWEEP_MS = 1000 }; /* every replica is looked at this often, or when a request times out */

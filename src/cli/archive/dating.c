@@ -6,7 +6,6 @@
 #include "cli/archive/cli_time.h"
 #include "cli/archive/timeline.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
 
 /* ── where times pass a time ─────────────────────────────────────────────────────────────────── */

@@ -5,7 +5,6 @@
 
 #include "base/hash.h"
 #include "services/standby/standby.h"
-#include "storage/btree/tree.h"
 
 #include <inttypes.h>
 #include <stdio.h>

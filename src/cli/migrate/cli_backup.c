@@ -26,7 +26,6 @@
 #include "cli/cli_nodes.h"
 #include "cli/cli_progress.h"
 #include "cli/migrate/cli_backup_files.h"
-#include "cli/migrate/cli_load.h"
 #include "cli/migrate/cli_move.h"
 #include "rdb/rdb_file.h"
 

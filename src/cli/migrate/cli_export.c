@@ -9,7 +9,6 @@
 #include "base/crc64.h"
 #include "cli/archive/archive.h"
 #include "cli/archive/moment.h"
-#include "cli/cli_progress.h"
 #include "cli/migrate/cli_files.h"
 #include "cli/migrate/cli_load.h"
 

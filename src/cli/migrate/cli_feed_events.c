@@ -8,7 +8,6 @@
 #include "cli/migrate/cli_feed.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
 static const char setting[] = "notify-keyspace-events";
 

@@ -15,7 +15,6 @@
 #include "rdb/rdb_value.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -4,7 +4,6 @@
 #include "cli/standby/cli_peer.h"
 
 #include "cli/migrate/cli_load.h"
-#include "cli/migrate/cli_words.h"
 
 #include <errno.h>
 #include <poll.h>

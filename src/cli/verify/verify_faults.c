@@ -4,7 +4,6 @@
  * The nodes do it themselves (FAULT), for so long as they were told: nothing has to be undone, even
  * when this program is killed.  One fault at a time, a pause behind each.
  */
-#include "base/text.h"
 #include "cli/verify/verify.h"
 
 #include <stdio.h>

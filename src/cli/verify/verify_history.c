@@ -5,9 +5,6 @@
 #include "base/text.h"
 #include "cli/verify/verify.h"
 
-#include <stdio.h>
-#include <stdlib.h>
-
 enum { VALUE_BYTES = 16 };
 
 uint32_t verify_key_add(struct verify_history *history, enum verify_class class)

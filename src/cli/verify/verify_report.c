@@ -1,7 +1,6 @@
 /*
  * verify_report.c — verdict, timeline, picture (verify.h).
  */
-#include "base/mem.h"
 #include "cli/verify/verify.h"
 
 #include <stdio.h>

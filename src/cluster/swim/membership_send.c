@@ -7,7 +7,6 @@
  */
 #include "cluster/swim/membership_internal.h"
 
-#include "base/assert.h"
 #include "base/node_set.h"
 
 enum { SENDS_PER_DOUBLING = 3 }; /* lambda */

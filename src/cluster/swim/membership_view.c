@@ -5,8 +5,6 @@
  */
 #include "cluster/swim/membership_internal.h"
 
-#include "base/assert.h"
-
 enum {
     REMIND_MS = 100, /* a suspect is told so often */
     CONFIRMERS_MAX = MEMBERSHIP_ACCUSERS_MAX - 1,

@@ -4,7 +4,6 @@
  */
 #include "db/overlay/overlay.h"
 
-#include "base/assert.h"
 #include "base/mem.h"
 #include "db/overlay/remote.h"
 #include "storage/kv/kv_random.h"

@@ -11,7 +11,6 @@
  */
 #include "db/overlay/overlay.h"
 
-#include "base/assert.h"
 #include "base/mem.h"
 #include "base/thresholds.h"
 #include "base/varint.h"

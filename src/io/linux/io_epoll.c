@@ -51,7 +51,6 @@
 #include <poll.h>
 #include <sched.h>
 #include <stdatomic.h>
-#include <string.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/ioctl.h>

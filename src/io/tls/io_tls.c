@@ -23,7 +23,6 @@
 #include "tls/tls_stream.h"
 
 #include <errno.h>
-#include <stdio.h>
 
 enum { NS_PER_MS = 1000000, COMPLAINT_MS = 1000 };
 

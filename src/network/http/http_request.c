@@ -3,7 +3,6 @@
  */
 #include "network/http/http_request.h"
 
-#include "base/assert.h"
 #include "base/limits.h"
 #include "base/text.h"
 

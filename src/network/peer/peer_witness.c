@@ -16,7 +16,6 @@
  */
 #include "network/peer/peer_link.h"
 
-#include "base/assert.h"
 #include "base/mutant.h"
 
 #include <inttypes.h>

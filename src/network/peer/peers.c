@@ -16,7 +16,6 @@
 #include "base/grid.h"
 #include "base/mem.h"
 #include "base/mutant.h"
-#include "io/io_chaos.h"
 #include "network/peer/peer_link.h"
 
 #include <errno.h>

@@ -8,7 +8,6 @@
  */
 #include "partition/recovery/recovery_internal.h"
 
-#include "base/assert.h"
 #include "base/mem.h"
 #include "io/io.h"
 #include "io/log.h"

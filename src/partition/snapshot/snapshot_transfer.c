@@ -11,7 +11,6 @@
  */
 #include "partition/snapshot/snapshot_transfer.h"
 
-#include "base/assert.h"
 #include "base/crc32c.h"
 #include "base/endian.h"
 #include "base/mem.h"

@@ -6,7 +6,6 @@
 #include "base/assert.h"
 #include "io/io.h"
 #include "io/log.h"
-#include "meta/members.h"
 #include "partition/recovery/recovery.h"
 #include "partition/snapshot/group_aux.h"
 #include "replication/consensus.h"

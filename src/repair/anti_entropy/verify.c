@@ -3,7 +3,6 @@
  */
 #include "repair/anti_entropy/verify.h"
 
-#include "base/assert.h"
 #include "base/endian.h"
 #include "base/grid.h"
 #include "base/mem.h"

@@ -20,10 +20,8 @@
 #include "repair/anti_entropy/verify_internal.h"
 
 #include "base/assert.h"
-#include "base/endian.h"
 #include "base/mem.h"
 #include "base/mutant.h"
-#include "base/prng.h"
 #include "io/log.h"
 #include "network/peer/peers.h"
 #include "partition/shard.h"

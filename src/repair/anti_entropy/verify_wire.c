@@ -4,7 +4,6 @@
 #include "repair/anti_entropy/verify_wire.h"
 
 #include "base/endian.h"
-#include "base/limits.h"
 
 enum { SEEN_GOOD = 1, SEEN_CUT = 2 };
 

@@ -13,7 +13,6 @@
 #include "request/front/front_internal.h"
 #include "services/admin/on_nodes.h"
 
-#include "command/calls.h"
 #include "network/server/transaction.h"
 #include "services/admin/roles.h"
 #include "services/script/engine.h"

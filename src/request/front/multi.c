@@ -25,7 +25,6 @@
 #include "base/text.h"
 #include "command/calls.h"
 #include "config/config.h"
-#include "meta/members.h"
 #include "network/server/transaction.h"
 #include "partition/snapshot/snapshots.h"
 #include "request/common/replies.h"

@@ -11,7 +11,6 @@
  */
 #include "request/remote/remote.h"
 
-#include "base/mem.h"
 #include "base/mutant.h"
 #include "partition/overlay.h"
 #include "request/common/seen.h"

@@ -21,7 +21,6 @@
 #include "base/text.h"
 #include "config/config.h"
 #include "io/io.h"
-#include "meta/members.h"
 #include "partition/locks.h"
 #include "partition/snapshot/snapshots.h"
 #include "request/route/plan.h"

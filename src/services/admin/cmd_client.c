@@ -5,7 +5,6 @@
  *
  * Read next: network/server/server.h, client_filter.h, cmd_client_kill.c.
  */
-#include "base/text.h"
 #include "network/server/transaction.h"
 #include "services/acl/user.h"
 #include "services/admin/admin.h"

@@ -5,7 +5,6 @@
  * All of it is read through host.h, where a lone node is a cluster of one.  Who belongs to it is
  * changed in cmd_membership.c; the rest of CLUSTER is for cluster-aware clients: cmd_slots.c.
  */
-#include "base/assert.h"
 #include "base/text.h"
 #include "services/admin/admin.h"
 

@@ -16,8 +16,6 @@
 #include "services/admin/command_docs.h"
 #include "services/admin/command_specs.h"
 
-#include <stdio.h>
-
 static const struct command *named_find(struct slice name);
 static void info_reply(struct reply *reply, const struct command_view *view, uint32_t subcommands);
 static void info_reply_command(struct reply *reply, const struct command *command);

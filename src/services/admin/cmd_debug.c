@@ -4,7 +4,6 @@
 #include "base/arena.h"
 #include "base/endian.h"
 #include "base/hash.h"
-#include "base/mem.h"
 #include "base/text.h"
 #include "services/admin/admin.h"
 #include "storage/kv/kv_digest.h"

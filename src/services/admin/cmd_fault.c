@@ -4,9 +4,7 @@
  * The plan is chaos/faults.h; the node's io obeys it.  It is there only when the node was started
  * with `chaos yes`.  Every fault ends by itself: one that nobody remembers would be an accident.
  */
-#include "base/assert.h"
 #include "base/duration.h"
-#include "base/text.h"
 #include "chaos/faults.h"
 #include "services/admin/admin.h"
 #include "storage/kv/kv_digest.h"

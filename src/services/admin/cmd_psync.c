@@ -7,7 +7,6 @@
 #include "command/args.h"
 #include "network/server/server.h"
 #include "services/admin/admin.h"
-#include "services/admin/host.h"
 #include "services/table.h"
 
 static const char no_integer[] = "ERR value is not an integer or out of range";

@@ -3,7 +3,6 @@
  *
  * The limits are options: to set one here is CONFIG SET, and CONFIG REWRITE keeps it.
  */
-#include "base/assert.h"
 #include "base/text.h"
 #include "services/admin/admin.h"
 

@@ -21,7 +21,6 @@
 #include "base/assert.h"
 #include "base/limits.h"
 #include "base/mem.h"
-#include "base/text.h"
 #include "services/acl/acl.h"
 #include "services/admin/roles.h"
 

@@ -5,8 +5,6 @@
 #include "services/admin/admin.h"
 #include "storage/values/items_large.h"
 
-#include <inttypes.h>
-
 static uint64_t percent_x100(uint64_t part, uint64_t whole);
 
 /* MEMORY USAGE key [SAMPLES count]; a string is never sampled. */

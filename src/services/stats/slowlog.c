@@ -12,7 +12,6 @@
 #include "base/database.h"
 #include "base/limits.h"
 #include "base/mem.h"
-#include "command/command.h"
 #include "services/acl/secrets.h"
 #include "services/table.h"
 

@@ -12,7 +12,6 @@
  * Read next: calls.h (the arguments).
  */
 #include "base/assert.h"
-#include "base/mem.h"
 #include "base/mutant.h"
 #include "base/text.h"
 #include "base/varint.h"

@@ -9,7 +9,6 @@
 #include "base/assert.h"
 #include "base/database.h"
 #include "base/mem.h"
-#include "storage/kv/kv_seal.h"
 
 enum { CLEAR_STEP = 256, COUNTED = DATABASE_CATALOG + 1 };
 

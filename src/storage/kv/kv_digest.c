@@ -7,7 +7,6 @@
 #include "storage/kv/kv_digest.h"
 
 #include "base/assert.h"
-#include "base/endian.h"
 #include "base/hash.h"
 #include "base/prefetch.h"
 #include "storage/kv/kv_internal.h"

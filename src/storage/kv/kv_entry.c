@@ -4,7 +4,6 @@
 #include "storage/kv/kv_entry.h"
 
 #include "base/assert.h"
-#include "base/limits.h"
 #include "base/mem.h"
 #include "base/text.h"
 #include "storage/kv/kv_block.h"

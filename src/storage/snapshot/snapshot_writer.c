@@ -23,7 +23,6 @@
 #include "base/mutant.h"
 #include "base/seal.h"
 #include "io/io.h"
-#include "storage/kv/kv_store.h"
 #include "storage/snapshot/snapshot_block.h"
 
 #include <errno.h>

@@ -7,8 +7,6 @@
 #include "storage/values/items.h"
 
 #include "base/assert.h"
-#include "base/endian.h"
-#include "base/hash.h"
 #include "base/thresholds.h"
 #include "storage/values/fields.h"
 #include "storage/values/items_large.h"

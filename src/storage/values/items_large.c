@@ -6,7 +6,6 @@
 #include "base/assert.h"
 #include "base/endian.h"
 #include "base/hash.h"
-#include "base/limits.h"
 #include "base/mem.h"
 #include "base/thresholds.h"
 #include "storage/values/fields.h"

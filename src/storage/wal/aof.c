@@ -35,7 +35,6 @@
 #include "storage/wal/aof_settle.h"
 
 #include <errno.h>
-#include <stdio.h>
 
 enum {
     BATCH_KEEP_BYTES = 1 << 20, /* capacity a batch keeps for the next one */

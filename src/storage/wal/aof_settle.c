@@ -6,14 +6,12 @@
  */
 #include "storage/wal/aof_settle.h"
 
-#include "base/assert.h"
 #include "base/buffer.h"
 #include "base/mem.h"
 #include "io/io.h"
 #include "storage/wal/aof_format.h"
 #include "storage/wal/aof_segments.h"
 
-#include <errno.h>
 #include <stdio.h>
 
 enum { SETTLE_CHUNK_BYTES = 1 << 20, SETTLE_PATH_BYTES = 4096 };

@@ -6,7 +6,6 @@
 #include "types/common/decimal.h"
 
 #include "base/assert.h"
-#include "base/compiler.h"
 #include "base/text.h"
 
 #include <math.h>

@@ -7,7 +7,6 @@
  *
  * Read next: cmd_key.c.
  */
-#include "base/text.h"
 #include "command/args.h"
 #include "db/notify/notify.h"
 #include "types/generic/commands.h"

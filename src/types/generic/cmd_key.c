@@ -5,9 +5,7 @@
  *
  * Read next: cmd_expire.c, cmd_keyspace.c.
  */
-#include "base/assert.h"
 #include "base/mem.h"
-#include "base/text.h"
 #include "command/args.h"
 #include "db/notify/notify.h"
 #include "storage/kv/kv_entry.h"

@@ -10,7 +10,6 @@
  */
 #include "base/hash.h"
 #include "base/mem.h"
-#include "base/text.h"
 #include "command/args.h"
 #include "db/notify/notify.h"
 #include "storage/values/stream_idmp.h"

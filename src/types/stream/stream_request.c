@@ -3,13 +3,10 @@
  */
 #include "types/stream/stream_request.h"
 
-#include "base/assert.h"
 #include "base/limits.h"
-#include "base/text.h"
 #include "command/args.h"
 #include "types/common/items_range.h"
 #include "types/common/items_reply.h"
-#include "types/common/text_reply.h"
 #include "types/stream/commands.h"
 
 enum { FIELD_FRAME_BYTES = 8, ENTRY_FRAME_BYTES = 48 };

@@ -7,8 +7,6 @@
  *
  * Read next: cmd_counter.c.
  */
-#include "base/assert.h"
-#include "base/mem.h"
 #include "command/args.h"
 #include "db/notify/notify.h"
 #include "types/common/items_reply.h"

@@ -3,7 +3,6 @@
  */
 #include "types/string/hll.h"
 
-#include "base/assert.h"
 #include "base/endian.h"
 #include "base/murmur.h"
 

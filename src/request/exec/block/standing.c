@@ -4,7 +4,6 @@
 #include "request/exec/block/standing.h"
 
 #include "base/mem.h"
-#include "meta/members.h"
 #include "request/common/common.h"
 #include "request/common/seen.h"
 #include "request/exec/forward/forward.h"

@@ -5,7 +5,6 @@
  */
 #include "request/exec/leader/leader_internal.h"
 
-#include "base/assert.h"
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "meta/members.h"

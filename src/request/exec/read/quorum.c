@@ -17,8 +17,6 @@
 #include "request/common/seen.h"
 #include "request/exec/forward/forward.h"
 
-#include <stdio.h>
-
 enum {
     SLOT_BITS = 16,          /* of an id; the rest counts askings */
     FRAME_BYTES = 128 << 10, /* a frame with so much is full, and so is an inquiry */

@@ -7,7 +7,6 @@
 #include "request/exec/read/quorum_internal.h"
 
 #include "base/prefetch.h"
-#include "partition/shard.h"
 #include "replication/consensus.h"
 
 void quorum_fetch_run(struct quorum *quorum)

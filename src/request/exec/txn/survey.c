@@ -12,7 +12,6 @@
 #include "request/exec/txn/coordinator.h"
 
 #include "base/endian.h"
-#include "meta/members.h"
 #include "network/protocol/reply_check.h"
 
 enum {
