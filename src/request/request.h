@@ -36,22 +36,22 @@ struct request {
     struct spool *spool;              /* where large arguments lie; may be NULL */
     struct key_place place;           /* of its first key */
     enum consistency consistency;     /* as the request names it */
+    bool has_marked_keys;             /* its arguments were rewritten to name their database */
     bool by_slots;                    /* it came by the slot port */
     bool is_followed;                 /* the next request of its connection was parsed with it */
     bool precedes_overlay; /* one of those may need an overlay, which is to see this one */
-    bool has_marked_keys;  /* its arguments were rewritten to name their database */
 
     /* Its reply. */
     bool has_asker;   /* the reply has a place of its own: `asker` */
     bool is_rejected; /* it is answered without running, which is no failure of the command */
     bool has_run;     /* a read that shares the time of its batch in the statistics */
     struct asker asker;
+    uint64_t since_ms; /* see request_deadline_ms; 0: it has not waited */
 
     /* For the executors (request_open). */
     uint32_t scope;         /* the one partition that it is about; else the number of its group */
     enum consistency level; /* of a read */
     struct request_origin origin; /* of a write; node 0: forwarding numbers it, or none is needed */
-    uint64_t since_ms;            /* see request_deadline_ms; 0: it has not waited */
     bool is_write;
     bool
         follows_writes; /* its connection has earlier requests under way, and it must follow them */

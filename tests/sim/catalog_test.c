@@ -212,6 +212,51 @@ TEST(a_change_that_too_few_nodes_hear_of_is_refused_or_in_doubt)
     several_free(&nodes);
 }
 
+/* request-timeout, two leases, forwarding's grid of 50 ms, and the way to the client. */
+enum { DEADLINE_MS = 5000 + 2000 + 100 };
+
+/* It waits for the members, for the catalog, and for the leader of its key. */
+TEST(a_call_has_one_deadline_for_all_its_waits)
+{
+    struct several nodes = sharded_plainly();
+    char key[16];
+    key_shared(nodes.leader, nodes.first, key);
+    CHECK(begins(load(nodes.leader, 1), "$3"));
+    cut_off(&nodes, nodes.leader);
+    cut_off(&nodes, nodes.first);
+    uint64_t began_ms = now_ms(&nodes);
+    CHECK(begins(ASK(nodes.outsider, "EVALSHA", one_sha, "1", key), "-NOQUORUM"));
+    CHECK(now_ms(&nodes) - began_ms <= DEADLINE_MS);
+    several_free(&nodes);
+}
+
+/* It waits for the catalog, which comes back, and then for members that do not. */
+TEST(a_change_has_one_deadline_for_all_its_waits)
+{
+    struct several nodes = sharded_plainly();
+    cut_off(&nodes, nodes.outsider);
+    cut_off(&nodes, nodes.first);
+    block(&nodes, nodes.second, nodes.leader, true);
+    send_text(nodes.second, "SCRIPT FLUSH\r\n");
+    CHECK_EQ(strlen(answers(nodes.second, 2000)), 0);
+    block(&nodes, nodes.second, nodes.leader, false);
+    CHECK(begins(answers(nodes.second, DEADLINE_MS - 2000), "-UNKNOWN the change was carried out"));
+    several_free(&nodes);
+}
+
+TEST(a_pause_does_not_use_up_the_time_of_a_change)
+{
+    struct several nodes = sharded_plainly();
+    struct sim_client *other = sim_client_connect(nodes.world, nodes.second->node, PORT, NULL);
+    cut_off(&nodes, nodes.outsider);
+    send_text(nodes.second, "FUNCTION FLUSH\r\n");
+    CHECK_EQ(strlen(answers(nodes.second, 200)), 0);
+    CHECK(sim_client_send(other, slice_from("CLIENT PAUSE 8000\r\n")) > 0);
+    CHECK(begins(answers(nodes.second, 12000), "+OK"));
+    sim_client_close(other);
+    several_free(&nodes);
+}
+
 /* f appends its version to each of its keys, and r answers it. */
 static void send_version(const struct machine *machine, uint32_t version)
 {

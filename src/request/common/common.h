@@ -205,10 +205,19 @@ bool scope_has_keys(const struct shard *shard, const struct command *command, ui
 
 /* A request has `request-timeout` from when it began to wait, in the shard's timer_ms.  Only
  * progress moves that: those before it go on, its turn comes, it is logged.  An executor that
- * passes it down to forwarding passes the deadline along. */
+ * passes it down to forwarding passes the deadline along.  One that is given longer begins in the
+ * future. */
 static inline uint64_t request_deadline_ms(const struct shard *shard, const struct request *request)
 {
     return request->since_ms + shard->consensus->options.request_timeout_ms;
+}
+
+/* An executor keeps it: for what is left of its time, and at most for one timeout. */
+static inline void request_note_waiting(struct request *request, uint64_t now_ms)
+{
+    if (request->since_ms == 0 || request->since_ms > now_ms) {
+        request->since_ms = now_ms;
+    }
 }
 
 static inline void request_note_moved(struct request *request, uint64_t moved_ms)

@@ -24,6 +24,7 @@
 #include "io/io.h"
 #include "network/protocol/reply_check.h"
 #include "request/common/replies.h"
+#include "request/exec/forward/forward.h"
 #include "request/route/script_code.h"
 #include "services/catalog/fan_out.h"
 
@@ -50,7 +51,8 @@ struct lookup {
     enum stage stage;
     struct code_search search;
     uint32_t shift; /* of the groups when it began */
-    uint64_t round_ns, asked_ns, until_ms;
+    uint64_t round_ns, asked_ns;
+    uint64_t held_ms;      /* since when it may not go on, which does not count; or 0 */
     uint64_t suspended_ms; /* when it has last asked for a suspension */
     bool has_suspended;    /* it counts among catalog_peers.changes */
     struct catalog_spreading spreading;
@@ -58,6 +60,8 @@ struct lookup {
 };
 
 enum { LOOK_MS = 10, ASK_AGAIN_NS = 100 * 1000 * 1000 };
+/* Beyond request-timeout: silent members have to be waited out, however short that is. */
+enum { EXTRA_MS = 2 * CATALOG_LEASE_MS };
 
 /* ── lookups ─────────────────────────────────────────────────────────────────────────────────── */
 
@@ -75,6 +79,14 @@ static void lookup_free(struct lookup *lookup)
     mem_free(lookup);
 }
 
+/* What the catalog has carried out is progress, and leaves time for the next stage. */
+static void note_progress(const struct shard *shard, struct request *request)
+{
+    uint64_t deadline_ms = request_deadline_ms(shard, request);
+    uint64_t least_ms = shard->timer_ms + EXTRA_MS;
+    request->since_ms += least_ms > deadline_ms ? least_ms - deadline_ms : 0;
+}
+
 static void answer_take(struct answer_taker *taker, struct slice resp)
 {
     struct lookup *lookup = (struct lookup *)taker;
@@ -82,6 +94,9 @@ static void answer_take(struct answer_taker *taker, struct slice resp)
         answer_drop(&lookup->request->asker);
         lookup_free(lookup);
         return;
+    }
+    if (resp.data[0] != '-' || reply_begins(resp, "-ERR")) {
+        note_progress(lookup->dispatch->shard, lookup->request);
     }
     struct buffer *to = lookup->stage == STAGE_CHANGED ? &lookup->reply : &lookup->answer;
     to->size = 0;
@@ -94,6 +109,9 @@ static struct lookup *lookup_new(struct dispatch *dispatch, struct request *requ
 {
     struct lookup *lookup = mem_alloc(sizeof(*lookup));
     (void)request_defer(dispatch, request);
+    if (request->since_ms == 0) {
+        request->since_ms = dispatch->shard->timer_ms + EXTRA_MS;
+    }
     *lookup = (struct lookup){
         .taker = { .take = answer_take },
         .dispatch = dispatch,
@@ -234,10 +252,10 @@ static bool ask(struct dispatch *dispatch, struct lookup *lookup, enum stage sta
 {
     lookup->stage = stage;
     lookup->suspended_ms = question == REVISION_SUSPEND ? dispatch->shard->timer_ms : 0;
-    lookup->until_ms =
-        dispatch->shard->timer_ms + dispatch->config->request_timeout + 2 * CATALOG_LEASE_MS;
     lookup->taker.conn = NULL;
     lookup->asked_ns = catalog_ask_revision(dispatch, question, &lookup->taker);
+    forward_backdate(dispatch->forward,
+                     lookup->request->since_ms - dispatch->shard->timer_start_ms);
     return true;
 }
 
@@ -326,7 +344,7 @@ static bool announce(struct dispatch *dispatch, struct lookup *lookup)
                    ? change(dispatch, lookup)
                    : ask(dispatch, lookup, STAGE_SUSPENDED, REVISION_SUSPEND);
     }
-    if (dispatch->shard->timer_ms < lookup->until_ms) {
+    if (dispatch->shard->timer_ms < request_deadline_ms(dispatch->shard, lookup->request)) {
         return ask_again_if_due(dispatch, lookup);
     }
     return end_at_once(
@@ -358,7 +376,8 @@ static bool changed(struct dispatch *dispatch, struct lookup *lookup)
 static bool spread(struct dispatch *dispatch, struct lookup *lookup)
 {
     struct catalog_peers *peers = &dispatch->front->catalog;
-    bool is_late = dispatch->shard->timer_ms >= lookup->until_ms;
+    bool is_late =
+        dispatch->shard->timer_ms >= request_deadline_ms(dispatch->shard, lookup->request);
     if (lookup->stage == STAGE_REVISED &&
         catalog_take_revision(peers, buffer_slice(&lookup->answer), lookup->asked_ns)) {
         lookup->stage = STAGE_SPREAD;
@@ -419,7 +438,10 @@ void catalog_resume(struct dispatch *dispatch)
     dispatch->front->lookups = NULL;
     for (struct lookup *lookup = next; lookup != NULL; lookup = next) {
         next = lookup->next;
-        if (!may_go_on(lookup) || !lookup_step(dispatch, lookup)) {
+        uint64_t now_ms = dispatch->shard->timer_ms;
+        lookup->request->since_ms += lookup->held_ms != 0 ? now_ms - lookup->held_ms : 0;
+        lookup->held_ms = may_go_on(lookup) ? 0 : now_ms;
+        if (lookup->held_ms != 0 || !lookup_step(dispatch, lookup)) {
             lookup_list(lookup);
         }
         arena_reset(&dispatch->arena);

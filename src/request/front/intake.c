@@ -96,6 +96,7 @@ static uint32_t batch_take(struct dispatch *dispatch, struct conn *conn, struct 
         request->origin_node = parsed.client.size == 0 ? 0 : session_of_client(parsed.client);
         request->origin_seq = parsed.seq;
         request->by_slots = by_slots;
+        request->since_ms = 0;
         request->is_followed = true;
         request->precedes_overlay = false;
         request->has_asker = false;

@@ -68,6 +68,10 @@ void route_keys(struct dispatch *dispatch, struct request *request, bool is_writ
     bool is_plain = LIKELY(has_one_key(command) && command->id != COMMAND_ID_readout) &&
                     shard_is_one_group(dispatch->shard) &&
                     !(request->follows_writes && span_holds(request->conn));
+    if (!is_plain && UNLIKELY(request->since_ms != 0) && request->asker.kind == ASKER_CLIENT) {
+        /* It has waited for its code, so the reply that is owed may be its own. */
+        request->follows_writes = !asker_has_its_turn(&request->asker);
+    }
     if (!is_plain && route_to_coordinator(dispatch, request)) {
         return;
     }

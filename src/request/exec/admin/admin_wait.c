@@ -31,6 +31,18 @@ struct waiting_answer {
     uint64_t until_ms; /* 0: no limit */
 };
 
+/* Waits for a commit end at the request's deadline; other commands name their own, or none. */
+static uint64_t deadline_of(const struct dispatch *dispatch, struct request *request,
+                            const struct command_ctx *ctx)
+{
+    if (ctx->wait != COMMAND_WAIT_WRITES && ctx->wait != COMMAND_WAIT_CLUSTER &&
+        ctx->wait != COMMAND_WAIT_USERS) {
+        return shard_timer_of(dispatch->shard, ctx->wait_until_ms);
+    }
+    request_note_waiting(request, dispatch->shard->timer_ms);
+    return request->since_ms + dispatch->config->request_timeout; /* on a standalone node too */
+}
+
 void waiting_begin(struct dispatch *dispatch, struct request *request,
                    const struct command_ctx *ctx)
 {
@@ -54,19 +66,15 @@ void waiting_begin(struct dispatch *dispatch, struct request *request,
         .count = ctx->wait == COMMAND_WAIT_USERS ? ctx->wait_count : -1,
         .compares =
             ctx->wait == COMMAND_WAIT_VERIFY ? verify_ask(dispatch->verify, &ctx->verify) : 0,
-        .until_ms = shard_timer_of(dispatch->shard, ctx->wait_until_ms),
+        .until_ms = deadline_of(dispatch, request, ctx),
     };
     if (ctx->wait == COMMAND_WAIT_SCRUB) {
         waiting->round = scrub_ask(dispatch->scrub);
-    }
-    if (ctx->wait == COMMAND_WAIT_WRITES) {
-        waiting->until_ms = dispatch->shard->timer_ms + dispatch->config->request_timeout;
     }
     if (ctx->wait == COMMAND_WAIT_CLUSTER || ctx->wait == COMMAND_WAIT_USERS) {
         const struct replica *meta = consensus_replica(dispatch->shard->consensus, GROUP_META);
         waiting->index = meta->window_last;
         waiting->term = meta->term;
-        waiting->until_ms = dispatch->shard->timer_ms + dispatch->config->request_timeout;
     }
     dispatch->waiting = waiting;
 }

@@ -542,6 +542,7 @@ static struct request attempt_of(struct waiter *waiter, uint32_t nth,
 {
     struct request request = *waiter->request;
     request.consistency = CONSISTENCY_STRONG; /* no older than what the leader has seen */
+    request.since_ms = 0;                     /* its turn has come */
     request.by_slots = false;                 /* the wait goes on when another node leads */
     request.asker = (struct asker){ .kind = ASKER_TAKER, .taker = &waiter->taker };
     waiter->tried = waiter->blocking.keys;

@@ -67,6 +67,7 @@ struct forward *forward_new(struct peers *peers, struct consensus *consensus,
     forward->timeout_ms = timeout_ms;
     forward->release_ms = UINT64_MAX;
     list_init(&forward->ages);
+    forward->backdated_ms = UINT64_MAX;
     forward->overdue_end = &forward->ages;
     list_init(&forward->writes);
     list_init(&forward->refused);
@@ -250,14 +251,6 @@ void forward_send(struct forward *forward, const struct request *request, uint64
         list_push(&forward->parts, &kept->in_group);
     } else {
         forward_enqueue(forward, kept);
-    }
-}
-
-void forward_backdate(struct forward *forward, uint64_t since_ms)
-{
-    struct kept *kept = OWNER_OF(forward->ages.previous, struct kept, in_age);
-    if (since_ms < kept->since_ms && !MUTANT(MUT_DEADLINE_BEGINS_ANEW)) {
-        kept->since_ms = since_ms;
     }
 }
 
@@ -868,10 +861,10 @@ uint64_t forward_deadline_ms(const struct forward *forward)
         forward_may_unpark(forward)) {
         return 0;
     }
-    uint64_t deadline_ms = UINT64_MAX;
+    uint64_t deadline_ms = forward->backdated_ms;
     struct list *passed = forward->overdue_end;
     if (forward->now_ms < forward->expiry_rest_ms) {
-        deadline_ms = forward->expiry_rest_ms;
+        deadline_ms = forward->expiry_rest_ms < deadline_ms ? forward->expiry_rest_ms : deadline_ms;
     } else {
         (void)forward_first_due(forward, &passed, &deadline_ms);
     }

@@ -125,6 +125,42 @@ static void overdue_check(struct forward *forward)
     }
 }
 
+/* ── requests that have waited elsewhere ─────────────────────────────────────────────────────── */
+
+/* They are due out of turn, so it takes a walk over all to find them: one for each rest at most. */
+static void expect_backdated(struct forward *forward, uint64_t due_ms)
+{
+    uint64_t ms = due_ms > forward->now_ms ? due_ms : forward->now_ms;
+    ms += EXPIRY_REST_MS - ms % EXPIRY_REST_MS;
+    forward->backdated_ms = ms < forward->backdated_ms ? ms : forward->backdated_ms;
+}
+
+void forward_backdate(struct forward *forward, uint64_t since_ms)
+{
+    struct kept *kept = OWNER_OF(forward->ages.previous, struct kept, in_age);
+    if (since_ms < kept->since_ms && !MUTANT(MUT_DEADLINE_BEGINS_ANEW)) {
+        kept->since_ms = since_ms;
+        expect_backdated(forward, since_ms + forward->timeout_ms);
+    }
+}
+
+static void expire_backdated(struct forward *forward)
+{
+    forward->backdated_ms = UINT64_MAX;
+    for (struct list *passed = forward->overdue_end; passed->next != &forward->ages;) {
+        struct kept *kept = OWNER_OF(passed->next, struct kept, in_age);
+        if (kept->since_ms < kept->arrived_ms && !kept->is_overdue) {
+            uint64_t due_ms = kept_due_ms(forward, kept);
+            if (due_ms <= forward->now_ms) {
+                (may_ask_on(forward, kept) ? make_overdue : kept_expire)(forward, kept);
+                continue;
+            }
+            expect_backdated(forward, due_ms);
+        }
+        passed = passed->next;
+    }
+}
+
 /* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
 
 /* The newest request, if the oldest one is for another group and that has no leader; else NULL. */
@@ -159,6 +195,9 @@ void kept_expire_due(struct forward *forward)
     }
     if (forward->now_ms >= forward->expiry_rest_ms) {
         expire_by_age(forward);
+    }
+    if (UNLIKELY(forward->now_ms >= forward->backdated_ms)) {
+        expire_backdated(forward);
     }
     if (UNLIKELY(forward->overdue_count > 0) && forward->now_ms >= forward->overdue_check_ms) {
         overdue_check(forward);

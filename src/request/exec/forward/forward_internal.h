@@ -23,7 +23,7 @@ struct kept {
     struct kept_group *group;
     uint64_t order; /* of arrival */
     uint64_t arrived_ms;
-    uint64_t since_ms; /* its timeout counts from here; it fails no sooner than those before it */
+    uint64_t since_ms;           /* its timeout counts from here */
     uint64_t writes_before;      /* of its group */
     uint64_t home_writes_before; /* see forward->home_writes */
     uint64_t first_id, id;       /* of the first and the latest sending; 0: none */
@@ -98,6 +98,7 @@ struct forward {
     struct log *log;
     uint64_t node, boot;
     uint64_t timeout_ms, now_ms;
+    uint64_t backdated_ms; /* when one that had waited elsewhere may be due; or UINT64_MAX */
 
     struct kept_group *groups; /* owned: by the slot of the replica; the last: the meta group */
     uint32_t groups_count;
@@ -203,6 +204,7 @@ struct kept *forward_kept_new(struct forward *forward, const struct request *req
 void forward_kept_free(struct kept *kept);
 /* The request with its arguments, which are valid until forward->args is used again. */
 struct request forward_kept_request(struct forward *forward, const struct kept *kept);
+uint64_t kept_due_ms(const struct forward *forward, const struct kept *kept);
 /* The next request in `ages` after *passed whose time is up; or NULL. It moves *passed over those
  * that have more time, and lowers *out_ms to when they are due. */
 struct kept *forward_first_due(const struct forward *forward, struct list **passed,

@@ -233,7 +233,7 @@ bool forward_long_has_work(const struct forward *forward)
 
 /* ── waiting ─────────────────────────────────────────────────────────────────────────────────── */
 
-static uint64_t due_ms(const struct forward *forward, const struct kept *kept)
+uint64_t kept_due_ms(const struct forward *forward, const struct kept *kept)
 {
     bool is_patient = kept->long_call == NULL || kept->long_call->sendings <= SENDINGS_MAX;
     uint64_t progress_ms = is_patient ? kept->group->progress_ms : 0;
@@ -261,8 +261,8 @@ struct kept *forward_first_due(const struct forward *forward, struct list **pass
         if (UNLIKELY(kept->is_overdue)) {
             continue;
         }
-        uint64_t least_ms = kept->since_ms + forward->timeout_ms; /* also for those behind it */
-        uint64_t ms = least_ms > forward->now_ms ? least_ms : due_ms(forward, kept);
+        uint64_t least_ms = kept->since_ms + forward->timeout_ms; /* and for the younger ones */
+        uint64_t ms = least_ms > forward->now_ms ? least_ms : kept_due_ms(forward, kept);
         *out_ms = ms < *out_ms ? ms : *out_ms;
         if (ms <= forward->now_ms || least_ms > forward->now_ms) {
             return ms <= forward->now_ms ? kept : NULL;

@@ -94,7 +94,7 @@ void queue_add(struct dispatch *dispatch, const struct replica *replica,
         .arrived_ms = dispatch->shard->timer_ms,
         .needs_overlay = needs_overlay,
     };
-    item->request->since_ms = item->arrived_ms;
+    request_note_waiting(item->request, item->arrived_ms);
     if (queue->first == NULL) {
         *queue = (struct request_queue){ .first = item, .term = replica->term };
         list_init(&queue->waits);
