@@ -76,7 +76,7 @@ TEST(a_node_that_is_asked_checks_the_caller_itself)
     f.is_passed_on = true;
     CONTAINS("TIME", "1700000000");
     CONTAINS("INFO", "-NOPERM User default has no permissions to run the 'info' command");
-    CONTAINS("SHUTDOWN", "-ERR the node does not run this command for others");
+    CONTAINS("SHUTDOWN", "-ERR the node runs another version");
     end(&f);
 }
 
