@@ -3,7 +3,7 @@
  */
 #include "changes/merge.h"
 
-#include "base/mem.h"
+#include "base/array.h"
 #include "base/prefetch.h"
 #include "base/stamp.h"
 
@@ -107,10 +107,7 @@ static struct part **parts_of(struct merge *merge, struct txn_id id)
 
 static void place_add(struct merge *merge, struct place place)
 {
-    if (merge->places_count == merge->places_capacity) {
-        merge->places_capacity = merge->places_capacity == 0 ? 16 : 2 * merge->places_capacity;
-        merge->places = mem_realloc(merge->places, merge->places_capacity * sizeof(place));
-    }
+    ARRAY_RESERVE(merge->places, merge->places_count, merge->places_capacity, 16);
     merge->places[merge->places_count++] = place;
 }
 

@@ -3,7 +3,7 @@
  */
 #include "client/cli_resp.h"
 
-#include "base/mem.h"
+#include "base/array.h"
 #include "base/text.h"
 
 #include <stdio.h>
@@ -35,10 +35,7 @@ static enum cli_parse bad(struct cli_parser *parser, const char *why)
 static struct cli_node *node_add(struct cli_parser *parser, enum cli_kind kind)
 {
     struct cli_reply *reply = &parser->reply;
-    if (reply->count == reply->capacity) {
-        reply->capacity = reply->capacity == 0 ? 64 : reply->capacity * 2;
-        reply->nodes = mem_realloc(reply->nodes, reply->capacity * sizeof(*reply->nodes));
-    }
+    ARRAY_RESERVE(reply->nodes, reply->count, reply->capacity, 64);
     struct cli_node *node = &reply->nodes[reply->count++];
     *node = (struct cli_node){ .kind = kind, .end = reply->count, .text = reply->text.size };
     return node;

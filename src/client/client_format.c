@@ -3,16 +3,13 @@
  */
 #include "client/client_format.h"
 
-#include "base/mem.h"
+#include "base/array.h"
 #include "base/text.h"
 
 /* A word begins where the text ends now.  Its place is known when nothing moves any more. */
 static void word_begin(struct client_words *words)
 {
-    if (words->count == words->capacity) {
-        words->capacity = words->capacity == 0 ? 16 : words->capacity * 2;
-        words->list = mem_realloc(words->list, words->capacity * sizeof(*words->list));
-    }
+    ARRAY_RESERVE(words->list, words->count, words->capacity, 16);
     words->list[words->count++] = (struct minidb_text){ NULL, words->text.size };
 }
 

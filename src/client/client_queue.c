@@ -3,8 +3,8 @@
  */
 #include "client/client_queue.h"
 
+#include "base/array.h"
 #include "base/assert.h"
-#include "base/mem.h"
 #include "base/text.h"
 #include "client/client_block.h"
 
@@ -273,10 +273,7 @@ void client_queue_again(struct client_queue *queue)
 static void ending_add(struct client_endings *endings, struct client_queue *queue,
                        struct client_waiting *waiting, enum minidb_outcome outcome)
 {
-    if (endings->count == endings->capacity) {
-        endings->capacity = endings->capacity == 0 ? 16 : endings->capacity * 2;
-        endings->list = mem_realloc(endings->list, endings->capacity * sizeof(*endings->list));
-    }
+    ARRAY_RESERVE(endings->list, endings->count, endings->capacity, 16);
     endings->list[endings->count++] =
         (struct client_ending){ waiting->done, waiting->context, outcome };
     waiting->is_over = true;

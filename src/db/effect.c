@@ -3,9 +3,9 @@
  */
 #include "db/effect_internal.h"
 
+#include "base/array.h"
 #include "base/assert.h"
 #include "base/database.h"
-#include "base/mem.h"
 #include "base/mutant.h"
 #include "base/varint.h"
 #include "db/db.h"
@@ -67,8 +67,7 @@ static void append_head(struct buffer *body, enum effect_kind kind, struct slice
 {
     ASSERT(key.size <= KEY_FORM_BYTES_MAX);
     buffer_append_byte(body, (char)kind);
-    buffer_append_varint(body, key.size);
-    buffer_append_slice(body, key);
+    buffer_append_sized(body, key);
 }
 
 void effect_append_clear(struct buffer *body)
@@ -116,15 +115,13 @@ void effect_append_put(struct buffer *body, struct slice key, struct slice value
 {
     append_head(body, raw ? EFFECT_PUT_RAW : EFFECT_PUT, key);
     buffer_append_varint(body, expire_ms);
-    buffer_append_varint(body, value.size);
-    buffer_append_slice(body, value);
+    buffer_append_sized(body, value);
 }
 
 void effect_append_answer(struct buffer *body, struct slice resp)
 {
     append_head(body, EFFECT_ANSWER, (struct slice){ NULL, 0 });
-    buffer_append_varint(body, resp.size);
-    buffer_append_slice(body, resp);
+    buffer_append_sized(body, resp);
 }
 
 void effect_append_pieces(struct buffer *body, uint32_t count)
@@ -136,8 +133,7 @@ void effect_append_pieces(struct buffer *body, uint32_t count)
 void effect_append_messages(struct buffer *body, struct slice messages)
 {
     append_head(body, EFFECT_MESSAGES, (struct slice){ NULL, 0 });
-    buffer_append_varint(body, messages.size);
-    buffer_append_slice(body, messages);
+    buffer_append_sized(body, messages);
 }
 
 void effect_append_adopt_messages(struct buffer *body, uint32_t number)
@@ -199,8 +195,7 @@ void effect_append_ranges(struct buffer *body, const struct kv_entry *entry, str
     append_head(body, EFFECT_RANGES, kv_entry_key(entry));
     buffer_append_varint(body, kv_entry_expire_ms(entry));
     buffer_append_varint(body, kv_entry_value_size(entry));
-    buffer_append_varint(body, ranges.size);
-    buffer_append_slice(body, ranges);
+    buffer_append_sized(body, ranges);
 }
 
 static void append_draft_head(struct buffer *body, enum effect_kind kind, struct effect_draft draft)
@@ -233,8 +228,7 @@ void effect_append_draft_items(struct buffer *body, struct effect_draft draft, e
 {
     append_draft_head(body, is_first ? EFFECT_ITEMS : EFFECT_MORE_ITEMS, draft);
     buffer_append_byte(body, (char)((unsigned)type | TYPE_IS_LARGE));
-    buffer_append_varint(body, text.size);
-    buffer_append_slice(body, text);
+    buffer_append_sized(body, text);
 }
 
 void effect_append_adopt(struct buffer *body, const struct kv_entry *entry, uint32_t number)
@@ -489,10 +483,7 @@ static bool run_ranges(struct kv *kv, const struct effect *effect, uint64_t hash
 
 static void run_take(struct kv *kv, const struct effect *effect, uint64_t hash, struct taken *taken)
 {
-    if (taken->count == taken->capacity) {
-        taken->capacity = taken->capacity == 0 ? 4 : 2 * taken->capacity;
-        taken->entries = mem_realloc(taken->entries, taken->capacity * sizeof(struct kv_entry *));
-    }
+    ARRAY_RESERVE(taken->entries, taken->count, taken->capacity, 4);
     const struct kv_entry *entry = kv_find(kv, effect->key, hash, /* now_ms= */ 0);
     taken->entries[taken->count++] = entry == NULL ? NULL : kv_entry_share(entry);
 }

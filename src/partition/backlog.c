@@ -4,8 +4,8 @@
  */
 #include "partition/backlog.h"
 
+#include "base/array.h"
 #include "base/list.h"
-#include "base/mem.h"
 #include "base/prefetch.h"
 #include "partition/shard.h"
 #include "services/propagate/propagate.h"
@@ -179,10 +179,7 @@ static bool open_see(struct track *track, struct open seen)
             return false;
         }
     }
-    if (track->open_count == track->open_capacity) {
-        track->open_capacity = track->open_capacity == 0 ? 4 : 2 * track->open_capacity;
-        track->open = mem_realloc(track->open, track->open_capacity * sizeof(*track->open));
-    }
+    ARRAY_RESERVE(track->open, track->open_count, track->open_capacity, 4);
     track->open[track->open_count++] = seen;
     return true;
 }

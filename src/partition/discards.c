@@ -3,14 +3,11 @@
  */
 #include "partition/discards.h"
 
-#include "base/mem.h"
+#include "base/array.h"
 
 void discards_add(struct discards *discards, struct kv *kv)
 {
-    if (discards->count == discards->capacity) {
-        discards->capacity = discards->capacity == 0 ? 4 : 2 * discards->capacity;
-        discards->items = mem_realloc(discards->items, discards->capacity * sizeof(struct kv *));
-    }
+    ARRAY_RESERVE(discards->items, discards->count, discards->capacity, 4);
     kv_clear(kv); /* views go on with what was there */
     discards->items[discards->count++] = kv;
 }

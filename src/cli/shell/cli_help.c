@@ -3,7 +3,7 @@
  */
 #include "cli/shell/cli_help.h"
 
-#include "base/mem.h"
+#include "base/array.h"
 #include "base/text.h"
 #include "cli/cli_conn.h"
 
@@ -53,10 +53,7 @@ static char *name_own(struct slice name)
 
 static struct cli_command *command_add(struct cli_help *help, struct slice name)
 {
-    if (help->count == help->capacity) {
-        help->capacity = help->capacity == 0 ? 256 : help->capacity * 2;
-        help->commands = mem_realloc(help->commands, help->capacity * sizeof(*help->commands));
-    }
+    ARRAY_RESERVE(help->commands, help->count, help->capacity, 256);
     struct cli_command *command = &help->commands[help->count++];
     command->name = name_own(name);
     return command;

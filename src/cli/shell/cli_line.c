@@ -3,7 +3,7 @@
  */
 #include "cli/shell/cli_line.h"
 
-#include "base/mem.h"
+#include "base/array.h"
 #include "base/text.h"
 #include "services/acl/secrets.h"
 
@@ -46,10 +46,7 @@ static size_t quoted_read(struct slice line, size_t at, char quote, struct buffe
 
 static void item_add(struct cli_args *args, size_t start)
 {
-    if (args->count == args->capacity) {
-        args->capacity = args->capacity == 0 ? 16 : args->capacity * 2;
-        args->items = mem_realloc(args->items, args->capacity * sizeof(*args->items));
-    }
+    ARRAY_RESERVE(args->items, args->count, args->capacity, 16);
     /* The text may still move: offsets now, pointers at the end. */
     args->items[args->count++] = slice_make(NULL, start);
 }

@@ -11,8 +11,8 @@
  * Values are shown as they are but for line breaks and other control characters, and cut where a
  * column would become too wide (--raw and --json show all of it).
  */
+#include "base/array.h"
 #include "base/compiler.h"
-#include "base/mem.h"
 #include "base/text.h"
 #include "cli/shell/cli_print.h"
 
@@ -55,10 +55,7 @@ static uint32_t text_copy(struct buffer *out, struct slice text)
 
 static void cell_add(struct table *table, struct slice text, bool is_number)
 {
-    if (table->count == table->capacity) {
-        table->capacity = table->capacity == 0 ? 64 : table->capacity * 2;
-        table->cells = mem_realloc(table->cells, table->capacity * sizeof(*table->cells));
-    }
+    ARRAY_RESERVE(table->cells, table->count, table->capacity, 64);
     struct cell *cell = &table->cells[table->count++];
     cell->at = (uint32_t)table->text.size;
     cell->width = text_copy(&table->text, text);

@@ -1,7 +1,7 @@
 /*
  * verify_history.c — what was asked and seen, and the judgement (verify.h).
  */
-#include "base/mem.h"
+#include "base/array.h"
 #include "base/text.h"
 #include "cli/verify/verify.h"
 
@@ -9,10 +9,7 @@ enum { VALUE_BYTES = 16 };
 
 uint32_t verify_key_add(struct verify_history *history, enum verify_class class)
 {
-    if (history->keys_count == history->keys_capacity) {
-        history->keys_capacity = history->keys_capacity == 0 ? 64 : history->keys_capacity * 2;
-        history->keys = mem_realloc(history->keys, history->keys_capacity * sizeof(*history->keys));
-    }
+    ARRAY_RESERVE(history->keys, history->keys_count, history->keys_capacity, 64);
     history->keys[history->keys_count] = (struct verify_key){
         .class = class, .first = VERIFY_NONE, .last = VERIFY_NONE, .final = VERIFY_NONE
     };
@@ -21,10 +18,7 @@ uint32_t verify_key_add(struct verify_history *history, enum verify_class class)
 
 uint32_t verify_op_add(struct verify_history *history, uint32_t key, const struct verify_op *op)
 {
-    if (history->count == history->capacity) {
-        history->capacity = history->capacity == 0 ? 4096 : history->capacity * 2;
-        history->ops = mem_realloc(history->ops, history->capacity * sizeof(*history->ops));
-    }
+    ARRAY_RESERVE(history->ops, history->count, history->capacity, 4096);
     struct verify_key *of = &history->keys[key];
     uint32_t at = history->count++;
     history->ops[at] = *op;

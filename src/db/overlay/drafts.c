@@ -7,8 +7,8 @@
  */
 #include "db/overlay/drafts.h"
 
+#include "base/array.h"
 #include "base/assert.h"
-#include "base/mem.h"
 #include "base/thresholds.h"
 #include "db/overlay/overlay.h"
 #include "db/staged.h"
@@ -42,10 +42,7 @@ static uint32_t add(struct effects *effects, struct draft draft)
         effects->drafts = mem_zalloc(sizeof(struct drafts));
     }
     struct drafts *drafts = effects->drafts;
-    if (drafts->count == drafts->capacity) {
-        drafts->capacity = drafts->capacity == 0 ? 4 : 2 * drafts->capacity;
-        drafts->list = mem_realloc(drafts->list, drafts->capacity * sizeof(struct draft));
-    }
+    ARRAY_RESERVE(drafts->list, drafts->count, drafts->capacity, 4);
     drafts->list[drafts->count] = draft;
     return drafts->count++;
 }

@@ -4,7 +4,7 @@
  */
 #include "db/overlay/overlay.h"
 
-#include "base/mem.h"
+#include "base/array.h"
 #include "db/overlay/remote.h"
 #include "storage/kv/kv_random.h"
 #include "storage/kv/kv_seal.h"
@@ -194,10 +194,7 @@ struct swapping {
 static bool swap_take(void *context, const struct kv_entry *entry)
 {
     struct swapping *swapping = context;
-    if (swapping->count == swapping->capacity) {
-        swapping->capacity = swapping->capacity == 0 ? WALK_STEP : 2 * swapping->capacity;
-        swapping->keys = mem_realloc(swapping->keys, swapping->capacity * sizeof(struct swapped));
-    }
+    ARRAY_RESERVE(swapping->keys, swapping->count, swapping->capacity, WALK_STEP);
     struct slice key = kv_entry_key(entry);
     struct effects_key place = { key, keyspace_hash(swapping->effects->keyspace, key),
                                  swapping->partition };

@@ -8,8 +8,8 @@
  */
 #include "partition/recovery/recovery_internal.h"
 
+#include "base/array.h"
 #include "base/assert.h"
-#include "base/mem.h"
 #include "base/mutant.h"
 #include "cluster/raft/confchange.h"
 #include "io/log.h"
@@ -206,10 +206,7 @@ static struct slice copy_of(struct slice bytes)
 static void kept_push(struct group_log *log, const struct entry *entry, struct slice bytes)
 {
     ASSERT(entry->index == group_log_last(log) + 1);
-    if (log->kept_end == log->kept_capacity) {
-        log->kept_capacity = log->kept_capacity == 0 ? KEPT_FIRST : log->kept_capacity * 2;
-        log->kept = mem_realloc(log->kept, log->kept_capacity * sizeof(struct slice));
-    }
+    ARRAY_RESERVE(log->kept, log->kept_end, log->kept_capacity, KEPT_FIRST);
     log->kept[log->kept_end++] = copy_of(bytes);
     log->kept_term = entry->term;
 }

@@ -3,10 +3,10 @@
  */
 #include "repair/anti_entropy/verify_read.h"
 
+#include "base/array.h"
 #include "base/assert.h"
 #include "base/endian.h"
 #include "base/limits.h"
-#include "base/mem.h"
 #include "base/mutant.h"
 #include "base/seal.h"
 #include "io/log.h"
@@ -126,11 +126,7 @@ void reader_begin(struct reader *reader, const struct verify_look *look, uint64_
     if (at >= 0) {
         end_at(reader, (uint32_t)at);
     }
-    if (reader->count == reader->capacity) {
-        reader->capacity = reader->capacity == 0 ? 16 : 2 * reader->capacity;
-        reader->readings =
-            mem_realloc(reader->readings, reader->capacity * sizeof(struct reading *));
-    }
+    ARRAY_RESERVE(reader->readings, reader->count, reader->capacity, 16);
     struct reading *reading = mem_zalloc(sizeof(*reading));
     reading->look = *look;
     reading->cuts_items =

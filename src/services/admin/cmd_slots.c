@@ -18,9 +18,9 @@
  *
  * Read next: front/slots.c (MOVED), host.h.
  */
+#include "base/array.h"
 #include "base/assert.h"
 #include "base/limits.h"
-#include "base/mem.h"
 #include "services/acl/acl.h"
 #include "services/admin/roles.h"
 
@@ -412,10 +412,7 @@ void cluster_getkeysinslot_command(struct command_ctx *ctx)
             if (!acl_shows_key(ctx->host->acl, info, kv_entry_key(walk.found[i]))) {
                 continue;
             }
-            if (count == capacity) {
-                capacity = capacity == 0 ? 64 : capacity * 2;
-                keys = mem_realloc(keys, capacity * sizeof(*keys));
-            }
+            ARRAY_RESERVE(keys, count, capacity, 64);
             bytes += kv_entry_key(walk.found[i]).size;
             keys[count++] = walk.found[i];
         }

@@ -18,11 +18,11 @@
  */
 #include "storage/sessions/sessions.h"
 
+#include "base/array.h"
 #include "base/assert.h"
 #include "base/endian.h"
 #include "base/features.h"
 #include "base/hash.h"
-#include "base/mem.h"
 #include "base/prefetch.h"
 #include "base/varint.h"
 #include "storage/sessions/spill.h"
@@ -333,11 +333,7 @@ static struct session *session_open(struct sessions *sessions, uint64_t node, ui
 static struct session *session_insert(struct sessions *sessions, uint32_t at)
 {
     ASSERT(at <= sessions->count && sessions->count < SESSIONS_MAX);
-    if (sessions->count == sessions->capacity) {
-        sessions->capacity =
-            sessions->capacity == 0 ? SESSIONS_CAPACITY_MIN : sessions->capacity * 2;
-        sessions->list = mem_realloc(sessions->list, sessions->capacity * sizeof(*sessions->list));
-    }
+    ARRAY_RESERVE(sessions->list, sessions->count, sessions->capacity, SESSIONS_CAPACITY_MIN);
     struct session *place = &sessions->list[at];
     memmove(place + 1, place, (sessions->count - at) * sizeof(*place));
     *place = (struct session){ 0 };

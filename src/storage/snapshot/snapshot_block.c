@@ -5,8 +5,8 @@
  */
 #include "storage/snapshot/snapshot_block.h"
 
+#include "base/array.h"
 #include "base/assert.h"
-#include "base/mem.h"
 #include "storage/kv/kv_digest.h"
 #include "storage/kv/kv_seal.h"
 #include "storage/snapshot/snapshot_format.h"
@@ -166,10 +166,7 @@ static void pick_entry(void *context, uint64_t hash, const struct kv_entry *entr
 {
     struct snapshot_pick *pick = context;
     (void)hash;
-    if (pick->count == pick->capacity) {
-        pick->capacity = pick->capacity == 0 ? 16 : 2 * pick->capacity;
-        pick->entries = mem_realloc(pick->entries, pick->capacity * sizeof(struct kv_entry *));
-    }
+    ARRAY_RESERVE(pick->entries, pick->count, pick->capacity, 16);
     pick->entries[pick->count++] = kv_entry_share(entry);
 }
 

@@ -11,8 +11,8 @@
  */
 #include "storage/wal/aof_segments.h"
 
+#include "base/array.h"
 #include "base/assert.h"
-#include "base/mem.h"
 #include "base/mutant.h"
 
 #include <errno.h>
@@ -250,12 +250,7 @@ uint64_t aof_segments_disk_bytes(const struct aof_segments *segments)
 
 void aof_segments_add_closed(struct aof_segments *segments, struct aof_closed closed)
 {
-    if (segments->closed_count == segments->closed_capacity) {
-        segments->closed_capacity =
-            segments->closed_capacity == 0 ? 16 : segments->closed_capacity * 2;
-        segments->closed =
-            mem_realloc(segments->closed, segments->closed_capacity * sizeof(*segments->closed));
-    }
+    ARRAY_RESERVE(segments->closed, segments->closed_count, segments->closed_capacity, 16);
     uint32_t count = segments->closed_count;
     ASSERT(count == 0 || segments->closed[count - 1].number < closed.number);
     segments->closed[count] = closed;

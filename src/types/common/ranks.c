@@ -3,8 +3,8 @@
  */
 #include "types/common/ranks.h"
 
+#include "base/array.h"
 #include "base/assert.h"
-#include "base/mem.h"
 #include "base/order.h"
 #include "storage/values/fields.h"
 
@@ -20,10 +20,7 @@ void ranks_free(struct ranks *ranks)
 
 void ranks_add(struct ranks *ranks, uint64_t rank)
 {
-    if (ranks->count == ranks->capacity) {
-        ranks->capacity = ranks->capacity == 0 ? RANKS_FIRST : ranks->capacity * 2;
-        ranks->at = mem_realloc(ranks->at, ranks->capacity * sizeof(ranks->at[0]));
-    }
+    ARRAY_RESERVE(ranks->at, ranks->count, ranks->capacity, RANKS_FIRST);
     ranks->at[ranks->count++] = rank;
 }
 

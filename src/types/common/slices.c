@@ -3,8 +3,8 @@
  */
 #include "types/common/slices.h"
 
+#include "base/array.h"
 #include "base/hash.h"
-#include "base/mem.h"
 
 /* The slot of this word, or the free one where it belongs. */
 static uint64_t *slot_of(const struct slices_index *index, struct slice word)
@@ -19,10 +19,7 @@ static uint64_t *slot_of(const struct slices_index *index, struct slice word)
 
 void slices_index_add(struct slices_index *index, struct slice word)
 {
-    if (index->words.count == index->capacity) {
-        index->capacity = index->capacity == 0 ? 64 : 2 * index->capacity;
-        index->words.at = mem_realloc(index->words.at, index->capacity * sizeof(word));
-    }
+    ARRAY_RESERVE(index->words.at, index->words.count, index->capacity, 64);
     index->words.at[index->words.count++] = word;
 }
 

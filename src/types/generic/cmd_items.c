@@ -6,7 +6,7 @@
  *
  * Read next: ranks.h, scan_request.h.
  */
-#include "base/mem.h"
+#include "base/array.h"
 #include "base/text.h"
 #include "command/args.h"
 #include "types/common/items_reply.h"
@@ -160,10 +160,7 @@ static void found_take(void *context, const struct item *item)
             return;
         }
     }
-    if (found->count == found->capacity) {
-        found->capacity = found->capacity == 0 ? 64 : found->capacity * 2;
-        found->items = mem_realloc(found->items, found->capacity * sizeof(found->items[0]));
-    }
+    ARRAY_RESERVE(found->items, found->count, found->capacity, 64);
     found->items[found->count++] = *item;
     found->bytes += item->member.size + (found->request->only_names ? 0 : item->value.size);
 }

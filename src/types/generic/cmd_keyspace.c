@@ -12,8 +12,8 @@
  *
  * Read next: scan_request.h (cursors), storage/kv/kv_store.h ("walking in hash order").
  */
+#include "base/array.h"
 #include "base/assert.h"
-#include "base/mem.h"
 #include "base/prng.h"
 #include "base/text.h"
 #include "command/args.h"
@@ -99,10 +99,7 @@ static bool walk_wants(struct walk *walk, const struct kv_entry *entry)
 
 static void walk_keep(struct walk *walk, const struct kv_entry *entry)
 {
-    if (walk->found_count == walk->found_capacity) {
-        walk->found_capacity = walk->found_capacity == 0 ? 64 : walk->found_capacity * 2;
-        walk->found = mem_realloc(walk->found, walk->found_capacity * sizeof(walk->found[0]));
-    }
+    ARRAY_RESERVE(walk->found, walk->found_count, walk->found_capacity, 64);
     walk->found[walk->found_count++] = entry;
     walk->found_bytes += kv_entry_key(entry).size + KEY_FRAME_BYTES;
 }

@@ -9,9 +9,9 @@
  *
  * Read next: stream_request.h, stream_lag.h.
  */
+#include "base/array.h"
 #include "base/assert.h"
 #include "base/limits.h"
-#include "base/mem.h"
 #include "base/text.h"
 #include "command/args.h"
 #include "command/stream_keys.h"
@@ -447,10 +447,7 @@ static struct idle idle_find(struct delivery *delivery, struct items_large *stre
         if (bytes > request->claim_bytes) {
             break;
         }
-        if (idle.count == idle.capacity) {
-            idle.capacity = idle.capacity == 0 ? 16 : 2 * idle.capacity;
-            idle.at = mem_realloc(idle.at, idle.capacity * sizeof(idle.at[0]));
-        }
+        ARRAY_RESERVE(idle.at, idle.count, idle.capacity, 16);
         idle.at[idle.count++] = pending;
     }
     return idle;

@@ -8,8 +8,8 @@
  *
  * Read next: geo.h.
  */
+#include "base/array.h"
 #include "base/assert.h"
-#include "base/mem.h"
 #include "base/sort.h"
 #include "base/text.h"
 #include "db/notify/notify.h"
@@ -310,10 +310,7 @@ struct places {
 
 static void keep(struct places *found, const struct place *place)
 {
-    if (found->count == found->capacity) {
-        found->capacity = found->capacity == 0 ? 16 : found->capacity * 2;
-        found->places = mem_realloc(found->places, found->capacity * sizeof(found->places[0]));
-    }
+    ARRAY_RESERVE(found->places, found->count, found->capacity, 16);
     found->places[found->count] = *place;
     found->places[found->count].number = found->count;
     found->count++;

@@ -10,9 +10,9 @@
  *
  * Read next: storage/values/items.h.
  */
+#include "base/array.h"
 #include "base/assert.h"
 #include "base/hash.h"
-#include "base/mem.h"
 #include "base/text.h"
 #include "command/args.h"
 #include "db/notify/notify.h"
@@ -266,11 +266,7 @@ static double aggregate(enum aggregate how, double a, double b)
 
 static struct member *add_member(struct combine *combine, struct slice name, double score)
 {
-    if (combine->count == combine->capacity) {
-        combine->capacity = combine->capacity == 0 ? 64 : combine->capacity * 2;
-        combine->members =
-            mem_realloc(combine->members, combine->capacity * sizeof(combine->members[0]));
-    }
+    ARRAY_RESERVE(combine->members, combine->count, combine->capacity, 64);
     struct member *member = &combine->members[combine->count++];
     *member = (struct member){ .name = name, .score = score };
     return member;

@@ -3,7 +3,7 @@
  */
 #include "request/exec/read/local_reads.h"
 
-#include "base/mem.h"
+#include "base/array.h"
 #include "base/mutant.h"
 #include "base/seal.h"
 #include "command/fetch.h"
@@ -149,10 +149,7 @@ enum outcome local_reads_take(struct dispatch *dispatch, struct replica *replica
     struct conn_seen *seen = conn_seen(request->conn, replica->first);
     struct local_reads *reads = &dispatch->local_reads;
     struct consensus *consensus = dispatch->shard->consensus;
-    if (UNLIKELY(reads->count == reads->capacity)) {
-        reads->capacity = reads->capacity == 0 ? FIRST_CAPACITY : 2 * reads->capacity;
-        reads->items = mem_realloc(reads->items, reads->capacity * sizeof(*reads->items));
-    }
+    ARRAY_RESERVE(reads->items, reads->count, reads->capacity, FIRST_CAPACITY);
     uint64_t until_ms =
         consensus->now_ms + consensus->options.heartbeat_ms + consensus->timing.slack_ms;
     uint64_t before_ms = reads->count > 0 ? reads->items[reads->count - 1].until_ms : 0;
