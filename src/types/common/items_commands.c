@@ -70,3 +70,21 @@ bool mpop_read(struct command_ctx *ctx, const char *first, const char *last, str
     out->count = (uint64_t)count;
     return true;
 }
+
+void items_end_write(struct command_ctx *ctx, struct slice key, struct items *items,
+                     enum key_event event)
+{
+    db_items_end(ctx, key, items);
+    if (items->is_changed) {
+        notify(ctx, event, key);
+    }
+}
+
+void items_end_removal(struct command_ctx *ctx, struct slice key, struct items *items,
+                       enum key_event event)
+{
+    db_items_end(ctx, key, items);
+    if (items->is_changed) {
+        notify_removal(ctx, event, key);
+    }
+}

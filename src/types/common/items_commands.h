@@ -21,3 +21,9 @@ struct mpop {
 /* Likewise LMPOP numkeys key ... LEFT [COUNT count], with these words for the two ends. */
 MUST_USE bool mpop_read(struct command_ctx *ctx, const char *first, const char *last,
                         struct mpop *out);
+
+/* db_items_end, and then the event if the collection was changed. */
+void items_end_write(struct command_ctx *ctx, struct slice key, struct items *items,
+                     enum key_event event);
+void items_end_removal(struct command_ctx *ctx, struct slice key, struct items *items,
+                       enum key_event event);

@@ -7,7 +7,6 @@
  */
 #include "base/text.h"
 #include "command/args.h"
-#include "db/notify/notify.h"
 #include "types/common/decimal.h"
 #include "types/common/items_commands.h"
 #include "types/common/items_range.h"
@@ -69,10 +68,7 @@ void hsetnx_command(struct command_ctx *ctx)
     if (is_new) {
         (void)items_set(&hash, ctx->argv[2], ctx->argv[3]);
     }
-    db_items_end(ctx, ctx->argv[1], &hash);
-    if (is_new) {
-        notify(ctx, NOTIFY_HSET, ctx->argv[1]);
-    }
+    items_end_write(ctx, ctx->argv[1], &hash, NOTIFY_HSET);
     reply_integer(ctx->reply, is_new);
 }
 

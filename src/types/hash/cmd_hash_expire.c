@@ -12,7 +12,7 @@
  */
 #include "base/text.h"
 #include "command/args.h"
-#include "db/notify/notify.h"
+#include "types/common/items_commands.h"
 #include "types/common/items_reply.h"
 #include "types/hash/commands.h"
 
@@ -415,11 +415,7 @@ void hpersist_command(struct command_ctx *ctx)
             reply_integer(ctx->reply, EXPIRY_SET);
         }
     }
-    bool is_changed = hash.is_changed;
-    db_items_end(ctx, ctx->argv[1], &hash);
-    if (is_changed) {
-        notify(ctx, NOTIFY_HPERSIST, ctx->argv[1]);
-    }
+    items_end_write(ctx, ctx->argv[1], &hash, NOTIFY_HPERSIST);
 }
 
 /* ── with values ─────────────────────────────────────────────────────────────────────────────── */
@@ -452,11 +448,7 @@ void hgetdel_command(struct command_ctx *ctx)
             }
         }
     }
-    bool is_changed = hash.is_changed;
-    db_items_end(ctx, ctx->argv[1], &hash);
-    if (is_changed) {
-        notify_removal(ctx, NOTIFY_HDEL, ctx->argv[1]);
-    }
+    items_end_removal(ctx, ctx->argv[1], &hash, NOTIFY_HDEL);
 }
 
 static int log_expiry(struct command_ctx *ctx, const struct syntax *syntax)

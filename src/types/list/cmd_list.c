@@ -12,7 +12,6 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "db/notify/key_messages.h"
-#include "db/notify/notify.h"
 #include "db/overlay/remote.h"
 #include "storage/kv/kv_block.h"
 #include "types/common/items_commands.h"
@@ -55,10 +54,7 @@ static void push(struct command_ctx *ctx, enum end end, bool must_exist)
         }
     }
     int64_t count = (int64_t)items_count(&list);
-    db_items_end(ctx, ctx->argv[1], &list);
-    if (count > 0) {
-        notify(ctx, end == LEFT ? NOTIFY_LPUSH : NOTIFY_RPUSH, ctx->argv[1]);
-    }
+    items_end_write(ctx, ctx->argv[1], &list, end == LEFT ? NOTIFY_LPUSH : NOTIFY_RPUSH);
     reply_integer(ctx->reply, count);
 }
 
@@ -160,11 +156,7 @@ static void pop(struct command_ctx *ctx, enum end end)
     } else {
         pop_many(ctx, &list, end, (uint64_t)count, (struct slice){ 0 });
     }
-    bool is_changed = list.is_changed;
-    db_items_end(ctx, ctx->argv[1], &list);
-    if (is_changed) {
-        notify_removal(ctx, end == LEFT ? NOTIFY_LPOP : NOTIFY_RPOP, ctx->argv[1]);
-    }
+    items_end_removal(ctx, ctx->argv[1], &list, end == LEFT ? NOTIFY_LPOP : NOTIFY_RPOP);
 }
 
 void lpop_command(struct command_ctx *ctx)
@@ -200,11 +192,7 @@ void lmpop_command(struct command_ctx *ctx)
         if (is_found) {
             pop_many(ctx, &list, mpop.is_last ? RIGHT : LEFT, mpop.count, key);
         }
-        bool is_changed = list.is_changed;
-        db_items_end(ctx, key, &list);
-        if (is_changed) {
-            notify_removal(ctx, mpop.is_last ? NOTIFY_RPOP : NOTIFY_LPOP, key);
-        }
+        items_end_removal(ctx, key, &list, mpop.is_last ? NOTIFY_RPOP : NOTIFY_LPOP);
         if (is_found) {
             return;
         }
@@ -389,11 +377,7 @@ void lset_command(struct command_ctx *ctx)
     struct items list;
     if (db_items_edit(ctx, ctx->argv[1], KV_LIST, &list)) {
         set_at(ctx, &list);
-        bool is_changed = list.is_changed;
-        db_items_end(ctx, ctx->argv[1], &list);
-        if (is_changed) {
-            notify(ctx, NOTIFY_LSET, ctx->argv[1]);
-        }
+        items_end_write(ctx, ctx->argv[1], &list, NOTIFY_LSET);
     }
 }
 
@@ -494,10 +478,7 @@ void linsert_command(struct command_ctx *ctx)
         answer = (int64_t)items_count(&list);
     }
     ranks_free(&found);
-    db_items_end(ctx, ctx->argv[1], &list);
-    if (answer > 0) {
-        notify(ctx, NOTIFY_LINSERT, ctx->argv[1]);
-    }
+    items_end_write(ctx, ctx->argv[1], &list, NOTIFY_LINSERT);
     reply_integer(ctx->reply, answer);
 }
 
@@ -527,10 +508,7 @@ void lrem_command(struct command_ctx *ctx)
         ranks_reverse(&found);
     }
     ranks_remove(&found, &list);
-    db_items_end(ctx, ctx->argv[1], &list);
-    if (found.count > 0) {
-        notify_removal(ctx, NOTIFY_LREM, ctx->argv[1]);
-    }
+    items_end_removal(ctx, ctx->argv[1], &list, NOTIFY_LREM);
     reply_integer(ctx->reply, (int64_t)found.count);
     ranks_free(&found);
 }

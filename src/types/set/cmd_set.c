@@ -11,7 +11,6 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "db/notify/key_messages.h"
-#include "db/notify/notify.h"
 #include "db/overlay/remote.h"
 #include "db/room.h"
 #include "types/common/items_commands.h"
@@ -158,11 +157,7 @@ void spop_command(struct command_ctx *ctx)
         ranks_remove(&chosen, &set);
     }
     ranks_free(&chosen);
-    bool is_popped = items_count(&set) < total;
-    db_items_end(ctx, ctx->argv[1], &set);
-    if (is_popped) {
-        notify_removal(ctx, NOTIFY_SPOP, ctx->argv[1]);
-    }
+    items_end_removal(ctx, ctx->argv[1], &set, NOTIFY_SPOP);
 }
 
 /* ── several sets ────────────────────────────────────────────────────────────────────────────── */

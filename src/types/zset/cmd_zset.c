@@ -10,7 +10,6 @@
  */
 #include "base/text.h"
 #include "command/args.h"
-#include "db/notify/notify.h"
 #include "types/common/items_commands.h"
 #include "types/common/items_range.h"
 #include "types/common/items_reply.h"
@@ -50,8 +49,7 @@ static bool add_option(const struct command_ctx *ctx, uint32_t at, struct add_re
     return false;
 }
 
-/* NULL, or what is wrong. */
-static const char *add_request_read(const struct command_ctx *ctx, struct add_request *out)
+static bool add_request_read(struct command_ctx *ctx, struct add_request *out)
 {
     *out = (struct add_request){ .first = 2, .increments = ctx->command->opcode == OPCODE_zincrby };
     while (add_option(ctx, out->first, out)) {
@@ -59,34 +57,31 @@ static const char *add_request_read(const struct command_ctx *ctx, struct add_re
     }
     uint32_t words = ctx->argc - out->first;
     if (words == 0 || words % 2 != 0) {
-        return "ERR syntax error";
+        return args_refuse(ctx, "ERR syntax error");
     }
     if (out->nx && out->xx) {
-        return "ERR XX and NX options at the same time are not compatible";
+        return args_refuse(ctx, "ERR XX and NX options at the same time are not compatible");
     }
     if ((out->gt && out->nx) || (out->lt && out->nx) || (out->gt && out->lt)) {
-        return "ERR GT, LT, and/or NX options at the same time are not compatible";
+        return args_refuse(ctx,
+                           "ERR GT, LT, and/or NX options at the same time are not compatible");
     }
     if (out->increments && words > 2) {
-        return "ERR INCR option supports a single increment-element pair";
+        return args_refuse(ctx, "ERR INCR option supports a single increment-element pair");
     }
     double score = 0;
     for (uint32_t i = out->first; i < ctx->argc; i += 2) {
         if (!text_to_double(ctx->argv[i], &score)) {
-            return "ERR value is not a valid float";
+            return args_refuse(ctx, "ERR value is not a valid float");
         }
     }
-    return NULL;
+    return true;
 }
 
 int zadd_prepare(struct command_ctx *ctx)
 {
     struct add_request request;
-    const char *wrong = add_request_read(ctx, &request);
-    if (wrong != NULL) {
-        reply_error(ctx->reply, wrong);
-    }
-    return wrong != NULL ? 1 : 0;
+    return add_request_read(ctx, &request) ? 0 : 1;
 }
 
 enum added { ADD_NOTHING, ADD_SAME, ADD_CHANGED, ADD_NEW, ADD_NOT_A_NUMBER };
@@ -135,12 +130,7 @@ void zadd_command(struct command_ctx *ctx)
 {
     struct items items;
     struct add_request request;
-    const char *wrong = add_request_read(ctx, &request);
-    if (wrong != NULL) {
-        reply_error(ctx->reply, wrong);
-        return;
-    }
-    if (!db_items_edit(ctx, ctx->argv[1], KV_ZSET, &items)) {
+    if (!add_request_read(ctx, &request) || !db_items_edit(ctx, ctx->argv[1], KV_ZSET, &items)) {
         return;
     }
     enum added last = ADD_NOTHING;
@@ -152,11 +142,7 @@ void zadd_command(struct command_ctx *ctx)
         last = add_member(&request, &items, ctx->argv[i + 1], &score);
         count += last == ADD_NEW || (last == ADD_CHANGED && request.counts_changed);
     }
-    bool is_changed = items.is_changed;
-    db_items_end(ctx, ctx->argv[1], &items);
-    if (is_changed) {
-        notify(ctx, request.increments ? NOTIFY_ZINCR : NOTIFY_ZADD, ctx->argv[1]);
-    }
+    items_end_write(ctx, ctx->argv[1], &items, request.increments ? NOTIFY_ZINCR : NOTIFY_ZADD);
     add_reply(ctx, &request, last, score, count);
 }
 
@@ -285,10 +271,7 @@ static void pop(struct command_ctx *ctx, bool is_max)
     if (is_answered) {
         items_remove_range(&items, span.begin, zset_span_count(span));
     }
-    db_items_end(ctx, ctx->argv[1], &items);
-    if (is_answered && zset_span_count(span) > 0) {
-        notify_removal(ctx, is_max ? NOTIFY_ZPOPMAX : NOTIFY_ZPOPMIN, ctx->argv[1]);
-    }
+    items_end_removal(ctx, ctx->argv[1], &items, is_max ? NOTIFY_ZPOPMAX : NOTIFY_ZPOPMIN);
 }
 
 void zpopmin_command(struct command_ctx *ctx)
@@ -329,12 +312,8 @@ void zmpop_command(struct command_ctx *ctx)
                 items_range_write(ctx->reply, &items, popped);
                 items_remove_range(&items, span.begin, zset_span_count(span));
             }
-            bool is_changed = items.is_changed;
-            db_items_end(ctx, ctx->argv[i], &items);
-            if (is_changed) {
-                notify_removal(ctx, request.is_last ? NOTIFY_ZPOPMAX : NOTIFY_ZPOPMIN,
-                               ctx->argv[i]);
-            }
+            items_end_removal(ctx, ctx->argv[i], &items,
+                              request.is_last ? NOTIFY_ZPOPMAX : NOTIFY_ZPOPMIN);
             return;
         }
         db_items_end(ctx, ctx->argv[i], &items);

@@ -8,8 +8,8 @@
  * Read next: zset_range.h.
  */
 #include "command/args.h"
-#include "db/notify/notify.h"
 #include "db/room.h"
+#include "types/common/items_commands.h"
 #include "types/zset/commands.h"
 #include "types/zset/zset_range.h"
 
@@ -212,13 +212,9 @@ void zremrange_command(struct command_ctx *ctx)
     if (zset_span_count(span) > 0) {
         items_remove_range(&items, span.begin, zset_span_count(span));
     }
-    db_items_end(ctx, ctx->argv[1], &items);
-    if (zset_span_count(span) > 0) {
-        notify_removal(ctx,
-                       range.by == ZSET_BY_RANK    ? NOTIFY_ZREMRANGEBYRANK
-                       : range.by == ZSET_BY_SCORE ? NOTIFY_ZREMRANGEBYSCORE
-                                                   : NOTIFY_ZREMRANGEBYLEX,
-                       ctx->argv[1]);
-    }
+    items_end_removal(ctx, ctx->argv[1], &items,
+                      range.by == ZSET_BY_RANK    ? NOTIFY_ZREMRANGEBYRANK
+                      : range.by == ZSET_BY_SCORE ? NOTIFY_ZREMRANGEBYSCORE
+                                                  : NOTIFY_ZREMRANGEBYLEX);
     reply_integer(ctx->reply, (int64_t)zset_span_count(span));
 }
