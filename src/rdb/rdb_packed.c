@@ -191,20 +191,10 @@ static bool take_listpack_string(struct slice *rest, char number[TEXT_I64_BYTES_
         *out = write_number(value < 1 << 12 ? value : value - (1 << 13), number);
         return true;
     }
-    switch (kind) {
-    case 0xf0:
+    if (kind == 0xf0) {
         return rdb_take(rest, 4, &size) && rdb_take(rest, load_u32(size.data), out);
-    case 0xf1:
-        return take_number(rest, 2, number, out);
-    case 0xf2:
-        return take_number(rest, 3, number, out);
-    case 0xf3:
-        return take_number(rest, 4, number, out);
-    case 0xf4:
-        return take_number(rest, 8, number, out);
-    default:
-        return false;
     }
+    return kind <= 0xf4 && take_number(rest, kind == 0xf4 ? 8 : kind - 0xef, number, out);
 }
 
 unsigned rdb_back_length_bytes(size_t entry_size, bool is_short)

@@ -786,7 +786,7 @@ void tree_verify(const struct tree *tree)
     bool is_first = true;
     for (; tree_next(&walk, &item); is_first = false) {
         ASSERT(is_first || tree->kind == TREE_LIST || before.order < item.order ||
-               (before.order == item.order && tree_key_compare(before.key, item.key) < 0));
+               (before.order == item.order && slice_compare(before.key, item.key) < 0));
         before = item;
     }
 }

@@ -95,7 +95,7 @@ static int side_compare(const struct tree_diff_side *a, const struct tree_diff_s
         return (left > right) - (left < right);
     }
     tree_text_check(b->item.key, a->item.key.size);
-    return tree_key_compare_lazy(a->item.key, b->item.key);
+    return slice_compare_lazy(a->item.key, b->item.key);
 }
 
 void tree_diff_begin(struct tree_diff *diff, const struct tree *old, const struct tree *new)

@@ -96,7 +96,7 @@ uint32_t tree_inner_find(const struct tree_inner *inner, uint64_t order, struct 
         const struct tree_branch *branch = &inner->branches[at];
         bool is_behind = branch->order > order;
         if (branch->order == order) {
-            is_behind = tree_key_compare_lazy(first_item(branch->node).key, key) > 0;
+            is_behind = slice_compare_lazy(first_item(branch->node).key, key) > 0;
         }
         begin = is_behind ? begin : at + 1;
         end = is_behind ? at : end;

@@ -165,7 +165,7 @@ bool tree_leaf_find(const struct tree_leaf *leaf, uint64_t order, struct slice k
         struct tree_item item;
         uint32_t offset = tree_leaf_offset(leaf, at);
         (void)tree_leaf_item(leaf, at, offset, &item);
-        int difference = tree_key_compare_lazy(item.key, key);
+        int difference = slice_compare_lazy(item.key, key);
         if (difference == 0) {
             *out_at = at;
             *out_offset = offset;

@@ -16,6 +16,7 @@
  */
 #pragma once
 
+#include "base/order.h"
 #include "storage/btree/tree_node.h"
 
 enum { TREE_SEAL_BYTES = 1 };
@@ -100,17 +101,9 @@ void tree_leaf_long_empty(struct tree_heap *heap, struct tree_node *node);
 void tree_leaf_long_item(const struct tree_leaf *leaf, struct tree_item *out_item);
 void tree_leaf_long_check(const struct tree_item *item, bool is_lazy);
 
-/* Keys and values are compared as unsigned bytes. */
-static inline int tree_key_compare(struct slice a, struct slice b)
-{
-    size_t common = a.size < b.size ? a.size : b.size;
-    int order = common == 0 ? 0 : memcmp(a.data, b.data, common);
-    return order != 0 ? order : (a.size > b.size) - (a.size < b.size);
-}
-
 /* The same for a key that was read lazily, and any other. */
-static inline int tree_key_compare_lazy(struct slice lazy, struct slice key)
+static inline int slice_compare_lazy(struct slice lazy, struct slice key)
 {
     tree_text_check(lazy, key.size);
-    return tree_key_compare(lazy, key);
+    return slice_compare(lazy, key);
 }

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/order.h"
 #include "base/text.h"
 #include "storage/kv/kv_block.h"
 #include "storage/kv/kv_seal.h"
@@ -303,12 +304,9 @@ struct kv_entry *kv_entry_move(struct kv_entry *entry)
 
 void *kv_entry_own_text(const struct kv_entry *entry)
 {
-    if ((kv_entry_flags(entry) & KV_ENTRY_SHARED) == 0 || kv_entry_type(entry) != KV_STRING) {
-        return NULL;
-    }
-    struct kv_block *block = entry_block(entry);
-    return block->shared.refs == 1 && kv_block_memory(block->size) <= MOVED_BYTES_MAX ? block
-                                                                                      : NULL;
+    struct kv_block *block = kv_entry_block(entry);
+    bool is_own = block != NULL && block->shared.refs == 1;
+    return is_own && kv_block_memory(block->size) <= MOVED_BYTES_MAX ? block : NULL;
 }
 
 void kv_entry_move_text(struct kv_entry *entry)
@@ -333,11 +331,9 @@ static void shared_unref(const struct kv_entry *entry)
 
 bool kv_entry_has_room(const struct kv_entry *entry, size_t size)
 {
-    if ((kv_entry_flags(entry) & KV_ENTRY_SHARED) == 0 || kv_entry_type(entry) != KV_STRING) {
-        return false;
-    }
-    uint32_t old_size = entry_block(entry)->size;
-    return size <= old_size || kv_block_memory(size) == kv_block_memory(old_size);
+    const struct kv_block *block = kv_entry_block(entry);
+    return block != NULL &&
+           (size <= block->size || kv_block_memory(size) == kv_block_memory(block->size));
 }
 
 /* What others share stays as it is. */
@@ -431,14 +427,7 @@ size_t kv_entry_value_size(const struct kv_entry *entry)
 
 int kv_entry_key_compare(const struct kv_entry *a, const struct kv_entry *b)
 {
-    struct slice left = kv_entry_key_slice(a);
-    struct slice right = kv_entry_key_slice(b);
-    size_t common = left.size < right.size ? left.size : right.size;
-    int order = memcmp(left.data, right.data, common);
-    if (order != 0) {
-        return order;
-    }
-    return (left.size > right.size) - (left.size < right.size);
+    return slice_compare(kv_entry_key_slice(a), kv_entry_key_slice(b));
 }
 
 struct slice kv_entry_key(const struct kv_entry *entry)

@@ -38,7 +38,7 @@ static struct tree_item item_of(const char *texts, struct row row)
 static inline bool is_before(const char *texts, struct row a, struct row b)
 {
     return a.order != b.order ? a.order < b.order
-                              : tree_key_compare(item_of(texts, a).key, item_of(texts, b).key) < 0;
+                              : slice_compare(item_of(texts, a).key, item_of(texts, b).key) < 0;
 }
 
 static void sort_by_comparing(const char *texts, struct row *rows, struct row *room, size_t count)

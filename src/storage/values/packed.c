@@ -4,6 +4,7 @@
 #include "storage/values/packed.h"
 
 #include "base/endian.h"
+#include "base/order.h"
 #include "base/varint.h"
 
 #include <math.h>
@@ -111,8 +112,5 @@ int item_compare_scored(const struct item *a, const struct item *b)
     if (a->score != b->score) {
         return a->score < b->score ? -1 : 1;
     }
-    size_t common = a->member.size < b->member.size ? a->member.size : b->member.size;
-    int order = common == 0 ? 0 : memcmp(a->member.data, b->member.data, common);
-    return order != 0 ? order
-                      : (a->member.size > b->member.size) - (a->member.size < b->member.size);
+    return slice_compare(a->member, b->member);
 }

@@ -11,6 +11,7 @@
 #include "base/arena.h"
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/order.h"
 #include "base/sort.h"
 #include "base/text.h"
 #include "command/args.h"
@@ -184,13 +185,6 @@ static void weigh(struct sort *sort, struct element *element)
     }
 }
 
-static int compare_bytes(struct slice a, struct slice b)
-{
-    size_t size = a.size < b.size ? a.size : b.size;
-    int order = size == 0 ? 0 : memcmp(a.data, b.data, size);
-    return order != 0 ? order : (a.size > b.size) - (a.size < b.size);
-}
-
 static int compare(const void *a, const void *b, void *context)
 {
     const struct sort_request *request = context;
@@ -199,9 +193,9 @@ static int compare(const void *a, const void *b, void *context)
     int order = 0;
     if (!request->is_alpha) {
         order = (x->number > y->number) - (x->number < y->number);
-        order = order != 0 ? order : compare_bytes(x->value, y->value);
+        order = order != 0 ? order : slice_compare(x->value, y->value);
     } else if (x->has_text && y->has_text) {
-        order = compare_bytes(x->text, y->text);
+        order = slice_compare(x->text, y->text);
     } else {
         order = x->has_text - y->has_text;
     }
