@@ -78,8 +78,6 @@ KNOW_TYPES = {
     "src/types/generic/cmd_sort.c": "likewise",
     "src/types/generic/blocking.c": "what those commands wait for",
     "src/services/catalog/": "it keeps its tables in hashes and a list",
-    "src/cli/": "it still writes large values by itself",
-    "src/services/propagate/": "it still has its own table",
     "src/services/admin/cmd_debug.c": "only the digest of a list depends on the order",
 }
 

@@ -428,3 +428,23 @@ int cli_conn_send(struct cli_conn *conn, const struct slice *args, uint32_t coun
     }
     return result;
 }
+
+int64_t cli_field_or(const struct cli_reply *reply, uint32_t map, const char *name, int64_t missing)
+{
+    const struct cli_node *node = &reply->nodes[cli_map_find(reply, map, name)];
+    bool is_number =
+        node != reply->nodes && (node->kind == CLI_INTEGER || node->kind == CLI_BOOLEAN);
+    return is_number ? node->integer : missing;
+}
+
+struct slice cli_info_field(struct slice info, const char *name)
+{
+    size_t size = strlen(name);
+    for (struct slice line; cli_line_next(&info, &line);) {
+        if (line.size > size && line.data[size] == ':' && memcmp(line.data, name, size) == 0) {
+            line.size -= line.data[line.size - 1] == '\r';
+            return slice_make(line.data + size + 1, line.size - size - 1);
+        }
+    }
+    return slice_from("");
+}

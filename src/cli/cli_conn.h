@@ -76,3 +76,8 @@ MUST_USE int cli_conn_send(struct cli_conn *conn, const struct slice *args, uint
 MUST_USE bool cli_address_split(struct slice text, struct slice *out_host, uint16_t *out_port);
 /* "127.0.0.1:7001" or "[::1]:7001". */
 void cli_conn_name(const struct cli_conn *conn, char *out, size_t size);
+
+/* A number in a map, or `missing`; a value in the text of INFO, or an empty one. */
+int64_t cli_field_or(const struct cli_reply *reply, uint32_t map, const char *name,
+                     int64_t missing);
+struct slice cli_info_field(struct slice info, const char *name);

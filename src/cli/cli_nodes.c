@@ -3,6 +3,9 @@
  */
 #include "cli/cli_nodes.h"
 
+#include "base/hash.h"
+#include "base/text.h"
+
 #include <errno.h>
 #include <time.h>
 
@@ -89,4 +92,14 @@ bool cli_error_passes(struct slice error)
         }
     }
     return false;
+}
+
+uint64_t cli_key_in_slots(uint32_t first, uint32_t count)
+{
+    char text[TEXT_I64_BYTES_MAX];
+    uint64_t number = 0;
+    while (hash_slot(slice_make(text, text_from_u64(number, text))) - first >= count) {
+        number += 1;
+    }
+    return number;
 }

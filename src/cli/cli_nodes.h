@@ -24,5 +24,7 @@ MUST_USE int cli_nodes_open(struct cli_nodes *nodes, struct cli_conn *conn);
 /* Whether an error says that the same request may do better in a moment: a leader has gone, a node
  * starts. */
 bool cli_error_passes(struct slice error);
+/* The least number that, as a key, lies in one of `count` slots from `first` on. */
+uint64_t cli_key_in_slots(uint32_t first, uint32_t count);
 
 void cli_sleep_ms(uint32_t ms);

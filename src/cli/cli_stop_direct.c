@@ -17,12 +17,6 @@
 
 enum { CATCH_UP_MS = 500, ANSWER_MS = 10000, POLL_MS = 20, WORDS_MAX = 4 };
 
-static int64_t number_field(const struct cli_reply *reply, uint32_t map, const char *name)
-{
-    uint32_t at = cli_map_find(reply, map, name);
-    return at != 0 && reply->nodes[at].kind == CLI_INTEGER ? reply->nodes[at].integer : -1;
-}
-
 bool cli_ask(struct cli_conn *conn, const char *words, enum cli_kind kind)
 {
     struct slice args[WORDS_MAX];
@@ -96,7 +90,7 @@ static void replicas_write(const struct cli_reply *reply, uint32_t list, int64_t
          at = reply->nodes[at].end) {
         struct slice name = cli_field(reply, at, "id");
         bool learns = slice_equal_nocase(cli_field(reply, at, "role"), "learner");
-        int64_t index = number_field(reply, at, "applied_index");
+        int64_t index = cli_field_or(reply, at, "applied_index", -1);
         buffer_printf(out, "%s %.*s", learns ? "learner" : "unsure", (int)name.size, name.data);
         if (index < last_index) {
             buffer_printf(out, " is at entry %" PRId64 " of %" PRId64, index, last_index);
@@ -115,7 +109,7 @@ static bool partitions_write(struct cli_conn *conn, struct slice id, struct buff
     }
     uint32_t count = reply->nodes[0].count;
     for (uint32_t i = 0, at = 1; i < count; i++, at = reply->nodes[at].end) {
-        last_indexes[i] = number_field(reply, at, "last_index");
+        last_indexes[i] = cli_field_or(reply, at, "last_index", -1);
         leads |= slice_equal(cli_field(reply, at, "leader"), id);
     }
     cli_sleep_ms(leads ? CATCH_UP_MS : 0);

@@ -17,22 +17,14 @@ enum {
     CREDIT_PART = 4, /* of the rest is spent at a time */
 };
 
-static struct slice field_of(struct slice info, const char *name)
-{
-    const char *at = memmem(info.data, info.size, name, strlen(name));
-    const char *end = at != NULL ? memchr(at, '\r', info.size - (size_t)(at - info.data)) : NULL;
-    return end != NULL ? slice_make(at + strlen(name), (size_t)(end - at) - strlen(name))
-                       : slice_from("");
-}
-
 /* UINT64_MAX: the node does not evict, or does not tell. */
 static uint64_t room_of(struct slice info, bool may_fill)
 {
     uint64_t limit = 0;
     uint64_t used = 0;
-    if (slice_equal_nocase(field_of(info, "\nmaxmemory_policy:"), "noeviction") ||
-        !text_to_u64(field_of(info, "\nmaxmemory_effective:"), &limit) || limit == 0 ||
-        !text_to_u64(field_of(info, "\nmaxmemory_used:"), &used)) {
+    if (slice_equal_nocase(cli_info_field(info, "maxmemory_policy"), "noeviction") ||
+        !text_to_u64(cli_info_field(info, "maxmemory_effective"), &limit) || limit == 0 ||
+        !text_to_u64(cli_info_field(info, "maxmemory_used"), &used)) {
         return UINT64_MAX;
     }
     limit -= may_fill ? 0 : limit / RESERVE_PART;
@@ -116,14 +108,14 @@ static bool room_send(struct cli_load *load, uint64_t ms)
 static uint64_t number_of(struct slice info, const char *name)
 {
     uint64_t number = 0;
-    return text_to_u64(field_of(info, name), &number) ? number : 0;
+    return text_to_u64(cli_info_field(info, name), &number) ? number : 0;
 }
 
 /* Without room that is lent, as far as INFO tells; 0: none. */
 static uint64_t limit_of(struct slice info)
 {
-    uint64_t option = number_of(info, "\nmaxmemory:");
-    uint64_t effective = number_of(info, "\nmaxmemory_effective:");
+    uint64_t option = number_of(info, "maxmemory");
+    uint64_t effective = number_of(info, "maxmemory_effective");
     return option != 0 && option < effective ? option : effective;
 }
 
@@ -159,7 +151,7 @@ void headroom_return(struct headroom *headroom, struct cli_load *load)
     uint64_t excess = 0;
     for (uint32_t i = 0; reply != NULL && i < reply->count; i++) {
         uint64_t limit = limit_of(cli_text(reply, i));
-        uint64_t used = number_of(cli_text(reply, i), "\nmaxmemory_used:");
+        uint64_t used = number_of(cli_text(reply, i), "maxmemory_used");
         excess = limit != 0 && used > limit + excess ? used - limit : excess;
     }
     if (reply != NULL && room_send(load, 0) && excess > 0) {
@@ -179,7 +171,7 @@ struct evictions {
 static bool evictions_read(const struct cli_reply *reply, uint32_t at, struct evictions *out)
 {
     out->node = at > 0 ? hash_key(cli_text(reply, at - 1), 0) : 0;
-    return text_to_u64(field_of(cli_text(reply, at), "\nevicted_keys:"), &out->keys);
+    return text_to_u64(cli_info_field(cli_text(reply, at), "evicted_keys"), &out->keys);
 }
 
 bool headroom_begin(struct headroom *headroom, struct cli_load *load)

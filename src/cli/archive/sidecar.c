@@ -184,16 +184,6 @@ void sidecars_free(struct sidecars *sidecars)
     buffer_free(&sidecars->settings);
 }
 
-static bool line_next(struct slice *rest, struct slice *out)
-{
-    const char *end = rest->size > 0 ? memchr(rest->data, '\n', rest->size) : NULL;
-    if (end != NULL) {
-        *out = slice_make(rest->data, (size_t)(end - rest->data));
-        *rest = slice_make(end + 1, rest->size - out->size - 1);
-    }
-    return end != NULL;
-}
-
 struct tally {
     const char *what;
     uint32_t taken, refused;
@@ -223,7 +213,7 @@ static bool setting_is(struct cli_load *load, struct slice name, struct slice va
 
 static void settings_restore(struct slice text, struct cli_load *load, struct tally *tally)
 {
-    for (struct slice line; line_next(&text, &line);) {
+    for (struct slice line; cli_line_next(&text, &line);) {
         struct slice args[5] = { slice_from("CONFIG"), slice_from("SET"), slice_from("CLUSTER") };
         struct slice name = cli_word_next(&line);
         uint32_t count = slice_equal_nocase(name, events) ? 2 : 3;
@@ -264,7 +254,7 @@ static void users_restore(struct slice text, struct cli_load *load, struct tally
         return;
     }
     buffer_append_slice(&own, cli_text(reply, 0));
-    for (struct slice line; line_next(&text, &line);) {
+    for (struct slice line; cli_line_next(&text, &line);) {
         (void)cli_word_next(&line); /* "user" */
         struct slice name = cli_word_next(&line);
         if (slice_equal(name, buffer_slice(&own))) {

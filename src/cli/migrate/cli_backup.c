@@ -39,7 +39,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { LANES = 4, PATH_BYTES = 4096, KEY_BYTES = 24, PAUSE_MS = 200, SYNC_MS = 2000 };
+enum { LANES = 4, PATH_BYTES = 4096, PAUSE_MS = 200, SYNC_MS = 2000 };
 enum { OUTAGE_MS = 15000 }; /* nothing was read for so long: it is no election */
 enum { GROUP_TRIES = 5, SETTLE_MS = 1000 };
 
@@ -72,7 +72,6 @@ struct backup {
     int dir_fd;
     FILE *manifest_file;
     struct backup_manifest manifest;
-    char keys[PARTITIONS_MAX][KEY_BYTES]; /* one that lies in each partition */
     struct cli_nodes nodes;
     struct lane lanes[LANES];
     uint32_t next, done; /* partitions */
@@ -174,29 +173,12 @@ static bool manifest_repair(struct backup *backup)
            fail_file(backup, "manifest");
 }
 
-/* Knows how many partitions there are: 0 is the first of any number. */
-static void keys_find(struct backup *backup)
-{
-    uint32_t count = backup->manifest.partitions;
-    uint32_t missing = count;
-    for (uint64_t i = 0; missing > 0; i++) {
-        char text[TEXT_I64_BYTES_MAX];
-        struct slice key = slice_make(text, text_from_u64(i, text));
-        char *place = backup->keys[hash_slot(key) / (HASH_SLOTS / count)];
-        if (place[0] == '\0') {
-            memcpy(place, key.data, key.size);
-            missing -= 1;
-        }
-    }
-}
-
 /* By the answer to SHARDS.  0: an older server, which names no groups. */
 static uint32_t width_of(const struct cli_reply *reply)
 {
     uint32_t width = 0;
     for (uint32_t i = 0, at = 1; i < reply->nodes[0].count; i++, at = reply->nodes[at].end) {
-        uint32_t group = cli_map_find(reply, at, "group");
-        width += group != 0 && reply->nodes[group].integer == 0;
+        width += cli_field_or(reply, at, "group", -1) == 0;
     }
     return width;
 }
@@ -315,9 +297,11 @@ static bool lacks_ticket(const struct backup *backup)
 
 static void piece_ask(const struct backup *backup, struct lane *lane)
 {
-    char numbers[2][TEXT_I64_BYTES_MAX];
-    struct slice args[4] = { slice_from(backup->is_local ? "READCOPY" : "READOUT"),
-                             slice_from(backup->keys[lane->partition]) };
+    char numbers[3][TEXT_I64_BYTES_MAX];
+    uint32_t slots = HASH_SLOTS / backup->manifest.partitions;
+    uint64_t key = cli_key_in_slots(lane->partition * slots, slots);
+    struct slice args[4] = { slice_from(backup->is_local ? "READCOPY" : "READOUT") };
+    args[1] = slice_make(numbers[2], text_from_u64(key, numbers[2]));
     args[2] = slice_make(numbers[0], text_from_u64(lane->ticket, numbers[0]));
     args[3] = slice_make(numbers[1], text_from_u64(lane->piece, numbers[1]));
     if (lacks_ticket(backup)) {
@@ -347,12 +331,6 @@ static bool partition_end(struct backup *backup, struct lane *lane)
     return is_good;
 }
 
-static int64_t number_of(const struct cli_reply *reply, const char *name)
-{
-    uint32_t at = cli_map_find(reply, 0, name);
-    return at != 0 ? reply->nodes[at].integer : -1;
-}
-
 /* Those that are still to be begun and have no leader: each would take a timeout to say so. */
 static void leaderless_leave_out(struct backup *backup)
 {
@@ -364,9 +342,8 @@ static void leaderless_leave_out(struct backup *backup)
         return;
     }
     for (uint32_t i = 0, at = 1; i < reply->nodes[0].count; i++, at = reply->nodes[at].end) {
-        uint32_t state = cli_map_find(reply, at, "state");
-        if (i >= backup->next && !backup->manifest.parts[i].is_there && state != 0 &&
-            slice_equal_nocase(cli_text(reply, state), "NOQUORUM")) {
+        if (i >= backup->next && !backup->manifest.parts[i].is_there &&
+            slice_equal_nocase(cli_field(reply, at, "state"), "NOQUORUM")) {
             backup->is_left_out[i] = true;
             backup->left_out += 1;
         }
@@ -491,8 +468,7 @@ static bool partition_again(struct backup *backup, struct lane *lane, struct sli
 static bool position_take(struct backup *backup, const struct cli_reply *reply)
 {
     struct position position;
-    uint32_t at = cli_map_find(reply, 0, "position");
-    return at != 0 && position_read(cli_text(reply, at), &position)
+    return position_read(cli_field(reply, 0, "position"), &position)
                ? sidecar_write_position(backup->dir, position, &backup->error)
                : cli_fail(&backup->error, "the server names no position for its keys");
 }
@@ -501,9 +477,9 @@ static bool position_take(struct backup *backup, const struct cli_reply *reply)
 static bool ticket_take(struct backup *backup, struct lane *lane)
 {
     const struct cli_reply *reply = &lane->conn.link.parser.reply;
-    int64_t first = number_of(reply, "first");
-    int64_t count = number_of(reply, "count");
-    int64_t ticket = number_of(reply, "ticket");
+    int64_t first = cli_field_or(reply, 0, "first", -1);
+    int64_t count = cli_field_or(reply, 0, "count", -1);
+    int64_t ticket = cli_field_or(reply, 0, "ticket", -1);
     if (ticket <= 0 || first < 0 || first > lane->partition || count <= lane->partition - first ||
         count > backup->manifest.partitions - first) {
         return cli_fail(&backup->error, "the server does not answer with the partition's group");
@@ -539,9 +515,10 @@ static bool piece_take(struct backup *backup, struct lane *lane)
         return ticket_take(backup, lane);
     }
     uint32_t data = cli_map_find(reply, 0, "data");
-    int64_t ticket = number_of(reply, "ticket");
-    int64_t keys = number_of(reply, "keys");
-    if (data == 0 || ticket < 0 || keys < 0 || number_of(reply, "partition") != lane->partition) {
+    int64_t ticket = cli_field_or(reply, 0, "ticket", -1);
+    int64_t keys = cli_field_or(reply, 0, "keys", -1);
+    if (data == 0 || ticket < 0 || keys < 0 ||
+        cli_field_or(reply, 0, "partition", -1) != lane->partition) {
         return cli_fail(&backup->error, "the server does not answer with a piece of the partition");
     }
     backup->moved_ms = client_now_ms();
@@ -764,7 +741,6 @@ static bool run(struct cli *cli, const char *dir, enum purpose purpose, struct b
         is_good = backup->manifest.is_possibly_old = manifest_add(backup, "possibly old\n");
     }
     if (is_good) {
-        keys_find(backup);
         is_good = partitions_read(backup);
         backup_warn_if_old(&backup->manifest, dir);
     }

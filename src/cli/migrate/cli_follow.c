@@ -82,7 +82,7 @@ bool follow_is_interrupted(void)
 static void changes_add(struct changes *changes, uint32_t database, struct slice key)
 {
     if (key_set_add(&changes->set, database, key)) {
-        keys_add(&changes->keys[database], key);
+        rdb_texts_add(&changes->keys[database], key);
     }
 }
 
@@ -311,7 +311,7 @@ static bool keys_run(struct redis *redis, uint32_t database, struct slice keys, 
                 feed_note(&follow->feeds[redis->at], database, key);
                 *is_all = false;
             } else {
-                keys_add(&batch, key);
+                rdb_texts_add(&batch, key);
                 follow->keys += 1;
             }
         }

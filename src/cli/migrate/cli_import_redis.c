@@ -182,7 +182,7 @@ static bool scan_take(struct scan *scan, const struct cli_reply *reply, struct b
     }
     scan->keys.size = 0;
     for (uint32_t at = 3; at < reply->nodes[2].end; at++) {
-        keys_add(&scan->keys, cli_text(reply, at));
+        rdb_texts_add(&scan->keys, cli_text(reply, at));
     }
     return true;
 }

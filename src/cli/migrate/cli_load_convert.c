@@ -44,15 +44,13 @@ enum load_conversion load_convert(const struct rdb_dialect *dialect, struct rdb_
 static const struct rdb_dialect *dialect_in(struct slice info)
 {
     static const char *const names[] = { "minidb", "valkey", "redis" };
-    for (size_t i = 0; i < ARRAY_COUNT(names) && info.size > 0; i++) {
+    for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
         char text[64];
-        size_t size = (size_t)snprintf(text, sizeof(text), "\n%s_version:", names[i]);
-        const char *at = memmem(info.data, info.size, text, size);
-        const char *end =
-            at != NULL ? memchr(at, '\r', (size_t)(info.data + info.size - at)) : NULL;
-        if (end != NULL) {
-            (void)snprintf(text, sizeof(text), "%s-%.*s", names[i], (int)(end - (at + size)),
-                           at + size);
+        (void)snprintf(text, sizeof(text), "%s_version", names[i]);
+        struct slice version = cli_info_field(info, text);
+        if (version.size > 0) {
+            (void)snprintf(text, sizeof(text), "%s-%.*s", names[i], (int)version.size,
+                           version.data);
             return rdb_dialect_of(slice_from(text));
         }
     }

@@ -15,10 +15,8 @@ static void request_write(struct cli_conn *conn, const char *command, uint32_t s
 {
     char key[TEXT_I64_BYTES_MAX];
     struct slice args[] = { slice_from(command), { 0 }, slice_from("ORIGIN") };
-    uint64_t number = 0;
-    do {
-        args[1] = slice_make(key, text_from_u64(number++, key));
-    } while (hash_slot(args[1]) - slot >= HASH_SLOTS / PARTITIONS_MAX);
+    uint64_t number = cli_key_in_slots(slot, HASH_SLOTS / PARTITIONS_MAX);
+    args[1] = slice_make(key, text_from_u64(number, key));
     cli_request(&conn->output, args, ARRAY_COUNT(args));
 }
 

@@ -21,19 +21,11 @@ struct redis {
     struct follow *follow;   /* owned; NULL: changes are not followed */
 };
 
-/* A list of keys is a buffer with each behind its size. */
-static inline void keys_add(struct buffer *keys, struct slice key)
-{
-    buffer_append(keys, &key.size, sizeof(key.size));
-    buffer_append_slice(keys, key);
-}
-
+/* Lists of keys are those of rdb_texts_add. */
 static inline struct slice keys_next(struct slice *rest)
 {
-    struct slice key = { rest->data + sizeof(key.size), 0 };
-    memcpy(&key.size, rest->data, sizeof(key.size));
-    *rest = slice_make(key.data + key.size, rest->size - sizeof(key.size) - key.size);
-    return key;
+    struct slice key;
+    return rdb_texts_next(rest, &key) ? key : slice_from("");
 }
 
 /* Gives the cluster what redis->at has under these keys now, or has not any more. */

@@ -103,11 +103,7 @@ bool source_select(struct source *source, uint32_t database)
 
 struct slice source_field(const struct source *source, const char *name)
 {
-    char line[64];
-    int size = snprintf(line, sizeof(line), "\n%s:", name);
-    const char *found = source->info.size > 0 ? strstr(source->info.data, line) : NULL;
-    return found != NULL ? slice_make(found + size, strcspn(found + size, "\r\n"))
-                         : slice_make("", 0);
+    return cli_info_field(buffer_slice(&source->info), name);
 }
 
 static bool field_is(const struct source *source, const char *name, const char *value)
@@ -223,12 +219,10 @@ static bool has(struct slice text, const char *word)
 
 static bool line_next(struct slice *rest, struct node_line *out)
 {
-    const char *end = rest->size > 0 ? memchr(rest->data, '\n', rest->size) : NULL;
-    if (end == NULL) {
+    struct slice line;
+    if (!cli_line_next(rest, &line)) {
         return false;
     }
-    struct slice line = slice_make(rest->data, (size_t)(end - rest->data));
-    *rest = slice_make(end + 1, rest->size - line.size - 1);
     out->name = cli_word_next(&line);
     out->address = cli_word_next(&line);
     out->is_myself = has(cli_word_next(&line), "myself");

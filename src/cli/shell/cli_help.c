@@ -121,12 +121,6 @@ void cli_help_load(struct cli_help *help, struct cli_conn *conn)
 
 /* ── from the server ─────────────────────────────────────────────────────────────────────────── */
 
-static struct slice field(const struct cli_reply *reply, uint32_t map, const char *key)
-{
-    uint32_t at = cli_map_find(reply, map, key);
-    return at == 0 ? slice_make(NULL, 0) : cli_text(reply, at);
-}
-
 static bool has_flag(const struct cli_reply *reply, uint32_t map, const char *flag)
 {
     uint32_t flags = cli_map_find(reply, map, "flags");
@@ -169,10 +163,10 @@ static void argument_end(struct buffer *out, const struct argument *argument)
 static void argument_begin(struct buffer *out, const struct cli_reply *reply, uint32_t map,
                            struct argument *out_argument)
 {
-    struct slice type = field(reply, map, "type");
-    struct slice token = field(reply, map, "token");
-    struct slice name = field(reply, map, "display_text");
-    name = name.size > 0 ? name : field(reply, map, "name");
+    struct slice type = cli_field(reply, map, "type");
+    struct slice token = cli_field(reply, map, "token");
+    struct slice name = cli_field(reply, map, "display_text");
+    name = name.size > 0 ? name : cli_field(reply, map, "name");
     bool is_token = slice_equal(type, slice_from("pure-token"));
     bool repeats_token = has_flag(reply, map, "multiple_token");
     *out_argument = (struct argument){
@@ -234,10 +228,10 @@ static void docs_add(struct cli_help *help, const struct cli_reply *reply, struc
     }
     command->syntax = mem_string(buffer_slice(&syntax));
     buffer_free(&syntax);
-    command->summary = mem_string(field(reply, map, "summary"));
-    command->since = mem_string(field(reply, map, "since"));
-    command->group = mem_string(field(reply, map, "group"));
-    command->complexity = mem_string(field(reply, map, "complexity"));
+    command->summary = mem_string(cli_field(reply, map, "summary"));
+    command->since = mem_string(cli_field(reply, map, "since"));
+    command->group = mem_string(cli_field(reply, map, "group"));
+    command->complexity = mem_string(cli_field(reply, map, "complexity"));
 }
 
 /* Adds the commands in the map (or, in RESP2, list of pairs) at `node`; subcommands too. */

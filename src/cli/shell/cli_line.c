@@ -195,3 +195,13 @@ bool cli_number_next(struct slice *rest, uint64_t *out)
 {
     return text_to_u64(cli_word_next(rest), out);
 }
+
+bool cli_line_next(struct slice *rest, struct slice *out)
+{
+    const char *end = rest->size > 0 ? memchr(rest->data, '\n', rest->size) : NULL;
+    if (end != NULL) {
+        *out = slice_make(rest->data, (size_t)(end - rest->data));
+        *rest = slice_make(end + 1, rest->size - out->size - 1);
+    }
+    return end != NULL;
+}

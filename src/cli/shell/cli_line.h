@@ -22,6 +22,7 @@ bool cli_args_split(struct cli_args *args, struct slice line);
 void cli_args_free(struct cli_args *args);
 /* Takes the next word, up to a space or a newline, off a file of ours; empty at the end. */
 struct slice cli_word_next(struct slice *rest);
+bool cli_line_next(struct slice *rest, struct slice *out); /* false: no whole line is left */
 /* The same for a number; false: it is none. */
 bool cli_number_next(struct slice *rest, uint64_t *out);
 /* Appends the text in double quotes, everything unprintable escaped. */

@@ -14,6 +14,7 @@
 #include "base/array.h"
 #include "base/compiler.h"
 #include "base/text.h"
+#include "cli/cli_conn.h"
 #include "cli/shell/cli_print.h"
 
 #include <stdio.h>
@@ -200,12 +201,6 @@ static void list_of_maps_print(struct buffer *out, const struct cli_reply *reply
 
 /* ── NODES ───────────────────────────────────────────────────────────────────────────────────── */
 
-static int64_t field_number(const struct cli_reply *reply, uint32_t map, const char *name)
-{
-    uint32_t at = cli_map_find(reply, map, name);
-    return at != 0 ? reply->nodes[at].integer : 0;
-}
-
 static void amount_add(struct table *table, int64_t number, const char *unit)
 {
     char text[32] = "-";
@@ -219,7 +214,7 @@ static void node_row_add(struct table *table, const struct cli_reply *reply, uin
 {
     struct buffer name = { 0 };
     buffer_append_slice(&name, cli_field(reply, map, "id"));
-    buffer_append_text(&name, field_number(reply, map, "self") != 0 ? "*" : "");
+    buffer_append_text(&name, cli_field_or(reply, map, "self", 0) != 0 ? "*" : "");
     cell_add(table, buffer_slice(&name), /* is_number= */ false);
     buffer_free(&name);
     cell_add(table, cli_field(reply, map, "address"), /* is_number= */ false);
@@ -227,10 +222,10 @@ static void node_row_add(struct table *table, const struct cli_reply *reply, uin
     cell_add(table, cli_field(reply, map, "role"), /* is_number= */ false);
     cell_add(table, cli_field(reply, map, "partitions_led"), /* is_number= */ true);
     cell_add(table, cli_field(reply, map, "partitions_held"), /* is_number= */ true);
-    amount_add(table, field_number(reply, map, "maxmemory_percent"), "%");
+    amount_add(table, cli_field_or(reply, map, "maxmemory_percent", 0), "%");
     struct slice program = cli_field(reply, map, "program");
     cell_add(table, program.size > 0 ? program : cli_field(reply, map, "version"), false);
-    int64_t up = field_number(reply, map, "uptime_seconds");
+    int64_t up = cli_field_or(reply, map, "uptime_seconds", 0);
     int64_t unit = up >= 86400 ? 86400 : up >= 3600 ? 3600 : up >= 60 ? 60 : 1;
     amount_add(table, up / unit, unit == 86400 ? "d" : unit == 3600 ? "h" : unit == 60 ? "m" : "s");
 }
@@ -380,7 +375,7 @@ static void nodes_print(struct buffer *out, const struct cli_reply *reply)
 static bool shards_are_alike(const struct cli_reply *reply, uint32_t a, uint32_t b)
 {
     return b < reply->nodes[0].end && cli_map_find(reply, a, "group") != 0 &&
-           field_number(reply, a, "group") == field_number(reply, b, "group") &&
+           cli_field_or(reply, a, "group", 0) == cli_field_or(reply, b, "group", 0) &&
            slice_equal(cli_field(reply, a, "state"), cli_field(reply, b, "state"));
 }
 
@@ -403,14 +398,14 @@ static uint32_t group_row_add(struct table *table, const struct cli_reply *reply
     uint32_t last = first;
     for (uint32_t at = first; at == first || shards_are_alike(reply, first, at);
          at = reply->nodes[at].end) {
-        keys += (uint64_t)field_number(reply, at, "keys");
-        bytes += (uint64_t)field_number(reply, at, "bytes");
+        keys += (uint64_t)cli_field_or(reply, at, "keys", 0);
+        bytes += (uint64_t)cli_field_or(reply, at, "bytes", 0);
         last = at;
     }
     char text[48];
     (void)snprintf(text, sizeof(text), "%lld-%lld",
-                   (long long)field_number(reply, first, "partition"),
-                   (long long)field_number(reply, last, "partition"));
+                   (long long)cli_field_or(reply, first, "partition", 0),
+                   (long long)cli_field_or(reply, last, "partition", 0));
     field_add(table, reply, first, "group");
     cell_add(table, slice_from(text), /* is_number= */ true);
     field_add(table, reply, first, "leader");
@@ -429,7 +424,7 @@ static bool has_wide_groups(const struct cli_reply *reply)
 {
     uint32_t second = reply->nodes[1].end;
     return second < reply->nodes[0].end && cli_map_find(reply, second, "group") != 0 &&
-           field_number(reply, second, "group") == 0;
+           cli_field_or(reply, second, "group", 0) == 0;
 }
 
 static void groups_print(struct buffer *out, const struct cli_reply *reply)

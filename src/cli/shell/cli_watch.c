@@ -43,22 +43,8 @@ static bool ask(struct cli *cli, const char *command, const char *argument)
 static double info_number(const struct cli *cli, const char *name)
 {
     struct slice text = cli_text(&cli->conn.link.parser.reply, 0);
-    size_t size = strlen(name);
-    for (size_t at = 0; at + size + 1 < text.size; at++) {
-        bool begins = at == 0 || text.data[at - 1] == '\n';
-        if (!begins || text.data[at + size] != ':' || memcmp(text.data + at, name, size) != 0) {
-            continue;
-        }
-        size_t start = at + size + 1;
-        size_t end = start;
-        while (end < text.size && strchr("0123456789.-", text.data[end]) != NULL &&
-               text.data[end] != '\0') {
-            end++;
-        }
-        double value = 0;
-        return text_to_double(slice_make(text.data + start, end - start), &value) ? value : 0;
-    }
-    return 0;
+    double value = 0;
+    return text_to_double(cli_info_field(text, name), &value) ? value : 0;
 }
 
 static int failed(const struct cli *cli)
@@ -186,34 +172,20 @@ static bool is_moving(const struct slice *args, uint32_t count)
     return is_status || (count == 1 && slice_equal_nocase(args[0], "rebalance"));
 }
 
-/* A number in the map that was answered; -1: it is not there. */
-static int64_t map_number(const struct cli_reply *reply, const char *name)
-{
-    const struct cli_node *root = &reply->nodes[0];
-    for (uint32_t key = 1; root->kind == CLI_MAP && key < root->end;) {
-        uint32_t value = reply->nodes[key].end;
-        if (slice_equal(cli_text(reply, key), slice_from(name)) &&
-            reply->nodes[value].kind == CLI_INTEGER) {
-            return reply->nodes[value].integer;
-        }
-        key = reply->nodes[value].end;
-    }
-    return -1;
-}
-
 static void watch_moves(struct cli *cli)
 {
     const struct cli_reply *reply = &cli->conn.link.parser.reply;
     bool is_cancelled = false;
     while (!is_cancelled && ask(cli, "MIGRATE", "STATUS")) {
-        int64_t moves = map_number(reply, "running") + map_number(reply, "waiting");
-        int64_t left_s = map_number(reply, "seconds_left");
+        int64_t moves =
+            cli_field_or(reply, 0, "running", -1) + cli_field_or(reply, 0, "waiting", -1);
+        int64_t left_s = cli_field_or(reply, 0, "seconds_left", -1);
         if (moves <= 0) {
             break;
         }
         printf("\r\033[K%lld partitions move, %.1f MiB left, %.1f MiB/s", (long long)moves,
-               (double)map_number(reply, "bytes_left") / (1 << 20),
-               (double)map_number(reply, "bytes_per_second") / (1 << 20));
+               (double)cli_field_or(reply, 0, "bytes_left", -1) / (1 << 20),
+               (double)cli_field_or(reply, 0, "bytes_per_second", -1) / (1 << 20));
         if (left_s >= 0) {
             printf(", %lld s left", (long long)left_s);
         }

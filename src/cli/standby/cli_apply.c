@@ -42,7 +42,7 @@ static bool record_take(struct cli_apply *apply, const struct cli_reply *reply)
         return false;
     }
     apply->record = (struct standby_record){
-        .state = standby_state_find(cli_field_text(reply, "state")),
+        .state = standby_state_find(cli_field(reply, 0, "state")),
         .is_move = cli_field_number(reply, "move") != 0,
         .applier = cli_field_number(reply, "applier"),
         .sequence = cli_field_number(reply, "sequence"),
@@ -50,7 +50,7 @@ static bool record_take(struct cli_apply *apply, const struct cli_reply *reply)
         .time_ms = cli_field_number(reply, "time_ms"),
     };
     return apply->record.state == STANDBY_NONE ||
-           position_read(cli_field_text(reply, "position"), &apply->record.position) ||
+           position_read(cli_field(reply, 0, "position"), &apply->record.position) ||
            cli_fail(apply->target.error, "the standby names no position");
 }
 

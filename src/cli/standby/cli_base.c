@@ -94,18 +94,6 @@ static bool code_put(struct base *base, const char *command, struct slice texts)
 
 /* ── partitions ──────────────────────────────────────────────────────────────────────────────── */
 
-/* A number that, as a key, lies in the partition. */
-static uint64_t key_in(uint32_t partition, uint32_t partitions)
-{
-    for (uint64_t number = 0;; number++) {
-        char text[TEXT_I64_BYTES_MAX];
-        uint32_t slot = hash_slot(slice_make(text, text_from_u64(number, text)));
-        if (slot * partitions / HASH_SLOTS == partition) {
-            return number;
-        }
-    }
-}
-
 /* Here and below, false without an error means that the base has to begin anew. */
 static bool is_answer(struct base *base, const struct cli_reply *reply)
 {
@@ -119,7 +107,8 @@ static bool is_answer(struct base *base, const struct cli_reply *reply)
 
 static bool partition_read(struct base *base, uint32_t partition)
 {
-    uint64_t key = key_in(partition, base->partitions);
+    uint32_t slots = HASH_SLOTS / base->partitions;
+    uint64_t key = cli_key_in_slots(partition * slots, slots);
     base->file.size = 0;
     rdb_put_head(&base->file, &rdb_own_dialect);
     for (uint64_t piece = 0, ticket = base->ticket; ticket != 0; piece++) {
@@ -128,7 +117,7 @@ static bool partition_read(struct base *base, uint32_t partition)
         if (!is_answer(base, reply)) {
             return false;
         }
-        buffer_append_slice(&base->file, cli_field_text(reply, "data"));
+        buffer_append_slice(&base->file, cli_field(reply, 0, "data"));
         ticket = cli_field_number(reply, "ticket");
     }
     rdb_put_end(&base->file, 0);
@@ -167,7 +156,7 @@ static bool readout_start(struct base *base)
     struct standby_record *record = &base->apply->record;
     const struct cli_reply *reply = cli_peer_ask(base->source, "READOUT 0 ALL");
     struct position position;
-    if (!is_answer(base, reply) || !position_read(cli_field_text(reply, "position"), &position) ||
+    if (!is_answer(base, reply) || !position_read(cli_field(reply, 0, "position"), &position) ||
         !cli_base_admits(base->import, base->apply, position)) {
         return false;
     }

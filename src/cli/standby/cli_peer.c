@@ -129,12 +129,5 @@ bool cli_peer_check(struct cli_peer *peer, const struct cli_reply *reply)
 
 uint64_t cli_field_number(const struct cli_reply *reply, const char *name)
 {
-    uint32_t at = cli_map_find(reply, 0, name);
-    return at != 0 && reply->nodes[at].kind == CLI_INTEGER ? (uint64_t)reply->nodes[at].integer : 0;
-}
-
-struct slice cli_field_text(const struct cli_reply *reply, const char *name)
-{
-    uint32_t at = cli_map_find(reply, 0, name);
-    return at != 0 ? cli_text(reply, at) : slice_from("");
+    return (uint64_t)cli_field_or(reply, 0, name, 0);
 }

@@ -27,6 +27,5 @@ const struct cli_reply *cli_peer_ask(struct cli_peer *peer, const char *format, 
 /* False: the reply is NULL or an error, and peer->error says so. */
 MUST_USE bool cli_peer_check(struct cli_peer *peer, const struct cli_reply *reply);
 
-/* Fields of a reply that is a map; 0 or empty if they are missing. */
+/* A field of a reply that is a map; 0 if it is missing. */
 uint64_t cli_field_number(const struct cli_reply *reply, const char *name);
-struct slice cli_field_text(const struct cli_reply *reply, const char *name);

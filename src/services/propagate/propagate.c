@@ -196,7 +196,7 @@ static void libraries_keep(struct propagator *propagator, const struct key_chang
         return;
     }
     propagator->are_libraries_changed = true;
-    items_init(kept, KV_HASH, /* heap= */ NULL);
+    kept->text.size = 0;
     if (change->entry != NULL) {
         change_before(change, kept);
     }
@@ -221,11 +221,11 @@ static void emit_function(struct emitter *emitter, const char *subcommand)
 }
 
 /* `after`: the entry of CATALOG_LIBRARIES; NULL: there are no libraries. */
-static void write_libraries(struct emitter *emitter, const struct items *was,
+static void write_libraries(struct emitter *emitter, struct items *was,
                             const struct kv_entry *after)
 {
     if (after == NULL) {
-        if (items_count(was) > 0) {
+        if (!items_is_empty(was)) {
             emit_function(emitter, "FLUSH");
         }
         return;
@@ -235,6 +235,7 @@ static void write_libraries(struct emitter *emitter, const struct items *was,
     struct item library;
     struct item successor;
     items_of(&now, after);
+    was->type = now.type; /* it has none if there were no libraries */
     uint64_t loads = 0;
     for (items_walk_begin(&walk, &now, 0); items_next(&walk, &library);) {
         loads += !has_same(was, &library);
