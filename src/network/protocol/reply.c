@@ -455,6 +455,15 @@ void reply_name(struct reply *reply, struct slice name)
     reply_bulk(reply, name);
 }
 
+struct reply_shapes reply_either(struct reply *reply)
+{
+    if (reply->is_kept) {
+        aggregate_begin(reply, '?', '?', /* is_map= */ false, 2);
+    }
+    bool is_resp2 = reply->protocol == PROTOCOL_RESP2;
+    return (struct reply_shapes){ .has_resp2 = is_resp2 || reply->is_kept, .has_resp3 = !is_resp2 };
+}
+
 void reply_bulk_slice(struct buffer *out, enum protocol protocol, struct slice slice, size_t offset,
                       size_t size)
 {

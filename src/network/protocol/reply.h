@@ -100,6 +100,13 @@ void reply_pair(struct reply *reply);
  * reply_name; the name, a scalar, and the value follow. */
 void reply_named(struct reply *reply, uint32_t count);
 void reply_name(struct reply *reply, struct slice name);
+/* A value with one shape in RESP2, and another in RESP3 and JSON.  The shapes that are asked for
+ * follow, in that order and without gaps.  A kept reply has both, after REPLY_EITHER. */
+struct reply_shapes {
+    bool has_resp2, has_resp3;
+};
+struct reply_shapes reply_either(struct reply *reply);
+#define REPLY_EITHER "?2\r\n"
 /* A value that is written later (gap.h), while gaps_left allows.  Takes it over.  In a kept reply
  * it leaves the mark "&<bytes>". */
 void reply_gap(struct reply *reply, struct gap *gap);

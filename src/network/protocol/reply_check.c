@@ -14,7 +14,7 @@ struct value_walk {
     uint32_t depth;
     uint32_t gaps;
     uint64_t left[REPLY_DEPTH_MAX]; /* values missing in each open aggregate */
-    char kind[REPLY_DEPTH_MAX];     /* of those: * ~ % > | */
+    char kind[REPLY_DEPTH_MAX];     /* of those: * ~ % > | ? */
 };
 
 static bool value_aggregate(struct value_walk *walk, char kind, int64_t count);
@@ -74,7 +74,7 @@ static bool value_take(struct value_walk *walk)
         return text_to_i64(line, &number);
     case '&':
         return !is_key && around != '>' && text_to_i64(line, &number) && number >= 0 &&
-               ++walk->gaps <= REPLY_GAPS_MAX;
+               memchr(walk->kind, '?', walk->depth) == NULL && ++walk->gaps <= REPLY_GAPS_MAX;
     case '_':
         return line.size == 0;
     case '#':
@@ -87,6 +87,7 @@ static bool value_take(struct value_walk *walk)
     case '~':
     case '>':
     case '|':
+    case '?':
         return !is_key && around != '>' && text_to_i64(line, &number) &&
                value_aggregate(walk, kind, number);
     default:
@@ -100,7 +101,7 @@ static bool value_aggregate(struct value_walk *walk, char kind, int64_t count)
     if (count == -1 && kind == '*') {
         return true; /* RESP2's null */
     }
-    if (count < 0 || count > walk->end - walk->at) {
+    if (count < 0 || count > walk->end - walk->at || (kind == '?' && count != 2)) {
         return false;
     }
     if (count > 0) {
@@ -108,7 +109,8 @@ static bool value_aggregate(struct value_walk *walk, char kind, int64_t count)
             return false;
         }
         /* One more: value_done counts the aggregate's head, too. */
-        walk->left[walk->depth] = (uint64_t)count * (kind == '*' || kind == '~' ? 1 : 2) + 1;
+        walk->left[walk->depth] =
+            (uint64_t)count * (kind == '*' || kind == '~' || kind == '?' ? 1 : 2) + 1;
         walk->kind[walk->depth++] = kind;
     }
     return true;

@@ -138,6 +138,20 @@ static struct slice replay_name(struct reply *reply, struct slice resp)
     return slice_make(name.rest.data + size, name.rest.size - size);
 }
 
+static void replay_either(struct reply *reply, struct encoded *value)
+{
+    struct reply_shapes shapes = reply_either(reply);
+    const bool is_wanted[] = { shapes.has_resp2, shapes.has_resp3 };
+    for (size_t i = 0; i < ARRAY_COUNT(is_wanted); i++) {
+        size_t size = reply_value_size(value->rest);
+        ASSERT(size > 0);
+        if (is_wanted[i]) {
+            reply_replay(reply, slice_make(value->rest.data, size));
+        }
+        value->rest = slice_make(value->rest.data + size, value->rest.size - size);
+    }
+}
+
 static void replay_named(struct reply *reply, struct encoded *value)
 {
     int64_t count = encoded_number(value);
@@ -183,6 +197,9 @@ static void replay_one(struct reply *reply, struct encoded *value)
         break;
     case '|':
         replay_named(reply, value);
+        break;
+    case '?':
+        replay_either(reply, value);
         break;
     case '&':
         replay_gap(reply, value);

@@ -658,7 +658,8 @@ static void take_call(struct workspace *workspace, struct part *part, size_t nth
         wire_fail(results);
     } else if (!shipment->is_deferred) {
         workspace->has_shipped_write |= has_written;
-    } else if (shipment->reply.data[0] == '-' || shipment->messages.size > 0) {
+    } else if (shipment->reply.data[0] == '-' || reply_begins(shipment->reply, REPLY_EITHER "-") ||
+               shipment->messages.size > 0) {
         workspace->must_repeat = workspace->batch->defers_nothing = !MUTANT(MUT_DEFERRED_UNCHECKED);
     }
     workspace->deferred -= shipment->is_deferred;
