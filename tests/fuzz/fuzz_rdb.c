@@ -58,7 +58,7 @@ static void dump_again(const struct items *items, struct tree_heap *heap)
     rdb_put_items(&dumped, items);
     enum rdb_result result = take(buffer_slice(&dumped), heap, &back);
     ASSERT(result == RDB_OK);
-    if (items->type == KV_STREAM) {
+    if (!type_is_collection(items->type)) {
         check_same_dump(buffer_slice(&dumped), &back);
     } else {
         check_same(items, &back);

@@ -13,6 +13,7 @@
 #include "base/text.h"
 #include "changes/psync/encoder.h"
 #include "storage/values/stream.h"
+#include "types/generic/values.h"
 #include "unit/services/test_lines.h"
 #include "unit/test.h"
 #include "workload/workload.h"
@@ -165,6 +166,13 @@ static uint64_t value_sum(const struct kv_entry *entry)
     if (type == KV_STRING || type == KV_STREAM) {
         return type == KV_STRING ? hash_key(kv_entry_value(entry, &scratch), 0)
                                  : stream_sum(kv_entry_large(entry));
+    }
+    if (!type_is_collection(type)) {
+        struct buffer dump = { 0 };
+        rdb_put_entry(&dump, entry, /* now_ms= */ 0);
+        uint64_t hash = hash_key(buffer_slice(&dump), 0);
+        buffer_free(&dump);
+        return hash;
     }
     struct items items;
     struct items_walk walk;
@@ -470,7 +478,7 @@ TEST(calls_of_the_whole_table)
     for (uint64_t end = seed + number_from("SIM_SEEDS", test_rounds(27)); seed < end; seed++) {
         struct model *model = setup(seed);
         struct plan *plan = &model->life.plan;
-        plan_draw(plan, &model->life.prng);
+        plan_draw(plan, &model->life.prng, /* has_modules= */ true);
         thresholds = plan->thresholds;
         model->round.focus[0] = plan->types[2 * seed % plan->names_count];
         model->round.focus[1] = seed % 2 == 0 ? "stream" : model->round.focus[0];

@@ -245,8 +245,14 @@ static bool pair_holds(const struct several *nodes, struct round *round, enum un
                     is_exception(&pair[1], &pair[0], here != nodes->leader);
     bool holds = has_blocked || waits <= of_commit * (may_wait ? 3 * ROUNDS + 1 : 1);
     if (!holds || (waits > of_commit && getenv("WAITS") != NULL)) {
-        printf("%" PRIu64 " %s at %s: %s, %s\n", waits, unit == SYNCS ? "syncs" : "trips",
-               sim_node_name(here->node), pair[0].command->full_name, pair[1].command->full_name);
+        printf("%" PRIu64 " %s at %s:", waits, unit == SYNCS ? "syncs" : "trips",
+               sim_node_name(here->node));
+        for (const struct step *step = pair; step < pair + 2; step++) {
+            for (uint32_t i = 0; i < step->argc; i++) {
+                printf(" %.*s", (int)step->argv[i].size, step->argv[i].data);
+            }
+            printf(step == pair ? "," : "\n");
+        }
     }
     buffer_free(&text);
     return holds;
@@ -268,6 +274,22 @@ static void partner_draw(struct round *round, uint32_t which, struct step pair[2
     }
 }
 
+static uint32_t pairs_wrong(const struct several *nodes, struct round *round, enum unit unit,
+                            bool of_modules)
+{
+    uint32_t wrong = 0;
+    for (uint32_t i = 0; i < 4 * command_rows(); i++) {
+        const struct command *row = command_at(i / 4);
+        struct step pair[2];
+        if (row_is_drawn(row) && row_is_of_module(row) == of_modules) {
+            step_draw_row(round, row, &pair[0]);
+            partner_draw(round, i % 4, pair);
+            wrong += !pair_holds(nodes, round, unit, pair);
+        }
+    }
+    return wrong;
+}
+
 TEST(any_two_rows_of_the_command_table_share_a_commit)
 {
     uint32_t wrong = 0;
@@ -275,18 +297,14 @@ TEST(any_two_rows_of_the_command_table_share_a_commit)
         struct several nodes = cluster_new(unit);
         struct life life = { .wall_ms = UINT64_C(1) << 42 }; /* nothing expires */
         prng_init(&life.prng, 1 + unit);
-        plan_draw(&life.plan, &life.prng);
+        plan_draw(&life.plan, &life.prng, /* has_modules= */ false);
         life.plan.padding_bytes = 0;
         life.model = model_new(&life);
         struct round round = { .life = &life, .focus = { "list", "sorted-set" } };
-        for (uint32_t i = 0; i < 4 * command_rows(); i++) {
-            struct step pair[2];
-            if (row_is_drawn(command_at(i / 4))) {
-                step_draw_row(&round, command_at(i / 4), &pair[0]);
-                partner_draw(&round, i % 4, pair);
-                wrong += !pair_holds(&nodes, &round, unit, pair);
-            }
-        }
+        wrong += pairs_wrong(&nodes, &round, unit, /* of_modules= */ false);
+        plan_draw(&life.plan, &life.prng, /* has_modules= */ true);
+        life.plan.padding_bytes = 0;
+        wrong += pairs_wrong(&nodes, &round, unit, /* of_modules= */ true);
         arena_free(&round.arena);
         model_free(life.model);
         several_free(&nodes);

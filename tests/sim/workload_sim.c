@@ -114,7 +114,8 @@ static bool live(uint64_t seed, bool is_traced, struct totals *totals)
     struct life life = { .seed = seed, .is_traced = is_traced, .totals = totals };
     crash_report_seed(seed);
     prng_init(&life.prng, seed);
-    plan_draw(&life.plan, &life.prng);
+    /* About half of the lives, and none of the kept seeds. */
+    plan_draw(&life.plan, &life.prng, /* has_modules= */ seed % 13 >= 7 && seed < FOCUS_SEEDS);
     life.model = model_new(&life);
     life.observer = observer_new();
     thresholds = life.plan.thresholds;

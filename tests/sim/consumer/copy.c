@@ -248,8 +248,10 @@ static uint64_t key_read(struct copy *copy, struct slice key, struct buffer *out
         contents = RUN(copy, WORD("LRANGE"), key, WORD("0"), WORD("-1"));
     } else if (value_is(&type, "zset")) {
         contents = RUN(copy, WORD("ZRANGE"), key, WORD("0"), WORD("-1"), WORD("WITHSCORES"));
+    } else if (value_is(&type, "stream")) {
+        contents = stream_read(copy, key);
     } else {
-        contents = value_is(&type, "stream") ? stream_read(copy, key) : RUN(copy, WORD("GET"), key);
+        contents = RUN(copy, slice_from(value_is(&type, "string") ? "GET" : "DUMP"), key);
     }
     ASSERT(contents.type != '-');
     if (out != NULL) {

@@ -257,7 +257,8 @@ static const struct argument {
     void (*say)(struct drawing *drawing);
 } arguments[] = {
     { " key key1 key2 newkey source destination destkey sourcekey dst src ", .say = say_key },
-    { " element pivot member member1 member2 field ifeq-value ifne-value ", .say = say_element },
+    { " element item data pivot member member1 member2 field ifeq-value ifne-value ",
+      .say = say_element },
     { " value ", .say = say_value },
     { " numkeys numfields numids num-vertices ", .say = say_repeats },
     { " start min ", .say = say_lower },
@@ -285,6 +286,9 @@ static const struct argument {
     { " radius width height ", .choices = "1 120 500000" },
     { " encoding ", .choices = "u8 i5 u1" },
     { " offset ", .choices = "0 0 1 2 7 40" },
+    { " error error_rate ", .choices = "0.2 0.001" },
+    { " capacity ", .choices = "1 1 2 3000" },
+    { " iterator ", .choices = "0 1 2 5" },
     { " bit ", .choices = "0 1" },
     { " cursor ", .choices = "0" },
     { " type ", .choices = "string hash zset" },
@@ -411,9 +415,10 @@ static uint32_t chance_of(const struct round *round, const struct step *step)
 static const struct command *row_draw(struct round *round, enum form form)
 {
     struct prng *prng = &round->life->prng;
+    const struct plan *plan = &round->life->plan;
     struct step step = { 0 };
     do {
-        step.command = command_at((uint32_t)prng_below(prng, command_rows()));
+        step.command = command_at(plan->rows[prng_below(prng, plan->rows_count)]);
     } while (!prng_chance(prng, chance_of(round, &step), 1000) || !row_is_drawn(step.command) ||
              is_out_of_place(round, form, &step));
     return step.command;
@@ -495,9 +500,13 @@ void step_make_read(struct round *round, struct step *out, struct slice type, co
     static const struct {
         const char *type, *command, *rest;
     } reads[] = {
-        { "string", "get", "" },        { "list", "lrange", " 0 -1" },
-        { "hash", "hgetall", "" },      { "set", "smembers", "" },
-        { "stream", "xrange", " - +" }, { "zset", "zrange", " 0 -1 WITHSCORES" },
+        { "string", "get", "" },
+        { "list", "lrange", " 0 -1" },
+        { "hash", "hgetall", "" },
+        { "set", "smembers", "" },
+        { "stream", "xrange", " - +" },
+        { "zset", "zrange", " 0 -1 WITHSCORES" },
+        { "MBbloom--", "bf.scandump", " 1" },
     };
     uint32_t at = 0;
     while (!slice_equal(type, slice_from(reads[at].type))) {

@@ -170,6 +170,8 @@ static void audit_details(struct round *round, const struct value *type, const c
     step_make(round, audit_add(round), "pexpiretime %s", key);
     if (value_is(type, "stream")) {
         step_make(round, audit_add(round), "xinfo stream %s FULL COUNT 0", key);
+    } else if (value_is(type, "MBbloom--")) {
+        step_make(round, audit_add(round), "bf.debug %s", key);
     } else if (value_is(type, "hash")) {
         struct step *step = audit_add(round);
         step_make(round, step, "hpexpiretime %s FIELDS 6 0 1 2 a b c", key);

@@ -5,6 +5,7 @@
 #include "workload/workload.h"
 
 #include "base/assert.h"
+#include "storage/values/value_ops.h"
 
 #define PICK(prng, ...)                                                                            \
     (const uint32_t[]){ __VA_ARGS__ }[prng_below(prng, ARRAY_COUNT(((uint32_t[]){ __VA_ARGS__ })))]
@@ -44,8 +45,8 @@ static void thresholds_draw(struct thresholds *out, struct prng *prng, uint32_t 
 static void names_draw(struct plan *plan, struct prng *prng)
 {
     uint32_t tags = PICK(prng, 0, 0, 0, 1, 3, 8);
-    for (uint32_t id = 0; id < command_rows(); id++) {
-        const struct command *command = command_at(id);
+    for (uint32_t row = 0; row < plan->rows_count; row++) {
+        const struct command *command = command_at(plan->rows[row]);
         bool is_new = row_is_drawn(command) && command->first_key > 0 &&
                       (command->flags & COMMAND_WRITE) != 0 &&
                       strcmp(row_group(command), "generic") != 0;
@@ -65,7 +66,12 @@ static void names_draw(struct plan *plan, struct prng *prng)
     }
 }
 
-void plan_draw(struct plan *plan, struct prng *prng)
+bool row_is_of_module(const struct command *command)
+{
+    return type_rows[type_of_opcode(command_container(command)->opcode)].module != NULL;
+}
+
+void plan_draw(struct plan *plan, struct prng *prng, bool has_modules)
 {
     *plan = (struct plan){ .thresholds = thresholds };
     plan->nodes = PICK(prng, 1, 3, 3, 3, 3, 4, 5);
@@ -78,15 +84,23 @@ void plan_draw(struct plan *plan, struct prng *prng)
     if (prng_chance(prng, 3, 4)) {
         thresholds_draw(&plan->thresholds, prng, plan->padding_bytes);
     }
+    for (uint32_t id = 0; id < command_rows(); id++) {
+        if (has_modules || !row_is_of_module(command_at(id))) {
+            plan->rows[plan->rows_count++] = (uint16_t)id;
+        }
+    }
     names_draw(plan, prng);
 }
 
 const char *plan_type(const struct plan *plan, uint32_t name)
 {
     const char *group = plan->types[name];
-    return strstr("sorted-set geo", group) != NULL && strcmp(group, "set") != 0 ? "zset"
-           : strstr("bitmap hyperloglog", group) != NULL                        ? "string"
-                                                                                : group;
+    for (uint32_t type = 0; type < KV_TYPES; type++) {
+        if (strcmp(type_rows[type].id, group) == 0) {
+            return type_rows[type].name;
+        }
+    }
+    return strstr("sorted-set geo", group) != NULL ? "zset" : "string";
 }
 
 void plan_print(const struct plan *plan)

@@ -17,6 +17,7 @@
 #include "base/prng.h"
 #include "base/thresholds.h"
 #include "command/command.h"
+#include "services/table.h"
 #include "workload/value.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -41,7 +42,9 @@ static const uint64_t NS_PER_MILLISECOND = 1000000;
 struct plan {
     uint32_t nodes, groups;
     bool orders_pipelines, has_leases, has_events;
-    uint32_t padding_bytes; /* of some values and members */
+    uint32_t rows_count;
+    uint16_t rows[COMMANDS_COUNT + SUBCOMMANDS_COUNT]; /* the ids of the commands */
+    uint32_t padding_bytes;                            /* of some values and members */
     uint32_t latency_us;
     struct thresholds thresholds;
     uint32_t names_count;
@@ -77,7 +80,9 @@ struct life {
     bool has_failed;
 };
 
-void plan_draw(struct plan *plan, struct prng *prng);
+/* Without has_modules, a new type changes no draw, so kept seeds stay what they were. */
+void plan_draw(struct plan *plan, struct prng *prng, bool has_modules);
+bool row_is_of_module(const struct command *command);
 /* What TYPE answers for a key that holds what its name is meant for. */
 const char *plan_type(const struct plan *plan, uint32_t name);
 void plan_print(const struct plan *plan);
