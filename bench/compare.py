@@ -21,6 +21,7 @@ slices.
   threads   minidb with io-threads, beside minidb without
   applications  seven applications on one node and three, beside the first of the others
   changes   a consumer of the stream of changes, and a point-in-time restore
+  bloom     Bloom filters: CPU time beside SADD, bytes logged, accuracy, memory, and pauses
   capacity  five and nine nodes beside three; it has options of its own
   summary   only if named: three, scripts and mixed with clients at the leader, and three
             applications with clients at all nodes, beside the first of the others
@@ -41,6 +42,7 @@ from dataclasses import dataclass, field, replace
 from typing import Callable, Union
 
 import application_bench
+import bloom_bench
 import capacity_bench
 import changes_bench
 import cluster_bench
@@ -385,6 +387,10 @@ def changes(run: Run) -> None:
     changes_bench.measure(run.slices)
 
 
+def bloom(run: Run) -> None:
+    bloom_bench.measure(10 * run.keys, run.slices)
+
+
 def summary(run: Run) -> None:
     run = replace(run, programs=run.programs[:1], rows=[], is_at_leader=True)
     print("| **clients at the leader** |")
@@ -398,7 +404,7 @@ def summary(run: Run) -> None:
 
 PARTS = {part.__name__: part for part in (strings, types, latency, memory, three, unlogged, idle,
                                           mixed, scripts, zones, threads, applications, changes,
-                                          summary)}
+                                          bloom, summary)}
 
 
 def main() -> None:

@@ -414,3 +414,16 @@ _Static_assert(MEMBERSHIP_OUTBOX_MAX >= 2 * MEMBERSHIP_MEMBERS_MAX + 8,
 _Static_assert(RAFT_PEERS_MAX >= 2 * RAFT_VOTERS_MAX, "a joint configuration fits");
 _Static_assert(RAFT_OUTBOX_MAX >= RAFT_PEERS_MAX * (RAFT_APPENDS_PER_STEP + 4),
                "one step: appends, two heartbeats, a read answer and a vote for every peer");
+
+/* Bloom filters.  Commands meet these when they run from the log, so they are part of its format. */
+enum {
+    BLOOM_BYTES_MAX = 512 << 20,      /* of all layers: a bit's number fits 32 bits */
+    BLOOM_LAYERS_MAX = 1024,          /* a rate cannot be halved more often */
+    BLOOM_HASHES_MAX = 1075,          /* at the smallest rate that a double holds */
+    BLOOM_COUNT_BITS = 52,            /* of a layer's capacity and items: their sums fit 63 */
+    BLOOM_CAPACITY_MAX = 1 << 30,     /* of a new filter, as in Redis */
+    BLOOM_EXPANSION_MAX = 32768,      /* likewise */
+    BLOOM_STEPS_MAX = 16 << 20,       /* bits that a command visits: some hundred milliseconds */
+    BLOOM_CHUNK_BYTES = 256 << 10,    /* of BF.SCANDUMP */
+    BLOOM_CHUNK_BYTES_MAX = 16 << 20, /* of BF.LOADCHUNK: what Redis dumps at a time */
+};

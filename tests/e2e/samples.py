@@ -58,4 +58,10 @@ SAMPLES = {
         change=lambda key, n: [("XADD", key, f"2-{n}", "f", n),
                                ("XREADGROUP", "GROUP", "g", "c", "COUNT", 1, "STREAMS", key, ">")],
         read=lambda key: [("XRANGE", key, "-", "+"), ("XPENDING", key, "g")]),
+    "MBbloom--": Sample(    # the small one grows with its changes
+        make=lambda key, items: [("BF.INSERT", key, "CAPACITY", len("".join(items)) * 2 // 3,
+                                  "ITEMS", *items)],
+        change=lambda key, n: [("BF.MADD", key, *range(20 * n, 20 * n + 21)), ("BF.ADD", key, -n),
+                               ("BF.LOADCHUNK", key, 9, f"{n:04}")],
+        read=lambda key: [("BF.DEBUG", key), ("BF.MEXISTS", key, *range(-50, 0)), ("DUMP", key)]),
 }

@@ -34,12 +34,14 @@ for size, count in pairs({small = 2, large = 3}) do
     redis.call('HSET', 'hash:' .. size, member, i)
     redis.call('XADD', 'stream:' .. size, i, 'field', member)
   end
+  redis.call('BF.INSERT', 'bloom:' .. size, 'CAPACITY', 9 + 9 * #pad, 'ITEMS', 1, 2, 3, 4)
   redis.call('HEXPIRE', 'hash:' .. size, 1000, 'FIELDS', 1, '1')
   redis.call('XGROUP', 'CREATE', 'stream:' .. size, '1', 0)
   redis.call('XREADGROUP', 'GROUP', '1', '1', 'COUNT', 1, 'STREAMS', 'stream:' .. size, '>')
 end
 redis.call('PFADD', 'hyperloglog', 1)"""
-KEYS = [f"{kind}:{size}" for kind in ("string", "list", "set", "sorted-set", "hash", "stream")
+KEYS = [f"{kind}:{size}"
+        for kind in ("string", "list", "set", "sorted-set", "hash", "stream", "bloom")
         for size in ("small", "large")] + ["hyperloglog", "missing"]
 READ_ALL = """local all = {}
 for i, key in ipairs(ARGV) do all[i] = redis.call('DUMP', key) end
@@ -49,6 +51,8 @@ WORDS = {"pattern": "*", "by-pattern": "*:small", "get-pattern": "hash:*->1", "e
          "index1": "0", "cursor": "0", "min": "0", "id": "7"}
 # The arguments of commands that those words do not suit.  PAYLOAD stands for that of a string.
 BY_HAND = {
+    "bf.loadchunk": "KEY 2 x",
+    "bf.reserve": "KEY 0.01 10",
     "geosearch": "KEY FROMMEMBER 1 BYRADIUS 1 km",
     "geosearchstore": "missing KEY FROMMEMBER 1 BYRADIUS 1 km",
     "restore": "KEY 0 PAYLOAD REPLACE",

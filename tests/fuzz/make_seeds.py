@@ -10,6 +10,7 @@ wrote.  Seeds written by hand lie beside these; a find of the fuzzers is kept as
     corpus/gossip                  packet-*   each kind, with items
     corpus/hints                   hints-*, ask, gone   who leads what; groups that were left
     corpus/rdb                     redis-*    values as redis-server dumps them
+    corpus/rdb, corpus/bloom       bloom-*, capacity-*  Bloom filters, and their records
     corpus/rdb_file                redis-*    files that it saves
     corpus/aof, corpus/snapshot    session-*  records and blocks of a server's data directory
 """
@@ -25,6 +26,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 TESTS = os.path.dirname(HERE)
 sys.path[:0] = [os.path.join(TESTS, "spec", "lib"), os.path.join(TESTS, "e2e")]
 
+import bloom_model                                                 # noqa: E402
 import harness                                                     # noqa: E402
 import table                                                       # noqa: E402
 import wire                                                        # noqa: E402
@@ -340,7 +342,19 @@ def make_files():
             write("rdb_file", "redis-stream", file.read())
 
 
+def make_filters():
+    for model in bloom_model.Valkey(0.1, 2, 2), bloom_model.Redis(0.1, 2, 2):
+        for item in b"a", b"b", b"c":
+            model.add(item)
+        write("rdb", "bloom-" + type(model).__name__.lower(), model.value())
+    for capacity in 1, 100000:
+        header = bloom_model.Redis(0.01, capacity, 2).header()
+        write("bloom", f"capacity-{capacity}",
+              bytes([1, len(header)]) + header + b"\3\1a\2\5\2xy\3\1b\3\0")
+
+
 def main():
+    make_filters()
     make_requests()
     make_values()
     make_stream_block()

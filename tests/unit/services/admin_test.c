@@ -326,7 +326,6 @@ TEST(redis_replication)
     CONTAINS("REPLICAOF a 6379", "-ERR minidb cannot replicate a Redis server");
     ANSWERS("FAILOVER", "-ERR FAILOVER requires connected replicas.\r\n");
     ANSWERS("FAILOVER ABORT", "-ERR No failover in progress.\r\n");
-    ANSWERS("MODULE LIST", "*0\r\n");
     ANSWERS("MODULE LOAD x", "-ERR minidb has no loadable modules\r\n");
     end(&f);
 }

@@ -1,0 +1,351 @@
+/*
+ * bloom.c — see bloom.h.
+ */
+#include "storage/values/bloom.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "base/order.h"
+#include "base/seal.h"
+#include "base/wire.h"
+
+enum { CACHED_BYTES = 8 << 10 };
+
+static uint32_t rules_seal(const struct bloom *bloom)
+{
+    return seal_sum(0, slice_make(&bloom->rules, sizeof(bloom->rules)));
+}
+
+/* Every item checks every layer, so this is only a parity: any odd number of flips breaks it. */
+static ALWAYS_INLINE uint32_t layer_seal(const struct bloom_layer *layer)
+{
+    const struct bloom_shape *shape = &layer->shape;
+    uint64_t parity = shape->capacity ^ shape->bytes ^ shape->hashes ^ shape->power ^
+                      load_u64(&shape->rate) ^ load_u64(&shape->bits_per_item) ^
+                      layer->modulus.bits ^ layer->modulus.reciprocal ^ layer->items ^
+                      layer->offset;
+    return ~(uint32_t)(parity ^ parity >> 32);
+}
+
+static ALWAYS_INLINE bool layer_check(const struct bloom_layer *layer)
+{
+    bool is_whole = layer->seal == layer_seal(layer);
+    seals_broken += !is_whole;
+    return is_whole;
+}
+
+const struct bloom_rules *bloom_rules(const struct bloom *bloom)
+{
+    seals_broken += bloom->seal != rules_seal(bloom);
+    return &bloom->rules;
+}
+
+const struct bloom_layer *bloom_layer(const struct bloom *bloom, uint32_t number)
+{
+    ASSERT(number < bloom->count);
+    (void)layer_check(&bloom->layers[number]);
+    return &bloom->layers[number];
+}
+
+uint64_t bloom_items(const struct bloom *bloom)
+{
+    uint64_t items = 0;
+    for (uint32_t i = 0; i < bloom->count; i++) {
+        items += bloom_layer(bloom, i)->items;
+    }
+    return items;
+}
+
+static uint32_t layer_end(const struct bloom_layer *layer)
+{
+    return layer->offset + layer->bitmap.size;
+}
+
+uint32_t bloom_bytes(const struct bloom *bloom)
+{
+    return bloom->count > 0 ? layer_end(&bloom->layers[bloom->count - 1]) : 0;
+}
+
+/* ── making one ──────────────────────────────────────────────────────────────────────────────── */
+
+bool bloom_set_rules(struct bloom *bloom, const struct bloom_rules *rules)
+{
+    bloom->rules = *rules;
+    bloom->seal = rules_seal(bloom);
+    return bloom_rules_are_good(rules);
+}
+
+static void layers_extend(struct bloom *bloom, uint32_t more)
+{
+    bloom->count += more;
+    bloom->layers = mem_realloc(bloom->layers, bloom->count * sizeof(struct bloom_layer));
+    tree_heap_count(bloom->large.heap, (int64_t)(more * sizeof(struct bloom_layer)));
+}
+
+/* Valkey's files have no place for the rates and items of all layers, so these have to follow. */
+static bool follows_last(const struct bloom *bloom, const struct bloom_shape *shape)
+{
+    if (bloom->count == 0 || (bloom->rules.options & BLOOM_VALKEY) == 0) {
+        return true;
+    }
+    const struct bloom_layer *last = &bloom->layers[bloom->count - 1];
+    return last->items >= last->shape.capacity &&
+           shape->rate == last->shape.rate * bloom->rules.tightening;
+}
+
+bool bloom_add_layer(struct bloom *bloom, const struct bloom_shape *shape, uint64_t items)
+{
+    struct bloom_layer layer = { *shape, .items = items, .offset = bloom_bytes(bloom) };
+    if (!bloom_shape_is_good(&bloom->rules, shape) || !follows_last(bloom, shape) ||
+        items >> BLOOM_COUNT_BITS != 0 || bloom->count == BLOOM_LAYERS_MAX ||
+        layer.offset + shape->bytes > BLOOM_BYTES_MAX) {
+        return false;
+    }
+    layer.modulus = bloom_modulus(shape);
+    layer.seal = layer_seal(&layer);
+    layer.bitmap = bitmap_make((uint32_t)shape->bytes);
+    layers_extend(bloom, 1);
+    bloom->layers[bloom->count - 1] = layer;
+    return true;
+}
+
+void bloom_clear(struct bloom *bloom)
+{
+    for (uint32_t i = 0; i < bloom->count; i++) {
+        bitmap_free(bloom->large.heap, &bloom->layers[i].bitmap);
+    }
+    tree_heap_count(bloom->large.heap, -(int64_t)(bloom->count * sizeof(struct bloom_layer)));
+    mem_free(bloom->layers);
+    bloom->layers = NULL;
+    bloom->count = bloom->pages = bloom->memory = 0;
+}
+
+void bloom_share(struct bloom *blank, const struct bloom *from)
+{
+    if (from->count > 0) {
+        layers_extend(blank, from->count);
+    }
+    for (uint32_t i = 0; i < from->count; i++) {
+        blank->layers[i] = from->layers[i];
+        blank->layers[i].bitmap = bitmap_share(&from->layers[i].bitmap);
+    }
+    blank->rules = from->rules;
+    blank->seal = from->seal;
+    blank->pages = from->pages;
+    blank->memory = from->memory;
+}
+
+/* ── the header ──────────────────────────────────────────────────────────────────────────────── */
+
+static void put_fixed(struct buffer *out, uint64_t number, size_t size)
+{
+    char bytes[sizeof(number)];
+    store_u64(bytes, number);
+    buffer_append(out, bytes, size);
+}
+
+void bloom_header_write(const struct bloom *bloom, struct buffer *out)
+{
+    const struct bloom_rules *rules = bloom_rules(bloom);
+    put_fixed(out, bloom_items(bloom), 8);
+    put_fixed(out, bloom->count, 4);
+    put_fixed(out, rules->options, 4);
+    put_fixed(out, rules->expansion, 4);
+    if ((rules->options & BLOOM_VALKEY) != 0) {
+        put_fixed(out, load_u64(&rules->tightening), 8);
+        buffer_append(out, rules->seed, sizeof(rules->seed));
+    }
+    for (uint32_t i = 0; i < bloom->count; i++) {
+        const struct bloom_shape *shape = &bloom->layers[i].shape;
+        put_fixed(out, shape->bytes, 8);
+        put_fixed(out, 8 * shape->bytes, 8);
+        put_fixed(out, bloom->layers[i].items, 8);
+        put_fixed(out, load_u64(&shape->rate), 8);
+        put_fixed(out, load_u64(&shape->bits_per_item), 8);
+        put_fixed(out, shape->hashes, 4);
+        put_fixed(out, shape->capacity, 8);
+        put_fixed(out, shape->power, 1);
+    }
+}
+
+static bool header_read_layer(struct bloom *bloom, struct wire *in)
+{
+    struct bloom_shape shape = { .bytes = wire_fixed(in, 8) };
+    uint64_t bits = wire_fixed(in, 8);
+    uint64_t items = wire_fixed(in, 8);
+    store_u64(&shape.rate, wire_fixed(in, 8));
+    store_u64(&shape.bits_per_item, wire_fixed(in, 8));
+    shape.hashes = wire_fixed(in, 4);
+    shape.capacity = wire_fixed(in, 8);
+    shape.power = wire_fixed(in, 1);
+    return !in->has_failed && bits == 8 * shape.bytes && bloom_add_layer(bloom, &shape, items);
+}
+
+bool bloom_header_read(struct bloom *blank, struct slice header)
+{
+    struct wire in = wire_of(header);
+    struct bloom_rules rules = { .tightening = BLOOM_TIGHTENING };
+    uint64_t items = wire_fixed(&in, 8);
+    uint64_t count = wire_fixed(&in, 4);
+    rules.options = (uint32_t)wire_fixed(&in, 4);
+    rules.expansion = (uint32_t)wire_fixed(&in, 4);
+    if ((rules.options & BLOOM_VALKEY) != 0) {
+        store_u64(&rules.tightening, wire_fixed(&in, 8));
+        struct slice seed = wire_bytes(&in, sizeof(rules.seed));
+        memcpy(rules.seed, seed.data, seed.size);
+    }
+    bool is_good = count > 0 && bloom_set_rules(blank, &rules);
+    while (is_good && blank->count < count) {
+        is_good = header_read_layer(blank, &in);
+    }
+    if (!is_good || in.left.size > 0 || items != bloom_items(blank)) {
+        bloom_clear(blank);
+    }
+    return blank->count > 0;
+}
+
+/* ── items ───────────────────────────────────────────────────────────────────────────────────── */
+
+/* Only the bits on which the answer rests are checked.  A damaged layer has every item, so that
+ * nothing is written by its numbers. */
+static bool layer_has(const struct bloom_layer *layer, const struct bloom_hash *hash,
+                      uint64_t *steps)
+{
+    if (UNLIKELY(!layer_check(layer))) {
+        return true;
+    }
+    for (uint64_t n = 0; n < layer->shape.hashes; n++) {
+        *steps += 1;
+        if (!bitmap_test(&layer->bitmap, bloom_bit(&layer->modulus, hash, n))) {
+            return false;
+        }
+    }
+    for (uint64_t n = 0; n < layer->shape.hashes; n++) {
+        bitmap_check(&layer->bitmap, bloom_bit(&layer->modulus, hash, n));
+    }
+    return true;
+}
+
+/* Fetches the bits that are likely to be looked at, so that the cache misses overlap. */
+static void layers_prefetch(const struct bloom *bloom, const struct bloom_hash *hash, bool to_add)
+{
+    for (uint32_t i = bloom->count; i > 0 && bloom->layers[i - 1].bitmap.size > CACHED_BYTES; i--) {
+        const struct bloom_layer *layer = &bloom->layers[i - 1];
+        uint64_t count =
+            to_add && i == bloom->count ? min_u64(layer->shape.hashes, BLOOM_HASHES_MAX) : 2;
+        for (uint64_t n = 0; n < count; n++) {
+            bitmap_prefetch(&layer->bitmap, bloom_bit(&layer->modulus, hash, n));
+        }
+    }
+}
+
+static bool layers_have(const struct bloom *bloom, const struct bloom_hash *hash, uint64_t *steps)
+{
+    for (uint32_t i = 0; i < bloom->count; i++) {
+        if (layer_has(&bloom->layers[i], hash, steps)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool bloom_has(const struct bloom *bloom, struct slice item, uint64_t *steps)
+{
+    struct bloom_hash hash = bloom_hash(bloom_rules(bloom), item);
+    layers_prefetch(bloom, &hash, /* to_add= */ false);
+    return layers_have(bloom, &hash, steps);
+}
+
+static void count_change(struct bloom *bloom, const struct bitmap *before,
+                         const struct bitmap *after)
+{
+    bloom->pages += after->pages - before->pages;
+    bloom->memory += after->memory - before->memory;
+}
+
+enum bloom_outcome bloom_add(struct bloom *bloom, struct slice item, uint64_t *steps)
+{
+    ASSERT(bloom->count > 0);
+    struct bloom_hash hash = bloom_hash(bloom_rules(bloom), item);
+    layers_prefetch(bloom, &hash, /* to_add= */ true);
+    if (layers_have(bloom, &hash, steps)) {
+        return BLOOM_PRESENT;
+    }
+    struct bloom_layer *last = &bloom->layers[bloom->count - 1];
+    if (UNLIKELY(last->items >= last->shape.capacity)) {
+        struct bloom_shape next;
+        if (!bloom_shape_next(&bloom->rules, &last->shape, &next) ||
+            !bloom_add_layer(bloom, &next, 0)) {
+            return BLOOM_FULL;
+        }
+        last = &bloom->layers[bloom->count - 1];
+    }
+    struct bitmap before = last->bitmap;
+    uint32_t bits[BLOOM_HASHES_MAX];
+    for (uint64_t n = 0; n < last->shape.hashes; n++) {
+        bits[n] = bloom_bit(&last->modulus, &hash, n);
+    }
+    bitmap_set(bloom->large.heap, &last->bitmap, bits, last->shape.hashes);
+    count_change(bloom, &before, &last->bitmap);
+    *steps += last->shape.hashes;
+    last->items += 1;
+    last->seal = layer_seal(last);
+    return BLOOM_ADDED;
+}
+
+/* ── bytes ───────────────────────────────────────────────────────────────────────────────────── */
+
+uint32_t bloom_layer_at(const struct bloom *bloom, uint64_t offset)
+{
+    uint32_t number = 0;
+    while (number < bloom->count &&
+           offset - bloom->layers[number].offset >= bloom->layers[number].bitmap.size) {
+        number++;
+    }
+    return number;
+}
+
+size_t bloom_read(const struct bloom *bloom, uint64_t offset, size_t size, struct buffer *out)
+{
+    uint32_t number = bloom_layer_at(bloom, offset);
+    if (number == bloom->count) {
+        return 0;
+    }
+    const struct bloom_layer *layer = bloom_layer(bloom, number);
+    size = size < layer_end(layer) - offset ? size : layer_end(layer) - offset;
+    bitmap_read(&layer->bitmap, (uint32_t)offset - layer->offset, size, out);
+    return size;
+}
+
+bool bloom_write(struct bloom *bloom, uint64_t offset, struct slice bytes, bool is_sparse)
+{
+    uint32_t number = bloom_layer_at(bloom, offset);
+    if (number == bloom->count || offset + bytes.size > layer_end(bloom_layer(bloom, number))) {
+        return false;
+    }
+    struct bloom_layer *layer = &bloom->layers[number];
+    struct bitmap before = layer->bitmap;
+    bitmap_write(bloom->large.heap, &layer->bitmap, (uint32_t)offset - layer->offset, bytes,
+                 is_sparse);
+    count_change(bloom, &before, &layer->bitmap);
+    return true;
+}
+
+struct bloom_run bloom_run_at(const struct bloom *bloom, uint64_t rank, size_t size_max)
+{
+    ASSERT(rank < bloom->pages);
+    const struct bloom_layer *layer = bloom->layers;
+    for (; rank >= layer->bitmap.pages; layer++) {
+        rank -= layer->bitmap.pages;
+    }
+    const struct bitmap *bitmap = &layer->bitmap;
+    uint32_t begin = bitmap_page_offset(bitmap, (uint32_t)rank);
+    uint32_t end = begin + BITMAP_PAGE_BYTES;
+    while (end - begin < size_max && ++rank < bitmap->pages &&
+           bitmap_page_offset(bitmap, (uint32_t)rank) == end) {
+        end += BITMAP_PAGE_BYTES;
+    }
+    return (struct bloom_run){ .offset = layer->offset + begin,
+                               .size = (end < bitmap->size ? end : bitmap->size) - begin,
+                               .pages = (end - begin) / BITMAP_PAGE_BYTES };
+}

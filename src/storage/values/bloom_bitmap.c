@@ -1,0 +1,322 @@
+/*
+ * bloom_bitmap.c — see bloom_bitmap.h.
+ */
+#include "storage/values/bloom_bitmap.h"
+
+#include "base/assert.h"
+#include "base/buffer.h"
+#include "base/list.h"
+#include "base/mem.h"
+#include "base/seal.h"
+
+enum {
+    FANOUT_BITS = 5,
+    FANOUT = 1 << FANOUT_BITS,
+    LINE_BYTES = CACHE_LINE_BYTES,
+    PAGE_BYTES = BITMAP_PAGE_BYTES,
+    PAGE_BITS = 8 * PAGE_BYTES
+};
+
+struct bitmap_node {
+    uint32_t refs;
+};
+
+/* The only page of a small bitmap has fewer lines. */
+struct page {
+    struct bitmap_node node;
+    uint32_t seals[BITMAP_PAGE_LINES];
+    unsigned char bytes[];
+};
+_Static_assert(sizeof(struct page) == LINE_BYTES, "the lines of a page are cache lines");
+
+struct branch {
+    _Alignas(LINE_BYTES) struct bitmap_node node;
+    uint32_t level; /* 1: its children are pages */
+    uint32_t pages; /* below it */
+    struct tree_litter litter;
+    struct bitmap_node *children[FANOUT];
+};
+
+static const char zeros[PAGE_BYTES];
+
+static struct page *as_page(struct bitmap_node *node)
+{
+    return (void *)node;
+}
+
+static struct branch *as_branch(struct bitmap_node *node)
+{
+    return (void *)node;
+}
+
+static uint32_t child_of(uint32_t page, uint32_t level)
+{
+    return page >> FANOUT_BITS * (level - 1) & (FANOUT - 1);
+}
+
+static uint32_t line_sum(const void *bytes, size_t line)
+{
+    return seal_sum(0, slice_make((const char *)bytes + line * LINE_BYTES, LINE_BYTES));
+}
+
+static void line_check(const struct page *page, size_t line)
+{
+    seals_broken += page->seals[line] != line_sum(page->bytes, line);
+}
+
+/* ── nodes ───────────────────────────────────────────────────────────────────────────────────── */
+
+static uint32_t node_memory(uint32_t bitmap_size, uint32_t level)
+{
+    uint32_t bytes = bitmap_size < PAGE_BYTES ? bitmap_size : PAGE_BYTES;
+    return level > 0 ? sizeof(struct branch)
+                     : (1 + (bytes + LINE_BYTES - 1) / LINE_BYTES) * LINE_BYTES;
+}
+
+struct bitmap bitmap_make(uint32_t size)
+{
+    struct bitmap bitmap = { .size = size };
+    for (uint64_t reach = PAGE_BYTES; reach < size; reach *= FANOUT) {
+        bitmap.levels += 1;
+    }
+    return bitmap;
+}
+
+uint64_t bitmap_memory_max(uint64_t size)
+{
+    uint64_t nodes = (size + PAGE_BYTES - 1) / PAGE_BYTES;
+    uint64_t memory = nodes * BITMAP_PAGE_MEMORY;
+    while (nodes > 1) {
+        nodes = (nodes + FANOUT - 1) / FANOUT;
+        memory += nodes * sizeof(struct branch);
+    }
+    return memory;
+}
+
+static void node_share(struct bitmap_node *node)
+{
+    if (node != NULL) {
+        node->refs += 1;
+    }
+}
+
+struct bitmap bitmap_share(const struct bitmap *bitmap)
+{
+    node_share(bitmap->root);
+    return *bitmap;
+}
+
+static void node_unref(struct tree_heap *heap, struct bitmap_node *node, uint32_t level,
+                       uint32_t page_memory)
+{
+    if (node == NULL || --node->refs > 0) {
+        return;
+    }
+    if (level > 0) {
+        as_branch(node)->litter.next = heap->litter;
+        heap->litter = &as_branch(node)->litter;
+    } else {
+        tree_heap_count(heap, -(int64_t)page_memory);
+        mem_free(node);
+    }
+}
+
+static void branch_free(struct tree_litter *litter, struct tree_heap *heap)
+{
+    struct branch *branch = OWNER_OF(litter, struct branch, litter);
+    for (uint32_t i = 0; i < FANOUT; i++) {
+        node_unref(heap, branch->children[i], branch->level - 1, BITMAP_PAGE_MEMORY);
+    }
+    tree_heap_count(heap, -(int64_t)sizeof(*branch));
+    mem_free(branch);
+}
+
+void bitmap_free(struct tree_heap *heap, struct bitmap *bitmap)
+{
+    node_unref(heap, bitmap->root, bitmap->levels, node_memory(bitmap->size, 0));
+    *bitmap = bitmap_make(bitmap->size);
+}
+
+/* A node for this bitmap alone, in the place of a shared or missing one. */
+static struct bitmap_node *node_renew(struct tree_heap *heap, struct bitmap *bitmap,
+                                      struct bitmap_node *old, uint32_t level)
+{
+    uint32_t memory = node_memory(bitmap->size, level);
+    struct bitmap_node *node = mem_zalloc_aligned(LINE_BYTES, memory);
+    tree_heap_count(heap, memory);
+    if (old != NULL) {
+        memcpy(node, old, memory);
+        old->refs -= 1;
+        for (uint32_t i = 0; level > 0 && i < FANOUT; i++) {
+            node_share(as_branch(node)->children[i]);
+        }
+    } else if (level > 0) {
+        as_branch(node)->level = level;
+        as_branch(node)->litter.free_step = branch_free;
+    } else {
+        uint32_t seal = line_sum(zeros, 0);
+        for (uint32_t line = 0; line < BITMAP_PAGE_LINES; line++) {
+            as_page(node)->seals[line] = seal;
+        }
+    }
+    bitmap->memory += old == NULL ? memory : 0;
+    node->refs = 1;
+    return node;
+}
+
+static ALWAYS_INLINE const struct page *page_find(const struct bitmap *bitmap, uint32_t number)
+{
+    struct bitmap_node *node = bitmap->root;
+    for (uint32_t level = bitmap->levels; level > 0 && node != NULL; level--) {
+        node = as_branch(node)->children[child_of(number, level)];
+    }
+    return as_page(node);
+}
+
+static struct page *path_renew(struct tree_heap *heap, struct bitmap *bitmap, uint32_t number)
+{
+    bool is_new = page_find(bitmap, number) == NULL;
+    struct bitmap_node **link = &bitmap->root;
+    bitmap->pages += is_new;
+    for (uint32_t level = bitmap->levels;; level--) {
+        if (*link == NULL || (*link)->refs > 1) {
+            *link = node_renew(heap, bitmap, *link, level);
+        }
+        if (level == 0) {
+            return as_page(*link);
+        }
+        as_branch(*link)->pages += is_new;
+        link = &as_branch(*link)->children[child_of(number, level)];
+    }
+}
+
+/* The page, to be changed. */
+static ALWAYS_INLINE struct page *page_own(struct tree_heap *heap, struct bitmap *bitmap,
+                                           uint32_t number)
+{
+    struct bitmap_node *node = bitmap->root;
+    for (uint32_t level = bitmap->levels; LIKELY(node != NULL && node->refs == 1); level--) {
+        if (level == 0) {
+            return as_page(node);
+        }
+        node = as_branch(node)->children[child_of(number, level)];
+    }
+    return path_renew(heap, bitmap, number);
+}
+
+uint32_t bitmap_page_offset(const struct bitmap *bitmap, uint32_t rank)
+{
+    ASSERT(rank < bitmap->pages);
+    struct bitmap_node *node = bitmap->root;
+    uint32_t number = 0;
+    for (uint32_t level = bitmap->levels; level > 0; level--) {
+        const struct branch *branch = as_branch(node);
+        for (uint32_t i = 0;; i++) {
+            ASSERT(i < FANOUT);
+            node = branch->children[i];
+            uint32_t pages = node == NULL ? 0 : level == 1 ? 1 : as_branch(node)->pages;
+            if (rank < pages) {
+                number = number * FANOUT + i;
+                break;
+            }
+            rank -= pages;
+        }
+    }
+    return number * PAGE_BYTES;
+}
+
+/* ── bits ────────────────────────────────────────────────────────────────────────────────────── */
+
+bool bitmap_test(const struct bitmap *bitmap, uint32_t bit)
+{
+    const struct page *page = page_find(bitmap, bit / PAGE_BITS);
+    uint32_t at = bit % PAGE_BITS / 8;
+    bool is_set = page != NULL && (page->bytes[at] >> bit % 8 & 1) != 0;
+    if (!is_set && page != NULL) {
+        line_check(page, at / LINE_BYTES);
+    }
+    return is_set;
+}
+
+void bitmap_check(const struct bitmap *bitmap, uint32_t bit)
+{
+    const struct page *page = page_find(bitmap, bit / PAGE_BITS);
+    if (page != NULL) {
+        line_check(page, bit % PAGE_BITS / 8 / LINE_BYTES);
+    }
+}
+
+void bitmap_prefetch(const struct bitmap *bitmap, uint32_t bit)
+{
+    const struct page *page = page_find(bitmap, bit / PAGE_BITS);
+    if (page != NULL) {
+        prefetch_line(page);
+        prefetch_line(&page->bytes[bit % PAGE_BITS / 8]);
+    }
+}
+
+/* Of a line with only this bit set, which is a window of the table. */
+static uint32_t single_sum(uint32_t bit)
+{
+    static const unsigned char single[9][LINE_BYTES] = { { 0 },  { 1 },  { 2 },  { 4 },  { 8 },
+                                                         { 16 }, { 32 }, { 64 }, { 128 } };
+    return line_sum(
+        (const char *)single + (size_t)(1 + bit % 8) * LINE_BYTES - bit / 8 % LINE_BYTES, 0);
+}
+
+/* Seals are linear: a bit changes every seal as it changes that of zeros. */
+void bitmap_set(struct tree_heap *heap, struct bitmap *bitmap, const uint32_t *bits, size_t count)
+{
+    uint32_t zeros_sum = line_sum(zeros, 0);
+    for (const uint32_t *bit = bits; bit < bits + count; bit++) {
+        struct page *page = page_own(heap, bitmap, *bit / PAGE_BITS);
+        uint32_t at = *bit % PAGE_BITS / 8;
+        unsigned char mask = (unsigned char)(1u << *bit % 8);
+        if ((page->bytes[at] & mask) == 0) {
+            page->bytes[at] |= mask;
+            page->seals[at / LINE_BYTES] ^= single_sum(*bit) ^ zeros_sum;
+        }
+    }
+}
+
+/* ── bytes ───────────────────────────────────────────────────────────────────────────────────── */
+
+void bitmap_read(const struct bitmap *bitmap, uint32_t offset, size_t size, struct buffer *out)
+{
+    ASSERT(offset + size <= bitmap->size);
+    for (uint32_t number = offset / PAGE_BYTES, at = offset % PAGE_BYTES; size > 0;
+         number++, at = 0) {
+        const struct page *page = page_find(bitmap, number);
+        size_t part = size < PAGE_BYTES - at ? size : PAGE_BYTES - at;
+        for (size_t line = at / LINE_BYTES; page != NULL && line * LINE_BYTES < at + part; line++) {
+            line_check(page, line);
+        }
+        buffer_append(out, page != NULL ? (const char *)page->bytes + at : zeros, part);
+        size -= part;
+    }
+}
+
+static void seals_toggle(struct page *page, size_t at, size_t size)
+{
+    for (size_t line = at / LINE_BYTES; line * LINE_BYTES < at + size; line++) {
+        page->seals[line] ^= line_sum(page->bytes, line);
+    }
+}
+
+void bitmap_write(struct tree_heap *heap, struct bitmap *bitmap, uint32_t offset,
+                  struct slice bytes, bool is_sparse)
+{
+    ASSERT(offset + bytes.size <= bitmap->size);
+    for (uint32_t number = offset / PAGE_BYTES, at = offset % PAGE_BYTES; bytes.size > 0;
+         number++, at = 0) {
+        size_t part = bytes.size < PAGE_BYTES - at ? bytes.size : PAGE_BYTES - at;
+        bool is_new = page_find(bitmap, number) == NULL;
+        if (!is_new || !is_sparse || memcmp(bytes.data, zeros, part) != 0) {
+            struct page *page = page_own(heap, bitmap, number);
+            seals_toggle(page, at, part);
+            memcpy(page->bytes + at, bytes.data, part);
+            seals_toggle(page, at, part);
+        }
+        bytes = slice_make(bytes.data + part, bytes.size - part);
+    }
+}
