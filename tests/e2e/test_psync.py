@@ -167,6 +167,30 @@ class Standalone(Case):
     def setUp(self) -> None:
         NODE.command("FLUSHALL")
 
+    def test_filters_go_only_to_replicas_with_their_module(self) -> None:
+        send(NODE.port, lines("BF.ADD old a; PEXPIREAT old FAR; SET {old}plain 1; SET new 1"))
+        replica = self.replica("redis-7.0", NODE.port)
+        await_complete(NODE, replica)
+        send(NODE.port, lines("BF.ADD old b; COPY old new REPLACE"))
+        await_complete(NODE, replica)
+        self.assertEqual((replica.command("DBSIZE"), replica.command("TTL", "{old}plain")), (1, -1))
+        self.assertRegex(NODE.log(), "psync_converted.*psync-modules")
+        self.assertGreater(max(int(row["lost_module_data"]) for row in listed(NODE)), 2)
+
+        NODE.command("CONFIG", "SET", "psync-modules", "yes")
+        self.addCleanup(NODE.command, "CONFIG", "SET", "psync-modules", "no")
+        for version, has_filters in ("", True), (" version 9.1.0", False):
+            with (Raw(NODE.port, replica.info("master_replid").encode(), 1,
+                      "listening-port 0" + version) as raw, wire.Client(NODE.port) as client):
+                self.assertEqual(raw.head[0], b"+FULLRESYNC")
+                copy = raw.file.read(int(raw.file.readline()[1:]))
+                self.assertEqual(b"\7\3old" + client.call("DUMP", "old")[1:-10] in copy,
+                                 has_filters)
+                send(NODE.port, [("BF.ADD", "old", version), ("SET", "end", "all-is-written")])
+                self.assertEqual(b"BF." in raw.until(b"all-is-written"), has_filters)
+            with Raw(NODE.port, raw.head[1], 1, "capa eof" + version) as again:
+                self.assertEqual(again.head[0], b"+CONTINUE")
+
     def test_an_offset_names_the_same_bytes_or_is_refused(self) -> None:
         with Raw(NODE.port) as raw:
             name = raw.head[1]
