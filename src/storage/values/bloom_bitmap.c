@@ -10,6 +10,7 @@
 #include "base/seal.h"
 
 enum {
+    FREE_STEP_BYTES = 4 << 10,
     FANOUT_BITS = 5,
     FANOUT = 1 << FANOUT_BITS,
     LINE_BYTES = CACHE_LINE_BYTES,
@@ -31,8 +32,9 @@ _Static_assert(sizeof(struct page) == LINE_BYTES, "the lines of a page are cache
 
 struct branch {
     _Alignas(LINE_BYTES) struct bitmap_node node;
-    uint32_t level; /* 1: its children are pages */
-    uint32_t pages; /* below it */
+    uint32_t level;   /* 1: its children are pages */
+    uint32_t pages;   /* below it */
+    uint32_t dropped; /* children, once it is litter */
     struct tree_litter litter;
     struct bitmap_node *children[FANOUT];
 };
@@ -124,8 +126,15 @@ static void node_unref(struct tree_heap *heap, struct bitmap_node *node, uint32_
 static void branch_free(struct tree_litter *litter, struct tree_heap *heap)
 {
     struct branch *branch = OWNER_OF(litter, struct branch, litter);
-    for (uint32_t i = 0; i < FANOUT; i++) {
-        node_unref(heap, branch->children[i], branch->level - 1, BITMAP_PAGE_MEMORY);
+    uint64_t bytes = heap->nodes_bytes;
+    while (branch->dropped < FANOUT) {
+        if (bytes - heap->nodes_bytes >= FREE_STEP_BYTES) {
+            litter->next = heap->litter;
+            heap->litter = litter;
+            return;
+        }
+        node_unref(heap, branch->children[branch->dropped++], branch->level - 1,
+                   BITMAP_PAGE_MEMORY);
     }
     tree_heap_count(heap, -(int64_t)sizeof(*branch));
     mem_free(branch);

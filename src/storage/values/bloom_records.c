@@ -96,7 +96,7 @@ static bool diff(const struct items_large *from, const struct items_large *to, s
     }
     char *begin = buffer_reserve(out, size + 1);
     out->size += size;
-    for (state = bloom_of(to)->history; size > 0; state = state->earlier) {
+    for (state = bloom_of(to)->history; state != NULL && size > 0; state = state->earlier) {
         size -= state->records.size;
         memcpy(begin + size, state->records.data, state->records.size);
     }

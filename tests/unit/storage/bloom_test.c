@@ -19,7 +19,7 @@ static void check_all_is_free(void)
     for (bool has_more = true; has_more;) {
         uint64_t before = memory_bytes;
         has_more = tree_reclaim(&heap, 1);
-        CHECK(before - memory_bytes < 64 << 10);
+        CHECK(before - memory_bytes < 8 << 10);
     }
     CHECK_EQ(memory_bytes, 0);
 }
