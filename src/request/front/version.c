@@ -6,7 +6,17 @@
  */
 #include "request/front/front_internal.h"
 
+#include "rdb/rdb_value.h"
 #include "request/route/script_code.h"
+
+enum { VERSION_ALL_OPTIONS = VERSION_0_4 }; /* later only commands and types are new */
+
+static bool may_have_new_arguments(const struct command_ctx *ctx)
+{
+    return ctx->keyspace->cluster_version < VERSION_ALL_OPTIONS ||
+           (ctx->command->id == COMMAND_ID_restore && ctx->argc > 3 && ctx->argv[3].size > 0 &&
+            ctx->argv[3].data[0] == RDB_FORM_MODULE);
+}
 
 /* True: the error stands in `reply`.  An option shows in `prepare`, whose work is thrown away. */
 static bool call_is_too_new(struct dispatch *dispatch, const struct call *call, struct reply *reply)
@@ -30,8 +40,8 @@ static bool call_is_too_new(struct dispatch *dispatch, const struct call *call, 
          command_lacks(&ctx, FEATURE_CATALOG_REVISION))) {
         return true;
     }
-    return command_needs_prepare(command, call->argc) && command_prepare(&ctx) != 0 &&
-           ctx.is_too_new;
+    return may_have_new_arguments(&ctx) && command_needs_prepare(command, call->argc) &&
+           command_prepare(&ctx) != 0 && ctx.is_too_new;
 }
 
 static bool refuse_call(struct dispatch *dispatch, struct request *request, const struct call *call)
