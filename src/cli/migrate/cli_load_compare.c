@@ -4,6 +4,7 @@
  * Those are read like a backup, piece by piece with all of their partition.
  */
 #include "base/hash.h"
+#include "base/order.h"
 #include "base/text.h"
 #include "cli/migrate/cli_load.h"
 
@@ -32,6 +33,11 @@ bool load_digest(const struct rdb_record *record, uint64_t after_ms, struct rdb_
         cursor = rdb_put_part(&part, &loaded.items, cursor, PART_BYTES, &dialect);
         out->sum = hash_key(buffer_slice(&part), out->sum);
         out->bytes += part.size;
+    }
+    const struct type_ops *ops = type_ops_of(form.type);
+    if (is_read && loaded.items.large != NULL && ops->rdb_bytes != NULL) {
+        /* DUMP refuses by this estimate, which counts texts twice and a frame for each entry. */
+        out->bytes = max_u64(out->bytes, ops->rdb_bytes(&loaded.items) / 2);
     }
     buffer_free(&part);
     rdb_unload(&loaded);
