@@ -38,7 +38,8 @@ static bool users_now(struct command_ctx *ctx, struct acl_users *out)
     return is_read;
 }
 
-/* True: older nodes could not read these users, and that was answered. */
+/* True: older nodes could not read these users, and that was answered.  Those that know rules for
+ * databases also pass over the categories of modules. */
 static bool are_too_new(struct command_ctx *ctx, const struct acl_users *users)
 {
     for (uint32_t i = 0; !command_has(ctx, FEATURE_USER_DATABASES) && i < users->count; i++) {
