@@ -134,6 +134,14 @@ class Moving(Case):
             self.assertIn(models[server].value()[1:], self.path.read_bytes())
             self.assertNotIn(other.encode(), self.path.read_bytes())
 
+    def test_later_items_make_no_filter_of_valkeys_family(self) -> None:
+        self.call("RESTORE", "k", 0, wire.dump_payload(Valkey(0.01, 9, 2).value()))
+        feed = Feed(self, SERVER.port)
+        feed.line()
+        self.call("EXEC", 3, "SET", "other", 1, 3, "BF.ADD", "k", "a")
+        self.assertIn(["BF.INSERT", "k", "NOCREATE", "ITEMS", "a"],
+                      commands_of(feed.until("other")))
+
     def test_filters_that_no_request_holds(self) -> None:
         models = {"r": Redis(0.01, 7_000_000, 2), "v": Valkey(0.01, 8_000_000, 2)}
         for model in models.values():

@@ -34,13 +34,24 @@ static void emit_filter(const struct bloom *bloom, struct emitter *out)
     buffer_free(&chunk);
 }
 
-static void emit_records(struct slice records, struct emitter *out)
+/* No replica has a filter of Valkey's family, and one made of later items would deny the others. */
+static void emit_item(const struct bloom *bloom, struct slice item, struct emitter *out)
+{
+    if ((bloom_rules(bloom)->options & BLOOM_VALKEY) == 0) {
+        (void)emit_batch(out, "BF.MADD");
+    } else if (emit_batch(out, "BF.INSERT")) {
+        emit_text(out, "NOCREATE");
+        emit_text(out, "ITEMS");
+    }
+    emit_word(out, item);
+}
+
+static void emit_records(const struct bloom *bloom, struct slice records, struct emitter *out)
 {
     struct wire in = wire_of(records);
     for (struct bloom_record record; !out->is_lost && bloom_record_next(&in, &record);) {
         if (record.kind == BLOOM_ITEM) {
-            (void)emit_batch(out, "BF.MADD");
-            emit_word(out, record.text);
+            emit_item(bloom, record.text, out);
             continue;
         }
         for (size_t at = 0; at < record.text.size; at += BLOOM_CHUNK_BYTES) {
@@ -55,7 +66,7 @@ static bool emit(const struct items *before, const struct items *after, struct e
     if (before == NULL) {
         emit_filter(bloom_of(after->large), out);
     } else if (out->is_edit) {
-        emit_records(change_journal(out->change), out);
+        emit_records(bloom_of(after->large), change_journal(out->change), out);
     }
     return before == NULL || out->is_edit;
 }
