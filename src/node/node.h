@@ -145,7 +145,7 @@ void host_notify_follow(struct node *node);
 /* Logs that a gap in the events has disconnected subscribers. */
 void host_notify_report(struct node *node);
 void node_tell_keyspace(const struct config *config, struct keyspace *keyspace);
-/* ... in parts, for node_load.c.  What a recovery is to do: */
+/* node_start.c: the start in parts, for node_load.c.  What a recovery is to do: */
 struct recovery_options node_recovery_options(const struct node *node);
 /* A log that is kept nowhere. */
 MUST_USE int node_open_memory(struct node *node);

@@ -431,7 +431,7 @@ int node_loaded(struct node *node, int status, struct recovery_result *result, c
     return 0;
 }
 
-/* node_start.c: recovers, starts what a member needs, and listens for clients. */
+/* Recovers, starts what a member needs, and listens for clients. */
 static int node_serve(struct node *node, char *error, size_t error_size)
 {
     const struct config *config = node->config;

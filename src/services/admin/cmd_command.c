@@ -5,7 +5,7 @@
  * Redis's ten elements: name, arity, flags, first key, last key, step, ACL categories, tips, key
  * specifications, subcommands.  A row of either kind is looked at through one struct, `view`.
  *
- * Read next: command_specs.c, command_docs.c, command_acl.c.
+ * Read next: command_specs.c, command_docs.c, acl/categories.c.
  */
 #include "base/assert.h"
 #include "base/text.h"
