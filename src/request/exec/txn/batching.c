@@ -31,8 +31,9 @@ enum {
     POOL_BATCHES = 4,   /* under way, ... */
     POOL_REQUESTS = 16, /* ... or so many requests in them: then further ones gather */
     LINGER_PART = 4,    /* of the time that the last batch took */
-    LINGER_MS_MAX = 5,
+    LINGER_MS_MAX = 25,
     LINGER_SKIPS = 8,
+    COMMIT_ROUNDS_IN_PATIENCE = 6,
     APART_MS = 10000,
     DIVISOR = 8,          /* of the size of a connection's plain batch that has failed */
     PLAIN_RUN_LEAST = 32, /* so many plain requests before another kind get a batch of their own */
@@ -243,7 +244,7 @@ void pool_linger(const struct batch *batch)
     }
     pool->linger_ms = now_ms + (linger_ms < LINGER_MS_MAX ? linger_ms : LINGER_MS_MAX);
     pool->answered = batch->count;
-    pool->expected = batch->txns->arrivals + batch->count - batch->count / 4;
+    pool->expected = batch->txns->arrivals + batch->count - batch->count / 8;
 }
 
 void pools_step(struct txns *txns)
@@ -278,14 +279,20 @@ static void pool_leave(struct batch *batch)
     }
 }
 
-/* A batch that queues for its locks stays longer: more batches would only lengthen that queue. */
+/* A batch that queues for its locks stays longer: more batches would only lengthen that queue.
+ * One that commits stays while its rounds are quick, or a few stragglers would form the next batch,
+ * and all others would wait for that. */
 void pool_leave_if_late(struct batch *batch)
 {
     const struct shard *shard = batch->txns->shard;
     uint64_t patience_ms = MUTANT(MUT_POOL_NEVER_LEFT) ? UINT32_MAX : lock_patience_ms(shard);
     bool queues = batch->phase == PHASE_RUN && batch->has_locks && batch->fetches <= 1;
-    if (shard->timer_ms - batch->moved_ms >= SHARED_PATIENCES * patience_ms || batch->fetches > 1 ||
-        (!queues && shard->timer_ms - batch->round_ms >= patience_ms)) {
+    uint64_t round_ms = batch->fetches <= 1 ? patience_ms
+                        : batch->phase == PHASE_RUN
+                            ? 0
+                            : lock_patience_ms(shard) / COMMIT_ROUNDS_IN_PATIENCE;
+    if (shard->timer_ms - batch->moved_ms >= SHARED_PATIENCES * patience_ms ||
+        (!queues && shard->timer_ms - batch->round_ms >= round_ms)) {
         pool_leave(batch);
     }
 }
@@ -549,6 +556,7 @@ struct request *lanes_pass(struct txns *txns)
         if (request->previous != NULL && !may_join(txns, batch, request)) {
             continue;
         }
+        requests_prefetch(&txns->waiting, request);
         if (UNLIKELY(forward_is_full(txns->dispatch->forward))) {
             txns->awaits_forward = true;
             break;

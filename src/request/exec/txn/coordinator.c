@@ -136,6 +136,7 @@ static void succeed(struct batch *batch)
     workspace_fill_versions(batch->workspace, &batch_first(batch)->answer);
     while (!list_is_empty(&batch->requests)) {
         struct txn_request *request = batch_first(batch);
+        requests_prefetch(&batch->requests, request);
         if (batch->lane == LANE_SURVEYS && !request->is_stopped) {
             listing_answer(batch->workspace, request);
         }

@@ -6,6 +6,7 @@
  */
 #pragma once
 
+#include "base/prefetch.h"
 #include "db/overlay/remote.h"
 #include "request/exec/txn/participant.h"
 
@@ -69,6 +70,16 @@ struct txn_request {
 static inline struct txn_request *request_at(struct list *in_list)
 {
     return OWNER_OF(in_list, struct txn_request, in_list);
+}
+
+/* For a walk over many requests, which have left the processor's cache while they waited. */
+static inline void requests_prefetch(const struct list *requests, const struct txn_request *at)
+{
+    if (at->in_list.next != requests) {
+        const struct txn_request *next = request_at(at->in_list.next);
+        prefetch(next->in_list.next, sizeof(*next));
+        prefetch(next->record, sizeof(*next->record) + CACHE_LINE_BYTES);
+    }
 }
 
 /* In a batch behind another request of its connection.  request may be NULL. */

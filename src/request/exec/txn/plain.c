@@ -105,7 +105,7 @@ static void ask(struct workspace *workspace, struct txn_request *request, const 
     bool is_write = (call->command->flags & COMMAND_WRITE) != 0;
     struct slice text =
         shipping_encode(workspace->txns, call->command, call->argc, call->argv, writer);
-    uint64_t seed = request->seed + (uint64_t)(call->argv - record->argv);
+    uint32_t seed = (uint32_t)request->seed + (uint32_t)(call->argv - record->argv); /* as logged */
     operation_write(&part->operations, &(struct operation){ OPERATION_RUN, text, .number = seed });
     *(part->last_call != NULL ? &part->last_call->next_in_part : &part->unanswered) = out;
     part->last_call = out;
@@ -120,6 +120,7 @@ void plain_plan(struct workspace *workspace)
     struct plain_call **end = &workspace->calls;
     for (struct list *in = requests->next; in != requests; in = in->next) {
         struct txn_request *request = request_at(in);
+        requests_prefetch(requests, request);
         struct plain_call **first = end;
         struct call call;
         for (uint32_t at = 0;
@@ -160,6 +161,7 @@ void plain_take(struct part *part, const struct operation *operation, struct wir
     }
     struct plain_call *call = part->unanswered;
     part->unanswered = call->next_in_part;
+    prefetch_line(part->unanswered);
     part->is_written |= wire_number(results) != 0;
     call->reply = wire_text(results);
     call->messages = wire_text(results);
@@ -182,6 +184,7 @@ void plain_end(struct workspace *workspace)
 {
     const struct list *requests = &workspace->batch->requests;
     for (; workspace->calls != NULL; workspace->calls = workspace->calls->next) {
+        prefetch_line(workspace->calls->reply.data);
         ASSERT(workspace->calls->reply.size > 0); /* nothing is committed that has not run */
         buffer_append_slice(&workspace->messages, workspace->calls->messages);
     }

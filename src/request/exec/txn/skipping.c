@@ -74,6 +74,7 @@ static struct tally mark(struct batch *batch)
     struct tally tally = { 0 };
     for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
         struct txn_request *request = request_at(at);
+        requests_prefetch(&batch->requests, request);
         bool follows = request->previous != NULL && request->previous->is_skipped &&
                        !MUTANT(MUT_PASSES_SKIPPED);
         bool is_last = request->next == NULL || request->next->batch != batch;
