@@ -116,10 +116,21 @@ static void client_note(struct tracer *tracer, struct trace *trace,
     }
 }
 
+/* It stands in the filter for all traces of the asker's connection. */
+static struct asker any_of_connection(struct asker asker)
+{
+    if (asker.kind == ASKER_CLIENT) {
+        asker.client.ticket = UINT32_MAX;
+    }
+    return asker;
+}
+
 static void filter_add(struct tracer *tracer, const struct trace *trace)
 {
-    uint64_t bit = trace_bit(&trace->asker);
+    struct asker any = any_of_connection(trace->asker);
+    uint64_t bit = trace_bit(&trace->asker), any_bit = trace_bit(&any);
     tracer->filter[bit / 64] |= UINT64_C(1) << bit % 64;
+    tracer->filter[any_bit / 64] |= UINT64_C(1) << any_bit % 64;
 }
 
 struct trace *trace_begin(struct tracer *tracer, const struct traced_request *request)
@@ -195,6 +206,10 @@ void trace_enter_found(struct tracer *tracer, const struct asker *asker, enum re
 
 void trace_answered_found(struct tracer *tracer, const struct asker *asker)
 {
+    struct asker any = any_of_connection(*asker);
+    if (!trace_filter_has(tracer, &any)) {
+        return;
+    }
     bool is_last = asker->kind == ASKER_CLIENT && conn_owed(asker->client.conn) == 1;
     for (uint32_t i = 0; i < tracer->count; i++) {
         struct trace *trace = &tracer->traces[i];
