@@ -11,7 +11,7 @@
 /* Stand in the log: never renumber. */
 enum change { PREPARE = 1, COMMIT, ABORT, DECIDE, FORGET };
 
-enum { ID_BYTES = 16, FLAGS_END = PREPARED_READS << 1 };
+enum { ID_BYTES = 16, RECORD_HEAD_BYTES = 32, FLAGS_END = PREPARED_READS << 1 };
 
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
 
@@ -53,6 +53,14 @@ struct wire prepared_all(const struct kv *kv)
     return kv_database(kv, DATABASE_CATALOG).keys == 0
                ? (struct wire){ 0 }
                : value_of(kv, database_transactions_key(room));
+}
+
+void prepared_prefetch(const struct kv *const *partitions, uint32_t count)
+{
+    char room[CATALOG_KEY_BYTES];
+    if (count > 1) {
+        kv_prefetch_hidden(partitions, count, database_transactions_key(room));
+    }
 }
 
 static void lists_read(struct wire *wire, struct prepared *record)
@@ -193,42 +201,52 @@ static void record_write(struct buffer *to, const struct prepared *record)
     }
 }
 
-/* Takes a record out, and puts `added` in unless that is NULL.  Returns the chunks that it had, and
- * appends its inline effects to `due` unless that is NULL.  A damaged list stays as it is. */
-static uint32_t replace(struct kv *kv, struct txn_id id, bool is_decided,
-                        const struct prepared *added, uint64_t version, struct buffer *due)
+/* A partition's records without one of them. */
+struct edit {
+    struct buffer others;
+    struct prepared taken; /* zero: there was none.  It borrows from the partition */
+    bool is_damaged;
+};
+
+static struct edit edit_begin(const struct kv *kv, struct txn_id id, bool is_decided, size_t room)
+{
+    struct edit edit = { 0 };
+    struct prepared record;
+    struct wire records = prepared_all(kv);
+    (void)buffer_reserve(&edit.others, records.left.size + room + RECORD_HEAD_BYTES);
+    for (struct slice from = records.left; prepared_next(&records, &record); from = records.left) {
+        if (is_of(&record, id, is_decided)) {
+            edit.taken = record;
+        } else {
+            buffer_append(&edit.others, from.data, from.size - records.left.size);
+        }
+    }
+    edit.is_damaged = records.has_failed;
+    return edit;
+}
+
+/* Stores them, with `added` unless that is NULL.  A damaged list stays as it is. */
+static void edit_end(struct kv *kv, struct edit *edit, const struct prepared *added,
+                     uint64_t version)
 {
     char room[CATALOG_KEY_BYTES];
     struct slice key = database_transactions_key(room);
-    struct buffer after = { 0 };
-    struct prepared record;
-    struct wire records = prepared_all(kv);
-    uint32_t chunks = 0;
-    (void)buffer_reserve(&after, records.left.size + PREPARED_INLINE_BYTES_MAX);
-    for (struct slice from = records.left; prepared_next(&records, &record); from = records.left) {
-        if (!is_of(&record, id, is_decided)) {
-            buffer_append(&after, from.data, from.size - records.left.size);
-            continue;
-        }
-        chunks = record.chunks;
-        if (due != NULL) {
-            buffer_append_slice(due, record.effects);
-        }
-    }
-    if (records.has_failed) {
-        buffer_free(&after);
-        return 0;
-    }
     if (added != NULL) {
-        record_write(&after, added);
+        record_write(&edit->others, added);
     }
-    if (after.size > 0) {
-        kv_put_raw(kv, key, kv_hash(kv, key), buffer_slice(&after), KV_NO_EXPIRY, version);
-    } else {
+    if (!edit->is_damaged && edit->others.size > 0) {
+        kv_put_raw(kv, key, kv_hash(kv, key), buffer_slice(&edit->others), KV_NO_EXPIRY, version);
+    } else if (!edit->is_damaged) {
         (void)kv_delete(kv, key, kv_hash(kv, key));
     }
-    buffer_free(&after);
-    return chunks;
+    buffer_free(&edit->others);
+}
+
+static void set_decided(struct kv *kv, struct txn_id id, const struct prepared *record,
+                        uint64_t version)
+{
+    struct edit edit = edit_begin(kv, id, /* is_decided= */ true, /* room= */ 0);
+    edit_end(kv, &edit, record, version);
 }
 
 static bool prepare(struct kv *kv, struct txn_id id, struct wire *value, uint64_t version)
@@ -239,13 +257,15 @@ static bool prepare(struct kv *kv, struct txn_id id, struct wire *value, uint64_
     lists_read(value, &record);
     record.chunks = wire_below(value, UINT16_MAX);
     struct slice chunk = wire_text(value);
-    struct prepared before;
-    uint32_t chunks = prepared_find(kv, id, /* is_decided= */ false, &before) ? before.chunks : 0;
+    size_t bytes = record.list.size + ((record.flags & PREPARED_INLINE) != 0 ? chunk.size : 0);
+    struct edit edit = edit_begin(kv, id, /* is_decided= */ false, bytes);
+    uint32_t chunks = edit.taken.chunks;
     bool is_next =
         record.chunks == chunks || (chunks == 0 && (record.flags & PREPARED_DRAFTED) != 0);
     if (value->has_failed || record.list.size % sizeof(uint64_t) != 0 ||
         record.reads.size % sizeof(uint64_t) != 0 || !is_next ||
         (record.flags & PREPARED_DECIDED) != 0) {
+        buffer_free(&edit.others);
         return false;
     }
     record.effects = chunk;
@@ -254,7 +274,7 @@ static bool prepare(struct kv *kv, struct txn_id id, struct wire *value, uint64_
         struct slice key = database_chunk_key(room, id.process, id.number, record.chunks++);
         kv_put_raw(kv, key, kv_hash(kv, key), chunk, KV_NO_EXPIRY, version);
     }
-    (void)replace(kv, id, /* is_decided= */ false, &record, version, NULL);
+    edit_end(kv, &edit, &record, version);
     return true;
 }
 
@@ -263,8 +283,12 @@ static bool finish(struct kv *kv, struct txn_id id, uint64_t version, struct sta
 {
     char room[CHUNK_KEY_BYTES];
     struct slice first = database_chunk_key(room, id.process, id.number, 0);
-    uint32_t chunks =
-        replace(kv, id, /* is_decided= */ false, NULL, version, due != NULL ? &due->copy : NULL);
+    struct edit edit = edit_begin(kv, id, /* is_decided= */ false, /* room= */ 0);
+    uint32_t chunks = edit.is_damaged ? 0 : edit.taken.chunks;
+    if (due != NULL && edit.taken.effects.size > 0) {
+        buffer_append_slice(&due->copy, edit.taken.effects);
+    }
+    edit_end(kv, &edit, NULL, version);
     if (due != NULL && staged_take(kv, first, chunks, due)) {
         return true;
     }
@@ -289,10 +313,10 @@ bool prepared_apply(struct kv *kv, struct slice id, struct slice value, uint64_t
         return finish(kv, record.id, version, change == COMMIT ? due : NULL);
     case DECIDE:
         record.list = wire_text(&wire);
-        (void)replace(kv, record.id, /* is_decided= */ true, &record, version, NULL);
+        set_decided(kv, record.id, &record, version);
         return !wire.has_failed;
     case FORGET:
-        (void)replace(kv, record.id, /* is_decided= */ true, NULL, version, NULL);
+        set_decided(kv, record.id, NULL, version);
         return true;
     default:
         return false;

@@ -69,6 +69,8 @@ struct prepared {
 /* The partition's records, for prepared_next; valid until its keys change.  If their memory is
  * damaged, they have failed. */
 struct wire prepared_all(const struct kv *kv);
+/* Fetches their memory for up to KV_PREFETCH_MAX partitions. */
+void prepared_prefetch(const struct kv *const *partitions, uint32_t count);
 bool prepared_next(struct wire *records, struct prepared *out);
 bool prepared_find(const struct kv *kv, struct txn_id id, bool is_decided, struct prepared *out);
 

@@ -3,9 +3,11 @@
  */
 #include "partition/locks.h"
 
+#include "base/assert.h"
 #include "base/endian.h"
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "base/prefetch.h"
 #include "command/calls.h"
 #include "db/prepared.h"
 #include "partition/patterns.h"
@@ -14,6 +16,8 @@
 #include "sharding/group_number.h"
 
 #include <stdlib.h>
+
+enum { PREFETCHED_LOCKS_MAX = 6 }; /* of one partition */
 
 /* ── sets of keys ────────────────────────────────────────────────────────────────────────────── */
 
@@ -40,21 +44,27 @@ static int hash_compare(const void *one, const void *other)
 
 void hash_set_sort(struct hash_set *set)
 {
-    if (count_of(set) > 1) {
+    enum { INSERTION_SORT_MAX = 128 };
+    if (count_of(set) > INSERTION_SORT_MAX) {
         qsort(set->hashes.data, count_of(set), sizeof(uint64_t), hash_compare);
+        return;
+    }
+    const struct hash_set own = *set; /* which the stores cannot change */
+    for (size_t sorted = 1; sorted < count_of(&own); sorted++) {
+        uint64_t hash = hash_at(&own, sorted);
+        size_t at = sorted;
+        for (; at > 0 && hash_at(&own, at - 1) > hash; at--) {
+            store_u64(own.hashes.data + at * sizeof(hash), hash_at(&own, at - 1));
+        }
+        store_u64(own.hashes.data + at * sizeof(hash), hash);
     }
 }
 
 bool hash_set_has(const struct hash_set *set, uint64_t hash)
 {
     size_t low = 0;
-    for (size_t high = count_of(set); low < high;) {
-        size_t middle = low + (high - low) / 2;
-        if (hash_at(set, middle) < hash) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
+    for (size_t left = count_of(set); left > 1; left -= left / 2) { /* no branch could be guessed */
+        low += left / 2 * (hash_at(set, low + left / 2) <= hash);
     }
     return set->is_whole || (low < count_of(set) && hash_at(set, low) == hash);
 }
@@ -105,8 +115,8 @@ bool lock_sets_conflict(const struct lock_set *one, const struct lock_set *other
                         uint64_t *out_hash)
 {
     return hash_sets_meet(&one->writes, &other->writes, out_hash) ||
-           hash_sets_meet(&one->writes, &other->reads, out_hash) ||
-           (hash_sets_meet(&one->reads, &other->writes, out_hash) &&
+           (!is_empty(&other->reads) && hash_sets_meet(&one->writes, &other->reads, out_hash)) ||
+           (!is_empty(&one->reads) && hash_sets_meet(&one->reads, &other->writes, out_hash) &&
             !MUTANT(MUT_WRITER_PASSES_READERS));
 }
 
@@ -140,6 +150,26 @@ struct list *locks_of(struct shard *shard, uint32_t partition)
         }
     }
     return &shard->locks[partition];
+}
+
+/* The lists are walked side by side, so that their locks wait for memory together. */
+void locks_prefetch(struct shard *shard, uint32_t first, uint32_t count)
+{
+    struct list *heads = locks_of(shard, first), *at[KV_PREFETCH_MAX];
+    ASSERT(count <= KV_PREFETCH_MAX);
+    for (uint32_t i = 0; i < count; i++) {
+        at[i] = heads[i].next;
+        prefetch(at[i], sizeof(struct lock) + CACHE_LINE_BYTES); /* and who owns it */
+    }
+    for (uint32_t depth = 0; depth < PREFETCHED_LOCKS_MAX; depth++) {
+        for (uint32_t i = 0; i < count; i++) {
+            if (at[i] != &heads[i]) {
+                prefetch_line(OWNER_OF(at[i], struct lock, in_partition)->keys.writes.hashes.data);
+                at[i] = at[i]->next;
+                prefetch(at[i], sizeof(struct lock) + CACHE_LINE_BYTES);
+            }
+        }
+    }
 }
 
 void locks_add(struct shard *shard, uint32_t partition, struct lock *lock)

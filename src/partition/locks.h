@@ -81,6 +81,8 @@ bool lock_spares(const struct lock *lock, struct slice key);
 
 /* The partition's, as a list of in_partition. */
 struct list *locks_of(struct shard *shard, uint32_t partition);
+/* Fetches the memory of those lists, for up to KV_PREFETCH_MAX partitions. */
+void locks_prefetch(struct shard *shard, uint32_t first, uint32_t count);
 void locks_add(struct shard *shard, uint32_t partition, struct lock *lock);
 void locks_remove(struct shard *shard, struct lock *lock);
 /* The lock of the partition's one large change, which hides nothing.  It borrows `keys`, and NULL

@@ -35,6 +35,7 @@ enum {
     APPLY_ROUND_MAX = 4096,  /* entries or commands of one group applied in one iteration */
     USUAL_ENTRY_BYTES = 128, /* so much of an entry is fetched ahead */
     ENTRIES_AHEAD = 8,
+    BATCH_BYTES_AHEAD = 16 << 10,
     BYTES_AHEAD = ENTRIES_AHEAD * USUAL_ENTRY_BYTES, /* among commands that share an entry */
 };
 
@@ -194,6 +195,7 @@ static uint32_t stage_replica(struct shard *shard, struct replica *replica, uint
             continue;
         }
         if (UNLIKELY(entry_kind_of(bytes.data) == ENTRY_BATCH) && entry_decode(bytes, &batch)) {
+            prefetch(bytes.data, bytes.size < BATCH_BYTES_AHEAD ? bytes.size : BATCH_BYTES_AHEAD);
             while (entry_next_part(&batch.body, &part)) {
                 count = stage_add(shard, replica, part, &batch, count);
             }
@@ -772,47 +774,50 @@ static void fetch_written(struct fetch *fetch, const struct kv *kv, uint64_t has
     kv_prefetch_sums(kv, hash);
 }
 
-/* The effects of an overlay are spread over the partitions, with a few keys in each. */
-static void fetch_effects(const struct shard *shard, const struct entry *entry, struct fetch *fetch)
+/* The effects of an overlay are spread over the partitions, with a few keys in each.  False: they
+ * begin with no key. */
+static bool fetch_named_keys(const struct keyspace *keyspace, const struct entry *entry,
+                             struct fetch *fetch)
 {
     enum { KEYS_MAX = 8 };
-    struct slice body = entry->body;
-    struct slice key;
-    const struct kv *kv = shard->keyspace.partitions[entry->group];
+    struct slice body = entry->body, key;
     uint32_t keys = 0;
-    prefetch(&shard->groups[entry->group], sizeof(struct group));
-    kv_prefetch_sums(kv, /* hash= */ 0); /* also an answer alone sets its time */
     for (; keys < KEYS_MAX && body.size > 0 && effects_take_first(&body, &key) == REACH_KEY;
          keys++) {
-        fetch_written(fetch, kv, keyspace_hash(&shard->keyspace, key));
+        fetch_written(fetch, keyspace->partitions[entry->group], keyspace_hash(keyspace, key));
     }
-    if (keys == 0 && shard->keyspace.may_have_prepared) {
-        char room[CATALOG_KEY_BYTES];
-        fetch_written(fetch, kv, keyspace_hash(&shard->keyspace, database_transactions_key(room)));
-    }
+    return keys > 0;
 }
 
 /* The keys that a COMMIT writes are known only from its prepared record. */
-static void fetch_prepared_keys(const struct shard *shard, const struct entry *entry,
-                                struct fetch *fetch)
+static void fetch_effects(const struct shard *shard, uint32_t count)
 {
-    const struct kv *kv = shard->keyspace.partitions[entry->group];
-    struct slice hashes = prepared_keys_committed(kv, entry->body);
-    for (size_t at = 0; at < hashes.size / sizeof(uint64_t) && at < KV_PREFETCH_MAX; at++) {
-        fetch_written(fetch, kv, load_u64(hashes.data + at * sizeof(uint64_t)));
-    }
-}
-
-static void fetch_for_effects(const struct shard *shard, uint32_t count,
-                              void (*add)(const struct shard *, const struct entry *,
-                                          struct fetch *))
-{
+    const struct kv *keyless[PIPELINE_BATCH];
+    struct slice bodies[PIPELINE_BATCH];
+    uint32_t keyless_count = 0;
     struct fetch fetch;
     fetch_begin(&fetch);
     for (uint32_t i = 0; i < count; i++) {
         const struct entry *entry = &shard->apply.stage[i].entry;
-        if (entry->kind == ENTRY_EFFECT && entry->group != GROUP_META) {
-            add(shard, entry, &fetch);
+        if (entry->kind != ENTRY_EFFECT || entry->group == GROUP_META) {
+            continue;
+        }
+        const struct kv *kv = shard->keyspace.partitions[entry->group];
+        prefetch(&shard->groups[entry->group], sizeof(struct group));
+        kv_prefetch_sums(kv, /* hash= */ 0); /* also an answer alone sets its time */
+        if (!fetch_named_keys(&shard->keyspace, entry, &fetch) &&
+            shard->keyspace.may_have_prepared) {
+            bodies[keyless_count] = entry->body;
+            keyless[keyless_count++] = kv;
+        }
+    }
+    if (keyless_count > 0) {
+        prepared_prefetch(keyless, keyless_count);
+    }
+    for (uint32_t i = 0; i < keyless_count; i++) {
+        struct slice hashes = prepared_keys_committed(keyless[i], bodies[i]);
+        for (size_t at = 0; at < hashes.size / sizeof(uint64_t) && at < KV_PREFETCH_MAX; at++) {
+            fetch_written(&fetch, keyless[i], load_u64(hashes.data + at * sizeof(uint64_t)));
         }
     }
     fetch_run(&fetch);
@@ -839,10 +844,7 @@ static ALWAYS_INLINE void apply_staged(struct shard *shard, uint32_t count,
     }
     fetch_run(&fetch);
     if (has_effects) {
-        fetch_for_effects(shard, count, fetch_effects);
-    }
-    if (has_effects && shard->keyspace.may_have_prepared) {
-        fetch_for_effects(shard, count, fetch_prepared_keys);
+        fetch_effects(shard, count);
     }
     for (uint32_t i = 0; i < count; i++) {
         apply_one(shard, &shard->apply.stage[i]);

@@ -93,6 +93,8 @@ struct kv_wanted {
     uint64_t hash;
 };
 void kv_prefetch(const struct kv_wanted *keys, uint32_t count);
+/* The same for a hidden key that each of these partitions has, and that is about to be replaced. */
+void kv_prefetch_hidden(const struct kv *const *partitions, uint32_t count, struct slice key);
 /* Fetches the counts and the digest that a change of this key goes into. */
 void kv_prefetch_sums(const struct kv *kv, uint64_t hash);
 

@@ -35,6 +35,7 @@ static struct share *share_add(struct participant *participant, struct holder *h
     struct share *share = mem_alloc(sizeof(*share));
     *share = (struct share){ .holder = holder, .next = holder->own.next, .partition = partition };
     locks_add(participant->shard, partition, &share->lock);
+    holder->shares++;
     return holder->own.next = share;
 }
 

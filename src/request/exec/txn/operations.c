@@ -5,6 +5,7 @@
 #include "request/exec/txn/participant.h"
 
 #include "base/mutant.h"
+#include "base/prefetch.h"
 #include "base/text.h"
 #include "command/calls.h"
 #include "db/room.h"
@@ -28,7 +29,16 @@ enum {
 
 static const char needs_locks[] = "TRYAGAIN it can be read only under locks";
 
+/* The keys of the next operations, in their order. */
+struct lookahead {
+    struct wire rest; /* the operations behind those */
+    uint32_t count, at;
+    struct slice keys[KV_PREFETCH_MAX];
+    struct key_place places[KV_PREFETCH_MAX];
+};
+
 struct running {
+    struct lookahead *ahead;
     struct participant *participant;
     struct holder *holder; /* NULL: nothing is locked */
     struct buffer *results;
@@ -60,13 +70,14 @@ bool operations_next_use(struct wire *operations, bool repeats, struct operation
 }
 
 /* The next keys wait for memory together.  A RUN has no USE if its keys are locked already. */
-static void fetch_keys(struct participant *participant, struct wire *ahead)
+static void fetch_keys(struct participant *participant, struct lookahead *ahead)
 {
     const struct keyspace *keyspace = &participant->shard->keyspace;
     struct kv_wanted wanted[KV_PREFETCH_MAX];
     struct operation operation;
     uint32_t count = 0;
-    for (bool is_key = false; count < KV_PREFETCH_MAX && operation_next(ahead, &operation);) {
+    for (bool is_key = false;
+         count < KV_PREFETCH_MAX && operation_next(&ahead->rest, &operation);) {
         struct forward_wire_call call;
         bool is_call = operation.kind == OPERATION_RUN && !is_key &&
                        forward_wire_call_read(&operation.text, &participant->args, &call) &&
@@ -74,28 +85,46 @@ static void fetch_keys(struct participant *participant, struct wire *ahead)
         is_key =
             (operation.kind == OPERATION_KEY || operation.kind == OPERATION_USE) && !operation.flag;
         if (is_key || is_call) {
-            struct key_place place = place_of(keyspace, is_call ? call.argv[1] : operation.text);
-            wanted[count++] =
-                (struct kv_wanted){ keyspace->partitions[place.partition], place.hash };
+            ahead->keys[count] = is_call ? call.argv[1] : operation.text;
+            struct key_place place = ahead->places[count] = place_of(keyspace, ahead->keys[count]);
+            const struct kv *kv = keyspace->partitions[place.partition];
+            prefetch_line(kv);
+            prefetch_line(&kv_stats(kv)->long_strings);
+            prefetch_line(&participant->shard->groups[place.partition].applied);
+            wanted[count++] = (struct kv_wanted){ kv, place.hash };
         }
     }
+    ahead->count = count;
+    ahead->at = 0;
     kv_prefetch(wanted, count);
+}
+
+/* Mostly it is the last key again, or the next one. */
+static struct key_place place_ahead(const struct running *running, struct slice key)
+{
+    struct lookahead *ahead = running->ahead;
+    for (uint32_t at = ahead->at; at < ahead->count && at <= ahead->at + 1; at++) {
+        if (slice_equal(ahead->keys[at], key)) {
+            ahead->at = at;
+            return ahead->places[at];
+        }
+    }
+    return place_of(running->ctx.keyspace, key);
 }
 
 static bool may_use(const struct running *running, struct slice key, bool only_reads)
 {
-    const struct keyspace *keyspace = running->ctx.keyspace;
-    uint32_t partition = keyspace_partition(keyspace, key);
-    if (key.size > KEY_FORM_BYTES_MAX || !group_owns(running->range, partition)) {
+    struct key_place place = place_ahead(running, key);
+    if (key.size > KEY_FORM_BYTES_MAX || !group_owns(running->range, place.partition)) {
         return false;
     }
     if (running->holder == NULL) {
         return true;
     }
-    const struct share *share = share_find(running->participant, partition, running->holder->id);
-    uint64_t hash = keyspace_hash(keyspace, key);
-    return share != NULL && (hash_set_has(&share->lock.keys.writes, hash) ||
-                             (only_reads && hash_set_has(&share->lock.keys.reads, hash)));
+    const struct share *share =
+        share_find(running->participant, place.partition, running->holder->id);
+    return share != NULL && (hash_set_has(&share->lock.keys.writes, place.hash) ||
+                             (only_reads && hash_set_has(&share->lock.keys.reads, place.hash)));
 }
 
 /* What it writes is judged when it prepares. */
@@ -191,7 +220,7 @@ static bool has_changed_after(struct shard *shard, struct slice key, uint64_t ti
 static bool run_use(struct running *running, struct slice key)
 {
     struct shard *shard = running->participant->shard;
-    struct key_place place = place_of(&shard->keyspace, key);
+    struct key_place place = place_ahead(running, key);
     const struct kv *kv = shard->keyspace.partitions[place.partition];
     const struct kv_entry *entry = kv_peek(kv, key, place.hash);
     running->participant->are_results_newer |=
@@ -220,6 +249,13 @@ static bool call_read(struct running *running, struct slice *bytes, struct comma
         (ctx->command->flags & ~allowed & (COMMAND_WRITE | COMMAND_TRANSACTION)) != 0 ||
         !command_names_its_keys(ctx->command, call.argc, call.argv)) {
         return false;
+    }
+    if (has_one_key(ctx->command)) {
+        struct key_place place = place_ahead(running, call.argv[1]);
+        ctx->first_key_hash = place.hash;
+        ctx->first_key_partition = place.partition;
+        ctx->has_first_key_hash = true;
+        return may_touch(running, call.argv[1]);
     }
     for (struct key_walk walk = { 0 };
          command_key_next(ctx->command, call.argc, call.argv, &walk);) {
@@ -258,7 +294,9 @@ static bool run_request(struct running *running, struct command_ctx *ctx)
     struct shard *shard = running->participant->shard;
     uint64_t steps = ctx->effects != NULL ? ctx->effects->steps : 0;
     uint64_t bytes = running->results->size;
-    if (forecast_is_needed(ctx->command, ctx->argc)) {
+    if (forecast_is_needed(ctx->command, ctx->argc) &&
+        (!ctx->has_first_key_hash ||
+         forecast_may_be_long(shard, ctx->command, ctx->first_key_partition))) {
         bytes += forecast_reply(shard, ctx->command, ctx->argc, ctx->argv).bytes;
     }
     const struct slice *key = growth_kind_of(ctx->command) != GROWTH_NONE
@@ -415,7 +453,11 @@ const char *operations_run(struct participant *participant, uint32_t partition,
                            const struct step *step, struct holder *holder)
 {
     struct shard *shard = participant->shard;
+    struct lookahead ahead;
+    ahead.rest = wire_of(step->body);
+    ahead.count = ahead.at = 0;
     struct running running = {
+        .ahead = &ahead,
         .participant = participant,
         .holder = holder,
         .results = &participant->results,
@@ -431,7 +473,7 @@ const char *operations_run(struct participant *participant, uint32_t partition,
                  .effects = holder != NULL ? holder->effects : NULL },
     };
     struct operation operation;
-    struct wire wire = wire_of(step->body), ahead = wire;
+    struct wire wire = wire_of(step->body);
     uint64_t broken = seals_broken;
     uint64_t assured_bytes = 0;
     participant->results.size = 0;
@@ -444,7 +486,7 @@ const char *operations_run(struct participant *participant, uint32_t partition,
         names_watch(participant, partition);
     }
     while (operation_next(&wire, &operation) && seals_broken == broken) {
-        if (ahead.left.size > wire.left.size) {
+        if (ahead.rest.left.size > wire.left.size) {
             fetch_keys(participant, &ahead);
         }
         bool is_long = operation.kind == OPERATION_NAMES ||

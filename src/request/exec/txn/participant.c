@@ -10,7 +10,12 @@
 #include "partition/spoiled.h"
 #include "services/standby/standby.h"
 
-enum { TICK_MS = 10, QUEUED_PATIENCES = 2, SCRATCH_KEPT_BYTES = 256 << 10 };
+enum {
+    TICK_MS = 10,
+    QUEUED_PATIENCES = 2,
+    SCRATCH_KEPT_BYTES = 256 << 10,
+    USUAL_OPERATION_BYTES = 32
+};
 
 const char step_malformed[] =
     "ERR a node in this transaction runs another version; finish the upgrade";
@@ -328,6 +333,29 @@ static void job_keep(struct participant *participant, struct job *job)
     }
 }
 
+/* A step of a large batch is going to look at the locks of most partitions in its range. */
+static void job_prefetch(struct participant *participant, const struct job *job)
+{
+    struct shard *shard = participant->shard;
+    const struct holder *holder = holder_find(participant, job->partition, job->step.id);
+    uint32_t width = group_width(job->range);
+    bool is_first = holder == NULL && job->step.kind == STEP_LOCK;
+    size_t shares = is_first         ? job->step.body.size / USUAL_OPERATION_BYTES
+                    : holder != NULL ? holder->shares
+                                     : 0;
+    bool commits = job->step.kind == STEP_COMMIT; /* it looks at all, however small it is */
+    if ((shares <= width / 4 && !commits) || width > group_width(job->replica->group)) {
+        return;
+    }
+    uint32_t count = width < KV_PREFETCH_MAX ? width : KV_PREFETCH_MAX;
+    for (uint32_t p = group_first(job->range); group_owns(job->range, p); p += count) {
+        locks_prefetch(shard, p, count);
+        if (is_first || (commits && shares <= width / 2)) {
+            prepared_prefetch((const struct kv *const *)&shard->keyspace.partitions[p], count);
+        }
+    }
+}
+
 void participant_take(struct participant *participant, uint32_t partition, struct slice step,
                       const struct asker *asker, const struct request_origin *origin)
 {
@@ -355,6 +383,9 @@ void participant_take(struct participant *participant, uint32_t partition, struc
     participant->dispatch->lock_clock = job->step.stamp > participant->dispatch->lock_clock
                                             ? job->step.stamp
                                             : participant->dispatch->lock_clock;
+    if (job->step.shift > 0) {
+        job_prefetch(participant, job);
+    }
     if (job_advance(participant, job)) {
         job_keep(participant, job);
     } else {

@@ -47,6 +47,7 @@ struct holder {
     struct txn_id id;
     enum holder_state state;
     uint32_t home;
+    uint32_t shares; /* beside its own */
     uint64_t term;
     uint64_t logged_before; /* the end of the log when it took its first locks */
     uint64_t finished_at;   /* the index of its COMMIT or ABORT */
