@@ -66,4 +66,31 @@ TEST(a_request_is_skipped_three_times_and_then_queues_for_its_key)
     several_free(&scene.nodes);
 }
 
+/* Else the stragglers would form a batch, and all other clients would wait for that one. */
+TEST(requests_gather_behind_a_batch_whose_commit_outlasts_a_touch)
+{
+    thresholds.skipping_requests = UINT16_MAX;
+    struct scene scene = scene_of_groups(4, "8", "readindex");
+    struct sim_options *options = sim_world_options(scene.nodes.world);
+    uint32_t touch_ms = lock_patience_ms(&scene.witness->minidb->shard) / 3;
+    const struct txn_stats *stats = txns_stats(scene.witness->minidb->cluster.txns);
+    struct machine late = *scene.witness;
+    late.client = sim_client_connect(scene.nodes.world, late.node, PORT, NULL);
+    late.answer = (struct buffer){ 0 };
+    options->latency_mean_ns = options->disk_mean_ns = 1;
+    options->segment_bytes_max = UINT32_MAX;
+    wait_ms(&scene.nodes, 100);
+    options->sync_ns = (uint64_t)touch_ms * MS * 3 / 4;
+    uint64_t rounds = stats->rounds;
+#define FOUR "INCR {%h}a\r\nINCR {%p}a\r\nINCR {%h}a\r\nINCR {%p}a"
+    (void)request(&scene, scene.witness, FOUR "\r\n" FOUR "\r\n" FOUR "\r\n" FOUR, 5);
+    (void)request(&scene, &late, "INCR {%h}b\r\nINCR {%p}b", 0);
+    CHECK(strcmp(heard(scene.witness, touch_ms * 5 / 4), "") == 0);
+    CHECK_EQ(stats->rounds - rounds, 3); /* LOCK, PREPARE, DECIDE */
+    CHECK(strcmp(heard(&late, 1000), ":1\r\n:1\r\n") == 0);
+    sim_client_close(late.client);
+    buffer_free(&late.answer);
+    several_free(&scene.nodes);
+}
+
 TEST_MAIN
