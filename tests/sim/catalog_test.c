@@ -230,6 +230,21 @@ TEST(a_call_has_one_deadline_for_all_its_waits)
     several_free(&nodes);
 }
 
+TEST(a_call_across_groups_keeps_its_deadline_at_the_coordinator)
+{
+    struct several nodes = sharded_plainly();
+    char key[16], other[16];
+    key_shared(nodes.leader, nodes.first, key);
+    key_led(nodes.outsider, other);
+    CHECK(begins(load(nodes.leader, 1), "$3"));
+    cut_off(&nodes, nodes.leader);
+    cut_off(&nodes, nodes.first);
+    uint64_t began_ms = now_ms(&nodes);
+    CHECK(begins(ASK(nodes.outsider, "EVALSHA", one_sha, "2", key, other), "-NOQUORUM"));
+    CHECK(now_ms(&nodes) - began_ms <= DEADLINE_MS);
+    several_free(&nodes);
+}
+
 /* It waits for the catalog, which comes back, and then for members that do not. */
 TEST(a_change_has_one_deadline_for_all_its_waits)
 {

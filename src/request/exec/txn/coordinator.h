@@ -39,6 +39,7 @@ struct txn_request {
     bool is_alone;               /* in its batch */
     bool is_plain;               /* its leader can run it as it is (plain.c) */
     bool is_apart;               /* its batch is not open to other connections */
+    bool has_waited;             /* elsewhere, and brings its deadline along */
     bool stays_here;             /* its bundle has come back */
     bool is_delegated;           /* it is another node's bundle ... */
     struct delegated *delegated; /* ... which must not be carried out once this is NULL */

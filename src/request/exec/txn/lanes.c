@@ -60,7 +60,8 @@ static struct txn_request *txn_request_new(struct txns *txns, struct request *re
         .seed = prng_next(&txns->shard->prng),
     };
     request->record->level = record->is_write ? record->level : CONSISTENCY_STRONG;
-    request->record->since_ms = txns->shard->timer_ms;
+    request->has_waited = record->since_ms != 0;
+    request_note_waiting(record, txns->shard->timer_ms);
     request->record->follows_writes = true;
     list_push(&txns->waiting, &request->in_list);
     txns->may_launch = true;
@@ -213,7 +214,9 @@ struct request *request_release(struct txns *txns, struct txn_request *request)
     lane_moves(txns, request);
     request_leave(txns, request);
     span_note_direct(txns->dispatch, request->record);
-    request->record->since_ms = 0; /* its turn has come */
+    if (!request->has_waited) {
+        request->record->since_ms = 0; /* its turn has come */
+    }
     return record_take(request);
 }
 

@@ -4,6 +4,7 @@
 #include "request/exec/txn/coordinator.h"
 
 #include "base/mutant.h"
+#include "base/order.h"
 #include "base/thresholds.h"
 
 enum { PATIENCE_DOUBLINGS = 3 }; /* when attempts fail, the nodes may only be slow */
@@ -62,6 +63,19 @@ void part_tell(const struct part *part, enum step_kind kind)
     step_send(&part->batch->txns->participant, part->partition, &step, NULL, NULL);
 }
 
+/* Until a round has succeeded, a step has no more time than the request that has most. */
+static void pass_deadline(const struct batch *batch)
+{
+    uint64_t since_ms = 0;
+    for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
+        if (LIKELY(!request_at(at)->has_waited)) {
+            return;
+        }
+        since_ms = max_u64(since_ms, request_at(at)->record->since_ms);
+    }
+    forward_backdate(batch->txns->dispatch->forward, since_ms - batch->txns->shard->timer_start_ms);
+}
+
 void part_send(struct part *part, enum step_kind kind, struct slice body,
                const struct request_origin *origin)
 {
@@ -73,6 +87,9 @@ void part_send(struct part *part, enum step_kind kind, struct slice body,
     part->batch->awaited++;
     step_send(&part->batch->txns->participant, part->partition, &step,
               &(struct asker){ .kind = ASKER_TAKER, .taker = &part->taker }, origin);
+    if (part->batch->attempts == 1 && part->batch->fetches <= 1 && part->count == 0) {
+        pass_deadline(part->batch);
+    }
 }
 
 void part_probe(struct part *part)
