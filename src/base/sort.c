@@ -70,3 +70,54 @@ void sort_first(void *items, size_t count, size_t size, size_t wanted, sort_comp
     }
     qsort_r(items, wanted, size, compare, context);
 }
+
+/* ── numbers ─────────────────────────────────────────────────────────────────────────────────── */
+
+enum { RADIX = 256, INSERTED_MAX = 80 };
+
+static void insertion_sort(uint64_t *numbers, size_t count)
+{
+    for (size_t i = 1; i < count; i++) {
+        uint64_t number = numbers[i];
+        size_t at = i;
+        for (; at > 0 && numbers[at - 1] > number; at--) {
+            numbers[at] = numbers[at - 1];
+        }
+        numbers[at] = number;
+    }
+}
+
+/* By the byte at `shift`, and then each bucket by the bytes below it. */
+static void radix_sort(uint64_t *numbers, size_t count, int shift, struct pace *pace)
+{
+    if (count <= INSERTED_MAX || shift < 0) {
+        insertion_sort(numbers, count);
+        (void)pace_spend(pace, count * sizeof(*numbers));
+        return;
+    }
+    size_t ends[RADIX] = { 0 };
+    size_t next[RADIX];
+    for (size_t i = 0; i < count; i++) {
+        ends[(uint8_t)(numbers[i] >> shift)]++;
+    }
+    for (size_t bucket = 0, sum = 0; bucket < RADIX; bucket++) {
+        next[bucket] = sum;
+        sum = ends[bucket] += sum;
+    }
+    for (size_t bucket = 0, begin = 0; bucket < RADIX; begin = ends[bucket++]) {
+        while (next[bucket] < ends[bucket]) {
+            uint64_t *from = &numbers[next[bucket]];
+            uint64_t number = *from;
+            uint64_t *to = &numbers[next[(uint8_t)(number >> shift)]++];
+            *from = *to;
+            *to = number;
+            (void)pace_spend(pace, 2);
+        }
+        radix_sort(numbers + begin, ends[bucket] - begin, shift - 8, pace);
+    }
+}
+
+void sort_numbers(uint64_t *numbers, size_t count, struct pace *pace)
+{
+    radix_sort(numbers, count, 56, pace);
+}

@@ -5,7 +5,10 @@
  */
 #pragma once
 
+#include "base/pace.h"
+
 #include <stddef.h>
+#include <stdint.h>
 
 typedef int sort_compare_fn(const void *a, const void *b, void *context);
 
@@ -13,3 +16,6 @@ typedef int sort_compare_fn(const void *a, const void *b, void *context);
  * in any order.  A few of many take little more than one comparison an item. */
 void sort_first(void *items, size_t count, size_t size, size_t wanted, sort_compare_fn *compare,
                 void *context);
+
+/* Ascending, in place, and in linear time.  `pace` may be NULL. */
+void sort_numbers(uint64_t *numbers, size_t count, struct pace *pace);
