@@ -16,7 +16,9 @@
 struct arena;
 struct conn;
 struct host;
+struct command;
 struct command_ctx;
+struct pace;
 
 enum command_flag {
     COMMAND_READ = 1 << 0,    /* reads keys */
@@ -79,6 +81,10 @@ typedef void command_fn(struct command_ctx *ctx);
  * PXAT ms).  Returns 0, or writes an error reply (or the whole reply: nothing to do) and returns
  * 1.  New arguments are put into ctx->prepared. */
 typedef int command_prepare_fn(struct command_ctx *ctx);
+/* Parses argv[at], which is long, ahead of the command (db/preparsed.h). */
+typedef struct preparsed *command_preparse_fn(const struct command *command,
+                                              const struct slice *argv, uint32_t at,
+                                              struct pace *pace);
 
 /* A row of the table: a command, or a subcommand of one (CLIENT LIST, OBJECT ENCODING), which is
  * just as much a command: with keys, flags, statistics. */
@@ -103,6 +109,7 @@ struct command {
     const struct command *subcommands; /* of a container: the first; the others follow it */
     const struct command_table *table;
     /* The few rows that have these name them at their end. */
+    command_preparse_fn *preparse;
     enum command_keys keys;
     uint16_t reader;     /* the opcode of the command that it is without STORE */
     bool always_touches; /* WATCH sees it, even if its stream stays as long as it was */

@@ -104,6 +104,7 @@ struct effects {
     bool has_gap;            /* keyspace events are left out */
     uint64_t touched_script; /* the first digits of one that needs no touch (catalog/catalog.h) */
     struct spool *spool;     /* set by who runs a command: where its arguments lie; or NULL */
+    const struct preparsed *preparsed; /* likewise (db/preparsed.h) */
 
     /* By how much the data may grow beyond what maxmemory has left; 0: maxmemory does not count. */
     uint64_t overdraft_bytes;

@@ -105,7 +105,9 @@ static void run_guarded(struct shard *shard, struct overlay_request *request,
 {
     struct lock_guard guard = lock_guard_of(shard, request->is_write);
     shard->effects.guard = locks_may_be(shard) ? &guard.guard : NULL;
+    shard->effects.preparsed = request->preparsed;
     run_sealed(&shard->standby, ctx);
+    shard->effects.preparsed = NULL;
     shard->effects.guard = NULL;
     request->met = guard.met;
     request->needs_drain = shard->effects.needs_drain;

@@ -34,10 +34,11 @@ struct overlay_request {
     const struct slice *argv;
     struct call sent; /* before it was prepared: statistics and the slow log show this */
     struct asker asker;
-    struct request_origin origin; /* node 0: none */
-    uint32_t home;                /* with one: the partition that remembers it */
-    struct spool *spool;          /* where large arguments lie; may be NULL */
-    uint32_t voided;              /* how often its pieces have been void */
+    struct request_origin origin;      /* node 0: none */
+    uint32_t home;                     /* with one: the partition that remembers it */
+    struct spool *spool;               /* where large arguments lie; may be NULL */
+    const struct preparsed *preparsed; /* of those; may be NULL */
+    uint32_t voided;                   /* how often its pieces have been void */
     bool is_write;
     bool is_guest; /* it could run without an overlay, and is postponed if it cannot be logged */
     bool is_beside_pieces; /* another request's are under way in the group */

@@ -6,6 +6,7 @@
 #include "request/common/sources.h"
 #include "request/exec/leader/leader.h"
 #include "request/exec/leader/lock_wait.h"
+#include "request/exec/leader/preparser.h"
 
 /* ── attempt.c ───────────────────────────────────────────────────────────────────────────────── */
 
@@ -74,16 +75,18 @@ struct queued {
     struct source source;
     uint64_t bytes, arrived_ms;
     bool needs_overlay;
-    bool is_guest;    /* of the next overlay */
-    bool is_declined; /* as a guest: it has to run by itself */
-    bool has_run;     /* over the overlay of which the queue has the rest */
-    bool is_large;    /* it does not run until that has ended */
-    bool is_locked;   /* when it was last looked at */
-    bool is_blocked;  /* at the last review */
+    bool is_guest;      /* of the next overlay */
+    bool is_declined;   /* as a guest: it has to run by itself */
+    bool has_run;       /* over the overlay of which the queue has the rest */
+    bool is_large;      /* it does not run until that has ended */
+    bool is_preparsing; /* meanwhile it counts as large */
+    bool is_locked;     /* when it was last looked at */
+    bool is_blocked;    /* at the last review */
     bool is_done;
-    bool is_given_up;       /* it is done, but has not run */
-    uint32_t voided;        /* how often its pieces were */
-    struct lock_wait *wait; /* owned; NULL: it has met no lock */
+    bool is_given_up;            /* it is done, but has not run */
+    uint32_t voided;             /* how often its pieces were */
+    struct lock_wait *wait;      /* owned; NULL: it has met no lock */
+    struct preparser *preparser; /* owned; NULL: it needs none */
 };
 
 struct request_queue {
@@ -93,8 +96,9 @@ struct request_queue {
     uint32_t direct;   /* came from their clients, not by way of forward.c */
     uint64_t term;     /* in which this node led when they came */
     uint64_t retry_ms;
-    bool must_drain; /* before the next overlay */
-    bool has_locked; /* that is why it is tried again */
+    bool must_drain;     /* before the next overlay */
+    bool has_preparsing; /* perhaps */
+    bool has_locked;     /* that is why it is tried again */
     /* The age of the requests that are not blocked; 0: it was not needed since the first of them
      * was served. */
     uint64_t stamp;

@@ -66,6 +66,7 @@ static void item_free(struct request_queues *queues, struct queued *item)
 {
     queues->bytes -= item->bytes;
     lock_wait_free(item->wait);
+    preparser_free(item->preparser);
     request_free(item->request);
     mem_free(item);
 }
@@ -113,6 +114,12 @@ void queue_add(struct dispatch *dispatch, const struct replica *replica,
     queue->count += 1;
     queue->overlaid += needs_overlay;
     queue->direct += is_direct(item);
+    if (UNLIKELY(request->wire_bytes > SIZES_PLAIN_BYTES) && needs_overlay) {
+        item->preparser = preparser_new(item->request);
+        item->is_preparsing = item->preparser != NULL;
+        queue->has_preparsing |= item->is_preparsing;
+        queue_set_large(queue, item, item->is_preparsing);
+    }
 }
 
 void queue_rest_end(struct request_queue *queue, bool is_done)
@@ -121,7 +128,7 @@ void queue_rest_end(struct request_queue *queue, bool is_done)
         item->is_done |= item->has_run && is_done;
         item->voided += item->has_run;
         item->has_run = false;
-        queue_set_large(queue, item, /* is_large= */ false);
+        queue_set_large(queue, item, item->is_preparsing);
     }
     overlay_rest_free(queue->rest);
     queue->rest = NULL;

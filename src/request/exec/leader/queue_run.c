@@ -148,6 +148,7 @@ static bool request_make(struct dispatch *dispatch, struct queued *item,
         .asker = request->asker,
         .origin = item->request->origin,
         .spool = request->spool,
+        .preparsed = preparser_results(item->preparser),
         .is_write = request->is_write,
         .voided = item->voided
     };
@@ -300,6 +301,18 @@ static void run_overlaid(struct dispatch *dispatch, struct replica *replica,
     }
 }
 
+/* A large request has advanced, so those that wait for it do not time out. */
+static void note_progress(struct dispatch *dispatch, const struct replica *replica,
+                          const struct request_queue *queue)
+{
+    for (struct queued *item = queue->first; item != NULL; item = item->next) {
+        request_note_moved(item->request, dispatch->shard->timer_ms);
+    }
+    if (dispatch->forward != NULL) {
+        forward_progress(dispatch->forward, replica->group, dispatch->shard->consensus->now_ms);
+    }
+}
+
 static void run_rest(struct dispatch *dispatch, struct replica *replica,
                      struct request_queue *queue)
 {
@@ -307,12 +320,29 @@ static void run_rest(struct dispatch *dispatch, struct replica *replica,
     if (state != PIECES_GO_ON) {
         queue_rest_end(queue, state == PIECES_APPLIED);
     }
-    for (struct queued *item = queue->first; item != NULL; item = item->next) {
-        request_note_moved(item->request, dispatch->shard->timer_ms);
+    note_progress(dispatch, replica, queue);
+}
+
+/* One request at a time, and none beside pieces: its result would only wait, and hold memory. */
+static bool may_preparse(const struct request_queue *queue)
+{
+    return UNLIKELY(queue->has_preparsing) && queue->rest == NULL;
+}
+
+static void run_preparser(struct dispatch *dispatch, const struct replica *replica,
+                          struct request_queue *queue)
+{
+    struct queued *item = queue->first;
+    while (item != NULL && !item->is_preparsing) {
+        item = item->next;
     }
-    if (dispatch->forward != NULL) {
-        forward_progress(dispatch->forward, replica->group, dispatch->shard->consensus->now_ms);
+    queue->has_preparsing = item != NULL;
+    if (item != NULL && preparser_step(item->preparser)) {
+        item->is_preparsing = false;
+        queue_set_large(queue, item, /* is_large= */ false);
+        queue->retry_ms = 0;
     }
+    note_progress(dispatch, replica, queue);
 }
 
 static void run_plain(struct dispatch *dispatch, struct replica *replica,
@@ -428,6 +458,9 @@ void queues_resume(struct dispatch *dispatch)
     for (uint32_t i = queues->count; i-- > 0;) {
         uint32_t slot = queues->busy[i];
         struct request_queue *queue = &queues->of[slot];
+        if (may_preparse(queue)) {
+            run_preparser(dispatch, replica_in(dispatch, slot), queue);
+        }
         if (is_ready(dispatch, slot) && dispatch->shard->timer_ms >= run_ms(dispatch, slot)) {
             run(dispatch, replica_in(dispatch, slot), queue);
             if (UNLIKELY(queue->has_locked)) {
@@ -454,7 +487,7 @@ uint64_t queues_deadline_ms(const struct dispatch *dispatch)
     for (uint32_t i = 0; i < dispatch->queues.count; i++) {
         uint32_t slot = dispatch->queues.busy[i];
         const struct request_queue *queue = &dispatch->queues.of[slot];
-        uint64_t due_ms = queue_is_stale(dispatch, slot) ? 0
+        uint64_t due_ms = queue_is_stale(dispatch, slot) || may_preparse(queue) ? 0
                           : is_ready(dispatch, slot)
                               ? run_ms(dispatch, slot)
                               : request_deadline_ms(dispatch->shard, queue->first->request);
