@@ -103,6 +103,24 @@ void emit_word(struct emitter *emitter, struct slice word)
     }
 }
 
+bool emit_word_begin(struct emitter *emitter, uint64_t size)
+{
+    struct buffer *out = emitter->out;
+    if (!emit_has_room(emitter, size)) {
+        return false;
+    }
+    char *to = buffer_reserve(out, FRAME_BYTES_MAX + size);
+    *to++ = '$';
+    out->size = (size_t)(line_end(to + text_from_u64(size, to)) - out->data);
+    return true;
+}
+
+void emit_word_end(struct emitter *emitter)
+{
+    buffer_append(emitter->out, "\r\n", 2);
+    emitter->words += 1;
+}
+
 void emit_text(struct emitter *emitter, const char *word)
 {
     emit_word(emitter, slice_from(word));

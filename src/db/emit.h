@@ -63,6 +63,9 @@ bool emit_batch(struct emitter *emitter, const char *name);
 bool emit_is_full(const struct emitter *emitter);
 
 void emit_word(struct emitter *emitter, struct slice word);
+/* A word of so many bytes, which the caller appends to `out`.  False: there is no room for it. */
+MUST_USE bool emit_word_begin(struct emitter *emitter, uint64_t size);
+void emit_word_end(struct emitter *emitter);
 void emit_text(struct emitter *emitter, const char *word);
 void emit_number(struct emitter *emitter, int64_t number);
 void emit_close(struct emitter *emitter);
