@@ -393,6 +393,36 @@ static bool decode_base64(struct json_decoding *decoding, const json_t *object, 
                          decoding->arena, out);
 }
 
+static int dump_to_buffer(const char *bytes, size_t size, void *out)
+{
+    buffer_append(out, bytes, size);
+    return 0;
+}
+
+/* {"json":value} stands for the value's text.  Its numbers are put back as they were sent. */
+static bool decode_document(struct json_decoding *decoding, const json_t *object, struct slice *out)
+{
+    CLEANUP(buffer_free) struct buffer dumped = { 0 };
+    CLEANUP(buffer_free) struct buffer text = { 0 };
+    const json_t *value = json_object_get(object, "json");
+    if (value == NULL || json_object_size(object) != 1 ||
+        json_dump_callback(value, dump_to_buffer, &dumped, JSON_ENCODE_ANY | JSON_COMPACT) != 0) {
+        return false;
+    }
+    for (size_t at = 0, size = 0; at < dumped.size; at += size) {
+        char c = dumped.data[at];
+        double place = 0;
+        size = c == '"'               ? string_end(buffer_slice(&dumped), at) + 1 - at
+               : c >= '0' && c <= '9' ? number_at(buffer_slice(&dumped), at).size
+                                      : 1;
+        struct slice token = slice_make(dumped.data + at, size);
+        bool is_place = c >= '0' && c <= '9' && text_to_double(token, &place);
+        buffer_append_slice(&text, is_place ? number_at(decoding->line, (size_t)place) : token);
+    }
+    *out = text.size > 0 ? to_arena(decoding->arena, text.data, text.size) : slice_from("");
+    return true;
+}
+
 static bool decode_arg(struct json_decoding *decoding, const json_t *arg, struct slice *out)
 {
     struct slice number;
@@ -405,7 +435,7 @@ static bool decode_arg(struct json_decoding *decoding, const json_t *arg, struct
         *out = to_arena(decoding->arena, number.data, number.size);
         return true;
     case JSON_OBJECT:
-        return decode_base64(decoding, arg, out);
+        return decode_base64(decoding, arg, out) || decode_document(decoding, arg, out);
     case JSON_INTEGER: /* load makes none */
     case JSON_ARRAY:
     case JSON_TRUE:
