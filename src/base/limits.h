@@ -144,6 +144,16 @@ enum {
     ONE_PAGE_MEMBERS_MAX = 128,
     ONE_PAGE_ITEM_BYTES_MAX = 64,
 
+    /* JSON documents (document/document.h).  Replicas must agree, so these never change. */
+    DOCUMENT_BYTES_MAX = 64 << 20,      /* of its text without whitespace */
+    DOCUMENT_DEPTH_MAX = 128,           /* as in Redis */
+    DOCUMENT_NAME_BYTES_MAX = 1 << 20,  /* of a member: a name is never cut into pages */
+    DOCUMENT_STEPS_MAX = 8 << 20,       /* of one command: about a tenth of a second */
+    DOCUMENT_PATH_BYTES_MAX = 64 << 10, /* also of a regular expression */
+    DOCUMENT_PATH_DEPTH_MAX = 32,       /* nested filters, calls and parentheses */
+    DOCUMENT_REGEX_STATES_MAX = 4096,
+    DOCUMENT_INDENT_BYTES_MAX = 1024, /* INDENT, NEWLINE, SPACE: a line repeats the first */
+
     /* The audit trail: refused logins that a node logs in one period. */
     AUDIT_PERIOD_MS = 60000,
     AUDIT_REFUSALS_MAX = 30,

@@ -11,6 +11,7 @@
 
 struct thresholds {
     uint32_t packed_items;      /* of a collection; with more it is kept in trees */
+    uint32_t document_bytes;    /* of a JSON document; a longer one is cut into pages */
     uint32_t range_items;       /* removed from a sorted set at once; more are swept later */
     uint32_t gap_items;         /* of a reply that is written while the client reads */
     uint32_t gap_slice_items;   /* that such a reply grows by at a time */

@@ -353,8 +353,22 @@ def make_filters():
               bytes([1, len(header)]) + header + b"\3\1a\2\5\2xy\3\1b\3\0")
 
 
+def make_documents():
+    text = r'{"a":[1,-2.50,1e-7,0.30000000000000004,[]], "b":{"a":"ab\u00e9\n long","c":null}}'
+    write("document", "text", text.encode())
+    write("document", "duplicates", rb'{"a":true,"\ud83d\uded2":{"b":1,"b":2},"a":false}')
+    write("document", "cbor", bytes.fromhex("a2616e9f21f6f93e00ff6176d855480000003f40008047"))
+    paths = ["$..*", "a[-1]", "$.a[::-2,1:3]", "$..['a',\"b\",0]",
+             "$..[?@>=1 && !(@.c||@==$.a[0])]",
+             "$[?length(@.a)>count(@.*) || value(@..c) in [null,{'a':1}]]",
+             r'$..[?@=~"(?i)^(A|[^x-z\\d]){1,3}.*\\b$" || match(@,$.b.a)]']
+    for number, path in enumerate(paths):
+        write("document_path", f"path-{number}", f"{path}\n{text}".encode())
+
+
 def main():
     make_filters()
+    make_documents()
     make_requests()
     make_values()
     make_stream_block()

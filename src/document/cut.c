@@ -1,0 +1,247 @@
+/*
+ * cut.c — see cut.h.
+ *
+ * One pass, from the inside out: a container is measured after its long children have shrunk to
+ * references, so a few values around a large one stay in their parent's page.
+ */
+#include "document/cut.h"
+
+#include "document/copier.h"
+#include "document/names.h"
+#include "document/scan.h"
+
+struct cutter {
+    struct doc_writer *writer;
+    struct copier copier; /* the text that has not gone into pages */
+    const char *end;
+    uint32_t depth;
+};
+
+/* The pages that one body is cut into. */
+struct run {
+    char form;
+    uint32_t parent; /* 0: the body has no pages so far */
+    uint32_t reused; /* the id for the next page; 0: a new one */
+    struct buffer links, names;
+};
+
+static void run_free(struct run *run)
+{
+    buffer_free(&run->links);
+    buffer_free(&run->names);
+}
+
+static void page_put(struct doc_writer *writer, struct doc_row page)
+{
+    doc_row_put(writer, &page);
+    for (uint32_t head; (head = doc_take_reference(&page.body)) != 0;) {
+        doc_row_adopt(writer, head, page.id);
+    }
+}
+
+static void run_add(struct doc_writer *writer, struct run *run, struct slice body, uint32_t count)
+{
+    run->parent = run->parent != 0 ? run->parent : writer->header.next_id++;
+    struct doc_link link = { run->reused != 0 ? run->reused : writer->header.next_id++, count };
+    run->reused = 0;
+    page_put(writer, (struct doc_row){ link.id, run->parent, run->form, .body = body });
+    buffer_append(&run->links, &link, sizeof(link));
+    if (run->form == '{') {
+        doc_names_collect(body, link.id, &run->names);
+    }
+    if (!pace_spend(writer->doc->pace, 0)) {
+        (void)doc_fail(writer->doc, "cancelled");
+    }
+}
+
+static void cut_string(struct doc_writer *writer, struct run *run, struct slice body)
+{
+    while (body.size > 0 && writer->doc->error == NULL) {
+        struct slice page = { body.data, doc_string_prefix(body, thresholds.document_bytes / 2) };
+        run_add(writer, run, page, doc_count('"', page));
+        body = slice_make(body.data + page.size, body.size - page.size);
+    }
+}
+
+static const char *cut_value(struct cutter *cutter, const char *at);
+
+/* Returns the end of the body. */
+static const char *cut_children(struct cutter *cutter, struct run *run, const char *at)
+{
+    const char *end = cutter->end;
+    size_t position = copier_position(&cutter->copier, at);
+    uint32_t count = 0;
+    for (bool has_more = true; has_more && at < end; at += has_more) {
+        if (run->form == '{') {
+            at = doc_skip_string(at, end);
+            at += at < end;
+        }
+        at = cut_value(cutter, at);
+        count++;
+        has_more = at < end && *at == ',' && cutter->writer->doc->error == NULL;
+        size_t size = copier_position(&cutter->copier, at) - position;
+        if (run->parent == 0 ? size > thresholds.document_bytes / 2
+                             : size > thresholds.document_bytes / 4 || !has_more) {
+            run_add(cutter->writer, run, copier_since(&cutter->copier, position, at), count);
+            copier_rewind(&cutter->copier, position, at + has_more);
+            count = 0;
+        }
+    }
+    return at;
+}
+
+/* Puts a head over the pages, and its reference where they were. */
+static void run_finish(struct cutter *cutter, struct run *run)
+{
+    doc_branch_put(cutter->writer, (struct doc_row){ .id = run->parent,
+                                                     .form = run->form,
+                                                     .height = 1,
+                                                     .is_head = true,
+                                                     .body = buffer_slice(&run->links) });
+    doc_names_update(cutter->writer->doc, run->parent, &(struct buffer){ 0 }, &run->names);
+    doc_append_reference(&cutter->copier.out, run->parent);
+    run_free(run);
+}
+
+static const char *cut_value(struct cutter *cutter, const char *at)
+{
+    const char *end = cutter->end;
+    if (end - at < 2 || (*at != '"' && *at != '[' && *at != '{') || at[1] == DOC_REFERENCE ||
+        (*at != '"' && (at[1] == ']' || at[1] == '}')) || cutter->depth > DOCUMENT_DEPTH_MAX) {
+        return doc_skip_value(at, end);
+    }
+    struct run run = { .form = *at };
+    const char *closing = NULL;
+    if (*at != '"') {
+        cutter->depth++;
+        closing = cut_children(cutter, &run, at + 1);
+        cutter->depth--;
+    } else {
+        closing = doc_skip_string(at, end) - 1;
+        struct slice body = { at + 1, (size_t)(closing - at - 1) };
+        if (body.size > thresholds.document_bytes / 2) {
+            copier_flush(&cutter->copier, body.data, closing);
+            cut_string(cutter->writer, &run, body);
+        }
+    }
+    if (run.parent != 0) {
+        run_finish(cutter, &run);
+    }
+    return closing + (closing < end);
+}
+
+static struct cutter cutter_of(struct doc_writer *writer, struct slice text)
+{
+    return (struct cutter){ writer, { .from = text.data }, text.data + text.size, 0 };
+}
+
+static void cut_root(struct doc_writer *writer, struct slice text)
+{
+    struct cutter cutter = cutter_of(writer, text);
+    const char *end = cut_value(&cutter, text.data);
+    page_put(writer, (struct doc_row){ .id = DOC_ROOT_PAGE,
+                                       .form = DOC_ROOT_FORM,
+                                       .body = copier_since(&cutter.copier, 0, end) });
+    buffer_free(&cutter.copier.out);
+}
+
+void doc_set_paged(struct doc *doc, struct slice canonical)
+{
+    int64_t steps_left = doc->steps_left;
+    doc->steps_left = INT64_MAX; /* the size of the text bounds the work */
+    doc->packed = (struct slice){ 0 };
+    doc_free(doc);
+    struct doc_writer writer = doc_writer_begin(doc);
+    writer.header.text_bytes = (uint32_t)canonical.size;
+    cut_root(&writer, canonical);
+    doc_writer_end(&writer);
+    doc->steps_left = doc->error == NULL ? steps_left : -1;
+}
+
+void doc_set(struct doc *doc, struct slice canonical)
+{
+    if (canonical.size > thresholds.document_bytes) {
+        doc_set_paged(doc, canonical);
+    } else {
+        doc_free(doc);
+        doc->packed = canonical;
+    }
+}
+
+/* ── pages that change ───────────────────────────────────────────────────────────────────────── */
+
+static void page_restructure(struct doc_writer *writer, const struct doc_row *page,
+                             struct slice body, bool is_long)
+{
+    CLEANUP(buffer_free) struct buffer old_names = { 0 };
+    CLEANUP(run_free) struct run run = { page->form, page->parent, .reused = page->id };
+    struct doc_row head;
+    if (!doc_head_above(writer->doc, page, &head)) {
+        return;
+    }
+    if (page->form == '{') {
+        doc_names_collect(page->body, page->id, &old_names);
+    }
+    if (body.size == 0 && doc_links_count(head.body) > doc_count(page->form, page->body)) {
+        doc_row_delete(writer, page->id);
+        writer->header.text_bytes -= 1; /* the comma between it and its neighbour */
+    } else if (!is_long) {
+        run_add(writer, &run, body, doc_count(page->form, body));
+    } else if (page->form == '"') {
+        cut_string(writer, &run, body);
+    } else {
+        struct cutter cutter = cutter_of(writer, body);
+        (void)cut_children(&cutter, &run, body.data);
+        buffer_free(&cutter.copier.out);
+    }
+    doc_relink(writer, page, buffer_slice(&run.links));
+    doc_names_update(writer->doc, head.id, &old_names, &run.names);
+}
+
+void doc_page_store(struct doc_writer *writer, const struct doc_row *page, struct slice body,
+                    bool keeps_children)
+{
+    bool is_long = body.size > thresholds.document_bytes / 2 * 3;
+    bool is_root = page->id == DOC_ROOT_PAGE;
+    writer->header.text_bytes += (uint32_t)(body.size - page->body.size);
+    if (!is_long && (keeps_children || is_root)) {
+        doc_row_put(writer, &(struct doc_row){ page->id, page->parent, page->form, .body = body });
+    } else if (is_root) {
+        cut_root(writer, body);
+    } else {
+        page_restructure(writer, page, body, is_long);
+    }
+}
+
+static void push_references(struct doc_writer *writer, struct slice text, struct buffer *stack)
+{
+    for (struct doc_link link = { 0 }; (link.id = doc_take_reference(&text)) != 0;) {
+        buffer_append(stack, &link, sizeof(link));
+        writer->header.text_bytes += DOC_REFERENCE_BYTES; /* it stood for text, and was none */
+    }
+}
+
+void doc_pages_drop(struct doc_writer *writer, struct slice text)
+{
+    CLEANUP(buffer_free) struct buffer stack = { 0 };
+    struct doc_row row;
+    push_references(writer, text, &stack);
+    while (stack.size > 0) {
+        stack.size -= sizeof(struct doc_link);
+        if (!doc_row_get(writer->doc, load_u32(stack.data + stack.size), &row)) {
+            return;
+        }
+        if (row.height == 0) {
+            writer->header.text_bytes -= (uint32_t)row.body.size;
+            push_references(writer, row.body, &stack);
+        } else {
+            uint32_t links = (uint32_t)(row.body.size / sizeof(struct doc_link));
+            writer->header.text_bytes -= row.form == '"' ? 0 : links - 1; /* commas */
+            buffer_append(&stack, row.body.data, links * sizeof(struct doc_link));
+        }
+        if (row.is_head && row.form == '{') {
+            doc_names_drop(writer->doc, row.id);
+        }
+        doc_row_delete(writer, row.id);
+    }
+}

@@ -1,0 +1,406 @@
+/*
+ * diff.c — see diff.h.
+ *
+ * A row is *dirty* if it or a row below it differs; any other has the same text in both documents.
+ * The comparison descends from the roots.  Clean rows divide a paged container into *hunks*, and
+ * only the children in those are read.  Where no short description is found, the changes of a value
+ * are taken back, and it is set whole.
+ */
+#include "document/diff.h"
+
+#include "base/sort.h"
+#include "base/text.h"
+#include "document/pages.h"
+#include "document/scan.h"
+#include "storage/btree/tree_diff.h"
+
+enum {
+    CHANGE_BYTES = 64,       /* what a change costs beside its path */
+    CHANGES_BYTES_MIN = 256, /* so much is never too much */
+    PATH_BYTES_MAX = DOCUMENT_PATH_BYTES_MAX / 2,
+};
+
+struct differ {
+    struct doc *before, *after;
+    struct buffer dirty;   /* u64: ids, sorted */
+    struct buffer path;    /* of the values that are being compared */
+    struct buffer changes; /* each a struct doc_change, its path, and the text of an EXTEND */
+    uint64_t cost, cost_max;
+};
+
+/* Children of the old container, and those that stand in their place in the new one. */
+struct hunk {
+    uint32_t old_first, old_count;
+    uint32_t new_first, new_count;
+    uint32_t following; /* children after it, in both */
+};
+
+/* The children of a hunk in one of the documents. */
+struct side {
+    struct doc_cursor cursor;
+    struct doc_value child; /* the first of those that are left */
+    uint32_t left;
+};
+
+/* ── dirty rows ──────────────────────────────────────────────────────────────────────────────── */
+
+static void mark_with_ancestors(struct differ *differ, uint64_t id, uint64_t *last_parent)
+{
+    struct doc_row row;
+    for (uint32_t up = 0; id != DOC_ROOT_PAGE && doc_row_get(differ->after, (uint32_t)id, &row);
+         up++) {
+        buffer_append(&differ->dirty, &id, sizeof(id));
+        id = row.parent;
+        if (up == 0 && id == *last_parent) {
+            return;
+        }
+        *last_parent = up == 0 ? id : *last_parent;
+    }
+}
+
+/* False: most rows are new. */
+static bool find_dirty(struct differ *differ)
+{
+    uint64_t new_left = tree_count(&differ->after->pages) / 2 + 16;
+    uint64_t last_parent = 0;
+    struct tree_diff diff;
+    struct tree_difference row;
+    tree_diff_begin(&diff, &differ->before->pages, &differ->after->pages);
+    while (new_left > 0 && tree_diff_next(&diff, &row)) {
+        if (!row.has_new) {
+            buffer_append(&differ->dirty, &row.old.order, sizeof(row.old.order));
+        } else if (row.new.order > DOC_ROOT_PAGE) {
+            mark_with_ancestors(differ, row.new.order, &last_parent);
+            new_left--;
+        }
+    }
+    sort_numbers((uint64_t *)differ->dirty.data, differ->dirty.size / sizeof(uint64_t), NULL);
+    return new_left > 0;
+}
+
+static bool is_dirty(const struct differ *differ, uint32_t id)
+{
+    const uint64_t *ids = (const uint64_t *)differ->dirty.data;
+    size_t count = differ->dirty.size / sizeof(*ids);
+    for (; count > 1; count -= count / 2) {
+        ids += ids[count / 2] <= id ? count / 2 : 0;
+    }
+    return count > 0 && *ids == id;
+}
+
+static bool is_same(const struct differ *differ, struct slice old, struct slice new)
+{
+    bool is_equal = slice_equal(old, new);
+    for (uint32_t head; is_equal && (head = doc_take_reference(&new)) != 0;) {
+        is_equal = !is_dirty(differ, head);
+    }
+    return is_equal;
+}
+
+/* Appends the links to the highest clean rows, and to dirty pages with the id 0. */
+static void flatten(const struct differ *differ, struct doc *doc, const struct doc_row *branch,
+                    struct buffer *out)
+{
+    struct slice links = branch->body;
+    struct doc_row below;
+    for (struct doc_link link; doc_take_link(&links, &link);) {
+        bool is_clean = !is_dirty(differ, link.id);
+        if (is_clean || branch->height <= 1) {
+            link.id = is_clean ? link.id : 0;
+            buffer_append(out, &link, sizeof(link));
+        } else if (doc_row_below(doc, branch, link.id, &below)) {
+            flatten(differ, doc, &below, out);
+        }
+    }
+}
+
+static struct slice outline(const struct differ *differ, struct doc *doc,
+                            const struct doc_value *value, struct buffer *out)
+{
+    uint32_t head = doc_head_of(value->text);
+    struct doc_row row;
+    if (head == 0) {
+        struct doc_link all = { 0, doc_length(doc, value) };
+        buffer_append(out, &all, sizeof(all));
+    } else if (doc_row_get(doc, head, &row)) {
+        (void)buffer_reserve(out, row.height * doc_fanout() * sizeof(struct doc_link));
+        flatten(differ, doc, &row, out);
+    }
+    return buffer_slice(out);
+}
+
+/* Takes the dirty pages and the clean row after them.  Returns that, or zeros at the end. */
+static inline struct doc_link take_dirty(struct slice *links, uint32_t *out_count)
+{
+    *out_count = 0;
+    for (struct doc_link link; doc_take_link(links, &link); *out_count += link.count) {
+        if (link.id != 0) {
+            return link;
+        }
+    }
+    return (struct doc_link){ 0 };
+}
+
+/* ── changes ─────────────────────────────────────────────────────────────────────────────────── */
+
+static void note(struct differ *differ, struct doc_change change)
+{
+    change.path.size = differ->path.size;
+    buffer_append(&differ->changes, &change, sizeof(change));
+    buffer_append_slice(&differ->changes, buffer_slice(&differ->path));
+    if (change.kind == DOC_CHANGE_EXTEND) {
+        buffer_append_slice(&differ->changes, change.value.text);
+    }
+    differ->cost += CHANGE_BYTES + differ->path.size;
+}
+
+static void compare(struct differ *differ, const struct doc_value *old,
+                    const struct doc_value *new);
+
+/* A child has come (old is NULL), gone (new is NULL) or changed.  False: no path can name it. */
+static bool compare_child(struct differ *differ, struct slice selector, const struct doc_value *old,
+                          const struct doc_value *new)
+{
+    size_t size = differ->path.size;
+    if (size + selector.size > PATH_BYTES_MAX ||
+        memchr(selector.data, '\\', selector.size) != NULL) {
+        return false;
+    }
+    buffer_append_byte(&differ->path, '[');
+    buffer_append_slice(&differ->path, selector);
+    buffer_append_byte(&differ->path, ']');
+    if (new == NULL) {
+        note(differ, (struct doc_change){ .kind = DOC_CHANGE_DELETE });
+    } else if (old == NULL) {
+        note(differ, (struct doc_change){ DOC_CHANGE_SET, .value = *new });
+    } else {
+        compare(differ, old, new);
+    }
+    differ->path.size = size;
+    return differ->cost <= differ->cost_max;
+}
+
+static void advance(struct side *side)
+{
+    side->left = side->left > 1 && doc_next(&side->cursor, &side->child) ? side->left - 1 : 0;
+}
+
+static struct side side_of(struct doc *doc, const struct doc_value *container, uint32_t first,
+                           uint32_t count)
+{
+    struct side side = { .cursor = doc_children(doc, container, first), .left = count + 1 };
+    advance(&side);
+    return side;
+}
+
+/* Commands can remove members anywhere, but add them only at the end. */
+static bool compare_members(struct differ *differ, struct side *old, struct side *new,
+                            const struct hunk *hunk)
+{
+    bool is_good = true;
+    for (; is_good && old->left > 0; advance(old)) {
+        struct slice name = doc_name_of(&old->child);
+        if (new->left > 0 && slice_equal(name, doc_name_of(&new->child))) {
+            is_good = is_same(differ, old->child.text, new->child.text) ||
+                      compare_child(differ, name, &old->child, &new->child);
+            advance(new);
+        } else {
+            is_good = compare_child(differ, name, &old->child, NULL);
+        }
+    }
+    bool keeps_any = hunk->new_first + hunk->following > 0 || new->left < hunk->new_count;
+    for (; is_good && new->left > 0; advance(new)) {
+        is_good = hunk->following == 0 &&
+                  compare_child(differ, doc_name_of(&new->child), NULL, &new->child);
+    }
+    return is_good && keeps_any;
+}
+
+static bool delete_elements(struct differ *differ, uint32_t first, uint32_t count,
+                            uint32_t following)
+{
+    if (first == 0 || following == 0) {
+        uint32_t kept = first == 0 ? count : 0;
+        note(differ, (struct doc_change){ DOC_CHANGE_TRIM, .first = kept,
+                                          .end = kept + first + following });
+        return first + following > 0;
+    }
+    char digits[TEXT_I64_BYTES_MAX];
+    struct slice index = { digits, text_from_u64(first, digits) };
+    for (; count > 0 && compare_child(differ, index, NULL, NULL); count--) {
+    }
+    return count == 0;
+}
+
+/* Whether two elements are likely to be one: they are equal, or begin with the same paged value. */
+static bool are_akin(const struct side *old, const struct side *new)
+{
+    if (old->left == 0 || new->left == 0) {
+        return false;
+    }
+    struct slice one = old->child.text;
+    struct slice other = new->child.text;
+    uint32_t head = doc_take_reference(&one);
+    return head != 0 ? head == doc_take_reference(&other) : slice_equal(one, other);
+}
+
+/* Passes the elements that one side has more, up to one that the other has.  Returns how many. */
+static uint32_t pass_surplus(struct side *longer, const struct side *shorter)
+{
+    uint32_t count = 0;
+    for (; longer->left > shorter->left && !are_akin(longer, shorter); count++) {
+        advance(longer);
+    }
+    return count;
+}
+
+static bool compare_elements(struct differ *differ, struct side *old, struct side *new,
+                             const struct hunk *hunk, const struct doc_value *array)
+{
+    bool is_good = true;
+    while (is_good && (old->left > 0 || new->left > 0)) {
+        uint32_t index = hunk->new_first + hunk->new_count - new->left;
+        uint32_t gone = pass_surplus(old, new);
+        uint32_t come = pass_surplus(new, old);
+        uint32_t following = old->left + hunk->following;
+        if (gone > 0) {
+            is_good = delete_elements(differ, index, gone, following);
+        } else if (come > 0) {
+            note(differ,
+                 (struct doc_change){ following > 0 ? DOC_CHANGE_INSERT : DOC_CHANGE_APPEND,
+                                      .value = *array, .first = index, .end = index + come });
+        } else {
+            char digits[TEXT_I64_BYTES_MAX];
+            is_good = is_same(differ, old->child.text, new->child.text) ||
+                      compare_child(differ, slice_make(digits, text_from_u64(index, digits)),
+                                    &old->child, &new->child);
+            advance(old);
+            advance(new);
+        }
+    }
+    return is_good;
+}
+
+/* Appends a quote, and the pages of a string that hold these bytes. */
+static void append_pages(struct doc *doc, const struct doc_value *string, uint32_t first,
+                         uint32_t count, struct buffer *out)
+{
+    struct doc_span span = { .first = first };
+    buffer_append_byte(out, '"');
+    while (span.first + span.count < first + count && !span.is_last &&
+           doc_page_at(doc, doc_head_of(string->text), span.first + span.count, &span)) {
+        buffer_append_slice(out, span.page.body);
+    }
+}
+
+static bool compare_strings(struct differ *differ, const struct doc_value *old,
+                            const struct doc_value *new, const struct hunk *hunk)
+{
+    CLEANUP(buffer_free) struct buffer was = { 0 };
+    CLEANUP(buffer_free) struct buffer now = { 0 };
+    append_pages(differ->before, old, hunk->old_first, hunk->old_count, &was);
+    append_pages(differ->after, new, hunk->new_first, hunk->new_count, &now);
+    if (now.size < was.size || memcmp(was.data, now.data, was.size) != 0 ||
+        (now.size > was.size && hunk->following > 0)) {
+        return false;
+    }
+    if (now.size > was.size) {
+        now.data[was.size - 1] = '"';
+        buffer_append_byte(&now, '"');
+        struct slice added = { now.data + was.size - 1, now.size - was.size + 1 };
+        note(differ, (struct doc_change){ DOC_CHANGE_EXTEND, .value = doc_literal(added) });
+    }
+    return true;
+}
+
+static bool compare_hunk(struct differ *differ, const struct doc_value *old,
+                         const struct doc_value *new, const struct hunk *hunk)
+{
+    if (!doc_is_container(new)) {
+        return compare_strings(differ, old, new, hunk);
+    }
+    struct side olds = side_of(differ->before, old, hunk->old_first, hunk->old_count);
+    struct side news = side_of(differ->after, new, hunk->new_first, hunk->new_count);
+    return doc_type_of(new) == DOC_OBJECT ? compare_members(differ, &olds, &news, hunk)
+                                          : compare_elements(differ, &olds, &news, hunk, new);
+}
+
+static bool compare_bodies(struct differ *differ, const struct doc_value *old,
+                           const struct doc_value *new)
+{
+    CLEANUP(buffer_free) struct buffer old_outline = { 0 };
+    CLEANUP(buffer_free) struct buffer new_outline = { 0 };
+    struct slice olds = outline(differ, differ->before, old, &old_outline);
+    struct slice news = outline(differ, differ->after, new, &new_outline);
+    struct hunk hunk = { .following = doc_links_count(olds) };
+    while (olds.size > 0 || news.size > 0) {
+        struct doc_link clean = take_dirty(&olds, &hunk.old_count);
+        hunk.following -= hunk.old_count;
+        if (take_dirty(&news, &hunk.new_count).id != clean.id ||
+            (hunk.old_count + hunk.new_count > 0 && !compare_hunk(differ, old, new, &hunk))) {
+            return false;
+        }
+        hunk.old_first += hunk.old_count + clean.count;
+        hunk.new_first += hunk.new_count + clean.count;
+        hunk.following -= clean.count;
+    }
+    return true;
+}
+
+static void compare(struct differ *differ, const struct doc_value *old, const struct doc_value *new)
+{
+    size_t noted = differ->changes.size;
+    uint64_t cost = differ->cost;
+    uint64_t cost_max = differ->cost_max;
+    uint32_t old_head = doc_head_of(old->text);
+    /* A paged value keeps its head for life, so with another head it has been replaced. */
+    bool is_comparable =
+        doc_type_of(old) == doc_type_of(new) &&
+        (old_head != 0 ? old_head == doc_head_of(new->text) : doc_is_container(new));
+    if (memchr(new->text.data, DOC_REFERENCE, new->text.size) == NULL) {
+        differ->cost_max = cost + CHANGES_BYTES_MIN + new->text.size / 4;
+    }
+    if (!is_comparable || !compare_bodies(differ, old, new)) {
+        differ->changes.size = noted;
+        differ->cost = cost;
+        note(differ, (struct doc_change){ DOC_CHANGE_SET, .value = *new });
+    }
+    differ->cost_max = cost_max;
+}
+
+static void report_all(struct slice changes, doc_change_fn *report, void *context)
+{
+    for (size_t at = 0; at < changes.size;) {
+        struct doc_change change;
+        memcpy(&change, changes.data + at, sizeof(change));
+        change.path.data = changes.data + at + sizeof(change);
+        at += sizeof(change) + change.path.size;
+        if (change.kind == DOC_CHANGE_EXTEND) {
+            change.value.text.data = changes.data + at;
+            at += change.value.text.size;
+        }
+        report(context, &change);
+    }
+}
+
+void doc_diff(struct doc *before, struct doc *after, doc_change_fn *report, void *context)
+{
+    struct doc_value old = doc_root(before);
+    struct doc_value new = doc_root(after);
+    struct doc copies[] = { *before, *after }; /* running out of steps is no failure of theirs */
+    struct differ differ = { &copies[0], &copies[1],
+                             .cost_max = CHANGES_BYTES_MIN + tree_bytes(&after->pages) };
+    bool is_found = after->packed.size > 0 || find_dirty(&differ);
+    if (is_found && !is_same(&differ, old.text, new.text)) {
+        buffer_append_byte(&differ.path, '$');
+        compare(&differ, &old, &new);
+    }
+    if (is_found && copies[0].error == NULL && copies[1].error == NULL) {
+        report_all(buffer_slice(&differ.changes), report, context);
+    } else {
+        report(context, &(struct doc_change){ DOC_CHANGE_SET, slice_from("$"), .value = new });
+    }
+    buffer_free(&differ.dirty);
+    buffer_free(&differ.path);
+    buffer_free(&differ.changes);
+}

@@ -1,0 +1,374 @@
+/*
+ * edit.c — see edit.h.
+ *
+ * Every edit is a splice in the text of one page.  They are sorted, so that each page is rewritten
+ * once, and outer pages first: the pages of a replaced value are gone before their turn comes.
+ */
+#include "document/edit.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "base/sort.h"
+#include "document/cut.h"
+#include "document/print.h"
+#include "document/scan.h"
+
+enum {
+    EDIT_STEPS = 16,
+    NAME_STEPS = 64,       /* to take a member out of the index */
+    RENUMBER_ID = 1 << 30, /* no edit needs as many ids again */
+};
+
+/* In the order in which they apply at the same offset. */
+enum edit_kind { EDIT_INSERT, EDIT_APPEND, EDIT_EXTEND, EDIT_REMOVE, EDIT_REPLACE };
+
+struct edit {
+    uint64_t page; /* its level, above its id */
+    uint32_t offset, size;
+    enum edit_kind kind;
+    struct slice text;
+};
+
+struct kept_text {
+    struct kept_text *next;
+    char bytes[];
+};
+
+static const struct slice no_text = { "", 0 };
+
+void doc_edits_free(struct doc_edits *edits)
+{
+    while (edits->kept != NULL) {
+        struct kept_text *next = edits->kept->next;
+        mem_free(edits->kept);
+        edits->kept = next;
+    }
+    buffer_free(&edits->list);
+    buffer_free(&edits->text);
+}
+
+static char *keep_room(struct doc_edits *edits, size_t size)
+{
+    struct kept_text *kept = mem_alloc(sizeof(*kept) + size);
+    kept->next = edits->kept;
+    edits->kept = kept;
+    return kept->bytes;
+}
+
+struct slice doc_edits_keep(struct doc_edits *edits, struct slice text)
+{
+    return text.size > 0
+               ? slice_make(memcpy(keep_room(edits, text.size), text.data, text.size), text.size)
+               : no_text;
+}
+
+/* ── collecting ──────────────────────────────────────────────────────────────────────────────── */
+
+/* `text` takes the place of the text of `old`. */
+static void add(struct doc_edits *edits, enum edit_kind kind, struct doc_value old,
+                struct slice text, uint32_t depth)
+{
+    struct edit edit = { (uint64_t)old.level << 32 | old.page, old.offset, (uint32_t)old.text.size,
+                         kind, text };
+    /* A request pays for one copy of a text with its own size, and for further ones with steps. */
+    uint64_t steps = EDIT_STEPS + (edits->list.size > 0 ? 8 * text.size / DOC_STEP_BYTES : 0);
+    edits->added_bytes += text.size + 1;
+    if (old.depth + depth > DOCUMENT_DEPTH_MAX) {
+        (void)doc_fail(edits->doc, doc_too_deep);
+    } else if (doc_spend(edits->doc, steps)) {
+        buffer_append(&edits->list, &edit, sizeof(edit));
+    }
+}
+
+/* The page as if it were a child of the paged value. */
+static struct doc_value page_as_child(const struct doc_value *value, const struct doc_row *page)
+{
+    return (struct doc_value){ .text = page->body,
+                               .page = page->id,
+                               .depth = (uint16_t)(value->depth + 1),
+                               .level = (uint16_t)(value->level + 1) };
+}
+
+/* The empty text at the end of a value's body. */
+static struct doc_value end_of(struct doc *doc, const struct doc_value *value)
+{
+    struct doc_value end = *value;
+    uint32_t head = doc_head_of(value->text);
+    struct doc_span span;
+    if (head != 0 && doc_page_at(doc, head, UINT32_MAX, &span)) {
+        end = page_as_child(value, &span.page);
+        end.offset = (uint32_t)span.page.body.size;
+    } else {
+        end.offset += (uint32_t)value->text.size - 1;
+    }
+    end.text = no_text;
+    end.depth = (uint16_t)(value->depth + doc_is_container(value));
+    return end;
+}
+
+void doc_replace(struct doc_edits *edits, const struct doc_value *value, struct slice text,
+                 uint32_t depth)
+{
+    add(edits, EDIT_REPLACE, *value, text, depth);
+}
+
+void doc_append(struct doc_edits *edits, const struct doc_value *container, struct slice children,
+                uint32_t depth)
+{
+    add(edits, EDIT_APPEND, end_of(edits->doc, container), children, depth);
+}
+
+void doc_add_member(struct doc_edits *edits, const struct doc_value *object, struct slice name,
+                    struct slice value, uint32_t depth)
+{
+    size_t size = name.size + 1 + value.size;
+    char *member = memcpy(keep_room(edits, size), name.data, name.size);
+    member[name.size] = ':';
+    memcpy(member + name.size + 1, value.data, value.size);
+    doc_append(edits, object, slice_make(member, size), depth);
+}
+
+void doc_insert_before(struct doc_edits *edits, const struct doc_value *element,
+                       struct slice elements, uint32_t depth)
+{
+    struct doc_value before = *element;
+    before.text = no_text;
+    add(edits, EDIT_INSERT, before, elements, depth);
+}
+
+void doc_extend(struct doc_edits *edits, const struct doc_value *string, struct slice body)
+{
+    add(edits, EDIT_EXTEND, end_of(edits->doc, string), body, 0);
+}
+
+void doc_remove(struct doc_edits *edits, const struct doc_value *child)
+{
+    ASSERT(child->depth > 0);
+    struct doc_value named = *child;
+    named.offset -= child->name_bytes;
+    named.text.size += child->name_bytes;
+    (void)doc_spend(edits->doc, child->name_bytes > 0 ? NAME_STEPS : 0);
+    add(edits, EDIT_REMOVE, named, no_text, 0);
+}
+
+void doc_remove_range(struct doc_edits *edits, const struct doc_value *array, uint32_t first,
+                      uint32_t end)
+{
+    struct doc *doc = edits->doc;
+    uint32_t head = doc_head_of(array->text);
+    struct doc_span span = { .count = end };
+    while (first < end && (head == 0 || doc_page_at(doc, head, first, &span))) {
+        uint32_t stop = span.first + span.count < end ? span.first + span.count : end;
+        struct doc_value range = page_as_child(array, &span.page);
+        struct doc_value last;
+        if (head == 0 || stop - first != span.count) {
+            if (!doc_element(doc, array, first, &range) ||
+                !doc_element(doc, array, stop - 1, &last)) {
+                return;
+            }
+            range.text.size = last.offset + last.text.size - range.offset;
+        }
+        add(edits, EDIT_REMOVE, range, no_text, 0);
+        first = stop;
+    }
+}
+
+/* ── merge patches ───────────────────────────────────────────────────────────────────────────── */
+
+static void append_without_nulls(struct doc *doc, const struct doc_value *patch,
+                                 struct buffer *out);
+
+static void append_member(struct doc *doc, const struct doc_value *member, struct buffer *out)
+{
+    if (doc_type_of(member) != DOC_NULL) {
+        buffer_append(out, ",", out->size > 0 && out->data[out->size - 1] != '{');
+        buffer_append(out, doc_name_of(member).data, member->name_bytes);
+        append_without_nulls(doc, member, out);
+    }
+}
+
+/* What a patch makes of a value that is no object. */
+static void append_without_nulls(struct doc *doc, const struct doc_value *patch, struct buffer *out)
+{
+    if (doc_type_of(patch) != DOC_OBJECT) {
+        buffer_append_slice(out, patch->text);
+        return;
+    }
+    struct doc_cursor members = doc_children(doc, patch, 0);
+    buffer_append_byte(out, '{');
+    for (struct doc_value member; doc_next(&members, &member);) {
+        append_member(doc, &member, out);
+    }
+    buffer_append_byte(out, '}');
+}
+
+static void merge(struct doc_edits *edits, const struct doc_value *target,
+                  const struct doc_value *patch)
+{
+    CLEANUP(buffer_free) struct buffer text = { 0 };
+    struct doc *doc = edits->doc;
+    if (doc_type_of(patch) != DOC_OBJECT || doc_type_of(target) != DOC_OBJECT) {
+        append_without_nulls(doc, patch, &text);
+        doc_replace(edits, target, doc_edits_keep(edits, buffer_slice(&text)), 0);
+        return;
+    }
+    struct doc_cursor members = doc_children(doc, patch, 0);
+    for (struct doc_value member, old; doc_next(&members, &member);) {
+        if (!doc_member(doc, target, doc_name_of(&member), &old)) {
+            append_member(doc, &member, &text);
+        } else if (doc_type_of(&member) == DOC_NULL) {
+            doc_remove(edits, &old);
+        } else {
+            merge(edits, &old, &member);
+        }
+    }
+    if (text.size > 0) {
+        doc_append(edits, target, doc_edits_keep(edits, buffer_slice(&text)), 0);
+    }
+}
+
+void doc_merge(struct doc_edits *edits, const struct doc_value *target, struct slice patch,
+               uint32_t depth)
+{
+    struct doc_value value = doc_literal(patch);
+    if (target->depth + depth > DOCUMENT_DEPTH_MAX) {
+        (void)doc_fail(edits->doc, doc_too_deep);
+    } else if (edits->doc->error == NULL) {
+        merge(edits, target, &value);
+    }
+}
+
+/* ── applying ────────────────────────────────────────────────────────────────────────────────── */
+
+static int compare_edits(const void *one, const void *other, void *context)
+{
+    const struct edit *a = one;
+    const struct edit *b = other;
+    (void)context;
+    if (a->page != b->page) {
+        return a->page < b->page ? -1 : 1;
+    }
+    return a->offset != b->offset ? (a->offset < b->offset ? -1 : 1) : (int)a->kind - (int)b->kind;
+}
+
+/* Sorts them, drops repetitions, and returns how many are left. */
+static size_t put_in_order(struct doc *doc, struct edit *list, size_t count)
+{
+    if (count > 1) {
+        sort_first(list, count, sizeof(*list), count, compare_edits, NULL);
+    }
+    size_t kept = 1;
+    for (size_t i = 1; i < count; i++) {
+        if (compare_edits(&list[kept - 1], &list[i], NULL) != 0) {
+            list[kept++] = list[i];
+        } else if (!slice_equal(list[kept - 1].text, list[i].text)) {
+            (void)doc_fail(doc, "nested matches would change the same value in different ways");
+        }
+    }
+    return kept;
+}
+
+/* Writes the edited body to edits->text, and the references that it has lost to `dropped`. */
+static void splice(struct doc_edits *edits, struct slice body, const struct edit *list,
+                   size_t count, struct buffer *dropped)
+{
+    struct buffer *out = &edits->text;
+    size_t at = 0;
+    out->size = 0;
+    (void)buffer_reserve(out, body.size + list->text.size + 1);
+    for (const struct edit *edit = list; edit < list + count; edit++) {
+        if (edit->offset < at || (size_t)edit->offset + edit->size > body.size) {
+            continue;
+        }
+        buffer_append(out, body.data + at, edit->offset - at);
+        at = edit->offset + edit->size;
+        char last = out->size > 0 ? out->data[out->size - 1] : '[';
+        if (edit->kind == EDIT_REMOVE) {
+            out->size -= last == ',';
+            at += last != ',' && at < body.size && body.data[at] == ',';
+        }
+        buffer_append(out, ",", edit->kind == EDIT_APPEND && last != '[' && last != '{');
+        buffer_append_slice(out, edit->text);
+        buffer_append(out, ",", edit->kind == EDIT_INSERT);
+        struct slice old = { body.data + edit->offset, edit->size };
+        for (uint32_t head; (head = doc_take_reference(&old)) != 0;) {
+            doc_append_reference(dropped, head);
+        }
+        edits->applied++;
+    }
+    buffer_append(out, body.data + at, body.size - at);
+}
+
+static void apply_to_packed(struct doc_edits *edits, const struct edit *list, size_t count)
+{
+    CLEANUP(buffer_free) struct buffer dropped = { 0 };
+    splice(edits, edits->doc->packed, list, count, &dropped);
+    if (edits->text.size > DOCUMENT_BYTES_MAX) {
+        (void)doc_fail(edits->doc, doc_too_large);
+    } else {
+        doc_set(edits->doc, buffer_slice(&edits->text));
+    }
+}
+
+static void rewrite_pages(struct doc_edits *edits, struct doc_writer *writer,
+                          const struct edit *list, size_t count)
+{
+    CLEANUP(buffer_free) struct buffer dropped = { 0 };
+    for (size_t first = 0, end = 0; first < count; first = end) {
+        uint32_t id = (uint32_t)list[first].page;
+        bool keeps_children = true;
+        struct doc_row page;
+        for (; end < count && list[end].page == list[first].page; end++) {
+            keeps_children &= list[end].kind == EDIT_REPLACE;
+        }
+        if ((first == 0 || doc_row_exists(edits->doc, id)) && doc_row_get(edits->doc, id, &page)) {
+            dropped.size = 0;
+            splice(edits, page.body, list + first, end - first, &dropped);
+            doc_page_store(writer, &page, buffer_slice(&edits->text), keeps_children);
+            doc_pages_drop(writer, buffer_slice(&dropped));
+        }
+    }
+}
+
+/* The new size is known only afterwards, so near the limit the old trees are kept to go back to. */
+static void apply_to_pages(struct doc_edits *edits, const struct edit *list, size_t count)
+{
+    struct doc *doc = edits->doc;
+    struct doc_writer writer = doc_writer_begin(doc);
+    struct doc old = *doc;
+    bool may_overflow = writer.header.text_bytes + edits->added_bytes > DOCUMENT_BYTES_MAX;
+    if (may_overflow) {
+        old.pages = tree_share(&doc->pages);
+        old.names = tree_share(&doc->names);
+    }
+    rewrite_pages(edits, &writer, list, count);
+    doc_writer_end(&writer);
+    if (may_overflow && writer.header.text_bytes > DOCUMENT_BYTES_MAX) {
+        doc_free(doc);
+        *doc = old;
+        (void)doc_fail(doc, doc_too_large);
+    } else if (may_overflow) {
+        doc_free(&old);
+    }
+    if (writer.header.next_id >= RENUMBER_ID && doc->error == NULL) {
+        edits->text.size = 0;
+        doc_print(doc, doc_root(doc).text, &edits->text);
+        doc_set_paged(doc, buffer_slice(&edits->text));
+    }
+}
+
+bool doc_edits_apply(struct doc_edits *edits)
+{
+    struct doc *doc = edits->doc;
+    struct edit *list = (struct edit *)edits->list.data;
+    size_t count = doc->error == NULL ? edits->list.size / sizeof(*list) : 0;
+    count = count > 0 ? put_in_order(doc, list, count) : 0;
+    if (count == 0 || doc->error != NULL) {
+        return doc->error == NULL;
+    }
+    int64_t steps_left = doc->steps_left;
+    doc->steps_left = INT64_MAX; /* the edits are paid for, and must not stop halfway */
+    (doc->packed.size > 0 ? apply_to_packed : apply_to_pages)(edits, list, count);
+    doc->steps_left = doc->error == NULL ? steps_left : -1;
+    return doc->error == NULL;
+}

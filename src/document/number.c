@@ -1,0 +1,343 @@
+/*
+ * number.c — see number.h.
+ *
+ * The C library takes microseconds to read and print a double, and a vector has thousands of them.
+ * So common numbers go from text to canonical text in integers, and the library gets the rest.
+ */
+#include "document/number.h"
+
+#include "base/text.h"
+
+#include <float.h>
+#include <math.h>
+
+typedef unsigned __int128 wide;
+
+enum {
+    SAFE_EXPONENT_MAX = 290, /* neither overflow nor subnormals are near */
+    FIVES_MAX = 27,          /* 5^27 has 63 bits */
+    EXPONENT_MAX = 1 << 30,  /* larger than any text, so a clamped exponent gives the same double */
+};
+static const uint64_t SAFE_DIGITS_END = UINT64_C(1000000000000000); /* a double keeps 15 digits */
+static const uint64_t KEPT_DIGITS_END = UINT64_C(1000000000000000000);
+
+/* digits * 10^exponent */
+struct decimal {
+    uint64_t digits; /* the first 19 */
+    int64_t exponent;
+    bool is_negative;
+    bool is_truncated; /* a later digit was not 0 */
+    bool is_integer;   /* by its syntax */
+};
+
+/* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
+
+static bool is_digit_at(const char *at, const char *end)
+{
+    return at < end && *at >= '0' && *at <= '9';
+}
+
+static bool take(const char **at, const char *end, char byte)
+{
+    bool is_there = *at < end && **at == byte;
+    *at += is_there;
+    return is_there;
+}
+
+static bool take_digits(const char **from, const char *end, bool is_fraction, struct decimal *out)
+{
+    struct decimal decimal = *out;
+    const char *at = *from;
+    for (; is_digit_at(at, end); at++) {
+        if (decimal.digits < KEPT_DIGITS_END) {
+            decimal.digits = decimal.digits * 10 + (uint64_t)(*at - '0');
+            decimal.exponent -= is_fraction;
+        } else {
+            decimal.is_truncated |= *at != '0';
+            decimal.exponent += !is_fraction;
+        }
+    }
+    bool has_any = at > *from;
+    *from = at;
+    *out = decimal;
+    return has_any;
+}
+
+static bool take_decimal(const char **at, const char *end, struct decimal *out)
+{
+    *out = (struct decimal){ .is_negative = take(at, end, '-') };
+    if (take(at, end, '0') ? is_digit_at(*at, end) : !take_digits(at, end, false, out)) {
+        return false;
+    }
+    const char *integer_end = *at;
+    if (take(at, end, '.') && !take_digits(at, end, /* is_fraction= */ true, out)) {
+        return false;
+    }
+    if (take(at, end, 'e') || take(at, end, 'E')) {
+        struct decimal power = { .is_negative = !take(at, end, '+') && take(at, end, '-') };
+        if (!take_digits(at, end, /* is_fraction= */ false, &power)) {
+            return false;
+        }
+        int64_t size = power.digits < EXPONENT_MAX ? (int64_t)power.digits : EXPONENT_MAX;
+        out->exponent += power.is_negative ? -size : size;
+    }
+    out->is_integer = *at == integer_end;
+    return true;
+}
+
+static struct decimal decimal_of(struct slice text)
+{
+    struct decimal decimal;
+    (void)take_decimal(&text.data, text.data + text.size, &decimal);
+    return decimal;
+}
+
+/* ── the shortest digits ─────────────────────────────────────────────────────────────────────── */
+
+/* To the nearest, and ties to even. */
+static uint64_t divide_rounded(wide dividend, wide divisor)
+{
+    uint64_t quotient = (uint64_t)(dividend / divisor);
+    wide twice_rest = 2 * (dividend - quotient * divisor);
+    return quotient + (twice_rest > divisor || (twice_rest == divisor && quotient % 2 == 1));
+}
+
+/* Makes them the digits of the nearest double.  False: that takes more than 128 bits.
+ *
+ * The value is digits / 5^k / 2^k, and the power of two does not affect rounding.  In units of the
+ * last digit, the double is mantissa * 5^k / 2^shift, and everything within half a mantissa's step
+ * reads back as it.  Digits are dropped while that interval holds a multiple of ten. */
+static bool shorten(struct decimal *decimal)
+{
+    if (decimal->is_truncated || decimal->exponent > SAFE_EXPONENT_MAX ||
+        decimal->exponent < -SAFE_EXPONENT_MAX) {
+        return false;
+    }
+    if (decimal->digits < SAFE_DIGITS_END || decimal->exponent > 0 ||
+        decimal->exponent < -FIVES_MAX) {
+        return decimal->digits < SAFE_DIGITS_END;
+    }
+    uint64_t fives = 1;
+    for (int64_t i = decimal->exponent; i < 0; i++) {
+        fives *= 5;
+    }
+    int shift = DBL_MANT_DIG + __builtin_clzll(decimal->digits) - __builtin_clzll(fives);
+    if (shift < 1) {
+        return false;
+    }
+    shift -= (wide)decimal->digits << shift >= (wide)fives << DBL_MANT_DIG;
+    uint64_t mantissa = divide_rounded((wide)decimal->digits << shift, fives);
+    if ((mantissa & (mantissa - 1)) == 0) {
+        return false; /* the step below a power of two is half as wide */
+    }
+    /* Both products are odd, so neither end of the interval is an integer. */
+    uint64_t low = (uint64_t)((wide)(2 * mantissa - 1) * fives >> (shift + 1)) + 1;
+    uint64_t high = (uint64_t)((wide)(2 * mantissa + 1) * fives >> (shift + 1));
+    wide unit = (wide)1 << shift;
+    for (; (low + 9) / 10 <= high / 10; decimal->exponent++) {
+        low = (low + 9) / 10;
+        high /= 10;
+        unit *= 10;
+    }
+    decimal->digits = divide_rounded((wide)mantissa * fives, unit);
+    return true;
+}
+
+/* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
+
+static void append(struct doc_number *out, const char *bytes, int64_t size)
+{
+    memcpy(out->text + out->size, bytes, (size_t)size);
+    out->size = (uint8_t)(out->size + size);
+}
+
+static void lay_out(struct decimal decimal, struct doc_number *out)
+{
+    char digits[TEXT_I64_BYTES_MAX];
+    int64_t count = (int64_t)text_from_u64(decimal.digits, digits);
+    int64_t point = decimal.digits == 0 ? 1 : count + decimal.exponent; /* digits before it */
+    while (count > 1 && digits[count - 1] == '0') {
+        count--;
+    }
+    out->text[0] = '-';
+    out->size = decimal.is_negative;
+    if (point > 16 || point < -4) {
+        append(out, digits, 1);
+        append(out, ".", count > 1);
+        append(out, digits + 1, count - 1);
+        append(out, "e", 1);
+        append(out, digits, (int64_t)text_from_i64(point - 1, digits));
+    } else if (point <= 0) {
+        append(out, "0.0000", 2 - point);
+        append(out, digits, count);
+    } else if (point < count) {
+        append(out, digits, point);
+        append(out, ".", 1);
+        append(out, digits + point, count - point);
+    } else {
+        append(out, digits, count);
+        append(out, "0000000000000000", point - count);
+        append(out, ".0", 2);
+    }
+}
+
+bool doc_number_of_double(double value, struct doc_number *out)
+{
+    char text[TEXT_DOUBLE_BYTES_MAX];
+    if (!isfinite(value)) {
+        return false;
+    }
+    lay_out(decimal_of(slice_make(text, text_from_double(value, text))), out);
+    return true;
+}
+
+const char *doc_number_take(const char **at, const char *end, struct doc_number *out)
+{
+    const char *begin = *at;
+    struct decimal decimal;
+    if (!take_decimal(at, end, &decimal)) {
+        return "invalid number";
+    }
+    struct slice text = { begin, (size_t)(*at - begin) };
+    int64_t negative = 0;
+    uint64_t positive = 0;
+    double value = 0;
+    if (decimal.is_integer && (text_to_u64(text, &positive) || text_to_i64(text, &negative))) {
+        out->size = 0;
+        append(out, text.data, (int64_t)text.size);
+    } else if (shorten(&decimal)) {
+        lay_out(decimal, out);
+    } else if (!text_to_double_loose(text, &value) || !doc_number_of_double(value, out)) {
+        *at -= 1;
+        return "number out of range";
+    }
+    return NULL;
+}
+
+/* ── comparing ───────────────────────────────────────────────────────────────────────────────── */
+
+bool doc_is_integer(struct slice number)
+{
+    return decimal_of(number).is_integer;
+}
+
+double doc_number_value(struct slice number)
+{
+    double value = 0;
+    return text_to_double(number, &value) ? value : 0;
+}
+
+static int sign_of(const struct decimal *decimal)
+{
+    return decimal->digits == 0 ? 0 : decimal->is_negative ? -1 : 1;
+}
+
+/* Shortest digits are in the order of their doubles, so the texts are compared as decimals. */
+int doc_number_compare(struct slice one, struct slice other)
+{
+    struct decimal a = decimal_of(one);
+    struct decimal b = decimal_of(other);
+    int sign = sign_of(&a);
+    if (sign != sign_of(&b) || sign == 0) {
+        return sign - sign_of(&b);
+    }
+    if (a.is_integer && b.is_integer && one.size == other.size) {
+        int order = memcmp(one.data, other.data, one.size);
+        return sign * ((order > 0) - (order < 0));
+    }
+    for (; a.exponent > b.exponent && a.digits < KEPT_DIGITS_END; a.exponent--) {
+        a.digits *= 10;
+    }
+    for (; b.exponent > a.exponent && b.digits < KEPT_DIGITS_END; b.exponent--) {
+        b.digits *= 10;
+    }
+    if (a.exponent != b.exponent) {
+        return a.exponent > b.exponent ? sign : -sign;
+    }
+    return sign * ((a.digits > b.digits) - (a.digits < b.digits));
+}
+
+/* ── computing ───────────────────────────────────────────────────────────────────────────────── */
+
+#if LDBL_MANT_DIG == 113
+typedef long double quad;
+#else
+typedef __float128 quad;
+#endif
+
+/* For x from 1/2 to 2, by the series of artanh. */
+static quad logarithm_near_one(quad x)
+{
+    quad z = (x - 1) / (x + 1);
+    quad sum = 0;
+    for (int n = 61; n > 0; n -= 2) {
+        sum = sum * z * z + (quad)2 / n;
+    }
+    return sum * z;
+}
+
+static quad exponential(quad x)
+{
+    enum { HALVINGS = 16, BEYOND_DOUBLES = 800 };
+    x = x > BEYOND_DOUBLES ? BEYOND_DOUBLES : x < -BEYOND_DOUBLES ? -BEYOND_DOUBLES : x;
+    quad result = 1;
+    for (int n = 14; n > 0; n--) {
+        result = 1 + result * x / (n << HALVINGS);
+    }
+    for (int i = 0; i < HALVINGS; i++) {
+        result *= result;
+    }
+    return result;
+}
+
+/* The last bit of libm's pow differs between versions; quadruple precision is the same in all. */
+static double power(double base, double exponent)
+{
+    if (base == 0 || exponent == 0) {
+        return exponent == 0 ? 1 : exponent > 0 ? 0 : (double)INFINITY;
+    }
+    bool is_huge = exponent >= 0x1p53 || exponent <= -0x1p53;
+    int64_t whole = is_huge ? 0 : (int64_t)exponent;
+    if (base < 0 && !is_huge && (double)whole != exponent) {
+        return (double)NAN;
+    }
+    double scaled = base < 0 ? -base : base;
+    int twos = 0;
+    while (scaled > 1.5 || scaled < 0.75) {
+        twos += scaled > 1 ? 1 : -1;
+        scaled *= scaled > 1 ? 0.5 : 2;
+    }
+    quad logarithm = logarithm_near_one(scaled) + twos * logarithm_near_one(2);
+    double result = (double)exponential(logarithm * exponent);
+    return base < 0 && whole % 2 != 0 ? -result : result;
+}
+
+static bool power_overflows(int64_t base, int64_t exponent, int64_t *out)
+{
+    for (*out = 1; exponent > 0; exponent /= 2) {
+        if ((exponent % 2 == 1 && __builtin_mul_overflow(*out, base, out)) ||
+            (exponent > 1 && __builtin_mul_overflow(base, base, &base))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+const char *doc_number_compute(enum doc_operation operation, struct slice left, struct slice right,
+                               struct doc_number *out)
+{
+    int64_t a = 0;
+    int64_t b = 0;
+    if (text_to_i64(left, &a) && text_to_i64(right, &b) && (operation != DOC_POWER || b >= 0)) {
+        int64_t result = 0;
+        bool overflows = operation == DOC_ADD        ? __builtin_add_overflow(a, b, &result)
+                         : operation == DOC_MULTIPLY ? __builtin_mul_overflow(a, b, &result)
+                                                     : power_overflows(a, b, &result);
+        out->size = (uint8_t)text_from_i64(result, out->text);
+        return overflows ? "numeric overflow" : NULL;
+    }
+    double x = doc_number_value(left);
+    double y = doc_number_value(right);
+    double result = operation == DOC_ADD ? x + y : operation == DOC_MULTIPLY ? x * y : power(x, y);
+    return doc_number_of_double(result, out) ? NULL : "result is not a number";
+}

@@ -1,0 +1,376 @@
+/*
+ * select.c — evaluates a path (path.h), depth first, so that no lists of nodes are kept.
+ *
+ * The functions that select return whether to go on.
+ */
+#include "document/path_nodes.h"
+
+#include "base/text.h"
+#include "document/number.h"
+#include "document/regex.h"
+
+enum {
+    MATCH_STEPS = 4,
+    COMPARISON_STEPS = 2,
+    FRAMES_MAX = 4 * DOCUMENT_DEPTH_MAX, /* each `$` in a filter descends anew on the same stack */
+    PATTERNS_KEPT = 8,
+    REVERSED_MAX = 64, /* elements of a backward slice that are read together */
+};
+
+struct pattern {
+    const char *source; /* where its string lies, in the path or the document */
+    struct doc_regex regex;
+};
+
+struct evaluation {
+    struct doc *doc;
+    const struct doc_path *path;
+    struct doc_value root;
+    uint32_t frames;
+    struct buffer strings[2];
+    struct buffer patterns; /* struct pattern */
+};
+
+struct query {
+    struct evaluation *evaluation;
+    doc_match_fn *report;
+    void *context;
+    uint32_t end; /* the segment before which it ends; 0: none */
+};
+
+/* A value in a filter.  Its text is empty if there is none. */
+struct operand {
+    struct doc_value value;
+    char digits[TEXT_I64_BYTES_MAX];
+};
+
+struct tally {
+    uint32_t count, count_max;
+    struct doc_value last;
+};
+
+static bool follow(const struct query *query, uint32_t segment, const struct doc_value *value);
+
+/* ── filters ─────────────────────────────────────────────────────────────────────────────────── */
+
+static bool tally_add(void *context, const struct doc_value *match)
+{
+    struct tally *tally = context;
+    tally->last = *match;
+    return ++tally->count < tally->count_max;
+}
+
+static struct tally run_query(struct evaluation *evaluation, const struct path_node *node,
+                              const struct doc_value *current, uint32_t count_max)
+{
+    struct tally tally = { .count_max = count_max };
+    (void)follow(&(struct query){ evaluation, tally_add, &tally, 0 }, node->child,
+                 node->kind == PATH_ABSOLUTE ? &evaluation->root : current);
+    return tally;
+}
+
+static bool has_type(const struct doc_value *value, enum doc_type type)
+{
+    return value->text.size > 0 && doc_type_of(value) == type;
+}
+
+static void set_number(struct operand *operand, uint64_t number)
+{
+    operand->value =
+        doc_literal(slice_make(operand->digits, text_from_u64(number, operand->digits)));
+}
+
+static void replace_by_length(struct evaluation *evaluation, struct operand *operand)
+{
+    const struct doc_value *value = &operand->value;
+    if (has_type(value, DOC_STRING)) {
+        struct slice bytes = doc_string(evaluation->doc, value, &evaluation->strings[0]);
+        uint64_t characters = 0;
+        for (size_t i = 0; i < bytes.size; i++) {
+            characters += (bytes.data[i] & 0xc0) != 0x80;
+        }
+        set_number(operand, characters);
+    } else if (value->text.size > 0 && doc_is_container(value)) {
+        set_number(operand, doc_length(evaluation->doc, value));
+    } else {
+        operand->value.text.size = 0;
+    }
+}
+
+static void evaluate(struct evaluation *evaluation, uint32_t term, const struct doc_value *current,
+                     struct operand *out)
+{
+    const struct doc_path *path = evaluation->path;
+    const struct path_node *node = path_node(path, term);
+    if (node->kind == PATH_LITERAL) {
+        out->value = doc_literal(path_text(path, node));
+    } else if (node->kind == PATH_COUNT) {
+        set_number(out,
+                   run_query(evaluation, path_node(path, node->child), current, UINT32_MAX).count);
+    } else if (node->kind == PATH_VALUE) {
+        evaluate(evaluation, node->child, current, out);
+    } else if (node->kind == PATH_LENGTH) {
+        evaluate(evaluation, node->child, current, out);
+        replace_by_length(evaluation, out);
+        (void)doc_spend(evaluation->doc, 1);
+    } else {
+        struct tally tally = run_query(evaluation, node, current, 2);
+        out->value = tally.count == 1 ? tally.last : (struct doc_value){ 0 };
+    }
+}
+
+static unsigned relation_of(struct evaluation *evaluation, const struct doc_value *left,
+                            const struct doc_value *right)
+{
+    struct doc *doc = evaluation->doc;
+    int order = 0;
+    if (has_type(left, DOC_NUMBER) && has_type(right, DOC_NUMBER)) {
+        order = doc_number_compare(left->text, right->text);
+    } else if (has_type(left, DOC_STRING) && has_type(right, DOC_STRING)) {
+        struct slice a = doc_string(doc, left, &evaluation->strings[0]);
+        struct slice b = doc_string(doc, right, &evaluation->strings[1]);
+        order = memcmp(a.data, b.data, a.size < b.size ? a.size : b.size);
+        order = order != 0 ? order : (a.size > b.size) - (a.size < b.size);
+    } else if (left->text.size == 0 || right->text.size == 0
+                   ? left->text.size != right->text.size
+                   : !doc_equal(doc, left, right, /* is_strict= */ false)) {
+        return PATH_UNORDERED;
+    }
+    return order < 0 ? PATH_LESS : order > 0 ? PATH_GREATER : PATH_EQUAL;
+}
+
+static void patterns_trim(struct buffer *patterns, size_t count)
+{
+    while (patterns->size > count * sizeof(struct pattern)) {
+        patterns->size -= sizeof(struct pattern);
+        doc_regex_free(&((struct pattern *)(patterns->data + patterns->size))->regex);
+    }
+}
+
+static struct doc_regex *regex_of(struct evaluation *evaluation, const struct doc_value *string)
+{
+    struct buffer *patterns = &evaluation->patterns;
+    for (size_t at = 0; at < patterns->size; at += sizeof(struct pattern)) {
+        struct pattern *kept = (struct pattern *)(patterns->data + at);
+        if (kept->source == string->text.data) {
+            return &kept->regex;
+        }
+    }
+    patterns_trim(patterns, PATTERNS_KEPT - 1);
+    struct pattern *pattern = (struct pattern *)buffer_reserve(patterns, sizeof(*pattern));
+    struct slice text = doc_string(evaluation->doc, string, &evaluation->strings[1]);
+    *pattern = (struct pattern){ string->text.data, doc_regex_compile(evaluation->doc, text) };
+    patterns->size += sizeof(*pattern);
+    return &pattern->regex;
+}
+
+static bool is_in(struct doc *doc, const struct doc_value *value, const struct doc_value *array)
+{
+    if (value->text.size == 0 || !has_type(array, DOC_ARRAY)) {
+        return false;
+    }
+    struct doc_cursor elements = doc_children(doc, array, 0);
+    for (struct doc_value element; doc_next(&elements, &element);) {
+        if (doc_equal(doc, &element, value, /* is_strict= */ false)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool test_values(struct evaluation *evaluation, const struct path_node *node,
+                        const struct doc_value *current)
+{
+    struct doc *doc = evaluation->doc;
+    struct operand left;
+    struct operand right;
+    evaluate(evaluation, node->child, current, &left);
+    evaluate(evaluation, path_node(evaluation->path, node->child)->next, current, &right);
+    if (node->kind == PATH_COMPARE) {
+        return (relation_of(evaluation, &left.value, &right.value) & node->relations) != 0;
+    }
+    if (node->kind == PATH_IN || node->kind == PATH_NOT_IN) {
+        return is_in(doc, &left.value, &right.value) == (node->kind == PATH_IN);
+    }
+    if (!has_type(&left.value, DOC_STRING) || !has_type(&right.value, DOC_STRING)) {
+        return false;
+    }
+    struct doc_regex *regex = regex_of(evaluation, &right.value);
+    return doc_regex_match(doc, regex, doc_string(doc, &left.value, &evaluation->strings[0]),
+                           /* is_whole= */ node->kind == PATH_MATCH);
+}
+
+static bool holds(struct evaluation *evaluation, uint32_t test, const struct doc_value *current)
+{
+    const struct path_node *node = path_node(evaluation->path, test);
+    if (!doc_spend(evaluation->doc, COMPARISON_STEPS)) {
+        return false;
+    }
+    if (node->kind == PATH_RELATIVE || node->kind == PATH_ABSOLUTE) {
+        return run_query(evaluation, node, current, 1).count > 0;
+    }
+    if (node->kind == PATH_NOT) {
+        return !holds(evaluation, node->child, current);
+    }
+    if (node->kind != PATH_OR && node->kind != PATH_AND) {
+        return test_values(evaluation, node, current);
+    }
+    bool decisive = node->kind == PATH_OR;
+    for (uint32_t at = node->child; at != 0; at = path_node(evaluation->path, at)->next) {
+        if (holds(evaluation, at, current) == decisive) {
+            return decisive;
+        }
+    }
+    return !decisive;
+}
+
+/* ── selectors: `next` is the segment that their matches go on to ────────────────────────────── */
+
+/* A bound of a slice as an index from `lowest` to lowest + length. */
+static int64_t bound_of(int64_t bound, int64_t omitted, int64_t lowest, int64_t length)
+{
+    bound = bound == PATH_OMITTED ? omitted : bound < 0 ? bound + length : bound;
+    return bound < lowest ? lowest : bound > lowest + length ? lowest + length : bound;
+}
+
+/* The element of an index that the cursor has not passed. */
+static bool move_to(struct doc_cursor *cursor, const struct doc_value *array, int64_t index,
+                    struct doc_value *out)
+{
+    if (cursor->head != 0 && index - cursor->index > REVERSED_MAX) {
+        *cursor = doc_children(cursor->doc, array, (uint32_t)index);
+    }
+    while (doc_next(cursor, out)) {
+        if (cursor->index > index) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Text can only be read forwards, so the elements are gathered in batches. */
+static bool select_backwards(const struct query *query, const struct path_node *slice,
+                             uint32_t next, const struct doc_value *array)
+{
+    CLEANUP(buffer_free) struct buffer room = { 0 };
+    struct doc_value *batch = (void *)buffer_reserve(&room, REVERSED_MAX * sizeof(*batch));
+    struct doc *doc = query->evaluation->doc;
+    int64_t length = doc_length(doc, array);
+    int64_t end = bound_of(slice->end, -1, -1, length);
+    for (int64_t index = bound_of(slice->start, length, -1, length); index > end;) {
+        int64_t count = (index - end - 1) / -slice->step + 1;
+        count = count < REVERSED_MAX ? count : REVERSED_MAX;
+        struct doc_cursor cursor =
+            doc_children(doc, array, (uint32_t)(index + (count - 1) * slice->step));
+        for (int64_t i = count - 1; i >= 0; i--) {
+            if (!move_to(&cursor, array, index + i * slice->step, &batch[i])) {
+                return false;
+            }
+        }
+        for (int64_t i = 0; i < count; i++, index += slice->step) {
+            if (!follow(query, next, &batch[i])) {
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
+static bool select_forwards(const struct query *query, const struct path_node *slice, uint32_t next,
+                            const struct doc_value *array)
+{
+    int64_t length = doc_length(query->evaluation->doc, array);
+    int64_t index = bound_of(slice->start, 0, 0, length);
+    int64_t end = slice->step > 0 ? bound_of(slice->end, length, 0, length) : 0;
+    struct doc_cursor cursor = doc_children(query->evaluation->doc, array, (uint32_t)index);
+    for (struct doc_value element; index < end; index += slice->step) {
+        if (!move_to(&cursor, array, index, &element) || !follow(query, next, &element)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* `test` 0: all of them. */
+static bool select_children(const struct query *query, uint32_t test, uint32_t next,
+                            const struct doc_value *container)
+{
+    struct doc_cursor children = doc_children(query->evaluation->doc, container, 0);
+    for (struct doc_value child; doc_next(&children, &child);) {
+        if ((test == 0 || holds(query->evaluation, test, &child)) && !follow(query, next, &child)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool select_by(const struct query *query, const struct path_node *selector, uint32_t next,
+                      const struct doc_value *container)
+{
+    struct doc *doc = query->evaluation->doc;
+    struct doc_value child;
+    if (selector->kind == PATH_WILDCARD || selector->kind == PATH_FILTER) {
+        return select_children(query, selector->child, next, container);
+    }
+    if ((selector->kind == PATH_NAME) != (doc_type_of(container) == DOC_OBJECT)) {
+        return true;
+    }
+    if (selector->kind == PATH_NAME) {
+        return !doc_member(doc, container, path_text(query->evaluation->path, selector), &child) ||
+               follow(query, next, &child);
+    }
+    if (selector->kind == PATH_SLICE) {
+        return (selector->step < 0 ? select_backwards : select_forwards)(query, selector, next,
+                                                                         container);
+    }
+    int64_t index = selector->start + (selector->start < 0 ? doc_length(doc, container) : 0);
+    return index < 0 || index > UINT32_MAX ||
+           !doc_element(doc, container, (uint32_t)index, &child) || follow(query, next, &child);
+}
+
+/* Applies this segment and those after it. */
+static bool follow(const struct query *query, uint32_t segment, const struct doc_value *value)
+{
+    struct evaluation *evaluation = query->evaluation;
+    struct doc *doc = evaluation->doc;
+    if (segment == query->end) {
+        return doc_spend(doc, MATCH_STEPS) && query->report(query->context, value);
+    }
+    if (!doc_is_container(value)) {
+        return true;
+    }
+    const struct path_node *node = path_node(evaluation->path, segment);
+    bool goes_on = ++evaluation->frames <= FRAMES_MAX || doc_fail(doc, doc_too_costly);
+    for (uint32_t at = node->child; goes_on && at != 0;) {
+        const struct path_node *selector = path_node(evaluation->path, at);
+        goes_on = doc_spend(doc, 1) && select_by(query, selector, node->next, value);
+        at = selector->next;
+    }
+    if (goes_on && node->kind == PATH_DESCENDANTS) {
+        goes_on = select_children(query, 0, segment, value);
+    }
+    evaluation->frames--;
+    return goes_on;
+}
+
+void doc_select(struct doc *doc, const struct doc_path *path, doc_match_fn *report, void *context)
+{
+    struct evaluation evaluation = { doc, path, .root = doc_root(doc) };
+    (void)follow(&(struct query){ &evaluation, report, context, 0 }, path->first, &evaluation.root);
+    if (!path->is_singular) {
+        patterns_trim(&evaluation.patterns, 0);
+        buffer_free(&evaluation.patterns);
+        buffer_free(&evaluation.strings[0]);
+        buffer_free(&evaluation.strings[1]);
+    }
+}
+
+bool doc_select_parent(struct doc *doc, const struct doc_path *path, struct doc_value *out)
+{
+    struct evaluation evaluation = { doc, path, .root = doc_root(doc) };
+    struct tally tally = { .count_max = 1 };
+    (void)follow(&(struct query){ &evaluation, tally_add, &tally, path->last }, path->first,
+                 &evaluation.root);
+    *out = tally.last;
+    return tally.count > 0;
+}
