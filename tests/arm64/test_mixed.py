@@ -20,10 +20,13 @@ WRITES = [("INCRBYFLOAT", "f", "0.1"), ("INCRBYFLOAT", "f", "1e17"), ("ZADD", "z
           ("GEOADD", "g", "15.087269", "37.502669", "Catania"), ("SPOP", "s"),
           ("BITFIELD", "b", "SET", "i8", 0, -100, "INCRBY", "i64", 3, -(1 << 62)),
           ("XADD", "x", "1-1", "ä", "ö"), ("SET", "long", "ü" * 100000),
+          ("JSON.SET", "j", "$", '{"é":[0.30000000000000004,2,1e300]}'),
+          ("JSON.NUMPOWBY", "j", "$.é[*]", 0.3),
           ("BF.INSERT", "bf", "CAPACITY", 3, "ERROR", 0.25, "ITEMS", "é", *range(99))]
 READS = [("GET", "f"), ("ZRANGE", "z", 0, -1, "WITHSCORES"), ("SMEMBERS", "s"), ("PFCOUNT", "h"),
          ("GEODIST", "g", "Palermo", "Catania"), ("GEOPOS", "g", "Palermo"), ("GET", "long"),
-         ("BITFIELD_RO", "b", "GET", "i64", 3), ("XRANGE", "x", "-", "+"), ("BF.DEBUG", "bf")]
+         ("BITFIELD_RO", "b", "GET", "i64", 3), ("XRANGE", "x", "-", "+"), ("BF.DEBUG", "bf"),
+         ("JSON.GET", "j")]
 
 
 class Node(cluster.Node):

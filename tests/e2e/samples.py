@@ -5,6 +5,7 @@ or on chance, and none may be an error.
 """
 
 import hashlib
+import json
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
@@ -51,6 +52,13 @@ SAMPLES = {
         change=lambda key, n: [("HSET", key, f"f{n}", n, 0, n), ("HDEL", key, f"f{n - 1}")],
         read=lambda key: [("HGETALL", key)],
         in_order=lambda reply: sorted(zip(reply[::2], reply[1::2]))),
+    "ReJSON-RL": Sample(
+        make=lambda key, items: [("JSON.SET", key, "$", json.dumps(
+            {"n": 0.5, "list": items[::2], "by": dict(enumerate(items[1::2]))}))],
+        change=lambda key, n: [("JSON.NUMINCRBY", key, "$.n", n),
+                               ("JSON.ARRINSERT", key, "$.list", 1, n),
+                               ("JSON.MERGE", key, "$.by", f'{{"f{n}":[{n}],"f{n - 1}":null}}')],
+        read=lambda key: [("JSON.GET", key), ("JSON.STRLEN", key, "$.by.0")]),
     "stream": Sample(
         make=lambda key, items: [*(("XADD", key, f"1-{n}", *numbered(items[n:n + 4]))
                                    for n in range(0, len(items), 4)),

@@ -34,6 +34,7 @@ for size, count in pairs({small = 2, large = 3}) do
     redis.call('HSET', 'hash:' .. size, member, i)
     redis.call('XADD', 'stream:' .. size, i, 'field', member)
   end
+  redis.call('JSON.SET', 'json:' .. size, '$', cjson.encode({1, true, {pad, pad}, {a = 2}}))
   redis.call('BF.INSERT', 'bloom:' .. size, 'CAPACITY', 9 + 9 * #pad, 'ITEMS', 1, 2, 3, 4)
   redis.call('HEXPIRE', 'hash:' .. size, 1000, 'FIELDS', 1, '1')
   redis.call('XGROUP', 'CREATE', 'stream:' .. size, '1', 0)
@@ -41,20 +42,22 @@ for size, count in pairs({small = 2, large = 3}) do
 end
 redis.call('PFADD', 'hyperloglog', 1)"""
 KEYS = [f"{kind}:{size}"
-        for kind in ("string", "list", "set", "sorted-set", "hash", "stream", "bloom")
+        for kind in ("string", "list", "set", "sorted-set", "hash", "stream", "bloom", "json")
         for size in ("small", "large")] + ["hyperloglog", "missing"]
 READ_ALL = """local all = {}
 for i, key in ipairs(ARGV) do all[i] = redis.call('DUMP', key) end
 return all"""
 # By the name of an argument; any other is "1".
 WORDS = {"pattern": "*", "by-pattern": "*:small", "get-pattern": "hash:*->1", "encoding": "u8",
-         "index1": "0", "cursor": "0", "min": "0", "id": "7"}
+         "index1": "0", "cursor": "0", "min": "0", "id": "7", "path": "$.*"}
 # The arguments of commands that those words do not suit.  PAYLOAD stands for that of a string.
 BY_HAND = {
     "bf.loadchunk": "KEY 2 x",
     "bf.reserve": "KEY 0.01 10",
     "geosearch": "KEY FROMMEMBER 1 BYRADIUS 1 km",
     "geosearchstore": "missing KEY FROMMEMBER 1 BYRADIUS 1 km",
+    "json.debug": "MEMORY KEY",
+    "json.strappend": 'KEY $..* "x"',
     "restore": "KEY 0 PAYLOAD REPLACE",
     "xcfgset": "KEY IDMP-DURATION 10",
     "xgroup|create": "KEY new 0",

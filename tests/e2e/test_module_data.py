@@ -50,11 +50,11 @@ class Modules(test_sources.Case):
         self.assertIn("16 databases", self.cli("import", SKIP, path, status=1))
 
     def test_commands_in_a_file(self):
-        commands = lines("JSON.SET new . 1; SET a 1; RENAME new a; DEL doc; RPUSH doc x")
+        commands = lines("TS.ADD new 1 1; SET a 1; RENAME new a; DEL doc; RPUSH doc x")
         path = self.path("appendonly.aof",
                          self.rdb() + b"".join(wire.encode(*words) for words in commands))
         self.fails(SKIP, "import", path)
-        self.assertIn('1 commands, the first is "JSON.SET"', self.cli("import", SKIP, path))
+        self.assertIn('1 commands, the first is "TS.ADD"', self.cli("import", SKIP, path))
         self.assertEqual(sorted(state(NODE.port)), ["0 doc", "0 k"])
 
     def test_every_way_from_a_server(self):

@@ -323,7 +323,7 @@ static bool is_too_large(const struct command *command, uint32_t argc, const str
            sizes_trouble(command, argc, argv, VERSION_NEWEST) != NULL;
 }
 
-/* Modules name their commands like JSON.SET, but for Redis's own vector sets. */
+/* Modules name their commands like TS.ADD, but for Redis's own vector sets. */
 static bool is_of_module(struct slice name)
 {
     return (name.size > 0 && memchr(name.data, '.', name.size) != NULL) ||

@@ -9,6 +9,8 @@
 
 #include "base/text.h"
 #include "cli/shell/cli_line.h"
+#include "document/indent.h"
+#include "document/parse.h"
 
 /* ── for people ──────────────────────────────────────────────────────────────────────────────── */
 
@@ -111,7 +113,50 @@ static void line_end(struct buffer *out)
     }
 }
 
-static void print_tty(struct buffer *out, const struct cli_reply *reply)
+static bool answers_documents(const struct slice *args, uint32_t count)
+{
+    return count > 0 &&
+           (slice_equal_nocase(args[0], "json.get") || slice_equal_nocase(args[0], "json.mget") ||
+            slice_equal_nocase(args[0], "json.arrpop"));
+}
+
+/* JSON has no raw control characters but DEL and those from U+0080 on, which terminals obey. */
+static void append_without_controls(struct buffer *out, struct slice text)
+{
+    for (size_t i = 0; i < text.size; i++) {
+        bool is_c1 = text.data[i] == '\xc2' && (unsigned char)text.data[i + 1] < 0xa0;
+        i += is_c1;
+        if (is_c1 || text.data[i] == 0x7f) {
+            buffer_printf(out, "\\u%04x", (unsigned char)text.data[i]);
+        } else {
+            buffer_append_byte(out, text.data[i]);
+        }
+    }
+}
+
+/* Indented, unless it is short or has a layout of its own.  False: the text is no JSON. */
+static bool document_tty(struct buffer *out, struct slice text, uint32_t margin)
+{
+    enum { ONE_LINE_BYTES_MAX = 60 };
+    CLEANUP(doc_parsed_free) struct doc_parsed parsed;
+    CLEANUP(buffer_free) struct buffer newline = { 0 };
+    CLEANUP(buffer_free) struct buffer indented = { 0 };
+    if (!doc_parse(text, /* pace= */ NULL, &parsed)) {
+        return false;
+    }
+    if (text.size > ONE_LINE_BYTES_MAX && slice_equal(parsed.text, text)) {
+        buffer_printf(&newline, "\n%*s", (int)margin, "");
+        struct doc_indenter indenter = { .indent = slice_from("  "),
+                                         .newline = buffer_slice(&newline),
+                                         .space = slice_from(" ") };
+        doc_indent(&indenter, &text, SIZE_MAX, &indented);
+        text = buffer_slice(&indented);
+    }
+    append_without_controls(out, text);
+    return true;
+}
+
+static void print_tty(struct buffer *out, const struct cli_reply *reply, bool has_documents)
 {
     struct level stack[CLI_DEPTH_MAX];
     uint32_t depth = 0;
@@ -126,7 +171,10 @@ static void print_tty(struct buffer *out, const struct cli_reply *reply)
             indent = stack[depth - 1].indent + stack[depth - 1].width + 2;
         }
         if (node->count == 0) {
-            scalar_tty(out, reply, at);
+            if (!has_documents || node->kind != CLI_BULK ||
+                !document_tty(out, cli_text(reply, at), indent)) {
+                scalar_tty(out, reply, at);
+            }
             continue;
         }
         uint32_t largest = node->kind == CLI_MAP ? node->count / 2 : node->count;
@@ -370,7 +418,7 @@ void cli_print(struct buffer *out, enum cli_style style, const struct cli_reply 
         return;
     case CLI_STYLE_TTY:
         if (!cli_table_print(out, reply, args, count)) {
-            print_tty(out, reply);
+            print_tty(out, reply, answers_documents(args, count));
         }
         return;
     }

@@ -89,6 +89,8 @@ static const struct key_use key_uses[] = {
       .first = { "RW", "delete" } },
     { .names = " xackdel ", .first = { "RW", "update", "delete" } },
     { .names = " xgroup|create xgroup|createconsumer ", .first = { "RW", "insert" } },
+    { .names = " json.numincrby json.nummultby json.numpowby json.toggle json.arrpop ",
+      .first = { "RW", "access", "update" } },
     { .names = " rename ", .first = { "RW", "access", "delete" }, .second = { "OW", "update" } },
     { .names = " renamenx ", .first = { "RW", "access", "delete" }, .second = { "OW", "insert" } },
 };

@@ -142,6 +142,13 @@ static void say_value(struct drawing *drawing)
 {
     if (step_is(drawing->step, "setbit")) {
         say_one_of(drawing, "0 1 1");
+    } else if (step_is_among(drawing->step, " json.numincrby json.nummultby json.numpowby ")) {
+        say_one_of(drawing, "1 2 -1 0.5");
+    } else if (step_is(drawing->step, "json.strappend")) {
+        say_one_of(drawing, "\"a\" \"some\\nmore\\ntext\"");
+    } else if (is_of(drawing, "json")) {
+        say_one_of(drawing, "1 [2,\"b\",true] {\"a\":null,\"c\":{\"a\":3}} "
+                            "{\"a\":[1,false,\"text\",[2,3],{\"b\":0.5}],\"b\":\"a_longer_text\"}");
     } else {
         say_element(drawing);
     }
@@ -289,6 +296,8 @@ static const struct argument {
     { " error error_rate ", .choices = "0.2 0.001" },
     { " capacity ", .choices = "1 1 2 3000" },
     { " iterator ", .choices = "0 1 2 5" },
+    { " path ", .choices = "$ $ $ . $.a .a $.b $..* $..* $.a[1:3] $..[?@>1]" },
+    { " subcommand ", .choices = "memory" },
     { " bit ", .choices = "0 1" },
     { " cursor ", .choices = "0" },
     { " type ", .choices = "string hash zset" },
@@ -507,6 +516,7 @@ void step_make_read(struct round *round, struct step *out, struct slice type, co
         { "stream", "xrange", " - +" },
         { "zset", "zrange", " 0 -1 WITHSCORES" },
         { "MBbloom--", "bf.scandump", " 1" },
+        { "ReJSON-RL", "json.get", "" },
     };
     uint32_t at = 0;
     while (!slice_equal(type, slice_from(reads[at].type))) {

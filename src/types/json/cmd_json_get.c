@@ -1,0 +1,169 @@
+/*
+ * cmd_json_get.c — JSON.GET and JSON.MGET.
+ *
+ * The texts of the matches are joined with their references still in them, so selecting a large
+ * value copies little.  json_reply.h expands the result.
+ */
+#include "types/json/commands.h"
+
+#include "command/args.h"
+#include "document/print.h"
+#include "document/scan.h"
+#include "types/common/slices.h"
+#include "types/json/json_call.h"
+#include "types/json/json_reply.h"
+
+struct selection {
+    struct doc doc;
+    struct buffer text;
+    uint64_t paged_bytes; /* that the references in the text add to its size */
+    bool is_legacy;
+    uint32_t count; /* of the current path's matches */
+};
+
+static void selection_free(struct selection *selection)
+{
+    buffer_free(&selection->text);
+}
+
+static bool add_match(void *context, const struct doc_value *match)
+{
+    struct selection *selection = context;
+    struct doc *doc = &selection->doc;
+    uint64_t size = match->text.size;
+    if (doc->packed.size == 0) {
+        size = match->depth == 0 ? doc_size(doc)
+                                 : doc_print_size(doc, match->text, DOCUMENT_BYTES_MAX);
+    }
+    selection->paged_bytes += size - match->text.size;
+    (void)buffer_reserve(&selection->text, match->text.size + 2);
+    buffer_append(&selection->text, ",", selection->count++ > 0);
+    buffer_append_slice(&selection->text, match->text);
+    return doc_spend(doc, (size + match->text.size) / DOC_STEP_BYTES) && !selection->is_legacy;
+}
+
+/* Appends the array of all matches, or the first one.  False: there is no first one. */
+static bool add_path(struct selection *selection, const struct doc_path *path)
+{
+    selection->count = 0;
+    buffer_append(&selection->text, "[", !selection->is_legacy);
+    doc_select(&selection->doc, path, add_match, selection);
+    buffer_append(&selection->text, "]", !selection->is_legacy);
+    return !selection->is_legacy || selection->count > 0 || selection->doc.error != NULL;
+}
+
+static void reply_selection(struct command_ctx *ctx, const struct items *value,
+                            const struct selection *selection, const struct doc_indenter *format)
+{
+    if (json_is_sound(ctx, &selection->doc)) {
+        json_reply_text(ctx, value, buffer_slice(&selection->text),
+                        selection->text.size + selection->paged_bytes, format);
+    }
+}
+
+/* Options may stand anywhere among the paths. */
+static bool read_arguments(struct command_ctx *ctx, struct doc_indenter *format,
+                           struct buffer *paths)
+{
+    for (uint32_t at = 2; at < ctx->argc; at++) {
+        struct slice *option = args_is(ctx, at, "indent")    ? &format->indent
+                               : args_is(ctx, at, "newline") ? &format->newline
+                               : args_is(ctx, at, "space")   ? &format->space
+                                                             : NULL;
+        if (option == NULL) {
+            buffer_append(paths, &ctx->argv[at],
+                          args_is(ctx, at, "noescape") ? 0 : sizeof(struct slice));
+        } else if (++at == ctx->argc) {
+            command_reply_arity(ctx->reply, ctx->command);
+            return false;
+        } else if (ctx->argv[at].size > DOCUMENT_INDENT_BYTES_MAX) {
+            reply_error(ctx->reply, "ERR INDENT, NEWLINE and SPACE take at most 1024 bytes");
+            return false;
+        } else {
+            *option = ctx->argv[at];
+        }
+    }
+    return true;
+}
+
+/* Several paths give an object, whose names they are. */
+static bool add_paths(struct command_ctx *ctx, struct selection *selection, struct slices paths)
+{
+    bool is_object = paths.count > 1;
+    if (is_object) {
+        slices_once_each(&paths, ctx->seed);
+    }
+    for (uint64_t i = 0; i < paths.count; i++) {
+        selection->is_legacy &= doc_path_is_legacy(paths.at[i]);
+    }
+    for (uint64_t i = 0; i < paths.count && doc_spend(&selection->doc, 4 * paths.at[i].size); i++) {
+        CLEANUP(doc_path_free) struct doc_path path;
+        if (!json_compile(ctx, paths.at[i], &path)) {
+            return false;
+        }
+        if (is_object) {
+            buffer_append_byte(&selection->text, i == 0 ? '{' : ',');
+            doc_quote(&selection->text, paths.at[i]);
+            buffer_append_byte(&selection->text, ':');
+        }
+        if (!add_path(selection, &path)) {
+            json_reply_no_match(ctx, paths.at[i], NULL);
+            return false;
+        }
+    }
+    buffer_append(&selection->text, "}", is_object);
+    return true;
+}
+
+void json_get_command(struct command_ctx *ctx)
+{
+    CLEANUP(buffer_free) struct buffer listed = { 0 };
+    struct doc_indenter format = { 0 };
+    struct items value;
+    if (!read_arguments(ctx, &format, &listed) || !db_items(ctx, ctx->argv[1], KV_JSON, &value)) {
+        return;
+    }
+    if (items_is_empty(&value)) {
+        reply_null(ctx->reply);
+        return;
+    }
+    if (listed.size == 0 && value.large == NULL) {
+        json_reply_text(ctx, &value, value.text, value.text.size, &format);
+        return;
+    }
+    CLEANUP(selection_free) struct selection selection = { json_doc_of(&value), .is_legacy = true };
+    struct slice root = slice_from(".");
+    struct slices paths = { (struct slice *)listed.data, listed.size / sizeof(struct slice) };
+    if (add_paths(ctx, &selection, paths.count > 0 ? paths : (struct slices){ &root, 1 })) {
+        reply_selection(ctx, &value, &selection, &format);
+    }
+}
+
+/* The keys share one budget of steps.  Those that it does not reach get the error. */
+void json_mget_command(struct command_ctx *ctx)
+{
+    CLEANUP(doc_path_free) struct doc_path path;
+    if (!json_compile(ctx, ctx->argv[ctx->argc - 1], &path)) {
+        return;
+    }
+    int64_t steps_left = DOCUMENT_STEPS_MAX;
+    reply_array(ctx->reply, ctx->argc - 2);
+    for (uint32_t at = 1; at + 1 < ctx->argc; at++) {
+        const struct kv_entry *entry = db_read(ctx, ctx->argv[at]);
+        if (entry == NULL || kv_entry_type(entry) != KV_JSON) {
+            reply_null(ctx->reply);
+            continue;
+        }
+        struct items value;
+        items_of(&value, entry);
+        CLEANUP(selection_free)
+        struct selection selection = { json_doc_of(&value), .is_legacy = path.is_legacy };
+        selection.doc.steps_left = steps_left;
+        if (add_path(&selection, &path)) {
+            reply_selection(ctx, &value, &selection, &(struct doc_indenter){ 0 });
+        } else {
+            reply_null(ctx->reply);
+        }
+        steps_left = selection.doc.steps_left;
+    }
+}

@@ -1,0 +1,264 @@
+/*
+ * cmd_json_set.c — JSON.SET, JSON.MERGE and JSON.MSET, which may create keys and members.
+ */
+#include "types/json/commands.h"
+
+#include "base/mem.h"
+#include "base/sort.h"
+#include "command/args.h"
+#include "types/json/json_argument.h"
+#include "types/json/json_call.h"
+
+static const char not_at_root[] = "ERR new objects must be created at the root";
+
+struct setting {
+    struct doc_edits *edits;
+    const struct doc_parsed *value;
+    bool only_new, only_existing, merges;
+    bool has_matches;
+};
+
+static bool set_match(void *context, const struct doc_value *match)
+{
+    struct setting *setting = context;
+    setting->has_matches = true;
+    if (!setting->only_new) {
+        (setting->merges ? doc_merge : doc_replace)(setting->edits, match, setting->value->text,
+                                                    setting->value->depth);
+    }
+    return !setting->only_new;
+}
+
+/* Collects the edits.  A path without matches may name a new member of an existing object. */
+static void set_at(struct setting *setting, const struct doc_path *path)
+{
+    struct doc *doc = setting->edits->doc;
+    struct doc_value parent;
+    doc_select(doc, path, set_match, setting);
+    if (doc->error != NULL || setting->only_existing ||
+        (setting->has_matches && (!setting->only_new || path->is_singular))) {
+        return;
+    }
+    if (!path->is_singular) {
+        (void)doc_fail(doc, "wrong static path");
+    } else if (doc_path_last_name(path).size == 0) {
+        (void)doc_fail(doc, "array index out of range");
+    } else if (doc_select_parent(doc, path, &parent) && doc_type_of(&parent) == DOC_OBJECT) {
+        doc_add_member(setting->edits, &parent, doc_path_last_name(path), setting->value->text,
+                       setting->value->depth);
+    }
+}
+
+/* A blank value that is going to replace the key's, whose expiry it keeps. */
+static void replacement_begin(struct command_ctx *ctx, struct slice key,
+                              const struct kv_entry *entry, struct items *out)
+{
+    uint64_t expire_ms = entry != NULL ? kv_entry_expire_ms(entry) : KV_NO_EXPIRY;
+    db_items_new(ctx, key, KV_JSON, out);
+    out->expire_ms = expire_ms;
+}
+
+static void set_within(struct command_ctx *ctx, struct setting setting, enum key_event event)
+{
+    CLEANUP(json_call_end) struct json_call call;
+    if (!json_call_begin(&call, ctx, ctx->argv[2])) {
+        return;
+    }
+    if (!call.exists) {
+        reply_error(ctx->reply, not_at_root);
+        return;
+    }
+    setting.edits = &call.edits;
+    set_at(&setting, &call.path);
+    call.is_touched = setting.merges && setting.has_matches;
+    if (json_call_commit(&call, event)) {
+        (call.edits.applied > 0 || call.is_touched ? reply_ok : reply_null)(ctx->reply);
+    }
+}
+
+static void set(struct command_ctx *ctx, struct setting setting, enum key_event event)
+{
+    struct slice key = ctx->argv[1];
+    const struct kv_entry *entry = db_peek(ctx, key);
+    CLEANUP(doc_parsed_free) struct doc_parsed parsed = { 0 };
+    if (!db_has_type(ctx, entry, KV_JSON) || !json_argument(ctx, 3, &parsed)) {
+        return;
+    }
+    bool is_root = doc_path_is_root(ctx->argv[2]);
+    setting.value = &parsed;
+    if (entry == NULL ? setting.only_existing : setting.only_new && is_root) {
+        reply_null(ctx->reply);
+    } else if (!is_root || (entry != NULL && setting.merges)) {
+        set_within(ctx, setting, event);
+    } else {
+        struct items value;
+        replacement_begin(ctx, key, entry, &value);
+        struct doc doc = json_doc_of(&value);
+        json_argument_set(ctx, 3, &parsed, &doc);
+        json_doc_store(&value, &doc);
+        db_items_end(ctx, key, &value);
+        notify(ctx, event, key);
+        reply_ok(ctx->reply);
+    }
+}
+
+void json_set_command(struct command_ctx *ctx)
+{
+    struct setting setting = {
+        .only_new = ctx->argc == 5 && args_is(ctx, 4, "nx"),
+        .only_existing = ctx->argc == 5 && args_is(ctx, 4, "xx"),
+    };
+    if (ctx->argc > 4 && !setting.only_new && !setting.only_existing) {
+        (void)args_syntax_error(ctx);
+    } else {
+        set(ctx, setting, NOTIFY_JSON_SET);
+    }
+}
+
+void json_merge_command(struct command_ctx *ctx)
+{
+    if (ctx->argc > 4) {
+        (void)args_syntax_error(ctx);
+    } else {
+        set(ctx, (struct setting){ .merges = true }, NOTIFY_JSON_MERGE);
+    }
+}
+
+/* ── JSON.MSET: it changes copies, and stores them when all triples have succeeded ───────────── */
+
+struct triple {
+    struct triple *first; /* with the same key; only that one has the rest */
+    struct doc copy;
+    struct buffer packed; /* the copy's text */
+    bool existed, is_changed, is_replaced;
+};
+
+static uint32_t key_at(uint32_t triple)
+{
+    return 1 + 3 * triple;
+}
+
+static int compare_keys(const void *one, const void *other, void *context)
+{
+    const struct command_ctx *ctx = context;
+    const struct slice *a = &ctx->argv[key_at(load_u32(one))];
+    const struct slice *b = &ctx->argv[key_at(load_u32(other))];
+    if (a->size != b->size) {
+        return a->size < b->size ? -1 : 1;
+    }
+    return slice_equal(*a, *b) ? (a > b) - (a < b) : memcmp(a->data, b->data, a->size);
+}
+
+static struct triple *triples_new(struct command_ctx *ctx, uint32_t count)
+{
+    struct triple *triples = mem_zalloc(count * sizeof(*triples));
+    uint32_t *order = mem_alloc(count * sizeof(*order));
+    for (uint32_t i = 0; i < count; i++) {
+        order[i] = i;
+    }
+    sort_first(order, count, sizeof(*order), count, compare_keys, ctx);
+    for (uint32_t i = 0; i < count; i++) {
+        bool repeats =
+            i > 0 && slice_equal(ctx->argv[key_at(order[i])], ctx->argv[key_at(order[i - 1])]);
+        triples[order[i]].first = repeats ? triples[order[i - 1]].first : &triples[order[i]];
+    }
+    mem_free(order);
+    return triples;
+}
+
+static void keep_text(struct triple *triple)
+{
+    if (triple->copy.packed.data != triple->packed.data) {
+        triple->packed.size = 0;
+        buffer_append_slice(&triple->packed, triple->copy.packed);
+        triple->copy.packed = buffer_slice(&triple->packed);
+    }
+}
+
+static bool copy_take(struct command_ctx *ctx, struct slice key, struct triple *triple)
+{
+    struct items value;
+    if (!db_items_edit(ctx, key, KV_JSON, &value)) {
+        return false;
+    }
+    triple->existed = !items_is_empty(&value);
+    triple->copy = json_doc_of(&value);
+    triple->copy.pages = tree_share(&triple->copy.pages);
+    triple->copy.names = tree_share(&triple->copy.names);
+    keep_text(triple);
+    db_items_end(ctx, key, &value);
+    return true;
+}
+
+/* `at`: of the triple's key. */
+static bool copy_change(struct command_ctx *ctx, uint32_t at, struct triple *triple,
+                        int64_t *steps_left)
+{
+    CLEANUP(doc_path_free) struct doc_path path;
+    CLEANUP(doc_parsed_free) struct doc_parsed parsed = { 0 };
+    CLEANUP(doc_edits_free) struct doc_edits edits = { .doc = &triple->copy };
+    if (!json_compile(ctx, ctx->argv[at + 1], &path) || !json_argument(ctx, at + 2, &parsed)) {
+        return false;
+    }
+    triple->copy.steps_left = *steps_left;
+    if (doc_path_is_root(ctx->argv[at + 1])) {
+        json_argument_set(ctx, at + 2, &parsed, &triple->copy);
+        triple->is_changed = triple->is_replaced = true;
+    } else if (triple->existed) {
+        set_at(&(struct setting){ &edits, .value = &parsed }, &path);
+        triple->is_changed |= doc_edits_apply(&edits) && edits.applied > 0;
+    } else {
+        reply_error(ctx->reply, not_at_root);
+        return false;
+    }
+    *steps_left = triple->copy.steps_left;
+    keep_text(triple);
+    return json_is_sound(ctx, &triple->copy);
+}
+
+static bool copy_store(struct command_ctx *ctx, struct slice key, struct triple *triple)
+{
+    struct items value;
+    if (triple->is_replaced) {
+        replacement_begin(ctx, key, db_look(ctx, key), &value);
+    } else if (!db_items_edit(ctx, key, KV_JSON, &value)) {
+        return false;
+    }
+    struct doc old = json_doc_of(&value);
+    json_doc_store(&value, &triple->copy);
+    triple->copy = old;
+    value.is_changed = true;
+    db_items_end(ctx, key, &value);
+    notify(ctx, NOTIFY_JSON_MSET, key);
+    return true;
+}
+
+void json_mset_command(struct command_ctx *ctx)
+{
+    uint32_t count = ctx->argc / 3;
+    if (ctx->argc != key_at(count)) {
+        command_reply_arity(ctx->reply, ctx->command);
+        return;
+    }
+    struct triple *triples = triples_new(ctx, count);
+    int64_t steps_left = DOCUMENT_STEPS_MAX;
+    bool is_good = true;
+    for (uint32_t i = 0; i < count; i++) {
+        (void)db_look(ctx, ctx->argv[key_at(i)]); /* across groups, one round fetches them all */
+    }
+    for (uint32_t i = 0; is_good && i < count; i++) {
+        struct triple *first = triples[i].first;
+        is_good = (first != &triples[i] || copy_take(ctx, ctx->argv[key_at(i)], first)) &&
+                  copy_change(ctx, key_at(i), first, &steps_left);
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        is_good = is_good &&
+                  (!triples[i].is_changed || copy_store(ctx, ctx->argv[key_at(i)], &triples[i]));
+        doc_free(&triples[i].copy);
+        buffer_free(&triples[i].packed);
+    }
+    mem_free(triples);
+    if (is_good) {
+        reply_ok(ctx->reply);
+    }
+}

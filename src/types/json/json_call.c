@@ -1,0 +1,137 @@
+/*
+ * json_call.c — see json_call.h.
+ */
+#include "types/json/json_call.h"
+
+#include "base/text.h"
+#include "document/number.h"
+
+enum { QUOTED_BYTES_MAX = 256 }; /* of a path in an error */
+
+const char json_no_key[] = "ERR could not perform this operation on a key that doesn't exist";
+
+bool json_has_at_most(struct command_ctx *ctx, uint32_t argc)
+{
+    if (ctx->argc > argc) {
+        command_reply_arity(ctx->reply, ctx->command);
+    }
+    return ctx->argc <= argc;
+}
+
+bool json_compile(struct command_ctx *ctx, struct slice text, struct doc_path *out)
+{
+    if (doc_path_compile(text, out)) {
+        return true;
+    }
+    reply_errorf(ctx->reply, "ERR invalid path at position %zu: %s", out->error_at, out->error);
+    return false;
+}
+
+bool json_is_sound(struct command_ctx *ctx, const struct doc *doc)
+{
+    if (doc->error != NULL) {
+        reply_errorf(ctx->reply, "ERR %s", doc->error);
+    }
+    return doc->error == NULL;
+}
+
+void json_reply_no_match(struct command_ctx *ctx, struct slice path, const char *otherwise)
+{
+    const char *root = !doc_path_is_legacy(path) ? "" : path.data[0] == '.' ? "$" : "$.";
+    path.size = slice_equal(path, slice_from(".")) ? 0 : path.size;
+    reply_errorf(ctx->reply, "ERR Path '%s%.*s' does not exist%s%s", root,
+                 (int)(path.size < QUOTED_BYTES_MAX ? path.size : QUOTED_BYTES_MAX), path.data,
+                 otherwise != NULL ? " or " : "", otherwise != NULL ? otherwise : "");
+}
+
+static const char *const type_names[] = {
+    [DOC_NULL] = "null",     [DOC_BOOLEAN] = "boolean", [DOC_NUMBER] = "number",
+    [DOC_STRING] = "string", [DOC_ARRAY] = "array",     [DOC_OBJECT] = "object",
+};
+
+const char *json_type_name(const struct doc_value *value)
+{
+    enum doc_type type = doc_type_of(value);
+    return type == DOC_NUMBER && doc_is_integer(value->text) ? "integer" : type_names[type];
+}
+
+void json_reply_wrong_type(struct command_ctx *ctx, enum doc_type expected,
+                           const struct doc_value *found)
+{
+    reply_errorf(ctx->reply, "WRONGTYPE wrong type of path value - expected %s but found %s",
+                 type_names[expected], json_type_name(found));
+}
+
+void json_reply_number(struct reply *reply, struct slice number)
+{
+    int64_t integer = 0;
+    if (text_to_i64(number, &integer)) {
+        reply_integer(reply, integer);
+        return;
+    }
+    bool is_whole = number.size > 2 && memcmp(number.data + number.size - 2, ".0", 2) == 0;
+    reply_number(reply, slice_make(number.data, number.size - (is_whole ? 2 : 0)));
+}
+
+static bool is_write(const struct json_call *call)
+{
+    return (call->ctx->command->flags & COMMAND_WRITE) != 0;
+}
+
+bool json_call_begin(struct json_call *call, struct command_ctx *ctx, struct slice path)
+{
+    memset(call, 0, offsetof(struct json_call, value));
+    call->ctx = ctx;
+    call->key = ctx->argv[ctx->command->first_key];
+    call->path_text = path;
+    call->edits.doc = &call->doc;
+    if (!json_compile(ctx, path, &call->path) ||
+        !(is_write(call) ? db_items_edit : db_items)(ctx, call->key, KV_JSON, &call->value)) {
+        return false;
+    }
+    call->is_open = is_write(call);
+    call->exists = !items_is_empty(&call->value);
+    call->doc = json_doc_of(&call->value);
+    return true;
+}
+
+static bool add_match(void *context, const struct doc_value *match)
+{
+    struct json_call *call = context;
+    buffer_append(&call->matches, match, sizeof(*match));
+    return !call->path.is_legacy || is_write(call);
+}
+
+bool json_call_select(struct json_call *call)
+{
+    if (!call->exists) {
+        reply_error(call->ctx->reply, json_no_key);
+        return false;
+    }
+    doc_select(&call->doc, &call->path, add_match, call);
+    return json_is_sound(call->ctx, &call->doc);
+}
+
+bool json_call_commit(struct json_call *call, enum key_event event)
+{
+    bool is_changed =
+        doc_edits_apply(&call->edits) && (call->edits.applied > 0 || call->is_touched);
+    json_doc_store(&call->value, &call->doc);
+    call->value.is_changed = is_changed;
+    call->is_open = false;
+    db_items_end(call->ctx, call->key, &call->value);
+    if (is_changed) {
+        notify(call->ctx, event, call->key);
+    }
+    return json_is_sound(call->ctx, &call->doc);
+}
+
+void json_call_end(struct json_call *call)
+{
+    if (call->is_open) {
+        db_items_end(call->ctx, call->key, &call->value);
+    }
+    doc_path_free(&call->path);
+    doc_edits_free(&call->edits);
+    buffer_free(&call->matches);
+}

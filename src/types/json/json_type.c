@@ -1,0 +1,203 @@
+/*
+ * json_type.c — documents in RDB, in the stream of changes and in estimates of memory.
+ */
+#include "types/json/json_value.h"
+
+#include "command/calls.h"
+#include "command/type_ops.h"
+#include "db/emit.h"
+#include "document/cbor.h"
+#include "document/cut.h"
+#include "document/diff.h"
+#include "document/parse.h"
+#include "document/path.h"
+#include "document/print.h"
+#include "types/json/commands.h"
+
+void json_doc_store(struct items *value, const struct doc *doc)
+{
+    if (doc->packed.size > 0) {
+        if (doc->packed.data != value->text.data) {
+            items_take_text(value, doc->packed);
+        }
+        return;
+    }
+    if (value->large == NULL) {
+        value->large = items_large_new(KV_JSON, value->heap);
+        value->text = (struct slice){ 0 };
+        value->is_new = true;
+    }
+    value->large->ranked = doc->pages;
+    value->large->members = doc->names;
+}
+
+/* For work that the size of the document bounds. */
+static struct doc unmetered(const struct items *value)
+{
+    struct doc doc = json_doc_of(value);
+    doc.steps_left = 4 * (int64_t)DOCUMENT_BYTES_MAX;
+    return doc;
+}
+
+/* ── RDB ─────────────────────────────────────────────────────────────────────────────────────── */
+
+static bool rdb_read(struct rdb_reader *reader, struct rdb_form form, struct items *value)
+{
+    CLEANUP(buffer_free) struct buffer room = { 0 };
+    CLEANUP(buffer_free) struct buffer converted = { 0 };
+    struct slice text;
+    if (!rdb_take_bytes(reader, &room, &text)) {
+        return false;
+    }
+    size_t paid_bytes = text.data == room.data ? text.size : 0; /* for being decompressed */
+    if (form.module == RDB_MODULE_JSON_CBOR) {
+        if (!doc_cbor_to_json(text, &converted)) {
+            reader->is_too_large |= converted.size > DOCUMENT_BYTES_MAX;
+            return false;
+        }
+        text = buffer_slice(&converted);
+    }
+    if (text.size > paid_bytes && !rdb_spend(reader, text.size - paid_bytes)) {
+        return false;
+    }
+    CLEANUP(doc_parsed_free) struct doc_parsed parsed;
+    if (!doc_parse(text, /* pace= */ NULL, &parsed)) {
+        reader->is_too_large |= parsed.error == doc_too_large || parsed.error == doc_too_deep;
+        return false;
+    }
+    struct doc doc = json_doc_of(value);
+    doc_set(&doc, parsed.text);
+    json_doc_store(value, &doc);
+    return true;
+}
+
+static uint64_t rdb_write(struct buffer *out, const struct items *value, uint64_t cursor,
+                          size_t bytes, const struct rdb_dialect *dialect)
+{
+    (void)dialect; /* all of them load the text */
+    struct doc doc = unmetered(value);
+    if (cursor == 0) {
+        rdb_put_module(out, RDB_MODULE_JSON_TEXT);
+        rdb_put_bytes_head(out, doc_size(&doc));
+    }
+    return doc_print_part(&doc, (uint32_t)cursor, bytes, out);
+}
+
+/* ── the stream of changes ───────────────────────────────────────────────────────────────────── */
+
+struct emission {
+    struct emitter *out;
+    struct doc doc;
+};
+
+static void emit_json(struct emission *emission, const struct doc_value *value)
+{
+    struct doc *doc = &emission->doc;
+    bool is_root = value->page == DOC_ROOT_PAGE && value->depth == 0;
+    uint64_t size = is_root ? doc_size(doc) : doc_print_size(doc, value->text, DOCUMENT_BYTES_MAX);
+    if (emit_word_begin(emission->out, size)) {
+        doc_print(doc, value->text, emission->out->out);
+        emit_word_end(emission->out);
+    }
+}
+
+static void emit_elements(struct emission *emission, const struct doc_change *change)
+{
+    struct emitter *out = emission->out;
+    struct doc_cursor cursor = doc_children(&emission->doc, &change->value, change->first);
+    struct doc_value element;
+    for (uint32_t at = change->first;
+         at < change->end && !out->is_lost && doc_next(&cursor, &element); at++) {
+        if (at == change->first || emit_is_full(out)) {
+            emit_command(out,
+                         change->kind == DOC_CHANGE_INSERT ? "JSON.ARRINSERT" : "JSON.ARRAPPEND");
+            emit_word(out, change->path);
+            if (change->kind == DOC_CHANGE_INSERT) {
+                emit_number(out, at);
+            }
+        }
+        emit_json(emission, &element);
+    }
+}
+
+static void emit_change(void *context, const struct doc_change *change)
+{
+    struct emission *emission = context;
+    struct emitter *out = emission->out;
+    switch (change->kind) {
+    case DOC_CHANGE_SET:
+    case DOC_CHANGE_EXTEND:
+        emit_command(out, change->kind == DOC_CHANGE_SET ? "JSON.SET" : "JSON.STRAPPEND");
+        emit_word(out, change->path);
+        emit_json(emission, &change->value);
+        break;
+    case DOC_CHANGE_DELETE:
+        emit_command(out, "JSON.DEL");
+        emit_word(out, change->path);
+        break;
+    case DOC_CHANGE_TRIM:
+        emit_command(out, "JSON.ARRTRIM");
+        emit_word(out, change->path);
+        emit_number(out, change->first);
+        emit_number(out, change->end - 1);
+        break;
+    case DOC_CHANGE_INSERT:
+    case DOC_CHANGE_APPEND:
+        emit_elements(emission, change);
+        break;
+    }
+}
+
+static bool emit(const struct items *before, const struct items *after, struct emitter *out)
+{
+    if (before != NULL && after->large != NULL && !out->is_edit) {
+        return false; /* more of its rows may be yet to arrive */
+    }
+    struct emission emission = { out, unmetered(after) };
+    if (before != NULL && (before->large == NULL || out->is_edit)) {
+        struct doc old = json_doc_of(before);
+        struct doc new = json_doc_of(after);
+        doc_diff(&old, &new, emit_change, &emission);
+        out->is_lost |= new.error != NULL;
+    } else {
+        emit_change(&emission, &(struct doc_change){ DOC_CHANGE_SET, slice_from("$"),
+                                                     .value = doc_root(&emission.doc) });
+    }
+    out->is_lost |= emission.doc.error != NULL;
+    return true;
+}
+
+/* ── memory ──────────────────────────────────────────────────────────────────────────────────── */
+
+static bool may_match_many(struct slice text)
+{
+    CLEANUP(doc_path_free) struct doc_path path;
+    return doc_path_compile(text, &path) && !path.is_singular;
+}
+
+/* A path with many matches stores its values once for each, and a match has two bytes or more. */
+static uint64_t growth(const struct kv_entry *entry, const struct call *call, uint64_t fresh_bytes)
+{
+    bool is_mset = call->command->opcode == OPCODE_json_mset;
+    bool has_many = false;
+    uint64_t bytes = 0;
+    for (uint32_t at = 3; at < call->argc; at++) {
+        has_many |= (at == 3 || (is_mset && at % 3 == 0)) && may_match_many(call->argv[at - 1]);
+        bytes += call->argv[at].size + 1;
+    }
+    if (!has_many) {
+        return 0;
+    }
+    uint64_t matches = (fresh_bytes + (entry != NULL ? kv_entry_data_bytes(entry) : 0)) / 2;
+    return !is_mset && matches < DOCUMENT_BYTES_MAX && matches * bytes < DOCUMENT_BYTES_MAX
+               ? matches * bytes
+               : DOCUMENT_BYTES_MAX;
+}
+
+const struct type_ops json_type_ops = {
+    .rdb_read = rdb_read,
+    .rdb_write = rdb_write,
+    .emit = emit,
+    .is_emitted_whole = true,
+    .growth = growth,
+};

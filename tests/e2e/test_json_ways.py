@@ -1,0 +1,70 @@
+#!/usr/bin/python3
+"""JSON documents on their less usual ways: in slices, in the JSON protocol, and on a terminal."""
+
+import json
+import socket
+import subprocess
+
+import cluster
+import harness
+import wire
+
+
+def compact(value):
+    return json.dumps(value, separators=(",", ":")).encode()
+
+
+class Ways(harness.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.nodes = cls.enterClassContext(
+            cluster.Calm(3, "--partitions", "16", "--appendfsync", "no"))
+
+    def setUp(self):
+        self.clients = [self.enterContext(wire.Client(self.nodes[n].port)) for n in range(3)]
+
+    def test_long_texts_keep_their_place_in_a_pipeline(self):
+        value = {f"k{n}": [n, "x" * 900] for n in range(9500)}
+        text, before = json.dumps(value), compact(value)
+        value["k7"][0] += 1
+        indented = json.dumps(value, indent=" ", separators=(",", ":")).encode()
+        for client in self.clients[:2]:     # one at least is not at the leader
+            _, bad, got, number, pretty = client.pipeline([
+                ["JSON.SET", "long", "$", text], ["JSON.SET", "long", "$", text + "x"],
+                ["JSON.GET", "long"], ["JSON.NUMINCRBY", "long", "$.k7[0]", 1],
+                ["JSON.GET", "long", "INDENT", " ", "NEWLINE", "\n"]])
+            self.assertIn(f"column {len(text) + 1}", str(bad))
+            self.assertEqual((got == before, number, pretty == indented), (True, b"[8]", True))
+        replies = self.clients[2].pipeline([
+            ["MULTI"], ["JSON.SET", "long", "$.k0", text], ["JSON.OBJLEN", "long", "k0"], ["EXEC"]])
+        self.assertEqual(replies[-1][1], len(value))
+
+    def test_a_write_beyond_the_largest_size_changes_nothing(self):
+        with harness.Server("--appendfsync", "no") as node, wire.Client(node.port) as client:
+            client.call("JSON.SET", "k", "$", compact(["x" * (64 * 2**20 - 7), 1]))
+            self.assertIn("64 MiB", str(client.call("JSON.ARRAPPEND", "k", "$", 2)))
+            self.assertEqual(client.call("JSON.NUMINCRBY", "k", "$[1:]", 9), b"[10]")
+            self.assertEqual(client.call("JSON.DEBUG", "MEMORY", "k"), 64 * 2**20)
+
+    def test_the_json_protocol_takes_a_value_as_it_is(self):
+        value = {"id": 2**64 - 1, "z 1": [-0.1, None, 'a"2'], "a": {"json": True}}
+        for n in range(3):
+            with (socket.create_connection(("127.0.0.1", self.nodes[n].port)) as link,
+                  link.makefile() as lines):
+                for args, data in ((["JSON.SET", "j", "$", {"json": value}], "OK"),
+                                   (["JSON.GET", "j"], compact(value).decode()),
+                                   (["JSON.NUMMULTBY", "j", "$['z 1'][:2]", 2], [-0.2, None])):
+                    link.sendall(compact({"args": args}) + b"\n")
+                    self.assertEqual(json.loads(lines.readline())["data"], data)
+
+    def test_the_cli_indents_documents_for_people(self):
+        value = {"name": "no control \x9b reaches the terminal", "tags": ["a", [], {"b": 1}]}
+        self.clients[0].call("JSON.SET", "c", "$", compact(value))
+        printed = subprocess.check_output(
+            [harness.MINIDB_CLI, "-p", str(self.nodes[0].port), "--no-raw", "JSON.GET", "c"],
+            text=True)
+        self.assertEqual(printed, json.dumps(value, indent=2) + "\n")
+
+
+if __name__ == "__main__":
+    harness.main()
