@@ -30,11 +30,15 @@ class Scene:
 
 # ── words ───────────────────────────────────────────────────────────────────────────────────────
 
+QUOTES = "\"'"
 ESCAPES = {"n": b"\n", "r": b"\r", "t": b"\t", "b": b"\b", "a": b"\a", "0": b"\0"}
 
 
 def unquote(text, at):
-    """text[at] is a double quote: returns (bytes, position after the closing one)."""
+    """text[at] is a quote: returns (bytes, position after the closing one)."""
+    if text[at] == "'":
+        end = text.index("'", at + 1)
+        return text[at + 1:end].encode(), end + 1
     out = b""
     at += 1
     while text[at] != '"':
@@ -54,7 +58,7 @@ def split_row(text):
     """Splits at the first " | " outside quotes: (command, expectation or None)."""
     at = 0
     while at < len(text):
-        if text[at] == '"':
+        if text[at] in QUOTES:
             _, at = unquote(text, at)
         elif text[at:at + 3] == " | ":
             return text[:at].rstrip(), text[at + 3:].strip()
@@ -70,7 +74,7 @@ def command_words(text):
     while at < len(text):
         if text[at] == " ":
             at += 1
-        elif text[at] == '"':
+        elif text[at] in QUOTES:
             word, at = unquote(text, at)
             repeat = re.match(r"\*(\d+)", text[at:])
             if repeat:
@@ -112,7 +116,7 @@ NAMED = {"(nil)": Expect("nil"), "(true)": Expect("bool", True), "(false)": Expe
 
 def parse_expected(text, at):
     """Parses one value; returns (Expect, position after it)."""
-    if text[at] == '"':
+    if text[at] in QUOTES:
         value, at = unquote(text, at)
         repeat = re.match(r"\*(\d+)", text[at:])
         if repeat:

@@ -1,0 +1,418 @@
+#!/usr/bin/python3
+"""JSON documents: RFC 9535's cases, client libraries, bad input, dumps, and several groups.
+
+Replies are in tests/spec/commands/json_*.txt, and random commands in test_json_model.py.
+"""
+
+import json
+import math
+import os
+import random
+import re
+import string
+import struct
+import subprocess
+import tempfile
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import redis
+
+import cluster
+import harness
+import wire
+from json_model import dumps
+from sources import FAR_MS, fields_of
+
+NODE = Path(harness.ROOT, "build/node")
+COMPLIANCE = "node_modules/jsonpath-rfc9535/src/__tests__/jsonpath-compliance-test-suite/cts.json"
+SERVER = harness.Server("--partitions", "16", "--appendfsync", "no")
+DEPTH_MAX = 128
+TOO_MUCH = "too (large|long|many|much)|exceed"
+SMALL = {"z": "Zoë \"🛒\"\0", "id": 2 ** 63 - 1, "a": [0.1, 1.0, None, True, [], {}]}
+LARGE = {"rows": [{"id": n, "name": f"row {n}"} for n in range(2000)], "text": "é" * 9000}
+# Invalid by the RFC, but part of Redis's grammar.
+ACCEPTED = {
+    "basic, name shorthand, number", "functions, length, non-singular query arg",
+    *(f"filter, non-singular query in comparison, {query}"
+      for query in ("slice", "all children", "descendants", "combined")),
+    *(f"filter, {start} non-singular query, {query}, {sign}" for start in ("relative", "absolute")
+      for query in ("index", "name", "combined", "wildcard", "slice")
+      for sign in ("equal", "not equal", "less-or-equal"))}
+# Valid, but minidb has no tables of Unicode's categories.
+REFUSED = {f"functions, {name}, filter, {name} function, unicode char class{negated}, uppercase"
+           for name in ("match", "search") for negated in ("", " negated")}
+
+
+def setUpModule():
+    unittest.enterModuleContext(SERVER)
+
+
+class Case(harness.TestCase):
+    def setUp(self):
+        self.client = self.enterContext(wire.Client(SERVER.port))
+        self.call = self.client.call
+        self.call("FLUSHALL")
+
+    def store(self, value):
+        self.assertEqual(self.call("JSON.SET", "k", "$", dumps(value)), b"OK")
+
+    def assert_refused(self, why, *words):
+        before = self.call("DEBUG", "DIGEST")
+        reply = self.call(*words)
+        self.assertTrue(type(reply) is wire.Error and re.search(why, str(reply)),
+                        f"{words!r:.200} answers {reply!r:.200}, not {why}")
+        self.assertEqual(self.call("DEBUG", "DIGEST"), before)
+
+
+class Standards(Case):
+    def test_the_cases_of_rfc_9535(self):
+        cases = json.loads((NODE / COMPLIANCE).read_bytes())["tests"]
+        self.assertGreater(len(cases), 600)
+        accepted = set()
+        for case in cases:
+            self.assertEqual(self.call("JSON.SET", "k", "$", json.dumps(case.get("document"))),
+                             b"OK")
+            reply = self.call("JSON.GET", "k", case["selector"].encode(errors="surrogatepass"))
+            if case["name"] in REFUSED:
+                self.assertIn("not supported", str(reply))
+            elif not case.get("invalid_selector"):
+                with self.subTest(case["name"], path=case["selector"]):
+                    self.assertIn(reply, [dumps(one).encode()
+                                          for one in case.get("results") or [case["result"]]])
+            elif type(reply) is not wire.Error:
+                accepted.add(case["name"])
+        self.assertEqual(accepted, ACCEPTED)
+
+    def test_doubles_come_back_in_their_shortest_form(self):
+        drawn = struct.unpack("2000d", random.Random(1).randbytes(16000))
+        numbers = [*filter(math.isfinite, drawn), *(1.25 * 10.0 ** n for n in range(-9, 24))]
+        self.call("JSON.SET", "k", "$", f"[{','.join(f'{one:.20e}' for one in numbers)}]")
+        texts = self.call("JSON.GET", "k").decode()[1:-1].split(",")
+        for text, number in zip(texts, numbers, strict=True):
+            self.assertEqual(text, dumps(number))
+
+    def test_regular_expressions_match_as_pythons(self):
+        rng = random.Random(1)
+
+        def pattern(depth):
+            atoms = ["a", "b", "é", ".", "[ab]", "[^a]", "[0-9a]", r"\d", r"\s", r"\."]
+            if depth:
+                atoms += [f"({pattern(depth - 1)}|{pattern(depth - 1)})"] * 3
+            return "".join(rng.choice(atoms) + rng.choice(["", "", "", "*", "+", "?", "*?", "{2}",
+                                                           "{1,2}", "{2,}"])
+                           for _ in range(rng.randint(1, 3)))
+        texts = ["".join(rng.choices("aabAé1. ", k=rng.randrange(6))) for _ in range(60)]
+        self.store(texts)
+        for _ in range(300):
+            one = rng.choice(["", "^", "(?i)^"]) + pattern(1) + rng.choice(["", "$"])
+            self.assertEqual(self.call("JSON.GET", "k", f"$[?(@ =~ {dumps(one)})]").decode(),
+                             dumps([text for text in texts if re.search(one, text)]), one)
+
+
+class Libraries(Case):
+    def test_node_redis(self):
+        subprocess.run(["node", Path(__file__).parent / "clients/node_json.mjs", NODE,
+                        str(SERVER.port)], check=True, timeout=120)
+
+    def test_redis_py(self):
+        client = redis.Redis("127.0.0.1", SERVER.port, decode_responses=True)
+        calls = self.enterContext(client).json()
+        cart = {"owner": "Zoë", "paid": False, "id": 2 ** 53, "items": ["tea"]}
+        for number, (got, expected) in enumerate([
+                (calls.set("k", ".", cart), True), (calls.set("k", "$", 1, nx=True), None),
+                (calls.get("k", no_escape=True), cart), (calls.get("none"), None),
+                (calls.get("k", "paid", "items"), {"paid": False, "items": ["tea"]}),
+                (calls.mget(["k", "none"], "$.owner"), [["Zoë"], None]),
+                (calls.type("k"), "object"), (calls.objkeys("k"), list(cart)),
+                (calls.objlen("k"), 4), (calls.numincrby("k", "id", 1), 2 ** 53 + 1),
+                (calls.toggle("k", "paid"), True), (calls.strappend("k", "!", "owner"), 5),
+                (calls.strlen("k", "$.*"), [5, None, None, None]),
+                (calls.arrappend("k", "items", 1, {"a": 2}), 3),
+                (calls.arrinsert("k", "$.items", 0, None), [4]),
+                (calls.arrindex("k", "items", "tea"), 1), (calls.arrpop("k", "items"), {"a": 2}),
+                (calls.arrtrim("k", "items", 1, 2), 2), (calls.arrlen("k", "items"), 2),
+                (calls.resp("k", "items"), ["[", "tea", 1]), (calls.debug("MEMORY", "k") > 0, True),
+                (calls.pipeline().clear("k").get("k").delete("k").execute(), [1, {}, 1])]):
+            self.assertEqual(got, expected, f"call {number}")
+
+    def test_what_they_ask_first(self):
+        self.assertIn(b"ReJSON", [fields_of(one)[b"name"] for one in self.call("MODULE", "LIST")])
+        for name, arity, flag, keys in ((b"json.set", -4, b"write", [1, 1, 1]),
+                                        (b"json.mset", -4, b"denyoom", [1, -1, 3]),
+                                        (b"json.get", -2, b"readonly", [1, 1, 1])):
+            [row] = self.call("COMMAND", "INFO", name)
+            self.assertEqual(row[:2] + row[3:6], [name, arity, *keys])
+            self.assertLessEqual({flag, b"@json"}, {*row[2], *row[6]})
+        self.store(SMALL)
+        self.call("SET", "text", 1)
+        self.assertEqual(self.call("SCAN", 0, "TYPE", "ReJSON-RL", "COUNT", 1000)[1], [b"k"])
+
+    def test_rights(self):
+        self.store(1)
+        self.call("ACL", "SETUSER", "reader", "on", ">word", "~k", "+@json", "-@write")
+        self.assertEqual(self.call("AUTH", "reader", "word"), b"OK")
+        self.assertEqual(self.call("JSON.MGET", "k", "$"), [b"[1]"])
+        for line in "JSON.DEL k", "GET k", "JSON.MGET k other $", "JSON.DEBUG MEMORY other":
+            self.assertRegex(str(self.call(*line.split())), "^-NOPERM", line)
+
+    def test_only_changes_have_events(self):
+        self.call("CONFIG", "SET", "notify-keyspace-events", "Kd")
+        self.addCleanup(self.call, "CONFIG", "SET", "notify-keyspace-events", "")
+        listener = self.enterContext(wire.Client(SERVER.port))
+        listener.call("SUBSCRIBE", "__keyspace@0__:k")
+        idle = ["set k $ 1 NX", "del k $.x", "clear k $.x", "toggle k $", "arrpop k $[0]"]
+        for line in ('set k $ [1,true,""]', "mset k $[0] 2", "merge k $[0] 3", "numincrby k $.* 1",
+                     "nummultby k $.* 2", "toggle k $.*", 'strappend k $.* "a"', "arrappend k $ 1",
+                     "arrinsert k $ 0 1", "arrpop k", "arrtrim k $ 0 2", "del k $[0]", "clear k",
+                     "del k"):
+            self.call(*f"json.{line}".split())
+            self.assertEqual(listener.reply()[2].decode(), f"json.{line.split()[0]}")
+            self.client.pipeline([f"json.{one}".split() for one in idle])
+
+
+class BadInput(Case):
+    def test_errors_in_texts_have_a_position(self):
+        """^ stands before the first byte that is wrong."""
+        self.store([])
+        for marked in (b"^x", b"[1,^]", b"[1 ^2]", b'{"a"^1}', b"{^a:1}", b'{"a":1,^}', b"[1^}",
+                       b"1 ^x", b"[0^1]", b"^+1", b"^.5", b"[1.^]", b"[-^]", b"^NaN", b"^'a'",
+                       b'"a^\tb"', b'"\\^x"', b'"^\xff"', b"^/**/1", b"[1,\n 2,\n  ^?]", b"1^\0",
+                       b"[" + b"1," * 50000 + b"^?]"):
+            lines = marked.partition(b"^")[0].split(b"\n")
+            for name in "JSON.SET", "JSON.MERGE", "JSON.ARRAPPEND":
+                with self.subTest(marked[:20]):
+                    self.assert_refused(f"line {len(lines)} column {len(lines[-1]) + 1}$",
+                                        name, "k", "$", marked.replace(b"^", b""))
+        for text in (b"", b"[", b'"a', b"tru", b"1e999", b'"\\ud800"', b'"\\udc00a"', b'"\\u12"',
+                     b'"\xc0\x80"', b'"\xed\xa0\x80"', b'"\xf4\x90\x80\x80"', b"\x0c1"):
+            with self.subTest(text):
+                self.assert_refused(r"line 1 column \d+$", "JSON.SET", "k", "$", text)
+
+    def test_errors_in_paths_have_a_position(self):
+        self.store(SMALL)
+        for marked in "$.a[^", "$.a[1^x]", "$.a^]", "$..^", "$[1,^]", "$[?(@.a==^)]", "$[?(@.a^]":
+            with self.subTest(marked):
+                self.assert_refused(rf"position {marked.index('^')}\b",
+                                    "JSON.DEL", "k", marked.replace("^", ""))
+
+    def test_depth(self):
+        deepest, innermost = b"[" * DEPTH_MAX + b"]" * DEPTH_MAX, "$" + "[0]" * (DEPTH_MAX - 1)
+        for text in deepest, deepest.replace(b"[]", b'["%s"]' % (b"s" * 9000)):
+            self.assertEqual(self.call("JSON.SET", "k", "$", text), b"OK")
+            for words in (("SET", "$", b"[%s]" % text), ("SET", "$", '{"a":' * 100000),
+                          ("SET", innermost, "[[]]"), ("MERGE", innermost, '{"a":{}}'),
+                          ("ARRAPPEND", "$..*", "[]"), ("ARRINSERT", innermost, 0, "{}")):
+                self.assert_refused("recursion limit", f"JSON.{words[0]}", "k", *words[1:])
+            self.assertEqual(self.call("RESTORE", "k", 0, self.call("DUMP", "k"), "REPLACE"), b"OK")
+            self.assertEqual(self.call("JSON.GET", "k"), text)
+            self.assert_refused("120 levels", "JSON.RESP", "k")
+
+    def test_a_short_command_makes_nothing_huge(self):
+        self.store([["", {}]] * 5000)
+        long = dumps("s" * 1000000)
+        for words in (("SET", "$[*]", long), ("ARRAPPEND", "$[*]", long),
+                      ("STRAPPEND", "$[*][0]", long), ("MERGE", "$[*][1]", '{"a":%s}' % long)):
+            with self.subTest(words[0]):
+                self.assert_refused(TOO_MUCH, f"JSON.{words[0]}", "k", *words[1:])
+        self.store(json.loads("[" * 100 + dumps([0] * 100000) + "]" * 100))
+        self.assert_refused(TOO_MUCH, "JSON.GET", "k", "INDENT", " " * 1000)
+
+    def test_paths_that_would_run_for_years(self):
+        self.store(json.loads("[" * 100 + "]" * 100))
+        for path in ("$" + "..*" * 20, "$" + "[0,0,0,0]" * 30 + ".x",
+                     "$" + "..[?$" * 8 + ".x" + "]" * 8):
+            for name in "JSON.GET", "JSON.DEL":
+                self.assert_refused(TOO_MUCH, name, "k", path)
+        for path in "$[?" + "(" * 20000, "$" + "[?@" * 20000, "$[?" + "length(" * 9000:
+            self.assert_refused("", "JSON.GET", "k", path)
+
+    def test_regular_expressions_that_would_run_for_years(self):
+        self.store(["a" * 5000 + "!"])
+        for pattern in "^(a+)+$", "(a|aa)*b", "(.*){20}b":
+            self.assertEqual(self.call("JSON.GET", "k", f'$[?(@ =~ "{pattern}")]'), b"[]")
+        for pattern in "((a{999}){999}){999}", "((((){999}){999}){999}){999}b", "(" * 20000:
+            reply = self.call("JSON.GET", "k", f'$[?(@ =~ "{pattern}")]')
+            self.assertTrue(reply == b"[]" or type(reply) is wire.Error, pattern[:40])
+        self.store(["a" * 1000000])
+        self.assert_refused(TOO_MUCH, "JSON.GET", "k", '$[?(@ =~ "(a?){200}b")]')
+
+
+def rdb_string(data):
+    size = len(data)
+    return (bytes([size]) if size < 64 else struct.pack(">H", 0x4000 | size) if size < 16384
+            else struct.pack(">BI", 0x80, size)) + data
+
+
+def module_value(version, data):
+    letters = string.ascii_uppercase + string.ascii_lowercase + string.digits + "-_"
+    name = sum(letters.index(letter) << 58 - 6 * at for at, letter in enumerate("ReJSON-RL"))
+    return struct.pack(">BQB", 0x81, name + version, 5) + rdb_string(data) + b"\0"
+
+
+def cbor_head(major, number):
+    if number < 24:
+        return bytes([major << 5 | number])
+    power = next(power for power in range(4) if number < 256 ** 2 ** power)
+    return bytes([major << 5 | 24 + power]) + number.to_bytes(2 ** power, "big")
+
+
+def cbor(value):
+    match value:
+        case None | bool():
+            return {False: b"\xf4", True: b"\xf5", None: b"\xf6"}[value]
+        case int():
+            return cbor_head(0, value) if value >= 0 else cbor_head(1, -1 - value)
+        case float():
+            return struct.pack(">Bd", 0xfb, value)
+        case str():
+            return cbor_head(3, len(value.encode())) + value.encode()
+        case list():
+            return cbor_head(4, len(value)) + b"".join(map(cbor, value))
+    return cbor_head(5, len(value)) + b"".join(cbor(name) + cbor(value[name]) for name in value)
+
+
+def typed_array(tag, data):
+    return cbor_head(6, tag) + cbor_head(2, len(data)) + data
+
+
+class Dumps(Case):
+    """Composed here, since no server with the module can be installed."""
+
+    def setUp(self):
+        super().setUp()
+        self.directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+    def cli(self, *words):
+        done = subprocess.run([harness.MINIDB_CLI, "-p", str(SERVER.port), *words], text=True,
+                              env={**os.environ, "XDG_STATE_HOME": str(self.directory)},
+                              capture_output=True, timeout=120, check=False)
+        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+
+    def test_files_of_redis_and_valkey(self):
+        documents = {b"small": SMALL, b"large": LARGE, b"null": None, b"empty": {},
+                     b"ends": [-2 ** 63, 2 ** 64 - 1]}
+        for magic, version in (b"REDIS0012", 3), (b"VALKEY080", 3), (b"REDIS0014", 4):
+            self.call("FLUSHALL")
+            records = [struct.pack("<BQB", 0xfc, FAR_MS, 7) + rdb_string(key) +
+                       module_value(version, cbor(value) if version == 4 else dumps(value).encode())
+                       for key, value in documents.items()]
+            path = self.directory / f"{magic.decode()}.rdb"
+            path.write_bytes(b"".join([magic, *records, b"\xff", bytes(8)]))
+            self.cli("import", path)
+            for key, value in documents.items():
+                self.assertEqual(self.call("JSON.GET", key), dumps(value).encode(), magic)
+                self.assertEqual(self.call("PEXPIRETIME", key), FAR_MS)
+
+    def test_the_typed_arrays_of_rfc_8746(self):
+        cases = [(typed_array(65536, b"\xc0\x3f\x00\xc0"), [1.5, -2.0]),
+                 (b"\x82\xf9\x3e\x00\xfa\xc0\x00\x00\x00", [1.5, -2.0])]
+        for tags, forms, values in (((64, 69, 70, 71), "BHIQ", [1, 255]),
+                                    ((72, 77, 78, 79), "bhiq", [-128, 127]),
+                                    ((84, 85, 86), "efd", [1.5, -2.0])):
+            cases += [(typed_array(tag, struct.pack(f"<2{form}", *values)), values)
+                      for tag, form in zip(tags, forms)]
+        for data, values in cases:
+            payload = wire.dump_payload(b"\x07" + module_value(4, data))
+            self.assertEqual(self.call("RESTORE", "k", 0, payload, "REPLACE"), b"OK", data)
+            self.assertEqual(self.call("JSON.GET", "k").decode(), dumps(values), data)
+
+    def test_damaged_values(self):
+        whole = cbor(SMALL)
+        damaged = [*(whole[:size] for size in range(len(whole))), whole + b"\0", b"\xa1\x01\x01",
+                   b"\x61\xff", cbor(math.nan), b"\x81" * 9000 + b"\0", cbor_head(4, 2 ** 60),
+                   typed_array(85, b"odd"), typed_array(85, struct.pack("<f", math.inf))]
+        for version, data in (3, b"[1,"), (3, b""), (9, b"1"), *((4, one) for one in damaged):
+            self.assert_refused("^-ERR", "RESTORE", "k", 0,
+                                wire.dump_payload(b"\x07" + module_value(version, data)))
+
+    def test_exports_hold_the_text_that_both_load(self):
+        self.call("JSON.MSET", "small", "$", dumps(SMALL), "large", "$", dumps(LARGE))
+        for target in "redis-8.0", "redis-8.8", "valkey-9.1":
+            self.cli("backup", "--for", f"{target}+modules", self.directory / target)
+            for key, value in (b"small", SMALL), (b"large", LARGE):
+                record = b"\x07" + rdb_string(key) + module_value(3, dumps(value).encode())
+                self.assertTrue(record in (self.directory / target).read_bytes(), (target, key))
+            if target in harness.PEERS and (server := os.environ.get(harness.PEERS[target][0])):
+                checker = server.removesuffix("server") + "check-rdb"
+                said = subprocess.check_output([checker, self.directory / target])
+                self.assertIn(b"2 keys read", said)
+
+
+class Groups(harness.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.nodes = cls.enterClassContext(
+            cluster.Calm(3, "--partitions", "16", "--appendfsync", "no", groups=4))
+
+    def test_mset_and_mget_are_atomic(self):
+        keys = [f"k{n}" for n in range(8)]
+        self.assertGreater(len({self.nodes.leader_of(key) for key in keys}), 1)
+
+        def mset(client, path, text):
+            words = [word for key in keys for word in (key, path, text)]
+            self.assertEqual(client.call("JSON.MSET", *words), b"OK")
+
+        def write(node):
+            with wire.Client(node.port) as client:
+                for turn in range(60):
+                    mset(client, "$.by", dumps([node.number, turn]))
+
+        with wire.Client(self.nodes[0].port) as reader, ThreadPoolExecutor(3) as pool:
+            mset(reader, "$", "{}")
+            self.assertEqual(reader.call("JSON.SET", keys[0], "$", dumps(LARGE)), b"OK")
+            writers, seen = [pool.submit(write, node) for node in self.nodes], set()
+            while not all(writer.done() for writer in writers):
+                values = reader.call("JSON.MGET", *keys, "$.by")
+                self.assertEqual(values, values[:1] * len(keys))
+                seen.add(values[0])
+        for writer in writers:
+            writer.result()
+        self.assertGreater(len(seen), 1)
+
+    def test_one_number_in_ten_megabytes_is_a_small_change(self):
+        leader = self.nodes.leader_of("huge")
+        follower = next(node for node in self.nodes if node is not leader)
+        rows = [{"n": n, "text": "t" * 480} for n in range(20000)]
+        change = "JSON.NUMINCRBY", "huge", "$[9999].n", 1
+
+        def log():
+            return leader.json({"command": "STATS"})["data"]["aof"]
+
+        def logged():
+            """The followers can commit what the leader has not written yet."""
+            harness.await_true("the log is written", lambda: log()["pending_bytes"] == 0)
+            return log()["log_bytes"]
+        with wire.Client(follower.port) as client, wire.Client(follower.port) as feed:
+            self.assertEqual(client.call("JSON.SET", "huge", "$", dumps(rows)), b"OK")
+            feed.call("CHANGES")
+            for words in change, ("EVAL", "return redis.call(unpack(ARGV))", 1, "huge", *change):
+                before = logged()
+                rows[9999]["n"] += 1
+                self.assertEqual(client.call(*words), b"[%d]" % rows[9999]["n"])
+                self.assertIn(logged() - before, range(1, 8192))
+                while (size := int(feed.reply().split()[3])) == 0:
+                    pass
+                self.assertLess(len(feed.file.read(size)), 200)
+            self.assertTrue(client.call("JSON.GET", "huge").decode() == dumps(rows))
+
+
+class Versions(harness.TestCase):
+    def test_documents_wait_for_the_cluster_version(self):
+        payload = wire.dump_payload(b"\x07" + module_value(3, b"1"))
+        writes = [("JSON.SET", "a", "$", 1), ("JSON.MSET", "b", "$", 1, "c", "$", 1),
+                  ("JSON.MERGE", "d", "$", 1), ("RESTORE", "e", 0, payload),
+                  ("EVAL", "return redis.call('JSON.SET', KEYS[1], '$', 1)", 1, "f")]
+        with (harness.Server("--initial-cluster-version", "0.4") as server,
+              wire.Client(server.port) as client):
+            for words in writes:
+                self.assertIn("needs cluster version 0.5", str(client.call(*words)), words)
+            client.pipeline([["MULTI"], *writes, ["EXEC"]])
+            self.assertEqual(client.call("DBSIZE"), 0)
+            self.assertEqual(client.call("CLUSTER", "UPGRADE"), b"OK")
+            self.assertEqual(client.pipeline(writes), [b"OK"] * len(writes))
+
+
+if __name__ == "__main__":
+    harness.main()
