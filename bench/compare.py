@@ -22,6 +22,7 @@ slices.
   applications  seven applications on one node and three, beside the first of the others
   changes   a consumer of the stream of changes, and a point-in-time restore
   bloom     Bloom filters: CPU time beside SADD, bytes logged, accuracy, memory, and pauses
+  json      JSON documents beside strings: CPU time, memory, bytes of a change, and pauses
   capacity  five and nine nodes beside three; it has options of its own
   summary   only if named: three, scripts and mixed with clients at the leader, and three
             applications with clients at all nodes, beside the first of the others
@@ -46,6 +47,7 @@ import bloom_bench
 import capacity_bench
 import changes_bench
 import cluster_bench
+import json_bench
 import plot
 import servers
 import zones_bench
@@ -391,6 +393,10 @@ def bloom(run: Run) -> None:
     bloom_bench.measure(10 * run.keys, run.slices)
 
 
+def json(run: Run) -> None:
+    json_bench.measure(run.keys, run.slices)
+
+
 def summary(run: Run) -> None:
     run = replace(run, programs=run.programs[:1], rows=[], is_at_leader=True)
     print("| **clients at the leader** |")
@@ -404,7 +410,7 @@ def summary(run: Run) -> None:
 
 PARTS = {part.__name__: part for part in (strings, types, latency, memory, three, unlogged, idle,
                                           mixed, scripts, zones, threads, applications, changes,
-                                          bloom, summary)}
+                                          bloom, json, summary)}
 
 
 def main() -> None:
