@@ -179,7 +179,7 @@ struct command_ctx {
                                  proposed is decided */
         COMMAND_WAIT_LEADER,  /* the same, asked elsewhere, or too early: nothing was done; it runs
                                  (as `asked`, if that has arguments) where and when
-                                 host->leads_cluster, and its answer is this one's */
+                                 host->control->leads_cluster, and its answer is this one's */
         COMMAND_WAIT_USERS, /* ACL SETUSER ...: as COMMAND_WAIT_CLUSTER, and when all members within
                                reach have it; the answer is wait_count, or OK if that is negative */
         COMMAND_WAIT_REPLICAS, /* WAIT: answered when wait_replicas of them have what was written so

@@ -95,7 +95,7 @@ struct effects {
     struct writer writer;    /* of what is done now */
     struct overlay *overlay; /* owned; NULL until something is */
     struct buffer messages;  /* owned: what was published, in order (push/push.h) */
-    size_t published_bytes;  /* of those, but for keyspace events (push/key_messages.h) */
+    size_t published_bytes;  /* of those, but for keyspace events (notify/key_messages.h) */
     struct {
         struct slice text;   /* size 0: there is none */
         struct spool *spool; /* borrowed: where it lies */

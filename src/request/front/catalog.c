@@ -87,6 +87,16 @@ static void note_progress(const struct shard *shard, struct request *request)
     request->since_ms += least_ms > deadline_ms ? least_ms - deadline_ms : 0;
 }
 
+/* To the question that was just sent for it. */
+static void pass_deadline(const struct lookup *lookup)
+{
+    const struct dispatch *dispatch = lookup->dispatch;
+    if (dispatch->forward != NULL) {
+        forward_backdate(dispatch->forward,
+                         lookup->request->since_ms - dispatch->shard->timer_start_ms);
+    }
+}
+
 static void answer_take(struct answer_taker *taker, struct slice resp)
 {
     struct lookup *lookup = (struct lookup *)taker;
@@ -254,8 +264,7 @@ static bool ask(struct dispatch *dispatch, struct lookup *lookup, enum stage sta
     lookup->suspended_ms = question == REVISION_SUSPEND ? dispatch->shard->timer_ms : 0;
     lookup->taker.conn = NULL;
     lookup->asked_ns = catalog_ask_revision(dispatch, question, &lookup->taker);
-    forward_backdate(dispatch->forward,
-                     lookup->request->since_ms - dispatch->shard->timer_start_ms);
+    pass_deadline(lookup);
     return true;
 }
 
@@ -414,6 +423,7 @@ static bool lookup_step(struct dispatch *dispatch, struct lookup *lookup)
     case STAGE_FETCH:
         lookup->stage = STAGE_FETCHED;
         code_fetch(dispatch, lookup->request, &lookup->search, &lookup->taker);
+        pass_deadline(lookup);
         return true;
     case STAGE_FETCHED:
         return fetched(dispatch, lookup);
