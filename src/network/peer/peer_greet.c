@@ -143,25 +143,25 @@ static bool is_removed(const struct peers *peers, const struct peer_hello *hello
 
 /* Whether the one at the other end belongs to our cluster.  NULL: yes.  Else the code of a refusal
  * and its text. */
-static const char *stranger_check(struct peers *peers, const struct peer_hello *hello,
-                                  const char **out_text)
+static const char *stranger_check(const struct peer_link *link, const char **out_text)
 {
+    struct peers *peers = link->peers;
+    const struct peer_hello *hello = &link->hello;
     const struct peer_hello *self = &peers->options.self;
     const struct peers_member *member = peers_member_find(peers, hello->number);
-    if (hello->number == self->number) {
-        return peers_namesake_check(peers, hello, out_text);
-    }
-    bool is_new = hello->cluster[0] == '\0' || self->cluster[0] == '\0';
-    if (hello->channel == PEER_JOIN && is_new) {
-        return NULL;
-    }
-    if (self->cluster[0] == '\0' || strcmp(hello->cluster, self->cluster) != 0) {
+    const struct peer_hello *dialer = link->is_outgoing ? self : hello;
+    bool is_newcomer = hello->channel == PEER_JOIN && dialer->cluster[0] == '\0';
+    /* The cluster comes first: anybody may have taken a member's address, under any id. */
+    if (!is_newcomer && (self->cluster[0] == '\0' || strcmp(hello->cluster, self->cluster) != 0)) {
         *out_text = self->cluster[0] == '\0' ? "this node belongs to no cluster yet"
                                              : "this node belongs to another cluster";
         return "CLUSTER";
     }
+    if (hello->number == self->number) {
+        return peers_namesake_check(peers, hello, out_text);
+    }
     if (hello->channel == PEER_JOIN) {
-        return NULL; /* one of ours, with another log than before */
+        return NULL; /* a newcomer, or one of ours with another log than before */
     }
     if (member != NULL && member->at.incarnation == hello->incarnation) {
         return NULL;
@@ -199,7 +199,7 @@ static const char *hello_check(struct peer_link *link, const char **out_text)
 {
     const struct peer_hello *hello = &link->hello;
     const struct peer_link *predecessor = predecessor_find(link);
-    const char *code = stranger_check(link->peers, hello, out_text);
+    const char *code = stranger_check(link, out_text);
     code = code != NULL ? code : peers_version_check(link->peers, hello, out_text);
     code = code != NULL ? code : tunnel_check(link, out_text);
     if (code != NULL) {
@@ -345,7 +345,7 @@ static void answer_admit(struct peer_link *link)
     } else if (link->number != 0 && hello->number != link->number) {
         text = "another node answered there";
     } else {
-        is_good = stranger_check(link->peers, hello, &text) == NULL &&
+        is_good = stranger_check(link, &text) == NULL &&
                   peers_version_check(link->peers, hello, &text) == NULL &&
                   peers_witness_check(link, &text) == NULL;
     }

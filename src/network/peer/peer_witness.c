@@ -86,6 +86,10 @@ const char *peers_namesake_check(struct peers *peers, const struct peer_hello *h
         *out_text = "this very node has that id";
         return "SELF"; /* an address among its seeds is its own */
     }
+    if (hello->channel != PEER_JOIN && hello->incarnation != self->incarnation) {
+        *out_text = "this node has that id, and another data directory";
+        return "INCARNATION"; /* one of the two was replaced, and only the others know which */
+    }
     *out_text = twin_text(peers, self);
     return "TWIN";
 }

@@ -101,6 +101,20 @@ TEST(a_second_process_of_the_same_log)
     world_free(world);
 }
 
+/* A log that was replaced runs again, at the address of a third member. */
+TEST(a_namesake_with_another_log_is_no_twin)
+{
+    struct world *world = witnesses_new(73);
+    struct host *member = &world->hosts[1];
+    struct host *replaced = &world->hosts[2];
+    replaced->options.self.number = member->options.self.number;
+    host_again(replaced, 100);
+    world_run(world, 3 * SECOND);
+    CHECK_EQ(peers_verdict(member->peers, NULL), PEER_VERDICT_NONE);
+    CHECK(strstr(peers_trouble(member->peers, 102, PEER_RAFT), "INCARNATION: ") != NULL);
+    world_free(world);
+}
+
 /* Its machine lost power, and the others have not noticed yet when the next process comes. */
 TEST(a_process_whose_predecessor_is_silent)
 {
