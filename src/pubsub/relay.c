@@ -152,6 +152,7 @@ enum relay_state relay_state(const struct relay *relay)
 void relay_disconnect(struct relay *relay, const char *reason)
 {
     uint32_t count = push_disconnect_all(relay->push);
+    relay->lease.was_absent = false;
     if (count > 0) {
         log_event(relay->log, LOG_WARN, "subscribers_disconnected", LOG_SELDOM,
                   LOG_U64("clients", count), LOG_STR("reason", reason));
@@ -578,6 +579,7 @@ bool relay_on_event(struct relay *relay, const struct peer_event *event)
     if (event->kind == PEER_EVENT_UP) {
         stream_end(relay, node, stream); /* its DOWN may be still to come */
         stream->link = event->link;
+        relay_note_process(relay, node, event->hello->start);
     } else if (stream->link != event->link) {
         return is_frame;
     } else if (!is_frame) {

@@ -18,7 +18,8 @@
  * reaches less than half of the cluster; there nothing is published either.
  *
  * A SUBSCRIBE does not wait for a node that has been given up.  So a node that was stopped or has
- * heard too few others asks them before it answers a PUBLISH (relay_lease.c).
+ * heard too few others asks them before it answers a PUBLISH.  If it then finds that one of them
+ * has restarted, it disconnects its subscribers (relay_lease.c).
  *
  * In a large cluster only a node that has subscribers dials all others; its first SUBSCRIBE waits
  * for that.  Reports (control/reports.h) say which nodes have some, and which are alive.

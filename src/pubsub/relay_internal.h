@@ -4,7 +4,7 @@
  *   relay.c          nodes and their links, sending, who waits for an answer
  *   relay_events.c   events on their way out and in, and their order
  *   relay_commits.c  the messages of commits
- *   relay_lease.c    whether this node knows all subscriptions
+ *   relay_lease.c    whether this node knows all subscriptions, and all that it has missed
  *   relay_many.c     the links of a large cluster
  */
 #pragma once
@@ -33,6 +33,7 @@ struct relay_stream {
 struct relay_node {
     uint64_t number;          /* 0: the place is free */
     uint64_t id;              /* its push->id; 0: not known */
+    uint64_t start;           /* of the process that was linked last; 0: none was */
     struct relay_stream to;   /* it listens to us */
     struct relay_stream from; /* we listen to it */
     struct relay_queue held;  /* items of `from` that wait behind an AFTER or SYNC, with it */
@@ -125,6 +126,7 @@ struct relay {
         uint64_t doubted_until_ms;      /* and so may reports, until then */
         uint64_t settled_ms;  /* by then it has seen the ends of links that came meanwhile */
         uint64_t stood_in_ms; /* until then its links were kept alive in a long command */
+        bool was_absent; /* its subscribers may have missed messages, and word of it is to come */
     } lease;
 };
 
@@ -141,6 +143,8 @@ void relay_follow_listening(struct relay *relay);
 
 /* relay_lease.c: once per iteration. */
 void relay_renew_lease(struct relay *relay);
+/* A link to this process of the node has come up. */
+void relay_note_process(struct relay *relay, struct relay_node *node, uint64_t start);
 
 uint64_t relay_now_ms(const struct relay *relay);
 /* Nothing happens on a link that is down. */

@@ -3,6 +3,9 @@
  *
  * They do so only after they have missed it for RELAY_LINKS_MS.  A node that runs, and hears half
  * of the nodes that it is linked to, knows sooner that it may be missed: its lease ends.
+ *
+ * They may also have published without it, and keep word of that only in memory.  So after such an
+ * absence a new process counts as that word, until this node listens to most members again.
  */
 #include "pubsub/relay_internal.h"
 
@@ -32,6 +35,21 @@ static bool hears_half(const struct relay *relay)
     return 2 * heard >= linked;
 }
 
+static bool listens_to_most(struct relay *relay)
+{
+    uint32_t heard = 1;
+    uint32_t expected = 1;
+    for (uint32_t i = 0; i < relay->members->count; i++) {
+        const struct member *member = &relay->members->items[i];
+        const struct relay_node *node = relay_node_of(relay, member->number, /* may_add= */ false);
+        if (node != NULL && (member->state == MEMBER_ACTIVE || member->state == MEMBER_DRAINING)) {
+            heard += node->from.is_open;
+            expected++;
+        }
+    }
+    return 2 * heard > expected;
+}
+
 static void lease_check(struct relay *relay, uint64_t now_ms)
 {
     if (relay->lease.doubted_until_ms == 0) { /* it has been missed before its start */
@@ -41,6 +59,8 @@ static void lease_check(struct relay *relay, uint64_t now_ms)
         relay->lease.ended_round = relay->round;
         /* Long commands that follow each other must not hold a PUBLISH for ever. */
         if (now_ms >= relay->lease.stood_in_ms + LEASE_MS) {
+            relay->lease.was_absent |=
+                now_ms >= relay->lease.renewed_ms + RELAY_LINKS_MS && relay_is_listening(relay);
             relay->lease.settled_ms = now_ms + SETTLE_MS;
             relay->lease.doubted_until_ms = now_ms + RELAY_LINKS_MS;
         }
@@ -57,7 +77,22 @@ void relay_renew_lease(struct relay *relay)
     lease_check(relay, now_ms);
     if (relay->state == RELAY_READY && hears_half(relay)) {
         relay->lease.renewed_ms = now_ms;
+        /* Until then a link may only seem to be open. */
+        if (relay->lease.was_absent && now_ms >= relay->lease.doubted_until_ms) {
+            relay->lease.was_absent = !listens_to_most(relay);
+        }
     }
+}
+
+void relay_note_process(struct relay *relay, struct relay_node *node, uint64_t start)
+{
+    if (start != node->start && relay_is_listening(relay)) {
+        lease_check(relay, io_clock_ns(relay->shard->io) / NS_PER_MS);
+        if (relay->lease.was_absent) {
+            relay_disconnect(relay, "a node has restarted while this one was out of reach");
+        }
+    }
+    node->start = start;
 }
 
 void relay_stand_in(struct relay *relay)

@@ -1,6 +1,7 @@
 /*
  * subscription_test.c — a node that was given up on publishes to a subscriber that it has not heard
- * of.  The subscriber gets the message or is disconnected, unless the PUBLISH fails.
+ * of.  The subscriber gets the message or is disconnected, unless the PUBLISH fails.  The same
+ * holds for a subscriber of that node, though the others restart.
  */
 #include "many.h"
 
@@ -144,6 +145,75 @@ TEST(a_node_that_hangs_holds_up_no_publish_to_others)
         CHECK(sim_world_now_ns(many->world) < sent_ns + 50 * MS);
     }
     many_wait(many, 8000);
+    many_free(many);
+}
+
+/* Its first node has a subscriber. */
+static struct many *subscribed_new(uint64_t seed, uint32_t count)
+{
+    struct many *many = cluster_new(seed, count);
+    CHECK(begins(ASK(connected(many->machines[0]), "SUBSCRIBE", "news"), "*3"));
+    return many;
+}
+
+static void others_restart(struct many *many, uint64_t down_ms)
+{
+    for (uint32_t i = 1; i < many->count; i++) {
+        many_crash(many, i, /* power_loss= */ false);
+    }
+    sim_net_heal(many->world);
+    many_wait(many, down_ms);
+    for (uint32_t i = 1; i < many->count; i++) {
+        many_boot(many, i);
+    }
+    many_wait(many, 5000);
+}
+
+static bool is_subscribed(const struct many *many)
+{
+    struct machine *listener = many->machines[0];
+    (void)sim_client_recv(listener->client, &listener->answer);
+    return sim_client_state(listener->client) == SIM_CLIENT_OPEN;
+}
+
+static void forgotten_check(struct many *many, uint64_t down_ms)
+{
+    many_wait(many, 3200);
+    CHECK_EQ(number_of(ASK(many->machines[1], "PUBLISH", "news", "missed")), 0);
+    others_restart(many, down_ms);
+    CHECK(!is_subscribed(many));
+    many_free(many);
+}
+
+TEST(a_node_wakes_and_all_that_knew_what_it_missed_have_restarted)
+{
+    static const struct {
+        uint32_t count, down_ms;
+    } rows[] = { { FEW, 0 }, { FEW, 3000 }, { 2, 8000 }, { MANY, 0 } };
+    for (uint32_t i = 0; i < ARRAY_COUNT(rows); i++) {
+        struct many *many = subscribed_new(i + 1, rows[i].count);
+        sim_node_pause(many->machines[0]->node, 5000 * MS);
+        forgotten_check(many, rows[i].down_ms);
+    }
+}
+
+TEST(a_node_was_cut_off_and_all_that_knew_what_it_missed_have_restarted)
+{
+    for (uint64_t seed = 1; seed <= 4; seed++) {
+        struct many *many = subscribed_new(seed, FEW);
+        isolate(many, many->machines[0]);
+        forgotten_check(many, 0);
+    }
+}
+
+TEST(a_subscriber_outlasts_a_pause_of_its_node_and_later_restarts_of_the_others)
+{
+    struct many *many = subscribed_new(1, FEW);
+    sim_node_pause(many->machines[0]->node, 5000 * MS);
+    many_wait(many, 8000);
+    CHECK(is_subscribed(many));
+    others_restart(many, 1200);
+    CHECK(is_subscribed(many));
     many_free(many);
 }
 
