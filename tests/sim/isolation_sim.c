@@ -123,6 +123,13 @@ void *mem_realloc(void *memory, size_t size)
     return enter(realloc((char *)memory - offset, offset + size), offset, size, old.account);
 }
 
+char *mem_string(struct slice text)
+{
+    char *copy = mem_zalloc(text.size + 1);
+    slice_copy(copy, text);
+    return copy;
+}
+
 void mem_free(void *memory)
 {
     if (memory != NULL) {
