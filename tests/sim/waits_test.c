@@ -2,11 +2,13 @@
  * waits_test.c — the syncs and round trips that a pipeline waits for, one after the other.
  *
  * On a machine where only syncs take time, or only the ways between nodes, the virtual time until
- * the last reply is their count.  WAITS=1 in the environment prints each count above one.
+ * the last reply is their count.  WAITS=1 in the environment prints each count above one, and
+ * SIM_SEED=n draws other pairs.
  */
 #include "services/table.h"
 #include "several.h"
 
+#include "base/hash.h"
 #include "request/exec/forward/forward.h"
 #include "workload/workload.h"
 
@@ -206,6 +208,12 @@ static bool needs_overlay(const struct step *step)
            (step->command->flags & COMMAND_OTHER_KEYS) != 0;
 }
 
+static bool asks_replicas(const struct step *step)
+{
+    return step_is_among(step, " get getv ") &&
+           (step_has_word(step, "QUORUM") || step_has_word(step, "ALL"));
+}
+
 /* By the table of exceptions in docs/internals/PIPELINES.md, row by row. */
 static bool is_exception(const struct step *step, const struct step *other, bool is_forwarded)
 {
@@ -219,9 +227,8 @@ static bool is_exception(const struct step *step, const struct step *other, bool
                     !(step_is(step, "get") && step->argc > 2);
     return step_is_among(step, " script|flush function|load function|delete function|flush "
                                "function|restore ") ||
-           step_has_word(step, "QUORUM") || (step_is(step, "get") && step_has_word(step, "ALL")) ||
-           (step_is(step, "xread") && may_block(step)) || (!is_plain && may_block(other)) ||
-           (is_apart && needs_overlay(other));
+           asks_replicas(step) || (step_is(step, "xread") && may_block(step)) ||
+           (!is_plain && may_block(other)) || (is_apart && needs_overlay(other));
 }
 
 /* Returns whether the pair has kept its count. */
@@ -241,9 +248,14 @@ static bool pair_holds(const struct several *nodes, struct round *round, enum un
     uint64_t of_commit = unit == TRIPS && here != nodes->leader ? 2 : 1;
     bool has_blocked = (may_block(&pair[0]) || may_block(&pair[1])) &&
                        strstr(here->answer.data, "*-1\r\n") != NULL;
-    bool may_wait = is_exception(&pair[0], &pair[1], here != nodes->leader) ||
-                    is_exception(&pair[1], &pair[0], here != nodes->leader);
-    bool holds = has_blocked || waits <= of_commit * (may_wait ? 3 * ROUNDS + 1 : 1);
+    /* A leader forwards a pop to itself, with what its connection has queued (route/plan.c). */
+    bool is_forwarded = here != nodes->leader ||
+                        ((pair[0].command->flags | pair[1].command->flags) & COMMAND_POPS) != 0;
+    bool may_wait = is_exception(&pair[0], &pair[1], is_forwarded) ||
+                    is_exception(&pair[1], &pair[0], is_forwarded);
+    /* Replicas are asked again until they have applied the write before. */
+    uint64_t of_round = asks_replicas(&pair[0]) || asks_replicas(&pair[1]) ? 4 : 3;
+    bool holds = has_blocked || waits <= of_commit * (may_wait ? of_round * ROUNDS + 1 : 1);
     if (!holds || (waits > of_commit && getenv("WAITS") != NULL)) {
         printf("%" PRIu64 " %s at %s:", waits, unit == SYNCS ? "syncs" : "trips",
                sim_node_name(here->node));
@@ -258,53 +270,64 @@ static bool pair_holds(const struct several *nodes, struct round *round, enum un
     return holds;
 }
 
-/* A write of its key, a script on its key, a message, and any other row. */
-static void partner_draw(struct round *round, uint32_t which, struct step pair[2])
+/* The row with these flags whose name has the highest hash: a new row displaces few choices. */
+static const struct command *row_choose(struct prng *prng, uint32_t flags)
 {
-    const char *key =
-        round->life->plan.names[pair[0].names != 0 ? __builtin_ctz(pair[0].names) : 0];
-    if (which == 0) {
-        step_make(round, &pair[1], "expire %s 100", key);
-    } else if (which == 1) {
-        step_make(round, &pair[1], "eval return(redis.call('expire',KEYS[1],100)) 1 %s", key);
-    } else if (which == 2) {
-        step_make(round, &pair[1], "publish channel0 text");
-    } else {
-        step_draw(round, FORM_ALONE, &pair[1]);
-    }
-}
-
-static uint32_t pairs_wrong(const struct several *nodes, struct round *round, enum unit unit,
-                            bool of_modules)
-{
-    uint32_t wrong = 0;
-    for (uint32_t i = 0; i < 4 * command_rows(); i++) {
-        const struct command *row = command_at(i / 4);
-        struct step pair[2];
-        if (row_is_drawn(row) && row_is_of_module(row) == of_modules) {
-            step_draw_row(round, row, &pair[0]);
-            partner_draw(round, i % 4, pair);
-            wrong += !pair_holds(nodes, round, unit, pair);
+    uint64_t salt = prng_next(prng), highest = 0;
+    const struct command *chosen = NULL;
+    for (uint32_t id = 0; id < command_rows(); id++) {
+        const struct command *row = command_at(id);
+        uint64_t hash = hash_key(slice_from(row->full_name), salt);
+        if (hash >= highest && (row->flags & flags) == flags && row_is_drawn(row)) {
+            highest = hash;
+            chosen = row;
         }
     }
-    return wrong;
+    return chosen;
+}
+
+enum partner { WRITE_OF_KEY, SCRIPT_ON_KEY, MESSAGE, BLOCKING_ROW, ANY_ROW, PARTNERS };
+
+/* What is drawn depends on the row's name, and not on its place in the table. */
+static void pair_draw(struct round *round, uint64_t seed, const struct command *row,
+                      enum partner partner, struct step pair[2])
+{
+    struct prng *prng = &round->life->prng;
+    prng_init(prng, hash_key(slice_from(row->full_name), seed * PARTNERS + partner));
+    step_draw_row(round, row, &pair[0]);
+    const char *key =
+        round->life->plan.names[pair[0].names != 0 ? __builtin_ctz(pair[0].names) : 0];
+    if (partner == WRITE_OF_KEY) {
+        step_make(round, &pair[1], "expire %s 100", key);
+    } else if (partner == SCRIPT_ON_KEY) {
+        step_make(round, &pair[1], "eval return(redis.call('expire',KEYS[1],100)) 1 %s", key);
+    } else if (partner == MESSAGE) {
+        step_make(round, &pair[1], "publish channel0 text");
+    } else {
+        step_draw_row(round, row_choose(prng, partner == ANY_ROW ? 0 : COMMAND_BLOCKING), &pair[1]);
+    }
 }
 
 TEST(any_two_rows_of_the_command_table_share_a_commit)
 {
+    const char *given = getenv("SIM_SEED");
     uint32_t wrong = 0;
     for (enum unit unit = SYNCS; unit <= TRIPS; unit++) {
+        uint64_t seed = 2 * (given != NULL ? strtoull(given, NULL, 10) : 0) + 1 + unit;
         struct several nodes = cluster_new(unit);
         struct life life = { .wall_ms = UINT64_C(1) << 42 }; /* nothing expires */
-        prng_init(&life.prng, 1 + unit);
-        plan_draw(&life.plan, &life.prng, /* has_modules= */ false);
+        prng_init(&life.prng, seed);
+        plan_draw(&life.plan, &life.prng, /* has_modules= */ true);
         life.plan.padding_bytes = 0;
         life.model = model_new(&life);
         struct round round = { .life = &life, .focus = { "list", "sorted-set" } };
-        wrong += pairs_wrong(&nodes, &round, unit, /* of_modules= */ false);
-        plan_draw(&life.plan, &life.prng, /* has_modules= */ true);
-        life.plan.padding_bytes = 0;
-        wrong += pairs_wrong(&nodes, &round, unit, /* of_modules= */ true);
+        for (uint32_t i = 0; i < PARTNERS * command_rows(); i++) {
+            struct step pair[2];
+            if (row_is_drawn(command_at(i / PARTNERS))) {
+                pair_draw(&round, seed, command_at(i / PARTNERS), i % PARTNERS, pair);
+                wrong += !pair_holds(&nodes, &round, unit, pair);
+            }
+        }
         arena_free(&round.arena);
         model_free(life.model);
         several_free(&nodes);
