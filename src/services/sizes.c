@@ -32,9 +32,7 @@ static bool is_of(const struct command *command, const char *group)
 static bool is_oversized(const struct command *command, uint32_t argc, const struct slice *argv)
 {
     /* The parts of one that is split are entries of their own. */
-    size_t most = command->spread == SPREAD_SPLIT ? SPLIT_BYTES_MAX
-                  : command->preparse != NULL     ? SIZES_PLAIN_BYTES
-                                                  : COMMAND_BYTES_MAX;
+    size_t most = command->spread == SPREAD_SPLIT ? SPLIT_BYTES_MAX : COMMAND_BYTES_MAX;
     return command_encode_max(argc, argv) > most || sizes_of(argc, argv).longest > VALUE_BYTES_MAX;
 }
 

@@ -39,6 +39,15 @@ class Ways(harness.TestCase):
             ["MULTI"], ["JSON.SET", "long", "$.k0", text], ["JSON.OBJLEN", "long", "k0"], ["EXEC"]])
         self.assertEqual(replies[-1][1], len(value))
 
+    def test_an_overlay_may_change_and_copy_what_was_parsed_ahead(self):
+        text = compact(["x" * 500] * 9000)
+        for _ in range(2):      # the second time hardly a row differs
+            replies = self.clients[0].pipeline([
+                ["EVAL", "return redis.call('INCR', 'n')", 0], ["MULTI"],
+                ["JSON.SET", "a", "$", text], ["JSON.ARRPOP", "a"], ["COPY", "a", "b", "REPLACE"],
+                ["EXEC"], ["EVAL", "return redis.call('JSON.ARRAPPEND', 'b', '.', 1)", 0]])
+            self.assertEqual(replies[-1], 9000)
+
     def test_a_write_beyond_the_largest_size_changes_nothing(self):
         with harness.Server("--appendfsync", "no") as node, wire.Client(node.port) as client:
             client.call("JSON.SET", "k", "$", compact(["x" * (64 * 2**20 - 7), 1]))

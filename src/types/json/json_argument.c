@@ -3,14 +3,13 @@
  */
 #include "types/json/json_argument.h"
 
+#include "base/assert.h"
 #include "base/mem.h"
 #include "db/preparsed.h"
 #include "document/cut.h"
 #include "document/path.h"
 #include "types/json/commands.h"
 #include "types/json/json_preparse.h"
-
-enum { COPIED_ROWS = 256 }; /* more than a leaf holds */
 
 struct preparsed_json {
     struct preparsed preparsed;
@@ -27,6 +26,7 @@ static void release(struct preparsed *preparsed)
     doc_free(&json->doc);
     while (tree_reclaim(&json->heap, UINT32_MAX)) {
     }
+    ASSERT(json->heap_bytes == 0);
     mem_free(json);
 }
 
@@ -62,21 +62,6 @@ bool json_argument(struct command_ctx *ctx, uint32_t at, struct doc_parsed *out)
     return false;
 }
 
-/* Nodes cannot be shared with a heap that ends before the copy does. */
-static void copy_rows(const struct tree *from, struct tree_heap *heap, struct tree *to)
-{
-    struct tree_item rows[COPIED_ROWS];
-    struct tree_walk walk;
-    tree_walk_begin(&walk, from, 0);
-    for (uint32_t count = COPIED_ROWS; count == COPIED_ROWS;) {
-        for (count = 0; count < COPIED_ROWS && tree_next(&walk, &rows[count]); count++) {
-        }
-        for (uint32_t done = 0; done < count;) {
-            done += tree_append(heap, to, rows + done, count - done);
-        }
-    }
-}
-
 void json_argument_set(const struct command_ctx *ctx, uint32_t at, const struct doc_parsed *parsed,
                        struct doc *doc)
 {
@@ -87,6 +72,8 @@ void json_argument_set(const struct command_ctx *ctx, uint32_t at, const struct 
     }
     doc_free(doc);
     doc->packed = (struct slice){ 0 };
-    copy_rows(&json->doc.pages, doc->heap, &doc->pages);
-    copy_rows(&json->doc.names, doc->heap, &doc->names);
+    doc->pages = tree_share(&json->doc.pages);
+    doc->names = tree_share(&json->doc.names);
+    /* The nodes end with the request.  Its overlay and drafts end before, unless they are kept. */
+    ctx->effects->is_overlay_kept = false;
 }

@@ -13,7 +13,8 @@
 static ALWAYS_INLINE bool leader_needs_overlay(const struct shard *shard,
                                                const struct request *request)
 {
-    if ((request_is_oversized(shard, request) && request->is_write) ||
+    if ((UNLIKELY(request->wire_bytes > PREPARSER_BYTES_MIN) && request->is_write &&
+         (request->command->preparse != NULL || request_is_oversized(shard, request))) ||
         UNLIKELY(request->may_not_fit)) {
         return true;
     }

@@ -9,6 +9,9 @@
 
 struct preparser;
 
+/* A longer request is not logged as it is, or every replica would parse it at once. */
+enum { PREPARSER_BYTES_MIN = 512 << 10 };
+
 /* NULL: there is nothing to parse.  The request has to outlive it. */
 struct preparser *preparser_new(const struct request *request);
 /* About a millisecond.  True: that was the last step. */

@@ -114,7 +114,7 @@ void queue_add(struct dispatch *dispatch, const struct replica *replica,
     queue->count += 1;
     queue->overlaid += needs_overlay;
     queue->direct += is_direct(item);
-    if (UNLIKELY(request->wire_bytes > SIZES_PLAIN_BYTES) && needs_overlay) {
+    if (UNLIKELY(request->wire_bytes > PREPARSER_BYTES_MIN) && needs_overlay) {
         item->preparser = preparser_new(item->request);
         item->is_preparsing = item->preparser != NULL;
         queue->has_preparsing |= item->is_preparsing;
