@@ -41,6 +41,7 @@ struct type_ops {
      * `entry`: of its first key, if that has this type.  Writes that are not applied yet may have
      * added up to fresh_bytes to it. */
     uint64_t (*growth)(const struct kv_entry *entry, const struct call *call, uint64_t fresh_bytes);
+    bool growth_compounds; /* that estimate counts among the fresh_bytes of later writes */
 };
 
 #define TYPE(ID, id, ...) extern const struct type_ops id##_type_ops;

@@ -94,7 +94,8 @@ static bool write_float(uint64_t bits, size_t size, struct buffer *out)
     return true;
 }
 
-static bool convert_typed_array(struct slice *rest, uint64_t tag, struct buffer *out)
+static bool convert_typed_array(struct slice *rest, uint64_t tag, size_t size_max,
+                                struct buffer *out)
 {
     bool is_float = (tag & 16) != 0;
     size_t size = tag == TAG_BFLOAT16 ? 2 : (size_t)1 << (tag % 4 + is_float);
@@ -119,13 +120,13 @@ static bool convert_typed_array(struct slice *rest, uint64_t tag, struct buffer 
         } else {
             write_integer(is_negative ? ~bits : bits, is_negative, out);
         }
-        is_good &= out->size <= DOCUMENT_BYTES_MAX;
+        is_good &= out->size <= size_max;
     }
     buffer_append_byte(out, ']');
     return is_good;
 }
 
-static bool convert(struct slice *rest, uint32_t depth, struct buffer *out);
+static bool convert(struct slice *rest, uint32_t depth, size_t size_max, struct buffer *out);
 
 static bool take_break(struct slice *rest)
 {
@@ -133,7 +134,7 @@ static bool take_break(struct slice *rest)
     return rest->size > 0 && (unsigned char)*rest->data == BREAK && take_bytes(rest, 1, &byte);
 }
 
-static bool convert_container(struct slice *rest, struct head head, uint32_t depth,
+static bool convert_container(struct slice *rest, struct head head, uint32_t depth, size_t size_max,
                               struct buffer *out)
 {
     bool is_good = depth < DOCUMENT_DEPTH_MAX;
@@ -141,22 +142,22 @@ static bool convert_container(struct slice *rest, struct head head, uint32_t dep
     for (uint64_t i = 0;
          is_good && (head.info == INFO_INDEFINITE ? !take_break(rest) : i < head.argument); i++) {
         buffer_append(out, ",", i > 0);
-        is_good = convert(rest, depth + 1, out);
+        is_good = convert(rest, depth + 1, size_max, out);
         if (is_good && head.major == MAP) {
             buffer_append_byte(out, ':');
-            is_good = convert(rest, depth + 1, out);
+            is_good = convert(rest, depth + 1, size_max, out);
         }
     }
     buffer_append_byte(out, head.major == MAP ? '}' : ']');
     return is_good;
 }
 
-static bool convert(struct slice *rest, uint32_t depth, struct buffer *out)
+static bool convert(struct slice *rest, uint32_t depth, size_t size_max, struct buffer *out)
 {
     static const char *const words[] = { "false", "true", "null" };
     struct head head;
     struct slice text;
-    if (out->size > DOCUMENT_BYTES_MAX || !take_head(rest, &head)) {
+    if (out->size > size_max || !take_head(rest, &head)) {
         return false;
     }
     switch (head.major) {
@@ -165,16 +166,20 @@ static bool convert(struct slice *rest, uint32_t depth, struct buffer *out)
         write_integer(head.argument, head.major == NEGATIVE, out);
         return true;
     case TEXT:
-        if (head.argument > DOCUMENT_BYTES_MAX || !take_bytes(rest, head.argument, &text)) {
+        if (!take_bytes(rest, head.argument, &text)) {
             return false;
         }
-        doc_quote(out, text);
-        return true;
+        buffer_append_byte(out, '"');
+        for (size_t i = 0; i < text.size && out->size <= size_max; i++) {
+            doc_escape(out, slice_make(text.data + i, 1));
+        }
+        buffer_append_byte(out, '"');
+        return out->size <= size_max;
     case ARRAY:
     case MAP:
-        return convert_container(rest, head, depth, out);
+        return convert_container(rest, head, depth, size_max, out);
     case TAG:
-        return convert_typed_array(rest, head.argument, out);
+        return convert_typed_array(rest, head.argument, size_max, out);
     case SIMPLE:
         if (head.info < INFO_FALSE || head.info > INFO_NULL) {
             return write_float(head.argument, head.size, out);
@@ -187,7 +192,7 @@ static bool convert(struct slice *rest, uint32_t depth, struct buffer *out)
     return false;
 }
 
-bool doc_cbor_to_json(struct slice cbor, struct buffer *out)
+bool doc_cbor_to_json(struct slice cbor, size_t size_max, struct buffer *out)
 {
-    return convert(&cbor, 0, out) && cbor.size == 0;
+    return convert(&cbor, 0, size_max, out) && cbor.size == 0;
 }

@@ -10,5 +10,5 @@
 #include "base/compiler.h"
 
 /* Appends text that doc_parse has yet to check.  False: the untrusted bytes are not one such item,
- * or it is too large or too deep for a document. */
-MUST_USE bool doc_cbor_to_json(struct slice cbor, struct buffer *out);
+ * it is too deep for a document, or `out` has outgrown size_max. */
+MUST_USE bool doc_cbor_to_json(struct slice cbor, size_t size_max, struct buffer *out);

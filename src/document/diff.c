@@ -11,6 +11,7 @@
 #include "base/sort.h"
 #include "base/text.h"
 #include "document/pages.h"
+#include "document/print.h"
 #include "document/scan.h"
 #include "storage/btree/tree_diff.h"
 
@@ -383,6 +384,37 @@ static void report_all(struct slice changes, doc_change_fn *report, void *contex
     }
 }
 
+struct peak {
+    struct doc *after;
+    uint64_t bytes, last_bytes; /* at most, before the last change; and what that adds */
+};
+
+static void add_to_peak(void *context, const struct doc_change *change)
+{
+    struct peak *peak = context;
+    peak->bytes += peak->last_bytes;
+    peak->last_bytes = change->path.size;
+    if (change->kind != DOC_CHANGE_INSERT && change->kind != DOC_CHANGE_APPEND) {
+        peak->last_bytes += doc_print_size(peak->after, change->value.text, DOCUMENT_BYTES_MAX);
+        return;
+    }
+    struct side side =
+        side_of(peak->after, &change->value, change->first, change->end - change->first);
+    for (; side.left > 0; advance(&side)) {
+        peak->last_bytes += 1 + doc_print_size(peak->after, side.child.text, DOCUMENT_BYTES_MAX);
+    }
+}
+
+/* A copy refuses a change that makes it too large, even if the next one would shrink it again. */
+static bool stays_in_bounds(const struct differ *differ)
+{
+    struct peak peak = { differ->after, doc_size(differ->before), 0 };
+    if (peak.bytes + doc_size(differ->after) > DOCUMENT_BYTES_MAX) {
+        report_all(buffer_slice(&differ->changes), add_to_peak, &peak);
+    }
+    return peak.bytes <= DOCUMENT_BYTES_MAX;
+}
+
 void doc_diff(struct doc *before, struct doc *after, doc_change_fn *report, void *context)
 {
     struct doc_value old = doc_root(before);
@@ -395,7 +427,8 @@ void doc_diff(struct doc *before, struct doc *after, doc_change_fn *report, void
         buffer_append_byte(&differ.path, '$');
         compare(&differ, &old, &new);
     }
-    if (is_found && copies[0].error == NULL && copies[1].error == NULL) {
+    if (is_found && stays_in_bounds(&differ) && copies[0].error == NULL &&
+        copies[1].error == NULL) {
         report_all(buffer_slice(&differ.changes), report, context);
     } else {
         report(context, &(struct doc_change){ DOC_CHANGE_SET, slice_from("$"), .value = new });

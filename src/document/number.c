@@ -14,7 +14,7 @@
 typedef unsigned __int128 wide;
 
 enum {
-    SAFE_EXPONENT_MAX = 290, /* neither overflow nor subnormals are near */
+    SAFE_EXPONENT_MAX = 293, /* neither overflow nor subnormals are near */
     FIVES_MAX = 27,          /* 5^27 has 63 bits */
     EXPONENT_MAX = 1 << 30,  /* larger than any text, so a clamped exponent gives the same double */
 };

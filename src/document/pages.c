@@ -5,7 +5,7 @@
 
 #include "base/seal.h"
 
-enum { HEADER_ORDER = 0, ROW_HEAD_BYTES = 6, HEAD_FLAG = 0x80 };
+enum { HEADER_ORDER = 0, ROW_HEAD_BYTES = 6, HEAD_FLAG = 0x80, USUAL_ROW_BYTES_MAX = 4096 };
 
 static const struct slice no_key = { "", 0 };
 
@@ -18,7 +18,9 @@ static struct slice find(struct doc *doc, uint32_t order, size_t size_min)
     struct tree_item item;
     if (doc_spend(doc, DOC_ROW_STEPS) && tree_find(&doc->pages, order, no_key, &item) &&
         seals_broken == broken && item.value.size >= size_min) {
-        return item.value;
+        bool has_long_name = item.value.size > USUAL_ROW_BYTES_MAX;
+        return doc_spend(doc, has_long_name ? item.value.size / DOC_STEP_BYTES : 0) ? item.value
+                                                                                    : no_key;
     }
     (void)doc_fail(doc, doc_damaged);
     return no_key;

@@ -21,6 +21,7 @@ enum {
     REREADS_MAX = 4,            /* of the input, for nested objects with duplicates ... */
     REREAD_BYTES_MIN = 1 << 20, /* ... but always so much */
     COMPARISON_BYTES = 8,       /* what comparing two names counts for the pace */
+    NUMBER_BYTES = 128,         /* likewise a number that may need the C library */
 };
 
 struct parser {
@@ -149,6 +150,7 @@ static const char *parse_any_number(struct parser *parser, const char *begin)
     const char *at = begin;
     struct doc_number number;
     const char *error = doc_number_take(&at, parser->end, &number);
+    (void)pace_spend(parser->pace, NUMBER_BYTES);
     if (error != NULL) {
         return fail(parser, at, error);
     }
@@ -198,22 +200,26 @@ struct members {
     struct pace *pace;
 };
 
-static struct slice name_at(const struct members *members, uint64_t offset)
+/* Of the members at two offsets.  It reads no further than the first difference. */
+static int compare_names(const struct members *members, uint64_t one, uint64_t other)
 {
-    const char *name = members->body.data + offset;
-    const char *end = doc_skip_string(name, members->body.data + members->body.size);
-    return slice_make(name, (size_t)(end - name));
+    const char *a = members->body.data + one;
+    const char *b = members->body.data + other;
+    size_t at = 1;
+    for (bool is_escaped = false; a[at] == b[at] && (is_escaped || a[at] != '"'); at++) {
+        is_escaped = !is_escaped && a[at] == '\\';
+    }
+    (void)pace_spend(members->pace, COMPARISON_BYTES + at);
+    return a[at] - b[at];
 }
 
 /* Offsets of members: by name, and then by position. */
 static int compare_members(const void *one, const void *other, void *context)
 {
-    const struct members *members = context;
-    struct slice a = name_at(members, load_u64(one));
-    struct slice b = name_at(members, load_u64(other));
-    int order = memcmp(a.data, b.data, a.size < b.size ? a.size : b.size);
-    (void)pace_spend(members->pace, COMPARISON_BYTES);
-    return order != 0 ? order : (a.data > b.data) - (a.data < b.data);
+    uint64_t a = load_u64(one);
+    uint64_t b = load_u64(other);
+    int order = compare_names(context, a, b);
+    return order != 0 ? order : (a > b) - (a < b);
 }
 
 /* Appends the body without duplicates.  `slots` has room for a number for each member. */
@@ -228,12 +234,10 @@ static void write_unique(struct members *members, uint64_t *slots, struct buffer
     sort_first(slots, count, sizeof(*slots), count, compare_members, members);
     size_t unique = 0;
     for (size_t first = 0, i = 1; i <= count; i++) {
-        if (i == count ||
-            !slice_equal(name_at(members, slots[i]), name_at(members, slots[first]))) {
+        if (i == count || compare_names(members, slots[i], slots[first]) != 0) {
             slots[unique++] = slots[first] << 32 | slots[i - 1];
             first = i;
         }
-        (void)pace_spend(members->pace, COMPARISON_BYTES);
     }
     sort_numbers(slots, unique, members->pace);
     for (size_t i = 0; i < unique; i++) {

@@ -363,7 +363,10 @@ static uint32_t parse_shorthand(struct parser *parser)
 
 static uint32_t parse_segment(struct parser *parser)
 {
-    enum path_kind kind = take(parser, ".") && take(parser, ".") ? PATH_DESCENDANTS : PATH_CHILDREN;
+    enum path_kind kind = take(parser, "..") ? PATH_DESCENDANTS : PATH_CHILDREN;
+    if (kind == PATH_CHILDREN) {
+        (void)take(parser, ".");
+    }
     if (!take(parser, "[")) {
         return add_over(parser, kind, parse_shorthand(parser));
     }

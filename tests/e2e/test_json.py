@@ -228,6 +228,21 @@ class BadInput(Case):
         for path in "$[?" + "(" * 20000, "$" + "[?@" * 20000, "$[?" + "length(" * 9000:
             self.assert_refused("", "JSON.GET", "k", path)
 
+    def test_long_names_cost_what_they_weigh(self):
+        name = "z" * 1000000
+        self.call("JSON.SET", "k", "$", '{"a":0,"%s":0%s}' % (name, ',"a":1' * 200000))
+        self.assertEqual(self.call("JSON.GET", "k", "$.*"), b"[1,0]")
+        self.assert_refused(TOO_MUCH, "JSON.MSET", *["k", "$.a", 2] * 300)
+
+    def test_a_small_document_allows_little_work(self):
+        self.store([[["x" * 2000]]])
+        union = dumps([0] * 60)
+        self.assert_refused(TOO_MUCH, "JSON.DEL", "k", "$" + union * 2 + dumps([0] * 9) + ".x")
+        expected = dumps([[["x" * 2000]]] * 60).encode()
+        self.assertEqual(self.call("JSON.GET", "k", "$" + union), expected)
+        script = "return redis.call('JSON.GET', 'k', 'SPACE', ' ', ARGV[1])"
+        self.assertEqual(self.call("EVAL", script, 0, "$" + union), expected)
+
     def test_regular_expressions_that_would_run_for_years(self):
         self.store(["a" * 5000 + "!"])
         for pattern in "^(a+)+$", "(a|aa)*b", "(.*){20}b":

@@ -50,7 +50,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     CLEANUP(buffer_free) struct buffer converted = { 0 };
     if (size <= 2048) {
         check(slice_make(data, size));
-        if (doc_cbor_to_json(slice_make(data, size), &converted)) {
+        if (doc_cbor_to_json(slice_make(data, size), 8192, &converted)) {
             check(buffer_slice(&converted));
         }
     }

@@ -148,12 +148,14 @@ uint64_t growth_of_payload(struct slice payload)
 
 /* ── requests ────────────────────────────────────────────────────────────────────────────────── */
 
-static uint64_t of_type(const struct kv *kv, struct growth earlier, const struct call *call)
+static struct growth of_type(const struct kv *kv, struct growth earlier, const struct call *call)
 {
     enum kv_type type = type_of_opcode(call->command->opcode);
     const struct kv_entry *entry = stored(kv, call->argv[1]);
     entry = entry != NULL && kv_entry_type(entry) == type ? entry : NULL;
-    return type_ops_of(type)->growth(entry, call, earlier.fresh_bytes + earlier.moved_bytes);
+    const struct type_ops *ops = type_ops_of(type);
+    uint64_t bytes = ops->growth(entry, call, earlier.fresh_bytes + earlier.moved_bytes);
+    return (struct growth){ .bytes = bytes, .fresh_bytes = ops->growth_compounds ? bytes : 0 };
 }
 
 static struct growth of_call(const struct kv *kv, struct growth earlier, const struct call *call)
@@ -172,7 +174,7 @@ static struct growth of_call(const struct kv *kv, struct growth earlier, const s
         growth.bytes = growth.fresh_bytes = growth_of_payload(call->argv[3]);
         break;
     case GROWTH_BY_TYPE:
-        growth.bytes = of_type(kv, earlier, call);
+        growth = of_type(kv, earlier, call);
         break;
     case GROWTH_MOVES:
         growth = of_moving(kv, earlier, call);

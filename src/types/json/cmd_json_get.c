@@ -132,6 +132,8 @@ void json_get_command(struct command_ctx *ctx)
         return;
     }
     CLEANUP(selection_free) struct selection selection = { json_doc_of(&value), .is_legacy = true };
+    struct json_budget budget = json_budget_of(ctx);
+    json_budget_lend(&budget, &selection.doc);
     struct slice root = slice_from(".");
     struct slices paths = { (struct slice *)listed.data, listed.size / sizeof(struct slice) };
     if (add_paths(ctx, &selection, paths.count > 0 ? paths : (struct slices){ &root, 1 })) {
@@ -146,7 +148,7 @@ void json_mget_command(struct command_ctx *ctx)
     if (!json_compile(ctx, ctx->argv[ctx->argc - 1], &path)) {
         return;
     }
-    int64_t steps_left = DOCUMENT_STEPS_MAX;
+    struct json_budget budget = json_budget_of(ctx);
     reply_array(ctx->reply, ctx->argc - 2);
     for (uint32_t at = 1; at + 1 < ctx->argc; at++) {
         const struct kv_entry *entry = db_read(ctx, ctx->argv[at]);
@@ -158,12 +160,12 @@ void json_mget_command(struct command_ctx *ctx)
         items_of(&value, entry);
         CLEANUP(selection_free)
         struct selection selection = { json_doc_of(&value), .is_legacy = path.is_legacy };
-        selection.doc.steps_left = steps_left;
+        json_budget_lend(&budget, &selection.doc);
         if (add_path(&selection, &path)) {
             reply_selection(ctx, &value, &selection, &(struct doc_indenter){ 0 });
         } else {
             reply_null(ctx->reply);
         }
-        steps_left = selection.doc.steps_left;
+        budget.left = selection.doc.steps_left;
     }
 }

@@ -192,7 +192,7 @@ static bool copy_take(struct command_ctx *ctx, struct slice key, struct triple *
 
 /* `at`: of the triple's key. */
 static bool copy_change(struct command_ctx *ctx, uint32_t at, struct triple *triple,
-                        int64_t *steps_left)
+                        struct json_budget *budget)
 {
     CLEANUP(doc_path_free) struct doc_path path;
     CLEANUP(doc_parsed_free) struct doc_parsed parsed = { 0 };
@@ -200,7 +200,7 @@ static bool copy_change(struct command_ctx *ctx, uint32_t at, struct triple *tri
     if (!json_compile(ctx, ctx->argv[at + 1], &path) || !json_argument(ctx, at + 2, &parsed)) {
         return false;
     }
-    triple->copy.steps_left = *steps_left;
+    json_budget_lend(budget, &triple->copy);
     if (doc_path_is_root(ctx->argv[at + 1])) {
         json_argument_set(ctx, at + 2, &parsed, &triple->copy);
         triple->is_changed = triple->is_replaced = true;
@@ -211,7 +211,7 @@ static bool copy_change(struct command_ctx *ctx, uint32_t at, struct triple *tri
         reply_error(ctx->reply, not_at_root);
         return false;
     }
-    *steps_left = triple->copy.steps_left;
+    budget->left = triple->copy.steps_left;
     keep_text(triple);
     return json_is_sound(ctx, &triple->copy);
 }
@@ -241,7 +241,7 @@ void json_mset_command(struct command_ctx *ctx)
         return;
     }
     struct triple *triples = triples_new(ctx, count);
-    int64_t steps_left = DOCUMENT_STEPS_MAX;
+    struct json_budget budget = json_budget_of(ctx);
     bool is_good = true;
     for (uint32_t i = 0; i < count; i++) {
         (void)db_look(ctx, ctx->argv[key_at(i)]); /* across groups, one round fetches them all */
@@ -249,7 +249,7 @@ void json_mset_command(struct command_ctx *ctx)
     for (uint32_t i = 0; is_good && i < count; i++) {
         struct triple *first = triples[i].first;
         is_good = (first != &triples[i] || copy_take(ctx, ctx->argv[key_at(i)], first)) &&
-                  copy_change(ctx, key_at(i), first, &steps_left);
+                  copy_change(ctx, key_at(i), first, &budget);
     }
     for (uint32_t i = 0; i < count; i++) {
         is_good = is_good &&

@@ -7,8 +7,33 @@
 #include "document/number.h"
 
 enum { QUOTED_BYTES_MAX = 256 }; /* of a path in an error */
+enum { STEPS_MIN = DOCUMENT_STEPS_MAX / 32, STEPS_PER_BYTE = 256 };
 
 const char json_no_key[] = "ERR could not perform this operation on a key that doesn't exist";
+
+static void grant(struct json_budget *budget, uint64_t bytes)
+{
+    int64_t most = DOCUMENT_STEPS_MAX - budget->granted;
+    int64_t steps = (int64_t)bytes * STEPS_PER_BYTE;
+    steps = steps < most ? steps : most;
+    budget->granted += steps;
+    budget->left += steps;
+}
+
+struct json_budget json_budget_of(const struct command_ctx *ctx)
+{
+    struct json_budget budget = { STEPS_MIN, STEPS_MIN };
+    for (uint32_t at = 2; at < ctx->argc; at++) {
+        grant(&budget, ctx->argv[at].size);
+    }
+    return budget;
+}
+
+void json_budget_lend(struct json_budget *budget, struct doc *doc)
+{
+    grant(budget, doc->packed.size + tree_bytes(&doc->pages));
+    doc->steps_left = budget->left;
+}
 
 bool json_has_at_most(struct command_ctx *ctx, uint32_t argc)
 {
@@ -92,6 +117,8 @@ bool json_call_begin(struct json_call *call, struct command_ctx *ctx, struct sli
     call->is_open = is_write(call);
     call->exists = !items_is_empty(&call->value);
     call->doc = json_doc_of(&call->value);
+    struct json_budget budget = json_budget_of(ctx);
+    json_budget_lend(&budget, &call->doc);
     return true;
 }
 

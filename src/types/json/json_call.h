@@ -29,6 +29,15 @@ struct json_call {
 
 extern const char json_no_key[];
 
+/* A command's steps grow with its arguments and documents, up to DOCUMENT_STEPS_MAX.  So a
+ * transaction of short commands on small documents is short, too. */
+struct json_budget {
+    int64_t granted, left;
+};
+struct json_budget json_budget_of(const struct command_ctx *ctx);
+/* Adds the document's share, and gives it all that is left. */
+void json_budget_lend(struct json_budget *budget, struct doc *doc);
+
 /* The path at argv[at], or the root if there is none. */
 static inline struct slice json_path_at(const struct command_ctx *ctx, uint32_t at)
 {

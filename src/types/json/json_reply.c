@@ -127,24 +127,33 @@ void json_reply_text(struct command_ctx *ctx, const struct items *value, struct 
                      uint64_t size, const struct doc_indenter *format)
 {
     struct reply *reply = ctx->reply;
-    if (reply->is_sink || (value->large == NULL && doc_indenter_is_plain(format))) {
+    bool is_packed = value->large == NULL;
+    if (reply->is_sink || (is_packed && size <= GAP_SLICE_BYTES && doc_indenter_is_plain(format))) {
         reply_bulk(reply, text);
         return;
     }
-    /* 8 MiB, as for strings, because the JSON protocol shows gaps in base64. */
-    size_t gap_bytes = (size_t)thresholds.gap_items * thresholds.document_bytes;
-    size_t most = reply->gaps_left > 0 ? gap_bytes : REPLY_VALUES_BYTES_MAX;
+    /* 8 MiB, as for strings, because the JSON protocol shows gaps in base64.  But connections
+     * expect short replies of small values (partition/forecast.h). */
+    size_t most =
+        is_packed ? GAP_SLICE_BYTES : (size_t)thresholds.gap_items * thresholds.document_bytes;
     CLEANUP(buffer_free) struct buffer out = { 0 };
     struct doc doc = json_doc_of(value);
     struct writing writing = { doc_printer_of(&doc, text), .indenter = *format };
     (void)buffer_reserve(&out, size <= most ? size : 1);
     bool is_long = size > most || write_up_to(&writing, most + 1, &out);
+    most = size > out.size ? size : out.size;
+    for (; is_long && reply->gaps_left == 0 && items_reply_fits(ctx, 1, reply_size(reply) + most);
+         most += most / 2 + 1) {
+        is_long = write_up_to(&writing, most + 1, &out);
+    }
     doc_printer_free(&writing.printer);
-    if (doc.error != NULL) {
+    if (is_long) {
+        if (reply->gaps_left > 0) {
+            reply_gap(reply, frozen_new(value, text, most, format));
+        }
+    } else if (doc.error != NULL) {
         reply_errorf(reply, "ERR %s", doc.error);
-    } else if (is_long && reply->gaps_left > 0) {
-        reply_gap(reply, frozen_new(value, text, size, format));
-    } else if (items_reply_fits(ctx, 1, reply_size(reply) + (is_long ? most + 1 : out.size))) {
+    } else if (items_reply_fits(ctx, 1, reply_size(reply) + out.size)) {
         reply_bulk(reply, buffer_slice(&out));
     }
 }

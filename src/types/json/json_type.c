@@ -9,6 +9,7 @@
 #include "document/cbor.h"
 #include "document/cut.h"
 #include "document/diff.h"
+#include "document/number.h"
 #include "document/parse.h"
 #include "document/path.h"
 #include "document/print.h"
@@ -51,8 +52,10 @@ static bool rdb_read(struct rdb_reader *reader, struct rdb_form form, struct ite
     }
     size_t paid_bytes = text.data == room.data ? text.size : 0; /* for being decompressed */
     if (form.module == RDB_MODULE_JSON_CBOR) {
-        if (!doc_cbor_to_json(text, &converted)) {
-            reader->is_too_large |= converted.size > DOCUMENT_BYTES_MAX;
+        uint64_t most = reader->bytes_left < DOCUMENT_BYTES_MAX ? reader->bytes_left + paid_bytes
+                                                                : DOCUMENT_BYTES_MAX;
+        if (!doc_cbor_to_json(text, most, &converted)) {
+            reader->is_too_large |= converted.size > most;
             return false;
         }
         text = buffer_slice(&converted);
@@ -169,6 +172,11 @@ static bool emit(const struct items *before, const struct items *after, struct e
 
 /* ── memory ──────────────────────────────────────────────────────────────────────────────────── */
 
+enum {
+    SPELLED_TIMES = 4,                         /* 1e15 is stored with all its zeros */
+    COPIES_BYTES_MAX = DOCUMENT_BYTES_MAX / 2, /* more would take too many steps */
+};
+
 static bool may_match_many(struct slice text)
 {
     CLEANUP(doc_path_free) struct doc_path path;
@@ -185,13 +193,14 @@ static uint64_t growth(const struct kv_entry *entry, const struct call *call, ui
         has_many |= (at == 3 || (is_mset && at % 3 == 0)) && may_match_many(call->argv[at - 1]);
         bytes += call->argv[at].size + 1;
     }
+    bytes = bytes * SPELLED_TIMES + sizeof(struct doc_number);
     if (!has_many) {
-        return 0;
+        return bytes > SPELLED_TIMES * ITEMS_SMALL_BYTES_MAX ? bytes : 0;
     }
     uint64_t matches = (fresh_bytes + (entry != NULL ? kv_entry_data_bytes(entry) : 0)) / 2;
-    return !is_mset && matches < DOCUMENT_BYTES_MAX && matches * bytes < DOCUMENT_BYTES_MAX
-               ? matches * bytes
-               : DOCUMENT_BYTES_MAX;
+    bool has_other_keys = is_mset && call->argc > 4;
+    return bytes + (!has_other_keys && matches < COPIES_BYTES_MAX / bytes ? matches * bytes
+                                                                          : COPIES_BYTES_MAX);
 }
 
 const struct type_ops json_type_ops = {
@@ -200,4 +209,5 @@ const struct type_ops json_type_ops = {
     .emit = emit,
     .is_emitted_whole = true,
     .growth = growth,
+    .growth_compounds = true,
 };

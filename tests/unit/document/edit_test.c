@@ -324,4 +324,30 @@ TEST(a_long_queue_changes_by_few_steps_and_bytes)
     world_end(&world);
 }
 
+TEST(no_change_on_the_way_makes_a_copy_too_large)
+{
+    struct world world;
+    thresholds.document_bytes = 16;
+    world_begin(&world, 1);
+    struct doc before = world_share(&world);
+    world_set(&world, json_pack("[i,s,s]", 0, "this one goes", "and this one stays as it is"));
+    world_check(&world, before);
+    struct doc_writer writer = doc_writer_begin(&world.doc);
+    writer.header.text_bytes = DOCUMENT_BYTES_MAX;
+    doc_writer_end(&writer);
+    before = world_share(&world);
+    CLEANUP(doc_edits_free) struct doc_edits edits = { .doc = &world.doc };
+    struct doc_value value = doc_root(&world.doc);
+    struct doc_cursor cursor = doc_children(&world.doc, &value, 0);
+    while (cursor.index < 2 && doc_next(&cursor, &value)) {
+        doc_replace(&edits, &value, slice_from("10"), 0);
+    }
+    CHECK(doc_edits_apply(&edits));
+    world.diff_bytes = 0;
+    doc_diff(&before, &world.doc, follow_change, &world);
+    CHECK_EQ(world.diff_bytes, strlen("$[10,10,\"and this one stays as it is\"]"));
+    doc_free(&before);
+    world_end(&world);
+}
+
 TEST_MAIN

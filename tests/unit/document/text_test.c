@@ -150,10 +150,12 @@ TEST(cbor_becomes_json)
         for (size_t at = 0; at < strlen(cases[i][0]); at += 3) {
             buffer_append_byte(&cbor, (char)strtol(cases[i][0] + at, NULL, 16));
         }
-        CHECK_EQ(doc_cbor_to_json(buffer_slice(&cbor), &json), cases[i][1] != NULL);
+        CHECK_EQ(doc_cbor_to_json(buffer_slice(&cbor), SIZE_MAX, &json), cases[i][1] != NULL);
         CHECK(cases[i][1] == NULL || slice_equal(buffer_slice(&json), slice_from(cases[i][1])));
+        json.size = 0;
+        CHECK(!doc_cbor_to_json(buffer_slice(&cbor), 2, &json));
         while (cases[i][1] != NULL && cbor.size-- > 0) {
-            CHECK(!doc_cbor_to_json(buffer_slice(&cbor), &json));
+            CHECK(!doc_cbor_to_json(buffer_slice(&cbor), SIZE_MAX, &json));
         }
     }
 }
