@@ -134,6 +134,18 @@ class Standby(harness.TestCase):
         ask(port, "STANDBY", "PROMOTE")
         self.assertEqual(state(port), b"none")
 
+    def test_an_error_within_an_array_undoes_the_changes(self) -> None:
+        """Across groups the small filter is fetched, and the large one is changed where it is."""
+        for port in self.lone.port, NODES[1].port:
+            ask(port, "STANDBY", "BEGIN", 7)
+            for sequence, (key, rate) in enumerate([("a", 1e-9), ("b", 1e-300), ("c", 1e-300)], 1):
+                self.assertEqual(apply(port, sequence, ("BF.RESERVE", key, rate, 200, "NONSCALING"),
+                                       ("BF.ADD", key, "x")), b"OK")
+                self.assertIn("is full", str(apply(port, sequence + 1, ("SET", "other", 1),
+                                                   ("BF.MADD", key, *range(200)))))
+                await_whole(port)
+                self.assertEqual((ask(port, "BF.CARD", key), ask(port, "GET", "other")), (1, None))
+
     def test_only_the_applier_writes_and_only_once(self) -> None:
         for port in self.lone.port, NODES[1].port:
             ask(port, "STANDBY", "BEGIN", 7)

@@ -305,11 +305,13 @@ static const char *write_run(struct replay *replay, const struct command *comman
         ctx.command->run(&ctx);
     }
     reply_end(&reply);
-    if (!reply.is_error) {
+    /* An error may stand within an array.  A full filter has refused the same items in Redis. */
+    struct slice error = reply_error_text(&reply);
+    if (error.size == 0 || slice_begins(error, "ERR non scaling filter is full")) {
         return NULL;
     }
-    replay->out.data[replay->out.size - 2] = '\0';
-    return replay->out.data + 1;
+    replay->out.data[reply.error_at + error.size] = '\0';
+    return error.data;
 }
 
 static bool is_too_large(const struct command *command, uint32_t argc, const struct slice *argv)

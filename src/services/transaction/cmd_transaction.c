@@ -169,10 +169,12 @@ COLD static void changes_run(struct command_ctx *ctx, uint32_t at,
             call_run(&quiet, &call, at, others);
             reply_end(&reply);
         }
+        reply.is_error = reply_error_text(&reply).size > 0; /* also within an array */
         reply.is_error &= remote == NULL || !remote->is_guessing || remote->is_halted;
     }
     if (reply.is_error) {
-        reply_replay(ctx->reply, buffer_slice(&said));
+        struct slice error = reply_error_text(&reply);
+        reply_errorf(ctx->reply, "%.*s", (int)error.size, error.data);
     } else {
         reply_ok(ctx->reply);
     }
