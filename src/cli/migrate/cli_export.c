@@ -241,9 +241,13 @@ int cli_export_run(struct cli *cli, const struct cli_move_options *options, cons
     if (is_good) {
         printf("%s: %" PRIu64 " keys for %s\n", path, export.keys, options->server);
         for (uint32_t i = 0; i < KV_TYPES; i++) {
-            char what[64];
-            (void)snprintf(what, sizeof(what), "%s%s are left out", type_rows[i].name,
-                           type_rows[i].module != NULL ? " values" : "s");
+            char what[128];
+            const char *why = type_rows[i].module == NULL ? ""
+                              : export.dialect->modules == 0
+                                  ? " (if it has their module, add +modules to its name)"
+                                  : " (only those that its module cannot read)";
+            (void)snprintf(what, sizeof(what), "%s%s are left out%s", type_rows[i].name,
+                           type_rows[i].module != NULL ? " values" : "s", why);
             loss_print(&export.types[i], options->server, what);
             lost += export.types[i].keys;
         }
