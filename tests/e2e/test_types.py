@@ -156,8 +156,11 @@ class Types(harness.TestCase):
         self.are_right(away.port, level="ANY")
 
     def test_repair(self) -> None:
+        def found() -> int:
+            return sum(info(node, "verify_keys_wrong") for node in NODES.nodes)
         for harm in (), ("DROP",):
             await_replicas()
+            before = found()
             for key in KEYS:
                 self.assertEqual(NODES[2].command("DEBUG", "CORRUPT", key, *harm), "OK")
 
@@ -165,6 +168,7 @@ class Types(harness.TestCase):
                 report = NODES[0].json({"type": "CLIENT", "command": "VERIFY"}, 60)["data"]
                 return report["missing"] + report["disputed"] + report["wrong"] == 0 or report
             cluster.await_true("the replicas agree", is_whole)
+            self.assertGreaterEqual(found() - before, len(KEYS), harm)
             await_replicas()
             self.are_right(NODES[2].port, level="ANY")
 
@@ -210,6 +214,19 @@ class Types(harness.TestCase):
             send(NODES[2].port, [tuple(calls(*(("RENAME", prefix + key, key) for key in KEYS),
                                              *commands))])
             send(TWIN.port, commands)
+        self.are_right(NODES[0].port)
+
+    def test_aborted_transactions(self) -> None:
+        """A script that is stopped undoes the changes before it, in one group and in several."""
+        hog = ("EVAL", "while true do end", 0)
+        for node in NODES.nodes:
+            (_, limit), _ = send(node.port, [("CONFIG", "GET", "script-time-limit"),
+                                             ("CONFIG", "SET", "script-time-limit", 5)])
+            self.addCleanup(send, node.port, [("CONFIG", "SET", "script-time-limit", limit)])
+        with Client(NODES[1].port) as client:
+            for keys in *([key] for key in KEYS), list(KEYS):
+                self.assertIn("EXECABORT", str(client.call(*calls(*changes(*keys), hog))), keys)
+        on_both(changes())
         self.are_right(NODES[0].port)
 
     def test_dump(self) -> None:
