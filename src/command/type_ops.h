@@ -37,6 +37,12 @@ struct type_ops {
     /* About how many that makes.  NULL: value_ops.bytes, and RDB_UNIT_BYTES_MAX for each unit. */
     uint64_t (*rdb_bytes)(const struct items *value);
 
+    /* For a type whose values grow by a shape of their own: what each argument of a later write may
+     * need in the value that replaces `entry`, or that the call may create.  0: `growth` covers it.
+     * Both or none are NULL. */
+    uint64_t (*word_growth_of_value)(const struct kv_entry *entry, const struct kv_entry *value);
+    uint64_t (*word_growth_of_call)(const struct kv_entry *entry, const struct call *call);
+
     /* At most how much memory a command with COMMAND_GROWS needs beyond its own size (growth.h).
      * `entry`: of its first key, if that has this type.  Writes that are not applied yet may have
      * added up to fresh_bytes to it. */

@@ -312,6 +312,7 @@ struct logged {
     bool is_any;
     bool has_failed;
     struct pieces *pieces; /* nothing is yet, and they have to go first; or NULL */
+    struct growth shapes;
 };
 
 /* Returns why nothing could be logged, or NULL. */
@@ -320,6 +321,7 @@ static const char *log_effects(struct shard *shard, struct replica *replica,
 {
     struct effects *effects = &shard->effects;
     uint64_t broken = seals_broken;
+    out->shapes = growth_of_shapes(effects);
     changes_foretell(&shard->keyspace.changes, effects);
     io_standby_lend(&shard->standby);
     bool is_whole = effects_finish(effects);
@@ -542,6 +544,7 @@ uint32_t overlay_run(struct shard *shard, struct replica *replica, struct overla
                              .fresh_bytes = shard->effects.growth_bytes,
                              .moved_bytes = shard->effects.has_moves ? STRING_BYTES_MAX : 0,
                              .has_moves = shard->effects.has_moves };
+    growth_add(&growth, logged.shapes);
     *out_rest = logged.pieces != NULL ? rest_new(shard, logged.pieces, requests, growth) : NULL;
     if (speculation != NULL && logged.is_any) {
         note_logged(speculation, requests, count);

@@ -17,6 +17,7 @@ import wire
 from bloom_model import Redis, Valkey, siphash_1_3
 from test_feed import Feed, commands_of, info
 from test_moving import rdb_file, run
+from test_standby import apply, calls
 
 SERVER = harness.Server("--partitions", "16", "--appendfsync", "no")
 IN_SCRIPT = ("EVAL", "return redis.call(unpack(ARGV))", 0)
@@ -173,6 +174,31 @@ class Moving(Case):
             self.cli("import", *options)
             self.holds("k", filled(Redis(0.01, 9, 2)))
 
+    def test_a_file_loses_no_item_silently(self) -> None:
+        self.path.write_bytes(wire.encode("BF.RESERVE", "k", 1e-300, 20, "EXPANSION", 1) +
+                              wire.encode("BF.MADD", "k", *range(1000)))
+        self.assertIn("too large to grow", self.cli("import", status=1))
+        self.path.write_bytes(wire.encode("BF.RESERVE", "k", 0.01, 9, "EXPANSION", 0) +
+                              wire.encode("BF.MADD", "k", *range(60)))
+        self.cli("import")
+        self.holds("k", filled(Redis(0.01, 9, 0)))
+
+    def test_the_feed_keeps_to_the_work_of_a_command(self) -> None:
+        """Where nearly all bits are set, an item takes many steps in each layer."""
+        model = Redis(1e-300, 500, 1)
+        model.layers[:0] = [model.layer(1, 1e-300) for _ in range(1000)]
+        for layer in model.layers[:-1]:
+            layer.bits = (1 << 8 * layer.size) - (1 << 16)
+        for key in "k", "copy":
+            self.call("RESTORE", key, 0, wire.dump_payload(model.value()))
+        feed = Feed(self, SERVER.port)
+        feed.line()
+        self.call(*calls(*(("BF.ADD", "k", n) for n in range(200)), ("SET", "other", 1)))
+        for name, key, *items in commands_of(feed.until("other")):
+            if key == "k":
+                self.assertEqual(self.call(name, "copy", *items)[-1], 1)
+        self.assertEqual(self.call("BF.CARD", "copy"), self.call("BF.CARD", "k"))
+
 
 class Limits(Case):
     def test_the_largest_filter_costs_what_its_items_touch(self) -> None:
@@ -202,22 +228,6 @@ class Limits(Case):
         for name in "BF.MADD", "BF.MEXISTS":
             self.assertIn("too many items", str(self.call(name, "k", *"a" * 50000)[-1]))
 
-    @unittest.skipIf("san" in harness.MINIDB, "the sanitizer's allocator does not count")
-    def test_maxmemory_holds(self) -> None:
-        """20,000 items would make 140 MB of pages."""
-        server = self.enterContext(harness.Server("--appendfsync", "no", "--maxmemory", "48mb"))
-        client = self.enterContext(wire.Client(server.port))
-        for way in (), IN_SCRIPT:
-            self.assertIn("OOM", str(client.call(*way, *LARGEST)))
-        header = ("BF.LOADCHUNK", "k", 1, Redis(0.01, LARGEST[3], 2).header())
-        for writes in ([header, ("BF.MADD", "k", *range(20000))],
-                       [("BF.INSERT", "k", "CAPACITY", 9000, "EXPANSION", 32768, "ITEMS",
-                         *range(29000))],
-                       [header, *(("BF.MADD", "k", *range(n, n + 50))
-                                  for n in range(0, 20000, 50))]):
-            self.assertIn("OOM", str(client.pipeline([("DEL", "k"), *writes])))
-            self.assertLess(client.call("MEMORY", "USAGE", "k") or 0, 64 * MIB)
-
     def test_damaged_headers_and_payloads(self) -> None:
         """What is accepted is a filter that works, and can be dumped and restored."""
         taken = 0
@@ -241,18 +251,87 @@ class Limits(Case):
         self.assertGreater(taken, 100)
 
 
+@unittest.skipIf("san" in harness.MINIDB, "the sanitizer's allocator does not count")
+class Maxmemory(harness.TestCase):
+    def setUp(self) -> None:
+        self.server = self.enterContext(
+            harness.Server("--partitions", "16", "--appendfsync", "always", "--maxmemory", "24mb"))
+        self.client = self.enterContext(wire.Client(self.server.port))
+        self.call = self.client.call
+
+    def refuses(self, *writes: tuple[Any, ...]) -> None:
+        replies = self.client.pipeline(writes)
+        self.assertLess(sum(self.call("MEMORY", "USAGE", key) for key in self.call("KEYS", "*")),
+                        40 * MIB)
+        self.assertIn("OOM", str(replies[-1]))
+
+    def test_only_a_copy_may_bring_a_filter_that_cannot_be_filled(self) -> None:
+        header = ("BF.LOADCHUNK", "k", 1, Redis(0.01, 30_000_000, 2).header())
+        for words in LARGEST, header:
+            for way in (), IN_SCRIPT:
+                self.assertIn("OOM", str(self.call(*way, *words)))
+        self.call("STANDBY", "ROOM", 600000)
+        self.assertEqual(self.call(*header), b"OK")
+        self.client.pipeline([("STANDBY", "ROOM", 0), ("DEL", "k"), ("STANDBY", "BEGIN", 7)])
+        self.assertEqual(apply(self.server.port, 1, header), b"OK")
+
+    def test_a_vast_second_layer(self) -> None:
+        create = ("BF.INSERT", "k", "CAPACITY", 9000, "EXPANSION", 32768, "ITEMS")
+        self.refuses((*create, *range(29000)))
+        self.refuses((*create, *range(9000)),
+                     *(("BF.MADD", "k", *range(n, n + 50)) for n in range(9000, 29000, 50)))
+
+    def test_a_filter_that_is_not_applied_yet(self) -> None:
+        """From the 51st item on, each makes a MB of pages."""
+        model, options = Redis(1e-300, 50, 32768), (1e-300, 50, "EXPANSION", 32768)
+        header = ("BF.LOADCHUNK", "k", 1, model.header())
+        restore = ("RESTORE", "k", 0, wire.dump_payload(model.value()), "REPLACE")
+        ways: dict[str, list[tuple[Any, ...]]] = {
+            "header": [("DEL", "k"), header],
+            "reserve": [("DEL", "k"), ("BF.RESERVE", "k", *options)],
+            "restore": [restore],
+            "renames": [("RENAME", "{k}a", "{k}b"), ("RENAME", "{k}b", "k")],
+            "other partition": [("RENAME", "far", "k")],
+            "copy": [("COPY", "{k}a", "k", "REPLACE")],
+            "move": [("DEL", "k"), ("SELECT", 1), ("MOVE", "k", 0), ("SELECT", 0)],
+            "swap": [("SWAPDB", 0, 1)],
+            "script": [(*IN_SCRIPT, *restore)],
+            "transaction": [tuple(calls(("DEL", "k"), header))]}
+        for name, writes in ways.items():
+            for stored in "k", "other":
+                with self.subTest(name, stored=stored):
+                    self.call("FLUSHALL")
+                    harness.await_true("the memory is free",
+                                       lambda: info(self.server, "used_memory") < 16 * MIB)
+                    self.client.pipeline([
+                        ("BF.ADD", stored, 1), ("BF.RESERVE", "far", *options),
+                        ("COPY", "far", "{k}a"), ("COPY", "far", "k", "DB", 1)])
+                    self.refuses(*writes, ("BF.MADD", "k", *range(100)))
+
+    def test_copies_of_items_that_are_not_applied_yet(self) -> None:
+        self.call("BF.RESERVE", "k", 0.01, 10_000_000)
+        self.refuses(("BF.MADD", "k", *range(300)),
+                     *(("COPY", "k", f"{{k}}{n}") for n in range(40)))
+
+    def test_shared_pages_count_before_they_differ(self) -> None:
+        self.call("BF.INSERT", "k", "CAPACITY", 4_000_000, "ITEMS", *range(5000))
+        self.refuses(*(("COPY", "k", f"{{k}}{n}") for n in range(20)))
+        self.client.pipeline([("BF.MADD", key, *range(-5000, 0)) for key in self.call("KEYS", "*")])
+        self.assertLess(info(self.server, "used_memory_dataset"), 40 * MIB)
+
+
 class Libraries(Case):
     def test_redis_py(self) -> None:
-        calls = self.enterContext(redis.Redis("127.0.0.1", SERVER.port)).bf()
-        self.assertTrue(calls.create("k", 0.001, 50, expansion=4))
-        self.assertEqual([calls.add("k", "a"), calls.madd("k", "a", "b"), calls.exists("k", "b"),
-                          calls.mexists("k", "a", "c")], [1, [0, 1], 1, [1, 0]])
-        self.assertEqual(calls.insert("n", ["a"], capacity=5, error=0.1, noScale=True), [1])
-        self.assertRaises(redis.ResponseError, calls.insert, "none", ["a"], noCreate=True)
+        bf = self.enterContext(redis.Redis("127.0.0.1", SERVER.port)).bf()
+        self.assertTrue(bf.create("k", 0.001, 50, expansion=4))
+        self.assertEqual([bf.add("k", "a"), bf.madd("k", "a", "b"), bf.exists("k", "b"),
+                          bf.mexists("k", "a", "c")], [1, [0, 1], 1, [1, 0]])
+        self.assertEqual(bf.insert("n", ["a"], capacity=5, error=0.1, noScale=True), [1])
+        self.assertRaises(redis.ResponseError, bf.insert, "none", ["a"], noCreate=True)
         for chunk in self.chunks("k"):
-            calls.loadchunk("copy", *chunk)
+            bf.loadchunk("copy", *chunk)
         self.assertEqual(self.call(*IN_SCRIPT, "BF.INFO", "copy", "ITEMS"), [2])
-        self.assertEqual(vars(calls.info("copy")), {
+        self.assertEqual(vars(bf.info("copy")), {
             "capacity": 50, "size": 200, "filterNum": 1, "insertedNum": 2, "expansionRate": 4})
 
     @harness.needs("node")

@@ -81,6 +81,15 @@ void bloom_note(struct bloom *bloom, bool is_over_overlay, const struct bloom_re
     }
 }
 
+bool bloom_descends(const struct bloom *from, const struct bloom *to)
+{
+    const struct bloom_history *state = to->history;
+    while (state != NULL && state != from->history) {
+        state = state->earlier;
+    }
+    return state != NULL || from == to;
+}
+
 static bool diff(const struct items_large *from, const struct items_large *to, size_t size_max,
                  struct items_lent *lent, struct buffer *out)
 {

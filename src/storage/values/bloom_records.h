@@ -25,3 +25,5 @@ struct bloom_record {
 MUST_USE bool bloom_record_next(struct wire *in, struct bloom_record *out);
 /* After each change of a filter. */
 void bloom_note(struct bloom *bloom, bool is_over_overlay, const struct bloom_record *record);
+/* Whether `to` is `from`, or was made of it by noted changes over an overlay. */
+bool bloom_descends(const struct bloom *from, const struct bloom *to);

@@ -1,13 +1,16 @@
 /*
  * bloom_type.c — the type_ops of Bloom filters: a filter as commands, and what a write may need.
  */
+#include "base/endian.h"
 #include "base/order.h"
+#include "base/text.h"
 #include "db/emit.h"
 #include "storage/values/bloom_records.h"
 #include "types/bloom/bloom_rdb.h"
 #include "types/bloom/bloom_request.h"
+#include "types/bloom/commands.h"
 
-enum { USUAL_HASHES = 16 };
+enum { USUAL_HASHES = 16, USUAL_EXPANSION = 2, SMALL_LAYER_BYTES = 4 << 10 };
 
 /* ── as commands ─────────────────────────────────────────────────────────────────────────────── */
 
@@ -46,11 +49,25 @@ static void emit_item(const struct bloom *bloom, struct slice item, struct emitt
     emit_word(out, item);
 }
 
+/* So many items never take more than BLOOM_STEPS_MAX. */
+static uint64_t batch_items_max(const struct bloom *bloom)
+{
+    uint64_t steps = BLOOM_HASHES_MAX;
+    for (uint32_t i = 0; i < bloom->count; i++) {
+        steps += bloom->layers[i].shape.hashes;
+    }
+    return BLOOM_STEPS_MAX / steps;
+}
+
 static void emit_records(const struct bloom *bloom, struct slice records, struct emitter *out)
 {
     struct wire in = wire_of(records);
+    uint64_t items_max = batch_items_max(bloom);
     for (struct bloom_record record; !out->is_lost && bloom_record_next(&in, &record);) {
         if (record.kind == BLOOM_ITEM) {
+            if (out->words >= items_max) {
+                emit_close(out);
+            }
             emit_item(bloom, record.text, out);
             continue;
         }
@@ -79,6 +96,14 @@ static uint64_t pages_for(uint64_t items, uint64_t hashes)
     return items * hashes * 2 * BITMAP_PAGE_MEMORY;
 }
 
+/* About the most hashes of this layer and the next ones.  Theirs follow from its rate. */
+static uint64_t hashes_from(const struct bloom_rules *rules, const struct bloom_shape *shape)
+{
+    uint64_t halvings = 1023 - (load_u64(&shape->rate) >> 52);
+    return rules->tightening < BLOOM_TIGHTENING ? BLOOM_HASHES_MAX
+                                                : max_u64(shape->hashes, halvings);
+}
+
 /* What so many items may need in this layer, and in those that follow it when up to `earlier` items
  * come first. */
 static uint64_t growth_from(const struct bloom_rules *rules, const struct bloom_layer *last,
@@ -88,28 +113,105 @@ static uint64_t growth_from(const struct bloom_rules *rules, const struct bloom_
     uint64_t lacking = bitmap_memory_max(shape.bytes) - last->bitmap.memory;
     uint64_t left = (rules->options & BLOOM_NONSCALING) != 0 ? 0 : last->items + earlier + items;
     while (left > shape.capacity &&
-           lacking < min_u64(pages_for(items, shape.hashes), BLOOM_BYTES_MAX)) {
+           lacking < min_u64(pages_for(items, hashes_from(rules, &shape)), BLOOM_BYTES_MAX)) {
         left -= shape.capacity;
         if (!bloom_shape_next(rules, &shape, &shape)) {
             break;
         }
         lacking += bitmap_memory_max(shape.bytes);
     }
-    return min_u64(lacking, pages_for(items, shape.hashes));
+    return min_u64(lacking, pages_for(items, max_u64(shape.hashes, last->shape.hashes)));
+}
+
+/* A small filter that grows in small steps takes about as much as its items bring. */
+static uint64_t item_growth(const struct bloom_rules *rules, const struct bloom_shape *last)
+{
+    uint64_t hashes = hashes_from(rules, last);
+    bool is_modest = hashes <= USUAL_HASHES && rules->expansion <= USUAL_EXPANSION &&
+                     max_u64(last->bytes, last->capacity) <= SMALL_LAYER_BYTES;
+    return is_modest ? 0 : pages_for(1, hashes);
+}
+
+struct header_growth {
+    uint64_t full_bytes, item_bytes;
+};
+
+/* Of BF.LOADCHUNK.  Other chunks than the header store what they bring. */
+static struct header_growth header_growth(const struct call *call)
+{
+    uint64_t memory_bytes = 0;
+    struct tree_heap heap = { .memory_bytes = &memory_bytes };
+    struct bloom bloom = { .large.heap = &heap };
+    struct header_growth growth = { 0 };
+    int64_t iterator = 0;
+    if (text_to_i64(call->argv[2], &iterator) && iterator == 1 &&
+        bloom_header_read(&bloom, call->argv[3])) {
+        growth.full_bytes = bitmap_memory_max(bloom_bytes(&bloom));
+        growth.item_bytes = item_growth(&bloom.rules, &bloom.layers[bloom.count - 1].shape);
+        bloom_clear(&bloom);
+    }
+    return growth;
+}
+
+static const struct bloom *filter_of(const struct kv_entry *entry)
+{
+    const struct bloom *bloom = entry != NULL ? bloom_of(kv_entry_large(entry)) : NULL;
+    return bloom != NULL && bloom->count > 0 ? bloom : NULL;
+}
+
+static uint64_t word_growth_of_value(const struct kv_entry *entry, const struct kv_entry *value)
+{
+    const struct bloom *old = filter_of(entry), *bloom = filter_of(value);
+    return bloom == NULL || (old != NULL && bloom_descends(old, bloom))
+               ? 0
+               : item_growth(&bloom->rules, &bloom->layers[bloom->count - 1].shape);
+}
+
+/* Whether the filter has grown from such a beginning, so that a new one would need no more. */
+static bool began_as(const struct bloom *bloom, const struct bloom_rules *rules,
+                     const struct bloom_shape *first)
+{
+    const struct bloom_shape *own = &bloom->layers[0].shape;
+    const struct bloom_shape *last = &bloom->layers[bloom->count - 1].shape;
+    return bloom->rules.options == rules->options && bloom->rules.expansion == rules->expansion &&
+           bloom->rules.tightening == rules->tightening && own->capacity == first->capacity &&
+           own->rate == first->rate && last->hashes >= first->hashes &&
+           last->bytes >= first->bytes * (last == own ? 1 : rules->expansion);
+}
+
+static uint64_t word_growth_of_call(const struct kv_entry *entry, const struct call *call)
+{
+    if (call->command->opcode == OPCODE_bf_loadchunk) {
+        return header_growth(call).item_bytes;
+    }
+    struct bloom_request request;
+    struct bloom_shape first;
+    if (bloom_request_read(call, &request) != NULL || request.first_item == 2 ||
+        !request.may_create ||
+        !bloom_shape_first(&request.rules, request.capacity, request.rate, &first)) {
+        return 0;
+    }
+    const struct bloom *bloom = filter_of(entry);
+    return bloom != NULL && began_as(bloom, &request.rules, &first)
+               ? 0
+               : item_growth(&request.rules, &first);
 }
 
 static uint64_t growth(const struct kv_entry *entry, const struct call *call, uint64_t fresh_bytes)
 {
+    if (call->command->opcode == OPCODE_bf_loadchunk) {
+        return header_growth(call).full_bytes;
+    }
     struct bloom_request request;
     if (bloom_request_read(call, &request) != NULL) {
         return 0;
     }
     uint64_t items = call->argc - request.first_item;
     uint64_t bytes = 0;
-    const struct bloom *bloom = entry != NULL ? bloom_of(kv_entry_large(entry)) : NULL;
-    if (bloom != NULL && bloom->count > 0) {
+    const struct bloom *bloom = filter_of(entry);
+    if (bloom != NULL) {
         bytes = growth_from(&bloom->rules, &bloom->layers[bloom->count - 1], items, fresh_bytes);
-    } else if (fresh_bytes > 0) { /* an earlier write may make a filter of any shape */
+    } else if (fresh_bytes > 0) { /* an earlier write may make a filter */
         bytes = min_u64(pages_for(items, USUAL_HASHES), BLOOM_BYTES_MAX);
     }
     /* The key may be gone when the command runs.  A likely new filter counts in full. */
@@ -133,5 +235,7 @@ const struct type_ops bloom_type_ops = {
     .is_emitted_whole = true,
     .length_command = "BF.CARD",
     .length_unit = "items",
+    .word_growth_of_value = word_growth_of_value,
+    .word_growth_of_call = word_growth_of_call,
     .growth = growth,
 };

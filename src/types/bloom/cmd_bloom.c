@@ -16,6 +16,8 @@
 
 static const char not_found[] = "ERR not found";
 static const char bad_data[] = "ERR received bad data";
+static const char no_room[] =
+    "OOM the node has no room for a filter of this capacity and error rate";
 static const char too_many_steps[] =
     "ERR too many items for this filter in one command: send this item and the rest again";
 
@@ -100,7 +102,7 @@ static const char *create(const struct command_ctx *ctx, const struct bloom_requ
     if (bloom_set_rules(bloom, &request->rules) &&
         bloom_shape_first(&request->rules, request->capacity, request->rate, &shape)) {
         if (!can_be_filled(ctx, shape.bytes)) {
-            return "OOM the node has no room for a filter of this capacity and error rate";
+            return no_room;
         }
         value->is_changed = bloom_add_layer(bloom, &shape, /* items= */ 0);
     }
@@ -372,13 +374,35 @@ int bf_loadchunk_prepare(struct command_ctx *ctx)
     return !loadchunk_read(ctx, &iterator);
 }
 
-/* Returns the error, or NULL. */
+/* A standby or a restore has to take what its source held, such as a vast but empty last layer. */
+static bool takes_copy(const struct command_ctx *ctx)
+{
+    const struct keyspace *keyspace = ctx->keyspace;
+    const struct kv *kv = keyspace->partitions[keyspace_partition(keyspace, ctx->argv[1])];
+    return ctx->keeps_expired || kv_import_record(kv).room_until_ms > ctx->now_ms;
+}
+
+/* Both return the error, or NULL. */
+static const char *load_header(const struct command_ctx *ctx, struct items *value,
+                               struct slice header)
+{
+    struct bloom *bloom = blank_filter(value);
+    if (!bloom_header_read(bloom, header)) {
+        return bad_data;
+    }
+    if (!can_be_filled(ctx, bloom_bytes(bloom)) && !takes_copy(ctx)) {
+        bloom_clear(bloom);
+        return no_room;
+    }
+    value->is_changed = true;
+    return NULL;
+}
+
 static const char *load(struct command_ctx *ctx, struct items *value, int64_t iterator,
                         struct slice chunk)
 {
     if (items_is_empty(value)) {
-        value->is_changed = iterator == 1 && bloom_header_read(blank_filter(value), chunk);
-        return value->is_changed ? NULL : iterator == 1 ? bad_data : not_found;
+        return iterator == 1 ? load_header(ctx, value, chunk) : not_found;
     }
     if (iterator <= 0 || (uint64_t)iterator < chunk.size) {
         return bad_data;

@@ -3,10 +3,12 @@
  */
 #include "types/generic/growth.h"
 
+#include "base/murmur.h"
 #include "base/order.h"
 #include "base/text.h"
 #include "command/calls.h"
 #include "command/command_store.h"
+#include "db/overlay/overlay.h"
 #include "db/room.h"
 #include "rdb/rdb_payload.h"
 #include "storage/kv/kv_block.h"
@@ -41,6 +43,80 @@ static uint64_t own_bytes(const struct call *call)
         bytes += call->argv[at].size;
     }
     return bytes;
+}
+
+/* ── shapes ──────────────────────────────────────────────────────────────────────────────────── */
+
+/* The same in all databases, so that it follows a MOVE. */
+static uint64_t key_bit(struct slice key)
+{
+    return UINT64_C(1) << murmur_hash(database_bare(key), 0) % 64;
+}
+
+static uint64_t word_bytes_at(const struct growth *earlier, struct slice key)
+{
+    bool is_shaped = earlier->shaped_keys != 0 && (earlier->shaped_keys & key_bit(key)) != 0;
+    return is_shaped ? earlier->word_bytes : 0;
+}
+
+static const struct kv_entry *if_of_type(const struct kv_entry *entry, enum kv_type type)
+{
+    return entry != NULL && kv_entry_type(entry) == type ? entry : NULL;
+}
+
+static uint64_t word_bytes_of(const struct kv_entry *replaced, const struct kv_entry *value)
+{
+    const struct type_ops *ops = value != NULL ? type_ops_of(kv_entry_type(value)) : NULL;
+    return ops != NULL && ops->word_growth_of_value != NULL
+               ? ops->word_growth_of_value(if_of_type(replaced, kv_entry_type(value)), value)
+               : 0;
+}
+
+static void note_shape(struct growth *growth, struct slice key, uint64_t word_bytes)
+{
+    if (word_bytes > 0) {
+        growth->shaped_keys |= key_bit(key);
+        growth->word_bytes = max_u64(growth->word_bytes, word_bytes);
+    }
+}
+
+/* The shape in a payload is not known, so the worst is assumed. */
+static void note_unpacked_shape(struct growth *growth, const struct call *call)
+{
+    struct rdb_reader reader = { .rest = call->argv[3], .bytes_left = ROOM_UNASKED_BYTES };
+    struct rdb_form form;
+    if (rdb_take_form(&reader, &form) == RDB_OK &&
+        type_ops_of(form.type)->word_growth_of_value != NULL) {
+        note_shape(growth, call->argv[1], ROOM_UNASKED_BYTES);
+    }
+}
+
+static void note_moved_shape(struct growth *growth, const struct kv *kv,
+                             const struct growth *earlier, const struct call *call)
+{
+    uint64_t bytes = max_u64(word_bytes_at(earlier, call->argv[1]),
+                             word_bytes_of(NULL, stored(kv, call->argv[1])));
+    for (struct key_walk walk = { 0 }; bytes > 0 && call_key_next(call, &walk);) {
+        note_shape(growth, call->argv[walk.at], bytes);
+    }
+}
+
+struct growth growth_of_shapes(const struct effects *effects)
+{
+    const struct overlay *overlay = effects->overlay;
+    struct growth growth = { 0 };
+    /* Such a value is a large one, so it was either moved or has memory in the overlay's heap. */
+    if (overlay == NULL || (!effects->has_moves && overlay_held_bytes(overlay) == overlay->bytes)) {
+        return growth;
+    }
+    for (uint32_t i = 0; i < overlay->count; i++) {
+        const struct note *note = &overlay->notes[i];
+        const struct kv *kv = overlay->layers[note->partition].kv;
+        const struct kv_entry *value = kv != NULL ? kv_peek(kv, note->key, note->hash) : NULL;
+        note_shape(&growth, note->key,
+                   word_bytes_of(note->origin == note->stored ? note->stored : NULL, value));
+    }
+    return growth;
 }
 
 /* ── padding ─────────────────────────────────────────────────────────────────────────────────── */
@@ -151,11 +227,18 @@ uint64_t growth_of_payload(struct slice payload)
 static struct growth of_type(const struct kv *kv, struct growth earlier, const struct call *call)
 {
     enum kv_type type = type_of_opcode(call->command->opcode);
-    const struct kv_entry *entry = stored(kv, call->argv[1]);
-    entry = entry != NULL && kv_entry_type(entry) == type ? entry : NULL;
+    const struct kv_entry *entry = if_of_type(stored(kv, call->argv[1]), type);
     const struct type_ops *ops = type_ops_of(type);
     uint64_t bytes = ops->growth(entry, call, earlier.fresh_bytes + earlier.moved_bytes);
-    return (struct growth){ .bytes = bytes, .fresh_bytes = ops->growth_compounds ? bytes : 0 };
+    struct growth growth = { .bytes = bytes, .fresh_bytes = ops->growth_compounds ? bytes : 0 };
+    if (ops->word_growth_of_call != NULL) { /* an earlier write may replace the stored value */
+        growth.bytes = max_u64(bytes, (call->argc - 2) * word_bytes_at(&earlier, call->argv[1]));
+        growth.filled_bytes = growth.bytes;
+        if (call->argc > 3) { /* else it has no options */
+            note_shape(&growth, call->argv[1], ops->word_growth_of_call(entry, call));
+        }
+    }
+    return growth;
 }
 
 static struct growth of_call(const struct kv *kv, struct growth earlier, const struct call *call)
@@ -169,15 +252,21 @@ static struct growth of_call(const struct kv *kv, struct growth earlier, const s
         break;
     case GROWTH_COPIES:
         growth = of_copying(kv, earlier, call);
+        if (call->command->opcode == OPCODE_copy) {
+            growth.bytes += earlier.filled_bytes;
+            note_moved_shape(&growth, kv, &earlier, call);
+        }
         break;
     case GROWTH_UNPACKS:
         growth.bytes = growth.fresh_bytes = growth_of_payload(call->argv[3]);
+        note_unpacked_shape(&growth, call);
         break;
     case GROWTH_BY_TYPE:
         growth = of_type(kv, earlier, call);
         break;
     case GROWTH_MOVES:
         growth = of_moving(kv, earlier, call);
+        note_moved_shape(&growth, kv, &earlier, call);
         break;
     }
     growth.fresh_bytes += own_bytes(call);

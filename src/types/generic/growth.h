@@ -24,6 +24,11 @@ struct growth {
     uint64_t fresh_bytes; /* how much larger than it is stored any value may be after them */
     uint64_t moved_bytes; /* no string that they move is larger */
     bool has_moves;       /* a value may have left its key, or be under any other */
+
+    /* Values that grow by their shape (type_ops.word_growth_of_value): */
+    uint64_t shaped_keys;  /* a bit, by hash, for each key that may get or lose one */
+    uint64_t word_bytes;   /* what an argument of a write to such a key may need */
+    uint64_t filled_bytes; /* what such values may gain beyond fresh_bytes */
 };
 
 enum growth_kind {
@@ -76,6 +81,9 @@ bool growth_is_possible(const struct command *command, uint32_t argc, const stru
 struct growth growth_of(const struct kv *kv, struct growth earlier, const struct command *command,
                         uint32_t argc, const struct slice *argv);
 
+/* The shaped_keys and word_bytes of an overlay, before effects_finish. */
+struct growth growth_of_shapes(const struct effects *effects);
+
 /* What a payload of RESTORE unpacks to, or 0 if it is malformed.  One that unpacks to more than
  * ROOM_UNASKED_BYTES is not read to its end, and counts as the most that RESTORE accepts. */
 uint64_t growth_of_payload(struct slice payload);
@@ -86,4 +94,7 @@ static inline void growth_add(struct growth *sum, struct growth more)
     sum->fresh_bytes += more.fresh_bytes;
     sum->moved_bytes = more.moved_bytes > sum->moved_bytes ? more.moved_bytes : sum->moved_bytes;
     sum->has_moves |= more.has_moves;
+    sum->shaped_keys |= more.shaped_keys;
+    sum->word_bytes = more.word_bytes > sum->word_bytes ? more.word_bytes : sum->word_bytes;
+    sum->filled_bytes += more.filled_bytes;
 }

@@ -48,6 +48,23 @@ TEST(sort_counts_the_values_that_it_fetches)
     test_db_deinit(&db);
 }
 
+TEST(only_a_new_filter_under_its_key_makes_an_item_costly)
+{
+    struct test_db db;
+    test_db_init(&db);
+    say(&db, "BF.RESERVE {t}k 0.01 1000 EXPANSION 4");
+    static const char *const harmless[] = { "BF.ADD {t}k a", "BF.INSERT {t}k ITEMS a",
+                                            "BF.RESERVE {t}k 0.01 1000 EXPANSION 4",
+                                            "BF.RESERVE {t}other 1e-300 1000", "RENAME {t}x {t}y" };
+    for (size_t i = 0; i < ARRAY_COUNT(harmless); i++) {
+        struct growth earlier = estimate(&db, nothing, harmless[i]);
+        CHECK(estimate(&db, earlier, "BF.ADD {t}k b").bytes < GROWTH_IGNORED_BYTES);
+    }
+    struct growth earlier = estimate(&db, nothing, "BF.RESERVE {t}k 1e-300 1000");
+    CHECK(estimate(&db, earlier, "BF.ADD {t}k b").bytes > LARGE);
+    test_db_deinit(&db);
+}
+
 TEST(a_move_does_not_hide_the_size_of_a_string)
 {
     struct test_db db;
