@@ -219,7 +219,7 @@ class Import(harness.TestCase):
         for name in sorted(glob.glob(os.path.join(CORPUS, "*"))):
             with open(name, "rb") as file:
                 value = file.read()
-            if value[0] < 20:  # what is above came with 7.2
+            if value[0] < 20 and value[0] != 7:  # what is above came with 7.2; 7 needs a module
                 records.append((os.path.basename(name).encode(), value))
         with tempfile.TemporaryDirectory() as directory:
             path = os.path.join(directory, "dump.rdb")
