@@ -33,7 +33,7 @@ READERS = [
     ["docs/start/TUTORIAL.md"], ["docs/start/SIZING.md"], [PRODUCTION]]
 # Where the alert rules of 0.2.0 and 0.3.0 send their readers.
 RELEASED_LINKS = ["docs/OPERATIONS.md", "docs/EVENTS.md"]
-NO_ERROR_WORDS = {"CPU", "HTTP", "JSON", "POSIX", "RDB", "RESP", "TCP", "TLS", "UDP"}
+NO_ERROR_WORDS = {"CPU", "EOF", "HTTP", "JSON", "POSIX", "RDB", "RESP", "TCP", "TLS", "UDP"}
 SETS_UP_THE_SHELL = r"export |umask |\w+\(\) "
 
 
