@@ -33,6 +33,13 @@ void event_borrow(struct event *event, struct spool *spool)
     buffer_free(&head);
 }
 
+/* Also an empty one points into the events: its place in their block is computed from that. */
+static struct slice text_in_place(struct wire *wire)
+{
+    struct slice text = wire_text(wire);
+    return text.size > 0 ? text : slice_make(wire->left.data, 0);
+}
+
 bool event_next(struct slice *events, struct event *out)
 {
     int kind = events->size > 0 ? events->data[0] & ~EVENT_HAS_REPORTER : 0;
@@ -44,8 +51,8 @@ bool event_next(struct slice *events, struct event *out)
     out->kind = (enum event_kind)kind;
     out->reporter = head > 1 ? load_u64(events->data + 1) : 0;
     out->block = NULL;
-    out->name = wire_text(&rest);
-    out->text = wire_text(&rest);
+    out->name = text_in_place(&rest);
+    out->text = text_in_place(&rest);
     if (rest.has_failed) {
         return false;
     }
