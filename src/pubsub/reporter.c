@@ -22,12 +22,14 @@ static bool is_removal_by_master(struct slice name)
            slice_equal(name, slice_from("evicted"));
 }
 
-/* The next leader overwrites what a deposed one could not commit. */
+/* The next leader overwrites what a deposed one could not commit.  The event of its entry may
+ * come when the log is cut, and before that entry. */
 static bool has_appended(const struct replica *replica, uint64_t index)
 {
     uint64_t term = 0;
     uint8_t kind = 0;
     return index >= replica->led.first && index <= replica->led.last &&
+           (index <= raft_last_index(replica->raft) || replica->is_vacant) &&
            (!raft_entry_at(replica->raft, index, &term, &kind) || term <= replica->led.term);
 }
 
