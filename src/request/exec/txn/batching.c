@@ -280,17 +280,17 @@ static void pool_leave(struct batch *batch)
 }
 
 /* A batch that queues for its locks stays longer: more batches would only lengthen that queue.
- * One that commits stays while its rounds are quick, or a few stragglers would form the next batch,
+ * One that commits many pipelines stays while its rounds are quick, or a few stragglers would form the next batch,
  * and all others would wait for that. */
 void pool_leave_if_late(struct batch *batch)
 {
     const struct shard *shard = batch->txns->shard;
     uint64_t patience_ms = MUTANT(MUT_POOL_NEVER_LEFT) ? UINT32_MAX : lock_patience_ms(shard);
     bool queues = batch->phase == PHASE_RUN && batch->has_locks && batch->fetches <= 1;
-    uint64_t round_ms = batch->fetches <= 1 ? patience_ms
-                        : batch->phase == PHASE_RUN
-                            ? 0
-                            : lock_patience_ms(shard) / COMMIT_ROUNDS_IN_PATIENCE;
+    bool commits_many =
+        batch->phase != PHASE_RUN && batch->is_plain && batch->count >= POOL_REQUESTS;
+    uint64_t later_ms = commits_many ? lock_patience_ms(shard) / COMMIT_ROUNDS_IN_PATIENCE : 0;
+    uint64_t round_ms = batch->fetches <= 1 ? patience_ms : later_ms;
     if (shard->timer_ms - batch->moved_ms >= SHARED_PATIENCES * patience_ms ||
         (!queues && shard->timer_ms - batch->round_ms >= round_ms)) {
         pool_leave(batch);
