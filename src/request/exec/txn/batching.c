@@ -280,8 +280,8 @@ static void pool_leave(struct batch *batch)
 }
 
 /* A batch that queues for its locks stays longer: more batches would only lengthen that queue.
- * One that commits many pipelines stays while its rounds are quick, or a few stragglers would form the next batch,
- * and all others would wait for that. */
+ * One that commits many pipelines stays while its rounds are quick, or a few stragglers would form
+ * the next batch, and all others would wait for that. */
 void pool_leave_if_late(struct batch *batch)
 {
     const struct shard *shard = batch->txns->shard;
