@@ -6,7 +6,7 @@
 
 # Each data type is a layer, which sees no other one.
 TYPES    := $(filter-out common generic,$(patsubst src/types/%/,%,$(sort $(dir $(wildcard src/types/*/*.c)))))
-COMMANDS := services generic $(TYPES) types command db
+COMMANDS := services generic $(TYPES) types command db search document
 
 deps_base        :=
 deps_chaos       := base
@@ -19,13 +19,14 @@ deps_sharding    := base
 deps_merkle      := base
 deps_rdb         := storage base
 deps_document    := storage base
+deps_search      := document storage network io base
 deps_db          := rdb storage network io base
 deps_command     := db $(deps_db)
 deps_types       := command $(deps_command)
 $(foreach l,$(TYPES),$(eval deps_$l := types $(deps_types)))
 deps_json        += document
 deps_generic     := $(TYPES) types $(deps_types)
-deps_services    := generic $(deps_generic) chaos
+deps_services    := generic $(deps_generic) search document chaos
 deps_meta        := sharding cluster base
 deps_config      := storage network io tls base
 deps_answer      := $(COMMANDS) storage network io base
@@ -49,11 +50,11 @@ deps_control     := front remote $(deps_front)
 deps_node        := control $(deps_control) tls
 deps_client      := tls base
 deps_judge       := base
-deps_cli         := client judge $(COMMANDS) document rdb storage network io tls base
+deps_cli         := client judge $(COMMANDS) rdb storage network io tls base
 EXECUTORS := txn leader block read admin forward
 LAYERS := cli node control front remote route $(EXECUTORS) common \
           wire changes pubsub repair partition replication answer \
-          config meta $(COMMANDS) document rdb merkle sharding cluster network storage io chaos client judge tls base
+          config meta $(COMMANDS) rdb merkle sharding cluster network storage io chaos client judge tls base
 # A layer is the folder of its name in src/, with all below it; but types/, repair/ and request/ hold more.
 dir_types        := types/common
 $(foreach l,generic $(TYPES),$(eval dir_$l := types/$l))

@@ -27,6 +27,8 @@ xxhash      libxxhash-dev    xxhash-devel        xxhash-dev       xxhash
 ssl         libssl-dev       openssl-devel       openssl-dev      openssl
 crypto      libssl-dev       openssl-devel       openssl-dev      openssl
 lzf         liblzf-dev       liblzf-devel        liblzf-dev       liblzf
+stemmer     libstemmer-dev   libstemmer-devel    libstemmer-dev   libstemmer
+utf8proc    libutf8proc-dev  utf8proc-devel      utf8proc-dev     libutf8proc
 edit        libedit-dev      libedit-devel       libedit-dev      libedit
 lua         liblua5.1-0-dev  compat-lua-devel    lua5.1-dev       lua51
 jemalloc    libjemalloc-dev  jemalloc-devel      jemalloc-dev     jemalloc
@@ -178,7 +180,7 @@ install_node_modules() {
 # The C library comes with the cross compiler.
 unpack_arm64() {
     local to="$PWD/build/foreign/aarch64" file libraries
-    libraries=$(packages_of apt-get jansson xxhash ssl lzf edit lua jemalloc)
+    libraries=$(packages_of apt-get jansson xxhash ssl lzf stemmer utf8proc edit lua jemalloc)
     if [ "$(cat "$to/unpacked" 2>/dev/null)" = "$libraries" ]; then
         return
     fi

@@ -15,6 +15,8 @@ xxhash    xxhash.h             XXH3_64bits         libxxhash
 ssl       openssl/ssl.h        SSL_CTX_new_ex      libssl
 crypto    openssl/evp.h        EVP_MAC_fetch       libcrypto
 lzf       lzf.h                lzf_decompress      liblzf
+stemmer   libstemmer.h         sb_stemmer_new      libstemmer
+utf8proc  utf8proc.h           utf8proc_iterate    libutf8proc
 edit      histedit.h           el_init             libedit
 lua       lua.h                lua_setfenv         lua5.1 lua-5.1 lua51 lua
 jemalloc  jemalloc/jemalloc.h  mallctl             jemalloc

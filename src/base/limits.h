@@ -154,6 +154,16 @@ enum {
     DOCUMENT_REGEX_STATES_MAX = 4096,
     DOCUMENT_INDENT_BYTES_MAX = 1024, /* INDENT, NEWLINE, SPACE: a line repeats the first */
 
+    /* Search (search/indexes.h). */
+    SEARCH_INDEXES_MAX = 1024,
+    SEARCH_FIELDS_MAX = 1024,  /* of an index */
+    SEARCH_PREFIXES_MAX = 256, /* likewise */
+    SEARCH_DEFINITION_BYTES_MAX = 256 << 10,
+    SEARCH_DIMENSIONS_MAX = 32768,
+    SEARCH_QUERY_BYTES_MAX = 1 << 20, /* without PARAMS */
+    SEARCH_QUERY_DEPTH_MAX = 64,      /* also of an expression */
+    SEARCH_RESULTS_MAX = 1000000,     /* offset + limit, and the k of KNN */
+
     /* The audit trail: refused logins that a node logs in one period. */
     AUDIT_PERIOD_MS = 60000,
     AUDIT_REFUSALS_MAX = 30,

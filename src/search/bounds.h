@@ -1,0 +1,6 @@
+/*
+ * bounds.h — further bounds of search.
+ */
+#pragma once
+
+#include "base/limits.h"
