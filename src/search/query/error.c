@@ -1,0 +1,15 @@
+/*
+ * error.c — formats an error.
+ */
+#include "search/query/error.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+void search_error_set(struct search_error *error, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(error->text, sizeof(error->text), format, args);
+    va_end(args);
+}

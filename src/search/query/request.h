@@ -1,0 +1,31 @@
+/*
+ * request.h — FT.SEARCH or FT.AGGREGATE, parsed against a schema.
+ *
+ * A request crosses the wire as its words, and every node parses them alike.  It never changes, so
+ * several runs may share it.
+ */
+#pragma once
+
+#include "search/query/query.h"
+
+enum search_command { SEARCH_COMMAND_SEARCH, SEARCH_COMMAND_AGGREGATE };
+
+struct search_request {
+    enum search_command command;
+    const struct search_schema *schema;
+    struct search_query query;
+    uint64_t timeout_ms; /* TIMEOUT; 0: none was given */
+    /* The scores of words show in the answer or order it, so that several nodes have to sum their
+     * word statistics first. */
+    bool needs_statistics;
+    struct search_plan *plan; /* what becomes of the matches (plan.h) */
+    struct arena arena;
+};
+
+/* `words` follow the name of the index, so the query is the first.  They are untrusted.  The
+ * request borrows their bytes and the schema.  NULL: see the error. */
+MUST_USE struct search_request *search_request_parse(const struct search_schema *schema,
+                                                     enum search_command command,
+                                                     const struct slice *words, uint32_t count,
+                                                     struct search_error *error);
+void search_request_free(struct search_request *request); /* NULL is allowed */
