@@ -178,7 +178,12 @@ struct iso_bystander {
     uint32_t used;  /* a set of tags */
     uint32_t replies_due, replies_seen;
     struct buffer expected[ISO_REPLIES_MAX]; /* how each reply begins */
-    bool is_in_doubt;                        /* a reply was wrong, so the counters are unknown */
+    struct iso_access {
+        bool is_get;
+        uint32_t counter;   /* that it reads */
+        uint64_t values[2]; /* of the counters, when the request has run */
+    } accesses[ISO_REPLIES_MAX];
+    bool is_in_doubt; /* a reply was wrong, so the counters are unknown */
 };
 
 struct iso_culprit {

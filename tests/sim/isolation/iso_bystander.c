@@ -53,6 +53,8 @@ void iso_bystanders_store(struct iso *iso)
 static struct buffer *expect(struct iso_bystander *bystander)
 {
     ASSERT(bystander->replies_due < ISO_REPLIES_MAX);
+    bystander->accesses[bystander->replies_due] =
+        (struct iso_access){ .values = { bystander->counters[0], bystander->counters[1] } };
     struct buffer *expected = &bystander->expected[bystander->replies_due++];
     expected->size = 0;
     return expected;
@@ -118,6 +120,8 @@ static void one_key_add(struct iso *iso, struct iso_bystander *bystander, enum i
     } else if (step == ISO_GET) {
         iso_encode(out, name, NULL, "GET %s", key);
         counter_reply(expect(bystander), *counter);
+        bystander->accesses[bystander->replies_due - 1].is_get = true;
+        bystander->accesses[bystander->replies_due - 1].counter = which;
     } else {
         if (step == ISO_EVALSHA) {
             iso_encode(out, name, NULL, "EVALSHA %s 1 %s", iso->script_sha, key);
@@ -238,11 +242,30 @@ static bool reply_is(struct slice reply, const struct buffer *expected)
     return reply.size >= expected->size && memcmp(reply.data, expected->data, expected->size) == 0;
 }
 
+/* A GET whose leader fails is sent again, and may then see later writes of its own pipeline
+ * (docs/applications/CONSISTENCY.md). */
+static bool is_repeated_read(const struct iso *iso, const struct iso_bystander *bystander,
+                             struct slice reply)
+{
+    const struct iso_access *read = &bystander->accesses[bystander->replies_seen - 1];
+    if (!read->is_get || !iso_has(iso->faulty, iso->tags[bystander->tags[read->counter]].leader)) {
+        return false;
+    }
+    bool is_later = false;
+    for (uint32_t i = bystander->replies_seen; i < bystander->replies_due; i++) {
+        struct buffer later = { 0 };
+        counter_reply(&later, bystander->accesses[i].values[read->counter]);
+        is_later = is_later || reply_is(reply, &later);
+        buffer_free(&later);
+    }
+    return is_later;
+}
+
 /* After an error the values of the counters are unknown, but further errors still count. */
 static void reply_judge(struct iso *iso, struct iso_bystander *bystander, struct slice reply)
 {
     const struct buffer *expected = &bystander->expected[bystander->replies_seen++];
-    if (reply_is(reply, expected)) {
+    if (reply_is(reply, expected) || is_repeated_read(iso, bystander, reply)) {
         return;
     }
     enum iso_symptom symptom = symptom_of(iso, reply, buffer_slice(expected));
