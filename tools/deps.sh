@@ -48,7 +48,7 @@ test_packages="clang clang-format clang-tidy flake8 mypy python3-typeshed shellc
                git openssl strace redis-server redis-tools python3 python3-redis libhiredis-dev
                python3-django-redis python3-channels-redis python3-limits
                php-cli php-redis php-illuminate-queue php-illuminate-redis php-illuminate-events
-               php-predis python3-celery python3-rq ruby-sidekiq tzdata
+               php-predis python3-celery python3-rq ruby-sidekiq tzdata redis-redisearch
                $sandbox_packages"
 ci_packages="golang-gopkg-redis.v5-dev"
 container_packages="buildah mmdebstrap etcd-server openssl $sandbox_packages"
