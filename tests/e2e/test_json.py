@@ -138,7 +138,11 @@ class Libraries(Case):
             self.assertEqual(got, expected, f"call {number}")
 
     def test_what_they_ask_first(self):
-        self.assertIn(b"ReJSON", [fields_of(one)[b"name"] for one in self.call("MODULE", "LIST")])
+        modules = self.call("MODULE", "LIST")
+        self.assertIn(b"ReJSON", [fields_of(one)[b"name"] for one in modules])
+        self.assertEqual(fields_of(self.call("HELLO"))[b"modules"], modules)
+        self.assertEqual(re.findall(rb"module:name=(\w+),ver=(\d+),", self.call("INFO", "modules")),
+                         [(one[1], b"%d" % one[3]) for one in modules])
         for name, arity, flag, keys in ((b"json.set", -4, b"write", [1, 1, 1]),
                                         (b"json.mset", -4, b"denyoom", [1, -1, 3]),
                                         (b"json.get", -2, b"readonly", [1, 1, 1])):
@@ -424,7 +428,7 @@ class Versions(harness.TestCase):
             for words in writes:
                 self.assertIn("needs cluster version 0.5", str(client.call(*words)), words)
             client.pipeline([["MULTI"], *writes, ["EXEC"]])
-            self.assertEqual(client.call("DBSIZE"), 0)
+            self.assertEqual((client.call("DBSIZE"), client.call("MODULE", "LIST")), (0, []))
             self.assertEqual(client.call("CLUSTER", "UPGRADE"), b"OK")
             self.assertEqual(client.pipeline(writes), [b"OK"] * len(writes))
 

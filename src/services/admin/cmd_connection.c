@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "network/server/transaction.h"
 #include "services/acl/acl.h"
+#include "services/admin/modules.h"
 #include "services/admin/roles.h"
 #include "services/push/push.h"
 
@@ -224,6 +225,6 @@ static void hello_reply(struct command_ctx *ctx)
         reply_field_text(ctx->reply, "role", roles_is_replica(ctx, &master) ? "replica" : "master");
     }
     reply_text(ctx->reply, "modules");
-    reply_array(ctx->reply, 0);
+    modules_reply(ctx);
     reply_field_text(ctx->reply, "minidb_version", ctx->host->version);
 }

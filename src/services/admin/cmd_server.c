@@ -8,8 +8,8 @@
 #include "base/prng.h"
 #include "base/text.h"
 #include "services/admin/admin.h"
+#include "services/admin/modules.h"
 #include "services/standby/standby.h"
-#include "storage/values/value_ops.h"
 
 #include <errno.h>
 #include <string.h>
@@ -196,22 +196,9 @@ void replicaof_command(struct command_ctx *ctx)
 
 /* ── modules, fun ────────────────────────────────────────────────────────────────────────────── */
 
-/* Libraries ask for the modules whose types are built in here. */
 void module_list_command(struct command_ctx *ctx)
 {
-    uint32_t end = KV_FIRST_MODULE;
-    while (end < KV_TYPES && command_has(ctx, type_rows[end].feature)) {
-        end++;
-    }
-    reply_array(ctx->reply, end - KV_FIRST_MODULE);
-    for (uint32_t type = KV_FIRST_MODULE; type < end; type++) {
-        reply_map(ctx->reply, 4);
-        reply_field_text(ctx->reply, "name", type_rows[type].module);
-        reply_field_integer(ctx->reply, "ver", type_rows[type].module_version);
-        reply_field_text(ctx->reply, "path", "");
-        reply_text(ctx->reply, "args");
-        reply_array(ctx->reply, 0);
-    }
+    modules_reply(ctx);
 }
 
 void module_load_command(struct command_ctx *ctx)

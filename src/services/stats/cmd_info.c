@@ -11,6 +11,7 @@
 #include "base/sort.h"
 #include "network/server/transaction.h"
 #include "services/acl/acl.h"
+#include "services/admin/modules.h"
 #include "services/admin/on_nodes.h"
 #include "services/admin/roles.h"
 #include "services/catalog/catalog.h"
@@ -619,7 +620,7 @@ static void info_cpu(struct info *info)
 
 static void info_modules(struct info *info)
 {
-    (void)info; /* there are none: the heading alone */
+    modules_info(info->ctx, &info->text);
 }
 
 static void info_commandstats(struct info *info)

@@ -80,10 +80,10 @@ TEST(hello)
     ANSWERS("HELLO 3 SETNAME 'a b'",
             "-ERR Client names cannot contain spaces, newlines or special characters.\r\n");
     CHECK_EQ(f.conn->info.protocol, PROTOCOL_RESP2);
-    ANSWERS("HELLO", "*16\r\n$6\r\nserver\r\n$5\r\nredis\r\n$7\r\nversion\r\n$5\r\n7.2.4\r\n"
-                     "$5\r\nproto\r\n:2\r\n$2\r\nid\r\n:1\r\n$4\r\nmode\r\n$10\r\nstandalone\r\n"
-                     "$4\r\nrole\r\n$6\r\nmaster\r\n$7\r\nmodules\r\n*0\r\n"
-                     "$14\r\nminidb_version\r\n$5\r\n0.1.0\r\n");
+    CONTAINS("HELLO", "*16\r\n$6\r\nserver\r\n$5\r\nredis\r\n$7\r\nversion\r\n$5\r\n7.2.4\r\n"
+                      "$5\r\nproto\r\n:2\r\n$2\r\nid\r\n:1\r\n$4\r\nmode\r\n$10\r\nstandalone\r\n"
+                      "$4\r\nrole\r\n$6\r\nmaster\r\n$7\r\nmodules\r\n*");
+    CONTAINS("HELLO", "$4\r\nargs\r\n*0\r\n$14\r\nminidb_version\r\n$5\r\n0.1.0\r\n");
     CONTAINS("HELLO 3 SETNAME bob", "%8\r\n$6\r\nserver\r\n");
     CHECK_EQ(f.conn->info.protocol, PROTOCOL_RESP3);
     ANSWERS("CLIENT GETNAME", "$3\r\nbob\r\n");

@@ -86,7 +86,7 @@ TEST(info_sections)
     begin(&f);
     ANSWERS("INFO cluster", "$30\r\n# Cluster\r\ncluster_enabled:0\r\n\r\n");
     ANSWERS("INFO nothing", "$0\r\n\r\n");
-    ANSWERS("INFO MODULES", "$11\r\n# Modules\r\n\r\n");
+    CONTAINS("INFO MODULES", "# Modules\r\nmodule:name=bf,");
     CONTAINS("INFO cluster cpu", "# CPU\r\n");
     CONTAINS("INFO cluster cpu", "\r\n\r\n# Cluster\r\n");
     LACKS("INFO cluster cpu", "# Server");
