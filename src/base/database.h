@@ -54,7 +54,9 @@ enum {
     DATABASE_MARK_BYTES = 8, /* with the number, which is the last of them */
     DATABASE_CATALOG = DATABASES,
     CATALOG_SHA_DIGITS = 40, /* the name of a script: its SHA-1 in hex, lower case */
-    CATALOG_KEYS = 8,
+    CATALOG_TRANSACTIONS_KEY = 7,
+    CATALOG_INDEXES_KEY = 8,
+    CATALOG_KEYS = 9,
     CATALOG_KEY_BYTES = DATABASE_MARK_BYTES + 6,
     STANDBY_KEY_BYTES = DATABASE_MARK_BYTES + 5,
     PIECE_KEY_BYTES = DATABASE_MARK_BYTES + 10,
@@ -179,7 +181,13 @@ static inline bool database_is_piece(struct slice key)
 /* As a key of the catalog it outlives a flush. */
 static inline struct slice database_transactions_key(char to[CATALOG_KEY_BYTES])
 {
-    return database_catalog_key(to, CATALOG_KEYS - 1);
+    return database_catalog_key(to, CATALOG_TRANSACTIONS_KEY);
+}
+
+/* The definitions of search indexes (search/definitions.h). */
+static inline struct slice database_indexes_key(char to[CATALOG_KEY_BYTES])
+{
+    return database_catalog_key(to, CATALOG_INDEXES_KEY);
 }
 
 static inline struct slice database_chunk_key(char to[CHUNK_KEY_BYTES], uint64_t process,

@@ -5,6 +5,8 @@
 
 #include "base/limits.h"
 
+enum { SEARCH_CATALOG_BYTES_MAX = 4 << 20 }; /* the definitions of all indexes */
+
 enum {
     SEARCH_NAME_BYTES_MAX = 1024,   /* of an index, a field, a path or a prefix */
     SEARCH_STOP_WORDS_MAX = 1024,   /* of an index */

@@ -45,10 +45,29 @@ void budget_update(struct budget *budget)
     }
 }
 
+void budget_note_indexes(struct budget *budget, uint64_t bytes)
+{
+    uint64_t sum = budget->overhead + bytes;
+    budget->overhead = sum > budget->index_bytes ? sum - budget->index_bytes : 0;
+    budget->index_bytes = bytes;
+}
+
+/* part <= whole; 0 < whole. */
+static uint64_t scale(uint64_t bytes, uint64_t part, uint64_t whole)
+{
+    return (uint64_t)((unsigned __int128)bytes * part / whole);
+}
+
+/* A key that goes takes its share of the indexes along. */
 uint64_t budget_excess(const struct budget *budget)
 {
     uint64_t used = budget_used(budget);
-    return budget->limit != 0 && used > budget->limit ? used - budget->limit : 0;
+    if (budget->limit == 0 || used <= budget->limit) {
+        return 0;
+    }
+    uint64_t excess = used - budget->limit;
+    return excess -
+           scale(excess, budget->index_bytes, budget->index_bytes + budget->held.data_bytes + 1);
 }
 
 /* Entries of the log that are kept for other nodes are left out: deletions would only make them
@@ -118,12 +137,6 @@ static struct shared shared_with(const struct budget *budget, uint64_t node)
         }
     }
     return sum;
-}
-
-/* part <= whole; 0 < whole. */
-static uint64_t scale(uint64_t bytes, uint64_t part, uint64_t whole)
-{
-    return (uint64_t)((unsigned __int128)bytes * part / whole);
 }
 
 /* Each member may fill all the room that is left, so that none removes anything too early.  What is

@@ -33,6 +33,7 @@ struct budget {
     struct shard *shard; /* borrowed */
     uint64_t limit;      /* maxmemory; 0: none */
     uint64_t overhead;
+    uint64_t index_bytes;     /* the part of that which search indexes take */
     uint64_t room_until_ms;   /* so long the node takes a copy; a standby: UINT64_MAX */
     uint64_t kept_bytes;      /* of long answers, at the last sample */
     uint64_t answer_bytes;    /* of those that have come and gone lately */
@@ -48,6 +49,8 @@ struct budget {
  * `request_bytes` is an estimate of the waiting requests in it.  Gives the other members their
  * quotas. */
 void budget_sample(struct budget *budget, uint64_t allocated, uint64_t request_bytes);
+/* Indexes grow and shrink too fast to wait for the next sample. */
+void budget_note_indexes(struct budget *budget, uint64_t bytes);
 /* Brings `held` up to date; cheap when nothing was written. */
 void budget_update(struct budget *budget);
 static inline uint64_t budget_used(const struct budget *budget)

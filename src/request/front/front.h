@@ -37,6 +37,8 @@ struct front {
     struct run *answered_runs;    /* owned list (run.c) */
     struct catalog_peers catalog; /* owned */
     struct script_uses script_uses;
+    struct index_sync *index_sync; /* owned; NULL while it loads */
+    bool are_indexes_congested;
 };
 
 /* Frees what the front and the executors own. */

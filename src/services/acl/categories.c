@@ -33,15 +33,16 @@ enum {
     ACL_CONNECTION,
     ACL_TRANSACTION,
     ACL_SCRIPTING,
+    ACL_SEARCH,
     ACL_MODULES, /* one for each such type */
     ACL_COUNT = ACL_MODULES + KV_TYPES - KV_FIRST_MODULE,
 };
 
 /* In the order of the enum. */
 static const char *const acl_names[ACL_MODULES] = {
-    "keyspace", "read",   "write",       "set",       "sortedset",  "list",        "hash",
-    "string",   "bitmap", "hyperloglog", "geo",       "stream",     "pubsub",      "admin",
-    "fast",     "slow",   "blocking",    "dangerous", "connection", "transaction", "scripting",
+    "keyspace", "read",        "write",      "set",         "sortedset", "list",   "hash", "string",
+    "bitmap",   "hyperloglog", "geo",        "stream",      "pubsub",    "admin",  "fast", "slow",
+    "blocking", "dangerous",   "connection", "transaction", "scripting", "search",
 };
 
 struct command_view command_view_of(const struct command *command)

@@ -25,7 +25,7 @@ static const char absent_names[] =
     " arinsert arlastitems arlen armget armset arnext arop arring arscan arseek arset vadd vcard"
     " vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim"
     " bf. cf. cms. ft. json. tdigest. topk. ts."
-    " @array @cms @cuckoo @search @tdigest @timeseries @topk ";
+    " @array @cms @cuckoo @tdigest @timeseries @topk ";
 
 /* Sets the bits of a command and of its subcommands. */
 static void rows_add(uint64_t rows[ACL_ROW_WORDS], const struct command *command)

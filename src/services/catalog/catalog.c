@@ -14,7 +14,7 @@
 #include "db/overlay/remote.h"
 #include "services/catalog/attached.h"
 
-_Static_assert((int)CATALOG_CACHE_USE < CATALOG_KEYS - 1, "each table has a key");
+_Static_assert((int)CATALOG_CACHE_USE < CATALOG_TRANSACTIONS_KEY, "each table has a key");
 
 /* ── tables ──────────────────────────────────────────────────────────────────────────────────── */
 

@@ -16,6 +16,8 @@ enum catalog_table {
     CATALOG_CONTENTS,    /* a library's name -> its functions (cmd_function.c) */
     CATALOG_FUNCTIONS,   /* name in lower case -> the SHA-1 of its library's code, and its name */
     CATALOG_CACHE_USE,   /* the SHA-1s that are fresh, the cache's counters, and the revision */
+
+    CATALOG_INDEXES = CATALOG_INDEXES_KEY, /* search/definitions.h */
 };
 
 /* Opens one for reading; an empty one when it is missing. */

@@ -68,6 +68,7 @@ struct keyspace {
     struct push *push;             /* borrowed: services/push/push.h; NULL: there are no clients */
     struct postbox *postbox;       /* the part of that which commands fill */
     struct script_engine *scripts; /* borrowed: services/script/engine.h; NULL: none run here */
+    struct indexes *indexes;       /* borrowed: search/indexes.h; NULL: there are no clients */
 };
 
 void keyspace_init(struct keyspace *keyspace, uint32_t count, uint64_t hash_seed);

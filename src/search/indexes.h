@@ -1,0 +1,95 @@
+/*
+ * indexes.h — this node's indexes, kept up with its keyspace.
+ *
+ * Applying a write only marks its key (storage/kv/changes.h).  indexes_step then indexes the marked
+ * keys as they are by that time, and walks the partitions that are new to an index.  Without an
+ * index nothing listens.
+ *
+ * The set of indexes follows the catalog with a delay.  A query does not rely on it: it checks its
+ * definition at partition 0, and brings it to the other nodes (indexes_adopt).
+ *
+ * Read next: definitions.h, index/index.h, services/search/index_catalog.h.
+ */
+#pragma once
+
+#include "search/definitions.h"
+#include "search/query/schema.h"
+
+struct indexes;
+struct keyspace;
+struct search_index;
+
+/* Unless it is pinned, it is valid until the next indexes_step. */
+struct local_index {
+    uint64_t id;
+    struct search_schema *schema;
+    struct search_index *contents;
+    bool is_dropped; /* it no longer follows the keys; runs that have begun may finish */
+};
+
+struct indexes *indexes_new(struct keyspace *keyspace);
+/* Before the keyspace ends, when nothing is pinned.  NULL is allowed. */
+void indexes_free(struct indexes *indexes);
+
+/* ── definitions ─────────────────────────────────────────────────────────────────────────────── */
+
+/* The catalog had these at this revision.  Drops all other indexes up to that id. */
+void indexes_define(struct indexes *indexes, const struct index_definition *definitions,
+                    uint32_t count, uint64_t revision);
+/* The index with this id, whose build begins now if it is new here.  NULL: the definition is
+ * malformed or outdated, or there are too many. */
+struct local_index *indexes_adopt(struct indexes *indexes, struct index_definition definition);
+/* The newest that this node knows by that name, or NULL. */
+struct local_index *indexes_find(const struct indexes *indexes, struct slice name);
+uint32_t indexes_count(const struct indexes *indexes);
+struct local_index *indexes_at(const struct indexes *indexes, uint32_t at);
+/* Grows when an index is added or dropped, and with flushes: the catalog may have changed. */
+uint64_t indexes_epoch(const struct indexes *indexes);
+
+/* ── for a query ─────────────────────────────────────────────────────────────────────────────── */
+
+/* A pinned index is not freed. */
+void local_index_pin(struct local_index *index);
+void local_index_unpin(struct local_index *index);
+
+/* Stands for all writes that this node has applied so far. */
+uint64_t local_index_ticket(const struct local_index *index);
+
+enum index_state {
+    INDEX_READY,
+    INDEX_BEHIND,   /* marked keys are still to be indexed */
+    INDEX_BUILDING, /* some partition is still to be walked */
+    INDEX_NO_ROOM,  /* the same, and the build has stopped for lack of memory */
+    INDEX_DAMAGED,  /* a key has failed its checksum */
+    INDEX_DROPPED,
+};
+/* Whether a run that begins now sees the ticket's writes in `count` partitions from `first`.  A
+ * partition that this node does not hold counts as empty. */
+enum index_state local_index_state(struct local_index *index, uint64_t ticket, uint32_t first,
+                                   uint32_t count, uint64_t now_ms);
+/* Grows when one of these partitions is replaced, vacated or flushed. */
+uint64_t local_index_resets(const struct local_index *index, uint32_t first, uint32_t count);
+
+struct index_progress {
+    double built;     /* from 0 to 1; 1 only when no partition is left to walk */
+    uint64_t backlog; /* marked keys */
+    uint64_t bytes;   /* of the contents and the marks */
+    bool lacks_room;
+};
+struct index_progress local_index_progress(const struct local_index *index);
+
+/* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
+
+/* About a millisecond of work, but not while an entry is applied.  Without room builds stop, and
+ * marked keys are still indexed.  True: writers that indexes_delay has held back may try again. */
+bool indexes_step(struct indexes *indexes, uint64_t now_ms, bool has_room);
+bool indexes_have_work(const struct indexes *indexes);
+/* Now and then: builds the partitions again in which a key was damaged. */
+void indexes_retry(struct indexes *indexes);
+/* Of all indexes as of the last step, also of those that wait to be freed. */
+uint64_t indexes_bytes(const struct indexes *indexes);
+
+/* Some index has such a backlog that the writers of its keys should wait. */
+bool indexes_are_congested(const struct indexes *indexes);
+/* Whether this is such a key (base/database.h). */
+bool indexes_delay(struct indexes *indexes, struct slice key);

@@ -1,0 +1,81 @@
+/*
+ * cmd_index.c — the commands that define indexes.  They only read and change the catalog.
+ *
+ *   FT.CREATE FT.ALTER FT.DROPINDEX FT.DROP FT._LIST FT._DUMP
+ */
+#include "command/args.h"
+#include "search/query/schema.h"
+#include "services/catalog/catalog_tables.h"
+#include "services/search/index_catalog.h"
+#include "services/table.h"
+
+static const char error_unknown[] = "Unknown index name";
+
+void ft_create_command(struct command_ctx *ctx)
+{
+    reply_error(ctx->reply, "ERR this build cannot create indexes");
+}
+
+void ft_alter_command(struct command_ctx *ctx)
+{
+    reply_error(ctx->reply, "ERR this build cannot create indexes");
+}
+
+bool index_drop_deletes(const struct command *command, uint32_t argc, const struct slice *argv)
+{
+    if (command->id == COMMAND_ID_ft_drop) {
+        return argc == 2 || (argc == 3 && argv[2].size == 0);
+    }
+    return command->id == COMMAND_ID_ft_dropindex && argc == 3 && slice_equal_nocase(argv[2], "dd");
+}
+
+/* redis-py sends an empty word for an option that is off. */
+int ft_drop_prepare(struct command_ctx *ctx)
+{
+    const char *option = ctx->command->id == COMMAND_ID_ft_drop ? "keepdocs" : "dd";
+    bool is_good =
+        ctx->argc == 2 || (ctx->argc == 3 && (ctx->argv[2].size == 0 || args_is(ctx, 2, option)));
+    return is_good ? 0 : args_syntax_error(ctx);
+}
+
+/* The client's node deletes the documents, and then sends the plain form. */
+void ft_dropindex_command(struct command_ctx *ctx)
+{
+    struct index_definition found;
+    if (!index_catalog_find(ctx, ctx->argv[1], &found)) {
+        reply_error(ctx->reply, error_unknown);
+    } else if (index_drop_deletes(ctx->command, ctx->argc, ctx->argv)) {
+        reply_error(ctx->reply, "ERR a transaction cannot drop an index with its documents");
+    } else {
+        catalog_remove(ctx, CATALOG_INDEXES, ctx->argv[1]);
+        catalog_revise(ctx);
+        reply_ok(ctx->reply);
+    }
+}
+
+void ft_list_command(struct command_ctx *ctx)
+{
+    struct items all;
+    struct items_walk walk;
+    struct item item;
+    catalog_read(ctx, CATALOG_INDEXES, &all);
+    reply_set(ctx->reply, (uint32_t)items_count(&all));
+    for (items_walk_begin(&walk, &all, 0); items_next(&walk, &item);) {
+        reply_bulk(ctx->reply, item.member);
+    }
+}
+
+/* The catalog's revision, and then the values of search/definitions.h. */
+void ft_dump_command(struct command_ctx *ctx)
+{
+    struct items all;
+    struct items_walk walk;
+    struct item item;
+    uint64_t revision = catalog_revision(ctx);
+    catalog_read(ctx, CATALOG_INDEXES, &all);
+    reply_array(ctx->reply, 1 + (uint32_t)items_count(&all));
+    reply_integer(ctx->reply, (int64_t)revision);
+    for (items_walk_begin(&walk, &all, 0); items_next(&walk, &item);) {
+        reply_bulk(ctx->reply, item.value);
+    }
+}
