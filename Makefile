@@ -40,10 +40,11 @@ deps_common      := wire changes pubsub repair config rdb $(deps_repair)
 deps_forward     := common $(deps_common)
 deps_admin       := forward $(deps_forward)
 deps_read        := forward $(deps_forward)
+deps_query       := forward $(deps_forward)
 deps_block       := forward $(deps_forward)
 deps_leader      := block $(deps_block)
 deps_txn         := leader $(deps_leader)
-deps_route       := txn read admin $(deps_txn)
+deps_route       := txn read admin query $(deps_txn)
 deps_remote      := route $(deps_route)
 deps_front       := route $(deps_route)
 deps_control     := front remote $(deps_front)
@@ -51,7 +52,7 @@ deps_node        := control $(deps_control) tls
 deps_client      := tls base
 deps_judge       := base
 deps_cli         := client judge $(COMMANDS) rdb storage network io tls base
-EXECUTORS := txn leader block read admin forward
+EXECUTORS := txn leader block read admin query forward
 LAYERS := cli node control front remote route $(EXECUTORS) common \
           wire changes pubsub repair partition replication answer \
           config meta $(COMMANDS) rdb merkle sharding cluster network storage io chaos client judge tls base

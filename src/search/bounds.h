@@ -21,3 +21,12 @@ enum {
     SEARCH_EXPRESSION_NODES_MAX = 1024,
     SEARCH_COMPUTED_BYTES_MAX = 1 << 20, /* a string that an expression makes */
 };
+
+/* Queries on their way (request/exec/query/queries.h). */
+enum {
+    SEARCH_REQUEST_BYTES_MAX = 4 << 20, /* with PARAMS: a part fits into a frame */
+    SEARCH_PAUSED_MAX = 8,              /* long queries that a node runs at a time */
+    SEARCH_PIPELINED_MAX = 16,          /* queries of a connection that run together ... */
+    SEARCH_CROWD = 256,                 /* ... while their node has fewer than this */
+    SEARCH_PARTS_MAX = 16384,           /* that a node holds for other nodes */
+};

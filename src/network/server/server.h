@@ -334,6 +334,7 @@ struct conn_order {
     uint32_t selecting;   /* open EXECs that change the connection */
     uint32_t lookups;     /* requests that wait for the code of a script */
     uint32_t publishing;  /* of `owed`: PUBLISHes that wait for other nodes */
+    uint8_t queries;      /* searches under way (request/exec/query/queries.h) */
     uint8_t parking;      /* enum conn_parking */
     bool has_met_pause;   /* since stopped_ms */
     bool has_stopped_run; /* at its next request (request/front/run.c) */

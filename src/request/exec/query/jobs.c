@@ -1,0 +1,147 @@
+/*
+ * jobs.c — see jobs.h.
+ */
+#include "request/exec/query/jobs.h"
+
+#include "base/seal.h"
+#include "io/io.h"
+#include "io/linux/io_fiber.h"
+#include "partition/shard.h"
+#include "search/bounds.h"
+
+enum { JOB_BYTES = 1024 }; /* the work of a job that reports none */
+
+void jobs_init(struct jobs *jobs, struct shard *shard)
+{
+    *jobs = (struct jobs){ .shard = shard };
+    list_init(&jobs->fresh);
+    list_init(&jobs->paused);
+    list_init(&jobs->postponed);
+}
+
+void jobs_deinit(struct jobs *jobs)
+{
+    ASSERT(!jobs_have_work(jobs));
+    io_fiber_free(jobs->spare);
+}
+
+static void pause_job(struct pace *pace)
+{
+    io_fiber_pause(OWNER_OF(pace, struct job, pace)->fiber);
+}
+
+static void run_job(void *context)
+{
+    struct job *job = context;
+    job->run(job);
+    job->state = JOB_DONE;
+}
+
+/* The job has a fiber, and is in no list. */
+static void run_slice(struct job *job)
+{
+    struct jobs *jobs = job->jobs;
+    struct shard *shard = jobs->shard;
+    uint64_t broken = seals_broken, start_ns = io_clock_ns(shard->io);
+    current_begin(&shard->current, &job->asker, /* origin= */ NULL, 0, NULL);
+    if (job->state == JOB_PAUSED) {
+        jobs->paused_count--;
+        io_fiber_resume(job->fiber);
+    } else {
+        io_fiber_call(job->fiber, run_job, job);
+    }
+    current_end(&shard->current);
+    job->has_met_damage |= seals_broken != broken;
+    job->took_ns += io_clock_ns(shard->io) - start_ns;
+    if (job->state == JOB_DONE) {
+        io_fiber_free(jobs->spare);
+        jobs->spare = job->fiber;
+        job->fiber = NULL;
+    } else {
+        job->state = JOB_PAUSED;
+        jobs->paused_count++;
+        list_push(&jobs->paused, &job->in_jobs);
+    }
+}
+
+static void enqueue(struct list *queue, struct job *job)
+{
+    job->state = JOB_QUEUED;
+    list_push(queue, &job->in_jobs);
+}
+
+static struct job *dequeue(struct list *queue)
+{
+    struct job *job = OWNER_OF(queue->next, struct job, in_jobs);
+    list_remove(&job->in_jobs);
+    return job;
+}
+
+static void run_first_slice(struct job *job, bool may_pause)
+{
+    struct jobs *jobs = job->jobs;
+    job->pace = (struct pace){ .pause = pause_job };
+    job->fiber = jobs->spare != NULL ? jobs->spare : io_fiber_new();
+    jobs->spare = NULL;
+    if (job->fiber != NULL) {
+        run_slice(job);
+    }
+    if (job->state != JOB_DONE && (job->fiber == NULL || !may_pause)) {
+        job_cancel(job);
+        enqueue(&jobs->postponed, job);
+    }
+}
+
+static void run_fresh(struct job *job)
+{
+    struct jobs *jobs = job->jobs;
+    run_first_slice(job, jobs->paused_count < SEARCH_PAUSED_MAX && list_is_empty(&jobs->postponed));
+    jobs->spent_bytes +=
+        job->state == JOB_DONE ? JOB_BYTES + job->pace.spent_bytes : PACE_SLICE_BYTES;
+}
+
+void job_start(struct jobs *jobs, struct job *job, void (*run)(struct job *job))
+{
+    ASSERT(job->state == JOB_IDLE);
+    job->jobs = jobs;
+    job->run = run;
+    list_init(&job->in_jobs);
+    if (jobs->spent_bytes < PACE_SLICE_BYTES && list_is_empty(&jobs->fresh)) {
+        run_fresh(job);
+    } else {
+        enqueue(&jobs->fresh, job);
+    }
+}
+
+void job_cancel(struct job *job)
+{
+    if (job->state != JOB_IDLE) {
+        list_remove(&job->in_jobs);
+    }
+    if (job->state == JOB_PAUSED) {
+        job->pace.is_cancelled = true;
+        run_slice(job);
+        ASSERT(job->state == JOB_DONE);
+    }
+    job->state = JOB_IDLE;
+}
+
+void jobs_step(struct jobs *jobs)
+{
+    if (jobs->paused_count < SEARCH_PAUSED_MAX && !list_is_empty(&jobs->postponed)) {
+        run_first_slice(dequeue(&jobs->postponed), /* may_pause= */ true);
+    }
+    if (!list_is_empty(&jobs->paused)) {
+        run_slice(dequeue(&jobs->paused));
+    }
+    jobs->spent_bytes = 0;
+    while (jobs->spent_bytes < PACE_SLICE_BYTES && !list_is_empty(&jobs->fresh)) {
+        run_fresh(dequeue(&jobs->fresh));
+    }
+}
+
+bool jobs_have_work(const struct jobs *jobs)
+{
+    return jobs->paused_count > 0 || !list_is_empty(&jobs->fresh) ||
+           !list_is_empty(&jobs->postponed);
+}

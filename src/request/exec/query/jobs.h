@@ -1,0 +1,51 @@
+/*
+ * jobs.h — the computing of queries, in slices between the node's other work.
+ *
+ * A job runs on a fiber, and most end within their first slice.  Each turn of the loop gives one
+ * slice to new jobs and one to a long job, so short queries do not wait for long ones.
+ *
+ * A paused job holds memory, so only a few may pause.  A further one that turns out to be long is
+ * cancelled, and starts over when one of them has ended.
+ */
+#pragma once
+
+#include "answer/answers.h"
+#include "base/list.h"
+#include "base/pace.h"
+
+struct shard;
+
+enum job_state { JOB_IDLE, JOB_QUEUED, JOB_PAUSED, JOB_DONE };
+
+/* Begins with zeros. */
+struct job {
+    struct pace pace;
+    enum job_state state;
+    struct asker asker;  /* of another node, which is told if the job crashes this one */
+    bool has_met_damage; /* a checksum in memory has failed, so the result is void */
+    uint64_t took_ns;
+
+    void (*run)(struct job *job);
+    struct jobs *jobs;
+    struct list in_jobs;
+    struct io_fiber *fiber; /* owned while it runs or is paused */
+};
+
+struct jobs {
+    struct shard *shard;
+    struct list fresh, paused, postponed;
+    uint32_t paused_count;
+    size_t spent_bytes;     /* by new jobs in this turn */
+    struct io_fiber *spare; /* owned; may be NULL */
+};
+
+void jobs_init(struct jobs *jobs, struct shard *shard);
+void jobs_deinit(struct jobs *jobs); /* no job is left */
+/* It may be done on return.  `run` is called again if the job has to start over. */
+void job_start(struct jobs *jobs, struct job *job, void (*run)(struct job *job));
+/* In any state; it is idle afterwards. */
+void job_cancel(struct job *job);
+
+/* Once per turn. */
+void jobs_step(struct jobs *jobs);
+bool jobs_have_work(const struct jobs *jobs);
