@@ -15,6 +15,7 @@ enum {
     SEARCH_QUERY_NODES_MAX = 32768, /* words, tags, ranges and operators of a query */
     SEARCH_QUERY_VECTORS_MAX = 8,   /* KNN and VECTOR_RANGE clauses of a query */
     SEARCH_PARAMS_MAX = 4096,       /* names in PARAMS */
+    SEARCH_WEIGHT_MAX = 1000000,    /* of a field or a clause; also EPSILON */
     SEARCH_COLUMNS_MAX = 1024,      /* names that a request returns, loads or computes */
     SEARCH_STEPS_MAX = 64,          /* of FT.AGGREGATE */
     SEARCH_SORT_KEYS_MAX = 8,       /* of one SORTBY */

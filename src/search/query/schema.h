@@ -49,7 +49,7 @@ struct search_schema {
     bool is_json;
     const struct slice *prefixes; /* at least one; by default the empty one */
     uint32_t prefix_count;
-    const struct slice *stop_words; /* not folded; by default Redis's 33 */
+    struct slice *stop_words; /* sorted, not folded; by default Redis's 33 */
     uint32_t stop_word_count;
     bool has_own_stop_words;
     const char *language; /* libstemmer's name for it; static */
@@ -75,8 +75,10 @@ const struct search_field *search_schema_field(const struct search_schema *schem
                                                struct slice name);
 /* Whether the key begins with one of the prefixes. */
 bool search_schema_covers(const struct search_schema *schema, struct slice key);
-/* libstemmer's name for a language, or NULL. */
-const char *search_language(struct slice name);
+/* Ignores the case of ASCII letters only. */
+bool search_schema_is_stop_word(const struct search_schema *schema, struct slice word);
+const char *search_type_name(enum search_type type);
+const char *search_metric_name(enum search_metric metric);
 
 /* The first pairs of FT.INFO: index_name, index_options, index_definition and attributes.  A kept
  * reply needs one call for each shape of reply_either. */
