@@ -53,7 +53,7 @@ void vectors_remove(struct vectors *vectors, uint32_t id);
 /* Vectors that the graph lacks yet. */
 uint32_t vectors_backlog(const struct vectors *vectors);
 bool vectors_has_work(const struct vectors *vectors);
-/* Links one vector, or repairs a few links to removed ones: some 100 us at the usual options.  One
+/* Links one vector, or repairs a few links to removed ones: under 1 ms at the usual options.  One
  * call at a time.  False: cancelled, and the work remains. */
 bool vectors_work(struct vectors *vectors, struct pace *pace);
 
@@ -73,7 +73,7 @@ struct vectors_query {
     double epsilon; /* likewise: the graph is followed up to radius * (1 + epsilon) */
 
     /* Whether the id may be a hit.  It must refuse ids that were added after the search began.  It
-     * is asked in any order, also twice, and must not pause.  NULL accepts all. */
+     * is asked in any order, also twice, and must not pause.  NULL: all, if none is added. */
     bool (*accepts)(void *context, uint32_t id);
     /* Orders accepted ids of equal distance.  NULL: the lower id first. */
     bool (*is_before)(void *context, uint32_t a, uint32_t b);

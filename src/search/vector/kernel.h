@@ -1,0 +1,22 @@
+/*
+ * kernel.h — the inner loops of distances, in SIMD.
+ *
+ * Every width adds the same terms in the same order, and none fuses a multiplication with an
+ * addition.  So nodes with different processors agree on every bit, and on which hits are ties.
+ */
+#pragma once
+
+#include "search/vector/vectors.h"
+
+/* Also prefetches `next`, a vector of the same size: a search mostly waits for memory. */
+typedef double kernel_function(const void *a, const void *b, size_t size_bytes, const void *next);
+
+struct kernel {
+    kernel_function *product;
+    kernel_function *squared_distance;
+};
+
+/* NEON or SSE2, which every arm64 or x86-64 has. */
+struct kernel kernel_baseline(enum vectors_type type);
+/* AVX2 if this processor has it, otherwise the baseline. */
+struct kernel kernel_best(enum vectors_type type);
