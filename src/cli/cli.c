@@ -455,12 +455,13 @@ static int move_parse(struct options *options, int argc, char **argv)
             status = at + 1 < argc ? value_option(options, next, argv[at + 1]) : -1;
             at++;
         } else if (!is_option && options->operand != NULL) {
-            return usage_error("too many arguments of ", word);
+            return usage_error("too many arguments for ", word);
         } else if (!is_option) {
             options->operand = next;
         }
         if (status != 0) {
-            return status > 0 ? status : usage_error("unknown or unfinished option ", next);
+            return status > 0 ? status
+                              : usage_error("unknown option, or its value is missing: ", next);
         }
     }
     if (options->mode == MODE_CHANGES) {
@@ -482,13 +483,13 @@ static int move_parse(struct options *options, int argc, char **argv)
         return usage_error("--from needs ", "--for");
     }
     if (options->database != 0) {
-        return usage_error("-n does not go with it, but --databases: ", word);
+        return usage_error("use --databases instead of -n with ", word);
     }
     if (options->stop.is_for_any) {
         return options->operand == NULL ? -1
                                         : usage_error("--any does not go with ", options->operand);
     }
-    return options->operand != NULL ? -1 : usage_error("something is missing behind ", word);
+    return options->operand != NULL ? -1 : usage_error("an argument is missing after ", word);
 }
 
 /* Options that belong to one kind of work.  -1: run; else the exit status. */
@@ -546,7 +547,8 @@ static int options_parse(struct options *options, int argc, char **argv)
         if (is_option) {
             int status = at + 1 < argc ? value_option(options, word, argv[at + 1]) : -1;
             if (status != 0) {
-                return status > 0 ? status : usage_error("unknown or unfinished option ", word);
+                return status > 0 ? status
+                                  : usage_error("unknown option, or its value is missing: ", word);
             }
             host_given = host_given || is_one_of(word, "-h", "--host");
             port_given = port_given || is_one_of(word, "-p", "--port") || options->url.host != NULL;
@@ -562,7 +564,10 @@ static int options_parse(struct options *options, int argc, char **argv)
     }
     options->command = at;
     if (options->script != NULL) {
-        return options->mode == MODE_COMMANDS ? -1 : usage_error("--eval runs alone", "");
+        return options->mode == MODE_COMMANDS
+                   ? -1
+                   : usage_error("--eval does not go with another mode, such as --scan or --pipe",
+                                 "");
     }
     enum mode mode = mode_of(argc, argv, at);
     if (mode != MODE_COMMANDS) {
@@ -726,7 +731,7 @@ static int command_from_args(struct cli *cli, const struct options *options, int
     char digits[TEXT_I64_BYTES_MAX];
     int status = EXIT_FAILURE;
     if (options->last_from_stdin && !file_read(stdin, &last)) {
-        (void)fputs("minidb-cli: standard input is too large\n", stderr);
+        (void)fputs("minidb-cli: standard input is too large; -x takes at most 512 MiB\n", stderr);
     } else if (options->script == NULL || script_read(options->script, &script)) {
         if (options->script != NULL) {
             count = eval_words(args, count, buffer_slice(&script), digits);
@@ -880,7 +885,7 @@ int main(int argc, char **argv)
     options.move.source_tls = source_tls;
     char *typed = status < 0 && options.asks_password ? cli_password_ask() : NULL;
     if (status < 0 && options.asks_password && typed == NULL) {
-        (void)fputs("minidb-cli: no password was given\n", stderr);
+        (void)fputs("minidb-cli: no password was given; type it, or set MINIDB_PASSWORD\n", stderr);
         status = EXIT_FAILURE;
     }
     if (status >= 0) {

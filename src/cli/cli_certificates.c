@@ -122,11 +122,14 @@ static bool want(struct job *job, enum kind kind, const char *text)
                                      : size > 0 && text[0] != '.' && strchr(text, '/') == NULL;
     buffer_free(&hosts);
     if (!is_good) {
-        return fail(text, kind == KIND_NODE ? "not a list of host names and addresses"
-                                            : "not a name that a file can have");
+        return fail(
+            text, kind == KIND_NODE
+                      ? "not a list of host names and addresses"
+                      : "a client's name must not be empty, begin with a dot, or contain a slash");
     }
     if (size > NAME_BYTES_MAX) {
-        return fail(text, "the name may have 64 characters at most; of a node, the first one");
+        return fail(
+            text, "the name has more than 64 characters; shorten it, or list a shorter host first");
     }
     *wanted = (struct wanted){ .kind = kind, .hosts = text };
     memcpy(wanted->name, text, size);
@@ -138,7 +141,7 @@ static bool want(struct job *job, enum kind kind, const char *text)
     job->count++;
     job->has_client |= kind == KIND_CLIENT;
     return strcmp(wanted->name, "ca") != 0 ||
-           fail(text, "that is the name of the authority's files");
+           fail(text, "that is the name of the authority's files; choose another");
 }
 
 static bool arguments_parse(struct job *job, int argc, char **argv)
@@ -155,7 +158,8 @@ static bool arguments_parse(struct job *job, int argc, char **argv)
                        job->days <= DAYS_MAX) ||
                       fail(word, "must be from 1 to 36500");
         } else if (word[0] == '-') {
-            is_good = fail(word, "unknown or unfinished option; see certificates --help");
+            is_good =
+                fail(word, "unknown option, or its value is missing; see certificates --help");
         } else if (job->dir == NULL) {
             job->dir = word;
             is_good = strlen(word) < PATH_MAX / 2 || fail("the directory", strerror(ENAMETOOLONG));
@@ -304,7 +308,8 @@ static bool authority_read(struct job *job)
              X509_check_private_key(pair->certificate, pair->key) != 1);
     BIO_free(file);
     if (pair->certificate == NULL) {
-        return fail(certificate, "holds no certificate of ca.key");
+        return fail(certificate,
+                    "does not match ca.key; restore the pair, or use another directory");
     }
     return X509_cmp_current_time(X509_get0_notAfter(pair->certificate)) > 0 ||
            fail(certificate, "has expired: make a new authority in another directory");

@@ -100,7 +100,7 @@ static enum answer look(struct cli_conn *conn, const char *node, struct buffer *
     struct stop_facts *facts = stop_facts_new();
     enum answer answer = ANSWER_REFUSED;
     if (!members_list(&conn->link.parser.reply, node, &members)) {
-        buffer_printf(out, "minidb-cli: NODES shows no member %s\n",
+        buffer_printf(out, "minidb-cli: NODES shows no member %s; give an id that it lists\n",
                       node != NULL ? node : "at all");
     } else if (!reports_collect(conn, buffer_slice(&members), facts)) {
         answer = failure(conn, out);

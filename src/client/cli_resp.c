@@ -72,7 +72,7 @@ static enum cli_parse aggregate_begin(struct cli_parser *parser, enum cli_kind k
         return value_ended(parser);
     }
     if (count > INT32_MAX || parser->depth == CLI_DEPTH_MAX) {
-        return bad(parser, count > INT32_MAX ? "an aggregate is too large"
+        return bad(parser, count > INT32_MAX ? "the reply has too many elements"
                                              : "the reply is nested too deeply");
     }
     node_add(parser, kind)->count = (uint32_t)count * (kind == CLI_MAP ? 2 : 1);
@@ -93,7 +93,7 @@ static enum cli_parse bulk_begin(struct cli_parser *parser, enum cli_kind kind, 
         return value_ended(parser);
     }
     if (size > CLI_BULK_BYTES_MAX) {
-        return bad(parser, "a string is too large");
+        return bad(parser, "a string in the reply is too large");
     }
     (void)node_add(parser, kind);
     parser->in_bulk = true;
@@ -113,7 +113,7 @@ static enum cli_parse header(struct cli_parser *parser, char type, struct slice 
 {
     int64_t number = 0;
     if (!text_to_i64(rest, &number) || number < -1) {
-        return bad(parser, "a length is not a number");
+        return bad(parser, "a length in the reply is not a number");
     }
     switch (type) {
     case '$':
@@ -162,7 +162,7 @@ static enum cli_parse line_parse(struct cli_parser *parser, struct slice line)
         return value_ended(parser);
     case ':':
         if (!text_to_i64(rest, &number)) {
-            return bad(parser, "an integer is not a number");
+            return bad(parser, "an integer in the reply is not a number");
         }
         (void)node_add(parser, CLI_INTEGER);
         parser->reply.nodes[parser->reply.count - 1].integer = number;
@@ -182,7 +182,8 @@ static enum cli_parse line_parse(struct cli_parser *parser, struct slice line)
     case '|':
         return header(parser, type, rest);
     default:
-        result = bad(parser, "this is not a server that speaks the Redis protocol");
+        result = bad(parser,
+                     "this is not a server that speaks the Redis protocol; check the port and TLS");
         return result;
     }
 }
@@ -219,7 +220,7 @@ static enum cli_parse line_take(struct cli_parser *parser, struct slice *input)
     buffer_append(&parser->line, input->data, size);
     *input = slice_make(input->data + size, input->size - size);
     if (parser->line.size > CLI_LINE_BYTES_MAX) {
-        return bad(parser, "a line is too long");
+        return bad(parser, "a line of the reply is too long");
     }
     if (newline == NULL) {
         return CLI_PARSE_MORE;

@@ -72,7 +72,7 @@ static void take_hello(struct client_greeting *greeting, const struct cli_reply 
         greeting->is_hopeless = true;
     }
     if (role != 0 && !slice_equal_nocase(cli_text(reply, role), "master")) {
-        refuse(greeting, slice_from("this is a replica"));
+        refuse(greeting, slice_from("this is a replica; connect to the master"));
     }
 }
 

@@ -137,8 +137,9 @@ short client_link_awaits(const struct client_link *link)
 
 bool client_link_try_next(struct client_link *link, int error)
 {
-    failed(link, link->stream != NULL && error == ETIMEDOUT ? "no handshake of TLS in time"
-                                                            : strerror(error));
+    failed(link, link->stream != NULL && error == ETIMEDOUT
+                     ? "the TLS handshake timed out; check that the port speaks TLS"
+                     : strerror(error));
     socket_close(link);
     link->tried = link->tried->ai_next;
     return address_try(link);

@@ -109,7 +109,9 @@ void client_tell(struct minidb *db, struct client_endings *endings)
     if (endings->count > 0) {
         char text[sizeof(db->trouble) + 64];
         (void)snprintf(text, sizeof(text), "NOANSWER %s",
-                       db->trouble[0] != '\0' ? db->trouble : "the request took too long");
+                       db->trouble[0] != '\0'
+                           ? db->trouble
+                           : "the request took too long; check the nodes, or raise timeout_ms");
         const struct minidb_reply *reply = client_tree_error(&db->tree, text);
         for (uint32_t i = 0; i < endings->count; i++) {
             const struct client_ending *ending = &endings->list[i];
@@ -313,7 +315,7 @@ static bool served(struct minidb *db, uint64_t now_ms)
         return true;
     }
     if (!client_queue_is_waiting(queue)) {
-        leave(db, now_ms, "an answer to nothing");
+        leave(db, now_ms, "the server sent a reply without a request");
         return false;
     }
     /* Who answers before it has heard all is not going to listen to the rest. */

@@ -46,7 +46,8 @@ static int64_t tls_receive(struct client_link *link)
         bool is_established = tls_stream_is_established(link->stream->tls);
         return failed(link, size < 0         ? strerror(errno)
                             : is_established ? "the server closed the connection"
-                                             : "the server closed the connection in the handshake");
+                                             : "the server closed the connection in the handshake; "
+                                               "check that the port speaks TLS");
     }
     size_t before = link->input.size;
     ERR_clear_error(); /* the program may use OpenSSL, too */
@@ -153,7 +154,7 @@ struct minidb *minidb_open_tls(const struct minidb_options *options,
     if (db != NULL) {
         db->link.tls = db->tls = tls;
     } else if (tls != NULL) {
-        buffer_append_text(&why, "nodes: not a list of addresses");
+        buffer_append_text(&why, "nodes: not a list of addresses; write each as host:port");
         tls_free(tls);
     }
     buffer_append_byte(&why, '\0');

@@ -150,7 +150,7 @@ class NoMoment(Case):
             node.command("MSET", ACCOUNTS[0], 5, ACCOUNTS[1], -5)
             status, _, err = back_up_through(node.port, self.backup, lose)
         self.assertEqual(status, 1)
-        self.assertRegex(err, r"all keys are saved, but not as of one moment[^;]*$")
+        self.assertRegex(err, r"keys are saved, but not at one point in time[^;]*; take[^;]*$")
         self.check(self.backup)
 
 

@@ -47,7 +47,7 @@ class Modules(test_sources.Case):
 
     def test_other_losses_are_still_failures(self):
         path = self.path("dump.rdb", self.rdb(b"\xfe\x10\x00" + text(b"far") + text(b"v")))
-        self.assertIn("16 databases", self.cli("import", SKIP, path, status=1))
+        self.assertIn("databases 0 to 15", self.cli("import", SKIP, path, status=1))
 
     def test_commands_in_a_file(self):
         commands = lines("TS.ADD new 1 1; SET a 1; RENAME new a; DEL doc; RPUSH doc x")

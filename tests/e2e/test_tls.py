@@ -203,7 +203,7 @@ class Clients(Case):
             self.assert_line(run(CLI, "-p", plain.port, *ours, "PING"), "does not speak TLS")
         with socket.create_server(("127.0.0.1", 0)) as silent:
             self.assert_line(run(CLI, "-p", silent.getsockname()[1], *ours, "-t", "100ms", "PING"),
-                             "no handshake of TLS in time")
+                             "the TLS handshake timed out")
 
     @harness.needs("redis-server")
     def test_import_follows_a_redis_of_another_authority(self):

@@ -244,7 +244,8 @@ static bool commit_take(struct follower *follower, const struct minidb_commit *c
 {
     struct position position;
     if (!position_read(slice_from(commit->position), &position)) {
-        return cli_fail(&follower->error, "the stream has no valid position");
+        return cli_fail(&follower->error,
+                        "the server sent an invalid position; check that it is minidb");
     }
     if (follower->writer.fd < 0) {
         return source_admit(follower, position) &&
@@ -328,7 +329,7 @@ static struct minidb_feed *feed_open(struct follower *follower)
         feed = cli_changes_open(conn, resumes ? from : NULL, NULL);
     }
     if (feed == NULL) {
-        (void)cli_fail(&follower->error, "no node can be followed: %s", conn->error);
+        (void)cli_fail(&follower->error, "cannot read the changes from any node: %s", conn->error);
     }
     cli_conn_close(conn);
     return feed;
@@ -405,9 +406,11 @@ static bool directory_take(struct follower *follower, const char *dir)
     }
     follower->lock_fd = openat(*dir_fd, "lock", O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     return (follower->lock_fd >= 0 && flock(follower->lock_fd, LOCK_EX | LOCK_NB) == 0) ||
-           cli_fail(error, "%s: %s", dir,
-                    errno == EWOULDBLOCK ? "another backup is being written there"
-                                         : strerror(errno));
+           cli_fail(
+               error, "%s: %s", dir,
+               errno == EWOULDBLOCK
+                   ? "another backup is being written there; stop it, or name another directory"
+                   : strerror(errno));
 }
 
 static bool sessions_run(struct follower *follower)

@@ -108,8 +108,8 @@ static bool spans_print(const char *dir, struct buffer *error)
         struct archive_base base;
         if (!archive_base_read(&listing.archive, i, &base, error) ||
             !archive_base_check(base.path.text, error)) {
-            buffer_printf(&listing.notes, "a base is not whole: %.*s\n", (int)error->size,
-                          error->data);
+            buffer_printf(&listing.notes, "a base is damaged or incomplete: %.*s\n",
+                          (int)error->size, error->data);
             error->size = 0;
             listing.faults += 1;
             continue;
@@ -125,9 +125,11 @@ static bool spans_print(const char *dir, struct buffer *error)
     notes_print(&listing);
     increment_command_free(&listing.command);
     archive_close(&listing.archive);
-    return listing.spans > 0
-               ? listing.faults == 0
-               : cli_fail(error, "%s: it has no whole base, so nothing can be restored", dir);
+    return listing.spans > 0 ? listing.faults == 0
+                             : cli_fail(error,
+                                        "%s: it has no intact base, so nothing can be restored; "
+                                        "wait for the first base, or use another copy",
+                                        dir);
 }
 
 static bool backup_print(const char *dir, struct buffer *error)

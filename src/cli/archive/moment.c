@@ -110,7 +110,8 @@ static bool unclear_fail(struct moment *moment)
 
 static void base_pass_over(struct buffer *error)
 {
-    (void)fprintf(stderr, "minidb-cli: a base is not whole: %.*s\n", (int)error->size, error->data);
+    (void)fprintf(stderr, "minidb-cli: a base is damaged or incomplete: %.*s\n", (int)error->size,
+                  error->data);
     error->size = 0;
 }
 
@@ -161,7 +162,8 @@ static bool base_choose(struct moment *moment)
         moment->may_come = moment->dating.result == DATING_OUTSIDE && until->stamp != 0;
         return outside_fail(moment, /* is_too_early= */ true);
     }
-    return cli_fail(moment->error, "%s: it has no whole base%s (nothing was written)",
+    return cli_fail(moment->error,
+                    "%s: it has no intact base%s (nothing was written); see backup --list",
                     moment->archive.dir, options->until != NULL ? " before that moment" : "");
 }
 
@@ -235,7 +237,9 @@ static bool commands_walk(struct moment *moment, change_fn *fn)
     moment->on_command = fn;
     archive_walk(&moment->archive, &moment->base, &span);
     return span.end == SPAN_LIMIT ||
-           cli_fail(moment->error, "%s: it has changed meanwhile", moment->archive.dir);
+           cli_fail(moment->error,
+                    "%s: it changed while it was read; try again with a copy that does not change",
+                    moment->archive.dir);
 }
 
 static bool file_walk(struct moment *moment, uint32_t at, record_fn *fn)

@@ -95,6 +95,6 @@ const char *archive_options_check(const struct cli_move_options *options, bool i
         return "--with-users, --with-settings and --allow-eviction go only with restore";
     }
     return is_restore && options->match != NULL && strlen(options->match) > TEXT_GLOB_SURE_BYTES
-               ? "the pattern of --match has more than 256 bytes"
+               ? "the pattern of --match has more than 256 bytes; shorten it"
                : NULL;
 }

@@ -41,7 +41,8 @@ static bool base_is_whole(const struct archive *archive, uint32_t at, struct arc
     bool is_whole =
         archive_base_read(archive, at, out, &why) && archive_base_check(out->path.text, &why);
     if (!is_whole) {
-        (void)fprintf(stderr, "minidb-cli: a base is not whole: %.*s\n", (int)why.size, why.data);
+        (void)fprintf(stderr, "minidb-cli: a base is damaged or incomplete: %.*s\n", (int)why.size,
+                      why.data);
     }
     buffer_free(&why);
     return is_whole;

@@ -167,7 +167,7 @@ int cli_changes_run(struct cli_conn *conn, const char *from, const char *pattern
     struct printer printer = { .feed = cli_changes_open(conn, from, pattern),
                                .written_ms = client_now_ms() };
     if (printer.feed == NULL) {
-        (void)fprintf(stderr, "minidb-cli: not an address: %s\n", conn->host);
+        (void)fprintf(stderr, "minidb-cli: not an address: %s; check -h and -p\n", conn->host);
         return EXIT_FAILURE;
     }
     cli_conn_close(conn);

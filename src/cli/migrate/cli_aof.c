@@ -244,10 +244,12 @@ static bool directory_read(struct aof *aof)
     }
     struct mapped manifest = { 0 };
     count = 0;
-    bool is_good = mapped_open(&manifest, dir, name, error) &&
-                   files_read(aof, dir, &manifest, 'b', &count) &&
-                   files_read(aof, dir, &manifest, 'i', &count) &&
-                   (count > 0 || cli_fail(error, "%s: it names no file", manifest.path));
+    bool is_good =
+        mapped_open(&manifest, dir, name, error) && files_read(aof, dir, &manifest, 'b', &count) &&
+        files_read(aof, dir, &manifest, 'i', &count) &&
+        (count > 0 ||
+         cli_fail(error, "%s: it names no file; import an RDB file or the running server instead",
+                  manifest.path));
     mapped_close(&manifest);
     return is_good;
 }

@@ -121,11 +121,16 @@ static bool manifest_open(struct backup *backup)
     }
     backup->manifest_file = fdopen(file, "r+");
     if (flock(file, LOCK_EX | LOCK_NB) < 0) {
-        return cli_fail(&backup->error, "%s: another backup is being written there", backup->dir);
+        return cli_fail(
+            &backup->error,
+            "%s: another backup is being written there; stop it, or name another directory",
+            backup->dir);
     }
     uint32_t line = backup_manifest_read(backup->manifest_file, &backup->manifest);
     if (line != 0) {
-        return cli_fail(&backup->error, "%s/manifest: line %u is damaged", backup->dir, line);
+        return cli_fail(&backup->error,
+                        "%s/manifest: line %u is damaged; back up into another directory",
+                        backup->dir, line);
     }
     return !backup->manifest.is_complete ||
            cli_fail(&backup->error,
@@ -214,7 +219,8 @@ static bool partitions_learn(struct backup *backup)
         partitions = reply->nodes[0].count;
     }
     if (partitions == 0 || partitions > PARTITIONS_MAX || HASH_SLOTS % partitions != 0) {
-        return cli_fail(&backup->error, "this server is no minidb that can be backed up");
+        return cli_fail(&backup->error,
+                        "this server does not list minidb's partitions; check -h and -p");
     }
     uint32_t width = width_of(reply);
     backup->asks_all = width > 0 && !backup->is_local;
@@ -237,8 +243,10 @@ static bool partitions_learn(struct backup *backup)
         return ftruncate(fileno(backup->manifest_file), 0) == 0 && manifest_add(backup, text);
     }
     if (backup->manifest.partitions != partitions) {
-        return cli_fail(&backup->error, "%s: the backup that was begun there is of another cluster",
-                        backup->dir);
+        return cli_fail(
+            &backup->error,
+            "%s: the backup that was begun there is of another cluster; name another directory",
+            backup->dir);
     }
     return manifest_repair(backup);
 }
@@ -482,7 +490,9 @@ static bool ticket_take(struct backup *backup, struct lane *lane)
     int64_t ticket = cli_field_or(reply, 0, "ticket", -1);
     if (ticket <= 0 || first < 0 || first > lane->partition || count <= lane->partition - first ||
         count > backup->manifest.partitions - first) {
-        return cli_fail(&backup->error, "the server does not answer with the partition's group");
+        return cli_fail(
+            &backup->error,
+            "the server's reply lacks the partition's group; use the minidb-cli of its release");
     }
     if (backup->is_base && !position_take(backup, reply)) {
         return false;
@@ -519,7 +529,8 @@ static bool piece_take(struct backup *backup, struct lane *lane)
     int64_t keys = cli_field_or(reply, 0, "keys", -1);
     if (data == 0 || ticket < 0 || keys < 0 ||
         cli_field_or(reply, 0, "partition", -1) != lane->partition) {
-        return cli_fail(&backup->error, "the server does not answer with a piece of the partition");
+        return cli_fail(&backup->error, "the server's reply is not a piece of the partition; use "
+                                        "the minidb-cli of its release");
     }
     backup->moved_ms = client_now_ms();
     if (backup->is_base) {
@@ -672,11 +683,11 @@ static bool partitions_read(struct backup *backup)
                                    manifest_add(backup, "complete\n");
     return backup->manifest.is_complete &&
            (!backup->is_torn ||
-            cli_fail(
-                &backup->error,
-                "%s: all keys are saved, but not as of one moment: a group had no majority, or "
-                "leaders or too many keys changed during each of %d tries",
-                backup->dir, GROUP_TRIES));
+            cli_fail(&backup->error,
+                     "%s: all keys are saved, but not at one point in time: a group had no "
+                     "majority, or leaders or too many keys changed during each of %d tries; take "
+                     "another backup when the cluster is quieter",
+                     backup->dir, GROUP_TRIES));
 }
 
 static void backup_free(struct backup *backup)

@@ -72,7 +72,7 @@ static void library_write(struct cli_catalog *catalog, struct cli_load *load, st
     bool exists = slice_begins(why, "ERR Library '");
     buffer_printf(&catalog->left, "not taken: the library %.*s: %.*s%s\n", (int)name.size,
                   name.data, (int)why.size, why.data,
-                  exists ? "; --replace or --keep says what becomes of it" : "");
+                  exists ? "; add --replace to overwrite it, or --keep to keep it" : "");
     if (exists && (load->existing == CLI_EXISTING_KEEP || is_there(load, code))) {
         catalog->left.size = left_before;
         catalog->libraries_loaded += load->existing != CLI_EXISTING_KEEP;

@@ -97,7 +97,10 @@ static bool put_one(void *context, const struct rdb_record *record, uint64_t pos
     } else if (result == LOAD_UNREADABLE) {
         char key[LOAD_SAMPLE_BYTES * 4];
         load_show_key(record->key, key);
-        return cli_fail(&export->error, "the value of %s is none that minidb writes", key);
+        return cli_fail(
+            &export->error,
+            "the value of %s is not in minidb's format; import the file, and back up the cluster",
+            key);
     }
     return export->out.size < WRITE_BYTES || flush(export);
 }
@@ -141,7 +144,9 @@ static bool files_put(struct export *export, struct files *files)
         uint64_t keys = 0;
         is_good = files_check(files, i, 0, &rdb, &keys, &export->error);
         if (is_good && (mapped_goes_on(&rdb) || rdb.modules + rdb.keys_with_metadata > 0)) {
-            is_good = cli_fail(&export->error, "%s: minidb has not written it", files->file.path);
+            is_good = cli_fail(&export->error,
+                               "%s: minidb has not written it; import it, and back up the cluster",
+                               files->file.path);
         }
         code_put(export, &rdb);
         is_good = is_good && mapped_walk(&files->file, put_one, export, &export->error);

@@ -51,8 +51,8 @@ bool events_close(struct feed *feed)
     if (!feed->events.is_changed || flags_set(feed, feed->events.flags)) {
         return true;
     }
-    buffer_printf(&feed->source->import->error, "; %s of %s is still to be set to \"%s\"", setting,
-                  feed->source->name, feed->events.flags);
+    buffer_printf(&feed->source->import->error, "; %s of %s has to be set back by hand to \"%s\"",
+                  setting, feed->source->name, feed->events.flags);
     return false;
 }
 

@@ -110,7 +110,8 @@ static bool full_begin(struct feed *feed, struct slice id, struct slice rest)
 {
     struct replica_feed *replica = &feed->replica;
     if (id.size != REPLICA_ID_BYTES || !cli_number_next(&rest, &replica->offset)) {
-        return source_fail(feed->source, slice_from("it answers PSYNC with something else"));
+        return source_fail(feed->source,
+                           slice_from("its reply to PSYNC is malformed; import without --follow"));
     }
     if (++replica->snapshots > SNAPSHOTS_MAX) {
         return source_fail(feed->source,
@@ -319,7 +320,9 @@ static bool commands_take(struct feed *feed)
             break;
         }
         if (result == CLI_PARSE_BAD || !cli_words_take(&replica->words, &link->parser.reply)) {
-            return source_fail(feed->source, slice_from("what it sends its replica is no command"));
+            return source_fail(
+                feed->source,
+                slice_from("its replication stream is malformed; import without --follow"));
         }
         if (!command_take(feed, &replica->words)) {
             return false;

@@ -36,7 +36,8 @@ bool cli_write_all(int fd, struct slice bytes)
 /* The kernel's word for a mapped file that became shorter, or whose disk does not answer. */
 static void on_bus_error(int number)
 {
-    static const char text[] = "\nminidb-cli: the file cannot be read any more\n";
+    static const char text[] =
+        "\nminidb-cli: the file cannot be read any more; check its size and its disk\n";
     (void)number;
     (void)!write(STDERR_FILENO, text, sizeof(text) - 1);
     _exit(EXIT_FAILURE);
@@ -58,7 +59,8 @@ bool mapped_take(struct mapped *file, int fd, struct buffer *error)
         return cli_fail(error, "%s: %s", file->path, strerror(errno));
     }
     if (!S_ISREG(about.st_mode)) {
-        return cli_fail(error, "%s: it is no regular file", file->path);
+        return cli_fail(error, "%s: it is not a regular file; save the data to a file first",
+                        file->path);
     }
     const int64_t numbers[] = { about.st_size, about.st_mtim.tv_sec, about.st_mtim.tv_nsec };
     file->stamp = hash_key(slice_make(numbers, sizeof(numbers)), 0);
@@ -144,7 +146,10 @@ bool mapped_walk(const struct mapped *file, record_fn *fn, void *context, struct
     }
     rdb_file_free(&rdb);
     return is_good &&
-           (result == RDB_FILE_END || cli_fail(error, "%s: it has changed meanwhile", file->path));
+           (result == RDB_FILE_END ||
+            cli_fail(error,
+                     "%s: it changed while it was read; try again with a copy that does not change",
+                     file->path));
 }
 
 /* ── one, or those of a backup ───────────────────────────────────────────────────────────────── */
@@ -172,7 +177,9 @@ bool files_of_backup(struct files *files, const char *dir, struct buffer *error)
     }
     backup_warn_if_old(files->manifest, dir);
     return files->manifest->is_complete ||
-           cli_fail(error, "%s: the backup is not finished; `minidb-cli backup` goes on", dir);
+           cli_fail(error,
+                    "%s: the backup is not finished; run `minidb-cli backup` again to finish it",
+                    dir);
 }
 
 void files_free(struct files *files)

@@ -387,7 +387,9 @@ static bool offset_await(struct redis *redis, struct feed *feed)
         }
         heard_ms = feed->replica.offset != before ? client_now_ms() : heard_ms;
         if (client_now_ms() - heard_ms > CLI_PATIENCE_MS) {
-            return source_fail(feed->source, slice_from("its last changes do not come"));
+            return source_fail(
+                feed->source,
+                slice_from("timed out waiting for its last changes; check that it is running"));
         }
     }
     return true;

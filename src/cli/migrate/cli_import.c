@@ -62,8 +62,8 @@ static bool has_no_match(struct import *import, uint32_t database)
             char key[LOAD_SAMPLE_BYTES * 4];
             load_show_key(cli_text(reply, 3), key);
             return cli_fail(&import->error,
-                            "database %u has keys that match already, such as %s; --replace or "
-                            "--keep says what becomes of those that are on both sides",
+                            "database %u has keys that match already, such as %s; add --replace or "
+                            "--keep to overwrite or keep those that are on both sides",
                             database, key);
         }
     } while (cursor != 0);
@@ -81,8 +81,8 @@ static bool cluster_is_empty(struct import *import)
         } else if (keys > 0) {
             (void)cli_fail(&import->error,
                            "database %u has %" PRId64
-                           " keys already; --replace or --keep says what "
-                           "becomes of those that are on both sides",
+                           " keys already; add --replace or --keep to overwrite or keep those that "
+                           "are on both sides",
                            i, keys);
         }
         if (keys != 0) {
@@ -336,7 +336,9 @@ int import_end(struct import *import, bool is_good)
         is_good = import_say_left(import);
         is_good = compared_print(import) && is_good;
         if (!sidecars_restore(&import->sidecars, &import->load)) {
-            (void)cli_fail(&import->error, "some users or settings were not restored");
+            (void)cli_fail(
+                &import->error,
+                "some users or settings were not restored; set those named above by hand");
             (void)fprintf(stderr, "minidb-cli: %.*s\n", (int)import->error.size,
                           import->error.data);
             is_good = false;

@@ -91,7 +91,8 @@ static bool value_take(struct redis *redis, struct rdb_record *record, enum cli_
                import_delete(&redis->import, record->database, record->key);
     }
     if (kind != CLI_BULK || expiry < -1 || !load_take_payload(payload, record)) {
-        return source_fail(source, slice_from("what it tells of a key is damaged"));
+        return source_fail(source,
+                           slice_from("it sent a damaged value; import an RDB file instead"));
     }
     if (pass == PASS_COPY && (unsigned char)payload.data[0] == RDB_KEY_METADATA) {
         redis->import.keys_with_metadata += 1;
@@ -177,8 +178,7 @@ static bool scan_take(struct scan *scan, const struct cli_reply *reply, struct b
     if (reply->count < 3 || !cli_is_aggregate(&reply->nodes[2]) ||
         !text_to_u64(cli_text(reply, 1), &scan->cursor)) {
         struct slice text = cli_text(reply, 0);
-        return cli_fail(error, "SCAN is answered with something else: %.*s", (int)text.size,
-                        text.data);
+        return cli_fail(error, "unexpected reply to SCAN: %.*s", (int)text.size, text.data);
     }
     scan->keys.size = 0;
     for (uint32_t at = 3; at < reply->nodes[2].end; at++) {

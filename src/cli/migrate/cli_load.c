@@ -149,7 +149,7 @@ const char *load_unfit(const struct rdb_record *record)
     struct rdb_form form;
     enum rdb_result result = load_form(record, &form);
     return record->unfit != NULL              ? record->unfit
-           : record->database >= DATABASES    ? "there are 16 databases here"
+           : record->database >= DATABASES    ? "minidb has only databases 0 to 15"
            : record->key.size > KEY_BYTES_MAX ? "a key of more than 64 KiB"
            : result == RDB_UNSUPPORTED        ? rdb_form_lack(record->form)
            : result != RDB_OK ? "its type is unknown here; copy it with the commands of that type"

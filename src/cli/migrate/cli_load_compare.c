@@ -67,8 +67,8 @@ static bool partition_read(struct cli_load *load, struct slice key, struct buffe
         uint32_t data = cli_map_find(reply, 0, "data");
         uint32_t ticket = cli_map_find(reply, 0, "ticket");
         if (data == 0 || ticket == 0) {
-            return cli_fail(load->error,
-                            "the server does not answer with a piece of the partition");
+            return cli_fail(load->error, "the server's reply is not a piece of the partition; use "
+                                         "the minidb-cli of its release");
         }
         buffer_append_slice(out, cli_text(reply, data));
         if (reply->nodes[ticket].integer == 0) {
@@ -119,5 +119,7 @@ bool load_compare_large(struct cli_load *load, const struct rdb_record *record)
         }
     }
     buffer_free(&partition);
-    return is_read || cli_fail(load->error, "a partition cannot be read for the comparison");
+    return is_read ||
+           cli_fail(load->error,
+                    "a partition cannot be read for the comparison; check the cluster with NODES");
 }

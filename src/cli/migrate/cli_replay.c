@@ -159,7 +159,7 @@ bool replay_walk(struct replay *replay, record_fn *fn, void *context)
 
 /* ── commands that the server's code does not run here: NULL, or why not ─────────────────────── */
 
-static const char few_databases[] = "there are 16 databases here";
+static const char few_databases[] = "minidb has only databases 0 to 15";
 
 static const char *databases_swap(struct replay *replay, struct slice first, struct slice second)
 {
@@ -252,7 +252,7 @@ static const char *arguments_place(struct replay *replay, const struct command *
 {
     for (struct key_walk walk = { 0 }; command_key_next(command, argc, argv, &walk);) {
         if (key_set_has(&replay->refused, replay->places[replay->database], argv[walk.at])) {
-            return "there is no place for the value of its key";
+            return "minidb cannot hold the value of its key";
         }
     }
     for (uint32_t i = 2; i < argc; i++) {
@@ -336,7 +336,7 @@ static bool is_of_module(struct slice name)
 static const char *module_command_skip(struct replay *replay, struct slice name)
 {
     if (!replay->import->options->skips_modules) {
-        return "it is unknown and a module's, which --skip-module-data leaves out";
+        return "it is an unknown command of a module; --skip-module-data leaves it out";
     }
     rdb_tally_add(&replay->import->module_commands, name);
     replay->lacks_keys = true;

@@ -44,7 +44,8 @@ static bool info_take(struct source *source)
     uint64_t run = hash_key(source_field(source, "run_id"), 0);
     bool is_same = source->run == 0 || source->run == run;
     source->run = run;
-    return is_same || source_fail(source, slice_from("it has restarted meanwhile"));
+    return is_same ||
+           source_fail(source, slice_from("it has restarted meanwhile, and may lack keys"));
 }
 
 bool source_ready(struct source *source)
@@ -131,10 +132,10 @@ bool source_database(const struct source *source, uint32_t *database, uint64_t *
 static const char *doubt_of(const struct source *source)
 {
     if (strstr(source->info.data, "\n# Keyspace") == NULL) {
-        return "it has no keys to tell of: is it a Sentinel or a proxy?";
+        return "its INFO has no keyspace; name the server itself, not a Sentinel or a proxy";
     }
     if (field_is(source, "loading", "1") || field_is(source, "async_loading", "1")) {
-        return "it is loading its keys";
+        return "it is loading its keys; wait until it has finished";
     }
     if (field_is(source, "master_link_status", "down")) {
         return "it is a replica without its master, so its keys may be old or missing; name the "
@@ -274,7 +275,10 @@ static bool slots_check(struct source *source)
     }
     uint64_t slots = hash_key(line.slots, hash_key(line.name, 0));
     if (!line.is_myself || has(line.slots, "[") || (source->slots != 0 && source->slots != slots)) {
-        return source_fail(source, slice_from("slots of its cluster are moving, or have moved"));
+        return source_fail(
+            source,
+            slice_from(
+                "slots of its cluster are moving, or have moved; wait until resharding has ended"));
     }
     source->slots = slots;
     source->slots_count = slots_count(line.slots);
@@ -355,7 +359,10 @@ static bool masters_open(struct sources *sources, struct source *named,
             continue;
         }
         if (!line.is_myself && !address_parse(line.address, &node)) {
-            return source_fail(named, slice_from("it has no address for a master of its cluster"));
+            return source_fail(
+                named,
+                slice_from(
+                    "it has no address for a master of its cluster; check CLUSTER NODES there"));
         }
         sources->all = mem_realloc(sources->all, (sources->count + 1) * sizeof(*sources->all));
         struct source *source = &sources->all[sources->count++];
@@ -363,7 +370,10 @@ static bool masters_open(struct sources *sources, struct source *named,
             return false;
         }
         if (source->slots != hash_key(line.slots, hash_key(line.name, 0))) {
-            return source_fail(source, slice_from("it is not the master that its cluster names"));
+            return source_fail(
+                source,
+                slice_from(
+                    "it is not the master that its cluster names; check CLUSTER NODES there"));
         }
         slots += source->slots_count;
     }
@@ -383,7 +393,7 @@ bool sources_open(struct sources *sources, struct import *import)
     struct source named;
     *sources = (struct sources){ 0 };
     if (!client_node_parse(slice_from(import->from), 0, &node)) {
-        return cli_fail(&import->error, "%s: not an address", import->from);
+        return cli_fail(&import->error, "%s: not an address; write HOST:PORT", import->from);
     }
     bool is_good = source_open(&named, import, &node);
     if (is_good && is_clustered(&named) && !import->options->is_one_node) {

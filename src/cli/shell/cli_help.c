@@ -374,7 +374,7 @@ bool cli_help_print(const struct cli_help *help, const struct slice *args, uint3
     if (!is_known) {
         buffer_append_text(out, "no help for ");
         buffer_append_slice(out, args[0]);
-        buffer_append_text(out, "; help alone says what there is");
+        buffer_append_text(out, "; type help for the list of topics");
     }
     buffer_append_text(out, "\n");
     return is_known;

@@ -163,7 +163,7 @@ const char *cli_refusal(const struct slice *args, uint32_t count)
     static const char *const ends[] = { "unsubscribe", "punsubscribe", "sunsubscribe", NULL };
     static const char *const syncs[] = { "sync", "psync", NULL };
     if (count > 0 && is_one_of(args[0], syncs)) {
-        return "streams of replication are not shown by this client";
+        return "streams of replication are not shown by this client; use `minidb-cli changes`";
     }
     if (count > 0 && slice_equal_nocase(args[0], "changes")) {
         return "the stream of changes is shown by `minidb-cli changes`";
@@ -174,7 +174,7 @@ const char *cli_refusal(const struct slice *args, uint32_t count)
     bool is_reply =
         count > 2 && slice_equal_nocase(args[0], "client") && slice_equal_nocase(args[1], "reply");
     if (is_reply && !slice_equal_nocase(args[2], "on")) {
-        return "this client waits for every reply";
+        return "this client waits for every reply; use --pipe for bulk loads";
     }
     return NULL;
 }

@@ -197,7 +197,9 @@ bool cli_apply_wait(struct cli_apply *apply)
     apply->is_under_way = false;
     const struct cli_reply *reply = cli_peer_reply(&apply->target);
     if (says_promoted(reply)) {
-        return cli_fail(apply->target.error, "the standby was promoted, and takes no more changes");
+        return cli_fail(
+            apply->target.error,
+            "the standby was promoted, and takes no more changes; disable this applier");
     }
     return cli_peer_check(&apply->target, reply);
 }

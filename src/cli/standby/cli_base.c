@@ -98,7 +98,8 @@ static bool code_put(struct base *base, const char *command, struct slice texts)
 static bool is_answer(struct base *base, const struct cli_reply *reply)
 {
     if (follow_is_interrupted()) {
-        return cli_fail(&base->import->error, "interrupted before the standby had all keys");
+        return cli_fail(&base->import->error,
+                        "interrupted before the standby had all keys; run the command again");
     }
     bool is_lost = reply != NULL && reply->nodes[0].kind == CLI_ERROR &&
                    slice_begins(cli_text(reply, 0), "NOREADOUT ");
@@ -210,7 +211,8 @@ bool cli_base_copy(struct import *import, struct cli_peer *source, struct minidb
     buffer_free(&base.scratch);
     if (!is_whole) {
         return cli_fail(&import->error,
-                        "leaders or too many keys of the source changed during each of %d copies",
+                        "leaders or too many keys of the source changed during each of %d copies; "
+                        "try again when it is quieter",
                         TRIES);
     }
     apply->record.state = STANDBY_CONSISTENT;

@@ -76,8 +76,11 @@ static bool feed_start(struct follower *follower, const struct position *from,
     if (first == NULL ||
         (out_first != NULL && !position_read(slice_from(first->position), out_first))) {
         const char *why = feed != NULL ? minidb_feed_error(feed) : NULL;
-        return why != NULL ? cli_fail(error, "%s", why)
-                           : cli_fail(error, "%s: its changes do not come", follower->import->from);
+        return why != NULL
+                   ? cli_fail(error, "%s", why)
+                   : cli_fail(error,
+                              "%s: timed out waiting for its changes; check that it has a majority",
+                              follower->import->from);
     }
     return true;
 }
@@ -151,10 +154,10 @@ static bool target_is_empty(struct follower *follower)
     }
     char name[128];
     cli_conn_name(&import->cli->conn, name, sizeof(name));
-    return is_empty ||
-           cli_fail(&import->error,
-                    "the target %s (-h, -p) has keys or functions, and a standby begins empty",
-                    name);
+    return is_empty || cli_fail(&import->error,
+                                "the target %s (-h, -p) has keys or functions, and a standby "
+                                "begins empty; name an empty cluster",
+                                name);
 }
 
 static bool source_is_admitted(struct follower *follower, struct position *out_now)
@@ -215,7 +218,8 @@ static bool claim(struct follower *follower)
     const struct cli_reply *reply = cli_peer_ask(&follower->source, "STANDBY STATUS");
     if (reply != NULL && cli_field_number(reply, "applier") == apply->record.applier) {
         return (!is_new || cli_apply_promote(apply, /* is_forced= */ true)) &&
-               cli_fail(&follower->import->error, "a cluster cannot follow itself");
+               cli_fail(&follower->import->error,
+                        "a cluster cannot follow itself; give the target with -h and -p");
     }
     /* A client may have written since the first look, and the base would flush that. */
     if (reply != NULL && is_new && !target_is_empty(follower)) {
@@ -262,9 +266,12 @@ static bool move_finish(struct follower *follower)
                    feed_start(follower, &apply->record.position, NULL);
     follower->has_caught_up = true;
     while (is_good && apply->record.position.stamp < end.stamp) {
-        is_good = step(follower) &&
-                  (client_now_ms() - follower->heard_ms < CLI_PATIENCE_MS ||
-                   cli_fail(&follower->import->error, "the source's last changes do not come"));
+        is_good =
+            step(follower) &&
+            (client_now_ms() - follower->heard_ms < CLI_PATIENCE_MS ||
+             cli_fail(
+                 &follower->import->error,
+                 "timed out waiting for the source's last changes; check that it has a majority"));
     }
     return is_good && cli_apply_promote(apply, /* is_forced= */ false);
 }

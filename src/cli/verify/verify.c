@@ -113,8 +113,8 @@ static int options_read(struct verify *verify, int argc, char **argv)
         }
         if (at + 1 == argc || !option_read(&verify->options, argv[at], argv[at + 1])) {
             (void)fprintf(stderr,
-                          "minidb-cli: not an option with a valid value: %s %s; see "
-                          "minidb-cli verify --help\n",
+                          "minidb-cli: unknown option or invalid value: %s %s; see minidb-cli "
+                          "verify --help\n",
                           argv[at], at + 1 < argc ? argv[at + 1] : "");
             return EXIT_USAGE;
         }
@@ -396,7 +396,7 @@ int verify_run(const struct cli *cli, int argc, char **argv)
         if (clients_open(verify)) {
             status = prove(verify);
         } else {
-            (void)fprintf(stderr, "minidb-cli: not a list of nodes: %s\n",
+            (void)fprintf(stderr, "minidb-cli: not a list of nodes: %s; write each as host:port\n",
                           verify->options.nodes.data);
             status = EXIT_USAGE;
         }

@@ -97,7 +97,7 @@ void verify_faults_begin(struct verify *verify)
     bool is_auto = strcmp(verify->options.faults, "auto") == 0;
     verify->is_redis = minidb_ask(verify->master, &reply, "NODES") != MINIDB_DONE;
     if (verify->is_redis) {
-        (void)snprintf(verify->no_faults, sizeof(verify->no_faults), "this is no minidb");
+        (void)snprintf(verify->no_faults, sizeof(verify->no_faults), "the server is not minidb");
         memset(verify->options.levels, 0, sizeof(verify->options.levels));
         verify->options.levels[MINIDB_STRONG] = true; /* Redis has no levels: a read is a read */
         verify->kinds = 0;

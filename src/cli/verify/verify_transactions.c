@@ -85,7 +85,8 @@ void verify_transactions_begin(struct verify *verify)
     struct verify_transactions *all = &verify->transactions;
     const struct minidb_reply *reply = NULL;
     if (verify->is_redis) {
-        (void)snprintf(all->skipped, sizeof(all->skipped), "the server has none in one request");
+        (void)snprintf(all->skipped, sizeof(all->skipped),
+                       "the server cannot take a transaction in one request");
         return;
     }
     if (minidb_ask(verify->master, &reply, "EXEC 2 LLEN minidb-verify:%s", verify->run) ==
