@@ -3,8 +3,8 @@
  */
 #pragma once
 
+#include "base/geo.h"
 #include "command/args.h"
-#include "types/zset/geo.h"
 
 /* A longitude at argv[at] and a latitude behind it; false when the error has been written. */
 MUST_USE bool geo_args_point(struct command_ctx *ctx, uint32_t at, struct geo_point *out);

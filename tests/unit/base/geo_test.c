@@ -4,8 +4,8 @@
  */
 #include "test.h"
 
+#include "base/geo.h"
 #include "base/prng.h"
-#include "types/zset/geo.h"
 
 #include <math.h>
 

@@ -1,7 +1,7 @@
 /*
  * geo.c — see geo.h.  Order: sines, scores, distances, shapes, squares.
  */
-#include "types/zset/geo.h"
+#include "base/geo.h"
 
 #include "base/assert.h"
 
