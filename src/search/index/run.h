@@ -10,7 +10,7 @@
 #include "search/index/index.h"
 #include "search/query/query.h"
 
-/* Ties go by ascending key.  The hits of KNN come by distance, whatever the order. */
+/* Ties go by key, descending if a field does.  The hits of KNN always come by distance. */
 enum index_order {
     INDEX_UNORDERED, /* holds no hits in memory */
     INDEX_BY_KEY,
@@ -68,7 +68,8 @@ uint64_t index_run_bytes(const struct index_run *run);
  * vector.  If so the hit is updated, and its sort_text is valid until the next test. */
 MUST_USE bool index_run_test(struct index_run *run, struct search_record *record,
                              struct index_hit *hit);
-void index_run_end(struct index_run *run); /* NULL is allowed */
+/* It may pause, too.  NULL is allowed. */
+void index_run_end(struct index_run *run);
 
 /* What BM25 needs to know of the documents in some partitions, as numbers that add up across nodes.
  * Their count depends only on the query.  Any values are safe to pass to a run. */

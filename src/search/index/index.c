@@ -1,0 +1,428 @@
+/*
+ * index.c — the life of documents; see index.h.
+ */
+#include "base/assert.h"
+#include "base/hash.h"
+#include "base/mem.h"
+#include "search/index/invert.h"
+
+enum {
+    WRITE_COST = 128, /* for the pace */
+    FREED_PER_STEP = 2048,
+    RECLAIMED_NODES = 16,
+    DRAFT_KEPT_BYTES = 16 << 10, /* of each buffer, between writes */
+};
+
+static size_t common_prefix_bytes(const struct search_schema *schema)
+{
+    struct slice common = schema->prefixes[0];
+    for (uint32_t i = 1; i < schema->prefix_count; i++) {
+        struct slice other = schema->prefixes[i];
+        size_t size = 0;
+        while (size < common.size && size < other.size && common.data[size] == other.data[size]) {
+            size += 1;
+        }
+        common.size = size;
+    }
+    return common.size;
+}
+
+static struct vectors *new_vectors(const struct search_vector_options *options, uint64_t seed)
+{
+    static const enum vectors_metric metrics[] = {
+        [SEARCH_L2] = VECTORS_L2,
+        [SEARCH_IP] = VECTORS_IP,
+        [SEARCH_COSINE] = VECTORS_COSINE,
+    };
+    return vectors_new(&(struct vectors_options){
+        .type = options->is_float64 ? VECTORS_FLOAT64 : VECTORS_FLOAT32,
+        .metric = metrics[options->metric],
+        .dimensions = options->dimensions,
+        .has_graph = options->is_hnsw,
+        .m = options->m,
+        .ef_construction = options->ef_construction,
+        .seed = seed,
+    });
+}
+
+static uint32_t take_id(struct search_index *index)
+{
+    uint32_t id = index->first_unused;
+    if (id != 0) {
+        index->first_unused = index_slot(index, id)->next_unused;
+        return id;
+    }
+    struct index_slot *slot = room_push(&index->bytes, &index->slots, sizeof(*slot));
+    slot->born = GENERATION_NEVER;
+    return index->slots.count - 1;
+}
+
+struct search_index *index_new(const struct search_schema *schema, uint32_t partition_count,
+                               uint64_t seed)
+{
+    struct search_index *index = mem_alloc(sizeof(*index));
+    *index = (struct search_index){
+        .schema = schema,
+        .heap.memory_bytes = &index->bytes,
+        .common_prefix_bytes = common_prefix_bytes(schema),
+        .partition_count = partition_count,
+        .expiring.kind = TREE_SORTED,
+        .going_stale.kind = TREE_SORTED,
+    };
+    list_init(&index->ended);
+    list_init(&index->views);
+    terms_init(&index->terms, schema, &index->heap, seed);
+    (void)take_id(index); /* 0 is no document's */
+    index->partitions =
+        room_resize(&index->bytes, NULL, 0, partition_count * sizeof(*index->partitions));
+    for (uint32_t i = 0; i < partition_count; i++) {
+        index->partitions[i].counts = (struct index_counts){ 0 };
+        list_init(&index->partitions[i].documents);
+    }
+    index->fields =
+        room_resize(&index->bytes, NULL, 0, schema->field_count * sizeof(*index->fields));
+    for (uint32_t i = 0; i < schema->field_count; i++) {
+        const struct search_field *field = &schema->fields[i];
+        index->fields[i] = (struct index_field){ .sorted.kind = TREE_SORTED };
+        if (field->type == SEARCH_VECTOR && !field->is_unindexed) {
+            index->fields[i].vectors = new_vectors(&field->vector, seed + i);
+        }
+    }
+    return index;
+}
+
+/* ── freeing ─────────────────────────────────────────────────────────────────────────────────── */
+
+static void clear_buffer(struct buffer *buffer, size_t kept_bytes)
+{
+    buffer->size = 0;
+    if (buffer->capacity > kept_bytes) {
+        buffer_free(buffer);
+    }
+}
+
+static void clear_draft(struct index_draft *draft, size_t kept_bytes)
+{
+    clear_buffer(&draft->input, kept_bytes);
+    clear_buffer(&draft->word, kept_bytes);
+    for (uint32_t i = 0; i < DOCUMENT_PARTS; i++) {
+        clear_buffer(&draft->parts[i], kept_bytes);
+    }
+    draft->length = 0;
+}
+
+static void free_document(struct search_index *index, struct index_document *document)
+{
+    room_free(&index->bytes, document, sizeof(*document) + document->ends[DOCUMENT_PARTS - 1]);
+}
+
+static bool free_last_slot(struct search_index *index)
+{
+    if (index->slots.count == 0) {
+        return false;
+    }
+    struct index_slot *slot = index_slot(index, index->slots.count - 1);
+    if (slot->document != NULL) {
+        if (!slot->has_ended) {
+            chains_remove(&index->bytes, &index->keys, &slot->document->link);
+        }
+        free_document(index, slot->document);
+    }
+    room_pop(&index->bytes, &index->slots, sizeof(*slot));
+    return true;
+}
+
+bool index_free_step(struct search_index *index)
+{
+    ASSERT(list_is_empty(&index->views));
+    uint32_t field_count = index->schema->field_count;
+    for (struct index_field *field = index->fields; field < index->fields + field_count; field++) {
+        tree_free(&index->heap, &field->sorted);
+        if (field->vectors != NULL) {
+            field->vectors = vectors_free_step(field->vectors) ? NULL : field->vectors;
+            return false;
+        }
+    }
+    tree_free(&index->heap, &index->expiring);
+    tree_free(&index->heap, &index->going_stale);
+    uint32_t freed = 0;
+    while (free_last_slot(index) || terms_free_step(&index->terms) ||
+           tree_reclaim(&index->heap, 1)) {
+        if (++freed == FREED_PER_STEP) {
+            return false;
+        }
+    }
+    room_free(&index->bytes, index->fields, field_count * sizeof(*index->fields));
+    room_free(&index->bytes, index->partitions,
+              index->partition_count * sizeof(*index->partitions));
+    ASSERT(index->bytes == 0);
+    clear_draft(&index->draft, 0);
+    buffer_free(&index->failure);
+    buffer_free(&index->failure_key);
+    mem_free(index);
+    return true;
+}
+
+/* ── documents ───────────────────────────────────────────────────────────────────────────────── */
+
+static uint32_t hash_of(const struct search_index *index, struct slice key)
+{
+    return (uint32_t)hash_key(key, index->terms.seed);
+}
+
+static struct index_document *find_document(const struct search_index *index, struct slice key)
+{
+    uint32_t hash = hash_of(index, key);
+    for (struct chain_link *at = chains_find(&index->keys, hash); at != NULL; at = at->next) {
+        struct index_document *document = (struct index_document *)at;
+        if (at->hash == hash && slice_equal(document_part(document, DOCUMENT_KEY), key)) {
+            return document;
+        }
+    }
+    return NULL;
+}
+
+static bool is_fit(const struct search_index *index, const struct index_document *document)
+{
+    return index_slot(index, document->link.id)->born != GENERATION_NEVER;
+}
+
+static void reschedule(struct search_index *index, struct tree *tree, uint32_t id, uint64_t from_ms,
+                       uint64_t to_ms)
+{
+    struct slice key = slice_make(&id, sizeof(id));
+    if (from_ms != to_ms && from_ms != KV_NO_EXPIRY) {
+        tree_delete(&index->heap, tree, from_ms, key);
+    }
+    if (from_ms != to_ms && to_ms != KV_NO_EXPIRY) {
+        struct slice partition = slice_make(&index_slot(index, id)->partition, sizeof(uint16_t));
+        tree_put(&index->heap, tree, &(struct tree_item){ to_ms, key, partition });
+    }
+}
+
+static void follow_record(struct search_index *index, struct index_document *document,
+                          const struct search_record *record)
+{
+    uint32_t id = document->link.id;
+    uint64_t expire_ms = is_fit(index, document) ? record->expire_ms : KV_NO_EXPIRY;
+    reschedule(index, &index->expiring, id, document->expire_ms, expire_ms);
+    reschedule(index, &index->going_stale, id, document->stale_ms, record->stale_ms);
+    document->version = record->version;
+    document->expire_ms = expire_ms;
+    document->stale_ms = record->stale_ms;
+}
+
+static void count_document(struct search_index *index, const struct index_slot *slot, int change)
+{
+    struct index_counts *counts = &index->partitions[slot->partition].counts;
+    if (slot->born == GENERATION_NEVER) {
+        counts->failures += (uint64_t)change;
+        return;
+    }
+    index->documents += (uint64_t)change;
+    counts->documents += (uint64_t)change;
+    counts->words += (uint64_t)change * slot->length;
+}
+
+static void remove_document(struct search_index *index, struct index_document *document,
+                            struct pace *pace)
+{
+    uint32_t id = document->link.id;
+    list_remove(&document->node);
+    if (is_fit(index, document)) {
+        invert_remove(index, document, pace);
+    }
+    *index_slot(index, id) =
+        (struct index_slot){ .born = GENERATION_NEVER, .next_unused = index->first_unused };
+    index->first_unused = id;
+    free_document(index, document);
+}
+
+/* The current generation is the first without it.  It pauses only after that has taken effect. */
+static void end_document(struct search_index *index, struct index_document *document,
+                         struct pace *pace)
+{
+    uint32_t id = document->link.id;
+    struct index_slot *slot = index_slot(index, id);
+    slot->has_ended = true;
+    document->ended = index->generation;
+    count_document(index, slot, -1);
+    reschedule(index, &index->expiring, id, document->expire_ms, KV_NO_EXPIRY);
+    reschedule(index, &index->going_stale, id, document->stale_ms, KV_NO_EXPIRY);
+    chains_remove(&index->bytes, &index->keys, &document->link);
+    /* However often a key changes, a view keeps only one of its documents. */
+    if (list_is_empty(&index->views) ||
+        OWNER_OF(index->views.previous, struct index_view, node)->generation < slot->born) {
+        remove_document(index, document, pace);
+    } else {
+        list_remove(&document->node);
+        list_push(&index->ended, &document->node);
+    }
+}
+
+/* An ended document that no view sees any more, or NULL. */
+static struct index_document *find_garbage(const struct search_index *index)
+{
+    if (list_is_empty(&index->ended)) {
+        return NULL;
+    }
+    struct index_document *oldest = OWNER_OF(index->ended.next, struct index_document, node);
+    bool is_seen = !list_is_empty(&index->views) &&
+                   OWNER_OF(index->views.next, struct index_view, node)->generation < oldest->ended;
+    return is_seen ? NULL : oldest;
+}
+
+static struct index_document *assemble(struct search_index *index, struct slice key, uint32_t id,
+                                       struct pace *pace)
+{
+    struct index_draft *draft = &index->draft;
+    struct index_document head = {
+        .link = { .hash = hash_of(index, key), .id = id },
+        .ended = GENERATION_NEVER,
+        .digest = draft->digest,
+    };
+    buffer_append_slice(&draft->parts[DOCUMENT_KEY], key);
+    uint32_t size = 0;
+    for (uint32_t i = 0; i < DOCUMENT_PARTS; i++) {
+        size += (uint32_t)draft->parts[i].size;
+        head.ends[i] = size;
+    }
+    struct index_document *document = room_resize(&index->bytes, NULL, 0, sizeof(head) + size);
+    *document = head;
+    char *to = document->bytes;
+    for (uint32_t i = 0; i < DOCUMENT_PARTS; i++) {
+        to = room_copy(to, buffer_slice(&draft->parts[i]), pace);
+    }
+    return document;
+}
+
+/* ── writes ──────────────────────────────────────────────────────────────────────────────────── */
+
+static void begin_write(struct search_index *index)
+{
+    ASSERT(!index->is_writing);
+    index->is_writing = true;
+}
+
+/* A write removes as much garbage as it can make, so none piles up if index_work gets no turn. */
+static void end_write(struct search_index *index, struct pace *pace)
+{
+    struct index_document *garbage = find_garbage(index);
+    if (garbage != NULL) {
+        remove_document(index, garbage, pace);
+    }
+    (void)tree_reclaim(&index->heap, RECLAIMED_NODES);
+    clear_draft(&index->draft, DRAFT_KEPT_BYTES);
+    index->is_writing = false;
+    (void)pace_spend(pace, WRITE_COST);
+}
+
+static void note_failure(struct search_index *index, struct slice key,
+                         const struct search_field *unfit)
+{
+    static const char *const expected[] = {
+        [SEARCH_TAG] = "a string or a boolean",
+        [SEARCH_TEXT] = "a string",
+        [SEARCH_NUMERIC] = "a number",
+        [SEARCH_GEO] = "a longitude and a latitude",
+        [SEARCH_VECTOR] = "a finite vector of the field's type and dimensions",
+    };
+    index->failure.size = 0;
+    index->failure_key.size = 0;
+    buffer_append_slice(&index->failure_key, key);
+    if (unfit == NULL) {
+        buffer_append_text(&index->failure, "The index has too many documents on this node");
+    } else {
+        buffer_printf(&index->failure, "The value of field `%.*s` is not %s, or is too large",
+                      SEARCH_QUOTE(unfit->name), expected[unfit->type]);
+    }
+}
+
+void index_put(struct search_index *index, struct slice key, uint32_t partition,
+               struct search_record *record, struct pace *pace)
+{
+    size_t skipped = index->common_prefix_bytes;
+    ASSERT(partition < index->partition_count && key.size >= skipped);
+    begin_write(index);
+    const struct search_field *unfit = invert_read(index, record, pace);
+    struct index_document *old = find_document(index, key);
+    if (unfit == NULL && old != NULL && is_fit(index, old) && old->digest == index->draft.digest) {
+        follow_record(index, old, record);
+        end_write(index, pace);
+        return;
+    }
+    uint32_t id = take_id(index);
+    bool fits = unfit == NULL && id <= SEARCH_DOCUMENTS_MAX;
+    if (fits) {
+        invert_add(index, id, pace);
+    } else {
+        note_failure(index, key, unfit);
+    }
+    struct index_document *document = assemble(index, key, id, pace);
+
+    /* There is no pause from here until the old one has ended: a view sees exactly one. */
+    index->generation += 1;
+    *index_slot(index, id) = (struct index_slot){
+        .document = document,
+        .born = fits ? index->generation : GENERATION_NEVER,
+        .key_order = terms_abbreviate(slice_make(document->bytes + skipped, key.size - skipped)),
+        .length = index->draft.length,
+        .partition = (uint16_t)partition,
+    };
+    count_document(index, index_slot(index, id), 1);
+    follow_record(index, document, record);
+    chains_add(&index->bytes, &index->keys, &document->link);
+    list_push(&index->partitions[partition].documents, &document->node);
+    if (old != NULL) {
+        end_document(index, old, pace);
+    }
+    end_write(index, pace);
+}
+
+void index_remove(struct search_index *index, struct slice key, struct pace *pace)
+{
+    begin_write(index);
+    struct index_document *document = find_document(index, key);
+    if (document != NULL) {
+        index->generation += 1;
+        end_document(index, document, pace);
+    }
+    end_write(index, pace);
+}
+
+bool index_remove_any(struct search_index *index, uint32_t partition, struct pace *pace)
+{
+    const struct list *documents = &index->partitions[partition].documents;
+    if (list_is_empty(documents)) {
+        return false;
+    }
+    const struct index_document *last = OWNER_OF(documents->previous, struct index_document, node);
+    index_remove(index, document_part(last, DOCUMENT_KEY), pace);
+    return true;
+}
+
+static bool has_vector_work(const struct index_field *field)
+{
+    return field->vectors != NULL && vectors_has_work(field->vectors);
+}
+
+bool index_has_work(const struct search_index *index)
+{
+    for (uint32_t i = 0; i < index->schema->field_count; i++) {
+        if (has_vector_work(&index->fields[i])) {
+            return true;
+        }
+    }
+    return find_garbage(index) != NULL || tree_heap_has_trash(&index->heap);
+}
+
+void index_work(struct search_index *index, struct pace *pace)
+{
+    begin_write(index);
+    for (uint32_t i = 0; i < index->schema->field_count && find_garbage(index) == NULL; i++) {
+        if (has_vector_work(&index->fields[i])) {
+            (void)vectors_work(index->fields[i].vectors, pace);
+        }
+    }
+    end_write(index, pace);
+}

@@ -1,0 +1,290 @@
+/*
+ * matcher.c — see matcher.h.
+ */
+#include "search/index/matcher.h"
+
+#include "base/assert.h"
+#include "base/order.h"
+#include "search/index/ranges.h"
+
+enum { STEP_COST = 4, SKIP_COST = 12, DOCUMENT_COST = 32 }; /* for the pace */
+
+static const double BM25_K1 = 1.2;
+static const double BM25_B = 0.75;
+
+/* ── seeking ─────────────────────────────────────────────────────────────────────────────────── */
+
+static uint32_t advance(struct matcher *matcher, const struct index_view *view, uint32_t id);
+
+static inline uint32_t take_posting(struct matcher *matcher, uint32_t posting)
+{
+    matcher->term.frequency = posting & POSTING_FREQUENT;
+    return posting >> POSTING_ID_SHIFT;
+}
+
+static uint32_t skip_postings(struct matcher *matcher, const struct index_view *view, uint32_t id)
+{
+    const struct terms *terms = &view->index->terms;
+    (void)pace_spend(view->pace, SKIP_COST);
+    if (matcher->term.postings == NULL || matcher->term.edits != terms->edits) {
+        const struct term *term = terms_at(terms, matcher->term.id);
+        if (term == NULL) {
+            return POSTING_END;
+        }
+        matcher->term.edits = terms->edits;
+        matcher->term.postings = &term->postings;
+        matcher->term.cursor = (struct postings_cursor){ 0 };
+    }
+    return take_posting(matcher, postings_seek(matcher->term.postings, &matcher->term.cursor, id));
+}
+
+/* Moves to the first candidate from this id on, but never back. */
+static ALWAYS_INLINE uint32_t seek(struct matcher *matcher, const struct index_view *view,
+                                   uint32_t id)
+{
+    if (matcher->id >= id) {
+        return matcher->id;
+    }
+    struct postings_cursor *cursor = &matcher->term.cursor;
+    if (matcher->kind != MATCHER_TERM) {
+        matcher->id = advance(matcher, view, id);
+    } else if (matcher->term.edits == view->index->terms.edits && cursor->at != cursor->end &&
+               *cursor->at >> POSTING_ID_SHIFT >= id) {
+        matcher->id = take_posting(matcher, *cursor->at++);
+    } else {
+        matcher->id = skip_postings(matcher, view, id);
+    }
+    return matcher->id;
+}
+
+static uint32_t advance_all(struct matcher *matcher, const struct index_view *view, uint32_t id)
+{
+    for (uint32_t at = 0; at < matcher->child_count;) {
+        uint32_t found = seek(matcher->children[at], view, id);
+        if (found == POSTING_END || !pace_spend(view->pace, 1)) {
+            return POSTING_END;
+        }
+        at = found == id || at == 0 ? at + 1 : 0;
+        id = found;
+    }
+    return id;
+}
+
+static uint32_t advance_any(struct matcher *matcher, const struct index_view *view, uint32_t id)
+{
+    struct matcher **heap = matcher->children;
+    uint32_t count = matcher->child_count;
+    while (count > 0 && heap[0]->id < id) {
+        struct matcher *moved = heap[0];
+        uint32_t found = seek(moved, view, id);
+        uint32_t at = 0;
+        size_t cost = STEP_COST;
+        for (uint32_t child = 1; child < count; child = 2 * at + 1, cost += STEP_COST) {
+            child += child + 1 < count && heap[child + 1]->id < heap[child]->id;
+            if (heap[child]->id >= found) {
+                break;
+            }
+            heap[at] = heap[child];
+            at = child;
+        }
+        heap[at] = moved;
+        if (!pace_spend(view->pace, cost)) {
+            return POSTING_END;
+        }
+    }
+    return count > 0 ? heap[0]->id : POSTING_END;
+}
+
+static uint32_t advance(struct matcher *matcher, const struct index_view *view, uint32_t id)
+{
+    if (id >= view->id_end) {
+        return POSTING_END;
+    }
+    if (matcher->kind == MATCHER_AND) {
+        return advance_all(matcher, view, id);
+    }
+    if (matcher->kind == MATCHER_OR) {
+        return advance_any(matcher, view, id);
+    }
+    bool has_ids = matcher->kind == MATCHER_RANGE && matcher->range.ids.words != NULL;
+    return has_ids ? id_set_seek(&matcher->range.ids, id) : id;
+}
+
+void matcher_rewind(struct matcher *root)
+{
+    root->id = 0;
+    if (root->kind == MATCHER_TERM) {
+        root->term.postings = NULL;
+        root->term.cursor = (struct postings_cursor){ 0 };
+    }
+    for (uint32_t i = 0; i < root->child_count; i++) {
+        matcher_rewind(root->children[i]);
+    }
+}
+
+/* ── testing a document that the view sees ───────────────────────────────────────────────────── */
+
+static bool test(struct matcher *matcher, const struct index_view *view, uint32_t id);
+
+static inline bool matches(struct matcher *matcher, const struct index_view *view, uint32_t id)
+{
+    return seek(matcher, view, id) == id && (!matcher->needs_test || test(matcher, view, id));
+}
+
+static bool has_phrase(struct slice ids, struct slice phrase, struct pace *pace)
+{
+    for (size_t at = 0; at + phrase.size <= ids.size;) {
+        size_t size = min_u64(ids.size - at, ROOM_PIECE_BYTES + phrase.size);
+        const char *found = memmem(ids.data + at, size, phrase.data, phrase.size);
+        size_t passed = found != NULL ? (size_t)(found - ids.data) - at : size - phrase.size;
+        if (!pace_spend(pace, DOCUMENT_COST + (passed + phrase.size) / 2)) {
+            return false;
+        }
+        /* It must not begin in the middle of a varint. */
+        if (found != NULL && (found == ids.data || (unsigned char)found[-1] < 0x80)) {
+            return true;
+        }
+        at += passed + 1;
+    }
+    return false;
+}
+
+static bool test_all(struct matcher *matcher, const struct index_view *view, uint32_t id)
+{
+    for (uint32_t i = 0; i < matcher->child_count; i++) {
+        if (matcher->children[i]->needs_test && !test(matcher->children[i], view, id)) {
+            return false;
+        }
+    }
+    for (const struct matcher_phrase *at = matcher->phrases; at != NULL; at = at->next) {
+        struct slice ids = document_part(index_slot(view->index, id)->document, DOCUMENT_TERMS);
+        if (has_phrase(ids, at->ids, view->pace)) {
+            return true;
+        }
+    }
+    return matcher->phrases == NULL;
+}
+
+/* The children that have the candidate form the top of the heap. */
+static inline bool is_on_top(const struct matcher *matcher, uint32_t at)
+{
+    return at < matcher->child_count && matcher->children[at]->id == matcher->id;
+}
+
+static bool test_any(struct matcher *matcher, const struct index_view *view, uint32_t at)
+{
+    return is_on_top(matcher, at) &&
+           (matches(matcher->children[at], view, matcher->id) ||
+            test_any(matcher, view, 2 * at + 1) || test_any(matcher, view, 2 * at + 2));
+}
+
+static bool test(struct matcher *matcher, const struct index_view *view, uint32_t id)
+{
+    if (!pace_spend(view->pace, STEP_COST)) {
+        return false;
+    }
+    switch (matcher->kind) {
+    case MATCHER_AND:
+        return test_all(matcher, view, id);
+    case MATCHER_OR:
+        return test_any(matcher, view, 0);
+    case MATCHER_NOT:
+        return !matches(matcher->children[0], view, id);
+    case MATCHER_RANGE:
+        return ranges_test(view, matcher->range.clause, id);
+    case MATCHER_TERM:
+    case MATCHER_ALL:
+        break;
+    }
+    UNREACHABLE();
+}
+
+bool matcher_visit(struct matcher *root, const struct index_view *view, uint32_t id)
+{
+    return matches(root, view, id);
+}
+
+uint32_t matcher_next(struct matcher *root, const struct index_view *view)
+{
+    while (root->id < view->id_end && pace_spend(view->pace, STEP_COST)) {
+        uint32_t id = seek(root, view, root->id + 1);
+        if (id < view->id_end && index_sees(view, id) &&
+            (!root->needs_test || test(root, view, id))) {
+            return id;
+        }
+    }
+    return POSTING_END;
+}
+
+/* ── scoring ─────────────────────────────────────────────────────────────────────────────────── */
+
+static double score(struct matcher *matcher, const struct index_view *view, double saturation);
+
+static uint32_t high_frequency(const struct matcher *matcher, const struct index_view *view)
+{
+    const struct index_document *document = index_slot(view->index, matcher->id)->document;
+    struct slice pairs = document_part(document, DOCUMENT_FREQUENCIES);
+    const char *low = pairs.data;
+    for (size_t count = pairs.size / 8; count > 1; count -= count / 2) {
+        low += load_u64(low + (count / 2 - 1) * 8) >> 32 < matcher->term.id ? count / 2 * 8 : 0;
+    }
+    (void)pace_spend(view->pace, DOCUMENT_COST);
+    return (uint32_t)load_u64(low);
+}
+
+/* Rounds to a multiple of 2^-40, so that sums below 8192 are exact.  Replicas add in different
+ * orders, and equal documents have to tie on all of them. */
+static inline double summand(double value)
+{
+    return value + 4096 - 4096;
+}
+
+static double score_child(struct matcher *child, const struct index_view *view, uint32_t id,
+                          double saturation)
+{
+    return child->has_score && matches(child, view, id) ? score(child, view, saturation) : 0;
+}
+
+static double score_any(struct matcher *matcher, const struct index_view *view, double saturation,
+                        uint32_t at)
+{
+    double sum = score_child(matcher->children[at], view, matcher->id, saturation);
+    for (uint32_t below = 2 * at + 1; below <= 2 * at + 2; below++) {
+        sum += is_on_top(matcher, below) ? score_any(matcher, view, saturation, below) : 0;
+    }
+    return sum;
+}
+
+static double score(struct matcher *matcher, const struct index_view *view, double saturation)
+{
+    double sum = 0;
+    if (matcher->kind == MATCHER_TERM) {
+        uint32_t frequency = matcher->term.frequency;
+        frequency = frequency < POSTING_FREQUENT ? frequency : high_frequency(matcher, view);
+        sum = summand(matcher->term.weight * frequency);
+    } else if (matcher->kind == MATCHER_OR) {
+        sum = score_any(matcher, view, saturation, 0);
+    } else if (matcher->kind == MATCHER_ALL) {
+        sum = score_child(matcher->children[0], view, matcher->id, saturation);
+    } else {
+        for (uint32_t i = 0; i < matcher->child_count; i++) {
+            struct matcher *child = matcher->children[i];
+            sum += child->has_score ? score(child, view, saturation) : 0;
+        }
+    }
+    if (matcher->idf != 0) {
+        sum = matcher->idf * (BM25_K1 + 1) * sum / (sum + saturation);
+    }
+    return summand(matcher->weight * sum);
+}
+
+double matcher_score(struct matcher *root, const struct index_view *view, double average_length)
+{
+    if (!root->has_score) {
+        return 0;
+    }
+    double length = index_slot(view->index, root->id)->length;
+    double saturation = BM25_K1 * (1 - BM25_B + BM25_B * length / average_length);
+    double sum = view->index->schema->score * score(root, view, saturation);
+    return sum > 0 ? sum : 0; /* huge weights can give NaN */
+}

@@ -1,0 +1,447 @@
+/*
+ * run.c — see run.h.
+ *
+ * An ordered run finds a *batch* in one pass over the matches: the best of those after the last hit
+ * that it has returned.
+ */
+#include "search/index/run.h"
+
+#include "base/mem.h"
+#include "base/order.h"
+#include "base/sort.h"
+#include "search/index/compile.h"
+#include "search/index/ranges.h"
+#include "storage/values/items_large.h"
+
+#include <math.h>
+
+enum { COMPARISON_COST = 4, DOCUMENT_COST = 32, TEST_COST = 1024 }; /* for the pace */
+enum { BATCH_MIN = 16 };                                            /* after the first */
+
+#define RANK_LAST UINT64_MAX /* there is no value to sort by */
+
+struct ranked {
+    uint64_t rank; /* the lowest first; of a text only its beginning */
+    uint32_t id;
+    double score;
+};
+
+struct index_run {
+    struct index_search search;
+    struct index_view view;
+    struct matcher *root;
+    double average_length;
+    bool sorts_text;
+    uint64_t total;
+
+    struct ranked *batch;
+    uint32_t wanted, count, taken;
+    bool is_last_batch;
+    struct ranked last; /* of the batches before; id 0: there is none */
+
+    struct id_set filter; /* of KNN; without words: all pass */
+    uint32_t *candidates; /* the same ids */
+    uint32_t candidate_count;
+    struct vectors_hits nearest; /* ends with the hits of the batch */
+
+    struct search_index *trial; /* holds the record of index_run_test; NULL until then */
+    struct compiled compiled;   /* the last member: it is not zeroed */
+};
+
+/* ── the order ───────────────────────────────────────────────────────────────────────────────── */
+
+static struct slice sort_value(const struct index_run *run, uint32_t id)
+{
+    return document_values(index_slot(run->view.index, id)->document,
+                           run->search.sort_field->number);
+}
+
+static uint64_t rank_by_field(const struct index_run *run, uint32_t id)
+{
+    struct slice value = sort_value(run, id);
+    (void)pace_spend(run->view.pace, DOCUMENT_COST + run->search.sort_field->number);
+    if (value.data == NULL) {
+        return RANK_LAST;
+    }
+    uint64_t rank =
+        run->sorts_text ? terms_abbreviate(value) : items_large_order(document_number(value.data));
+    return min_u64(run->search.is_descending ? ~rank : rank, RANK_LAST - 1);
+}
+
+static inline bool is_key_before(const struct search_index *index, uint32_t one, uint32_t other,
+                                 struct pace *pace)
+{
+    const struct index_slot *a = index_slot(index, one);
+    const struct index_slot *b = index_slot(index, other);
+    if (a->key_order != b->key_order) {
+        return a->key_order < b->key_order;
+    }
+    struct slice key = document_part(a->document, DOCUMENT_KEY);
+    (void)pace_spend(pace, DOCUMENT_COST + key.size / 32);
+    return slice_compare(key, document_part(b->document, DOCUMENT_KEY)) < 0;
+}
+
+static bool wins_tie(const struct index_run *run, const struct ranked *a, const struct ranked *b)
+{
+    if (run->search.is_descending) {
+        const struct ranked *first = a;
+        a = b;
+        b = first;
+    }
+    if (run->sorts_text && a->rank != RANK_LAST) {
+        struct slice text = sort_value(run, a->id);
+        int order = slice_compare(text, sort_value(run, b->id));
+        (void)pace_spend(run->view.pace, DOCUMENT_COST + text.size / 32);
+        if (order != 0) {
+            return order < 0;
+        }
+    }
+    return is_key_before(run->view.index, a->id, b->id, run->view.pace);
+}
+
+static inline bool is_before(const struct index_run *run, const struct ranked *a,
+                             const struct ranked *b)
+{
+    return a->rank != b->rank ? a->rank < b->rank : wins_tie(run, a, b);
+}
+
+static inline bool is_new(const struct index_run *run, const struct ranked *match)
+{
+    return run->last.id == 0 || is_before(run, &run->last, match);
+}
+
+/* Of the match that the root is at. */
+static inline struct ranked rank_match(struct index_run *run)
+{
+    struct ranked match = { .id = run->root->id };
+    if (run->root->has_score) {
+        match.score = matcher_score(run->root, &run->view, run->average_length);
+    }
+    if (run->search.order == INDEX_BY_FIELD) {
+        match.rank = rank_by_field(run, match.id);
+    } else if (run->search.order == INDEX_BY_SCORE && run->root->has_score) {
+        match.rank = ~load_u64(&match.score); /* it is not negative */
+    } else {
+        match.rank = index_slot(run->view.index, match.id)->key_order;
+    }
+    return match;
+}
+
+/* ── the best matches, in a heap with the worst on top ───────────────────────────────────────── */
+
+static void push(struct index_run *run, struct ranked match)
+{
+    uint32_t at = run->count++;
+    for (; at > 0 && is_before(run, &run->batch[(at - 1) / 2], &match); at = (at - 1) / 2) {
+        run->batch[at] = run->batch[(at - 1) / 2];
+        (void)pace_spend(run->view.pace, COMPARISON_COST);
+    }
+    run->batch[at] = match;
+}
+
+static void replace_top(struct index_run *run, uint32_t count, struct ranked match)
+{
+    struct ranked *heap = run->batch;
+    uint32_t at = 0;
+    for (uint32_t child = 1; child < count; at = child, child = 2 * at + 1) {
+        child += child + 1 < count && is_before(run, &heap[child], &heap[child + 1]);
+        if (!is_before(run, &match, &heap[child])) {
+            break;
+        }
+        heap[at] = heap[child];
+        (void)pace_spend(run->view.pace, (size_t)2 * COMPARISON_COST);
+    }
+    heap[at] = match;
+}
+
+static void find_best(struct index_run *run)
+{
+    uint64_t remaining = 0;
+    for (run->total = 0; matcher_next(run->root, &run->view) != POSTING_END; run->total++) {
+        if (run->wanted == 0) {
+            remaining += 1;
+            continue;
+        }
+        struct ranked match = rank_match(run);
+        if (!is_new(run, &match)) {
+            continue;
+        }
+        if (remaining++ < run->wanted) {
+            push(run, match);
+        } else if (is_before(run, &match, &run->batch[0])) {
+            replace_top(run, run->count, match);
+        }
+    }
+    run->is_last_batch = remaining == run->count;
+    for (uint32_t count = run->count; count > 1 && pace_spend(run->view.pace, 0); count--) {
+        struct ranked worst = run->batch[0];
+        replace_top(run, count - 1, run->batch[count - 1]);
+        run->batch[count - 1] = worst;
+    }
+}
+
+/* ── KNN ─────────────────────────────────────────────────────────────────────────────────────── */
+
+static void gather_filter(struct index_run *run)
+{
+    uint32_t id_end = run->view.id_end;
+    uint64_t most = min_u64(run->root->most, id_end);
+    run->filter =
+        id_set_of(compiled_alloc(&run->compiled, id_set_bytes(most, id_end)), most, id_end);
+    run->candidates = compiled_alloc(&run->compiled, most * sizeof(uint32_t));
+    while (run->candidate_count < most && matcher_next(run->root, &run->view) != POSTING_END) {
+        run->candidates[run->candidate_count++] = run->root->id;
+        id_set_add(&run->filter, run->root->id);
+    }
+}
+
+static bool passes_filter(void *context, uint32_t id)
+{
+    const struct index_run *run = context;
+    return run->filter.words != NULL ? id_set_has(&run->filter, id) : index_sees(&run->view, id);
+}
+
+static bool breaks_tie(void *context, uint32_t one, uint32_t other)
+{
+    const struct index_run *run = context;
+    return is_key_before(run->view.index, one, other, /* pace= */ NULL);
+}
+
+/* Matchers go by id, so the batch is visited in that order. */
+static void score_batch(struct index_run *run)
+{
+    uint64_t *places = mem_alloc((run->count + (size_t)1) * sizeof(*places));
+    for (uint32_t i = 0; i < run->count; i++) {
+        places[i] = (uint64_t)run->batch[i].id << 32 | i;
+    }
+    sort_numbers(places, run->count, run->view.pace);
+    for (uint32_t i = 0; i < run->count && pace_spend(run->view.pace, DOCUMENT_COST); i++) {
+        struct ranked *hit = &run->batch[(uint32_t)places[i]];
+        if (matcher_visit(run->root, &run->view, hit->id)) {
+            hit->score = matcher_score(run->root, &run->view, run->average_length);
+        }
+    }
+    mem_free(places);
+}
+
+static void find_nearest(struct index_run *run)
+{
+    const struct query_vector *knn = run->search.query->knn;
+    struct vectors_query query = {
+        .vector = knn->blob.data,
+        .k = run->wanted,
+        .is_exact = knn->is_exact,
+        .ef = knn->ef_runtime,
+        .accepts = passes_filter,
+        .is_before = breaks_tie,
+        .context = run,
+        .candidates = run->candidates,
+        .candidate_count = run->candidate_count,
+    };
+    struct vectors_hits *hits = &run->nearest;
+    mem_free(hits->items);
+    *hits = (struct vectors_hits){ 0 };
+    if (query.k > 0) {
+        struct vectors *vectors = run->view.index->fields[knn->field->number].vectors;
+        vectors_search(vectors, &query, run->view.pace, hits);
+    }
+    for (uint32_t i = 0; i < hits->count && pace_spend(run->view.pace, COMPARISON_COST); i++) {
+        struct ranked hit = { items_large_order(hits->items[i].distance), .id = hits->items[i].id };
+        if (is_new(run, &hit)) {
+            run->batch[run->count++] = hit;
+        }
+    }
+    run->total = min_u64(hits->count, knn->k);
+    run->is_last_batch = hits->count < query.k || query.k >= run->root->most;
+    if (run->root->has_score) {
+        score_batch(run);
+    }
+}
+
+/* ── the cursor ──────────────────────────────────────────────────────────────────────────────── */
+
+static void find_batch(struct index_run *run, uint64_t wanted)
+{
+    if (run->count > 0) {
+        run->last = run->batch[run->count - 1];
+    }
+    run->wanted = (uint32_t)min_u64(wanted, min_u64(run->root->most, run->view.id_end));
+    run->batch = compiled_alloc(&run->compiled, run->wanted * sizeof(*run->batch));
+    run->count = 0;
+    run->taken = 0;
+    matcher_rewind(run->root);
+    if (run->search.query->knn != NULL) {
+        find_nearest(run);
+    } else {
+        find_best(run);
+    }
+}
+
+static void prepare_scores(struct index_run *run)
+{
+    struct index_search *search = &run->search;
+    const struct search_query *query = search->query;
+    bool is_by_score = search->order == INDEX_BY_SCORE && query->knn == NULL;
+    if (!query->has_words || !(search->wants_scores || is_by_score)) {
+        search->statistics = NULL;
+        return;
+    }
+    if (search->statistics == NULL) {
+        uint64_t *own =
+            compiled_alloc(&run->compiled, index_statistics_count(query) * sizeof(*own));
+        index_statistics(run->view.index, query, search->partitions, search->pace, own);
+        search->statistics = own;
+    }
+    run->average_length = (double)max_u64(search->statistics[STATISTIC_WORDS], 1) /
+                          (double)max_u64(search->statistics[STATISTIC_DOCUMENTS], 1);
+}
+
+/* False: see the error. */
+static bool start(struct index_run *run, struct search_error *error)
+{
+    const struct index_search *search = &run->search;
+    const struct search_query *query = search->query;
+    bool is_ordered = search->order != INDEX_UNORDERED;
+    bool only_counts = is_ordered && search->expected == 0 && query->root->kind == QUERY_ALL;
+    if (only_counts) { /* before any pause, so it is of the view's generation */
+        run->total = index_count(run->view.index, search->partitions, search->now_ms, search->pace);
+    }
+    prepare_scores(run);
+    run->root = compile_query(&run->compiled, &run->view, query, search->statistics, error);
+    if (run->root == NULL) {
+        return false;
+    }
+    if (query->knn != NULL) {
+        if (run->root->kind != MATCHER_ALL) {
+            gather_filter(run);
+        }
+        find_batch(run, query->knn->k);
+    } else if (is_ordered && !only_counts) {
+        find_batch(run, search->expected);
+    }
+    return pace_spend(search->pace, 0) || search_fail(error, "The query was cancelled");
+}
+
+struct index_run *index_run_begin(struct search_index *index, const struct index_search *search,
+                                  struct search_error *error)
+{
+    struct index_run *run = mem_alloc(sizeof(*run));
+    memset(run, 0, offsetof(struct index_run, compiled));
+    compiled_init(&run->compiled);
+    run->search = *search;
+    bool is_by_field = search->order == INDEX_BY_FIELD && search->query->knn == NULL;
+    run->search.is_descending &= is_by_field;
+    run->sorts_text = is_by_field && search->sort_field->type != SEARCH_NUMERIC;
+    index_view_open(&run->view, index, search->partitions, search->now_ms, search->pace);
+    if (!start(run, error)) {
+        index_run_end(run);
+        return NULL;
+    }
+    return run;
+}
+
+static void describe(struct index_run *run, struct ranked match, struct index_hit *out)
+{
+    const struct search_query *query = run->search.query;
+    const struct index_slot *slot = index_slot(run->view.index, match.id);
+    *out = (struct index_hit){
+        .key = document_part(slot->document, DOCUMENT_KEY),
+        .partition = slot->partition,
+        .version = slot->document->version,
+        .score = match.score,
+    };
+    for (uint32_t i = 0; i < query->vector_count; i++) {
+        if (query->vectors[i] == query->knn) {
+            uint32_t at = run->nearest.count - run->count + run->taken - 1;
+            out->distances[i] = run->nearest.items[at].distance;
+        } else {
+            double distance = ranges_distance(&run->view, query->vectors[i], match.id);
+            out->distances[i] = distance <= query->vectors[i]->radius ? distance : NAN;
+        }
+    }
+    if (run->search.order == INDEX_BY_FIELD) {
+        struct slice value = sort_value(run, match.id);
+        out->has_sort_value = value.data != NULL;
+        if (run->search.sort_field->type != SEARCH_NUMERIC) {
+            out->sort_text = value;
+        } else if (value.data != NULL) {
+            out->sort_number = document_number(value.data);
+        }
+    }
+}
+
+bool index_run_next(struct index_run *run, struct index_hit *out)
+{
+    if (run->search.order == INDEX_UNORDERED && run->search.query->knn == NULL) {
+        if (matcher_next(run->root, &run->view) == POSTING_END) {
+            return false;
+        }
+        run->total += 1;
+        describe(run, rank_match(run), out);
+        return pace_spend(run->view.pace, DOCUMENT_COST);
+    }
+    while (run->taken == run->count) {
+        if (run->is_last_batch || !pace_spend(run->view.pace, 0)) {
+            return false;
+        }
+        find_batch(run, max_u64(2 * (uint64_t)run->wanted, BATCH_MIN));
+    }
+    describe(run, run->batch[run->taken++], out);
+    return pace_spend(run->view.pace, DOCUMENT_COST);
+}
+
+uint64_t index_run_total(const struct index_run *run)
+{
+    return run->total;
+}
+
+uint64_t index_run_bytes(const struct index_run *run)
+{
+    return sizeof(*run) + run->compiled.bytes + run->nearest.count * sizeof(struct vectors_hit) +
+           (run->trial != NULL ? index_bytes(run->trial) : 0);
+}
+
+/* The same query runs on an index of that one record, so there is no second evaluator. */
+bool index_run_test(struct index_run *run, struct search_record *record, struct index_hit *hit)
+{
+    struct index_search search = run->search;
+    if (!pace_spend(search.pace, TEST_COST)) {
+        return false;
+    }
+    if (run->trial == NULL) {
+        run->trial = index_new(run->view.index->schema, 1, run->view.index->terms.seed);
+    }
+    index_put(run->trial, run->trial->schema->prefixes[0], 0, record, search.pace);
+    search.partitions = NULL;
+    search.expected = 1;
+    struct search_error error;
+    struct index_hit found;
+    struct index_run *trial =
+        pace_spend(search.pace, 0) ? index_run_begin(run->trial, &search, &error) : NULL;
+    bool matches = trial != NULL && index_run_next(trial, &found);
+    index_run_end(trial);
+    if (matches) {
+        found.key = hit->key;
+        found.partition = hit->partition;
+        *hit = found;
+    }
+    return matches;
+}
+
+void index_run_end(struct index_run *run)
+{
+    if (run == NULL) {
+        return;
+    }
+    index_view_close(&run->view);
+    while (run->trial != NULL) {
+        uint64_t bytes = index_bytes(run->trial);
+        if (index_free_step(run->trial)) {
+            break;
+        }
+        (void)pace_spend(run->search.pace, bytes - index_bytes(run->trial));
+    }
+    mem_free(run->nearest.items);
+    compiled_free(&run->compiled);
+    mem_free(run);
+}

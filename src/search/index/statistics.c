@@ -1,0 +1,83 @@
+/*
+ * statistics.c — the numbers behind BM25; see run.h.
+ *
+ * They include expired documents until these are removed.  The count that a stem keeps also
+ * includes those that only a paused run still sees.
+ */
+#include "search/index/compile.h"
+#include "search/index/run.h"
+#include "search/index/words.h"
+
+enum { WORD_COST = 256 }; /* for the pace */
+
+struct tally {
+    struct index_view view;
+    bool is_whole; /* the partitions have all documents of the index */
+    struct buffer word;
+    uint64_t *next;
+};
+
+static uint32_t count_words(const struct query_node *clause)
+{
+    uint32_t count = clause->kind == QUERY_WORD;
+    for (const struct query_node *at = clause->children; at != NULL; at = at->next) {
+        count += count_words(at);
+    }
+    return count;
+}
+
+uint32_t index_statistics_count(const struct search_query *query)
+{
+    return STATISTIC_STEMS + count_words(query->root);
+}
+
+static uint64_t count_documents(struct tally *tally, const struct query_term *word)
+{
+    struct search_index *index = tally->view.index;
+    if (word->match != QUERY_WHOLE || word->text.size > SEARCH_TERM_BYTES_MAX ||
+        !pace_spend(tally->view.pace, WORD_COST)) {
+        return 0;
+    }
+    tally->word.size = 0;
+    words_fold(word->text, tally->view.pace, &tally->word);
+    const struct stem *stem =
+        terms_find_stem(&index->terms, buffer_slice(&tally->word), index->schema->language);
+    if (stem == NULL || tally->is_whole) {
+        return stem != NULL ? stem->documents : 0;
+    }
+    CLEANUP(compiled_free) struct compiled compiled;
+    compiled_init(&compiled);
+    struct matcher *matcher = compile_stem(&compiled, &tally->view, stem);
+    uint64_t count = 0;
+    while (matcher_next(matcher, &tally->view) != POSTING_END) {
+        count += 1;
+    }
+    return count;
+}
+
+static void tally_words(struct tally *tally, const struct query_node *clause)
+{
+    if (clause->kind == QUERY_WORD) {
+        *tally->next++ = count_documents(tally, &clause->term);
+    }
+    for (const struct query_node *at = clause->children; at != NULL; at = at->next) {
+        tally_words(tally, at);
+    }
+}
+
+bool index_statistics(struct search_index *index, const struct search_query *query,
+                      const struct index_partitions *partitions, struct pace *pace, uint64_t *out)
+{
+    struct index_counts counts = index_counts(index, partitions);
+    struct tally tally = {
+        .is_whole = counts.documents == index->documents,
+        .next = out + STATISTIC_STEMS,
+    };
+    out[STATISTIC_DOCUMENTS] = counts.documents;
+    out[STATISTIC_WORDS] = counts.words;
+    index_view_open(&tally.view, index, partitions, /* now_ms= */ 0, pace);
+    tally_words(&tally, query->root);
+    index_view_close(&tally.view);
+    buffer_free(&tally.word);
+    return pace_spend(pace, 0);
+}
