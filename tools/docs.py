@@ -25,6 +25,7 @@ EARLIER = {"PLAIN": "a request of one group", "WATCH": "`WATCH`",
 OWN_COMMANDS = [
     ("Versions", "TRANSACTIONS.md#versions-and-conditions", "getv, setv"),
     ("Consistency", "CONSISTENCY.md", "consistency, once"),
+    ("Search", "SEARCH.md", "ft._dump"),
     ("Inspect the cluster", "CLUSTER.md#inspect-the-cluster",
      "nodes, shards, ring, leader, route, replicas, migrate, cluster report"),
     ("Change the cluster", "CLUSTER.md",

@@ -70,7 +70,7 @@ ASKS_ALONE = re.compile(r"(->|\.)is_lone\b(?! = )|[!=]= &(lone|member)_role\b")
 
 # Generic code knows no type but strings (ADD-A-TYPE.md).  Beside its folder, these may name one.
 KNOW_TYPES = {
-    "src/search/index/record.c": "it reads the two types that can be indexed",
+    "src/search/": "it reads the two types that can be indexed",
     "src/storage/values/": "the value_ops",
     "src/types/common/": "what the collections share",
     "src/types/zset/cmd_zset_combine.c": "ZUNION also takes sets",

@@ -259,6 +259,11 @@ void command_reply_unknown(struct reply *reply, const struct slice *argv, uint32
     }
     size_t name_size =
         argv[0].size < UNKNOWN_ARGS_BYTES_MAX ? argv[0].size : UNKNOWN_ARGS_BYTES_MAX;
+    if (name_size > 3 && slice_equal_nocase(slice_make(argv[0].data, 3), "ft.")) {
+        reply_errorf(reply, "ERR unknown command '%.*s': it is not supported by minidb's search",
+                     (int)name_size, argv[0].data);
+        return;
+    }
     reply_errorf(reply, "ERR unknown command '%.*s', with args beginning with: %s", (int)name_size,
                  name_size > 0 ? argv[0].data : "", args);
 }

@@ -34,6 +34,8 @@
 #include "request/exec/block/block.h"
 #include "request/exec/forward/forward.h"
 #include "request/exec/forward/poison.h"
+#include "request/front/index_sync.h"
+#include "search/indexes.h"
 #include "services/acl/acl.h"
 #include "services/admin/admin.h"
 #include "services/push/push.h"
@@ -131,6 +133,7 @@ int node_run_once(struct node *node)
     if (UNLIKELY(node->cluster.has_left)) {
         node_stop(node);
     }
+    index_sync_step(node->front.index_sync);
     front_resume(&node->dispatch);
     struct conn *conn = NULL;
     while ((conn = server_next_resumable(node->server)) != NULL) {
@@ -243,7 +246,8 @@ static uint64_t next_deadline_ns(const struct node *node)
     bool has_work = server_has_work(node->server) ||
                     (may_expire(node) && expiry_has_work(&node->expiry, &node->shard)) ||
                     relief_has_work(&node->relief) || snapshots_has_work(&node->snapshots) ||
-                    verify_has_work(node->cluster.verify);
+                    verify_has_work(node->cluster.verify) ||
+                    indexes_have_work(node->shard.keyspace.indexes);
     if (has_work) {
         return 0;
     }
@@ -744,6 +748,7 @@ void node_deinit(struct node *node)
     changes_free(node->dispatch.changes);
     if (node->has_shard) {
         node->cluster.role->end(&node->cluster);
+        index_sync_free(node->front.index_sync);
         push_free(node->dispatch.push);
         script_engine_free(node->shard.keyspace.scripts);
         shard_deinit(&node->shard);

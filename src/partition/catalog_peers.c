@@ -345,6 +345,14 @@ uint64_t catalog_peers_ask(struct catalog_peers *peers, bool settles)
     return peers->round_ns;
 }
 
+void catalog_peers_announce(struct catalog_peers *peers)
+{
+    uint64_t revision = 0;
+    if (replica_revision(peers, &revision)) {
+        (void)catalog_peers_ask(peers, /* settles= */ false);
+    }
+}
+
 static bool is_overdue(const struct catalog_peers *peers, uint64_t round_ns)
 {
     uint64_t patience_ms = PATIENCE_MS + (uint64_t)peers->shard->consensus->timing.slack_ms * 2;

@@ -113,6 +113,8 @@ bool catalog_peers_may_keep(struct catalog_peers *peers, struct slice body);
 void catalog_peers_want(struct catalog_peers *peers, enum catalog_kind kind, struct slice name);
 /* Returns the round. */
 uint64_t catalog_peers_ask(struct catalog_peers *peers, bool settles);
+/* Tells the members the revision of this node's replica, and waits for nothing. */
+void catalog_peers_announce(struct catalog_peers *peers);
 /* All members that can be reached have answered, or were waited for long enough. */
 bool catalog_peers_have_answered(const struct catalog_peers *peers, uint64_t round_ns,
                                  bool settles);

@@ -417,7 +417,7 @@ enum propose_result shard_propose_effects(struct shard *shard, struct replica *r
 static struct slice clear_body(struct shard *shard, uint32_t partition,
                                const struct proposal *proposal)
 {
-    struct flush_part flush;
+    struct flush_part flush = { 0 };
     shard->captured.size = 0;
     if (feature_is_on(shard->keyspace.cluster_version, FEATURE_PARTIAL_FLUSHES)) {
         effect_append_partial(&shard->captured);
@@ -428,6 +428,11 @@ static struct slice clear_body(struct shard *shard, uint32_t partition,
                                      flush.database, flush.part, flush.bits);
     } else {
         effect_append_clear(&shard->captured);
+    }
+    if (partition == 0 && flush.database == 0 && flush.part == 0 &&
+        feature_is_on(shard->keyspace.cluster_version, FEATURE_SEARCH)) {
+        char room[CATALOG_KEY_BYTES];
+        effect_append_delete(&shard->captured, database_indexes_key(room));
     }
     return buffer_slice(&shard->captured);
 }

@@ -3,7 +3,7 @@
  *
  * Applying a write only marks its key (storage/kv/changes.h).  indexes_step then indexes the marked
  * keys as they are by that time, and walks the partitions that are new to an index.  Without an
- * index nothing listens.
+ * index nothing listens.  An index has its keys in their stored form (base/database.h).
  *
  * The set of indexes follows the catalog with a delay.  A query does not rely on it: it checks its
  * definition at partition 0, and brings it to the other nodes (indexes_adopt).
@@ -43,7 +43,7 @@ struct local_index *indexes_adopt(struct indexes *indexes, struct index_definiti
 struct local_index *indexes_find(const struct indexes *indexes, struct slice name);
 uint32_t indexes_count(const struct indexes *indexes);
 struct local_index *indexes_at(const struct indexes *indexes, uint32_t at);
-/* Grows when an index is added or dropped, and with flushes: the catalog may have changed. */
+/* Grows with flushes, and when a query brings an unknown id: the catalog may have changed. */
 uint64_t indexes_epoch(const struct indexes *indexes);
 
 /* ── for a query ─────────────────────────────────────────────────────────────────────────────── */

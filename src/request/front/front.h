@@ -37,7 +37,7 @@ struct front {
     struct run *answered_runs;    /* owned list (run.c) */
     struct catalog_peers catalog; /* owned */
     struct script_uses script_uses;
-    struct index_sync *index_sync; /* owned; NULL while it loads */
+    struct index_sync *index_sync; /* the node's */
     bool are_indexes_congested;
 };
 

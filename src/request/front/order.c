@@ -13,6 +13,7 @@
 #include "request/exec/read/quorum.h"
 #include "request/exec/txn/txn.h"
 #include "request/front/front_internal.h"
+#include "request/front/index_sync.h"
 #include "services/admin/admin.h"
 
 static const uint32_t waits_for[ORDER_CLASSES] = {
@@ -200,6 +201,11 @@ static bool write_waits(struct dispatch *dispatch, const struct request *request
 {
     if (UNLIKELY(dispatch->pause_until_ms != 0)) {
         conn_info(request->conn)->order.has_met_pause = true;
+        conn_suspend(request->conn);
+        return true;
+    }
+    if (UNLIKELY(dispatch->front->are_indexes_congested) &&
+        index_sync_delays(dispatch->front->index_sync, request)) {
         conn_suspend(request->conn);
         return true;
     }

@@ -13,6 +13,7 @@ static const struct module {
 #define TYPE(ID, id, code, name, feature, module, version) { module, version, FEATURE_##feature },
 #include "storage/types.def"
 #undef TYPE
+    { "search", 80200, FEATURE_SEARCH },
 };
 
 static bool is_listed(const struct command_ctx *ctx, const struct module *module)

@@ -11,14 +11,57 @@
 
 static const char error_unknown[] = "Unknown index name";
 
+/* Frees the schema.  NULL: the error is the reply. */
+static void store(struct command_ctx *ctx, struct search_schema *schema, size_t replaced_bytes,
+                  const struct search_error *error)
+{
+    if (schema == NULL) {
+        reply_error(ctx->reply, error->text);
+    } else if (catalog_bytes(ctx, CATALOG_INDEXES) + schema->packed.size >
+               SEARCH_CATALOG_BYTES_MAX + replaced_bytes) {
+        reply_errorf(ctx->reply, "ERR the definitions of all indexes would exceed %d MiB",
+                     SEARCH_CATALOG_BYTES_MAX >> 20);
+    } else {
+        struct buffer value = { 0 };
+        char id[sizeof(uint64_t)];
+        catalog_revise(ctx);
+        store_u64(id, catalog_revision(ctx));
+        buffer_append(&value, id, sizeof(id));
+        buffer_append_slice(&value, schema->packed);
+        catalog_set(ctx, CATALOG_INDEXES, schema->name, buffer_slice(&value));
+        buffer_free(&value);
+        reply_ok(ctx->reply);
+    }
+    search_schema_free(schema);
+}
+
 void ft_create_command(struct command_ctx *ctx)
 {
-    reply_error(ctx->reply, "ERR this build cannot create indexes");
+    struct search_error error;
+    struct items all;
+    struct item item;
+    catalog_read(ctx, CATALOG_INDEXES, &all);
+    if (items_find(&all, ctx->argv[1], &item)) {
+        reply_error(ctx->reply, "Index already exists");
+    } else if (items_count(&all) >= SEARCH_INDEXES_MAX) {
+        reply_errorf(ctx->reply, "ERR there are already %d indexes", SEARCH_INDEXES_MAX);
+    } else {
+        store(ctx, search_schema_parse(ctx->argv + 1, ctx->argc - 1, &error), 0, &error);
+    }
 }
 
 void ft_alter_command(struct command_ctx *ctx)
 {
-    reply_error(ctx->reply, "ERR this build cannot create indexes");
+    struct search_error error;
+    struct index_definition found;
+    if (!index_catalog_find(ctx, ctx->argv[1], &found)) {
+        reply_error(ctx->reply, error_unknown);
+        return;
+    }
+    struct search_schema *old = search_schema_unpack(found.packed, &error);
+    store(ctx, old != NULL ? search_schema_alter(old, ctx->argv + 2, ctx->argc - 2, &error) : NULL,
+          found.packed.size, &error);
+    search_schema_free(old);
 }
 
 bool index_drop_deletes(const struct command *command, uint32_t argc, const struct slice *argv)

@@ -292,11 +292,25 @@ int flush_prepare(struct command_ctx *ctx)
     return is_plain || is_ok ? 0 : args_syntax_error(ctx);
 }
 
+/* A standby is told of each drop, since the stream of changes also has flushes for SWAPDB.
+ * Only the FLUSHALL SYNC before a base drops its indexes (cli/standby/cli_base.c). */
+static void drop_indexes(struct command_ctx *ctx)
+{
+    char room[CATALOG_KEY_BYTES];
+    bool is_of_stream = ctx->keeps_expired && !(ctx->argc > 1 && args_is(ctx, 1, "sync"));
+    if (command_has(ctx, FEATURE_SEARCH) && !is_of_stream) {
+        (void)db_delete(ctx, database_indexes_key(room));
+    }
+}
+
 void flushdb_command(struct command_ctx *ctx)
 {
     uint32_t database = 0;
     (void)command_scope(ctx->argc, ctx->argv, &database);
     db_clear_database(ctx, database);
+    if (database == 0) {
+        drop_indexes(ctx);
+    }
     reply_ok(ctx->reply);
 }
 
@@ -305,5 +319,6 @@ void flushall_command(struct command_ctx *ctx)
     for (uint32_t i = 0; i < ctx->keyspace->count; i++) {
         db_clear(ctx, i);
     }
+    drop_indexes(ctx);
     reply_ok(ctx->reply);
 }

@@ -1,0 +1,492 @@
+/*
+ * indexes.c — see indexes.h.
+ *
+ * The indexes that have work take turns within a slice.  Jobs run on a fiber, but a slice ends
+ * between two of them if it can.  So only an index that is inside a huge document keeps a fiber,
+ * and it holds up no other.
+ */
+#include "search/indexes.h"
+
+#include "base/array.h"
+#include "base/assert.h"
+#include "base/database.h"
+#include "base/list.h"
+#include "base/order.h"
+#include "base/seal.h"
+#include "io/linux/io_fiber.h"
+#include "search/prefixes.h"
+#include "search/upkeep.h"
+#include "storage/kv/keyspace.h"
+#include "storage/kv/kv_entry.h"
+
+enum {
+    GRACE_BYTES = PACE_SLICE_BYTES / 4, /* for the job in which a slice ends */
+    FAIR_TURNS = 8,                     /* of so many, each kind of job goes first in one */
+    CONGESTED_MARKS = 1024,             /* writers wait when so many are left after a turn ... */
+    CONGESTED_TURNS = 16,               /* ... or some after each of so many turns */
+    /* The writers of other nodes cannot be held back, so their backlog slows the whole loop. */
+    MARKS_PER_EXTRA_SLICE = 32768,
+    EXTRA_SLICES_MAX = 15,
+    KEPT_MAX = 2 * SEARCH_INDEXES_MAX, /* with those whose end this node has yet to hear of */
+};
+
+struct kept {
+    struct upkeep upkeep;
+    struct indexes *owner;
+    struct list in_busy;
+    struct io_fiber *fiber; /* owned, while a job runs or is paused */
+    bool is_paused;
+    bool is_listed; /* scratch of indexes_define */
+    uint32_t pins;
+    uint32_t turns, turns_behind;
+    uint64_t awaited; /* the ticket that writers wait for; 0: they do not */
+    uint64_t bytes;   /* its part of owner->bytes */
+};
+
+struct indexes {
+    struct upkeep_shared shared;
+    struct change_listener listener;
+    struct kept **all; /* by id; not the dropped ones */
+    uint32_t count, capacity;
+    struct prefixes prefixes;
+    uint64_t revision, epoch, bytes;
+    uint64_t resets[PARTITIONS_MAX];
+    struct list busy;       /* those that may have work */
+    struct io_fiber *spare; /* owned */
+    size_t spent_bytes;     /* of this slice */
+    bool is_slice_over;
+    uint32_t congested;
+    bool has_relief;
+};
+
+static struct kept *kept_of(const struct local_index *index)
+{
+    return OWNER_OF((uintptr_t)index, struct kept, upkeep.index);
+}
+
+static void wake(struct kept *kept)
+{
+    if (list_is_empty(&kept->in_busy)) {
+        list_push(&kept->owner->busy, &kept->in_busy);
+    }
+}
+
+static void writers_release(struct kept *kept)
+{
+    kept->owner->has_relief |= kept->awaited != 0;
+    kept->owner->congested -= kept->awaited != 0;
+    kept->awaited = 0;
+    kept->turns_behind = 0;
+}
+
+/* ── changes of keys ─────────────────────────────────────────────────────────────────────────── */
+
+static void partition_reset(struct indexes *indexes, const struct key_change *change)
+{
+    const struct kv *kv = indexes->shared.keyspace->partitions[change->partition];
+    indexes->epoch += change->kind == CHANGE_FLUSHED;
+    if (change->kind == CHANGE_FLUSHED && kv_database(kv, 0).keys == 0) {
+        return;
+    }
+    indexes->resets[change->partition]++;
+    for (uint32_t i = 0; i < indexes->count; i++) {
+        upkeep_rebuild(&indexes->all[i]->upkeep, change->partition);
+        wake(indexes->all[i]);
+    }
+}
+
+static void on_change(void *context, const struct key_change *change)
+{
+    struct indexes *indexes = context;
+    if (change->database != 0 && change->database != CHANGE_ALL_DATABASES) {
+        return;
+    }
+    if (UNLIKELY(change->kind == CHANGE_FLUSHED || change->kind == CHANGE_REPLACED)) {
+        partition_reset(indexes, change);
+        return;
+    }
+    unsigned types = change->entry != NULL ? 1u << kv_entry_type(change->entry) : 0;
+    if (change->kind == CHANGE_WRITTEN && change->way == CHANGE_BY_PUT) {
+        types |= 1u << kv_flags_type(change->plan->flags);
+    }
+    if ((types & (1u << KV_HASH | 1u << KV_JSON)) == 0) {
+        return;
+    }
+    for (const struct prefix *at = prefixes_match(&indexes->prefixes, database_bare(change->key));
+         at != NULL; at = at->shorter) {
+        if ((types >> upkeep_type(at->index) & 1) != 0) {
+            upkeep_mark(at->index, change);
+            wake(kept_of(&at->index->index));
+        }
+    }
+}
+
+/* ── slices ──────────────────────────────────────────────────────────────────────────────────── */
+
+static void on_pause(struct pace *pace)
+{
+    struct kept *kept = OWNER_OF(pace, struct kept, upkeep.pace);
+    if (!kept->owner->is_slice_over) {
+        kept->owner->is_slice_over = true;
+        pace->spent_bytes = PACE_SLICE_BYTES - GRACE_BYTES;
+    } else if (kept->fiber != NULL) {
+        uint64_t broken = seals_broken;
+        kept->is_paused = true;
+        io_fiber_pause(kept->fiber);
+        kept->is_paused = false;
+        kept->upkeep.foreign_seals += seals_broken - broken;
+    }
+}
+
+/* JOB_KINDS: there is none. */
+static enum upkeep_job next_job(const struct kept *kept)
+{
+    uint32_t favoured = kept->turns % FAIR_TURNS;
+    if (kept->upkeep.index.is_dropped) {
+        return JOB_KINDS;
+    }
+    if (favoured < JOB_KINDS && upkeep_has_job(&kept->upkeep, favoured)) {
+        return favoured;
+    }
+    enum upkeep_job job = JOB_MARK;
+    while (job < JOB_KINDS && !upkeep_has_job(&kept->upkeep, job)) {
+        job++;
+    }
+    return job;
+}
+
+static void jobs_run(void *context)
+{
+    struct kept *kept = context;
+    enum upkeep_job job = JOB_KINDS;
+    while (!kept->owner->is_slice_over && (job = next_job(kept)) != JOB_KINDS) {
+        upkeep_run_job(&kept->upkeep, job);
+    }
+}
+
+/* A machine without addresses for a fiber runs each job in one piece. */
+static void work(struct indexes *indexes, struct kept *kept)
+{
+    kept->upkeep.pace.spent_bytes = indexes->spent_bytes;
+    kept->turns++;
+    if (kept->is_paused) {
+        io_fiber_resume(kept->fiber);
+    } else {
+        kept->fiber = indexes->spare != NULL ? indexes->spare : io_fiber_new();
+        indexes->spare = NULL;
+        if (kept->fiber != NULL) {
+            io_fiber_call(kept->fiber, jobs_run, kept);
+        } else {
+            jobs_run(kept);
+        }
+    }
+    indexes->spent_bytes = kept->upkeep.pace.spent_bytes;
+    if (!kept->is_paused) {
+        io_fiber_free(indexes->spare);
+        indexes->spare = kept->fiber;
+        kept->fiber = NULL;
+    }
+}
+
+/* Writers that have waited get a turn, whatever other nodes have added meanwhile. */
+static void writers_judge(struct kept *kept)
+{
+    const struct upkeep *upkeep = &kept->upkeep;
+    if (upkeep->indexed >= (kept->awaited != 0 ? kept->awaited : upkeep->marked)) {
+        writers_release(kept);
+    } else if (kept->awaited == 0 && !kept->owner->has_relief &&
+               (++kept->turns_behind >= CONGESTED_TURNS ||
+                upkeep->marks.count >= CONGESTED_MARKS)) {
+        kept->awaited = upkeep->marked;
+        kept->owner->congested++;
+    }
+}
+
+static bool has_job(const struct kept *kept)
+{
+    return kept->is_paused || next_job(kept) != JOB_KINDS;
+}
+
+static void turn(struct indexes *indexes, struct kept *kept)
+{
+    bool is_dropped = kept->upkeep.index.is_dropped;
+    bool is_to_free = is_dropped && kept->pins == 0;
+    list_remove(&kept->in_busy);
+    indexes->bytes -= kept->bytes;
+    kept->upkeep.pace.is_cancelled = is_to_free;
+    if (has_job(kept)) {
+        work(indexes, kept);
+    } else if (is_to_free) {
+        indexes->is_slice_over = true;
+        if (upkeep_free_step(&kept->upkeep)) {
+            mem_free(kept);
+            return;
+        }
+    }
+    kept->bytes = upkeep_bytes(&kept->upkeep);
+    indexes->bytes += kept->bytes;
+    if (!is_dropped) {
+        writers_judge(kept);
+    }
+    if (is_to_free || has_job(kept)) {
+        wake(kept);
+    }
+}
+
+/* Returns the longest backlog that it has met. */
+static uint64_t slice_run(struct indexes *indexes)
+{
+    uint64_t backlog = 0;
+    indexes->spent_bytes = 0;
+    indexes->is_slice_over = false;
+    while (!indexes->is_slice_over && indexes_have_work(indexes)) {
+        struct kept *kept = OWNER_OF(indexes->busy.next, struct kept, in_busy);
+        backlog = max_u64(backlog, kept->upkeep.marks.count);
+        turn(indexes, kept);
+    }
+    return backlog;
+}
+
+bool indexes_step(struct indexes *indexes, uint64_t now_ms, bool has_room)
+{
+    for (uint32_t i = 0; has_room && !indexes->shared.has_room && i < indexes->count; i++) {
+        wake(indexes->all[i]);
+    }
+    indexes->shared.now_ms = now_ms;
+    indexes->shared.has_room = has_room;
+    uint64_t extra = min_u64(slice_run(indexes) / MARKS_PER_EXTRA_SLICE, EXTRA_SLICES_MAX);
+    for (; extra > 0; extra--) {
+        (void)slice_run(indexes);
+    }
+    bool has_relief = indexes->has_relief;
+    indexes->has_relief = false;
+    return has_relief;
+}
+
+bool indexes_have_work(const struct indexes *indexes)
+{
+    return !list_is_empty(&indexes->busy);
+}
+
+void indexes_retry(struct indexes *indexes)
+{
+    for (uint32_t i = 0; i < indexes->count; i++) {
+        struct upkeep *upkeep = &indexes->all[i]->upkeep;
+        for (uint32_t partition = 0; upkeep->damaged > 0; partition++) {
+            if (upkeep->phases[partition] == BUILD_DAMAGED) {
+                upkeep_rebuild(upkeep, partition);
+                wake(indexes->all[i]);
+            }
+        }
+    }
+}
+
+uint64_t indexes_bytes(const struct indexes *indexes)
+{
+    return indexes->bytes;
+}
+
+bool indexes_are_congested(const struct indexes *indexes)
+{
+    return indexes->congested > 0;
+}
+
+bool indexes_delay(struct indexes *indexes, struct slice key)
+{
+    const struct prefix *at =
+        database_of(key) == 0 ? prefixes_match(&indexes->prefixes, database_bare(key)) : NULL;
+    while (at != NULL && kept_of(&at->index->index)->awaited == 0) {
+        at = at->shorter;
+    }
+    return at != NULL;
+}
+
+/* ── definitions ─────────────────────────────────────────────────────────────────────────────── */
+
+struct indexes *indexes_new(struct keyspace *keyspace)
+{
+    struct indexes *indexes = mem_zalloc(sizeof(*indexes));
+    indexes->shared = (struct upkeep_shared){ .keyspace = keyspace, .has_room = true };
+    indexes->listener = (struct change_listener){ .on_change = on_change, .context = indexes };
+    list_init(&indexes->busy);
+    return indexes;
+}
+
+void indexes_free(struct indexes *indexes)
+{
+    if (indexes == NULL) {
+        return;
+    }
+    indexes_define(indexes, NULL, 0, UINT64_MAX);
+    while (indexes_have_work(indexes)) {
+        (void)slice_run(indexes);
+    }
+    io_fiber_free(indexes->spare);
+    mem_free(indexes->all);
+    mem_free(indexes);
+}
+
+/* *out_place: where it is, or belongs. */
+static struct kept *kept_find(const struct indexes *indexes, uint64_t id, uint32_t *out_place)
+{
+    uint32_t low = 0;
+    for (uint32_t high = indexes->count; low < high;) {
+        uint32_t middle = (low + high) / 2;
+        if (indexes_at(indexes, middle)->id < id) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    *out_place = low;
+    return low < indexes->count && indexes_at(indexes, low)->id == id ? indexes->all[low] : NULL;
+}
+
+static void listen_for(struct indexes *indexes, struct kept *kept)
+{
+    const struct search_schema *schema = kept->upkeep.index.schema;
+    for (uint32_t i = 0; i < schema->prefix_count; i++) {
+        prefixes_add(&indexes->prefixes, schema->prefixes[i], &kept->upkeep);
+    }
+    changes_listen(&indexes->shared.keyspace->changes, &indexes->listener);
+}
+
+/* NULL: the definition is malformed. */
+static struct kept *kept_add(struct indexes *indexes, struct index_definition definition,
+                             uint32_t place)
+{
+    struct search_error error;
+    struct search_schema *schema = search_schema_unpack(definition.packed, &error);
+    if (schema == NULL) {
+        return NULL;
+    }
+    struct kept *kept = mem_zalloc(sizeof(*kept));
+    upkeep_init(&kept->upkeep, &indexes->shared, definition.id, schema);
+    kept->upkeep.pace.pause = on_pause;
+    kept->owner = indexes;
+    list_init(&kept->in_busy);
+    ARRAY_RESERVE(indexes->all, indexes->count, indexes->capacity, 4);
+    for (uint32_t i = indexes->count++; i > place; i--) {
+        indexes->all[i] = indexes->all[i - 1];
+    }
+    indexes->all[place] = kept;
+    listen_for(indexes, kept);
+    wake(kept);
+    return kept;
+}
+
+void indexes_define(struct indexes *indexes, const struct index_definition *definitions,
+                    uint32_t count, uint64_t revision)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        uint32_t place = 0;
+        struct kept *kept = kept_find(indexes, definitions[i].id, &place);
+        kept = kept != NULL ? kept : kept_add(indexes, definitions[i], place);
+        if (kept != NULL) {
+            kept->is_listed = true;
+        }
+    }
+    uint32_t before = indexes->count;
+    indexes->count = 0;
+    indexes->revision = revision;
+    for (uint32_t i = 0; i < before; i++) {
+        struct kept *kept = indexes->all[i];
+        if (kept->is_listed || kept->upkeep.index.id > revision) {
+            kept->is_listed = false;
+            indexes->all[indexes->count++] = kept;
+        } else {
+            kept->upkeep.index.is_dropped = true;
+            writers_release(kept);
+            wake(kept);
+        }
+    }
+    if (indexes->count < before) {
+        changes_unlisten(&indexes->shared.keyspace->changes, &indexes->listener);
+        prefixes_free(&indexes->prefixes);
+        for (uint32_t i = 0; i < indexes->count; i++) {
+            listen_for(indexes, indexes->all[i]);
+        }
+    }
+}
+
+struct local_index *indexes_adopt(struct indexes *indexes, struct index_definition definition)
+{
+    uint32_t place = 0;
+    struct kept *kept = kept_find(indexes, definition.id, &place);
+    indexes->epoch += kept == NULL;
+    if (kept == NULL && definition.id > indexes->revision && indexes->count < KEPT_MAX) {
+        kept = kept_add(indexes, definition, place);
+    }
+    return kept != NULL ? &kept->upkeep.index : NULL;
+}
+
+struct local_index *indexes_find(const struct indexes *indexes, struct slice name)
+{
+    for (uint32_t i = indexes->count; i-- > 0;) {
+        if (slice_equal(indexes_at(indexes, i)->schema->name, name)) {
+            return indexes_at(indexes, i);
+        }
+    }
+    return NULL;
+}
+
+uint32_t indexes_count(const struct indexes *indexes)
+{
+    return indexes->count;
+}
+
+struct local_index *indexes_at(const struct indexes *indexes, uint32_t at)
+{
+    return &indexes->all[at]->upkeep.index;
+}
+
+uint64_t indexes_epoch(const struct indexes *indexes)
+{
+    return indexes->epoch;
+}
+
+/* ── for a query ─────────────────────────────────────────────────────────────────────────────── */
+
+void local_index_pin(struct local_index *index)
+{
+    kept_of(index)->pins++;
+}
+
+void local_index_unpin(struct local_index *index)
+{
+    struct kept *kept = kept_of(index);
+    ASSERT(kept->pins > 0);
+    kept->pins--;
+    if (index->is_dropped || upkeep_has_job(&kept->upkeep, JOB_TIDY)) {
+        wake(kept);
+    }
+}
+
+uint64_t local_index_ticket(const struct local_index *index)
+{
+    return kept_of(index)->upkeep.marked;
+}
+
+enum index_state local_index_state(struct local_index *index, uint64_t ticket, uint32_t first,
+                                   uint32_t count, uint64_t now_ms)
+{
+    enum index_state state = upkeep_state(&kept_of(index)->upkeep, ticket, first, count, now_ms);
+    if (state == INDEX_BEHIND) {
+        wake(kept_of(index)); /* no change announces that a field has expired */
+    }
+    return state;
+}
+
+uint64_t local_index_resets(const struct local_index *index, uint32_t first, uint32_t count)
+{
+    uint64_t sum = 0;
+    for (uint32_t i = first; i < first + count; i++) {
+        sum += kept_of(index)->owner->resets[i];
+    }
+    return sum;
+}
+
+struct index_progress local_index_progress(const struct local_index *index)
+{
+    return upkeep_progress(&kept_of(index)->upkeep);
+}

@@ -1,0 +1,236 @@
+/*
+ * upkeep.c — see upkeep.h.
+ */
+#include "search/upkeep.h"
+
+#include "base/database.h"
+#include "base/mem.h"
+#include "base/seal.h"
+#include "search/index/index.h"
+#include "storage/kv/keyspace.h"
+
+enum { WALK_STEP = 128, FREED_MARKS = 8192 };
+enum { JOB_COST = 128, WALKED_KEY_COST = 32 }; /* in the bytes of pace_spend */
+
+void upkeep_init(struct upkeep *upkeep, const struct upkeep_shared *shared, uint64_t id,
+                 struct search_schema *schema)
+{
+    const struct keyspace *keyspace = shared->keyspace;
+    *upkeep = (struct upkeep){
+        .index = { .id = id,
+                   .schema = schema,
+                   .contents = index_new(schema, keyspace->count, keyspace->hash_seed) },
+        .shared = shared,
+        .unbuilt = keyspace->count,
+    };
+}
+
+bool upkeep_free_step(struct upkeep *upkeep)
+{
+    if (!marks_free_some(&upkeep->marks, FREED_MARKS) ||
+        !marks_free_some(&upkeep->found, FREED_MARKS) || !index_free_step(upkeep->index.contents)) {
+        return false;
+    }
+    search_schema_free(upkeep->index.schema);
+    return true;
+}
+
+uint64_t upkeep_bytes(const struct upkeep *upkeep)
+{
+    return index_bytes(upkeep->index.contents) + upkeep->marks.bytes + upkeep->found.bytes;
+}
+
+/* ── changes ─────────────────────────────────────────────────────────────────────────────────── */
+
+static void phase_set(struct upkeep *upkeep, uint32_t partition, enum build_phase phase)
+{
+    upkeep->unbuilt -= upkeep->phases[partition] < BUILD_DONE;
+    upkeep->damaged -= upkeep->phases[partition] == BUILD_DAMAGED;
+    upkeep->phases[partition] = (uint8_t)phase;
+    upkeep->unbuilt += phase < BUILD_DONE;
+    upkeep->damaged += phase == BUILD_DAMAGED;
+}
+
+void upkeep_mark(struct upkeep *upkeep, const struct key_change *change)
+{
+    if (upkeep->phases[change->partition] != BUILD_PENDING) {
+        upkeep->marked += marks_add(&upkeep->marks, change->key, change->hash, change->partition);
+    }
+}
+
+void upkeep_rebuild(struct upkeep *upkeep, uint32_t partition)
+{
+    phase_set(upkeep, partition, BUILD_PENDING);
+}
+
+/* ── jobs ────────────────────────────────────────────────────────────────────────────────────── */
+
+/* Queries leave out expired keys by themselves, so those are indexed: the clock may be set back. */
+static void key_index(struct upkeep *upkeep, const struct mark *mark)
+{
+    const struct local_index *index = &upkeep->index;
+    const struct kv *kv = upkeep->shared->keyspace->partitions[mark->partition];
+    uint64_t broken = seals_broken - upkeep->foreign_seals;
+    const struct kv_entry *entry = kv_find(kv, mark_key(mark), mark->hash, /* now_ms= */ 0);
+    bool fields_expire = entry != NULL && kv_entry_due_ms(entry) != kv_entry_expire_ms(entry);
+    struct slice key = mark_key(mark);
+    struct search_record record;
+    if (record_open(&record, index->schema, entry, fields_expire ? upkeep->shared->now_ms : 0)) {
+        if (record.expire_ms != KV_NO_EXPIRY && record.stale_ms >= record.expire_ms) {
+            record.stale_ms = KV_NO_EXPIRY; /* the key goes first */
+        }
+        index_put(index->contents, key, mark->partition, &record, &upkeep->pace);
+        record_close(&record);
+    } else {
+        index_remove(index->contents, key, &upkeep->pace);
+    }
+    if (seals_broken - upkeep->foreign_seals != broken &&
+        upkeep->phases[mark->partition] != BUILD_PENDING) {
+        phase_set(upkeep, mark->partition, BUILD_DAMAGED);
+    }
+}
+
+static void next_index(struct upkeep *upkeep, struct marks *marks)
+{
+    struct mark *mark = marks_take(marks);
+    key_index(upkeep, mark);
+    mem_free(mark);
+}
+
+static bool has_stale(const struct upkeep *upkeep, uint64_t now_ms)
+{
+    struct slice key;
+    uint32_t partition = 0;
+    return index_find_stale(upkeep->index.contents, now_ms, &key, &partition);
+}
+
+/* A field is gone at its time, and the entry that removes it comes later.  Such hashes go first,
+ * since all queries wait for them. */
+static void mark_run(struct upkeep *upkeep)
+{
+    struct slice key;
+    uint32_t partition = 0;
+    if (!index_find_stale(upkeep->index.contents, upkeep->shared->now_ms, &key, &partition)) {
+        next_index(upkeep, &upkeep->marks);
+        upkeep->indexed++;
+        return;
+    }
+    struct mark *mark = mem_zalloc(sizeof(*mark) + key.size);
+    slice_copy(mark->key, key);
+    mark->size = (uint32_t)key.size;
+    mark->hash = keyspace_hash(upkeep->shared->keyspace, mark_key(mark));
+    mark->partition = partition;
+    key_index(upkeep, mark);
+    mem_free(mark);
+}
+
+static void walk_on(struct upkeep *upkeep, const struct kv *kv)
+{
+    const struct kv_entry *entries[WALK_STEP + KV_SCAN_SLACK];
+    uint32_t count = kv_scan(kv, &upkeep->position, WALK_STEP, entries, ARRAY_COUNT(entries));
+    for (uint32_t i = 0; i < count; i++) {
+        struct slice key = kv_entry_key(entries[i]);
+        if (kv_entry_type(entries[i]) == upkeep_type(upkeep) && database_of(key) == 0 &&
+            search_schema_covers(upkeep->index.schema, database_bare(key))) {
+            (void)marks_add(&upkeep->found, key, kv_hash(kv, key), upkeep->partition);
+        }
+    }
+    upkeep->is_walked = upkeep->position == 0;
+    (void)pace_spend(&upkeep->pace,
+                     (size_t)count * (WALKED_KEY_COST + upkeep->index.schema->prefix_count));
+}
+
+static void build_run(struct upkeep *upkeep)
+{
+    const struct keyspace *keyspace = upkeep->shared->keyspace;
+    while (upkeep->phases[upkeep->partition] >= BUILD_DONE) {
+        upkeep->partition = (upkeep->partition + 1) % keyspace->count;
+    }
+    uint32_t partition = upkeep->partition;
+    if (upkeep->phases[partition] == BUILD_PENDING) {
+        if (marks_free_some(&upkeep->found, FREED_MARKS) &&
+            !index_remove_any(upkeep->index.contents, partition, &upkeep->pace)) {
+            phase_set(upkeep, partition, BUILD_WALKING);
+            upkeep->position = 0;
+            upkeep->is_walked = kv_database(keyspace->partitions[partition], 0).keys == 0;
+        }
+    } else if (upkeep->found.count > 0) {
+        next_index(upkeep, &upkeep->found);
+    } else if (!upkeep->is_walked) {
+        walk_on(upkeep, keyspace->partitions[partition]);
+    } else {
+        phase_set(upkeep, partition, BUILD_DONE);
+    }
+}
+
+static bool lacks_room(const struct upkeep *upkeep)
+{
+    return !upkeep->shared->has_room && upkeep->found.count > 0 &&
+           upkeep->phases[upkeep->partition] == BUILD_WALKING;
+}
+
+bool upkeep_has_job(const struct upkeep *upkeep, enum upkeep_job job)
+{
+    if (job == JOB_MARK) {
+        return upkeep->marks.count > 0 || has_stale(upkeep, upkeep->shared->now_ms);
+    }
+    return job == JOB_BUILD ? upkeep->unbuilt > 0 && !lacks_room(upkeep)
+                            : index_has_work(upkeep->index.contents);
+}
+
+void upkeep_run_job(struct upkeep *upkeep, enum upkeep_job job)
+{
+    if (job == JOB_MARK) {
+        mark_run(upkeep);
+    } else if (job == JOB_BUILD) {
+        build_run(upkeep);
+    } else {
+        index_work(upkeep->index.contents, &upkeep->pace);
+    }
+    (void)pace_spend(&upkeep->pace, JOB_COST);
+}
+
+/* ── how far it is ───────────────────────────────────────────────────────────────────────────── */
+
+enum index_state upkeep_state(const struct upkeep *upkeep, uint64_t ticket, uint32_t first,
+                              uint32_t count, uint64_t now_ms)
+{
+    if (upkeep->index.is_dropped) {
+        return INDEX_DROPPED;
+    }
+    for (uint32_t i = first; upkeep->unbuilt + upkeep->damaged > 0 && i < first + count; i++) {
+        if (upkeep->phases[i] != BUILD_DONE) {
+            return upkeep->phases[i] == BUILD_DAMAGED ? INDEX_DAMAGED
+                   : lacks_room(upkeep)               ? INDEX_NO_ROOM
+                                                      : INDEX_BUILDING;
+        }
+    }
+    return upkeep->indexed < ticket || has_stale(upkeep, now_ms) ? INDEX_BEHIND : INDEX_READY;
+}
+
+/* By keys, since one partition may have them all. */
+static double built_share(const struct upkeep *upkeep)
+{
+    const struct keyspace *keyspace = upkeep->shared->keyspace;
+    double walked = upkeep->is_walked ? 1 : (double)upkeep->position * 0x1p-64;
+    double all = 1; /* so that the share stays below 1 */
+    double built = 0;
+    for (uint32_t i = 0; i < keyspace->count; i++) {
+        double keys = (double)kv_database(keyspace->partitions[i], 0).keys;
+        all += keys;
+        built += upkeep->phases[i] == BUILD_DONE      ? keys
+                 : upkeep->phases[i] == BUILD_WALKING ? keys * walked
+                                                      : 0;
+    }
+    return built / all;
+}
+
+struct index_progress upkeep_progress(const struct upkeep *upkeep)
+{
+    return (struct index_progress){
+        .built = upkeep->unbuilt + upkeep->damaged == 0 ? 1 : built_share(upkeep),
+        .backlog = upkeep->marked - upkeep->indexed,
+        .bytes = upkeep_bytes(upkeep),
+        .lacks_room = lacks_room(upkeep),
+    };
+}
