@@ -17,6 +17,7 @@
 #include "services/catalog/catalog.h"
 #include "services/push/push.h"
 #include "services/script/engine.h"
+#include "services/search/index_stats.h"
 #include "services/standby/standby.h"
 
 #include <inttypes.h>
@@ -90,6 +91,7 @@ static void info_cluster(struct info *info);
 static void info_raft(struct info *info);
 static void info_transactions(struct info *info);
 static void info_changes(struct info *info);
+static void info_search(struct info *info);
 static void info_tls(struct info *info);
 static void info_standby(struct info *info);
 static void info_gossip(struct info *info);
@@ -118,6 +120,7 @@ static const struct {
     { "transactions", "Transactions", info_transactions,
       INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
     { "changes", "Changes", info_changes, INFO_ALL | INFO_EVERYTHING },
+    { "search", "Search", info_search, INFO_ALL | INFO_EVERYTHING },
     { "gossip", "Gossip", info_gossip, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
     { "tls", "TLS", info_tls, INFO_ALL | INFO_EVERYTHING },
     { "standby", "Standby", info_standby, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
@@ -764,6 +767,11 @@ static void info_changes(struct info *info)
     line_number(info, "changes_memory", info->facts.backlog.bytes);
     line_number(info, "changes_backlog_limit", info->facts.backlog.limit_bytes);
     line_number(info, "changes_backlog_seconds", info->facts.backlog.kept_s);
+}
+
+static void info_search(struct info *info)
+{
+    index_stats_info(info->ctx->host->keyspace->indexes, &info->text);
 }
 
 static void info_transactions(struct info *info)

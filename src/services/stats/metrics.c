@@ -12,6 +12,7 @@
 #include "base/assert.h"
 #include "services/acl/acl.h"
 #include "services/admin/admin.h"
+#include "services/search/index_stats.h"
 #include "services/standby/standby.h"
 #include "services/stats/families.h"
 
@@ -439,4 +440,5 @@ void metrics_write(struct host *host, struct buffer *out)
     moves(out, host);
     contended(out, &facts);
     slow(out, host);
+    index_stats_metrics(host->keyspace->indexes, out);
 }

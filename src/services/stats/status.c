@@ -16,6 +16,7 @@
 #include "services/stats/status.h"
 
 #include "services/admin/admin.h"
+#include "services/search/index_stats.h"
 #include "services/standby/standby.h"
 
 enum { MOVES_SHOWN = 64, SLOW_SHOWN = 16 };
@@ -198,7 +199,7 @@ void status_write(struct host *host, const char *trouble, struct buffer *out)
     struct host_facts facts = host_facts(host);
     struct reply reply;
     reply_begin(&reply, PROTOCOL_JSON, out, slice_make(NULL, 0));
-    reply_map(&reply, 16);
+    reply_map(&reply, 17);
     reply_field_text(&reply, "node", facts.node_id);
     reply_field_text(&reply, "version", facts.version);
     reply_field_text(&reply, "cluster_version", version_name(host->keyspace->cluster_version).text);
@@ -216,6 +217,8 @@ void status_write(struct host *host, const char *trouble, struct buffer *out)
     moves_write(&reply, host);
     slow_write(&reply, &host->meter->slowlog);
     contended_write(&reply, &facts);
+    reply_text(&reply, "indexes");
+    index_stats_status(host->keyspace->indexes, &reply);
     figures_write(&reply, host, &facts);
     reply_end(&reply);
 }
