@@ -84,7 +84,8 @@ static bool is_flush(const struct minidb_change *change)
 static struct minidb_text key_of(const struct minidb_change *change)
 {
     size_t index = is_named(change, "XGROUP") ? 2 : 1;
-    bool has_key = index < change->count && !is_flush(change) && !is_named(change, "FUNCTION");
+    bool has_key = index < change->count && !is_flush(change) && !is_named(change, "FUNCTION") &&
+                   !is_named(change, "FT.CREATE") && !is_named(change, "FT.DROPINDEX");
     return has_key ? change->words[index] : (struct minidb_text){ NULL, 0 };
 }
 

@@ -31,6 +31,7 @@ enum opcode {
 enum { HEAD_BYTES = 9, CRC_BYTES = 8, CRC_VERSION_MIN = 5 };
 
 static const char script_name[] = "\003lua"; /* as a string of the file */
+static const char index_name[] = "\014minidb-index";
 
 /* Up to here Valkey's forms are Redis's.  Redis had the next two in candidates for 7.4 only. */
 enum { FORM_SHARED_MAX = 21, FORM_VALKEY_FIELDS = 22, FORM_CANDIDATE_MAX = 23 };
@@ -71,6 +72,7 @@ void rdb_file_free(struct rdb_file *file)
     buffer_free(&file->room);
     buffer_free(&file->libraries);
     buffer_free(&file->scripts);
+    buffer_free(&file->indexes);
 }
 
 struct slice rdb_library_name(struct slice code)
@@ -149,6 +151,9 @@ static bool take_code(struct rdb_file *file, struct slice *rest, struct buffer *
 static bool take_about(struct rdb_file *file, struct slice *rest)
 {
     struct slice name;
+    if (slice_begins(*rest, index_name)) {
+        return rdb_take(rest, strlen(index_name), &name) && take_code(file, rest, &file->indexes);
+    }
     if (!slice_begins(*rest, script_name)) {
         return rdb_skip(rest, "ss");
     }
@@ -325,6 +330,13 @@ void rdb_put_script(struct buffer *out, struct slice body)
     buffer_append_byte(out, (char)OPCODE_ABOUT);
     buffer_append_text(out, script_name);
     rdb_put_string(out, body);
+}
+
+void rdb_put_index(struct buffer *out, struct slice packed)
+{
+    buffer_append_byte(out, (char)OPCODE_ABOUT);
+    buffer_append_text(out, index_name);
+    rdb_put_string(out, packed);
 }
 
 void rdb_put_expiry(struct buffer *out, uint64_t expire_ms)

@@ -73,8 +73,10 @@ static struct slice next_filtered(struct encoder *encoder)
     }
     bool is_dotted = words[0].size > 0 && memchr(words[0].data, '.', words[0].size) != NULL;
     const struct command *command = is_dotted ? command_lookup(words[0]) : NULL;
+    /* No copy has the definitions of indexes in a form that a replica reads. */
     bool lacks_module =
-        command != NULL && !rdb_modules_follow(encoder->modules, type_of_opcode(command->opcode));
+        command != NULL && (slice_begins(words[0], "FT.") ||
+                            !rdb_modules_follow(encoder->modules, type_of_opcode(command->opcode)));
     if (lacks_module) {
         rdb_tally_add(&encoder->lost_keys, words[1]);
     }

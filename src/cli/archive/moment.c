@@ -370,6 +370,7 @@ static bool command_replay(struct moment *moment, uint32_t argc, struct slice *a
     struct slice why;
     if ((command != NULL && command_key_next(command, argc, argv, &walk) &&
          pass_of(moment, argv[walk.at]) != moment->pass) ||
+        cli_indexes_replay(&moment->notes.catalog.indexes, argc, argv) ||
         replay_run(moment->replay, argc, argv, &why)) {
         return true;
     }

@@ -9,6 +9,7 @@ void cli_catalog_free(struct cli_catalog *catalog)
 {
     buffer_free(&catalog->libraries);
     buffer_free(&catalog->scripts);
+    buffer_free(&catalog->indexes);
     buffer_free(&catalog->left);
 }
 
@@ -125,9 +126,10 @@ bool cli_catalog_write(struct cli_catalog *catalog, struct cli_load *load,
     catalog->libraries_loaded = 0;
     catalog->scripts_loaded = 0;
     catalog->left.size = 0;
+    cli_indexes_write(catalog, load, options);
     if (options->skips_functions) {
         libraries_skip(catalog);
-        return true;
+        return load->error->size == 0;
     }
     struct slice code;
     for (struct slice rest = buffer_slice(&catalog->libraries);
@@ -147,6 +149,9 @@ bool cli_catalog_say(const struct cli_catalog *catalog)
     if (catalog->libraries_loaded + catalog->scripts_loaded > 0) {
         printf("loaded: %u libraries of functions, %u scripts\n", catalog->libraries_loaded,
                catalog->scripts_loaded);
+    }
+    if (catalog->indexes_defined > 0) {
+        printf("defined: %u search indexes\n", catalog->indexes_defined);
     }
     if (catalog->left.size > 0) {
         (void)fwrite(catalog->left.data, 1, catalog->left.size, stdout);

@@ -1,5 +1,5 @@
 /*
- * cli_catalog.h — libraries of functions and scripts on their way into a cluster.
+ * cli_catalog.h — libraries of functions, scripts and indexes on their way into a cluster.
  *
  * They are collected while the source is read, and loaded behind its keys.
  *
@@ -7,13 +7,14 @@
  */
 #pragma once
 
-#include "cli/migrate/cli_load.h"
+#include "cli/migrate/cli_indexes.h"
 
 /* Zeroed it is empty. */
 struct cli_catalog {
     struct buffer libraries, scripts; /* of the source: their code (rdb_texts_next) */
     bool has_untold;                  /* it has libraries, and does not show them */
-    uint32_t libraries_loaded, scripts_loaded;
+    struct buffer indexes;            /* cli_indexes.h */
+    uint32_t libraries_loaded, scripts_loaded, indexes_defined;
     struct buffer left; /* a line for what was not taken, each */
 };
 

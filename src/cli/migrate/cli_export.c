@@ -38,7 +38,7 @@ struct export
     struct buffer out, value;
     uint64_t crc, keys;
     uint32_t database;
-    struct loss types[KV_TYPES], expiries, libraries;
+    struct loss types[KV_TYPES], expiries, libraries, indexes;
     struct buffer error;
 };
 
@@ -120,6 +120,9 @@ static void code_put(struct export *export, const struct rdb_file *rdb)
          export->dialect->streams != RDB_STREAM_NONE && rdb_texts_next(&rest, &code);) {
         rdb_put_script(&export->out, code);
     }
+    for (struct slice rest = buffer_slice(&rdb->indexes); rdb_texts_next(&rest, &code);) {
+        lose(&export->indexes, cli_index_name(code));
+    }
 }
 
 static bool moment_put(struct export *export)
@@ -127,7 +130,8 @@ static bool moment_put(struct export *export)
     const struct moment_facts *facts = moment_facts(export->moment);
     bool is_good = true;
     code_put(export, &(struct rdb_file){ .libraries = facts->catalog.libraries,
-                                         .scripts = facts->catalog.scripts });
+                                         .scripts = facts->catalog.scripts,
+                                         .indexes = facts->catalog.indexes });
     for (uint32_t i = 0; is_good && i < facts->parts; i++) {
         is_good = moment_walk(export->moment, i, put_one, export);
     }
@@ -242,7 +246,7 @@ int cli_export_run(struct cli *cli, const struct cli_move_options *options, cons
         moment_take(&export, options) &&
         (export.moment != NULL || source_open(cli, options->from, parts, &files, &export.error)) &&
         file_write(&export, &files, path);
-    uint64_t lost = export.expiries.keys + export.libraries.keys;
+    uint64_t lost = export.expiries.keys + export.libraries.keys + export.indexes.keys;
     if (is_good) {
         printf("%s: %" PRIu64 " keys for %s\n", path, export.keys, options->server);
         for (uint32_t i = 0; i < KV_TYPES; i++) {
@@ -257,6 +261,10 @@ int cli_export_run(struct cli *cli, const struct cli_move_options *options, cons
             lost += export.types[i].keys;
         }
         loss_print(&export.expiries, options->server, "their fields will not expire");
+        if (export.indexes.keys > 0) {
+            printf("%" PRIu64 " search indexes are left out, the first is %s; create them again\n",
+                   export.indexes.keys, export.indexes.first);
+        }
         if (export.libraries.keys > 0) {
             printf("%s has no %s: %" PRIu64 " libraries are left out, the first is %s\n",
                    options->server,

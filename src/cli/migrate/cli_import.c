@@ -229,6 +229,7 @@ void import_note_file(struct import *import, const struct rdb_file *file)
 {
     cli_catalog_add_all(&import->catalog, buffer_slice(&file->libraries));
     buffer_append_slice(&import->catalog.scripts, buffer_slice(&file->scripts));
+    cli_indexes_add_all(&import->catalog.indexes, buffer_slice(&file->indexes));
     import->modules += file->modules;
     import->keys_with_metadata += file->keys_with_metadata;
 }

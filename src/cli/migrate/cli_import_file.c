@@ -209,6 +209,7 @@ static bool moment_read(struct reading *reading)
     import->origin = facts->origin;
     cli_catalog_add_all(&import->catalog, buffer_slice(&facts->catalog.libraries));
     buffer_append_slice(&import->catalog.scripts, buffer_slice(&facts->catalog.scripts));
+    cli_indexes_add_all(&import->catalog.indexes, buffer_slice(&facts->catalog.indexes));
     return sidecars_read(&import->sidecars, facts->base, import->options, &import->error);
 }
 

@@ -375,18 +375,19 @@ static bool copy(struct redis *redis)
     return !import->load.is_mirror || sweep(redis, import->options->databases, PASS_MIRROR);
 }
 
-/* What they have now: how many keys, and which functions. */
+/* What they have now: how many keys, and which functions and indexes. */
 static bool sources_count(struct redis *redis)
 {
     struct import *import = &redis->import;
     import->total = 0;
     import->keys = 0;
     import->catalog.libraries.size = 0;
+    import->catalog.indexes.size = 0;
     import->catalog.has_untold = false;
     for (uint32_t at = 0; at < redis->sources.count; at++) {
         struct source *source = &redis->sources.all[at];
         uint64_t keys = 0;
-        if (!source_check(source) || !source_note_functions(source)) {
+        if (!source_check(source) || !source_note_functions(source) || !cli_indexes_read(source)) {
             return false;
         }
         for (uint32_t i = 0; source_database(source, &i, &keys); i++) {

@@ -380,7 +380,9 @@ static const char *command_run(struct replay *replay, uint32_t argc, struct slic
             command == NULL || (command->id != COMMAND_ID_move && command->id != COMMAND_ID_copy);
         return stays && !import_wants(replay->import, replay->database) ? NULL : few_databases;
     }
-    if (command == NULL && is_of_module(argv[0])) {
+    /* The indexes in the base of such a file are not read either. */
+    if (command == NULL ? is_of_module(argv[0])
+                        : strcmp(command_container(command)->group, "search") == 0) {
         return module_command_skip(replay, argv[0]);
     }
     if (command == NULL || command_container(command)->opcode == 0 ||

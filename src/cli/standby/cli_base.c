@@ -5,6 +5,7 @@
 
 #include "base/hash.h"
 #include "base/list.h"
+#include "base/mem.h"
 #include "base/text.h"
 #include "cli/changes/cli_guard.h"
 #include "cli/migrate/cli_redis.h"
@@ -92,6 +93,17 @@ static bool code_put(struct base *base, const char *command, struct slice texts)
     return is_good(base);
 }
 
+static bool indexes_put(struct base *base, struct slice list)
+{
+    for (struct slice packed; is_good(base) && rdb_texts_next(&list, &packed);) {
+        uint32_t count = 0;
+        struct slice *words = cli_index_command(packed, &count);
+        (void)put(base, words, count);
+        mem_free(words);
+    }
+    return is_good(base);
+}
+
 /* ── partitions ──────────────────────────────────────────────────────────────────────────────── */
 
 /* Here and below, false without an error means that the base has to begin anew. */
@@ -139,7 +151,8 @@ static bool partition_put(struct base *base)
         (void)cli_fail(&base->import->error, "the source's keys cannot be read: %s", file.wrong);
     }
     bool is_put = code_put(base, "FUNCTION", buffer_slice(&file.libraries)) &&
-                  code_put(base, "SCRIPT", buffer_slice(&file.scripts));
+                  code_put(base, "SCRIPT", buffer_slice(&file.scripts)) &&
+                  indexes_put(base, buffer_slice(&file.indexes));
     rdb_file_free(&file);
     return is_put;
 }
@@ -172,10 +185,10 @@ static bool readout_start(struct base *base)
     record->position = position;
     record->offset = 0;
     record->time_ms = cli_wall_ms();
-    const struct slice keys = slice_from("FLUSHALL");
+    const struct slice keys[] = { slice_from("FLUSHALL"), slice_from("SYNC") }; /* with indexes */
     const struct slice libraries[] = { slice_from("FUNCTION"), slice_from("FLUSH") };
     return cli_apply_send(base->apply) && /* reads are refused before the first change */
-           put(base, &keys, 1) && put(base, libraries, 2) && cli_apply_send(base->apply);
+           put(base, keys, 2) && put(base, libraries, 2) && cli_apply_send(base->apply);
 }
 
 static void feed_drain(struct minidb_feed *feed)

@@ -148,16 +148,21 @@ static bool target_is_empty(struct follower *follower)
     const struct slice size = slice_from("DBSIZE");
     const struct cli_reply *reply = cli_peer_ask(target, "FUNCTION LIST");
     bool is_empty = cli_peer_check(target, reply) && reply->nodes[0].count == 0;
+    if (is_empty) { /* an error comes from a cluster without search */
+        reply = cli_peer_ask(target, "FT._LIST");
+        is_empty = reply != NULL && reply->count == 1;
+    }
     for (uint32_t i = 0; is_empty && i < DATABASES; i++) {
         reply = load_ask(&import->load, i, &size, 1);
         is_empty = cli_peer_check(target, reply) && reply->nodes[0].integer == 0;
     }
     char name[128];
     cli_conn_name(&import->cli->conn, name, sizeof(name));
-    return is_empty || cli_fail(&import->error,
-                                "the target %s (-h, -p) has keys or functions, and a standby "
-                                "begins empty; name an empty cluster",
-                                name);
+    return is_empty ||
+           cli_fail(&import->error,
+                    "the target %s (-h, -p) has keys, functions or indexes, and a standby "
+                    "begins empty; name an empty cluster",
+                    name);
 }
 
 static bool source_is_admitted(struct follower *follower, struct position *out_now)

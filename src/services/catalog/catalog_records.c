@@ -1,9 +1,10 @@
 /*
- * catalog_records.c — the catalog as a backup has it: libraries and loaded scripts.
+ * catalog_records.c — the catalog as a backup has it: libraries, loaded scripts and indexes.
  *
  * What EVAL has cached is left out: its clients send it again.
  */
 #include "rdb/rdb_file.h"
+#include "search/definitions.h"
 #include "services/catalog/catalog_tables.h"
 
 uint64_t catalog_put_records(const struct kv_entry *entry, uint64_t rank, size_t size,
@@ -12,16 +13,22 @@ uint64_t catalog_put_records(const struct kv_entry *entry, uint64_t rank, size_t
     char room[CATALOG_KEY_BYTES];
     struct slice key = kv_entry_key(entry);
     bool is_script = slice_equal(key, database_catalog_key(room, CATALOG_LOADED));
+    bool is_index = slice_equal(key, database_indexes_key(room));
     struct items items;
     items_of(&items, entry);
-    if (!is_script && !slice_equal(key, database_catalog_key(room, CATALOG_LIBRARIES))) {
+    if (!is_script && !is_index &&
+        !slice_equal(key, database_catalog_key(room, CATALOG_LIBRARIES))) {
         return items_count(&items);
     }
     struct items_walk walk;
     struct item item;
     items_walk_begin(&walk, &items, rank);
     for (; out->size < size && items_next(&walk, &item); rank++) {
-        (is_script ? rdb_put_script : rdb_put_library)(out, item.value);
+        if (is_index) {
+            rdb_put_index(out, index_definition_of(item.value).packed);
+        } else {
+            (is_script ? rdb_put_script : rdb_put_library)(out, item.value);
+        }
     }
     return rank;
 }

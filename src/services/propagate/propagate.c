@@ -2,18 +2,26 @@
  * propagate.c — listens to the changes of a partition, and has each written by its type.
  *
  * The copy follows the partition mutation by mutation, with two exceptions.  A new value may
- * arrive in several effects, and is written when it is whole.  The libraries are compared once, at
- * the end of the entry.
+ * arrive in several effects, and is written when it is whole.  Libraries and indexes are compared
+ * once, at the end of the entry.
  */
 #include "services/propagate/propagate.h"
 
 #include "base/mem.h"
+#include "base/wire.h"
 #include "db/effect.h"
+#include "search/definitions.h"
 #include "services/catalog/catalog_tables.h"
 #include "storage/kv/kv_seal.h"
 #include "types/generic/values.h"
 
 enum { SCAN_STEP = 256 };
+
+/* A table of the catalog. */
+struct kept_table {
+    bool is_changed;
+    struct items was; /* owned */
+};
 
 struct propagator {
     struct change_listener listener;
@@ -30,8 +38,7 @@ struct propagator {
     bool has_arriving; /* a new value that is yet to be written */
     struct buffer arriving_key;
 
-    bool are_libraries_changed;
-    struct items libraries; /* owned: as they were */
+    struct kept_table libraries, indexes;
 };
 
 static const struct kv_entry *stored(const struct propagator *propagator, struct slice key)
@@ -183,19 +190,19 @@ static void write_flush(struct propagator *propagator, const struct key_change *
     }
 }
 
-/* ── libraries of functions ──────────────────────────────────────────────────────────────────── */
+/* ── libraries and indexes ───────────────────────────────────────────────────────────────────── */
 
-/* Keeps them as they are before the entry's first change. */
-static void libraries_keep(struct propagator *propagator, const struct key_change *change)
+/* Keeps it as it is before the entry's first change. */
+static void table_keep(struct propagator *propagator, const struct key_change *change,
+                       enum catalog_table number, struct kept_table *table)
 {
-    struct items *kept = &propagator->libraries;
+    struct items *kept = &table->was;
     char room[CATALOG_KEY_BYTES];
-    if (propagator->are_libraries_changed ||
-        !slice_equal(change->key, database_catalog_key(room, CATALOG_LIBRARIES)) ||
+    if (table->is_changed || !slice_equal(change->key, database_catalog_key(room, number)) ||
         !turn_to(propagator, change->key, change->entry)) {
         return;
     }
-    propagator->are_libraries_changed = true;
+    table->is_changed = true;
     kept->text.size = 0;
     if (change->entry != NULL) {
         change_before(change, kept);
@@ -207,11 +214,10 @@ static void libraries_keep(struct propagator *propagator, const struct key_chang
     }
 }
 
-static bool has_same(const struct items *libraries, const struct item *library)
+static bool has_same(const struct items *table, const struct item *item)
 {
     struct item found;
-    return items_find(libraries, library->member, &found) &&
-           slice_equal(found.value, library->value);
+    return items_find(table, item->member, &found) && slice_equal(found.value, item->value);
 }
 
 static void emit_function(struct emitter *emitter, const char *subcommand)
@@ -256,6 +262,53 @@ static void write_libraries(struct emitter *emitter, struct items *was,
     }
 }
 
+/* Likewise.  An index that is altered is dropped and created. */
+static void write_indexes(struct emitter *emitter, struct items *was, const struct kv_entry *after)
+{
+    struct items now;
+    struct items_walk walk;
+    struct item index;
+    if (after == NULL && items_is_empty(was)) {
+        return;
+    }
+    items_init(&now, was->type, /* heap= */ NULL);
+    if (after != NULL) {
+        items_of(&now, after);
+    }
+    was->type = now.type;
+    for (items_walk_begin(&walk, was, 0); items_next(&walk, &index);) {
+        if (!has_same(&now, &index)) {
+            emit_keyless(emitter, "FT.DROPINDEX");
+            emit_word(emitter, index.member);
+        }
+    }
+    for (items_walk_begin(&walk, &now, 0); items_next(&walk, &index);) {
+        if (!has_same(was, &index)) {
+            emit_keyless(emitter, "FT.CREATE");
+            for (struct wire words = wire_of(index_definition_of(index.value).packed);
+                 words.left.size > 0 && !words.has_failed;) {
+                emit_word(emitter, wire_text(&words));
+            }
+        }
+    }
+}
+
+static void table_write(struct propagator *propagator, enum catalog_table number,
+                        struct kept_table *table)
+{
+    char room[CATALOG_KEY_BYTES];
+    if (LIKELY(!table->is_changed)) {
+        return;
+    }
+    if (!propagator->emitter.is_lost) {
+        (number == CATALOG_INDEXES ? write_indexes : write_libraries)(
+            &propagator->emitter, &table->was,
+            stored(propagator, database_catalog_key(room, number)));
+    }
+    items_drop(&table->was);
+    table->is_changed = false;
+}
+
 /* ── an entry ────────────────────────────────────────────────────────────────────────────────── */
 
 static __attribute__((noinline)) void write_any(struct propagator *propagator,
@@ -266,7 +319,8 @@ static __attribute__((noinline)) void write_any(struct propagator *propagator,
     } else if (change->kind == CHANGE_FLUSHED) {
         write_flush(propagator, change);
     } else if (database_is_catalog(change->key)) {
-        libraries_keep(propagator, change);
+        table_keep(propagator, change, CATALOG_LIBRARIES, &propagator->libraries);
+        table_keep(propagator, change, CATALOG_INDEXES, &propagator->indexes);
     } else if (change->kind == CHANGE_WRITTEN || change->entry != NULL) {
         write_key(propagator, change);
     }
@@ -322,15 +376,10 @@ static __attribute__((noinline)) void write_rest(struct propagator *propagator)
 {
     struct emitter *emitter = &propagator->emitter;
     write_arrived(propagator);
-    if (propagator->are_libraries_changed && !emitter->is_lost) {
-        char room[CATALOG_KEY_BYTES];
-        write_libraries(emitter, &propagator->libraries,
-                        stored(propagator, database_catalog_key(room, CATALOG_LIBRARIES)));
-    }
-    items_drop(&propagator->libraries);
-    propagator->are_libraries_changed = false;
+    table_write(propagator, CATALOG_LIBRARIES, &propagator->libraries);
     propagator->marked = 0;
     emit_select(emitter, 0);
+    table_write(propagator, CATALOG_INDEXES, &propagator->indexes);
     emit_close(emitter);
     propagator->is_plain = true;
 }
