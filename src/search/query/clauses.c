@@ -161,7 +161,7 @@ static struct slice default_distance_name(struct arena *arena, struct slice fiel
 void query_parse_knn(struct query_parser *parser)
 {
     if (parser->options->dialect == 1) {
-        query_fail(parser, &parser->token, "KNN needs DIALECT 2");
+        query_fail(parser, &parser->token, "a KNN clause needs DIALECT 2");
     } else if (!query_take_keyword(parser, "KNN")) {
         query_fail(parser, &parser->token, "expected KNN");
     }

@@ -58,7 +58,7 @@ size_t query_word_end(struct slice text, size_t at)
     }
 }
 
-static size_t number_end(struct slice text, size_t begin)
+size_t query_number_end(struct slice text, size_t begin)
 {
     size_t digits = begin + (char_at(text, begin) == '-');
     size_t at = skip_while(text, digits, is_digit);
@@ -75,7 +75,7 @@ static size_t number_end(struct slice text, size_t begin)
     return has_exponent ? skip_while(text, exponent, is_digit) : at;
 }
 
-static size_t quoted_end(struct slice text, size_t begin)
+size_t query_quoted_end(struct slice text, size_t begin)
 {
     for (size_t at = begin + 1; at < text.size; at += text.data[at] == '\\' ? 2 : 1) {
         if (text.data[at] == text.data[begin]) {
@@ -96,12 +96,12 @@ static bool scan_value(struct query_parser *parser)
     int kind = 0;
     if (first == '"' || (first == '\'' && parser->options->dialect > 1)) {
         kind = TOKEN_QUOTED;
-        end = quoted_end(text, begin++);
+        end = query_quoted_end(text, begin++);
     } else if (first == '$') {
         kind = TOKEN_PARAM;
         end = query_word_end(text, ++begin);
     } else {
-        size_t number = number_end(text, begin);
+        size_t number = query_number_end(text, begin);
         end = max_u64(number, query_word_end(text, begin));
         kind = end == number ? TOKEN_NUMBER : TOKEN_WORD;
     }
@@ -117,7 +117,7 @@ static bool scan_value(struct query_parser *parser)
         parser->token.match = has_star ? QUERY_INFIX : QUERY_PREFIX;
         parser->at++;
     } else if (first == 'w' && end == begin + 1 && (next == '\'' || next == '"') &&
-               parser->options->dialect > 1 && quoted_end(text, end) > end) {
+               parser->options->dialect > 1 && query_quoted_end(text, end) > end) {
         query_fail(parser, &parser->token, "wildcard patterns (w'...') are not supported");
     }
     return true;
@@ -249,15 +249,21 @@ int query_param_compare(const void *a, const void *b)
                          ((const struct query_param *)b)->name);
 }
 
+const struct query_param *query_param_find(const struct query_options *options, struct slice name)
+{
+    struct query_param wanted = { .name = name };
+    if (options->param_count == 0) {
+        return NULL;
+    }
+    return bsearch(&wanted, options->params, options->param_count, sizeof(wanted),
+                   query_param_compare);
+}
+
 struct slice query_take_param(struct query_parser *parser)
 {
     const struct query_options *options = parser->options;
     struct query_token token = query_advance(parser);
-    struct query_param wanted = { .name = token.text };
-    const struct query_param *param = options->param_count == 0
-                                          ? NULL
-                                          : bsearch(&wanted, options->params, options->param_count,
-                                                    sizeof(wanted), query_param_compare);
+    const struct query_param *param = query_param_find(options, token.text);
     if (token.kind != TOKEN_PARAM) {
         query_fail(parser, &token, "expected a $parameter");
     } else if (options->dialect == 1) {

@@ -54,6 +54,9 @@ void query_expect(struct query_parser *parser, char kind);
 bool query_skip_symbol(struct query_parser *parser, const char *symbol);
 /* Where the word that begins at `at` ends; `at` if none does. */
 size_t query_word_end(struct slice text, size_t at);
+/* Likewise a number, and the text in the quotes of which one stands at `begin`. */
+size_t query_number_end(struct slice text, size_t begin);
+size_t query_quoted_end(struct slice text, size_t begin);
 struct slice query_unescape(struct arena *arena, struct slice text);
 bool query_is_value(const struct query_token *token);
 /* Takes a word, number, quoted text or parameter, and returns what it stands for. */
@@ -65,8 +68,9 @@ struct query_node *query_node_new(struct query_parser *parser, enum query_kind k
 /* NULL: it has failed, or the clause matches nothing. */
 const struct search_field *query_field(struct query_parser *parser, const struct query_token *name,
                                        enum search_type type);
-
 int query_param_compare(const void *a, const void *b);
+/* NULL: none has that name. */
+const struct query_param *query_param_find(const struct query_options *options, struct slice name);
 
 /* ── clauses.c ───────────────────────────────────────────────────────────────────────────────── */
 

@@ -1,0 +1,224 @@
+/*
+ * load.c — reads fields of hashes and paths of documents.
+ *
+ * FT.SEARCH returns a number as it is stored.  FT.AGGREGATE computes with it, so it gets a double.
+ */
+#include "search/result/load.h"
+
+#include "base/database.h"
+#include "document/number.h"
+#include "document/print.h"
+#include "search/index/words.h"
+
+#include <math.h>
+
+static bool wants_numbers(const struct search_loader *loader)
+{
+    return loader->request->command == SEARCH_COMMAND_AGGREGATE;
+}
+
+static struct cell text_of(struct search_work *work, const struct plan_column *column,
+                           struct slice text)
+{
+    if (!column->is_folded) {
+        return cell_text(text);
+    }
+    struct buffer *folded = search_temporary(work);
+    words_fold(text, work->budget->pace, folded);
+    return cell_text(search_keep(work, buffer_slice(folded)));
+}
+
+/* ── hashes ──────────────────────────────────────────────────────────────────────────────────── */
+
+static struct cell load_hash_field(struct search_loader *loader, const struct plan_column *column)
+{
+    struct item item;
+    if (!items_find(&loader->record->items, column->identifier, &item)) {
+        return (struct cell){ 0 };
+    }
+    (void)search_spend(loader->work, item.value.size);
+    double number = 0;
+    if (wants_numbers(loader) && column->field != NULL && column->field->type == SEARCH_NUMERIC &&
+        cell_to_number(cell_text(item.value), &number)) {
+        return cell_number(number);
+    }
+    return text_of(loader->work, column, item.value);
+}
+
+static bool is_shown(const struct search_plan *plan, struct slice name)
+{
+    for (uint32_t i = 1; i < plan->stages->end && name.size > 0; i++) {
+        if (plan->columns[i].is_shown && slice_equal(plan->columns[i].name, name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static struct cell load_hash(struct search_loader *loader)
+{
+    const struct search_plan *plan = loader->request->plan;
+    struct items_walk walk;
+    struct item item;
+    uint32_t count = 0;
+    loader->hash.size = 0;
+    items_walk_begin(&walk, &loader->record->items, 0);
+    while (items_next(&walk, &item) &&
+           search_spend(loader->work, plan->stages->end * item.member.size)) {
+        if (!is_shown(plan, item.member)) {
+            struct cell pair[] = { cell_text(item.member), cell_text(item.value) };
+            cells_write(loader->work, pair, 2, &loader->hash);
+            count += 2;
+        }
+    }
+    search_release(loader->work, loader->hash.size); /* the row's copy will count instead */
+    return cell_list(buffer_slice(&loader->hash), count);
+}
+
+/* ── documents ───────────────────────────────────────────────────────────────────────────────── */
+
+static bool take_first_match(void *context, const struct doc_value *match)
+{
+    *(struct doc_value *)context = *match;
+    return false;
+}
+
+static struct slice print_container(struct search_work *work, struct doc *doc, struct slice text)
+{
+    if (doc->packed.size > 0) {
+        return text;
+    }
+    struct buffer *out = search_temporary(work);
+    CLEANUP(doc_printer_free) struct doc_printer printer = doc_printer_of(doc, text);
+    struct slice piece;
+    while (!work->has_failed && doc_printer_next(&printer, &piece)) {
+        search_append(work, out, piece);
+    }
+    return search_keep(work, buffer_slice(out));
+}
+
+static struct cell cell_of_match(struct search_loader *loader, const struct doc_value *match)
+{
+    struct search_work *work = loader->work;
+    struct doc *doc = &loader->record->doc;
+    switch (doc_type_of(match)) {
+    case DOC_NULL:
+        return cell_null();
+    case DOC_BOOLEAN:
+        return cell_number(match->text.data[0] == 't');
+    case DOC_NUMBER:
+        return wants_numbers(loader) ? cell_number(doc_number_value(match->text))
+                                     : cell_text(match->text);
+    case DOC_ARRAY:
+    case DOC_OBJECT:
+        return cell_text(print_container(work, doc, match->text));
+    case DOC_STRING:
+        break;
+    }
+    struct buffer *scratch = search_temporary(work);
+    struct slice text = doc_string(doc, match, scratch);
+    return cell_text(scratch->size > 0 ? search_keep(work, text) : text);
+}
+
+static struct cell load_path(struct search_loader *loader, const struct plan_column *column)
+{
+    struct doc *doc = &loader->record->doc;
+    struct doc_value match = { 0 };
+    doc->steps_left = DOCUMENT_STEPS_MAX;
+    doc->pace = loader->work->budget->pace;
+    doc_select(doc, column->field != NULL ? &column->field->path : column->path, take_first_match,
+               &match);
+    (void)search_spend(loader->work,
+                       (size_t)(DOCUMENT_STEPS_MAX - doc->steps_left) * DOC_STEP_BYTES);
+    doc->steps_left = INT64_MAX;
+    struct cell cell = match.text.size > 0 && doc->error == NULL ? cell_of_match(loader, &match)
+                                                                 : (struct cell){ 0 };
+    if (doc->error != NULL) {
+        search_work_fail(loader->work, "ERR %s", doc->error);
+    }
+    return cell;
+}
+
+/* ── columns ─────────────────────────────────────────────────────────────────────────────────── */
+
+struct first_value {
+    struct search_work *work;
+    const struct plan_column *column;
+    struct cell cell;
+};
+
+static bool take_first_value(void *context, struct slice value)
+{
+    struct first_value *first = context;
+    if (first->column->field->type == SEARCH_NUMERIC) {
+        first->cell.kind = CELL_NUMBER;
+        memcpy(&first->cell.number, value.data, sizeof(double));
+    } else {
+        first->cell = text_of(first->work, first->column, search_keep(first->work, value));
+    }
+    return false;
+}
+
+static struct cell load_sort_value(struct search_loader *loader, const struct plan_column *column)
+{
+    const struct index_hit *hit = &loader->hit;
+    struct first_value first = { .work = loader->work, .column = column };
+    if (!loader->hits_have_sort_values) {
+        (void)record_values(loader->record, column->field, loader->work->budget->pace,
+                            take_first_value, &first);
+    } else if (hit->has_sort_value) {
+        first.cell = column->field->type == SEARCH_NUMERIC ? cell_number(hit->sort_number)
+                                                           : cell_text(hit->sort_text);
+    }
+    return first.cell;
+}
+
+static struct cell load_column(struct search_loader *loader, const struct plan_column *column)
+{
+    const struct index_hit *hit = &loader->hit;
+    switch (column->source) {
+    case PLAN_COMPUTED:
+        break;
+    case PLAN_KEY:
+        return cell_text(column->is_shown ? database_bare(hit->key) : hit->key);
+    case PLAN_SCORE:
+        return cell_number(hit->score);
+    case PLAN_DISTANCE:
+        if (isnan(hit->distances[column->vector])) {
+            break;
+        }
+        return cell_number(hit->distances[column->vector]);
+    case PLAN_SORT_VALUE:
+        return load_sort_value(loader, column);
+    case PLAN_HASH_FIELD:
+        return load_hash_field(loader, column);
+    case PLAN_HASH:
+        return load_hash(loader);
+    case PLAN_PATH:
+        return load_path(loader, column);
+    }
+    return (struct cell){ 0 };
+}
+
+bool search_load_needs_record(const struct search_loader *loader)
+{
+    const struct search_plan *plan = loader->request->plan;
+    for (uint32_t i = 0; i < plan->stages->end; i++) {
+        enum plan_source source = plan->columns[i].source;
+        if (source > PLAN_SORT_VALUE ||
+            (source == PLAN_SORT_VALUE && !loader->hits_have_sort_values)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void search_load(struct search_loader *loader, bool operands, struct cell *row)
+{
+    const struct search_plan *plan = loader->request->plan;
+    for (uint32_t i = 0; i < plan->stages->end && search_spend(loader->work, 0); i++) {
+        if (plan->columns[i].is_operand == operands) {
+            row[i] = load_column(loader, &plan->columns[i]);
+        }
+    }
+}

@@ -1,0 +1,190 @@
+/*
+ * partial.c — runs the first stage of a plan on this node's hits.
+ *
+ * A partial is: the number of rows that reached the sort, as a u64; how many of the first of them
+ * are left out, as a varint; and then rows (their cells) or groups (grouper.c), in any order.
+ */
+#include "search/result/result.h"
+
+#include "base/mem.h"
+#include "search/result/evaluate.h"
+#include "search/result/grouper.h"
+#include "search/result/load.h"
+#include "search/result/sorter.h"
+
+enum { RECORD_COST_BYTES = 512 }; /* of finding a key and opening its value */
+
+struct scan {
+    struct search_work *work;
+    const struct search_source *source;
+    const struct plan_stage *stage;
+    struct index_run *run;
+    uint64_t run_bytes;
+    uint64_t lost;   /* hits whose keys have stopped matching */
+    uint32_t spares; /* further hits to take, since a changed key may have dropped off the page */
+    struct search_loader loader;
+    struct cell *row;
+    struct buffer *out;
+};
+
+/* The index sorts if it can, since it needs no key's value for that. */
+static void choose_order(const struct search_request *request, struct index_search *search)
+{
+    const struct plan_stage *stage = request->plan->stages;
+    const struct plan_column *column = &request->plan->columns[stage->sort.keys[0].column];
+    bool is_search = request->command == SEARCH_COMMAND_SEARCH;
+    if (stage->group != NULL || stage->steps != NULL || stage->sort.is_unlimited) {
+        return;
+    }
+    search->expected = stage->sort.offset + stage->sort.limit;
+    if (request->query.knn != NULL || stage->sort.key_count == 1 || search->expected == 0) {
+        search->order = INDEX_BY_KEY;
+    } else if (is_search && column->source == PLAN_SCORE) {
+        search->order = INDEX_BY_SCORE;
+    } else if (column->source == PLAN_SORT_VALUE && index_can_sort_by(column->field)) {
+        search->order = INDEX_BY_FIELD;
+        search->sort_field = column->field;
+        search->is_descending = stage->sort.keys[0].is_descending;
+    }
+}
+
+static bool next_hit(struct scan *scan)
+{
+    search_release(scan->work, scan->run_bytes);
+    scan->run_bytes = index_run_bytes(scan->run);
+    search_hold(scan->work, scan->run_bytes);
+    return search_spend(scan->work, 0) && index_run_next(scan->run, &scan->loader.hit);
+}
+
+/* False: the hit's key no longer matches. */
+static bool open_record(struct scan *scan)
+{
+    const struct search_source *source = scan->source;
+    struct index_hit *hit = &scan->loader.hit;
+    struct search_record *record = scan->loader.record;
+    if (!search_spend(scan->work, RECORD_COST_BYTES)) {
+        return false;
+    }
+    const struct kv_entry *entry = source->find(source->context, hit->key, hit->partition);
+    if (!record_open(record, scan->loader.request->schema, entry, source->now_ms)) {
+        return false;
+    }
+    if (record->version == hit->version) {
+        return true;
+    }
+    if (index_run_test(scan->run, record, hit)) {
+        scan->spares += scan->spares < scan->stage->sort.limit;
+        return true;
+    }
+    record_close(record);
+    return false;
+}
+
+/* Loads the operands of the next row.  After true, end_row has to follow. */
+static bool begin_row(struct scan *scan)
+{
+    for (; next_hit(scan); scan->lost++) {
+        if (scan->loader.record == NULL || open_record(scan)) {
+            search_load(&scan->loader, true, scan->row);
+            return true;
+        }
+    }
+    return false;
+}
+
+static void end_row(struct scan *scan)
+{
+    if (scan->loader.record != NULL) {
+        record_close(scan->loader.record);
+    }
+    search_row_end(scan->work);
+}
+
+/* Both scans return the number of rows that reached the sort. */
+static uint64_t scan_in_order(struct scan *scan)
+{
+    const struct plan_sort *sort = &scan->stage->sort;
+    uint32_t taken = 0;
+    while (scan->source->is_whole && taken < sort->offset && next_hit(scan)) {
+        taken++;
+    }
+    buffer_append_varint(scan->out, taken);
+    for (; taken < sort->offset + sort->limit + scan->spares && begin_row(scan); taken++) {
+        search_load(&scan->loader, false, scan->row);
+        cells_write(scan->work, scan->row, scan->stage->end, scan->out);
+        end_row(scan);
+    }
+    bool is_knn = scan->loader.request->query.knn != NULL;
+    return is_knn ? taken : index_run_total(scan->run) - scan->lost;
+}
+
+static uint64_t scan_all(struct scan *scan)
+{
+    CLEANUP(sorter_free) struct sorter sorter = { .work = scan->work, .stage = scan->stage };
+    CLEANUP(grouper_free) struct grouper grouper = grouper_of(scan->work, scan->stage);
+    uint64_t total = 0;
+    for (; begin_row(scan); end_row(scan)) {
+        if (!search_steps_run(scan->work, scan->stage->steps, scan->row)) {
+            continue;
+        }
+        total++;
+        if (scan->stage->group != NULL) {
+            grouper_add(&grouper, scan->row);
+        } else if (sorter_wants(&sorter, scan->row)) {
+            search_load(&scan->loader, false, scan->row);
+            sorter_add(&sorter, scan->row);
+        }
+    }
+    buffer_append_varint(scan->out, 0);
+    grouper_write(&grouper, scan->out);
+    for (uint32_t i = 0; i < sorter.count && !scan->work->has_failed; i++) {
+        search_hold(scan->work, sorter_encoded(&sorter, i).size);
+        search_append(scan->work, scan->out, sorter_encoded(&sorter, i));
+    }
+    return total;
+}
+
+bool search_partial(const struct search_request *request, const struct search_source *source,
+                    struct search_budget *budget, struct buffer *out)
+{
+    struct search_work work = search_work_begin(budget);
+    struct index_search search = {
+        .query = &request->query,
+        .partitions = source->partitions,
+        .now_ms = source->now_ms,
+        .wants_scores = request->plan->uses_scores,
+        .statistics = source->statistics,
+        .pace = budget->pace,
+    };
+    choose_order(request, &search);
+    struct scan scan = {
+        .work = &work,
+        .source = source,
+        .stage = request->plan->stages,
+        .run = index_run_begin(source->index, &search, &budget->error),
+        .loader = { &work, request, .hits_have_sort_values = search.order == INDEX_BY_FIELD },
+        .out = out,
+    };
+    if (scan.run == NULL) {
+        return false;
+    }
+    struct search_record record;
+    scan.loader.record = search_load_needs_record(&scan.loader) ? &record : NULL;
+    scan.row = mem_zalloc(scan.stage->end * sizeof(struct cell));
+
+    size_t start = out->size;
+    uint64_t total = 0;
+    buffer_append(out, &total, sizeof(total));
+    total = search.order == INDEX_UNORDERED ? scan_all(&scan) : scan_in_order(&scan);
+    store_u64(out->data + start, total);
+
+    mem_free(scan.row);
+    buffer_free(&scan.loader.hash);
+    index_run_end(scan.run);
+    search_release(&work, scan.run_bytes);
+    if (!search_work_end(&work)) {
+        out->size = start;
+        return false;
+    }
+    return true;
+}

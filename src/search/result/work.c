@@ -1,0 +1,89 @@
+/*
+ * work.c — counts the memory of a call, and copies long texts in slices.
+ */
+#include "search/result/work.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+struct search_work search_work_begin(struct search_budget *budget)
+{
+    budget->bytes = 0;
+    return (struct search_work){ .budget = budget };
+}
+
+bool search_work_end(struct search_work *work)
+{
+    search_release(work, work->scratch_bytes);
+    arena_free(&work->scratch);
+    buffer_free(&work->temporary);
+    return search_spend(work, 0);
+}
+
+void search_work_fail(struct search_work *work, const char *format, ...)
+{
+    if (!work->has_failed) {
+        struct search_error *error = &work->budget->error;
+        va_list args;
+        va_start(args, format);
+        (void)vsnprintf(error->text, sizeof(error->text), format, args);
+        va_end(args);
+        work->has_failed = true;
+    }
+}
+
+void search_hold(struct search_work *work, size_t bytes)
+{
+    work->budget->bytes += bytes;
+    if (work->budget->bytes > work->budget->bytes_max) {
+        search_work_fail(work,
+                         "ERR the search needs more than %" PRIu64
+                         " bytes; ask for fewer results or fields",
+                         work->budget->bytes_max);
+    }
+}
+
+void search_copy(struct search_work *work, char *to, struct slice bytes)
+{
+    for (; bytes.size > PACE_SLICE_BYTES; to += PACE_SLICE_BYTES) {
+        memcpy(to, bytes.data, PACE_SLICE_BYTES);
+        bytes = slice_make(bytes.data + PACE_SLICE_BYTES, bytes.size - PACE_SLICE_BYTES);
+        (void)search_spend(work, PACE_SLICE_BYTES);
+    }
+    slice_copy(to, bytes);
+    (void)search_spend(work, bytes.size);
+}
+
+void search_append(struct search_work *work, struct buffer *out, struct slice bytes)
+{
+    if (bytes.size > 0) {
+        search_copy(work, buffer_reserve(out, bytes.size), bytes);
+        out->size += bytes.size;
+    }
+}
+
+void *search_scratch(struct search_work *work, size_t size)
+{
+    search_hold(work, size);
+    work->scratch_bytes += size;
+    return arena_alloc(&work->scratch, size);
+}
+
+struct slice search_keep(struct search_work *work, struct slice bytes)
+{
+    if (bytes.size == 0) {
+        return slice_from("");
+    }
+    char *copy = search_scratch(work, bytes.size);
+    search_copy(work, copy, bytes);
+    return slice_make(copy, bytes.size);
+}
+
+void search_row_end(struct search_work *work)
+{
+    if (work->scratch_bytes > 0) {
+        search_release(work, work->scratch_bytes);
+        work->scratch_bytes = 0;
+        arena_reset(&work->scratch);
+    }
+}
