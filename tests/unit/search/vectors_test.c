@@ -317,6 +317,19 @@ TEST(the_graph_serves_every_metric)
     }
 }
 
+TEST(a_vector_is_found_before_it_is_linked)
+{
+    struct world *world = world_new(6, VECTORS_L2, 4, 300);
+    fill(world);
+    for (uint32_t id = 0; id < 20; id++) {
+        put(world, id);
+        struct vectors_query query = { .vector = world->documents[id].values[0], .k = 1 };
+        CHECK(search(world, query, NULL) == 1);
+    }
+    CHECK_EQ(vectors_backlog(world->vectors), 20);
+    world_free(world);
+}
+
 TEST(churn_keeps_recall_and_memory)
 {
     struct world *world = world_new(3, VECTORS_L2, 6, 800);
