@@ -19,10 +19,9 @@ bool beam_measure(const struct vectors *vectors, struct space_point point,
     }
     for (uint32_t i = 0; i < count; i++) {
         const struct vertex *vertex = vertex_at(vectors, batch[i].id);
-        const void *next = i + 1 < count ? vertex_at(vectors, batch[i + 1].id)->numbers : NULL;
         struct space_point other = vertex_point(vertex);
         batch[i].distance =
-            other.numbers == NULL ? INFINITY : space_distance(&vectors->space, point, other, next);
+            other.numbers == NULL ? INFINITY : space_distance(&vectors->space, point, other);
         if (!pace_spend(pace, space_work_bytes(&vectors->space, point, other))) {
             return false;
         }

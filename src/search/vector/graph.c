@@ -30,16 +30,16 @@ static struct space_point point_of(const struct vectors *vectors, uint32_t numbe
     return vertex_point(vertex_at(vectors, number));
 }
 
-/* Whether a search gets to the candidate by way of one of these links.  Leaving such candidates out
- * saves links for other directions, which keeps clusters connected. */
-static bool is_covered(const struct vectors *vectors, const uint32_t *links,
+/* Whether a search gets to the candidate by one of the links from `first` on.  Leaving such
+ * candidates out saves links for other directions, which keeps clusters connected. */
+static bool is_covered(const struct vectors *vectors, const uint32_t *links, uint32_t first,
                        struct vectors_hit candidate, struct pace *pace)
 {
     const struct space *space = &vectors->space;
     struct space_point point = point_of(vectors, candidate.id);
-    for (uint32_t i = 1; i <= links[0]; i++) {
+    for (uint32_t i = first; i <= links[0]; i++) {
         struct space_point linked = point_of(vectors, links[i]);
-        double distance = space_distance(space, point, linked, NULL);
+        double distance = space_distance(space, point, linked);
         if (!pace_spend(pace, space_work_bytes(space, point, linked)) ||
             distance < candidate.distance || (distance == 0 && space->metric != VECTORS_IP)) {
             return true;
@@ -48,15 +48,38 @@ static bool is_covered(const struct vectors *vectors, const uint32_t *links,
     return false;
 }
 
+static bool has_link(const uint32_t *links, uint32_t to)
+{
+    for (uint32_t i = 1; i <= links[0]; i++) {
+        if (links[i] == to) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void add_uncovered(const struct vectors *vectors, uint32_t *links, uint32_t first,
+                          uint32_t limit, const struct ranking *sorted, struct pace *pace)
+{
+    for (uint32_t i = 0; i < sorted->count && links[0] < limit && pace_spend(pace, 0); i++) {
+        struct vectors_hit candidate = sorted->items[i];
+        if (!is_covered(vectors, links, first, candidate, pace) && !has_link(links, candidate.id)) {
+            links[++links[0]] = candidate.id;
+        }
+    }
+}
+
 /* Adds to `links` from a heap of candidates, which ends up sorted.  False: cancelled. */
 static bool choose(const struct vectors *vectors, uint32_t *links, uint32_t limit,
                    struct ranking *candidates, struct pace *pace)
 {
     ranking_sort(candidates, pace);
-    for (uint32_t i = 0; i < candidates->count && links[0] < limit && pace_spend(pace, 0); i++) {
-        if (!is_covered(vectors, links, candidates->items[i], pace)) {
-            links[++links[0]] = candidates->items[i].id;
-        }
+    add_uncovered(vectors, links, 1, limit, candidates, pace);
+    /* A hub, such as a zero vector, covers every candidate, but has no room for links to all.  So
+     * a vertex with few links chooses again, without regard to those. */
+    for (uint32_t first = 1; first <= links[0] && links[0] < vectors->options.m / 2;) {
+        first = links[0] + 1;
+        add_uncovered(vectors, links, first, vectors->options.m, candidates, pace);
     }
     return pace_spend(pace, 0);
 }
@@ -78,10 +101,8 @@ static void add_link(struct vectors *vectors, uint32_t from, uint32_t to, uint32
 {
     uint32_t *links = links_of(vectors, from, level);
     uint32_t limit = vertex_links_max(vectors, level);
-    for (uint32_t i = 1; i <= links[0]; i++) {
-        if (links[i] == to) {
-            return;
-        }
+    if (has_link(links, to)) {
+        return;
     }
     if (links[0] < limit) {
         links[++links[0]] = to;

@@ -3,10 +3,8 @@
  */
 #include "search/vector/kernel.h"
 
-#include "base/prefetch.h"
-
 enum {
-    BLOCK_BYTES = 2 * CACHE_LINE_BYTES, /* each number of a block has a sum of its own */
+    BLOCK_BYTES = 128, /* each number of a block has a sum of its own */
     NARROW_BYTES = 16,
     WIDE_BYTES = 32,
 };
@@ -20,7 +18,7 @@ enum {
 /* Whole blocks, whose sums are then folded in halves; narrow registers; single numbers. */
 /* clang-format off */
 #define KERNEL(name, number, width, term)                                                          \
-    static double name(const void *a, const void *b, size_t size_bytes, const void *next)          \
+    static double name(const void *a, const void *b, size_t size_bytes)                            \
     {                                                                                              \
         typedef number lanes __attribute__((vector_size(width), aligned(1)));                      \
         typedef number narrow __attribute__((vector_size(NARROW_BYTES), aligned(1)));              \
@@ -29,8 +27,6 @@ enum {
         lanes sums[SUMS] = { 0 };                                                                  \
         size_t at = 0;                                                                             \
         for (; at + BLOCK_BYTES <= size_bytes; at += BLOCK_BYTES) {                                \
-            __builtin_prefetch((const char *)next + at);                                           \
-            __builtin_prefetch((const char *)next + at + CACHE_LINE_BYTES);                        \
             UNROLLED for (size_t i = 0; i < SUMS; i++) {                                           \
                 sums[i] += TERM(term, lanes, at + i * (width));                                    \
             }                                                                                      \

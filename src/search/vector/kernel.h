@@ -8,8 +8,7 @@
 
 #include "search/vector/vectors.h"
 
-/* Also prefetches `next`, a vector of the same size: a search mostly waits for memory. */
-typedef double kernel_function(const void *a, const void *b, size_t size_bytes, const void *next);
+typedef double kernel_function(const void *a, const void *b, size_t size_bytes);
 
 struct kernel {
     kernel_function *product;

@@ -36,15 +36,14 @@ bool space_contains(const struct space *space, struct slice vector)
 {
     /* x - x is 0 only for a finite x. */
     kernel_function *distance = kernel_best(space->type).squared_distance;
-    return vector.size == space->size_bytes &&
-           distance(vector.data, vector.data, vector.size, vector.data) == 0;
+    return vector.size == space->size_bytes && distance(vector.data, vector.data, vector.size) == 0;
 }
 
 struct space_point space_point(const struct space *space, const void *numbers)
 {
     struct space_point point = { .numbers = numbers, .scale = 1 };
     if (space->metric == VECTORS_COSINE) {
-        double square = space->kernel(numbers, numbers, space->size_bytes, numbers);
+        double square = space->kernel(numbers, numbers, space->size_bytes);
         point.scale = square > 1e-30 && square < 1e30 ? 1 / sqrt(square) : 0;
     }
     return point;
@@ -80,11 +79,9 @@ COLD static double rescaled_cosine(const struct space *space, const void *a, con
     return product / sqrt(a_square * b_square);
 }
 
-double space_distance(const struct space *space, struct space_point a, struct space_point b,
-                      const void *next)
+double space_distance(const struct space *space, struct space_point a, struct space_point b)
 {
-    double sum =
-        space->kernel(a.numbers, b.numbers, space->size_bytes, next != NULL ? next : b.numbers);
+    double sum = space->kernel(a.numbers, b.numbers, space->size_bytes);
     if (space->metric == VECTORS_L2) {
         return sum;
     }

@@ -23,9 +23,7 @@ struct space space_make(const struct vectors_options *options);
 bool space_contains(const struct space *space, struct slice vector);
 /* Borrows the numbers. */
 struct space_point space_point(const struct space *space, const void *numbers);
-/* `next`: the numbers that will be wanted soon, or NULL. */
-double space_distance(const struct space *space, struct space_point a, struct space_point b,
-                      const void *next);
+double space_distance(const struct space *space, struct space_point a, struct space_point b);
 
 /* For pace_spend.  A cosine without a scale is computed without SIMD. */
 static inline size_t space_work_bytes(const struct space *space, struct space_point a,

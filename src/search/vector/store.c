@@ -256,7 +256,7 @@ uint32_t vectors_nearest_of_id(const struct vectors *vectors, uint32_t id, struc
     for (uint32_t at = first_reference(vectors, id); at != 0; count++) {
         const struct reference *reference = reference_at(vectors, at);
         const struct vertex *vertex = vertex_at(vectors, reference->vertex);
-        double distance = space_distance(&vectors->space, point, vertex_point(vertex), NULL);
+        double distance = space_distance(&vectors->space, point, vertex_point(vertex));
         *out = distance < *out ? distance : *out;
         at = reference->next;
     }
@@ -271,7 +271,7 @@ bool vectors_distance(const struct vectors *vectors, uint32_t id, const void *ve
 double vectors_distance_between(const struct vectors *vectors, const void *a, const void *b)
 {
     const struct space *space = &vectors->space;
-    return space_distance(space, space_point(space, a), space_point(space, b), NULL);
+    return space_distance(space, space_point(space, a), space_point(space, b));
 }
 
 bool vectors_is_valid(const struct vectors *vectors, struct slice vector)

@@ -19,7 +19,7 @@ static struct space space_of(enum vectors_type type, enum vectors_metric metric,
 
 static double distance(struct space space, const void *a, const void *b)
 {
-    return space_distance(&space, space_point(&space, a), space_point(&space, b), NULL);
+    return space_distance(&space, space_point(&space, a), space_point(&space, b));
 }
 
 static long double put_random(struct prng *prng, enum vectors_type type, char *vector, size_t at)
@@ -64,8 +64,8 @@ static uint64_t check_size(struct prng *prng, enum vectors_type type, uint32_t d
     }
     struct kernel best = kernel_best(type);
     struct kernel baseline = kernel_baseline(type);
-    CHECK(best.product(a, b, size, a) == baseline.product(a, b, size, a));
-    CHECK(best.squared_distance(a, b, size, a) == baseline.squared_distance(a, b, size, a));
+    CHECK(best.product(a, b, size) == baseline.product(a, b, size));
+    CHECK(best.squared_distance(a, b, size) == baseline.squared_distance(a, b, size));
     free(memory);
     return sum;
 }

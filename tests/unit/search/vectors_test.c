@@ -330,6 +330,37 @@ TEST(a_vector_is_found_before_it_is_linked)
     world_free(world);
 }
 
+TEST(a_vector_that_is_nearest_to_all_hides_none)
+{
+    enum { COUNT = 300, WIDE = 128 };
+    static float values[COUNT][WIDE]; /* the first stays zero */
+    struct prng prng;
+    prng_init(&prng, 7);
+    struct vectors *vectors = vectors_new(&(struct vectors_options){ .metric = VECTORS_L2,
+                                                                     .dimensions = WIDE,
+                                                                     .has_graph = true,
+                                                                     .m = 6,
+                                                                     .ef_construction = 30 });
+    for (uint32_t id = 0; id < COUNT; id++) {
+        for (size_t i = 0; id > 0 && i < WIDE; i++) {
+            values[id][i] = prng_chance(&prng, 1, 2) ? 1 : -1;
+        }
+        vectors_add(vectors, id, values[id]);
+        CHECK(vectors_work(vectors, NULL));
+    }
+    uint32_t found = 0;
+    for (uint32_t id = 0; id < COUNT; id++) {
+        struct vectors_hits hits;
+        CHECK(vectors_search(vectors,
+                             &(struct vectors_query){ .vector = values[id], .k = 1, .ef = 12 },
+                             NULL, &hits));
+        found += hits.items[0].id == id;
+        mem_free(hits.items);
+    }
+    CHECK(found > COUNT * 3 / 4);
+    CHECK(vectors_free_step(vectors));
+}
+
 TEST(churn_keeps_recall_and_memory)
 {
     struct world *world = world_new(3, VECTORS_L2, 6, 800);
