@@ -34,6 +34,7 @@
 #include "request/exec/block/block.h"
 #include "request/exec/forward/forward.h"
 #include "request/exec/forward/poison.h"
+#include "request/exec/query/queries.h"
 #include "request/exec/read/local_reads.h"
 #include "request/exec/read/quorum.h"
 #include "request/exec/txn/txn.h"
@@ -140,7 +141,8 @@ static void on_peer_event(struct cluster *cluster, const struct peer_event *even
     if (event->channel == PEER_BULK && seek_on_event(cluster, event)) {
         return;
     }
-    if (poison_on_peer_event(cluster->dispatch, event) ||
+    if (queries_on_peer_event(cluster->dispatch->front->queries, event) ||
+        poison_on_peer_event(cluster->dispatch, event) ||
         changes_on_event(cluster->dispatch->changes, event)) {
         return;
     }

@@ -10,6 +10,7 @@
 #include "io/log.h"
 #include "network/peer/peer_memory.h"
 #include "node/node.h"
+#include "request/exec/query/queries.h"
 #include "request/route/route.h"
 
 enum {
@@ -130,7 +131,8 @@ void container_sample_budget(struct node *node)
         container->transit_bytes += changes_bytes(node->dispatch.changes);
     }
     budget_sample(&node->evict.budget, minus(node->memory_used, container->transit_bytes),
-                  clients.request_bytes + dispatch_held_bytes(&node->dispatch));
+                  clients.request_bytes + dispatch_held_bytes(&node->dispatch) +
+                      queries_held_bytes(node->front.queries));
 }
 
 void container_sample(struct node *node)

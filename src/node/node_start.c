@@ -26,6 +26,7 @@
 #include "partition/recovery/recovery.h"
 #include "repair/anti_entropy/verify.h"
 #include "request/exec/block/block.h"
+#include "request/exec/query/queries.h"
 #include "request/exec/txn/txn.h"
 #include "request/front/index_sync.h"
 #include "services/push/push.h"
@@ -351,6 +352,7 @@ void node_open_pipeline(struct node *node)
         };
         dispatch->changes->memory_bytes = container_memory(node);
         dispatch->block = block_new(dispatch);
+        node->front.queries = queries_new(dispatch);
         catalog_peers_init(&node->front.catalog, &node->shard);
         node->front.index_sync = index_sync_new(dispatch, node->log);
         host_init(node);

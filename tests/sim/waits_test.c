@@ -117,6 +117,18 @@ TEST(pipelines_of_applications_wait_for_one_commit)
     CHECK_EQ(wrong, 0);
 }
 
+TEST(the_searches_of_a_pipeline_share_a_read_index)
+{
+    struct several nodes = cluster_new(TRIPS);
+    struct slice search = slice_from("FT.SEARCH i *\r\n");
+    CHECK(begins(ASK(nodes.leader, "FT.CREATE", "i", "SCHEMA", "t", "TAG"), "+OK"));
+    (void)waits_of(nodes.first, search, 100);
+    CHECK_EQ(waits_of(nodes.first, search, 16), 1);
+    CHECK_EQ(waits_of(nodes.first, search, 17), 2);
+    CHECK(begins(nodes.first->answer.data, "*1\r\n:0\r\n"));
+    several_free(&nodes);
+}
+
 static struct several with_outsider(enum unit unit)
 {
     const char *const options[] = {

@@ -111,7 +111,7 @@ static ALWAYS_INLINE void run(struct dispatch *dispatch, struct request *request
     spanning_sample(&dispatch->front->spanning, dispatch->shard, request);
     if (pubsub_takes(dispatch, request) ||
         (block_is_for(command) && block_takes(dispatch->block, request)) ||
-        catalog_runs(dispatch, request)) {
+        search_takes(dispatch, request) || catalog_runs(dispatch, request)) {
         return;
     }
     dispatch_run(dispatch, request);

@@ -18,6 +18,7 @@ void front_deinit(struct dispatch *dispatch)
     if (dispatch->front == NULL) {
         return; /* the node has never served */
     }
+    search_free(dispatch);
     queues_free(dispatch);
     local_reads_free(&dispatch->local_reads);
     buffer_free(&dispatch->captured);
@@ -71,6 +72,7 @@ void front_resume(struct dispatch *dispatch)
     }
     route_resume_blocked(dispatch);
     runs_end(dispatch);
+    search_resume(dispatch);
     catalog_resume(dispatch);
     route_resume(dispatch);
     psync_step(dispatch->changes->psync, ask_for_copy, dispatch);
@@ -87,6 +89,7 @@ uint64_t front_deadline_ms(const struct dispatch *dispatch)
         dispatch->txns != NULL ? txns_deadline_ms(dispatch->txns) : UINT64_MAX,
         waiting_deadline_ms(dispatch),
         psync_deadline_ms(dispatch->changes->psync),
+        search_deadline_ms(dispatch),
         block_deadline_ms(dispatch->block),
         queues_deadline_ms(dispatch),
         catalog_deadline_ms(dispatch),

@@ -24,7 +24,7 @@ struct busy_elsewhere {
     bool is_killed; /* a client of this node wants that */
 };
 
-/* Begins with zeros, and catalog_peers_init. */
+/* Begins with zeros, catalog_peers_init and queries_new. */
 struct front {
     bool is_loading; /* the data is not there yet, so only commands that need none run */
     struct busy_elsewhere busy;
@@ -33,9 +33,11 @@ struct front {
     struct arena names;    /* scratch: the keys of a batch with their database */
     struct request *reads; /* owned: single reads that wait to form a batch (intake.c) */
     uint32_t reads_count;
-    struct lookup *lookups;       /* owned list: requests that catalog.c holds back */
-    struct run *answered_runs;    /* owned list (run.c) */
-    struct catalog_peers catalog; /* owned */
+    struct lookup *lookups;           /* owned list: requests that catalog.c holds back */
+    struct run *answered_runs;        /* owned list (run.c) */
+    struct queries *queries;          /* owned */
+    struct search_task *search_tasks; /* owned list (search.c) */
+    struct catalog_peers catalog;     /* owned */
     struct script_uses script_uses;
     struct index_sync *index_sync; /* the node's */
     bool are_indexes_congested;

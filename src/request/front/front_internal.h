@@ -141,6 +141,19 @@ void run_begin(struct dispatch *dispatch, const struct request *pop);
 void runs_end(struct dispatch *dispatch);
 void runs_free(struct front *front);
 
+/* ── search.c ────────────────────────────────────────────────────────────────────────────────── */
+
+/* True: it is a search or needs one, and is answered now or later. */
+bool search_takes_any(struct dispatch *dispatch, struct request *request);
+static inline bool search_takes(struct dispatch *dispatch, struct request *request)
+{
+    return UNLIKELY((request->command->flags & COMMAND_NOSCRIPT) != 0) &&
+           search_takes_any(dispatch, request);
+}
+void search_resume(struct dispatch *dispatch);
+uint64_t search_deadline_ms(const struct dispatch *dispatch);
+void search_free(struct dispatch *dispatch);
+
 /* ── slots.c ─────────────────────────────────────────────────────────────────────────────────── */
 
 /* A request that came by the slot port: false when it has been answered, as it may not run here. */

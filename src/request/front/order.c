@@ -10,6 +10,7 @@
 #include "partition/memory/evict.h"
 #include "replication/wait_replicas.h"
 #include "request/exec/block/block.h"
+#include "request/exec/query/queries.h"
 #include "request/exec/read/quorum.h"
 #include "request/exec/txn/txn.h"
 #include "request/front/front_internal.h"
@@ -79,8 +80,10 @@ static ALWAYS_INLINE bool must_be_alone(const struct dispatch *dispatch,
         0) {
         return command->id != COMMAND_ID_time && !order_is_wait_for_majority(dispatch, request);
     }
-    if (UNLIKELY((command->flags & (COMMAND_KEYSPACE | COMMAND_TRANSACTION)) != 0) &&
-        might_overtake(dispatch, request)) {
+    uint32_t rare = COMMAND_KEYSPACE | COMMAND_TRANSACTION | COMMAND_OTHER_KEYS;
+    if (UNLIKELY((command->flags & rare) != 0) &&
+        (might_overtake(dispatch, request) ||
+         (queries_are_for(command) && !MUTANT(MUT_QUERY_OVERTAKES)))) {
         return true;
     }
     /* A request that is larger than a frame leaves the order of its link (forward_long.c). */
@@ -173,10 +176,17 @@ static bool surely_follows(const struct dispatch *dispatch, const struct request
 {
     const struct command *command = request->command;
     return (info->order.publishing | info->order.selecting | info->order.subscribing |
-            info->order.lookups) == 0 &&
+            info->order.lookups | info->order.queries) == 0 &&
            info->spanning.last == NULL && info->transaction == NULL && info->seen == NULL &&
            command != NULL && !pubsub_is_for(command) && !block_is_for(command) &&
            !must_be_alone(dispatch, request);
+}
+
+/* A search may be repeated at any time, so nothing but searches starts before it is answered. */
+static bool may_join_queries(const struct dispatch *dispatch, const struct request *request)
+{
+    return request->command != NULL && queries_are_for(request->command) &&
+           queries_have_room(dispatch->front->queries, request->conn);
 }
 
 static bool waits_for_connection(struct dispatch *dispatch, const struct request *request,
@@ -190,7 +200,10 @@ static bool waits_for_connection(struct dispatch *dispatch, const struct request
         conn_suspend(request->conn);
         return true;
     }
-    if (has_under_way(dispatch, request, info, waits_for[class_of(dispatch, request, info)])) {
+    if (UNLIKELY(info->order.queries > 0) && !MUTANT(MUT_QUERY_OVERTAKEN)
+            ? !may_join_queries(dispatch, request)
+            : has_under_way(dispatch, request, info,
+                            waits_for[class_of(dispatch, request, info)])) {
         conn_await_answers(request->conn);
         return true;
     }

@@ -83,6 +83,37 @@ bool acl_may_read(const struct acl_user *user, struct slice key, uint32_t databa
     return false;
 }
 
+static bool prefix_is_allowed(const struct acl_selector *selector, struct slice prefix,
+                              uint32_t needs)
+{
+    for (uint32_t i = 0; i < selector->keys.count; i++) {
+        const struct acl_word *pattern = &selector->keys.items[i];
+        if ((pattern->number & needs) == needs && pattern->literal + 1 == pattern->size &&
+            pattern->text[pattern->literal] == '*' && pattern->literal <= prefix.size &&
+            memcmp(prefix.data, pattern->text, pattern->literal) == 0) {
+            return true;
+        }
+    }
+    return selector->all_keys;
+}
+
+bool acl_allows_prefixes(const struct acl_user *user, const struct call *call,
+                         const struct slice *prefixes, uint32_t count, uint32_t needs)
+{
+    for (uint32_t i = 0; i < user->selectors_count; i++) {
+        const struct acl_selector *selector = &user->selectors[i];
+        bool allows =
+            (selector->databases & 1) != 0 && command_is_allowed(selector, call->command, call);
+        for (uint32_t j = 0; allows && j < count; j++) {
+            allows = prefix_is_allowed(selector, prefixes[j], needs);
+        }
+        if (allows) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Whether the user has the pattern for reading in all of the databases. */
 static bool has_read_pattern(const struct acl_user *user, struct slice text, uint32_t databases)
 {

@@ -36,6 +36,10 @@ bool acl_plainly_allows(const struct acl_table *table, const struct acl_user *us
                         const struct command *command, uint32_t argc, const struct slice *argv);
 /* Whether some selector lets the user read the bare key in one of the databases, a bit for each. */
 bool acl_may_read(const struct acl_user *user, struct slice key, uint32_t databases);
+/* Whether one selector allows the command, and `needs` on every key of database 0 that begins with
+ * one of the prefixes.  Only patterns that are a literal and a star count. */
+bool acl_allows_prefixes(const struct acl_user *user, const struct call *call,
+                         const struct slice *prefixes, uint32_t count, uint32_t needs);
 bool acl_may_read_all(const struct acl_user *user);
 /* Whether `user` may read all keys that `other` may.  Patterns are compared as they are written. */
 bool acl_reads_as_much(const struct acl_user *user, const struct acl_user *other);

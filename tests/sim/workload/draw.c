@@ -375,8 +375,10 @@ static void step_finish(const struct round *round, struct step *step)
 bool row_is_drawn(const struct command *command)
 {
     struct slice name = slice_from(command->full_name);
-    /* Scripts and transactions are forms of requests.  The others are no commands of users. */
+    /* Scripts and transactions are forms of requests.  The model has no indexes.  The others are no
+     * commands of users. */
     bool is_apart = (command->flags & COMMAND_SCRIPT) != 0 ||
+                    strcmp(command->group, "search") == 0 ||
                     is_listed(" exec watch readout script|cache script|touch script|revision "
                               "script|suspend script|resume ",
                               name) ||

@@ -11,36 +11,36 @@
 
 enum { JOB_BYTES = 1024 }; /* the work of a job that reports none */
 
-void jobs_init(struct jobs *jobs, struct shard *shard)
+void query_jobs_init(struct query_jobs *jobs, struct shard *shard)
 {
-    *jobs = (struct jobs){ .shard = shard };
+    *jobs = (struct query_jobs){ .shard = shard };
     list_init(&jobs->fresh);
     list_init(&jobs->paused);
     list_init(&jobs->postponed);
 }
 
-void jobs_deinit(struct jobs *jobs)
+void query_jobs_deinit(struct query_jobs *jobs)
 {
-    ASSERT(!jobs_have_work(jobs));
+    ASSERT(!query_jobs_have_work(jobs));
     io_fiber_free(jobs->spare);
 }
 
 static void pause_job(struct pace *pace)
 {
-    io_fiber_pause(OWNER_OF(pace, struct job, pace)->fiber);
+    io_fiber_pause(OWNER_OF(pace, struct query_job, pace)->fiber);
 }
 
 static void run_job(void *context)
 {
-    struct job *job = context;
+    struct query_job *job = context;
     job->run(job);
     job->state = JOB_DONE;
 }
 
 /* The job has a fiber, and is in no list. */
-static void run_slice(struct job *job)
+static void run_slice(struct query_job *job)
 {
-    struct jobs *jobs = job->jobs;
+    struct query_jobs *jobs = job->jobs;
     struct shard *shard = jobs->shard;
     uint64_t broken = seals_broken, start_ns = io_clock_ns(shard->io);
     current_begin(&shard->current, &job->asker, /* origin= */ NULL, 0, NULL);
@@ -64,22 +64,22 @@ static void run_slice(struct job *job)
     }
 }
 
-static void enqueue(struct list *queue, struct job *job)
+static void enqueue(struct list *queue, struct query_job *job)
 {
     job->state = JOB_QUEUED;
     list_push(queue, &job->in_jobs);
 }
 
-static struct job *dequeue(struct list *queue)
+static struct query_job *dequeue(struct list *queue)
 {
-    struct job *job = OWNER_OF(queue->next, struct job, in_jobs);
+    struct query_job *job = OWNER_OF(queue->next, struct query_job, in_jobs);
     list_remove(&job->in_jobs);
     return job;
 }
 
-static void run_first_slice(struct job *job, bool may_pause)
+static void run_first_slice(struct query_job *job, bool may_pause)
 {
-    struct jobs *jobs = job->jobs;
+    struct query_jobs *jobs = job->jobs;
     job->pace = (struct pace){ .pause = pause_job };
     job->fiber = jobs->spare != NULL ? jobs->spare : io_fiber_new();
     jobs->spare = NULL;
@@ -87,20 +87,21 @@ static void run_first_slice(struct job *job, bool may_pause)
         run_slice(job);
     }
     if (job->state != JOB_DONE && (job->fiber == NULL || !may_pause)) {
-        job_cancel(job);
+        query_job_cancel(job);
         enqueue(&jobs->postponed, job);
     }
 }
 
-static void run_fresh(struct job *job)
+static void run_fresh(struct query_job *job)
 {
-    struct jobs *jobs = job->jobs;
+    struct query_jobs *jobs = job->jobs;
     run_first_slice(job, jobs->paused_count < SEARCH_PAUSED_MAX && list_is_empty(&jobs->postponed));
     jobs->spent_bytes +=
         job->state == JOB_DONE ? JOB_BYTES + job->pace.spent_bytes : PACE_SLICE_BYTES;
 }
 
-void job_start(struct jobs *jobs, struct job *job, void (*run)(struct job *job))
+void query_job_start(struct query_jobs *jobs, struct query_job *job,
+                     void (*run)(struct query_job *job))
 {
     ASSERT(job->state == JOB_IDLE);
     job->jobs = jobs;
@@ -113,7 +114,7 @@ void job_start(struct jobs *jobs, struct job *job, void (*run)(struct job *job))
     }
 }
 
-void job_cancel(struct job *job)
+void query_job_cancel(struct query_job *job)
 {
     if (job->state != JOB_IDLE) {
         list_remove(&job->in_jobs);
@@ -126,7 +127,7 @@ void job_cancel(struct job *job)
     job->state = JOB_IDLE;
 }
 
-void jobs_step(struct jobs *jobs)
+void query_jobs_step(struct query_jobs *jobs)
 {
     if (jobs->paused_count < SEARCH_PAUSED_MAX && !list_is_empty(&jobs->postponed)) {
         run_first_slice(dequeue(&jobs->postponed), /* may_pause= */ true);
@@ -140,7 +141,7 @@ void jobs_step(struct jobs *jobs)
     }
 }
 
-bool jobs_have_work(const struct jobs *jobs)
+bool query_jobs_have_work(const struct query_jobs *jobs)
 {
     return jobs->paused_count > 0 || !list_is_empty(&jobs->fresh) ||
            !list_is_empty(&jobs->postponed);

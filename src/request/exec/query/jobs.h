@@ -18,20 +18,20 @@ struct shard;
 enum job_state { JOB_IDLE, JOB_QUEUED, JOB_PAUSED, JOB_DONE };
 
 /* Begins with zeros. */
-struct job {
+struct query_job {
     struct pace pace;
     enum job_state state;
     struct asker asker;  /* of another node, which is told if the job crashes this one */
     bool has_met_damage; /* a checksum in memory has failed, so the result is void */
     uint64_t took_ns;
 
-    void (*run)(struct job *job);
-    struct jobs *jobs;
+    void (*run)(struct query_job *job);
+    struct query_jobs *jobs;
     struct list in_jobs;
     struct io_fiber *fiber; /* owned while it runs or is paused */
 };
 
-struct jobs {
+struct query_jobs {
     struct shard *shard;
     struct list fresh, paused, postponed;
     uint32_t paused_count;
@@ -39,13 +39,14 @@ struct jobs {
     struct io_fiber *spare; /* owned; may be NULL */
 };
 
-void jobs_init(struct jobs *jobs, struct shard *shard);
-void jobs_deinit(struct jobs *jobs); /* no job is left */
+void query_jobs_init(struct query_jobs *jobs, struct shard *shard);
+void query_jobs_deinit(struct query_jobs *jobs); /* no job is left */
 /* It may be done on return.  `run` is called again if the job has to start over. */
-void job_start(struct jobs *jobs, struct job *job, void (*run)(struct job *job));
+void query_job_start(struct query_jobs *jobs, struct query_job *job,
+                     void (*run)(struct query_job *job));
 /* In any state; it is idle afterwards. */
-void job_cancel(struct job *job);
+void query_job_cancel(struct query_job *job);
 
 /* Once per turn. */
-void jobs_step(struct jobs *jobs);
-bool jobs_have_work(const struct jobs *jobs);
+void query_jobs_step(struct query_jobs *jobs);
+bool query_jobs_have_work(const struct query_jobs *jobs);

@@ -1,0 +1,148 @@
+/*
+ * queries.c — see queries.h.  Order: life, memory, frames, the loop.
+ */
+#include "request/exec/query/query_internal.h"
+
+#include "base/mem.h"
+#include "base/order.h"
+#include "base/wire.h"
+#include "io/log.h"
+#include "request/exec/forward/poison.h"
+
+enum {
+    POLL_MS = 2,
+    RUN_BYTES_MIN = 8 << 20,       /* a run may hold so much, however little clients may */
+    SHORT_ANSWER_BYTES = 64 << 10, /* always has room */
+};
+
+const char queries_too_large[] =
+    "OOM the results of searches exceed 'maxmemory-clients'; ask for fewer, or retry later";
+const char queries_malformed[] = "ERR another node has sent a malformed part of this search";
+
+struct queries *queries_new(struct dispatch *dispatch)
+{
+    struct queries *queries = mem_alloc(sizeof(*queries));
+    *queries = (struct queries){
+        .dispatch = dispatch,
+        .shard = dispatch->shard,
+        .last_id = UINT64_C(1) << 62, /* poison frames name forwarded requests, too */
+    };
+    query_jobs_init(&queries->jobs, dispatch->shard);
+    list_init(&queries->all);
+    list_init(&queries->sent);
+    list_init(&queries->served);
+    return queries;
+}
+
+void queries_free(struct queries *queries)
+{
+    query_drop_all(queries);
+    serve_drop_all(queries);
+    ASSERT(queries->held_bytes == 0);
+    query_jobs_deinit(&queries->jobs);
+    mem_free(queries);
+}
+
+/* ── memory ──────────────────────────────────────────────────────────────────────────────────── */
+
+static uint64_t clients_bytes_max(const struct queries *queries)
+{
+    uint64_t limit = server_options(queries->dispatch->server)->buffers_limit_bytes;
+    return limit != 0 ? limit : UINT64_MAX;
+}
+
+size_t queries_bytes_max(const struct queries *queries)
+{
+    return min_u64(max_u64(clients_bytes_max(queries) / SEARCH_PAUSED_MAX, RUN_BYTES_MIN),
+                   REPLY_VALUES_BYTES_MAX);
+}
+
+bool queries_may_hold(const struct queries *queries, size_t size)
+{
+    return size <= SHORT_ANSWER_BYTES ||
+           queries->held_bytes + size <= max_u64(clients_bytes_max(queries) / 2, RUN_BYTES_MIN);
+}
+
+uint64_t queries_held_bytes(const struct queries *queries)
+{
+    return queries != NULL ? queries->held_bytes : 0;
+}
+
+bool queries_have_room(const struct queries *queries, const struct conn *conn)
+{
+    return conn_state(conn)->order.queries < SEARCH_PIPELINED_MAX && queries->count < SEARCH_CROWD;
+}
+
+/* ── frames ──────────────────────────────────────────────────────────────────────────────────── */
+
+/* False: malformed. */
+static bool take_frame(struct queries *queries, const struct peer_event *event)
+{
+    struct wire wire = wire_of(event->body);
+    bool is_answer = event->frame_kind == PEER_FRAME_QUERY_ANSWER;
+    uint64_t id = wire_fixed(&wire, QUERY_ID_BYTES);
+    enum part_status status = is_answer ? wire_below(&wire, PART_STATUSES) : PART_WAITING;
+    if (wire.has_failed || is_answer != event->is_outgoing) {
+        return false;
+    }
+    if (event->frame_kind == PEER_FRAME_QUERY) {
+        return serve_begin(queries, event->link, id, wire.left);
+    }
+    if (!is_answer) {
+        serve_cancel(queries, event->link, id);
+    } else if (!scatter_on_answer(queries, event->link, id, status, wire.left) &&
+               status < PART_DONE) {
+        (void)peers_frame_send(queries->shard->consensus->peers, event->link,
+                               PEER_FRAME_QUERY_CANCEL,
+                               slice_make(event->body.data, QUERY_ID_BYTES));
+    }
+    return true;
+}
+
+bool queries_on_peer_event(struct queries *queries, const struct peer_event *event)
+{
+    if (event->kind != PEER_EVENT_FRAME || event->channel != PEER_CLIENT) {
+        return false;
+    }
+    if (UNLIKELY(event->frame_kind == PEER_FRAME_POISON) && event->body.size >= QUERY_ID_BYTES) {
+        (void)scatter_on_answer(queries, event->link, load_u64(event->body.data), PART_FAILED,
+                                slice_from(poison_error));
+    }
+    if (event->frame_kind < PEER_FRAME_QUERY || event->frame_kind > PEER_FRAME_QUERY_CANCEL) {
+        return false;
+    }
+    const struct consensus *consensus = queries->shard->consensus;
+    if (!take_frame(queries, event)) {
+        log_event(consensus->log, LOG_ERROR, "forward_frame_malformed", LOG_SELDOM,
+                  LOG_STR("node", members_id(consensus->members, event->number)),
+                  LOG_U64("kind", event->frame_kind), LOG_U64("bytes", event->body.size));
+        peers_close(consensus->peers, event->link);
+    }
+    return true;
+}
+
+/* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
+
+void queries_step(struct queries *queries)
+{
+    queries->is_due = false;
+    queries->entries_applied = queries->shard->entries_applied;
+    serve_step_all(queries);
+    query_step_all(queries);
+    bool had_jobs = query_jobs_have_work(&queries->jobs);
+    query_jobs_step(&queries->jobs);
+    if (had_jobs) {
+        serve_step_all(queries);
+        query_step_all(queries);
+    }
+}
+
+uint64_t queries_deadline_ms(const struct queries *queries)
+{
+    if (LIKELY(queries->count + queries->served_count == 0)) {
+        return UINT64_MAX;
+    }
+    bool is_due = queries->is_due || query_jobs_have_work(&queries->jobs) ||
+                  queries->entries_applied != queries->shard->entries_applied;
+    return is_due ? 0 : queries->shard->timer_ms + POLL_MS;
+}

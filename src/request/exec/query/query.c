@@ -1,0 +1,363 @@
+/*
+ * query.c — a query at its client's node: its rounds, and the merging of their answers.
+ *
+ *   CHECK                if no definition is known, or the known one refuses the request
+ *   STATISTICS           if several nodes score words
+ *   HITS, INFO or KEYS
+ *
+ * It may wait for `request-timeout` in all.  Time in which all of its parts work does not count.
+ */
+#include "request/exec/query/query_internal.h"
+
+#include "base/mem.h"
+#include "base/order.h"
+#include "config/config.h"
+#include "search/index/run.h"
+#include "search/result/result.h"
+#include "services/acl/acl.h"
+#include "services/admin/host.h"
+#include "services/search/index_catalog.h"
+
+enum { LASTING_REFUSALS = 16 }; /* every replica has had its turn by then */
+
+struct query {
+    struct list in_all;
+    struct queries *queries;
+    struct request *request;       /* owned */
+    struct local_index *index;     /* pinned; NULL: no definition is known */
+    struct search_request *parsed; /* owned; of FT.SEARCH and FT.AGGREGATE */
+    struct search_error error;     /* of the parser */
+    bool is_denied;
+    struct buffer statistics;
+    struct scatter scatter;
+    struct query_job merge;
+    struct buffer merged; /* the reply */
+    uint64_t began_ms, stepped_ms, waited_ms;
+};
+
+static bool wants_hits(const struct request *request)
+{
+    return queries_are_for(request->command) && request->command->id != COMMAND_ID_ft_info;
+}
+
+static void forget_definition(struct query *query)
+{
+    scatter_free(&query->scatter);
+    buffer_free(&query->statistics);
+    search_request_free(query->parsed);
+    query->parsed = NULL;
+    if (query->index != NULL) {
+        local_index_unpin(query->index);
+    }
+}
+
+static void query_free(struct query *query)
+{
+    list_remove(&query->in_all);
+    query->queries->count--;
+    query_job_cancel(&query->merge);
+    forget_definition(query);
+    buffer_free(&query->merged);
+    request_free(query->request);
+    mem_free(query);
+}
+
+/* ── answering ───────────────────────────────────────────────────────────────────────────────── */
+
+/* Right before its answer, which may free the connection. */
+static struct dispatch *finish(const struct query *query)
+{
+    const struct request *request = query->request;
+    struct shard *shard = query->queries->shard;
+    conn_info(request->conn)->order.queries--;
+    if (queries_are_for(request->command)) {
+        meter_one(shard->meter, request->command, request->argv, request->argc, request->conn,
+                  shard->now_ms, query->scatter.took_ns + query->merge.took_ns);
+    }
+    return query->queries->dispatch;
+}
+
+/* Here and below, true: it is answered. */
+__attribute__((format(printf, 2, 3))) static bool fail(struct query *query, const char *format, ...)
+{
+    struct reply *reply = request_reply_begin(finish(query), query->request);
+    va_list args;
+    va_start(args, format);
+    reply_verrorf(reply, format, args);
+    va_end(args);
+    request_reply_end(query->queries->dispatch, query->request, reply);
+    return true;
+}
+
+static bool give_up(struct query *query)
+{
+    enum part_status refusal = query->scatter.refusal;
+    return fail(
+        query, "%s",
+        refusal == PART_BUILDING  ? "LOADING the index is being built; FT.INFO shows the progress"
+        : refusal == PART_NO_ROOM ? "OOM the build of the index has stopped at 'maxmemory'; raise "
+                                    "the limit, or delete keys"
+        : refusal == PART_DAMAGED
+            ? "CLUSTERDOWN the search needs keys that are damaged or in dispute; see the log"
+            : "NOQUORUM some partitions could not be searched in time; retry");
+}
+
+/* The merge writes in the client's own protocol, so that the reply only has to be copied. */
+static bool is_verbatim(const struct request *request)
+{
+    return request->asker.kind == ASKER_CLIENT && request_is_resp(request);
+}
+
+static void merge_hits(struct query *query, struct reply *reply)
+{
+    struct buffer partials = { 0 };
+    uint32_t count = 0;
+    for (const struct subquery *at = query->scatter.subqueries; at != NULL;
+         at = at->next, count++) {
+        struct slice partial = buffer_slice(&at->answer);
+        buffer_append(&partials, &partial, sizeof(partial));
+    }
+    struct search_budget budget = {
+        .pace = &query->merge.pace,
+        .seed = prng_next(&query->queries->shard->prng),
+        .bytes_max = queries_bytes_max(query->queries),
+    };
+    if (!search_merge(query->parsed, (const void *)partials.data, count, &budget, reply)) {
+        reply_error(reply, budget.error.text);
+    }
+    buffer_free(&partials);
+}
+
+static void merge_keys(const struct query *query, struct reply *reply)
+{
+    struct buffer keys = { 0 };
+    for (const struct subquery *at = query->scatter.subqueries; at != NULL; at = at->next) {
+        buffer_append_slice(&keys, buffer_slice(&at->answer));
+    }
+    reply_bulk(reply, keys.size > 0 ? buffer_slice(&keys) : slice_from(""));
+    buffer_free(&keys);
+}
+
+static void run_merge(struct query_job *job)
+{
+    struct query *query = OWNER_OF(job, struct query, merge);
+    struct reply reply;
+    query->merged.size = 0;
+    if (is_verbatim(query->request)) {
+        reply_begin_bare(&reply, conn_info(query->request->conn)->protocol, &query->merged);
+    } else {
+        reply_begin_kept(&reply, &query->merged);
+    }
+    if (query->scatter.call.kind == ROUND_HITS) {
+        merge_hits(query, &reply);
+    } else if (query->scatter.call.kind == ROUND_INFO) {
+        query_info_reply(query->index->schema, query->scatter.subqueries, &reply);
+    } else {
+        merge_keys(query, &reply);
+    }
+    reply_end(&reply);
+}
+
+static bool answer(struct query *query)
+{
+    struct reply *reply = request_reply_begin(finish(query), query->request);
+    if (is_verbatim(query->request) && query->merged.data[0] != '-') {
+        buffer_append_slice(reply->out, buffer_slice(&query->merged));
+        reply->owed = 0;
+    } else {
+        reply_replay(reply, buffer_slice(&query->merged));
+    }
+    request_reply_end(query->queries->dispatch, query->request, reply);
+    return true;
+}
+
+/* ── rounds ──────────────────────────────────────────────────────────────────────────────────── */
+
+static void begin_round(struct query *query, enum round_kind kind)
+{
+    const struct local_index *index = query->index;
+    struct scatter *scatter = &query->scatter;
+    scatter_free(scatter);
+    *scatter = (struct scatter){
+        .queries = query->queries,
+        .request = query->parsed,
+        .call = { .kind = kind,
+                  .statistics = buffer_slice(&query->statistics),
+                  .argc = query->parsed != NULL ? query->request->argc : 2,
+                  .argv = query->request->argv },
+        .took_ns = scatter->took_ns,
+    };
+    if (index != NULL) {
+        scatter->call.definition = (struct index_definition){ index->id, index->schema->packed };
+    }
+    query_partitions_add(&scatter->call.partitions, NULL, 0,
+                         kind == ROUND_CHECK ? 1 : query->queries->shard->keyspace.count);
+}
+
+static bool is_allowed(const struct query *query, bool deletes)
+{
+    const struct request *request = query->request;
+    const struct search_schema *schema = query->index->schema;
+    struct call call = { request->command, .argc = request->argc, .argv = request->argv };
+    return !conn_is_checked(request->conn) ||
+           acl_allows_prefixes(
+               acl_user_of(query->queries->dispatch->host->acl, conn_info(request->conn)), &call,
+               schema->prefixes, schema->prefix_count, deletes ? ACL_KEY_BOTH : ACL_KEY_READ);
+}
+
+/* `index` may be NULL. */
+static void start_over(struct query *query, struct local_index *index)
+{
+    const struct request *request = query->request;
+    forget_definition(query);
+    query->index = index;
+    if (index == NULL) {
+        begin_round(query, ROUND_CHECK);
+        return;
+    }
+    local_index_pin(index);
+    bool deletes = index_drop_deletes(request->command, request->argc, request->argv);
+    query->is_denied = !is_allowed(query, deletes);
+    if (!query->is_denied && wants_hits(request)) {
+        query->parsed =
+            query_part_parse(index->schema, request->argc, request->argv, &query->error);
+    }
+    begin_round(query, query->is_denied                             ? ROUND_CHECK
+                       : query->parsed != NULL                      ? ROUND_HITS
+                       : request->command->id == COMMAND_ID_ft_info ? ROUND_INFO
+                       : deletes                                    ? ROUND_KEYS
+                                                                    : ROUND_CHECK);
+}
+
+static bool take_definition(struct query *query, struct slice stored)
+{
+    struct shard *shard = query->queries->shard;
+    struct slice name = query->request->argv[1];
+    if (stored.size == 0) {
+        return wants_hits(query->request)
+                   ? fail(query, "%.*s: no such index", (int)min_u64(name.size, 256), name.data)
+                   : fail(query, "Unknown index name");
+    }
+    start_over(query, indexes_adopt(shard->keyspace.indexes, index_definition_of(stored)));
+    if (query->index == NULL) { /* it has been replaced again */
+        query->scatter.retry_ms = shard->timer_ms + 1;
+    }
+    query->queries->is_due = true;
+    return false;
+}
+
+static bool sum_statistics(struct query *query)
+{
+    size_t size = index_statistics_count(&query->parsed->query) * sizeof(uint64_t);
+    ASSERT(size > 0 && query->statistics.size == 0);
+    char *sums = memset(buffer_reserve(&query->statistics, size), 0, size);
+    query->statistics.size = size;
+    for (const struct subquery *at = query->scatter.subqueries; at != NULL; at = at->next) {
+        if (at->answer.size != size) {
+            return fail(query, "%s", queries_malformed);
+        }
+        for (size_t i = 0; i < size; i += sizeof(uint64_t)) {
+            store_u64(sums + i, load_u64(sums + i) + load_u64(at->answer.data + i));
+        }
+    }
+    begin_round(query, ROUND_HITS);
+    query->queries->is_due = true;
+    return false;
+}
+
+static bool end_round(struct query *query)
+{
+    if (query->index == NULL) {
+        return fail(query, "%s", queries_malformed);
+    }
+    if (query->is_denied) {
+        struct acl_denial denial = { .reason = ACL_DENIED_KEY, .object = query->request->argv[1] };
+        request_deny(finish(query), query->request, &denial);
+        return true;
+    }
+    if (wants_hits(query->request) && query->parsed == NULL) {
+        return fail(query, "%s", query->error.text);
+    }
+    if (query->scatter.call.kind == ROUND_STATISTICS) {
+        return sum_statistics(query);
+    }
+    query_job_start(&query->queries->jobs, &query->merge, run_merge);
+    return query->merge.state == JOB_DONE && answer(query);
+}
+
+/* ── the steps ───────────────────────────────────────────────────────────────────────────────── */
+
+static bool query_step(struct query *query)
+{
+    uint64_t now_ms = query->queries->shard->timer_ms;
+    uint64_t timeout_ms = query->parsed != NULL ? query->parsed->timeout_ms : 0;
+    if (query->merge.state == JOB_DONE) {
+        return answer(query);
+    }
+    if (conn_has_left(query->request->conn, now_ms - query->began_ms)) {
+        return fail(query, "%s", error_client_gone);
+    }
+    if (timeout_ms != 0 && now_ms - query->began_ms > timeout_ms) {
+        return fail(query, "Timeout limit was reached");
+    }
+    if (query->merge.state != JOB_IDLE) {
+        return false;
+    }
+    struct slice said = { 0 };
+    enum part_status status = scatter_step(&query->scatter, &said);
+    query->waited_ms += status != PART_WORKING ? now_ms - query->stepped_ms : 0;
+    query->stepped_ms = now_ms;
+    if (status == PART_DONE) {
+        return end_round(query);
+    }
+    if (status == PART_FAILED) {
+        return fail(query, "%.*s", (int)min_u64(said.size, 256), said.size > 0 ? said.data : "");
+    }
+    if (status == PART_OUTDATED && take_definition(query, said)) {
+        return true;
+    }
+    bool is_hopeless =
+        query->scatter.refusal >= PART_NO_ROOM && query->scatter.refusals >= LASTING_REFUSALS;
+    uint64_t patience_ms = max_u64(query->queries->dispatch->config->request_timeout, timeout_ms);
+    return (is_hopeless || query->waited_ms >= patience_ms) && give_up(query);
+}
+
+void queries_add(struct queries *queries, const struct request *request)
+{
+    const struct shard *shard = queries->shard;
+    if (request->wire_bytes > SEARCH_REQUEST_BYTES_MAX) {
+        request_fail(queries->dispatch, request, "ERR a search with its PARAMS exceeds 4 MiB");
+        return;
+    }
+    struct query *query = mem_zalloc(sizeof(*query));
+    query->queries = queries;
+    query->request = request_copy(request);
+    query->began_ms = query->stepped_ms = shard->timer_ms;
+    list_push(&queries->all, &query->in_all);
+    queries->count++;
+    conn_info(request->conn)->order.queries++;
+    start_over(query, indexes_find(shard->keyspace.indexes, request->argv[1]));
+    if (query_step(query)) {
+        query_free(query);
+    }
+}
+
+void query_step_all(struct queries *queries)
+{
+    for (struct list *at = queries->all.next, *next = NULL; at != &queries->all; at = next) {
+        struct query *query = OWNER_OF(at, struct query, in_all);
+        next = at->next;
+        if (query_step(query)) {
+            query_free(query);
+        }
+    }
+}
+
+void query_drop_all(struct queries *queries)
+{
+    while (!list_is_empty(&queries->all)) {
+        struct query *query = OWNER_OF(queries->all.next, struct query, in_all);
+        answer_drop(&query->request->asker);
+        query_free(query);
+    }
+}

@@ -1,0 +1,289 @@
+/*
+ * search.c — hands searches to their executor (exec/query/queries.h), and runs the requests that
+ * need searches first.  Nothing else of such a request's connection runs meanwhile.
+ *
+ *   EXEC              Its searches run one by one, and become known replies.  They are not atomic
+ *                     with its other calls, so it may not write.
+ *   FT.DROPINDEX DD   The documents are listed and deleted in batches, and the index goes last.
+ *                     So after an error the command can be sent again.
+ *   a drop, FT.ALTER  of a user with limited keys: the index's prefixes are checked.
+ */
+#include "request/front/front_internal.h"
+
+#include "base/mem.h"
+#include "base/order.h"
+#include "base/wire.h"
+#include "request/exec/query/queries.h"
+#include "services/acl/acl.h"
+#include "services/admin/host.h"
+#include "services/search/index_catalog.h"
+
+enum { BATCH_KEYS = 1024, BATCH_BYTES = 256 << 10, HELD_MS = 10 };
+
+/* While it waits for an answer it is on no list, and belongs to whoever answers. */
+struct search_task {
+    struct answer_taker taker;
+    struct search_task *next;
+    struct dispatch *dispatch;
+    struct request *request; /* owned */
+    struct buffer answer;    /* to the last step; empty: it has been used */
+    bool is_held;            /* it may not go on yet */
+
+    struct arena arena; /* of an EXEC: its calls so far, and where the next one is */
+    struct words calls;
+    uint32_t at;
+
+    struct buffer list; /* of a drop: the keys, and those that are left */
+    struct wire keys;
+    bool is_listed; /* no further list is needed */
+};
+
+static void task_free(struct search_task *task)
+{
+    request_free(task->request);
+    buffer_free(&task->answer);
+    buffer_free(&task->list);
+    arena_free(&task->arena);
+    mem_free(task);
+}
+
+static void task_list(struct search_task *task, bool is_held)
+{
+    task->is_held = is_held;
+    task->next = task->dispatch->front->search_tasks;
+    task->dispatch->front->search_tasks = task;
+}
+
+static void on_answer(struct answer_taker *taker, struct slice resp)
+{
+    struct search_task *task = OWNER_OF(taker, struct search_task, taker);
+    if (resp.size == 0) {
+        answer_drop(&task->request->asker);
+        task_free(task);
+        return;
+    }
+    buffer_append_slice(&task->answer, resp);
+    task_list(task, /* is_held= */ false);
+}
+
+static void task_begin(struct dispatch *dispatch, struct request *request)
+{
+    struct search_task *task = mem_alloc(sizeof(*task));
+    (void)request_asker(request);
+    *task = (struct search_task){
+        .taker = { .take = on_answer, .conn = request->conn },
+        .dispatch = dispatch,
+        .request = request_copy(request),
+        .at = 1,
+    };
+    words_begin(&task->calls, &task->arena, "exec");
+    conn_await_answers(request->conn);
+    task_list(task, /* is_held= */ false);
+}
+
+static struct request step_of(struct search_task *task, uint32_t argc, const struct slice *argv)
+{
+    return (struct request){
+        .conn = task->request->conn,
+        .command = command_resolve(argc, argv),
+        .argc = argc,
+        .argv = argv,
+        .wire_bytes = command_encode_max(argc, argv),
+        .has_asker = true,
+        .asker = { .kind = ASKER_TAKER, .taker = &task->taker },
+    };
+}
+
+/* The request itself runs, with these arguments. */
+static void task_end(struct search_task *task, uint32_t argc, const struct slice *argv)
+{
+    struct request request = *task->request;
+    request.command = command_resolve(argc, argv);
+    request.argc = argc;
+    request.argv = argv;
+    request.wire_bytes = command_encode_max(argc, argv);
+    if (!catalog_runs(task->dispatch, &request)) {
+        dispatch_run(task->dispatch, &request);
+    }
+    task_free(task);
+}
+
+/* ── EXEC ────────────────────────────────────────────────────────────────────────────────────── */
+
+static void exec_step(struct search_task *task)
+{
+    const struct request *exec = task->request;
+    if (task->answer.size > 0) {
+        words_add_reply(&task->calls, buffer_slice(&task->answer));
+        task->answer.size = 0;
+    }
+    for (struct call call; task->calls.bytes <= VALUE_BYTES_MAX &&
+                           calls_next(exec->argc, exec->argv, &task->at, &call);) {
+        if (call.command != NULL && queries_are_for(call.command)) {
+            struct request search = step_of(task, call.argc, call.argv);
+            queries_add(task->dispatch->front->queries, &search);
+            return;
+        }
+        words_add_number(&task->calls, call.argc);
+        for (uint32_t i = 0; i < call.argc; i++) {
+            words_add(&task->calls, call.argv[i]);
+        }
+    }
+    if (task->calls.bytes > VALUE_BYTES_MAX) {
+        request_fail(task->dispatch, exec,
+                     EXEC_DISCARDED "its searches return too much; send them without MULTI");
+        task_free(task);
+    } else {
+        task_end(task, task->calls.argc, task->calls.argv);
+    }
+}
+
+/* ── changes of an index ─────────────────────────────────────────────────────────────────────── */
+
+static void take_list(struct search_task *task)
+{
+    buffer_free(&task->list);
+    task->list = task->answer;
+    task->answer = (struct buffer){ 0 };
+    const char *first = (const char *)memchr(task->list.data, '\n', task->list.size) + 1;
+    const char *end = task->list.data + task->list.size - strlen("\r\n");
+    task->keys = wire_of(slice_make(first, (size_t)(end - first)));
+    task->is_listed = task->keys.left.size < QUERY_KEYS_BYTES;
+}
+
+static void delete_batch(struct search_task *task)
+{
+    struct words words;
+    words_begin(&words, &task->dispatch->arena, "unlink");
+    while (task->keys.left.size > 0 && words.argc <= BATCH_KEYS && words.bytes < BATCH_BYTES) {
+        words_add(&words, wire_text(&task->keys));
+    }
+    struct request unlink = step_of(task, words.argc, words.argv);
+    if (task->keys.has_failed ||
+        command_check(unlink.command, unlink.argc, unlink.argv) != COMMAND_FITS) {
+        request_fail(task->dispatch, &unlink, "ERR another node has sent a malformed list of keys");
+    } else {
+        dispatch_run(task->dispatch, &unlink);
+    }
+}
+
+static void change_step(struct search_task *task)
+{
+    const struct request *request = task->request;
+    if (task->answer.size > 0 && task->answer.data[0] == '-') {
+        request_replay(task->dispatch, request, buffer_slice(&task->answer));
+        task_free(task);
+        return;
+    }
+    if (task->answer.size > 0 && task->answer.data[0] == '$') {
+        take_list(task);
+    }
+    task->answer.size = 0;
+    if (!request_may_begin(task->dispatch, request)) {
+        task_list(task, /* is_held= */ true);
+    } else if (task->keys.left.size > 0) {
+        delete_batch(task);
+    } else if (!task->is_listed) {
+        struct request list = step_of(task, request->argc, request->argv);
+        queries_add(task->dispatch->front->queries, &list);
+    } else if (index_drop_deletes(request->command, request->argc, request->argv)) {
+        task_end(task, 2, (struct slice[]){ slice_from("ft.dropindex"), request->argv[1] });
+    } else {
+        task_end(task, request->argc, request->argv);
+    }
+}
+
+/* ── a request comes ─────────────────────────────────────────────────────────────────────────── */
+
+static bool needs_check(const struct dispatch *dispatch, struct conn *conn, const struct call *call)
+{
+    struct slice all = slice_from("");
+    return (call->command->run == ft_dropindex_command || call->command->run == ft_alter_command) &&
+           conn_is_checked(conn) &&
+           !acl_allows_prefixes(acl_user_of(dispatch->host->acl, conn_info(conn)), call, &all, 1,
+                                ACL_KEY_READ);
+}
+
+/* Why a request that needs searches cannot run, or NULL. */
+static const char *trouble_of(const struct request *request, bool has_checks)
+{
+    if ((request->in_database != 0 ? request->in_database - 1 : conn_database(request->conn)) !=
+        0) {
+        return "ERR search indexes exist only in database 0";
+    }
+    if (request->command->id != COMMAND_ID_exec) {
+        return NULL;
+    }
+    if (has_checks) {
+        return "NOPERM only a user who may read all keys can change an index in a transaction";
+    }
+    return (command_effect(request->command, request->argc, request->argv) & COMMAND_WRITE) != 0
+               ? EXEC_DISCARDED "a transaction that searches cannot write"
+               : NULL;
+}
+
+bool search_takes_any(struct dispatch *dispatch, struct request *request)
+{
+    bool has_searches = index_drop_deletes(request->command, request->argc, request->argv);
+    bool has_checks = false;
+    struct call call;
+    for (uint32_t at = 0; request->conn != NULL && request_call_next(request, &at, &call);) {
+        has_searches |= call.command != NULL && queries_are_for(call.command);
+        has_checks |= call.command != NULL && needs_check(dispatch, request->conn, &call);
+    }
+    if (request->conn == NULL || (!has_searches && !has_checks)) {
+        return false;
+    }
+    const char *trouble = trouble_of(request, has_checks);
+    if (trouble != NULL) {
+        request_reject(dispatch, request, trouble);
+    } else if (queries_are_for(request->command)) {
+        (void)request_asker(request);
+        conn_reserve(request->conn, 0, /* is_guess= */ true);
+        queries_add(dispatch->front->queries, request);
+    } else {
+        task_begin(dispatch, request);
+    }
+    return true;
+}
+
+/* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
+
+void search_resume(struct dispatch *dispatch)
+{
+    queries_step(dispatch->front->queries);
+    struct search_task *next = dispatch->front->search_tasks;
+    dispatch->front->search_tasks = NULL;
+    for (struct search_task *task = next; task != NULL; task = next) {
+        next = task->next;
+        if (!asker_has_its_turn(&task->request->asker)) {
+            task_list(task, /* is_held= */ true);
+        } else if (task->request->command->id == COMMAND_ID_exec) {
+            exec_step(task);
+        } else {
+            change_step(task);
+        }
+        arena_reset(&dispatch->arena);
+        backpressure_check(dispatch);
+    }
+}
+
+uint64_t search_deadline_ms(const struct dispatch *dispatch)
+{
+    uint64_t deadline_ms = queries_deadline_ms(dispatch->front->queries);
+    for (const struct search_task *at = dispatch->front->search_tasks; at != NULL; at = at->next) {
+        deadline_ms = min_u64(deadline_ms, at->is_held ? dispatch->shard->timer_ms + HELD_MS : 0);
+    }
+    return deadline_ms;
+}
+
+void search_free(struct dispatch *dispatch)
+{
+    queries_free(dispatch->front->queries);
+    dispatch->front->queries = NULL;
+    while (dispatch->front->search_tasks != NULL) {
+        struct search_task *task = dispatch->front->search_tasks;
+        dispatch->front->search_tasks = task->next;
+        on_answer(&task->taker, slice_make(NULL, 0));
+    }
+}

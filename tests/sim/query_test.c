@@ -1,0 +1,410 @@
+/*
+ * query_test.c — what a search waits for, and where it goes when a replica cannot answer
+ * (request/exec/query/queries.h).
+ */
+#include "scene.h"
+
+#include "request/exec/query/query_internal.h"
+
+#define CREATE "FT.CREATE i SCHEMA t TAG n NUMERIC w TEXT"
+#define COUNT(query) "FT.SEARCH i " query " LIMIT 0 0"
+#define FOUND(count) "*1\r\n:" #count "\r\n"
+#define FILL(prefix, count, fields)                                                                \
+    "EVAL \"for i = 1, " #count " do redis.call('HSET', '" prefix "' .. i, " fields ") end "       \
+    "return 1\" 0"
+#define LONG_TEXT "'t', 'a', 'n', i, 'w', string.rep('some words ', 200)"
+/* It takes many slices, for documents with LONG_TEXT. */
+#define LONG_QUERY                                                                                 \
+    "FT.AGGREGATE i @t:{a} LOAD 1 w FILTER strlen(upper(lower(@w)))>0 "                            \
+    "GROUPBY 0 REDUCE COUNT 0 AS c"
+#define LONG_ANSWER "*2\r\n:1\r\n*2\r\n$1\r\nc\r\n$3\r\n400\r\n"
+
+static const char *say(struct machine *machine, const char *line)
+{
+    return request(NULL, machine, line, 20000);
+}
+
+static void begin_saying(struct machine *machine, const char *lines)
+{
+    (void)request(NULL, machine, lines, 0);
+}
+
+static const struct queries *queries_on(const struct machine *machine)
+{
+    return machine->minidb->front.queries;
+}
+
+/* k has the tag "old", and every node has found it. */
+static struct several warmed(uint64_t seed, uint32_t count, const char *groups)
+{
+    const char *const options[] = { "chaos", "yes", "groups", groups, "aof-segment-size",
+                                    "4mb",   NULL };
+    struct several nodes = several_with(seed, count, options);
+    sim_world_options(nodes.world)->segment_bytes_max = UINT32_MAX;
+    CHECK(begins(say(nodes.leader, CREATE), "+OK"));
+    CHECK(begins(say(nodes.leader, "HSET k t old"), ":1"));
+    for (uint32_t i = 0; i < count; i++) {
+        CHECK(begins(say(nodes.machines[i], COUNT("@t:{old}")), FOUND(1)));
+    }
+    wait_ms(&nodes, 100);
+    return nodes;
+}
+
+static struct machine *lone_new(void)
+{
+    struct machine *machine = machine_make(1);
+    sim_world_options(machine->world)->segment_bytes_max = UINT32_MAX;
+    option(machine, "partitions", "16");
+    start(machine);
+    return machine;
+}
+
+/* One turn of the world. */
+static void turn(struct sim_world *world)
+{
+    struct sim_turn next;
+    CHECK(sim_world_step(world, UINT64_MAX, &next));
+    if (next.node != NULL) {
+        CHECK(node_run_once(((struct machine *)sim_node_owner(next.node))->minidb) > 0);
+    }
+}
+
+static void await_paused(const struct machine *machine, uint32_t count)
+{
+    for (uint32_t i = 0; queries_on(machine)->jobs.paused_count < count; i++) {
+        CHECK(i < 10000);
+        turn(machine->world);
+    }
+}
+
+/* ── the barrier ─────────────────────────────────────────────────────────────────────────────── */
+
+TEST(every_replica_answers_itself)
+{
+    struct several nodes = warmed(1, 4, "1");
+    CHECK(begins(say(nodes.second, "HSET k t new"), ":0"));
+    for (uint32_t i = 0; i < nodes.count; i++) {
+        struct machine *machine = nodes.machines[i];
+        uint64_t sent = queries_on(machine)->last_id;
+        CHECK(begins(say(machine, COUNT("@t:{new}")), FOUND(1)));
+        CHECK_EQ(queries_on(machine)->last_id - sent, machine == nodes.outsider);
+    }
+    several_free(&nodes);
+}
+
+TEST(a_node_that_is_cut_off_finds_nothing_old)
+{
+    for (uint32_t i = 0; i < 2; i++) {
+        struct several nodes = warmed(2, 3, "1");
+        struct machine *apart = i == 0 ? nodes.first : nodes.leader;
+        cut_off(&nodes, apart);
+        CHECK(begins(say(nodes.second, "DEL k"), ":1"));
+        CHECK(begins(say(apart, COUNT("*")), "-NOQUORUM"));
+        CHECK(begins(say(apart, "FT.INFO none"), "-NOQUORUM"));
+        several_free(&nodes);
+    }
+}
+
+TEST(a_follower_that_is_behind_asks_the_leader)
+{
+    struct several nodes = warmed(3, 3, "1");
+    put_off_comparing(&nodes);
+    halt_followers(&nodes, true);
+    CHECK(begins(say(nodes.leader, "HSET k t new"), ":0"));
+    CHECK(begins(say(nodes.first, COUNT("@t:{new}")), FOUND(1)));
+    CHECK(begins(request(NULL, nodes.first, COUNT("@t:{old}"), 20), FOUND(0))); /* without a wait */
+    several_free(&nodes);
+}
+
+TEST(keys_expire_by_the_leaders_clock)
+{
+    struct several nodes = warmed(4, 3, "1");
+    nodes.leader->minidb->is_expiry_active = false;
+    sim_node_wall_step(nodes.first->node, 3600000);
+    sim_node_wall_step(nodes.second->node, -3600000);
+    CHECK(begins(say(nodes.leader, "PEXPIRE k 1000"), ":1"));
+    CHECK(begins(say(nodes.first, COUNT("*")), FOUND(1)));
+    wait_ms(&nodes, 1000);
+    CHECK(begins(say(nodes.second, COUNT("*")), FOUND(0)));
+    CHECK(holds(&nodes, nodes.second, "k"));
+    several_free(&nodes);
+}
+
+TEST(a_transaction_is_found_before_all_of_its_groups_know_the_decision)
+{
+    struct scene scene = scene_of_groups(5, "8", "lease");
+    CHECK(begins(say(scene.witness, CREATE), "+OK"));
+    CHECK(begins(request(&scene, scene.witness, "DEL %h %p", 1000), ":2"));
+    CHECK(begins(say(scene.witness, COUNT("*")), FOUND(0)));
+    wait_ms(&scene.nodes, 2000);
+    (void)request(&scene, scene.coordinator, "EXEC 4 HSET %h t a 4 HSET %p t a", 0);
+    await_holder(&scene, scene.part, HOLDER_PREPARED);
+    delay(&scene, scene.home, scene.part);
+    delay(&scene, scene.coordinator, scene.part);
+    CHECK(begins(heard(scene.coordinator, 20), "*2\r\n:1\r\n:1\r\n"));
+    CHECK(begins(say(scene.witness, COUNT("@t:{a}")), FOUND(2)));
+    several_free(&scene.nodes);
+}
+
+/* ── the index ───────────────────────────────────────────────────────────────────────────────── */
+
+TEST(marked_keys_are_indexed_first)
+{
+    struct machine *machine = lone_new();
+    CHECK(begins(say(machine, CREATE), "+OK"));
+    begin_saying(machine, FILL("d", 400, LONG_TEXT) "\r\n" COUNT("@t:{a}"));
+    CHECK(begins(heard(machine, 2000), ":1\r\n" FOUND(400)));
+    machine_free(machine);
+}
+
+TEST(a_search_waits_for_a_build_and_num_docs_is_right_meanwhile)
+{
+    struct machine *machine = lone_new();
+    CHECK(begins(say(machine, FILL("d", 400, LONG_TEXT)), ":1"));
+    begin_saying(machine, "SET text 1\r\n" CREATE "\r\nFT.INFO i\r\n" COUNT("@t:{a}"));
+    const char *all = heard(machine, 2000);
+    CHECK(strstr(all, "num_docs\r\n:400\r\n") != NULL && strstr(all, "indexing\r\n:1\r\n") != NULL);
+    CHECK(strstr(all, FOUND(400)) != NULL);
+    machine_free(machine);
+}
+
+TEST(a_node_without_the_catalog_uses_the_current_definition)
+{
+    struct several nodes = warmed(6, 4, "1");
+    CHECK(begins(say(nodes.leader, "FT.DROPINDEX i"), "+OK"));
+    CHECK(begins(say(nodes.leader, "FT.CREATE i SCHEMA t AS u TAG"), "+OK"));
+    CHECK(begins(say(nodes.outsider, COUNT("@u:{old} DIALECT 2")), FOUND(1)));
+    CHECK(begins(say(nodes.leader, "FLUSHALL"), "+OK"));
+    CHECK(begins(say(nodes.outsider, COUNT("*")), "-i: no such index"));
+    several_free(&nodes);
+}
+
+/* ── order ───────────────────────────────────────────────────────────────────────────────────── */
+
+TEST(a_search_sees_its_pipelines_earlier_writes_and_not_the_later_ones)
+{
+    for (uint32_t i = 0; i < 2; i++) {
+        struct several nodes = warmed(7, 4, i == 0 ? "1" : "4");
+        for (uint32_t at = 0; at < nodes.count; at++) {
+            struct buffer sent = { 0 }, wanted = { 0 };
+            for (uint32_t n = 1; n <= 20; n++) {
+                buffer_printf(&sent, "HSET d%u:%u t n%u\r\n", at, n, at);
+                buffer_append_text(&wanted, ":1\r\n");
+                for (uint32_t times = 0; times < n; times++) {
+                    buffer_printf(&sent, COUNT("@t:{n%u}") "\r\n", at);
+                    buffer_printf(&wanted, "*1\r\n:%u\r\n", n);
+                }
+                buffer_printf(&sent, "HSET x t n%u\r\nEXEC 6 " COUNT("@t:{n%u}") "\r\nDEL x\r\n",
+                              at, at);
+                buffer_printf(&wanted, ":1\r\n*1\r\n*1\r\n:%u\r\n:1\r\n", n + 1);
+            }
+            buffer_append_byte(&sent, '\0');
+            buffer_append_byte(&wanted, '\0');
+            send_text(nodes.machines[at], sent.data);
+            CHECK(begins(answers(nodes.machines[at], 1500), wanted.data));
+            buffer_free(&sent);
+            buffer_free(&wanted);
+        }
+        several_free(&nodes);
+    }
+}
+
+TEST(a_search_that_is_repeated_sees_no_later_write)
+{
+    struct several nodes = warmed(8, 3, "1");
+    put_off_comparing(&nodes);
+    halt_followers(&nodes, true);
+    CHECK(begins(say(nodes.leader, "SET other 1"), "+OK"));
+    begin_saying(nodes.first, COUNT("*") "\r\nDEL k");
+    CHECK(begins(heard(nodes.first, 1000), FOUND(1) ":1"));
+    several_free(&nodes);
+}
+
+/* ── several nodes ───────────────────────────────────────────────────────────────────────────── */
+
+TEST(scores_and_long_answers_are_those_of_one_node)
+{
+    static const char *const lines[] = {
+        FILL("d", 100,
+             "'w', string.rep('apple ', i / 10) .. string.rep('pear ', 7 - i / 9) .. 'fig', "
+             "'pad', string.rep('x', 20000)"),
+        "FT.SEARCH i apple|pear WITHSCORES NOCONTENT LIMIT 5 20",
+        "FT.SEARCH i fig LIMIT 0 100",
+    };
+    struct several nodes = warmed(9, 4, "8");
+    struct machine *lone = lone_new();
+    CHECK(begins(say(lone, CREATE), "+OK") && begins(say(lone, "HSET k t old"), ":1"));
+    for (uint32_t i = 0; i < ARRAY_COUNT(lines); i++) {
+        uint64_t sent = queries_on(nodes.outsider)->last_id;
+        CHECK(say(lone, lines[i])[0] != '-');
+        CHECK(strcmp(say(nodes.outsider, lines[i]), lone->answer.data) == 0);
+        CHECK(i == 0 || queries_on(nodes.outsider)->last_id > sent);
+    }
+    machine_free(lone);
+    several_free(&nodes);
+}
+
+TEST(a_part_whose_node_falls_silent_goes_to_another)
+{
+    struct several nodes = warmed(10, 4, "1");
+    CHECK(begins(say(nodes.leader, FILL("d", 400, LONG_TEXT)), ":1"));
+    begin_saying(nodes.outsider, LONG_QUERY);
+    await_paused(nodes.leader, 1);
+    cut_off(&nodes, nodes.leader);
+    CHECK(begins(heard(nodes.outsider, 4000), LONG_ANSWER));
+    CHECK_EQ(queries_on(nodes.leader)->served_count, 0);
+    several_free(&nodes);
+}
+
+TEST(bad_memory_of_one_replica_fails_no_search)
+{
+    struct several nodes = warmed(11, 3, "1");
+    flip(&nodes, nodes.first, "k");
+    CHECK(begins(say(nodes.first, "FT.SEARCH i *"),
+                 "*3\r\n:1\r\n$1\r\nk\r\n*2\r\n$1\r\nt\r\n$3\r\nold\r\n"));
+    several_free(&nodes);
+}
+
+TEST(answers_are_whole_while_groups_split_move_and_merge)
+{
+    struct several nodes = warmed(12, 4, "1");
+    CHECK(begins(say(nodes.leader, FILL("d", 99, "'t', 'old'")), ":1"));
+    for (uint32_t i = 0; i < 2; i++) {
+        CHECK(begins(ASK(nodes.leader, "CONFIG", "SET", "CLUSTER", "groups", i == 0 ? "8" : "1"),
+                     "+OK"));
+        for (uint32_t n = 0; n < 1500; n++) {
+            CHECK(begins(say(nodes.machines[n % nodes.count], COUNT("@t:{old}")), FOUND(100)));
+            wait_ms(&nodes, n / 100);
+        }
+        CHECK_EQ(nodes.leader->minidb->shard.consensus->count - 1, i == 0 ? 8 : 1);
+    }
+    several_free(&nodes);
+}
+
+/* ── long queries ────────────────────────────────────────────────────────────────────────────── */
+
+TEST(a_short_query_passes_more_long_ones_than_may_run)
+{
+    enum { CLIENTS = SEARCH_PAUSED_MAX + 3 };
+    struct machine *machine = lone_new();
+    struct sim_client *clients[CLIENTS];
+    CHECK(begins(say(machine, CREATE), "+OK"));
+    CHECK(begins(say(machine, FILL("d", 400, LONG_TEXT)), ":1"));
+    for (uint32_t i = 0; i < CLIENTS; i++) {
+        clients[i] = sim_client_connect(machine->world, machine->node, PORT, NULL);
+    }
+    (void)heard(machine, 500);
+    sim_node_pause(machine->node, 20 * (uint64_t)MS);
+    for (uint32_t i = 0; i < CLIENTS; i++) {
+        CHECK(sim_client_send(clients[i], slice_from(LONG_QUERY "\r\n")) > 0);
+    }
+    (void)heard(machine, 5);
+    begin_saying(machine, COUNT("@t:{b}"));
+    while (machine->minidb->meter.commands[COMMAND_ID_ft_search].calls == 0) {
+        turn(machine->world);
+    }
+    CHECK_EQ(queries_on(machine)->jobs.paused_count, SEARCH_PAUSED_MAX);
+    CHECK_EQ(queries_on(machine)->count, CLIENTS);
+    CHECK(begins(heard(machine, 500), FOUND(0)));
+    for (uint32_t i = 0; i < CLIENTS; i++) {
+        machine->answer.size = 0;
+        (void)sim_client_recv(clients[i], &machine->answer);
+        CHECK(begins(heard(machine, 0), LONG_ANSWER));
+        sim_client_close(clients[i]);
+    }
+    machine_free(machine);
+}
+
+TEST(a_paused_query_ends_with_its_timeout_its_keys_or_its_node)
+{
+    struct machine *machine = lone_new();
+    CHECK(begins(say(machine, CREATE), "+OK"));
+    CHECK(begins(say(machine, FILL("d", 400, LONG_TEXT)), ":1"));
+    begin_saying(machine, LONG_QUERY " TIMEOUT 500");
+    await_paused(machine, 1);
+    sim_node_pause(machine->node, SECOND);
+    CHECK(begins(heard(machine, 1100), "-Timeout"));
+
+    begin_saying(machine, LONG_QUERY);
+    await_paused(machine, 1);
+    sim_node_pause(machine->node, 10 * SECOND); /* work is not bound by request-timeout */
+    CHECK(begins(heard(machine, 11000), LONG_ANSWER));
+
+    begin_saying(machine, LONG_QUERY);
+    await_paused(machine, 1);
+    damage(machine, "d1");
+    CHECK(begins(heard(machine, 1000), "-CLUSTERDOWN"));
+    machine_free(machine);
+
+    machine = lone_new();
+    begin_saying(machine,
+                 CREATE "\r\n" FILL("d", 400, LONG_TEXT) "\r\nMULTI\r\n" LONG_QUERY "\r\nEXEC");
+    await_paused(machine, 1);
+    machine_free(machine);
+}
+
+/* ── requests that need searches ─────────────────────────────────────────────────────────────── */
+
+TEST(a_transaction_may_search_but_not_write_too)
+{
+    struct several nodes = warmed(13, 4, "4");
+    struct machine *here = nodes.outsider;
+    CHECK(begins(say(here, "EXEC 6 " COUNT("*") " 3 HGET k t 2 FT.INFO j 1 PING"),
+                 "*4\r\n" FOUND(1) "$3\r\nold\r\n-Unknown index name\r\n+PONG\r\n"));
+    CHECK(begins(say(here, "EXEC 2 DEL k 6 " COUNT("*")), "-EXECABORT"));
+    CHECK(begins(say(here, "WATCH k"), "+OK") && begins(say(nodes.first, "HSET k t new"), ":0"));
+    begin_saying(here, "MULTI\r\n" COUNT("*") "\r\nEXEC");
+    CHECK(begins(heard(here, 100), "+OK\r\n+QUEUED\r\n*-1\r\n"));
+    several_free(&nodes);
+}
+
+TEST(a_drop_deletes_the_documents_and_no_other_keys)
+{
+    struct several nodes = warmed(14, 4, "4");
+    /* Their keys take several lists and batches. */
+    CHECK(begins(say(nodes.leader, "EVAL \"for i = 1, 300 do redis.call('HSET', '{k}' .. i .. "
+                                   "string.rep('x', 4000), 'n', i) end return 1\" 1 k"),
+                 ":1"));
+    CHECK(begins(say(nodes.leader, FILL("d", 30, "'n', i")), ":1"));
+    begin_saying(nodes.outsider,
+                 "SET text 1\r\nHSET unfit n x\r\nHSET before n 1\r\n"
+                 "FT.DROPINDEX i DD\r\nHSET after n 1\r\nDBSIZE\r\nFT.DROPINDEX i DD");
+    CHECK(begins(heard(nodes.outsider, 2000),
+                 "+OK\r\n:1\r\n:1\r\n+OK\r\n:1\r\n:3\r\n-Unknown index name\r\n"));
+    several_free(&nodes);
+}
+
+TEST(a_user_needs_all_of_an_indexs_prefixes)
+{
+    static const struct {
+        const char *keys, *line, *wanted;
+    } cases[] = {
+        { "~a*", COUNT("*"), "-NOPERM" },
+        { "~b:", COUNT("*"), "-NOPERM" },
+        { "~b:x*", "FT.AGGREGATE i *", "-NOPERM" },
+        { "~b:?*", "FT.INFO i", "-NOPERM" },
+        { "%W~b*", "EXEC 6 " COUNT("*"), "*1\r\n-NOPERM" },
+        { "(+get ~b*)", COUNT("*"), "-NOPERM" },
+        { "~c*", "FT.DROPINDEX i", "-NOPERM" },
+        { "~c*", "EXEC 2 FT.DROPINDEX i", "-NOPERM" },
+        { "~c*", "FT.ALTER i SCHEMA ADD n NUMERIC", "-NOPERM" },
+        { "%R~b:*", "FT.DROPINDEX i DD", "-NOPERM" },
+        { "%R~b:*", "FT.ALTER i SCHEMA ADD n NUMERIC", "+OK" },
+        { "%R~b:*", COUNT("*"), FOUND(1) },
+        { "~b*", "FT.DROPINDEX i DD", "+OK" },
+        { "~b*", "EXISTS b:1", ":0" },
+    };
+    struct machine *machine = lone_new();
+    CHECK(begins(say(machine, "FT.CREATE i PREFIX 2 a: b: SCHEMA t TAG"), "+OK"));
+    CHECK(begins(say(machine, "HSET b:1 t x"), ":1"));
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        CHECK(begins(ASK(machine, "ACL", "SETUSER", "u", "reset", "on", "nopass", "+@all", "~a:*",
+                         cases[i].keys),
+                     "+OK"));
+        CHECK(begins(say(machine, "AUTH u any"), "+OK"));
+        CHECK(begins(say(machine, cases[i].line), cases[i].wanted));
+    }
+    machine_free(machine);
+}
+
+TEST_MAIN

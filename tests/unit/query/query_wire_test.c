@@ -1,0 +1,56 @@
+/*
+ * query_wire_test.c — the frames of searches, and their sets of partitions.
+ */
+#include "test.h"
+
+#include "base/mem.h"
+#include "wire/query_wire.h"
+
+TEST(the_range_of_any_group_means_its_partitions)
+{
+    enum { COUNT = 256 };
+    for (uint32_t width = 1; width <= COUNT; width *= 2) {
+        for (uint32_t first = 0; first < COUNT; first += width) {
+            struct index_partitions range = { 0 };
+            query_partitions_add(&range, NULL, first, width);
+            for (uint32_t p = 0; p < COUNT; p++) {
+                struct index_partitions one = { 0 }, both = { 0 };
+                index_partitions_add(&one, p);
+                query_partitions_add(&both, &one, first, width);
+                CHECK_EQ(index_partitions_has(&range, p), p - first < width);
+                CHECK_EQ(query_partitions_meet(&one, first, width), p - first < width);
+                CHECK_EQ(query_partitions_meet(&both, 0, COUNT), p - first < width);
+            }
+        }
+    }
+}
+
+TEST(a_call_is_read_whole_or_not_at_all)
+{
+    const struct slice argv[] = { slice_from("ft.search"), slice_from("i"), slice_from("*") };
+    struct query_call call = {
+        ROUND_HITS, { 300, slice_from("words") }, slice_from("12345678"), 3, argv, { { 5 } }
+    };
+    struct query_call read;
+    struct command_args args = { 0 };
+    struct buffer bytes = { 0 }, again = { 0 };
+    query_call_write(&call, 16, &bytes);
+    CHECK(query_call_read(buffer_slice(&bytes), 16, &args, &read));
+    query_call_write(&read, 16, &again);
+    CHECK(slice_equal(buffer_slice(&bytes), buffer_slice(&again)));
+    for (size_t at = 0; at < bytes.size; at++) {
+        CHECK(!query_call_read(slice_make(bytes.data, at), 16, &args, &read));
+        for (uint32_t value = 0; value < 256; value++) {
+            again.data[at] = (char)value;
+            CHECK(!query_call_read(buffer_slice(&again), 16, &args, &read) ||
+                  (read.kind < ROUND_KINDS && read.argc >= 2 && read.partitions.bits[0] != 0 &&
+                   read.partitions.bits[0] >> 16 == 0));
+        }
+        again.data[at] = bytes.data[at];
+    }
+    mem_free(args.argv);
+    buffer_free(&bytes);
+    buffer_free(&again);
+}
+
+TEST_MAIN
