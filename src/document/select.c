@@ -27,6 +27,7 @@ struct evaluation {
     const struct doc_path *path;
     struct doc_value root;
     uint32_t frames;
+    int64_t paced; /* doc->steps_left when the pace was last told */
     struct buffer strings[2];
     struct buffer patterns; /* struct pattern */
 };
@@ -291,12 +292,24 @@ static bool select_forwards(const struct query *query, const struct path_node *s
     return true;
 }
 
+static inline bool keep_pace(struct evaluation *evaluation)
+{
+    enum { STEP_COST = 4 };
+    struct doc *doc = evaluation->doc;
+    if (LIKELY(doc->pace == NULL) || doc->error != NULL) {
+        return true;
+    }
+    size_t steps = (size_t)(evaluation->paced - doc->steps_left);
+    evaluation->paced = doc->steps_left;
+    return pace_spend(doc->pace, steps * STEP_COST) || doc_fail(doc, doc_too_costly);
+}
+
 /* `test` 0: all of them. */
 static bool select_children(const struct query *query, uint32_t test, uint32_t next,
                             const struct doc_value *container)
 {
     struct doc_cursor children = doc_children(query->evaluation->doc, container, 0);
-    for (struct doc_value child; doc_next(&children, &child);) {
+    for (struct doc_value child; keep_pace(query->evaluation) && doc_next(&children, &child);) {
         if ((test == 0 || holds(query->evaluation, test, &child)) && !follow(query, next, &child)) {
             return false;
         }
@@ -343,7 +356,8 @@ static bool follow(const struct query *query, uint32_t segment, const struct doc
     bool goes_on = ++evaluation->frames <= FRAMES_MAX || doc_fail(doc, doc_too_costly);
     for (uint32_t at = node->child; goes_on && at != 0;) {
         const struct path_node *selector = path_node(evaluation->path, at);
-        goes_on = doc_spend(doc, 1) && select_by(query, selector, node->next, value);
+        goes_on = doc_spend(doc, 1) && keep_pace(evaluation) &&
+                  select_by(query, selector, node->next, value);
         at = selector->next;
     }
     if (goes_on && node->kind == PATH_DESCENDANTS) {
@@ -356,6 +370,7 @@ static bool follow(const struct query *query, uint32_t segment, const struct doc
 void doc_select(struct doc *doc, const struct doc_path *path, doc_match_fn *report, void *context)
 {
     struct evaluation evaluation = { doc, path, .root = doc_root(doc) };
+    evaluation.paced = doc->steps_left;
     (void)follow(&(struct query){ &evaluation, report, context, 0 }, path->first, &evaluation.root);
     if (!path->is_singular) {
         patterns_trim(&evaluation.patterns, 0);
@@ -368,6 +383,7 @@ void doc_select(struct doc *doc, const struct doc_path *path, doc_match_fn *repo
 bool doc_select_parent(struct doc *doc, const struct doc_path *path, struct doc_value *out)
 {
     struct evaluation evaluation = { doc, path, .root = doc_root(doc) };
+    evaluation.paced = doc->steps_left;
     struct tally tally = { .count_max = 1 };
     (void)follow(&(struct query){ &evaluation, tally_add, &tally, path->last }, path->first,
                  &evaluation.root);
