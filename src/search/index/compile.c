@@ -388,6 +388,7 @@ static void plan(struct compiler *compiler, struct matcher *matcher, uint64_t ca
                    matcher->child_count, compare_rarity, compiler->view->pace);
     }
     for (uint32_t i = 0; i < matcher->child_count && goes_on(compiler, 4); i++) {
+        matcher->children[i]->prefetches = matcher->prefetches && matcher->kind == MATCHER_OR;
         plan(compiler, matcher->children[i], candidates);
         matcher->needs_test |= matcher->children[i]->needs_test && matcher->kind != MATCHER_ALL;
         candidates = matcher->kind == MATCHER_AND ? min_u64(candidates, matcher->most) : candidates;
@@ -412,6 +413,7 @@ struct matcher *compile_query(struct compiled *compiled, const struct index_view
         return NULL;
     }
     root = root != NULL ? root : new_matcher(&compiler, MATCHER_OR);
+    root->prefetches = true;
     plan(&compiler, root, view->id_end);
     return root;
 }

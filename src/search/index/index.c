@@ -8,7 +8,7 @@
 
 enum {
     WRITE_COST = 128, /* for the pace */
-    FREED_PER_STEP = 2048,
+    FREED_PER_STEP = 1024,
     RECLAIMED_NODES = 16,
     DRAFT_KEPT_BYTES = 16 << 10, /* of each buffer, between writes */
 };

@@ -15,7 +15,7 @@
 enum { INPUT_PRESENT = SEARCH_RECORD_BYTES_MAX + 1, INPUT_MISSING };
 
 /* For the pace.  Most of the time goes into cache misses. */
-enum { LOOKUP_COST = 24, POSTING_COST = 48, TREE_COST = 256, TERM_COST = 512 };
+enum { LOOKUP_COST = 48, POSTING_COST = 128, TREE_COST = 512, TERM_COST = 768 };
 
 struct inversion {
     struct search_index *index;

@@ -7,7 +7,8 @@
 #include "base/order.h"
 #include "search/index/ranges.h"
 
-enum { STEP_COST = 4, SKIP_COST = 12, DOCUMENT_COST = 32 }; /* for the pace */
+enum { STEP_COST = 8, SKIP_COST = 12, DOCUMENT_COST = 32 }; /* for the pace */
+enum { PREFETCHED_SLOTS = 8 };
 
 static const double BM25_K1 = 1.2;
 static const double BM25_B = 0.75;
@@ -50,6 +51,10 @@ static ALWAYS_INLINE uint32_t seek(struct matcher *matcher, const struct index_v
         matcher->id = advance(matcher, view, id);
     } else if (matcher->term.edits == view->index->terms.edits && cursor->at != cursor->end &&
                *cursor->at >> POSTING_ID_SHIFT >= id) {
+        if (matcher->prefetches && cursor->end - cursor->at > PREFETCHED_SLOTS) {
+            __builtin_prefetch(
+                index_slot(view->index, cursor->at[PREFETCHED_SLOTS] >> POSTING_ID_SHIFT));
+        }
         matcher->id = take_posting(matcher, *cursor->at++);
     } else {
         matcher->id = skip_postings(matcher, view, id);
@@ -95,6 +100,17 @@ static uint32_t advance_any(struct matcher *matcher, const struct index_view *vi
     return count > 0 ? heap[0]->id : POSTING_END;
 }
 
+static uint32_t advance_range(struct matcher *matcher, const struct index_view *view, uint32_t id)
+{
+    const struct id_set *ids = &matcher->range.ids;
+    uint32_t *ahead = &matcher->range.prefetched;
+    for (uint32_t i = *ahead == 0 ? PREFETCHED_SLOTS : 1; matcher->prefetches && i > 0; i--) {
+        *ahead = id_set_seek(ids, *ahead + 1);
+        __builtin_prefetch(index_slot(view->index, *ahead != POSTING_END ? *ahead : 0));
+    }
+    return id_set_seek(ids, id);
+}
+
 static uint32_t advance(struct matcher *matcher, const struct index_view *view, uint32_t id)
 {
     if (id >= view->id_end) {
@@ -107,7 +123,7 @@ static uint32_t advance(struct matcher *matcher, const struct index_view *view, 
         return advance_any(matcher, view, id);
     }
     bool has_ids = matcher->kind == MATCHER_RANGE && matcher->range.ids.words != NULL;
-    return has_ids ? id_set_seek(&matcher->range.ids, id) : id;
+    return has_ids ? advance_range(matcher, view, id) : id;
 }
 
 void matcher_rewind(struct matcher *root)
@@ -131,20 +147,21 @@ static inline bool matches(struct matcher *matcher, const struct index_view *vie
     return seek(matcher, view, id) == id && (!matcher->needs_test || test(matcher, view, id));
 }
 
+/* Most texts are too short to repay the table that memmem builds. */
 static bool has_phrase(struct slice ids, struct slice phrase, struct pace *pace)
 {
-    for (size_t at = 0; at + phrase.size <= ids.size;) {
-        size_t size = min_u64(ids.size - at, ROOM_PIECE_BYTES + phrase.size);
-        const char *found = memmem(ids.data + at, size, phrase.data, phrase.size);
-        size_t passed = found != NULL ? (size_t)(found - ids.data) - at : size - phrase.size;
-        if (!pace_spend(pace, DOCUMENT_COST + (passed + phrase.size) / 2)) {
-            return false;
-        }
+    size_t cost = DOCUMENT_COST;
+    for (size_t at = 0; at + phrase.size <= ids.size && pace_spend(pace, cost);) {
+        size_t size = min_u64(ids.size - phrase.size + 1 - at, ROOM_PIECE_BYTES);
+        const char *found = memchr(ids.data + at, phrase.data[0], size);
         /* It must not begin in the middle of a varint. */
-        if (found != NULL && (found == ids.data || (unsigned char)found[-1] < 0x80)) {
+        if (found != NULL && (found == ids.data || (unsigned char)found[-1] < 0x80) &&
+            memcmp(found, phrase.data, phrase.size) == 0) {
             return true;
         }
-        at += passed + 1;
+        size_t passed = found != NULL ? (size_t)(found + 1 - ids.data) - at : size;
+        cost = STEP_COST + (passed + phrase.size) / 16;
+        at += passed;
     }
     return false;
 }

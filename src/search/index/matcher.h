@@ -34,6 +34,7 @@ struct matcher {
     uint32_t child_count;
     bool needs_test; /* not every candidate matches */
     bool has_score;
+    bool prefetches; /* its candidates are the query's, so their slots are going to be read */
     struct matcher **children;
     uint64_t most; /* an upper bound of its matches */
     double weight;
@@ -49,7 +50,8 @@ struct matcher {
         } term;
         struct {
             const struct query_node *clause;
-            struct id_set ids; /* without words: every id is a candidate */
+            struct id_set ids;   /* without words: every id is a candidate */
+            uint32_t prefetched; /* the last of these ids */
         } range;
         const struct matcher_phrase *phrases; /* MATCHER_AND: NULL, or one of them has to occur */
     };

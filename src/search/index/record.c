@@ -139,7 +139,7 @@ static bool read_hash(struct reading *reading, const struct items *items)
 {
     struct item item;
     if (!items_find_lazily(items, reading->field->identifier, &item)) {
-        return spend(reading, VALUE_COST);
+        return spend(reading, VALUE_COST + items->text.size / 16);
     }
     if (item.value.size > SEARCH_RECORD_BYTES_MAX) {
         return stop(reading, RECORD_UNFIT);
