@@ -20,6 +20,7 @@ enum {
     SEARCH_STEPS_MAX = 64,               /* of FT.AGGREGATE */
     SEARCH_SORT_KEYS_MAX = 8,            /* of one SORTBY */
     SEARCH_GROUP_KEYS_MAX = 64,          /* of one GROUPBY */
+    SEARCH_ROW_GROUPS_MAX = 65536,       /* that the lists of one row put it in */
     SEARCH_ARGUMENTS_MAX = 16384,        /* of FT.SEARCH or FT.AGGREGATE */
     SEARCH_OPERANDS_MAX = 32,            /* of a function */
     SEARCH_EXPRESSION_NODES_MAX = 1024,  /* in all expressions of a request */

@@ -366,7 +366,29 @@ def make_documents():
         write("document_path", f"path-{number}", f"{path}\n{text}".encode())
 
 
+def make_searches():
+    write("search_schema", "hash", b"i PREFIX 2 a b STOPWORDS 2 x Y LANGUAGE german SCORE 0.5 "
+          b"SCHEMA t AS u TEXT WEIGHT 2 NOSTEM SORTABLE UNF g TAG SEPARATOR | INDEXEMPTY p GEO")
+    write("search_schema", "json", b"i ON JSON SCHEMA $.a[*] AS n NUMERIC NOINDEX $..v VECTOR HNSW "
+          b"10 TYPE FLOAT64 DIM 3 DISTANCE_METRIC IP M 4 EPSILON 0.1 INDEXMISSING")
+    vector = "PARAMS 4 v aaa?bbb? k 3 DIALECT 2"
+    requests = [
+        r'0 `@t|u:red ap*|-"green pear" ~%plum% @g:{a\-b|*c}` WITHSCORES FILTER n (1 inf',
+        "2 `@n:[(1 +inf]|@p:[1 2 300 km]` SORTBY u DESC WITHSORTKEYS RETURN 4 $.a AS b n LIMIT 1 2",
+        f"0 `(ismissing(@n)|@n>=$k)=>[KNN $k @v $v EF_RUNTIME 5 AS d]` SORTBY t {vector}",
+        f"3 `@v:[VECTOR_RANGE 9 $v]=>{{$YIELD_DISTANCE_AS:d;$weight:2}}` LOAD * {vector}",
+        "1 * APPLY split(@g) AS s GROUPBY 1 @s REDUCE COUNT 0 AS c REDUCE TOLIST 1 @t REDUCE "
+        "QUANTILE 2 @n 0.5 REDUCE FIRST_VALUE 4 @t BY @n DESC REDUCE RANDOM_SAMPLE 2 @n 1 REDUCE "
+        "STDDEV 1 @n SORTBY 2 @c DESC MAX 2 GROUPBY 0 REDUCE AVG 1 @c",
+        "1 * LOAD * FILTER exists(@n)&&!(@n%2^-1>=3||@t=='a') APPLY geodistance(@p,1,2) LIMIT 1 3",
+        "3 red ADDSCORES APPLY format('%s%%%s',substr(upper(@t),-2,1),contains(@t,'e')) APPLY "
+        "case(log(@n),parsetime(timefmt(month(@n),'%F'),'%F'),null) AS w SORTBY 1 @w"]
+    for number, request in enumerate(requests):
+        write("search_request", f"request-{number}", f"{request}\n\x0b\x01".encode())
+
+
 def main():
+    make_searches()
     make_filters()
     make_documents()
     make_requests()

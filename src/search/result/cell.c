@@ -8,6 +8,8 @@
 #include <math.h>
 #include <stdio.h>
 
+enum { CELL_HEADER_BYTES_MAX = 1 + 2 * VARINT_BYTES_MAX };
+
 bool cell_to_number(struct cell cell, double *out)
 {
     *out = cell.number;
@@ -54,6 +56,7 @@ int cell_compare(const struct cell *a, const struct cell *b, bool is_descending)
 
 void cell_write(struct search_work *work, struct cell cell, struct buffer *out)
 {
+    (void)room_reserve(out, CELL_HEADER_BYTES_MAX + cell.bytes.size, work->budget->pace);
     buffer_append_byte(out, (char)cell.kind);
     if (cell.kind == CELL_NUMBER) {
         double number = isnan(cell.number) ? NAN : cell.number + 0.0; /* one NaN, and no -0 */

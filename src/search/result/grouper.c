@@ -63,6 +63,15 @@ static void add_to_groups(struct grouper *grouper, const struct cell *row, uint3
 
 void grouper_add(struct grouper *grouper, const struct cell *row)
 {
+    const struct plan_group *plan = grouper->stage->group;
+    double combinations = 1;
+    for (uint32_t i = 0; i < plan->key_count; i++) {
+        combinations *= row[plan->keys[i]].count > 0 ? row[plan->keys[i]].count : 1;
+    }
+    if (combinations > SEARCH_ROW_GROUPS_MAX) {
+        search_work_fail(grouper->work, "ERR a row belongs to more than %d groups",
+                         SEARCH_ROW_GROUPS_MAX);
+    }
     grouper->row_count++;
     add_to_groups(grouper, row, 0);
 }
@@ -70,8 +79,9 @@ void grouper_add(struct grouper *grouper, const struct cell *row)
 void grouper_write(struct grouper *grouper, struct buffer *out)
 {
     for (struct key_entry *group = grouper->groups.newest;
-         group != NULL && !grouper->work->has_failed; group = group->next) {
+         group != NULL && search_spend(grouper->work, 0); group = group->next) {
         size_t before = out->size;
+        (void)room_reserve(out, VARINT_BYTES_MAX, grouper->work->budget->pace);
         buffer_append_varint(out, group->key.size);
         search_append(grouper->work, out, group->key);
         for (uint32_t i = 0; has_reducer(grouper, i); i++) {

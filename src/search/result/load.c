@@ -8,6 +8,7 @@
 #include "base/database.h"
 #include "document/number.h"
 #include "document/print.h"
+#include "document/scan.h"
 #include "search/index/words.h"
 
 #include <math.h>
@@ -83,24 +84,31 @@ static bool take_first_match(void *context, const struct doc_value *match)
     return false;
 }
 
-static struct slice print_container(struct search_work *work, struct doc *doc, struct slice text)
+/* The bytes of a string, or the text of a container. */
+static struct slice print_match(struct search_work *work, struct doc *doc,
+                                const struct doc_value *match)
 {
-    if (doc->packed.size > 0) {
+    bool is_string = !doc_is_container(match);
+    struct slice text = is_string ? doc_inside(match->text) : match->text;
+    if (doc->packed.size > 0 && (!is_string || memchr(text.data, '\\', text.size) == NULL)) {
         return text;
     }
     struct buffer *out = search_temporary(work);
     CLEANUP(doc_printer_free) struct doc_printer printer = doc_printer_of(doc, text);
     struct slice piece;
-    while (!work->has_failed && doc_printer_next(&printer, &piece)) {
-        search_append(work, out, piece);
+    while (doc_printer_next(&printer, &piece) && search_spend(work, piece.size)) {
+        if (is_string && piece.size > 0) { /* no piece ends inside an escape */
+            char *to = room_reserve(out, piece.size, work->budget->pace);
+            out->size += doc_unescape(piece, to);
+        } else {
+            search_append(work, out, piece);
+        }
     }
     return search_keep(work, buffer_slice(out));
 }
 
 static struct cell cell_of_match(struct search_loader *loader, const struct doc_value *match)
 {
-    struct search_work *work = loader->work;
-    struct doc *doc = &loader->record->doc;
     switch (doc_type_of(match)) {
     case DOC_NULL:
         return cell_null();
@@ -111,13 +119,10 @@ static struct cell cell_of_match(struct search_loader *loader, const struct doc_
                                      : cell_text(match->text);
     case DOC_ARRAY:
     case DOC_OBJECT:
-        return cell_text(print_container(work, doc, match->text));
     case DOC_STRING:
         break;
     }
-    struct buffer *scratch = search_temporary(work);
-    struct slice text = doc_string(doc, match, scratch);
-    return cell_text(scratch->size > 0 ? search_keep(work, text) : text);
+    return cell_text(print_match(loader->work, &loader->record->doc, match));
 }
 
 static struct cell load_path(struct search_loader *loader, const struct plan_column *column)

@@ -31,6 +31,11 @@ static bool may_continue(struct writer *writer)
 static void write_text(struct writer *writer, struct cell cell)
 {
     char room[TEXT_DOUBLE_BYTES_MAX];
+    if (reply_size(writer->reply) + cell.bytes.size > ROOM_PIECE_BYTES && !writer->reply->is_sink) {
+        /* A large reply grows here, in slices, rather than by one long copy in reply.c. */
+        (void)room_reserve(writer->reply->out, cell.bytes.size + ROOM_PIECE_BYTES,
+                           writer->work->budget->pace);
+    }
     reply_bulk(writer->reply, cell_to_text(cell, room));
     if (cell.kind == CELL_NUMBER) {
         (void)search_spend(writer->work, NUMBER_COST_BYTES);

@@ -137,7 +137,7 @@ static uint64_t scan_all(struct scan *scan)
     }
     buffer_append_varint(scan->out, 0);
     grouper_write(&grouper, scan->out);
-    for (uint32_t i = 0; i < sorter.count && !scan->work->has_failed; i++) {
+    for (uint32_t i = 0; i < sorter.count && search_spend(scan->work, 0); i++) {
         search_hold(scan->work, sorter_encoded(&sorter, i).size);
         search_append(scan->work, scan->out, sorter_encoded(&sorter, i));
     }

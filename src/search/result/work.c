@@ -1,5 +1,5 @@
 /*
- * work.c — counts the memory of a call, and copies long texts in slices.
+ * work.c — counts the memory of a call, and keeps its first failure.
  */
 #include "search/result/work.h"
 
@@ -40,25 +40,6 @@ void search_hold(struct search_work *work, size_t bytes)
                          "ERR the search needs more than %" PRIu64
                          " bytes; ask for fewer results or fields",
                          work->budget->bytes_max);
-    }
-}
-
-void search_copy(struct search_work *work, char *to, struct slice bytes)
-{
-    for (; bytes.size > PACE_SLICE_BYTES; to += PACE_SLICE_BYTES) {
-        memcpy(to, bytes.data, PACE_SLICE_BYTES);
-        bytes = slice_make(bytes.data + PACE_SLICE_BYTES, bytes.size - PACE_SLICE_BYTES);
-        (void)search_spend(work, PACE_SLICE_BYTES);
-    }
-    slice_copy(to, bytes);
-    (void)search_spend(work, bytes.size);
-}
-
-void search_append(struct search_work *work, struct buffer *out, struct slice bytes)
-{
-    if (bytes.size > 0) {
-        search_copy(work, buffer_reserve(out, bytes.size), bytes);
-        out->size += bytes.size;
     }
 }
 

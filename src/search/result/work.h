@@ -6,6 +6,7 @@
  */
 #pragma once
 
+#include "search/index/room.h"
 #include "search/result/result.h"
 
 enum { SEARCH_STEP_COST = 16 }; /* of handling one value, in the bytes of pace.h */
@@ -42,9 +43,16 @@ static inline void search_release(struct search_work *work, size_t bytes)
     work->budget->bytes -= bytes;
 }
 
-/* Copies in slices. */
-void search_copy(struct search_work *work, char *to, struct slice bytes);
-void search_append(struct search_work *work, struct buffer *out, struct slice bytes);
+static inline void search_copy(struct search_work *work, char *to, struct slice bytes)
+{
+    (void)room_copy(to, bytes, work->budget->pace);
+}
+
+static inline void search_append(struct search_work *work, struct buffer *out, struct slice bytes)
+{
+    room_append(out, bytes, work->budget->pace);
+}
+
 /* Memory and a copy that last until search_row_end. */
 void *search_scratch(struct search_work *work, size_t size);
 struct slice search_keep(struct search_work *work, struct slice bytes);

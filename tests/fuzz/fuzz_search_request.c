@@ -1,0 +1,68 @@
+/*
+ * fuzz_search_request.c — queries, options, expressions and partials, on a small index.
+ *
+ * The first byte chooses the command and the type of keys, and the rest of the line is the request.
+ * FT.SEARCH has to answer the same from one partial as from three.  The bytes after the line damage
+ * a partial, in pairs of an offset and a mask; merging it may give any well-formed reply.
+ */
+#include "unit/search/request_rig.h"
+
+#include "network/protocol/reply_check.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void compare_answers(struct rig *rig, const struct search_request *request)
+{
+    CLEANUP(buffer_free) struct buffer whole = { 0 };
+    CLEANUP(buffer_free) struct buffer merged = { 0 };
+    struct reply reply;
+    reply_begin_kept(&reply, &whole);
+    rig_answer(rig, request, 1, &reply);
+    ASSERT(reply_value_size(buffer_slice(&whole)) == whole.size);
+    reply_begin_kept(&reply, &merged);
+    rig_answer(rig, request, 3, &reply);
+    /* An aggregate's sums and lists depend on the order of its rows. */
+    ASSERT(request->command == SEARCH_COMMAND_AGGREGATE ||
+           slice_equal(buffer_slice(&whole), buffer_slice(&merged)));
+}
+
+static void merge_damaged(struct rig *rig, const struct search_request *request,
+                          const uint8_t *damage, size_t size)
+{
+    CLEANUP(buffer_free) struct buffer partial = { 0 };
+    CLEANUP(buffer_free) struct buffer out = { 0 };
+    if (!rig_partial(rig, request, 0, 1, &partial)) {
+        return;
+    }
+    for (size_t i = 0, at = 0; i + 1 < size; i += 2) {
+        at = (at + damage[i]) % partial.size;
+        partial.data[at] = (char)(partial.data[at] ^ damage[i + 1]);
+    }
+    struct slice partials[] = { buffer_slice(&partial), buffer_slice(&partial) };
+    struct reply reply;
+    reply_begin(&reply, PROTOCOL_JSON, &out, slice_from("1"));
+    rig_merge(rig, request, partials, size % 2 == 0 ? 1 : 2, &reply);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    if (size < 3 || size > 2048) {
+        return 0;
+    }
+    struct rig *rig = rig_of_fruit((data[0] & 2) != 0);
+    const uint8_t *newline = memchr(data + 2, '\n', size - 2);
+    size_t end = newline != NULL ? (size_t)(newline - data) : size;
+    struct search_request *request =
+        rig_parse(rig, data[0] % 2 == 0 ? SEARCH_COMMAND_SEARCH : SEARCH_COMMAND_AGGREGATE,
+                  slice_make(data + 2, end - 2));
+    ASSERT((request == NULL) == (rig->budget.error.text[0] != '\0'));
+    if (request != NULL) {
+        compare_answers(rig, request);
+        if (newline != NULL) {
+            merge_damaged(rig, request, newline + 1, size - end - 1);
+        }
+    }
+    search_request_free(request);
+    rig_free(rig);
+    return 0;
+}
