@@ -7,6 +7,8 @@
  *   FT.DROPINDEX DD   The documents are listed and deleted in batches, and the index goes last.
  *                     So after an error the command can be sent again.
  *   a drop, FT.ALTER  of a user with limited keys: the index's prefixes are checked.
+ *   FT.CREATE         of a name that this node knows is refused after a read.  LangGraph sends three
+ *                     for each checkpoint, and the refusal of a forwarded write is logged.
  */
 #include "request/front/front_internal.h"
 
@@ -14,6 +16,8 @@
 #include "base/order.h"
 #include "base/wire.h"
 #include "request/exec/query/queries.h"
+#include "search/indexes.h"
+#include "search/query/schema.h"
 #include "services/acl/acl.h"
 #include "services/admin/host.h"
 #include "services/search/index_catalog.h"
@@ -193,6 +197,24 @@ static void change_step(struct search_task *task)
     }
 }
 
+static void create_step(struct search_task *task)
+{
+    const struct request *request = task->request;
+    struct slice answer = buffer_slice(&task->answer);
+    if (answer.size == 0) {
+        struct request check = step_of(task, 2, request->argv);
+        queries_add(task->dispatch->front->queries, &check);
+    } else if (!slice_begins(answer, "-Unknown index name")) {
+        request_replay(task->dispatch, request,
+                       answer.data[0] == '-' ? answer : slice_from("-Index already exists\r\n"));
+        task_free(task);
+    } else if (request_may_begin(task->dispatch, request)) {
+        task_end(task, request->argc, request->argv);
+    } else {
+        task_list(task, /* is_held= */ true);
+    }
+}
+
 /* ── a request comes ─────────────────────────────────────────────────────────────────────────── */
 
 static bool needs_check(const struct dispatch *dispatch, struct conn *conn, const struct call *call)
@@ -204,11 +226,47 @@ static bool needs_check(const struct dispatch *dispatch, struct conn *conn, cons
                                 ACL_KEY_READ);
 }
 
+static bool is_in_database_0(const struct request *request)
+{
+    return (request->in_database != 0 ? request->in_database - 1 : conn_database(request->conn)) ==
+           0;
+}
+
+/* True: the request is answered.  A malformed definition is left to the command. */
+static bool refuses_create(struct dispatch *dispatch, struct request *request,
+                           const struct call *call)
+{
+    if (!is_in_database_0(request)) {
+        request_reject(dispatch, request, "Cannot create index on db != 0");
+        return true;
+    }
+    if (!conn_is_checked(request->conn)) {
+        return false;
+    }
+    const struct acl_user *user = acl_user_of(dispatch->host->acl, conn_info(request->conn));
+    struct search_error error;
+    struct search_schema *schema = search_schema_parse(call->argv + 1, call->argc - 1, &error);
+    bool is_denied = schema != NULL && !acl_allows_prefixes(user, call, schema->prefixes,
+                                                            schema->prefix_count, ACL_KEY_READ);
+    search_schema_free(schema);
+    if (is_denied) {
+        struct acl_denial denial = { .reason = ACL_DENIED_KEY, .object = call->argv[1] };
+        request_deny(dispatch, request, &denial);
+    }
+    return is_denied;
+}
+
+/* A numbered request may be the repetition of the one that has created the index. */
+static bool creates_known_index(const struct dispatch *dispatch, const struct request *request)
+{
+    return request->command->id == COMMAND_ID_ft_create && request->origin_node == 0 &&
+           indexes_find(dispatch->shard->keyspace.indexes, request->argv[1]) != NULL;
+}
+
 /* Why a request that needs searches cannot run, or NULL. */
 static const char *trouble_of(const struct request *request, bool has_checks)
 {
-    if ((request->in_database != 0 ? request->in_database - 1 : conn_database(request->conn)) !=
-        0) {
+    if (!is_in_database_0(request)) {
         return "ERR search indexes exist only in database 0";
     }
     if (request->command->id != COMMAND_ID_exec) {
@@ -224,10 +282,15 @@ static const char *trouble_of(const struct request *request, bool has_checks)
 
 bool search_takes_any(struct dispatch *dispatch, struct request *request)
 {
-    bool has_searches = index_drop_deletes(request->command, request->argc, request->argv);
+    bool has_searches = index_drop_deletes(request->command, request->argc, request->argv) ||
+                        creates_known_index(dispatch, request);
     bool has_checks = false;
     struct call call;
     for (uint32_t at = 0; request->conn != NULL && request_call_next(request, &at, &call);) {
+        if (call.command != NULL && call.command->id == COMMAND_ID_ft_create &&
+            refuses_create(dispatch, request, &call)) {
+            return true;
+        }
         has_searches |= call.command != NULL && queries_are_for(call.command);
         has_checks |= call.command != NULL && needs_check(dispatch, request->conn, &call);
     }
@@ -260,6 +323,8 @@ void search_resume(struct dispatch *dispatch)
             task_list(task, /* is_held= */ true);
         } else if (task->request->command->id == COMMAND_ID_exec) {
             exec_step(task);
+        } else if (task->request->command->id == COMMAND_ID_ft_create) {
+            create_step(task);
         } else {
             change_step(task);
         }
