@@ -39,8 +39,8 @@ struct kept {
     bool is_listed; /* scratch of indexes_define */
     uint32_t pins;
     uint32_t turns, turns_behind;
-    uint64_t awaited; /* the ticket that writers wait for; 0: they do not */
-    uint64_t bytes;   /* its part of owner->bytes */
+    uint64_t awaited;              /* the ticket that writers wait for; 0: they do not */
+    uint64_t bytes, garbage_bytes; /* its part of the owner's */
 };
 
 struct indexes {
@@ -49,7 +49,7 @@ struct indexes {
     struct kept **all; /* by id; not the dropped ones */
     uint32_t count, capacity;
     struct prefixes prefixes;
-    uint64_t revision, epoch, bytes;
+    uint64_t revision, epoch, bytes, garbage_bytes;
     uint64_t resets[PARTITIONS_MAX];
     struct list busy;       /* those that may have work */
     struct io_fiber *spare; /* owned */
@@ -213,6 +213,7 @@ static void turn(struct indexes *indexes, struct kept *kept)
     bool is_to_free = is_dropped && kept->pins == 0;
     list_remove(&kept->in_busy);
     indexes->bytes -= kept->bytes;
+    indexes->garbage_bytes -= kept->garbage_bytes;
     kept->upkeep.pace.is_cancelled = is_to_free;
     if (has_job(kept)) {
         work(indexes, kept);
@@ -224,7 +225,9 @@ static void turn(struct indexes *indexes, struct kept *kept)
         }
     }
     kept->bytes = upkeep_bytes(&kept->upkeep);
+    kept->garbage_bytes = upkeep_garbage_bytes(&kept->upkeep);
     indexes->bytes += kept->bytes;
+    indexes->garbage_bytes += kept->garbage_bytes;
     if (!is_dropped) {
         writers_judge(kept);
     }
@@ -247,12 +250,11 @@ static uint64_t slice_run(struct indexes *indexes)
     return backlog;
 }
 
-bool indexes_step(struct indexes *indexes, uint64_t now_ms, bool has_room)
+bool indexes_step(struct indexes *indexes, bool has_room)
 {
     for (uint32_t i = 0; has_room && !indexes->shared.has_room && i < indexes->count; i++) {
         wake(indexes->all[i]);
     }
-    indexes->shared.now_ms = now_ms;
     indexes->shared.has_room = has_room;
     uint64_t extra = min_u64(slice_run(indexes) / MARKS_PER_EXTRA_SLICE, EXTRA_SLICES_MAX);
     for (; extra > 0; extra--) {
@@ -284,6 +286,11 @@ void indexes_retry(struct indexes *indexes)
 uint64_t indexes_bytes(const struct indexes *indexes)
 {
     return indexes->bytes;
+}
+
+uint64_t indexes_garbage_bytes(const struct indexes *indexes)
+{
+    return indexes->garbage_bytes;
 }
 
 bool indexes_are_congested(const struct indexes *indexes)

@@ -82,12 +82,14 @@ struct index_progress local_index_progress(const struct local_index *index);
 
 /* About a millisecond of work, but not while an entry is applied.  Without room builds stop, and
  * marked keys are still indexed.  True: writers that indexes_delay has held back may try again. */
-bool indexes_step(struct indexes *indexes, uint64_t now_ms, bool has_room);
+bool indexes_step(struct indexes *indexes, bool has_room);
 bool indexes_have_work(const struct indexes *indexes);
 /* Now and then: builds the partitions again in which a key was damaged. */
 void indexes_retry(struct indexes *indexes);
-/* Of all indexes as of the last step, also of those that wait to be freed. */
+/* Of all indexes as of the last step. */
 uint64_t indexes_bytes(const struct indexes *indexes);
+/* An estimate of the part that waits to be freed: dropped indexes, and documents of deleted keys. */
+uint64_t indexes_garbage_bytes(const struct indexes *indexes);
 
 /* Some index has such a backlog that the writers of its keys should wait. */
 bool indexes_are_congested(const struct indexes *indexes);

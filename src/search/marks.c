@@ -51,7 +51,8 @@ bool marks_add(struct marks *marks, struct slice key, uint64_t hash, uint32_t pa
         }
     }
     struct mark *mark = mem_alloc(sizeof(*mark) + key.size);
-    *mark = (struct mark){ .hash = hash, .partition = partition, .size = (uint32_t)key.size };
+    *mark =
+        (struct mark){ .hash = hash, .partition = (uint16_t)partition, .size = (uint32_t)key.size };
     slice_copy(mark->key, key);
     bucket_add(marks, mark);
     *(marks->first != NULL ? &marks->last->next : &marks->first) = mark;

@@ -10,7 +10,9 @@
 struct mark {
     struct mark *next, *next_in_bucket;
     uint64_t hash;
-    uint32_t partition, size;
+    uint32_t size;
+    uint16_t partition;
+    bool is_removal; /* the caller's */
     char key[];
 };
 

@@ -5,6 +5,7 @@
 
 #include "base/database.h"
 #include "base/mem.h"
+#include "base/order.h"
 #include "base/seal.h"
 #include "search/index/index.h"
 #include "storage/kv/keyspace.h"
@@ -40,6 +41,16 @@ uint64_t upkeep_bytes(const struct upkeep *upkeep)
     return index_bytes(upkeep->index.contents) + upkeep->marks.bytes + upkeep->found.bytes;
 }
 
+uint64_t upkeep_garbage_bytes(const struct upkeep *upkeep)
+{
+    if (upkeep->index.is_dropped || upkeep->removals == 0) {
+        return upkeep->index.is_dropped ? upkeep_bytes(upkeep) : 0;
+    }
+    struct index_info info = index_info(upkeep->index.contents, NULL);
+    return info.bytes / max_u64(info.documents + info.failures, upkeep->removals) *
+           upkeep->removals;
+}
+
 /* ── changes ─────────────────────────────────────────────────────────────────────────────────── */
 
 static void phase_set(struct upkeep *upkeep, uint32_t partition, enum build_phase phase)
@@ -53,8 +64,11 @@ static void phase_set(struct upkeep *upkeep, uint32_t partition, enum build_phas
 
 void upkeep_mark(struct upkeep *upkeep, const struct key_change *change)
 {
-    if (upkeep->phases[change->partition] != BUILD_PENDING) {
-        upkeep->marked += marks_add(&upkeep->marks, change->key, change->hash, change->partition);
+    if (upkeep->phases[change->partition] != BUILD_PENDING &&
+        marks_add(&upkeep->marks, change->key, change->hash, change->partition)) {
+        upkeep->marked++;
+        upkeep->marks.last->is_removal = change->kind != CHANGE_WRITTEN;
+        upkeep->removals += upkeep->marks.last->is_removal;
     }
 }
 
@@ -75,7 +89,7 @@ static void key_index(struct upkeep *upkeep, const struct mark *mark)
     bool fields_expire = entry != NULL && kv_entry_due_ms(entry) != kv_entry_expire_ms(entry);
     struct slice key = mark_key(mark);
     struct search_record record;
-    if (record_open(&record, index->schema, entry, fields_expire ? upkeep->shared->now_ms : 0)) {
+    if (record_open(&record, index->schema, entry, fields_expire ? upkeep->now_ms : 0)) {
         if (record.expire_ms != KV_NO_EXPIRY && record.stale_ms >= record.expire_ms) {
             record.stale_ms = KV_NO_EXPIRY; /* the key goes first */
         }
@@ -94,6 +108,7 @@ static void next_index(struct upkeep *upkeep, struct marks *marks)
 {
     struct mark *mark = marks_take(marks);
     key_index(upkeep, mark);
+    upkeep->removals -= mark->is_removal;
     mem_free(mark);
 }
 
@@ -110,7 +125,7 @@ static void mark_run(struct upkeep *upkeep)
 {
     struct slice key;
     uint32_t partition = 0;
-    if (!index_find_stale(upkeep->index.contents, upkeep->shared->now_ms, &key, &partition)) {
+    if (!index_find_stale(upkeep->index.contents, upkeep->now_ms, &key, &partition)) {
         next_index(upkeep, &upkeep->marks);
         upkeep->indexed++;
         return;
@@ -119,7 +134,7 @@ static void mark_run(struct upkeep *upkeep)
     slice_copy(mark->key, key);
     mark->size = (uint32_t)key.size;
     mark->hash = keyspace_hash(upkeep->shared->keyspace, mark_key(mark));
-    mark->partition = partition;
+    mark->partition = (uint16_t)partition;
     key_index(upkeep, mark);
     mem_free(mark);
 }
@@ -172,7 +187,7 @@ static bool lacks_room(const struct upkeep *upkeep)
 bool upkeep_has_job(const struct upkeep *upkeep, enum upkeep_job job)
 {
     if (job == JOB_MARK) {
-        return upkeep->marks.count > 0 || has_stale(upkeep, upkeep->shared->now_ms);
+        return upkeep->marks.count > 0 || has_stale(upkeep, upkeep->now_ms);
     }
     return job == JOB_BUILD ? upkeep->unbuilt > 0 && !lacks_room(upkeep)
                             : index_has_work(upkeep->index.contents);
@@ -192,11 +207,14 @@ void upkeep_run_job(struct upkeep *upkeep, enum upkeep_job job)
 
 /* ── how far it is ───────────────────────────────────────────────────────────────────────────── */
 
-enum index_state upkeep_state(const struct upkeep *upkeep, uint64_t ticket, uint32_t first,
+enum index_state upkeep_state(struct upkeep *upkeep, uint64_t ticket, uint32_t first,
                               uint32_t count, uint64_t now_ms)
 {
     if (upkeep->index.is_dropped) {
         return INDEX_DROPPED;
+    }
+    if (now_ms > upkeep->now_ms || !has_stale(upkeep, upkeep->now_ms)) {
+        upkeep->now_ms = now_ms;
     }
     for (uint32_t i = first; upkeep->unbuilt + upkeep->damaged > 0 && i < first + count; i++) {
         if (upkeep->phases[i] != BUILD_DONE) {

@@ -19,7 +19,6 @@ enum build_phase { BUILD_PENDING, BUILD_WALKING, BUILD_DONE, BUILD_DAMAGED };
 /* What the indexes of a node share. */
 struct upkeep_shared {
     struct keyspace *keyspace;
-    uint64_t now_ms;
     bool has_room;
 };
 
@@ -31,6 +30,8 @@ struct upkeep {
 
     struct marks marks;
     uint64_t marked, indexed; /* marks so far, and those of them that are done */
+    uint64_t removals;        /* waiting marks that were made for a key that has gone */
+    uint64_t now_ms;          /* fields expire by the time of queries, not by this node's clock */
 
     uint8_t phases[PARTITIONS_MAX]; /* enum build_phase */
     uint32_t unbuilt, damaged;      /* partitions */
@@ -51,6 +52,8 @@ void upkeep_init(struct upkeep *upkeep, const struct upkeep_shared *shared, uint
 /* Frees about a millisecond's worth.  True: all is freed. */
 bool upkeep_free_step(struct upkeep *upkeep);
 uint64_t upkeep_bytes(const struct upkeep *upkeep);
+/* An estimate of the part that only waits to be freed. */
+uint64_t upkeep_garbage_bytes(const struct upkeep *upkeep);
 
 void upkeep_mark(struct upkeep *upkeep, const struct key_change *change);
 /* Any key of the partition may have changed. */
@@ -63,6 +66,6 @@ bool upkeep_has_job(const struct upkeep *upkeep, enum upkeep_job job);
 void upkeep_run_job(struct upkeep *upkeep, enum upkeep_job job);
 
 /* As local_index_state and local_index_progress. */
-enum index_state upkeep_state(const struct upkeep *upkeep, uint64_t ticket, uint32_t first,
+enum index_state upkeep_state(struct upkeep *upkeep, uint64_t ticket, uint32_t first,
                               uint32_t count, uint64_t now_ms);
 struct index_progress upkeep_progress(const struct upkeep *upkeep);

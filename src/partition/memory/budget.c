@@ -7,6 +7,7 @@
 #include "base/features.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
+#include "search/indexes.h"
 
 enum {
     QUOTA_BYTES = 8,
@@ -83,6 +84,9 @@ static uint64_t overhead_of(const struct shard *shard, uint64_t allocated)
     }
     for (uint32_t i = 0; i < shard->discards.count; i++) {
         bytes += kv_stats(shard->discards.items[i])->memory_bytes;
+    }
+    if (shard->keyspace.indexes != NULL) {
+        bytes += indexes_garbage_bytes(shard->keyspace.indexes);
     }
     return allocated > bytes ? allocated - bytes : 0;
 }

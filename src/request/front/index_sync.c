@@ -184,11 +184,12 @@ void index_sync_step(struct index_sync *sync)
     if (LIKELY(!has_work)) {
         return;
     }
-    if (indexes_step(sync->indexes, dispatch->shard->now_ms, has_room(dispatch->evict))) {
+    if (indexes_step(sync->indexes, has_room(dispatch->evict))) {
         server_wake_all(dispatch->server);
     }
     dispatch->front->are_indexes_congested = indexes_are_congested(sync->indexes);
-    budget_note_indexes(&dispatch->evict->budget, indexes_bytes(sync->indexes));
+    budget_note_indexes(&dispatch->evict->budget,
+                        indexes_bytes(sync->indexes) - indexes_garbage_bytes(sync->indexes));
 }
 
 /* The writes of a transaction wait when they are queued. */

@@ -72,7 +72,7 @@ static struct local_index *create(const char *name, const char *words)
 
 static bool step(void)
 {
-    return indexes_step(indexes, db.now_ms, /* has_room= */ true);
+    return indexes_step(indexes, /* has_room= */ true);
 }
 
 static enum index_state state_of(struct local_index *index)
@@ -200,7 +200,7 @@ TEST(indexes_equal_the_keys_whenever_they_are_ready)
         for (uint32_t i = 0; i < 30; i++) {
             change(&prng);
             if (prng_below(&prng, 8) == 0) {
-                (void)indexes_step(indexes, db.now_ms, prng_below(&prng, 2) == 0);
+                (void)indexes_step(indexes, prng_below(&prng, 2) == 0);
             }
         }
         (void)step();
@@ -286,7 +286,7 @@ TEST(a_build_rests_without_room)
     struct local_index *index = create("i", "SCHEMA n NUMERIC");
     (void)step();
     CHECK_EQ(state_of(index), INDEX_BUILDING);
-    (void)indexes_step(indexes, db.now_ms, /* has_room= */ false);
+    (void)indexes_step(indexes, /* has_room= */ false);
     struct index_progress progress = local_index_progress(index);
     CHECK(state_of(index) == INDEX_NO_ROOM && !indexes_have_work(indexes));
     CHECK(progress.lacks_room && progress.built > 0 && progress.built < 0.9);
