@@ -15,7 +15,8 @@
 #define LONG_TEXT "'t', 'a', 'n', i, 'w', string.rep('some words ', 200)"
 /* It takes many slices, for documents with LONG_TEXT. */
 #define LONG_QUERY                                                                                 \
-    "FT.AGGREGATE i @t:{a} LOAD 1 w FILTER strlen(upper(lower(@w)))>0 "                            \
+    "FT.AGGREGATE i @t:{a} LOAD 1 w FILTER "                                                       \
+    "strlen(upper(lower(upper(lower(upper(lower(@w)))))))>0 "                                      \
     "GROUPBY 0 REDUCE COUNT 0 AS c"
 #define LONG_ANSWER "*2\r\n:1\r\n*2\r\n$1\r\nc\r\n$3\r\n400\r\n"
 
@@ -138,9 +139,8 @@ TEST(a_transaction_is_found_before_all_of_its_groups_know_the_decision)
     CHECK(begins(say(scene.witness, COUNT("*")), FOUND(0)));
     wait_ms(&scene.nodes, 2000);
     (void)request(&scene, scene.coordinator, "EXEC 4 HSET %h t a 4 HSET %p t a", 0);
-    await_holder(&scene, scene.part, HOLDER_PREPARED);
+    await_holder(&scene, scene.home, HOLDER_DECIDING);
     delay(&scene, scene.home, scene.part);
-    delay(&scene, scene.coordinator, scene.part);
     CHECK(begins(heard(scene.coordinator, 20), "*2\r\n:1\r\n:1\r\n"));
     CHECK(begins(say(scene.witness, COUNT("@t:{a}")), FOUND(2)));
     several_free(&scene.nodes);
@@ -152,6 +152,7 @@ TEST(marked_keys_are_indexed_first)
 {
     struct machine *machine = lone_new();
     CHECK(begins(say(machine, CREATE), "+OK"));
+    CHECK(begins(say(machine, COUNT("*")), FOUND(0)));
     begin_saying(machine, FILL("d", 400, LONG_TEXT) "\r\n" COUNT("@t:{a}"));
     CHECK(begins(heard(machine, 2000), ":1\r\n" FOUND(400)));
     machine_free(machine);
@@ -340,6 +341,22 @@ TEST(a_paused_query_ends_with_its_timeout_its_keys_or_its_node)
     begin_saying(machine,
                  CREATE "\r\n" FILL("d", 400, LONG_TEXT) "\r\nMULTI\r\n" LONG_QUERY "\r\nEXEC");
     await_paused(machine, 1);
+    machine_free(machine);
+}
+
+TEST(results_count_as_clients_memory)
+{
+    struct machine *machine = lone_new();
+    CHECK(begins(say(machine, CREATE), "+OK"));
+    CHECK(begins(say(machine, FILL("d", 100, "'pad', string.rep('x', 100000)")), ":1"));
+    CHECK(begins(say(machine, "CONFIG SET maxmemory-clients 16mb"), "+OK"));
+    (void)heard(machine, 500);
+    begin_saying(machine, "FT.SEARCH i * LIMIT 0 100");
+    await_paused(machine, 1);
+    CHECK(queries_held_bytes(queries_on(machine)) >= 100000);
+    CHECK(begins(heard(machine, 500), "-ERR the search needs more"));
+    CHECK_EQ(queries_held_bytes(queries_on(machine)), 0);
+    CHECK(begins(say(machine, "FT.SEARCH i * LIMIT 0 2"), "*5\r\n:100\r\n"));
     machine_free(machine);
 }
 

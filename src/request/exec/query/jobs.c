@@ -81,6 +81,7 @@ static void run_first_slice(struct query_job *job, bool may_pause)
 {
     struct query_jobs *jobs = job->jobs;
     job->pace = (struct pace){ .pause = pause_job };
+    job->budget.bytes = 0;
     job->fiber = jobs->spare != NULL ? jobs->spare : io_fiber_new();
     jobs->spare = NULL;
     if (job->fiber != NULL) {
@@ -100,12 +101,15 @@ static void run_fresh(struct query_job *job)
         job->state == JOB_DONE ? JOB_BYTES + job->pace.spent_bytes : PACE_SLICE_BYTES;
 }
 
-void query_job_start(struct query_jobs *jobs, struct query_job *job,
+void query_job_start(struct query_jobs *jobs, struct query_job *job, size_t bytes_max,
                      void (*run)(struct query_job *job))
 {
     ASSERT(job->state == JOB_IDLE);
     job->jobs = jobs;
     job->run = run;
+    job->budget.pace = &job->pace;
+    job->budget.seed = prng_next(&jobs->shard->prng);
+    job->budget.bytes_max = bytes_max;
     list_init(&job->in_jobs);
     if (jobs->spent_bytes < PACE_SLICE_BYTES && list_is_empty(&jobs->fresh)) {
         run_fresh(job);
@@ -145,4 +149,13 @@ bool query_jobs_have_work(const struct query_jobs *jobs)
 {
     return jobs->paused_count > 0 || !list_is_empty(&jobs->fresh) ||
            !list_is_empty(&jobs->postponed);
+}
+
+uint64_t query_jobs_bytes(const struct query_jobs *jobs)
+{
+    uint64_t bytes = 0;
+    for (struct list *at = jobs->paused.next; at != &jobs->paused; at = at->next) {
+        bytes += OWNER_OF(at, struct query_job, in_jobs)->budget.bytes;
+    }
+    return bytes;
 }

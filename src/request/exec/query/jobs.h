@@ -12,6 +12,7 @@
 #include "answer/answers.h"
 #include "base/list.h"
 #include "base/pace.h"
+#include "search/result/result.h"
 
 struct shard;
 
@@ -20,6 +21,7 @@ enum job_state { JOB_IDLE, JOB_QUEUED, JOB_PAUSED, JOB_DONE };
 /* Begins with zeros. */
 struct query_job {
     struct pace pace;
+    struct search_budget budget; /* for `run` to use */
     enum job_state state;
     struct asker asker;  /* of another node, which is told if the job crashes this one */
     bool has_met_damage; /* a checksum in memory has failed, so the result is void */
@@ -42,7 +44,7 @@ struct query_jobs {
 void query_jobs_init(struct query_jobs *jobs, struct shard *shard);
 void query_jobs_deinit(struct query_jobs *jobs); /* no job is left */
 /* It may be done on return.  `run` is called again if the job has to start over. */
-void query_job_start(struct query_jobs *jobs, struct query_job *job,
+void query_job_start(struct query_jobs *jobs, struct query_job *job, size_t bytes_max,
                      void (*run)(struct query_job *job));
 /* In any state; it is idle afterwards. */
 void query_job_cancel(struct query_job *job);
@@ -50,3 +52,5 @@ void query_job_cancel(struct query_job *job);
 /* Once per turn. */
 void query_jobs_step(struct query_jobs *jobs);
 bool query_jobs_have_work(const struct query_jobs *jobs);
+/* What the paused jobs hold. */
+uint64_t query_jobs_bytes(const struct query_jobs *jobs);

@@ -168,11 +168,7 @@ static void run_part(struct query_job *job)
     struct query_part *part = OWNER_OF(job, struct query_part, job);
     struct shard *shard = part->queries->shard;
     struct index_partitions unbuilt = { 0 };
-    struct search_budget budget = {
-        .pace = &job->pace,
-        .seed = prng_next(&shard->prng),
-        .bytes_max = queries_bytes_max(part->queries),
-    };
+    struct search_budget *budget = &job->budget;
     current_check_faults(&shard->current, part->call->argc, part->call->argv);
     part->answer.size = 0;
     part->resets = resets_of(part);
@@ -181,9 +177,9 @@ static void run_part(struct query_job *job)
         part->outcome = PART_WORKING;
     } else if (part->call->kind == ROUND_INFO) {
         query_info_write(part, &unbuilt);
-    } else if (!write_answer(part, &budget)) {
+    } else if (!write_answer(part, budget)) {
         buffer_free(&part->answer);
-        buffer_append_text(&part->answer, budget.error.text);
+        buffer_append_text(&part->answer, budget->error.text);
         part->outcome = PART_FAILED;
     }
 }
@@ -290,7 +286,8 @@ static enum part_status work(struct query_part *part, struct index_partitions *r
         if (state != INDEX_READY) {
             return by_state[state];
         }
-        query_job_start(&part->queries->jobs, &part->job, run_part);
+        query_job_start(&part->queries->jobs, &part->job, queries_bytes_max(part->queries),
+                        run_part);
     } else if (part->job.state == JOB_DONE && resets_of(part) != part->resets) {
         return PART_UNAVAILABLE;
     }

@@ -65,7 +65,7 @@ bool queries_may_hold(const struct queries *queries, size_t size)
 
 uint64_t queries_held_bytes(const struct queries *queries)
 {
-    return queries != NULL ? queries->held_bytes : 0;
+    return queries != NULL ? queries->held_bytes + query_jobs_bytes(&queries->jobs) : 0;
 }
 
 bool queries_have_room(const struct queries *queries, const struct conn *conn)

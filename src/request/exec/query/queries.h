@@ -48,4 +48,4 @@ bool queries_on_peer_event(struct queries *queries, const struct peer_event *eve
 /* Once per turn, after apply and indexes_step. */
 void queries_step(struct queries *queries);
 uint64_t queries_deadline_ms(const struct queries *queries); /* in the shard's timer_ms */
-uint64_t queries_held_bytes(const struct queries *queries);  /* the answers of parts */
+uint64_t queries_held_bytes(const struct queries *queries);  /* they count as clients' memory */

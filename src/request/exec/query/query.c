@@ -117,13 +117,9 @@ static void merge_hits(struct query *query, struct reply *reply)
         struct slice partial = buffer_slice(&at->answer);
         buffer_append(&partials, &partial, sizeof(partial));
     }
-    struct search_budget budget = {
-        .pace = &query->merge.pace,
-        .seed = prng_next(&query->queries->shard->prng),
-        .bytes_max = queries_bytes_max(query->queries),
-    };
-    if (!search_merge(query->parsed, (const void *)partials.data, count, &budget, reply)) {
-        reply_error(reply, budget.error.text);
+    struct search_budget *budget = &query->merge.budget;
+    if (!search_merge(query->parsed, (const void *)partials.data, count, budget, reply)) {
+        reply_error(reply, budget->error.text);
     }
     buffer_free(&partials);
 }
@@ -156,6 +152,9 @@ static void run_merge(struct query_job *job)
         merge_keys(query, &reply);
     }
     reply_end(&reply);
+    if (job->pace.is_cancelled) {
+        buffer_free(&query->merged);
+    }
 }
 
 static bool answer(struct query *query)
@@ -281,7 +280,8 @@ static bool end_round(struct query *query)
     if (query->scatter.call.kind == ROUND_STATISTICS) {
         return sum_statistics(query);
     }
-    query_job_start(&query->queries->jobs, &query->merge, run_merge);
+    query_job_start(&query->queries->jobs, &query->merge, queries_bytes_max(query->queries),
+                    run_merge);
     return query->merge.state == JOB_DONE && answer(query);
 }
 
