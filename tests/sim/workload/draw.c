@@ -378,7 +378,7 @@ bool row_is_drawn(const struct command *command)
     /* Scripts and transactions are forms of requests.  The model has no indexes.  The others are no
      * commands of users. */
     bool is_apart = (command->flags & COMMAND_SCRIPT) != 0 ||
-                    strcmp(command->group, "search") == 0 ||
+                    strcmp(command_container(command)->group, "search") == 0 ||
                     is_listed(" exec watch readout script|cache script|touch script|revision "
                               "script|suspend script|resume ",
                               name) ||
