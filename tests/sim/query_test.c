@@ -344,6 +344,25 @@ TEST(a_paused_query_ends_with_its_timeout_its_keys_or_its_node)
     machine_free(machine);
 }
 
+TEST(a_merge_that_only_looks_short_starts_over_in_slices)
+{
+    struct machine *machine = lone_new();
+    struct buffer line = { 0 };
+    CHECK(begins(say(machine, CREATE), "+OK"));
+    CHECK(begins(say(machine, FILL("d", 400, "'n', i")), ":1"));
+    buffer_printf(&line,
+                  "FT.AGGREGATE i * GROUPBY 1 @n FILTER \"strlen(upper('%09000d'))>@n\" "
+                  "GROUPBY 0 REDUCE COUNT 0 AS c\r\n%c",
+                  0, '\0');
+    (void)answers(machine, 100);
+    machine->answer.size = 0;
+    send_text(machine, line.data);
+    await_paused(machine, 1);
+    CHECK(begins(heard(machine, 500), LONG_ANSWER));
+    buffer_free(&line);
+    machine_free(machine);
+}
+
 TEST(results_count_as_clients_memory)
 {
     struct machine *machine = lone_new();

@@ -93,10 +93,30 @@ static void run_first_slice(struct query_job *job, bool may_pause)
     }
 }
 
+static void cancel_pace(struct pace *pace)
+{
+    pace->is_cancelled = true;
+}
+
+static void run_without_fiber(struct query_job *job)
+{
+    job->pace = (struct pace){ .pause = cancel_pace };
+    run_job(job);
+    if (job->pace.is_cancelled) {
+        job->looks_short = false;
+        enqueue(&job->jobs->fresh, job);
+    }
+}
+
 static void run_fresh(struct query_job *job)
 {
     struct query_jobs *jobs = job->jobs;
-    run_first_slice(job, jobs->paused_count < SEARCH_PAUSED_MAX && list_is_empty(&jobs->postponed));
+    if (job->looks_short) {
+        run_without_fiber(job);
+    } else {
+        run_first_slice(job,
+                        jobs->paused_count < SEARCH_PAUSED_MAX && list_is_empty(&jobs->postponed));
+    }
     jobs->spent_bytes +=
         job->state == JOB_DONE ? JOB_BYTES + job->pace.spent_bytes : PACE_SLICE_BYTES;
 }

@@ -25,6 +25,7 @@ struct query_job {
     enum job_state state;
     struct asker asker;  /* of another node, which is told if the job crashes this one */
     bool has_met_damage; /* a checksum in memory has failed, so the result is void */
+    bool looks_short;    /* and reads no keys: it is first tried without a fiber, and not timed */
     uint64_t took_ns;
 
     void (*run)(struct query_job *job);

@@ -171,7 +171,6 @@ static void run_part(struct query_job *job)
     struct search_budget *budget = &job->budget;
     current_check_faults(&shard->current, part->call->argc, part->call->argv);
     part->answer.size = 0;
-    part->resets = resets_of(part);
     part->outcome = PART_DONE;
     if (state_of(part, &unbuilt) != INDEX_READY) {
         part->outcome = PART_WORKING;
@@ -288,6 +287,7 @@ static enum part_status work(struct query_part *part, struct index_partitions *r
         }
         query_job_start(&part->queries->jobs, &part->job, queries_bytes_max(part->queries),
                         run_part);
+        part->resets = part->job.state != JOB_DONE ? resets_of(part) : 0;
     } else if (part->job.state == JOB_DONE && resets_of(part) != part->resets) {
         return PART_UNAVAILABLE;
     }

@@ -30,7 +30,7 @@ struct query_part {
     enum part_status outcome; /* of the job; PART_WORKING: the index has fallen behind again */
 };
 
-/* Once per turn before query_jobs_step, and whenever else, until the status is PART_DONE or later. */
+/* Once per turn before query_jobs_step, and at will, until the status is PART_DONE or later. */
 void query_part_step(struct query_part *part);
 void query_part_free(struct query_part *part);
 

@@ -18,7 +18,8 @@
 #include "services/admin/host.h"
 #include "services/search/index_catalog.h"
 
-enum { LASTING_REFUSALS = 16 }; /* every replica has had its turn by then */
+enum { LASTING_REFUSALS = 16 };        /* every replica has had its turn by then */
+enum { SHORT_MERGE_BYTES = 32 << 10 }; /* a fiber would cost two system calls */
 
 struct query {
     struct list in_all;
@@ -280,6 +281,11 @@ static bool end_round(struct query *query)
     if (query->scatter.call.kind == ROUND_STATISTICS) {
         return sum_statistics(query);
     }
+    size_t bytes = 0;
+    for (const struct subquery *at = query->scatter.subqueries; at != NULL; at = at->next) {
+        bytes += at->answer.size;
+    }
+    query->merge.looks_short = bytes <= SHORT_MERGE_BYTES;
     query_job_start(&query->queries->jobs, &query->merge, queries_bytes_max(query->queries),
                     run_merge);
     return query->merge.state == JOB_DONE && answer(query);
