@@ -397,6 +397,8 @@ class Failover(harness.TestCase):
         with subprocess.Popen(["node", os.path.join(SESSIONS, "node_cluster.mjs"), NODE, kind,
                                str(self.SECONDS), *self.ports], stdout=subprocess.PIPE,
                               stderr=subprocess.PIPE, text=True) as process:
+            harness.await_true("the client's workers have begun",
+                               lambda: self.nodes[0].command("EXISTS", f"{kind}:0") == 1)
             self.trouble_of_a_leader()
             out, errors = process.communicate(timeout=120)
         self.assertEqual(process.returncode, 0, out + errors)
