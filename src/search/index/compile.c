@@ -29,6 +29,7 @@ struct compiler {
     const uint64_t *statistics;
     uint32_t words;      /* so far */
     uint32_t expansions; /* likewise */
+    uint32_t negations;  /* around the matcher that is being planned */
     bool is_too_long;
     struct buffer folded;
 };
@@ -359,7 +360,8 @@ static void plan_range(struct compiler *compiler, struct matcher *matcher, uint6
     size_t bytes = id_set_bytes(matcher->most, view->id_end);
     bool is_cheaper = matcher->most <= GATHERED_PER_TEST * candidates;
     if (clause->kind == QUERY_VECTOR_RANGE && clause->vector->field->vector.is_hnsw) {
-        is_cheaper = candidates > VECTORS_TESTED_MAX;
+        /* Below a negation, what the graph misses would become a false match. */
+        is_cheaper = candidates > VECTORS_TESTED_MAX && compiler->negations == 0;
     }
     if (is_cheaper && compiler->compiled->bytes + bytes <= GATHERED_BYTES_MAX) {
         struct id_set *ids = &matcher->range.ids;
@@ -389,7 +391,9 @@ static void plan(struct compiler *compiler, struct matcher *matcher, uint64_t ca
     }
     for (uint32_t i = 0; i < matcher->child_count && goes_on(compiler, 4); i++) {
         matcher->children[i]->prefetches = matcher->prefetches && matcher->kind == MATCHER_OR;
+        compiler->negations += matcher->kind == MATCHER_NOT;
         plan(compiler, matcher->children[i], candidates);
+        compiler->negations -= matcher->kind == MATCHER_NOT;
         matcher->needs_test |= matcher->children[i]->needs_test && matcher->kind != MATCHER_ALL;
         candidates = matcher->kind == MATCHER_AND ? min_u64(candidates, matcher->most) : candidates;
     }
@@ -412,8 +416,13 @@ struct matcher *compile_query(struct compiled *compiled, const struct index_view
                          SEARCH_EXPANSIONS_MAX);
         return NULL;
     }
-    root = root != NULL ? root : new_matcher(&compiler, MATCHER_OR);
+    return root != NULL ? root : new_matcher(&compiler, MATCHER_OR);
+}
+
+void compile_plan(struct compiled *compiled, const struct index_view *view, struct matcher *root,
+                  uint64_t candidates)
+{
+    struct compiler compiler = { .compiled = compiled, .view = view };
     root->prefetches = true;
-    plan(&compiler, root, view->id_end);
-    return root;
+    plan(&compiler, root, candidates);
 }

@@ -24,6 +24,10 @@ void *compiled_alloc(struct compiled *compiled, size_t size);
 struct matcher *compile_query(struct compiled *compiled, const struct index_view *view,
                               const struct search_query *query, const uint64_t *statistics,
                               struct search_error *error);
+/* Must follow before anything but matcher_probe.  It orders intersections, and gathers the ranges
+ * for which that is cheaper than to test so many candidates. */
+void compile_plan(struct compiled *compiled, const struct index_view *view, struct matcher *root,
+                  uint64_t candidates);
 /* Matches the documents with any word of the stem. */
 struct matcher *compile_stem(struct compiled *compiled, const struct index_view *view,
                              const struct stem *stem);

@@ -18,11 +18,20 @@ void index_view_open(struct index_view *view, struct search_index *index,
         .id_end = (uint32_t)min_u64(index->slots.count, POSTING_END),
         .has_expired = tree_at(&index->expiring, 0, &first) && first.order <= now_ms,
     };
+    list_init(&view->ended);
     list_push(&index->views, &view->node);
 }
 
 void index_view_close(struct index_view *view)
 {
+    /* Joins the two rings, and then takes the view's head out. */
+    struct list *all = &view->index->ended;
+    struct list *last = view->ended.previous;
+    view->ended.previous = all->previous;
+    all->previous->next = &view->ended;
+    all->previous = last;
+    last->next = all;
+    list_remove(&view->ended);
     list_remove(&view->node);
 }
 

@@ -92,12 +92,13 @@ struct search_index {
     struct index_partition *partitions;
     uint32_t partition_count;
     struct tree expiring, going_stale; /* current documents by time; the value is the partition */
-    struct list ended;                 /* documents that a view may see; the oldest first */
-    struct list views;                 /* likewise */
+    struct list ended;                 /* documents that closed views have left behind */
+    struct list views;                 /* the oldest first */
     uint64_t documents;                /* current and fit */
 
     struct terms terms;
     struct index_field *fields;
+    uint32_t worked_field; /* graphs take turns in index_work */
     struct index_draft draft;
     struct buffer failure, failure_key;
 };
@@ -143,6 +144,7 @@ static inline double document_number(const char *at)
 /* The documents of one generation.  Those that it sees stay in memory while it is open. */
 struct index_view {
     struct list node;
+    struct list ended; /* documents that stay for its sake */
     struct search_index *index;
     const struct index_partitions *partitions;
     struct pace *pace;

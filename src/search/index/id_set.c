@@ -23,7 +23,7 @@ size_t id_set_bytes(uint64_t most, uint32_t id_end)
 
 struct id_set id_set_of(void *memory, uint64_t most, uint32_t id_end)
 {
-    struct id_set set = { memory, .id_end = id_end, .is_bitmap = needs_bitmap(most, id_end) };
+    struct id_set set = { memory, 0, id_end, most, needs_bitmap(most, id_end) };
     if (set.is_bitmap) {
         set.count = id_end / 64 + 1;
         memset(memory, 0, set.count * sizeof(uint64_t));

@@ -3,6 +3,7 @@
  */
 #pragma once
 
+#include "base/assert.h"
 #include "base/pace.h"
 
 #include <stdint.h>
@@ -11,6 +12,7 @@ struct id_set {
     uint64_t *words;
     uint32_t count; /* of those in use */
     uint32_t id_end;
+    uint64_t most;
     bool is_bitmap;
 };
 
@@ -24,6 +26,7 @@ static inline void id_set_add(struct id_set *set, uint32_t id)
     if (id < set->id_end && set->is_bitmap) {
         set->words[id / 64] |= UINT64_C(1) << id % 64;
     } else if (id < set->id_end) {
+        ASSERT(set->count < set->most);
         set->words[set->count++] = id;
     }
 }

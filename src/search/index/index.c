@@ -9,6 +9,7 @@
 enum {
     WRITE_COST = 128, /* for the pace */
     FREED_PER_STEP = 1024,
+    ENDED_PER_WRITE = 64, /* that are passed on to other views */
     RECLAIMED_NODES = 16,
     DRAFT_KEPT_BYTES = 16 << 10, /* of each buffer, between writes */
 };
@@ -224,11 +225,19 @@ static void count_document(struct search_index *index, const struct index_slot *
     counts->words += (uint64_t)change * slot->length;
 }
 
-static void remove_document(struct search_index *index, struct index_document *document,
+/* Of an ended one.  False: a view still sees it, and keeps it from now on. */
+static bool remove_document(struct search_index *index, struct index_document *document,
                             struct pace *pace)
 {
     uint32_t id = document->link.id;
     list_remove(&document->node);
+    for (struct list *at = index->views.next; at != &index->views; at = at->next) {
+        struct index_view *view = OWNER_OF(at, struct index_view, node);
+        if (view->generation >= index_slot(index, id)->born && view->generation < document->ended) {
+            list_push(&view->ended, &document->node);
+            return false;
+        }
+    }
     if (is_fit(index, document)) {
         invert_remove(index, document, pace);
     }
@@ -236,6 +245,7 @@ static void remove_document(struct search_index *index, struct index_document *d
         (struct index_slot){ .born = GENERATION_NEVER, .next_unused = index->first_unused };
     index->first_unused = id;
     free_document(index, document);
+    return true;
 }
 
 /* The current generation is the first without it.  It pauses only after that has taken effect. */
@@ -250,26 +260,7 @@ static void end_document(struct search_index *index, struct index_document *docu
     reschedule(index, &index->expiring, id, document->expire_ms, KV_NO_EXPIRY);
     reschedule(index, &index->going_stale, id, document->stale_ms, KV_NO_EXPIRY);
     chains_remove(&index->bytes, &index->keys, &document->link);
-    /* However often a key changes, a view keeps only one of its documents. */
-    if (list_is_empty(&index->views) ||
-        OWNER_OF(index->views.previous, struct index_view, node)->generation < slot->born) {
-        remove_document(index, document, pace);
-    } else {
-        list_remove(&document->node);
-        list_push(&index->ended, &document->node);
-    }
-}
-
-/* An ended document that no view sees any more, or NULL. */
-static struct index_document *find_garbage(const struct search_index *index)
-{
-    if (list_is_empty(&index->ended)) {
-        return NULL;
-    }
-    struct index_document *oldest = OWNER_OF(index->ended.next, struct index_document, node);
-    bool is_seen = !list_is_empty(&index->views) &&
-                   OWNER_OF(index->views.next, struct index_view, node)->generation < oldest->ended;
-    return is_seen ? NULL : oldest;
+    remove_document(index, document, pace);
 }
 
 static struct index_document *assemble(struct search_index *index, struct slice key, uint32_t id,
@@ -307,9 +298,12 @@ static void begin_write(struct search_index *index)
 /* A write removes as much garbage as it can make, so none piles up if index_work gets no turn. */
 static void end_write(struct search_index *index, struct pace *pace)
 {
-    struct index_document *garbage = find_garbage(index);
-    if (garbage != NULL) {
-        remove_document(index, garbage, pace);
+    for (uint32_t i = 0; i < ENDED_PER_WRITE && !list_is_empty(&index->ended); i++) {
+        if (remove_document(index, OWNER_OF(index->ended.next, struct index_document, node),
+                            pace)) {
+            break;
+        }
+        (void)pace_spend(pace, WRITE_COST);
     }
     (void)tree_reclaim(&index->heap, RECLAIMED_NODES);
     clear_draft(&index->draft, DRAFT_KEPT_BYTES);
@@ -413,15 +407,17 @@ bool index_has_work(const struct search_index *index)
             return true;
         }
     }
-    return find_garbage(index) != NULL || tree_heap_has_trash(&index->heap);
+    return !list_is_empty(&index->ended) || tree_heap_has_trash(&index->heap);
 }
 
 void index_work(struct search_index *index, struct pace *pace)
 {
     begin_write(index);
-    for (uint32_t i = 0; i < index->schema->field_count && find_garbage(index) == NULL; i++) {
-        if (has_vector_work(&index->fields[i])) {
-            (void)vectors_work(index->fields[i].vectors, pace);
+    for (uint32_t i = 0; i < index->schema->field_count && list_is_empty(&index->ended); i++) {
+        index->worked_field = (index->worked_field + 1) % index->schema->field_count;
+        if (has_vector_work(&index->fields[index->worked_field])) {
+            (void)vectors_work(index->fields[index->worked_field].vectors, pace);
+            break;
         }
     }
     end_write(index, pace);

@@ -233,6 +233,39 @@ uint32_t matcher_next(struct matcher *root, const struct index_view *view)
     return POSTING_END;
 }
 
+uint64_t matcher_probe_cost(const struct matcher *root)
+{
+    if ((root->kind == MATCHER_AND && root->phrases != NULL) ||
+        (root->kind == MATCHER_RANGE && root->range.clause->kind != QUERY_NUMERIC)) {
+        return PACE_SLICE_BYTES; /* one large document could take long */
+    }
+    uint64_t cost = DOCUMENT_COST;
+    for (uint32_t i = 0; i < root->child_count && cost < PACE_SLICE_BYTES; i++) {
+        cost += matcher_probe_cost(root->children[i]);
+    }
+    return cost;
+}
+
+bool matcher_probe(const struct matcher *root, const struct index_view *view, uint32_t id)
+{
+    if (root->kind == MATCHER_TERM) {
+        const struct term *term = terms_at(&view->index->terms, root->term.id);
+        struct postings_cursor cursor = { 0 };
+        return term != NULL &&
+               postings_seek(&term->postings, &cursor, id) >> POSTING_ID_SHIFT == id;
+    }
+    if (root->kind == MATCHER_RANGE) {
+        return ranges_test(&(struct index_view){ .index = view->index }, root->range.clause, id);
+    }
+    /* A child that fails decides an intersection; one that matches, a union or a negation. */
+    for (uint32_t i = 0; i < root->child_count && root->kind != MATCHER_ALL; i++) {
+        if (matcher_probe(root->children[i], view, id) != (root->kind == MATCHER_AND)) {
+            return root->kind == MATCHER_OR;
+        }
+    }
+    return root->kind != MATCHER_OR;
+}
+
 /* ── scoring ─────────────────────────────────────────────────────────────────────────────────── */
 
 static double score(struct matcher *matcher, const struct index_view *view, double saturation);

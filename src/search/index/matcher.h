@@ -64,3 +64,8 @@ bool matcher_visit(struct matcher *root, const struct index_view *view, uint32_t
 /* BM25 of the current match. */
 double matcher_score(struct matcher *root, const struct index_view *view, double average_length);
 void matcher_rewind(struct matcher *root);
+
+/* A *probe* tests a document that the view sees, in any order and without a pause.  Its cost for
+ * the pace is PACE_SLICE_BYTES or more if these matchers allow none. */
+uint64_t matcher_probe_cost(const struct matcher *root);
+bool matcher_probe(const struct matcher *root, const struct index_view *view, uint32_t id);

@@ -8,6 +8,7 @@
 
 #include "base/mem.h"
 #include "base/order.h"
+#include "base/prng.h"
 #include "base/sort.h"
 #include "search/index/compile.h"
 #include "search/index/ranges.h"
@@ -17,6 +18,9 @@
 
 enum { COMPARISON_COST = 4, DOCUMENT_COST = 32, TEST_COST = 1024 }; /* for the pace */
 enum { BATCH_MIN = 16 };                                            /* after the first */
+
+/* A filter of KNN is *broad* if a fifth of a sample passes it. */
+enum { BROAD_DOCUMENTS_MIN = 8192, BROAD_SAMPLES = 40, BROAD_SHARE = 5, PROBE_COST_MAX = 1024 };
 
 #define RANK_LAST UINT64_MAX /* there is no value to sort by */
 
@@ -39,9 +43,10 @@ struct index_run {
     bool is_last_batch;
     struct ranked last; /* of the batches before; id 0: there is none */
 
-    struct id_set filter; /* of KNN; without words: all pass */
+    struct id_set filter; /* of KNN; without words: documents are probed */
     uint32_t *candidates; /* the same ids */
     uint32_t candidate_count;
+    uint64_t probe_cost;
     struct vectors_hits nearest; /* ends with the hits of the batch */
 
     struct search_index *trial; /* holds the record of index_run_test; NULL until then */
@@ -154,25 +159,66 @@ static void replace_top(struct index_run *run, uint32_t count, struct ranked mat
     heap[at] = match;
 }
 
-static void find_best(struct index_run *run)
+static inline void offer(struct index_run *run, struct ranked match)
 {
-    uint64_t remaining = 0;
+    if (run->count < run->wanted) {
+        push(run, match);
+    } else if (is_before(run, &match, &run->batch[0])) {
+        replace_top(run, run->count, match);
+    }
+}
+
+static void offer_matches(struct index_run *run)
+{
+    uint64_t returned = 0;
+    run->count = 0;
     for (run->total = 0; matcher_next(run->root, &run->view) != POSTING_END; run->total++) {
-        if (run->wanted == 0) {
-            remaining += 1;
-            continue;
-        }
-        struct ranked match = rank_match(run);
-        if (!is_new(run, &match)) {
-            continue;
-        }
-        if (remaining++ < run->wanted) {
-            push(run, match);
-        } else if (is_before(run, &match, &run->batch[0])) {
-            replace_top(run, run->count, match);
+        if (run->wanted > 0) {
+            struct ranked match = rank_match(run);
+            if (is_new(run, &match)) {
+                offer(run, match);
+            } else {
+                returned += 1;
+            }
         }
     }
-    run->is_last_batch = remaining == run->count;
+    run->is_last_batch = returned + run->count == run->total;
+}
+
+/* If all documents match, the best by a number are at one end of the field's tree.  False: that
+ * does not apply, or too few have a number. */
+static bool offer_extremes(struct index_run *run)
+{
+    const struct index_search *search = &run->search;
+    if (search->order != INDEX_BY_FIELD || run->sorts_text) {
+        return false;
+    }
+    struct search_index *index = run->view.index;
+    const struct tree *tree = &index->fields[search->sort_field->number].sorted;
+    CLEANUP(index_walk_end) struct index_walk walk = { &index->heap, .shared = tree_share(tree) };
+    tree_walk_begin(&walk.walk, &walk.shared, search->is_descending ? tree_count(tree) - 1 : 0);
+    struct tree_item item;
+    while ((search->is_descending ? tree_previous : tree_next)(&walk.walk, &item) &&
+           pace_spend(search->pace, DOCUMENT_COST)) {
+        struct ranked match = { search->is_descending ? ~item.order : item.order,
+                                .id = load_u32(item.key.data) };
+        if (run->count == run->wanted && match.rank > run->batch[0].rank) {
+            break;
+        }
+        /* Only a document's first number counts. */
+        if (index_sees(&run->view, match.id) && rank_by_field(run, match.id) == match.rank &&
+            is_new(run, &match)) {
+            offer(run, match);
+        }
+    }
+    return run->count == run->wanted;
+}
+
+static void find_best(struct index_run *run)
+{
+    if (run->search.query->root->kind != QUERY_ALL || (run->wanted > 0 && !offer_extremes(run))) {
+        offer_matches(run);
+    }
     for (uint32_t count = run->count; count > 1 && pace_spend(run->view.pace, 0); count--) {
         struct ranked worst = run->batch[0];
         replace_top(run, count - 1, run->batch[count - 1]);
@@ -198,7 +244,34 @@ static void gather_filter(struct index_run *run)
 static bool passes_filter(void *context, uint32_t id)
 {
     const struct index_run *run = context;
-    return run->filter.words != NULL ? id_set_has(&run->filter, id) : index_sees(&run->view, id);
+    if (run->filter.words != NULL) {
+        return id_set_has(&run->filter, id);
+    }
+    if (run->view.pace != NULL) {
+        run->view.pace->spent_bytes += run->probe_cost; /* the caller pauses when it can */
+    }
+    return index_sees(&run->view, id) && matcher_probe(run->root, &run->view, id);
+}
+
+/* Then the graph asks about far fewer documents than there are to gather. */
+static bool has_broad_filter(struct index_run *run)
+{
+    const struct query_vector *knn = run->search.query->knn;
+    if (run->root->kind == MATCHER_ALL) {
+        return true;
+    }
+    run->probe_cost = matcher_probe_cost(run->root);
+    if (!knn->field->vector.is_hnsw || knn->is_exact || run->root->most < BROAD_DOCUMENTS_MIN ||
+        run->probe_cost > PROBE_COST_MAX) {
+        return false;
+    }
+    struct prng prng;
+    prng_init(&prng, 0);
+    uint32_t passed = 0;
+    for (uint32_t i = 0; i < BROAD_SAMPLES; i++) {
+        passed += passes_filter(run, (uint32_t)prng_below(&prng, run->view.id_end));
+    }
+    return passed * BROAD_SHARE >= BROAD_SAMPLES;
 }
 
 static bool breaks_tie(void *context, uint32_t one, uint32_t other)
@@ -302,8 +375,8 @@ static bool start(struct index_run *run, struct search_error *error)
     const struct index_search *search = &run->search;
     const struct search_query *query = search->query;
     bool is_ordered = search->order != INDEX_UNORDERED;
-    bool only_counts = is_ordered && search->expected == 0 && query->root->kind == QUERY_ALL;
-    if (only_counts) { /* before any pause, so it is of the view's generation */
+    if (is_ordered && query->knn == NULL && query->root->kind == QUERY_ALL) {
+        /* There has been no pause yet, so this is of the view's generation. */
         run->total = index_count(run->view.index, search->partitions, search->now_ms, search->pace);
     }
     prepare_scores(run);
@@ -311,12 +384,14 @@ static bool start(struct index_run *run, struct search_error *error)
     if (run->root == NULL) {
         return false;
     }
+    bool probes = query->knn != NULL && has_broad_filter(run);
+    compile_plan(&run->compiled, &run->view, run->root, probes ? query->knn->k : run->view.id_end);
     if (query->knn != NULL) {
-        if (run->root->kind != MATCHER_ALL) {
+        if (!probes) {
             gather_filter(run);
         }
         find_batch(run, query->knn->k);
-    } else if (is_ordered && !only_counts) {
+    } else if (is_ordered) {
         find_batch(run, search->expected);
     }
     return pace_spend(search->pace, 0) || search_fail(error, "The query was cancelled");

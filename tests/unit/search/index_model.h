@@ -234,7 +234,12 @@ static inline void draw_query(struct model_query *model, const struct search_sch
 {
     *model = (struct model_query){ .statistic_count = 2, .schema = schema, .prng = prng };
     model->query.language = schema->language;
-    model->query.root = draw_clause(model, 3, NULL);
+    if (draw(prng, 10) == 0) { /* `*` has shortcuts */
+        model->clauses[0].node = (struct query_node){ QUERY_ALL, .field = schema->fields };
+        model->query.root = &model->clauses[0].node;
+    } else {
+        model->query.root = draw_clause(model, 3, NULL);
+    }
     model->query.knn = draw(prng, 6) == 0 ? draw_vector(model) : NULL;
 }
 

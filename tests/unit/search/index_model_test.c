@@ -5,6 +5,7 @@
 #include "base/list.h"
 #include "base/order.h"
 #include "index_model.h"
+#include "search/index/compile.h"
 
 enum { KEY_BYTES = 32, OPEN_RUNS = 3 };
 
@@ -268,6 +269,28 @@ static void finish_trial(struct trial *trial)
     mem_free(trial);
 }
 
+/* Runs probe only in indexes that are too large for this test. */
+static void check_probes(struct world *world)
+{
+    struct model_query model;
+    struct search_error error;
+    CLEANUP(index_view_close) struct index_view view;
+    CLEANUP(compiled_free) struct compiled compiled;
+    draw_query(&model, world->fixture.schema, &world->prng);
+    index_view_open(&view, world->fixture.index, NULL, 0, NULL);
+    compiled_init(&compiled);
+    struct matcher *root = compile_query(&compiled, &view, &model.query, NULL, &error);
+    for (uint32_t i = 0; i < 10 && matcher_probe_cost(root) < PACE_SLICE_BYTES; i++) {
+        uint32_t id = draw(&world->prng, view.id_end);
+        if (index_sees(&view, id)) {
+            uint32_t key =
+                key_number(document_part(index_slot(view.index, id)->document, DOCUMENT_KEY));
+            CHECK_EQ(matcher_probe(root, &view, id),
+                     judge(&model, model.query.root, &world->documents[key]).matches);
+        }
+    }
+}
+
 /* 0: a query does not find the key. */
 static uint64_t indexed_version(struct world *world, uint32_t key)
 {
@@ -331,6 +354,7 @@ static void live(uint64_t seed, uint32_t key_count, uint32_t rounds)
         }
         world.write_pace.spent_bytes = PACE_SLICE_BYTES - draw(&world.prng, 24000);
         write_key(&world, draw(&world.prng, key_count), &world.write_pace);
+        check_probes(&world);
         if (round % 100 == 99) {
             drop_partition(&world, draw(&world.prng, FIXTURE_PARTITIONS));
         }

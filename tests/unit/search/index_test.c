@@ -26,8 +26,12 @@ static int64_t count(struct fixture *fixture, const char *text, struct pace *pac
     CLEANUP(arena_free) struct arena arena = { 0 };
     struct search_query query;
     struct search_error error;
-    if (!search_query_parse(fixture->schema, slice_from(text),
-                            &(struct query_options){ .dialect = 2 }, &arena, &query, &error)) {
+    static const float origin[2];
+    struct query_param param = { slice_from("origin"), slice_make(origin, sizeof(origin)) };
+    if (!search_query_parse(
+            fixture->schema, slice_from(text),
+            &(struct query_options){ .dialect = 2, .params = &param, .param_count = 1 }, &arena,
+            &query, &error)) {
         panic_fail(text, __LINE__, error.text);
     }
     struct index_search search = { &query, .order = INDEX_BY_SCORE, .expected = 10, .pace = pace };
@@ -188,17 +192,20 @@ TEST(memory_stays_level_under_updates_even_beside_a_run)
     struct fixture fixture = fixture_new(NUMBERED);
     struct search_query all = { .root = &(struct query_node){ .kind = QUERY_ALL } };
     struct search_error error;
+    struct index_search search = { .query = &all };
     struct index_run *run = NULL;
     uint64_t level = 0;
     for (uint32_t round = 0; round < 24; round++) {
         for (uint32_t key = 0; key < KEYS; key++) {
+            struct index_run *brief = index_run_begin(fixture.index, &search, &error);
             put_numbered(&fixture, key, round * KEYS + key, NULL);
+            index_run_end(brief);
         }
         level = round == 1 ? index_bytes(fixture.index) : level;
         CHECK(round < 1 || index_bytes(fixture.index) < level + level / 10);
         if (round % 8 == 0) {
             index_run_end(run);
-            run = index_run_begin(fixture.index, &(struct index_search){ .query = &all }, &error);
+            run = index_run_begin(fixture.index, &search, &error);
         }
     }
     index_run_end(run);
@@ -237,9 +244,34 @@ TEST(work_follows_the_rarest_clause)
     CHECK(unchanged.pace.spent_bytes < 500);
 
     /* So few ids are gathered into an array, which must not overflow when more arrive. */
+    for (uint32_t key = 0; key < 20; key++) {
+        index_remove(fixture.index, slice_make(&key, sizeof(key)), NULL); /* they take these ids */
+    }
     struct meter writer = { { add_to_range, PACE_SLICE_BYTES, false }, &fixture, 0 };
     CHECK_EQ(count(&fixture, "@n:[5000 5001]", &writer.pace), 2);
     CHECK(fixture_free(&fixture) > 5);
+}
+
+TEST(filters_beside_a_graph_are_exact_and_a_broad_one_is_not_gathered)
+{
+    struct fixture fixture =
+        fixture_new("i ON JSON SCHEMA $.n AS n NUMERIC $.v AS v VECTOR HNSW 10 "
+                    "TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2 M 2 EF_CONSTRUCTION 4");
+    for (uint32_t key = 0; key < 10000; key++) {
+        CLEANUP(buffer_free) struct buffer text = { 0 };
+        buffer_printf(&text, "{\"n\":%u,\"v\":[%u,%u]}", key % 10, key * 37 % 100, key / 100);
+        put_json(&fixture, key, buffer_slice(&text), NULL);
+    }
+    CHECK_EQ(index_info(fixture.index, NULL).vector_backlog, 10000);
+    fixture_settle(&fixture);
+    CHECK_EQ(index_info(fixture.index, NULL).vector_backlog, 0);
+    struct meter meter = { .pace.pause = count_pause };
+    CHECK_EQ(count(&fixture, "@n:[1 9]=>[KNN 3 @v $origin]", &meter.pace), 3);
+    CHECK(meter.pauses == 0 && meter.pace.spent_bytes < 50000);
+    CHECK_EQ(count(&fixture, "@n:[1 9]=>[KNN 10000 @v $origin]", NULL), 9000);
+    /* So poor a graph misses some of the 335 points in this quarter of a circle. */
+    CHECK_EQ(count(&fixture, "-@v:[VECTOR_RANGE 400 $origin]", NULL), 10000 - 335);
+    fixture_free(&fixture);
 }
 
 TEST(a_phrase_does_not_begin_inside_the_id_of_another_word)
