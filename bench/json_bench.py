@@ -108,18 +108,20 @@ def memory(count: int) -> None:
             [((stat(node, "memory", "used") - before) / count, len(text))], "bytes each")
 
 
-def longest_wait(node: Server, *words: str) -> tuple[float, float]:
-    """Milliseconds: of a client that sends PING meanwhile, and of the command."""
+def longest_wait(node: Server, *words: str) -> tuple[float, float, bool]:
+    """Milliseconds: of a client that sends PING meanwhile, and of the command; was it refused?"""
     request, longest = encode(words) + b"ECHO end\r\n", 0.0
 
-    def run() -> None:
+    def run() -> bool:
         with node.connect() as link:
             link.sendall(request)
             tail = link.recv(1 << 16)
-            assert not tail.startswith(b"-"), tail
+            assert not tail.startswith(b"-") or b"too many steps" in tail, tail
+            is_refused: bool = tail.startswith(b"-")
             while not tail.endswith(b"end\r\n"):
                 assert (more := link.recv(1 << 16))
                 tail = tail[-5:] + more
+            return is_refused
 
     with node.connect() as other, ThreadPoolExecutor(1) as pool:
         begun, command = time.monotonic(), pool.submit(run)
@@ -128,17 +130,23 @@ def longest_wait(node: Server, *words: str) -> tuple[float, float]:
             other.sendall(b"PING\r\n")
             assert other.recv(64) == b"+PONG\r\n"
             longest = max(longest, time.monotonic() - sent)
-        command.result()
-        return longest * 1e3, (time.monotonic() - begun) * 1e3
+        return longest * 1e3, (time.monotonic() - begun) * 1e3, command.result()
 
 
 def pauses() -> None:
     text, cores = document(32_000_000), os.sched_getaffinity(0)
     with standalone() as node:
         os.sched_setaffinity(0, {int(servers.LOAD_CORE)})
-        for words in ("JSON.SET", "k", "$", text), ("JSON.GET", "k"):
-            pause, took = max(longest_wait(node, *words) for _ in range(3))
-            print(f"{words[0]} of 32 MB: takes {took:.0f} ms, others wait up to {pause:.1f} ms")
+        for name, *words in (
+                ("SET", "$", text), ("GET",), ("GET", "$..x"), ("GET", "$..id"), ("GET", "$..*"),
+                ("GET", '$.rows[?@.name=~"7$"]'), ("DEL", "$..x"), ("DEL", "$..[?@.x]"),
+                ("DEL", '$.rows[?@.name=~"(?i)(.?){99}z"]'),
+                ("NUMINCRBY", "$.rows[:50000].stock", "1"), ("SET", "$.rows", text)):
+            pause, took, is_refused = max(longest_wait(node, f"JSON.{name}", "k", *words)
+                                          for _ in range(3))
+            print(f"JSON.{' '.join([name, *words[:1]])}, 32 MB: "
+                  f"{'refused after' if is_refused else 'takes'} {took:.0f} ms, "
+                  f"others wait up to {pause:.1f} ms")
         os.sched_setaffinity(0, cores)
 
 

@@ -14,6 +14,13 @@ struct call;
 
 enum { RDB_UNIT_BYTES_MAX = 40 }; /* beside its text: sizes, and a score */
 
+/* Whether a write may store an argument many times, as at each match of a path. */
+enum repetition {
+    REPEATS_NOTHING,
+    REPEATS_IN_PLACE,
+    REPEATS_AND_COMPOUNDS, /* and a later write may find more matches for that */
+};
+
 struct type_ops {
     /* For OBJECT ENCODING: what Redis would use with these settings.  NULL: "raw". */
     const char *(*encoding)(const struct kv_entry *entry, const struct keyspace_encodings *limits);
@@ -47,7 +54,8 @@ struct type_ops {
      * `entry`: of its first key, if that has this type.  Writes that are not applied yet may have
      * added up to fresh_bytes to it. */
     uint64_t (*growth)(const struct kv_entry *entry, const struct call *call, uint64_t fresh_bytes);
-    bool growth_compounds; /* that estimate counts among the fresh_bytes of later writes */
+    /* NULL: the type's writes grow in another way. */
+    enum repetition (*repetition)(const struct call *call);
 };
 
 #define TYPE(ID, id, ...) extern const struct type_ops id##_type_ops;

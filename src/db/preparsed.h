@@ -14,6 +14,8 @@
 /* Stands at the beginning of a result, which serves every run of its request. */
 struct preparsed {
     void (*release)(struct preparsed *preparsed);
+    /* The part of the work that depends on stored data, which may change at each pause; or NULL. */
+    void (*finish)(struct preparsed *preparsed, const struct keyspace *keyspace);
     const char *argument; /* where that lies */
     struct preparsed *next;
 };

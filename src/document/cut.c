@@ -6,9 +6,11 @@
  */
 #include "document/cut.h"
 
+#include "base/sort.h"
 #include "document/copier.h"
 #include "document/names.h"
 #include "document/scan.h"
+#include "storage/btree/tree_concat.h"
 
 struct cutter {
     struct doc_writer *writer;
@@ -145,17 +147,22 @@ static void cut_root(struct doc_writer *writer, struct slice text)
     buffer_free(&cutter.copier.out);
 }
 
-void doc_set_paged(struct doc *doc, struct slice canonical)
+static void set_paged(struct doc *doc, struct slice canonical, uint32_t first_id)
 {
     int64_t steps_left = doc->steps_left;
     doc->steps_left = INT64_MAX; /* the size of the text bounds the work */
     doc->packed = (struct slice){ 0 };
     doc_free(doc);
     struct doc_writer writer = doc_writer_begin(doc);
-    writer.header.text_bytes = (uint32_t)canonical.size;
+    writer.header = (struct doc_header){ first_id, (uint32_t)canonical.size };
     cut_root(&writer, canonical);
     doc_writer_end(&writer);
     doc->steps_left = doc->error == NULL ? steps_left : -1;
+}
+
+void doc_set_paged(struct doc *doc, struct slice canonical)
+{
+    set_paged(doc, canonical, DOC_ROOT_PAGE + 1);
 }
 
 void doc_set(struct doc *doc, struct slice canonical)
@@ -166,6 +173,31 @@ void doc_set(struct doc *doc, struct slice canonical)
         doc_free(doc);
         doc->packed = canonical;
     }
+}
+
+void doc_graft_cut(struct doc_graft *graft)
+{
+    set_paged(&graft->doc, graft->text, graft->first_id);
+}
+
+struct slice doc_graft_attach(struct doc_writer *writer, const struct doc_graft *graft)
+{
+    enum { OWN_ROWS = 2 }; /* the header and the root page */
+    struct doc *doc = writer->doc;
+    struct doc from = graft->doc;
+    struct slice root = doc_root(&from).text;
+    struct tree pages =
+        tree_share_range(doc->heap, &from.pages, OWN_ROWS, tree_count(&from.pages) - OWN_ROWS);
+    tree_concat(doc->heap, &doc->pages, &pages);
+    tree_concat(doc->heap, &doc->names, &from.names);
+    tree_free(doc->heap, &pages);
+    writer->header.next_id = doc_header_get(&from).next_id;
+    writer->header.text_bytes += (uint32_t)(graft->text.size - root.size);
+    writer->has_orphans = true;
+    if (from.error != NULL) {
+        (void)doc_fail(doc, from.error);
+    }
+    return root;
 }
 
 /* ── pages that change ───────────────────────────────────────────────────────────────────────── */
@@ -204,7 +236,7 @@ void doc_page_store(struct doc_writer *writer, const struct doc_row *page, struc
     bool is_long = body.size > thresholds.document_bytes / 2 * 3;
     bool is_root = page->id == DOC_ROOT_PAGE;
     writer->header.text_bytes += (uint32_t)(body.size - page->body.size);
-    if (!is_long && (keeps_children || is_root)) {
+    if (!is_long && !writer->has_orphans && (keeps_children || is_root)) {
         doc_row_put(writer, &(struct doc_row){ page->id, page->parent, page->form, .body = body });
     } else if (is_root) {
         cut_root(writer, body);
@@ -221,27 +253,58 @@ static void push_references(struct doc_writer *writer, struct slice text, struct
     }
 }
 
-void doc_pages_drop(struct doc_writer *writer, struct slice text)
+/* The rows of a value mostly have consecutive ids, and a range goes as quickly as one row. */
+static void delete_rows(struct doc *doc, uint64_t *ids, size_t count)
 {
-    CLEANUP(buffer_free) struct buffer stack = { 0 };
+    sort_numbers(ids, count, /* pace= */ NULL);
+    for (size_t first = 0, end = 1; first < count; first = end++) {
+        while (end < count && ids[end] - ids[end - 1] <= 1) {
+            end++;
+        }
+        tree_remove(doc->heap, &doc->pages, tree_rank(&doc->pages, ids[first], slice_from("")),
+                    ids[end - 1] - ids[first] + 1);
+    }
+}
+
+/* `stack` has the links to the highest rows. */
+static void drop_rows(struct doc_writer *writer, struct buffer *stack)
+{
+    CLEANUP(buffer_free) struct buffer ids = { 0 };
     struct doc_row row;
-    push_references(writer, text, &stack);
-    while (stack.size > 0) {
-        stack.size -= sizeof(struct doc_link);
-        if (!doc_row_get(writer->doc, load_u32(stack.data + stack.size), &row)) {
+    for (uint64_t left = tree_count(&writer->doc->pages); stack->size > 0; left--) {
+        stack->size -= sizeof(struct doc_link);
+        if (left == 0 || !doc_row_get(writer->doc, load_u32(stack->data + stack->size), &row)) {
+            (void)doc_fail(writer->doc, doc_damaged);
             return;
         }
         if (row.height == 0) {
             writer->header.text_bytes -= (uint32_t)row.body.size;
-            push_references(writer, row.body, &stack);
+            push_references(writer, row.body, stack);
         } else {
             uint32_t links = (uint32_t)(row.body.size / sizeof(struct doc_link));
             writer->header.text_bytes -= row.form == '"' ? 0 : links - 1; /* commas */
-            buffer_append(&stack, row.body.data, links * sizeof(struct doc_link));
+            buffer_append(stack, row.body.data, links * sizeof(struct doc_link));
         }
         if (row.is_head && row.form == '{') {
             doc_names_drop(writer->doc, row.id);
         }
-        doc_row_delete(writer, row.id);
+        buffer_append(&ids, &(uint64_t){ row.id }, sizeof(uint64_t));
     }
+    delete_rows(writer->doc, (uint64_t *)ids.data, ids.size / sizeof(uint64_t));
+}
+
+void doc_pages_drop(struct doc_writer *writer, struct slice text)
+{
+    CLEANUP(buffer_free) struct buffer stack = { 0 };
+    push_references(writer, text, &stack);
+    drop_rows(writer, &stack);
+}
+
+void doc_branch_drop(struct doc_writer *writer, const struct doc_row *branch)
+{
+    CLEANUP(buffer_free) struct buffer stack = { 0 };
+    buffer_append(&stack, &(struct doc_link){ .id = branch->id }, sizeof(struct doc_link));
+    doc_relink(writer, branch, slice_from(""));
+    writer->header.text_bytes -= 1; /* the comma between it and its neighbour */
+    drop_rows(writer, &stack);
 }

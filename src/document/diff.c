@@ -16,8 +16,9 @@
 #include "storage/btree/tree_diff.h"
 
 enum {
-    CHANGE_BYTES = 64,       /* what a change costs beside its path */
-    CHANGES_BYTES_MIN = 256, /* so much is never too much */
+    CHANGE_BYTES = 64,          /* what a change costs beside its path */
+    CHANGES_BYTES_MIN = 256,    /* so much is never too much */
+    UNESCAPED_BYTES_MAX = 4096, /* such an object is set whole to keep escapes out of paths */
     PATH_BYTES_MAX = DOCUMENT_PATH_BYTES_MAX / 2,
 };
 
@@ -25,6 +26,7 @@ struct differ {
     struct doc *before, *after;
     struct buffer dirty;   /* u64: ids, sorted */
     struct buffer path;    /* of the values that are being compared */
+    struct slice parent;   /* the text of the new one of those */
     struct buffer changes; /* each a struct doc_change, its path, and the text of an EXTEND */
     uint64_t cost, cost_max;
 };
@@ -158,13 +160,19 @@ static void note(struct differ *differ, struct doc_change change)
 static void compare(struct differ *differ, const struct doc_value *old,
                     const struct doc_value *new);
 
+/* Not every version of Redis reads escapes in paths, so they are used only where they save much. */
+static bool may_name(const struct differ *differ, struct slice selector)
+{
+    return memchr(selector.data, '\\', selector.size) == NULL ||
+           doc_print_size(differ->after, differ->parent, UNESCAPED_BYTES_MAX) > UNESCAPED_BYTES_MAX;
+}
+
 /* A child has come (old is NULL), gone (new is NULL) or changed.  False: no path can name it. */
 static bool compare_child(struct differ *differ, struct slice selector, const struct doc_value *old,
                           const struct doc_value *new)
 {
     size_t size = differ->path.size;
-    if (size + selector.size > PATH_BYTES_MAX ||
-        memchr(selector.data, '\\', selector.size) != NULL) {
+    if (size + selector.size > PATH_BYTES_MAX || !may_name(differ, selector)) {
         return false;
     }
     buffer_append_byte(&differ->path, '[');
@@ -353,6 +361,8 @@ static void compare(struct differ *differ, const struct doc_value *old, const st
     size_t noted = differ->changes.size;
     uint64_t cost = differ->cost;
     uint64_t cost_max = differ->cost_max;
+    struct slice parent = differ->parent;
+    differ->parent = new->text;
     uint32_t old_head = doc_head_of(old->text);
     /* A paged value keeps its head for life, so with another head it has been replaced. */
     bool is_comparable =
@@ -367,6 +377,7 @@ static void compare(struct differ *differ, const struct doc_value *old, const st
         note(differ, (struct doc_change){ DOC_CHANGE_SET, .value = *new });
     }
     differ->cost_max = cost_max;
+    differ->parent = parent;
 }
 
 static void report_all(struct slice changes, doc_change_fn *report, void *context)

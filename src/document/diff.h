@@ -19,7 +19,7 @@ enum doc_change_kind {
 
 struct doc_change {
     enum doc_change_kind kind;
-    struct slice path;      /* like $["a"][3], and without escapes: Redis reads few of them */
+    struct slice path;      /* like $["a"][3] */
     struct doc_value value; /* of the new document */
     uint32_t first, end;
 };

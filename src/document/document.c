@@ -9,6 +9,8 @@
 #include "document/print.h"
 #include "document/scan.h"
 
+enum { CHILD_STEPS = 2, EQUAL_STEPS = 4, COPY_STEPS = 6 };
+
 const char doc_too_deep[] = "recursion limit exceeded: a document has at most 128 levels";
 const char doc_too_large[] = "a document exceeds maximum allowed size (64 MiB)";
 const char doc_too_costly[] = "the path takes too many steps: select fewer values at a time";
@@ -37,6 +39,16 @@ bool doc_fail(struct doc *doc, const char *error)
     return false;
 }
 
+bool doc_take_steps(struct doc *doc)
+{
+    enum { PORTION_STEPS = 1 << 16 };
+    doc->steps_later -= PORTION_STEPS - doc->steps_left;
+    doc->steps_left = PORTION_STEPS;
+    return (doc->error == NULL && doc->steps_later >= 0 &&
+            pace_spend(doc->pace, PACE_SLICE_BYTES)) ||
+           doc_fail(doc, doc_too_costly);
+}
+
 struct doc_value doc_root(struct doc *doc)
 {
     struct doc_row row = { .body = doc->packed };
@@ -57,7 +69,8 @@ uint64_t doc_size(struct doc *doc)
 static struct doc_cursor cursor_of(struct doc *doc, const struct doc_value *container)
 {
     uint32_t head = doc_head_of(container->text);
-    struct doc_cursor cursor = { doc, *container, 0, head, container->text.data[0] == '{' };
+    struct doc_cursor cursor = { doc, *container, 0, head,
+                                 .has_names = container->text.data[0] == '{' };
     cursor.rest.text = head != 0 ? slice_from("") : doc_inside(container->text);
     cursor.rest.offset += 1;
     cursor.rest.depth++;
@@ -72,9 +85,10 @@ static void cursor_enter(struct doc_cursor *cursor, const struct doc_row *page)
     cursor->rest.text = page->body;
     cursor->rest.page = page->id;
     cursor->rest.offset = 0;
+    (void)pace_spend(cursor->doc->pace, page->body.size);
 }
 
-static bool next_in_page(struct doc_cursor *cursor, struct doc_value *out)
+static ALWAYS_INLINE bool next_in_page(struct doc_cursor *cursor, struct doc_value *out)
 {
     struct doc_value *rest = &cursor->rest;
     if (rest->text.size == 0) {
@@ -89,36 +103,78 @@ static bool next_in_page(struct doc_cursor *cursor, struct doc_value *out)
     out->offset += out->name_bytes;
     rest->offset += taken;
     cursor->index++;
-    return child.value.size > 0 ? doc_spend(cursor->doc, 1 + taken / DOC_STEP_BYTES)
-                                : doc_fail(cursor->doc, doc_damaged);
+    return child.value.size > 0
+               ? doc_spend(cursor->doc, taken / DOC_STEP_BYTES + CHILD_STEPS + cursor->has_names)
+               : doc_fail(cursor->doc, doc_damaged);
 }
 
-static void cursor_seek(struct doc_cursor *cursor, uint32_t index)
+/* Goes to the beginning of the page with the child at `index`, and returns its children.  Only a
+ * search from the head tells whether a page is the last, so a branch's last link is not used. */
+static uint32_t turn_page(struct doc_cursor *cursor)
 {
     struct doc_span span;
-    struct doc_value passed;
-    if (cursor->head != 0 && doc_page_at(cursor->doc, cursor->head, index, &span)) {
+    struct doc_link link;
+    if (doc_take_link(&cursor->links, &link) && cursor->links.size > 0 &&
+        doc_row_get(cursor->doc, link.id, &span.page)) {
         cursor_enter(cursor, &span.page);
-        cursor->index = span.first;
-        cursor->head = span.is_last ? 0 : cursor->head;
+        return link.count;
     }
-    while (cursor->index < index && next_in_page(cursor, &passed)) {
+    if (!doc_page_at(cursor->doc, cursor->head, cursor->index, &span)) {
+        return 0;
     }
+    cursor_enter(cursor, &span.page);
+    cursor->index = span.first;
+    cursor->links = span.links;
+    cursor->head = span.is_last ? 0 : cursor->head;
+    return span.count;
 }
 
 struct doc_cursor doc_children(struct doc *doc, const struct doc_value *container, uint32_t from)
 {
     struct doc_cursor cursor = cursor_of(doc, container);
-    cursor_seek(&cursor, from);
+    struct doc_value passed;
+    if (cursor.head != 0) {
+        cursor.index = from;
+        (void)turn_page(&cursor);
+    }
+    while (cursor.index < from && next_in_page(&cursor, &passed)) {
+    }
     return cursor;
+}
+
+static bool needs_page(const struct doc_cursor *cursor)
+{
+    return cursor->rest.text.size == 0 && cursor->head != 0 && cursor->doc->error == NULL;
 }
 
 bool doc_next(struct doc_cursor *cursor, struct doc_value *out)
 {
-    if (cursor->rest.text.size == 0 && cursor->head != 0) {
-        cursor_seek(cursor, cursor->index);
+    if (needs_page(cursor)) {
+        (void)turn_page(cursor);
     }
     return next_in_page(cursor, out);
+}
+
+static bool may_hold(struct doc *doc, struct slice text, struct slice name)
+{
+    return doc_spend(doc, 2 + text.size / (2 * DOC_STEP_BYTES)) && doc_may_hold(text, name);
+}
+
+bool doc_next_holding(struct doc_cursor *cursor, struct slice name, struct doc_value *out)
+{
+    do {
+        while (needs_page(cursor)) {
+            uint32_t count = turn_page(cursor);
+            if (!may_hold(cursor->doc, cursor->rest.text, name)) {
+                cursor->rest.text.size = 0;
+                cursor->index += count;
+            }
+        }
+        if (!next_in_page(cursor, out)) {
+            return false;
+        }
+    } while (!doc_is_container(out) || !may_hold(cursor->doc, out->text, name));
+    return true;
 }
 
 bool doc_element(struct doc *doc, const struct doc_value *array, uint32_t index,
@@ -128,9 +184,9 @@ bool doc_element(struct doc *doc, const struct doc_value *array, uint32_t index,
     return next_in_page(&cursor, out);
 }
 
-static bool find_in_page(struct doc_cursor *cursor, struct slice name, struct doc_value *out)
+static bool find_name(struct doc_cursor *cursor, struct slice name, struct doc_value *out)
 {
-    while (next_in_page(cursor, out)) {
+    while (doc_next(cursor, out)) {
         if (slice_equal(doc_name_of(out), name)) {
             return true;
         }
@@ -143,13 +199,17 @@ bool doc_member(struct doc *doc, const struct doc_value *object, struct slice na
 {
     struct doc_cursor cursor = cursor_of(doc, object);
     if (cursor.head == 0) {
-        return find_in_page(&cursor, name, out);
+        return find_name(&cursor, name, out);
     }
     struct slice candidates = doc_names_find(doc, cursor.head, name);
     struct doc_row page;
+    if (doc_names_are_crowded(candidates)) {
+        return find_name(&cursor, name, out);
+    }
+    cursor.head = 0; /* it stops at the end of each page */
     while (candidates.size > 0 && doc_row_get(doc, doc_names_take_page(&candidates), &page)) {
         cursor_enter(&cursor, &page);
-        if (find_in_page(&cursor, name, out)) {
+        if (find_name(&cursor, name, out)) {
             return true;
         }
     }
@@ -182,7 +242,13 @@ struct slice doc_string(struct doc *doc, const struct doc_value *string, struct 
     scratch->size = 0;
     (void)buffer_reserve(scratch, 1);
     doc_print(doc, body, scratch);
-    (void)doc_spend(doc, scratch->size / DOC_STEP_BYTES);
+    if (memchr(scratch->data, '\\', scratch->size) == NULL) {
+        (void)doc_spend(doc, COPY_STEPS + scratch->size / DOC_STEP_BYTES);
+        return buffer_slice(scratch);
+    }
+    if (!doc_spend(doc, COPY_STEPS + scratch->size / 2)) {
+        return slice_from("");
+    }
     return slice_make(scratch->data, doc_unescape(buffer_slice(scratch), scratch->data));
 }
 
@@ -226,11 +292,13 @@ bool doc_equal(struct doc *doc, const struct doc_value *one, const struct doc_va
                bool is_strict)
 {
     enum doc_type type = doc_type_of(one);
-    if (type != doc_type_of(other) || !doc_spend(doc, 1 + one->text.size / DOC_STEP_BYTES)) {
+    if (type != doc_type_of(other) ||
+        !doc_spend(doc, EQUAL_STEPS + one->text.size / DOC_STEP_BYTES)) {
         return false;
     }
     if (type == DOC_NUMBER) {
-        return doc_number_compare(one->text, other->text) == 0 &&
+        return doc_spend(doc, doc_number_compare_steps(one->text, other->text)) &&
+               doc_number_compare(one->text, other->text) == 0 &&
                (!is_strict || doc_is_integer(one->text) == doc_is_integer(other->text));
     }
     return doc_is_container(one) ? children_equal(doc, one, other, is_strict)

@@ -23,7 +23,8 @@ struct doc {
     struct tree_heap *heap;   /* NULL: only for reading */
     struct pace *pace;        /* may be NULL */
     int64_t steps_left;
-    const char *error; /* the first failure; NULL: none */
+    int64_t steps_later; /* more, which come in portions, each after a pause of the pace */
+    const char *error;   /* the first failure; NULL: none */
 };
 
 enum doc_type { DOC_NULL, DOC_BOOLEAN, DOC_NUMBER, DOC_STRING, DOC_ARRAY, DOC_OBJECT };
@@ -47,13 +48,15 @@ void doc_free(struct doc *doc);
 /* Returns false. */
 bool doc_fail(struct doc *doc, const char *error);
 
-/* A step is one visited value, or DOC_STEP_BYTES of scanned text.  What a logged command costs
- * decides whether it succeeds, so the prices are part of the log's format.  False: it failed. */
-enum { DOC_STEP_BYTES = 32 };
+/* A step is about 10 ns of work, such as scanning DOC_STEP_BYTES of text.  What a logged command
+ * costs decides whether it succeeds, so the prices are part of the log's format.
+ * False: it failed. */
+enum { DOC_STEP_BYTES = 12 };
+bool doc_take_steps(struct doc *doc); /* from steps_later */
 static inline bool doc_spend(struct doc *doc, uint64_t steps)
 {
     doc->steps_left -= (int64_t)steps;
-    return LIKELY(doc->steps_left >= 0) || doc_fail(doc, doc_too_costly);
+    return LIKELY(doc->steps_left >= 0) || doc_take_steps(doc);
 }
 
 /* ── values ──────────────────────────────────────────────────────────────────────────────────── */
@@ -119,7 +122,10 @@ struct doc_cursor {
     uint32_t index;        /* of the next child */
     uint32_t head;         /* pages.h; 0: all children are in one text */
     bool has_names;
+    struct slice links; /* to the following pages of this branch */
 };
 
 struct doc_cursor doc_children(struct doc *doc, const struct doc_value *container, uint32_t from);
 MUST_USE bool doc_next(struct doc_cursor *cursor, struct doc_value *out);
+/* As doc_next, but it may pass over children that have no member of this name at any depth. */
+MUST_USE bool doc_next_holding(struct doc_cursor *cursor, struct slice name, struct doc_value *out);

@@ -14,8 +14,10 @@
 #include "document/scan.h"
 
 enum {
-    EDIT_STEPS = 16,
-    NAME_STEPS = 64,       /* to take a member out of the index */
+    EDIT_STEPS = 24,
+    REWRITE_STEPS = 250,   /* for each changed page ... */
+    RELINK_STEPS = 500,    /* ... and more if children may come or go */
+    NAME_STEPS = 150,      /* to take a member out of the index */
     RENUMBER_ID = 1 << 30, /* no edit needs as many ids again */
 };
 
@@ -23,10 +25,10 @@ enum {
 enum edit_kind { EDIT_INSERT, EDIT_APPEND, EDIT_EXTEND, EDIT_REMOVE, EDIT_REPLACE };
 
 struct edit {
-    uint64_t page; /* its level, above its id */
+    uint64_t page; /* as order_of returns it */
     uint32_t offset, size;
     enum edit_kind kind;
-    struct slice text;
+    struct slice name, text; /* only a new member has a name */
 };
 
 struct kept_text {
@@ -47,37 +49,56 @@ void doc_edits_free(struct doc_edits *edits)
     buffer_free(&edits->text);
 }
 
-static char *keep_room(struct doc_edits *edits, size_t size)
-{
-    struct kept_text *kept = mem_alloc(sizeof(*kept) + size);
-    kept->next = edits->kept;
-    edits->kept = kept;
-    return kept->bytes;
-}
-
 struct slice doc_edits_keep(struct doc_edits *edits, struct slice text)
 {
-    return text.size > 0
-               ? slice_make(memcpy(keep_room(edits, text.size), text.data, text.size), text.size)
-               : no_text;
+    if (text.size == 0) {
+        return no_text;
+    }
+    struct kept_text *kept = mem_alloc(sizeof(*kept) + text.size);
+    kept->next = edits->kept;
+    edits->kept = kept;
+    return slice_make(memcpy(kept->bytes, text.data, text.size), text.size);
 }
 
 /* ── collecting ──────────────────────────────────────────────────────────────────────────────── */
 
-/* `text` takes the place of the text of `old`. */
-static void add(struct doc_edits *edits, enum edit_kind kind, struct doc_value old,
-                struct slice text, uint32_t depth)
+/* Within a level, whole branches go before a changed page can split them. */
+static uint64_t order_of(uint32_t level, bool is_page, uint32_t id)
 {
-    struct edit edit = { (uint64_t)old.level << 32 | old.page, old.offset, (uint32_t)old.text.size,
-                         kind, text };
+    return (uint64_t)(2 * level + is_page) << 32 | id;
+}
+
+static void push(struct doc_edits *edits, struct edit edit, uint32_t depth)
+{
     /* A request pays for one copy of a text with its own size, and for further ones with steps. */
-    uint64_t steps = EDIT_STEPS + (edits->list.size > 0 ? 8 * text.size / DOC_STEP_BYTES : 0);
-    edits->added_bytes += text.size + 1;
-    if (old.depth + depth > DOCUMENT_DEPTH_MAX) {
+    uint64_t steps = EDIT_STEPS;
+    if (edits->list.size > 0) { /* a long one has to be cut, and its names indexed */
+        steps +=
+            edit.text.size > thresholds.document_bytes / 2 ? 2 * edit.text.size : edit.text.size;
+    }
+    edits->added_bytes += edit.name.size + edit.text.size + strlen(":,");
+    if (depth > DOCUMENT_DEPTH_MAX) {
         (void)doc_fail(edits->doc, doc_too_deep);
     } else if (doc_spend(edits->doc, steps)) {
         buffer_append(&edits->list, &edit, sizeof(edit));
     }
+}
+
+/* `text` takes the place of the text of `old`. */
+static struct edit edit_of(enum edit_kind kind, const struct doc_value *old, struct slice text)
+{
+    return (struct edit){ order_of(old->level, /* is_page= */ true, old->page),
+                          old->offset,
+                          (uint32_t)old->text.size,
+                          kind,
+                          no_text,
+                          text };
+}
+
+static void add(struct doc_edits *edits, enum edit_kind kind, struct doc_value old,
+                struct slice text, uint32_t depth)
+{
+    push(edits, edit_of(kind, &old, text), old.depth + depth);
 }
 
 /* The page as if it were a child of the paged value. */
@@ -121,11 +142,10 @@ void doc_append(struct doc_edits *edits, const struct doc_value *container, stru
 void doc_add_member(struct doc_edits *edits, const struct doc_value *object, struct slice name,
                     struct slice value, uint32_t depth)
 {
-    size_t size = name.size + 1 + value.size;
-    char *member = memcpy(keep_room(edits, size), name.data, name.size);
-    member[name.size] = ':';
-    memcpy(member + name.size + 1, value.data, value.size);
-    doc_append(edits, object, slice_make(member, size), depth);
+    struct doc_value end = end_of(edits->doc, object);
+    struct edit edit = edit_of(EDIT_APPEND, &end, value);
+    edit.name = name;
+    push(edits, edit, end.depth + depth);
 }
 
 void doc_insert_before(struct doc_edits *edits, const struct doc_value *element,
@@ -147,8 +167,24 @@ void doc_remove(struct doc_edits *edits, const struct doc_value *child)
     struct doc_value named = *child;
     named.offset -= child->name_bytes;
     named.text.size += child->name_bytes;
-    (void)doc_spend(edits->doc, child->name_bytes > 0 ? NAME_STEPS : 0);
+    (void)doc_spend(edits->doc, child->name_bytes > 0 && child->level > 0 ? NAME_STEPS : 0);
     add(edits, EDIT_REMOVE, named, no_text, 0);
+}
+
+/* Removes the branch that begins with this page, if it has fewer than `count` elements.  Returns
+ * how many, or 0. */
+static uint32_t remove_branch(struct doc_edits *edits, const struct doc_value *array,
+                              const struct doc_span *span, uint32_t count)
+{
+    struct doc_row branch;
+    if (!doc_row_get(edits->doc, span->page.parent, &branch) || branch.is_head ||
+        branch.body.size != span->links.size + sizeof(struct doc_link) ||
+        doc_links_count(branch.body) >= count) {
+        return 0;
+    }
+    uint64_t order = order_of(array->level + 1U, /* is_page= */ false, branch.id);
+    push(edits, (struct edit){ order, .kind = EDIT_REMOVE, no_text, no_text }, 0);
+    return doc_links_count(branch.body);
 }
 
 void doc_remove_range(struct doc_edits *edits, const struct doc_value *array, uint32_t first,
@@ -158,6 +194,12 @@ void doc_remove_range(struct doc_edits *edits, const struct doc_value *array, ui
     uint32_t head = doc_head_of(array->text);
     struct doc_span span = { .count = end };
     while (first < end && (head == 0 || doc_page_at(doc, head, first, &span))) {
+        uint32_t removed =
+            head != 0 && first == span.first ? remove_branch(edits, array, &span, end - first) : 0;
+        if (removed > 0) {
+            first += removed;
+            continue;
+        }
         uint32_t stop = span.first + span.count < end ? span.first + span.count : end;
         struct doc_value range = page_as_child(array, &span.page);
         struct doc_value last;
@@ -207,7 +249,11 @@ static void merge(struct doc_edits *edits, const struct doc_value *target,
 {
     CLEANUP(buffer_free) struct buffer text = { 0 };
     struct doc *doc = edits->doc;
-    if (doc_type_of(patch) != DOC_OBJECT || doc_type_of(target) != DOC_OBJECT) {
+    if (doc_type_of(patch) != DOC_OBJECT) {
+        doc_replace(edits, target, patch->text, 0);
+        return;
+    }
+    if (doc_type_of(target) != DOC_OBJECT) {
         append_without_nulls(doc, patch, &text);
         doc_replace(edits, target, doc_edits_keep(edits, buffer_slice(&text)), 0);
         return;
@@ -215,6 +261,7 @@ static void merge(struct doc_edits *edits, const struct doc_value *target,
     struct doc_cursor members = doc_children(doc, patch, 0);
     for (struct doc_value member, old; doc_next(&members, &member);) {
         if (!doc_member(doc, target, doc_name_of(&member), &old)) {
+            (void)doc_spend(doc, doc_head_of(target->text) != 0 ? NAME_STEPS : 0);
             append_member(doc, &member, &text);
         } else if (doc_type_of(&member) == DOC_NULL) {
             doc_remove(edits, &old);
@@ -254,18 +301,37 @@ static int compare_edits(const void *one, const void *other, void *context)
 /* Sorts them, drops repetitions, and returns how many are left. */
 static size_t put_in_order(struct doc *doc, struct edit *list, size_t count)
 {
-    if (count > 1) {
+    size_t sorted = 1;
+    while (sorted < count && compare_edits(&list[sorted - 1], &list[sorted], NULL) <= 0) {
+        sorted++;
+    }
+    if (sorted < count && doc_spend(doc, count * EDIT_STEPS)) {
         sort_first(list, count, sizeof(*list), count, compare_edits, NULL);
     }
     size_t kept = 1;
     for (size_t i = 1; i < count; i++) {
         if (compare_edits(&list[kept - 1], &list[i], NULL) != 0) {
             list[kept++] = list[i];
-        } else if (!slice_equal(list[kept - 1].text, list[i].text)) {
+        } else if (!slice_equal(list[kept - 1].text, list[i].text) ||
+                   !slice_equal(list[kept - 1].name, list[i].name)) {
             (void)doc_fail(doc, "nested matches would change the same value in different ways");
         }
     }
     return kept;
+}
+
+static bool pay_for_pages(struct doc *doc, const struct edit *list, size_t count)
+{
+    uint64_t steps = 0;
+    uint64_t relinked = 0;
+    for (size_t i = 0; i < count && doc->packed.size == 0; i++) {
+        steps += i == 0 || list[i].page != list[i - 1].page ? REWRITE_STEPS : 0;
+        if (list[i].kind != EDIT_REPLACE && list[i].page != relinked) {
+            relinked = list[i].page;
+            steps += RELINK_STEPS;
+        }
+    }
+    return doc_spend(doc, steps);
 }
 
 /* Writes the edited body to edits->text, and the references that it has lost to `dropped`. */
@@ -288,6 +354,8 @@ static void splice(struct doc_edits *edits, struct slice body, const struct edit
             at += last != ',' && at < body.size && body.data[at] == ',';
         }
         buffer_append(out, ",", edit->kind == EDIT_APPEND && last != '[' && last != '{');
+        buffer_append_slice(out, edit->name);
+        buffer_append(out, ":", edit->name.size > 0);
         buffer_append_slice(out, edit->text);
         buffer_append(out, ",", edit->kind == EDIT_INSERT);
         struct slice old = { body.data + edit->offset, edit->size };
@@ -321,7 +389,12 @@ static void rewrite_pages(struct doc_edits *edits, struct doc_writer *writer,
         for (; end < count && list[end].page == list[first].page; end++) {
             keeps_children &= list[end].kind == EDIT_REPLACE;
         }
-        if ((first == 0 || doc_row_exists(edits->doc, id)) && doc_row_get(edits->doc, id, &page)) {
+        if ((first > 0 && !doc_row_exists(edits->doc, id)) || !doc_row_get(edits->doc, id, &page)) {
+            continue;
+        }
+        if (page.height > 0) {
+            doc_branch_drop(writer, &page);
+        } else {
             dropped.size = 0;
             splice(edits, page.body, list + first, end - first, &dropped);
             doc_page_store(writer, &page, buffer_slice(&edits->text), keeps_children);
@@ -331,15 +404,25 @@ static void rewrite_pages(struct doc_edits *edits, struct doc_writer *writer,
 }
 
 /* The new size is known only afterwards, so near the limit the old trees are kept to go back to. */
-static void apply_to_pages(struct doc_edits *edits, const struct edit *list, size_t count)
+static void apply_to_pages(struct doc_edits *edits, struct edit *list, size_t count)
 {
     struct doc *doc = edits->doc;
     struct doc_writer writer = doc_writer_begin(doc);
     struct doc old = *doc;
-    bool may_overflow = writer.header.text_bytes + edits->added_bytes > DOCUMENT_BYTES_MAX;
+    bool may_overflow =
+        doc->packed.size + writer.header.text_bytes + edits->added_bytes > DOCUMENT_BYTES_MAX;
     if (may_overflow) {
         old.pages = tree_share(&doc->pages);
         old.names = tree_share(&doc->names);
+    }
+    if (doc->packed.size > 0) { /* not cut, so that the edit's offset stays right */
+        doc_row_put(&writer,
+                    &(struct doc_row){ DOC_ROOT_PAGE, .form = DOC_ROOT_FORM, .body = doc->packed });
+        writer.header.text_bytes = (uint32_t)doc->packed.size;
+        doc->packed = (struct slice){ 0 };
+    }
+    if (edits->graft != NULL) {
+        list->text = doc_graft_attach(&writer, edits->graft);
     }
     rewrite_pages(edits, &writer, list, count);
     doc_writer_end(&writer);
@@ -357,18 +440,29 @@ static void apply_to_pages(struct doc_edits *edits, const struct edit *list, siz
     }
 }
 
+static bool graft_fits(struct doc *doc, const struct doc_graft *graft, struct slice text)
+{
+    return graft != NULL && text.data == graft->text.data && text.size == graft->text.size &&
+           (doc->packed.size > 0 || doc_header_get(doc).next_id <= graft->first_id);
+}
+
 bool doc_edits_apply(struct doc_edits *edits)
 {
     struct doc *doc = edits->doc;
     struct edit *list = (struct edit *)edits->list.data;
     size_t count = doc->error == NULL ? edits->list.size / sizeof(*list) : 0;
     count = count > 0 ? put_in_order(doc, list, count) : 0;
-    if (count == 0 || doc->error != NULL) {
+    if (count == 0 || !pay_for_pages(doc, list, count)) {
         return doc->error == NULL;
     }
     int64_t steps_left = doc->steps_left;
     doc->steps_left = INT64_MAX; /* the edits are paid for, and must not stop halfway */
-    (doc->packed.size > 0 ? apply_to_packed : apply_to_pages)(edits, list, count);
+    edits->graft = graft_fits(doc, edits->graft, list->text) ? edits->graft : NULL;
+    if (doc->packed.size > 0 && edits->graft == NULL) {
+        apply_to_packed(edits, list, count);
+    } else {
+        apply_to_pages(edits, list, count);
+    }
     doc->steps_left = doc->error == NULL ? steps_left : -1;
     return doc->error == NULL;
 }

@@ -12,6 +12,9 @@
 /* Begins zeroed, but for the document. */
 struct doc_edits {
     struct doc *doc;
+    /* May be NULL.  It saves cutting pages if the first edit in the document has its text.  The
+     * ids of rows then depend on the graft, so a logged command has none. */
+    const struct doc_graft *graft;
     struct buffer list;
     struct kept_text *kept;
     struct buffer text; /* of the page that is rewritten; a packed document borrows it afterwards */

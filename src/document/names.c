@@ -8,7 +8,7 @@
 #include "document/pages.h"
 #include "document/scan.h"
 
-enum { ENTRY_BYTES = sizeof(uint64_t) };
+enum { ENTRY_BYTES = sizeof(uint64_t), COLLISIONS_MAX = 8 };
 
 static const struct slice no_key = { "", 0 };
 
@@ -48,7 +48,7 @@ struct slice doc_names_find(struct doc *doc, uint32_t head, struct slice name)
 {
     uint32_t hash = hash_of(name);
     struct slice bucket = bucket_for(doc, head, hash).value;
-    (void)doc_spend(doc, DOC_ROW_STEPS + (name.size + bucket.size) / DOC_STEP_BYTES);
+    (void)doc_spend(doc, 2 * DOC_ROW_STEPS + (name.size + bucket.size) / DOC_ROW_STEP_BYTES);
     size_t begin = 0;
     while (begin < bucket.size && upper_of(load_u64(bucket.data + begin)) < hash) {
         begin += ENTRY_BYTES;
@@ -106,6 +106,24 @@ static void cancel(struct entries *one, struct entries *other)
     other->count -= common;
 }
 
+/* Leaves one entry for each crowded hash among sorted ones. */
+static struct entries collapse(struct entries rest)
+{
+    struct entries kept = { rest.at, 0 };
+    while (rest.count > 0) {
+        uint32_t hash = upper_of(*rest.at);
+        struct entries same = take_up_to(&rest, pair(hash, UINT32_MAX));
+        if (same.count > COLLISIONS_MAX) {
+            *same.at = pair(hash, 0);
+            same.count = 1;
+        }
+        for (size_t i = 0; i < same.count; i++) {
+            kept.at[kept.count++] = same.at[i];
+        }
+    }
+    return kept;
+}
+
 /* Puts sorted entries in the place of a bucket, as none, one or several. */
 static void bucket_put(struct doc *doc, uint64_t order, struct entries entries)
 {
@@ -146,7 +164,7 @@ void doc_names_update(struct doc *doc, uint32_t head, struct buffer *before, str
             sort_numbers(staying.at, staying.count, doc->pace);
             cancel(&leaving, &staying);
         }
-        bucket_put(doc, bucket.order, staying);
+        bucket_put(doc, bucket.order, collapse(staying));
     }
 }
 

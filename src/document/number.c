@@ -12,6 +12,7 @@
 #include <math.h>
 
 typedef unsigned __int128 wide;
+typedef __int128 signed_wide;
 
 enum {
     SAFE_EXPONENT_MAX = 293, /* neither overflow nor subnormals are near */
@@ -312,7 +313,7 @@ static double power(double base, double exponent)
     return base < 0 && whole % 2 != 0 ? -result : result;
 }
 
-static bool power_overflows(int64_t base, int64_t exponent, int64_t *out)
+static bool power_overflows(signed_wide base, signed_wide exponent, signed_wide *out)
 {
     for (*out = 1; exponent > 0; exponent /= 2) {
         if ((exponent % 2 == 1 && __builtin_mul_overflow(*out, base, out)) ||
@@ -323,18 +324,29 @@ static bool power_overflows(int64_t base, int64_t exponent, int64_t *out)
     return false;
 }
 
+static bool integer_of(struct slice text, signed_wide *out)
+{
+    int64_t negative = 0;
+    uint64_t positive = 0;
+    bool is_negative = text.data[0] == '-';
+    bool is_integer = is_negative ? text_to_i64(text, &negative) : text_to_u64(text, &positive);
+    *out = (signed_wide)negative + positive;
+    return is_integer;
+}
+
 const char *doc_number_compute(enum doc_operation operation, struct slice left, struct slice right,
                                struct doc_number *out)
 {
-    int64_t a = 0;
-    int64_t b = 0;
-    if (text_to_i64(left, &a) && text_to_i64(right, &b) && (operation != DOC_POWER || b >= 0)) {
-        int64_t result = 0;
+    signed_wide a = 0;
+    signed_wide b = 0;
+    if (integer_of(left, &a) && integer_of(right, &b) && (operation != DOC_POWER || b >= 0)) {
+        signed_wide result = 0;
         bool overflows = operation == DOC_ADD        ? __builtin_add_overflow(a, b, &result)
                          : operation == DOC_MULTIPLY ? __builtin_mul_overflow(a, b, &result)
                                                      : power_overflows(a, b, &result);
-        out->size = (uint8_t)text_from_i64(result, out->text);
-        return overflows ? "numeric overflow" : NULL;
+        out->size = (uint8_t)(result < 0 ? text_from_i64((int64_t)result, out->text)
+                                         : text_from_u64((uint64_t)result, out->text));
+        return overflows || result < INT64_MIN || result > UINT64_MAX ? "numeric overflow" : NULL;
     }
     double x = doc_number_value(left);
     double y = doc_number_value(right);

@@ -34,8 +34,12 @@ MUST_USE bool doc_number_of_double(double value, struct doc_number *out);
 bool doc_is_integer(struct slice number);
 double doc_number_value(struct slice number);
 int doc_number_compare(struct slice one, struct slice other);
+static inline uint64_t doc_number_compare_steps(struct slice one, struct slice other)
+{
+    return 2 + (one.size + other.size) / 4;
+}
 
 enum doc_operation { DOC_ADD, DOC_MULTIPLY, DOC_POWER };
-/* Two signed 64-bit integers give an integer, and all else a double.  Returns NULL or the error. */
+/* Two integers give an integer, and all else a double.  Returns NULL or the error. */
 MUST_USE const char *doc_number_compute(enum doc_operation operation, struct slice left,
                                         struct slice right, struct doc_number *out);

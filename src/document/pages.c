@@ -5,7 +5,7 @@
 
 #include "base/seal.h"
 
-enum { HEADER_ORDER = 0, ROW_HEAD_BYTES = 6, HEAD_FLAG = 0x80, USUAL_ROW_BYTES_MAX = 4096 };
+enum { HEADER_ORDER = 0, ROW_HEAD_BYTES = 6, HEAD_FLAG = 0x80 };
 
 static const struct slice no_key = { "", 0 };
 
@@ -16,10 +16,9 @@ static struct slice find(struct doc *doc, uint32_t order, size_t size_min)
 {
     uint64_t broken = seals_broken;
     struct tree_item item;
-    if (doc_spend(doc, DOC_ROW_STEPS) && tree_find(&doc->pages, order, no_key, &item) &&
+    if (doc->error == NULL && tree_find(&doc->pages, order, no_key, &item) &&
         seals_broken == broken && item.value.size >= size_min) {
-        bool has_long_name = item.value.size > USUAL_ROW_BYTES_MAX;
-        return doc_spend(doc, has_long_name ? item.value.size / DOC_STEP_BYTES : 0) ? item.value
+        return doc_spend(doc, DOC_ROW_STEPS + item.value.size / DOC_ROW_STEP_BYTES) ? item.value
                                                                                     : no_key;
     }
     (void)doc_fail(doc, doc_damaged);
@@ -127,6 +126,7 @@ bool doc_page_at(struct doc *doc, uint32_t head, uint32_t index, struct doc_span
         }
         out->first = first;
         out->count = link.count;
+        out->links = links;
         out->is_last &= links.size == 0;
         is_found = doc_row_below(doc, &out->page, link.id, &out->page);
     }

@@ -29,7 +29,8 @@ enum {
     DOC_ROOT_FORM = '$',
     DOC_REFERENCE = 1, /* canonical text has no control characters */
     DOC_REFERENCE_BYTES = 6,
-    DOC_ROW_STEPS = 8,
+    DOC_ROW_STEPS = 20,      /* to find a row ... */
+    DOC_ROW_STEP_BYTES = 32, /* ... and one more to check so many of its bytes */
     DOC_HEIGHT_MAX = 32,
 };
 
@@ -97,6 +98,7 @@ struct doc_span {
     struct doc_row page;
     uint32_t first, count; /* of its children */
     bool is_last;
+    struct slice links; /* to the following pages of its branch */
 };
 /* The page with the child of this index, or else the last page. */
 MUST_USE bool doc_page_at(struct doc *doc, uint32_t head, uint32_t index, struct doc_span *out);
@@ -107,6 +109,7 @@ struct doc_writer {
     struct doc *doc;
     struct doc_header header, stored;
     struct buffer row; /* scratch */
+    bool has_orphans;  /* new text may refer to heads that lack their parent */
 };
 
 struct doc_writer doc_writer_begin(struct doc *doc);

@@ -426,6 +426,13 @@ bool doc_path_compile(struct slice text, struct doc_path *out)
     return out->error == NULL;
 }
 
+bool doc_path_is_simple(struct slice text)
+{
+    enum { SIMPLE_BYTES_MAX = 1024 };
+    CLEANUP(doc_path_free) struct doc_path path = { 0 };
+    return text.size <= SIMPLE_BYTES_MAX && doc_path_compile(text, &path) && path.is_singular;
+}
+
 void doc_path_free(struct doc_path *path)
 {
     buffer_free(&path->nodes);

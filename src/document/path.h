@@ -28,6 +28,8 @@ static inline bool doc_path_is_root(struct slice text)
 }
 
 bool doc_path_is_legacy(struct slice text);
+/* Whether it is short, valid and singular. */
+bool doc_path_is_simple(struct slice text);
 /* Of untrusted text.  doc_path_free must follow, also after false. */
 MUST_USE bool doc_path_compile(struct slice text, struct doc_path *out);
 void doc_path_free(struct doc_path *path);

@@ -407,7 +407,7 @@ static bool step(struct matcher *matcher, int32_t before, int32_t character)
     while (matcher->active_count > 0) {
         uint32_t at = matcher->active[--matcher->active_count];
         const struct state *state = &states[at];
-        matcher->cost += 1 + (uint64_t)state->ranges / 8;
+        matcher->cost += 1U + state->folds_case + (uint64_t)state->ranges / 4;
         has_matched |= state->kind == STATE_MATCH;
         if (state->kind == STATE_SET && set_has(matcher->regex, state, character)) {
             matcher->next[matcher->next_count++] = at + 1;
@@ -439,7 +439,7 @@ bool doc_regex_match(struct doc *doc, struct doc_regex *regex, struct slice text
             matcher.next[matcher.next_count++] = 0;
         }
         bool has_matched = step(&matcher, before, character);
-        if (!doc_spend(doc, matcher.cost)) {
+        if (!doc_spend(doc, 1 + matcher.cost)) {
             return false;
         }
         if (has_matched && (!is_whole || character == NO_CHARACTER)) {

@@ -4,6 +4,7 @@
 #include "document/scan.h"
 
 #include "base/text.h"
+#include "document/pages.h"
 
 static const char controls[] = "\b\f\n\r\t";
 static const char letters[] = "bfnrt";
@@ -19,6 +20,98 @@ static bool is_closing(char byte)
     return (byte | 0x20) == '}';
 }
 
+/* ── eight bytes at a time, without branches, so that all texts take about the same time ─────── */
+
+static const uint64_t ONES = DOC_EACH_BYTE(1);
+
+/* With zeros beyond the end. */
+static inline uint64_t word_at(const char *at, const char *end)
+{
+    if (LIKELY(end - at >= 8)) {
+        return load_u64(at);
+    }
+    uint64_t word = 0;
+    while (end > at) {
+        word = word << 8 | (unsigned char)*--end;
+    }
+    return word;
+}
+
+/* 1 in each byte that is equal, and 0 in the others. */
+static inline uint64_t marks_of(uint64_t word, char byte)
+{
+    word ^= DOC_EACH_BYTE((unsigned char)byte);
+    return ~(((word & DOC_EACH_BYTE(0x7f)) + DOC_EACH_BYTE(0x7f)) | word) >> 7 & ONES;
+}
+
+/* Marks the quotes that are not escaped.  *carry is 1 if the last word ended within an escape.
+ * Every other backslash of a run begins an escape, and adding 1 to a run's first byte clears it. */
+static inline uint64_t quotes_of(uint64_t word, uint64_t *carry)
+{
+    const uint64_t even = UINT64_C(0x0001000100010001);
+    uint64_t runs = (marks_of(word, '\\') & ~*carry) * 0xff;
+    uint64_t odd_runs = runs + (runs & ~(runs << 8) & even);
+    uint64_t escapes = runs & (odd_runs ^ even) & ONES;
+    uint64_t escaped = escapes << 8 | *carry;
+    *carry = escapes >> 56;
+    return marks_of(word, '"') & ~escaped;
+}
+
+const char *doc_skip_string_rest(const char *at, const char *end)
+{
+    uint64_t carry = 0;
+    for (ptrdiff_t i = 0; i < end - at; i += 8) {
+        uint64_t quotes = quotes_of(word_at(at + i, end), &carry);
+        if (quotes != 0) {
+            return at + i + __builtin_ctzll(quotes) / 8 + 1;
+        }
+    }
+    return end;
+}
+
+/* From after an opening bracket to after its closing one.  Multiplying marks by ONES gives each
+ * byte the number of marks up to it. */
+static const char *skip_body(const char *at, const char *end)
+{
+    uint64_t depth = 1;
+    uint64_t carry = 0;
+    uint64_t in_strings = 0;
+    for (ptrdiff_t i = 0; i < end - at; i += 8) {
+        uint64_t word = word_at(at + i, end);
+        in_strings = (quotes_of(word, &carry) + (in_strings >> 56)) * ONES & ONES;
+        word |= DOC_EACH_BYTE(0x20) | in_strings << 7;
+        uint64_t opened = marks_of(word, '{') * ONES;
+        uint64_t closed = marks_of(word, '}') * ONES;
+        uint64_t found = doc_bytes_below((opened + (depth < 9 ? depth : 9) * ONES) ^ closed, 1);
+        if (found != 0) {
+            return at + i + __builtin_ctzll(found) / 8 + 1;
+        }
+        depth += (opened >> 56) - (closed >> 56);
+    }
+    return end;
+}
+
+/* Compares only the opening quote, the name's first and last byte, and the colon. */
+bool doc_may_hold(struct slice text, struct slice name)
+{
+    const char *end = text.data + text.size;
+    size_t last = name.size - 2;
+    for (size_t i = 0; i + name.size < text.size; i += 8) {
+        const char *at = text.data + i;
+        uint64_t differences =
+            (word_at(at, end) ^ DOC_EACH_BYTE('"')) |
+            (word_at(at + 1, end) ^ DOC_EACH_BYTE((unsigned char)name.data[1])) |
+            (word_at(at + last, end) ^ DOC_EACH_BYTE((unsigned char)name.data[last])) |
+            (word_at(at + name.size, end) ^ DOC_EACH_BYTE(':'));
+        if (doc_bytes_below(differences, 1) != 0) {
+            return true;
+        }
+    }
+    return memchr(text.data, DOC_REFERENCE, text.size) != NULL;
+}
+
+/* ── values and escapes ──────────────────────────────────────────────────────────────────────── */
+
 const char *doc_skip_value(const char *at, const char *end)
 {
     if (at < end && *at == '"') {
@@ -30,16 +123,7 @@ const char *doc_skip_value(const char *at, const char *end)
         }
         return at;
     }
-    int depth = 1;
-    for (at++; at < end && depth > 0;) {
-        if (*at == '"') {
-            at = doc_skip_string(at, end);
-        } else {
-            depth += is_opening(*at) - is_closing(*at);
-            at++;
-        }
-    }
-    return at;
+    return skip_body(at + 1, end);
 }
 
 /* The size of the escape at `at`, or else 1. */

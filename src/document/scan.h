@@ -26,24 +26,20 @@ static inline uint64_t doc_bytes_special(uint64_t word)
            doc_bytes_below(word ^ DOC_EACH_BYTE('\\'), 1);
 }
 
+/* From within a string, but not within an escape, to after its closing quote. */
+const char *doc_skip_string_rest(const char *at, const char *end);
+
 /* From the opening quote to after the closing one. */
 static inline const char *doc_skip_string(const char *at, const char *end)
 {
-    for (at++; at < end;) {
-        if (end - at >= 8) {
-            uint64_t found = doc_bytes_special(load_u64(at));
-            if (found == 0) {
-                at += 8;
-                continue;
-            }
+    for (at++; end - at >= 8; at += 8) {
+        uint64_t found = doc_bytes_special(load_u64(at));
+        if (found != 0) {
             at += __builtin_ctzll(found) / 8;
+            return *at == '"' ? at + 1 : doc_skip_string_rest(at, end);
         }
-        if (*at == '"') {
-            return at + 1;
-        }
-        at += *at == '\\' && end - at > 1 ? 2 : 1;
     }
-    return end;
+    return doc_skip_string_rest(at, end);
 }
 
 const char *doc_skip_value(const char *at, const char *end);
@@ -71,6 +67,9 @@ static inline struct doc_child doc_take_child(struct slice *body, bool has_name)
     *body = slice_make(next, (size_t)(end - next));
     return (struct doc_child){ { at, (size_t)(colon - at) }, { value, (size_t)(comma - value) } };
 }
+
+/* False: no member at any depth of the text has this name, and it has no references to pages. */
+bool doc_may_hold(struct slice text, struct slice name);
 
 /* The children in a body, or the bytes of a string.  `form` is the opening bracket or quote. */
 uint32_t doc_count(char form, struct slice body);

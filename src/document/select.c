@@ -10,8 +10,12 @@
 #include "document/regex.h"
 
 enum {
-    MATCH_STEPS = 4,
-    COMPARISON_STEPS = 2,
+    SELECTOR_STEPS = 3,
+    SLICE_STEPS = 8,
+    SHALLOW_FRAMES = 12,
+    DEEP_STEPS = 6, /* each frame beyond those is measurably slower */
+    MATCH_STEPS = 2,
+    COMPARISON_STEPS = 3,
     FRAMES_MAX = 4 * DOCUMENT_DEPTH_MAX, /* each `$` in a filter descends anew on the same stack */
     PATTERNS_KEPT = 8,
     REVERSED_MAX = 64, /* elements of a backward slice that are read together */
@@ -87,6 +91,7 @@ static void replace_by_length(struct evaluation *evaluation, struct operand *ope
     if (has_type(value, DOC_STRING)) {
         struct slice bytes = doc_string(evaluation->doc, value, &evaluation->strings[0]);
         uint64_t characters = 0;
+        bytes.size = doc_spend(evaluation->doc, bytes.size / 8) ? bytes.size : 0;
         for (size_t i = 0; i < bytes.size; i++) {
             characters += (bytes.data[i] & 0xc0) != 0x80;
         }
@@ -126,6 +131,7 @@ static unsigned relation_of(struct evaluation *evaluation, const struct doc_valu
     struct doc *doc = evaluation->doc;
     int order = 0;
     if (has_type(left, DOC_NUMBER) && has_type(right, DOC_NUMBER)) {
+        (void)doc_spend(doc, doc_number_compare_steps(left->text, right->text));
         order = doc_number_compare(left->text, right->text);
     } else if (has_type(left, DOC_STRING) && has_type(right, DOC_STRING)) {
         struct slice a = doc_string(doc, left, &evaluation->strings[0]);
@@ -299,8 +305,8 @@ static inline bool keep_pace(struct evaluation *evaluation)
     if (LIKELY(doc->pace == NULL) || doc->error != NULL) {
         return true;
     }
-    size_t steps = (size_t)(evaluation->paced - doc->steps_left);
-    evaluation->paced = doc->steps_left;
+    size_t steps = (size_t)(evaluation->paced - doc->steps_left - doc->steps_later);
+    evaluation->paced = doc->steps_left + doc->steps_later;
     return pace_spend(doc->pace, steps * STEP_COST) || doc_fail(doc, doc_too_costly);
 }
 
@@ -333,12 +339,30 @@ static bool select_by(const struct query *query, const struct path_node *selecto
                follow(query, next, &child);
     }
     if (selector->kind == PATH_SLICE) {
-        return (selector->step < 0 ? select_backwards : select_forwards)(query, selector, next,
+        return doc_spend(doc, SLICE_STEPS) &&
+               (selector->step < 0 ? select_backwards : select_forwards)(query, selector, next,
                                                                          container);
     }
     int64_t index = selector->start + (selector->start < 0 ? doc_length(doc, container) : 0);
     return index < 0 || index > UINT32_MAX ||
            !doc_element(doc, container, (uint32_t)index, &child) || follow(query, next, &child);
+}
+
+/* Applies a segment with `..` to the children.  If it is one name, most text need not be parsed. */
+static bool descend(const struct query *query, uint32_t segment, const struct doc_value *container)
+{
+    const struct doc_path *path = query->evaluation->path;
+    const struct path_node *selector = path_node(path, path_node(path, segment)->child);
+    if (selector->kind != PATH_NAME || selector->next != 0) {
+        return select_children(query, 0, segment, container);
+    }
+    struct doc_cursor children = doc_children(query->evaluation->doc, container, 0);
+    for (struct doc_value child; doc_next_holding(&children, path_text(path, selector), &child);) {
+        if (!follow(query, segment, &child)) {
+            return false;
+        }
+    }
+    return true;
 }
 
 /* Applies this segment and those after it. */
@@ -352,16 +376,17 @@ static bool follow(const struct query *query, uint32_t segment, const struct doc
     if (!doc_is_container(value)) {
         return true;
     }
+    (void)doc_spend(doc, evaluation->frames > SHALLOW_FRAMES ? DEEP_STEPS : 0);
     const struct path_node *node = path_node(evaluation->path, segment);
     bool goes_on = ++evaluation->frames <= FRAMES_MAX || doc_fail(doc, doc_too_costly);
     for (uint32_t at = node->child; goes_on && at != 0;) {
         const struct path_node *selector = path_node(evaluation->path, at);
-        goes_on = doc_spend(doc, 1) && keep_pace(evaluation) &&
+        goes_on = doc_spend(doc, SELECTOR_STEPS) && keep_pace(evaluation) &&
                   select_by(query, selector, node->next, value);
         at = selector->next;
     }
     if (goes_on && node->kind == PATH_DESCENDANTS) {
-        goes_on = select_children(query, 0, segment, value);
+        goes_on = doc_spend(doc, SELECTOR_STEPS) && descend(query, segment, value);
     }
     evaluation->frames--;
     return goes_on;
@@ -370,7 +395,7 @@ static bool follow(const struct query *query, uint32_t segment, const struct doc
 void doc_select(struct doc *doc, const struct doc_path *path, doc_match_fn *report, void *context)
 {
     struct evaluation evaluation = { doc, path, .root = doc_root(doc) };
-    evaluation.paced = doc->steps_left;
+    evaluation.paced = doc->steps_left + doc->steps_later;
     (void)follow(&(struct query){ &evaluation, report, context, 0 }, path->first, &evaluation.root);
     if (!path->is_singular) {
         patterns_trim(&evaluation.patterns, 0);
@@ -383,7 +408,7 @@ void doc_select(struct doc *doc, const struct doc_path *path, doc_match_fn *repo
 bool doc_select_parent(struct doc *doc, const struct doc_path *path, struct doc_value *out)
 {
     struct evaluation evaluation = { doc, path, .root = doc_root(doc) };
-    evaluation.paced = doc->steps_left;
+    evaluation.paced = doc->steps_left + doc->steps_later;
     struct tally tally = { .count_max = 1 };
     (void)follow(&(struct query){ &evaluation, tally_add, &tally, path->last }, path->first,
                  &evaluation.root);

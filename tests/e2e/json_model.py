@@ -11,7 +11,7 @@ import re
 
 TYPES = {type(None): "null", bool: "boolean", int: "integer", float: "number", str: "string",
          list: "array", dict: "object"}
-INT64 = range(-2 ** 63, 2 ** 63)
+INTEGERS = range(-2 ** 63, 2 ** 64)
 NO_KEY, NO_PATH = "key that doesn't exist", "does not exist"
 CONCRETE_STEP = r'\[(\d+|"(?:[^"\\]|\\.)*")\]|\.(\w+)'
 
@@ -282,8 +282,8 @@ class Model:
 
     def calculate(self, key, path, operation, operand):
         def compute(value):
-            if all(type(one) is int and one in INT64 for one in (value, operand)):
-                if (result := operation(value, operand)) not in INT64:
+            if all(type(one) is int and one in INTEGERS for one in (value, operand)):
+                if (result := operation(value, operand)) not in INTEGERS:
                     raise Refused("overflow")
             elif math.isinf(result := operation(float(value), float(operand))):
                 raise Refused("not a number")

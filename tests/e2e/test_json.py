@@ -175,6 +175,16 @@ class Libraries(Case):
             self.assertEqual(listener.reply()[2].decode(), f"json.{line.split()[0]}")
             self.client.pipeline([f"json.{one}".split() for one in idle])
 
+    def test_the_feed_has_escapes_only_in_the_paths_of_large_objects(self):
+        for size, path in (3000, b'$["a"]'), (5000, b'$["a"]["\\n"]'):
+            self.store({"a": {"m": [1], "\n": 1, "s": "s" * size}})
+            with wire.Client(SERVER.port) as feed:
+                feed.call("CHANGES")
+                self.call("JSON.NUMINCRBY", "k", "$..*", 1)
+                while (count := int(feed.reply().split()[2])) == 0:
+                    pass
+                self.assertEqual([feed.reply() for _ in range(count)][-1][2], path)
+
 
 class BadInput(Case):
     def test_errors_in_texts_have_a_position(self):
@@ -226,7 +236,8 @@ class BadInput(Case):
     def test_paths_that_would_run_for_years(self):
         self.store(json.loads("[" * 100 + "]" * 100))
         for path in ("$" + "..*" * 20, "$" + "[0,0,0,0]" * 30 + ".x",
-                     "$" + "..[?$" * 8 + ".x" + "]" * 8):
+                     "$" + "..[?$" * 8 + ".x" + "]" * 8,
+                     ("$" + "[0]" * 98 + "[?") * 6 + "@" + "]" * 6):
             for name in "JSON.GET", "JSON.DEL":
                 self.assert_refused(TOO_MUCH, name, "k", path)
         for path in "$[?" + "(" * 20000, "$" + "[?@" * 20000, "$[?" + "length(" * 9000:
@@ -237,6 +248,16 @@ class BadInput(Case):
         self.call("JSON.SET", "k", "$", '{"a":0,"%s":0%s}' % (name, ',"a":1' * 200000))
         self.assertEqual(self.call("JSON.GET", "k", "$.*"), b"[1,0]")
         self.assert_refused(TOO_MUCH, "JSON.MSET", *["k", "$.a", 2] * 300)
+
+    def test_what_the_steps_are_enough_for(self):
+        """Replicas have to agree on these, so a release must not change them."""
+        self.store({"rows": [{"id": n, "text": "t" * 80} for n in range(100000)], "x": 1})
+        self.assertEqual(self.call("JSON.NUMINCRBY", "k", "$..x", 1), b"[2]")
+        self.assertEqual(self.call("JSON.NUMINCRBY", "k", "$.rows[?@.id==7].id", 1), b"[8]")
+        self.assert_refused(TOO_MUCH, "JSON.SET", "k", "$.rows[*].id", 1)
+        self.assert_refused(TOO_MUCH, "JSON.DEL", "k", "$.rows[::6]")
+        self.assertEqual(self.call("JSON.ARRTRIM", "k", "rows", 50000, 50001), 2)
+        self.assertEqual(self.call("JSON.GET", "k", "$..id"), b"[50000,50001]")
 
     def test_a_small_document_allows_little_work(self):
         self.store([[["x" * 2000]]])
@@ -394,7 +415,8 @@ class Groups(harness.TestCase):
         leader = self.nodes.leader_of("huge")
         follower = next(node for node in self.nodes if node is not leader)
         rows = [{"n": n, "text": "t" * 480} for n in range(20000)]
-        change = "JSON.NUMINCRBY", "huge", "$[9999].n", 1
+        document = {'"\\\n': rows}
+        change = "JSON.NUMINCRBY", "huge", f"${dumps([*document])}[9999].n", 1
 
         def log():
             return leader.json({"command": "STATS"})["data"]["aof"]
@@ -404,7 +426,7 @@ class Groups(harness.TestCase):
             harness.await_true("the log is written", lambda: log()["pending_bytes"] == 0)
             return log()["log_bytes"]
         with wire.Client(follower.port) as client, wire.Client(follower.port) as feed:
-            self.assertEqual(client.call("JSON.SET", "huge", "$", dumps(rows)), b"OK")
+            self.assertEqual(client.call("JSON.SET", "huge", "$", dumps(document)), b"OK")
             feed.call("CHANGES")
             for words in change, ("EVAL", "return redis.call(unpack(ARGV))", 1, "huge", *change):
                 before = logged()
@@ -414,7 +436,37 @@ class Groups(harness.TestCase):
                 while (size := int(feed.reply().split()[3])) == 0:
                     pass
                 self.assertLess(len(feed.file.read(size)), 200)
-            self.assertTrue(client.call("JSON.GET", "huge").decode() == dumps(rows))
+            self.assertTrue(client.call("JSON.GET", "huge").decode() == dumps(document))
+
+    def test_mset_and_mget_leave_large_documents_where_they_are(self):
+        keys = list({self.nodes.leader_of(f"far{n}"): f"far{n}" for n in range(16)}.values())
+
+        def sent():
+            facts = "".join(node.command("INFO", "all") for node in self.nodes)
+            return sum(map(int, re.findall(r"cluster_net_output_bytes:(\d+)", facts)))
+        with wire.Client(self.nodes[0].port) as client:
+            for key in keys:
+                client.call("JSON.SET", key, "$", dumps([0, "t" * 2000000]))
+            harness.await_true("the replicas are equal", lambda: len(
+                {node.command("DEBUG", "DIGEST") for node in self.nodes}) == 1)
+            before = sent()
+            self.assertEqual(client.call("JSON.MSET", keys[0], "$[0]", 1, keys[1], "[0]", 2), b"OK")
+            read, values = ("JSON.MGET", keys[0], "none", keys[1], "$[0]"), [b"[1]", None, b"[2]"]
+            self.assertEqual(client.call(*read), values)
+            self.assertIn(sent() - before, range(1, 1000000))
+            for one, other in ("$[0]", "$[9]"), ("$[9]", "$[0]"):
+                self.assertIn("out of range",
+                              str(client.call("JSON.MSET", keys[0], one, 3, keys[1], other, 3)))
+                self.assertEqual(client.call(*read), values)
+
+
+class Memory(harness.TestCase):
+    def test_large_documents_fill_maxmemory_as_strings_do(self):
+        with (cluster.Calm(3, "--partitions", "16", "--appendfsync", "no", "--maxmemory", "30mb",
+                           groups=4) as nodes, wire.Client(nodes[0].port) as client):
+            text = dumps(["t" * 600] * 1600)
+            for n in range(20):
+                self.assertEqual(client.call("JSON.SET", f"{{a}}{n}", "$", text), b"OK", n)
 
 
 class Versions(harness.TestCase):

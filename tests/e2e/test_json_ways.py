@@ -39,6 +39,36 @@ class Ways(harness.TestCase):
             ["MULTI"], ["JSON.SET", "long", "$.k0", text], ["JSON.OBJLEN", "long", "k0"], ["EXEC"]])
         self.assertEqual(replies[-1][1], len(value))
 
+    def test_long_values_at_inner_paths(self):
+        long = {f"k{n}": [n, "x" * 600] for n in range(1000)}
+        call, text = self.clients[1].call, compact(long)
+        call("JSON.SET", "inner", "$", '{"a":[1],"b":[1,2]}')
+        for name, *words in (["SET", "$.new"], ["SET", "$.new"], ["ARRAPPEND", "$.a"],
+                             ["ARRINSERT", "$.a", 0], ["SET", "$.a[?@==1]"], ["SET", "$.b[*]"],
+                             ["MSET", "$.c", text, "inner", "$.d"], ["MERGE", "$.e"]):
+            self.assertNotIsInstance(call(f"JSON.{name}", "inner", *words, text), wire.Error)
+        expected = compact({"a": [long] * 3, "b": [long] * 2,
+                            **dict.fromkeys(["new", *"cde"], long)})
+        self.assertTrue(call("JSON.GET", "inner") == expected)
+        self.assertEqual(call("JSON.DEBUG", "MEMORY", "inner"), len(expected))
+        self.assertEqual(call("JSON.NUMINCRBY", "inner", "$..k7[0]", 1), compact([8] * 9))
+        harness.await_true("the replicas are equal", lambda: len(
+            {node.command("DEBUG", "DIGEST") for node in self.nodes}) == 1)
+
+    def test_a_read_in_slices_answers_for_its_moment(self):
+        path = '$[?@.s=~"(a?){20}b"].n'
+        rows = [{"n": n, "s": "a" * 1000 + "bc"[n % 2]} for n in range(250)]
+        for client, node in zip(self.clients[:2], self.nodes):
+            client.call("JSON.SET", "slow", "$", compact(rows))
+            self.assertIn("too many steps", str(client.call("JSON.TYPE", "slow", path)))
+            with (socket.create_connection(("127.0.0.1", node.port)) as link,
+                  link.makefile() as lines):
+                link.sendall((compact({"args": ["JSON.GET", "slow", path]}) + b"\n") * 2)
+                first = json.loads(lines.readline())["data"].encode()   # and leaves the second
+            second, _ = client.pipeline([["JSON.GET", "slow", path],
+                                         ["JSON.DEL", "slow", "$[248]"]])
+            self.assertEqual([first, second], [compact([*range(0, 250, 2)])] * 2)
+
     def test_an_overlay_may_change_and_copy_what_was_parsed_ahead(self):
         text = compact(["x" * 500] * 9000)
         for _ in range(2):      # the second time hardly a row differs
@@ -67,7 +97,7 @@ class Ways(harness.TestCase):
                     self.assertEqual(json.loads(lines.readline())["data"], data)
 
     def test_the_cli_indents_documents_for_people(self):
-        value = {"name": "no control \x9b reaches the terminal", "tags": ["a", [], {"b": 1}]}
+        value = {"name": "no control \x9b reaches the terminal", "tags": ['",', [], {"b": 1}]}
         self.clients[0].call("JSON.SET", "c", "$", compact(value))
         printed = subprocess.check_output(
             [harness.MINIDB_CLI, "-p", str(self.nodes[0].port), "--no-raw", "JSON.GET", "c"],

@@ -191,6 +191,16 @@ class Standalone(Case):
             with Raw(NODE.port, raw.head[1], 1, "capa eof" + version) as again:
                 self.assertEqual(again.head[0], b"+CONTINUE")
 
+    def test_a_json_path_with_an_escape_is_sent_and_counted(self) -> None:
+        NODE.command("CONFIG", "SET", "psync-modules", "yes")
+        self.addCleanup(NODE.command, "CONFIG", "SET", "psync-modules", "no")
+        send(NODE.port, [("JSON.SET", "k", "$", '{"\\n":1,"n":1,"s":"%s"}' % ("s" * 5000))])
+        with Raw(NODE.port) as raw:
+            raw.load()
+            send(NODE.port, [("JSON.NUMINCRBY", "k", "$.*", 1), ("SET", "end", "written")])
+            self.assertEqual(raw.until(b"written").count(b"JSON.SET"), 2)
+            self.assertIn(1, [int(row["lost_module_data"]) for row in listed(NODE)])
+
     def test_an_offset_names_the_same_bytes_or_is_refused(self) -> None:
         with Raw(NODE.port) as raw:
             name = raw.head[1]

@@ -77,7 +77,10 @@ static struct slice next_filtered(struct encoder *encoder)
     bool lacks_module =
         command != NULL && (slice_begins(words[0], "FT.") ||
                             !rdb_modules_follow(encoder->modules, type_of_opcode(command->opcode)));
-    if (lacks_module) {
+    /* Some versions of Redis find nothing at a path with an escape. */
+    bool may_miss = command != NULL && slice_begins(words[0], "JSON.") && words[2].size > 0 &&
+                    memchr(words[2].data, '\\', words[2].size) != NULL;
+    if (lacks_module || may_miss) {
         rdb_tally_add(&encoder->lost_keys, words[1]);
     }
     bool is_unknown = expires || lacks_module || slice_equal(words[0], slice_from("XNACK"));

@@ -110,7 +110,7 @@ static void log_begun(const struct session *session, const char *how, const char
               LOG_STR("how", how), reason != NULL ? LOG_STR("reason", reason) : LOG_SKIP);
 }
 
-static const char without_module[] = "keys of modules are left out; see psync-modules";
+static const char without_module[] = "data of modules may be missing; see psync-modules";
 static const char without_expiries[] = "fields are sent without their expiries";
 
 /* ── checkpoints ─────────────────────────────────────────────────────────────────────────────── */

@@ -8,6 +8,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "storage/btree/tree_concat.h"
 #include "storage/btree/tree_inner.h"
 #include "storage/btree/tree_leaf.h"
 
@@ -613,21 +614,31 @@ void tree_replace(struct tree_heap *heap, struct tree *tree, uint64_t rank, stru
     tree_change(tree, &change);
 }
 
-static void node_append(struct tree_heap *heap, struct tree_node *node, struct tree_node *leaf,
+/* `tail` is a leaf, or lower than the node. */
+static void node_append(struct tree_heap *heap, struct tree_node *node, struct tree_node *tail,
                         struct tree_row *out)
 {
-    if (node->level == 0) {
-        bool are_few = tree_node_is_sparse(node) && tree_node_is_sparse(leaf);
-        *out = are_few ? (struct tree_row){ { tree_leaf_join(heap, node, leaf) }, 1 }
-                       : (struct tree_row){ { node, leaf }, 2 };
+    if (node->level == tail->level) {
+        bool are_few = node->level == 0 && tree_node_is_sparse(node) && tree_node_is_sparse(tail);
+        *out = are_few ? (struct tree_row){ { tree_leaf_join(heap, node, tail) }, 1 }
+                       : (struct tree_row){ { node, tail }, 2 };
         return;
     }
     struct tree_inner *inner = tree_inner_own(heap, node);
     uint32_t last = inner->node.count - 1;
     struct tree_sums gone = tree_node_sums(inner->branches[last].node);
     struct tree_row row;
-    node_append(heap, inner->branches[last].node, leaf, &row);
+    node_append(heap, inner->branches[last].node, tail, &row);
     tree_inner_splice(heap, inner, last, 1, &gone, &row, out);
+}
+
+static void root_append(struct tree_heap *heap, struct tree *tree, struct tree_node *tail)
+{
+    struct tree_row row = { { tail }, 1 };
+    if (tree->root != NULL) {
+        node_append(heap, tree->root, tail, &row);
+    }
+    tree_set_root(heap, tree, &row);
 }
 
 uint32_t tree_append(struct tree_heap *heap, struct tree *tree, const struct tree_item *items,
@@ -635,12 +646,25 @@ uint32_t tree_append(struct tree_heap *heap, struct tree *tree, const struct tre
 {
     struct tree_node *leaf = tree_leaf_fill(heap, tree->kind, items, count);
     uint32_t taken = leaf->count;
-    struct tree_row row = { { leaf }, 1 };
-    if (tree->root != NULL) {
-        node_append(heap, tree->root, leaf, &row);
-    }
-    tree_set_root(heap, tree, &row);
+    root_append(heap, tree, leaf);
     return taken;
+}
+
+void tree_concat(struct tree_heap *heap, struct tree *tree, const struct tree *tail)
+{
+    struct tree_node *node = tail->root;
+    if (node == NULL) {
+        return;
+    }
+    if (node->level == 0 || tree->root == NULL || node->level < tree->root->level) {
+        tree_node_ref(node);
+        root_append(heap, tree, node);
+        return;
+    }
+    for (uint32_t at = 0; at < node->count; at++) {
+        tree_concat(heap, tree,
+                    &(struct tree){ tree_inner_of(node)->branches[at].node, tail->kind });
+    }
 }
 
 /* ── removing a range ────────────────────────────────────────────────────────────────────────── */

@@ -229,8 +229,15 @@ static struct growth of_type(const struct kv *kv, struct growth earlier, const s
     enum kv_type type = type_of_opcode(call->command->opcode);
     const struct kv_entry *entry = if_of_type(stored(kv, call->argv[1]), type);
     const struct type_ops *ops = type_ops_of(type);
-    uint64_t bytes = ops->growth(entry, call, earlier.fresh_bytes + earlier.moved_bytes);
-    struct growth growth = { .bytes = bytes, .fresh_bytes = ops->growth_compounds ? bytes : 0 };
+    uint64_t gained = ops->repetition != NULL ? word_bytes_at(&earlier, call->argv[1]) : 0;
+    uint64_t bytes = ops->growth(entry, call, earlier.fresh_bytes + earlier.moved_bytes + gained);
+    struct growth growth = { .bytes = bytes, .filled_bytes = bytes };
+    if (bytes > 0 && ops->repetition != NULL && ops->repetition(call) == REPEATS_AND_COMPOUNDS) {
+        for (struct key_walk walk = { 0 }; call_key_next(call, &walk);) {
+            struct slice key = call->argv[walk.at];
+            note_shape(&growth, key, word_bytes_at(&earlier, key) + bytes);
+        }
+    }
     if (ops->word_growth_of_call != NULL) { /* an earlier write may replace the stored value */
         growth.bytes = max_u64(bytes, (call->argc - 2) * word_bytes_at(&earlier, call->argv[1]));
         growth.filled_bytes = growth.bytes;
@@ -299,19 +306,23 @@ struct growth growth_of(const struct kv *kv, struct growth earlier, const struct
     return sum;
 }
 
-static bool grows(const struct command *command)
+static bool grows(const struct call *call)
 {
-    return command != NULL && growth_kind_of(command) != GROWTH_NONE &&
-           growth_kind_of(command) != GROWTH_MOVES;
+    enum growth_kind kind = call->command != NULL ? growth_kind_of(call->command) : GROWTH_NONE;
+    if (kind != GROWTH_BY_TYPE) {
+        return kind != GROWTH_NONE && kind != GROWTH_MOVES;
+    }
+    const struct type_ops *ops = type_ops_of(type_of_opcode(call->command->opcode));
+    return ops->repetition == NULL || ops->repetition(call) != REPEATS_NOTHING;
 }
 
 bool growth_is_possible(const struct command *command, uint32_t argc, const struct slice *argv)
 {
-    bool is_possible = grows(command);
-    struct call call;
+    struct call call = { .command = command, .argc = argc, .argv = argv };
+    bool is_possible = grows(&call);
     for (uint32_t at = 1; command->keys == KEYS_CALLS && !is_possible &&
                           calls_read(command->table, argc, argv, &at, &call);) {
-        is_possible = grows(call.command);
+        is_possible = grows(&call);
     }
     return is_possible;
 }

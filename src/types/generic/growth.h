@@ -25,9 +25,10 @@ struct growth {
     uint64_t moved_bytes; /* no string that they move is larger */
     bool has_moves;       /* a value may have left its key, or be under any other */
 
-    /* Values that grow by their shape (type_ops.word_growth_of_value): */
+    /* Values that grow by their shape (type_ops.word_growth_of_value and .repetition): */
     uint64_t shaped_keys;  /* a bit, by hash, for each key that may get or lose one */
-    uint64_t word_bytes;   /* what an argument of a write to such a key may need */
+    uint64_t word_bytes;   /* what an argument of a write to such a key may need, or what a
+                              document there may have gained */
     uint64_t filled_bytes; /* what such values may gain beyond fresh_bytes */
 };
 

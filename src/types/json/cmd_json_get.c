@@ -12,6 +12,9 @@
 #include "types/common/slices.h"
 #include "types/json/json_call.h"
 #include "types/json/json_reply.h"
+#include "types/json/json_sliced.h"
+
+enum { MATCH_STEPS = 4, COPIED_STEP_BYTES = 8, SLICED_STEP_BYTES = 64 };
 
 struct selection {
     struct doc doc;
@@ -35,11 +38,16 @@ static bool add_match(void *context, const struct doc_value *match)
         size = match->depth == 0 ? doc_size(doc)
                                  : doc_print_size(doc, match->text, DOCUMENT_BYTES_MAX);
     }
+    if (selection->text.size > DOCUMENT_BYTES_MAX) {
+        return doc_fail(doc, doc_too_costly);
+    }
     selection->paged_bytes += size - match->text.size;
     (void)buffer_reserve(&selection->text, match->text.size + 2);
     buffer_append(&selection->text, ",", selection->count++ > 0);
     buffer_append_slice(&selection->text, match->text);
-    return doc_spend(doc, (size + match->text.size) / DOC_STEP_BYTES) && !selection->is_legacy;
+    return doc_spend(doc, MATCH_STEPS + match->text.size / COPIED_STEP_BYTES +
+                              size / SLICED_STEP_BYTES) &&
+           !selection->is_legacy;
 }
 
 /* Appends the array of all matches, or the first one.  False: there is no first one. */
@@ -70,6 +78,10 @@ static bool read_arguments(struct command_ctx *ctx, struct doc_indenter *format,
                                : args_is(ctx, at, "newline") ? &format->newline
                                : args_is(ctx, at, "space")   ? &format->space
                                                              : NULL;
+        if (args_is(ctx, at, "format")) {
+            reply_error(ctx->reply, "ERR the option FORMAT is not supported");
+            return false;
+        }
         if (option == NULL) {
             buffer_append(paths, &ctx->argv[at],
                           args_is(ctx, at, "noescape") ? 0 : sizeof(struct slice));
@@ -96,7 +108,8 @@ static bool add_paths(struct command_ctx *ctx, struct selection *selection, stru
     for (uint64_t i = 0; i < paths.count; i++) {
         selection->is_legacy &= doc_path_is_legacy(paths.at[i]);
     }
-    for (uint64_t i = 0; i < paths.count && doc_spend(&selection->doc, 4 * paths.at[i].size); i++) {
+    for (uint64_t i = 0;
+         i < paths.count && doc_spend(&selection->doc, json_path_steps(paths.at[i])); i++) {
         CLEANUP(doc_path_free) struct doc_path path;
         if (!json_compile(ctx, paths.at[i], &path)) {
             return false;
@@ -115,6 +128,31 @@ static bool add_paths(struct command_ctx *ctx, struct selection *selection, stru
     return true;
 }
 
+/* False: the steps have run out, and nothing was answered. */
+static bool get(struct command_ctx *ctx, const struct items *value, const struct doc *doc,
+                const struct buffer *listed, const struct doc_indenter *format)
+{
+    CLEANUP(selection_free) struct selection selection = { *doc, .is_legacy = true };
+    struct slice root = slice_from(".");
+    struct slices paths = { (struct slice *)listed->data, listed->size / sizeof(struct slice) };
+    if (!add_paths(ctx, &selection, paths.count > 0 ? paths : (struct slices){ &root, 1 })) {
+        return true;
+    }
+    if (selection.doc.error != doc_too_costly) {
+        reply_selection(ctx, value, &selection, format);
+    }
+    return selection.doc.error != doc_too_costly;
+}
+
+static void get_again(struct command_ctx *ctx, const struct items *value, const struct doc *doc)
+{
+    CLEANUP(buffer_free) struct buffer listed = { 0 };
+    struct doc_indenter format = { 0 };
+    if (read_arguments(ctx, &format, &listed) && !get(ctx, value, doc, &listed, &format)) {
+        reply_errorf(ctx->reply, "ERR %s", doc_too_costly);
+    }
+}
+
 void json_get_command(struct command_ctx *ctx)
 {
     CLEANUP(buffer_free) struct buffer listed = { 0 };
@@ -131,13 +169,18 @@ void json_get_command(struct command_ctx *ctx)
         json_reply_text(ctx, &value, value.text, value.text.size, &format);
         return;
     }
-    CLEANUP(selection_free) struct selection selection = { json_doc_of(&value), .is_legacy = true };
+    struct doc doc = json_doc_of(&value);
     struct json_budget budget = json_budget_of(ctx);
-    json_budget_lend(&budget, &selection.doc);
-    struct slice root = slice_from(".");
-    struct slices paths = { (struct slice *)listed.data, listed.size / sizeof(struct slice) };
-    if (add_paths(ctx, &selection, paths.count > 0 ? paths : (struct slices){ &root, 1 })) {
-        reply_selection(ctx, &value, &selection, &format);
+    json_budget_lend(&budget, &doc);
+    bool may_slice = budget.left == DOCUMENT_STEPS_MAX && json_may_slice(ctx, &value);
+    doc.steps_left = may_slice ? JSON_UNSLICED_STEPS : doc.steps_left;
+    if (get(ctx, &value, &doc, &listed, &format)) {
+        return;
+    }
+    if (may_slice) {
+        json_reply_sliced(ctx, &value, get_again);
+    } else {
+        reply_errorf(ctx->reply, "ERR %s", doc_too_costly);
     }
 }
 

@@ -11,6 +11,8 @@
 /* A transaction, the array of matches and the like stand around a reply. */
 enum { RESP_DEPTH_MAX = REPLY_DEPTH_MAX - 8 };
 
+enum { VALUE_STEPS = 10 }; /* to write one into a reply */
+
 /* What a command answers instead of a value.  Redis differs from command to command. */
 enum fallback { AS_NULL, AS_NO_KEY, AS_NO_MATCH, AS_NOT_THE_TYPE, AS_WRONG_TYPE };
 
@@ -233,7 +235,10 @@ static void reply_string(struct doc *doc, struct slice text, struct reply *reply
 {
     CLEANUP(buffer_free) struct buffer scratch = { 0 };
     struct doc_value string = doc_literal(text);
-    reply_bulk(reply, doc_string(doc, &string, &scratch));
+    struct slice bytes = doc_string(doc, &string, &scratch);
+    reply_bulk(reply, doc_spend(doc, VALUE_STEPS + 2 * bytes.size / DOC_STEP_BYTES)
+                          ? bytes
+                          : slice_from(""));
 }
 
 static void describe_names(struct doc *doc, const struct inspection *inspection,
@@ -257,7 +262,6 @@ void json_objkeys_command(struct command_ctx *ctx)
 static void reply_nested(struct doc *doc, const struct doc_value *value, uint32_t depth,
                          struct reply *reply)
 {
-    enum { VALUE_STEPS = 4 };
     enum doc_type type = doc_type_of(value);
     if (type == DOC_NULL) {
         reply_null(reply);

@@ -68,6 +68,7 @@ static void set_within(struct command_ctx *ctx, struct setting setting, enum key
         reply_error(ctx->reply, not_at_root);
         return;
     }
+    call.edits.graft = json_argument_graft(ctx, 3);
     setting.edits = &call.edits;
     set_at(&setting, &call.path);
     call.is_touched = setting.merges && setting.has_matches;
@@ -205,6 +206,8 @@ static bool copy_change(struct command_ctx *ctx, uint32_t at, struct triple *tri
         json_argument_set(ctx, at + 2, &parsed, &triple->copy);
         triple->is_changed = triple->is_replaced = true;
     } else if (triple->existed) {
+        (void)doc_spend(&triple->copy, json_path_steps(ctx->argv[at + 1]));
+        edits.graft = json_argument_graft(ctx, at + 2);
         set_at(&(struct setting){ &edits, .value = &parsed }, &path);
         triple->is_changed |= doc_edits_apply(&edits) && edits.applied > 0;
     } else {

@@ -4,14 +4,15 @@
 #include "types/json/commands.h"
 
 #include "command/args.h"
+#include "document/cut.h"
 #include "document/number.h"
 #include "document/print.h"
 #include "document/scan.h"
 #include "types/json/json_argument.h"
 #include "types/json/json_call.h"
 
-/* What arithmetic costs in steps, if not all is in integers. */
-enum { DOUBLE_STEPS = 64, POWER_STEPS = 1024 };
+/* What arithmetic costs in steps. */
+enum { INTEGER_STEPS = 16, DOUBLE_STEPS = 320, POWER_STEPS = 2048 };
 
 /* ── removing ────────────────────────────────────────────────────────────────────────────────── */
 
@@ -95,8 +96,9 @@ struct update {
     enum doc_type type;
     enum key_event event;
     struct result (*change)(struct json_call *, const struct update *, const struct doc_value *);
-    struct slice operand;   /* canonical */
-    uint32_t depth, length; /* of the operand */
+    struct slice operand;          /* canonical */
+    uint32_t depth, length;        /* of the operand */
+    const struct doc_graft *graft; /* likewise; may be NULL */
     int64_t index, stop;
     enum doc_operation operation;
 };
@@ -182,6 +184,7 @@ static void run_update(struct command_ctx *ctx, struct slice path, struct update
     if (!json_call_begin(&call, ctx, path) || !json_call_select(&call)) {
         return;
     }
+    call.edits.graft = update.graft;
     uint32_t count = json_match_count(&call);
     struct result *all = (struct result *)buffer_reserve(&room, (count + 1) * sizeof(*all));
     struct results results = { all, count, NULL };
@@ -230,9 +233,9 @@ static struct result compute(struct json_call *call, const struct update *update
         return (struct result){ 0 };
     }
     struct slice text = doc_edits_keep(&call->edits, doc_number_text(&number));
-    if (!doc_is_integer(text)) {
-        (void)doc_spend(&call->doc, update->operation == DOC_POWER ? POWER_STEPS : DOUBLE_STEPS);
-    }
+    (void)doc_spend(&call->doc, doc_is_integer(text)             ? INTEGER_STEPS
+                                : update->operation == DOC_POWER ? POWER_STEPS
+                                                                 : DOUBLE_STEPS);
     doc_replace(&call->edits, old, text, 0);
     return (struct result){ RESULT_TEXT, .text = text };
 }
@@ -314,16 +317,17 @@ static struct result insert(struct json_call *call, const struct update *update,
 static void add_elements(struct command_ctx *ctx, uint32_t first, struct update update)
 {
     CLEANUP(buffer_free) struct buffer elements = { 0 };
+    update.graft = ctx->argc == first + 1 ? json_argument_graft(ctx, first) : NULL;
     for (uint32_t at = first; at < ctx->argc && elements.size <= DOCUMENT_BYTES_MAX; at++) {
         CLEANUP(doc_parsed_free) struct doc_parsed parsed;
         if (!json_argument(ctx, at, &parsed)) {
             return;
         }
         buffer_append(&elements, ",", at > first);
-        buffer_append_slice(&elements, parsed.text);
+        buffer_append(&elements, parsed.text.data, update.graft == NULL ? parsed.text.size : 0);
         update.depth = parsed.depth > update.depth ? parsed.depth : update.depth;
     }
-    update.operand = buffer_slice(&elements);
+    update.operand = update.graft != NULL ? update.graft->text : buffer_slice(&elements);
     update.length = ctx->argc - first;
     run_update(ctx, ctx->argv[2], update);
 }

@@ -8,13 +8,18 @@
 #include "db/preparsed.h"
 #include "document/cut.h"
 #include "document/path.h"
+#include "storage/kv/kv_seal.h"
 #include "types/json/commands.h"
 #include "types/json/json_preparse.h"
+#include "types/json/json_value.h"
+
+enum { SPARE_IDS = 4096 }; /* for the writes that reach a document while its graft is cut */
 
 struct preparsed_json {
     struct preparsed preparsed;
     struct doc_parsed parsed;
-    struct doc doc; /* without pages unless the argument is a whole document */
+    struct slice key;       /* data NULL: the argument is a whole document */
+    struct doc_graft graft; /* perhaps without pages */
     struct tree_heap heap;
     uint64_t heap_bytes;
 };
@@ -23,11 +28,35 @@ static void release(struct preparsed *preparsed)
 {
     struct preparsed_json *json = (struct preparsed_json *)preparsed;
     doc_parsed_free(&json->parsed);
-    doc_free(&json->doc);
+    doc_free(&json->graft.doc);
     while (tree_reclaim(&json->heap, UINT32_MAX)) {
     }
     ASSERT(json->heap_bytes == 0);
     mem_free(json);
+}
+
+/* Above the ids of the stored document.  A wrong guess only costs time. */
+static uint32_t first_id_for(const struct keyspace *keyspace, struct slice key)
+{
+    const struct kv *kv = keyspace->partitions[keyspace_partition(keyspace, key)];
+    const struct kv_entry *entry = kv != NULL ? kv_peek(kv, key, kv_hash(kv, key)) : NULL;
+    if (entry == NULL || kv_entry_flaw(entry) != 0 || kv_entry_type(entry) != KV_JSON ||
+        kv_entry_large(entry) == NULL) {
+        return SPARE_IDS;
+    }
+    struct items value;
+    items_of(&value, entry);
+    struct doc doc = json_doc_of(&value);
+    return doc_header_get(&doc).next_id + SPARE_IDS;
+}
+
+static void cut(struct preparsed *preparsed, const struct keyspace *keyspace)
+{
+    struct preparsed_json *json = (struct preparsed_json *)preparsed;
+    json->graft.text = json->parsed.text;
+    json->graft.first_id =
+        json->key.data != NULL ? first_id_for(keyspace, json->key) : DOC_ROOT_PAGE + 1;
+    doc_graft_cut(&json->graft);
 }
 
 struct preparsed *json_preparse(const struct command *command, const struct slice *argv,
@@ -36,14 +65,19 @@ struct preparsed *json_preparse(const struct command *command, const struct slic
     struct preparsed_json *json = mem_zalloc(sizeof(*json));
     json->preparsed.release = release;
     json->heap.memory_bytes = &json->heap_bytes;
-    json->doc = doc_of_text((struct slice){ 0 });
-    json->doc.heap = &json->heap;
-    json->doc.pace = pace;
-    bool is_document =
-        (command->opcode == OPCODE_json_set || command->opcode == OPCODE_json_mset) &&
-        doc_path_is_root(argv[at - 1]);
-    if (doc_parse(argv[at], pace, &json->parsed) && is_document) {
-        doc_set(&json->doc, json->parsed.text);
+    json->graft.doc = doc_of_text((struct slice){ 0 });
+    json->graft.doc.heap = &json->heap;
+    json->graft.doc.pace = pace;
+    bool is_mset = command->opcode == OPCODE_json_mset;
+    bool is_value =
+        is_mset ? at % 3 == 0 : at == (command->opcode == OPCODE_json_arrinsert ? 4 : 3);
+    if (doc_parse(argv[at], pace, &json->parsed) && is_value &&
+        command->opcode != OPCODE_json_strappend &&
+        json->parsed.text.size > thresholds.document_bytes) {
+        bool is_document =
+            (is_mset || command->opcode == OPCODE_json_set) && doc_path_is_root(argv[at - 1]);
+        json->key = is_document ? (struct slice){ 0 } : argv[is_mset ? at - 2 : 1];
+        json->preparsed.finish = cut;
     }
     return &json->preparsed;
 }
@@ -62,18 +96,27 @@ bool json_argument(struct command_ctx *ctx, uint32_t at, struct doc_parsed *out)
     return false;
 }
 
+const struct doc_graft *json_argument_graft(const struct command_ctx *ctx, uint32_t at)
+{
+    const struct preparsed_json *json = (const struct preparsed_json *)preparsed_find(ctx, at);
+    if (json == NULL || json->graft.doc.pages.root == NULL || json->graft.doc.error != NULL) {
+        return NULL;
+    }
+    /* The nodes end with the request.  Its overlay and drafts end before, unless they are kept. */
+    ctx->effects->is_overlay_kept = false;
+    return &json->graft;
+}
+
 void json_argument_set(const struct command_ctx *ctx, uint32_t at, const struct doc_parsed *parsed,
                        struct doc *doc)
 {
-    const struct preparsed_json *json = (const struct preparsed_json *)preparsed_find(ctx, at);
-    if (json == NULL || json->doc.pages.root == NULL || json->doc.error != NULL) {
+    const struct doc_graft *graft = json_argument_graft(ctx, at);
+    if (graft == NULL) {
         doc_set(doc, parsed->text);
         return;
     }
     doc_free(doc);
     doc->packed = (struct slice){ 0 };
-    doc->pages = tree_share(&json->doc.pages);
-    doc->names = tree_share(&json->doc.names);
-    /* The nodes end with the request.  Its overlay and drafts end before, unless they are kept. */
-    ctx->effects->is_overlay_kept = false;
+    doc->pages = tree_share(&graft->doc.pages);
+    doc->names = tree_share(&graft->doc.names);
 }

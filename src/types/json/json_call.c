@@ -8,6 +8,7 @@
 
 enum { QUOTED_BYTES_MAX = 256 }; /* of a path in an error */
 enum { STEPS_MIN = DOCUMENT_STEPS_MAX / 32, STEPS_PER_BYTE = 256 };
+enum { MATCH_STEPS = 20 }; /* to keep a match, and to answer for it */
 
 const char json_no_key[] = "ERR could not perform this operation on a key that doesn't exist";
 
@@ -126,7 +127,7 @@ static bool add_match(void *context, const struct doc_value *match)
 {
     struct json_call *call = context;
     buffer_append(&call->matches, match, sizeof(*match));
-    return !call->path.is_legacy || is_write(call);
+    return doc_spend(&call->doc, MATCH_STEPS) && (!call->path.is_legacy || is_write(call));
 }
 
 bool json_call_select(struct json_call *call)

@@ -38,6 +38,12 @@ struct json_budget json_budget_of(const struct command_ctx *ctx);
 /* Adds the document's share, and gives it all that is left. */
 void json_budget_lend(struct json_budget *budget, struct doc *doc);
 
+/* What compiling costs, in a command with any number of paths. */
+static inline uint64_t json_path_steps(struct slice path)
+{
+    return 32 + 4 * path.size;
+}
+
 /* The path at argv[at], or the root if there is none. */
 static inline struct slice json_path_at(const struct command_ctx *ctx, uint32_t at)
 {

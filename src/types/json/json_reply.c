@@ -138,6 +138,7 @@ void json_reply_text(struct command_ctx *ctx, const struct items *value, struct 
         is_packed ? GAP_SLICE_BYTES : (size_t)thresholds.gap_items * thresholds.document_bytes;
     CLEANUP(buffer_free) struct buffer out = { 0 };
     struct doc doc = json_doc_of(value);
+    doc.steps_left = 4 * (int64_t)DOCUMENT_BYTES_MAX; /* the selection has paid for its size */
     struct writing writing = { doc_printer_of(&doc, text), .indenter = *format };
     (void)buffer_reserve(&out, size <= most ? size : 1);
     bool is_long = size > most || write_up_to(&writing, most + 1, &out);

@@ -173,28 +173,39 @@ static bool emit(const struct items *before, const struct items *after, struct e
 /* ── memory ──────────────────────────────────────────────────────────────────────────────────── */
 
 enum {
-    SPELLED_TIMES = 4,                         /* 1e15 is stored with all its zeros */
-    COPIES_BYTES_MAX = DOCUMENT_BYTES_MAX / 2, /* more would take too many steps */
+    SPELLED_TIMES = 4, /* 1e15 is stored with all its zeros */
+    COPIES_BYTES_MAX =
+        3 * DOCUMENT_STEPS_MAX, /* with their index; more would take too many steps */
 };
 
-static bool may_match_many(struct slice text)
+static enum repetition repetition(const struct call *call)
 {
-    CLEANUP(doc_path_free) struct doc_path path;
-    return doc_path_compile(text, &path) && !path.is_singular;
+    uint32_t opcode = call->command->opcode;
+    enum repetition most = REPEATS_NOTHING;
+    for (uint32_t at = 3; at < call->argc && (at == 3 || opcode == OPCODE_json_mset); at += 3) {
+        struct slice value = call->argv[at];
+        if (doc_path_is_simple(call->argv[at - 1])) {
+            continue;
+        }
+        bool is_scalar = value.size > 0 && strchr("[{ \t\r\n", value.data[0]) == NULL;
+        if (!is_scalar || opcode == OPCODE_json_arrappend || opcode == OPCODE_json_arrinsert) {
+            return REPEATS_AND_COMPOUNDS;
+        }
+        most = REPEATS_IN_PLACE;
+    }
+    return most;
 }
 
 /* A path with many matches stores its values once for each, and a match has two bytes or more. */
 static uint64_t growth(const struct kv_entry *entry, const struct call *call, uint64_t fresh_bytes)
 {
     bool is_mset = call->command->opcode == OPCODE_json_mset;
-    bool has_many = false;
     uint64_t bytes = 0;
     for (uint32_t at = 3; at < call->argc; at++) {
-        has_many |= (at == 3 || (is_mset && at % 3 == 0)) && may_match_many(call->argv[at - 1]);
         bytes += call->argv[at].size + 1;
     }
     bytes = bytes * SPELLED_TIMES + sizeof(struct doc_number);
-    if (!has_many) {
+    if (repetition(call) == REPEATS_NOTHING) {
         return bytes > SPELLED_TIMES * ITEMS_SMALL_BYTES_MAX ? bytes : 0;
     }
     uint64_t matches = (fresh_bytes + (entry != NULL ? kv_entry_data_bytes(entry) : 0)) / 2;
@@ -209,5 +220,5 @@ const struct type_ops json_type_ops = {
     .emit = emit,
     .is_emitted_whole = true,
     .growth = growth,
-    .growth_compounds = true,
+    .repetition = repetition,
 };

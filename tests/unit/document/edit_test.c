@@ -3,11 +3,13 @@
  */
 #include "test.h"
 
+#include "base/hash.h"
 #include "base/prng.h"
 #include "document/cut.h"
 #include "document/diff.h"
 #include "document/edit.h"
 #include "document/print.h"
+#include "document/scan.h"
 
 #include <jansson.h>
 
@@ -170,7 +172,7 @@ static struct position resolve(json_t *around, struct slice path)
         const char *closing = memchr(step, ']', path.size - (size_t)(step - path.data));
         at.parent = at.value;
         if (step[1] == '"') {
-            (void)snprintf(at.name, sizeof(at.name), "%.*s", (int)(closing - step - 3), step + 2);
+            at.name[doc_unescape(slice_make(step + 2, (size_t)(closing - step - 3)), at.name)] = 0;
             at.value = json_object_get(at.parent, at.name);
         } else {
             at.index = strtoul(step + 1, NULL, 10);
@@ -297,6 +299,75 @@ TEST(edits_and_their_diffs_agree_with_the_model)
     }
 }
 
+TEST(a_graft_is_shared_if_its_ids_are_free)
+{
+    for (unsigned seed = 0; seed < test_rounds(24); seed++) {
+        struct world world;
+        thresholds.document_bytes = 16U << seed % 3;
+        world_begin(&world, seed);
+        struct doc before = world_share(&world);
+        world_set(&world,
+                  json_pack("[i,o]", 0, random_value(&world, seed == 1 ? 15000 : seed * 20)));
+        world_check(&world, before);
+        before = world_share(&world);
+
+        CLEANUP(doc_edits_free) struct doc_edits edits = { .doc = &world.doc };
+        json_t *fresh = random_value(&world, seed < 2 ? 20000 : 1 + below(&world, 600));
+        bool fits = seed % 4 != 3;
+        struct doc_graft graft = { text_of(&edits, fresh), doc_of_text(slice_from("0")),
+                                   doc_header_get(&world.doc).next_id - !fits };
+        graft.doc.heap = &world.heap;
+        doc_graft_cut(&graft);
+        edits.graft = &graft;
+        struct doc_value root = doc_root(&world.doc);
+        struct doc_value first = root;
+        CHECK(doc_element(&world.doc, &root, 0, &first));
+        doc_replace(&edits, &first, graft.text, 0);
+        (void)json_array_set_new(json_array_get(world.model, 0), 0, fresh);
+        uint64_t bytes = world.heap_bytes;
+        CHECK(doc_edits_apply(&edits));
+        CHECK(!fits || world.heap_bytes < bytes + 60000);
+        tree_verify(&world.doc.pages);
+        tree_verify(&world.doc.names);
+        doc_free(&graft.doc);
+        world_check(&world, before);
+        world_end(&world);
+    }
+}
+
+/* XXH3 multiplies the number by the eight bytes before it, which cancel against its constants. */
+static struct slice colliding_name(char name[65], int number)
+{
+    (void)snprintf(name, 65, "\"%15s\xcb\x79\xe6\x4e\xcc\xc0\xe5\x78%8d%31s\"", "", number % 10000,
+                   "");
+    return slice_from(name);
+}
+
+TEST(colliding_names_are_found_and_leave_the_index_small)
+{
+    struct world world;
+    char name[65];
+    uint64_t hash = hash_key(colliding_name(name, 0), 0);
+    thresholds.document_bytes = 256;
+    world_begin(&world, 1);
+    world_set(&world, json_pack("{si}", "other", 1));
+    for (int i = 1; i < 200; i++) {
+        CLEANUP(doc_edits_free) struct doc_edits edits = { .doc = &world.doc };
+        struct doc_value root = doc_root(&world.doc);
+        struct doc_value member = root;
+        CHECK(doc_member(&world.doc, &root, slice_from("\"other\""), &member));
+        CHECK_EQ(doc_member(&world.doc, &root, colliding_name(name, i / 2), &member), i > 1);
+        if (i % 4 == 3 && test_failures == 0) {
+            doc_remove(&edits, &member);
+        }
+        CHECK(!doc_member(&world.doc, &root, colliding_name(name, i), &member));
+        CHECK_EQ(hash_key(slice_from(name), 0), hash);
+        doc_add_member(&edits, &root, slice_from(name), slice_from("0"), 0);
+        CHECK(doc_edits_apply(&edits) && tree_bytes(&world.doc.names) < 100);
+    }
+    world_end(&world);
+}
+
 TEST(a_long_queue_changes_by_few_steps_and_bytes)
 {
     struct world world;
@@ -317,9 +388,23 @@ TEST(a_long_queue_changes_by_few_steps_and_bytes)
         doc_append(&edits, &root, slice_from("1234567890123"), 0);
         remove_range(queue, 0, 1);
         (void)json_array_append_new(queue, json_integer(1234567890123));
-        CHECK(doc_edits_apply(&edits) && DOCUMENT_STEPS_MAX - world.doc.steps_left < 400);
+        CHECK(doc_edits_apply(&edits) && DOCUMENT_STEPS_MAX - world.doc.steps_left < 2500);
         world_check(&world, before);
         CHECK(world.diff_bytes < 10);
+    }
+    world_end(&world);
+}
+
+TEST(a_member_that_is_new_in_the_middle_keeps_its_place_in_a_copy)
+{
+    struct world world;
+    thresholds.document_bytes = 16;
+    world_begin(&world, 1);
+    for (int i = 0; i < 2; i++) {
+        struct doc before = world_share(&world);
+        world_set(&world,
+                  json_pack("{sisisi}", "first", 100, i == 0 ? "old" : "new", 2, "last", 3));
+        world_check(&world, before);
     }
     world_end(&world);
 }

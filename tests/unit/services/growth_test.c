@@ -65,6 +65,41 @@ TEST(only_a_new_filter_under_its_key_makes_an_item_costly)
     test_db_deinit(&db);
 }
 
+TEST(wildcard_writes_compound_only_under_their_key)
+{
+    static const char append[] = "JSON.ARRAPPEND {t}a $..* [[],[],[],[]]";
+    struct test_db db;
+    test_db_init(&db);
+    say(&db, "JSON.MSET {t}a $ [[]] {t}b $ [[]]");
+    struct growth earlier = nothing;
+    struct growth counted = nothing;
+    for (int i = 0; i < 6; i++) {
+        growth_add(&earlier, estimate(&db, earlier, append));
+        growth_add(&counted, estimate(&db, counted, "JSON.NUMINCRBY {t}a $..* 1"));
+    }
+    CHECK(estimate(&db, counted, "JSON.NUMINCRBY {t}a $..* 1").bytes < GROWTH_IGNORED_BYTES);
+    CHECK(estimate(&db, earlier, "JSON.SET {t}b $..* 1").bytes < GROWTH_IGNORED_BYTES);
+    uint64_t copied = estimate(&db, earlier, "COPY {t}a {t}b").bytes;
+    growth_add(&earlier, estimate(&db, earlier, "RENAME {t}a {t}b"));
+    CHECK(estimate(&db, earlier, "JSON.SET {t}b $..* 1").bytes > LARGE);
+    for (int i = 0; i < 6; i++) {
+        CHECK(say(&db, "%s", append)[0] != '-');
+    }
+    uint64_t bytes = kv_stats(partition_of(&db))->data_bytes;
+    CHECK(bytes > 100000 && earlier.bytes > bytes && copied > bytes);
+    test_db_deinit(&db);
+}
+
+TEST(a_document_at_one_path_needs_room_as_any_other_value)
+{
+    static const char *const paths[] = { "$", "$.a[1]", "$.a[*]" };
+    for (size_t i = 0; i < ARRAY_COUNT(paths); i++) {
+        struct slice argv[] = { slice_from("JSON.SET"), slice_from("k"), slice_from(paths[i]),
+                                slice_from("[1]") };
+        CHECK_EQ(growth_is_possible(command_resolve(4, argv), 4, argv), i == 2);
+    }
+}
+
 TEST(a_move_does_not_hide_the_size_of_a_string)
 {
     struct test_db db;

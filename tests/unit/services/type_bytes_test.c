@@ -1,7 +1,7 @@
 /*
  * type_bytes_test.c — the bytes of each released type are formats, and never change.
  *
- * The checksums were recorded from the build of commit 561be023.
+ * The checksums were recorded from the build of commit 561be023, or when a later type was added.
  */
 #include "test.h"
 
@@ -23,6 +23,8 @@ static const char *const scripts[][4] = {
     { "HSET k f# v# g# #", "HPEXPIRE k 9000# FIELDS 1 f#" },
     { "XADD k #-1 f v#", "XGROUP CREATE k g 0", "XREADGROUP GROUP g c STREAMS k >",
       "XACK k g 7-1" },
+    { "JSON.SET k $ {} NX", "JSON.SET k $.m# [#,0.5]", "JSON.ARRAPPEND k $.m1 #",
+      "JSON.DEL k $.m7" },
 };
 
 /* For each script: of a small value, and of a large one. */
@@ -43,6 +45,8 @@ static const uint32_t recorded[2 * ARRAY_COUNT(scripts)][SUMS] = {
     { 0x423445ef, 0x28f8529d, 0x50b8bd40, 0x807762ee, 0xaec0fbd3, 0x5a692df1 },
     { 0x10f23dc6, 0x0a00db41, 0x071011af, 0x6f1c6c85, 0x9efb6b28, 0xf4510a97 },
     { 0xed4ae95b, 0x3b807b91, 0x287d763a, 0x93d1cb8b, 0x28a44173, 0xf4510a97 },
+    { 0x103e9fdd, 0x1bc2bcbd, 0xd8629a37, 0x8aa7174b, 0x010505a2, 0xbe8e4fde },
+    { 0x9c7f3993, 0xc0fb5f59, 0x55f3a69c, 0xb7d1c273, 0x28bb3101, 0xbe8e4fde },
 };
 
 static void run_round(struct test_db *db, const char *line, uint32_t round)

@@ -20,6 +20,7 @@ struct preparser {
     struct buffer arguments;   /* struct long_argument */
     struct io_fiber *fiber;    /* owned, from the first step to the last */
     struct preparsed *results; /* owned */
+    const struct keyspace *keyspace;
     bool is_done;
 };
 
@@ -67,6 +68,9 @@ static void parse_all(void *context)
         const struct call *call = &list[i].call;
         struct preparsed *result =
             call->command->preparse(call->command, call->argv, list[i].at, &preparser->pace);
+        if (result->finish != NULL && !preparser->pace.is_cancelled) {
+            result->finish(result, preparser->keyspace);
+        }
         result->argument = call->argv[list[i].at].data;
         result->next = preparser->results;
         preparser->results = result;
@@ -74,8 +78,9 @@ static void parse_all(void *context)
     preparser->is_done = true;
 }
 
-bool preparser_step(struct preparser *preparser)
+bool preparser_step(struct preparser *preparser, const struct keyspace *keyspace)
 {
+    preparser->keyspace = keyspace;
     if (preparser->fiber != NULL) {
         io_fiber_resume(preparser->fiber);
     } else if ((preparser->fiber = io_fiber_new()) != NULL) {
@@ -100,7 +105,7 @@ void preparser_free(struct preparser *preparser)
     }
     if (preparser->fiber != NULL) {
         preparser->pace.is_cancelled = true; /* it never pauses again */
-        (void)preparser_step(preparser);
+        (void)preparser_step(preparser, /* keyspace= */ NULL);
     }
     while (preparser->results != NULL) {
         struct preparsed *next = preparser->results->next;

@@ -15,7 +15,7 @@ enum { PREPARSER_BYTES_MIN = 512 << 10 };
 /* NULL: there is nothing to parse.  The request has to outlive it. */
 struct preparser *preparser_new(const struct request *request);
 /* About a millisecond.  True: that was the last step. */
-bool preparser_step(struct preparser *preparser);
+bool preparser_step(struct preparser *preparser, const struct keyspace *keyspace);
 /* These two allow NULL, and the second one any time. */
 const struct preparsed *preparser_results(const struct preparser *preparser);
 void preparser_free(struct preparser *preparser);

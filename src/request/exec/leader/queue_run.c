@@ -337,7 +337,7 @@ static void run_preparser(struct dispatch *dispatch, const struct replica *repli
         item = item->next;
     }
     queue->has_preparsing = item != NULL;
-    if (item != NULL && preparser_step(item->preparser)) {
+    if (item != NULL && preparser_step(item->preparser, &dispatch->shard->keyspace)) {
         item->is_preparsing = false;
         queue_set_large(queue, item, /* is_large= */ false);
         queue->retry_ms = 0;

@@ -12,6 +12,7 @@
 #include "base/text.h"
 #include "command/stream_keys.h"
 #include "db/notify/key_messages.h"
+#include "document/path.h"
 #include "storage/values/value_ops.h"
 #include "types/generic/blocking.h"
 
@@ -83,28 +84,32 @@ static int64_t integer_of(struct slice resp)
 
 /* Each of the following answers and returns true, unless it lacks a reply. */
 
-/* MGET, MSET, DEL ... */
+/* MGET, MSET, DEL ...  An argument after the keys, the path of JSON.MGET, goes with each. */
 static bool run_by_key(struct parts *parts)
 {
     const struct command_ctx *ctx = parts->ctx;
     uint32_t step = (uint32_t)ctx->command->key_step;
+    uint32_t shared = ctx->command->id == COMMAND_ID_json_mget;
     struct buffer values = { 0 };
     int64_t sum = 0;
     bool is_sum = false;
-    for (uint32_t at = 1; at < ctx->argc; at += step) {
-        struct slice argv[] = { ctx->argv[0], ctx->argv[at], ctx->argv[at + step - 1] };
+    for (uint32_t at = 1; at + shared < ctx->argc; at += step) {
+        struct slice argv[] = { ctx->argv[0], ctx->argv[at],
+                                ctx->argv[(shared ? ctx->argc : at + step) - 1] };
         parts->said.size = 0;
-        struct slice said = run_part(parts, ctx->command, 1 + step, argv);
+        struct slice said = run_part(parts, ctx->command, 1 + step + shared, argv);
         bool is_array = said.data[0] == '*' && values.size <= REPLY_VALUES_BYTES_MAX;
-        buffer_append_slice(&values, is_array ? behind_head(said) : slice_from("_\r\n"));
+        buffer_append_slice(&values, is_array                   ? behind_head(said)
+                                     : shared && is_error(said) ? said
+                                                                : slice_from("_\r\n"));
         is_sum |= said.data[0] == ':';
         sum += integer_of(said);
     }
     bool is_whole = are_answered(parts);
     if (is_whole && values.size > REPLY_VALUES_BYTES_MAX) {
         reply_error(ctx->reply, "ERR values exceed maximum allowed size of a reply");
-    } else if (is_whole && (ctx->command->flags & COMMAND_BY_KEY) != 0) {
-        reply_array(ctx->reply, ctx->argc - 1);
+    } else if (is_whole && (shared || (ctx->command->flags & COMMAND_BY_KEY) != 0)) {
+        reply_array(ctx->reply, ctx->argc - 1 - shared);
         reply_replay(ctx->reply, buffer_slice(&values));
     } else if (is_whole && is_sum) {
         reply_integer(ctx->reply, sum);
@@ -113,6 +118,37 @@ static bool run_by_key(struct parts *parts)
     }
     buffer_free(&values);
     return is_whole;
+}
+
+/* JSON.MSET.  After an error no part may have written, so then it runs again, whole. */
+static bool run_triples(struct parts *parts)
+{
+    const struct command_ctx *ctx = parts->ctx;
+    bool has_failed = false;
+    for (uint32_t at = 1; at < ctx->argc && !has_failed; at += 3) {
+        struct slice argv[] = { ctx->argv[0], ctx->argv[at], ctx->argv[at + 1], ctx->argv[at + 2] };
+        has_failed = is_error(run_part(parts, ctx->command, ARRAY_COUNT(argv), argv));
+    }
+    parts->workspace->must_fetch |= has_failed && are_answered(parts);
+    if (has_failed || !are_answered(parts)) {
+        return false;
+    }
+    reply_ok(ctx->reply);
+    return true;
+}
+
+/* Each part has its own budget of steps and its own keyspace event. */
+static bool are_triples_independent(const struct command_ctx *ctx)
+{
+    enum { TRIPLES_MAX = 256 };
+    bool are_independent = ctx->argc % 3 == 1 && ctx->argc / 3 <= TRIPLES_MAX;
+    for (uint32_t at = 1; are_independent && at < ctx->argc; at += 3) {
+        are_independent = doc_path_is_simple(ctx->argv[at + 1]);
+        for (uint32_t other = 1; are_independent && other < at; other += 3) {
+            are_independent = !slice_equal(ctx->argv[at], ctx->argv[other]);
+        }
+    }
+    return are_independent;
 }
 
 /* LMPOP, BLPOP ...: with each key alone, until one has something. */
@@ -270,6 +306,12 @@ static parts_fn *parts_of(const struct command_ctx *ctx)
     case COMMAND_ID_brpoplpush:
     case COMMAND_ID_smove:
         return run_itself;
+    case COMMAND_ID_json_mget: {
+        struct slice path = ctx->argv[ctx->argc - 1];
+        return doc_path_is_simple(path) && !doc_path_is_root(path) ? run_by_key : NULL;
+    }
+    case COMMAND_ID_json_mset:
+        return are_triples_independent(ctx) ? run_triples : NULL;
     default:
         return ctx->command->keys == KEYS_STREAMS     ? run_streams
                : ctx->command->spread == SPREAD_SPLIT ? run_by_key
