@@ -13,6 +13,8 @@ enum {
     SEARCH_HNSW_M_MAX = 512,             /* links of a vector */
     SEARCH_HNSW_EF_MAX = 4096,           /* EF_CONSTRUCTION */
     SEARCH_QUERY_NODES_MAX = 32768,      /* words, tags, ranges and operators of a query */
+    SEARCH_QUERY_TOKENS_MAX = 131072,    /* with its punctuation; parsing never pauses */
+    SEARCH_LOADED_BYTES_MAX = 64 << 10,  /* of the paths and fields in RETURN or LOAD */
     SEARCH_QUERY_VECTORS_MAX = 8,        /* KNN and VECTOR_RANGE clauses of a query */
     SEARCH_PARAMS_MAX = 4096,            /* names in PARAMS */
     SEARCH_WEIGHT_MAX = 1000000,         /* of a field or a clause; also EPSILON */

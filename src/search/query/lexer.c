@@ -179,6 +179,10 @@ struct query_token query_advance(struct query_parser *parser)
         parser->at = skip_while(parser->text, parser->at, is_space);
         /* An error at the end quotes the last token. */
         parser->token = (struct query_token){ .text = taken.text, .offset = parser->at };
+        if (parser->token_count++ > SEARCH_QUERY_TOKENS_MAX) {
+            query_fail(parser, &parser->token, "more than %d words and punctuation marks",
+                       SEARCH_QUERY_TOKENS_MAX);
+        }
     } while (parser->at < parser->text.size && !scan_value(parser) && !scan_symbol(parser));
     return taken;
 }

@@ -39,7 +39,7 @@ struct query_parser {
     size_t at; /* behind `token` */
     struct query_token token;
     size_t bound_bytes; /* of the parameters used so far, except vectors */
-    uint32_t depth;
+    uint32_t depth, token_count;
     bool has_failed;
 };
 

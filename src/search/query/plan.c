@@ -16,6 +16,7 @@ struct builder {
     uint32_t column_capacity;
     uint32_t name_count; /* that the request has loaded or defined, also twice */
     uint32_t first;      /* of the current range of columns */
+    size_t loaded_bytes;
     bool loads_all;
     struct plan_step *steps;   /* of the stage that has not ended yet */
     struct plan_stage *last;   /* that has ended */
@@ -80,6 +81,12 @@ static bool is_key_name(struct slice name)
 static bool load(struct builder *builder, struct slice what, struct slice name)
 {
     const struct search_schema *schema = builder->request->schema;
+    builder->loaded_bytes += what.size;
+    if (builder->loaded_bytes > SEARCH_LOADED_BYTES_MAX) {
+        return search_fail(builder->error,
+                           "ERR the fields and paths of a request have at most %d bytes",
+                           SEARCH_LOADED_BYTES_MAX);
+    }
     uint32_t known = find_column(builder, name);
     if (known != 0) {
         builder->plan->columns[known].is_shown = true;

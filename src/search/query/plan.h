@@ -7,6 +7,7 @@
  *
  * Columns are numbered through the whole plan.  A GROUPBY begins a new range of them.  The first
  * column of a range identifies the row and breaks ties: it holds the key, or the group's values.
+ * Partials list cells by column, so a change of the numbering needs a new cluster version.
  */
 #pragma once
 

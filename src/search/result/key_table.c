@@ -7,6 +7,8 @@
 #include "base/hash.h"
 #include "base/mem.h"
 
+enum { PROBE_COST_BYTES = 256 }; /* a cache miss, and in a new table often a page fault */
+
 static void hold(struct key_table *table, size_t bytes)
 {
     table->held_bytes += bytes;
@@ -32,7 +34,7 @@ static void grow(struct key_table *table)
     mem_free(table->slots);
     table->slots = mem_zalloc(table->slot_count * sizeof(void *));
     for (struct key_entry *entry = table->newest;
-         entry != NULL && search_spend(table->work, sizeof(*entry)); entry = entry->next) {
+         entry != NULL && search_spend(table->work, PROBE_COST_BYTES); entry = entry->next) {
         *find_slot(table, entry->key, entry->hash) = entry;
     }
 }
@@ -42,7 +44,7 @@ struct key_entry *key_table_put(struct key_table *table, struct slice key)
     if (table->count >= table->slot_count / 2) {
         grow(table);
     }
-    (void)search_spend(table->work, key.size);
+    (void)search_spend(table->work, PROBE_COST_BYTES + key.size);
     uint64_t hash = hash_key(key, table->work->budget->seed);
     struct key_entry **slot = find_slot(table, key, hash);
     if (*slot == NULL) {

@@ -278,6 +278,10 @@ TEST(limits)
     search(repeated(&line, "x", "12345678", SEARCH_QUERY_BYTES_MAX / 8, ""), "!query has at most");
     search(repeated(&line, "$a|$a DIALECT 2 PARAMS 2 a ", "12345678", 70000, ""),
            "!parameters add more than");
+    search(repeated(&line, "x", ",", SEARCH_QUERY_TOKENS_MAX, ""), "!words and punctuation marks");
+    CLEANUP(buffer_free) struct buffer name = { 0 };
+    search(repeated(&line, "* RETURN 66", repeated(&name, " ", "a", 1000, ""), 66, ""),
+           "!at most 65536 bytes");
     search(repeated(&line, "* RETURN 1025", " a", 1025, ""), "!at most 1024 properties");
     aggregate(repeated(&line, "*", " FILTER 1", SEARCH_STEPS_MAX + 1, ""), "!at most 64 steps");
     aggregate(repeated(&line, "* SORTBY 9", " @n", 9, ""), "!at most 8 properties");
