@@ -88,7 +88,7 @@ bool indexes_have_work(const struct indexes *indexes);
 void indexes_retry(struct indexes *indexes);
 /* Of all indexes as of the last step. */
 uint64_t indexes_bytes(const struct indexes *indexes);
-/* An estimate of the part that waits to be freed: dropped indexes, and documents of deleted keys. */
+/* About so much of that waits to be freed: dropped indexes, and documents of deleted keys. */
 uint64_t indexes_garbage_bytes(const struct indexes *indexes);
 
 /* Some index has such a backlog that the writers of its keys should wait. */

@@ -7,7 +7,7 @@
  *   FT.DROPINDEX DD   The documents are listed and deleted in batches, and the index goes last.
  *                     So after an error the command can be sent again.
  *   a drop, FT.ALTER  of a user with limited keys: the index's prefixes are checked.
- *   FT.CREATE         of a name that this node knows is refused after a read.  LangGraph sends three
+ *   FT.CREATE         of a known name is refused after a read.  LangGraph sends three
  *                     for each checkpoint, and the refusal of a forwarded write is logged.
  */
 #include "request/front/front_internal.h"

@@ -127,6 +127,10 @@ void queries_step(struct queries *queries)
 {
     queries->is_due = false;
     queries->entries_applied = queries->shard->entries_applied;
+    if (LIKELY(queries->count + queries->served_count == 0)) {
+        queries->jobs.spent_bytes = 0;
+        return;
+    }
     serve_step_all(queries);
     query_step_all(queries);
     bool had_jobs = query_jobs_have_work(&queries->jobs);
