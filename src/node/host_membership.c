@@ -20,6 +20,7 @@
 #include "node/node.h"
 #include "replication/consensus.h"
 #include "replication/replica.h"
+#include "search/indexes.h"
 #include "services/catalog/catalog.h"
 
 #include <inttypes.h>
@@ -152,7 +153,8 @@ static enum host_change host_meet(struct cluster *cluster, const char *seed, str
         return refused(error, "ERR this node has no cluster port (its log says why)");
     }
     struct command_ctx reader = { .keyspace = &node->shard.keyspace };
-    if (keys > 0 || catalog_counts(&reader).libraries > 0 || dispatch_is_busy(&node->dispatch)) {
+    if (keys > 0 || catalog_counts(&reader).libraries > 0 ||
+        indexes_count(node->shard.keyspace.indexes) > 0 || dispatch_is_busy(&node->dispatch)) {
         return refused(error, "ERR this node has data of its own: only an empty one can join");
     }
     if (cluster->users.size > 0) {
