@@ -249,7 +249,11 @@ class Page(harness.TestCase):
         port = harness.free_port()
         with harness.Server("--metrics-port", str(port), "--node-id", "lonely") as server:
             server.command("SET", "k", "v")
+            server.command("FT.CREATE", "books", "SCHEMA", "n", "NUMERIC")
+            server.command("HSET", "book", "n", 1)
+            server.command("FT.SEARCH", "books", "*")
             text = look(f"http://127.0.0.1:{port}/")
+        self.assertIn("books ready 1 0 0", text)
         self.assertIn("All 256 partitions are served", text)
         self.assertIn("as lonely sees it", text)
         self.assertIn("lonely leads 256", text)

@@ -105,6 +105,18 @@ class Standalone(Case):
             self.holds(node)
             self.do(node, "FT.CREATE", "i", *SCHEMA)
 
+    def test_values_that_are_logged_in_pieces(self):
+        node = self.server()
+        self.do(node, "FT.CREATE", "i", *SCHEMA)
+        self.do(node, "FT.CREATE", "j", *"ON JSON SCHEMA $.n AS n NUMERIC".split())
+        self.holds(node, i=0, j=0)
+        pad = "x" * (5 << 20)
+        ask(node.port, "HSET", "doc:1", "a", pad, "b", pad, "c", pad, "d", pad, "n", 1)
+        self.do(node, "JSON.SET", "large", "$", json.dumps({"pad": [pad] * 4, "n": 1}))
+        ask(node.port, *calls(("RENAME", "doc:1", "doc:2"), ("JSON.NUMINCRBY", "large", "$.n", 1)))
+        self.finds_all(node)
+        self.assertEqual(ask(node.port, "FT.SEARCH", "j", "@n:[2 2]", "NOCONTENT"), [1, b"large"])
+
     def test_a_user_defines_only_indexes_of_keys_that_it_may_read(self):
         node = self.server()
         self.do(node, "FT.CREATE", "all", "SCHEMA", "n", "NUMERIC")
