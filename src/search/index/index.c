@@ -72,7 +72,7 @@ struct search_index *index_new(const struct search_schema *schema, uint32_t part
     };
     list_init(&index->ended);
     list_init(&index->views);
-    terms_init(&index->terms, schema, &index->heap, seed);
+    terms_init(&index->terms, schema, &index->heap, partition_count, seed);
     (void)take_id(index); /* 0 is no document's */
     index->partitions =
         room_resize(&index->bytes, NULL, 0, partition_count * sizeof(*index->partitions));
@@ -348,6 +348,7 @@ void index_put(struct search_index *index, struct slice key, uint32_t partition,
     uint32_t id = take_id(index);
     bool fits = unfit == NULL && id <= SEARCH_DOCUMENTS_MAX;
     if (fits) {
+        index_slot(index, id)->partition = (uint16_t)partition;
         invert_add(index, id, pace);
     } else {
         note_failure(index, key, unfit);

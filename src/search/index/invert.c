@@ -151,12 +151,41 @@ static void add_tags(struct inversion *job, struct slice text)
     add_tag(job, tag);
 }
 
+static void count_by_partition(struct inversion *job, struct stem *stem)
+{
+    CLEANUP(buffer_free) struct buffer found = { 0 };
+    for (const struct term *term = stem->terms; term != NULL; term = term->sibling) {
+        struct postings_cursor cursor = { 0 };
+        uint64_t id = 0;
+        for (uint32_t i = 0; i < term->postings.count; i++) {
+            id = postings_seek(&term->postings, &cursor, (uint32_t)id + 1) >> POSTING_ID_SHIFT;
+            room_append(&found, slice_make(&id, sizeof(id)), job->pace);
+        }
+    }
+    uint64_t *ids = (void *)found.data;
+    size_t count = found.size / sizeof(*ids);
+    sort_numbers(ids, count, job->pace);
+    size_t size = job->index->partition_count * sizeof(uint32_t);
+    uint32_t *counts = memset(room_resize(&job->index->bytes, NULL, 0, size), 0, size);
+    for (size_t i = 0; i < count && pace_spend(job->pace, 16); i++) {
+        counts[index_slot(job->index, (uint32_t)ids[i])->partition] +=
+            i == 0 || ids[i] != ids[i - 1];
+    }
+    stem->by_partition = counts;
+}
+
+static void begin_batch(struct search_index *index, uint32_t id)
+{
+    index->terms.batch += 1;
+    index->terms.partition = index_slot(index, id)->partition;
+}
+
 static void post_terms(struct inversion *job)
 {
     struct terms *terms = &job->index->terms;
     struct buffer *frequent = &job->index->draft.parts[DOCUMENT_FREQUENCIES];
     struct slice ids = buffer_slice(&job->index->draft.parts[DOCUMENT_TERMS]);
-    terms->batch += 1;
+    begin_batch(job->index, job->id);
     while (ids.size > 0 && pace_spend(job->pace, POSTING_COST)) {
         struct term *term = take_term(terms, &ids);
         if (term == NULL || term->occurrences == 0) {
@@ -167,6 +196,10 @@ static void post_terms(struct inversion *job)
             room_append(frequent, slice_make(&pair, sizeof(pair)), job->pace);
         }
         terms_post(terms, term, job->id);
+        if (term->stem != NULL && term->stem->by_partition == NULL &&
+            term->stem->documents >= terms_common_documents(terms)) {
+            count_by_partition(job, term->stem);
+        }
     }
     if (frequent->size > 0) {
         sort_numbers((void *)frequent->data, frequent->size / sizeof(uint64_t), job->pace);
@@ -264,7 +297,7 @@ void invert_remove(struct search_index *index, const struct index_document *docu
 {
     uint32_t id = document->link.id;
     struct slice ids = document_part(document, DOCUMENT_TERMS);
-    index->terms.batch += 1;
+    begin_batch(index, id);
     for (size_t cost = 0; ids.size > 0 && pace_spend(pace, cost);) {
         struct term *term = take_term(&index->terms, &ids);
         cost = term != NULL && term->postings.count == 1 ? TERM_COST : 2 * POSTING_COST;

@@ -10,7 +10,8 @@
 /* Fills the draft's input and digest.  Returns the field that is unfit, or NULL. */
 const struct search_field *invert_read(struct search_index *index, struct search_record *record,
                                        struct pace *pace);
-/* Enters that input under the id, and fills the draft's length and its parts except the key. */
+/* Enters that input under the id, whose slot has its partition.  Fills the draft's length, and its
+ * parts except the key. */
 void invert_add(struct search_index *index, uint32_t id, struct pace *pace);
 void invert_remove(struct search_index *index, const struct index_document *document,
                    struct pace *pace);

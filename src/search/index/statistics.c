@@ -1,8 +1,8 @@
 /*
  * statistics.c — the numbers behind BM25; see run.h.
  *
- * They include expired documents until these are removed.  The count that a stem keeps also
- * includes those that only a paused run still sees.
+ * They include expired documents until these are removed.  The counts that a stem keeps also
+ * include those that only a paused run still sees.
  */
 #include "search/index/compile.h"
 #include "search/index/run.h"
@@ -35,7 +35,7 @@ static uint64_t count_documents(struct tally *tally, const struct query_term *wo
 {
     struct search_index *index = tally->view.index;
     if (word->match != QUERY_WHOLE || word->text.size > SEARCH_TERM_BYTES_MAX ||
-        !pace_spend(tally->view.pace, WORD_COST)) {
+        !pace_spend(tally->view.pace, WORD_COST + index->partition_count / 4)) {
         return 0;
     }
     tally->word.size = 0;
@@ -45,10 +45,16 @@ static uint64_t count_documents(struct tally *tally, const struct query_term *wo
     if (stem == NULL || tally->is_whole) {
         return stem != NULL ? stem->documents : 0;
     }
+    uint64_t count = 0;
+    if (stem->by_partition != NULL) {
+        for (uint32_t i = 0; i < index->partition_count; i++) {
+            count += index_partitions_has(tally->view.partitions, i) ? stem->by_partition[i] : 0;
+        }
+        return count;
+    }
     CLEANUP(compiled_free) struct compiled compiled;
     compiled_init(&compiled);
     struct matcher *matcher = compile_stem(&compiled, &tally->view, stem);
-    uint64_t count = 0;
     while (matcher_next(matcher, &tally->view) != POSTING_END) {
         count += 1;
     }

@@ -80,6 +80,15 @@ static void join_stem(struct terms *terms, struct term *term)
     stem->terms = term;
 }
 
+static void forget_partitions(struct terms *terms, struct stem *stem)
+{
+    if (stem->by_partition != NULL) {
+        room_free(terms->heap->memory_bytes, stem->by_partition,
+                  terms->partition_count * sizeof(uint32_t));
+        stem->by_partition = NULL;
+    }
+}
+
 static void leave_stem(struct terms *terms, struct term *term)
 {
     struct stem *stem = term->stem;
@@ -89,6 +98,7 @@ static void leave_stem(struct terms *terms, struct term *term)
     }
     *at = term->sibling;
     if (stem->terms == NULL) {
+        forget_partitions(terms, stem);
         chains_remove(terms->heap->memory_bytes, &terms->stems, &stem->link);
         room_free(terms->heap->memory_bytes, stem, sizeof(*stem) + stem->size);
     }
@@ -180,6 +190,11 @@ static void count_posting(struct terms *terms, struct stem *stem, int change)
     if (stem != NULL && stem->counted_in != terms->batch) {
         stem->counted_in = terms->batch;
         stem->documents += (uint32_t)change;
+        if (stem->documents < terms_common_documents(terms) / 2) {
+            forget_partitions(terms, stem);
+        } else if (stem->by_partition != NULL) {
+            stem->by_partition[terms->partition] += (uint32_t)change;
+        }
     }
 }
 
@@ -206,9 +221,10 @@ void terms_unpost(struct terms *terms, struct term *term, uint32_t document)
 }
 
 void terms_init(struct terms *terms, const struct search_schema *schema, struct tree_heap *heap,
-                uint64_t seed)
+                uint32_t partition_count, uint64_t seed)
 {
     *terms = (struct terms){ schema, heap, seed, .sorted.kind = TREE_SORTED };
+    terms->partition_count = partition_count;
     (void)take_id(terms); /* 0 is no term's */
     CLEANUP(buffer_free) struct buffer word = { 0 };
     for (uint32_t i = 0; i < schema->stop_word_count; i++) {

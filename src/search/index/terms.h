@@ -31,8 +31,9 @@ struct term {
 struct stem {
     struct chain_link link;
     struct term *terms;
-    uint64_t counted_in; /* the batch that last changed `documents` */
-    uint32_t documents;  /* that have any of its terms */
+    uint32_t *by_partition; /* `documents` of each; NULL: they are few enough to count */
+    uint64_t counted_in;    /* the batch that last changed `documents` */
+    uint32_t documents;     /* that have any of its terms */
     uint32_t size;
     char text[];
 };
@@ -47,12 +48,21 @@ struct terms {
     struct room_array free_ids; /* uint32_t */
     struct tree sorted;         /* the terms of fields: terms_order, text -> id */
     uint64_t postings;
-    uint64_t edits; /* rises when postings change, which ends their cursors */
-    uint64_t batch; /* the writer raises it before it posts or unposts a document */
+    uint64_t edits;     /* rises when postings change, which ends their cursors */
+    uint64_t batch;     /* the writer raises it before it posts or unposts a document, */
+    uint32_t partition; /* and sets this to the document's */
+    uint32_t partition_count;
 };
 
+/* A stem with so many documents counts them by partition, which adds at most a quarter to the size
+ * of its postings.  It stops at half as many. */
+static inline uint32_t terms_common_documents(const struct terms *terms)
+{
+    return 4 * terms->partition_count;
+}
+
 void terms_init(struct terms *terms, const struct search_schema *schema, struct tree_heap *heap,
-                uint64_t seed);
+                uint32_t partition_count, uint64_t seed);
 /* Frees a term or a part of one.  False: nothing is left but the heap's trash. */
 bool terms_free_step(struct terms *terms);
 

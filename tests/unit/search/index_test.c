@@ -6,11 +6,14 @@
 #include "index_fixture.h"
 #include "search/index/postings.h"
 
+enum { FOREIGN_KEY = 99999, FOREIGN_PARTITION = 1 }; /* queries leave it to another node */
+
 static void put_json(struct fixture *fixture, uint32_t key, struct slice text, struct pace *pace)
 {
     CLEANUP(record_close) struct search_record record;
     fixture_json(fixture, text, KV_NO_EXPIRY, &record);
-    index_put(fixture->index, slice_make(&key, sizeof(key)), 0, &record, pace);
+    index_put(fixture->index, slice_make(&key, sizeof(key)),
+              key == FOREIGN_KEY ? FOREIGN_PARTITION : 0, &record, pace);
 }
 
 static void put_entry(struct fixture *fixture, const struct kv_entry *entry, uint64_t now_ms)
@@ -35,6 +38,7 @@ static int64_t count(struct fixture *fixture, const char *text, struct pace *pac
         panic_fail(text, __LINE__, error.text);
     }
     struct index_search search = { &query, .order = INDEX_BY_SCORE, .expected = 10, .pace = pace };
+    search.partitions = &(struct index_partitions){ { ~(UINT64_C(1) << FOREIGN_PARTITION) } };
     struct index_run *run = index_run_begin(fixture->index, &search, &error);
     int64_t total = run != NULL ? (int64_t)index_run_total(run) : -1;
     index_run_end(run);
@@ -234,6 +238,7 @@ TEST(work_follows_the_rarest_clause)
     for (uint32_t key = 0; key < 10000; key++) {
         put_numbered(&fixture, key, key * 7 % 10000, NULL);
     }
+    put_numbered(&fixture, FOREIGN_KEY, 20000, NULL);
     for (uint32_t i = 0; i < ARRAY_COUNT(queries); i++) {
         struct meter meter = { .pace.pause = count_pause };
         CHECK_EQ(count(&fixture, queries[i], &meter.pace), 1);
