@@ -23,6 +23,7 @@ slices.
   changes   a consumer of the stream of changes, and a point-in-time restore
   bloom     Bloom filters: CPU time beside SADD, bytes logged, accuracy, memory, and pauses
   json      JSON documents beside strings: CPU time, memory, bytes of a change, and pauses
+  search    search beside hnswlib, faiss and RediSearch; search_bench.py runs single rows
   capacity  five and nine nodes beside three; it has options of its own
   summary   only if named: three, scripts and mixed with clients at the leader, and three
             applications with clients at all nodes, beside the first of the others
@@ -49,6 +50,7 @@ import changes_bench
 import cluster_bench
 import json_bench
 import plot
+import search_bench
 import servers
 import zones_bench
 from servers import Server
@@ -397,6 +399,10 @@ def json(run: Run) -> None:
     json_bench.measure(run.keys, run.slices)
 
 
+def search(run: Run) -> None:
+    search_bench.measure(run.keys, run.slices)
+
+
 def summary(run: Run) -> None:
     run = replace(run, programs=run.programs[:1], rows=[], is_at_leader=True)
     print("| **clients at the leader** |")
@@ -410,7 +416,7 @@ def summary(run: Run) -> None:
 
 PARTS = {part.__name__: part for part in (strings, types, latency, memory, three, unlogged, idle,
                                           mixed, scripts, zones, threads, applications, changes,
-                                          bloom, json, summary)}
+                                          bloom, json, search, summary)}
 
 
 def main() -> None:

@@ -52,7 +52,8 @@ test_packages="clang clang-format clang-tidy flake8 mypy python3-typeshed shellc
                $sandbox_packages"
 ci_packages="golang-gopkg-redis.v5-dev"
 container_packages="buildah mmdebstrap etcd-server openssl $sandbox_packages"
-bench_packages="redis-server redis-tools libhiredis-dev python3 etcd-server"
+bench_packages="redis-server redis-tools libhiredis-dev python3 etcd-server
+                python3-numpy python3-hnswlib python3-faiss redis-redisearch"
 # These may come from elsewhere: looked for by command.
 test_commands="node:nodejs npm:npm"
 ci_commands="promtool:prometheus chromium:chromium go:golang-go"
