@@ -15,7 +15,8 @@ import harness
 
 MODULES = {"jansson": "jansson*.h", "libxxhash": "xxhash.h", "libssl": "openssl",
            "libcrypto": "*/openssl", "liblzf": "liblzf/*.h", "libedit": "histedit.h",
-           "lua5.1": "lua5.1/*.h", "jemalloc": "jemalloc"}
+           "lua5.1": "lua5.1/*.h", "jemalloc": "jemalloc", "libstemmer": "libstemmer.h",
+           "libutf8proc": "utf8proc.h"}
 # Small files with a library's header, and the one that depends on how Lua is linked.
 COMPILED_AGAIN = ("base/hash", "base/mem", "rdb/rdb_string", "services/script/overrides",
                   "base/hmac")
@@ -107,7 +108,8 @@ class Prefix(Case):
     def test_a_node_of_that_build_is_in_one_cluster_with_others(self):
         build = self.build()
         loaded = output("ldd", f"{build}/minidb", f"{build}/minidb-cli")
-        for name in ("jansson", "ssl", "crypto", "lzf", "edit", "lua5.1", "jemalloc"):
+        for name in ("jansson", "ssl", "crypto", "lzf", "edit", "lua5.1", "jemalloc", "stemmer",
+                     "utf8proc"):
             self.assertIn(f"=> {self.home}/lib/lib{name}.so", loaded)
         for name in COMPILED_AGAIN:
             self.assertIn(f"{self.home}/include", output("strings", f"{build}/src/{name}.o"), name)
