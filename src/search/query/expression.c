@@ -245,9 +245,10 @@ static struct expression *parse_operand(struct reader *reader)
     }
     struct expression *node = NULL;
     enum search_function sign = is_at(reader, "-") ? FUNCTION_SUBTRACT : FUNCTION_ADD;
+    bool is_number = query_number_end(reader->text, reader->at) > reader->at;
     if (take(reader, "!")) {
         node = new_call(reader, FUNCTION_NOT, parse_comparison(reader), NULL);
-    } else if (take(reader, functions[sign].name)) {
+    } else if (!is_number && take(reader, functions[sign].name)) {
         struct expression *zero = new_node(reader, EXPRESSION_NUMBER, NULL);
         node = new_call(reader, sign, zero, parse_operand(reader));
     } else {

@@ -2,6 +2,7 @@
  * expression.h — the syntax tree of an expression of APPLY or FILTER.
  *
  * From the loosest operator to the tightest: ||, &&, !, comparisons, + and -, * / and %, a sign, ^.
+ * As in Redis, the minus of a number belongs to it: -2^2 is 4.
  *
  * Read next: result/evaluate.h.
  */

@@ -130,7 +130,7 @@ TEST(expressions)
 {
     struct rig *rig = rig_of_fruit(false);
     apply(rig, " 10-2 - 3*(1+1)/4 ", "6.5");
-    apply(rig, "-2^2 + 2^3^2 + 7%4", "511");
+    apply(rig, "-2^2 + 2^3^2 + 7%4", "519");
     apply(rig, "format('%s %s %s %s%%', 1/0, 1%0, 1e30, null)", "inf nan 1e+30 (null)%");
     apply(rig, "1 || 0 && 0", "1");
     apply(rig, "!1 == 2 && 2 <= 2 && 3 >= 2 && '10' < '9' && '10' > 9 && 'a' != 0 && null < -1",
