@@ -62,6 +62,8 @@
  *   I41  transfers between any accounts: the sum never changes, each is in both ledgers once or in
  *        none, and all ledgers and answers agree on one order
  *   I45 and I46 are those of isolation_sim.c, I50 to I54 those of consumer/consumer.h
+ *   I55  a search sees every write that was acknowledged before it, and nothing deleted or expired
+ *   I56  every index of every node finds what a scan of the node's keys finds
  *   starts, runs: a node starts after any crash, reports no damage, and does not end by itself
  *
  * usage: cluster_sim [first seed] [count] [--trace] [--nodes n] [--fixed] [--quiet] [--first]
@@ -74,6 +76,7 @@
 #include "crash_report.h"
 #include "invariants/checks.h"
 #include "sim.h"
+#include "sim_search.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -128,6 +131,9 @@ static uint64_t next_deadline(const struct sim *sim, uint64_t until_ns)
     if (sim->bank != NULL && sim->phase == PHASE_SAFETY) {
         earlier(&until_ns, sim_bank_next_ns(sim->bank));
     }
+    if (sim->search != NULL && sim->phase == PHASE_SAFETY) {
+        earlier(&until_ns, sim_search_next_ns(sim->search));
+    }
     if (sim->plan.members_max > sim->plan.nodes) {
         earlier(&until_ns, sim->operator_ns);
     }
@@ -170,6 +176,10 @@ static void do_what_is_due(struct sim *sim)
     }
     if (sim->bank != NULL && sim->phase == PHASE_SAFETY && now_ns >= sim_bank_next_ns(sim->bank)) {
         sim_bank_step(sim->bank);
+    }
+    if (sim->search != NULL && sim->phase == PHASE_SAFETY &&
+        now_ns >= sim_search_next_ns(sim->search)) {
+        sim_search_step(sim->search);
     }
     for (uint32_t i = 0; i < sim->plan.clients && sim->phase != PHASE_FORM; i++) {
         if (now_ns >= sim->clients[i].wake_ns) {
@@ -326,6 +336,9 @@ static void liveness(struct sim *sim)
     if (sim->bank != NULL) {
         sim_bank_close(sim->bank);
     }
+    if (sim->search != NULL) {
+        sim_search_close(sim->search);
+    }
     sim_faults_end(sim);
     if (sim->consumer != NULL) {
         consumer_end(sim);
@@ -377,7 +390,7 @@ static void rest(struct sim *sim)
 
 struct outcome {
     bool passed;
-    uint32_t keys, not_judged, kills, deltas, layouts, transfers;
+    uint32_t keys, not_judged, kills, deltas, layouts, transfers, searches;
     uint64_t hash, virtual_ns, turns, operations;
     char invariant[64];
 };
@@ -545,6 +558,9 @@ static void live(struct sim *sim)
     if (sim->invariant == NULL && sim->plan.nodes > 2) {
         memory(sim);
     }
+    if (sim->invariant == NULL && sim->search != NULL) {
+        sim_search_check(sim->search, run_until);
+    }
     if (sim->invariant == NULL) {
         sim_keyspace_check(sim, run_until);
     }
@@ -597,6 +613,7 @@ static void plan_extras(struct sim_plan *plan, uint64_t seed, const struct sim_k
         plan->upgrade_ms = 1 + (uint32_t)(seed * 997 % plan->safety_ms);
     }
     plan->has_consumer = may && consumer_is_drawn(seed);
+    plan->has_search = may && plan->upgrade_ms == 0 && sim_search_is_drawn(seed);
     thresholds.contended_waits = may && seed / 10 % 2 == 1 ? 0 : 2; /* 0: all is delegated */
     thresholds.skipping_requests = may && seed / 20 % 2 == 1 ? 0 : 64;
     plan->has_scrub = may && seed % 9 == 3;
@@ -628,13 +645,14 @@ static void print_life(const struct sim *sim, const struct outcome *outcome)
 {
     struct checks_seen seen = checks_seen(sim);
     printf("seed %" PRIu64 ": %s, %.0f s, %u nodes, %u operations (%" PRIu64 " answered, %" PRIu64
-           " refused, %" PRIu64 " unknown), %u transfers, %" PRIu64 " entries, %" PRIu64
+           " refused, %" PRIu64 " unknown), %u transfers, %u searches, %" PRIu64
+           " entries, %" PRIu64
            " elections, %u members changed, %u splits and merges, %u deltas, %" PRIu64
            " digests equal, hash %016" PRIx64 "\n",
            sim->seed, outcome->passed ? "ok" : "FAILED", (double)outcome->virtual_ns / 1e9,
            sim->plan.nodes, sim->history.count, sim->history.answered, sim->history.refused,
-           sim->history.unknown, sim->transfers, seen.entries, seen.elections, sim->changes_done,
-           seen.layouts, sim->deltas, seen.digests, outcome->hash);
+           sim->history.unknown, sim->transfers, sim->searches, seen.entries, seen.elections,
+           sim->changes_done, seen.layouts, sim->deltas, seen.digests, outcome->hash);
 }
 
 static struct outcome run_seed(uint64_t seed, bool is_fixed, const struct sim_kill *to_kill,
@@ -668,6 +686,7 @@ static struct outcome run_seed(uint64_t seed, bool is_fixed, const struct sim_ki
     sim_machines_new(sim);
     sim_clients_new(sim);
     sim->bank = sim->plan.has_bank ? sim_bank_new(sim) : NULL;
+    sim->search = sim->plan.has_search ? sim_search_new(sim) : NULL;
     sim->checks = checks_new(sim);
     live(sim);
     if (sim->invariant != NULL) {
@@ -685,6 +704,7 @@ static struct outcome run_seed(uint64_t seed, bool is_fixed, const struct sim_ki
         .deltas = sim->deltas,
         .layouts = checks_seen(sim).layouts,
         .transfers = sim->transfers,
+        .searches = sim->searches,
     };
     (void)snprintf(outcome.invariant, sizeof(outcome.invariant), "%s",
                    sim->invariant != NULL ? sim->invariant : "");
@@ -693,6 +713,7 @@ static struct outcome run_seed(uint64_t seed, bool is_fixed, const struct sim_ki
     }
     consumer_free(sim->consumer);
     sim_bank_free(sim->bank);
+    sim_search_free(sim->search);
     sim_items_end(sim);
     sim_clients_free(sim);
     sim_clone_free(sim);
@@ -822,6 +843,7 @@ int main(int argc, char **argv)
         sum.deltas += outcome.deltas;
         sum.layouts += outcome.layouts;
         sum.transfers += outcome.transfers;
+        sum.searches += outcome.searches;
         sum.not_judged += outcome.not_judged;
         (void)fflush(stdout);
     }
@@ -830,10 +852,11 @@ int main(int argc, char **argv)
         (double)(end.tv_sec - begin.tv_sec) + (double)(end.tv_nsec - begin.tv_nsec) / 1e9;
     printf("%.0f virtual seconds in %.1f of processor time: %.0f a second\n",
            (double)sum.virtual_ns / 1e9, real_s, (double)sum.virtual_ns / 1e9 / real_s);
-    bool is_thin = sum.deltas < passed / 3 || sum.layouts < passed / 3 || sum.transfers < passed;
+    bool is_thin = sum.deltas < passed / 3 || sum.layouts < passed / 3 || sum.transfers < passed ||
+                   sum.searches < passed;
     if (passed >= DELTA_LIVES && arguments.nodes == 0 && !has_kill && is_thin) {
-        printf("FAIL only %u deltas, %u splits and merges, %u transfers in all these lives\n",
-               sum.deltas, sum.layouts, sum.transfers);
+        printf("FAIL only %u deltas, %u splits and merges, %u transfers, %u searches in all\n",
+               sum.deltas, sum.layouts, sum.transfers, sum.searches);
         failed++;
     }
     if (sum.not_judged * 100 > sum.keys) {

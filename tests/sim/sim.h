@@ -16,6 +16,7 @@
  *   sim_keyspace.c    all keys at once, in the end
  *   sim_items.c       collections that change beside all this
  *   sim_bank.c        transactions and scripts over any keys: transfers between accounts
+ *   sim_search.c      hashes and JSON documents, and searches for them
  *   sim_history.c     keys and operations, as the clients saw them
  *   sim_probe.c       a look into a node's groups
  *   invariants/       what must be true; each is told of steps, starts, crashes and answers
@@ -118,6 +119,7 @@ struct sim_plan {
     bool has_spread_pairs;      /* ... which may lie in another partition */
     bool has_bank;              /* money moves between accounts of all partitions */
     bool has_items;             /* collections change beside them */
+    bool has_search;            /* clients write documents, and search them */
     bool has_consumer;          /* of the stream of changes, until the core is healed */
     bool has_scrub;             /* nodes read their files again every second */
     bool begins_at_0_2;         /* where no request spans groups */
@@ -466,6 +468,8 @@ struct sim {
     struct consumer *consumer; /* NULL: none */
     struct sim_bank *bank;     /* NULL: none */
     uint32_t transfers;        /* that it has carried out */
+    struct sim_search *search; /* NULL: none */
+    uint32_t searches;         /* that were answered and judged among the faults */
     uint64_t next_fault_ns;
     uint32_t faults_done[FAULT_KINDS];
     struct sim_history history;

@@ -8,7 +8,7 @@
  */
 #include "base/assert.h"
 #include "base/mem.h"
-#include "sim.h"
+#include "sim_search.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -235,8 +235,9 @@ static void check_random_keys(struct asking *asking, const struct names *names)
 
 static uint32_t brief_keys(const struct sim *sim)
 {
-    uint32_t count =
-        (sim->plan.has_items ? SIM_ITEMS_KEYS : 0u) + (sim->plan.has_bank ? SIM_BANK_KEYS : 0u);
+    uint32_t count = (sim->plan.has_items ? SIM_ITEMS_KEYS : 0u) +
+                     (sim->plan.has_bank ? SIM_BANK_KEYS : 0u) +
+                     (sim->plan.has_search ? SIM_SEARCH_KEYS : 0u);
     for (uint32_t i = 0; i < sim->history.keys_count; i++) {
         const struct sim_key *key = &sim->history.keys[i];
         count += (key->class == KEY_BRIEF) + (uint32_t)key->is_pair;

@@ -158,7 +158,8 @@ static uint64_t members_digest(const struct members *members)
 static uint64_t value_digest(const struct kv_entry *entry)
 {
     struct kv_scratch scratch;
-    if (kv_entry_type(entry) == KV_STRING) {
+    if (kv_entry_type(entry) == KV_STRING ||
+        (kv_entry_type(entry) == KV_JSON && kv_entry_large(entry) == NULL)) {
         return hash_key(kv_entry_value(entry, &scratch), 2);
     }
     struct items items;

@@ -1,12 +1,14 @@
 /*
  * copy.c — see copy.h.  Each database is a keyspace of its own, on which the commands' functions
- * run directly.  One more holds the code of each library under its name.
+ * run directly.  One more holds the code of each library under its name, and likewise the
+ * definition of each search index.
  */
 #include "consumer/copy.h"
 
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/text.h"
+#include "base/wire.h"
 #include "command/command.h"
 #include "rdb/rdb_file.h"
 #include "rdb/rdb_payload.h"
@@ -124,11 +126,30 @@ bool copy_load(struct copy *copy, struct slice pieces)
     for (struct slice rest = buffer_slice(&file.libraries), code; rdb_texts_next(&rest, &code);) {
         (void)RUN(copy, WORD("SET"), rdb_library_name(code), code);
     }
+    for (struct slice rest = buffer_slice(&file.indexes), packed; rdb_texts_next(&rest, &packed);) {
+        struct wire words = wire_of(packed);
+        (void)RUN(copy, WORD("SET"), wire_text(&words), packed);
+    }
     rdb_file_free(&file);
     buffer_free(&bytes);
     buffer_free(&payload);
     arena_free(&copy->arena);
     return result == RDB_FILE_END;
+}
+
+/* FT.CREATE or FT.DROPINDEX */
+static struct value apply_definition(struct copy *copy, const struct value *command)
+{
+    struct slice name = command->items[1].text;
+    copy->selected = LIBRARIES;
+    if (value_is(&command->items[0], "FT.DROPINDEX")) {
+        return RUN(copy, WORD("DEL"), name);
+    }
+    CLEANUP(buffer_free) struct buffer packed = { 0 };
+    for (uint32_t i = 1; i < command->count; i++) {
+        buffer_append_sized(&packed, command->items[i].text);
+    }
+    return RUN(copy, WORD("SET"), name, buffer_slice(&packed), WORD("NX"));
 }
 
 static struct value apply(struct copy *copy, const struct value *command, uint64_t *database)
@@ -148,6 +169,9 @@ static struct value apply(struct copy *copy, const struct value *command, uint64
     if (value_is(&words[0], "FLUSHDB") || (is_function && value_is(&words[1], "FLUSH"))) {
         flush(copy, copy->selected, 1);
         return (struct value){ .type = '+' };
+    }
+    if (slice_begins(words[0].text, "FT.")) {
+        return apply_definition(copy, command);
     }
     if (is_function) {
         return value_is(&words[1], "LOAD") ? RUN(copy, WORD("SET"), rdb_library_name(last), last)

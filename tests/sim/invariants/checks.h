@@ -17,6 +17,7 @@
  *   verify      I20      replicas that are equal are not taken for different
  *   deltas      I38      what differs is enough to catch up
  *   versions    I40      the meta file names a cluster version before the log has anything of it
+ *   indexes     I56      a search index finds what a scan finds; called by sim_search.c
  *   resources   I25, I26 no busy loop, bounded disk
  *   progress    I27-I30, I32  after healing: a leader everywhere, equal replicas, where the
  *                        configuration says and nowhere else, then quiet
