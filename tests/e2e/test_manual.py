@@ -29,11 +29,12 @@ PRODUCTION = "docs/start/PRODUCTION.md"
 # The pages that share a cluster.  Only the last one may kill a node.
 READERS = [
     ["docs/reference/CLI.md", "docs/operations/CLUSTER.md", "docs/applications/TRANSACTIONS.md",
-     TROUBLESHOOTING, "docs/operations/RATE-LIMITS.md", "docs/applications/JSON.md", "README.md"],
+     TROUBLESHOOTING, "docs/operations/RATE-LIMITS.md", "docs/applications/JSON.md",
+     "docs/applications/SEARCH.md", "README.md"],
     ["docs/start/TUTORIAL.md"], ["docs/start/SIZING.md"], [PRODUCTION]]
 # Where the alert rules of 0.2.0 and 0.3.0 send their readers.
 RELEASED_LINKS = ["docs/OPERATIONS.md", "docs/EVENTS.md"]
-NO_ERROR_WORDS = {"CPU", "EOF", "HTTP", "JSON", "POSIX", "RDB", "RESP", "TCP", "TLS", "UDP"}
+NO_ERROR_WORDS = {"CPU", "EOF", "GCC", "HTTP", "JSON", "POSIX", "RDB", "RESP", "TCP", "TLS", "UDP"}
 SETS_UP_THE_SHELL = r"export |umask |\w+\(\) "
 
 
