@@ -151,6 +151,7 @@ bool shard_is_settled(const struct shard *shard, const struct replica *replica,
     struct read read = { shard, command, argc, argv };
     if (replica_log_exceeds(replica, replica->applied, LOOKED_AT_MAX) ||
         replica->applied + 1 < replica->window_first ||
+        (command->flags & COMMAND_OTHER_KEYS) != 0 || /* such as those of the catalog */
         !command_names_its_keys(command, argc, argv)) {
         return false;
     }

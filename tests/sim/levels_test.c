@@ -63,7 +63,8 @@ static bool are_alike(const struct command *command, const struct buffer *a, con
 /* By lot, or by who is asked. */
 static bool answers_vary(const struct command *command)
 {
-    return command->parent != NULL || strstr(command->name, "rand") != NULL;
+    bool reads_catalog = (command->flags & COMMAND_OTHER_KEYS) != 0;
+    return (command->parent != NULL && !reads_catalog) || strstr(command->name, "rand") != NULL;
 }
 
 static uint64_t alarms(const struct several *nodes)

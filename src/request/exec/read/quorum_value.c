@@ -38,7 +38,9 @@ static uint64_t versions_of(const struct shard *shard, const struct replica *rep
 {
     uint32_t count = 0;
     uint64_t versions = 0;
-    if (!command_names_its_keys(command, argc, argv)) {
+    /* Replies that are not compared keep the version that earlier releases give them. */
+    bool reads_catalog = (command->flags & COMMAND_OTHER_KEYS) != 0 && !may_differ(command);
+    if (reads_catalog || !command_names_its_keys(command, argc, argv)) {
         return replica->applied;
     }
     /* A reply that shows versions changes with their offset, which is as one more key. */
