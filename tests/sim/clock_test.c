@@ -139,4 +139,35 @@ TEST(waiting_goes_by_another_clock)
     machine_free(machine);
 }
 
+/* All that a new connection gets within two seconds. */
+static const char *psync(struct machine *machine, const char *id, size_t offset)
+{
+    char request[128];
+    (void)snprintf(request, sizeof(request), "PSYNC %s %zu\r\n", id, offset + 1);
+    sim_client_close(machine->client);
+    machine->client = sim_client_connect(machine->world, machine->node, PORT, NULL);
+    pass(machine, SECOND / 10, /* until_answer= */ false);
+    CHECK(strcmp(ASK(machine, "REPLCONF", "listening-port", "0"), "+OK\r\n") == 0);
+    machine->answer.size = 0;
+    CHECK_EQ(sim_client_send(machine->client, slice_from(request)), strlen(request));
+    pass(machine, 2 * SECOND, /* until_answer= */ false);
+    buffer_append(&machine->answer, "", 1);
+    return machine->answer.data + strspn(machine->answer.data, "\n");
+}
+
+/* The stream has a PING for each second, and ends where those would be too many. */
+TEST(a_redis_replica_gets_a_new_copy_after_a_long_jump)
+{
+    struct machine *machine = machine_new(0);
+    char id[41] = "";
+    for (int round = 0; round < 2; round++) {
+        CHECK_EQ(sscanf(psync(machine, round == 0 ? "?" : id, 1), "+FULLRESYNC %40s", id), 1);
+        sim_node_wall_step(machine->node, HOUR_MS);
+        const char *stream = psync(machine, id, 1);
+        CHECK(slice_begins(slice_from(stream), "+CONTINUE") && strstr(stream, "PING") != NULL);
+        sim_node_wall_step(machine->node, INT64_C(13) * 24 * HOUR_MS);
+    }
+    machine_free(machine);
+}
+
 TEST_MAIN

@@ -26,6 +26,11 @@ void encoder_init(struct encoder *encoder, const struct replication_id *id, stru
     };
 }
 
+bool encoder_can_reach(const struct encoder *encoder, uint64_t stamp)
+{
+    return stamp / STAMPS_PER_PING <= encoder->at.stamp / STAMPS_PER_PING + PSYNC_PINGS_MAX;
+}
+
 bool encoder_put(struct encoder *encoder, const struct commit *commit)
 {
     encoder->pings = commit->position.stamp / STAMPS_PER_PING - encoder->at.stamp / STAMPS_PER_PING;

@@ -31,6 +31,8 @@ struct encoder {
 };
 
 void encoder_init(struct encoder *encoder, const struct replication_id *id, struct checkpoint from);
+/* False: encoder_put may fail on the way to this stamp. */
+bool encoder_can_reach(const struct encoder *encoder, uint64_t stamp);
 /* A commit or heartbeat, when all bytes are taken.  Its commands are borrowed until they are.
  * False: a clock has jumped so far ahead that the PINGs would be too many. */
 MUST_USE bool encoder_put(struct encoder *encoder, const struct commit *commit);

@@ -249,6 +249,10 @@ static enum gap_result seek(struct session *session, struct buffer *out)
         session->has_cursor_begun = true;
         session->heartbeats += result == CURSOR_HEARTBEAT && commit.time_ms != 0;
     }
+    /* A jump that lies ahead would end the stream at the same offset after each +CONTINUE. */
+    if (!encoder_can_reach(encoder, session->psync->changes->shard->clock.last)) {
+        return start_over(session, "it is twelve days behind, or a clock has jumped");
+    }
     buffer_append_text(out, "+CONTINUE ");
     replication_id_write(&session->id, out);
     buffer_append_text(out, "\r\n");
