@@ -72,7 +72,8 @@ static void push(struct doc_edits *edits, struct edit edit, uint32_t depth)
 {
     /* A request pays for one copy of a text with its own size, and for further ones with steps. */
     uint64_t steps = EDIT_STEPS;
-    if (edits->list.size > 0) { /* a long one has to be cut, and its names indexed */
+    if (edits->list.size > 0 && !edits->is_first_merge) {
+        /* A long one has to be cut, and its names indexed. */
         steps +=
             edit.text.size > thresholds.document_bytes / 2 ? 2 * edit.text.size : edit.text.size;
     }
@@ -281,7 +282,9 @@ void doc_merge(struct doc_edits *edits, const struct doc_value *target, struct s
     if (target->depth + depth > DOCUMENT_DEPTH_MAX) {
         (void)doc_fail(edits->doc, doc_too_deep);
     } else if (edits->doc->error == NULL) {
+        edits->is_first_merge = edits->list.size == 0;
         merge(edits, target, &value);
+        edits->is_first_merge = false;
     }
 }
 

@@ -19,7 +19,8 @@ struct doc_edits {
     struct kept_text *kept;
     struct buffer text; /* of the page that is rewritten; a packed document borrows it afterwards */
     uint64_t added_bytes;
-    uint32_t applied; /* the edits that were not dropped */
+    uint32_t applied;    /* the edits that were not dropped */
+    bool is_first_merge; /* all its edits together are one copy of the patch */
 };
 
 void doc_edits_free(struct doc_edits *edits);

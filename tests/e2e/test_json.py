@@ -259,6 +259,13 @@ class BadInput(Case):
         self.assertEqual(self.call("JSON.ARRTRIM", "k", "rows", 50000, 50001), 2)
         self.assertEqual(self.call("JSON.GET", "k", "$..id"), b"[50000,50001]")
 
+    def test_a_patch_pays_for_one_copy_of_all_its_members(self):
+        self.store([{"n": 0}, {"n": 0}])
+        patch = dumps({"n": 1, "text": "t" * 5000000})
+        self.assert_refused(TOO_MUCH, "JSON.MERGE", "k", "$[*]", patch)
+        self.assertEqual(self.call("JSON.MERGE", "k", "$[0]", patch), b"OK")
+        self.assertTrue(self.call("JSON.GET", "k", "[0]").decode() == patch)
+
     def test_a_small_document_allows_little_work(self):
         self.store([[["x" * 2000]]])
         union = dumps([0] * 60)
@@ -458,9 +465,35 @@ class Groups(harness.TestCase):
                 self.assertIn("out of range",
                               str(client.call("JSON.MSET", keys[0], one, 3, keys[1], other, 3)))
                 self.assertEqual(client.call(*read), values)
+            before = sent()     # a repeated key travels once
+            self.assertEqual([*map(len, client.call("JSON.MGET", *keys[:2] * 6, "[1]"))],
+                             [2000002] * 12)
+            self.assertLess(sent() - before, 10000000)
+
+    def test_a_split_mget_stops_reading_when_its_reply_is_too_long(self):
+        keys = list({self.nodes.leader_of(f"long{n}"): f"long{n}" for n in range(16)}.values())
+
+        def hits():
+            facts = "".join(node.command("INFO", "stats") for node in self.nodes)
+            return sum(map(int, re.findall(r"keyspace_hits:(\d+)", facts)))
+        with wire.Client(self.nodes[0].port) as client:
+            for key in keys:
+                client.call("SET", key, "t" * 200000)
+            before = hits()
+            self.assertIn("exceed", str(client.call("MGET", *keys[:2] * 5000)))
+            self.assertLess(hits() - before, 10000)
 
 
 class Memory(harness.TestCase):
+    def test_an_unread_selection_counts_with_its_own_size(self):
+        with (harness.Server("--client-output-buffer-limit", "normal 10mb 0 0") as node,
+              wire.Client(node.port) as client):
+            client.limit_receive_buffer()
+            client.call("JSON.SET", "k", "$", dumps(["t" * 900] * 50))
+            client.send(wire.encode("JSON.GET", "k", f"$[{','.join('*' * 500)}]"))
+            harness.await_true("it is closed", lambda: "event=client_overrun" in node.log(),
+                               pause_s=0.2)
+
     def test_large_documents_fill_maxmemory_as_strings_do(self):
         with (cluster.Calm(3, "--partitions", "16", "--appendfsync", "no", "--maxmemory", "30mb",
                            groups=4) as nodes, wire.Client(nodes[0].port) as client):

@@ -104,7 +104,9 @@ void conn_gap_fill(struct conn *conn)
     if (conn->gaps->hear != NULL) {
         conn_steer(conn);
     }
+    uint64_t estimate = conn->gaps->bytes; /* one that computes its value may raise it */
     enum gap_result result = conn->gaps->fill(conn->gaps, &conn->slice);
+    conn->gaps_bytes += conn->gaps->bytes - estimate;
     if (conn->gaps->is_pushed) {
         uint64_t filled =
             conn->slice.size < conn->gaps->bytes ? conn->slice.size : conn->gaps->bytes;

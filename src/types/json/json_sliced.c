@@ -73,6 +73,9 @@ static enum gap_result sliced_fill(struct gap *gap, struct buffer *out)
         kv_spoil_large(sliced->value.large);
         return GAP_LOST;
     }
+    if (sliced->reply.gaps != NULL && sliced->reply.gaps->bytes > gap->bytes) {
+        gap->bytes = sliced->reply.gaps->bytes; /* a path can select a value many times */
+    }
     (void)buffer_reserve(out, 1); /* an empty slice has an address, too */
     return GAP_MORE;
 }

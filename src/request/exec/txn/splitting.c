@@ -93,12 +93,13 @@ static bool run_by_key(struct parts *parts)
     struct buffer values = { 0 };
     int64_t sum = 0;
     bool is_sum = false;
-    for (uint32_t at = 1; at + shared < ctx->argc; at += step) {
+    for (uint32_t at = 1; at + shared < ctx->argc && values.size <= REPLY_VALUES_BYTES_MAX;
+         at += step) {
         struct slice argv[] = { ctx->argv[0], ctx->argv[at],
                                 ctx->argv[(shared ? ctx->argc : at + step) - 1] };
         parts->said.size = 0;
         struct slice said = run_part(parts, ctx->command, 1 + step + shared, argv);
-        bool is_array = said.data[0] == '*' && values.size <= REPLY_VALUES_BYTES_MAX;
+        bool is_array = said.data[0] == '*';
         buffer_append_slice(&values, is_array                   ? behind_head(said)
                                      : shared && is_error(said) ? said
                                                                 : slice_from("_\r\n"));
@@ -137,16 +138,26 @@ static bool run_triples(struct parts *parts)
     return true;
 }
 
-/* Each part has its own budget of steps and its own keyspace event. */
+/* The keys before argv[end].  Each part of a JSON command has its own budget of steps and its own
+ * keyspace event, which a repeated key would multiply. */
+static bool are_few_and_distinct(const struct command_ctx *ctx, uint32_t end)
+{
+    enum { PARTS_MAX = 256 };
+    uint32_t step = (uint32_t)ctx->command->key_step;
+    bool is_so = (end - 1) / step <= PARTS_MAX;
+    for (uint32_t at = 1; is_so && at < end; at += step) {
+        for (uint32_t other = 1; is_so && other < at; other += step) {
+            is_so = !slice_equal(ctx->argv[at], ctx->argv[other]);
+        }
+    }
+    return is_so;
+}
+
 static bool are_triples_independent(const struct command_ctx *ctx)
 {
-    enum { TRIPLES_MAX = 256 };
-    bool are_independent = ctx->argc % 3 == 1 && ctx->argc / 3 <= TRIPLES_MAX;
-    for (uint32_t at = 1; are_independent && at < ctx->argc; at += 3) {
-        are_independent = doc_path_is_simple(ctx->argv[at + 1]);
-        for (uint32_t other = 1; are_independent && other < at; other += 3) {
-            are_independent = !slice_equal(ctx->argv[at], ctx->argv[other]);
-        }
+    bool are_independent = ctx->argc % 3 == 1 && are_few_and_distinct(ctx, ctx->argc);
+    for (uint32_t at = 2; are_independent && at < ctx->argc; at += 3) {
+        are_independent = doc_path_is_simple(ctx->argv[at]);
     }
     return are_independent;
 }
@@ -308,7 +319,8 @@ static parts_fn *parts_of(const struct command_ctx *ctx)
         return run_itself;
     case COMMAND_ID_json_mget: {
         struct slice path = ctx->argv[ctx->argc - 1];
-        return doc_path_is_simple(path) && !doc_path_is_root(path) ? run_by_key : NULL;
+        bool is_partial = doc_path_is_simple(path) && !doc_path_is_root(path);
+        return is_partial && are_few_and_distinct(ctx, ctx->argc - 1) ? run_by_key : NULL;
     }
     case COMMAND_ID_json_mset:
         return are_triples_independent(ctx) ? run_triples : NULL;
