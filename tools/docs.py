@@ -98,6 +98,7 @@ def events() -> str:
 def commands() -> str:
     source = "".join(map(read, glob.glob(COMMANDS, root_dir=ROOT)))
     known = {row[0]: row[13:15] for row in rows(source, "COMMAND")}
+    known |= {f"{row[0]}.{row[1]}": row[14:16] for row in rows(source, "DOTTED")}
     known |= {f"{row[0]} {row[1]}": row[-2:] for row in rows(source, "SUBCOMMAND")}
     sections = []
     for title, page, listed in OWN_COMMANDS:
