@@ -171,7 +171,7 @@ COLD static void look(struct index_sync *sync)
     }
 }
 
-void index_sync_step(struct index_sync *sync)
+static __attribute__((noinline)) void step(struct index_sync *sync)
 {
     struct dispatch *dispatch = sync->dispatch;
     bool has_work = indexes_have_work(sync->indexes);
@@ -190,6 +190,13 @@ void index_sync_step(struct index_sync *sync)
     dispatch->front->are_indexes_congested = indexes_are_congested(sync->indexes);
     budget_note_indexes(&dispatch->evict->budget,
                         indexes_bytes(sync->indexes) - indexes_garbage_bytes(sync->indexes));
+}
+
+void index_sync_step(struct index_sync *sync)
+{
+    if (indexes_have_work(sync->indexes) || sync->dispatch->shard->timer_ms >= sync->look_ms) {
+        step(sync);
+    }
 }
 
 /* The writes of a transaction wait when they are queued. */

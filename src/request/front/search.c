@@ -312,7 +312,7 @@ bool search_takes_any(struct dispatch *dispatch, struct request *request)
 
 /* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
 
-void search_resume(struct dispatch *dispatch)
+static __attribute__((noinline)) void resume_all(struct dispatch *dispatch)
 {
     queries_step(dispatch->front->queries);
     struct search_task *next = dispatch->front->search_tasks;
@@ -333,8 +333,21 @@ void search_resume(struct dispatch *dispatch)
     }
 }
 
+/* Every turn of every node comes through these two. */
+void search_resume(struct dispatch *dispatch)
+{
+    if (LIKELY(dispatch->front->search_tasks == NULL)) {
+        queries_step(dispatch->front->queries);
+    } else {
+        resume_all(dispatch);
+    }
+}
+
 uint64_t search_deadline_ms(const struct dispatch *dispatch)
 {
+    if (LIKELY(dispatch->front->search_tasks == NULL)) {
+        return queries_deadline_ms(dispatch->front->queries);
+    }
     uint64_t deadline_ms = queries_deadline_ms(dispatch->front->queries);
     for (const struct search_task *at = dispatch->front->search_tasks; at != NULL; at = at->next) {
         deadline_ms = min_u64(deadline_ms, at->is_held ? dispatch->shard->timer_ms + HELD_MS : 0);

@@ -123,14 +123,10 @@ bool queries_on_peer_event(struct queries *queries, const struct peer_event *eve
 
 /* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
 
-void queries_step(struct queries *queries)
+static __attribute__((noinline)) void step_all(struct queries *queries)
 {
     queries->is_due = false;
     queries->entries_applied = queries->shard->entries_applied;
-    if (LIKELY(queries->count + queries->served_count == 0)) {
-        queries->jobs.spent_bytes = 0;
-        return;
-    }
     serve_step_all(queries);
     query_step_all(queries);
     bool had_jobs = query_jobs_have_work(&queries->jobs);
@@ -138,6 +134,15 @@ void queries_step(struct queries *queries)
     if (had_jobs) {
         serve_step_all(queries);
         query_step_all(queries);
+    }
+}
+
+void queries_step(struct queries *queries)
+{
+    if (LIKELY(queries->count + queries->served_count == 0)) {
+        queries->jobs.spent_bytes = 0;
+    } else {
+        step_all(queries);
     }
 }
 
