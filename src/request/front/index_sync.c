@@ -126,18 +126,20 @@ static void fetch_if_due(struct index_sync *sync)
 
 /* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
 
-/* A cache makes room by itself. */
-static bool has_room(struct evict *evict)
+/* A cache makes room by itself.  A build that has stopped gets no overdraft, or it would start and
+ * stop with each sample of the memory. */
+static bool has_room(const struct index_sync *sync)
 {
+    struct evict *evict = sync->dispatch->evict;
     const struct budget *budget = &evict->budget;
-    return !evict_is_full(evict) ||
-           budget_used(budget) - budget->limit < budget->limit / OVERDRAFT_SHARE;
+    return !evict_is_full(evict) || (!sync->is_stopped && budget_used(budget) - budget->limit <
+                                                              budget->limit / OVERDRAFT_SHARE);
 }
 
 static void stop_log(struct index_sync *sync)
 {
     sync->is_stopped = sync->is_stopped && evict_is_full(sync->dispatch->evict);
-    if (sync->is_stopped || has_room(sync->dispatch->evict)) {
+    if (sync->is_stopped || has_room(sync)) {
         return;
     }
     for (uint32_t i = 0; !sync->is_stopped && i < indexes_count(sync->indexes); i++) {
@@ -184,7 +186,7 @@ static __attribute__((noinline)) void step(struct index_sync *sync)
     if (LIKELY(!has_work)) {
         return;
     }
-    if (indexes_step(sync->indexes, has_room(dispatch->evict))) {
+    if (indexes_step(sync->indexes, has_room(sync))) {
         server_wake_all(dispatch->server);
     }
     dispatch->front->are_indexes_congested = indexes_are_congested(sync->indexes);
