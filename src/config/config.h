@@ -156,6 +156,7 @@ struct config {
     bool auto_upgrade;
     uint32_t initial_cluster_version;
     bool data_moved;
+    bool skip_indexing;
     bool rejoin;
     /* TLS: see config_tls.h */
     uint16_t tls_port;

@@ -30,6 +30,8 @@ enum {
     KEPT_MAX = 2 * SEARCH_INDEXES_MAX, /* with those whose end this node has yet to hear of */
 };
 
+enum { FREE_COST = 512, FREED_BYTES_PER_COST = 4 }; /* in the bytes of pace_spend */
+
 struct kept {
     struct upkeep upkeep;
     struct indexes *owner;
@@ -57,6 +59,7 @@ struct indexes {
     bool is_slice_over;
     uint32_t congested;
     bool has_relief;
+    bool skips_builds;
 };
 
 static struct kept *kept_of(const struct local_index *index)
@@ -142,7 +145,7 @@ static void on_pause(struct pace *pace)
 static enum upkeep_job next_job(const struct kept *kept)
 {
     uint32_t favoured = kept->turns % FAIR_TURNS;
-    if (kept->upkeep.index.is_dropped) {
+    if (kept->upkeep.index.is_dropped || kept->owner->skips_builds) {
         return JOB_KINDS;
     }
     if (favoured < JOB_KINDS && upkeep_has_job(&kept->upkeep, favoured)) {
@@ -218,7 +221,9 @@ static void turn(struct indexes *indexes, struct kept *kept)
     if (has_job(kept)) {
         work(indexes, kept);
     } else if (is_to_free) {
-        indexes->is_slice_over = true;
+        /* Small ones share a slice, or clients could drop them faster than they are freed. */
+        indexes->spent_bytes += FREE_COST + upkeep_bytes(&kept->upkeep) / FREED_BYTES_PER_COST;
+        indexes->is_slice_over = indexes->spent_bytes >= PACE_SLICE_BYTES;
         if (upkeep_free_step(&kept->upkeep)) {
             mem_free(kept);
             return;
@@ -317,6 +322,11 @@ struct indexes *indexes_new(struct keyspace *keyspace)
     indexes->listener = (struct change_listener){ .on_change = on_change, .context = indexes };
     list_init(&indexes->busy);
     return indexes;
+}
+
+void indexes_skip_builds(struct indexes *indexes)
+{
+    indexes->skips_builds = true;
 }
 
 void indexes_free(struct indexes *indexes)

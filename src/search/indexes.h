@@ -28,6 +28,8 @@ struct local_index {
 };
 
 struct indexes *indexes_new(struct keyspace *keyspace);
+/* Before the first step: no build ever begins, so no key is read or marked. */
+void indexes_skip_builds(struct indexes *indexes);
 /* Before the keyspace ends, when nothing is pinned.  NULL is allowed. */
 void indexes_free(struct indexes *indexes);
 

@@ -7,6 +7,7 @@
 #include "base/seal.h"
 #include "base/text.h"
 #include "base/wire.h"
+#include "config/config.h"
 #include "io/log.h"
 #include "partition/memory/evict.h"
 #include "request/front/front_internal.h"
@@ -227,6 +228,9 @@ struct index_sync *index_sync_new(struct dispatch *dispatch, struct log *log)
         .indexes = indexes_new(&dispatch->shard->keyspace),
         .taker = { .take = dump_take },
     };
+    if (dispatch->config->skip_indexing) {
+        indexes_skip_builds(sync->indexes);
+    }
     dispatch->shard->keyspace.indexes = sync->indexes;
     return sync;
 }

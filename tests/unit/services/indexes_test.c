@@ -277,6 +277,19 @@ TEST(a_backlog_holds_back_only_the_writers_of_its_keys)
     end();
 }
 
+TEST(small_indexes_are_freed_many_at_a_time)
+{
+    begin();
+    for (uint32_t i = 0; i < 50; i++) {
+        CHECK_EQ(count_of(create("i", "SCHEMA n NUMERIC")), 0);
+        (void)say("FT.DROPINDEX i");
+    }
+    indexes_define(indexes, NULL, 0, UINT64_MAX);
+    (void)step();
+    CHECK_EQ(indexes_bytes(indexes), 0);
+    end();
+}
+
 TEST(a_build_rests_without_room)
 {
     begin();
