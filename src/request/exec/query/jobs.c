@@ -3,6 +3,7 @@
  */
 #include "request/exec/query/jobs.h"
 
+#include "base/order.h"
 #include "base/seal.h"
 #include "io/io.h"
 #include "io/linux/io_fiber.h"
@@ -10,6 +11,7 @@
 #include "search/bounds.h"
 
 enum { JOB_BYTES = 1024 }; /* the work of a job that reports none */
+enum { FAR_LONGER_TIMES = 4, FAR_LONGER_SLICES = 16 };
 
 void query_jobs_init(struct query_jobs *jobs, struct shard *shard)
 {
@@ -58,6 +60,7 @@ static void run_slice(struct query_job *job)
         jobs->spare = job->fiber;
         job->fiber = NULL;
     } else {
+        job->most_slices = max_u64(job->most_slices, ++job->slices);
         job->state = JOB_PAUSED;
         jobs->paused_count++;
         list_push(&jobs->paused, &job->in_jobs);
@@ -82,6 +85,7 @@ static void run_first_slice(struct query_job *job, bool may_pause)
     struct query_jobs *jobs = job->jobs;
     job->pace = (struct pace){ .pause = pause_job };
     job->budget.bytes = 0;
+    job->slices = 0;
     job->fiber = jobs->spare != NULL ? jobs->spare : io_fiber_new();
     jobs->spare = NULL;
     if (job->fiber != NULL) {
@@ -151,10 +155,33 @@ void query_job_cancel(struct query_job *job)
     job->state = JOB_IDLE;
 }
 
+static void make_way(struct query_jobs *jobs)
+{
+    struct query_job *shortest = OWNER_OF(jobs->postponed.next, struct query_job, in_jobs);
+    struct query_job *youngest = OWNER_OF(jobs->paused.next, struct query_job, in_jobs);
+    for (struct list *at = jobs->postponed.next; at != &jobs->postponed; at = at->next) {
+        struct query_job *job = OWNER_OF(at, struct query_job, in_jobs);
+        shortest = job->most_slices < shortest->most_slices ? job : shortest;
+    }
+    for (struct list *at = jobs->paused.next; at != &jobs->paused; at = at->next) {
+        struct query_job *job = OWNER_OF(at, struct query_job, in_jobs);
+        if (job->most_slices < FAR_LONGER_TIMES * shortest->most_slices + FAR_LONGER_SLICES) {
+            return;
+        }
+        youngest = job->slices < youngest->slices ? job : youngest;
+    }
+    query_job_cancel(youngest);
+    enqueue(&jobs->postponed, youngest);
+    list_remove(&shortest->in_jobs);
+    run_first_slice(shortest, /* may_pause= */ true);
+}
+
 void query_jobs_step(struct query_jobs *jobs)
 {
     if (jobs->paused_count < SEARCH_PAUSED_MAX && !list_is_empty(&jobs->postponed)) {
         run_first_slice(dequeue(&jobs->postponed), /* may_pause= */ true);
+    } else if (!list_is_empty(&jobs->postponed)) {
+        make_way(jobs);
     }
     if (!list_is_empty(&jobs->paused)) {
         run_slice(dequeue(&jobs->paused));

@@ -5,7 +5,8 @@
  * slice to new jobs and one to a long job, so short queries do not wait for long ones.
  *
  * A paused job holds memory, so only a few may pause.  A further one that turns out to be long is
- * cancelled, and starts over when one of them has ended.
+ * cancelled, and starts over when one of them has ended.  If all of them have run far longer than
+ * it has, the youngest gives way instead.  So endless queries only slow the others down.
  */
 #pragma once
 
@@ -29,6 +30,7 @@ struct query_job {
     uint64_t took_ns;
 
     void (*run)(struct query_job *job);
+    uint64_t slices, most_slices; /* of this attempt, and of its longest one */
     struct query_jobs *jobs;
     struct list in_jobs;
     struct io_fiber *fiber; /* owned while it runs or is paused */
