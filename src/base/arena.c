@@ -31,6 +31,15 @@ void arena_grow(struct arena *arena, size_t size)
     arena_use(arena, chunk);
 }
 
+size_t arena_bytes(const struct arena *arena)
+{
+    size_t bytes = 0;
+    for (const struct arena_chunk *chunk = arena->newest; chunk != NULL; chunk = chunk->older) {
+        bytes += chunk->size;
+    }
+    return bytes;
+}
+
 void arena_reset(struct arena *arena)
 {
     struct arena_chunk *kept = NULL;

@@ -20,6 +20,8 @@ struct arena {
 void arena_reset(struct arena *arena);
 /* Back to the empty state. */
 void arena_free(struct arena *arena);
+/* Of all its chunks. */
+size_t arena_bytes(const struct arena *arena);
 /* Out of line: called by arena_reserve. */
 void arena_grow(struct arena *arena, size_t size);
 

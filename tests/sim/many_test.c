@@ -328,4 +328,22 @@ TEST(a_partition_goes_on_without_two_lost_disks)
     many_free(many);
 }
 
+TEST(a_search_dials_the_nodes_that_it_needs)
+{
+    struct many *many = many_new(1, NODES, small);
+    struct machine *leader = connected(many->machines[leader_of(many, 0)]);
+    for (uint32_t p = 0; p < PARTITIONS; p++) {
+        char key[16];
+        key_of(leader, p, key);
+        CHECK_EQ(number_of(ASK(leader, "HSET", key, "w", "word")), 1);
+    }
+    many_wait(many, PEER_IDLE_MS + 5000);
+    struct machine *asked = stranger_to(many, leader);
+    CHECK(begins(ASK(leader, "FT.CREATE", "i", "SCHEMA", "w", "TEXT"), "+OK"));
+    CHECK(begins(ASK(asked, "FT.SEARCH", "i", "word", "NOCONTENT"), "*11\r\n:16\r\n"));
+    many_crash(many, leader_of(many, 0), /* power_loss= */ true);
+    CHECK(begins(ASK(asked, "FT.SEARCH", "i", "word", "NOCONTENT"), "*11\r\n:16\r\n"));
+    many_free(many);
+}
+
 TEST_MAIN

@@ -60,6 +60,17 @@ static struct machine *lone_new(void)
     return machine;
 }
 
+/* The machine speaks through another connection, or a new one.  Returns the one that it had. */
+static struct sim_client *switch_to(struct machine *machine, struct sim_client *client)
+{
+    struct sim_client *before = machine->client;
+    machine->client =
+        client != NULL ? client : sim_client_connect(machine->world, machine->node, PORT, NULL);
+    machine->answer.size = 0;
+    pass(machine, client != NULL ? 0 : 5 * MS, /* until_answer= */ false);
+    return before;
+}
+
 /* One turn of the world. */
 static void turn(struct sim_world *world)
 {
@@ -73,7 +84,7 @@ static void turn(struct sim_world *world)
 static void await_paused(const struct machine *machine, uint32_t count)
 {
     for (uint32_t i = 0; queries_on(machine)->jobs.paused_count < count; i++) {
-        CHECK(i < 10000);
+        ASSERT(i < 10000);
         turn(machine->world);
     }
 }
@@ -180,6 +191,71 @@ TEST(a_node_without_the_catalog_uses_the_current_definition)
     several_free(&nodes);
 }
 
+TEST(a_definition_that_a_recovery_has_lost_is_not_used)
+{
+    struct several nodes = warmed(15, 4, "1");
+    struct machine *here = nodes.outsider;
+    cut_off(&nodes, nodes.first);
+    CHECK(begins(say(here, "FT.DROPINDEX i"), "+OK"));
+    CHECK(begins(say(here, "FT.CREATE i PREFIX 1 x SCHEMA t TAG"), "+OK"));
+    CHECK(begins(say(here, COUNT("*")), FOUND(0)));
+    wait_ms(&nodes, 500);
+    sim_node_crash(nodes.leader->node, /* power_loss= */ true);
+    sim_node_crash(nodes.second->node, /* power_loss= */ true);
+    wait_ms(&nodes, 5000);
+    sim_net_heal(nodes.world);
+    wait_ms(&nodes, 10000);
+    CHECK(begins(ASK(here, "CLUSTER", "RECOVER", sim_node_name(nodes.leader->node),
+                     sim_node_name(nodes.second->node)),
+                 "*6"));
+    CHECK(begins(say(here, COUNT("*")), FOUND(1)));
+    CHECK(begins(say(nodes.first, COUNT("*")), FOUND(1)));
+    several_free(&nodes);
+}
+
+TEST(a_replica_without_room_for_its_build_is_passed_over)
+{
+    struct several nodes = warmed(16, 3, "1");
+    CHECK(begins(say(nodes.first, "CONFIG SET maxmemory 1"), "+OK"));
+    CHECK(begins(say(nodes.leader, "FT.ALTER i SCHEMA ADD u TAG"), "+OK"));
+    wait_ms(&nodes, 500);
+    CHECK(strstr(say(nodes.first, "FT.INFO i"), "OOM failure") != NULL);
+    CHECK(begins(say(nodes.first, COUNT("*")), FOUND(1)));
+    several_free(&nodes);
+}
+
+TEST(an_index_that_cannot_be_built_can_be_dropped)
+{
+    static const char *const cases[][3] = { { "maxmemory", "1", "-OOM the build" },
+                                            { "skip-indexing", "yes", "-LOADING the index" } };
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        struct machine *machine = lone_new();
+        CHECK(begins(say(machine, CREATE), "+OK") && begins(say(machine, "HSET k t a"), ":1"));
+        stop(machine);
+        option(machine, cases[i][0], cases[i][1]);
+        start(machine);
+        CHECK(begins(say(machine, COUNT("*")), cases[i][2]));
+        CHECK(strstr(say(machine, "FT.INFO i"), "num_docs\r\n:1\r\n") != NULL);
+        CHECK(begins(say(machine, "FT.DROPINDEX i"), "+OK"));
+        machine_free(machine);
+    }
+}
+
+TEST(a_standby_deletes_no_documents_and_a_torn_one_finds_none)
+{
+#define APPLY(step) "EXEC 8 STANDBY APPLY 7 " step " 0000000000000001-0000000000000001 0 0"
+    struct several nodes = warmed(17, 4, "4");
+    CHECK(begins(say(nodes.leader, "STANDBY BEGIN 7"), "*"));
+    CHECK(say(nodes.leader, APPLY("1 partial"))[0] != '-');
+    for (uint32_t i = 0; i < nodes.count; i++) {
+        CHECK(begins(say(nodes.machines[i], COUNT("*")), "-LOADING"));
+    }
+    CHECK(say(nodes.leader, APPLY("2 consistent"))[0] != '-');
+    CHECK(begins(say(nodes.outsider, "FT.DROPINDEX i DD"), "-READONLY"));
+    CHECK(begins(say(nodes.outsider, COUNT("*")), FOUND(1)));
+    several_free(&nodes);
+}
+
 /* ── order ───────────────────────────────────────────────────────────────────────────────────── */
 
 TEST(a_search_sees_its_pipelines_earlier_writes_and_not_the_later_ones)
@@ -257,6 +333,35 @@ TEST(a_part_whose_node_falls_silent_goes_to_another)
     several_free(&nodes);
 }
 
+TEST(a_node_with_too_many_parts_is_passed_over)
+{
+    struct several nodes = warmed(18, 4, "1");
+    for (uint32_t is_full = 0; is_full < 2; is_full++) {
+        uint64_t sent = queries_on(nodes.outsider)->last_id;
+        nodes.leader->minidb->front.queries->served_count = SEARCH_PARTS_MAX - 1 + is_full;
+        CHECK(begins(say(nodes.outsider, COUNT("*")), FOUND(1)));
+        CHECK_EQ(queries_on(nodes.outsider)->last_id - sent, 1 + is_full);
+    }
+    several_free(&nodes);
+}
+
+TEST(only_short_answers_pass_a_node_that_holds_too_many)
+{
+    struct several nodes = warmed(19, 4, "1");
+    CHECK(begins(say(nodes.leader, FILL("d", 3, "'pad', string.rep('x', 100000)")), ":1"));
+    for (uint32_t i = 0; i < 2; i++) {
+        struct machine *full = i == 0 ? nodes.leader : nodes.outsider;
+        CHECK(begins(say(full, "CONFIG SET maxmemory-clients 16mb"), "+OK"));
+        wait_ms(&nodes, 500);
+        full->minidb->front.queries->held_bytes += 8 << 20;
+        CHECK(begins(say(nodes.outsider, "FT.SEARCH i *"), "-OOM the results"));
+        CHECK(begins(say(nodes.outsider, COUNT("*")), FOUND(4)));
+        full->minidb->front.queries->held_bytes -= 8 << 20;
+        CHECK(begins(say(nodes.outsider, "FT.SEARCH i *"), "*9\r\n"));
+    }
+    several_free(&nodes);
+}
+
 TEST(bad_memory_of_one_replica_fails_no_search)
 {
     struct several nodes = warmed(11, 3, "1");
@@ -314,6 +419,76 @@ TEST(a_short_query_passes_more_long_ones_than_may_run)
         sim_client_close(clients[i]);
     }
     machine_free(machine);
+}
+
+/* A job that ends after so many slices. */
+struct counted_job {
+    struct query_job job;
+    uint32_t length, starts;
+};
+
+static void run_counted(struct query_job *job)
+{
+    struct counted_job *counted = OWNER_OF(job, struct counted_job, job);
+    counted->starts++;
+    for (uint32_t i = 0; i < counted->length && !job->pace.is_cancelled; i++) {
+        (void)pace_spend(&job->pace, PACE_SLICE_BYTES);
+    }
+}
+
+TEST(endless_jobs_starve_no_long_one)
+{
+    enum { ENDLESS = 2 * SEARCH_PAUSED_MAX };
+    struct machine *machine = lone_new();
+    struct counted_job all[ENDLESS + 1] = { 0 };
+    struct query_jobs jobs;
+    query_jobs_init(&jobs, &machine->minidb->shard);
+    for (uint32_t i = 0; i <= ENDLESS; i++) {
+        all[i].length = i < ENDLESS ? UINT32_MAX : 50;
+        query_job_start(&jobs, &all[i].job, 0, run_counted);
+    }
+    for (uint32_t i = 0; i < 20000 && all[ENDLESS].job.state != JOB_DONE; i++) {
+        CHECK(jobs.paused_count <= SEARCH_PAUSED_MAX);
+        query_jobs_step(&jobs);
+    }
+    CHECK_EQ(all[ENDLESS].job.state, JOB_DONE);
+    uint32_t undisturbed = 0;
+    for (uint32_t i = 0; i <= ENDLESS; i++) {
+        undisturbed += all[i].starts == 1 && all[i].job.state == JOB_PAUSED;
+        query_job_cancel(&all[i].job);
+    }
+    CHECK_EQ(undisturbed, SEARCH_PAUSED_MAX - 1);
+    query_jobs_deinit(&jobs);
+    machine_free(machine);
+}
+
+TEST(searches_that_wait_count_as_clients_memory)
+{
+    struct several nodes = warmed(20, 3, "1");
+    struct machine *here = nodes.first;
+    struct buffer line = { 0 };
+    buffer_append_text(&line, "FT.SEARCH i ");
+    for (uint32_t i = 0; i < 10000; i++) { /* its tree is far larger than its text */
+        buffer_append_text(&line, "x|");
+    }
+    buffer_append(&line, "y", 2);
+    CHECK(begins(say(here, "CONFIG SET maxmemory-clients 16mb"), "+OK"));
+    wait_ms(&nodes, 500);
+    cut_off(&nodes, here);
+    struct sim_client *clients[40];
+    uint32_t count = 0;
+    while (count < ARRAY_COUNT(clients) && request(NULL, here, line.data, 10)[0] == '\0') {
+        clients[count++] = switch_to(here, NULL);
+    }
+    CHECK(begins(heard(here, 0), "-OOM the searches"));
+    CHECK(queries_held_bytes(queries_on(here)) > 4 << 20);
+    CHECK(begins(say(here, COUNT("*")), "-NOQUORUM"));
+    CHECK_EQ(queries_held_bytes(queries_on(here)), 0);
+    while (count > 0) {
+        sim_client_close(clients[--count]);
+    }
+    buffer_free(&line);
+    several_free(&nodes);
 }
 
 TEST(a_paused_query_ends_with_its_timeout_its_keys_or_its_node)
@@ -388,6 +563,7 @@ TEST(a_transaction_may_search_but_not_write_too)
     CHECK(begins(say(here, "EXEC 6 " COUNT("*") " 3 HGET k t 2 FT.INFO j 1 PING"),
                  "*4\r\n" FOUND(1) "$3\r\nold\r\n-Unknown index name\r\n+PONG\r\n"));
     CHECK(begins(say(here, "EXEC 2 DEL k 6 " COUNT("*")), "-EXECABORT"));
+    CHECK(begins(say(here, "EXEC 1 FT.SEARCH 1 FT.CREATE"), "-"));
     CHECK(begins(say(here, "WATCH k"), "+OK") && begins(say(nodes.first, "HSET k t new"), ":0"));
     begin_saying(here, "MULTI\r\n" COUNT("*") "\r\nEXEC");
     CHECK(begins(heard(here, 100), "+OK\r\n+QUEUED\r\n*-1\r\n"));
@@ -441,6 +617,73 @@ TEST(a_user_needs_all_of_an_indexs_prefixes)
         CHECK(begins(say(machine, cases[i].line), cases[i].wanted));
     }
     machine_free(machine);
+}
+
+TEST(a_repeated_drop_spares_the_next_index_of_that_name)
+{
+    struct several nodes = warmed(21, 4, "4");
+    for (uint32_t i = 0; i < nodes.count; i++) {
+        CHECK(begins(say(nodes.machines[i], "ONCE c 1 FT.DROPINDEX i DD"), "+OK"));
+    }
+    CHECK(begins(say(nodes.first, CREATE), "+OK") && begins(say(nodes.first, "HSET k t a"), ":1"));
+    CHECK(begins(say(nodes.first, "ONCE c 1 FT.DROPINDEX i DD"), "-ERR the index was"));
+    CHECK(begins(say(nodes.first, COUNT("*")), FOUND(1)));
+    for (uint32_t i = 0; i < nodes.count; i++) {
+        sim_client_close(switch_to(nodes.machines[i], NULL));
+        begin_saying(nodes.machines[i],
+                     "{\"type\":\"CLIENT\",\"command\":\"FT.DROP i\",\"client\":\"e\",\"seq\":1}");
+        CHECK(begins(heard(nodes.machines[i], 200), "{\"success\":true,\"data\":\"OK\""));
+        CHECK(!holds(&nodes, nodes.leader, "k"));
+    }
+    several_free(&nodes);
+}
+
+TEST(a_drop_that_has_waited_spares_the_next_index_of_that_name)
+{
+    struct several nodes = warmed(22, 3, "1");
+    struct machine *here = nodes.first;
+    CHECK(begins(say(here, "ACL SETUSER u on nopass +@all ~a*"), "+OK"));
+    CHECK(begins(say(here, "AUTH u any"), "+OK"));
+    CHECK(begins(say(here, "FT.CREATE j PREFIX 1 a SCHEMA t TAG"), "+OK"));
+    CHECK(begins(say(here, "FT.DROPINDEX j ID 0"), "-ERR syntax"));
+    begin_saying(here, "FT.DROPINDEX j");
+    for (uint32_t i = 0; i < 10000 && queries_on(here)->count == 0; i++) {
+        turn(nodes.world);
+    }
+    front_pause(&here->minidb->dispatch, here->minidb->shard.timer_ms + 1000, false);
+    wait_ms(&nodes, 100);
+    CHECK(begins(say(nodes.leader, "FT.DROPINDEX j"), "+OK"));
+    CHECK(begins(say(nodes.leader, "FT.CREATE j SCHEMA t TAG"), "+OK"));
+    CHECK(begins(heard(here, 2000), "-ERR the index was"));
+    several_free(&nodes);
+}
+
+TEST(a_user_that_is_deleted_while_its_search_waits_gains_no_rights)
+{
+    for (uint32_t is_killed = 0; is_killed < 2; is_killed++) {
+        struct machine *machine = lone_new();
+        CHECK(begins(say(machine, "FT.CREATE i PREFIX 1 d SCHEMA t TAG w TEXT"), "+OK"));
+        CHECK(begins(say(machine, "FT.CREATE secret PREFIX 1 s SCHEMA t TAG"), "+OK"));
+        CHECK(begins(say(machine, FILL("d", 400, LONG_TEXT)), ":1"));
+        CHECK(begins(say(machine, "ACL SETUSER u on nopass +@all ~d*"), "+OK"));
+        struct sim_client *admin = switch_to(machine, NULL);
+        CHECK(begins(say(machine, "AUTH u any"), "+OK"));
+        begin_saying(machine, "MULTI\r\n" LONG_QUERY);
+        for (uint32_t i = 0; i < 2000; i++) { /* each takes a turn */
+            begin_saying(machine, "FT.SEARCH secret *");
+            (void)heard(machine, 1);
+        }
+        (void)heard(machine, 100);
+        begin_saying(machine, "EXEC");
+        await_paused(machine, 1);
+        struct sim_client *user = switch_to(machine, admin);
+        CHECK(!is_killed || begins(say(machine, "CLIENT KILL USER u"), ":1"));
+        CHECK(begins(say(machine, "ACL DELUSER u"), ":1"));
+        sim_client_close(switch_to(machine, user));
+        CHECK(begins(heard(machine, 2000), is_killed ? "" : "*2001\r\n" LONG_ANSWER "-NOPERM"));
+        CHECK(strstr(heard(machine, 0), FOUND(0)) == NULL);
+        machine_free(machine);
+    }
 }
 
 TEST_MAIN

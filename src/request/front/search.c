@@ -9,11 +9,15 @@
  *   a drop, FT.ALTER  of a user with limited keys: the index's prefixes are checked.
  *   FT.CREATE         of a known name is refused after a read.  LangGraph sends three
  *                     for each checkpoint, and the refusal of a forwarded write is logged.
+ *
+ * All steps of a drop are for one id of the index.  A numbered drop (ONCE) spends its number on
+ * asking for that id, so a repetition gets the same one.
  */
 #include "request/front/front_internal.h"
 
 #include "base/mem.h"
 #include "base/order.h"
+#include "base/text.h"
 #include "base/wire.h"
 #include "request/exec/query/queries.h"
 #include "search/indexes.h"
@@ -40,6 +44,7 @@ struct search_task {
     struct buffer list; /* of a drop: the keys, and those that are left */
     struct wire keys;
     bool is_listed; /* no further list is needed */
+    uint64_t id;    /* of the index; 0: it is not known yet */
 };
 
 static void task_free(struct search_task *task)
@@ -144,7 +149,8 @@ static void exec_step(struct search_task *task)
 
 /* ── changes of an index ─────────────────────────────────────────────────────────────────────── */
 
-static void take_list(struct search_task *task)
+/* False: it is the list of another index. */
+static bool take_list(struct search_task *task)
 {
     buffer_free(&task->list);
     task->list = task->answer;
@@ -152,7 +158,10 @@ static void take_list(struct search_task *task)
     const char *first = (const char *)memchr(task->list.data, '\n', task->list.size) + 1;
     const char *end = task->list.data + task->list.size - strlen("\r\n");
     task->keys = wire_of(slice_make(first, (size_t)(end - first)));
+    uint64_t id = wire_fixed(&task->keys, sizeof(id));
     task->is_listed = task->keys.left.size < QUERY_KEYS_BYTES;
+    task->id = task->id != 0 ? task->id : id;
+    return task->id == id;
 }
 
 static void delete_batch(struct search_task *task)
@@ -171,27 +180,67 @@ static void delete_batch(struct search_task *task)
     }
 }
 
+static void ask_for_id(struct search_task *task)
+{
+    const struct slice argv[] = { slice_from("ft.dropindex"), task->request->argv[1],
+                                  slice_from("id"), slice_from("0") };
+    struct request ask = step_of(task, ARRAY_COUNT(argv), argv);
+    ask.origin_node = task->request->origin_node;
+    ask.origin_seq = task->request->origin_seq;
+    dispatch_run(task->dispatch, &ask);
+}
+
+static void drop_by_id(struct search_task *task)
+{
+    char digits[TEXT_I64_BYTES_MAX];
+    const struct slice argv[] = { slice_from("ft.dropindex"),
+                                  task->request->argv[1],
+                                  slice_from("id"),
+                                  { digits, text_from_u64(task->id, digits) } };
+    task->request->origin_node = 0;
+    task_end(task, ARRAY_COUNT(argv), argv);
+}
+
+/* False: the request is answered. */
+static bool take_answer(struct search_task *task)
+{
+    struct slice answer = buffer_slice(&task->answer);
+    if (answer.data[0] == '$') {
+        bool is_same = take_list(task);
+        if (!is_same) {
+            request_fail(task->dispatch, task->request, index_replaced);
+        }
+        return is_same;
+    }
+    task->answer.size = 0;
+    if (answer.data[0] != '-' &&
+        (task->id != 0 ||
+         text_to_u64(slice_make(answer.data + 1, answer.size - strlen(":\r\n")), &task->id))) {
+        return true;
+    }
+    bool is_repeated = task->request->origin_node != 0 && task->id != 0 &&
+                       slice_begins(answer, "-Unknown index name");
+    request_replay(task->dispatch, task->request, is_repeated ? slice_from("+OK\r\n") : answer);
+    return false;
+}
+
 static void change_step(struct search_task *task)
 {
     const struct request *request = task->request;
-    if (task->answer.size > 0 && task->answer.data[0] == '-') {
-        request_replay(task->dispatch, request, buffer_slice(&task->answer));
+    bool is_drop = request->command->run == ft_dropindex_command;
+    if (task->answer.size > 0 && !take_answer(task)) {
         task_free(task);
-        return;
-    }
-    if (task->answer.size > 0 && task->answer.data[0] == '$') {
-        take_list(task);
-    }
-    task->answer.size = 0;
-    if (!request_may_begin(task->dispatch, request)) {
+    } else if (!request_may_begin(task->dispatch, request)) {
         task_list(task, /* is_held= */ true);
+    } else if (is_drop && request->origin_node != 0 && task->id == 0) {
+        ask_for_id(task);
     } else if (task->keys.left.size > 0) {
         delete_batch(task);
     } else if (!task->is_listed) {
         struct request list = step_of(task, request->argc, request->argv);
         queries_add(task->dispatch->front->queries, &list);
-    } else if (index_drop_deletes(request->command, request->argc, request->argv)) {
-        task_end(task, 2, (struct slice[]){ slice_from("ft.dropindex"), request->argv[1] });
+    } else if (is_drop) {
+        drop_by_id(task);
     } else {
         task_end(task, request->argc, request->argv);
     }
@@ -282,6 +331,11 @@ static const char *trouble_of(const struct request *request, bool has_checks)
 
 bool search_takes_any(struct dispatch *dispatch, struct request *request)
 {
+    if (request->conn != NULL && request->command->run == ft_dropindex_command &&
+        !index_drop_is_public(request->command, request->argc, request->argv)) {
+        request_reject(dispatch, request, "ERR syntax error");
+        return true;
+    }
     bool has_searches = index_drop_deletes(request->command, request->argc, request->argv) ||
                         creates_known_index(dispatch, request);
     bool has_checks = false;
@@ -321,6 +375,9 @@ static __attribute__((noinline)) void resume_all(struct dispatch *dispatch)
         next = task->next;
         if (!asker_has_its_turn(&task->request->asker)) {
             task_list(task, /* is_held= */ true);
+        } else if (conn_has_left(task->request->conn, 0)) {
+            request_fail(dispatch, task->request, error_client_gone);
+            task_free(task);
         } else if (task->request->command->id == COMMAND_ID_exec) {
             exec_step(task);
         } else if (task->request->command->id == COMMAND_ID_ft_create) {

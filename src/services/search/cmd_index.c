@@ -3,6 +3,7 @@
  *
  *   FT.CREATE FT.ALTER FT.DROPINDEX FT.DROP FT._LIST FT._DUMP
  */
+#include "base/text.h"
 #include "command/args.h"
 #include "search/query/schema.h"
 #include "services/catalog/catalog_tables.h"
@@ -10,6 +11,7 @@
 #include "services/table.h"
 
 static const char error_unknown[] = "Unknown index name";
+const char index_replaced[] = "ERR the index was altered or created again meanwhile, and is kept";
 
 /* Frees the schema.  NULL: the error is the reply. */
 static void store(struct command_ctx *ctx, struct search_schema *schema, size_t replaced_bytes,
@@ -73,20 +75,36 @@ bool index_drop_deletes(const struct command *command, uint32_t argc, const stru
 }
 
 /* redis-py sends an empty word for an option that is off. */
+bool index_drop_is_public(const struct command *command, uint32_t argc, const struct slice *argv)
+{
+    const char *option = command->id == COMMAND_ID_ft_drop ? "keepdocs" : "dd";
+    return argc == 2 || (argc == 3 && (argv[2].size == 0 || slice_equal_nocase(argv[2], option)));
+}
+
+static bool names_id(struct command_ctx *ctx, uint64_t *out_id)
+{
+    return ctx->argc == 4 && args_is(ctx, 2, "id") && text_to_u64(ctx->argv[3], out_id);
+}
+
 int ft_drop_prepare(struct command_ctx *ctx)
 {
-    const char *option = ctx->command->id == COMMAND_ID_ft_drop ? "keepdocs" : "dd";
-    bool is_good =
-        ctx->argc == 2 || (ctx->argc == 3 && (ctx->argv[2].size == 0 || args_is(ctx, 2, option)));
+    uint64_t id = 0;
+    bool is_good = index_drop_is_public(ctx->command, ctx->argc, ctx->argv) || names_id(ctx, &id);
     return is_good ? 0 : args_syntax_error(ctx);
 }
 
-/* The client's node deletes the documents, and then sends the plain form. */
+/* The client's node deletes the documents, and then sends the form with an id. */
 void ft_dropindex_command(struct command_ctx *ctx)
 {
     struct index_definition found;
+    uint64_t id = 0;
+    bool has_id = names_id(ctx, &id);
     if (!index_catalog_find(ctx, ctx->argv[1], &found)) {
         reply_error(ctx->reply, error_unknown);
+    } else if (has_id && id == 0) {
+        reply_integer(ctx->reply, (int64_t)found.id);
+    } else if (has_id && id != found.id) {
+        reply_error(ctx->reply, index_replaced);
     } else if (index_drop_deletes(ctx->command, ctx->argc, ctx->argv)) {
         reply_error(ctx->reply, "ERR a transaction cannot drop an index with its documents");
     } else {

@@ -13,5 +13,10 @@
 MUST_USE bool index_catalog_find(const struct command_ctx *ctx, struct slice name,
                                  struct index_definition *out);
 
+/* A drop that takes several steps must not hit a later index of the same name.  So nodes send
+ * `FT.DROPINDEX name ID id`, which refuses any other id with this error.  Id 0 only asks for it. */
+extern const char index_replaced[];
+/* Whether FT.DROPINDEX or FT.DROP has one of the forms that are meant for clients. */
+bool index_drop_is_public(const struct command *command, uint32_t argc, const struct slice *argv);
 /* Whether FT.DROPINDEX or FT.DROP asks for the documents to be deleted, too. */
 bool index_drop_deletes(const struct command *command, uint32_t argc, const struct slice *argv);

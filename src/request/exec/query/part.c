@@ -181,6 +181,14 @@ static void run_part(struct query_job *job)
         buffer_append_text(&part->answer, budget->error.text);
         part->outcome = PART_FAILED;
     }
+    /* No limit counts what a postponed job holds. */
+    if (job->pace.is_cancelled) {
+        buffer_free(&part->answer);
+    }
+    if (part->own_request != NULL) {
+        search_request_free(part->own_request);
+        part->request = part->own_request = NULL;
+    }
 }
 
 /* ── the steps ───────────────────────────────────────────────────────────────────────────────── */
@@ -324,7 +332,6 @@ void query_part_step(struct query_part *part)
 void query_part_free(struct query_part *part)
 {
     query_job_cancel(&part->job);
-    search_request_free(part->own_request);
     if (part->index != NULL) {
         local_index_unpin(part->index);
     }

@@ -25,7 +25,7 @@ struct query_part {
     struct barrier barrier;
     struct local_index *index; /* pinned once the barrier is passed */
     uint64_t ticket, resets;
-    struct search_request *own_request;
+    struct search_request *own_request; /* while the job runs */
     struct query_job job;
     enum part_status outcome; /* of the job; PART_WORKING: the index has fallen behind again */
 };

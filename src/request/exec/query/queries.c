@@ -11,8 +11,9 @@
 
 enum {
     POLL_MS = 2,
-    RUN_BYTES_MIN = 8 << 20,       /* a run may hold so much, however little clients may */
-    SHORT_ANSWER_BYTES = 64 << 10, /* always has room */
+    RUN_BYTES_MIN = 8 << 20,         /* a run may hold so much, however little clients may */
+    SHORT_ANSWER_BYTES = 64 << 10,   /* always has room */
+    SHORT_REQUEST_BYTES = 128 << 10, /* likewise; with a chunk of its arena */
 };
 
 const char queries_too_large[] =
@@ -38,7 +39,7 @@ void queries_free(struct queries *queries)
 {
     query_drop_all(queries);
     serve_drop_all(queries);
-    ASSERT(queries->held_bytes == 0);
+    ASSERT(queries->held_bytes == 0 && queries->request_bytes == 0);
     query_jobs_deinit(&queries->jobs);
     mem_free(queries);
 }
@@ -57,20 +58,33 @@ size_t queries_bytes_max(const struct queries *queries)
                    REPLY_VALUES_BYTES_MAX);
 }
 
+/* For all answers, and again for all requests. */
+static uint64_t share_bytes(const struct queries *queries)
+{
+    return max_u64(clients_bytes_max(queries) / 2, RUN_BYTES_MIN);
+}
+
+bool queries_may_wait(const struct queries *queries, size_t size)
+{
+    return size <= SHORT_REQUEST_BYTES || queries->request_bytes - size <= share_bytes(queries);
+}
+
 bool queries_may_hold(const struct queries *queries, size_t size)
 {
-    return size <= SHORT_ANSWER_BYTES ||
-           queries->held_bytes + size <= max_u64(clients_bytes_max(queries) / 2, RUN_BYTES_MIN);
+    return size <= SHORT_ANSWER_BYTES || queries->held_bytes + size <= share_bytes(queries);
 }
 
 uint64_t queries_held_bytes(const struct queries *queries)
 {
-    return queries != NULL ? queries->held_bytes + query_jobs_bytes(&queries->jobs) : 0;
+    return queries != NULL
+               ? queries->held_bytes + queries->request_bytes + query_jobs_bytes(&queries->jobs)
+               : 0;
 }
 
 bool queries_have_room(const struct queries *queries, const struct conn *conn)
 {
-    return conn_state(conn)->order.queries < SEARCH_PIPELINED_MAX && queries->count < SEARCH_CROWD;
+    return conn_state(conn)->order.queries < SEARCH_PIPELINED_MAX &&
+           queries->count < SEARCH_CROWD && queries->request_bytes <= share_bytes(queries) / 2;
 }
 
 /* ── frames ──────────────────────────────────────────────────────────────────────────────────── */

@@ -36,7 +36,7 @@ static inline bool queries_are_for(const struct command *command)
  * conn_order.queries.
  *
  * It also takes a command that changes an index, and only checks its user.  The answer is then an
- * error, or a string that lists the keys to delete: each with its size before it. */
+ * error, or a string: the index's u64 id, and the keys to delete, each with its size before it. */
 void queries_add(struct queries *queries, const struct request *request);
 /* A list of this size may be incomplete. */
 enum { QUERY_KEYS_BYTES = 1 << 20 };

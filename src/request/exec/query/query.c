@@ -33,6 +33,7 @@ struct query {
     struct scatter scatter;
     struct query_job merge;
     struct buffer merged; /* the reply */
+    size_t request_bytes;
     uint64_t began_ms, stepped_ms, waited_ms;
 };
 
@@ -47,6 +48,8 @@ static void forget_definition(struct query *query)
     buffer_free(&query->statistics);
     search_request_free(query->parsed);
     query->parsed = NULL;
+    query->queries->request_bytes -= query->request_bytes;
+    query->request_bytes = 0;
     if (query->index != NULL) {
         local_index_unpin(query->index);
     }
@@ -128,10 +131,12 @@ static void merge_hits(struct query *query, struct reply *reply)
 static void merge_keys(const struct query *query, struct reply *reply)
 {
     struct buffer keys = { 0 };
+    store_u64(buffer_reserve(&keys, sizeof(uint64_t)), query->index->id);
+    keys.size = sizeof(uint64_t);
     for (const struct subquery *at = query->scatter.subqueries; at != NULL; at = at->next) {
         buffer_append_slice(&keys, buffer_slice(&at->answer));
     }
-    reply_bulk(reply, keys.size > 0 ? buffer_slice(&keys) : slice_from(""));
+    reply_bulk(reply, buffer_slice(&keys));
     buffer_free(&keys);
 }
 
@@ -199,10 +204,21 @@ static bool is_allowed(const struct query *query, bool deletes)
     const struct request *request = query->request;
     const struct search_schema *schema = query->index->schema;
     struct call call = { request->command, .argc = request->argc, .argv = request->argv };
+    /* The request may have waited.  A connection whose user was deleted has the default user by
+     * now, and a closed one may point to a user that is freed (acl_adopt). */
+    if (conn_has_left(request->conn, 0) || !conn_is_authenticated(request->conn)) {
+        return false;
+    }
     return !conn_is_checked(request->conn) ||
            acl_allows_prefixes(
                acl_user_of(query->queries->dispatch->host->acl, conn_info(request->conn)), &call,
                schema->prefixes, schema->prefix_count, deletes ? ACL_KEY_BOTH : ACL_KEY_READ);
+}
+
+static void charge(struct query *query, size_t bytes)
+{
+    query->request_bytes += bytes;
+    query->queries->request_bytes += bytes;
 }
 
 /* `index` may be NULL. */
@@ -210,6 +226,7 @@ static void start_over(struct query *query, struct local_index *index)
 {
     const struct request *request = query->request;
     forget_definition(query);
+    charge(query, sizeof(*query) + request->wire_bytes + request->argc * sizeof(struct slice));
     query->index = index;
     if (index == NULL) {
         begin_round(query, ROUND_CHECK);
@@ -221,12 +238,19 @@ static void start_over(struct query *query, struct local_index *index)
     if (!query->is_denied && wants_hits(request)) {
         query->parsed =
             query_part_parse(index->schema, request->argc, request->argv, &query->error);
+        charge(query, query->parsed != NULL ? arena_bytes(&query->parsed->arena) : 0);
     }
     begin_round(query, query->is_denied                             ? ROUND_CHECK
                        : query->parsed != NULL                      ? ROUND_HITS
                        : request->command->id == COMMAND_ID_ft_info ? ROUND_INFO
                        : deletes                                    ? ROUND_KEYS
                                                                     : ROUND_CHECK);
+}
+
+static bool fails_for_room(struct query *query)
+{
+    return !queries_may_wait(query->queries, query->request_bytes) &&
+           fail(query, "OOM the searches that wait exceed 'maxmemory-clients'; retry later");
 }
 
 static bool take_definition(struct query *query, struct slice stored)
@@ -243,7 +267,7 @@ static bool take_definition(struct query *query, struct slice stored)
         query->scatter.retry_ms = shard->timer_ms + 1;
     }
     query->queries->is_due = true;
-    return false;
+    return fails_for_room(query);
 }
 
 static bool sum_statistics(struct query *query)
@@ -343,7 +367,7 @@ void queries_add(struct queries *queries, const struct request *request)
     queries->count++;
     conn_info(request->conn)->order.queries++;
     start_over(query, indexes_find(shard->keyspace.indexes, request->argv[1]));
-    if (query_step(query)) {
+    if (fails_for_room(query) || query_step(query)) {
         query_free(query);
     }
 }

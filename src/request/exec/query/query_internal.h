@@ -21,7 +21,8 @@ struct queries {
     struct list served; /* serve.c */
     uint32_t count, served_count;
     uint64_t last_id;
-    uint64_t held_bytes;
+    uint64_t held_bytes;      /* of answers */
+    uint64_t request_bytes;   /* of requests, with their syntax trees */
     uint64_t entries_applied; /* as of the last step */
     bool is_due;              /* the next step must not wait for an event */
 };
@@ -30,6 +31,8 @@ struct queries {
 size_t queries_bytes_max(const struct queries *queries);
 /* Whether an answer of this size may be held beside the others. */
 bool queries_may_hold(const struct queries *queries, size_t size);
+/* Whether a request of this size, which request_bytes includes, may wait beside the others. */
+bool queries_may_wait(const struct queries *queries, size_t size);
 extern const char queries_too_large[], queries_malformed[];
 
 /* ── scatter.c ───────────────────────────────────────────────────────────────────────────────── */

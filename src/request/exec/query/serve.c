@@ -16,6 +16,7 @@ struct served {
     struct list in_served;
     uint64_t link, id;
     uint64_t told_ms;
+    size_t request_bytes;
     size_t held_bytes, sent_bytes; /* of its answer */
     struct command_args args;
     struct query_call call;
@@ -27,6 +28,7 @@ static void served_free(struct queries *queries, struct served *served)
 {
     list_remove(&served->in_served);
     queries->served_count--;
+    queries->request_bytes -= served->request_bytes;
     queries->held_bytes -= served->held_bytes;
     query_part_free(&served->part);
     mem_free(served->args.argv);
@@ -102,7 +104,10 @@ bool serve_begin(struct queries *queries, uint64_t link, uint64_t id, struct sli
         served_free(queries, served);
         return false;
     }
-    if (queries->served_count > SEARCH_PARTS_MAX) {
+    served->request_bytes = sizeof(*served) + bytes.size + served->call.argc * sizeof(struct slice);
+    queries->request_bytes += served->request_bytes;
+    if (queries->served_count > SEARCH_PARTS_MAX ||
+        !queries_may_wait(queries, served->request_bytes)) {
         (void)tell(queries, served, PART_UNAVAILABLE, 0);
         served_free(queries, served);
         return true;
