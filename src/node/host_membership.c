@@ -20,8 +20,7 @@
 #include "node/node.h"
 #include "replication/consensus.h"
 #include "replication/replica.h"
-#include "search/indexes.h"
-#include "services/catalog/catalog.h"
+#include "services/catalog/catalog_tables.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -154,7 +153,7 @@ static enum host_change host_meet(struct cluster *cluster, const char *seed, str
     }
     struct command_ctx reader = { .keyspace = &node->shard.keyspace };
     if (keys > 0 || catalog_counts(&reader).libraries > 0 ||
-        indexes_count(node->shard.keyspace.indexes) > 0 || dispatch_is_busy(&node->dispatch)) {
+        catalog_bytes(&reader, CATALOG_INDEXES) > 0 || dispatch_is_busy(&node->dispatch)) {
         return refused(error, "ERR this node has data of its own: only an empty one can join");
     }
     if (cluster->users.size > 0) {

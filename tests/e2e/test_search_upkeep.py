@@ -131,6 +131,13 @@ class Standalone(Case):
             self.assertEqual(client.pipeline([["FT.CREATE", "i", *SCHEMA], ["FT.DROPINDEX", "i"]]),
                              [b"OK", b"OK"])
 
+    def test_a_node_with_a_new_index_is_not_empty(self):
+        node = self.server("--cluster-port", str(harness.free_port()))
+        meet = ["CLUSTER", "MEET", "127.0.0.1", harness.free_port()]
+        with wire.Client(node.port) as client:
+            replies = client.pipeline([["FT.CREATE", "i", *SCHEMA], meet])
+            self.assertIn("data of its own", str(replies[1]))
+
     def test_a_build_without_room_stops_says_so_and_goes_on(self):
         port = harness.free_port()
         node = self.server("--metrics-port", str(port))

@@ -371,6 +371,22 @@ TEST(bad_memory_of_one_replica_fails_no_search)
     several_free(&nodes);
 }
 
+TEST(a_key_that_repair_brings_back_is_indexed)
+{
+    struct several nodes = warmed(23, 3, "1");
+    CHECK(begins(say(nodes.leader, "HSET {k}other t old"), ":1"));
+    drop(&nodes, nodes.first, "k");
+    keyspace_report_replaced(&nodes.first->minidb->shard.keyspace, nodes.partition);
+    CHECK(begins(say(nodes.first, COUNT("*")), FOUND(1)));
+    CHECK(begins(say(nodes.first, "CONSISTENCY QUORUM"), "+OK"));
+    CHECK(begins(say(nodes.first, "EXISTS k"), ":1"));
+    wait_ms(&nodes, 5000);
+    uint64_t sent = queries_on(nodes.first)->last_id;
+    CHECK(begins(say(nodes.first, COUNT("*")), FOUND(2)));
+    CHECK_EQ(queries_on(nodes.first)->last_id, sent);
+    several_free(&nodes);
+}
+
 TEST(answers_are_whole_while_groups_split_move_and_merge)
 {
     struct several nodes = warmed(12, 4, "1");

@@ -277,6 +277,23 @@ TEST(a_backlog_holds_back_only_the_writers_of_its_keys)
     end();
 }
 
+TEST(a_long_backlog_gets_more_of_each_turn)
+{
+    enum { MARKS = 33000 };
+    begin();
+    struct local_index *index = create("i", "SCHEMA n NUMERIC");
+    CHECK_EQ(count_of(index), 0);
+    for (uint32_t i = 0; i < MARKS; i++) {
+        (void)say("HSET k%u n 1", i);
+    }
+    (void)step();
+    uint64_t left = local_index_progress(index).backlog;
+    (void)step();
+    CHECK(2 * (MARKS - left) > 3 * (left - local_index_progress(index).backlog));
+    CHECK_EQ(count_of(index), MARKS);
+    end();
+}
+
 TEST(small_indexes_are_freed_many_at_a_time)
 {
     begin();
