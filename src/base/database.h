@@ -18,7 +18,7 @@
  * One more database, which no client can select, holds the cluster's scripts and functions
  * (services/catalog/catalog.h).  Its few keys have a form that no other key has, and slot 0:
  *
- *   mark 0 {06S} n     number n, one byte
+ *   mark 0 {06S} n     number n, one byte; 8 holds the definitions of search indexes
  *
  * In any partition it also holds the pieces and drafts of large effects for a moment
  * (db/effect.h):

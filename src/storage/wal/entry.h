@@ -10,7 +10,7 @@
  *
  * The upper seven bits of the flags are the cluster version (base/features.h); 0: 0.2 or before.
  *
- * time_ms is stamped by the leader and never goes back within a group.  seed is what apply may
+ * time_ms is the wall clock of the leader, and may go back in a group.  seed is what apply may
  * use as randomness; of a write that its client numbered it tells the request (clients.h).  The
  * origin says who wants the write and which of its writes it is, so that one sent twice runs once
  * (sessions.h); every seq of that node and boot below floor is settled: nobody will send it again.
@@ -36,9 +36,9 @@ enum entry_kind {
     ENTRY_COMMAND = 1,  /* varint opcode, varint argc, argc x (varint size, bytes): run at apply */
     ENTRY_EFFECT = 2,   /* resulting values: a list of puts and deletes (db/effect.h) */
     ENTRY_EXPIRE = 3,   /* varint count, count x u64 key hash: drop those expired at time_ms */
-    ENTRY_CONFIG = 4,   /* reserved: replica set of the group */
+    ENTRY_CONFIG = 4,   /* replica set of the group */
     ENTRY_VERIFY = 5,   /* reserved: compare digests at this index */
-    ENTRY_META = 6,     /* reserved: the meta group's members and settings */
+    ENTRY_META = 6,     /* the meta group's members and settings */
     ENTRY_BATCH = 7,    /* entries of partitions, each behind its size as u32: applied together */
     ENTRY_END = 8,      /* the group is to be split or merged (replication/log_begin.h) */
     ENTRY_COMMANDS = 9, /* commands that a leader has logged in one turn, each for another key */
@@ -51,7 +51,7 @@ enum { ENTRY_TIME_AT = 16, ENTRY_KIND_AT = 24, ENTRY_SEED_AT = 28, ENTRY_STAMPED
 struct entry {
     uint64_t index; /* 1, 2, 3 ... within the group; 48 bits */
     uint64_t term;
-    uint64_t time_ms; /* wall clock of the leader, monotonic within the group */
+    uint64_t time_ms; /* wall clock of the leader */
     /* base/stamp.h.  0: none, as in a standalone node's log, in the parts of a batch, in Raft's own
      * entries, and before cluster version 0.4. */
     uint64_t stamp;
