@@ -5,12 +5,12 @@
  */
 #pragma once
 
-#include "search/index/room.h"
+#include "search/room.h"
 
 struct chain_link {
     struct chain_link *next;
     uint32_t hash;
-    uint32_t id; /* the item's own; it would be padding otherwise */
+    uint32_t id; /* for the item's use; fills the padding */
 };
 
 /* Zeroed: empty. */

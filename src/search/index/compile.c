@@ -86,7 +86,7 @@ static void adopt(struct compiler *compiler, struct matcher *parent, struct matc
     }
 }
 
-/* Of MATCHER_AND or MATCHER_OR. */
+/* Replaces an AND or OR of one child by that child. */
 static struct matcher *simplify(struct matcher *matcher)
 {
     return matcher->child_count == 1 ? matcher->children[0] : matcher;
@@ -380,7 +380,7 @@ static int compare_rarity(const void *one, const void *other, void *pace)
                        &(*(struct matcher *const *)other)->most);
 }
 
-/* The rest of the query leaves it so many candidates at most. */
+/* `candidates` bounds the documents that the rest of the query lets through. */
 static void plan(struct compiler *compiler, struct matcher *matcher, uint64_t candidates)
 {
     if (matcher->kind == MATCHER_RANGE) {

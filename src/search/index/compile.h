@@ -5,8 +5,8 @@
 
 #include "search/index/matcher.h"
 
-/* The numbers of index_statistics.  From the last on, each QUERY_WORD in turn has the documents
- * with its stem. */
+/* Positions in the output of index_statistics.  STATISTIC_STEMS + n counts the documents that have
+ * the stem of the nth QUERY_WORD. */
 enum { STATISTIC_DOCUMENTS, STATISTIC_WORDS, STATISTIC_STEMS };
 
 /* Where the matchers of one query live.  Most need no more than `room`. */
@@ -24,8 +24,8 @@ void *compiled_alloc(struct compiled *compiled, size_t size);
 struct matcher *compile_query(struct compiled *compiled, const struct index_view *view,
                               const struct search_query *query, const uint64_t *statistics,
                               struct search_error *error);
-/* Must follow before anything but matcher_probe.  It orders intersections, and gathers the ranges
- * for which that is cheaper than to test so many candidates. */
+/* Orders intersections, and gathers the ids of a range if that is cheaper than testing `candidates`
+ * documents.  Only matcher_probe works without this call. */
 void compile_plan(struct compiled *compiled, const struct index_view *view, struct matcher *root,
                   uint64_t candidates);
 /* Matches the documents with any word of the stem. */

@@ -37,7 +37,7 @@ struct index_document {
     struct list node;                      /* in its partition, and then among the ended */
     uint64_t ended;                        /* the first generation without it */
     uint64_t digest;                       /* of its indexed values */
-    uint64_t version, expire_ms, stale_ms; /* these follow writes that keep the digest */
+    uint64_t version, expire_ms, stale_ms; /* updated in place if the digest is unchanged */
     uint32_t ends[DOCUMENT_PARTS];
     char bytes[];
 };
@@ -45,7 +45,7 @@ struct index_document {
 /* What a query needs of every match, in an array, so that it rarely touches the document. */
 struct index_slot {
     struct index_document *document; /* NULL: unused, or still being written */
-    uint64_t born;                   /* GENERATION_NEVER then, and if it is unfit */
+    uint64_t born;                   /* GENERATION_NEVER without a fit document */
     uint64_t key_order;              /* terms_abbreviate of the key, after the common prefix */
     union {
         uint32_t length; /* its words */
@@ -144,14 +144,14 @@ static inline double document_number(const char *at)
 /* The documents of one generation.  Those that it sees stay in memory while it is open. */
 struct index_view {
     struct list node;
-    struct list ended; /* documents that stay for its sake */
+    struct list ended; /* ended documents that this view still sees */
     struct search_index *index;
     const struct index_partitions *partitions;
     struct pace *pace;
     uint64_t generation;
     uint64_t now_ms;
-    uint32_t id_end;  /* above all that it sees */
-    bool has_expired; /* some document may have */
+    uint32_t id_end;  /* every visible id is lower */
+    bool has_expired; /* some documents may be past their expiry */
 };
 
 void index_view_open(struct index_view *view, struct search_index *index,

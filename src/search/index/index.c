@@ -9,7 +9,7 @@
 enum {
     WRITE_COST = 128, /* for the pace */
     FREED_PER_STEP = 1024,
-    ENDED_PER_WRITE = 64, /* that are passed on to other views */
+    ENDED_PER_WRITE = 64, /* ended documents that one write examines */
     RECLAIMED_NODES = 16,
     DRAFT_KEPT_BYTES = 16 << 10, /* of each buffer, between writes */
 };
@@ -73,7 +73,7 @@ struct search_index *index_new(const struct search_schema *schema, uint32_t part
     list_init(&index->ended);
     list_init(&index->views);
     terms_init(&index->terms, schema, &index->heap, partition_count, seed);
-    (void)take_id(index); /* 0 is no document's */
+    (void)take_id(index); /* id 0 is reserved */
     index->partitions =
         room_resize(&index->bytes, NULL, 0, partition_count * sizeof(*index->partitions));
     for (uint32_t i = 0; i < partition_count; i++) {
@@ -225,7 +225,7 @@ static void count_document(struct search_index *index, const struct index_slot *
     counts->words += (uint64_t)change * slot->length;
 }
 
-/* Of an ended one.  False: a view still sees it, and keeps it from now on. */
+/* Frees an ended document.  False: a view still sees it, so it moves to that view's list. */
 static bool remove_document(struct search_index *index, struct index_document *document,
                             struct pace *pace)
 {
@@ -248,7 +248,7 @@ static bool remove_document(struct search_index *index, struct index_document *d
     return true;
 }
 
-/* The current generation is the first without it.  It pauses only after that has taken effect. */
+/* Hides the document from the current generation on.  Any pause comes after that. */
 static void end_document(struct search_index *index, struct index_document *document,
                          struct pace *pace)
 {

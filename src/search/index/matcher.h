@@ -50,7 +50,7 @@ struct matcher {
         } term;
         struct {
             const struct query_node *clause;
-            struct id_set ids;   /* without words: every id is a candidate */
+            struct id_set ids;   /* if unallocated, every id is a candidate */
             uint32_t prefetched; /* the last of these ids */
         } range;
         const struct matcher_phrase *phrases; /* MATCHER_AND: NULL, or one of them has to occur */

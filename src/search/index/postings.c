@@ -5,7 +5,7 @@
 
 #include "base/assert.h"
 #include "search/bounds.h"
-#include "search/index/room.h"
+#include "search/room.h"
 
 _Static_assert((int)SEARCH_DOCUMENTS_MAX < (int)POSTING_END, "an id fits into a posting");
 

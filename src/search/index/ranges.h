@@ -16,8 +16,8 @@ uint64_t ranges_count(const struct index_view *view, const struct query_node *cl
  * test. */
 void ranges_gather(const struct index_view *view, const struct query_node *clause,
                    struct id_set *out);
-/* The view sees the document. */
+/* Whether a document matches.  It must be visible in the view. */
 bool ranges_test(const struct index_view *view, const struct query_node *clause, uint32_t id);
-/* Likewise.  NaN: it has no vector. */
+/* The distance to a visible document.  NaN: it has no vector. */
 double ranges_distance(const struct index_view *view, const struct query_vector *vector,
                        uint32_t id);

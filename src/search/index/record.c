@@ -8,7 +8,7 @@
 #include "document/number.h"
 #include "document/print.h"
 #include "document/scan.h"
-#include "search/index/room.h"
+#include "search/room.h"
 #include "storage/values/fields.h"
 
 #include <math.h>
@@ -58,7 +58,7 @@ void record_close(struct search_record *record)
     }
 }
 
-/* The functions that take one return whether to go on. */
+/* The state of record_values.  Functions that take it return false to stop. */
 struct reading {
     const struct search_field *field;
     struct pace *pace;

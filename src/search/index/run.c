@@ -43,7 +43,7 @@ struct index_run {
     bool is_last_batch;
     struct ranked last; /* of the batches before; id 0: there is none */
 
-    struct id_set filter; /* of KNN; without words: documents are probed */
+    struct id_set filter; /* of KNN; unallocated if documents are probed instead */
     uint32_t *candidates; /* the same ids */
     uint32_t candidate_count;
     uint64_t probe_cost;
@@ -115,7 +115,7 @@ static inline bool is_new(const struct index_run *run, const struct ranked *matc
     return run->last.id == 0 || is_before(run, &run->last, match);
 }
 
-/* Of the match that the root is at. */
+/* Ranks the current match. */
 static inline struct ranked rank_match(struct index_run *run)
 {
     struct ranked match = { .id = run->root->id };
@@ -253,7 +253,7 @@ static bool passes_filter(void *context, uint32_t id)
     return index_sees(&run->view, id) && matcher_probe(run->root, &run->view, id);
 }
 
-/* Then the graph asks about far fewer documents than there are to gather. */
+/* With a broad filter, probing the documents that the graph visits beats gathering all matches. */
 static bool has_broad_filter(struct index_run *run)
 {
     const struct query_vector *knn = run->search.query->knn;

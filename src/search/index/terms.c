@@ -135,7 +135,7 @@ static uint32_t take_id(struct terms *terms)
         room_push(terms->heap->memory_bytes, &terms->by_id, sizeof(struct term *));
         return terms->by_id.count - 1;
     }
-    uint32_t id = *(uint32_t *)room_at(&terms->free_ids, terms->free_ids.count - 1, sizeof(id));
+    uint32_t id = *room_u32(&terms->free_ids, terms->free_ids.count - 1);
     room_pop(terms->heap->memory_bytes, &terms->free_ids, sizeof(id));
     return id;
 }
@@ -225,7 +225,7 @@ void terms_init(struct terms *terms, const struct search_schema *schema, struct 
 {
     *terms = (struct terms){ schema, heap, seed, .sorted.kind = TREE_SORTED };
     terms->partition_count = partition_count;
-    (void)take_id(terms); /* 0 is no term's */
+    (void)take_id(terms); /* id 0 is reserved */
     CLEANUP(buffer_free) struct buffer word = { 0 };
     for (uint32_t i = 0; i < schema->stop_word_count; i++) {
         word.size = 0;

@@ -4,7 +4,7 @@
 #include "search/index/words.h"
 
 #include "base/text.h"
-#include "search/index/room.h"
+#include "search/room.h"
 
 #include <utf8proc.h>
 

@@ -16,7 +16,7 @@ struct search_args {
     struct search_error *error;
 };
 
-/* There has to be one. */
+/* At least one argument must be left. */
 static inline struct slice search_args_next(struct search_args *args)
 {
     args->left--;

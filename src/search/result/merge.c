@@ -16,7 +16,7 @@ struct gathered {
     struct sorter sorter;
     struct grouper grouper;
     uint64_t total;
-    uint32_t offset; /* what the partial has left of the sort's */
+    uint32_t offset; /* the sort's offset, less the rows that the partial skipped */
 };
 
 static struct gathered gathered_of(struct search_work *work, const struct plan_stage *stage)

@@ -100,7 +100,7 @@ static void free_row(struct sorter *sorter, struct sorter_row *row)
 static void insert(struct sorter *sorter, struct sorter_row *row)
 {
     if (!sorter->is_heap && precedes_last(sorter, row->keys)) {
-        sorter->is_heap = true; /* which descending rows are */
+        sorter->is_heap = true; /* sorted rows form a heap once reversed */
         for (uint32_t i = 0; i < sorter->count / 2; i++) {
             swap(sorter, i, sorter->count - 1 - i);
         }

@@ -6,8 +6,8 @@
  */
 #pragma once
 
-#include "search/index/room.h"
 #include "search/result/result.h"
+#include "search/room.h"
 
 enum { SEARCH_STEP_COST = 16 }; /* of handling one value, in the bytes of pace.h */
 

@@ -191,7 +191,7 @@ bool vectors_search(struct vectors *vectors, const struct vectors_query *query, 
         .pace = pace,
         .point = space_point(&vectors->space, query->vector),
         .hits = { .is_before = query->is_before, .context = query->context },
-        .offered = visited_make(vectors->first_references.capacity),
+        .offered = visited_make(vectors->first_references.count),
     };
     if (query->k > 0) {
         find_hits(&search);

@@ -17,13 +17,13 @@ struct reference {
 
 static struct reference *reference_at(const struct vectors *vectors, uint32_t number)
 {
-    return vector_column_at(&vectors->references, number, sizeof(struct reference));
+    return room_at(&vectors->references, number, sizeof(struct reference));
 }
 
 static uint32_t first_reference(const struct vectors *vectors, uint32_t id)
 {
-    const struct vector_column *firsts = &vectors->first_references;
-    return id < firsts->capacity ? *vector_column_u32(firsts, id) : 0;
+    const struct room_array *firsts = &vectors->first_references;
+    return id < firsts->count ? *room_u32(firsts, id) : 0;
 }
 
 static void *allocate(struct vectors *vectors, size_t size)
@@ -38,26 +38,20 @@ static void release(struct vectors *vectors, void *memory, size_t size)
     mem_free(memory);
 }
 
-static void *reserve(struct vectors *vectors, struct vector_column *column, uint32_t at,
-                     size_t item_bytes)
-{
-    vectors->bytes += vector_column_reserve(column, at, item_bytes);
-    return vector_column_at(column, at, item_bytes);
-}
-
 static void list_enter(struct vectors *vectors, uint32_t number)
 {
     struct vertex *vertex = vertex_at(vectors, number);
     struct vertex_list *list = vertex->is_linked ? &vectors->linked : &vectors->unlinked;
     vertex->position = list->count++;
-    *(uint32_t *)reserve(vectors, &list->items, vertex->position, sizeof(uint32_t)) = number;
+    *(uint32_t *)room_extend(&vectors->bytes, &list->items, vertex->position, sizeof(uint32_t)) =
+        number;
 }
 
 static void list_leave(struct vectors *vectors, const struct vertex *vertex)
 {
     struct vertex_list *list = vertex->is_linked ? &vectors->linked : &vectors->unlinked;
     uint32_t last = vertex_list_at(list, --list->count);
-    *vector_column_u32(&list->items, vertex->position) = last;
+    *room_u32(&list->items, vertex->position) = last;
     vertex_at(vectors, last)->position = vertex->position;
 }
 
@@ -65,7 +59,7 @@ static uint32_t *bucket_of(const struct vectors *vectors, uint32_t hash)
 {
     uint32_t mask = UINT32_MAX >> __builtin_clz(vectors->last_vertex);
     uint32_t at = hash & mask;
-    return vector_column_u32(&vectors->buckets, at < vectors->last_vertex ? at : at & mask >> 1);
+    return room_u32(&vectors->buckets, at < vectors->last_vertex ? at : at & mask >> 1);
 }
 
 static void bucket_enter(struct vectors *vectors, uint32_t number)
@@ -85,9 +79,9 @@ static void grow(struct vectors *vectors)
         moved = *split;
         *split = 0;
     }
-    reserve(vectors, &vectors->buckets, vectors->last_vertex, sizeof(uint32_t));
+    room_extend(&vectors->bytes, &vectors->buckets, vectors->last_vertex, sizeof(uint32_t));
     vectors->free_vertex = ++vectors->last_vertex;
-    reserve(vectors, &vectors->vertices, vectors->last_vertex, sizeof(struct vertex));
+    room_extend(&vectors->bytes, &vectors->vertices, vectors->last_vertex, sizeof(struct vertex));
     while (moved != 0) {
         uint32_t next = vertex_at(vectors, moved)->next;
         bucket_enter(vectors, moved);
@@ -195,8 +189,9 @@ void vectors_add(struct vectors *vectors, uint32_t id, const void *vector)
     }
     uint32_t at =
         vectors->free_reference != 0 ? vectors->free_reference : ++vectors->last_reference;
-    struct reference *reference = reserve(vectors, &vectors->references, at, sizeof(*reference));
-    uint32_t *first = reserve(vectors, &vectors->first_references, id, sizeof(*first));
+    struct reference *reference =
+        room_extend(&vectors->bytes, &vectors->references, at, sizeof(*reference));
+    uint32_t *first = room_extend(&vectors->bytes, &vectors->first_references, id, sizeof(*first));
     vectors->free_reference = reference->next;
     vectors->reference_count++;
     vectors->id_count += *first == 0;
@@ -229,7 +224,7 @@ void vectors_remove(struct vectors *vectors, uint32_t id)
     if (at == 0) {
         return;
     }
-    *vector_column_u32(&vectors->first_references, id) = 0;
+    *room_u32(&vectors->first_references, id) = 0;
     vectors->id_count--;
     while (at != 0) {
         struct reference *reference = reference_at(vectors, at);
@@ -310,12 +305,12 @@ bool vectors_free_step(struct vectors *vectors)
         mem_free(vertex->links);
         mem_free(vertex->owner_shift > 0 ? vertex->owners : NULL);
     }
-    vector_column_free(&vectors->vertices);
-    vector_column_free(&vectors->unlinked.items);
-    vector_column_free(&vectors->linked.items);
-    vector_column_free(&vectors->buckets);
-    vector_column_free(&vectors->references);
-    vector_column_free(&vectors->first_references);
+    room_clear(&vectors->bytes, &vectors->vertices, sizeof(struct vertex));
+    room_clear(&vectors->bytes, &vectors->unlinked.items, sizeof(uint32_t));
+    room_clear(&vectors->bytes, &vectors->linked.items, sizeof(uint32_t));
+    room_clear(&vectors->bytes, &vectors->buckets, sizeof(uint32_t));
+    room_clear(&vectors->bytes, &vectors->references, sizeof(struct reference));
+    room_clear(&vectors->bytes, &vectors->first_references, sizeof(uint32_t));
     mem_free(vectors);
     return true;
 }

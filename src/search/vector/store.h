@@ -1,7 +1,7 @@
 /*
  * store.h — the inside of struct vectors: a vertex for each distinct vector, and who owns it.
  *
- * Vertices and references are numbered from 1, and 0 is none.  A pause may move a vertex, free it
+ * Vertices and references are numbered from 1, and 0 is none.  A pause may free a vertex
  * or reuse its number, so only numbers are kept across one.
  *
  * Lists and owners fill a gap with their last item.  Whoever reads them from the end therefore
@@ -10,7 +10,7 @@
 #pragma once
 
 #include "base/prng.h"
-#include "search/vector/column.h"
+#include "search/room.h"
 #include "search/vector/space.h"
 
 struct vertex_owner {
@@ -37,7 +37,7 @@ struct vertex {
 };
 
 struct vertex_list {
-    struct vector_column items;
+    struct room_array items;
     uint32_t count;
 };
 
@@ -51,15 +51,15 @@ enum vectors_sweep {
 struct vectors {
     struct vectors_options options;
     struct space space;
-    size_t bytes;
+    uint64_t bytes;
 
-    struct vector_column vertices;
+    struct room_array vertices;
     uint32_t last_vertex, free_vertex;
     struct vertex_list unlinked, linked;
-    struct vector_column buckets; /* linear hashing, with last_vertex buckets */
+    struct room_array buckets; /* linear hashing, with last_vertex buckets */
 
-    struct vector_column references;       /* from an id to each of its vertices */
-    struct vector_column first_references; /* by id */
+    struct room_array references;       /* from an id to each of its vertices */
+    struct room_array first_references; /* by id */
     uint32_t last_reference, free_reference;
     uint32_t reference_count, id_count;
 
@@ -69,17 +69,17 @@ struct vectors {
     enum vectors_sweep sweep;
     uint32_t sweep_left;  /* positions in `linked` */
     uint32_t sweep_entry; /* the highest vertex so far that stays */
-    uint32_t sweeps;      /* that have begun to free */
+    uint32_t sweeps;      /* how many have reached VECTORS_SWEEP_FREE */
 };
 
 static inline struct vertex *vertex_at(const struct vectors *vectors, uint32_t number)
 {
-    return vector_column_at(&vectors->vertices, number, sizeof(struct vertex));
+    return room_at(&vectors->vertices, number, sizeof(struct vertex));
 }
 
 static inline uint32_t vertex_list_at(const struct vertex_list *list, uint32_t position)
 {
-    return *vector_column_u32(&list->items, position);
+    return *room_u32(&list->items, position);
 }
 
 static inline struct space_point vertex_point(const struct vertex *vertex)

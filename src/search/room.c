@@ -1,7 +1,7 @@
 /*
  * room.c — see room.h.
  */
-#include "search/index/room.h"
+#include "search/room.h"
 
 #include "base/assert.h"
 #include "base/mem.h"
@@ -47,16 +47,26 @@ void room_append(struct buffer *buffer, struct slice bytes, struct pace *pace)
     buffer->size += bytes.size;
 }
 
+void *room_extend(uint64_t *bytes, struct room_array *array, uint32_t at, size_t item_size)
+{
+    ASSERT(at < UINT32_MAX);
+    while (array->count <= at) {
+        size_t page = array->count / ROOM_PAGE_ITEMS;
+        if (array->count % ROOM_PAGE_ITEMS == 0) {
+            array->pages = room_resize(bytes, array->pages, page * sizeof(char *),
+                                       (page + 1) * sizeof(char *));
+            array->pages[page] = room_resize(bytes, NULL, 0, ROOM_PAGE_ITEMS * item_size);
+        }
+        size_t end = page < at / ROOM_PAGE_ITEMS ? (page + 1) * ROOM_PAGE_ITEMS : at + 1;
+        memset(room_at(array, array->count, item_size), 0, (end - array->count) * item_size);
+        array->count = (uint32_t)end;
+    }
+    return room_at(array, at, item_size);
+}
+
 void *room_push(uint64_t *bytes, struct room_array *array, size_t item_size)
 {
-    ASSERT(array->count < UINT32_MAX);
-    if (array->count % ROOM_PAGE_ITEMS == 0) {
-        size_t page = array->count / ROOM_PAGE_ITEMS;
-        array->pages =
-            room_resize(bytes, array->pages, page * sizeof(char *), (page + 1) * sizeof(char *));
-        array->pages[page] = room_resize(bytes, NULL, 0, ROOM_PAGE_ITEMS * item_size);
-    }
-    return memset(room_at(array, array->count++, item_size), 0, item_size);
+    return room_extend(bytes, array, array->count, item_size);
 }
 
 void room_pop(uint64_t *bytes, struct room_array *array, size_t item_size)
@@ -67,5 +77,13 @@ void room_pop(uint64_t *bytes, struct room_array *array, size_t item_size)
         room_free(bytes, array->pages[page], ROOM_PAGE_ITEMS * item_size);
         array->pages =
             room_resize(bytes, array->pages, (page + 1) * sizeof(char *), page * sizeof(char *));
+    }
+}
+
+void room_clear(uint64_t *bytes, struct room_array *array, size_t item_size)
+{
+    while (array->count > 0) {
+        array->count -= (array->count - 1) % ROOM_PAGE_ITEMS; /* so that each pop frees a page */
+        room_pop(bytes, array, item_size);
     }
 }

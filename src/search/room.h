@@ -22,7 +22,7 @@ void room_append(struct buffer *buffer, struct slice bytes, struct pace *pace);
 
 enum { ROOM_PIECE_BYTES = 32 << 10 };
 
-/* Takes as much off a text as may be scanned between two looks at the pace. */
+/* Takes the next piece off a text.  A piece is short enough to scan without a pause. */
 static inline struct slice room_take_piece(struct slice *text)
 {
     size_t size = text->size < ROOM_PIECE_BYTES ? text->size : ROOM_PIECE_BYTES;
@@ -42,6 +42,14 @@ static inline void *room_at(const struct room_array *array, uint32_t at, size_t 
     return array->pages[at / ROOM_PAGE_ITEMS] + at % ROOM_PAGE_ITEMS * item_size;
 }
 
+static inline uint32_t *room_u32(const struct room_array *array, uint32_t at)
+{
+    return room_at(array, at, sizeof(uint32_t));
+}
+
+/* Returns item `at`, after appending zeroed items if the array is too short. */
+void *room_extend(uint64_t *bytes, struct room_array *array, uint32_t at, size_t item_size);
 /* Returns the new item, zeroed. */
 void *room_push(uint64_t *bytes, struct room_array *array, size_t item_size);
 void room_pop(uint64_t *bytes, struct room_array *array, size_t item_size);
+void room_clear(uint64_t *bytes, struct room_array *array, size_t item_size);
