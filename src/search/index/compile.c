@@ -179,7 +179,8 @@ static void add_other_forms(struct compiler *compiler, struct matcher *any,
     struct search_index *index = compiler->view->index;
     const struct stem *stem = terms_find_stem(&index->terms, word, compiler->language);
     size_t cost = 0;
-    for (const struct term *at = stem != NULL ? stem->terms : NULL; at != NULL; at = at->sibling) {
+    for (const struct term *at = stem != NULL ? stem->terms : NULL;
+         at != NULL && compiler->expansions <= SEARCH_EXPANSIONS_MAX; at = at->sibling) {
         const struct search_field *field = &index->schema->fields[at->field];
         if (!field->is_unstemmed && is_in_scope(scope, field) &&
             !slice_equal(slice_make(at->text, at->size), word)) {
@@ -273,7 +274,8 @@ struct matcher *compile_stem(struct compiled *compiled, const struct index_view 
 {
     struct compiler compiler = { .compiled = compiled, .view = view };
     struct matcher *any = new_matcher(&compiler, MATCHER_OR);
-    for (const struct term *term = stem->terms; term != NULL; term = term->sibling) {
+    for (const struct term *term = stem->terms;
+         term != NULL && compiler.expansions < SEARCH_EXPANSIONS_MAX; term = term->sibling) {
         adopt_term(&compiler, any, term);
     }
     return simplify(any);

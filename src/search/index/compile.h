@@ -28,6 +28,6 @@ struct matcher *compile_query(struct compiled *compiled, const struct index_view
  * documents.  Only matcher_probe works without this call. */
 void compile_plan(struct compiled *compiled, const struct index_view *view, struct matcher *root,
                   uint64_t candidates);
-/* Matches the documents with any word of the stem. */
+/* Matches the documents with any word of the stem, of at most SEARCH_EXPANSIONS_MAX words. */
 struct matcher *compile_stem(struct compiled *compiled, const struct index_view *view,
                              const struct stem *stem);

@@ -255,6 +255,11 @@ bool matcher_probe(const struct matcher *root, const struct index_view *view, ui
                postings_seek(&term->postings, &cursor, id) >> POSTING_ID_SHIFT == id;
     }
     if (root->kind == MATCHER_RANGE) {
+        if (view->pace != NULL) { /* a document may have many numbers; the caller pauses later */
+            const struct index_document *document = index_slot(view->index, id)->document;
+            view->pace->spent_bytes +=
+                document_part(document, DOCUMENT_VALUES).size / sizeof(double);
+        }
         return ranges_test(&(struct index_view){ .index = view->index }, root->range.clause, id);
     }
     /* A child that fails decides an intersection; one that matches, a union or a negation. */

@@ -101,8 +101,9 @@ double ranges_distance(const struct index_view *view, const struct query_vector 
 {
     const struct vectors *vectors = view->index->fields[vector->field->number].vectors;
     double distance = 0;
-    (void)pace_spend(view->pace, DOCUMENT_COST + vector->blob.size / 8);
-    return vectors_distance(vectors, id, vector->blob.data, &distance) ? distance : NAN;
+    uint32_t count = vectors_distance(vectors, id, vector->blob.data, &distance);
+    (void)pace_spend(view->pace, (count > 0 ? count : 1) * (DOCUMENT_COST + vector->blob.size / 8));
+    return count > 0 ? distance : NAN;
 }
 
 static bool is_in_range(const struct query_range *range, const char *value)

@@ -3,7 +3,6 @@
  */
 #include "search/index/terms.h"
 
-#include "base/assert.h"
 #include "base/hash.h"
 #include "base/text.h"
 #include "search/index/words.h"
@@ -34,8 +33,8 @@ static struct slice stem_word(struct sb_stemmer **stemmer, const char *language,
         }
     }
     const sb_symbol *stem = sb_stemmer_stem(*stemmer, (const sb_symbol *)word.data, (int)word.size);
-    ASSERT(stem != NULL); /* out of memory */
-    return slice_make(stem, (size_t)sb_stemmer_length(*stemmer));
+    /* libstemmer also returns NULL when one of its rules fails on a word. */
+    return stem != NULL ? slice_make(stem, (size_t)sb_stemmer_length(*stemmer)) : word;
 }
 
 static struct stem *find_stem(const struct terms *terms, struct slice text)
@@ -77,6 +76,10 @@ static void join_stem(struct terms *terms, struct term *term)
     }
     term->stem = stem;
     term->sibling = stem->terms;
+    term->previous = &stem->terms;
+    if (term->sibling != NULL) {
+        term->sibling->previous = &term->sibling;
+    }
     stem->terms = term;
 }
 
@@ -92,11 +95,10 @@ static void forget_partitions(struct terms *terms, struct stem *stem)
 static void leave_stem(struct terms *terms, struct term *term)
 {
     struct stem *stem = term->stem;
-    struct term **at = &stem->terms;
-    while (*at != term) {
-        at = &(*at)->sibling;
+    *term->previous = term->sibling;
+    if (term->sibling != NULL) {
+        term->sibling->previous = term->previous;
     }
-    *at = term->sibling;
     if (stem->terms == NULL) {
         forget_partitions(terms, stem);
         chains_remove(terms->heap->memory_bytes, &terms->stems, &stem->link);

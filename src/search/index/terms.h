@@ -20,9 +20,10 @@ enum { TERMS_MISSING = SEARCH_FIELDS_MAX, TERMS_STOP_WORDS = 2 * SEARCH_FIELDS_M
 struct term {
     struct chain_link link; /* its id is not 0 */
     struct postings postings;
-    struct stem *stem;    /* NULL: it is no word */
-    struct term *sibling; /* the next with that stem */
-    uint32_t occurrences; /* in the document that is being put; else 0 */
+    struct stem *stem;      /* NULL: it is no word */
+    struct term *sibling;   /* the next with that stem */
+    struct term **previous; /* the pointer to this term in that list */
+    uint32_t occurrences;   /* in the document that is being put; else 0 */
     uint32_t size;
     uint16_t field;
     char text[];

@@ -77,6 +77,12 @@ void cells_write(struct search_work *work, const struct cell *cells, uint32_t co
                  struct buffer *out)
 {
     for (uint32_t i = 0; i < count && search_spend(work, 0); i++) {
+        /* Checks the budget before the copy, since one value may be far larger than it. */
+        search_hold(work, cells[i].bytes.size);
+        search_release(work, cells[i].bytes.size);
+        if (work->has_failed) {
+            return;
+        }
         size_t before = out->size;
         cell_write(work, cells[i], out);
         search_hold(work, out->size - before);

@@ -258,9 +258,10 @@ uint32_t vectors_nearest_of_id(const struct vectors *vectors, uint32_t id, struc
     return count;
 }
 
-bool vectors_distance(const struct vectors *vectors, uint32_t id, const void *vector, double *out)
+uint32_t vectors_distance(const struct vectors *vectors, uint32_t id, const void *vector,
+                          double *out)
 {
-    return vectors_nearest_of_id(vectors, id, space_point(&vectors->space, vector), out) > 0;
+    return vectors_nearest_of_id(vectors, id, space_point(&vectors->space, vector), out);
 }
 
 double vectors_distance_between(const struct vectors *vectors, const void *a, const void *b)

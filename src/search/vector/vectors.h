@@ -60,8 +60,9 @@ bool vectors_work(struct vectors *vectors, struct pace *pace);
 /* Distances are the same on every machine and from every call, and never NaN.  Those of FLOAT32 are
  * values of a float. */
 double vectors_distance_between(const struct vectors *vectors, const void *a, const void *b);
-/* False: the id has no vector. */
-bool vectors_distance(const struct vectors *vectors, uint32_t id, const void *vector, double *out);
+/* The distance to the id's nearest vector.  Returns how many vectors it has, perhaps 0. */
+uint32_t vectors_distance(const struct vectors *vectors, uint32_t id, const void *vector,
+                          double *out);
 
 struct vectors_query {
     const void *vector;

@@ -4,7 +4,9 @@
 #include "base/order.h"
 #include "base/prng.h"
 #include "index_fixture.h"
+#include "search/index/compile.h"
 #include "search/index/postings.h"
+#include "search/index/ranges.h"
 
 enum { FOREIGN_KEY = 99999, FOREIGN_PARTITION = 1 }; /* queries leave it to another node */
 
@@ -71,6 +73,7 @@ static const struct {
     { "NUMERIC", "{\"f\":\"1\"}", NULL, NULL },
     { "NUMERIC NOINDEX", "x", "*", "x" },
     { "GEO", "13.4, 52.52", "@f:[2.35 48.86 880 km]", "@f:[2.35 48.86 875 km]" },
+    { "GEO", "180,-85", "@f:[0 85 inf km] @f:[0 90 1e300 m] @f:[-180 -85 1 m]", "@f:[0 0 0 m]" },
     { "GEO", "1,86", NULL, NULL },
     { "GEO", "1,2,3", NULL, NULL },
     { "GEO", "1,", NULL, NULL },
@@ -335,6 +338,75 @@ TEST(a_path_that_finds_nothing_pauses_too)
     struct meter meter = { .pace.pause = count_pause };
     put_json(&fixture, 0, buffer_slice(&text), &meter.pace);
     CHECK(meter.pauses > 0);
+    fixture_free(&fixture);
+}
+
+TEST(every_vector_of_a_document_counts_as_work)
+{
+    struct fixture fixture = fixture_new("i ON JSON SCHEMA $ AS v " VECTOR);
+    CLEANUP(buffer_free) struct buffer text = { 0 };
+    for (uint32_t i = 0; i < 1000; i++) {
+        buffer_printf(&text, "%c[%u,0]", i == 0 ? '[' : ',', i);
+    }
+    buffer_append_byte(&text, ']');
+    put_json(&fixture, 0, buffer_slice(&text), NULL);
+    struct pace pace = { 0 };
+    struct index_view view = { .index = fixture.index, .pace = &pace };
+    static const float origin[2];
+    struct query_vector vector = { fixture.schema->fields,
+                                   .blob = slice_make(origin, sizeof(origin)) };
+    CHECK(ranges_distance(&view, &vector, 1) == 0);
+    CHECK(pace.spent_bytes >= 1000);
+    fixture_free(&fixture);
+}
+
+TEST(every_number_that_a_probe_reads_counts_as_work)
+{
+    struct fixture fixture = fixture_new("i ON JSON SCHEMA $ AS n NUMERIC");
+    CLEANUP(buffer_free) struct buffer text = { 0 };
+    for (uint32_t i = 0; i < 1000; i++) {
+        buffer_append_text(&text, i == 0 ? "[1" : ",1");
+    }
+    buffer_append_byte(&text, ']');
+    put_json(&fixture, 0, buffer_slice(&text), NULL);
+    struct pace pace = { .spent_bytes = PACE_SLICE_BYTES }; /* a pause would crash */
+    struct index_view view = { .index = fixture.index, .pace = &pace };
+    struct query_node zero = { QUERY_NUMERIC, .field = fixture.schema->fields };
+    CHECK(!matcher_probe(&(struct matcher){ MATCHER_RANGE, .range.clause = &zero }, &view, 1));
+    CHECK(pace.spent_bytes >= PACE_SLICE_BYTES + 1000);
+    fixture_free(&fixture);
+}
+
+/* The German stemmer drops umlauts, so any number of words can share a stem. */
+TEST(the_forms_of_one_stem_are_expanded_only_up_to_the_limit)
+{
+    struct fixture fixture = fixture_new("i ON JSON LANGUAGE german SCHEMA $ AS a TEXT");
+    CLEANUP(buffer_free) struct buffer text = { 0 };
+    for (uint32_t i = 0; i < SEARCH_EXPANSIONS_MAX + 100; i++) {
+        buffer_append_text(&text, i == 0 ? "\"" : " ");
+        for (uint32_t bit = 0; bit < 17; bit++) {
+            buffer_append_text(&text, (i >> bit & 1) != 0 ? "ä" : "a");
+        }
+    }
+    buffer_append_byte(&text, '"');
+    put_json(&fixture, 0, buffer_slice(&text), NULL);
+    const char *word = "aaaaaaaaaaaaaaaaa";
+    CHECK_EQ(count(&fixture, word, NULL), -1);
+    CLEANUP(compiled_free) struct compiled compiled;
+    compiled_init(&compiled);
+    struct index_view view = { .index = fixture.index };
+    const struct stem *stem = terms_find_stem(&fixture.index->terms, slice_from(word), "german");
+    CHECK_EQ(compile_stem(&compiled, &view, stem)->child_count, SEARCH_EXPANSIONS_MAX);
+    put_json(&fixture, 0, slice_from("\"aaaaäaaaaaaaaaaaa\""), NULL);
+    CHECK_EQ(count(&fixture, word, NULL), 1);
+    fixture_free(&fixture);
+}
+
+TEST(a_word_on_which_the_stemmer_fails_is_its_own_stem)
+{
+    struct fixture fixture = fixture_new("i ON JSON LANGUAGE greek SCHEMA $ AS a TEXT");
+    put_json(&fixture, 0, slice_from("\"ισαισα δρόμοι\""), NULL);
+    CHECK_EQ(count(&fixture, "ισαισα δρόμος", NULL), 1);
     fixture_free(&fixture);
 }
 

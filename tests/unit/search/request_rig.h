@@ -91,18 +91,18 @@ static inline void rig_make_value(struct rig *rig, struct slice text, struct ite
     }
 }
 
-/* Canonical JSON, or fields and their values; NULL deletes. */
-static inline void rig_put(struct rig *rig, const char *name, const char *text)
+/* Canonical JSON, or fields and their values; NULL data deletes. */
+static inline void rig_put_bytes(struct rig *rig, const char *name, struct slice text)
 {
     struct slice key = slice_from(name);
     uint64_t hash = kv_hash(rig->kv, key);
-    if (text == NULL) {
+    if (text.data == NULL) {
         (void)kv_delete(rig->kv, key, hash);
         index_remove(rig->index, key, NULL);
         return;
     }
     struct items value;
-    rig_make_value(rig, slice_from(text), &value);
+    rig_make_value(rig, text, &value);
     if (value.large != NULL) {
         kv_put_large(rig->kv, key, hash, value.large, KV_NO_EXPIRY, ++rig->version);
     } else {
@@ -113,6 +113,11 @@ static inline void rig_put(struct rig *rig, const char *name, const char *text)
     ASSERT(is_open);
     index_put(rig->index, key, (uint8_t)name[key.size - 1] % RIG_PARTITIONS, &record, NULL);
     record_close(&record);
+}
+
+static inline void rig_put(struct rig *rig, const char *name, const char *text)
+{
+    rig_put_bytes(rig, name, text != NULL ? slice_from(text) : (struct slice){ 0 });
 }
 
 /* As a float, aaa? is about 0.88, aaa@ four times that, and aaaA sixteen times. */

@@ -343,6 +343,22 @@ TEST(a_few_rows_cannot_make_unbounded_work)
     rig_free(rig);
 }
 
+TEST(a_value_beyond_the_budget_is_not_copied)
+{
+    CLEANUP(buffer_free) struct buffer text = { 0 };
+    CLEANUP(buffer_free) struct buffer partial = { 0 };
+    struct rig *rig = rig_new(RIG_HASHES);
+    rig_put(rig, "a", repeated(&text, "g ", "x", SEARCH_TERM_BYTES_MAX, ""));
+    search(rig, "@g:{*xx} NOCONTENT", "[1 a]");
+    rig->budget.bytes_max = SEARCH_TERM_BYTES_MAX / 2;
+    struct search_request *request =
+        rig_parse(rig, SEARCH_COMMAND_SEARCH, slice_from("* RETURN 1 g"));
+    CHECK(!rig_partial(rig, request, 0, 1, &partial));
+    CHECK(partial.capacity < rig->budget.bytes_max);
+    search_request_free(request);
+    rig_free(rig);
+}
+
 TEST(damaged_partials_are_refused)
 {
     CLEANUP(buffer_free) struct buffer partial = { 0 };
