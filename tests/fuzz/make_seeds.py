@@ -385,6 +385,31 @@ def make_searches():
         "case(log(@n),parsetime(timefmt(month(@n),'%F'),'%F'),null) AS w SORTBY 1 @w"]
     for number, request in enumerate(requests):
         write("search_request", f"request-{number}", f"{request}\n\x0b\x01".encode())
+    indexes = {
+        "text": "i LANGUAGE greek SCHEMA t TEXT SORTABLE INDEXEMPTY g TAG INDEXMISSING\n"
+        "at `ΟΔΟΣ red pear` g x,Ⱥ\nbt ``\nct red g y\nat `red pear`\n"
+        '?`"red pear"|%rad% -@g:{*y}` WITHSCORES\n?ismissing(@g)|re* SORTBY t DESC DIALECT 2\n'
+        "!* LOAD * GROUPBY 1 @g REDUCE TOLIST 1 @t",
+        "numbers": "i SCHEMA n NUMERIC m NUMERIC NOINDEX p GEO\nan inf p 180,85\nbn -0 m 1 p 0,0\n"
+        "?* SORTBY m DESC\n?`@p:[1 90 1e300 km] -@n:[(0 inf]` SORTBY n\n"
+        "!* APPLY timefmt(@n) GROUPBY 0 REDUCE QUANTILE 2 @n 1",
+        "json": "i ON JSON SCHEMA $..t AS t TEXT $.g AS g TAG SORTABLE $.n AS n NUMERIC "
+        "$.v AS v VECTOR FLAT 6 TYPE FLOAT64 DIM 1 DISTANCE_METRIC IP\n"
+        'a{"t":["x\\u0000y",""],"g":[true,null],"n":[1,1e308],"v":[[0],[1e308]]}\n'
+        'b{"g":"","v":[1]}\n'
+        "?`~x=>[KNN 2 @v $b]` SORTBY g PARAMS 2 b aaaaaaaa DIALECT 2\n"
+        "?* SORTBY n RETURN 2 t $.g[0]",
+    }
+    for metric in ("L2", "IP", "COSINE"):
+        indexes[metric.lower()] = (
+            "i SCHEMA v VECTOR HNSW 10 TYPE FLOAT32 DIM 2 M 2 EF_RUNTIME 1 "
+            f"DISTANCE_METRIC {metric}\n"
+            + "".join(f"{key}v aaa{key}aaa?\n" for key in "0189=>@ABab~")
+            + "zv \0\0\0\0\0\0\0\0\n.\na\nb\n.\n?`*=>[KNN 1 @v $b]` PARAMS 2 b aaa?aaa~ DIALECT 2\n"
+            "?`@v:[VECTOR_RANGE 1 $b]` PARAMS 2 b aaa?aaa? DIALECT 2"
+        )
+    for name, lines in indexes.items():
+        write("search_index", name, lines.encode())
 
 
 def main():
