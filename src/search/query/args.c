@@ -54,7 +54,9 @@ bool search_args_list(struct search_args *args, const char *option, uint32_t max
 {
     uint32_t count = 0;
     if (!search_args_integer(args, option, 0, max, &count)) {
-        return false;
+        return search_fail(
+            args->error, "Bad arguments for %s: expected the count of its arguments, from 0 to %u",
+            option, max);
     }
     if (count > args->left) {
         return search_fail(args->error, "Bad arguments for %s: the count is %u, but %u follow",

@@ -274,6 +274,9 @@ struct query_node *query_parse_comparison(struct query_parser *parser)
             continue;
         }
         struct query_token name = query_advance(parser);
+        if (parser->options->dialect == 1) {
+            query_fail(parser, &name, "a comparison needs DIALECT 2");
+        }
         double number = take_number(parser, -INFINITY, INFINITY);
         struct query_range range = {
             .min = symbol[0] == '<' ? -INFINITY : number,

@@ -329,7 +329,8 @@ const struct search_field *query_field(struct query_parser *parser, const struct
         return NULL; /* Redis checks fields from dialect 2 on */
     }
     if (field != NULL) {
-        query_fail(parser, name, "expected a %s field", search_type_name(type));
+        query_fail(parser, name, "expected a %s field, but it is %s", search_type_name(type),
+                   search_type_name(field->type));
     } else {
         search_error_set(parser->error, "Unknown field at offset %zu near %.*s", name->offset,
                          SEARCH_QUOTE(name->text));

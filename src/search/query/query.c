@@ -228,7 +228,7 @@ static void add_text_field(struct query_parser *parser, const struct query_token
 static struct query_node *parse_field(struct query_parser *parser, const struct scope *outer)
 {
     bool is_dialect_1 = parser->options->dialect == 1;
-    struct query_node *comparison = is_dialect_1 ? NULL : query_parse_comparison(parser);
+    struct query_node *comparison = query_parse_comparison(parser);
     if (comparison != NULL) {
         return comparison;
     }

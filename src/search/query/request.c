@@ -27,6 +27,7 @@ struct reader {
     uint32_t step_count;
     struct query_node *filters; /* FILTER and GEOFILTER of FT.SEARCH */
     uint32_t filter_count;
+    bool wants_tfidf;
 };
 
 static void *allocate(struct reader *reader, size_t size)
@@ -111,8 +112,9 @@ static bool parse_common_option(struct reader *reader)
         return is_ok;
     }
     if (search_args_take(args, "SCORER")) {
-        return search_args_take(args, "BM25STD") || search_args_take(args, "BM25") ||
-               refuse_value(args, "SCORER", "BM25STD");
+        reader->wants_tfidf = search_args_take(args, "TFIDF");
+        return reader->wants_tfidf || search_args_take(args, "BM25STD") ||
+               search_args_take(args, "BM25") || refuse_value(args, "SCORER", "BM25STD");
     }
     if (search_args_take(args, "FORMAT")) {
         return search_args_take(args, "STRING") || refuse_value(args, "FORMAT", "STRING");
@@ -325,6 +327,13 @@ static bool parse_aggregate_option(struct reader *reader)
     return parse_common_option(reader);
 }
 
+/* redis-py names TFIDF in every aggregate, so it is refused only where scores matter. */
+static bool check_scorer(const struct reader *reader)
+{
+    return !reader->wants_tfidf || !reader->request->plan->uses_scores ||
+           search_fail(reader->args.error, "ERR SCORER TFIDF is not supported; use BM25STD");
+}
+
 static bool parse_request(struct search_request *request, struct search_args args)
 {
     if (args.left == 0 || args.left > SEARCH_ARGUMENTS_MAX) {
@@ -342,7 +351,8 @@ static bool parse_request(struct search_request *request, struct search_args arg
     return is_ok &&
            search_query_parse(request->schema, text, &reader.options.query, &request->arena,
                               &request->query, args.error) &&
-           apply_filters(&reader) && search_plan_build(request, &reader.options, args.error);
+           apply_filters(&reader) && search_plan_build(request, &reader.options, args.error) &&
+           check_scorer(&reader);
 }
 
 struct search_request *search_request_parse(const struct search_schema *schema,

@@ -102,6 +102,10 @@ static bool parse_vector(struct search_args *args, struct search_vector_options 
     bool has_type = false;
     bool has_metric = false;
     bool is_ok = search_args_list(args, "VECTOR", UINT8_MAX, &list);
+    if (is_ok && list.left % 2 != 0) {
+        return search_fail(args->error,
+                           "Bad arguments for VECTOR: the count must include names and values");
+    }
     while (is_ok && list.left > 0) {
         if (search_args_take(&list, "TYPE")) {
             is_ok = has_type = parse_element_type(&list, vector);

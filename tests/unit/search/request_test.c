@@ -77,6 +77,7 @@ TEST(bad_schemas)
     create("i TEMPORARY 5 SCHEMA a TAG", "ERR TEMPORARY is not supported");
     create("i LANGUAGE chinese SCHEMA a TAG", "ERR LANGUAGE chinese is not supported");
     create("i SCHEMA a TEXT PHONETIC dm:en", "ERR PHONETIC is not supported");
+    create("i SCHEMA v VECTOR FLAT 3 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2", "!names and values");
     create("i SCHEMA a BLOB", "Invalid field type for field `a`");
     create("i SCHEMA a TAG SEPARATOR ab", "!expected one byte");
     create("i ON JSON SCHEMA $.a[ TAG", "!Invalid JSONPath `$.a[` at offset 4");
@@ -234,7 +235,8 @@ TEST(bad_queries)
     query(1, "@g:{$k}", "!need DIALECT 2");
     query(1, "*=>[KNN 1 @v $v]", "!needs DIALECT 2");
     query(2, "aa @zz:bb", "Unknown field at offset 3 near zz");
-    query(2, "@n:{1}", "!expected a TAG field");
+    query(2, "@n:{1}", "!expected a TAG field, but it is NUMERIC");
+    query(1, "@n>=1", "!a comparison needs DIALECT 2");
     query(2, "aa $x", "No such parameter `x` at offset 3");
     query(2, "@g:{\"\"}", "!INDEXEMPTY");
     query(2, "ismissing(@g)", "!INDEXMISSING");
@@ -254,6 +256,7 @@ TEST(bad_options)
     search("* LIMIT 999999 2", "!LIMIT: expected an integer from 0 to 1");
     search("* PARAMS 4 a 1 a 2", "Duplicate parameter `a`");
     search("* SORTBY zz", "Property `zz` not loaded nor in schema");
+    search("* RETURN a", "!RETURN: expected the count of its arguments");
     search("* RETURN 2 a AS", "!AS: an argument is missing");
     aggregate("* WITHCURSOR", "ERR WITHCURSOR is not supported");
     aggregate("* REDUCE COUNT 0", "!has to follow GROUPBY");
@@ -265,6 +268,16 @@ TEST(bad_options)
     aggregate("* APPLY 1+matched_terms()",
               "!near 'matched_terms()': this function is not supported");
     aggregate("* APPLY abs(1,2)", "!wrong number of arguments");
+}
+
+TEST(tfidf_is_refused_only_where_scores_matter)
+{
+    const char *refusal = "ERR SCORER TFIDF is not supported; use BM25STD";
+    aggregate("aa SCORER TFIDF DIALECT 2 GROUPBY 1 @g", "aa");
+    aggregate("aa SCORER TFIDF ADDSCORES", refusal);
+    search("aa SCORER TFIDF SORTBY n", "aa");
+    search("aa SCORER TFIDF SORTBY n WITHSCORES", refusal);
+    search("aa SCORER TFIDF", refusal);
 }
 
 TEST(limits)
