@@ -41,6 +41,7 @@ enum {
 enum {
     SEARCH_DOCUMENTS_MAX = (1 << 28) - 2, /* of an index on one node */
     SEARCH_RECORD_BYTES_MAX = 128 << 20,  /* the indexed values of one key */
+    SEARCH_RECORD_TERMS_MAX = 1000000,    /* its words, tags and numbers: each may take 200 bytes */
     SEARCH_RECORD_VECTORS_MAX = 4096,     /* of one key */
     SEARCH_TERM_BYTES_MAX = 64 << 10,     /* an indexed word or tag; what counts of a sorted text */
     SEARCH_EXPANSIONS_MAX = 100000,       /* words and tags of the index that one query names */

@@ -23,6 +23,7 @@ struct inversion {
     const struct search_field *field;
     uint32_t id;
     uint32_t vector_count;
+    uint64_t term_count;
 };
 
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
@@ -33,12 +34,35 @@ static void append_u32(struct buffer *buffer, uint32_t number, struct pace *pace
     buffer->size += sizeof(number);
 }
 
+/* No fewer than it will have: stop words and escaped separators count too. */
+static uint64_t count_terms(const struct inversion *job, struct slice value)
+{
+    const struct search_field *field = job->field;
+    bool is_text = field->type == SEARCH_TEXT;
+    if (field->is_unindexed || !(is_text || (field->type == SEARCH_TAG && field->separator != 0))) {
+        return 1;
+    }
+    uint64_t count = 0;
+    for (bool was_inside = false; value.size > 0;) {
+        struct slice piece = room_take_piece(&value);
+        for (const char *at = piece.data; at < piece.data + piece.size; at++) {
+            bool is_inside = is_text ? !words_is_separator(*at) : *at != field->separator;
+            count += is_inside && !was_inside;
+            was_inside = is_inside;
+        }
+        (void)pace_spend(job->pace, piece.size / 2);
+    }
+    return count;
+}
+
 static bool read_value(void *context, struct slice value)
 {
     struct inversion *job = context;
     struct buffer *input = &job->index->draft.input;
     const struct vectors *vectors = job->index->fields[job->field->number].vectors;
+    job->term_count += count_terms(job, value);
     if (input->size + value.size > SEARCH_RECORD_BYTES_MAX ||
+        job->term_count > SEARCH_RECORD_TERMS_MAX ||
         (vectors != NULL &&
          (++job->vector_count > SEARCH_RECORD_VECTORS_MAX || !vectors_is_valid(vectors, value)))) {
         return false;

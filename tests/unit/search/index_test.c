@@ -112,6 +112,24 @@ TEST(values_are_read_by_the_type_of_their_field)
     }
 }
 
+TEST(a_key_with_too_many_terms_is_unfit)
+{
+    struct fixture fixture =
+        fixture_new("i ON JSON SCHEMA $.f AS words TEXT $.f AS tags TAG SEPARATOR , $.n NUMERIC");
+    for (uint32_t extra = 0; extra < 2; extra++) {
+        CLEANUP(buffer_free) struct buffer text = { 0 };
+        buffer_append_text(&text, "{\"f\":\"");
+        for (uint32_t i = 0; i < SEARCH_RECORD_TERMS_MAX / 2; i++) {
+            buffer_append_text(&text, " x,");
+        }
+        buffer_append_text(&text, extra > 0 ? "\",\"n\":1}" : "\"}");
+        put_json(&fixture, 0, buffer_slice(&text), NULL);
+        CHECK_EQ(index_info(fixture.index, NULL).failures, extra);
+        CHECK_EQ(count(&fixture, "x @tags:{x}", NULL), 1 - extra);
+    }
+    fixture_free(&fixture);
+}
+
 TEST(a_hash_goes_stale_when_a_field_expires)
 {
     struct fixture fixture = fixture_new("i SCHEMA a TAG b TAG");
