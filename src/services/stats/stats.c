@@ -34,6 +34,22 @@ uint64_t command_stats_percentile(const struct command_stats *stats, uint32_t pe
     return low + (uint64_t)((double)width * part);
 }
 
+/* Clients choose the first word of a script's error, and of "name: no such index".  It has to be
+ * fit for a name in INFO and for a label of the metrics, where "other" is taken. */
+static bool is_error_code(struct slice word)
+{
+    if (word.size == 0 || word.size >= ERROR_STATS_WORD_MAX) {
+        return false;
+    }
+    for (size_t i = 0; i < word.size; i++) {
+        uint8_t c = (uint8_t)word.data[i];
+        if (c < '!' || c > '~' || c == ':' || c == '"' || c == '\\') {
+            return false;
+        }
+    }
+    return !slice_equal(word, slice_from("other"));
+}
+
 void error_stats_add(struct error_stats *stats, struct slice message)
 {
     stats->total++;
@@ -41,7 +57,7 @@ void error_stats_add(struct error_stats *stats, struct slice message)
     while (size < message.size && message.data[size] != ' ') {
         size++;
     }
-    if (size == 0 || size >= ERROR_STATS_WORD_MAX) {
+    if (!is_error_code(slice_make(message.data, size))) {
         stats->other++;
         return;
     }

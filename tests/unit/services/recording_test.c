@@ -102,6 +102,20 @@ TEST(error_words)
     CHECK_EQ(stats.words[0].count, 3);
 }
 
+TEST(words_that_would_break_info_or_metrics_count_as_other)
+{
+    static const char *const errors[] = {
+        "shop: no such index", "a\"b x", "a\\ x", "a\nb x", "\xff x", "other x"
+    };
+    struct error_stats stats = { .total = 0 };
+    for (size_t i = 0; i < ARRAY_COUNT(errors); i++) {
+        error_stats_add(&stats, slice_from(errors[i]));
+    }
+    error_stats_add(&stats, slice_from("My_code-2 x"));
+    CHECK_EQ(stats.count, 1);
+    CHECK_EQ(stats.other, ARRAY_COUNT(errors));
+}
+
 /* ── the slow log ────────────────────────────────────────────────────────────────────────────── */
 
 enum { MODEL_MAX = 4096 };
