@@ -13,6 +13,7 @@
 #include "sim.h"
 
 #include "node/check.h"
+#include "storage/wal/aof_format.h"
 
 #include <stdio.h>
 
@@ -39,6 +40,27 @@ static size_t cold_bytes(const char *name, bool is_newest_log, struct slice byte
         return 0;
     }
     return is_newest_log ? size - TAIL_BYTES : size;
+}
+
+/* Where the records begin of which neither a later record nor a watermark says yet that they are
+ * durable: those of the last write, which after a stall may be longer than TAIL_BYTES. */
+static size_t unconfirmed_offset(struct slice log)
+{
+    struct aof_header header;
+    if (aof_header_read(log, &header) != AOF_HEADER_GOOD) {
+        return log.size;
+    }
+    uint64_t durable = aof_watermark_read(log, header.nonce).synced;
+    size_t offset = log.size;
+    for (size_t at = log.size / AOF_ALIGN_BYTES * AOF_ALIGN_BYTES; at >= AOF_SEGMENT_START;
+         at -= AOF_ALIGN_BYTES) {
+        struct aof_frame frame;
+        if (aof_frame_read(slice_make(log.data + at, log.size - at), header.nonce, at, &frame)) {
+            durable = aof_frame_floor(&frame) > durable ? aof_frame_floor(&frame) : durable;
+            offset = frame.sequence >= durable ? at : offset;
+        }
+    }
+    return offset;
 }
 
 /* The name of one file of the data directory; NULL: none. */
@@ -117,7 +139,8 @@ void sim_rot(struct sim *sim)
         if (cold > 0 && may_rot(machine, name)) {
             sim_say(sim, "%s: %s goes bad (%d)", sim_node_name(machine->machine), name, (int)how);
             machine->damages += 1;
-            change(sim, file.data, file.size, cold, how);
+            size_t spared = is_newest_log ? unconfirmed_offset(buffer_slice(&file)) : file.size;
+            change(sim, file.data, spared, cold < spared ? cold : spared, how);
             sim_disk_overwrite(machine->machine, path, buffer_slice(&file));
             if (vanishes) {
                 (void)sim_disk_remove(machine->machine, path);
