@@ -12,14 +12,16 @@
 #include "io/log.h"
 #include "partition/shard.h"
 #include "partition/snapshot/snapshot_transfer.h"
+#include "repair/anti_entropy/verify.h"
 #include "replication/consensus.h"
 #include "replication/leader_hints.h"
 #include "replication/replica.h"
 
 enum {
     SAMPLE_MS = 1000,
-    SAMPLES = 4,     /* the rate is that of the last few seconds */
-    PHASE_SHIFT = 1, /* in a hint's flags */
+    SAMPLES = 4,            /* the rate is that of the last few seconds */
+    PHASE_SHIFT = 1,        /* in a hint's flags */
+    COMPARE_STEPS_MAX = 40, /* ten seconds */
 };
 
 _Static_assert(MIGRATION_PHASES << PHASE_SHIFT <= UINT8_MAX, "a phase fits into a hint");
@@ -32,9 +34,17 @@ struct settled {
     uint32_t replication_factor;
 };
 
+/* A change of voters that waits for the replicas to be compared. */
+struct comparison {
+    struct settled of;
+    uint64_t since_ms;
+    uint32_t steps;
+};
+
 struct rebalance {
-    struct settled *settled; /* owned: of each group */
-    uint8_t *phases;         /* owned: enum migration_phase, of each group that this node leads */
+    struct comparison *comparisons; /* owned: of each group */
+    struct settled *settled;        /* owned: of each group */
+    uint8_t *phases; /* owned: enum migration_phase, of each group that this node leads */
     uint64_t sampled_ms;
     uint64_t left[SAMPLES]; /* bytes, a second after the other; the latest first */
     uint32_t samples;
@@ -50,6 +60,7 @@ struct rebalance *rebalance_new(uint32_t groups)
     struct rebalance *moves = mem_zalloc(sizeof(*moves));
     moves->phases = mem_zalloc(groups);
     moves->settled = mem_zalloc(groups * sizeof(*moves->settled));
+    moves->comparisons = mem_zalloc(groups * sizeof(*moves->comparisons));
     return moves;
 }
 
@@ -58,6 +69,7 @@ void rebalance_free(struct rebalance *moves)
     if (moves != NULL) {
         mem_free(moves->phases);
         mem_free(moves->settled);
+        mem_free(moves->comparisons);
         mem_free(moves);
     }
 }
@@ -67,6 +79,7 @@ void rebalance_regroup(struct cluster *cluster)
     size_t slots = cluster->consensus->partitions + 1;
     memset(cluster->moves->phases, 0, slots);
     memset(cluster->moves->settled, 0, slots * sizeof(*cluster->moves->settled));
+    memset(cluster->moves->comparisons, 0, slots * sizeof(*cluster->moves->comparisons));
 }
 
 /* ── what migration has to know ──────────────────────────────────────────────────────────────── */
@@ -192,17 +205,50 @@ static bool is_joint(const struct replica *replica)
     return raft_config_is_joint(raft_config(replica->raft, &at));
 }
 
+static bool is_disputed(const struct cluster *cluster, const struct replica *replica)
+{
+    bool found = false;
+    for (uint32_t i = 0; i < replica->width; i++) {
+        found |= cluster->shard->groups[replica->first + i].disputed != 0;
+    }
+    return found;
+}
+
 /* One against one: whoever of the two went might take the only good copy along. */
 static bool is_disputed_by_learners(const struct cluster *cluster, const struct replica *replica)
 {
     uint64_t at = 0;
     const struct raft_config *config = raft_config(replica->raft, &at);
-    bool is_disputed = false;
-    for (uint32_t i = 0; i < replica->width; i++) {
-        is_disputed |= cluster->shard->groups[replica->first + i].disputed != 0;
-    }
-    return is_disputed && config->members_count > 1 &&
+    return is_disputed(cluster, replica) && config->members_count > 1 &&
            raft_config_is_alone(config, cluster->consensus->options.node);
+}
+
+/* New voters are copies of the leader.  If that is wrong, they would outvote the replicas that are
+ * right, so all are compared while the old voters still decide.  Without a dispute the wait is
+ * limited: the move may take the group off a node that is too slow or broken to be compared. */
+static bool awaits_comparison(struct cluster *cluster, const struct replica *replica,
+                              const struct migration *migration)
+{
+    uint64_t at = 0;
+    const struct raft_config *config = raft_config(replica->raft, &at);
+    if (raft_config_is_alone(config, migration->leader)) {
+        return false; /* no majority knows better */
+    }
+    struct comparison *comparison = &cluster->moves->comparisons[replica->slot];
+    struct settled now = settled_now(cluster, replica);
+    if (!settled_equal(&comparison->of, &now)) {
+        *comparison = (struct comparison){ .of = now, .since_ms = cluster->shard->timer_ms };
+    }
+    uint32_t members = 0;
+    for (uint32_t i = 0; i < config->members_count; i++) { /* they come first, in this order */
+        const struct migration_node *node = &migration->nodes[i];
+        members |= (uint32_t)(node->should_vote && node->is_alive && node->is_ready) << i;
+    }
+    bool agree = true;
+    for (uint32_t i = 0; i < replica->width; i++) {
+        agree &= verify_confirm(cluster->verify, replica->first + i, members, comparison->since_ms);
+    }
+    return is_disputed(cluster, replica) || (!agree && comparison->steps++ < COMPARE_STEPS_MAX);
 }
 
 /* ── steps ───────────────────────────────────────────────────────────────────────────────────── */
@@ -383,6 +429,10 @@ void rebalance_step(struct cluster *cluster)
         migration_next(&migration, &budget, &step);
         if (UNLIKELY(is_disputed_by_learners(cluster, replica))) {
             step = (struct migration_step){ .action = MIGRATION_WAIT, .phase = MIGRATION_UNSAFE };
+        } else if (step.action == MIGRATION_CHANGE && step.phase == MIGRATION_SWITCHING &&
+                   awaits_comparison(cluster, replica, &migration)) {
+            step.action = MIGRATION_WAIT;
+            step.phase = is_disputed(cluster, replica) ? MIGRATION_UNSAFE : step.phase;
         }
         cluster->moves->phases[i] = (uint8_t)step.phase;
         carry_out(cluster, replica, &step);

@@ -585,7 +585,13 @@ static const struct {
     { 5101742, false }, { 423, false },     { 412, false },     { 55, false },
 };
 
-enum { FOUND_SEEDS = sizeof(found_seeds) / sizeof(found_seeds[0]) };
+/* The same, of lives that need what plan_extras adds. */
+static const uint64_t found_with_extras[] = { 41054, 41130 };
+
+enum {
+    FOUND_SEEDS = sizeof(found_seeds) / sizeof(found_seeds[0]),
+    FOUND_ALL = FOUND_SEEDS + sizeof(found_with_extras) / sizeof(found_with_extras[0]),
+};
 
 /* They stay the lives they were: their clients' requests are part of them. */
 static bool is_kept(uint64_t seed)
@@ -818,14 +824,16 @@ int main(int argc, char **argv)
     }
     uint64_t passed = 0;
     uint64_t failed = 0;
-    uint64_t found = arguments.first == 1 && arguments.count > 1 ? FOUND_SEEDS : 0;
+    uint64_t found = arguments.first == 1 && arguments.count > 1 ? FOUND_ALL : 0;
     uint64_t failures_max = arguments.ends_with_first ? 1 : FAILURES_MAX;
     struct outcome sum = { 0 };
     struct timespec begin, end;
     (void)clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &begin);
     for (uint64_t i = 0; i < found + arguments.count && failed < failures_max; i++) {
-        uint64_t seed = i < found ? found_seeds[i].seed : arguments.first + i - found;
-        bool is_fixed = i < found ? found_seeds[i].is_fixed : arguments.is_fixed;
+        uint64_t seed = i >= found        ? arguments.first + i - found
+                        : i < FOUND_SEEDS ? found_seeds[i].seed
+                                          : found_with_extras[i - FOUND_SEEDS];
+        bool is_fixed = i < found ? i < FOUND_SEEDS && found_seeds[i].is_fixed : arguments.is_fixed;
         const struct sim_kill *to_kill = has_kill ? &kill : NULL;
         struct outcome outcome = run_seed(seed, is_fixed, to_kill, &arguments);
         if (outcome.passed && seed % AGAIN_EVERY == 0 && !arguments.is_traced) {

@@ -379,4 +379,70 @@ TEST(a_key_is_mended_while_it_is_written)
     end_all_right(&nodes);
 }
 
+static bool outsider_votes(const struct several *nodes)
+{
+    const struct replica *replica = replica_on(nodes, nodes->outsider);
+    return !replica->is_vacant && raft_config_is_voter(raft_config(replica->raft, &(uint64_t){ 0 }),
+                                                       verify_self(verify_on(nodes->outsider)));
+}
+
+static bool outsider_votes_within(const struct several *nodes, uint64_t ms)
+{
+    for (uint64_t waited = 0; waited < ms && !outsider_votes(nodes); waited += 10) {
+        wait_ms(nodes, 10);
+    }
+    return outsider_votes(nodes);
+}
+
+static void end_moved(const struct several *nodes)
+{
+    CHECK(outsider_votes_within(nodes, 8000));
+    sim_node_crash(nodes->second->node, /* power_loss= */ false); /* before it ends by itself */
+    wait_ms(nodes, 12000);
+    CHECK(holds(nodes, nodes->leader, "k") && holds(nodes, nodes->outsider, "k"));
+    CHECK(begins(ASK(nodes->first, "GET", "k", "ALL"), RIGHT));
+    several_free(nodes);
+}
+
+/* The outsider is to take the place of the second follower, sooner than the leader would compare
+ * anything in the background. */
+static void drain_second(const struct several *nodes)
+{
+    verify_on(nodes->leader)->next_ms = nodes->leader->minidb->shard.timer_ms + 5000;
+    CHECK(
+        begins(ASK(nodes->leader, "CLUSTER", "DRAIN", sim_node_name(nodes->second->node)), "+OK"));
+}
+
+/* The leader and its copy would be a majority. */
+TEST(a_move_does_not_spread_what_a_leader_has_lost)
+{
+    struct several nodes = filled(30, 4);
+    drop(&nodes, nodes.leader, "k");
+    drain_second(&nodes);
+    end_moved(&nodes);
+}
+
+TEST(a_copy_of_the_leader_settles_no_dispute)
+{
+    struct several nodes = filled(31, 4);
+    drop(&nodes, nodes.leader, "k");
+    drain_second(&nodes);
+    cut_off(&nodes, nodes.second);
+    wait_ms(&nodes, 25000);
+    CHECK(holds(&nodes, nodes.outsider, "{k}other") && !outsider_votes(&nodes));
+    CHECK(holds(&nodes, nodes.first, "k"));
+    (void)ASK(nodes.leader, "REPAIR", nodes.partition_text, "FROM",
+              sim_node_name(nodes.first->node));
+    end_moved(&nodes);
+}
+
+TEST(a_move_ends_though_replicas_cannot_be_compared)
+{
+    struct several nodes = filled(32, 4);
+    verify_on(nodes.leader)->groups[nodes.partition].is_busy = true;
+    drain_second(&nodes);
+    CHECK(!outsider_votes_within(&nodes, 8000));
+    end_moved(&nodes);
+}
+
 TEST_MAIN

@@ -166,8 +166,8 @@ static void look_at_wanted(struct verify *verify)
             has_disputes && consensus_replica(verify->shard->consensus, i)->has_others;
         uint64_t disputed = may_be_over ? verify->shard->groups[i].disputed : 0;
         uint64_t wanted = group->suspects | group->unseen | disputed;
-        if (LIKELY(wanted == 0) || group->is_busy || now_ms < group->retry_ms ||
-            !verify_leads(verify, i) || !has_room(verify)) {
+        if (LIKELY(wanted == 0 && !group->is_awaited) || group->is_busy ||
+            now_ms < group->retry_ms || !verify_leads(verify, i) || !has_room(verify)) {
             continue;
         }
         bool is_tree = verify_asks_want_tree(verify, i);
@@ -274,6 +274,14 @@ void verify_suspect(struct verify *verify, uint32_t partition)
     verify->is_hurried = true;
 }
 
+bool verify_confirm(struct verify *verify, uint32_t partition, uint32_t members, uint64_t since_ms)
+{
+    struct verify_group *group = &verify->groups[partition];
+    group->is_awaited = group->compared_ms < since_ms || (members & ~group->compared_members) != 0;
+    verify->is_hurried |= group->is_awaited;
+    return !group->is_awaited;
+}
+
 /* Where a command or a snapshot has met damage. */
 static void suspect_spoiled(struct verify *verify)
 {
@@ -305,7 +313,9 @@ static void rounds_step(struct verify *verify)
             i++;
             continue;
         }
-        const struct verify_group *group = &verify->groups[round->look.group];
+        struct verify_group *group = &verify->groups[round->look.group];
+        verify->is_hurried |= group->is_awaited; /* others may wait for its place */
+        group->is_awaited = false;
         verify->is_hurried |= (group->suspects | group->unseen) != 0 && group->retry_ms == 0;
         verify->stats.rounds++;
         verify_round_free(verify, round);

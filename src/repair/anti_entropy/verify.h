@@ -61,6 +61,10 @@ bool verify_on_frame(struct verify *verify, const struct peer_event *event);
 /* Somebody has seen that replicas of the partition differ: it is compared at once. */
 void verify_suspect(struct verify *verify, uint32_t partition);
 
+/* Whether a comparison that began at `since_ms` or later has found the same sums on a majority of
+ * the voters and on `members` (bits: places in the present configuration).  If not, one begins. */
+bool verify_confirm(struct verify *verify, uint32_t partition, uint32_t members, uint64_t since_ms);
+
 /* NULL: the node is still loading, or asks to join. */
 struct verify_stats verify_stats(const struct verify *verify);
 

@@ -23,15 +23,18 @@ enum {
 
 /* What a leader knows of a partition.  Bits are leaves: the root's children. */
 struct verify_group {
-    uint64_t suspects;       /* something was different there, or is said to be: looked at next */
-    uint64_t unseen;         /* somebody wants to know, and they have not been read since */
-    uint64_t contested;      /* of those that are disputed: another replica has something else */
-    uint64_t retry_ms;       /* not before */
-    uint64_t read_ms;        /* its keys are read again, not before */
-    uint64_t compared_index; /* its sums were the same there */
-    uint64_t stays_until_ms; /* of a group's first partition: no handover of it before */
-    uint8_t next_leaf;       /* to be read; 0: all were */
-    bool is_busy;            /* has a round */
+    uint64_t suspects;         /* something was different there, or is said to be: looked at next */
+    uint64_t unseen;           /* somebody wants to know, and they have not been read since */
+    uint64_t contested;        /* of those that are disputed: another replica has something else */
+    uint64_t retry_ms;         /* not before */
+    uint64_t read_ms;          /* its keys are read again, not before */
+    uint64_t compared_index;   /* its sums were the same there */
+    uint64_t stays_until_ms;   /* of a group's first partition: no handover of it before */
+    uint64_t compared_ms;      /* when the round of compared_index began */
+    uint32_t compared_members; /* who answered in it (bits) */
+    bool is_awaited;           /* verify_confirm wants a round */
+    uint8_t next_leaf;         /* to be read; 0: all were */
+    bool is_busy;              /* has a round */
     uint64_t keys_wrong, keys_mended; /* ever */
 };
 
@@ -60,7 +63,7 @@ struct verify_mending {
 
 struct verify_round {
     uint64_t term;
-    uint64_t until_ms;
+    uint64_t began_ms, until_ms;
     struct verify_look look;
     uint64_t leaves; /* asked for at the beginning */
     uint32_t leaf;   /* the one that is looked into */

@@ -139,6 +139,7 @@ void verify_round_begin(struct verify *verify, uint32_t group, uint64_t leaves)
     round->look.group = group;
     round->look.salt = (uint64_t)verify->last_id * UINT64_C(0x9e3779b97f4a7c15);
     round->leaves = leaves;
+    round->began_ms = verify->shard->timer_ms;
     verify->groups[group].is_busy = true;
     if (leaves != 0) { /* the kept sums alone are no attempt at what is suspected */
         verify->groups[group].retry_ms = verify->shard->timer_ms + RETRY_MS;
@@ -439,6 +440,8 @@ static bool see_leaves(struct verify *verify, struct verify_round *round)
             return true;
         }
         group->compared_index = round->look.index;
+        group->compared_ms = round->began_ms;
+        group->compared_members = good_of(round);
         return see_answers(verify, round);
     }
     group->suspects |= found;
