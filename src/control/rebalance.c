@@ -234,6 +234,11 @@ static bool awaits_comparison(struct cluster *cluster, const struct replica *rep
     if (raft_config_is_alone(config, migration->leader)) {
         return false; /* no majority knows better */
     }
+    /* This node gives up the lead in this very step, and a successor that is to leave the group
+     * would hand it back.  No term would last long enough for a comparison. */
+    if (cluster->disk.state != DISK_OK || shard_lacks_partition(cluster->shard, replica)) {
+        return is_disputed(cluster, replica);
+    }
     struct comparison *comparison = &cluster->moves->comparisons[replica->slot];
     struct settled now = settled_now(cluster, replica);
     if (!settled_equal(&comparison->of, &now)) {

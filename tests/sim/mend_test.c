@@ -5,6 +5,8 @@
  */
 #include "filled.h"
 
+#include "control/rebalance.h"
+
 TEST(quorum_outvotes_the_node_that_is_asked)
 {
     for (uint64_t seed = 0; seed < 2; seed++) {
@@ -443,6 +445,34 @@ TEST(a_move_ends_though_replicas_cannot_be_compared)
     drain_second(&nodes);
     CHECK(!outsider_votes_within(&nodes, 8000));
     end_moved(&nodes);
+}
+
+static bool has_moves(const struct several *nodes)
+{
+    bool found = false;
+    for (uint32_t i = 0; i < nodes->count; i++) {
+        struct move move;
+        found |= rebalance_next(&nodes->machines[i]->minidb->cluster, &(uint32_t){ 0 }, &move);
+    }
+    return found;
+}
+
+/* A leader that leaves a group may hand it to such a node, which hands it back at once. */
+TEST(moves_end_though_a_disk_keeps_a_voter_from_leading)
+{
+    for (uint32_t unfit = 0; unfit < 3; unfit++) {
+        const char *const options[] = { "groups", "16", NULL };
+        struct several nodes = several_with(33, 3, options);
+        struct disk_watch *disk = &nodes.machines[unfit]->minidb->cluster.disk;
+        disk->state = DISK_STALLED; /* as if it stalled every few seconds */
+        disk->well_ms = UINT64_MAX;
+        wait_ms(&nodes, 12000); /* it leads nothing, and may hand over again */
+        nodes.machines[nodes.count++] = member_start(nodes.world, 4, options);
+        wait_ms(&nodes, 8000);
+        CHECK_EQ(nodes.machines[3]->minidb->cluster.members.count, 4);
+        CHECK(!has_moves(&nodes));
+        several_free(&nodes);
+    }
 }
 
 TEST_MAIN
