@@ -4,7 +4,7 @@
 #include "search/index/postings.h"
 
 #include "base/assert.h"
-#include "search/bounds.h"
+#include "base/limits.h"
 #include "search/room.h"
 
 _Static_assert((int)SEARCH_DOCUMENTS_MAX < (int)POSTING_END, "an id fits into a posting");

@@ -3,8 +3,8 @@
  */
 #include "search/query/args.h"
 
+#include "base/limits.h"
 #include "base/text.h"
-#include "search/bounds.h"
 
 #include <libstemmer.h>
 

@@ -6,8 +6,8 @@
  */
 #pragma once
 
+#include "base/limits.h"
 #include "document/path.h"
-#include "search/bounds.h"
 #include "search/query/error.h"
 
 enum search_type { SEARCH_TAG, SEARCH_TEXT, SEARCH_NUMERIC, SEARCH_GEO, SEARCH_VECTOR };

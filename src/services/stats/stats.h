@@ -42,7 +42,7 @@ uint64_t command_stats_percentile(const struct command_stats *stats, uint32_t pe
 
 struct error_stats {
     uint64_t total;
-    uint64_t other; /* those that found the table full */
+    uint64_t other; /* those without a code, or that found the table full */
     uint32_t count;
     struct error_stats_word {
         char word[ERROR_STATS_WORD_MAX];

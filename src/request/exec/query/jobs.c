@@ -3,12 +3,12 @@
  */
 #include "request/exec/query/jobs.h"
 
+#include "base/limits.h"
 #include "base/order.h"
 #include "base/seal.h"
 #include "io/io.h"
 #include "io/linux/io_fiber.h"
 #include "partition/shard.h"
-#include "search/bounds.h"
 
 enum { JOB_BYTES = 1024 }; /* the work of a job that reports none */
 enum { FAR_LONGER_TIMES = 4, FAR_LONGER_SLICES = 16 };
