@@ -16,7 +16,7 @@ def info(client, *sections):
     for line in client.call("INFO", *sections).decode().split("\r\n"):
         if line and not line.startswith("# "):
             name, value = line.split(":", 1)
-            assert name not in fields, f"{name} twice"
+            assert name not in fields or name == "module", f"{name} twice"     # as in Redis
             fields[name] = value
     return fields
 
