@@ -92,6 +92,12 @@ def servers(variant):
     return {"MINIDB": f"build/{variant}/minidb", "MINIDB_CLI": "build/minidb-cli"}
 
 
+def last_linted():
+    """The commit up to which continuous integration has run clang-tidy, as far as git can tell."""
+    status, commit = subprocess.getstatusoutput("git merge-base HEAD origin/main")
+    return commit if status == 0 else builds.COMMITS[builds.BEFORE]
+
+
 def knows_the_sanitizer(path):
     """Whether a C test asks which build it is, or what the allocator has counted."""
     with open(path, encoding="utf-8") as file:
@@ -99,10 +105,10 @@ def knows_the_sanitizer(path):
                          r"|mem_(allocated|resident|active)_bytes|used_memory", file.read())
 
 
-# With asan these take a minute each, for code that `sim asan` runs as well.
+# With asan these take up to a minute each, for code that `sim asan` runs as well.
 SIMULATED = ["transfer", "consensus", "raft_random", "placement", "many", "zone", "pieces",
              "txn", "replies", "messages", "ahead", "batch", "consumer", "subscription",
-             "background", "waits"]
+             "background", "waits", "doubt", "catalog"]
 # The C tests that run without a sanitizer.  The tables of commands are sent to spec_stdio_test.
 UNSANITIZED = [*SIMULATED, "spec_stdio", *sorted(
     os.path.basename(path).removesuffix("_test.c")
@@ -133,7 +139,7 @@ COUNTED = ("test_interface.py", "test_cache.py", "test_maxmemory.py", "test_stan
 # With asan in every run: what clients and files send in, and what no simulated client asks for.
 # The first are not run without it; the others also look at memory, which only jemalloc counts.
 ONLY_SANITIZED = tuple(f"test_{name}.py" for name in (
-    "commands", "dump", "library", "long_replies", "released", "requests", "transactions", "users"))
+    "commands", "dump", "library", "long_replies", "requests", "transactions", "users"))
 SANITIZED = [f"tests/e2e/{name}" for name in ONLY_SANITIZED] + [
     f"tests/e2e/test_{name}.py" for name in (
         "limits", "metrics", "operations", "program", "redis_conf", "replicas", "scrub", "seals",
@@ -151,7 +157,7 @@ LONGEST = ("cluster_sim", "workload_sim", "zone_test",
            "raft_random_test", "txn_test", "many_test", "mixed.py", "test_applications.py",
            "test_moving.py", "test_sources.py", "test_upgrade.py", "test_verify.py")
 POINTS = ["--points", "--quiet", *([] if IS_SOAK else ["--sixth"])]
-LINT = [] if IS_SOAK or os.getenv("CI") else ["LINT_SINCE=" + builds.COMMITS[builds.BEFORE]]
+LINT = [] if IS_SOAK or os.getenv("CI") else ["LINT_SINCE=" + last_linted()]
 FUZZ = ("VARIANT=fuzz", "CC=clang", f"FUZZ_RUNS={FUZZ_RUNS}")
 
 # Suites that run side by side ask make for these; two of them must not build the same file at once.

@@ -209,6 +209,10 @@ $(sim_parts): $(B)/sim/%.o: tests/sim/%.c $(B)/flags
 # What all sanitized tests share runs for longer than it compiles.  `release` has its warnings.
 ifeq ($(VARIANT),asan)
 $(OBJS) $(machine_objs) $(sim_parts): private FLAGS += -O1 -w
+# A test's own code is the reverse, and compiles sooner with a call for each check.
+ifeq ($(findstring clang,$(CC)),)
+$(UNIT_TESTS) $(SIM_TESTS): private FLAGS += --param asan-instrumentation-with-call-threshold=0
+endif
 # The same checks in objects of half the size: a finding is SIGILL at its line, without a message.
 FLAGS += $(if $(UBSAN_TRAPS),-fsanitize-undefined-trap-on-error)
 # These cost a test at each use of a pointer; an access through a bad one is still asan's finding.
