@@ -182,7 +182,7 @@ STAGES = [
               "crash_sim": [["1", lives(60)]],
               "isolation_sim": [["1", lives(78)], ["31456", "1"]],     # a read is sent again
               "workload_sim": [["1", lives(100)], ["7033", "1"], ["8169", "1"], ["10062", "1"],
-                               ["20388", "1"], ["21521", "1"]],
+                               ["20388", "1"], ["21521", "1"], ["41354", "1"]],
           }),
     Stage("sim asan", "programs", make(*ASAN, "sim-list"), 900, build=ASAN_BUILD, env=ROUNDS,
           at_once=CPUS, words={

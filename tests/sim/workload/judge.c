@@ -81,12 +81,22 @@ static bool is_promised_among(const struct round *round, bool orders_pipelines,
             !has_level(later));
 }
 
+/* Without a destination these are reads too (docs/applications/DIFFERENCES.md). */
+static bool runs_as_read(const struct query *query)
+{
+    const struct step *step = &query->steps[0];
+    return !query_writes(query) ||
+           (query->form == FORM_ALONE &&
+            step_is_among(step, " sort georadius georadiusbymember ") &&
+            !step_has_word(step, "STORE") && !step_has_word(step, "STOREDIST"));
+}
+
 bool order_is_promised(const struct round *round, bool orders_pipelines,
                        const struct query *earlier, const struct query *later)
 {
     /* A read that meets a change of leader is sent again. */
     if (earlier->client != later->client || earlier >= later || earlier->fate != FATE_DONE ||
-        (!round_keeps_leaders(round) && !query_writes(earlier))) {
+        (!round_keeps_leaders(round) && runs_as_read(earlier))) {
         return false;
     }
     return is_promised_among(round, orders_pipelines, earlier, later, round->groups_before) &&
