@@ -179,8 +179,7 @@ struct iso_bystander {
     uint32_t replies_due, replies_seen;
     struct buffer expected[ISO_REPLIES_MAX]; /* how each reply begins */
     struct iso_access {
-        bool is_get;
-        uint32_t counter;   /* that it reads */
+        uint32_t read;      /* a set of counters */
         uint64_t values[2]; /* of the counters, when the request has run */
     } accesses[ISO_REPLIES_MAX];
     bool is_in_doubt; /* a reply was wrong, so the counters are unknown */

@@ -11,6 +11,7 @@
 
 enum {
     PIPELINE_STEPS_MAX = 6,
+    BOTH_COUNTERS = 3,
     PAUSE_MS_MAX = 200,
     FAILOVER_MS = 1500, /* more, for a group whose leader has the fault */
     LAST_BATCH_WITHIN_MS = 30000,
@@ -71,6 +72,23 @@ static void counter_reply(struct buffer *out, uint64_t value)
     }
 }
 
+/* Of GET or MGET for this set of counters. */
+static void read_reply(struct buffer *out, uint32_t read, const uint64_t values[2])
+{
+    buffer_append_text(out, read == BOTH_COUNTERS ? "*2\r\n" : "");
+    for (uint32_t i = 0; i < 2; i++) {
+        if (iso_has(read, i)) {
+            counter_reply(out, values[i]);
+        }
+    }
+}
+
+static void expect_read(struct iso_bystander *bystander, uint32_t read)
+{
+    read_reply(expect(bystander), read, bystander->counters);
+    bystander->accesses[bystander->replies_due - 1].read = read;
+}
+
 static void two_keys_add(struct iso *iso, struct iso_bystander *bystander, enum iso_step step)
 {
     const char *first = iso->tags[bystander->tags[0]].name;
@@ -80,10 +98,7 @@ static void two_keys_add(struct iso *iso, struct iso_bystander *bystander, enum 
     bystander->used |= 1u << bystander->tags[0] | 1u << bystander->tags[1];
     if (step == ISO_MGET) {
         iso_encode(&bystander->conn.out, first, second, "MGET @1c%u.0 @2c%u.1", name, name);
-        struct buffer *expected = expect(bystander);
-        buffer_append_text(expected, "*2\r\n");
-        counter_reply(expected, counters[0]);
-        counter_reply(expected, counters[1]);
+        expect_read(bystander, BOTH_COUNTERS);
         return;
     }
     iso_encode(&bystander->conn.out, first, second, "MULTI ; INCR @1c%u.0 ; INCR @2c%u.1 ; EXEC",
@@ -119,9 +134,7 @@ static void one_key_add(struct iso *iso, struct iso_bystander *bystander, enum i
         buffer_append_text(expect(bystander), "+OK\r\n");
     } else if (step == ISO_GET) {
         iso_encode(out, name, NULL, "GET %s", key);
-        counter_reply(expect(bystander), *counter);
-        bystander->accesses[bystander->replies_due - 1].is_get = true;
-        bystander->accesses[bystander->replies_due - 1].counter = which;
+        expect_read(bystander, 1u << which);
     } else {
         if (step == ISO_EVALSHA) {
             iso_encode(out, name, NULL, "EVALSHA %s 1 %s", iso->script_sha, key);
@@ -242,19 +255,21 @@ static bool reply_is(struct slice reply, const struct buffer *expected)
     return reply.size >= expected->size && memcmp(reply.data, expected->data, expected->size) == 0;
 }
 
-/* A GET whose leader fails is sent again, and may then see later writes of its own pipeline
+/* A read whose leader fails is sent again, and may then see later writes of its own pipeline
  * (docs/applications/CONSISTENCY.md). */
 static bool is_repeated_read(const struct iso *iso, const struct iso_bystander *bystander,
                              struct slice reply)
 {
-    const struct iso_access *read = &bystander->accesses[bystander->replies_seen - 1];
-    if (!read->is_get || !iso_has(iso->faulty, iso->tags[bystander->tags[read->counter]].leader)) {
-        return false;
+    uint32_t read = bystander->accesses[bystander->replies_seen - 1].read;
+    bool meets_fault = false;
+    for (uint32_t i = 0; i < 2; i++) {
+        meets_fault |=
+            iso_has(read, i) && iso_has(iso->faulty, iso->tags[bystander->tags[i]].leader);
     }
     bool is_later = false;
-    for (uint32_t i = bystander->replies_seen; i < bystander->replies_due; i++) {
+    for (uint32_t i = bystander->replies_seen; meets_fault && i < bystander->replies_due; i++) {
         struct buffer later = { 0 };
-        counter_reply(&later, bystander->accesses[i].values[read->counter]);
+        read_reply(&later, read, bystander->accesses[i].values);
         is_later = is_later || reply_is(reply, &later);
         buffer_free(&later);
     }
