@@ -21,9 +21,10 @@ struct check_gossip {
     uint64_t seen[SIM_MACHINES_MAX][SIM_MACHINES_MAX]; /* by the process that runs now */
     uint64_t had[SIM_MACHINES_MAX];                    /* the most, ever */
     struct {
-        uint64_t index;   /* of the configuration; 0: none yet */
-        uint64_t epoch;   /* of the list that asks for it */
-        bool has_strayed; /* since then a leader has followed an older list */
+        uint64_t index;        /* of the configuration; 0: none yet */
+        uint64_t epoch;        /* of the list that asks for it */
+        uint64_t newest_index; /* of a configuration that any replica has seen committed */
+        bool has_strayed;      /* since then a leader has followed an older list */
     } settled[SIM_GROUPS];
     uint64_t epoch; /* the newest that any node had: who lags behind may see what it asked for */
 };
@@ -113,6 +114,10 @@ void check_gossip_group(struct check_gossip *check, const struct sim_machine *ma
     if (index > raft_commit_index(probe->raft)) {
         return; /* it may yet be replaced */
     }
+    if (index < check->settled[group].newest_index) {
+        return; /* a replica that lags may fit a list that has changed back */
+    }
+    check->settled[group].newest_index = index;
     if (raft_config_equal(config, &target)) {
         bool is_back = check->settled[group].has_strayed && epoch == check->settled[group].epoch &&
                        index > check->settled[group].index;
