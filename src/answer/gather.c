@@ -210,7 +210,7 @@ static void gather_error(struct gather *gather, struct slice message)
 
 static void unfit(struct gather *gather)
 {
-    gather_error(gather, slice_from("ERR a partition's answer does not fit the command"));
+    gather_error(gather, slice_from("ERR a partition sent a malformed reply"));
 }
 
 /* Makes room for so much more; false when that is too much, now or before. */

@@ -66,7 +66,7 @@ static const char *versions_keep(struct transaction *transaction, const struct w
         uint64_t version = 0;
         struct slice text = line_take(&resp, ':');
         if (!text_to_u64(text, &version)) {
-            return "ERR a partition's answer does not fit the command";
+            return "ERR a partition sent a malformed reply";
         }
         struct slice words[] = { slice_from("3"), slice_from("watch"), watching->keys[i], text };
         if (!transaction_add(transaction, &transaction->watches, 4, words)) {

@@ -798,7 +798,7 @@ static bool seconds_ok(const struct config *config, struct buffer *error)
     if (has_lone_secret ||
         (config->requirepass_also[0] != '\0' && config->requirepass[0] == '\0')) {
         const char *name = has_lone_secret ? "cluster-secret" : "requirepass";
-        buffer_printf(error, "%s-also is a second one: set %s, too", name, name);
+        buffer_printf(error, "%s-also cannot be used alone: set %s, too", name, name);
         return false;
     }
     return true;
@@ -899,14 +899,13 @@ static bool secret_may_change(const struct config *config, const struct config *
     bool has_kept = strcmp(copy->cluster_secret, config->cluster_secret) == 0 ||
                     strcmp(copy->cluster_secret_also, config->cluster_secret) == 0;
     if ((config->cluster_secret[0] == '\0') != (copy->cluster_secret[0] == '\0')) {
-        buffer_append_text(error, "a running node can change its cluster-secret, but neither begin "
-                                  "nor cease to have one: restart all nodes with it");
+        buffer_append_text(error, "cluster-secret cannot be added or removed while a node runs: "
+                                  "restart all nodes with the new setting");
         return false;
     }
     if (!has_kept) {
-        buffer_append_text(error,
-                           "the other nodes know the cluster-secret of before: keep it for a "
-                           "while, as cluster-secret-also");
+        buffer_append_text(error, "other nodes may still use the old cluster-secret: keep it as "
+                                  "cluster-secret-also until all have the new one");
     }
     return has_kept;
 }

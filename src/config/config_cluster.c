@@ -192,7 +192,7 @@ static const char *cluster_trouble(const struct config *config)
                "reason for an election";
     }
     if (config->announce_host[0] != '\0' && config_announce_host(config) == NULL) {
-        return "announce-host: nobody can reach a wildcard address";
+        return "announce-host: must be an address that other nodes can reach, not a wildcard";
     }
     if (config->announce_host[0] != '\0' && !config_is_host(config_announce_host(config))) {
         return "announce-host: must be an address such as 10.0.0.1, or a name of at most 63 "
@@ -222,7 +222,7 @@ static const char *cluster_trouble(const struct config *config)
         return "cluster-port: must differ from port";
     }
     if (config_client_port(config) != 0 && config_cluster_port(config) == 0) {
-        return "cluster-port: must be given, as port + 1000 is no port";
+        return "cluster-port: must be set, because its default, port + 1000, exceeds 65535";
     }
     return NULL;
 }

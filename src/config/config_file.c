@@ -227,7 +227,8 @@ static bool include(struct reading *reading, const struct slice *words, int64_t 
                     struct buffer *why)
 {
     if (reading->depth == INCLUDES_MAX) {
-        buffer_printf(why, "include: not deeper than %d files", (int)INCLUDES_MAX);
+        buffer_printf(why, "include: nested more than %d files deep; does a file include itself?",
+                      (int)INCLUDES_MAX);
         return false;
     }
     bool ok = true;
@@ -266,7 +267,7 @@ static bool user_take(struct reading *reading, const struct slice *words, int64_
             }
         } else if (word.size > 0 && (memchr(word.data, '\n', word.size) != NULL ||
                                      (word.data[0] != '(' && memchr(word.data, ' ', word.size)))) {
-            buffer_append_text(why, "user: neither a name nor a rule has spaces in it");
+            buffer_append_text(why, "user: names and rules cannot contain spaces");
             return false;
         } else {
             buffer_append_slice(lines, word);

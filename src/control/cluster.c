@@ -157,7 +157,7 @@ static const char *closed_reason(const struct config *config)
         }
     }
     bool has_port = config_client_port(config) == 0 || config_cluster_port(config) != 0;
-    return has_port ? NULL : "port + 1000 is no port: set cluster-port to let nodes join";
+    return has_port ? NULL : "port + 1000 exceeds 65535: set cluster-port to let nodes join";
 }
 
 static int listen_on_all(struct cluster *cluster, uint16_t port, char *error, size_t error_size)

@@ -256,7 +256,7 @@ static void ask_take(struct cluster *cluster, uint64_t link, struct slice body)
         }
     }
     if (!join_ask_decode(body, &question)) {
-        (void)refuse(cluster, &ask, "this node does not understand the question: another version?");
+        (void)refuse(cluster, &ask, "malformed join request; check the versions of both nodes");
         return;
     }
     ask.member = question.member;
@@ -311,7 +311,8 @@ static const char *member_trouble(const struct members *members, const struct me
 {
     const struct member *known = members_find(members, member->number);
     if (known != NULL && strcmp(known->id, member->id) != 0) {
-        (void)snprintf(text, REASON_BYTES_MAX, "the ids '%s' and '%s' are alike: take another one",
+        (void)snprintf(text, REASON_BYTES_MAX,
+                       "the ids '%s' and '%s' have the same hash: use another --node-id",
                        member->id, known->id);
         return text;
     }
@@ -419,7 +420,7 @@ static bool taken(struct cluster *cluster, const struct join_ask *ask, const str
 {
     char text[REASON_BYTES_MAX];
     (void)snprintf(text, sizeof(text),
-                   "node '%s' is there already, at %s port %u, and lives: nobody else can be it",
+                   "node '%s' is already running at %s port %u; each node needs its own id",
                    known->id, known->host, known->cluster_port);
     log_event(cluster->log, LOG_WARN, "join_refused", LOG_SELDOM, LOG_STR("node", ask->member.id),
               LOG_STR("reason", text));
@@ -683,7 +684,7 @@ static void follow(struct cluster *cluster, struct slice body)
     join->link = 0;
     if (body.size < 3 || body.size - 2 >= sizeof(join->host) ||
         join->redirects++ >= REDIRECTS_MAX) {
-        waits(cluster, "sent on and on");
+        waits(cluster, "too many redirects, or a malformed one");
         try_again_later(cluster);
         return;
     }
@@ -708,7 +709,7 @@ static void welcomed(struct cluster *cluster, struct slice body)
     if (listed == NULL || listed->incarnation != self.incarnation ||
         join->welcome.cluster_version < VERSION_OLDEST) {
         join->is_welcomed = false;
-        waits(cluster, "a welcome that makes no sense: another version?");
+        waits(cluster, "malformed reply to the join request; check the versions of both nodes");
     } else if (cluster->meta.is_outside && cluster_admitted(cluster, &join->welcome) < 0) {
         join->is_welcomed = false; /* the disk is full, or fails: it asks again */
     }
@@ -735,7 +736,7 @@ static void joiner_on_frame(struct cluster *cluster, const struct peer_event *ev
         cluster_give_way(cluster, text);
         break;
     default:
-        waits(cluster, "an answer that makes no sense: another version?");
+        waits(cluster, "unexpected reply to the join request; check the versions of both nodes");
         break;
     }
     peers_close(cluster->peers, join->link);

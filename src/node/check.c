@@ -348,7 +348,7 @@ static const char *damage_text(enum aof_damage_kind kind)
     case AOF_DAMAGE_MISSING:
         return "the segment is missing";
     case AOF_DAMAGE_CUT:
-        return "the log ends here, and what had been durable went on";
+        return "the log is cut short: synced records are missing after this point";
     case AOF_DAMAGE_IDENTITY:
         return "the segment belongs to another data directory";
     case AOF_DAMAGE_FORMAT:
@@ -775,7 +775,8 @@ static void look_at_log(struct check *check)
     }
     if (check->has_meta && !check->meta.is_clustered && !check->is_damaged &&
         aof_front_is_missing(reader, check->covered_sequence)) {
-        damaged(check, json_object(), "log", "it begins behind what the snapshots hold");
+        damaged(check, json_object(), "log",
+                "records are missing between the snapshots and the log");
     }
     for (uint32_t i = 0; i < check->log_count; i++) {
         segment_report(check, &check->log[i]);

@@ -27,7 +27,7 @@ static bool own_users_parse(const struct config *config, const struct acl *acl,
                             struct acl_users *out, struct buffer *error)
 {
     if (config->aclfile[0] != '\0' && config->user_lines.size > 0) {
-        buffer_append_text(error, "users stand in `user` lines or in aclfile, not in both");
+        buffer_append_text(error, "define users either in `user` lines or in aclfile, not in both");
         return false;
     }
     struct acl_reading reading = acl_reading_of(acl, /* is_stored= */ false);

@@ -362,7 +362,7 @@ static struct io *machine_open(void)
 {
     struct io *io = io_epoll_new();
     if (io == NULL) {
-        (void)fprintf(stderr, "minidb: too few files may be open at a time: raise 'ulimit -n'\n");
+        (void)fprintf(stderr, "minidb: the limit on open files is too low: raise 'ulimit -n'\n");
     }
     return io;
 }

@@ -71,8 +71,8 @@ static int check_data_dir(const struct node *node, char *error, size_t error_siz
                        config->data_dir, meta->node_id, config->node_id);
     } else if (is_newcomer(node) && !has_seed) {
         (void)snprintf(error, error_size,
-                       "%s: was made to join a cluster and has not been welcomed yet: start with "
-                       "--seed, or remove the directory",
+                       "%s: was made to join a cluster and has not joined yet: start with --seed, "
+                       "or remove the directory",
                        config->data_dir);
     } else if (!is_newcomer(node) && has_partitions && meta->partitions != config->partitions) {
         (void)snprintf(error, error_size,
@@ -80,7 +80,7 @@ static int check_data_dir(const struct node *node, char *error, size_t error_siz
                        config->data_dir, meta->partitions, config->partitions);
     } else if (!is_newcomer(node) && has_seed && !meta->is_clustered) {
         (void)snprintf(error, error_size,
-                       "%s: is of a cluster of its own and cannot join another: start without "
+                       "%s: belongs to a standalone node and cannot join a cluster: start without "
                        "--seed, or with an empty directory",
                        config->data_dir);
     } else {
@@ -479,7 +479,7 @@ static int fit_maxclients(struct node *node, char *error, size_t error_size)
     uint32_t limit = io_connections_limit(node->io, wanted);
     if (limit == 0) {
         (void)snprintf(error, error_size,
-                       "too few files may be open at a time to serve anybody: raise 'ulimit -n' "
+                       "the limit on open files is too low to serve clients: raise 'ulimit -n' "
                        "(systemd: LimitNOFILE) to more than %d",
                        (int)IO_DESCRIPTORS_RESERVED);
         return -EMFILE;
@@ -539,7 +539,9 @@ static int drop_missing_hosts(struct node *node, char *error, size_t error_size)
     if (hosts->count > 0) {
         return 0;
     }
-    (void)snprintf(error, error_size, "host: this machine has none of the addresses");
+    (void)snprintf(
+        error, error_size,
+        "host: none of these addresses exists on this machine; set host to one that does");
     return -EADDRNOTAVAIL;
 }
 

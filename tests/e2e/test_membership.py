@@ -195,7 +195,7 @@ class Membership(harness.TestCase):
             newcomer.directory += ".other"
             newcomer.start(wait=False)
             self.assertEqual(newcomer.process.wait(60), 1)
-            self.assertIn(f"node 'n2' is there already, at 127.0.0.1 port {nodes[1].cluster_port}",
+            self.assertIn(f"node 'n2' is already running at 127.0.0.1 port {nodes[1].cluster_port}",
                           newcomer.log())
             await_true("n2 lives on", lambda: members(nodes[0])["n2"]["state"] == "ALIVE")
 

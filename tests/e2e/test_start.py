@@ -379,7 +379,7 @@ class Secrets(harness.TestCase):
 
     def test_a_secret_is_neither_begun_nor_dropped_at_once(self):
         with harness.Server("--cluster-secret", OLD) as server:
-            for value, why in (("", b"neither begin"), (NEW, b"cluster-secret-also")):
+            for value, why in (("", b"added or removed"), (NEW, b"cluster-secret-also")):
                 self.assertIn(why, server.command("CONFIG", "SET", "cluster-secret", value))
             self.assertEqual(server.command("CONFIG", "SET", "cluster-secret", NEW,
                                             "cluster-secret-also", OLD), b"OK")

@@ -496,7 +496,7 @@ TEST(searches_that_wait_count_as_clients_memory)
     while (count < ARRAY_COUNT(clients) && request(NULL, here, line.data, 10)[0] == '\0') {
         clients[count++] = switch_to(here, NULL);
     }
-    CHECK(begins(heard(here, 0), "-OOM the searches"));
+    CHECK(begins(heard(here, 0), "-OOM waiting searches"));
     CHECK(queries_held_bytes(queries_on(here)) > 4 << 20);
     CHECK(begins(say(here, COUNT("*")), "-NOQUORUM"));
     CHECK_EQ(queries_held_bytes(queries_on(here)), 0);

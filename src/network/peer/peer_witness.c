@@ -73,7 +73,7 @@ static struct peer_memory *memory_make(struct peers *peers, uint64_t number)
 static const char *twin_text(struct peers *peers, const struct peer_hello *holder)
 {
     (void)snprintf(peers->witness_text, sizeof(peers->witness_text),
-                   "node '%s' is there already, at %s port %u, and lives: nobody else can be it",
+                   "node '%s' is already running at %s port %u; each node needs its own id",
                    holder->node, holder->host, holder->cluster_port);
     return peers->witness_text;
 }

@@ -158,7 +158,7 @@ static enum parse_result read_any_bulk(struct resp_parser *parser, struct cursor
         return PARSE_MORE;
     }
     if (load_u16(p + size) != CRLF) {
-        return parse_fail(parser, "expected CRLF behind a bulk");
+        return parse_fail(parser, "expected CRLF after a bulk string");
     }
     *out = (struct slice){ p, (size_t)size };
     cursor->at = p + size + 2;

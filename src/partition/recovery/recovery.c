@@ -690,7 +690,7 @@ static int finish_member(struct recovery *recovery)
     result->suspects = recovery_member_finish(&recovery->member, &verdict, result->logs);
     if (verdict.refounds && result->suspects > 0) {
         (void)snprintf(recovery->error, recovery->error_size,
-                       "%s: %u of %u groups are not held here, or lack something: a new cluster "
+                       "%s: %u of %u groups are missing or incomplete on this node: a new cluster "
                        "would lose them (see --recover salvage)",
                        recovery->options->dir, result->suspects, result->logs_count);
         return -EINVAL;

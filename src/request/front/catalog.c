@@ -333,8 +333,8 @@ static bool suspended(struct dispatch *dispatch, struct lookup *lookup)
     return end_at_once(
         dispatch, lookup,
         reply_begins(answer, "-UNKNOWN")
-            ? slice_from("-NOQUORUM partition 0 has not answered in time; nothing was "
-                         "changed\r\n")
+            ? slice_from("-NOQUORUM partition 0, which stores scripts and functions, did not "
+                         "answer in time; nothing was changed\r\n")
             : answer);
 }
 

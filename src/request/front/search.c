@@ -325,7 +325,8 @@ static const char *trouble_of(const struct request *request, bool has_checks)
         return "NOPERM only a user who may read all keys can change an index in a transaction";
     }
     return (command_effect(request->command, request->argc, request->argv) & COMMAND_WRITE) != 0
-               ? EXEC_DISCARDED "a transaction that searches cannot write"
+               ? EXEC_DISCARDED
+               "a transaction that searches cannot write; send the search outside MULTI"
                : NULL;
 }
 

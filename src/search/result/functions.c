@@ -185,7 +185,9 @@ static struct cell call_format(const struct search_call *call)
             buffer_append_slice(out, cell_is_absent(cell) ? slice_from("(null)")
                                                           : cell_to_text(cell, room));
         } else {
-            search_work_fail(call->work, "ERR format takes %%%% and one %%s for each operand");
+            search_work_fail(
+                call->work,
+                "ERR format() supports only %%%% and %%s, and needs an operand for each %%s");
         }
         if (out->size > SEARCH_COMPUTED_BYTES_MAX) {
             search_work_fail(call->work, "ERR the result of format has more than %d bytes",

@@ -69,8 +69,10 @@ void grouper_add(struct grouper *grouper, const struct cell *row)
         combinations *= row[plan->keys[i]].count > 0 ? row[plan->keys[i]].count : 1;
     }
     if (combinations > SEARCH_ROW_GROUPS_MAX) {
-        search_work_fail(grouper->work, "ERR a row belongs to more than %d groups",
-                         SEARCH_ROW_GROUPS_MAX);
+        search_work_fail(
+            grouper->work,
+            "ERR GROUPBY puts one row into more than %d groups; group by fewer multi-value fields",
+            SEARCH_ROW_GROUPS_MAX);
     }
     grouper->row_count++;
     add_to_groups(grouper, row, 0);

@@ -68,7 +68,7 @@ static void users_propose(struct command_ctx *ctx, struct acl_users *users, int6
     if (change == HOST_CHANGE_REFUSED) {
         error_reply(ctx, &error);
     } else if (change == HOST_CHANGE_BUSY) {
-        reply_error(ctx->reply, "TRYAGAIN the cluster is busy");
+        reply_error(ctx->reply, "TRYAGAIN the cluster cannot take this change now; retry");
     } else if (change == HOST_CHANGE_OK) {
         ctx->wait = COMMAND_WAIT_USERS;
         ctx->wait_count = count;

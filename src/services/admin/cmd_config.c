@@ -112,7 +112,7 @@ static void events_set(struct command_ctx *ctx, uint32_t at, uint32_t classes)
         ctx->wait = COMMAND_WAIT_USERS;
         ctx->wait_count = -1;
     } else {
-        reply_error(ctx->reply, "TRYAGAIN the cluster is busy");
+        reply_error(ctx->reply, "TRYAGAIN the cluster cannot take this change now; retry");
     }
 }
 

@@ -29,7 +29,7 @@ static void change_reply(struct command_ctx *ctx, enum host_change change, struc
         ctx->wait = COMMAND_WAIT_LEADER;
         break;
     case HOST_CHANGE_BUSY:
-        reply_error(ctx->reply, "TRYAGAIN the cluster is busy");
+        reply_error(ctx->reply, "TRYAGAIN the cluster cannot take this change now; retry");
         break;
     case HOST_CHANGE_REFUSED:
         buffer_append_byte(error, '\0');

@@ -383,9 +383,8 @@ TEST(an_array_that_does_not_fit)
         say(desk, &first, texts[i]);
         say(desk, &second, "*1\r\n_\r\n");
         CHECK(desk_said(desk, 0,
-                        texts[i][0] == '-'
-                            ? "-ERR x\r\n"
-                            : "-ERR a partition's answer does not fit the command\r\n"));
+                        texts[i][0] == '-' ? "-ERR x\r\n"
+                                           : "-ERR a partition sent a malformed reply\r\n"));
     }
     desk_free(desk);
 }

@@ -100,7 +100,7 @@ TEST(keys_with_an_error)
 
 TEST(keys_that_are_none)
 {
-    static const char unfit[] = "-ERR a partition's answer does not fit the command\r\n";
+    static const char unfit[] = "-ERR a partition sent a malformed reply\r\n";
     static const char *const wrong[] = {
         ":1\r\n",
         "+OK\r\n",
@@ -205,8 +205,7 @@ TEST(scan_that_is_none)
         OVER "*1\r\n:1\r\n",
     };
     for (unsigned i = 0; i < ARRAY_COUNT(wrong); i++) {
-        check_scan(10, TEXTS(wrong[i], OVER AB),
-                   "-ERR a partition's answer does not fit the command\r\n");
+        check_scan(10, TEXTS(wrong[i], OVER AB), "-ERR a partition sent a malformed reply\r\n");
         check_scan(10, TEXTS(OVER AB, wrong[i]), "*2\r\n$2\r\n20\r\n" AB);
     }
 }
@@ -225,7 +224,7 @@ TEST(randomkey_of_none)
                 TEXTS("-NOQUORUM x\r\n", "*2\r\n:1\r\n$1\r\nk\r\n"), "-NOQUORUM x\r\n");
     check_whole(gather_randomkey_new(&nobody, command_named("randomkey"), 2, 1), &prng,
                 TEXTS("*2\r\n:-1\r\n$1\r\nk\r\n", "*2\r\n:1\r\n$1\r\nk\r\n"),
-                "-ERR a partition's answer does not fit the command\r\n");
+                "-ERR a partition sent a malformed reply\r\n");
 }
 
 /* Each partition by its share: 1, 3 and 6 of ten. */

@@ -73,7 +73,7 @@ TEST(what_would_open_a_door_or_lose_data_is_refused_at_once)
         "port 1\ntls-port 65536\nuser \"a b\" off\nrename-command CONFIG \"\"\nport 2\n"
         "replicaof 10.0.0.1 6379\nmaxmemory-policy sometimes\ntimeout -1",
         "r.conf:2: tls-port: argument must be between 0 and 65535 inclusive\n"
-        "r.conf:3: user: neither a name nor a rule has spaces in it\n"
+        "r.conf:3: user: names and rules cannot contain spaces\n"
         "r.conf:4: rename-command: commands keep their names: what this line hides could be "
         "called\n"
         "r.conf:6: replicaof: nothing is copied from Redis: this node would be empty and "
@@ -187,7 +187,7 @@ TEST(included_files_stand_in_the_lines_place)
     buffer_append_byte(&error, '\0');
     CHECK(strstr(error.data, "inner.conf:1: unknown option timeot; did you mean timeout?\n") ==
           error.data);
-    CHECK(strstr(error.data, ": include: not deeper than") != NULL);
+    CHECK(strstr(error.data, ": include: nested more than") != NULL);
     config_deinit(&config);
 
     error.size = 0;

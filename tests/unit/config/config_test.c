@@ -253,8 +253,8 @@ TEST(what_a_cluster_needs_of_several_options)
                  "cluster-port it must be yes");
     bad_together(ARGS("--cluster-port", "8001", "--host", "0.0.0.0", "--insecure"),
                  "announce-host: must say where other nodes reach this one, as host is a wildcard");
-    bad_together(ARGS("--announce-host", "::"), "announce-host: nobody can reach a wildcard "
-                                                "address");
+    bad_together(ARGS("--announce-host", "::"),
+                 "announce-host: must be an address that other nodes can reach, not a wildcard");
     bad_together(ARGS("--announce-host", "10.0.0"),
                  "announce-host: must be an address such as 10.0.0.1, or a name of at most 63 "
                  "characters");
@@ -263,7 +263,7 @@ TEST(what_a_cluster_needs_of_several_options)
                  "requirepass, or insecure yes to allow it");
     bad_together(ARGS("--cluster-port", "7001"), "cluster-port: must differ from port");
     bad_together(ARGS("--seed", "127.0.0.1:1", "--port", "65000"),
-                 "cluster-port: must be given, as port + 1000 is no port");
+                 "cluster-port: must be set, because its default, port + 1000, exceeds 65535");
 }
 
 TEST(what_follows_from_cluster_options)

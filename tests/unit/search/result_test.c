@@ -139,7 +139,7 @@ TEST(expressions)
     apply(rig, "1 + 'a'", "!operand 2 of + is not a number");
     apply(rig, "abs(-1) + ceil(1.2) + floor(-1.2) + log2(8) + sqrt(16) + log(exp(2))", "10");
     apply(rig, "format('%s%s', upper('a\\'z'), lower(\"QR\"))", "A'Zqr");
-    apply(rig, "format('%s')", "!one %s for each operand");
+    apply(rig, "format('%s')", "!needs an operand for each %s");
     apply(rig,
           "format('%s,%s,%s', substr('abcd',1,2), substr('abcd',-3,-2), "
           "substr('a',inf,1))",
@@ -339,7 +339,7 @@ TEST(a_few_rows_cannot_make_unbounded_work)
               "!result of format has more than");
     repeated(&line, "plum APPLY split('", "x,", 100,
              "') AS a APPLY @a AS b APPLY @a AS c GROUPBY 3 @a @b @c");
-    aggregate(rig, line.data, "!a row belongs to more than");
+    aggregate(rig, line.data, "!GROUPBY puts one row into more than");
     rig_free(rig);
 }
 

@@ -438,7 +438,8 @@ TEST(settings_of_the_cluster)
     CHECK_EQ(f.fake.settings[0], 4);
     CHECK_EQ(f.fake.settings[1], 3);
     f.fake.change_result = HOST_CHANGE_BUSY;
-    ANSWERS("CONFIG SET CLUSTER apples 1", "-TRYAGAIN the cluster is busy\r\n");
+    ANSWERS("CONFIG SET CLUSTER apples 1",
+            "-TRYAGAIN the cluster cannot take this change now; retry\r\n");
     end(&f);
 }
 

@@ -65,12 +65,12 @@ static void kept_expire(struct forward *forward, struct kept *kept)
                        where);
     } else {
         bool is_ours = kept->group->route == forward->routes[0];
-        (void)snprintf(message, sizeof(message),
-                       is_ours ? "NOQUORUM %s took no more writes in time; the request was not "
-                                 "carried out"
-                               : "NOQUORUM no leader for %s could be reached in time; the request "
-                                 "was not carried out",
-                       where);
+        (void)snprintf(
+            message, sizeof(message),
+            is_ours ? "NOQUORUM %s did not accept the request in time; it was not carried out"
+                    : "NOQUORUM no leader for %s could be reached in time; the request "
+                      "was not carried out",
+            where);
     }
     forward->stats.expired++;
     kept_fail(forward, kept, message);

@@ -122,11 +122,10 @@ static bool refuse_over_memory(struct dispatch *dispatch, const struct replica *
     if (leader_answer_again(dispatch, request)) {
         return true;
     }
-    request_rejectf(
-        dispatch, request,
-        "OOM command not allowed when used memory > 'maxmemory'. Node %s is full, which "
-        "holds this partition",
-        member->id);
+    request_rejectf(dispatch, request,
+                    "OOM command not allowed when used memory > 'maxmemory'. Node %s, which holds "
+                    "this partition, is full",
+                    member->id);
     return true;
 }
 

@@ -250,7 +250,8 @@ static void start_over(struct query *query, struct local_index *index)
 static bool fails_for_room(struct query *query)
 {
     return !queries_may_wait(query->queries, query->request_bytes) &&
-           fail(query, "OOM the searches that wait exceed 'maxmemory-clients'; retry later");
+           fail(query, "OOM waiting searches need more memory than 'maxmemory-clients' allows; "
+                       "retry later");
 }
 
 static bool take_definition(struct query *query, struct slice stored)
