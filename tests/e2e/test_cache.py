@@ -89,6 +89,17 @@ class Cache(harness.TestCase):
                 self.assertGreater(self.rate("minidb", policy, reads),
                                    self.rate("redis", policy, reads) - 0.01)
 
+    def test_a_request_that_is_arriving_evicts_no_key(self):
+        """The allocator rounds 40 MiB and a little up to 48."""
+        with harness.Server("--maxmemory-policy", "allkeys-lru") as server, \
+                wire.Client(server.port) as client, wire.Client(server.port) as sender:
+            fill(client, "k", 10_000)
+            limit_to(client, ROOM)
+            sender.send(wire.encode("SET", "long", b"v" * (40 << 20))[:30 << 20])
+            harness.await_true("the read", lambda: figure(client, "mem_clients_normal") > 40 << 20)
+            await_limit([client])
+            self.assertEqual(client.call("DBSIZE"), 10_000)
+
     def test_what_does_not_expire_stays(self):
         for policy in ("volatile-lru", "volatile-ttl", "volatile-random"):
             with self.subTest(policy), harness.Server(
