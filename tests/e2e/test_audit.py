@@ -90,6 +90,17 @@ class OneGroup(harness.TestCase):
                     [(0, "flushall", "SYNC"), (1, "flushdb", 3, "multi"),
                      (2, "swapdb", "1 2", "multi"), (2, "WATCH"), (3, "script|flush")])
 
+    def test_an_index_that_is_dropped_with_its_documents(self) -> None:
+        for node in self.nodes.nodes:
+            client = self.connect(node)
+            for text in ("FT.DROPINDEX i", "FT.DROP i KEEPDOCS", "FT.DROPINDEX i DD", "FT.DROP i"):
+                self.assertEqual(client.command("FT.CREATE", "i", "SCHEMA", "t", "TEXT"), "OK")
+                self.assertEqual(client.command(*text.split()), "OK")
+            address = self.logged(client, event="audit_flush", args="i")["address"]
+            self.assertEqual([(line["command"].lower(), line["args"]) for line in trail(node)
+                              if line.get("address") == address],
+                             [("ft.dropindex", "i DD"), ("ft.drop", "i")])
+
     def test_changes_without_their_secrets(self) -> None:
         digest = hashlib.sha256(SECRET.encode()).hexdigest()
         cases = [

@@ -9,6 +9,7 @@
 #include "services/acl/acl.h"
 #include "services/admin/host.h"
 #include "services/audit/redact.h"
+#include "services/search/index_catalog.h"
 #include "services/table.h"
 
 /* ── commands ────────────────────────────────────────────────────────────────────────────────── */
@@ -47,6 +48,9 @@ static const char *event_of(const struct call *call)
 {
     if (call->command->run == function_restore_command) {
         return call->argc == 4 && slice_equal_nocase(call->argv[3], "flush") ? "audit_flush" : NULL;
+    }
+    if (index_drop_deletes(call->command, call->argc, call->argv)) {
+        return "audit_flush";
     }
     bool only_shows = call->command->run == ratelimit_command &&
                       (call->argc == 1 || slice_equal_nocase(call->argv[1], "on"));

@@ -38,8 +38,9 @@ struct audit_actor {
 /* A quick test that is false for nearly all commands that are not audited. */
 static inline bool audit_may_cover(const struct command *command)
 {
+    uint32_t drops = COMMAND_OTHER_KEYS | COMMAND_FREES; /* keys that it does not name */
     return UNLIKELY((command->flags & (COMMAND_ADMIN | COMMAND_KEYSPACE)) != 0 ||
-                    command->parent != NULL);
+                    (command->flags & drops) == drops || command->parent != NULL);
 }
 
 /* Logs the call if it is audited.  Returns `id`, or a new number if that is 0 and a line needs one.
