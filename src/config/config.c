@@ -313,16 +313,22 @@ static bool fail(struct buffer *error, const char *text)
     return false;
 }
 
-/* An option that counts time also takes a number with a unit. */
-static bool duration_read(const struct config_option *option, struct slice value, int64_t *out)
+/* An option that counts time also takes a number with a unit.  *out_is_fraction: the value has a
+ * unit, but is no whole number of the option's own. */
+static bool duration_read(const struct config_option *option, struct slice value, int64_t *out,
+                          bool *out_is_fraction)
 {
     struct slice hint = slice_from(option->hint);
     bool is_seconds = slice_equal_nocase(hint, "s") || slice_equal_nocase(hint, "seconds");
     bool is_ms = slice_equal_nocase(hint, "ms");
     enum duration_unit unit = is_seconds ? DURATION_S : is_ms ? DURATION_MS : DURATION_US;
     uint64_t count = 0;
-    if ((!is_seconds && !is_ms && !slice_equal_nocase(hint, "us")) ||
-        !duration_parse(value, unit, unit, &count)) {
+    if (!is_seconds && !is_ms && !slice_equal_nocase(hint, "us")) {
+        return false;
+    }
+    if (!duration_parse(value, unit, unit, &count)) {
+        *out_is_fraction =
+            duration_parse(value, unit, DURATION_US, &count) && value.data[value.size - 1] > '9';
         return false;
     }
     *out = (int64_t)count;
@@ -344,8 +350,14 @@ static bool integer_set(const struct config_option *option, void *field, struct 
                         struct buffer *error)
 {
     int64_t number = 0;
-    if (!text_to_i64(value, &number) && !duration_read(option, value, &number) &&
+    bool is_fraction = false;
+    if (!text_to_i64(value, &number) && !duration_read(option, value, &number, &is_fraction) &&
         !size_read(option, value, &number)) {
+        if (is_fraction) {
+            buffer_printf(error, "argument must be a whole number of %s",
+                          option->hint[0] == 'm' ? "milliseconds" : "seconds");
+            return false;
+        }
         return fail(error, "argument couldn't be parsed into an integer");
     }
     if ((option->flags & CONFIG_CLAMPED) != 0 && number >= 0) {

@@ -7,8 +7,7 @@
 #include "services/table.h"
 
 const char sizes_too_large[] =
-    "ERR what this command needs in one place is more than 8 MiB: send it in smaller pieces "
-    "(nothing was written)";
+    "ERR the request exceeds 8 MiB: split it into smaller ones (nothing was written)";
 
 struct sizes {
     size_t sum, longest;

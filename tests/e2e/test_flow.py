@@ -154,7 +154,7 @@ class LargeRequests:
                 client.send(wire.encode("SET", "large", b"y" * size) + wire.encode("GET", "small"))
                 self.assertEqual(client.reply(), b"OK")
                 self.assertRegex(str(client.reply()), "^-ERR the request was skipped: "
-                                 "proto-max-bulk-len is 8388608, and a request has at most "
+                                 "proto-max-bulk-len is 8388608, client-query-buffer-limit "
                                  "1073741824$")
                 self.assertEqual(client.reply(), b"1")
             self.assertEqual(client.call("STRLEN", "large"), limit)

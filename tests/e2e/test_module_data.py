@@ -57,6 +57,13 @@ class Modules(test_sources.Case):
         self.assertIn('1 commands, the first is "TS.ADD"', self.cli("import", SKIP, path))
         self.assertEqual(sorted(state(NODE.port)), ["0 doc", "0 k"])
 
+    def test_an_index_in_a_file(self):
+        commands = lines("FT.CREATE i SCHEMA t TEXT; HSET h t word")
+        path = self.path("appendonly.aof", b"".join(wire.encode(*words) for words in commands))
+        self.fails("indexes are not imported; pass " + SKIP, "import", path)
+        self.assertRegex(self.cli("import", SKIP, path), '"FT.CREATE": .* indexes are not imported')
+        self.assertEqual(list(state(NODE.port)), ["0 h"])
+
     def test_every_way_from_a_server(self):
         source = self.source("--appendonly", "yes", "--appendfsync", "always")
         send(source.port, lines("""MSET stays 1 renamed 1 copied 1 restored 1 other 1

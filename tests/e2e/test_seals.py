@@ -111,7 +111,7 @@ class LoneNode(unittest.TestCase):
         self.assertEqual(self.node.command("DEBUG", "CORRUPT", "k", "DROP"), "OK")
         self.node.command("VERIFY")
         for words in (("SWAPDB", 0, 1), ("SUNIONSTORE", "in another partition", "k")):
-            self.assertRegex(str(self.node.command(*words)), "^CLUSTERDOWN")
+            self.assertRegex(str(self.node.command(*words)), "^CLUSTERDOWN .* restart the node")
         self.restart()
         self.assertEqual(self.node.command("SMEMBERS", "k"), ["member"])
 

@@ -246,14 +246,14 @@ void import_say_written(struct import *import, uint64_t before)
     (void)fflush(stdout);
 }
 
-static void modules_say(const struct rdb_tally *tally, const char *what)
+static void modules_say(const struct rdb_tally *tally, const char *what, const char *more)
 {
     if (tally->count > 0) {
         bool is_named = tally->key_size > 0; /* not one that an earlier run has met */
         char first[LOAD_SAMPLE_BYTES * 4];
         load_show_key(slice_make(tally->key, tally->key_size), first);
-        printf("not taken: %" PRIu64 " %s%s%s: modules are not supported\n", tally->count, what,
-               is_named ? ", the first is " : "", is_named ? first : "");
+        printf("not taken: %" PRIu64 " %s%s%s: modules are not supported%s\n", tally->count, what,
+               is_named ? ", the first is " : "", is_named ? first : "", more);
     }
 }
 
@@ -275,8 +275,8 @@ bool import_say_left(const struct import *import)
     }
     bool has_all_code = cli_catalog_say(&import->catalog);
     const char *hint = options->skips_modules ? "" : "; --skip-module-data leaves it behind";
-    modules_say(&load->module_keys, "keys");
-    modules_say(&import->module_commands, "commands");
+    modules_say(&load->module_keys, "keys", "");
+    modules_say(&import->module_commands, "commands", ", and indexes are not imported");
     if (import->modules > 0) {
         printf("not taken: data of %u modules%s\n", import->modules, hint);
     }

@@ -333,10 +333,12 @@ static bool is_of_module(struct slice name)
            slice_equal_nocase(name, "vsetattr");
 }
 
-static const char *module_command_skip(struct replay *replay, struct slice name)
+static const char *module_command_skip(struct replay *replay, struct slice name, bool is_search)
 {
     if (!replay->import->options->skips_modules) {
-        return "it is an unknown command of a module; --skip-module-data leaves it out";
+        return is_search
+                   ? "indexes are not imported; pass --skip-module-data, and create them again"
+                   : "it is an unknown command of a module; --skip-module-data leaves it out";
     }
     rdb_tally_add(&replay->import->module_commands, name);
     replay->lacks_keys = true;
@@ -383,7 +385,7 @@ static const char *command_run(struct replay *replay, uint32_t argc, struct slic
     /* The indexes in the base of such a file are not read either. */
     if (command == NULL ? is_of_module(argv[0])
                         : strcmp(command_container(command)->group, "search") == 0) {
-        return module_command_skip(replay, argv[0]);
+        return module_command_skip(replay, argv[0], /* is_search= */ command != NULL);
     }
     if (command == NULL || command_container(command)->opcode == 0 ||
         strcmp(command_container(command)->group, "scripting") == 0) {

@@ -330,7 +330,7 @@ COLD static enum parse_result skip_begin(struct resp_parser *parser, const struc
     parser->skip_args = left;
     (void)snprintf(
         parser->error, sizeof(parser->error),
-        "the request was skipped: proto-max-bulk-len is %u, and a request has at most %u",
+        "the request was skipped: proto-max-bulk-len is %u, client-query-buffer-limit %u",
         cursor->limits->arg_bytes_max, cursor->limits->bytes_max);
     size_t used = (size_t)(cursor->at - cursor->begin);
     struct slice rest = { cursor->at, input.size - used };

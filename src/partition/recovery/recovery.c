@@ -601,7 +601,7 @@ static int judge_front(struct recovery *recovery)
     recovery->last_damage = recovery->covered_sequence + 1;
     log_event(recovery->log, LOG_ERROR, "log_damaged",
               LOG_U64("first_sequence", recovery->last_damage),
-              LOG_STR("detail", "the log begins behind what the snapshots hold"));
+              LOG_STR("detail", "records are missing between the snapshots and the log"));
     if (recovery->options->salvage) {
         return 0;
     }

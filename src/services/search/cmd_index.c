@@ -46,7 +46,8 @@ void ft_create_command(struct command_ctx *ctx)
     if (items_find(&all, ctx->argv[1], &item)) {
         reply_error(ctx->reply, "Index already exists");
     } else if (items_count(&all) >= SEARCH_INDEXES_MAX) {
-        reply_errorf(ctx->reply, "ERR there are already %d indexes", SEARCH_INDEXES_MAX);
+        reply_errorf(ctx->reply, "ERR too many indexes (at most %d); drop one with FT.DROPINDEX",
+                     SEARCH_INDEXES_MAX);
     } else {
         store(ctx, search_schema_parse(ctx->argv + 1, ctx->argc - 1, &error), 0, &error);
     }

@@ -201,7 +201,7 @@ void standby_room_command(struct command_ctx *ctx)
         return;
     }
     if (ms > STANDBY_ROOM_MS_MAX) {
-        reply_errorf(ctx->reply, "ERR the room lasts at most %d ms", STANDBY_ROOM_MS_MAX);
+        reply_errorf(ctx->reply, "ERR STANDBY ROOM takes at most %d ms", STANDBY_ROOM_MS_MAX);
         return;
     }
     uint64_t until_ms = ms > 0 ? ctx->now_ms + ms : 0;

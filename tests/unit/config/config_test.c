@@ -185,6 +185,10 @@ TEST(bad_flags)
     bad_flag("--port", "x", "--port: argument couldn't be parsed into an integer");
     bad_flag("--port", "65536", "--port: argument must be between 0 and 65535 inclusive");
     bad_flag("--port=", NULL, "--port: argument couldn't be parsed into an integer");
+    bad_flag("--request-timeout", "250us",
+             "--request-timeout: argument must be a whole number of milliseconds");
+    bad_flag("--timeout", "1500ms", "--timeout: argument must be a whole number of seconds");
+    bad_flag("--timeout", "1.5", "--timeout: argument couldn't be parsed into an integer");
     bad_flag("--partitions", "100", "--partitions: argument must be a power of two");
     bad_flag("--partitions", "8", "--partitions: argument must be between 16 and 4096 inclusive");
     bad_flag("--appendfsync", "soon",

@@ -29,6 +29,13 @@ enum {
 
 /* ── what keeps a request from running ───────────────────────────────────────────────────────── */
 
+static bool has_one_replica(const struct shard *shard, uint32_t partition)
+{
+    const struct replica *replica = consensus_replica(shard->consensus, partition);
+    uint64_t at = 0;
+    return replica != NULL && raft_config(replica->raft, &at)->members_count == 1;
+}
+
 void leader_reply_unfit(const struct shard *shard, uint32_t partition, struct reply *reply)
 {
     if (shard->groups[partition].is_spoiled) {
@@ -37,6 +44,11 @@ void leader_reply_unfit(const struct shard *shard, uint32_t partition, struct re
         reply_errorf(reply,
                      "CLUSTERDOWN partition %u is damaged on disk and not served; see the log and "
                      "minidb --check",
+                     partition);
+    } else if (has_one_replica(shard, partition)) {
+        reply_errorf(reply,
+                     "CLUSTERDOWN partition %u is damaged in memory and has no other replica; "
+                     "restart the node, which loads it from disk",
                      partition);
     } else {
         reply_errorf(reply,
