@@ -768,15 +768,14 @@ static void input_shrink(struct conn *conn)
     }
 }
 
-/* A very long argument has begun in earnest: one move now, instead of ever longer ones.  The
- * capacity is all that the allocator reserves, or the rest would count as data and evict keys. */
+/* A very long argument has begun in earnest: one move now, instead of ever longer ones. */
 static void input_make_room(struct conn *conn)
 {
     struct buffer *input = &conn->input;
     size_t wanted = conn->input_at + conn->resp.awaited + 2 * (size_t)CONN_RECV_BYTES;
     if (conn->resp.awaited > conn_input_bytes(conn) && wanted > input->capacity) {
         size_t least = input->size + input->size / 2; /* there may be many such arguments */
-        input->capacity = mem_good_size(wanted > least ? wanted : least);
+        input->capacity = wanted > least ? wanted : least;
         input->data = mem_realloc(input->data, input->capacity);
     }
 }

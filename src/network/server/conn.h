@@ -185,6 +185,7 @@ struct conn {
     size_t counted_blocked, counted_share;
     size_t counted_gaps, counted_requests; /* its part of the server's fields of these names */
     bool awaits_turn;                      /* in server->growing, and not received for */
+    uint32_t counted_rounding;             /* its part of the server's */
     uint64_t moved_bytes, moved_ms; /* its traffic when it was last seen to move, and the time */
 };
 
@@ -236,6 +237,7 @@ struct server {
     uint64_t pass_ms;            /* when the next one may begin */
     struct conn_list growing;    /* wait for such a turn */
     uint64_t counted_gaps;       /* of stats.output_buffer_bytes: not allocated for connections */
+    uint64_t counted_rounding;   /* what the allocator adds to the buffers of long requests */
     uint64_t counted_requests;   /* of stats.waiting_bytes: without the extra copies */
     uint64_t counted_blocked;    /* of stats.waiting_bytes: for blocking commands */
     uint64_t counted_shares;     /* the charges by which the share shrinks */

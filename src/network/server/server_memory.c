@@ -22,6 +22,7 @@
 #include "base/order.h"
 #include "network/server/conn.h"
 
+#include "base/mem.h"
 #include "base/mutant.h"
 #include "network/server/transaction.h"
 
@@ -73,6 +74,16 @@ static void recount(uint64_t *sum, size_t *counted, size_t bytes)
     *counted = bytes;
 }
 
+/* The allocator rounds the buffer of a long request up by as much as a quarter.  Those pages are
+ * never touched, so the client is not charged for them; but they must not count as data. */
+COLD static void rounding_count(struct conn *conn)
+{
+    size_t capacity = conn->input.capacity;
+    size_t rounding = capacity > SHORT_BYTES ? mem_good_size(capacity) - capacity : 0;
+    conn->server->counted_rounding += rounding - conn->counted_rounding;
+    conn->counted_rounding = (uint32_t)rounding;
+}
+
 void conn_count(struct conn *conn)
 {
     struct server *server = conn->server;
@@ -91,6 +102,9 @@ void conn_count(struct conn *conn)
         recount(&server->stats.waiting_bytes, &conn->counted_waiting, conn_waiting_bytes(conn));
     } else if (input == conn->counted_input && output == conn->counted_output) {
         return;
+    }
+    if (UNLIKELY(input > SHORT_BYTES || conn->counted_rounding > 0)) {
+        rounding_count(conn);
     }
     recount(&server->stats.input_buffer_bytes, &conn->counted_input, input);
     recount(&server->stats.output_buffer_bytes, &conn->counted_output, output);
@@ -111,7 +125,7 @@ struct server_memory server_memory(struct server *server)
         conn_count(conn);
     }
     uint64_t bytes = server->stats.input_buffer_bytes + server->stats.output_buffer_bytes -
-                     server->counted_gaps + server->scratch.capacity;
+                     server->counted_gaps + server->counted_rounding + server->scratch.capacity;
     for (uint32_t i = 0; i < server->spares_count; i++) {
         bytes += server->spares[i].capacity;
     }
