@@ -100,6 +100,21 @@ class Cache(harness.TestCase):
             await_limit([client])
             self.assertEqual(client.call("DBSIZE"), 10_000)
 
+    def test_a_long_request_is_charged_without_that_rounding(self):
+        with harness.Server("--maxmemory-clients", "72mb") as server, \
+                wire.Client(server.port) as client:
+            self.assertEqual(client.call("SET", "long", b"v" * (64 << 20), "XX"), None)
+
+    def test_the_garbage_of_a_script_evicts_no_key(self):
+        with harness.Server("--maxmemory-policy", "allkeys-lru") as server, \
+                wire.Client(server.port) as client:
+            fill(client, "k", 10_000)
+            limit_to(client, ROOM)
+            self.assertEqual(client.call("EVAL", "return #ARGV[1]", 0, b"v" * (7 << 20)), 7 << 20)
+            self.assertLess(figure(client, "used_memory_lua"), ROOM // 2)
+            await_limit([client])
+            self.assertEqual(client.call("DBSIZE"), 10_000)
+
     def test_what_does_not_expire_stays(self):
         for policy in ("volatile-lru", "volatile-ttl", "volatile-random"):
             with self.subTest(policy), harness.Server(

@@ -30,6 +30,7 @@ enum {
     SERVE_EVERY_MS = 2,
     SERVE_SHARE = 10, /* other clients take at most one part in so many of the time */
     BUFFER_KEPT_BYTES = 256 << 10,
+    GARBAGE_KEPT_BYTES = 1 << 20,
     PARSED_AT_ONCE_BYTES = 256,
 };
 
@@ -263,10 +264,24 @@ static void state_close(struct script_engine *engine)
     engine->lua = NULL;
 }
 
-/* Compiled code and what libraries hold on to are bounded together. */
-static void state_trim(struct script_engine *engine)
+/* Those of the last script stay in its globals until the next one runs. */
+static void arguments_forget(lua_State *lua)
 {
-    if (UNLIKELY(engine->bytes > 2 * (uint64_t)SCRIPT_KEPT_BYTES_MAX)) {
+    slot_push(lua, SLOT_GLOBALS);
+    lua_pushnil(lua);
+    lua_setfield(lua, -2, "KEYS");
+    lua_pushnil(lua);
+    lua_setfield(lua, -2, "ARGV");
+    lua_pop(lua, 1);
+}
+
+/* Compiled code and what libraries hold on to are bounded together.  A call that has doubled the
+ * heap is followed by a collection too, since its garbage would count against `maxmemory`. */
+static void state_trim(struct script_engine *engine, uint64_t bytes_before)
+{
+    if (UNLIKELY(engine->bytes > 2 * (uint64_t)SCRIPT_KEPT_BYTES_MAX ||
+                 engine->bytes > 2 * bytes_before + GARBAGE_KEPT_BYTES)) {
+        arguments_forget(engine->lua);
         (void)lua_gc(engine->lua, LUA_GCCOLLECT, 0);
         if (engine->bytes > SCRIPT_KEPT_BYTES_MAX) {
             state_close(engine);
@@ -466,6 +481,7 @@ bool interpreter_call(struct script_engine *engine, struct script_run *run, lua_
     run->began_ns = run->resumed_ns = script_clock_ns(engine);
     engine->run = run;
     engine->task = task;
+    uint64_t bytes_before = engine->bytes;
     engine->bytes_max = engine->bytes + engine->limits.memory_bytes;
     engine->bytes_assured = engine->bytes + ROOM_UNASKED_BYTES;
     engine->collect_at = engine->bytes + engine->limits.memory_bytes / COLLECT_SHARE;
@@ -487,7 +503,7 @@ bool interpreter_call(struct script_engine *engine, struct script_run *run, lua_
         lua_settop(lua, AT_TASK);
         sandbox_show(lua, SLOT_GLOBALS);
     }
-    state_trim(engine);
+    state_trim(engine, bytes_before);
     return status == 0 && run->stop == SCRIPT_GOES_ON;
 }
 
