@@ -279,8 +279,8 @@ void command_reply_fault(struct reply *reply, const struct command *command,
         reply_errorf(reply, "ERR key exceeds maximum allowed size (%d bytes)", KEY_BYTES_MAX);
         return;
     case COMMAND_MALFORMED:
-        reply_error(reply, "ERR the calls of a transaction are each the number of words, then the "
-                           "words of a command that may stand there");
+        reply_error(reply, "ERR malformed EXEC: each command needs its number of words before it, "
+                           "and must be allowed in a transaction");
         return;
     case COMMAND_FITS:
         break;

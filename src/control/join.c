@@ -757,7 +757,10 @@ static void joiner_on_event(struct cluster *cluster, const struct peer_event *ev
         joiner_on_frame(cluster, event);
         break;
     case PEER_EVENT_DOWN:
-        waits(cluster, event->reason);
+        /* A client port takes the greeting for a request of the JSON protocol. */
+        waits(cluster, strstr(event->reason, "\"CLIENT\" or \"CLUSTER\"") != NULL
+                           ? "this is a client port; --seed needs the node's cluster port"
+                           : event->reason);
         try_again_later(cluster);
         break;
     }

@@ -28,8 +28,7 @@
 _Static_assert((int)HOST_MOVERS_MAX >= (int)RAFT_PEERS_MAX, "all who go or come are shown");
 
 static const char two_left[] =
-    "ERR with two nodes left, one of them alone would acknowledge writes: let the new node join "
-    "first";
+    "ERR with two nodes left, one of them alone would acknowledge writes: add a node first";
 
 static enum host_change refused(struct buffer *error, const char *text)
 {

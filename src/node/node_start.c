@@ -327,7 +327,9 @@ static int load_members(struct node *node, const struct recovery_result *result,
     }
     node->rejoins = node->config->rejoin && node->config->seed[0] != '\0';
     (void)snprintf(error, error_size, "%s: %s%s", node->config->data_dir, reason,
-                   node->rejoins ? "" : ": to let it join again, start with an empty directory");
+                   node->rejoins ? ""
+                                 : ": to let it join again, start with --rejoin yes and --seed, or "
+                                   "with an empty directory");
     return -EINVAL;
 }
 

@@ -6,8 +6,8 @@
 #include "command/calls.h"
 #include "services/table.h"
 
-const char sizes_too_large[] =
-    "ERR the request exceeds 8 MiB: split it into smaller ones (nothing was written)";
+const char sizes_too_large[] = "ERR the request, or a part that cannot be divided, exceeds 8 MiB: "
+                               "send smaller ones (nothing was written)";
 
 struct sizes {
     size_t sum, longest;

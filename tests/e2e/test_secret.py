@@ -186,6 +186,15 @@ class Secret(harness.TestCase):
         self.assertIs(log_has(nodes[1], "event=join_waits", "proves no cluster-secret"), True)
         self.assertIs(log_has(nodes[1], "event=join_waits", "cluster-secret is another one"), True)
 
+    def test_a_seed_that_is_a_client_port_is_named(self):
+        with harness.Server() as server:
+            node = harness.Server("--node-id", "n2", "--cluster-port", str(harness.free_port()),
+                                  "--seed", f"127.0.0.1:{server.port}")
+            node.launch()
+            self.addCleanup(node.__exit__)
+            await_true("it says why it waits",
+                       lambda: log_has(node, "event=join_waits", "this is a client port"))
+
     def test_a_cluster_without_it_does_not_take_one_who_has_it(self):
         with cluster.Cluster(1, spare=1) as nodes:
             nodes[1].options = ["--cluster-secret", SECRET]

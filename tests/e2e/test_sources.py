@@ -473,6 +473,11 @@ class Doubts(Case):
             server.ahead_s = 0
             self.cli("import", address)
 
+    def test_a_missing_password_is_asked_for(self):
+        source = self.source()
+        source.command("CONFIG", "SET", "requirepass", "p")
+        self.fails("MINIDB_SOURCE_PASSWORD", "import", source.address)
+
     def test_expiries_are_refused(self):
         source = self.source()
         send(source.port, lines("SET k v PXAT FAR; ACL SETUSER default -pexpiretime"))

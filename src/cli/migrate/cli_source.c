@@ -17,7 +17,9 @@ enum { WORDS_MAX = 4, NODE_WORDS_BEFORE_SLOTS = 8 };
 
 bool source_fail(struct source *source, struct slice why)
 {
-    return cli_fail(&source->import->error, "%s: %.*s", source->name, (int)why.size, why.data);
+    bool needs_login = slice_begins(why, "NOAUTH ");
+    return cli_fail(&source->import->error, "%s: %.*s%s", source->name, (int)why.size, why.data,
+                    needs_login ? " Put its password into MINIDB_SOURCE_PASSWORD." : "");
 }
 
 static bool lost(struct source *source)
