@@ -110,10 +110,22 @@ class Cache(harness.TestCase):
                 wire.Client(server.port) as client:
             fill(client, "k", 10_000)
             limit_to(client, ROOM)
-            self.assertEqual(client.call("EVAL", "return #ARGV[1]", 0, b"v" * (7 << 20)), 7 << 20)
-            self.assertLess(figure(client, "used_memory_lua"), ROOM // 2)
+            for size in (900_000, 1_800_000, 3_600_000, 7 << 20):
+                self.assertEqual(client.call("EVAL", "return #ARGV[1]", 0, b"v" * size), size)
+                self.assertLess(figure(client, "used_memory_lua"), ROOM // 2)
             await_limit([client])
             self.assertEqual(client.call("DBSIZE"), 10_000)
+
+    def test_that_collection_spares_what_a_library_holds(self):
+        code = """#!lua name=l
+                  local held, calls = nil, 0
+                  redis.register_function('f', function(_, args)
+                      held, calls = held or args[1], calls + 1
+                      return calls end)"""
+        with harness.Server() as server, wire.Client(server.port) as client:
+            client.call("FUNCTION", "LOAD", code)
+            self.assertEqual([client.call("FCALL", "f", 0, word)
+                              for word in (b"v" * (40 << 20), "v")], [1, 2])
 
     def test_what_does_not_expire_stays(self):
         for policy in ("volatile-lru", "volatile-ttl", "volatile-random"):

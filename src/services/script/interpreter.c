@@ -8,6 +8,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/order.h"
 #include "base/seal.h"
 #include "db/overlay/remote.h"
 #include "db/room.h"
@@ -275,17 +276,19 @@ static void arguments_forget(lua_State *lua)
     lua_pop(lua, 1);
 }
 
-/* Compiled code and what libraries hold on to are bounded together.  A call that has doubled the
- * heap is followed by a collection too, since its garbage would count against `maxmemory`. */
-static void state_trim(struct script_engine *engine, uint64_t bytes_before)
+/* Compiled code and what libraries hold on to are bounded together.  Garbage counts against
+ * `maxmemory`, so it is collected once it is more than Lua's own steps would leave. */
+static void state_trim(struct script_engine *engine)
 {
-    if (UNLIKELY(engine->bytes > 2 * (uint64_t)SCRIPT_KEPT_BYTES_MAX ||
-                 engine->bytes > 2 * bytes_before + GARBAGE_KEPT_BYTES)) {
+    engine->live_bytes = min_u64(engine->live_bytes, engine->bytes);
+    bool is_large = engine->bytes > 2 * (uint64_t)SCRIPT_KEPT_BYTES_MAX;
+    if (UNLIKELY(is_large || engine->bytes > 3 * engine->live_bytes + GARBAGE_KEPT_BYTES)) {
         arguments_forget(engine->lua);
         (void)lua_gc(engine->lua, LUA_GCCOLLECT, 0);
-        if (engine->bytes > SCRIPT_KEPT_BYTES_MAX) {
+        if (is_large && engine->bytes > SCRIPT_KEPT_BYTES_MAX) {
             state_close(engine);
         }
+        engine->live_bytes = engine->bytes;
     }
     if (UNLIKELY(engine->scratch.capacity > BUFFER_KEPT_BYTES)) {
         buffer_free(&engine->scratch);
@@ -481,7 +484,6 @@ bool interpreter_call(struct script_engine *engine, struct script_run *run, lua_
     run->began_ns = run->resumed_ns = script_clock_ns(engine);
     engine->run = run;
     engine->task = task;
-    uint64_t bytes_before = engine->bytes;
     engine->bytes_max = engine->bytes + engine->limits.memory_bytes;
     engine->bytes_assured = engine->bytes + ROOM_UNASKED_BYTES;
     engine->collect_at = engine->bytes + engine->limits.memory_bytes / COLLECT_SHARE;
@@ -503,7 +505,7 @@ bool interpreter_call(struct script_engine *engine, struct script_run *run, lua_
         lua_settop(lua, AT_TASK);
         sandbox_show(lua, SLOT_GLOBALS);
     }
-    state_trim(engine, bytes_before);
+    state_trim(engine);
     return status == 0 && run->stop == SCRIPT_GOES_ON;
 }
 

@@ -113,6 +113,7 @@ struct script_engine {
     struct script_run *run; /* NULL: nothing runs */
     lua_CFunction task;     /* of interpreter_call */
     uint64_t bytes;         /* that Lua holds */
+    uint64_t live_bytes;    /* of those, at most after the last collection */
     uint64_t bytes_max;     /* during this run */
     uint64_t bytes_assured; /* up to so many the node has room (db/room.h) */
     uint64_t collect_at;    /* Lua by itself may wait for more garbage than the limit allows */
