@@ -135,8 +135,8 @@ static bool refuse_over_memory(struct dispatch *dispatch, const struct replica *
         return true;
     }
     request_rejectf(dispatch, request,
-                    "OOM command not allowed when used memory > 'maxmemory'. Node %s, which holds "
-                    "this partition, is full",
+                    "OOM command not allowed when used memory > 'maxmemory'. Node %s is full and "
+                    "holds this partition",
                     member->id);
     return true;
 }
