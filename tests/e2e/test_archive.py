@@ -445,6 +445,7 @@ class Following(Case):
 
     def test_a_user_with_the_rights_of_the_manual_is_told_what_is_left_out(self):
         page = Path(harness.ROOT, "docs/operations/USERS.md").read_text("utf-8")
+        page = " ".join(page.split())
         rules = re.findall(r"(?:A backup needs a user with|`--follow`, add)\s`(.*?)`", page)
         self.source.command("ACL", "SETUSER", "ann", "on", ">word", *" ".join(rules).split())
         follower = self.follow("--user", "ann", "-a", "word")
