@@ -112,7 +112,8 @@ class Files(harness.TestCase):
             "hide-user-data-from-log yes\ndual-channel-replication-enabled no\nlog-format legacy\n"
             "client-query-buffer-limit 1mb\nclient-output-buffer-limit normal 0 64kb 0\n")))
         client = self.connect(server)
-        self.assertIn("at most 1048576", str(client.call("SET", "k", "x" * (2 << 20))))
+        self.assertIn("client-query-buffer-limit 1048576",
+                          str(client.call("SET", "k", "x" * (2 << 20))))
         self.assertEqual(client.call("SET", "k", "x" * 500000), b"OK")
         client.send(wire.encode("GET", "k") * 200)
         harness.await_true("the soft limit", lambda: b"output_buffer_limit_disconnections:1\r" in
