@@ -113,7 +113,7 @@ class Files(harness.TestCase):
             "client-query-buffer-limit 1mb\nclient-output-buffer-limit normal 0 64kb 0\n")))
         client = self.connect(server)
         self.assertIn("client-query-buffer-limit 1048576",
-                          str(client.call("SET", "k", "x" * (2 << 20))))
+                      str(client.call("SET", "k", "x" * (2 << 20))))
         self.assertEqual(client.call("SET", "k", "x" * 500000), b"OK")
         client.send(wire.encode("GET", "k") * 200)
         harness.await_true("the soft limit", lambda: b"output_buffer_limit_disconnections:1\r" in
