@@ -89,16 +89,18 @@ class Cache(harness.TestCase):
                 self.assertGreater(self.rate("minidb", policy, reads),
                                    self.rate("redis", policy, reads) - 0.01)
 
-    def test_a_request_that_is_arriving_evicts_no_key(self):
-        """The allocator rounds 40 MiB and a little up to 48."""
-        with harness.Server("--maxmemory-policy", "allkeys-lru") as server, \
+    def test_a_request_that_is_arriving_does_not_count_as_data(self):
+        """The allocator rounds 40 MiB and a little up to 48.  Memory is sampled now and then, so a
+        write shows when a sample has been taken after the request began."""
+        with harness.Server() as server, \
                 wire.Client(server.port) as client, wire.Client(server.port) as sender:
-            fill(client, "k", 10_000)
-            limit_to(client, ROOM)
+            before = figure(client, "maxmemory_used")
             sender.send(wire.encode("SET", "long", b"v" * (40 << 20))[:30 << 20])
             harness.await_true("the read", lambda: figure(client, "mem_clients_normal") > 40 << 20)
-            await_limit([client])
-            self.assertEqual(client.call("DBSIZE"), 10_000)
+            fill(client, "k", 2000)
+            harness.await_true("a sample",
+                               lambda: figure(client, "maxmemory_used") > before + 1_500_000)
+            self.assertLess(figure(client, "maxmemory_used"), before + ROOM + 2_000_000)
 
     def test_a_long_request_is_charged_without_that_rounding(self):
         with harness.Server("--maxmemory-clients", "72mb") as server, \
