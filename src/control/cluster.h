@@ -126,7 +126,7 @@ struct cluster {
     uint64_t ask_until_ms; /* who knows what the log had promised has had the time to say so */
     bool has_asked_around; /* they have, or all have been heard */
     bool refounds;         /* it was told to begin a new cluster with what it has */
-    bool has_given_way;    /* another node is the one this would be: the node ends at once */
+    bool has_given_way;    /* it cannot go on under its identity: the node ends at once */
     bool begins_again;     /* its log is another one now: the node ends, and starts with that ... */
     char anew_seed[96];    /* ... or, when this is not empty, with nothing, and asks there */
 };

@@ -246,7 +246,8 @@ void cluster_hear_verdict(struct cluster *cluster)
         }
         cluster->begins_again = cluster_renounce(cluster, text, &status);
         if (status < 0) {
-            cluster_give_way(cluster, "the meta file cannot be written");
+            log_event(cluster->log, LOG_ERROR, "meta_write_failed", LOG_ERRNO("error", status));
+            cluster->has_given_way = true;
         } else if (!cluster->begins_again && !cluster->has_asked_around &&
                    !cluster->config->data_moved && !may_be_damage(cluster)) {
             give_way_to_learner(cluster);

@@ -182,6 +182,13 @@ class Files(Case):
         self.fails("incr.aof: No such file", "import", self.path("dir"))
         self.assertEqual(NODE.command("DBSIZE"), 0)
 
+    def test_a_url_is_refused_without_showing_its_password(self):
+        process = self.begin("import", f"redis://me:secret@127.0.0.1:{NODE.port}/0")
+        _, err = process.communicate(timeout=harness.WAIT_S)
+        self.assertEqual(process.returncode, 1)
+        self.assertIn("takes HOST:PORT, not a URL", err)
+        self.assertNotIn("secret", err)
+
     def rdb(self, head, *records):
         return self.path("dump.rdb", head + b"".join(records) + b"\xff" + bytes(8))
 

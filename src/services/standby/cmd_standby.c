@@ -150,7 +150,8 @@ static bool import_record_is_on(struct command_ctx *ctx)
 {
     bool is_on = command_has(ctx, FEATURE_IMPORT_RECORD);
     if (!is_on) {
-        reply_error(ctx->reply, "ERR STANDBY RAISE or ROOM needs cluster version 0.5");
+        reply_error(ctx->reply, "ERR STANDBY RAISE or ROOM needs cluster version 0.5: upgrade all "
+                                "nodes, then run CLUSTER UPGRADE");
     }
     return is_on;
 }

@@ -250,8 +250,11 @@ static bool sort_run(struct sort *sort)
         return false;
     }
     if (items_count(&items) * (request->gets + 1ull) > COMBINED_ITEMS_MAX) {
-        reply_errorf(ctx->reply, "ERR more than %d elements would have to be sorted",
-                     COMBINED_ITEMS_MAX);
+        reply_errorf(ctx->reply, "ERR more than %d elements would have to be sorted%s",
+                     COMBINED_ITEMS_MAX,
+                     command_has(ctx, FEATURE_PLAIN_LIMITS)
+                         ? "; sort a smaller key, or use fewer GET patterns"
+                         : "");
         return false;
     }
     if (request->keeps_order && (request->store != 0 || ctx->is_scripted) && type == KV_SET) {

@@ -259,7 +259,7 @@ void setv_command(struct command_ctx *ctx)
         options.answer = args_is(ctx, 3, answer_words[i]) ? (enum set_answer)i : options.answer;
     }
     if (options.answer == SET_ANSWERS_VERSION && !db_knows_new_version(ctx)) {
-        reply_error(ctx->reply, "ERR SETV knows no version here; use SET");
+        reply_error(ctx->reply, "ERR SETV cannot return a version in a script; use SET");
         return;
     }
     set_if(ctx, &options);

@@ -435,7 +435,10 @@ static void run(struct command_ctx *ctx, uint32_t key)
     uint32_t count =
         request.count > 0 && request.count < found.count ? (uint32_t)request.count : found.count;
     if (found.count > COMBINED_ITEMS_MAX) {
-        reply_errorf(ctx->reply, "ERR more than %d members lie there", COMBINED_ITEMS_MAX);
+        reply_errorf(ctx->reply, "ERR more than %d members %s", COMBINED_ITEMS_MAX,
+                     command_has(ctx, FEATURE_PLAIN_LIMITS)
+                         ? "are in the area; search a smaller one, or pass COUNT with ANY"
+                         : "lie there");
     } else if (request.store != 0) {
         store_places(ctx, &request, &found, count);
     } else {

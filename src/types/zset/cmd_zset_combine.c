@@ -415,8 +415,10 @@ static bool combine_run(struct combine *combine)
         combine_filter(combine);
     }
     if (!fits || combine->count > COMBINED_ITEMS_MAX) {
-        reply_errorf(combine->ctx->reply, "ERR more than %d members would have to be put together",
-                     COMBINED_ITEMS_MAX);
+        reply_errorf(combine->ctx->reply, "ERR more than %d members %s", COMBINED_ITEMS_MAX,
+                     command_has(combine->ctx, FEATURE_PLAIN_LIMITS)
+                         ? "would have to be combined; combine fewer or smaller keys"
+                         : "would have to be put together");
         return false;
     }
     if (combine->count > 1 && !combine->counts) {

@@ -99,4 +99,41 @@ TEST(spop_takes_the_same_members_at_both_versions)
     test_db_deinit(&new);
 }
 
+/* The error of a command that names the key "z" thousands of times. */
+static const char *repeating(struct test_db *db, const char *name, const char *second)
+{
+    enum { WORDS = 4098 };
+    static struct slice words[WORDS];
+    bool is_sort = strcmp(name, "SORT") == 0;
+    words[0] = slice_from(name);
+    words[1] = slice_from(second);
+    for (uint32_t i = 2; i < WORDS; i++) {
+        words[i] = slice_from(!is_sort ? "z" : i % 2 == 0 ? "GET" : "#");
+    }
+    test_db_run(db, WORDS, words);
+    db->out.data[db->out.size - 2] = '\0';
+    return db->out.data;
+}
+
+/* Replicas compare the replies that they remember, so a text changes with the cluster's version. */
+TEST(errors_of_large_results_give_advice_from_0_5_on)
+{
+    struct test_db db;
+    test_db_init(&db);
+    for (uint32_t i = 0; i < 4096; i++) {
+        CHECK(is(say(&db, "ZADD z 1 %u", i), ":1"));
+    }
+    CHECK(is(repeating(&db, "ZUNION", "4096"), "-ERR more than 8388608 members would have to be "
+                                               "combined; combine fewer or smaller keys"));
+    CHECK(is(repeating(&db, "SORT", "z"),
+             "-ERR more than 8388608 elements would have to be sorted; "
+             "sort a smaller key, or use fewer GET patterns"));
+    db.keyspace.cluster_version = VERSION_0_4;
+    CHECK(is(repeating(&db, "ZUNION", "4096"),
+             "-ERR more than 8388608 members would have to be put together"));
+    CHECK(
+        is(repeating(&db, "SORT", "z"), "-ERR more than 8388608 elements would have to be sorted"));
+    test_db_deinit(&db);
+}
+
 TEST_MAIN
