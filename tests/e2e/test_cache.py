@@ -118,6 +118,17 @@ class Cache(harness.TestCase):
             await_limit([client])
             self.assertEqual(client.call("DBSIZE"), 10_000)
 
+    def test_a_flushed_library_leaves_no_allowance_for_garbage(self):
+        code = """#!lua name=l
+                  local held
+                  redis.register_function('f', function(_, args) held = args[1] end)"""
+        with harness.Server() as server, wire.Client(server.port) as client:
+            client.call("FUNCTION", "LOAD", code)
+            client.call("FCALL", "f", 0, b"v" * (8 << 20))
+            client.call("FUNCTION", "FLUSH")
+            self.assertEqual(client.call("EVAL", "return #ARGV[1]", 0, b"w" * (7 << 20)), 7 << 20)
+            self.assertLess(figure(client, "used_memory_lua"), ROOM // 2)
+
     def test_that_collection_spares_what_a_library_holds(self):
         code = """#!lua name=l
                   local held, calls = nil, 0

@@ -311,6 +311,7 @@ static void state_swap(struct script_engine *engine, struct script_paused *other
         .lua = engine->lua,
         .run = engine->run,
         .bytes = engine->bytes,
+        .live_bytes = engine->live_bytes,
         .bytes_max = engine->bytes_max,
         .collect_at = engine->collect_at,
         .scratch = engine->scratch,
@@ -320,6 +321,7 @@ static void state_swap(struct script_engine *engine, struct script_paused *other
     engine->lua = was.lua;
     engine->run = was.run;
     engine->bytes = was.bytes;
+    engine->live_bytes = was.live_bytes;
     engine->bytes_max = was.bytes_max;
     engine->collect_at = was.collect_at;
     engine->scratch = was.scratch;
@@ -391,7 +393,9 @@ static void forget(struct script_engine *engine, enum script_slot slot)
     if (engine->lua != NULL) {
         lua_newtable(engine->lua);
         slot_set(engine->lua, slot);
+        arguments_forget(engine->lua);
         (void)lua_gc(engine->lua, LUA_GCCOLLECT, 0);
+        engine->live_bytes = engine->bytes;
     }
 }
 

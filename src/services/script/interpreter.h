@@ -96,7 +96,7 @@ struct script_paused {
     struct script_paused *next_spare, *next_paused;
     lua_State *lua;
     struct script_run *run;
-    uint64_t bytes, bytes_max, collect_at;
+    uint64_t bytes, live_bytes, bytes_max, collect_at;
     struct buffer scratch, answer;
     struct arena arena;
     uint64_t since_ns, seals_broken;
