@@ -860,7 +860,7 @@ static bool pair_set(struct config *copy, const struct slice *pair, bool *seen,
         return fail(error, "duplicate parameter");
     }
     if (id == CONFIG_ID_groups || id == CONFIG_ID_replication_factor) {
-        return fail(error, "can't set immutable config; use CONFIG SET CLUSTER");
+        return fail(error, "can't set immutable config; in a cluster, use CONFIG SET CLUSTER");
     }
     if (is_fixed) {
         return fail(error, "can't set immutable config");

@@ -258,8 +258,9 @@ int cli_import_run(struct cli *cli, const struct cli_move_options *options, cons
     struct stat about;
     bool is_file = stat(from, &about) == 0;
     if (!is_file && strstr(from, "://") != NULL) { /* not quoted: it may hold a password */
-        (void)fprintf(stderr, "minidb-cli: import takes HOST:PORT, not a URL; pass the rest as "
-                              "--source-user, --source-pass, --source-tls and --databases\n");
+        (void)fprintf(stderr,
+                      "minidb-cli: import takes HOST:PORT, not a URL; pass the rest as "
+                      "--source-user, MINIDB_SOURCE_PASSWORD, --source-tls and --databases\n");
         return EXIT_FAILURE;
     }
     if (!is_file && client_node_parse(slice_from(from), 0, &source)) {

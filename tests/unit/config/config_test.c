@@ -441,7 +441,7 @@ TEST(config_set_is_all_or_nothing)
               "config");
     set_fails(&config, "groups auto",
               "ERR CONFIG SET failed (possibly related to argument 'groups') - can't set immutable "
-              "config; use CONFIG SET CLUSTER");
+              "config; in a cluster, use CONFIG SET CLUSTER");
     set_fails(&config, "hz 20 nope 1",
               "ERR Unknown option or number of arguments for CONFIG SET - 'nope'");
     set_fails(&config, "maxclients 78 maxclients 79",
