@@ -28,12 +28,17 @@ SOUND_S = 60            # so long a cluster without a bug is tried
 ROUND = ("--duration", "6", "--rate", "3000", "--keys", "6", "--clients", "24")
 # Nodes give requests up while a fault still lasts, and have to say what became of them.
 NODE = ("--partitions", "16", "--chaos", "yes", "--request-timeout", "700")
+# The faults of successive rounds.  In a round without any, nodes are killed and stopped instead.
+TURNS = ("partition,deaf,mute", "none", "disk", "delay,drop")
 STOPPED_S = 1.2         # longer than an election
 # What only a power loss or two candidates in one term show is for the simulator (make mutants),
-# and so is what ends a node by an assertion before a client sees it.
+# and so is what ends a node by an assertion before a client sees it.  Under load two other guards
+# mostly hide MUT_READ_BEFORE_NOOP: a new leader holds requests until it knows its locks
+# (partition/locks.h), and a replica whose leader has failed a read passes all reads on for a
+# second (request/exec/read/local_reads.c).
 BUGS = (
     "MUT_READ_LOCAL",                   # followers answer reads that ask for the leader
-    "MUT_READ_BEFORE_NOOP",             # a new leader reads before it knows what is committed
+    "MUT_LOCAL_READ_UNAPPLIED",         # a follower reads before it has applied the read index
     "MUT_WATERMARK_COMMIT",             # QUORUM goes by what replicas know to be committed
     "MUT_SEEN_FORGOTTEN",               # ANY goes back behind what a connection has seen
     "MUT_RETRY_TWICE",                  # a repeated write is applied again
@@ -65,16 +70,15 @@ def revive(nodes):
     time.sleep(0.1)
 
 
-def verify_once(nodes, is_disturbed):
+def verify_once(nodes, faults):
     """What it found, or None."""
     process = subprocess.Popen([harness.MINIDB_CLI, "-p", str(nodes[0].port), "verify", *ROUND,
-                                "--faults", "none" if is_disturbed else "partition,deaf,mute",
-                                "--nodes", f"127.0.0.1:{nodes[1].port}"],
+                                "--faults", faults, "--nodes", f"127.0.0.1:{nodes[1].port}"],
                                stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     try:
         while process.poll() is None:
             revive(nodes)
-            if is_disturbed:
+            if faults == "none":
                 disturb(nodes)
         said = process.stdout.read()
     finally:
@@ -93,7 +97,7 @@ def try_server(mutant, within_s=WITHIN_S):
     os.environ["MINIDB_MUTANT"] = mutant
     with cluster.Cluster(3, *NODE) as nodes:
         start = time.monotonic()
-        found, turns = None, itertools.cycle((False, True))
+        found, turns = None, itertools.cycle(TURNS)
         while found is None and time.monotonic() - start < within_s:
             found = verify_once(nodes, next(turns))
         return time.monotonic() - start, found
