@@ -153,7 +153,8 @@ static enum host_change host_meet(struct cluster *cluster, const char *seed, str
     struct command_ctx reader = { .keyspace = &node->shard.keyspace };
     if (keys > 0 || catalog_counts(&reader).libraries > 0 ||
         catalog_bytes(&reader, CATALOG_INDEXES) > 0 || dispatch_is_busy(&node->dispatch)) {
-        return refused(error, "ERR this node has data of its own: only an empty one can join");
+        return refused(error, "ERR this node has data of its own: only an empty one can join; "
+                              "start it with an empty data-dir, or let the others join it");
     }
     if (cluster->users.size > 0) {
         log_event(node->log, LOG_WARN, "users_differ",

@@ -307,7 +307,7 @@ static int begin_anew(struct config *config, const struct node *node, struct io 
     char aside[DATA_ASIDE_NAME_BYTES];
     int status = data_aside(io, config->data_dir, io_random(io), aside);
     log_event(log, status == 0 ? LOG_INFO : LOG_ERROR, "begins_anew", LOG_STR("aside", aside),
-              LOG_ERRNO("error", status));
+              status < 0 ? LOG_ERRNO("error", status) : LOG_SKIP);
     struct buffer error = { 0 };
     bool has_seed = node->rejoins || config_assign(config, CONFIG_ID_seed, SOURCE_FLAG,
                                                    slice_from(node->meet_seed), &error);

@@ -253,9 +253,11 @@ static bool config_set_check(struct command_ctx *ctx)
         struct slice name = ctx->argv[i];
         uint32_t at = config_find(ctx->host, name);
         if (at == CONFIG_NONE) {
-            reply_errorf(ctx->reply,
-                         "ERR Unknown option or number of arguments for CONFIG SET - '%.*s'",
-                         ADMIN_QUOTED(name));
+            /* The cluster's other settings are options too, and config.c gives this hint. */
+            bool is_setting = args_is(ctx, i, "down-replace-after");
+            reply_errorf(
+                ctx->reply, "ERR Unknown option or number of arguments for CONFIG SET - '%.*s'%s",
+                ADMIN_QUOTED(name), is_setting ? "; in a cluster, use CONFIG SET CLUSTER" : "");
             return false;
         }
         for (uint32_t j = 2; j < i; j += 2) {
