@@ -145,7 +145,9 @@ void standby_apply_command(struct command_ctx *ctx)
     }
 }
 
-/* A leader of 0.4.0 refuses these subcommands as unknown, so intake need not look for them. */
+/* A leader of 0.4.0 refuses these subcommands as unknown, so intake need not look for them.  With
+ * one partition every replica runs them, so the error cannot have the advice of command_lacks,
+ * which differs between nodes. */
 static bool import_record_is_on(struct command_ctx *ctx)
 {
     bool is_on = command_has(ctx, FEATURE_IMPORT_RECORD);

@@ -84,6 +84,16 @@ TEST(newer_options_are_refused)
     test_db_deinit(&db);
 }
 
+TEST(the_import_record_waits_for_0_5)
+{
+    struct test_db db;
+    test_db_init(&db);
+    db.keyspace.cluster_version = VERSION_0_4;
+    CHECK(strstr(say(&db, "STANDBY RAISE 1"), "then run CLUSTER UPGRADE") != NULL);
+    CHECK(strstr(say(&db, "STANDBY ROOM 1"), "then run CLUSTER UPGRADE") != NULL);
+    test_db_deinit(&db);
+}
+
 /* A logged SPOP chooses by rank: the order in which members are stored is a format. */
 TEST(spop_takes_the_same_members_at_both_versions)
 {
