@@ -856,14 +856,8 @@ static bool pair_set(struct config *copy, const struct slice *pair, bool *seen,
                       slice_equal(pair[1], slice_from("0")); /* 0.2.0 takes that */
     bool is_fixed = (options[id].flags & CONFIG_MUTABLE) == 0 &&
                     options[id].kind != CONFIG_CONSTANT && !is_tls_off;
-    if (seen[id]) {
-        return fail(error, "duplicate parameter");
-    }
-    if (id == CONFIG_ID_groups || id == CONFIG_ID_replication_factor) {
-        return fail(error, "can't set immutable config; in a cluster, use CONFIG SET CLUSTER");
-    }
-    if (is_fixed) {
-        return fail(error, "can't set immutable config");
+    if (seen[id] || is_fixed) {
+        return fail(error, seen[id] ? "duplicate parameter" : "can't set immutable config");
     }
     seen[id] = true;
     if (!config_value_set(copy, (enum config_id)id, pair[1], error)) {

@@ -243,6 +243,7 @@ class Membership(harness.TestCase):
                           nodes[1].command("CLUSTER", "MEET", *there))
             self.assertEqual(lone.command("CLUSTER", "MEET", *there), "OK")
             await_true("n4 leads", lambda: leads(nodes[0], "n4") > 0)
+            self.assertRegex(lone.log(), r"(?m)event=begins_anew aside=\S+$")
             self.assertEqual(nodes[0].command("SET", "k", "w"), "OK")
             await_true("n4 serves", lambda: lone.command("GET", "k") == "w")
             lone.kill()  # and it stays a member, without any seed

@@ -21,7 +21,7 @@ static const char default_hashes[] = "default-hashes";
 
 static uint32_t config_match(const struct command_ctx *ctx, const char *name);
 static bool is_pattern(struct slice text);
-static uint32_t config_find(struct host *host, struct slice name);
+static uint32_t config_find(const char *(*name_at)(uint32_t), struct slice name);
 static bool config_set_check(struct command_ctx *ctx);
 
 /* Where a node may call itself a replica, it still takes or redirects writes.  StackExchange.Redis
@@ -232,10 +232,10 @@ static bool is_pattern(struct slice text)
     return false;
 }
 
-static uint32_t config_find(struct host *host, struct slice name)
+static uint32_t config_find(const char *(*name_at)(uint32_t), struct slice name)
 {
-    for (uint32_t i = 0; host->options.name(i) != NULL; i++) {
-        if (slice_equal_nocase(name, host->options.name(i))) {
+    for (uint32_t i = 0; name_at(i) != NULL; i++) {
+        if (slice_equal_nocase(name, name_at(i))) {
             return i;
         }
     }
@@ -251,13 +251,18 @@ static bool config_set_check(struct command_ctx *ctx)
     }
     for (uint32_t i = 2; i < ctx->argc; i += 2) {
         struct slice name = ctx->argv[i];
-        uint32_t at = config_find(ctx->host, name);
+        if (config_find(ctx->host->control->setting_name, name) != CONFIG_NONE) {
+            reply_errorf(ctx->reply,
+                         "ERR CONFIG SET failed (possibly related to argument '%.*s') - can't set "
+                         "immutable config; in a cluster, use CONFIG SET CLUSTER",
+                         ADMIN_QUOTED(name));
+            return false;
+        }
+        uint32_t at = config_find(ctx->host->options.name, name);
         if (at == CONFIG_NONE) {
-            /* The cluster's other settings are options too, and config.c gives this hint. */
-            bool is_setting = args_is(ctx, i, "down-replace-after");
-            reply_errorf(
-                ctx->reply, "ERR Unknown option or number of arguments for CONFIG SET - '%.*s'%s",
-                ADMIN_QUOTED(name), is_setting ? "; in a cluster, use CONFIG SET CLUSTER" : "");
+            reply_errorf(ctx->reply,
+                         "ERR Unknown option or number of arguments for CONFIG SET - '%.*s'",
+                         ADMIN_QUOTED(name));
             return false;
         }
         for (uint32_t j = 2; j < i; j += 2) {

@@ -439,9 +439,6 @@ TEST(config_set_is_all_or_nothing)
     set_fails(&config, "maxclients 78 port 1",
               "ERR CONFIG SET failed (possibly related to argument 'port') - can't set immutable "
               "config");
-    set_fails(&config, "groups auto",
-              "ERR CONFIG SET failed (possibly related to argument 'groups') - can't set immutable "
-              "config; in a cluster, use CONFIG SET CLUSTER");
     set_fails(&config, "hz 20 nope 1",
               "ERR Unknown option or number of arguments for CONFIG SET - 'nope'");
     set_fails(&config, "maxclients 78 maxclients 79",
