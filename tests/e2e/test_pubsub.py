@@ -700,7 +700,7 @@ class Failing(Case):
                                  [len(sent), 3])
                 return (b"raft_groups:2\r" not in client.call("INFO", "raft")) == is_split
             for groups in ("4", "auto"):
-                self.assertEqual(client.call("CONFIG", "SET", "CLUSTER", "groups", groups), b"OK")
+                cluster.ask_until(nodes, "CONFIG", "SET", "CLUSTER", "groups", groups)
                 harness.await_true(f"groups {groups}", lambda: are_merged_or_split(groups == "4"))
             for subscriber in subscribers:
                 self.assertEqual(subscriber.messages(len(sent)), sent)

@@ -525,7 +525,7 @@ class ThreeNodes(harness.TestCase):
         self.assertEqual(client.call("EVAL", each % "'SET', key, 1", 1, keys[0], *keys), 32)
 
         for setting, count in ((4, 5), ("auto", 2)):
-            self.assertEqual(client.call("CONFIG", "SET", "CLUSTER", "groups", setting), b"OK")
+            cluster.ask_until(self.nodes, "CONFIG", "SET", "CLUSTER", "groups", setting)
             harness.await_true(f"groups {setting}", lambda: f"raft_groups:{count}\r".encode()
                                in client.call("INFO", "raft"))
             self.assertEqual(client.call("EVAL", each % "'INCR', key", 1, keys[0], *keys), 32)
