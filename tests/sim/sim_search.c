@@ -236,6 +236,13 @@ static bool is_of_fault(const struct sim_search *search, struct slice error)
     return is_known && !search->is_at_rest;
 }
 
+/* That refuses writes, and no search. */
+static bool is_of_full_disk(const struct sim_search *search, struct slice error)
+{
+    return slice_begins(error, "MISCONF") && search->sim->plan.machine.full_ppm > 0 &&
+           !search->is_at_rest;
+}
+
 static void end_writes(struct sim_search *search, struct client *client, uint32_t count,
                        enum op_fate fate)
 {
@@ -265,7 +272,7 @@ static bool judge_reply(struct sim_search *search, struct client *client, struct
         enum op_fate failed = slice_begins(head.text, "UNKNOWN") ? OP_UNKNOWN : OP_REFUSED;
         end_writes(search, client, client->is_transaction ? client->count : 1,
                    is_so ? OP_ANSWERED : failed);
-        return is_so || is_of_fault(search, head.text);
+        return is_so || is_of_fault(search, head.text) || is_of_full_disk(search, head.text);
     }
     bool is_good = true;
     if (is_error && memmem(head.text.data, head.text.size, "no such index", 13) != NULL) {
