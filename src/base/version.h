@@ -3,7 +3,7 @@
  */
 #pragma once
 
-#define MINIDB_VERSION "0.5.0"
+#define MINIDB_VERSION "0.6.0"
 #define REDIS_COMPAT_VERSION "7.2.4"
 
 #ifndef MINIDB_REVISION

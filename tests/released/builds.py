@@ -1,14 +1,18 @@
-"""builds.py - the released programs, built from git's history into build/released."""
+"""builds.py - the released programs, built from git's history and kept in ~/.cache/minidb."""
 
+import contextlib
 import fcntl
 import os
 import platform
+import shutil
 import subprocess
+import tempfile
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-THIS = "0.5.0"               # what this build calls itself
-COMMITS = {"0.1.0": "8085b81", "0.2.0": "69aba6b", "0.3.0": "5e431ae", "0.4.0": "d66197c"}
-BEFORE = "0.4.0"             # the release before this build
+THIS = "0.6.0"               # what this build calls itself
+COMMITS = {"0.1.0": "8085b81", "0.2.0": "69aba6b", "0.3.0": "5e431ae", "0.4.0": "d66197c",
+           "0.5.0": "a0caaca8"}
+BEFORE = "0.5.0"             # the release before this build
 OLDEST = "0.2.0"             # the oldest that runs in one cluster with this build
 X86_ONLY = ("0.1.0", "0.2.0")
 
@@ -29,18 +33,46 @@ def version_of(release: str) -> str:
     return release.rpartition(".")[0]
 
 
+def cache() -> str:
+    """The user's, which all clones share; without one, a folder of the tree."""
+    home = os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache")
+    folder = os.path.join(home, "minidb", "releases")
+    with contextlib.suppress(OSError):
+        os.makedirs(folder, exist_ok=True)
+    if not os.access(folder, os.W_OK):
+        folder = os.path.join(ROOT, "build", "releases")
+        os.makedirs(folder, exist_ok=True)
+    return folder
+
+
+def runs(program: str) -> bool:
+    """It may not be there, or need libraries that an upgrade of the system has replaced."""
+    try:
+        return subprocess.run([program, "--version"], capture_output=True,
+                              check=False).returncode == 0
+    except OSError:
+        return False
+
+
+def build(commit: str, program: str) -> None:
+    """Without optimisation, which is three times as quick."""
+    with tempfile.TemporaryDirectory(prefix="minidb-release-") as folder:
+        sources = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True,
+                                 check=True).stdout
+        subprocess.run(["tar", "-x", "-C", folder], input=sources, check=True)
+        subprocess.run(["make", "-s", f"-j{os.cpu_count()}", "CFLAGS=-O0 -g0 -w", "build/minidb"],
+                       cwd=folder, env={"PATH": os.environ["PATH"]}, check=True)
+        shutil.copy(os.path.join(folder, "build", "minidb"), program + ".new")
+    os.rename(program + ".new", program)
+
+
 def server(release: str = BEFORE) -> str:
-    """Builds it once, without optimisation, which is three times as quick."""
-    folder = os.path.join(ROOT, "build", "released", release)
-    program = os.path.join(folder, "build", "minidb")
+    """Its path.  It is built when it is first asked for."""
+    folder = os.path.join(cache(), f"{COMMITS[release]}-{platform.machine()}")
+    program = os.path.join(folder, "minidb")
     os.makedirs(folder, exist_ok=True)
-    with open(folder + ".lock", "w", encoding="ascii") as lock:
+    with open(os.path.join(folder, "lock"), "w", encoding="ascii") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        if not os.path.exists(program):
-            sources = subprocess.run(["git", "archive", COMMITS[release]], cwd=ROOT,
-                                     capture_output=True, check=True).stdout
-            subprocess.run(["tar", "-x", "-C", folder], input=sources, check=True)
-            subprocess.run(["make", "-s", f"-j{os.cpu_count()}", "CFLAGS=-O0 -g0 -w",
-                            "build/minidb"], cwd=folder, env={"PATH": os.environ["PATH"]},
-                           check=True)
+        if not runs(program):
+            build(COMMITS[release], program)
     return program
