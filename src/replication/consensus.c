@@ -415,6 +415,10 @@ static void note_leadership(struct consensus *consensus, struct replica *replica
     if (replica->role == RAFT_CANDIDATE && role != RAFT_CANDIDATE) {
         consensus->elections++;
     }
+    if (replica->role == RAFT_PRECANDIDATE && role == RAFT_FOLLOWER && leader != 0) {
+        log_event(consensus->log, LOG_INFO, "leader_silent", LOG_SELDOM,
+                  LOG_STR("leader", members_id(consensus->members, leader)));
+    }
     if (replica->leader != leader && replica->leader != 0) {
         consensus->leader_changes++;
         log_event(consensus->log,
