@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/mutant.h"
 #include "cluster/raft/confchange.h"
 #include "config/config.h"
 #include "control/cluster.h"
@@ -145,12 +146,26 @@ static bool settled_equal(const struct settled *a, const struct settled *b)
            a->replication_factor == b->replication_factor;
 }
 
+/* For MUT_GOSSIP_REMOVES: the bug of letting gossip decide who is a member. */
+static void drop_one_dead(const struct cluster *cluster, struct raft_config *target)
+{
+    struct raft_config rest = { .members_count = 0 };
+    for (uint32_t i = 0; i < target->members_count; i++) {
+        const struct raft_member *member = &target->members[i];
+        if (rest.members_count < i || coordinator_state(cluster, member->node) != NODE_DEAD) {
+            rest.members[rest.members_count++] = *member;
+        }
+    }
+    *target = target->members_count > 2 ? rest : *target;
+}
+
 /* The group is where it should be.  Of a group that this node leads the target is computed only
  * when something has changed since. */
 static bool is_settled(struct cluster *cluster, const struct replica *replica,
                        const struct raft_config *current, struct raft_config *out_target)
 {
-    bool leads = replica_is_leader(replica) && cluster->moves != NULL;
+    bool leads =
+        replica_is_leader(replica) && cluster->moves != NULL && !MUTANT(MUT_GOSSIP_REMOVES);
     struct settled now = { .epoch = 0 };
     if (leads) {
         now = settled_now(cluster, replica);
@@ -160,6 +175,9 @@ static bool is_settled(struct cluster *cluster, const struct replica *replica,
     }
     members_target(&cluster->members, &cluster_targets(cluster)->placement, replica->group, current,
                    out_target);
+    if (MUTANT(MUT_GOSSIP_REMOVES)) {
+        drop_one_dead(cluster, out_target);
+    }
     bool is_there = raft_config_equal(current, out_target);
     if (leads && is_there) {
         cluster->moves->settled[replica->slot] = now;

@@ -614,7 +614,7 @@ static void plan_extras(struct sim_plan *plan, uint64_t seed, const struct sim_k
     plan->has_items = may && seed % 4 < 2;
     plan->begins_at_0_2 = may && seed % 5 == 2;
     if (plan->begins_at_0_2 || (may && seed % 5 == 4)) {
-        uint8_t later = seed % 15 == 14 ? VERSION_0_4 : VERSION_0_3;
+        uint8_t later = seed % 15 != 14 ? VERSION_0_3 : seed % 30 == 14 ? VERSION_0_4 : VERSION_0_5;
         plan->first_version = plan->begins_at_0_2 ? VERSION_0_2 : later;
         plan->upgrade_ms = 1 + (uint32_t)(seed * 997 % plan->safety_ms);
     }
@@ -622,6 +622,7 @@ static void plan_extras(struct sim_plan *plan, uint64_t seed, const struct sim_k
     plan->has_search = may && plan->upgrade_ms == 0 && sim_search_is_drawn(seed);
     thresholds.contended_waits = may && seed / 10 % 2 == 1 ? 0 : 2; /* 0: all is delegated */
     thresholds.skipping_requests = may && seed / 20 % 2 == 1 ? 0 : 64;
+    plan->rots_newest_log = may && seed % 2 == 1;
     plan->has_scrub = may && seed % 9 == 3;
     if (may) {
         sim_plan_groups(plan, seed);

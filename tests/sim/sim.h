@@ -92,6 +92,7 @@ struct sim_plan {
     uint32_t members_max;
     uint32_t down_replace_s; /* until others take the place of a dead node; 0: never in a life */
     uint32_t bad_disk;       /* number of the machine whose disk is not sound; UINT32_MAX: none */
+    bool rots_newest_log;    /* of that disk: at every other fault, not as one file among all */
     uint32_t clients, json_clients;
     enum aof_sync sync;
     bool lease_reads, orders_pipelines;

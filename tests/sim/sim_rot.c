@@ -81,6 +81,9 @@ static const char *file_draw(struct sim *sim, struct sim_machine *machine, struc
         }
     }
     const char *name = count > 0 ? files[prng_below(&sim->prng, count)] : NULL;
+    if (sim->plan.rots_newest_log && oldest != NULL && prng_chance(&sim->prng, 1, 2)) {
+        name = newest;
+    }
     *out_newest_log = name == newest;
     *out_oldest_log = name == oldest;
     return name;

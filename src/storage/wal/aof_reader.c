@@ -612,7 +612,8 @@ static bool was_durable(struct aof_reader *reader, uint64_t offset, uint64_t seq
 {
     bool unreadable;
     uint64_t missing;
-    if (MUTANT(MUT_DAMAGE_IS_TORN)) {
+    if (MUTANT(MUT_DAMAGE_IS_TORN) ||
+        (MUTANT(MUT_NEWEST_DAMAGE_IS_TORN) && segment_current(reader)->limit == UINT64_MAX)) {
         return false;
     }
     if (reader->durable > sequence || hole_follows(reader, &unreadable, &missing)) {
