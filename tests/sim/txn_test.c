@@ -734,9 +734,12 @@ TEST(keys_with_one_expiry_are_seen_alike_though_one_is_read_later)
     (void)snprintf(
         script, sizeof(script),
         "EVAL \"redis.call('TIME') return redis.call('EXISTS', KEYS[1], '%%p')\" 2 %%h %s", own);
-    const char *const lines[][2] = { { script, ":0" }, { "EXEC 2 EXISTS %h 2 INCR %p", "*-1" } };
+    /* A key that is only read is asked for again, and by then its leader sees the expiry itself. */
+    const char *const lines[][2] = { { script, ":0" },
+                                     { "EXEC 2 EXISTS %h 2 INCR %p", "*-1" },
+                                     { transfer, "*-1" } };
     for (uint32_t i = 0; i < ARRAY_COUNT(lines); i++) {
-        CHECK(i == 1 || begins(request(&scene, scene.coordinator, script, 200), ":2"));
+        CHECK(i > 0 || begins(request(&scene, scene.coordinator, script, 200), ":2"));
         CHECK(begins(request(&scene, scene.witness, "MSETEX 2 %h 1 %p 1 PX 60", 20), ":1"));
         CHECK(i == 0 || begins(request(&scene, scene.coordinator, "WATCH %h", 20), "+OK"));
         delay(&scene, scene.coordinator, scene.part);
