@@ -13,6 +13,7 @@ import cluster
 import harness
 import wire
 from test_archive import Follower
+from test_feed import Feed, commands_of
 from test_moving import run
 
 sys.path.insert(0, os.path.join(harness.ROOT, "tests", "released"))
@@ -51,11 +52,18 @@ class DirectoryCase(harness.TestCase):
                           if any(f"event={event}" in line for event in LOSSES)], [])
 
     def check_catalog(self, port: int, was: dict) -> None:
-        """Scripts, functions and users, of a release that has them."""
+        """Scripts, functions, users, versions and indexes, of a release that has them."""
         if "catalog" in was:
             with wire.Client(port) as client:
                 self.assertEqual(released.read_catalog(client, was["loads"]), was["catalog"])
             self.assertEqual(released.read_users(port, was["loads"]), was["users"])
+        if "version" in was:
+            with wire.Client(port) as client:
+                self.assertEqual(client.call("GETV", f"{was['loads'][-1]}:plain")[1], was["version"])
+                self.check_indexes(client, was)
+
+    def check_indexes(self, client: wire.Client, was: dict) -> None:
+        self.assertEqual(released.read_indexes(client), was.get("indexes", {}))
 
     def members(self, name: str) -> cluster.Cluster:
         directory, was = self.unpack(name), self.contents[name]
@@ -191,6 +199,7 @@ class ClusterOfTheThird(Cluster):
             self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
             self.assertEqual(released.read_keys(client), was["keys"])
             self.assertEqual(released.read_catalog(client, was["loads"]), was["catalog"])
+            self.check_indexes(client, was)
 
 
 class LoneOfTheFourth(Lone):
@@ -224,22 +233,51 @@ class Copies(DirectoryCase):
             status = released.ask_json(server.port, {"type": "CLIENT", "command": "STANDBY STATUS"})
             self.assertLessEqual(was["standby"].items(), status["data"].items())
             self.assertEqual(released.read_keys(client), was["keys"])
+            self.check_indexes(client, was)
             self.assertIn("READONLY", str(client.call("SET", "new", "value")))
             self.assertEqual(client.call("STANDBY", "PROMOTE"), b"OK")
             self.assertEqual(client.call("SET", "new", "value"), b"OK")
 
-    def test_after_a_restart_of_all_the_feed_tells_of_the_gap_and_the_backup_goes_on(self) -> None:
+    def restarted(self) -> cluster.Cluster:
         nodes, was = self.members("copies"), self.contents["copies"]
         self.start(nodes, *was["options"], *MOVED)
         self.assertEqual(cluster.ask_until(nodes, "SET", "new", "value"), "OK")
-        status, out, err = run(nodes[0].port, "changes", "--from", was["earlier"]["position"])
+        return nodes
+
+    def test_the_feed_and_the_backup_after_a_restart_of_all(self) -> None:
+        """The feed tells of the gap, and the backup takes a base."""
+        port, was = self.restarted()[0].port, self.contents["copies"]
+        status, out, err = run(port, "changes", "--from", was["earlier"]["position"])
         self.assertEqual((status, out), (3, ""), err)
-        with Follower(nodes[0].port, f"{self.folder}/copies/backup") as backup:
+        with Follower(port, f"{self.folder}/copies/backup") as backup:
             backup.says("took a base")
             backup.catches_up()
             backup.stop()
         self.restores({**was["keys"], "new": ["value", -1]})
         self.restores(was["earlier"]["keys"], "--until", was["earlier"]["position"])
+
+
+class LoneOfTheFifth(Lone):
+    release = "0.5.0"
+
+
+class ClusterOfTheFifth(ClusterOfTheThird):
+    release = "0.5.0"
+
+
+class CopiesOfTheFifth(Copies):
+    release = "0.5.0"
+
+    def test_the_feed_and_the_backup_after_a_restart_of_all(self) -> None:
+        """Both go on, from the backlog that the members have saved."""
+        port, was = self.restarted()[0].port, self.contents["copies"]
+        feed = Feed(self, port, "--from", was["earlier"]["position"], "--match", "mark")
+        self.assertEqual(commands_of(feed.until("mark")), [["SET", "mark", "c"]])
+        with Follower(port, f"{self.folder}/copies/backup") as backup:
+            backup.catches_up()
+            backup.stop()
+        self.assertNotIn("took a base", backup.said)
+        self.restores({**was["keys"], "new": ["value", -1]})
 
 
 if __name__ == "__main__":

@@ -56,9 +56,10 @@ VALUES: dict[str, list[str]] = {
     "maxmemory-clients": ["100mb", "10%"], "hash-max-listpack-entries": ["7"],
     "bind": ["127.0.0.1"], "dir": ["data"], "loglevel": ["debug"], "logfile": ["log"],
     # since 0.3.0
-    "ordered-pipelines": ["yes"], "groups": ["auto", "4"], "sentinel-master-name": ["main"],
+    "ordered-pipelines": ["yes"], "groups": ["auto", "4", "on-demand"],
+    "sentinel-master-name": ["main"],
     "client-list": ["node", "cluster"], "rejoin": ["yes"], "auto-upgrade": ["yes"],
-    "initial-cluster-version": ["0.2", "0.3", "0.4"],
+    "initial-cluster-version": ["0.2", "0.3", "0.4", "0.5"],
     "aclfile": ["/dev/null"], "acl-rescue": ["yes"],
     "acl-pubsub-default": ["resetchannels", "allchannels"], "acllog-max-len": ["9"],
     "tls-port": ["0"], "tls-auth-clients": ["yes", "no", "optional"],
@@ -81,6 +82,10 @@ VALUES: dict[str, list[str]] = {
     "set-max-listpack-entries": ["7"], "set-max-listpack-value": ["7"],
     "zset-max-listpack-entries": ["7"], "zset-max-listpack-value": ["7"],
     "list-max-listpack-size": ["7", "-1"],
+    # since 0.5.0
+    "maint-notifications": ["no", "yes", "all"], "moving-wait-ms": ["2500"],
+    "moving-endpoint": ["auto", "peer", "db.test:7001"], "skip-indexing": ["yes"],
+    "psync-modules": ["yes"],
 }
 ALIASES = ("bind", "dir", "loglevel", "logfile")       # of the file and of CONFIG alone
 
@@ -111,6 +116,15 @@ REQUESTS = [
     # since 0.4.0
     "STANDBY STATUS", "STANDBY PROMOTE", "SCRIPT REVISION", "SENTINEL PRIMARIES", "TIME ON ALL",
     "CLIENT LIST USER default", "CLIENT KILL NAME none", "CHANGES nonsense",
+    # since 0.5.0
+    'JSON.SET j $ {"a":[1],"s":"x"}', "JSON.GET j $.a", "JSON.MGET j none $", "JSON.TYPE j $.a",
+    "JSON.ARRLEN j $.a", "JSON.ARRLEN j .a", "JSON.OBJKEYS j $", "JSON.NUMINCRBY j $.a[0] 1",
+    "JSON.SET j $ {", "JSON.GET j $[", "JSON.GET k", "BF.RESERVE bf 0.01 9", "BF.RESERVE bf 0.01 9",
+    "BF.ADD bf a", "BF.MEXISTS bf a b", "BF.INFO bf", "BF.CARD bf", "BF.INFO none",
+    "FT.CREATE i PREFIX 1 h SCHEMA f TAG", "FT.CREATE i SCHEMA f TAG", "FT.SEARCH i @f:{v}",
+    "FT.AGGREGATE i * GROUPBY 1 @f REDUCE COUNT 0 AS n", "FT.INFO i", "FT._LIST", "FT.SEARCH i (",
+    "FT.SEARCH none *", "FT.ALTER i SCHEMA ADD g TEXT", "FT.DROPINDEX i", "STANDBY RAISE 1",
+    "STANDBY ROOM 1", "CLUSTER HELP", "BGSAVE CANCEL",
     # errors
     "NOSUCH", "GET", "SET k v NX XX", "INCR k", "SETEX k 0 v", "RESTORE r 0 x", "RENAME none other",
     "RESTORE k 0 x", "SELECT 7", "CONFIG SET port 1", "CONFIG SET nosuch 1", "AUTH wrong",
@@ -130,6 +144,7 @@ LINES = [
     '{"type":"CLIENT","command":"INCR s","client":"c","seq":1}',
     '{"type":"CLIENT","args":["RESTORE","b",0,{"base64":"AAhyZXN0b3JlZAoAtWW42NJvCvQ="}]}',
     '{"type":"CLIENT","command":"GET none","consistency":"NONE"}',
+    '{"type":"CLIENT","args":["JSON.SET","j","$",{"json":{"a":[1,null]}}]}',
     '{"type":"CLIENT"}', '{"type":"NOSUCH","command":"PING"}', '{"command":"PING"}', "{nonsense}",
 ]
 INFO_NAMES = "INFO everything"
@@ -366,7 +381,7 @@ def feed(port: int) -> dict:
 def of_cluster() -> dict:
     """Answers that only members give."""
     found: dict = {}
-    with cluster.Cluster(3, "--partitions", "16", has_slot_ports=True, is_sharded=True) as nodes:
+    with cluster.Quick(3, "--partitions", "16", has_slot_ports=True, is_sharded=True) as nodes:
         for request in ("NODES", "LEADER", "LEADER k", "ROUTE k", "REPLICAS k", "SHARDS", "RING 3",
                         "MIGRATE STATUS", "STATS", "MSETNX a 1 b 2 c 3", "RENAME a b",
                         "CLUSTER DRAIN n1", "CLUSTER FORGET n1", "CLUSTER FORGET none",

@@ -1,9 +1,11 @@
 """loads.py - what releases have written into their data directories beside strings (write.py):
 every command on collections, databases and transactions, since 0.3.0 scripts, users and long
-strings, and since 0.4.0 long elements and rules for databases.  The keys of a load share a tag,
-except for those that are to lie in several groups."""
+strings, since 0.4.0 long elements and rules for databases, and since 0.5.0 documents, Bloom filters
+and indexes.  The keys of a load share a tag, except for those that are to lie in several groups."""
 
 import hashlib
+import json
+import struct
 from collections.abc import Iterator
 
 FAR_S = 4_102_444_800                  # the year 2100
@@ -64,6 +66,23 @@ SINCE_0_3 = f"""
     XADD @once 1-0 a 1; XCFGSET @once IDMP-DURATION 86400; XADD @once IDMP producer 1 * a 2
     XADD @once IDMPAUTO producer * a 3
     MULTI; INCR @m; PUBLISH channel message; SPUBLISH @channel message; EXEC"""
+DOCUMENTS = r"""
+    JSON.SET @j $ {"n":1,"x":0.1,"s":"a\u00e9","on":true,"l":[1,2,3],"o":{"a/b~":null},"c":[1]}
+    JSON.MSET @j $.m {"deep":[{}]} @j2 $ [1e300,-0.0,9007199254740993]; JSON.TOGGLE @j $.on
+    JSON.MERGE @j $.m {"deep":null,"new":7}; JSON.NUMINCRBY @j $.x 0.2; JSON.NUMMULTBY @j $.n 3
+    JSON.NUMPOWBY @j $.n 2; JSON.STRAPPEND @j $.s "more"; JSON.ARRAPPEND @j $.l 4 5 6
+    JSON.ARRINSERT @j $.l 1 "in"; JSON.ARRPOP @j $.l 0; JSON.ARRTRIM @j $.l 0 4; JSON.DEL @j $.l[2]
+    JSON.CLEAR @j $.c; JSON.SET @j3 . "gone"; JSON.FORGET @j3; JSON.SET @j .legacy 1 NX"""
+FILTERS = """
+    BF.RESERVE @bf 0.001 20 EXPANSION 3; BF.ADD @bf 0; BF.MADD @bf 1 2 3
+    BF.INSERT @bf2 CAPACITY 50 ERROR 0.1 NONSCALING ITEMS 1 2 3; BF.ADD @bf3 1
+    BF.INSERT @valkeys TIGHTENING 0.8 ITEMS 1 2 3"""
+ITEMS = range(300)                     # that filters are asked for; the first third is added
+FIELDS = ("{0}name AS name TEXT WEIGHT 2 {0}kind AS kind TAG {0}n AS n NUMERIC SORTABLE "
+          "{0}place AS place GEO {0}v AS v VECTOR {1} 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2")
+# Each depends on another part of the definitions.
+QUERIES = ("*", "Garten", "@name:(der tee)", "@kind:{odd}", "@n:[2 (5]", "@place:[13 52 300 km]",
+           "@v:[VECTOR_RANGE 2.5 $v]", "ismissing(@later)")
 # It writes a key that it was not given, and picks a member at random.
 SCRIPT = """redis.call('SADD', KEYS[1], 'a', 'b', 'c') redis.call('SPOP', KEYS[1])
 return redis.call('INCRBY', ARGV[1], 3)"""
@@ -98,6 +117,39 @@ def collections(p: str) -> Iterator[tuple]:
     yield "LSET", f"{{{p}}}:large:l", 300, "changed"
     yield "SADD", f"{p}:elsewhere", 3, 1, 2
     yield "EXEC",
+
+
+def vector(*numbers: float) -> bytes:
+    return struct.pack(f"<{len(numbers)}f", *numbers)
+
+
+def modules(p: str) -> Iterator[tuple]:
+    """Documents and filters.  The large ones are kept in rows and in several layers."""
+    yield from commands_of(p, DOCUMENTS, FILTERS)
+    rows = [{"id": i, "tags": ["keep", "x"] if i % 3 else ["x"], "o": {"v": i}} for i in range(200)]
+    yield "JSON.SET", f"{{{p}}}:large:j", "$", json.dumps({"rows": rows})
+    yield "JSON.NUMINCRBY", f"{{{p}}}:large:j", "$.rows[?(@.id<5)].o.v", 0.5
+    # What filters select may be corrected.  What was logged has to keep its result all the same.
+    yield "JSON.DEL", f"{{{p}}}:large:j", '$.rows[?(@.tags[*]!="keep"&&@.id>150)]'
+    yield "JSON.SET", f"{{{p}}}:large:j", "$.rows[?(@.none<=@.nor&&@.id<9)].o", "null"
+    yield "BF.MADD", f"{{{p}}}:bf", *ITEMS[:len(ITEMS) // 3]
+
+
+def indexes(p: str) -> Iterator[tuple]:
+    for name, more in (("hashes", "LANGUAGE german STOPWORDS 1 der"), ("dropped", ""), ("gone", "")):
+        yield ("FT.CREATE", f"{p}-{name}", "PREFIX", 1, f"{p}:item:", *more.split(), "SCHEMA",
+               *FIELDS.format("", "FLAT").split())
+    yield ("FT.CREATE", f"{p}-documents", "ON", "JSON", "PREFIX", 2, f"{p}:doc:", "none:", "SCHEMA",
+           *FIELDS.format("$.", "HNSW").split(), "$.later", "AS", "later", "TAG", "INDEXMISSING")
+    for i in range(8):
+        fields = {"name": ("Gärten", "Tee", "der Garten")[i % 3], "kind": ("even", "odd")[i % 2],
+                  "n": i, "place": f"{13 + i},52", **({"later": "yes"} if i > 5 else {})}
+        yield ("HSET", f"{p}:item:{i}", "v", vector(i, 1),
+               *(word for pair in fields.items() for word in pair))
+        yield "JSON.SET", f"{p}:doc:{i}", "$", json.dumps({**fields, "v": [i, 1]})
+    yield "FT.ALTER", f"{p}-hashes", "SCHEMA", "ADD", "later", "TAG", "INDEXMISSING"
+    yield "FT.DROPINDEX", f"{p}-dropped"
+    yield "FT.DROP", f"{p}-gone", "KEEPDOCS"
 
 
 def digest(script: str) -> str:
@@ -142,6 +194,8 @@ def across(p: str) -> Iterator[tuple]:
     yield "LPUSH", f"{{{p}}}:large:l", "first"
     yield "ZINCRBY", f"{{{p}}}:large:z", 0.5, 9
     yield "XADD", f"{{{p}}}:y", "6-0", "a", 6
+    yield "JSON.SET", f"{{{p}}}:large:j", "$.rows[20].o.v", '"changed"'
+    yield "BF.ADD", f"{{{p}}}:bf", ITEMS[-1]
     yield "EXPIREAT", f"{{{p}}}:large:s", FAR_S
     yield "RENAME", f"{{{p}}}:hcopy", f"{{{p}}}:hmoved"
     yield "EXEC",
@@ -167,3 +221,6 @@ def again(p: str) -> Iterator[tuple]:
     yield "SPOP", f"{{{p}}}:large:s", 10
     yield "ZREMRANGEBYRANK", f"{{{p}}}:large:z", 100, 199
     yield "XADD", f"{{{p}}}:x", "*", "later", "entry"
+    yield "JSON.ARRAPPEND", f"{{{p}}}:large:j", "$.rows[30].tags", '"later"'
+    yield "BF.ADD", f"{{{p}}}:bf2", "later"
+    yield "HINCRBY", f"{p}:item:1", "n", 1

@@ -5,6 +5,7 @@ appendfsync policy, some stopped and some killed, and the members of a cluster t
 joined, and a fifth joined and left.  Since 0.3.0 there are also a cluster that is one group after a
 split and a merge, a backup of it, and a cluster that was killed amid transactions across groups.
 Since 0.4.0 there is a cluster with its continuous backup, its standby and positions of its feed.
+Since 0.5.0 its members have saved their backlogs.
 contents.json says for each what a client read before the end.
 write.py made both; test_released.py opens copies with the build under test.
 
@@ -27,9 +28,9 @@ sys.path.insert(0, os.path.join(HERE, "..", "e2e"))
 
 import cluster                                                     # noqa: E402
 import wire                                                        # noqa: E402
-from loads import ECHO, digest                                     # noqa: E402
+from loads import ECHO, ITEMS, QUERIES, digest, vector             # noqa: E402
 
-RELEASES = ("0.1.0", "0.2.0", "0.3.0", "0.4.0")
+RELEASES = ("0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0")
 ARCHIVE, CONTENTS, INTERFACE = "data.tar.xz", "contents.json", "interface.json"
 
 FIRST_PORT = 11000           # of the members: below those that harness.py gives away
@@ -64,7 +65,7 @@ class Member(cluster.Node):
         self.options = ["--zone", f"z{number}", "--appendfsync", POLICIES[(number - 1) % 3]]
 
 
-class Members(cluster.Cluster):
+class Members(cluster.Quick):
     def make_node(self, number: int) -> Member:
         return Member(self, number)
 
@@ -95,6 +96,11 @@ def read_collection(client: wire.Client, key: bytes, kind: bytes) -> list:
     if kind == b"zset":
         words = client.call("ZRANGE", key, 0, -1, "WITHSCORES")
         return list(zip(words[::2], map(float, words[1::2])))
+    if kind == b"ReJSON-RL":
+        return [client.call("JSON.GET", key)]
+    if kind == b"MBbloom--":
+        return [client.call("BF.MEXISTS", key, *ITEMS), client.call("BF.CARD", key),
+                *(client.call("BF.INFO", key, what) for what in ("CAPACITY", "FILTERS"))]
     if kind == b"set":
         return sorted(client.call("SMEMBERS", key))
     return client.call("LRANGE", key, 0, -1) if kind == b"list" else read_stream(client, key)
@@ -129,6 +135,18 @@ def read_catalog(client: wire.Client, loads: list[str]) -> dict[str, list]:
                "functions": [client.call("FCALL_RO", f"{p}_name", 0) for p in loads],
                "scripts": [client.call("EVALSHA", digest(f"{ECHO} --{p}"), 0, p) for p in loads]}
     return {name: [repr(one) for one in answer] for name, answer in answers.items()}
+
+
+def read_indexes(client: wire.Client) -> dict[str, list]:
+    """The keys that each index finds for each of the QUERIES, once it is built."""
+    def find(name: bytes, query: str) -> str:
+        found = client.call("FT.SEARCH", name, query, "NOCONTENT", "SORTBY", "n", "TIMEOUT", 60_000,
+                            "PARAMS", 2, "v", vector(3, 1), "DIALECT", 2)
+        if isinstance(found, wire.Error):
+            raise RuntimeError(f"{name!r} {query}: {found}")
+        return b" ".join(found[1:]).decode()
+    return {name.decode(): [find(name, query) for query in QUERIES]
+            for name in sorted(client.call("FT._LIST"))}
 
 
 def read_users(port: int, loads: list[str]) -> dict[str, list]:

@@ -34,6 +34,8 @@ OPTIONS = ["--partitions", "16", "--aof-segment-size", "1mb"]
 SETTINGS = {"maxclients": "321", "slowlog-max-len": "9", "snapshot-log-size": "10485760",
             "consistency": "ANY", "client-output-buffer-limit": "normal 134217728 0 0",
             "notify-keyspace-events": "xE"}
+IMPORTED = [("STANDBY", "RAISE", 5), ("STANDBY", "ROOM", 1000)]    # what an import leaves behind
+KEPT_BACKLOG = ["--changes-backlog-ttl", "1000000000"]             # a saved one does not expire
 
 
 def noise(name: str, size: int) -> bytes:
@@ -113,11 +115,22 @@ def run(client: wire.Client, commands: list[tuple]) -> None:
             raise RuntimeError(f"{words[:3]}: {reply}")
 
 
+def copy_filter(client: wire.Client, source: str, target: str) -> None:
+    iterator = 0
+    for _ in range(100):
+        iterator, chunk = client.call("BF.SCANDUMP", source, iterator)
+        if iterator == 0:
+            return
+        run(client, [("BF.LOADCHUNK", target, iterator, chunk)])
+    raise RuntimeError(f"{source} has no end")
+
+
 def is_complete(client: wire.Client) -> None:
     """The load has every command that writes, so that the log has every opcode."""
     every = {row[0].decode() for row in client.call("COMMAND") if b"write" in row[2]}
     sent = [*strings("x"), *keys("x"), *loads.collections("x"), *loads.scripts("x"),
-            ("FLUSHALL",), ("FLUSHDB",), ("SWAPDB",), ("STANDBY",)]
+            *loads.modules("x"), *loads.indexes("x"),
+            ("FLUSHALL",), ("FLUSHDB",), ("SWAPDB",), ("STANDBY",), ("BF.LOADCHUNK",)]
     missing = every - {words[0].lower() for words in sent}
     if missing:
         raise RuntimeError(f"not in the load: {missing}")
@@ -151,8 +164,9 @@ class Writer:
 
     def load(self, p: str, has_long_values: bool = False) -> None:
         with wire.Client(self.port) as client:
-            run(client, [*strings(p), *keys(p), *loads.collections(p)])
-            for command in (*loads.scripts(p), *loads.users(p), *loads.across(p),
+            run(client, [*strings(p), *keys(p), *loads.collections(p), *loads.modules(p)])
+            copy_filter(client, f"{{{p}}}:bf", f"{p}:loaded")
+            for command in (*loads.scripts(p), *loads.users(p), *loads.indexes(p), *loads.across(p),
                             *(loads.long_values(p) if has_long_values else ())):
                 run(client, [command])
             for earlier in self.loads:
@@ -167,6 +181,8 @@ class Writer:
             every = self.flushed + self.loads
             return {"keys": released.read_keys(client), "sessions": self.sessions, "loads": every,
                     "catalog": released.read_catalog(client, every),
+                    "indexes": released.read_indexes(client),
+                    "version": client.call("GETV", f"{self.loads[-1]}:plain")[1],
                     "users": released.read_users(self.port, every)}
 
 
@@ -205,7 +221,7 @@ def lone(directory: str, policy: str, how: signal.Signals, is_flushed: bool) -> 
             if is_flushed:
                 evict(client)
             writer.load("c", has_long_values=is_flushed)
-            run(client, [("SWAPDB", 7, 8)])
+            run(client, [("SWAPDB", 7, 8), *IMPORTED])
             words = [word for pair in SETTINGS.items() for word in pair]
             if client.call("CONFIG", "SET", *words) != b"OK" or \
                     client.call("CONFIG", "REWRITE") != b"OK":
@@ -272,10 +288,10 @@ def one_group(directory: str) -> dict:
         everywhere(nodes, "SAVE")
         regroup(nodes, "4", 4)
         writer.load("b")
-        regroup(nodes, "auto", 1)
+        regroup(nodes, "on-demand", 1)
         writer.load("c", has_long_values=True)
         with wire.Client(writer.port) as client:
-            for command in loads.many_users():
+            for command in (*loads.many_users(), *IMPORTED):
                 run(client, [command])
         nodes[1].command("CONFIG", "SET", "notify-keyspace-events", "xE")
         contents = writer.contents()
@@ -283,7 +299,7 @@ def one_group(directory: str) -> dict:
                         directory + "-backup"], check=True)
         keep(nodes, directory)
     os.rename(directory + "-backup", os.path.join(directory, "backup"))
-    settings = {"groups": "auto", "notify-keyspace-events": "xE"}
+    settings = {"groups": "on-demand", "notify-keyspace-events": "xE"}
     return {"options": OPTIONS, "members": 3, "settings": settings, **contents}
 
 
@@ -337,7 +353,7 @@ def copies(directory: str) -> dict:
     """Three nodes in four groups, and what has followed their changes."""
     backup, moments = directory + "-backup", []
     os.mkdir(directory + "-standby")
-    with released.Members(3, *OPTIONS) as nodes, \
+    with released.Members(3, *OPTIONS, *KEPT_BACKLOG) as nodes, \
             harness.Server(*OPTIONS, directory=directory + "-standby") as standby:
         writer = Writer(nodes[1].port)
         regroup(nodes, "4", 4)
@@ -361,7 +377,7 @@ def copies(directory: str) -> dict:
         keep(nodes, directory)
     for name in ("backup", "standby"):
         os.rename(f"{directory}-{name}", os.path.join(directory, name))
-    return {"options": OPTIONS, "members": 3, "earlier": moments[0], **contents,
+    return {"options": OPTIONS + KEPT_BACKLOG, "members": 3, "earlier": moments[0], **contents,
             "standby": {name: status["data"][name] for name in ("state", "position", "time_ms")}}
 
 
