@@ -403,36 +403,6 @@ static void post_messages(struct consensus *consensus, const struct replica *rep
     }
 }
 
-/* Raft's role, term or leader is another one than before this step. */
-static void note_leadership(struct consensus *consensus, struct replica *replica,
-                            enum raft_role role, uint64_t leader)
-{
-    bool was_leader = role == RAFT_LEADER;
-    bool is_leader = replica->role == RAFT_LEADER;
-    consensus->leadership_changes++;
-    uint32_t weight = replica->width + (replica->group == GROUP_META);
-    consensus->leaders_count += (is_leader ? weight : 0u) - (was_leader ? weight : 0u);
-    if (replica->role == RAFT_CANDIDATE && role != RAFT_CANDIDATE) {
-        consensus->elections++;
-    }
-    if (replica->role == RAFT_PRECANDIDATE && role == RAFT_FOLLOWER && leader != 0) {
-        log_event(consensus->log, LOG_INFO, "leader_silent", LOG_SELDOM,
-                  LOG_STR("leader", members_id(consensus->members, leader)));
-    }
-    if (replica->leader != leader && replica->leader != 0) {
-        consensus->leader_changes++;
-        log_event(consensus->log,
-                  replica->group == GROUP_META || consensus->count == 2 ? LOG_INFO : LOG_DEBUG,
-                  "leader_changed", LOG_GROUP(replica->group), LOG_U64("term", replica->term),
-                  LOG_STR("leader", members_id(consensus->members, replica->leader)),
-                  LOG_BOOL("self", is_leader));
-    }
-    if (!replica->has_changed) {
-        replica->has_changed = true;
-        consensus->changed[consensus->changed_count++] = replica->slot;
-    }
-}
-
 /* Timers may be late by the grid, so that those of many groups fire together; "at once" may not. */
 static uint64_t on_grid(const struct consensus *consensus, uint64_t deadline_ms)
 {
@@ -502,7 +472,7 @@ static void take_output(struct consensus *consensus, struct replica *replica, bo
         consensus_want_snapshot(consensus, replica, output->snapshot_from, output->snapshot.index);
     }
     if (replica->role != role || replica->term != term || replica->leader != leader) {
-        note_leadership(consensus, replica, role, leader);
+        leadership_note(consensus, replica, role, leader);
     }
 }
 
@@ -975,7 +945,7 @@ void consensus_hint(struct consensus *consensus, struct replica *replica, uint64
     replica->hint_term = term;
     replica_refresh(replica);
     if (replica->leader != known_leader || replica->term != known_term) {
-        note_leadership(consensus, replica, replica->role, known_leader);
+        leadership_note(consensus, replica, replica->role, known_leader);
     }
 }
 

@@ -2,6 +2,7 @@
  * consensus_internal.h — what the files of consensus owe each other.
  *
  *   consensus.c   steps, and what they want done
+ *   leadership.c  what a change of leader counts and logs
  *   retention.c   how much of a log stays in memory
  *   regroup.c     replicas give way to those of another layout
  */
@@ -28,6 +29,10 @@ void consensus_pace_follow(struct consensus *consensus);
 
 /* Freezes or thaws the replica, by its END and the attempts that are over. */
 void consensus_freeze_follow(const struct consensus *consensus, struct replica *replica);
+
+/* Raft's role, term or leader is another one than before this step, when they were these. */
+void leadership_note(struct consensus *consensus, struct replica *replica, enum raft_role role,
+                     uint64_t leader);
 
 /* Raft's log gets memory for so many entries more, if it may have it. */
 void retention_make_room(struct replica *replica, uint64_t entries);
