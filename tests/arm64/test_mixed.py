@@ -39,7 +39,7 @@ class Node(cluster.Node):
         return re.search(rf"(?m)^{name}:(.*)\r", self.command("INFO", "everything"))[1]
 
 
-class Mixed(cluster.Cluster):
+class Mixed(cluster.Quick):
     def __init__(self):
         super().__init__(3, "--partitions", "16", "--election-timeout-ms", "1000",
                          "--cluster-secret", "of both")

@@ -171,7 +171,7 @@ def main():
     damages = [*itertools.product([*FILES, MEMORY], HARMS), (MEMORY, MISTAKE)]
     for case in ((*damage, role) for damage in damages for role in ("leader", "follower")):
         if all(word in " ".join(case) for word in only):
-            with cluster.Cluster(3, *OPTIONS) as nodes:
+            with cluster.Quick(3, *OPTIONS) as nodes:
                 cells, is_good = Row(nodes, *case).run()
             print("|", " | ".join([*case, *cells]), "|", flush=True)
             outcomes.append(is_good)

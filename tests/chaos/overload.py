@@ -87,7 +87,7 @@ def events(nodes, name):
 
 
 def run(options):
-    with cluster.Cluster(options.nodes, "--appendfsync", "always") as them:
+    with cluster.Quick(options.nodes, "--appendfsync", "always") as them:
         nodes = them.nodes
         before = events(nodes, "node_dead")
         context = multiprocessing.get_context("fork")

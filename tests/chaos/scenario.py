@@ -54,7 +54,7 @@ class Scenario:
         self.operations, self.errors, self.lost, self.seconds = 0, {}, {}, 0.0
         self.checks = []              # of the story, when the load has ended: text or None
         self.stay = STAY if spare else cluster.INFINITY
-        self.nodes = cluster.Cluster(NODES, *options, spare=spare, is_sharded=IS_SHARDED)
+        self.nodes = cluster.Quick(NODES, *options, spare=spare, is_sharded=IS_SHARDED)
         self.loads = self.prober = None
         self.processes = []           # of the load
 

@@ -95,7 +95,7 @@ def verify_once(nodes, faults):
 def try_server(mutant, within_s=WITHIN_S):
     """(seconds, what was found or None)"""
     os.environ["MINIDB_MUTANT"] = mutant
-    with cluster.Cluster(3, *NODE) as nodes:
+    with cluster.Quick(3, *NODE) as nodes:
         start = time.monotonic()
         found, turns = None, itertools.cycle(TURNS)
         while found is None and time.monotonic() - start < within_s:

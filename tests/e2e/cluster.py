@@ -1,7 +1,7 @@
 """cluster.py - real three-node clusters for the end-to-end tests, and a mixed load through every
 node whose histories are judged (history.py).
 
-    with cluster.Cluster(3) as nodes:
+    with cluster.Quick(3) as nodes:
         load = cluster.Load(nodes, seconds=5)
         load.start()
         nodes[0].kill()
@@ -13,6 +13,7 @@ The load records, for every operation, when it was sent and when its answer came
 says NOQUORUM is definite: the write must never show.  UNKNOWN, or a connection that broke, leaves
 the write open: it may take effect at any later time, or never.
 """
+import collections
 import json
 import os
 import random
@@ -26,6 +27,8 @@ import threading
 import time
 
 import harness
+import logs
+import summary
 from history import INFINITY, Operation, judge
 
 START_S = 60
@@ -33,6 +36,7 @@ STEADY_LOOKS = 6    # alike in a row: they span two of the steps in which a node
 # How an answer of a node that starts or dies may fail.
 FAILURES = (OSError, EOFError, ValueError, KeyError, TypeError)
 LOST = "UNKNOWN connection lost"     # instead of a reply
+SILENT = re.compile(r'leader_silent\W+leader[=":]+([\w?]+)')     # in either format of the log
 
 
 def await_true(what, condition, within_s=harness.WAIT_S):
@@ -51,6 +55,7 @@ class Node:
         self.options = []       # of this node alone
         self.program = harness.MINIDB
         self.process = None
+        self.has_failed = False     # the test has killed or stopped it at some time
 
     def command_line(self):
         line = [self.program, "--node-id", f"n{self.number}", "--port", str(self.port),
@@ -74,6 +79,7 @@ class Node:
         with open(self.log_path, "ab") as log:
             self.process = subprocess.Popen(self.command_line(), stdin=subprocess.DEVNULL,
                                             stdout=log, stderr=log, env=self.environment())
+        logs.watch(self.log_path)
         if wait:
             self.wait_serving()
 
@@ -94,14 +100,15 @@ class Node:
         return harness.read_log(self.process, self.log_path)
 
     def signal(self, what):
+        self.has_failed = True
         self.process.send_signal(what)
 
     def kill(self):
-        self.process.kill()
+        self.signal(signal.SIGKILL)
         self.process.wait(30)
 
     def stop(self):
-        self.process.terminate()
+        self.signal(signal.SIGTERM)
         return self.process.wait(60)
 
     def command(self, *arguments, timeout_s=10):
@@ -202,21 +209,28 @@ class Connection:
 
 
 class Cluster:
-    """spare: nodes more than that, which clients know and which somebody else starts, or never.
+    """Leaders stay where they are, and requests wait, also when the machine or its disk stalls for
+    seconds.  If a leader is given up all the same, the logs are printed.  Tests in which leaders
+    fail take Quick.
+
+    spare: nodes more than that, which clients know and which somebody else starts, or never.
     is_steady: it is handed out when leaders have stopped moving, some seconds later.
     is_sharded: a group for each partition, however few the nodes are.
     groups: the option; with "auto" a fourth node means several groups.  None: the default."""
 
-    def __init__(self, count, *options, has_slot_ports=False, spare=0, is_steady=False,
+    TIMEOUTS = ("--election-timeout-ms", "10000", "--request-timeout", "30000")
+
+    def __init__(self, count, *options, has_slot_ports=False, spare=0, is_steady=True,
                  is_sharded=False, groups="auto"):
         self.is_steady, self.is_sharded, self.groups = is_steady, is_sharded, groups
         self.directory = tempfile.mkdtemp(prefix="minidb-cluster-")
-        self.options = list(options)
+        self.options = [*self.TIMEOUTS, *options]
         self.has_slot_ports = has_slot_ports
         self.nodes = []
         for number in range(1, count + spare + 1):
             self.nodes.append(self.make_node(number))
         self.spare = spare
+        self.missed_at_start = collections.Counter()
 
     def make_node(self, number):
         return Node(self, number)
@@ -240,7 +254,20 @@ class Cluster:
             raise
         return self
 
+    def missed_leaders(self):
+        """How often each has not been heard for an election timeout."""
+        return collections.Counter(name for node in self.running() if os.path.exists(node.log_path)
+                                   for name in SILENT.findall(node.log()))
+
+    def tell_of_elections(self):
+        """Those since the cluster has formed that the test has not asked for."""
+        missed = self.missed_leaders() - self.missed_at_start
+        if unasked := set(missed) - {f"n{node.number}" for node in self.nodes if node.has_failed}:
+            summary.note(f"an election that nobody asked for: {', '.join(sorted(unasked))} led")
+            logs.show([node.log_path for node in self.running()])
+
     def __exit__(self, *_):
+        self.tell_of_elections()
         for node in self.nodes:
             if node.process is not None and node.process.poll() is None:
                 node.signal(signal.SIGCONT)
@@ -254,8 +281,9 @@ class Cluster:
         for node in self.nodes[:len(self.nodes) - self.spare]:
             node.start()
         self.wait_settled()
-        if self.is_steady:
+        if self.is_steady and len(self.running()) > 1:
             self.wait_steady()
+        self.missed_at_start = self.missed_leaders()
 
     def wait_settled(self, timeout_s=60):
         """Until every partition has a leader, all its voters and no learner, and every node takes
@@ -324,13 +352,17 @@ class Cluster:
         return None
 
 
-class Calm(Cluster):
-    """For tests in which nobody fails: leaders stay where they are, and requests wait, also when
-    the machine or its disk stalls for seconds."""
+class Quick(Cluster):
+    """For tests in which leaders fail: it has the server's own timeouts, or those that are named.
+    So leaders also change when the machine stalls, and the test has to bear that."""
 
-    def __init__(self, count, *options, **more):
-        super().__init__(count, "--election-timeout-ms", "10000", "--request-timeout", "30000",
-                         *options, is_steady=True, **more)
+    TIMEOUTS = ()
+
+    def __init__(self, count, *options, is_steady=False, **more):
+        super().__init__(count, *options, is_steady=is_steady, **more)
+
+    def tell_of_elections(self):
+        """The test has asked for them."""
 
 
 # ── load ──────────────────────────────────────────────────────────────────────────────────────────

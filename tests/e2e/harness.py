@@ -25,6 +25,7 @@ import tempfile
 import time
 import unittest
 
+import logs
 import summary
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
@@ -131,6 +132,7 @@ class Server:
             self.process = subprocess.Popen(self.command_line(), stdin=subprocess.DEVNULL,
                                             stdout=log, stderr=log, env=self.env,
                                             cwd=self.directory)
+        logs.watch(self.log_path)
 
     def start(self):
         self.launch()
@@ -221,6 +223,8 @@ def name_of(test):
 
 
 class Result(unittest.TextTestResult):
+    """A failure prints what the servers have logged during its test."""
+
     def __init__(self, *arguments, **options):
         super().__init__(*arguments, **options)
         self.passed = set()
@@ -228,6 +232,23 @@ class Result(unittest.TextTestResult):
     def addSuccess(self, test):
         super().addSuccess(test)
         self.passed.add(name_of(test))
+
+    def startTest(self, test):
+        super().startTest(test)
+        logs.pass_over()
+
+    def addFailure(self, test, err):
+        super().addFailure(test, err)
+        logs.show()
+
+    def addError(self, test, err):
+        super().addError(test, err)
+        logs.show()
+
+    def addSubTest(self, test, subtest, err):
+        super().addSubTest(test, subtest, err)
+        if err is not None:
+            logs.show()
 
 
 class Program(unittest.TestProgram):

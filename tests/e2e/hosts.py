@@ -79,7 +79,7 @@ class HostNode(cluster.Node):
         ip("-n", self.namespace, "route", "add", "default", "via", router)
 
 
-class HostCluster(cluster.Cluster):
+class HostCluster(cluster.Quick):
     def __init__(self, count, *options):
         ip("link", "set", "lo", "up")
         for name, value in SYSCTLS.items():

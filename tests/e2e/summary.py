@@ -4,13 +4,24 @@
     12 passed, 0 failed, 1 skipped
 
 A test is counted once, however often it runs.  What did not run is skipped, and has a line with its
-name and the reason.
+name and the reason.  A line that begins with NOTE is shown at the end of a run, also of one that
+has passed.
 """
 
 import re
+import sys
 
 LAST_LINE = re.compile(r"(?:^|: )(\d+) passed, (\d+) failed(?:, (\d+) skipped)?$")
 SKIP_LINE = re.compile(r"^SKIPPED (.+?): (.*)$", re.MULTILINE)
+NOTE_LINE = re.compile(r"^NOTE (.*)$", re.MULTILINE)
+
+
+def note(text):
+    print(f"\nNOTE {text}", file=sys.stderr, flush=True)
+
+
+def notes(output):
+    return NOTE_LINE.findall(output)
 
 
 def line(passed, failed, skipped):

@@ -92,7 +92,7 @@ class Watcher(threading.Thread):
 
 class AnyNode(harness.TestCase):
     def test_each_command_at_another_node_than_the_leader(self):
-        with cluster.Cluster(4, is_steady=True) as nodes:
+        with cluster.Quick(4, is_steady=True) as nodes:
             leader, others = leader_and_others(nodes)
             asked, leaving, dying = others
             name = f"n{leaving.number}"
@@ -139,7 +139,7 @@ class AnyNode(harness.TestCase):
 
     def test_changes_at_once_through_all_nodes(self):
         """Each is decided after the one before, and of four nodes one can go."""
-        with cluster.Cluster(4, is_steady=True) as nodes:
+        with cluster.Cluster(4) as nodes:
             leader, others = leader_and_others(nodes)
             connections = [cluster.Connection(node, 30) for node in nodes.nodes]
             for connection, node in zip(connections, nodes.nodes[1:] + nodes.nodes[:1]):
@@ -158,7 +158,7 @@ class AnyNode(harness.TestCase):
                              ["ACTIVE"] * 3)
 
     def test_while_leaders_are_killed(self):
-        with cluster.Cluster(3) as nodes:
+        with cluster.Quick(3) as nodes:
             watcher = Watcher(nodes)
             watcher.start()
             first, kept, done, refused = 1000, None, [], {}

@@ -14,7 +14,7 @@ class AnyReads(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.nodes = cluster.Calm(3, is_sharded=cls.is_sharded)
+        cls.nodes = cluster.Cluster(3, is_sharded=cls.is_sharded)
         cls.nodes.__enter__()
         cls.addClassCleanup(cls.nodes.__exit__)
 

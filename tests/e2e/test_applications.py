@@ -131,7 +131,7 @@ class OnOtherNodes(Applications, harness.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        nodes = cls.enterClassContext(cluster.Cluster(3, is_steady=True, is_sharded=False))
+        nodes = cls.enterClassContext(cluster.Quick(3, is_steady=True, is_sharded=False))
         leader = nodes.leader_of("celery")
         cls.others = [node for node in nodes.nodes if node is not leader]
         cls.start([cls.others[0].port], [cls.others[1].port])
@@ -173,7 +173,7 @@ class OnFiveNodes(OnOtherNodes):
 
     @classmethod
     def setUpClass(cls):
-        nodes = cls.enterClassContext(cluster.Cluster(5, "--partitions", "32", is_steady=True))
+        nodes = cls.enterClassContext(cluster.Quick(5, "--partitions", "32", is_steady=True))
         cls.start([nodes[0].port], [nodes[1].port])
         cls.give(JOBS)
         cls.await_done(JOBS // 6)
@@ -187,7 +187,7 @@ class WhileGrowingAndShrinking(OnOtherNodes):
 
     @classmethod
     def setUpClass(cls):
-        nodes = cls.enterClassContext(cluster.Cluster(3, spare=2))
+        nodes = cls.enterClassContext(cluster.Quick(3, spare=2))
         cls.start([nodes[0].port], [nodes[1].port])
         cls.give(1)
         cls.await_done(1)
@@ -218,7 +218,7 @@ class BySentinel(Applications, harness.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        nodes = cls.enterClassContext(cluster.Cluster(3, is_steady=True, is_sharded=False))
+        nodes = cls.enterClassContext(cluster.Quick(3, is_steady=True, is_sharded=False))
         ports = [node.port for node in nodes.nodes]
         cls.start(ports, ports)
         cls.give(5)

@@ -510,8 +510,8 @@ class WrongClocks(Case):
         self.assertIn(begin_ms, range(right, wrong + 1))
 
     def test_one_leader_of_several_is_ahead_while_the_base_is_taken(self):
-        nodes = self.enterContext(cluster.Cluster(3, *SMALL, "--chaos", "yes", is_sharded=True,
-                                                  is_steady=True))
+        nodes = self.enterContext(cluster.Quick(3, *SMALL, "--chaos", "yes", is_sharded=True,
+                                                is_steady=True))
         nodes[1].command("FAULT", "CLOCK", HOUR_MS)
         with Follower(nodes[0].port, self.directory) as follower:
             follower.says("took a base")
@@ -568,7 +568,7 @@ class OnThreeNodes(Case):
             harness.await_true("users and settings", lambda want=state: view() == want or view())
 
     def test_a_killed_follower_and_a_failover_lose_nothing(self):
-        nodes = self.enterContext(cluster.Cluster(3, *SMALL, is_sharded=True, is_steady=True))
+        nodes = self.enterContext(cluster.Quick(3, *SMALL, is_sharded=True, is_steady=True))
         self.users_and_settings_come_back(nodes[2])
         ledger = Ledger(nodes[2])
         ledger.start()

@@ -71,7 +71,7 @@ class Aside(harness.TestCase):
                 self.assertEqual(names_in(aside), files)
 
     def test_a_drained_node_joins_again_only_when_told_to(self):
-        with cluster.Cluster(4, "--partitions", "16") as nodes:
+        with cluster.Quick(4, "--partitions", "16") as nodes:
             self.assertEqual(cluster.ask_until_node(nodes[0], "SET", "k", "v"), "OK")
             await_true("it drains", lambda: nodes[0].command("CLUSTER", "DRAIN", "n4") == "OK")
             self.assertEqual(nodes[3].process.wait(60), 0)

@@ -25,7 +25,7 @@ class OneGroup(harness.TestCase):
     @classmethod
     def setUpClass(cls) -> None:
         cls.nodes = cls.enterClassContext(
-            cluster.Calm(3, "--log-format", "json", is_sharded=cls.is_sharded))
+            cluster.Cluster(3, "--log-format", "json", is_sharded=cls.is_sharded))
         cluster.ask_until(cls.nodes, "ACL", "SETUSER", "ann", "on", ">" + SECRET, "~*", "+@all")
 
     def connect(self, node: cluster.Node, kind: Any = cluster.Connection, user: str = "ann") -> Any:

@@ -93,7 +93,7 @@ class OneMoment(Case):
             self.check(self.backup)
 
     def test_three_nodes_whose_leader_dies(self):
-        with cluster.Cluster(3, *SMALL, is_sharded=False) as nodes, Bank(nodes) as bank:
+        with cluster.Quick(3, *SMALL, is_sharded=False) as nodes, Bank(nodes) as bank:
             bank.goes_on()
             leader = nodes.leader_of("a")
             other = next(node for node in nodes if node is not leader)
@@ -116,7 +116,7 @@ class OneMoment(Case):
                 self.check(path, "import")
 
     def test_several_groups(self):
-        with cluster.Cluster(5, *SMALL, is_steady=True) as nodes, Bank(nodes) as bank:
+        with cluster.Cluster(5, *SMALL) as nodes, Bank(nodes) as bank:
             bank.goes_on()
             self.assertEqual(self.held_up(nodes[0].port, bank.goes_on)[0], 0)
             self.check(self.backup)
@@ -130,7 +130,7 @@ class OneMoment(Case):
             self.check(path, "import")
 
     def test_several_groups_of_which_a_leader_dies(self):
-        with cluster.Cluster(5, *SMALL, is_steady=True) as nodes, Bank(nodes) as bank:
+        with cluster.Quick(5, *SMALL, is_steady=True) as nodes, Bank(nodes) as bank:
             bank.goes_on()
 
             def meanwhile():

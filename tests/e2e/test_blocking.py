@@ -336,7 +336,8 @@ class OnThreeNodes(Ours, harness.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.nodes = cls.enterClassContext(
-            cluster.Calm(3, "--partitions", "16", "--strong-reads", "readindex", is_sharded=False))
+            cluster.Cluster(3, "--partitions", "16", "--strong-reads", "readindex",
+                            is_sharded=False))
         cls.ports = [node.port for node in cls.nodes.nodes]
 
     def leader_port(self, key):
@@ -396,7 +397,7 @@ class Failures(Clients, harness.TestCase):
     def setUp(self):
         self.turn = 0
         self.nodes = self.enterContext(
-            cluster.Cluster(4, "--partitions", "16", is_steady=True, is_sharded=True))
+            cluster.Quick(4, "--partitions", "16", is_steady=True, is_sharded=True))
 
     def test_a_leader_that_is_stopped_hands_out_what_it_has_popped(self):
         self.stop_beside_workers(stops_leader=True)
@@ -413,7 +414,7 @@ class Failures(Clients, harness.TestCase):
                     jobs += answer[1:] if isinstance(answer, list) else []
             return jobs
 
-        with cluster.Cluster(3, "--chaos", "yes", is_steady=True) as nodes:
+        with cluster.Quick(3, "--chaos", "yes", is_steady=True) as nodes:
             leader = nodes.leader_of("jobs")
             other = next(node for node in nodes.nodes if node is not leader)
             stopped, other = (leader, other) if stops_leader else (other, leader)

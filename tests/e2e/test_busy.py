@@ -18,8 +18,7 @@ def total(nodes, section, pattern):
 
 class Busy(harness.TestCase):
     def test_long_commands_cause_no_election(self):
-        with cluster.Cluster(3, "--partitions", "16", "--request-timeout", "60000",
-                             is_steady=True) as nodes:
+        with cluster.Cluster(3, "--partitions", "16", "--request-timeout", "60000") as nodes:
             with wire.Client(nodes[0].port) as client:
                 for start in range(0, MEMBERS, 5000):
                     names = [f"member:{i}" for i in range(start, start + 5000)]

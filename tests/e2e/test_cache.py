@@ -173,8 +173,8 @@ class Cache(harness.TestCase):
         self.test_all_leaders_make_room_for_the_smallest_member("--initial-cluster-version", "0.2")
 
     def test_all_leaders_make_room_for_the_smallest_member(self, *options):
-        with cluster.Calm(3, "--maxmemory-policy", "allkeys-lru", "--partitions", "32",
-                          *options, is_sharded=True) as nodes:
+        with cluster.Cluster(3, "--maxmemory-policy", "allkeys-lru", "--partitions", "32",
+                             *options, is_sharded=True) as nodes:
             small = nodes[2]
             with wire.Client(small.port) as client:
                 limit_to(client, 16 << 20)
@@ -190,7 +190,7 @@ class Cache(harness.TestCase):
                 {node.command("DEBUG", "DIGEST") for node in nodes.nodes}) == 1)
 
     def test_the_only_leader_makes_room_for_the_smallest_member(self):
-        with cluster.Calm(3, "--maxmemory-policy", "allkeys-lru", "--partitions", "32") as nodes:
+        with cluster.Cluster(3, "--maxmemory-policy", "allkeys-lru", "--partitions", "32") as nodes:
             with wire.Client(nodes[2].port) as client:
                 limit_to(client, 16 << 20)
             for leader in nodes[0], nodes[2]:
@@ -200,7 +200,8 @@ class Cache(harness.TestCase):
                 {node.command("DEBUG", "DIGEST") for node in nodes.nodes}) == 1)
 
     def test_a_member_that_stands_still_is_made_room_for_once(self):
-        with cluster.Calm(3, "--partitions", "32") as nodes, wire.Client(nodes[0].port) as client:
+        with cluster.Cluster(3, "--partitions", "32") as nodes, \
+                wire.Client(nodes[0].port) as client:
             fill(client, "k", 20_000)
             with wire.Client(nodes[2].port) as small:
                 harness.await_true("n3 has them", lambda: figure(small, "keys_held") == 20_000)
@@ -241,7 +242,7 @@ class Cache(harness.TestCase):
             harness.await_true("it fits again", lambda: server.command("SET", "a", "2") == b"OK")
 
     def test_more_nodes_than_replicas_keep_what_fits(self):
-        with cluster.Calm(4, "--partitions", "32") as nodes:
+        with cluster.Cluster(4, "--partitions", "32") as nodes:
             keep_half(self, nodes.nodes)
 
 
@@ -281,7 +282,7 @@ class AloneAndInACluster(harness.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.kinds = ([cls.enterClassContext(harness.Server())],
-                     cls.enterClassContext(cluster.Calm(3, "--partitions", "32")).nodes)
+                     cls.enterClassContext(cluster.Cluster(3, "--partitions", "32")).nodes)
 
     def test_what_fits_is_kept(self):
         for servers in self.kinds:

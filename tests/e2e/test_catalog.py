@@ -232,8 +232,8 @@ class WithRedis(Case):
 
 class Together(Case):
     def check_cluster(self, count):
-        with cluster.Cluster(count, "--partitions", "16", "--request-timeout", "60000",
-                             "--appendfsync", "everysec", is_sharded=count > 3) as nodes:
+        with cluster.Quick(count, "--partitions", "16", "--request-timeout", "60000",
+                           "--appendfsync", "everysec", is_sharded=count > 3) as nodes:
             leader = nodes.leader_of("{06S}")
             others = [node for node in nodes.nodes if node is not leader]
             self.fill(others[0])

@@ -49,7 +49,7 @@ class CatchingUp(harness.TestCase):
                    lambda: len({node.command("DEBUG", "DIGEST") for node in nodes}) == 1)
 
     def test_a_follower_that_was_away_under_load(self):
-        with cluster.Cluster(3, *OPTIONS) as nodes:
+        with cluster.Quick(3, *OPTIONS) as nodes:
             nodes.hand_to(nodes[0])
             shares.add_items(nodes[0], ITEMS, 200)
             load = cluster.Load(nodes, clients=4, counters=2)
@@ -74,7 +74,7 @@ class CatchingUp(harness.TestCase):
 
     def test_two_nodes_with_different_damaged_partitions_heal_each_other(self):
         """The third is away, so each has the only good copy of what the other lacks."""
-        with cluster.Cluster(3, *OPTIONS) as nodes:
+        with cluster.Quick(3, *OPTIONS) as nodes:
             keys = ["only-here:a", "only-here:b"]
             self.assertEqual(len({nodes[0].asked(f"ROUTE {key}")["partition"] for key in keys}), 2)
             self.assertEqual(nodes[0].command("MSET", keys[0], "a", keys[1], "b"), "OK")

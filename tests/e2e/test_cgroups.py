@@ -130,7 +130,7 @@ class Cgroups(harness.TestCase):
 
     def test_leaders_refuse_for_a_member_in_a_small_container(self):
         self.allow(128 * MIB)
-        nodes = cluster.Cluster(3, "--partitions", "16")
+        nodes = cluster.Quick(3, "--partitions", "16")
         self.contain(nodes[2])
         with nodes:
             for round_ in range(256):

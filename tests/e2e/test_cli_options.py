@@ -190,7 +190,7 @@ class ThreeNodes(harness.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.nodes = cls.enterClassContext(
-            cluster.Calm(3, "--partitions", "16", "--chaos", "yes", has_slot_ports=True))
+            cluster.Cluster(3, "--partitions", "16", "--chaos", "yes", has_slot_ports=True))
         cls.nodes.hand_to(cls.nodes[1])
         cls.key, *cls.keys = [f"k{i}" for i in range(40)]
 

@@ -44,11 +44,11 @@ class Case(harness.TestCase):
         self.directory = self.enterContext(tempfile.TemporaryDirectory())
         authority = certificates.Authority(os.path.join(self.directory, "tls"))
         self.tls = ssl.create_default_context(cafile=authority.file)
-        nodes = cluster.Cluster(count, "--partitions", "16", "--election-timeout-ms", "2000",
-                                "--slot-port-per-node", "yes", "--tls-auth-clients", "no",
-                                "--tls-cert-file", authority.path("n1.crt"),
-                                "--tls-key-file", authority.path("n1.key"),
-                                has_slot_ports=True, is_steady=True)
+        nodes = cluster.Quick(count, "--partitions", "16", "--election-timeout-ms", "2000",
+                              "--slot-port-per-node", "yes", "--tls-auth-clients", "no",
+                              "--tls-cert-file", authority.path("n1.crt"),
+                              "--tls-key-file", authority.path("n1.key"),
+                              has_slot_ports=True, is_steady=True)
         for node in nodes.nodes:
             node.ports = {"plain": node.port, "slot": node.slot_port}
             for kind in "sentinel", "replica", "tls":

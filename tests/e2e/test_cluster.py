@@ -70,7 +70,7 @@ class OneDatabase(harness.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = cluster.Calm(3, is_sharded=cls.is_sharded)
+        cls.cluster = cluster.Cluster(3, is_sharded=cls.is_sharded)
         cls.cluster.__enter__()
 
     @classmethod
@@ -229,7 +229,7 @@ class Readindex(harness.TestCase):
     def test_a_read_does_not_find_what_its_connection_writes_after_it(self):
         """Every read waits for a round trip, and a write of the same pipeline stands behind it.
         Leaders are steady: a read that is sent again to a new one may find more."""
-        with cluster.Calm(3, "--strong-reads", "readindex", is_sharded=self.is_sharded) as nodes:
+        with cluster.Cluster(3, "--strong-reads", "readindex", is_sharded=self.is_sharded) as nodes:
             failed = 0
             for node in nodes.nodes:
                 with cluster.Connection(node, timeout_s=30) as connection:
@@ -275,7 +275,7 @@ class Faults(harness.TestCase):
         self.kill_leaders(is_sharded=True)
 
     def kill_leaders(self, is_sharded):
-        with cluster.Cluster(3, is_sharded=is_sharded) as nodes:
+        with cluster.Quick(3, is_sharded=is_sharded) as nodes:
             def kills():
                 for i in range(KILLS):
                     leader = nodes.leader_of("key:1") or nodes[i % 3]
@@ -305,7 +305,7 @@ class Faults(harness.TestCase):
         self.kill_all_at_once(is_sharded=True)
 
     def kill_all_at_once(self, is_sharded):
-        with cluster.Cluster(3, is_sharded=is_sharded) as nodes:
+        with cluster.Quick(3, is_sharded=is_sharded) as nodes:
             def kill_all():
                 time.sleep(1)
                 for node in nodes.nodes:
@@ -319,7 +319,7 @@ class Faults(harness.TestCase):
             self.run_load(nodes, 4, kill_all)
 
     def test_a_stopped_leader_comes_back_harmless(self):
-        with cluster.Cluster(3) as nodes:
+        with cluster.Quick(3) as nodes:
             def stops():
                 for seconds in (0.2, 2.0):
                     leader = nodes.leader_of("key:2") or nodes[0]
@@ -332,7 +332,7 @@ class Faults(harness.TestCase):
     def test_no_old_read_of_a_node_with_a_longer_election_timeout(self):
         """Its leases must be as short as the promises of the others."""
         keys = [f"slow:{i}" for i in range(40)]
-        with cluster.Cluster(3) as nodes:
+        with cluster.Quick(3) as nodes:
             slow = nodes[0]
             slow.options = ["--election-timeout-ms", "4000"]
             slow.stop()
@@ -358,7 +358,7 @@ class Faults(harness.TestCase):
             self.assertIn("timing_differs", nodes[1].log())
 
     def test_a_minority_cannot_write(self):
-        with cluster.Cluster(3) as nodes:
+        with cluster.Quick(3) as nodes:
             self.assertEqual(nodes[0].command("SET", "a", "1"), "OK")
             cluster.await_true("n1 has it", lambda: nodes[0].command("GET", "a", "ANY") == "1")
             self.assertEqual(nodes[0].command("CONFIG", "SET", "request-timeout", 1000), "OK")
@@ -381,7 +381,7 @@ class Faults(harness.TestCase):
             self.assertIn(cluster.ask_until(nodes, "GET", "a"), ("1", "2"))
 
     def test_a_node_that_missed_much_catches_up(self):
-        with cluster.Cluster(3) as nodes:
+        with cluster.Quick(3) as nodes:
             nodes[2].kill()
             with cluster.Connection(nodes[0]) as connection:
                 for batch in range(40):
@@ -399,7 +399,7 @@ class Faults(harness.TestCase):
             self.assertEqual(size, 20000)
 
     def test_data_of_a_lone_node_spreads_to_those_who_join(self):
-        nodes = cluster.Cluster(3)
+        nodes = cluster.Quick(3)
         try:
             nodes[0].start()
             for i in range(500):

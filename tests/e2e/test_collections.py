@@ -159,7 +159,7 @@ class Collections(harness.TestCase):
 
     def test_every_replica_has_them(self):
         """Whichever node is lost, the others answer the same."""
-        with cluster.Cluster(3) as nodes:
+        with cluster.Quick(3) as nodes:
             connections = [connect(node) for node in nodes]
             generator = differential.Generator(2, random_newer.Everything())
             run_random(connections, generator, COMMANDS)

@@ -84,7 +84,7 @@ def as_a_volume(directory):
 
 class Copies(harness.TestCase):
     def test_a_backup_that_is_tried_beside_the_living_cluster(self):
-        with cluster.Cluster(3) as nodes:
+        with cluster.Quick(3) as nodes:
             keys = write(nodes[0], "before", 2000)
             for node in nodes.nodes:
                 node.stop()
@@ -125,7 +125,7 @@ class Copies(harness.TestCase):
         self.check_an_older_copy(is_sharded=True)
 
     def check_an_older_copy(self, is_sharded):
-        with cluster.Cluster(3, "--partitions", "16", is_sharded=is_sharded) as nodes:
+        with cluster.Quick(3, "--partitions", "16", is_sharded=is_sharded) as nodes:
             write(nodes[0], "first", 500)
             nodes[1].stop()
             copy = nodes[1].directory + ".old"
@@ -147,7 +147,7 @@ class Copies(harness.TestCase):
             self.assertEqual(missing(nodes[0], keys + again), [])
 
     def test_a_cloned_machine_beside_the_living_one(self):
-        with cluster.Cluster(3) as nodes:
+        with cluster.Quick(3) as nodes:
             write(nodes[0], "first", 500)
             clone = cluster.Node(nodes, 2)
             clone.directory = nodes[1].directory + ".clone"
@@ -167,7 +167,7 @@ class Copies(harness.TestCase):
 
     def test_a_copy_from_when_the_node_voted_alone(self):
         """It would lead everything beside the others."""
-        with cluster.Cluster(2) as nodes:
+        with cluster.Quick(2) as nodes:
             nodes[0].stop()
             copy = nodes[0].directory + ".old"
             shutil.copytree(nodes[0].directory, copy)
@@ -191,7 +191,7 @@ class Copies(harness.TestCase):
 
     def test_all_directories_move_to_other_disks(self):
         for factor in ("1", "3"):
-            with self.subTest(factor), cluster.Cluster(3, "--replication-factor", factor) as nodes:
+            with self.subTest(factor), cluster.Quick(3, "--replication-factor", factor) as nodes:
                 keys = write(nodes[0], "key", 500)
                 for node in nodes.nodes:
                     node.stop()
@@ -203,7 +203,7 @@ class Copies(harness.TestCase):
                 self.assertEqual(missing(nodes[0], keys), [])
 
     def test_all_directories_come_back_from_copies(self):
-        with cluster.Cluster(3, "--partitions", "16") as nodes:
+        with cluster.Quick(3, "--partitions", "16") as nodes:
             keys = write(nodes[0], "key", 500)
             for node in nodes.nodes:
                 node.stop()
@@ -223,7 +223,7 @@ class Copies(harness.TestCase):
 
     def test_two_older_copies_beside_a_node_that_ran_on(self):
         """The steps of the manual."""
-        with cluster.Cluster(3, "--partitions", "16") as nodes:
+        with cluster.Quick(3, "--partitions", "16") as nodes:
             keys = write(nodes[0], "key", 500)
             for node in nodes.nodes[1:]:
                 node.stop()
@@ -257,7 +257,7 @@ class Copies(harness.TestCase):
 
     def check_that_the_only_voter_gives_way(self, is_damaged):
         """The learner has what was acknowledged since."""
-        with cluster.Cluster(2, "--partitions", "16") as nodes:
+        with cluster.Quick(2, "--partitions", "16") as nodes:
             write(nodes[0], "first", 500)
             nodes[0].stop()
             copy = shutil.copytree(nodes[0].directory, nodes[0].directory + ".old")
@@ -279,8 +279,8 @@ class Copies(harness.TestCase):
             self.assertEqual(missing(nodes[1], keys), [])
 
     def test_one_of_two_replicas_is_lost(self):
-        with cluster.Cluster(3, "--replication-factor", "2", "--partitions", "16",
-                             is_steady=True) as nodes:
+        with cluster.Quick(3, "--replication-factor", "2", "--partitions", "16",
+                           is_steady=True) as nodes:
             keys = write(nodes[0], "key", 500)
             nodes[2].kill()
             os.rename(nodes[2].directory, nodes[2].directory + ".lost")
@@ -295,8 +295,8 @@ class Copies(harness.TestCase):
 
     def test_a_disk_that_was_given_up_turns_up(self):
         """Its partitions have begun anew, with shorter logs than it has."""
-        with cluster.Cluster(3, "--replication-factor", "1", "--partitions", "16",
-                             is_steady=True) as nodes:
+        with cluster.Quick(3, "--replication-factor", "1", "--partitions", "16",
+                           is_steady=True) as nodes:
             keys = write(nodes[0], "key", 2000)
             nodes[2].stop()
             empty = cluster.ask_until_node(nodes[0], "CLUSTER", "RECOVER", "n3")[-1]
@@ -311,7 +311,7 @@ class Copies(harness.TestCase):
             self.assertEqual(missing(nodes[2], keys + more), lost)
 
     def test_a_copy_that_nobody_could_let_in_does_not_start(self):
-        with cluster.Cluster(3, "--replication-factor", "2") as nodes:
+        with cluster.Quick(3, "--replication-factor", "2") as nodes:
             keys = write(nodes[0], "key", 500)
             nodes[1].stop()
             nodes[1].directory = shutil.copytree(nodes[1].directory, nodes[1].directory + ".moved")
@@ -326,7 +326,7 @@ class Copies(harness.TestCase):
 
     def test_a_volume_that_went_back_under_a_member(self):
         """The same, but only the others can notice."""
-        with cluster.Cluster(3) as nodes:
+        with cluster.Quick(3) as nodes:
             write(nodes[0], "first", 500)
             nodes[1].stop()
             copy = nodes[1].directory + ".old"
@@ -349,7 +349,7 @@ class Copies(harness.TestCase):
     def test_volumes_that_were_kept_one_after_the_other(self):
         """All go back, so nobody remembers: what the youngest alone had is lost.  But the replicas
         become the same again, and what is written from then on stays."""
-        with cluster.Cluster(3) as nodes:
+        with cluster.Quick(3) as nodes:
             for round_, node in enumerate(nodes.nodes):
                 write(nodes[0], f"round{round_}", 800)
                 node.stop()
@@ -384,7 +384,7 @@ class Copies(harness.TestCase):
             self.assertEqual(missing(nodes[2], keys), [])
 
     def test_an_older_copy_in_the_majority(self):
-        with cluster.Cluster(3) as nodes:
+        with cluster.Quick(3) as nodes:
             write(nodes[0], "first", 500)
             await_true("n2 has them",
                        lambda: "keys_held:500\r" in nodes[1].command("INFO", "partitions"))
@@ -419,11 +419,11 @@ class Copies(harness.TestCase):
 
     def test_a_backup_becomes_a_new_cluster(self):
         """While the old one lives: neither hears of the other."""
-        with cluster.Cluster(3) as nodes:
+        with cluster.Quick(3) as nodes:
             keys = write(nodes[0], "before", 1500)
             for node in reversed(nodes.nodes):
                 node.stop()  # who stops last has everything
-            fresh = cluster.Cluster(3)
+            fresh = cluster.Quick(3)
             first = fresh[0]
             shutil.copytree(nodes[0].directory, first.directory)
             first.options = ["--force-new-cluster", "yes"]
@@ -444,7 +444,7 @@ class Copies(harness.TestCase):
                 self.assertEqual(set(members(first)), {"n1", "n2", "n3"})
 
     def test_the_last_of_three_goes_on_alone(self):
-        with cluster.Cluster(3) as nodes:
+        with cluster.Quick(3) as nodes:
             keys = write(nodes[0], "key", 1500)
             await_true("all have it", lambda: nodes[0].command("WAIT", 2, 5000) == 2)
             for node in nodes.nodes:

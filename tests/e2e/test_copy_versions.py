@@ -127,7 +127,7 @@ class Versions(Case):
 
     def test_they_outlive_regrouping_and_a_transfer(self) -> None:
         source, last = self.source()
-        nodes = self.enterContext(cluster.Calm(3, *SMALL, groups="4"))
+        nodes = self.enterContext(cluster.Cluster(3, *SMALL, groups="4"))
         port = nodes[0].port
         self.tool(port, "import", f"127.0.0.1:{source}")
         self.are_above(port, last)

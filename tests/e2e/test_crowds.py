@@ -17,8 +17,7 @@ class Crowds(harness.TestCase):
     @classmethod
     def setUpClass(cls) -> None:
         cls.nodes = cls.enterClassContext(cluster.Cluster(
-            3, "--groups", "4", "--partitions", str(PARTITIONS), "--election-timeout-ms", "10000",
-            "--request-timeout", "30000"))
+            3, "--groups", "4", "--partitions", str(PARTITIONS)))
 
     def ask_together(self, requests: list[list[tuple]], first: tuple = ("PING",)) -> list:
         """The last reply to each client's commands."""

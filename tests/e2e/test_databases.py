@@ -33,7 +33,7 @@ def fill(port: int, db: int, count: int) -> None:
 
 class Members(harness.TestCase):
     def setUp(self) -> None:
-        self.nodes = cluster.Cluster(3, spare=1)
+        self.nodes = cluster.Quick(3, spare=1)
         self.addCleanup(self.nodes.__exit__)
         self.nodes.start()
         for node, db in zip(self.nodes.running(), USED):
@@ -164,7 +164,7 @@ class WithoutData(harness.TestCase):
     """Flushes through a node that holds none of the keys, or only some."""
 
     def setUp(self) -> None:
-        self.nodes = self.enterContext(cluster.Cluster(
+        self.nodes = self.enterContext(cluster.Quick(
             3, "--groups", "1", "--election-timeout-ms", "2000", spare=1))
         self.nodes[3].start()
 

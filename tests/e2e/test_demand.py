@@ -43,7 +43,7 @@ class Spares(harness.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        nodes = cluster.Calm(5, *SMALL, groups=None)
+        nodes = cluster.Cluster(5, *SMALL, groups=None)
         cls.metrics_port = harness.free_port()
         nodes[3].options = ["--metrics-port", str(cls.metrics_port)]
         cls.nodes = cls.enterClassContext(nodes)
@@ -137,7 +137,7 @@ class Spares(harness.TestCase):
 
 class Splitting(harness.TestCase):
     def test_an_alert_with_the_share_of_spanning_requests_comes_first(self):
-        with cluster.Calm(4, *SMALL, "--maxmemory", "64mb", groups=None) as nodes, \
+        with cluster.Cluster(4, *SMALL, "--maxmemory", "64mb", groups=None) as nodes, \
                 wire.Client(nodes[1].port) as client:
             for i in range(300):     # the slots of a and b are 15495 and 3300
                 client.pipeline([("MULTI",), ("GET", "a"), ("GET", "b"), ("EXEC",)])
@@ -155,7 +155,7 @@ class Splitting(harness.TestCase):
             self.assertNotIn("split", nodes[3].asked("SHARDS")[0])
 
     def test_a_full_cluster_splits_when_a_node_joins(self):
-        with cluster.Calm(3, *SMALL, "--maxmemory", "20mb", groups=None, spare=1) as nodes:
+        with cluster.Cluster(3, *SMALL, "--maxmemory", "20mb", groups=None, spare=1) as nodes:
             with self.assertRaisesRegex(RuntimeError, "OOM"):
                 shares.add_items(nodes[0], 100000, size=1000)
             keys = nodes[0].command("DBSIZE")
@@ -170,7 +170,7 @@ class Splitting(harness.TestCase):
 
     @unittest.skipIf(builds.missing("0.4.0"), builds.missing("0.4.0"))
     def test_a_released_cluster_splits_at_its_fourth_node_after_the_upgrade(self):
-        nodes = cluster.Cluster(3, *SMALL, groups=None, spare=1)
+        nodes = cluster.Quick(3, *SMALL, groups=None, spare=1)
         nodes[0].program = builds.server("0.4.0")
         with nodes:
             self.assertEqual(nodes[0].stop(), 0)
@@ -188,8 +188,8 @@ class BulkLoad(harness.TestCase):
     def load(self, policy):
         limit, size, steps = int(os.environ.get("BULK_MIB", "128")), 1024, 300
         batch = limit * MIB * 3 // 2 // size // steps
-        with cluster.Cluster(6, "--maxmemory", f"{limit}mb", "--maxmemory-policy", policy,
-                             "--migrate-rate", str(limit // 10 + 1), groups=None) as nodes, \
+        with cluster.Quick(6, "--maxmemory", f"{limit}mb", "--maxmemory-policy", policy,
+                           "--migrate-rate", str(limit // 10 + 1), groups=None) as nodes, \
                 wire.Client(nodes[5].port) as client:
             began = time.monotonic()
             for step in range(steps):

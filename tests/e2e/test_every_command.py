@@ -116,7 +116,7 @@ class Groups(harness.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.nodes = cls.enterClassContext(
-            cluster.Calm(3, "--partitions", "16", "--appendfsync", "no", is_sharded=True))
+            cluster.Cluster(3, "--partitions", "16", "--appendfsync", "no", is_sharded=True))
 
     def setUp(self):
         self.client = self.enterContext(wire.Client(self.nodes[0].port))

@@ -108,7 +108,7 @@ class TestFailover(harness.TestCase):
     def test_no_update_is_lost_when_the_leader_is_killed(self):
         """The condition is checked where and when the write is applied.  An update whose answer was
         lost may have happened: the next attempt finds it."""
-        with cluster.Cluster(3, is_steady=True) as nodes:
+        with cluster.Quick(3, is_steady=True) as nodes:
             leader = nodes.leader_of(self.KEY)
             others = [node for node in nodes.nodes if node is not leader]
             is_under_way = threading.Event()
@@ -146,7 +146,7 @@ class TestJobQueue(harness.TestCase):
     JOBS = 60
 
     def test_no_job_is_lost_when_the_node_of_producer_and_worker_is_killed(self):
-        with cluster.Cluster(3, "--partitions", "16", is_steady=True, is_sharded=False) as nodes:
+        with cluster.Quick(3, "--partitions", "16", is_steady=True, is_sharded=False) as nodes:
             program = [sys.executable, os.path.join(EXAMPLES, "job_queue.py"),
                        ",".join(str(node.port) for node in nodes.nodes)]
             worker = self.enterContext(

@@ -25,7 +25,7 @@ def info(node, section):
 class Faults(harness.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.nodes = cluster.Cluster(3, *OPTIONS, is_steady=True)
+        cls.nodes = cluster.Quick(3, *OPTIONS, is_steady=True)
         cls.nodes.__enter__()
 
     @classmethod
@@ -175,8 +175,8 @@ class Faults(harness.TestCase):
 
 class StalledDisk(harness.TestCase):
     def test_its_node_passes_writes_on_when_its_log_has_no_room(self):
-        with cluster.Cluster(3, "--chaos", "yes", "--partitions", "16", "--aof-segment-size",
-                             "64kb") as nodes:
+        with cluster.Quick(3, "--chaos", "yes", "--partitions", "16", "--aof-segment-size",
+                           "64kb") as nodes:
             self.assertEqual(nodes[0].command("FAULT", "DISK", "DELAY", 60000, "FOR", "5m"), "OK")
             for number in range(100):
                 self.assertEqual(cluster.ask_until_node(nodes[0], "SET", number, "v" * 20000), "OK")

@@ -150,7 +150,7 @@ class Served(harness.TestCase):
             for n in numbers:   # numbered, so that a repetition has no effect
                 cluster.ask_until(nodes, "ONCE", "test", n, "MSET", "a", n, "b", n)
 
-        with cluster.Cluster(3, "--partitions", "16", "--groups", "4") as nodes:
+        with cluster.Quick(3, "--partitions", "16", "--groups", "4") as nodes:
             victim = nodes.leader_of("a")
             survivor = next(node for node in nodes.nodes if node is not victim)
             rare = Feed(self, survivor.port, "--match", "rare")

@@ -201,7 +201,7 @@ class LargeRequestsAlone(LargeRequests, FlowCase):
 class ClusterCase(harness.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = cluster.Calm(3)
+        cls.cluster = cluster.Cluster(3)
         cls.cluster.__enter__()
         cls.port = next(node.port for node in cls.cluster
                         if node is not cls.cluster.leader_of("k"))
@@ -280,7 +280,7 @@ class WritersInCluster(ClusterCase):
 class ClientsThatHaveGone(harness.TestCase):
     def setUp(self):
         self.cluster = self.enterContext(
-            cluster.Cluster(3, "--request-timeout", "30000", is_steady=True))
+            cluster.Quick(3, "--request-timeout", "30000", is_steady=True))
 
     def test_retries_while_two_nodes_stand_still(self):
         """A client gives up after a tenth of a second and tries again: what it gave up is not

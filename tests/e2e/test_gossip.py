@@ -36,7 +36,7 @@ class Gossip(harness.TestCase):
             time.sleep(0.02)
 
     def test_a_killed_node_is_dead_everywhere_and_comes_back(self):
-        with cluster.Cluster(3) as nodes:
+        with cluster.Quick(3) as nodes:
             others = [nodes[0], nodes[1]]
             self.await_state(nodes.nodes, "n3", "ALIVE", 30)
             nodes[2].kill()
@@ -55,7 +55,7 @@ class Gossip(harness.TestCase):
             self.assertEqual(facts["gossip_dropped_key"], "0")
 
     def test_a_clean_stop_is_a_farewell(self):
-        with cluster.Cluster(3) as nodes:
+        with cluster.Quick(3) as nodes:
             self.await_state(nodes.nodes, "n2", "ALIVE", 30)
             self.assertEqual(nodes[1].stop(), 0)
             others = [nodes[0], nodes[2]]
@@ -67,7 +67,7 @@ class Gossip(harness.TestCase):
             self.await_state(nodes.nodes, "n2", "ALIVE", 30)
 
     def test_who_is_stopped_for_a_moment_does_not_die(self):
-        with cluster.Cluster(3) as nodes:
+        with cluster.Quick(3) as nodes:
             self.await_state(nodes.nodes, "n3", "ALIVE", 30)
             for _ in range(5):
                 nodes[2].signal(signal.SIGSTOP)

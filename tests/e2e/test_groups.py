@@ -94,7 +94,7 @@ class Bank:
 
 class OneGroup(harness.TestCase):
     def test_any_keys_through_any_node(self):
-        with cluster.Calm(3, is_sharded=False) as nodes:
+        with cluster.Cluster(3, is_sharded=False) as nodes:
             for node in nodes:
                 self.assertEqual(groups_of(node), 1)
                 with cluster.Connection(node) as connection:
@@ -118,7 +118,7 @@ class OneGroup(harness.TestCase):
 
     def test_reads_behind_writes_need_no_question_of_their_own(self):
         pairs = 2500
-        with cluster.Calm(3, "--strong-reads", "readindex", is_sharded=False) as nodes:
+        with cluster.Cluster(3, "--strong-reads", "readindex", is_sharded=False) as nodes:
             for node in nodes:
                 with cluster.Connection(node, 60) as connection:
                     key = f"c{node.number}"
@@ -129,7 +129,7 @@ class OneGroup(harness.TestCase):
                 self.assertEqual(answers, [i // 2 + 1 for i in range(2 * pairs)])
 
     def test_transfers_outlive_leaders_and_restarts(self):
-        with cluster.Cluster(3, is_sharded=False) as nodes:
+        with cluster.Quick(3, is_sharded=False) as nodes:
             with Bank(nodes) as bank:
                 for _ in range(2):
                     bank.goes_on()
@@ -193,7 +193,7 @@ class SplitAndMerge(harness.TestCase):
             for node in nodes:
                 node.start()
 
-        with cluster.Cluster(3, is_sharded=False) as nodes:
+        with cluster.Quick(3, is_sharded=False) as nodes:
             self.under_load(nodes, changes)
             self.assertIn("ERR", nodes[0].command("CONFIG", "SET", "CLUSTER", "groups", 3))
 
@@ -209,7 +209,7 @@ class SplitAndMerge(harness.TestCase):
                                lambda: shares.members(nodes[0])["n4"]["partitions_held"] == 256)
             nodes.wait_settled()
 
-        with cluster.Cluster(3, spare=1, is_sharded=False) as nodes:
+        with cluster.Quick(3, spare=1, is_sharded=False) as nodes:
             self.under_load(nodes, changes)
             for node in nodes.running():
                 self.assertNotIn("groups_changed", node.log())

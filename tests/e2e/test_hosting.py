@@ -34,7 +34,7 @@ def groups_with_files(node):
 class Shares(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.nodes = cluster.Cluster(4)
+        cls.nodes = cluster.Quick(4)
         cls.nodes.extra = cls.nodes.nodes.pop()
         try:
             cls.nodes.start()

@@ -391,7 +391,7 @@ class Groups(harness.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.nodes = cls.enterClassContext(
-            cluster.Calm(3, "--partitions", "16", "--appendfsync", "no", groups=4))
+            cluster.Cluster(3, "--partitions", "16", "--appendfsync", "no", groups=4))
 
     def test_mset_and_mget_are_atomic(self):
         keys = [f"k{n}" for n in range(8)]
@@ -495,8 +495,8 @@ class Memory(harness.TestCase):
                                pause_s=0.2)
 
     def test_large_documents_fill_maxmemory_as_strings_do(self):
-        with (cluster.Calm(3, "--partitions", "16", "--appendfsync", "no", "--maxmemory", "30mb",
-                           groups=4) as nodes, wire.Client(nodes[0].port) as client):
+        with (cluster.Cluster(3, "--partitions", "16", "--appendfsync", "no", "--maxmemory", "30mb",
+                              groups=4) as nodes, wire.Client(nodes[0].port) as client):
             text = dumps(["t" * 600] * 1600)
             for n in range(20):
                 self.assertEqual(client.call("JSON.SET", f"{{a}}{n}", "$", text), b"OK", n)

@@ -233,7 +233,7 @@ class Commands(harness.TestCase):
                 self.assert_holds(client, "after recovery")
 
     def test_across_groups(self):
-        with cluster.Calm(3, "--partitions", "16", "--appendfsync", "no", groups=4) as nodes:
+        with cluster.Cluster(3, "--partitions", "16", "--appendfsync", "no", groups=4) as nodes:
             self.assertGreater(len({nodes.leader_of(key) for key in KEYS}), 1)
             self.compare([node.port for node in nodes], SEED + 1000, ROUNDS // 3)
             harness.await_true("the replicas are equal", lambda: len(

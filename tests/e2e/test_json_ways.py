@@ -18,7 +18,7 @@ class Ways(harness.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.nodes = cls.enterClassContext(
-            cluster.Calm(3, "--partitions", "16", "--appendfsync", "no"))
+            cluster.Cluster(3, "--partitions", "16", "--appendfsync", "no"))
 
     def setUp(self):
         self.clients = [self.enterContext(wire.Client(self.nodes[n].port)) for n in range(3)]

@@ -48,7 +48,7 @@ class WholeCluster(harness.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = cluster.Calm(3, has_slot_ports=True, is_sharded=cls.is_sharded)
+        cls.cluster = cluster.Cluster(3, has_slot_ports=True, is_sharded=cls.is_sharded)
         cls.cluster.__enter__()
         cls.nodes = cls.cluster.nodes
 
@@ -281,7 +281,7 @@ class Faults(harness.TestCase):
     is_sharded = False
 
     def setUp(self):
-        self.cluster = cluster.Cluster(3, "--request-timeout", "2000", is_sharded=self.is_sharded)
+        self.cluster = cluster.Quick(3, "--request-timeout", "2000", is_sharded=self.is_sharded)
         self.cluster.__enter__()
         self.nodes = self.cluster.nodes
         self.stable = {f"stable:{i}" for i in range(self.STABLE)}

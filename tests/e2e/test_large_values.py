@@ -71,7 +71,7 @@ class Strings(harness.TestCase):
                 self.assertEqual(client.call("DBSIZE"), 2)
 
     def test_through_any_node(self) -> None:
-        with cluster.Calm(3, is_sharded=False) as nodes:
+        with cluster.Cluster(3, is_sharded=False) as nodes:
             other = next(node for node in nodes.nodes if node is not nodes.leader_of("k"))
             with wire.Client(other.port) as client:
                 write_long(client, "k")
@@ -114,7 +114,7 @@ class Requests(harness.TestCase):
             self.check(nodes[0].port)
 
     def test_through_a_follower_while_another_is_away(self) -> None:
-        with cluster.Calm(3, "--snapshot-log-size", "16mb") as nodes:
+        with cluster.Cluster(3, "--snapshot-log-size", "16mb") as nodes:
             asked, away = (node for node in nodes.nodes if node is not nodes.leader_of("k"))
             away.stop()
             self.write(asked.port)
@@ -185,7 +185,7 @@ class Effects(harness.TestCase):
             self.check_moved(nodes[0].port)
 
     def test_on_three(self) -> None:
-        with cluster.Calm(3, is_sharded=False) as nodes:
+        with cluster.Cluster(3, is_sharded=False) as nodes:
             other = next(node for node in nodes.nodes if node is not nodes.leader_of("k"))
             self.move(other.port)
             self.check_moved(other.port)

@@ -28,7 +28,8 @@ def slow(node, command):
 class Parts(harness.TestCase):
     @classmethod
     def setUpClass(cls):
-        nodes = cluster.Calm(3, "--partitions", "16", "--chaos", "yes", "--strong-reads", "lease")
+        nodes = cluster.Cluster(3, "--partitions", "16", "--chaos", "yes", "--strong-reads",
+                                "lease")
         for node in nodes.nodes:
             node.options = ["--metrics-port", str(harness.free_port())]
         cls.nodes = cls.enterClassContext(nodes)

@@ -48,8 +48,8 @@ class Stop(harness.TestCase):
 
     def test_every_popped_job_reaches_its_worker(self):
         for is_sharded in (False, True):
-            with cluster.Cluster(3, "--partitions", "16", "--chaos", "yes",
-                                 is_sharded=is_sharded) as nodes:
+            with cluster.Quick(3, "--partitions", "16", "--chaos", "yes",
+                               is_sharded=is_sharded) as nodes:
                 for is_leader in (False, True):
                     leader = nodes.leader_of("q")
                     stopped = next(node for node in nodes.nodes if (node is leader) == is_leader)
@@ -58,7 +58,7 @@ class Stop(harness.TestCase):
                     nodes.wait_settled()
 
     def test_followers_stay_for_a_leader_that_stops_with_them(self):
-        with cluster.Calm(3, "--chaos", "yes", is_sharded=False) as nodes:
+        with cluster.Cluster(3, "--chaos", "yes", is_sharded=False) as nodes:
             leader = nodes.leader_of("q")
             leader.command("FAULT", "DELAY", 60)
             with wire.Client(leader.port) as worker:

@@ -29,7 +29,7 @@ def total(nodes, field):
 class Levels(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.nodes = cluster.Calm(3)
+        cls.nodes = cluster.Cluster(3)
         cls.nodes.__enter__()
         cls.addClassCleanup(cls.nodes.__exit__)
 
@@ -110,7 +110,7 @@ class WithoutLeader(unittest.TestCase):
     """Nobody is elected for a long time after a leader was killed."""
 
     def test_quorum_goes_on_and_all_names_who_is_missing(self):
-        with cluster.Cluster(3, "--election-timeout-ms", "10000", is_steady=True) as nodes:
+        with cluster.Cluster(3) as nodes:
             for key in range(KEYS):
                 self.assertEqual(nodes[0].command("SET", f"k{key}", key), "OK")
             cluster.await_true("no write is under way", lambda: all(
@@ -141,7 +141,7 @@ class NotEverywhere(unittest.TestCase):
 
     def test_through_every_node(self):
         large = "x" * (3 << 20)     # more than one replica tells another in this way
-        with cluster.Cluster(4) as nodes:
+        with cluster.Quick(4) as nodes:
             writer = cluster.Connection(nodes[0])
             self.addCleanup(writer.close)
             for key in range(KEYS):
@@ -222,7 +222,7 @@ class Contradictions(unittest.TestCase):
     """The memory of one replica goes bad."""
 
     def test_what_a_majority_has_is_served(self):
-        with cluster.Calm(3) as nodes:
+        with cluster.Cluster(3) as nodes:
             for victim in nodes.nodes:
                 key, value = key_to_damage(nodes[0], victim)
                 self.assertEqual(nodes[0].command("GET", key, "ALL"), value)
@@ -244,7 +244,7 @@ class TwoNodes(unittest.TestCase):
     """The second node does not vote."""
 
     def test_both_are_asked_and_either_is_mended(self):
-        with cluster.Calm(2) as nodes:
+        with cluster.Cluster(2) as nodes:
             for victim in nodes.nodes:
                 key, value = key_to_damage(nodes[0], victim)
                 is_whole = functools.partial(is_all, nodes[1], key, value)

@@ -100,7 +100,7 @@ class Library(harness.TestCase):
                              "0 failed, 0 missing, the sum is 500500\n")
 
     def test_every_node_is_killed_and_every_count_is_one(self):
-        with cluster.Cluster(3, "--partitions", "32") as nodes:
+        with cluster.Quick(3, "--partitions", "32") as nodes:
             counters = [Counter(self.start("event_loop", f"127.0.0.1:{nodes[i % 3].port}",
                                            stdin=subprocess.PIPE)) for i in range(COUNTERS)]
             for node in nodes.nodes:
@@ -123,7 +123,7 @@ class Library(harness.TestCase):
         program = os.path.join(self.home, "blocking")
         compile_c(os.path.join(harness.ROOT, "tests", "e2e", "clients", "blocking.c"),
                   f"-L{self.home}", "-lminidb", "-o", program)
-        with cluster.Cluster(3, "--partitions", "16", is_sharded=False) as nodes:
+        with cluster.Quick(3, "--partitions", "16", is_sharded=False) as nodes:
             process = self.start("blocking", f"127.0.0.1:{nodes[0].port}")
             self.assertEqual(process.stdout.readline(), "nothing, over 1 connection\n")
             cluster.await_true("it waits", lambda: "blocked_clients:1" in nodes[0].command("INFO"))
@@ -132,7 +132,7 @@ class Library(harness.TestCase):
             self.assertEqual(process.stdout.read(), "first\n")
 
     def test_a_subscription_and_a_monitor_go_on_at_another_node(self):
-        with cluster.Cluster(3, is_steady=True, is_sharded=False) as nodes:
+        with cluster.Quick(3, is_steady=True, is_sharded=False) as nodes:
             first = f"127.0.0.1:{nodes[0].port}"
             subscriber = self.start("subscribe", first, "c")
             self.assertEqual(subscriber.stdout.readline(), f"listening at {first}\n")

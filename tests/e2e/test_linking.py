@@ -114,7 +114,7 @@ class Prefix(Case):
         for name in COMPILED_AGAIN:
             self.assertIn(f"{self.home}/include", output("strings", f"{build}/src/{name}.o"), name)
         self.assertIn("shared Lua", output(f"{build}/minidb", "--version"))
-        nodes = cluster.Cluster(3, "--script-time-limit", "1000", is_steady=True)
+        nodes = cluster.Cluster(3, "--script-time-limit", "1000")
         nodes[0].program = f"{build}/minidb"
         self.enterContext(nodes)
         walk = ("local t, order = {}, '' for i = 1, 20 do t[('k'):rep(40) .. i] = i end "

@@ -119,7 +119,7 @@ class AsRedis(harness.TestCase):
             self.compare(server.port, READS)
 
     def test_through_a_follower_while_another_is_away_or_damaged(self) -> None:
-        with cluster.Calm(3, "--snapshot-log-size", "16mb", *SMALL_LOG) as nodes:
+        with cluster.Cluster(3, "--snapshot-log-size", "16mb", *SMALL_LOG) as nodes:
             asked, away = (node for node in nodes.nodes if node is not nodes.leader_of("k"))
             away.stop()
             self.compare(asked.port, WRITES[1:7])
@@ -139,7 +139,7 @@ class AsRedis(harness.TestCase):
             self.publish(asked.port, [away.port])
 
     def test_on_five_nodes(self) -> None:
-        with cluster.Calm(5, *SMALL_LOG) as nodes, wire.Client(nodes[1].port) as waiter:
+        with cluster.Cluster(5, *SMALL_LOG) as nodes, wire.Client(nodes[1].port) as waiter:
             self.compare(nodes[0].port, [WRITES[1], *CHANGES[3:5], ("XADD", "other", 1, "a", "b"),
                                          ("MULTI",), ("DEL", "other"), WRITES[4], ("EXEC",)])
             self.compare(nodes[2].port, READS[-2:])

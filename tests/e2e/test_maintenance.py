@@ -61,10 +61,10 @@ class Restarts(harness.TestCase):
         directory = cls.enterClassContext(tempfile.TemporaryDirectory())
         authority = certificates.Authority(os.path.join(directory, "tls"))
         cls.tls = ssl.create_default_context(cafile=authority.file)
-        nodes = cluster.Cluster(3, *OPTIONS, "--election-timeout-ms", "3000",
-                                "--request-timeout", "30000", "--tls-auth-clients", "no",
-                                "--tls-cert-file", authority.path("n1.crt"),
-                                "--tls-key-file", authority.path("n1.key"), has_slot_ports=True)
+        nodes = cluster.Quick(3, *OPTIONS, "--election-timeout-ms", "3000",
+                              "--request-timeout", "30000", "--tls-auth-clients", "no",
+                              "--tls-cert-file", authority.path("n1.crt"),
+                              "--tls-key-file", authority.path("n1.key"), has_slot_ports=True)
         for node in nodes.nodes:
             node.tls_port = harness.free_port()
             node.options += ["--tls-port", str(node.tls_port)]

@@ -9,7 +9,7 @@ COUNT = 40
 KEYS = [f"k{i}" for i in range(400)]
 
 
-class Zoned(cluster.Cluster):
+class Zoned(cluster.Quick):
     def make_node(self, number):
         node = super().make_node(number)
         node.options = ["--zone", "abc"[number % 3]]

@@ -83,7 +83,7 @@ class Clients(unittest.TestCase):
                 await_true("both are gone", lambda: figure(client, "connected_clients") == 1)
 
     def test_a_request_of_another_node_takes_no_room_from_the_leader(self):
-        with cluster.Calm(3, "--chaos", "yes", "--maxmemory-policy", "allkeys-lru") as nodes:
+        with cluster.Cluster(3, "--chaos", "yes", "--maxmemory-policy", "allkeys-lru") as nodes:
             leader = nodes.leader_of("k")
             follower = next(node for node in nodes.nodes if node is not leader)
             with wire.Client(leader.port) as client, wire.Client(follower.port, 60) as sender:
@@ -118,7 +118,7 @@ class Clients(unittest.TestCase):
 
     def test_requests_that_wait_are_charged_and_stop_nobody_else(self):
         """Each DBSIZE becomes a request for every partition."""
-        with (cluster.Cluster(3, "--groups", "4", "--request-timeout", "60000") as nodes,
+        with (cluster.Quick(3, "--groups", "4", "--request-timeout", "60000") as nodes,
               wire.Client(nodes[0].port) as client, wire.Client(nodes[0].port) as writer,
               wire.Client(nodes[0].port) as counter):
             try:
@@ -156,7 +156,7 @@ class SmallestNode(unittest.TestCase):
         return answers[-1]
 
     def test_it_decides_and_is_named(self):
-        with cluster.Cluster(3) as nodes:
+        with cluster.Quick(3) as nodes:
             used = int(self.info(nodes[2], "used_memory"))
             if used == 0:
                 self.skipTest("with a sanitizer's allocator the server does not know its memory")

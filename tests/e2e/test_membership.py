@@ -70,7 +70,7 @@ class TellingLoad(cluster.Load):
 
 class Membership(harness.TestCase):
     def test_a_drained_node_leaves_without_a_failed_request(self):
-        with cluster.Cluster(4, "--election-timeout-ms", "2000") as nodes:  # a stall elects nobody
+        with cluster.Cluster(4) as nodes:
             load = TellingLoad(nodes, seconds=8, clients=6, counters=2)
             load.start()
             time.sleep(1)
@@ -113,7 +113,7 @@ class Membership(harness.TestCase):
                 await_true("n4 leads again", lambda: leads(nodes[0], "n4") > 0)
 
     def test_the_dead_are_replaced_and_come_back(self):
-        with cluster.Cluster(4) as nodes:
+        with cluster.Quick(4) as nodes:
             answer = at_any(nodes, "CONFIG", "SET", "CLUSTER", "down-replace-after", "2")
             self.assertEqual(answer, "OK")
             for node in nodes.nodes:
@@ -130,7 +130,7 @@ class Membership(harness.TestCase):
             self.assertEqual(nodes[3].command("GET", "k"), "v")
 
     def test_forgetting_the_dead(self):
-        with cluster.Cluster(4) as nodes:
+        with cluster.Quick(4) as nodes:
             nodes[3].await_dispensable()
             kill_for_all_to_see(nodes, nodes[3])
             self.assertEqual(at_any(nodes, "CLUSTER", "FORGET", "n4"), "OK")
@@ -160,7 +160,7 @@ class Membership(harness.TestCase):
 
     def test_a_wiped_node_takes_its_own_place_again(self):
         """Of three: nothing is asked of anybody but to start it."""
-        with cluster.Cluster(3) as nodes:
+        with cluster.Quick(3) as nodes:
             self.assertEqual(nodes[0].command("SET", "k", "v"), "OK")
             nodes[1].await_dispensable()
             nodes[1].kill()
@@ -175,7 +175,7 @@ class Membership(harness.TestCase):
 
     def test_the_first_node_lost_its_disk(self):
         """It has founded the cluster without a seed; now it needs one, as the manual says."""
-        with cluster.Cluster(3) as nodes:
+        with cluster.Quick(3) as nodes:
             self.assertEqual(nodes[0].command("SET", "k", "v"), "OK")
             nodes[0].await_dispensable()
             nodes[0].kill()
@@ -200,7 +200,7 @@ class Membership(harness.TestCase):
             await_true("n2 lives on", lambda: members(nodes[0])["n2"]["state"] == "ALIVE")
 
     def test_swapped_directories_are_refused(self):
-        with cluster.Cluster(3) as nodes:
+        with cluster.Quick(3) as nodes:
             nodes[1].kill()
             nodes[2].kill()
             one, two = nodes[1].directory, nodes[2].directory
@@ -214,7 +214,7 @@ class Membership(harness.TestCase):
             self.assertIn("belongs to node 'n2', not to 'n3'", nodes[2].log())
 
     def test_two_clusters_never_merge(self):
-        with cluster.Cluster(3) as nodes, cluster.Cluster(3) as others:
+        with cluster.Quick(3) as nodes, cluster.Quick(3) as others:
             others[2].kill()
             others[2].directory, kept = nodes[2].directory, others[2].directory
             nodes[2].kill()
@@ -229,7 +229,7 @@ class Membership(harness.TestCase):
             await_true("n3 is missed", lambda: members(nodes[0])["n3"]["state"] != "ALIVE")
 
     def test_a_lone_node_meets_a_cluster(self):
-        with cluster.Cluster(3) as nodes:
+        with cluster.Quick(3) as nodes:
             lone = cluster.Node(nodes, 4)
             nodes.nodes.append(lone)
             with_seed = lone.command_line
@@ -261,7 +261,7 @@ class Membership(harness.TestCase):
             answer = at_any(nodes, "CONFIG", "SET", "CLUSTER", "apples", "8")
             self.assertEqual(answer, "ERR Unknown option of the cluster - 'apples'")
             answer = at_any(nodes, "CONFIG", "SET", "CLUSTER", "replication-factor", "3",
-                               "down-replace-after", "0")
+                            "down-replace-after", "0")
             self.assertEqual(answer, "OK")
             for node in nodes.nodes:
                 await_true("all know", lambda n=node: n.command("CONFIG", "GET", "CLUSTER", "*")
@@ -270,7 +270,7 @@ class Membership(harness.TestCase):
             await_true("three vote", lambda: all(len(v) == 3 for v in voters(nodes[0])))
 
     def test_a_heavier_node_takes_more(self):
-        nodes = cluster.Cluster(3, "--replication-factor", "1")
+        nodes = cluster.Cluster(3, "--replication-factor", "1", is_steady=False)    # n3 leads more
         nodes[2].options = ["--weight", "2"]
         with nodes:
             await_true("n3 leads half", lambda: 118 <= leads(nodes[0], "n3") <= 138)

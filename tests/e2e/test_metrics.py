@@ -286,7 +286,7 @@ class Page(harness.TestCase):
 
 class Readiness(harness.TestCase):
     def test_a_node_without_a_majority_is_not_ready(self):
-        nodes = cluster.Cluster(3)
+        nodes = cluster.Quick(3)
         self.addCleanup(nodes.__exit__)
         ports = {}
         for node in nodes.nodes:

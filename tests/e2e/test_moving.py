@@ -27,8 +27,8 @@ FAR_MS = 4102444800000
 CORPUS = os.path.join(harness.ROOT, "tests", "fuzz", "corpus", "rdb")
 
 # However slow the machine is, no write is given up and then takes effect in a later test.
-NODES = cluster.Cluster(3, "--partitions", "32", "--request-timeout", "60000",
-                        "--appendfsync", "everysec")
+NODES = cluster.Quick(3, "--partitions", "32", "--request-timeout", "60000",
+                      "--appendfsync", "everysec")
 STATE = tempfile.TemporaryDirectory(prefix="minidb-state-")  # what an interrupted run leaves
 os.environ["XDG_STATE_HOME"] = STATE.name
 
@@ -358,8 +358,8 @@ class Interrupted(harness.TestCase):
 
 class Outage(harness.TestCase):
     def test_a_backup_saves_what_can_be_read(self):
-        with cluster.Cluster(3, "--partitions", "32", "--replication-factor", "2",
-                             "--request-timeout", "2000", is_steady=True) as nodes, \
+        with cluster.Quick(3, "--partitions", "32", "--replication-factor", "2",
+                           "--request-timeout", "2000", is_steady=True) as nodes, \
                 tempfile.TemporaryDirectory() as directory:
             shards = nodes[0].json({"type": "CLUSTER", "command": "SHARDS"})["data"]
             lost = [shard["partition"] for shard in shards

@@ -48,7 +48,7 @@ class MovingNode(cluster.Node):
         return [*IN_OWN_MOUNTS, self.cluster.directory, *line] if names else line
 
 
-class Moving(cluster.Cluster):
+class Moving(cluster.Quick):
     def __init__(self, has_names):
         self.has_names = has_names
         super().__init__(3, has_slot_ports=True)

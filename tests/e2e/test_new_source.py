@@ -95,7 +95,7 @@ class Standby(harness.TestCase):
         self.assertNotEqual(word_in(self.refuses(applier)), word)
 
     def test_a_node_stays_the_source_as_a_cluster_until_all_disks_are_lost(self) -> None:
-        applier = self.begin(cluster.Cluster(1, *SMALL, spare=2))
+        applier = self.begin(cluster.Quick(1, *SMALL, spare=2))
         restart(self.source)
         self.is_copied()
         for node in self.source.nodes[1:]:
@@ -118,7 +118,7 @@ class Standby(harness.TestCase):
     def released(self, count: int) -> cluster.Cluster:
         if why := builds.missing("0.4.0"):
             self.skipTest(why)
-        source = cluster.Cluster(count, *SMALL)
+        source = cluster.Quick(count, *SMALL)
         for node in source.nodes:
             node.program = builds.server("0.4.0")
         return source
@@ -221,7 +221,7 @@ class Backup(Case):
 
     def test_no_base_comes_from_a_stranger_while_the_stream_goes_on(self) -> None:
         """The node that the backup was given comes back alone and empty, beside the others."""
-        three = self.enterContext(cluster.Cluster(3, *SMALL))
+        three = self.enterContext(cluster.Quick(3, *SMALL))
         self.port = three[0].port
         follower = self.follow("--retain", "4s")
         state, _ = self.record(follower, "order")

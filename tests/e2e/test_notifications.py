@@ -147,9 +147,9 @@ class Alone(Case):
 
 class Together(Case):
     def check_cluster(self, count):
-        with cluster.Cluster(count, "--partitions", "16", "--request-timeout", "60000",
-                             "--appendfsync", "everysec", is_steady=True,
-                             is_sharded=count > 3) as nodes:
+        with cluster.Quick(count, "--partitions", "16", "--request-timeout", "60000",
+                           "--appendfsync", "everysec", is_steady=True,
+                           is_sharded=count > 3) as nodes:
             for node, classes in zip(nodes.nodes, ("K$", "Kg", "Ex$", "E$x")):
                 call(node, "CONFIG", "SET", "timeout", 500, OPTION, classes)
                 self.assertEqual(call(node, "CONFIG", "GET", "timeout")[1], b"500")

@@ -41,7 +41,7 @@ class OnNodes(harness.TestCase):
     def setUpClass(cls):
         stack = contextlib.ExitStack()
         cls.addClassCleanup(stack.close)
-        cls.nodes = stack.enter_context(cluster.Calm(3, "--partitions", "16", "--chaos", "yes"))
+        cls.nodes = stack.enter_context(cluster.Cluster(3, "--partitions", "16", "--chaos", "yes"))
 
     def connect(self, at):
         connection = cluster.Connection(self.nodes[at], 60)
@@ -233,7 +233,7 @@ class OnNodes(harness.TestCase):
 
 class Versions(harness.TestCase):
     def test_an_older_cluster_refuses_what_it_cannot_pass_on(self):
-        with cluster.Calm(2, "--partitions", "16", "--initial-cluster-version", "0.3") as nodes:
+        with cluster.Cluster(2, "--partitions", "16", "--initial-cluster-version", "0.3") as nodes:
             self.assertEqual(on_all(nodes[0], "RATELIMIT", "USER", 0), {"n1": "OK", "n2": "OK"})
             self.assertRegex(nodes[0].command("TIME", "ON", "ALL"), "needs cluster version 0.4")
 

@@ -23,7 +23,7 @@ class OneGroup(harness.TestCase):
 
     @classmethod
     def setUpClass(cls) -> None:
-        cls.nodes = cls.enterClassContext(cluster.Calm(
+        cls.nodes = cls.enterClassContext(cluster.Cluster(
             3, "--slot-port-per-node", "yes", "--notify-keyspace-events", "KE$x",
             has_slot_ports=True, is_sharded=cls.is_sharded))
 
@@ -217,7 +217,7 @@ class SeveralGroups(OneGroup):
 
 class DeposedMaster(harness.TestCase):
     def test_it_does_not_report_what_overwrites_its_entries(self) -> None:
-        nodes = self.enterContext(cluster.Cluster(
+        nodes = self.enterContext(cluster.Quick(
             3, "--partitions", "16", "--slot-port-per-node", "yes", "--chaos", "yes",
             "--notify-keyspace-events", "K$", "--election-timeout-ms", "2000",
             has_slot_ports=True, is_sharded=True, is_steady=True))

@@ -79,7 +79,7 @@ class Case(harness.TestCase):
 class OneGroup(Case):
     @classmethod
     def setUpClass(cls):
-        cls.nodes = cls.enterClassContext(cluster.Cluster(3, *OPTIONS))
+        cls.nodes = cls.enterClassContext(cluster.Quick(3, *OPTIONS))
 
     def test_only_the_request_that_crashed_the_leader_fails(self):
         for request in (("EVAL", COUNT, 1, "k", WORD), ("SET", "k", WORD)):
@@ -156,7 +156,7 @@ class OneGroup(Case):
 class SeveralGroups(Case):
     @classmethod
     def setUpClass(cls):
-        cls.nodes = cls.enterClassContext(cluster.Cluster(3, *OPTIONS, is_sharded=True))
+        cls.nodes = cls.enterClassContext(cluster.Quick(3, *OPTIONS, is_sharded=True))
 
     def test_a_numbered_transaction_ends_only_its_first_coordinator(self):
         first, others = self.arm("a")

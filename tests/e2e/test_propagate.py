@@ -236,11 +236,11 @@ class Standalone(Fed):
 @harness.needs("redis-server")
 class Clusters(Fed):
     def test_flushes_on_three_nodes(self) -> None:
-        self.follow(self.enterContext(cluster.Calm(3, "--partitions", "16"))[1].port)
+        self.follow(self.enterContext(cluster.Cluster(3, "--partitions", "16"))[1].port)
         self.check_flushes()
 
     def test_flushes_across_groups(self) -> None:
-        self.follow(self.enterContext(cluster.Calm(5, "--partitions", "16"))[1].port)
+        self.follow(self.enterContext(cluster.Cluster(5, "--partitions", "16"))[1].port)
         self.check_flushes()
 
 

@@ -21,7 +21,7 @@ from certificates import Authority
 from harness import await_true
 from sources import Source, lines, send, state
 
-NODES = cluster.Calm(3, "--partitions", "16", "--groups", "4", "--request-timeout", "60000")
+NODES = cluster.Cluster(3, "--partitions", "16", "--groups", "4", "--request-timeout", "60000")
 NODE = harness.Server("--appendfsync", "everysec", "--partitions", "16")
 NAMES = ["redis-7.0", *(name for name, path in sources.VARIABLES.items() if os.environ.get(path))]
 TIMED = lines("HSET timed a 1 b 2 c 3; HPEXPIREAT timed FAR FIELDS 2 a b")
@@ -81,8 +81,8 @@ class Case(harness.TestCase):
 
 class Sharded(Case):
     def test_a_tool_that_needs_the_size_gets_one_moment_and_what_follows(self) -> None:
-        nodes = self.enterContext(cluster.Calm(3, "--partitions", "16", "--groups", "4",
-                                               "--request-timeout", "60000"))
+        nodes = self.enterContext(cluster.Cluster(3, "--partitions", "16", "--groups", "4",
+                                                  "--request-timeout", "60000"))
         send(nodes[0].port, [*sources.first_writes("redis-7.0"), *TIMED,
                              ("SET", "long", os.urandom(9 << 20))])
         is_copied = threading.Event()

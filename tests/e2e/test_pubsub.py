@@ -501,7 +501,7 @@ class Together(Case):
     @classmethod
     def setUpClass(cls):
         cls.nodes = cls.enterClassContext(cluster.Cluster(
-            cls.count, "--partitions", "16", is_steady=True, is_sharded=cls.is_sharded)).nodes
+            cls.count, "--partitions", "16", is_sharded=cls.is_sharded)).nodes
 
     @harness.needs("redis-server")
     def test_as_redis(self):
@@ -690,7 +690,7 @@ class Apart(Together):
 
 class Failing(Case):
     def test_subscribers_stay_when_groups_split_and_merge(self):
-        with cluster.Cluster(3, "--partitions", "16", is_steady=True, is_sharded=False) as nodes:
+        with cluster.Cluster(3, "--partitions", "16", is_sharded=False) as nodes:
             subscribers = [self.subscriber(node, "c") for node in nodes.nodes]
             client, sent = self.connect(nodes[1]), []
 
@@ -700,14 +700,14 @@ class Failing(Case):
                                  [len(sent), 3])
                 return (b"raft_groups:2\r" not in client.call("INFO", "raft")) == is_split
             for groups in ("4", "auto"):
-                cluster.ask_until(nodes, "CONFIG", "SET", "CLUSTER", "groups", groups)
+                self.assertEqual(client.call("CONFIG", "SET", "CLUSTER", "groups", groups), b"OK")
                 harness.await_true(f"groups {groups}", lambda: are_merged_or_split(groups == "4"))
             for subscriber in subscribers:
                 self.assertEqual(subscriber.messages(len(sent)), sent)
                 self.assertEqual(subscriber.until_pong(), [])
 
     def test_subscribers_stay_when_the_leader_dies_and_go_when_their_node_is_alone(self):
-        with cluster.Cluster(3, is_steady=True, is_sharded=False) as nodes:
+        with cluster.Quick(3, is_steady=True, is_sharded=False) as nodes:
             leader = nodes.leader_of("n")
             others = [node for node in nodes.nodes if node is not leader]
             subscribers = [self.subscriber(node, "c") for node in others]
@@ -741,7 +741,7 @@ class Failing(Case):
                 self.assertRegex(client.call(*words).args[0], "^-NOQUORUM")
 
     def test_subscribers_stay_when_the_leader_of_some_groups_dies(self):
-        with cluster.Cluster(5, "--partitions", "16", is_steady=True) as nodes:
+        with cluster.Quick(5, "--partitions", "16", is_steady=True) as nodes:
             subscribers = [self.subscriber(node, "c") for node in nodes.nodes[:4]]
             client = self.connect(nodes[0])
             for batch in range(3):
@@ -762,8 +762,8 @@ class Failing(Case):
 
     def test_a_late_node_keeps_the_order_and_one_that_has_missed_a_message_disconnects(self):
         """At cluster version 0.3 the leader does not relay the link that is cut."""
-        with cluster.Cluster(3, "--chaos", "yes", "--initial-cluster-version", "0.3",
-                             is_steady=True, is_sharded=False) as nodes:
+        with cluster.Quick(3, "--chaos", "yes", "--initial-cluster-version", "0.3",
+                           is_steady=True, is_sharded=False) as nodes:
             leader = nodes.leader_of("k")
             near, far = (node for node in nodes.nodes if node is not leader)
             missing, served = self.subscriber(far, "c"), self.subscriber(leader, "c")
@@ -789,7 +789,7 @@ class Failing(Case):
 
     def test_a_late_node_keeps_the_order_between_groups(self):
         """It finds the messages of each leader on a link of their own."""
-        with cluster.Calm(5, "--partitions", "16", "--notify-keyspace-events", "E$g") as nodes:
+        with cluster.Cluster(5, "--partitions", "16", "--notify-keyspace-events", "E$g") as nodes:
             late = nodes[4]
             keys = [b"k%d" % at for at in range(24) if nodes.leader_of(f"k{at}") is not late]
             subscribers = [self.subscriber(node, "c", "__keyevent@0__:set", "__keyevent@0__:del")
@@ -806,7 +806,7 @@ class Failing(Case):
                 self.assertEqual(subscriber.messages(len(wanted)), wanted)
 
     def test_a_node_that_takes_a_snapshot_is_told_what_it_has_skipped(self):
-        with cluster.Cluster(3, "--chaos", "yes", "--partitions", "16", is_steady=True) as nodes:
+        with cluster.Quick(3, "--chaos", "yes", "--partitions", "16", is_steady=True) as nodes:
             leader = nodes.leader_of("k")
             far = next(node for node in nodes.nodes if node is not leader)
             subscriber, client = self.subscriber(far, "c"), self.connect(leader)
@@ -832,7 +832,7 @@ class Moving(Case):
 
     def check(self, groups, grown, arrange):
         """`arrange` takes from a batch of messages what is open between groups."""
-        with cluster.Cluster(3, "--partitions", "16", "--groups", groups, spare=2) as nodes:
+        with cluster.Quick(3, "--partitions", "16", "--groups", groups, spare=2) as nodes:
             subscribers = [self.subscriber(nodes[at], "c") for at in (1, 2)]
             monitor, reader = self.connect(nodes[2]), self.connect(nodes[2], resp=3)
             monitor.call("MONITOR")
@@ -881,7 +881,7 @@ class Moving(Case):
 class Libraries(Case):
     @harness.needs("node")
     def test_socket_io_and_the_cache_of_node_redis_outlive_the_leader(self):
-        with cluster.Cluster(3, is_steady=True, is_sharded=False) as nodes:
+        with cluster.Quick(3, is_steady=True, is_sharded=False) as nodes:
             leader = nodes.leader_of("theirs")
             ports = [str(node.port) for node in nodes.nodes if node is not leader]
             programs = [self.enterContext(subprocess.Popen(

@@ -20,8 +20,8 @@ LARGE = "v" * 100_000
 
 class Readiness(harness.TestCase):
     def begin(self, count: int, *options: str, spare: int = 0) -> cluster.Cluster:
-        self.nodes = cluster.Cluster(count, "--partitions", "16", "--election-timeout-ms", "500",
-                                     *options, spare=spare)
+        self.nodes = cluster.Quick(count, "--partitions", "16", "--election-timeout-ms", "500",
+                                   *options, spare=spare)
         self.ports = {node: harness.free_port() for node in self.nodes.nodes}
         for node, port in self.ports.items():
             node.options = ["--metrics-port", str(port)]

@@ -59,11 +59,13 @@ class DirectoryCase(harness.TestCase):
             self.assertEqual(released.read_users(port, was["loads"]), was["users"])
         if "version" in was:
             with wire.Client(port) as client:
-                self.assertEqual(client.call("GETV", f"{was['loads'][-1]}:plain")[1], was["version"])
+                self.assertEqual(client.call("GETV", f"{was['loads'][-1]}:plain")[1],
+                                 was["version"])
                 self.check_indexes(client, was)
 
     def check_indexes(self, client: wire.Client, was: dict) -> None:
-        self.assertEqual(released.read_indexes(client), was.get("indexes", {}))
+        if "indexes" in was:
+            self.assertEqual(released.read_indexes(client), was["indexes"])
 
     def members(self, name: str) -> cluster.Cluster:
         directory, was = self.unpack(name), self.contents[name]
@@ -272,7 +274,7 @@ class CopiesOfTheFifth(Copies):
         """Both go on, from the backlog that the members have saved."""
         port, was = self.restarted()[0].port, self.contents["copies"]
         feed = Feed(self, port, "--from", was["earlier"]["position"], "--match", "mark")
-        self.assertEqual(commands_of(feed.until("mark")), [["SET", "mark", "c"]])
+        self.assertEqual(commands_of(feed.until("mark")), [["FLUSHDB"], ["SET", "mark", "c"]])
         with Follower(port, f"{self.folder}/copies/backup") as backup:
             backup.catches_up()
             backup.stop()

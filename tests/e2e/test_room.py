@@ -135,8 +135,8 @@ class Room(Confined):
         self.assertEqual(push(client, 40), 1)
 
     def test_across_groups(self):
-        with cluster.Calm(3, "--partitions", "16", "--appendfsync", "no",
-                          is_sharded=True) as nodes:
+        with cluster.Cluster(3, "--partitions", "16", "--appendfsync", "no",
+                             is_sharded=True) as nodes:
             for node in nodes.nodes:
                 confine(self, node, 150 * MIB)
             client = self.enterContext(wire.Client(nodes[0].port))
@@ -243,8 +243,8 @@ class PlainWrites(Confined):
 
     def test_in_a_cluster(self):
         for is_sharded in False, True:
-            with cluster.Calm(3, "--partitions", "16", "--appendfsync", "no",
-                              is_sharded=is_sharded) as nodes:
+            with cluster.Cluster(3, "--partitions", "16", "--appendfsync", "no",
+                                 is_sharded=is_sharded) as nodes:
                 for node in nodes.nodes:
                     confine(self, node, 200 * MIB)
                 client = self.enterContext(wire.Client(nodes[0].port))
@@ -253,7 +253,8 @@ class PlainWrites(Confined):
                 self.assertEqual([node.command("PING") for node in nodes.nodes], ["PONG"] * 3)
 
     def test_leaders_share_the_address_space(self):
-        with cluster.Calm(3, "--partitions", "16", "--appendfsync", "no", is_sharded=True) as nodes:
+        with cluster.Cluster(3, "--partitions", "16", "--appendfsync", "no",
+                             is_sharded=True) as nodes:
             for node in nodes.nodes:
                 confine(self, node, 600 * MIB)
             client = self.enterContext(wire.Client(nodes[0].port))
@@ -261,16 +262,16 @@ class PlainWrites(Confined):
             self.assertEqual([node.command("PING") for node in nodes.nodes], ["PONG"] * 3)
 
     def test_leaders_share_maxmemory(self):
-        with cluster.Calm(3, "--partitions", "16", "--appendfsync", "no", "--maxmemory", "64mb",
-                          is_sharded=True) as nodes:
+        with cluster.Cluster(3, "--partitions", "16", "--appendfsync", "no", "--maxmemory", "64mb",
+                             is_sharded=True) as nodes:
             client = self.enterContext(wire.Client(nodes[0].port))
             keys = self.assert_some_refused(client, ["SETRANGE", "KEY", 5 * MIB, "x"], 80)
             # Each takes 6 MiB.  The overdraft is 16 MiB, and more may be under way elsewhere.
             self.assertLessEqual(len(keys) * 6, 64 + 2 * 16)
 
     def test_pipelined_scripts_across_groups_meet_maxmemory(self):
-        with cluster.Calm(3, "--partitions", "16", "--appendfsync", "no", "--maxmemory", "64mb",
-                          is_sharded=True) as nodes:
+        with cluster.Cluster(3, "--partitions", "16", "--appendfsync", "no", "--maxmemory", "64mb",
+                             is_sharded=True) as nodes:
             client = self.enterContext(wire.Client(nodes[0].port))
             pads = f"return redis.call('SETRANGE', KEYS[1], {5 * MIB}, 'x')"
             keys = self.assert_some_refused(client, ["EVAL", pads, 1, "KEY"], 40)

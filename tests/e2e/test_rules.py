@@ -215,7 +215,7 @@ class Passwords(harness.TestCase):
                 self.assertEqual(self.valid(server), valid, line)
 
     def test_in_a_cluster_through_every_node(self):
-        with cluster.Cluster(3, *SMALL) as nodes:
+        with cluster.Quick(3, *SMALL) as nodes:
             admins = [self.enterContext(cluster.Connection(node, 60)) for node in nodes.nodes]
 
             def change(admin, line, valid):

@@ -50,7 +50,7 @@ class Stops(Case):
                 self.assert_says(server, "safe-to-stop " + words, status, pattern)
 
     def test_three_nodes(self) -> None:
-        nodes = cluster.Cluster(3, *OPTIONS, "--migrate-rate", "1")
+        nodes = cluster.Quick(3, *OPTIONS, "--migrate-rate", "1")
         first, second, third = nodes.nodes
         port = harness.free_port()
         first.options = ["--metrics-port", str(port)]
@@ -96,7 +96,7 @@ class Stops(Case):
         ] == [0, 0])
 
     def test_a_relay_is_needed(self) -> None:
-        first, second, _ = self.enterContext(cluster.Cluster(3, *OPTIONS, "--chaos", "yes")).nodes
+        first, second, _ = self.enterContext(cluster.Quick(3, *OPTIONS, "--chaos", "yes")).nodes
         self.await_safe(first)
         self.assertEqual(second.command("FAULT", "PARTITION", "n3"), "OK")
         cluster.await_true("n1 relays", lambda: any(
@@ -108,7 +108,7 @@ class Stops(Case):
 
     @needs_release("0.3.0")
     def test_during_an_upgrade(self) -> None:
-        nodes = cluster.Cluster(3, *OPTIONS)
+        nodes = cluster.Quick(3, *OPTIONS)
         first, second, third = nodes.nodes
         for node in nodes.nodes:
             node.program = builds.server("0.3.0")        # the last without CLUSTER REPORT
@@ -126,7 +126,7 @@ class Stops(Case):
 
 class LocalBackup(Case):
     def test_the_survivors_of_five_nodes_complete_it(self) -> None:
-        nodes = self.enterContext(cluster.Cluster(5, *OPTIONS))
+        nodes = self.enterContext(cluster.Quick(5, *OPTIONS))
         cluster.await_true("nothing moves", lambda: all(
             node.asked("MIGRATE STATUS")["seconds_left"] == 0 for node in nodes.nodes))
         for key, value in VALUES.items():

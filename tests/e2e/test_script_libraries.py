@@ -72,8 +72,8 @@ class Libraries(harness.TestCase):
     @harness.needs("php")
     def test_the_leader_is_killed_meanwhile(self):
         stopped = threading.Event()
-        nodes = self.enterContext(cluster.Cluster(3, "--request-timeout", "30000", is_steady=True,
-                                                  is_sharded=False))
+        nodes = self.enterContext(cluster.Quick(3, "--request-timeout", "30000", is_steady=True,
+                                                is_sharded=False))
         leader = nodes.leader_of("k")
         stays = next(node for node in nodes.nodes if node is not leader)
         cache = django_cache(stays.port)

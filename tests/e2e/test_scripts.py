@@ -470,8 +470,7 @@ class ThreeNodes(harness.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.nodes = cls.enterClassContext(cluster.Cluster(
-            3, "--partitions", "16", "--busy-reply-threshold", "50", "--request-timeout", "30000",
-            is_steady=True, is_sharded=False))
+            3, "--partitions", "16", "--busy-reply-threshold", "50", is_sharded=False))
 
     def follower(self):
         leader = self.nodes.leader_of("k")
@@ -525,7 +524,7 @@ class ThreeNodes(harness.TestCase):
         self.assertEqual(client.call("EVAL", each % "'SET', key, 1", 1, keys[0], *keys), 32)
 
         for setting, count in ((4, 5), ("auto", 2)):
-            cluster.ask_until(self.nodes, "CONFIG", "SET", "CLUSTER", "groups", setting)
+            self.assertEqual(client.call("CONFIG", "SET", "CLUSTER", "groups", setting), b"OK")
             harness.await_true(f"groups {setting}", lambda: f"raft_groups:{count}\r".encode()
                                in client.call("INFO", "raft"))
             self.assertEqual(client.call("EVAL", each % "'INCR', key", 1, keys[0], *keys), 32)
@@ -538,8 +537,7 @@ class Impatient(harness.TestCase):
         slow = ("redis.log(redis.LOG_WARNING, 'has-begun') local since = os.clock() "
                 "while os.clock() < since + 2.5 do end return redis.call('INCR', KEYS[1])")
         nodes = self.enterContext(cluster.Cluster(
-            3, "--partitions", "16", "--request-timeout", "1500", "--busy-reply-threshold", "0",
-            is_steady=True))
+            3, "--partitions", "16", "--request-timeout", "1500", "--busy-reply-threshold", "0"))
         leader = nodes.leader_of("k")
         port = next(node.port for node in nodes.nodes if node is not leader)
         runner, writer, reader = (self.enterContext(wire.Client(port)) for _ in range(3))

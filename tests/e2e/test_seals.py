@@ -139,7 +139,7 @@ class LoneNode(unittest.TestCase):
 
 class Leader(unittest.TestCase):
     def test_strong_reads_are_right_or_refused(self):
-        nodes = self.enterContext(cluster.Cluster(3, "--partitions", "16", is_steady=True))
+        nodes = self.enterContext(cluster.Cluster(3, "--partitions", "16"))
         for number, (write, read) in enumerate([*CASES, CASES[-1]]):
             key = f"key:{number}"
             cluster.ask_until_node(nodes[0], *on(key, write))
@@ -161,7 +161,7 @@ class Leader(unittest.TestCase):
             cluster.await_true(f"{key} is mended", is_mended)
 
     def test_peers_have_what_file_and_memory_have_lost(self):
-        nodes = self.enterContext(cluster.Cluster(3, "--partitions", "16", is_steady=True))
+        nodes = self.enterContext(cluster.Cluster(3, "--partitions", "16"))
         for how in ((), ("DROP",)):
             value = f"the value that is lost {how}"
             cluster.ask_until(nodes, "SET", "k", value)

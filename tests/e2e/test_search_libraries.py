@@ -140,7 +140,7 @@ class ThreeNodes(OneNode):
     @classmethod
     def setUpClass(cls):
         nodes = cls.enterClassContext(
-            cluster.Cluster(cls.count, *OPTIONS, groups=cls.groups, is_steady=True))
+            cluster.Quick(cls.count, *OPTIONS, groups=cls.groups, is_steady=True))
         # Partition 0 holds the definitions.  Nodes without a replica of it are asked first.
         first = nodes[0].asked("SHARDS")[0]
         holders = [replica["id"] for replica in first["replicas"]]

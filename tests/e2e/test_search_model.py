@@ -285,7 +285,7 @@ class Model(harness.TestCase):
 
     def test_several_groups(self):
         """No node holds all of them."""
-        with cluster.Calm(5, *OPTIONS, groups=16) as nodes:
+        with cluster.Cluster(5, *OPTIONS, groups=16) as nodes:
             self.live([node.port for node in nodes.nodes], range(FIRST, FIRST + SEEDS))
 
 

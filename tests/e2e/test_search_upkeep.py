@@ -276,7 +276,7 @@ class Copies(Case):
 
 class Groups(Case):
     def test_every_node_follows_the_catalog_without_a_query(self):
-        nodes = self.enterContext(cluster.Cluster(4, *OPTIONS, is_sharded=True))
+        nodes = self.enterContext(cluster.Quick(4, *OPTIONS, is_sharded=True))
 
         def all_hold(count):
             def is_so():

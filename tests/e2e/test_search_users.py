@@ -81,7 +81,7 @@ class SeveralGroups(OneNode):
     @classmethod
     def setUpClass(cls):
         nodes = cls.enterClassContext(cluster.Cluster(
-            4, "--partitions", "16", "--request-timeout", "30000", groups=4, is_steady=True))
+            4, "--partitions", "16", groups=4))
         holders = [replica["id"] for replica in nodes[0].asked("SHARDS")[0]["replicas"]]
         ordered = sorted(nodes.nodes, key=lambda node: f"n{node.number}" not in holders)
         cls.ports = [ordered[0].port, ordered[-1].port]

@@ -99,7 +99,7 @@ def nonce():
 def identity(node, with_nonce=True):
     """All that a node says of itself to whoever asks: HELLO of channel "join"."""
     hello = {"type": "HELLO", "protocol": 1, "channel": "join", "node": "nobody", "number": 4711,
-             "incarnation": 1, "boot": 1, "version_min": 2, "version_max": 5}
+             "incarnation": 1, "boot": 1, "version_min": 2, "version_max": 127}    # any version
     if with_nonce:
         hello["nonce"] = nonce()
     with Stranger(node, hello) as stranger:
@@ -149,7 +149,7 @@ class Secret(harness.TestCase):
                 await_true("the link was replaced", lambda: self.lost(nodes[1]) > lost)
 
     def test_a_newcomer_must_know_it(self):
-        with cluster.Cluster(3, "--cluster-secret", SECRET, spare=2) as nodes:
+        with cluster.Quick(3, "--cluster-secret", SECRET, spare=2) as nodes:
             wrong, none = nodes[3], nodes[4]
             wrong.options = ["--cluster-secret", "another"]
             none.options = ["--cluster-secret", ""]
@@ -206,7 +206,7 @@ class Secret(harness.TestCase):
             self.assertEqual(identity(nodes[0], with_nonce=False)["node"], "n1")
 
     def test_a_member_with_another_one_is_apart_until_it_has_the_right_one(self):
-        with cluster.Cluster(3, "--cluster-secret", SECRET) as nodes:
+        with cluster.Quick(3, "--cluster-secret", SECRET) as nodes:
             nodes[2].stop()
             nodes[2].options = ["--cluster-secret", "another"]
             nodes[2].start()
@@ -226,7 +226,7 @@ class Secret(harness.TestCase):
     def test_a_secret_is_introduced_node_by_node(self):
         """Two that have it and one that has not are never a cluster of three; but nothing is lost,
         and a majority on either side goes on."""
-        with cluster.Cluster(3) as nodes:
+        with cluster.Quick(3) as nodes:
             self.assertEqual(nodes[0].command("SET", "a", "1"), "OK")
             for number, node in enumerate(nodes):
                 node.stop()

@@ -112,8 +112,8 @@ class ThreeNodes(harness.TestCase):
         client.call("CONFIG", "SET", "client-list", "node")
 
     def test_the_master_is_followed_while_nodes_die(self):
-        nodes = self.enterContext(cluster.Cluster(3, "--partitions", "16", "--sentinel-master-name",
-                                                  "jobs", is_steady=True, is_sharded=False)).nodes
+        nodes = self.enterContext(cluster.Quick(3, "--partitions", "16", "--sentinel-master-name",
+                                                "jobs", is_steady=True, is_sharded=False)).nodes
         cluster.await_true("all agree", lambda: len(set(map(master_port, nodes))) == 1)
         [master] = [node for node in nodes if node.port == master_port(nodes[0])]
         alive = [node for node in nodes if node is not master]
@@ -166,7 +166,7 @@ class ReplicaPorts(harness.TestCase):
 
     def test_a_node_has_one_address_in_both_roles(self):
         """StackExchange.Redis keeps its old master beside one whose address it has not seen."""
-        three = cluster.Calm(3, "--partitions", "16", "--initial-cluster-version", "0.4")
+        three = cluster.Cluster(3, "--partitions", "16", "--initial-cluster-version", "0.4")
         nodes = three.nodes
         for node in nodes:
             node.sentinel_port, node.replica_port = harness.free_port(), harness.free_port()
@@ -187,8 +187,8 @@ class ReplicaPorts(harness.TestCase):
 class BusyMaster(harness.TestCase):
     @classmethod
     def setUpClass(cls):
-        nodes = cluster.Calm(3, "--partitions", "16", "--busy-reply-threshold", "10",
-                             is_sharded=False)
+        nodes = cluster.Cluster(3, "--partitions", "16", "--busy-reply-threshold", "10",
+                                is_sharded=False)
         for node in nodes.nodes:
             node.sentinel_port = harness.free_port()
             node.options += ["--sentinel-port", str(node.sentinel_port)]

@@ -32,7 +32,7 @@ class FourNodes(harness.TestCase):
 
     @classmethod
     def setUpClass(cls) -> None:
-        cls.nodes = cls.enterClassContext(cluster.Calm(4))
+        cls.nodes = cls.enterClassContext(cluster.Cluster(4))
         cls.redis = cls.enterClassContext(harness.Server(kind="redis"))
 
     def compare(self, node: cluster.Node, commands: list[Words]) -> None:

@@ -128,7 +128,7 @@ class Slots(harness.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.nodes = cluster.Calm(3, has_slot_ports=True, is_sharded=cls.is_sharded)
+        cls.nodes = cluster.Cluster(3, has_slot_ports=True, is_sharded=cls.is_sharded)
         cls.nodes.start()
 
     @classmethod
@@ -302,7 +302,7 @@ class HandOver(harness.TestCase):
     SECONDS = 9
 
     def node_js(self, kind, is_sharded=True):
-        with cluster.Calm(3, has_slot_ports=True, is_sharded=is_sharded) as nodes:
+        with cluster.Cluster(3, has_slot_ports=True, is_sharded=is_sharded) as nodes:
             ports = [str(node.slot_port) for node in nodes.nodes]
             # In most partitions, but not in the last of any node, which FAILOVER moves later.
             keys = ",".join(key_of_slot(slot) for slot in range(0, 12288, 64))
@@ -351,7 +351,8 @@ class HandOver(harness.TestCase):
 
     def test_who_leads_nothing_answers_reads(self):
         """redis-py finds the replica, and reads from it in turn with the masters."""
-        with cluster.Calm(3, "--partitions", "16", has_slot_ports=True, is_sharded=True) as nodes:
+        with cluster.Cluster(3, "--partitions", "16", has_slot_ports=True,
+                             is_sharded=True) as nodes:
             self.assertEqual(nodes[1].command("FAILOVER"), "OK")
             await_true("it leads nothing", lambda: leads_nothing(nodes[1]))
             await_true("n1 knows it", lambda: flags_of(nodes[1], nodes[0]) == ["slave"])
@@ -373,7 +374,7 @@ class Failover(harness.TestCase):
 
     def begin(self, is_sharded):
         self.nodes = self.enterContext(
-            cluster.Cluster(3, has_slot_ports=True, is_sharded=is_sharded, is_steady=True))
+            cluster.Quick(3, has_slot_ports=True, is_sharded=is_sharded, is_steady=True))
         if not is_sharded:
             self.nodes.hand_to(self.nodes[1])
         self.ports = [str(node.slot_port) for node in self.nodes.nodes]

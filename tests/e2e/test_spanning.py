@@ -19,7 +19,7 @@ def counted(node):
     return dict(re.findall(r"(\w+):(\S+)", node.command("INFO", "transactions")))
 
 
-class WithMetrics(cluster.Cluster):
+class WithMetrics(cluster.Quick):
     def make_node(self, number):
         node = super().make_node(number)
         node.metrics_port = harness.free_port()

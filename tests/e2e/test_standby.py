@@ -19,8 +19,8 @@ from certificates import Authority
 from test_moving import FAR_MS, add_stream, all_of, begin, fill, run
 from test_tls import Server as TlsServer
 
-NODES = cluster.Cluster(3, "--partitions", "16", "--request-timeout", "60000",
-                        "--appendfsync", "everysec", is_sharded=True)
+NODES = cluster.Quick(3, "--partitions", "16", "--request-timeout", "60000",
+                      "--appendfsync", "everysec", is_sharded=True)
 ACCOUNTS = [f"account{number}" for number in range(20)]
 LIBRARY = "#!lua name=%s\nredis.register_function('%s', function() return 1 end)"
 PASSING = ("-NOQUORUM", "-UNKNOWN", "-TRYAGAIN", "-CLUSTERDOWN", "-LOADING")

@@ -163,7 +163,7 @@ class Loading(harness.TestCase):
                     self.assertGreater(time.monotonic() - began, PATIENCE_S)
 
     def test_a_member_loads_while_the_others_serve(self):
-        with cluster.Cluster(3) as nodes:
+        with cluster.Quick(3) as nodes:
             for i in range(50):
                 self.assertEqual(cluster.ask_until_node(nodes[0], "SET", f"key:{i}", i), "OK")
             nodes[2].stop()
@@ -345,8 +345,8 @@ class Secrets(harness.TestCase):
                        self.ask(node, password, "INFO", "replication"))
 
     def test_they_change_while_all_go_on(self):
-        nodes = cluster.Cluster(3, "--requirepass", OLD, "--cluster-secret", OLD,
-                                "--election-timeout-ms", "2000")    # a stall elects nobody
+        nodes = cluster.Quick(3, "--requirepass", OLD, "--cluster-secret", OLD,
+                              "--election-timeout-ms", "2000")    # a stall elects nobody
         self.addCleanup(nodes.__exit__)
         for node in nodes:
             node.start(wait=False)

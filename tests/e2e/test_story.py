@@ -24,8 +24,8 @@ def has_ended_moves(node, since):
 
 class Log(harness.TestCase):
     def test_a_cluster_grows_and_a_disk_is_replaced(self):
-        with cluster.Cluster(3, "--partitions", "16", "--election-timeout-ms", "1000",
-                             spare=1) as nodes:
+        with cluster.Quick(3, "--partitions", "16", "--election-timeout-ms", "1000",
+                           spare=1) as nodes:
             first, _, third, fourth = nodes.nodes
             cluster.ask_until(nodes, "MSET", *(word for i in range(200) for word in (f"k{i}", "v")))
             cluster.await_true("the moves of the start end", lambda: has_ended_moves(first, 0))
@@ -61,7 +61,7 @@ class Log(harness.TestCase):
 
 class Page(harness.TestCase):
     def setUp(self):
-        self.nodes = cluster.Cluster(3, "--partitions", "16", "--chaos", "yes")
+        self.nodes = cluster.Quick(3, "--partitions", "16", "--chaos", "yes")
         self.port = harness.free_port()
         self.nodes[0].options = ["--metrics-port", str(self.port)]
         self.enterContext(self.nodes)

@@ -47,7 +47,7 @@ class Nodes(harness.TestCase):
         self.ours = Authority(os.path.join(self.home, "ours"))
 
     def secured(self, count, *options, **more):
-        nodes = cluster.Cluster(count, *SMALL, "--tls-cluster", "yes", *options, **more)
+        nodes = cluster.Quick(count, *SMALL, "--tls-cluster", "yes", *options, **more)
         for node in nodes.nodes:
             node.options = self.ours.for_node(f"n{min(node.number, 3)}")
         return nodes

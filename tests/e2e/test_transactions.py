@@ -262,7 +262,7 @@ class Lone(harness.TestCase, Clients):
 
 class Three(harness.TestCase, Clients):
     def test_libraries(self) -> None:
-        with cluster.Calm(3) as nodes:
+        with cluster.Cluster(3) as nodes:
             for node in nodes.nodes:
                 self.use_pipeline(node.port, "{p%d}" % node.number)
                 run_session(node.port)
@@ -273,7 +273,7 @@ class Three(harness.TestCase, Clients):
                   ("missing", [("SET", "{missing}other", 1), ("DEL", "{missing}other")], [1]),
                   ("s", [("XREADGROUP", "GROUP", "g", "c", "STREAMS", "s", ">")], [2]),
                   ("s", [("XADD", "s", "MAXLEN", 1, "*", "f", "v")], None)]
-        with cluster.Calm(3, is_sharded=False) as nodes:
+        with cluster.Cluster(3, is_sharded=False) as nodes:
             one, other = (node for node in nodes.nodes if node is not nodes.leader_of("s"))
             other.command("XADD", "s", "*", "f", "v")
             other.command("XGROUP", "CREATE", "s", "g", 0)
@@ -311,7 +311,7 @@ class Three(harness.TestCase, Clients):
 
     def test_a_watch_without_a_leader_fails_its_exec(self) -> None:
         sell = [("MULTI",), ("DECR", "stock"), ("EXEC",)]
-        with cluster.Cluster(3, "--partitions", "16", "--chaos", "yes") as nodes:
+        with cluster.Quick(3, "--partitions", "16", "--chaos", "yes") as nodes:
             cluster.ask_until(nodes, "SET", "stock", 1)
             node = next(node for node in nodes if node is not nodes.leader_of("stock"))
             with wire.Client(node.port) as waiting, wire.Client(node.port) as hasty:
@@ -336,7 +336,7 @@ class Three(harness.TestCase, Clients):
     def test_while_the_leader_dies(self) -> None:
         """Two keys of one partition grow together, through every node, while its leader is killed
         and comes back.  What was answered happened, and nothing happened twice."""
-        with cluster.Cluster(3) as nodes:
+        with cluster.Quick(3) as nodes:
             done, doubts = [], []
             stopped = threading.Event()
             self.addCleanup(stopped.set)

@@ -19,7 +19,7 @@ def info(node):
 
 class Trouble(harness.TestCase):
     def test_no_majority_since(self):
-        with cluster.Cluster(3, "--request-timeout", "500") as nodes:
+        with cluster.Quick(3, "--request-timeout", "500") as nodes:
             self.assertEqual(info(nodes[0])["raft_no_majority_since"], "")
             nodes[1].kill()
             nodes[2].kill()

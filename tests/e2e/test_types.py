@@ -27,7 +27,7 @@ from test_standby import calls, catch_up
 SIZES = {"small": texts(4, 8), "large": texts(20000 if os.environ.get("SOAK") else 1200, 500)}
 KEYS = {f"{{{name}:{size}}}": (name, size) for name in SAMPLES for size in SIZES}
 OPTIONS = ("--partitions", "16", "--request-timeout", "60000")
-NODES = cluster.Cluster(3, *OPTIONS, "--aof-segment-size", "256kb", groups=4)
+NODES = cluster.Quick(3, *OPTIONS, "--aof-segment-size", "256kb", groups=4)
 TWIN = harness.Server(*OPTIONS, "--appendfsync", "no")
 NUMBERS = itertools.count(1)
 SCRIPT = """local at = 1

@@ -113,7 +113,7 @@ class Members(harness.TestCase):
     def test_all_members_have_to_be_there(self):
         with cluster.Cluster(3, *SMALL) as nodes:
             await_version(nodes.nodes, NEWEST)
-        nodes = cluster.Cluster(3, *SMALL)
+        nodes = cluster.Quick(3, *SMALL)
         nodes[0].options += BEHIND
         with nodes:
             await_version(nodes.nodes, BEFORE)        # who joins takes the cluster's
@@ -134,7 +134,7 @@ class Members(harness.TestCase):
 
     @needs_release(builds.BEFORE)
     def test_the_release_before_joins_only_until_the_upgrade(self):
-        nodes = cluster.Cluster(3, *SMALL, spare=1)
+        nodes = cluster.Quick(3, *SMALL, spare=1)
         nodes[0].options += BEHIND
         nodes[2].program = nodes[3].program = builds.server()
         with nodes:
@@ -202,7 +202,7 @@ class Members(harness.TestCase):
                 harness.await_true("it records", lambda: goes_on_at(node) or
                                    "changes_memory:0\r" not in node.command("INFO", "changes"))
                 goes_on_at(node)
-        nodes = cluster.Cluster(3, *SMALL)
+        nodes = cluster.Quick(3, *SMALL)
         for node in nodes.nodes:
             node.program = builds.server()
         with nodes:
@@ -229,7 +229,7 @@ class Members(harness.TestCase):
                 node.program = harness.MINIDB
                 node.start()
             nodes.wait_settled()
-        nodes = cluster.Cluster(3)
+        nodes = cluster.Quick(3)
         for node in nodes.nodes:
             node.program = builds.server("0.2.0")
         merge = ("CONFIG", "SET", "CLUSTER", "groups", "auto")
@@ -254,7 +254,7 @@ class Members(harness.TestCase):
 
     @needs_release("0.1.0")
     def test_the_first_release_is_kept_apart_and_unharmed(self):
-        nodes = cluster.Cluster(3, *SMALL)
+        nodes = cluster.Quick(3, *SMALL)
         for node in nodes.nodes:
             node.program = builds.server("0.1.0")
         with nodes:

@@ -436,7 +436,7 @@ class InACluster(harness.TestCase):
         self.assertIn(cluster.ask_until_node(node, "ACL", *words), ("OK", 0, 1))
 
     def test_a_change_holds_everywhere_and_for_good(self):
-        with cluster.Cluster(3, *SMALL, "--slowlog-log-slower-than", "0", spare=1) as nodes:
+        with cluster.Quick(3, *SMALL, "--slowlog-log-slower-than", "0", spare=1) as nodes:
             three = nodes.nodes[:3]
             for node in three:
                 self.change(node, "SETUSER", f"u{node.number}", "on", ">plain-word", "+@all")

@@ -30,7 +30,7 @@ class Case(harness.TestCase):
 
     def start(self, count, *options, **more):
         return self.enterContext(
-            cluster.Cluster(count, *SMALL, "--aclfile", self.path, *options, **more))
+            cluster.Quick(count, *SMALL, "--aclfile", self.path, *options, **more))
 
     def change(self, node, *words):
         self.assertIn(cluster.ask_until_node(node, "ACL", *words), ("OK", 0, 1))

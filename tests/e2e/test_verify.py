@@ -88,7 +88,7 @@ def await_ledger(server, name):
 class Sound(harness.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.nodes = cluster.Cluster(5, "--partitions", "32", "--chaos", "yes").__enter__()
+        cls.nodes = cluster.Quick(5, "--partitions", "32", "--chaos", "yes").__enter__()
         cls.addClassCleanup(cls.nodes.__exit__)
 
     def test_nodes_that_are_killed(self):
@@ -122,7 +122,7 @@ class Sound(harness.TestCase):
             self.assertEqual(cluster.ask_until_node(node, "FAULT", "LIST"), [])
 
     def test_one_group_that_loses_its_leader_and_is_split(self):
-        with cluster.Cluster(3, "--partitions", "32", is_sharded=False) as nodes:
+        with cluster.Quick(3, "--partitions", "32", is_sharded=False) as nodes:
             leader = nodes.leader_of("a")
             other = next(node for node in nodes if node is not leader)
             verify = Verify(self, other.port, *BRISK, "--faults", "none")
@@ -211,7 +211,7 @@ class Teeth(harness.TestCase):
 
     def test_transactions_that_do_not_wait_for_each_other(self):
         with mutant("MUT_OVERLAY_UNDRAINED"), \
-             cluster.Cluster(3, "--partitions", "32", "--chaos", "yes", is_sharded=False) as nodes:
+             cluster.Quick(3, "--partitions", "32", "--chaos", "yes", is_sharded=False) as nodes:
             for node in nodes.nodes:        # commits are always under way
                 self.assertEqual(node.command("FAULT", "DELAY", 2, "FOR", "1h"), "OK")
             for _ in range(ROUNDS):
@@ -226,7 +226,7 @@ class Teeth(harness.TestCase):
     def test_a_minidb_with_a_known_bug(self):
         """Followers answer reads that ask the leader."""
         with mutant("MUT_READ_LOCAL"), \
-             cluster.Cluster(3, "--partitions", "32", "--chaos", "yes") as nodes:
+             cluster.Quick(3, "--partitions", "32", "--chaos", "yes") as nodes:
             for node in nodes.nodes:        # followers are always behind
                 self.assertEqual(node.command("FAULT", "DELAY", 2, "FOR", "1h"), "OK")
             for _ in range(ROUNDS):

@@ -52,12 +52,12 @@ class Victims(harness.TestCase):
     def setUpClass(cls):
         enter = cls.enterClassContext
         peer = "valkey-9.1" if os.environ.get("VALKEY_SERVER") else "redis-7.0"
-        cls.group = enter(cluster.Calm(3, "--partitions", "32"))
+        cls.group = enter(cluster.Cluster(3, "--partitions", "32"))
         servers = {
             "peer": [enter(sources.Source(peer))],
             "alone": [enter(harness.Server())],
             "one group": cls.group.nodes,
-            "groups": enter(cluster.Calm(3, "--partitions", "32", is_sharded=True)).nodes,
+            "groups": enter(cluster.Cluster(3, "--partitions", "32", is_sharded=True)).nodes,
         }
         cls.clients = {name: [enter(wire.Client(node.port)) for node in nodes]
                        for name, nodes in servers.items()}

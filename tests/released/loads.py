@@ -136,7 +136,8 @@ def modules(p: str) -> Iterator[tuple]:
 
 
 def indexes(p: str) -> Iterator[tuple]:
-    for name, more in (("hashes", "LANGUAGE german STOPWORDS 1 der"), ("dropped", ""), ("gone", "")):
+    german = "LANGUAGE german STOPWORDS 1 der"
+    for name, more in (("hashes", german), ("dropped", ""), ("gone", "")):
         yield ("FT.CREATE", f"{p}-{name}", "PREFIX", 1, f"{p}:item:", *more.split(), "SCHEMA",
                *FIELDS.format("", "FLAT").split())
     yield ("FT.CREATE", f"{p}-documents", "ON", "JSON", "PREFIX", 2, f"{p}:doc:", "none:", "SCHEMA",

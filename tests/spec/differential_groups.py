@@ -150,7 +150,7 @@ def main():
     commands = int(sys.argv[2]) if len(sys.argv) > 2 else COMMANDS
     drop_tags()
     with harness.Server("--appendonly", "no", kind="redis") as server, \
-            cluster.Calm(5, "--partitions", "16") as nodes:
+            cluster.Cluster(5, "--partitions", "16") as nodes:
         redis = run_spec.witness(server)
         ours = Spanning(wire.Tcp(nodes[1].port, "minidb").connect("resp2"), random.Random(seed))
         try:

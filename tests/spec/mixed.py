@@ -50,8 +50,8 @@ def spans_groups(reply):
 class Upgrade(harness.TestCase):
     def begin_with(self, release):
         self.old = builds.server(release)
-        self.nodes = cluster.Cluster(3, "--partitions", "16", "--election-timeout-ms", "1000",
-                                     "--request-timeout", "30000", "--appendfsync", "no")
+        self.nodes = cluster.Quick(3, "--partitions", "16", "--election-timeout-ms", "1000",
+                                   "--request-timeout", "30000", "--appendfsync", "no")
         for node in self.nodes.nodes:
             node.program = self.old
         self.enterContext(self.nodes)
@@ -229,6 +229,9 @@ class Upgrade(harness.TestCase):
 
     def test_from_0_3_with_several_groups_in_one_step(self):
         self.in_one_step_from("0.3.0", seed=4, is_split=True)
+
+    def test_from_0_4_in_one_step(self):
+        self.in_one_step_from("0.4.0", seed=5)
 
     def in_one_step_from(self, release, seed, is_split=False):
         self.begin_with(release)

@@ -210,7 +210,7 @@ def main() -> int:
                     ours = Watched(node.port, node.port, wraps=label == "effects")
                     results.append(attempt(label, ours, redis, options))
         if options.on in ("all", "three") and name == "redis-server":
-            with cluster.Calm(3, "--appendfsync", "no", is_sharded=False) as nodes:
+            with cluster.Cluster(3, "--appendfsync", "no", is_sharded=False) as nodes:
                 results.append(attempt("three", Watched(nodes[1].port, nodes[2].port), redis,
                                        options))
     run_spec.with_each_witness(skipped, compare)

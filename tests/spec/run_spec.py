@@ -179,11 +179,11 @@ class ClusterNode(wire.Tcp):
 
 def run_cluster(paths, protocols, tally):
     """Each protocol over another node: every node takes every command."""
-    with cluster.Calm(3) as three:
+    with cluster.Cluster(3) as three:
         for path, protocol in itertools.product(paths, protocols):
             node = three.nodes[PROTOCOLS.index(protocol)]
             run_tables([path], ClusterNode(node), [protocol], tally, f"n{node.number} of three")
-    with cluster.Calm(3, "--partitions", "16", is_sharded=True) as three:
+    with cluster.Cluster(3, "--partitions", "16", is_sharded=True) as three:
         run_tables(paths, ClusterNode(three[0]), protocols[:1], tally, "several groups")
 
 
