@@ -165,6 +165,12 @@ endif
 LDLIBS  += $(LIB_DIRS) $(LIB_RPATH) $(LIBS) -lpthread -lm -Wl,-z,stack-size=8388608
 B      := build/$(VARIANT)$(if $(findstring clang,$(CC)),-clang)$(CROSS:%=-%)
 
+# ccache is used where it is installed (CCACHE= does without).  Its objects do not name the folder of
+# the tree, so that they serve other clones as well.
+CCACHE  ?= $(if $(filter pgo,$(VARIANT))$(findstring ccache,$(CC)),,$(shell command -v ccache))
+CCACHE  := $(CCACHE)
+COMPILE := $(if $(CCACHE),$(CCACHE) $(CC) -fdebug-prefix-map="$$PWD"=.,$(CC))
+
 SHELL := /bin/bash -eo pipefail
 MAKEFLAGS += --no-builtin-rules
 .DEFAULT_GOAL := all
@@ -188,7 +194,7 @@ $(B)/inc/$(1)/.ok: Makefile $(if $(filter generic,$1 $(deps_$1)),src/types)
 	  mkdir -p $$$$(dirname $$(@D)/$$$$d) && ln -sr src/$$$$d $$(@D)/$$$$d; done; touch $$@
 $$(objs_$(1)): $(B)/%.o: %.c $(B)/flags $(B)/inc/$(1)/.ok
 	@mkdir -p $$(@D)
-	$$(Q)$$(CC) $$(FLAGS) $$(DEFS) -I$(B)/inc/$(1) $(api_$(1)) -ffile-prefix-map=$(B)/inc/$(1)/=src/ -MMD -MP -c $$< -o $$@
+	$$(Q)$$(COMPILE) $$(FLAGS) $$(DEFS) -I$(B)/inc/$(1) $(api_$(1)) -ffile-prefix-map=$(B)/inc/$(1)/=src/ -MMD -MP -c $$< -o $$@
 $(B)/lib$(1).a: $$(filter-out %/node/main.o %/cli/cli.o,$$(objs_$(1)))
 	@rm -f $$@; $$(AR) rcs $$@ $$^
 OBJS  += $$(objs_$(1))
@@ -203,7 +209,7 @@ $(B)/src/node/page.c: src/node/page.html
 	   od -An -v -td1 $< | sed 's/\([0-9]\)\( \|$$\)/\1,\2/g'; \
 	   echo '}; const size_t monitor_page_size = sizeof(monitor_page);'; } > $@
 $(B)/src/node/page.o: $(B)/src/node/page.c $(B)/flags $(B)/inc/node/.ok
-	$(Q)$(CC) $(FLAGS) -I$(B)/inc/node -MMD -MP -c $< -o $@
+	$(Q)$(COMPILE) $(FLAGS) -I$(B)/inc/node -MMD -MP -c $< -o $@
 $(B)/libnode.a: $(B)/src/node/page.o
 
 # Programs: main.c is no part of its layer's library, so that tests have a main of their own.
@@ -228,7 +234,7 @@ lib_tls  := $(patsubst %.c,$(B)/pic/%.o,src/client/client_tls.c $(srcs_tls))
 lib_objs := $(sort $(patsubst %.c,$(B)/pic/%.o,$(srcs_client)) $(lib_tls) $(lib_base))
 $(B)/pic/%.o: %.c $(B)/flags
 	@mkdir -p $(@D)
-	$(Q)$(CC) $(FLAGS) -DMINIDB_LIBC_MALLOC -fPIC -Iinclude -Isrc -MMD -MP -c $< -o $@
+	$(Q)$(COMPILE) $(FLAGS) -DMINIDB_LIBC_MALLOC -fPIC -Iinclude -Isrc -MMD -MP -c $< -o $@
 $(B)/libminidb.so: $(lib_objs) dist/libminidb.map
 	$(Q)$(CC) $(FLAGS) -shared -Wl,-soname,libminidb.so.0 -Wl,--version-script=dist/libminidb.map $(lib_objs) $(LDFLAGS) $(LIB_DIRS) $(LIB_RPATH) -lssl -lcrypto -o $@
 $(B)/libminidb.a: $(lib_objs)

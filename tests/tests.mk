@@ -9,7 +9,7 @@ machine_objs := $(patsubst tests/%.c,$(B)/%.o,$(wildcard tests/machine/*.c))
 libs         := $(machine) $(LAYERS:%=$(B)/lib%.a)
 $(machine_objs): $(B)/%.o: tests/%.c $(B)/flags $(B)/inc/io/.ok
 	@mkdir -p $(@D)
-	$(Q)$(CC) $(FLAGS) -I$(B)/inc/io -Itests -MMD -MP -c $< -o $@
+	$(Q)$(COMPILE) $(FLAGS) -I$(B)/inc/io -Itests -MMD -MP -c $< -o $@
 $(machine): $(machine_objs)
 	@rm -f $@; $(AR) rcs $@ $^
 
@@ -17,18 +17,15 @@ $(machine): $(machine_objs)
 unit_libs = $(if $(filter io,$1 $(call need,$1)),$(machine)) $(call link,$1)
 define unit_tests
 tests_$(1) := $$(patsubst tests/unit/%.c,$(B)/tests/%,$$(wildcard tests/unit/$(1)/*_test.c))
-$$(tests_$(1)): $(B)/tests/%: tests/unit/%.c tests/unit/test.h $(call unit_libs,$(1)) $(B)/flags
+$$(tests_$(1):=.o): $(B)/tests/%.o: tests/unit/%.c $(B)/flags $(B)/inc/$(1)/.ok
 	@mkdir -p $$(@D)
-	$$(Q)$$(CC) $$(FLAGS) -Og -g1 -I$(B)/inc/$(1) $(api_$(1)) -Itests/unit -Itests -MMD -MP $$< $(call unit_libs,$(1)) $$(LDFLAGS) $$(LDLIBS) -o $$@
+	$$(Q)$$(COMPILE) $$(FLAGS) -Og -g1 -I$(B)/inc/$(1) $(api_$(1)) -Itests/unit -Itests -MMD -MP -c $$< -o $$@
+$$(tests_$(1)): %: %.o $(call unit_libs,$(1))
+	$$(Q)$$(CC) $$(FLAGS) $$(filter %.o %.a,$$^) $$(LDFLAGS) $$(LDLIBS) -o $$@
 UNIT_TESTS += $$(tests_$(1))
 endef
 $(foreach l,$(LAYERS),$(eval $(call unit_tests,$(l))))
 -include $(machine_objs:.o=.d) $(wildcard $(B)/tests/*/*.d)
-
-# TESTS_ONLY="a b": of the unit tests and the simulated scenes, only a_test and b_test.
-# TESTS_SKIP="a b": all but those.
-chosen = $(filter-out $(foreach t,$(TESTS_SKIP),%/$t_test),$(filter $(or $(foreach t,$(TESTS_ONLY),%/$t_test),%),$1))
-UNIT_TESTS := $(call chosen,$(UNIT_TESTS))
 
 # Test programs are many, and lld, where there is one, links each in a fraction of the time.
 # But it takes more objects from the archives, and seen_test replaces some of their functions.
@@ -38,7 +35,7 @@ $(B)/tests/% $(B)/sim/% $(B)/mutants/% $(B)/fuzz/%: \
   override LDFLAGS += $(if $(filter %/seen_test,$@),,$(with_lld))
 endif
 
-.PHONY: run test soak check precommit unit unit-build unit-list purity lint lint-new docs format fuzz fuzz-build fuzz-list fuzz-run
+.PHONY: run test soak check precommit unit unit-build purity lint lint-new docs format fuzz fuzz-build fuzz-run
 
 # ── a cluster to try ────────────────────────────────────────────────────────────────────────────
 NODES ?= 3
@@ -54,25 +51,37 @@ else
 endif
 
 # ── tests ───────────────────────────────────────────────────────────────────────────────────────
-test:                              ## install what is missing, build and run every test (ONLY="unit e2e")
-	@tools/deps.sh test
-	@$(PYTHON) tests/run.py $(ONLY)
-soak:                              ## the same with more seeds and sanitizers, on the build of `make pgo`: before a release
-	@tools/deps.sh test
-	@SOAK=1 $(PYTHON) tests/run.py $(ONLY)
+# tests/runner/plan.py says what each of these runs.  ONLY="unit e2e" chooses stages.
+run_tests = $(PYTHON) tests/run.py $1 --stages $(ONLY) --tests $(T)
+deps_done := build/deps-done# looking for them takes longer than most single tests
+test:                              ## install what is missing, build, and run the first tier of tests (T="txn_test test_pubsub": only those)
+	@$(if $(T),[ $(deps_done) -nt tools/deps.sh ] && [ $(deps_done) -nt tests/e2e/package-lock.json ] ||) \
+	  { tools/deps.sh test && touch $(deps_done); }
+	@$(call run_tests,test)
+test-rest:                         ## the second tier: sanitizers, fuzzers, mutants, linters, earlier releases, the other suites
+	@tools/deps.sh test-all
+	@$(call run_tests,rest)
+test-all:                          ## both tiers (ONLY="lint asan": those stages)
+	@tools/deps.sh test-all
+	@$(call run_tests,all)
+retest:                            ## repeat the tests that have failed
+	@$(PYTHON) tests/run.py failed
+soak:                              ## both tiers with more seeds and sanitizers, on the build of `make pgo`: before a release
+	@tools/deps.sh test-all
+	@SOAK=1 $(call run_tests,all)
 check:                             ## unit tests, tables of commands and a few simulated lives; needs only Python
 	@tools/deps.sh check
-	@$(PYTHON) tests/run.py check
+	@$(call run_tests,check)
 precommit:                         ## the same with warnings as errors, and the linters: between commits
-	@tools/deps.sh test
-	@CHANGED=1 $(PYTHON) tests/run.py check lint purity
-.PHONY: test-arm64 test-containers
+	@tools/deps.sh test-all
+	@$(call run_tests,precommit)
+.PHONY: test-rest test-all retest test-arm64 test-containers
 test-containers:                   ## build the image, and run the Helm chart (root; helm and Kubernetes's programs on the PATH)
 	@tools/deps.sh containers
 	@$(PYTHON) tests/run.py containers
 test-arm64:                        ## under qemu-user: unit tests, tables of commands, a cluster of both architectures
-	@tools/deps.sh test && tools/deps.sh arm64
-	@$(PYTHON) tests/run.py $(or $(ONLY),arm64)
+	@tools/deps.sh test-all && tools/deps.sh arm64
+	@$(PYTHON) tests/run.py arm64 --stages $(ONLY)
 
 # A program for arm64 runs by a script of its name in emulated/, with pages of 64 KiB.  The processor
 # is that of Graviton2 and Altra: qemu's default signs return addresses, which it does slowly.
@@ -84,14 +93,9 @@ $(B)/emulated/%: $(B)/% tests/tests.mk
 ifneq ($(CROSS),)
 UNIT_TESTS := $(UNIT_TESTS:$(B)/%=$(B)/emulated/%)
 endif
-ifdef LAYERS_ONLY
-UNIT_TESTS := $(foreach l,$(LAYERS_ONLY),$(filter $(B)/tests/$l/% $(B)/emulated/tests/$l/%,$(UNIT_TESTS)))
-endif
 unit-build: $(UNIT_TESTS)          ## build the unit tests (VARIANT=release|debug|asan|tsan)
 unit: $(UNIT_TESTS)                ## run the unit tests
 	@fail=0; for t in $(UNIT_TESTS); do $$t || fail=1; done; exit $$fail
-unit-list:
-	@printf '%s\n' $(UNIT_TESTS)
 
 # Pure layers may reference no libc symbol beyond these (no clock, no I/O, no heap, no rand).  The
 # judge of histories is allowed the heap.
@@ -173,12 +177,12 @@ ifeq ($(VARIANT),fuzz)
 FLAGS += $(if $(FUZZ_RUNS),-fno-sanitize-coverage=trace-cmp -fsanitize-address-outline-instrumentation)
 endif
 FUZZERS := $(patsubst tests/fuzz/%.c,$(B)/fuzz/%,$(wildcard tests/fuzz/fuzz_*.c))
-$(FUZZERS): $(B)/fuzz/%: tests/fuzz/%.c $(libs) $(B)/flags
+$(FUZZERS:=.o): $(B)/%.o: tests/%.c $(B)/flags
 	@mkdir -p $(@D)
-	$(Q)$(CC) $(FLAGS) -fsanitize=fuzzer -Iinclude -Isrc -Itests -MMD -MP $< $(libs) $(LDFLAGS) $(LDLIBS) -o $@
+	$(Q)$(COMPILE) $(FLAGS) -Iinclude -Isrc -Itests -MMD -MP -c $< -o $@
+$(FUZZERS): %: %.o $(libs)
+	$(Q)$(CC) $(FLAGS) -fsanitize=fuzzer $(filter %.o %.a,$^) $(LDFLAGS) $(LDLIBS) -o $@
 fuzz-build: $(FUZZERS)
-fuzz-list:
-	@printf '%s\n' $(FUZZERS)
 fuzz-run: $(FUZZERS)
 	@$(if $(FUZZ_RUNS),rm -rf $(B)/fuzz/same)
 	@for f in $(FUZZERS); do \
@@ -200,18 +204,18 @@ fuzz:                              ## a minute of fuzzing for each tests/fuzz/fu
 SEED  ?= 1
 SEEDS ?= 1000
 SIMS  := $(patsubst tests/sim/%.c,$(B)/sim/%,$(wildcard tests/sim/*_sim.c))
-SIM_TESTS := $(call chosen,$(patsubst tests/sim/%.c,$(B)/sim/%,$(wildcard tests/sim/*_test.c)))
+SIM_TESTS := $(patsubst tests/sim/%.c,$(B)/sim/%,$(wildcard tests/sim/*_test.c))
 sim_parts := $(patsubst tests/sim/%.c,$(B)/sim/%.o,\
              $(filter-out %_sim.c %_test.c,$(wildcard tests/sim/*.c tests/sim/*/*.c)))
-$(sim_parts): $(B)/sim/%.o: tests/sim/%.c $(B)/flags
+$(sim_parts) $(SIMS:=.o) $(SIM_TESTS:=.o): $(B)/sim/%.o: tests/sim/%.c $(B)/flags
 	@mkdir -p $(@D)
-	$(Q)$(CC) $(FLAGS) -Isrc -Itests/sim -Itests -MMD -MP -c $< -o $@
+	$(Q)$(COMPILE) $(FLAGS) -Isrc -Itests/sim -Itests -MMD -MP -c $< -o $@
 # What all sanitized tests share runs for longer than it compiles.  `release` has its warnings.
 ifeq ($(VARIANT),asan)
 $(OBJS) $(machine_objs) $(sim_parts): private FLAGS += -O1 -w
 # A test's own code is the reverse, and compiles sooner with a call for each check.
 ifeq ($(findstring clang,$(CC)),)
-$(UNIT_TESTS) $(SIM_TESTS): private FLAGS += --param asan-instrumentation-with-call-threshold=0
+$(UNIT_TESTS:=.o) $(SIM_TESTS:=.o): private FLAGS += --param asan-instrumentation-with-call-threshold=0
 endif
 # The same checks in objects of half the size: a finding is SIGILL at its line, without a message.
 FLAGS += $(if $(UBSAN_TRAPS),-fsanitize-undefined-trap-on-error)
@@ -220,17 +224,11 @@ FLAGS += $(if $(UBSAN_TRAPS),$(addprefix -fno-sanitize=,null object-size pointer
 endif
 $(B)/sim/libsim.a: $(sim_parts)
 	@rm -f $@; $(AR) rcs $@ $^
-$(SIM_TESTS): private FLAGS += -Og -g1 $(if $(findstring clang,$(CC)),,-Wno-format-truncation)
-$(SIMS) $(SIM_TESTS): $(B)/sim/%: tests/sim/%.c $(B)/sim/libsim.a $(libs) $(B)/flags
-	@mkdir -p $(@D)
-	$(Q)$(CC) $(FLAGS) -Isrc -Itests/sim -Itests -MMD -MP $< $(B)/sim/libsim.a $(libs) $(LDFLAGS) $(LDLIBS) -o $@
-.PHONY: sim sim-build sim-list lives-build lives-list sim-points bench bench-more model
+$(SIM_TESTS:=.o): private FLAGS += -Og -g1 $(if $(findstring clang,$(CC)),,-Wno-format-truncation)
+$(SIMS) $(SIM_TESTS): %: %.o $(B)/sim/libsim.a $(libs)
+	$(Q)$(CC) $(FLAGS) $(filter %.o %.a,$^) $(LDFLAGS) $(LDLIBS) -o $@
+.PHONY: sim sim-build sim-points bench bench-more model
 sim-build: $(SIMS) $(SIM_TESTS)
-sim-list:
-	@printf '%s\n' $(SIM_TESTS) $(SIMS)
-lives-build: $(SIMS)
-lives-list:
-	@printf '%s\n' $(SIMS)
 sim-points: $(B)/sim/cluster_sim    ## crash nodes at each named point of a migration (SEED=n)
 	@$< $(SEED) --points --quiet
 sim: $(SIMS)                       ## simulate crashes and clusters (SEED=first SEEDS=count)

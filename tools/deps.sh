@@ -5,7 +5,8 @@
 #   build                  compiler and libraries; all other modes but arm64 include these
 #   check                  Python
 #   install, deb           what writes manual pages, and packages
-#   test                   linters, sanitizers, Redis, clients, compilers for musl and arm64
+#   test                   Redis, and its clients for C, Python and Node.js
+#   test-all               also linters, sanitizers, job queues, compilers for musl and arm64
 #   ci                     also what tests are skipped without: promtool, chromium, Go, newer peers
 #   containers, bench      for `make test-containers` and `make bench`
 #   arm64                  to build for arm64 on another machine
@@ -42,14 +43,14 @@ deb_packages="help2man python3 debhelper"
 sandbox_packages="bubblewrap iproute2 python3-yaml"
 # The releases that the tests build from git need these as well.
 released_packages="lua-cjson-dev lua-bitop-dev"
-test_packages="clang clang-format clang-tidy flake8 mypy python3-typeshed shellcheck
-               libclang-rt-dev libasan8 libubsan1 libtsan2 lld musl-tools
-               man-db $deb_packages $released_packages
-               git openssl strace redis-server redis-tools python3 python3-redis libhiredis-dev
+test_packages="git lld openssl strace iproute2 tzdata python3 redis-server redis-tools python3-redis
+               libhiredis-dev"
+rest_packages="clang clang-format clang-tidy flake8 mypy python3-typeshed shellcheck
+               libclang-rt-dev libasan8 libubsan1 libtsan2 musl-tools
+               man-db $deb_packages $released_packages $sandbox_packages
                python3-django-redis python3-channels-redis python3-limits
                php-cli php-redis php-illuminate-queue php-illuminate-redis php-illuminate-events
-               php-predis python3-celery python3-rq ruby-sidekiq tzdata redis-redisearch
-               $sandbox_packages"
+               php-predis python3-celery python3-rq ruby-sidekiq redis-redisearch"
 ci_packages="golang-gopkg-redis.v5-dev"
 container_packages="buildah mmdebstrap etcd-server openssl $sandbox_packages"
 bench_packages="redis-server redis-tools libhiredis-dev python3 etcd-server
@@ -229,11 +230,15 @@ check) ;;
 install) tools+=" help2man" ;;
 deb) packages=$deb_packages ;;
 test) packages=$test_packages commands=$test_commands ;;
-ci) packages="$test_packages $ci_packages" commands="$test_commands $ci_commands" ;;
+test-all) packages="$test_packages $rest_packages" commands=$test_commands ;;
+ci) packages="$test_packages $rest_packages $ci_packages" commands="$test_commands $ci_commands" ;;
 bench) packages=$bench_packages ;;
 containers) packages=$container_packages ;;
 arm64) packages=$arm64_packages ;;
-*) echo "usage: tools/deps.sh build|check|install|deb|test|ci|containers|bench|arm64" >&2; exit 2 ;;
+*)
+    echo "usage: tools/deps.sh build|check|install|deb|test|test-all|ci|containers|bench|arm64" >&2
+    exit 2
+    ;;
 esac
 
 lacking=$([ "$mode" = arm64 ] || missing_features $tools)
@@ -259,11 +264,12 @@ fi
 
 case $mode in
 arm64) unpack_arm64 ;;
-test | ci)
+test) install_node_modules ;;
+test-all | ci)
     install_node_modules
     if [ "$(uname -m)" = x86_64 ]; then
         tools/deps.sh arm64 || say "nothing is going to be built for arm64: that test is skipped"
     fi
-    [ "$mode" = test ] || install_peers
+    [ "$mode" = test-all ] || install_peers
     ;;
 esac

@@ -2,7 +2,7 @@
 # files that have a mutant are compiled again, and for a short build rather than for speed.
 
 M            := $(B)/mutants
-MUTANT_FLAGS  = $(FLAGS) -O1 -g0 -w -Iinclude -Isrc -Itests -Itests/sim -Itests/unit
+MUTANT_FLAGS  = $(FLAGS) -O1 -g0 -w -Iinclude -Isrc
 mutated      := $(shell grep -rlw MUTANT src --include='*.c')
 mutated_objs := $(mutated:%.c=$(M)/%.o)
 sound_objs   := $(filter-out $(mutated:%.c=$(B)/%.o) %/node/main.o %/cli/cli.o,$(OBJS))
@@ -10,25 +10,22 @@ sound_objs   := $(filter-out $(mutated:%.c=$(B)/%.o) %/node/main.o %/cli/cli.o,$
 # The normal object stands for the headers that the file includes.
 $(mutated_objs): $(M)/%.o: %.c $(B)/%.o
 	@mkdir -p $(@D)
-	$(Q)$(CC) $(MUTANT_FLAGS) -DMINIDB_MUTANTS -c $< -o $@
+	$(Q)$(COMPILE) $(MUTANT_FLAGS) -DMINIDB_MUTANTS -c $< -o $@
 $(M)/chosen.o: tests/mutants/chosen.c src/base/mutant.h $(B)/flags
 	@mkdir -p $(@D)
-	$(Q)$(CC) $(MUTANT_FLAGS) -c $< -o $@
+	$(Q)$(COMPILE) $(MUTANT_FLAGS) -c $< -o $@
 $(M)/libmutants.a: $(mutated_objs) $(M)/chosen.o $(sound_objs) $(B)/src/node/page.o
 	@rm -f $@; $(AR) rcs --thin $@ $^
 
 $(M)/minidb: $(B)/src/node/main.o $(M)/libmutants.a
 	$(Q)$(CC) $(FLAGS) $^ $(LDFLAGS) $(LDLIBS) -o $@
-link_mutants = $(CC) $(MUTANT_FLAGS) -Og -MMD -MP $< $(filter %.a,$^) $(LDFLAGS) $(LDLIBS) -o $@
-$(M)/sim/%: tests/sim/%.c $(B)/sim/libsim.a $(machine) $(M)/libmutants.a
+$(M)/sim/%: $(B)/sim/%.o $(B)/sim/libsim.a $(machine) $(M)/libmutants.a
 	@mkdir -p $(@D)
-	$(Q)$(link_mutants)
-$(M)/tests/%: tests/unit/%.c $(machine) $(M)/libmutants.a
+	$(Q)$(CC) $(FLAGS) $^ $(LDFLAGS) $(LDLIBS) -o $@
+$(M)/tests/%: $(B)/tests/%.o $(machine) $(M)/libmutants.a
 	@mkdir -p $(@D)
-	$(Q)$(link_mutants)
+	$(Q)$(CC) $(FLAGS) $^ $(LDFLAGS) $(LDLIBS) -o $@
 
 .PHONY: mutants
-mutants:                           ## prove that the tests find every known bug (ARGS="MUT_X ..." or --sample)
+mutants:                           ## prove that the tests find every known bug (ARGS="MUT_X ...")
 	@$(PYTHON) tests/mutants/mutants.py $(ARGS)
-
--include $(wildcard $(M)/sim/*.d $(M)/tests/*/*.d)

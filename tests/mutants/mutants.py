@@ -2,7 +2,7 @@
 """mutants.py - proves that the tests find known bugs: each mutant (src/base/mutant.h) has to be
 killed by the tests that killers.txt names for it.
 
-    tests/mutants/mutants.py [--sample] [--lives N] [MUT_NAME ...]
+    tests/mutants/mutants.py [--sample TURN] [--lives N] [MUT_NAME ...]
 
 A mutant is killed when its test reports a failure or breaks an assertion, and passes without the
 mutant.  Any other end is no kill: a program that does not build or start, a segmentation fault, a
@@ -32,6 +32,7 @@ CPUS = os.cpu_count() or 2
 RUN_TIMEOUT_S = 600
 BUILD_TIMEOUT_S = 1800
 LIVES = 300                 # are searched, from the seed that a row names
+TURNS = 14                  # so many samples in a row have all rows
 RAFT = "tests/cluster/raft_random_test"
 RAFT_LIVES = 30             # take about as long as one life of whole nodes
 
@@ -39,7 +40,6 @@ RAFT_LIVES = 30             # take about as long as one life of whole nodes
 @dataclasses.dataclass(frozen=True)
 class Row:
     mutant: str
-    is_sample: bool
     program: str
     words: tuple
 
@@ -53,8 +53,13 @@ def read_table():
     for line in (ROOT / "tests" / "mutants" / "killers.txt").read_text().splitlines():
         if words := line.partition("#")[0].split():
             mutant, program, *rest = words
-            rows.append(Row(mutant.rstrip("*"), mutant.endswith("*"), program, tuple(rest)))
+            rows.append(Row(mutant, program, tuple(rest)))
     return rows
+
+
+def sample(rows, turn):
+    """Neighbours cost about the same, so each sample takes every TURNS-th row."""
+    return rows[turn % TURNS::TURNS]
 
 
 def mismatches(rows):
@@ -151,7 +156,7 @@ def judge(row, bound):
 def main():
     parser = argparse.ArgumentParser(description=__doc__.partition("\n\n")[0])
     parser.add_argument("names", nargs="*", metavar="MUT_NAME", help="only these")
-    parser.add_argument("--sample", action="store_true", help="only those marked with a star")
+    parser.add_argument("--sample", type=int, metavar="TURN", help=f"only every {TURNS}th row")
     parser.add_argument("--lives", type=int, default=LIVES, help="how far a search goes")
     arguments = parser.parse_args()
     rows = read_table()
@@ -159,13 +164,16 @@ def main():
                                 if name not in {row.mutant for row in rows}]
     for line in wrong:
         print(f"FAILED {line}")
-    rows = [row for row in rows if (row.is_sample or not arguments.sample)
-            and (row.mutant in arguments.names or not arguments.names)]
+    if arguments.sample is not None:
+        rows = sample(rows, arguments.sample)
+    rows = [row for row in rows if row.mutant in arguments.names or not arguments.names]
     if rows:
         build(*sorted({row.program for row in rows}))
     with concurrent.futures.ThreadPoolExecutor(CPUS) as pool:
-        killed = sum(pool.map(functools.partial(judge, bound=arguments.lives), rows))
-    return summary.end(killed, len(rows) - killed + len(wrong))
+        kills = list(pool.map(functools.partial(judge, bound=arguments.lives), rows))
+    if left := dict.fromkeys(row.mutant for row, is_killed in zip(rows, kills) if not is_killed):
+        print(f'to repeat: make mutants ARGS="{" ".join(left)}"')
+    return summary.end(sum(kills), kills.count(False) + len(wrong))
 
 
 if __name__ == "__main__":

@@ -9,7 +9,7 @@
  * With --strict a simulation excuses nothing.
  *
  * A standard run has to meet each row of its simulation, so that a row cannot outlive its cause.
- * That is the run which tests/run.py starts.
+ * That is the run which the second tier of tests starts.
  */
 #pragma once
 

@@ -1,0 +1,268 @@
+"""plan.py - which tests there are, and in which stage and tier each runs.
+
+The first tier (`make test`) has one optimised build, and every kind of test that shows the promise.
+The second (`make test-rest`) has sanitizers, fuzzers, mutants, linters, earlier releases, and the
+other suites and seeds.
+
+A run is bound by processor time.  So a test that runs with the sanitizers in the second tier does
+not run without them there as well, unless it shows something else that way.
+
+With SOAK=1 (`make soak`) the tests run with more seeds and all their rounds, most of them both with
+and without sanitizers, and real nodes are the profile-guided build.
+"""
+
+import dataclasses
+import datetime
+import os
+import pathlib
+import subprocess
+import sys
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+sys.path.insert(0, str(ROOT / "tests" / "released"))
+
+import builds                                                      # noqa: E402
+
+IS_SOAK = bool(os.environ.get("SOAK"))
+CPUS = os.cpu_count() or 2
+
+
+@dataclasses.dataclass(frozen=True)
+class Test:
+    name: str                   # of its file, without the suffix: what T= asks for
+    label: str                  # unique in its stage
+    command: tuple
+    needs: tuple = ()           # targets of make
+    is_check: bool = False      # one test, by its exit status; the others end as summary.py says
+
+
+@dataclasses.dataclass(frozen=True)
+class Stage:
+    name: str
+    tests: list
+    timeout_s: int              # of each test
+    variables: tuple = ()       # for the make that builds what its tests need
+    env: dict = dataclasses.field(default_factory=dict)
+    at_once: int = CPUS         # so many tests side by side
+    has_nodes: bool = False     # real ones: of the track that is not to be disturbed
+
+    def keeping(self, is_kept):
+        return dataclasses.replace(self, tests=[test for test in self.tests if is_kept(test)])
+
+    def only(self, names):
+        return self.keeping(lambda test: test.name in names)
+
+    def without(self, names):
+        return self.keeping(lambda test: test.name not in names)
+
+
+def make(*words):
+    return ("make", "--no-print-directory", f"-j{CPUS}", *words)
+
+
+def names(text, prefix="", suffix=""):
+    return tuple(f"{prefix}{word}{suffix}" for word in text.split())
+
+
+# ── what there is ───────────────────────────────────────────────────────────────────────────────
+
+def program(build, path, *words):
+    target = f"build/{build}/{path}"
+    return Test(os.path.basename(path), " ".join([path, *words]), (target, *words), (target,))
+
+
+def units(build):
+    return [program(build, f"tests/{path.parent.name}/{path.stem}")
+            for path in sorted(ROOT.glob("tests/unit/*/*_test.c"))]
+
+
+def scenes(build):
+    return [program(build, f"sim/{path.stem}") for path in sorted(ROOT.glob("tests/sim/*_test.c"))]
+
+
+def lives(build, runs, others=()):
+    """runs: the arguments of each run of a simulation, by its name; others: of those not named."""
+    return [program(build, f"sim/{path.stem}", *words.split())
+            for path in sorted(ROOT.glob("tests/sim/*_sim.c"))
+            for words in runs.get(path.stem, others)]
+
+
+def suite(path, *words, needs=(), label=None):
+    name = os.path.basename(path)
+    return Test(name.removesuffix(".py"), label or name, (sys.executable, path, *words), needs)
+
+
+def suites(pattern, *needs):
+    return [suite(str(path.relative_to(ROOT)), needs=needs) for path in sorted(ROOT.glob(pattern))]
+
+
+def check(name, *command, needs=()):
+    return [Test(name, name, command, needs, is_check=True)]
+
+
+# ── where it runs ───────────────────────────────────────────────────────────────────────────────
+
+# The suites of the first tier.  Each has to earn its processor time (build/log/processor-time).
+FIRST_SUITES = names("""
+    cluster durability groups elastic catching_up gossip levels any_node faults verify repetitions
+    clients library examples search_libraries sentinel pubsub blocking scripts transactions
+    commands every_command requests dump feed backup_moment scrub seals
+    program operations cli manual runner summary""", "test_")
+FIRST_SPECS = ("run_spec", "command_table")
+
+# With asan these take up to a minute each, for code that `sim asan` runs as well.
+SIMULATED = names("""transfer consensus raft_random placement many zone pieces txn replies messages
+                     ahead batch consumer subscription background waits doubt catalog""",
+                  suffix="_test")
+# Not with asan.  Long, and about time and other people's clients rather than about memory:
+LONG = names("elastic elastic_clients gossip hosts install verify moving client_modes linking",
+             "test_")
+# Long, and about what runs with asan elsewhere: `sim asan` has members come and go and asks all
+# nodes for KEYS and SCAN, its disks go back; `unit asan` asks for the map of slots:
+ELSEWHERE = names("hosting membership keyspace slot_port copies", "test_")
+# The sanitizer's allocator does not count what maxmemory limits.
+COUNTED = names("interface cache maxmemory standby victims demand copy_room", "test_")
+# With asan in every run: what clients and files send in, and what no simulated client asks for.
+# The first need not run without it; the others also look at memory, which only jemalloc counts.
+ONLY_SANITIZED = names("commands dump library long_replies requests transactions users", "test_")
+SANITIZED = ONLY_SANITIZED + names("""limits metrics operations program redis_conf replicas scrub
+                                      seals tls upkeep copy_versions""", "test_")
+# A lane that begins one of these last would leave the others idle meanwhile.
+LONGEST = ("cluster_sim", "workload_sim", "txn_test", "many_test", "zone_test", "transfer_test",
+           "crash_sim", "mixed", "run_spec",
+           *names("""upgrade released demand linking slot_port membership copies keyspace flow
+                     install applications moving cache cluster archive safe_to_stop sources
+                     elastic_clients build groups pubsub durability""", "test_"))
+
+
+def seeds(count):
+    return f"1 {count * (5 if IS_SOAK else 1)}"
+
+
+# Some checks judge a whole run, and need this many lives from seed 1.
+LIVES = {
+    "cluster_sim": [seeds(50), "--points --quiet" + ("" if IS_SOAK else " --sixth")],
+    "crash_sim": [seeds(60)],
+    "isolation_sim": [seeds(78)],
+    "workload_sim": [seeds(100)],
+}
+# So the first tier lives others, and those that once ended badly.
+FIRST_LIVES = {
+    # `found_seeds` have no consumer.  1538: a base is taken while the groups merge.
+    # 2357: a node is cut off while the stream begins, and still at cluster version 0.2.
+    # 20016: one bundle of an unordered pipeline writes a key twice.
+    # 20361: a node with an old list of members leads.
+    # 20718: a node without a replica hears of a new group's leader before the split.
+    "cluster_sim": ["501 15", *names("1538 2357 20016 20361 20718", "", " 1")],
+    # 31456, 41930: a GET and an MGET are sent again.
+    "isolation_sim": ["501 15", *names("31456 41930", "", " 1")],
+    "workload_sim": ["501 20", *names("7033 8169 10062 20388 21521 41354", "", " 1")],
+}
+
+
+def servers(variant):
+    return {"MINIDB": f"build/{variant}/minidb", "MINIDB_CLI": "build/minidb-cli"}
+
+
+def last_linted():
+    """The commit up to which continuous integration has run clang-tidy, as far as git can tell."""
+    status, commit = subprocess.getstatusoutput("git merge-base HEAD origin/main")
+    return commit if status == 0 else builds.COMMITS[builds.BEFORE]
+
+
+def turn():
+    """A number that each commit raises by one.  Without the history, the day's."""
+    status, count = subprocess.getstatusoutput("git rev-list --count HEAD")
+    return count if status == 0 and count != "1" else str(datetime.date.today().toordinal())
+
+
+PLAIN = ("CC=gcc",)
+ASAN = ("VARIANT=asan", "CC=gcc", *([] if IS_SOAK else ["UBSAN_TRAPS=1"]))
+TSAN = ("VARIANT=tsan", "CC=gcc")
+FUZZ = ("VARIANT=fuzz", "CC=clang", f"FUZZ_RUNS={10_000 if IS_SOAK else 1500}")
+LINT = () if IS_SOAK or os.getenv("CI") else ("LINT_SINCE=" + last_linted(),)
+ROUNDS = {} if IS_SOAK else {"TEST_ROUNDS_PERCENT": "30"}       # see test_rounds in unit/test.h
+# zone_test costs ten times as much with its 200 nodes.  70 still need two words of a node_set.
+ZONE = {} if IS_SOAK else {"NODES": "70"}
+E2E, SPECS = "tests/e2e/test_*.py", "tests/spec/*.py"
+STDIO = "build/{}/tests/services/spec_stdio_test".format        # the commands without a server
+
+# Suites that run side by side ask make for the libraries; they must not both build them.
+PROGRAMS = Stage("programs", check("programs", *make(
+    *PLAIN, "all", "build/release/libminidb.so", "build/release/libminidb.a")), 1800)
+
+UNIT = Stage("unit", units("release"), 600, PLAIN, ROUNDS)
+SCENES = scenes("release")
+SIM = Stage("sim", SCENES + lives("release", FIRST_LIVES, ["501 20"]), 1800, PLAIN, ROUNDS | ZONE)
+# A suite keeps four tenths of a core busy, so that three leave two cores room to spare.
+REAL = Stage("e2e", suites(E2E, *(["pgo"] if IS_SOAK else [])), 900, (),
+             servers("pgo" if IS_SOAK else "release"), CPUS + 1, has_nodes=True)
+SPEC = Stage("spec", suites(SPECS, STDIO("release")), 600, PLAIN, servers("release"),
+             has_nodes=True)
+
+UNIT_ASAN = Stage("unit asan", units("asan"), 600, ASAN, ROUNDS)
+SIM_ASAN = Stage("sim asan", scenes("asan") + lives(
+    "asan", {"cluster_sim": ["2 10" if IS_SOAK else "2 2"]}, ["2 20" if IS_SOAK else "2 4"]),
+                 900, ASAN, ROUNDS)
+REAL_ASAN = Stage("e2e asan", suites(E2E, "build/asan/minidb"), 900, ASAN, servers("asan"),
+                  has_nodes=True)
+SPEC_ASAN = Stage("spec asan", suites(SPECS, "build/asan/minidb", STDIO("asan")), 900, ASAN,
+                  servers("asan"), has_nodes=True)
+# What has threads; not what runs on the simulated machine, which has none.
+UNIT_TSAN = Stage("unit tsan", units("tsan"), 600, TSAN).keeping(
+    lambda test: test.label.startswith("tests/io/")).without(
+        names("io_sim io_sim_disk io_tls", "", "_test"))
+FUZZERS = Stage("fuzz", check("fuzz", *make(*FUZZ, "fuzz-run"),
+                              needs=("fuzz-build", "build/fuzz-clang/minidb")), 900, FUZZ)
+SAMPLE = () if IS_SOAK else ("--sample", turn())
+MUTANTS = Stage("mutants", [suite("tests/mutants/mutants.py", *SAMPLE,
+                                  needs=("unit-build", "sim-build"))], 3600, PLAIN)
+LINTERS = Stage("lint", check("lint", *make("lint", *LINT)), 1800)
+PURITY = Stage("purity", check("purity", *make("purity")), 300)
+
+FIRST = [UNIT, SIM, PURITY, REAL.only(FIRST_SUITES), SPEC.only(FIRST_SPECS)]
+# Real nodes wait for the build with asan, so it comes first.  What keeps all cores busy to its end
+# comes last.
+REST = [
+    UNIT_ASAN.without(() if IS_SOAK else SIMULATED),
+    dataclasses.replace(SIM, tests=lives("release", LIVES, [seeds(100)])),
+    SIM_ASAN.without(() if IS_SOAK else SIMULATED),
+    FUZZERS, MUTANTS, UNIT_TSAN, LINTERS,
+    REAL.without(FIRST_SUITES + (() if IS_SOAK else ONLY_SANITIZED)),
+    # `spec asan` sends the same commands.  The tables themselves go to both builds.
+    SPEC.without(FIRST_SPECS) if IS_SOAK else SPEC.only(("categories", "scriptable")),
+    REAL_ASAN.without(LONG + ELSEWHERE + COUNTED) if IS_SOAK else REAL_ASAN.only(SANITIZED),
+    SPEC_ASAN,
+]
+
+# What T= chooses from: every test with the optimised build, or with a sanitizer.
+EACH = [UNIT, SIM, REAL, SPEC, FUZZERS, MUTANTS, LINTERS, PURITY]
+EACH_SANITIZED = [UNIT_ASAN, UNIT_TSAN, SIM_ASAN, REAL_ASAN, SPEC_ASAN]
+
+# For a newcomer: it needs only the build's own packages and Python.
+CHECK = [
+    UNIT,
+    dataclasses.replace(SIM, tests=lives("release", {}, ["2 4"])),
+    dataclasses.replace(SPEC, tests=[
+        suite("tests/spec/run_spec.py", "--on", "own", needs=(STDIO("release"),),
+              label="run_spec.py --on own"),
+        suite("tests/spec/overlay.py", needs=(STDIO("release"),))]),
+]
+PRECOMMIT = [*CHECK, dataclasses.replace(LINTERS, name="lint changed", env={"CHANGED": "1"}),
+             PURITY]
+
+CROSS = ("CC=aarch64-linux-gnu-gcc",)
+EMULATED = names("minidb minidb-cli", "build/release-aarch64/emulated/")
+ARM64 = [
+    Stage("arm64 unit", units("release-aarch64/emulated"), 1800, CROSS),
+    Stage("arm64 spec", suites(SPECS, *EMULATED, STDIO("release-aarch64/emulated")), 900, CROSS,
+          {"MINIDB": EMULATED[0]}, has_nodes=True),
+    Stage("arm64 mixed", suites("tests/arm64/test_*.py", *EMULATED), 900, CROSS, at_once=1,
+          has_nodes=True),
+]
+CONTAINERS = [Stage("containers", suites("tests/containers/test_*.py"), 1800, at_once=1,
+                    has_nodes=True)]
+
+# What run.py can be asked for: tiers, which run one after the other.
+TIERS = {"test": [FIRST], "rest": [REST], "all": [FIRST, REST], "check": [CHECK],
+         "precommit": [PRECOMMIT], "arm64": [ARM64], "containers": [CONTAINERS]}
