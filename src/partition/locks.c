@@ -256,8 +256,7 @@ static bool changes_database(const struct command *command)
     return command != NULL && (command->id == COMMAND_ID_move || command->id == COMMAND_ID_copy);
 }
 
-/* It may touch other keys in the partitions of those that it names. */
-static bool has_unnamed_keys(const struct access *access)
+bool access_has_unnamed_keys(const struct access *access)
 {
     struct call call;
     if (access->is_guarded) {
@@ -285,7 +284,7 @@ bool locks_writes_only_named_keys(const struct command *command, uint32_t argc,
                                   const struct slice *argv)
 {
     struct access access = { .command = command, .argc = argc, .argv = argv, .is_write = true };
-    return command_first_key(command, argc, argv) != NULL && !has_unnamed_keys(&access) &&
+    return command_first_key(command, argc, argv) != NULL && !access_has_unnamed_keys(&access) &&
            !uses_all_keys(&access);
 }
 
@@ -318,7 +317,7 @@ bool locks_hold(const struct shard *shard, const struct access *access)
             return true;
         }
     }
-    bool is_unclear = has_unnamed_keys(access);
+    bool is_unclear = access_has_unnamed_keys(access);
     for (struct key_walk walk = { 0 };
          command_key_next(access->command, access->argc, access->argv, &walk);) {
         struct slice name = access->argv[walk.at];
@@ -337,7 +336,7 @@ bool locks_hold(const struct shard *shard, const struct access *access)
 
 void locks_wanted(const struct shard *shard, const struct access *access, struct hash_set *out)
 {
-    out->is_whole = uses_all_keys(access) || has_unnamed_keys(access);
+    out->is_whole = uses_all_keys(access) || access_has_unnamed_keys(access);
     for (struct key_walk walk = { 0 };
          !out->is_whole && command_key_next(access->command, access->argc, access->argv, &walk);) {
         hash_set_add(out, keyspace_hash(&shard->keyspace, access->argv[walk.at]));

@@ -110,6 +110,9 @@ struct access {
     bool is_guarded; /* it runs under a lock_guard, so only the keys that it names count */
 };
 
+/* It may touch other keys in the partitions of those that it names. */
+bool access_has_unnamed_keys(const struct access *access);
+
 /* Whether the request has to wait, as far as this replica knows.  A leader asks locks_are_known,
  * too. */
 bool locks_hold(const struct shard *shard, const struct access *access);

@@ -11,6 +11,8 @@
 #include "request/common/seen.h"
 #include "request/exec/forward/forward_internal.h"
 
+enum { OTHER_READS_MAX = 256 }; /* that read_is_overtaken walks past */
+
 /* An answer in parts: false when it is malformed. */
 static bool kept_take_part(struct forward *forward, struct kept *kept, struct slice part)
 {
@@ -88,14 +90,19 @@ static void reads_behind_forget(struct kept *write)
     }
 }
 
-/* A read that is to be sent again, behind another one: that may get a newer answer than this is. */
+/* A read that is to be sent again, behind another one of its connection: that may get a newer
+ * answer than this is.  One that names no connection may be of any, and so may one of very many. */
 static bool read_is_overtaken(const struct kept *kept)
 {
     if (LIKELY(kept->request.is_write || forward_is_under_way(kept))) {
         return false;
     }
+    uint32_t others = 0;
     for (struct list *at = kept->group->requests.next; at != &kept->in_group; at = at->next) {
-        if (!OWNER_OF(at, struct kept, in_group)->request.is_write) {
+        const struct kept *earlier = OWNER_OF(at, struct kept, in_group);
+        if (!earlier->request.is_write &&
+            (earlier->connection == kept->connection || earlier->connection == 0 ||
+             kept->connection == 0 || ++others > OTHER_READS_MAX)) {
             return true;
         }
     }

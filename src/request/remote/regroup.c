@@ -22,7 +22,7 @@
 /* A request may become one for each partition.  With so many kept, no further read is split. */
 enum { SPLIT_KEPT_MAX = 1 << 21 };
 
-static void groups_begin_anew(struct forward *forward)
+static void groups_begin_anew(struct forward *forward, uint64_t awaited_ms)
 {
     const struct consensus *consensus = forward->consensus;
     for (uint32_t i = 0; i + 1 < forward->groups_count; i++) {
@@ -30,6 +30,7 @@ static void groups_begin_anew(struct forward *forward)
         list_remove(&group->in_list);
         *group = (struct kept_group){
             .number = i + 1 < consensus->count ? consensus->replicas[i]->group : GROUP_META,
+            .awaited_ms = awaited_ms,
         };
         list_init(&group->requests);
         list_init(&group->overdue);
@@ -70,6 +71,7 @@ bool kept_has_strayed(struct forward *forward, struct kept *kept, struct slice r
     if (!span_is_possible(forward->dispatch, &request)) {
         return false;
     }
+    kept->doubts = 0; /* its partition would remember it */
     span_strayed(forward->dispatch, &request);
     forward_settle(forward, kept);
     return true;
@@ -130,19 +132,25 @@ static void sort_anew(struct forward *forward, struct kept *kept)
         enqueue_or_park(forward, kept);
         return;
     }
-    if (!kept->request.is_write && forward->kept_count >= SPLIT_KEPT_MAX) {
+    if (!kept->request.is_write && (kept->is_exposed || forward->kept_count >= SPLIT_KEPT_MAX)) {
         kept->request.scope = 0;
         forward_enqueue(forward, kept);
-        kept_fail(forward, kept, "TRYAGAIN the group was split while too many requests waited");
+        kept_fail(forward, kept,
+                  kept->is_exposed ? read_lost_its_place
+                                   : "TRYAGAIN the group was split while too many requests waited");
         return;
     }
     /* These go to the coordinator as a whole. */
     uint32_t id = request.command->id;
     bool spans = (kept->doubts == 0 && request.command->spread == SPREAD_EVERYWHERE) ||
                  id == COMMAND_ID_keys || id == COMMAND_ID_dbsize;
+    if (kept->request.is_write) {
+        reads_before_write_ends(forward, kept);
+    }
     forward->whole = kept;
     route_split_again(forward->dispatch, &request, kept->doubts > 0);
     forward->whole = NULL;
+    kept->doubts = 0; /* it is answered, or they are the parts' now */
     while (!list_is_empty(&forward->parts)) {
         struct kept *part = OWNER_OF(forward->parts.next, struct kept, in_group);
         list_remove(&part->in_group);
@@ -173,7 +181,8 @@ static bool hands_over(struct forward *forward, struct kept *kept, struct conn_i
 {
     bool is_first = info->order.parking != CONN_HANDS_OVER;
     info->order.parking = is_first ? info->order.parking : CONN_PARKS;
-    if (kept->doubts > 0 || (is_first && !asker_has_its_turn(&kept->request.asker))) {
+    if (kept->doubts > 0 || kept->is_exposed ||
+        (is_first && !asker_has_its_turn(&kept->request.asker))) {
         return false;
     }
     struct request request = request_of(forward, kept);
@@ -211,6 +220,8 @@ void remote_unpark(struct forward *forward)
 
 void remote_regroup(struct forward *forward)
 {
+    uint64_t awaited_ms = reads_before_new_groups(forward);
+    forward->is_regrouping = true;
     struct list before;
     list_init(&before);
     while (!list_is_empty(&forward->ages)) {
@@ -219,7 +230,7 @@ void remote_regroup(struct forward *forward)
         list_remove(&kept->in_writes);
         list_push(&before, &kept->in_age);
     }
-    groups_begin_anew(forward);
+    groups_begin_anew(forward, awaited_ms);
     forward->unparks_singly &= !list_is_empty(&forward->parked.requests);
     list_init(&forward->parked.requests);
     while (!list_is_empty(&before)) {
@@ -231,5 +242,6 @@ void remote_regroup(struct forward *forward)
             sort_anew(forward, kept);
         }
     }
+    forward->is_regrouping = false;
     note_asked(forward);
 }

@@ -178,11 +178,8 @@ struct iso_bystander {
     uint32_t used;  /* a set of tags */
     uint32_t replies_due, replies_seen;
     struct buffer expected[ISO_REPLIES_MAX]; /* how each reply begins */
-    struct iso_access {
-        uint32_t read;      /* a set of counters */
-        uint64_t values[2]; /* of the counters, when the request has run */
-    } accesses[ISO_REPLIES_MAX];
-    bool is_in_doubt; /* a reply was wrong, so the counters are unknown */
+    uint32_t reads[ISO_REPLIES_MAX];         /* sets of counters */
+    bool is_in_doubt;                        /* a reply was wrong, so the counters are unknown */
 };
 
 struct iso_culprit {

@@ -54,8 +54,7 @@ void iso_bystanders_store(struct iso *iso)
 static struct buffer *expect(struct iso_bystander *bystander)
 {
     ASSERT(bystander->replies_due < ISO_REPLIES_MAX);
-    bystander->accesses[bystander->replies_due] =
-        (struct iso_access){ .values = { bystander->counters[0], bystander->counters[1] } };
+    bystander->reads[bystander->replies_due] = 0;
     struct buffer *expected = &bystander->expected[bystander->replies_due++];
     expected->size = 0;
     return expected;
@@ -86,7 +85,7 @@ static void read_reply(struct buffer *out, uint32_t read, const uint64_t values[
 static void expect_read(struct iso_bystander *bystander, uint32_t read)
 {
     read_reply(expect(bystander), read, bystander->counters);
-    bystander->accesses[bystander->replies_due - 1].read = read;
+    bystander->reads[bystander->replies_due - 1] = read;
 }
 
 static void two_keys_add(struct iso *iso, struct iso_bystander *bystander, enum iso_step step)
@@ -255,32 +254,26 @@ static bool reply_is(struct slice reply, const struct buffer *expected)
     return reply.size >= expected->size && memcmp(reply.data, expected->data, expected->size) == 0;
 }
 
-/* A read whose leader fails is sent again, and may then see later writes of its own pipeline
- * (docs/applications/CONSISTENCY.md). */
-static bool is_repeated_read(const struct iso *iso, const struct iso_bystander *bystander,
-                             struct slice reply)
+/* A read whose leader fails is not sent again if a later request of its pipeline may have changed
+ * its keys (docs/applications/CONSISTENCY.md). */
+static bool has_lost_its_place(const struct iso *iso, const struct iso_bystander *bystander,
+                               struct slice reply)
 {
-    uint32_t read = bystander->accesses[bystander->replies_seen - 1].read;
+    uint32_t read = bystander->reads[bystander->replies_seen - 1];
     bool meets_fault = false;
     for (uint32_t i = 0; i < 2; i++) {
         meets_fault |=
             iso_has(read, i) && iso_has(iso->faulty, iso->tags[bystander->tags[i]].leader);
     }
-    bool is_later = false;
-    for (uint32_t i = bystander->replies_seen; meets_fault && i < bystander->replies_due; i++) {
-        struct buffer later = { 0 };
-        read_reply(&later, read, bystander->accesses[i].values);
-        is_later = is_later || reply_is(reply, &later);
-        buffer_free(&later);
-    }
-    return is_later;
+    return meets_fault && bystander->replies_seen < bystander->replies_due &&
+           begins(reply, "-UNKNOWN the answer to the read was lost");
 }
 
 /* After an error the values of the counters are unknown, but further errors still count. */
 static void reply_judge(struct iso *iso, struct iso_bystander *bystander, struct slice reply)
 {
     const struct buffer *expected = &bystander->expected[bystander->replies_seen++];
-    if (reply_is(reply, expected) || is_repeated_read(iso, bystander, reply)) {
+    if (reply_is(reply, expected) || has_lost_its_place(iso, bystander, reply)) {
         return;
     }
     enum iso_symptom symptom = symptom_of(iso, reply, buffer_slice(expected));

@@ -91,12 +91,30 @@ static bool runs_as_read(const struct query *query)
             !step_has_word(step, "STORE") && !step_has_word(step, "STOREDIST"));
 }
 
+/* Whether the later request has a write of a single key, which the earlier one reads. */
+static bool changes_what_is_read(const struct query *earlier, const struct query *later)
+{
+    uint32_t read = 0;
+    uint32_t written = 0;
+    for (uint32_t i = earlier->form == FORM_WATCHED; i < earlier->count; i++) {
+        read |= earlier->steps[i].names;
+    }
+    for (uint32_t i = 0; i < later->count && !runs_as_read(later); i++) {
+        const struct step *step = &later->steps[i];
+        if ((step->command->flags & COMMAND_WRITE) != 0 && !spans(step->names)) {
+            written |= step->names;
+        }
+    }
+    return earlier->database == later->database && (read & written) != 0;
+}
+
 bool order_is_promised(const struct round *round, bool orders_pipelines,
                        const struct query *earlier, const struct query *later)
 {
-    /* A read that meets a change of leader is sent again. */
+    /* A read that meets a change of leader is sent again, unless a later write changes its keys. */
     if (earlier->client != later->client || earlier >= later || earlier->fate != FATE_DONE ||
-        (!round_keeps_leaders(round) && runs_as_read(earlier))) {
+        (!round_keeps_leaders(round) && runs_as_read(earlier) &&
+         !changes_what_is_read(earlier, later))) {
         return false;
     }
     return is_promised_among(round, orders_pipelines, earlier, later, round->groups_before) &&

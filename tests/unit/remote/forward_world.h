@@ -19,6 +19,7 @@
 #include "base/prng.h"
 #include "meta/members.h"
 #include "network/protocol/reply_check.h"
+#include "partition/locks.h"
 #include "partition/overlay.h"
 #include "replication/consensus.h"
 #include "request/common/replies.h"
@@ -612,6 +613,19 @@ bool asker_has_its_turn(const struct asker *asker)
 {
     (void)asker;
     return true;
+}
+
+enum key_use key_use_at(const struct command *command, uint32_t argc, const struct slice *argv,
+                        const struct key_walk *walk)
+{
+    (void)command, (void)argc, (void)argv, (void)walk;
+    return KEY_WRITTEN;
+}
+
+bool access_has_unnamed_keys(const struct access *access)
+{
+    (void)access;
+    return false;
 }
 
 /* Groups stay as they are here, and no request leaves its own (tests/sim/txn_test.c has that). */

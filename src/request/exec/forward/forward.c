@@ -9,7 +9,8 @@
  *
  * What is answered leaves the queue, wherever it stands.  When leader, term or link change, the
  * cursor goes back to the first: all is sent again, in the old order.  That is safe because a write
- * that was taken twice is applied once.  A refusal puts the cursor back to the refused request; as
+ * that was taken twice is applied once, and a read that might see later writes stays back
+ * (forward_reads.c).  A refusal puts the cursor back to the refused request; as
  * the receiver refuses all behind it as well, until it sees one marked as renewed, order is kept
  * here, too.
  *
@@ -119,6 +120,7 @@ void forward_free(struct forward *forward)
     loans_deinit(&forward->loans);
     forward_long_deinit(forward);
     dictionary_clear(&forward->dictionary);
+    buffer_free(&forward->settled);
     mem_free(forward->releases);
     mem_free(forward->routes);
     mem_free(forward->links);
@@ -170,9 +172,20 @@ static bool slots_are_taken(const struct forward *forward)
     return handles_in_use(&forward->slots) == SLOTS_MAX;
 }
 
+static uint64_t connection_of(const struct request *request)
+{
+    const struct asker *asker = &request->asker;
+    if (LIKELY(asker->kind != ASKER_REMOTE)) {
+        return request->is_step ? 0 : (uintptr_t)request->conn;
+    }
+    return (asker->remote.link << 16 | request->source) << 1 | 1; /* odd, as no address is */
+}
+
 static struct kept *kept_new(struct forward *forward, const struct request *request)
 {
     struct kept *kept = forward_kept_new(forward, request);
+    kept->connection = connection_of(request);
+    kept->arrival = forward->arrivals + 1;
     ASSERT(kept_wire_bytes(kept) <= PEER_FRAME_BYTES_MAX); /* a request is bounded, too */
     bool has_session = request->scope != GROUP_META;       /* which would know it again */
     ASSERT(has_session || request->is_write);
@@ -180,6 +193,9 @@ static struct kept *kept_new(struct forward *forward, const struct request *requ
         kept->request.origin = forward->whole->request.origin;
         kept->is_numbered = forward->whole->is_numbered;
         kept->doubts = forward->whole->doubts;
+        kept->was_sent = forward->whole->was_sent;
+        kept->may_expose = forward->whole->may_expose;
+        kept->arrival = forward->whole->arrival;
         kept->arrived_ms = forward->whole->arrived_ms;
         kept->since_ms = forward->whole->since_ms;
     } else if (has_session && request->is_write && request->origin.node != 0) {
@@ -214,6 +230,7 @@ void forward_enqueue(struct forward *forward, struct kept *kept)
     kept->writes_before = group->writes;
     group->writes += kept->request.is_write;
     group->reads += !kept->request.is_write;
+    group->has_exposed |= kept->is_exposed;
     struct list *successor = &group->requests;
     /* The oldest write may wait for the very lock, and then the window would never move. */
     if (UNLIKELY(kept->request.frees_locks) && group->cursor != &group->requests &&
@@ -273,6 +290,10 @@ bool forward_is_filling(const struct forward *forward)
 void forward_settle(struct forward *forward, struct kept *kept)
 {
     struct kept_group *group = kept->group;
+    if (UNLIKELY(kept->may_expose || group->requests.next != &kept->in_group) &&
+        kept->request.is_write && (kept->may_expose || group->reads > 0)) {
+        reads_before_write_ends(forward, kept);
+    }
     if (group->cursor == &kept->in_group) {
         group->cursor = kept->in_group.next;
     }
@@ -443,6 +464,7 @@ void kept_group_route(struct forward *forward, struct kept_group *group)
     uint64_t term = replica == NULL ? 0 : replica->term;
     uint64_t known = group->route == NULL ? 0 : group->route->number;
     if (leader != known || term != group->term) {
+        reads_before_new_leader(forward, group);
         group->route = leader == 0 ? NULL : forward_route_to(forward, leader);
         group->term = term;
         group_restart(forward, group);
@@ -483,6 +505,7 @@ static void route_refresh(struct forward *forward, struct route *route, uint64_t
     route->sent = (struct dictionary_sent){ 0 };
     route->asked_ms = 0;
     for (uint32_t i = 0; i < forward->groups_count; i++) {
+        reads_before_new_link(forward, &forward->groups[i], route);
         if (forward->groups[i].route == route) {
             group_restart(forward, &forward->groups[i]);
         }
@@ -531,6 +554,7 @@ static void kept_begin(struct forward *forward, struct kept *kept)
         forward->stats.repeated++;
     }
     kept->doubts++;
+    kept->was_sent = true;
     kept_partial_free(forward, kept);
     group->cursor = kept->in_group.next;
     group->is_renewed = false;
@@ -576,13 +600,27 @@ static bool kept_goes_back(struct forward *forward, struct kept *kept)
     return true;
 }
 
+/* It tries again in a moment. */
+static void group_pause(struct forward *forward, struct kept_group *group)
+{
+    if (!group->is_refused) {
+        group->is_refused = true;
+        group->retry_ms = forward->now_ms + RETRY_MS;
+    }
+    kept_group_route(forward, group);
+}
+
 /* The next request to take this way; NULL: none. */
 static struct kept *route_next(struct forward *forward, struct route *route)
 {
     for (struct list *skipped = &route->ready; skipped->next != &route->ready;) {
         struct kept_group *group = OWNER_OF(skipped->next, struct kept_group, in_list);
         kept_group_route(forward, group);
-        if (group->list == &route->ready) {
+        if (UNLIKELY(group->has_exposed) && group->list == &route->ready) {
+            if (!reads_let_group_send(forward, group)) {
+                group_pause(forward, group);
+            }
+        } else if (group->list == &route->ready) {
             struct kept *kept = OWNER_OF(group->cursor, struct kept, in_group);
             if (kept_goes_back(forward, kept)) {
                 continue;
@@ -720,7 +758,7 @@ bool forward_own_begin(struct forward *forward, struct request *request)
 {
     struct kept *kept = OWNER_OF(forward->ages.previous, struct kept, in_age);
     if (slots_are_taken(forward) || kept->group->list != &own_route(forward)->ready ||
-        kept->group->cursor != &kept->in_group) {
+        kept->group->has_exposed || kept->group->cursor != &kept->in_group) {
         return false;
     }
     request->conn = NULL; /* as in all that is kept */
@@ -758,14 +796,11 @@ void kept_rewind(struct forward *forward, struct kept *kept)
         if (group->number == GROUP_META) {
             kept_requeue(forward, kept);
         } else {
+            reads_before_refusal(forward, group);
             group->cursor = &kept->in_group;
         }
         group->is_renewed = true;
-        if (!group->is_refused) {
-            group->is_refused = true;
-            group->retry_ms = forward->now_ms + RETRY_MS;
-        }
-        kept_group_route(forward, group);
+        group_pause(forward, group);
     }
 }
 
@@ -776,6 +811,7 @@ void kept_refused(struct forward *forward, uint64_t id)
         return;
     }
     kept->doubts--;
+    forward->needs_review = true;
     forward->stats.refused++;
     if (id == kept->id) {
         kept_rewind(forward, kept);
@@ -818,6 +854,10 @@ void forward_flush_begin(struct forward *forward, uint64_t now_ms)
 {
     forward->now_ms = now_ms;
     forward->has_news = false;
+    if (UNLIKELY(forward->settled.size > 0) && forward->kept_count == 0) {
+        buffer_free(&forward->settled);
+        forward->settled_trimmed = 0;
+    }
     kept_expire_due(forward);
     refused_retry(forward);
 }

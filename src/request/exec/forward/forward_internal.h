@@ -32,6 +32,11 @@ struct kept {
     bool is_numbered; /* by this node */
     bool is_overdue;  /* a pop in doubt after `request-timeout`; in_writes is in its group's list */
     bool is_poison;   /* it is not sent again */
+    bool was_sent;    /* ever */
+    bool is_exposed;  /* a read (forward_reads.c) */
+    bool may_expose;  /* a write that came behind an exposed read */
+    uint64_t connection; /* tells its client's from others, also of another node; 0: it has none */
+    uint64_t arrival;    /* as `order`, but it stays when the groups change */
     struct buffer partial;       /* of an answer that comes in parts */
     struct long_call *long_call; /* owned; NULL: `call` is more than an outline */
     struct references *code;     /* owned: what `call` leaves out; may be NULL */
@@ -57,6 +62,9 @@ struct kept_group {
     uint64_t stalled_ms;                  /* when its leader, or the link to it, last changed */
     uint64_t progress_ms, next_notice_ms; /* of something long (forward_long.c); 0: none */
     uint64_t moved_ms;                    /* when its oldest request was last carried out */
+    bool has_exposed;                     /* perhaps: reads (forward_reads.c), which wait ... */
+    const struct route *awaited;          /* ... for word from this node; NULL: it is not known */
+    uint64_t awaited_ms;                  /* ... until then */
     struct list in_list;
     struct list *list; /* where it is; NULL: nowhere */
 };
@@ -116,6 +124,12 @@ struct forward {
     uint32_t poison_steps; /* among those */
     uint64_t wire_bytes;   /* all requests' together, as they would be sent */
     struct forward_stats stats;
+
+    /* forward_reads.c */
+    struct buffer settled;  /* owned: what writes have changed that were settled out of turn */
+    size_t settled_trimmed; /* its size when that was last trimmed */
+    bool needs_review;      /* `is_exposed` may be out of date */
+    bool is_regrouping;
 
     struct handles slots; /* requests that have been sent */
 
@@ -204,6 +218,7 @@ struct kept *forward_kept_new(struct forward *forward, const struct request *req
 void forward_kept_free(struct kept *kept);
 /* The request with its arguments, which are valid until forward->args is used again. */
 struct request forward_kept_request(struct forward *forward, const struct kept *kept);
+struct request forward_kept_request_in(const struct kept *kept, struct command_args *args);
 uint64_t kept_due_ms(const struct forward *forward, const struct kept *kept);
 /* The next request in `ages` after *passed whose time is up; or NULL. It moves *passed over those
  * that have more time, and lowers *out_ms to when they are due. */
@@ -249,6 +264,23 @@ bool kept_drops(const struct forward *forward, const struct kept *kept);
 void kept_expire_due(struct forward *forward);
 /* The request is about to leave `ages`; it counts as overdue no more. */
 void kept_leave_ages(struct forward *forward, struct kept *kept);
+
+/* ── forward_reads.c ─────────────────────────────────────────────────────────────────────────── */
+
+extern const char read_lost_its_place[];
+
+/* Before requests are to be sent again, for each reason: these find the exposed reads. */
+void reads_before_refusal(struct forward *forward, struct kept_group *group);
+void reads_before_new_leader(struct forward *forward, struct kept_group *group);
+/* For every group, when the link of this route has gone. */
+void reads_before_new_link(struct forward *forward, struct kept_group *group,
+                           const struct route *route);
+/* Returns `awaited_ms` for the new groups. */
+uint64_t reads_before_new_groups(struct forward *forward);
+/* A write is about to be settled, and reads may be kept before it. */
+void reads_before_write_ends(struct forward *forward, const struct kept *write);
+/* Of a group with `has_exposed`: fails the reads that wait in vain.  False: others wait on. */
+bool reads_let_group_send(struct forward *forward, struct kept_group *group);
 
 /* ── forward_release.c ───────────────────────────────────────────────────────────────────────── */
 

@@ -135,14 +135,19 @@ void forward_kept_free(struct kept *kept)
 
 struct request forward_kept_request(struct forward *forward, const struct kept *kept)
 {
+    return forward_kept_request_in(kept, &forward->args);
+}
+
+struct request forward_kept_request_in(const struct kept *kept, struct command_args *args)
+{
     struct request request = kept->request;
     if (LIKELY(kept->long_call == NULL)) {
         struct forward_wire_call call;
         struct slice left = slice_make(kept->call, kept->call_size);
-        bool is_call = forward_wire_call_read(&left, &forward->args, &call);
+        bool is_call = forward_wire_call_read(&left, args, &call);
         ASSERT(is_call && left.size == 0);
         if (UNLIKELY(kept->code != NULL)) {
-            references_restore(kept->code, &forward->args, &call);
+            references_restore(kept->code, args, &call);
         }
         request.spool = call.spool;
         request.argc = call.argc;
