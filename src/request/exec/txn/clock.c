@@ -9,6 +9,8 @@
  * request's time, and may have expired and gone in between.  So if any key of the attempt expires
  * in between, the attempt begins again, and then asks for the found keys in its first round.
  *
+ * What has expired by this time may still live by its leader's clock: see expired.h.
+ *
  * A run that pauses keeps its time, and is judged in the same way when it has ended.
  *
  * The leader of a found key also tells whether it was written or removed after the run's time.  A

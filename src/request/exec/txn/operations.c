@@ -13,6 +13,7 @@
 #include "network/protocol/gap.h"
 #include "partition/forecast.h"
 #include "partition/spoiled.h"
+#include "request/exec/txn/expired.h"
 #include "services/push/push.h"
 #include "services/standby/standby.h"
 #include "services/transaction/watch.h"
@@ -351,6 +352,7 @@ static bool run_call(struct running *running, const struct operation *operation)
         reply_error(&reply, standby_loading);
     } else if (operation->kind == OPERATION_CALL) {
         run_sealed(&participant->shard->standby, &ctx);
+        expired_remove(&ctx, reply.is_error);
     } else if (ctx.keeps_expired || !run_request(running, &ctx)) { /* a standby refuses it alone */
         running->error = txn_too_large;
         return false;

@@ -403,7 +403,9 @@ static bool judge(struct workspace *workspace, struct txn_request *request, bool
         workspace->must_fetch = true; /* it does not do the same each time */
         return false;
     }
-    if (is_error && (command->flags & COMMAND_SCRIPT) == 0 && !effects->is_too_large) {
+    bool keeps_removal = command->id == COMMAND_ID_rename && effects->steps > 0; /* expired.h */
+    if (is_error && (command->flags & COMMAND_SCRIPT) == 0 && !effects->is_too_large &&
+        !keeps_removal) {
         return abandon(workspace, request, /* is_stopped= */ false);
     }
     workspace->needs_more |= request->record->is_write && (command->flags & COMMAND_FREES) == 0;

@@ -16,6 +16,7 @@
 
 #include "base/mem.h"
 #include "db/notify/key_messages.h"
+#include "request/exec/txn/expired.h"
 #include "wire/forward_wire.h"
 
 enum {
@@ -235,6 +236,16 @@ static void guess_at(struct workspace *workspace, struct command_ctx *ctx, struc
     shipping_halt(workspace, ctx->reply);
 }
 
+/* The calls of an EXEC share one reply. */
+static void run_here(struct command_ctx *ctx)
+{
+    const struct reply *reply = ctx->reply;
+    size_t before = reply_size(reply);
+    ctx->command->run(ctx);
+    expired_remove(ctx, reply->is_error ||
+                            (reply->error_size > 0 && reply->error_at > reply->start + before));
+}
+
 static void run_by_its_keys(struct workspace *workspace, struct command_ctx *ctx)
 {
     struct copy *there = NULL;
@@ -257,7 +268,7 @@ static void run_by_its_keys(struct workspace *workspace, struct command_ctx *ctx
     if (UNLIKELY(workspace->remote.is_halted)) {
         shipping_halt(workspace, ctx->reply);
     } else if (LIKELY(there == NULL)) {
-        ctx->command->run(ctx);
+        run_here(ctx);
     } else if (workspace->remote.is_guessing) {
         guess_at(workspace, ctx, there);
     } else if (together == keys && may_go_whole(ctx)) {
