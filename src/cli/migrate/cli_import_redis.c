@@ -14,6 +14,7 @@
 #include "base/database.h"
 #include "base/text.h"
 #include "cli/migrate/cli_files.h"
+#include "cli/migrate/cli_itself.h"
 #include "cli/standby/cli_standby.h"
 
 #include <unistd.h>
@@ -419,7 +420,7 @@ static bool run(struct redis *redis, struct cli_move_options *options)
 {
     struct import *import = &redis->import;
     import->load.is_live = true;
-    if (!sources_open(&redis->sources, import)) {
+    if (!sources_open(&redis->sources, import) || !sources_are_others(&redis->sources, import)) {
         return false;
     }
     bool is_minidb = source_field(&redis->sources.all[0], "minidb_version").size > 0;
