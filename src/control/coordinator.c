@@ -567,29 +567,46 @@ static void stay(struct cluster *cluster, uint32_t ms)
     }
 }
 
-/* The voter that lacks least of the log; 0: nobody who answers.  wanted 0: anybody.  needs_disk:
- * nobody whose own disk is full or stands still. */
+static bool may_succeed(const struct cluster *cluster, const struct replica *replica,
+                        const struct raft_member *member, bool needs_disk)
+{
+    const struct node_watch *watch = watch_of(cluster, member->node);
+    const struct member *listed = members_find(&cluster->members, member->node);
+    bool is_placed = listed != NULL && listed->state == MEMBER_ACTIVE;
+    return (member->roles & RAFT_VOTER) != 0 && is_placed && watch != NULL &&
+           (!needs_disk || trouble_disk(cluster, member->node) == DISK_OK) &&
+           coordinator_state(cluster, member->node) == NODE_ALIVE && !watch->is_stopping &&
+           coordinator_peer_is_close(cluster, replica, member->node, COORDINATOR_READY_ENTRIES);
+}
+
+/* The voter that lacks least of the log, unless it is known to be much further from a majority than
+ * another; 0: nobody who answers.  wanted 0: anybody.  needs_disk: nobody whose own disk is full or
+ * stands still. */
 static uint64_t successor_of(const struct cluster *cluster, const struct replica *replica,
                              uint64_t wanted, bool needs_disk)
 {
+    const struct distances *distances = cluster->coordinator->distances;
     uint64_t at = 0;
-    uint64_t best = 0;
-    uint64_t best_match = 0;
     const struct raft_config *config = raft_config(replica->raft, &at);
+    uint64_t able[RAFT_PEERS_MAX];
+    uint32_t count = 0;
+    uint32_t nearest_ms = DISTANCE_UNKNOWN;
     for (uint32_t i = 0; i < config->members_count; i++) {
         const struct raft_member *member = &config->members[i];
-        const struct node_watch *watch = watch_of(cluster, member->node);
+        if ((wanted == 0 || member->node == wanted) &&
+            may_succeed(cluster, replica, member, needs_disk)) {
+            uint32_t ms = distance_of(distances, config, member->node);
+            nearest_ms = ms < nearest_ms ? ms : nearest_ms;
+            able[count++] = member->node;
+        }
+    }
+    uint64_t best = 0;
+    uint64_t best_match = 0;
+    for (uint32_t i = 0; i < count; i++) {
         struct raft_peer_view view;
-        const struct member *listed = members_find(&cluster->members, member->node);
-        bool is_placed = listed != NULL && listed->state == MEMBER_ACTIVE;
-        bool may_lead =
-            (member->roles & RAFT_VOTER) != 0 && is_placed &&
-            (wanted == 0 || member->node == wanted) && watch != NULL &&
-            (!needs_disk || trouble_disk(cluster, member->node) == DISK_OK) &&
-            coordinator_state(cluster, member->node) == NODE_ALIVE && !watch->is_stopping &&
-            coordinator_peer_is_close(cluster, replica, member->node, COORDINATOR_READY_ENTRIES);
-        if (may_lead && raft_peer(replica->raft, member->node, &view) && view.match >= best_match) {
-            best = member->node;
+        if (!distance_bars_home(nearest_ms, distance_of(distances, config, able[i])) &&
+            raft_peer(replica->raft, able[i], &view) && view.match >= best_match) {
+            best = able[i];
             best_match = view.match;
         }
     }

@@ -3,6 +3,8 @@
  */
 #include "several.h"
 
+#include "control/coordinator.h"
+
 static struct several three(uint64_t seed, const char *name, const char *value)
 {
     return several_with(seed, 3, (const char *const[]){ "chaos", "yes", name, value, NULL });
@@ -148,6 +150,25 @@ TEST(an_operators_choice_holds_for_its_minute)
     wait_ms(&nodes, 15000);
     CHECK_EQ(led_by(nodes.first), 0);
     several_free(&nodes);
+}
+
+/* The cluster is idle, so both followers have the whole log.  Each is the slow one once. */
+TEST(a_leader_that_names_no_successor_takes_a_near_one)
+{
+    for (uint32_t i = 0; i < 4; i++) {
+        struct several nodes = three(10, NULL, NULL);
+        struct machine *near = i % 2 == 0 ? nodes.first : nodes.second;
+        delay(i % 2 == 0 ? nodes.second : nodes.first, "50");
+        wait_ms(&nodes, 3000);
+        if (i < 2) {
+            CHECK(begins(ASK(nodes.leader, "FAILOVER"), "+OK"));
+        } else {
+            (void)coordinator_may_stop(&nodes.leader->minidb->cluster);
+        }
+        wait_ms(&nodes, 1000);
+        CHECK(replica_is_leader(replica_on(&nodes, near)));
+        several_free(&nodes);
+    }
 }
 
 TEST(an_older_cluster_version_waits_for_the_upgrade)
