@@ -43,6 +43,8 @@ enum {
     STAY_MS_MAX = 600000,
     LAST_MS = 1000,      /* the last partition that a node leads goes so much later (is_last) */
     STOP_WAIT_MS = 1500, /* a clean stop waits so long for others to take over */
+    FORMING_MS = 5000,   /* members that have stayed the same so long are all that come */
+    FORMING_SAFE_MS = 600000, /* the same where the third one is missing */
 };
 
 /* What another node has told us itself. */
@@ -72,12 +74,19 @@ struct coordinator {
     uint64_t last_target; /* to this node; 0: to any */
     uint32_t at;          /* the replica whose leadership is looked at next */
 
+    struct {
+        uint32_t factor, members;
+        uint64_t since_ms; /* of that many members */
+        bool is_told;
+    } shortage;
+
     struct distances *distances;                   /* owned */
     struct distance_watch far[PARTITIONS_MAX + 1]; /* by slot */
 };
 
 static void watches_follow(struct cluster *cluster);
 static void note_leading(struct cluster *cluster);
+static void note_shortage(struct cluster *cluster);
 static void leadership_step(struct cluster *cluster);
 static void last_step(struct cluster *cluster);
 static uint64_t successor_of(const struct cluster *cluster, const struct replica *replica,
@@ -317,6 +326,7 @@ void coordinator_step(struct cluster *cluster)
     if (cluster->is_stopping) {
         return;
     }
+    note_shortage(cluster);
     timing_measure(cluster->consensus);
     distances_step(coordinator->distances, cluster, late_ms);
     disk_watch_step(cluster);
@@ -355,6 +365,31 @@ static void note_leading(struct cluster *cluster)
         coordinator->leading = leading;
         log_event(cluster->log, LOG_INFO, "leading", LOG_U64("partitions", leading),
                   LOG_U64("of", consensus->partitions));
+    }
+}
+
+/* Once for each factor and number of members.  A node that is alone is no cluster yet. */
+static void note_shortage(struct cluster *cluster)
+{
+    struct coordinator *coordinator = cluster->coordinator;
+    uint64_t now_ms = cluster->consensus->now_ms;
+    uint32_t factor = (uint32_t)cluster->members.settings.values[SETTING_REPLICATION_FACTOR];
+    uint32_t members = cluster->members.count;
+    if (members != coordinator->shortage.members) {
+        coordinator->shortage.since_ms = now_ms;
+    }
+    coordinator->shortage.is_told &=
+        members == coordinator->shortage.members && factor == coordinator->shortage.factor;
+    coordinator->shortage.members = members;
+    coordinator->shortage.factor = factor;
+    uint64_t forming_ms = factor > MEMBERS_SAFE ? FORMING_MS : FORMING_SAFE_MS;
+    if (members > 1 && members < factor && !coordinator->shortage.is_told &&
+        now_ms >= coordinator->shortage.since_ms + forming_ms) {
+        coordinator->shortage.is_told = true;
+        log_event(cluster->log, LOG_WARN, "members_too_few", LOG_U64("replication_factor", factor),
+                  LOG_U64("members", members),
+                  LOG_STR("advice", "partitions have fewer replicas than replication-factor asks "
+                                    "for; add nodes, or lower it with CONFIG SET CLUSTER"));
     }
 }
 
