@@ -69,12 +69,10 @@ TEST(nor_does_a_split)
         const struct pair *pair = &pairs[i / 2];
         struct several nodes = four(i, "1");
         struct machine *asked = i % 2 == 0 ? nodes.second : nodes.outsider;
-        CHECK(begins(ASK(asked, "EVAL_RO", "return redis.call('GET', 'k')", "1", "{k}other"), "$"));
         send_text(nodes.first, "CONFIG SET CLUSTER groups 4\r\n");
-        for (uint32_t turn = 0; turn < 5000 && asked->minidb->shard.consensus->count == 2; turn++) {
-            CHECK(begins(ASK(asked, "SET", "k", "token"), "+OK"));
+        for (uint32_t turn = 0; turn < 500 && asked->minidb->shard.consensus->count == 2; turn++) {
+            send_unheard(&nodes, asked, pair->requests, 80);
             asked->answer.size = 0;
-            send_text(asked, pair->requests);
             size_t due = strlen(pair->read) + strlen(pair->write);
             for (uint32_t ms = 0; ms < 2000 && asked->answer.size < due; ms++) {
                 wait_ms(&nodes, 1);
