@@ -108,6 +108,8 @@ TEST(a_key_that_only_another_clock_has_expired_is_removed)
         { hash, "HDEL %p f" },
         { hash, "HGETDEL %p FIELDS 1 f" },
         { hash, "HSETEX %p PXAT 5 FIELDS 1 f 2" },
+        { hash, "HSETEX %p PXAT 5 FIELDS 1 f nx" },
+        { hash, "HSETEX %p FIELDS 2 xx 1 f fnx PXAT 5" },
         { "ZADD %p 1 m", "ZREMRANGEBYRANK %p 0 -1" },
         { "RPUSH %p m", "LREM %p 0 m" },
         { "XADD %p 1-1 f v", "XDEL %p 1-1" },
@@ -124,6 +126,7 @@ TEST(so_is_a_field_and_no_other)
         { hash, "HEXPIRE %p 0 FIELDS 1 f" },
         { hash, "HGETEX %p PXAT 5 FIELDS 1 f" },
         { hash, "HGETEX %p FIELDS 1 f PXAT 5" },
+        { hash, "HSETEX %p PXAT 5 FIELDS 1 f nx" },
     };
     check_rows(rows, ARRAY_COUNT(rows), "HEXPIRE %p 2000 FIELDS 1 f", "HMGET %p f g",
                "*2\r\n$-1\r\n$1");
@@ -143,6 +146,7 @@ TEST(what_would_not_have_been_removed_stays)
         { string, "MSETEX 2 %h 1 %p 2 NX" },
         { string, "INCREX %p BYINT 5 UBOUND 2" },
         { set, "SINTERSTORE %p %h" }, /* of the wrong type */
+        { hash, "HSETEX %p FIELDS 1 f 2 PXAT 5 FXX" },
         { set, "SPOP %p" },
         { set, "SUNIONSTORE {%h}new %p" },
         { set, "SORT %p STORE {%h}new" },
@@ -156,22 +160,69 @@ TEST(what_would_not_have_been_removed_stays)
     check_rows(fields, ARRAY_COUNT(fields), "HEXPIRE %p 2000 FIELDS 1 f", "HEXISTS %p f", ":1");
 }
 
-TEST(a_command_by_itself_removes_it_too_and_tells_of_its_expiry)
+static struct scene listening(struct scene scene)
 {
-    static const char *const lines[][2] = { { "DEL %p {%h}none", ":0" },
-                                            { "RENAME %p %h", "-ERR no such key" },
-                                            { "SINTERSTORE %p {%h}none", ":0" } };
-    struct scene scene = skewed(2);
     (void)ask_at_p(&scene, "CONFIG SET notify-keyspace-events Ex");
     wait_ms(&scene.nodes, 1000);
     CHECK(begins(request(&scene, scene.witness, "SUBSCRIBE __keyevent@0__:expired", 1000), "*3"));
+    return scene;
+}
+
+/* Since the last look. */
+static uint32_t expiries_told(const struct scene *scene)
+{
+    uint32_t count = 0;
+    for (const char *at = answers(scene->witness, 200); (at = strstr(at, scene->p)) != NULL; at++) {
+        count++;
+    }
+    return count;
+}
+
+TEST(it_goes_with_one_event_whatever_else_the_request_does)
+{
+    static const char *const lines[][2] = {
+        { "DEL %p {%h}none", ":0" },
+        { "DEL %p {%h}none %p", ":0" },
+        { "RENAME %p %h", "-ERR no such key" },
+        { "SINTERSTORE %p {%h}none", ":0" },
+        { "EXEC 2 INCR %h 5 SETV %p 2 PXAT 5", "*2" },
+        { "EXEC 2 INCR %h 2 DEL %p 2 DEL %p", "*3" },
+        { "EXEC 2 DEL %p 3 RENAME %p %h", "*2" },
+        { "EXEC 2 DEL %p 3 SINTERSTORE %p {%h}none", "*2" },
+        { "EXEC 2 DEL %p 3 COPY %h %p 2 DEL %p", "*3" },
+        { "EXEC 2 GET %p 3 SINTERSTORE %p {%h}none", "*2" },
+        { "EXEC 3 SET %p 2 2 DEL %p 3 SINTERSTORE %p {%h}none", "*3" },
+        { "EXEC 3 SUNIONSTORE {%p}new %p 3 SET {%p}new 1 3 RENAME %p %h", "*3" },
+    };
+    struct scene scene = listening(skewed(2));
+    uint32_t wrong = 0;
     for (uint32_t i = 0; i < 2 * ARRAY_COUNT(lines); i++) {
         write_p(&scene, string, /* is_large= */ i % 2 != 0);
         (void)ask_at_p(&scene, "EXPIRE %p 2000");
         CHECK(begins(request(&scene, scene.coordinator, lines[i / 2][0], 1000), lines[i / 2][1]));
-        CHECK(begins(ask_at_p(&scene, "EXISTS %p"), ":0"));
-        const char *told = strstr(answers(scene.witness, 200), scene.p);
-        CHECK(told != NULL && strstr(told + 1, scene.p) == NULL);
+        bool is_gone = begins(ask_at_p(&scene, "EXISTS %p"), ":0");
+        uint32_t told = expiries_told(&scene);
+        if (!is_gone || told != 1) {
+            printf("%s, in way %u: gone %d, %u events\n", lines[i / 2][0], i % 2, is_gone, told);
+            wrong++;
+        }
+    }
+    CHECK_EQ(wrong, 0);
+    several_free(&scene.nodes);
+}
+
+/* The request comes before the leader logs the expiry, while that is under way, and after it. */
+TEST(a_key_that_its_own_leader_expires_meanwhile_has_one_event)
+{
+    struct scene scene = listening(scene_new(3));
+    for (uint32_t ms = 20; ms < 200; ms += 6) {
+        (void)ask_at_p(&scene, "SET %p 1 PX 15");
+        delay(&scene, scene.part, scene.home);
+        delay(&scene, scene.part, scene.witness);
+        wait_ms(&scene.nodes, ms);
+        CHECK(begins(request(&scene, scene.coordinator, "DEL %p {%h}none", 1000), ":0"));
+        wait_ms(&scene.nodes, 200);
+        CHECK_EQ(expiries_told(&scene), 1);
     }
     several_free(&scene.nodes);
 }

@@ -68,6 +68,12 @@ static bool expires_at_once(const struct command_ctx *ctx, uint32_t at)
                                               "ifdeq", "ifne", "ifdne", "ifversion" };
     bool expires = false;
     for (; at < ctx->argc; at++) {
+        uint64_t pairs = 0;
+        if (args_is(ctx, at, "fields") && at + 1 < ctx->argc &&
+            text_to_u64(ctx->argv[at + 1], &pairs)) { /* of HSETEX: they may look like options */
+            at += 1 + 2 * (uint32_t)pairs;
+            continue;
+        }
         for (size_t i = 0; i < ARRAY_COUNT(conditions); i++) {
             if (args_is(ctx, at, conditions[i])) {
                 return false;
@@ -94,6 +100,7 @@ static bool removes_from_all(const struct command_ctx *ctx)
         return ctx->argc == 4 && is_past(ctx, 3);
     /* These have put a new value in its place, unless that would expire at once. */
     case COMMAND_ID_set:
+    case COMMAND_ID_setv:
     case COMMAND_ID_msetex:
         return expires_at_once(ctx, last_key_at(ctx) + 2);
     case COMMAND_ID_hsetex:

@@ -176,8 +176,12 @@ static void run_key(struct running *running, const struct operation *operation)
     ctx.now_ms = !operation->flag && now_ms > ctx.now_ms ? now_ms : ctx.now_ms;
     ctx.keeps_expired = kv_is_standby(kv); /* the request may be the applier's */
     const struct kv_entry *entry = db_peek(&ctx, operation->text);
-    const struct kv_entry *dead =
-        entry == NULL && !operation->flag ? kv_peek(kv, operation->text, hash) : NULL;
+    const struct kv_entry *dead = NULL;
+    if (entry == NULL) { /* it may have to be removed (expired.h), unless a call has done so */
+        ctx.keeps_expired = true;
+        dead =
+            operation->flag ? db_look(&ctx, operation->text) : kv_peek(kv, operation->text, hash);
+    }
     uint64_t cost = entry != NULL ? cost_of(entry) : 0;
     value->size = 0;
     if (dead != NULL) {

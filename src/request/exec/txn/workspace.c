@@ -643,10 +643,6 @@ static void take_key(struct workspace *workspace, const struct operation *operat
         (!are_of_key(effects, copy->key) || !effects_apply(kv, effects, version))) {
         wire_fail(results);
     }
-    /* It has expired by the request's time, and may have to be removed (expired.h). */
-    if (operation->flag && !is_there && copy->due_ms != 0 && copy->due_ms <= workspace->now_ms) {
-        kv_put(kv, copy->key, hash, slice_from(""), STEP_LONG_AGO_MS, /* version= */ 0);
-    }
 }
 
 static void take_call(struct workspace *workspace, struct part *part, size_t nth,
