@@ -47,6 +47,13 @@ groups:
           summary: "{{ $labels.instance }}: {{ $value }} partitions are damaged and not served"
           description: Copy the data directory before anything else.
 
+      - alert: MinidbHistoryForked
+        expr: minidb_forks_aside + minidb_groups_contradicted > 0
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} has acknowledged writes that the cluster has lost"
+          description: Its files may be their only copy. Read them before you remove them.
+
       - alert: MinidbFilesDamaged
         expr: minidb_files_damaged > 0
         for: 5m

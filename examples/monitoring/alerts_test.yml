@@ -158,3 +158,22 @@ tests:
             exp_annotations:
               summary: "a: the server certificate expires in 20 days"
               description: After that no new connection is made. Replace the file and send SIGHUP.
+
+  - name: a node is contradicted, sets its files aside, and they are removed
+    interval: 1m
+    input_series:
+      - series: minidb_groups_contradicted{instance="a"}
+        values: 0 0 1 1 0 0 0 0
+      - series: minidb_forks_aside{instance="a"}
+        values: 0 0 0 0 1 1 0 0
+    alert_rule_test:
+      - { eval_time: 1m, alertname: MinidbHistoryForked }
+      - eval_time: 3m
+        alertname: MinidbHistoryForked
+        exp_alerts: &forked
+          - exp_labels: { severity: page, instance: a }
+            exp_annotations:
+              summary: a has acknowledged writes that the cluster has lost
+              description: Its files may be their only copy. Read them before you remove them.
+      - { eval_time: 5m, alertname: MinidbHistoryForked, exp_alerts: *forked }
+      - { eval_time: 7m, alertname: MinidbHistoryForked }

@@ -364,6 +364,7 @@ void cluster_start(struct cluster *cluster, const struct layout *layout,
     lend_to_pipeline(cluster);
     cluster->removal =
         removal_new(cluster->data_dir != NULL ? config->data_dir : NULL, ground.partitions + 1);
+    forks_start(cluster);
     cluster->coordinator = coordinator_new(cluster->members.index, recovery_is_settled(consensus));
     cluster->trouble = trouble_new(ground.partitions + 1);
     cluster->loss = quorum_loss_new();

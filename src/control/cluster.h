@@ -14,6 +14,7 @@
  *   disk_watch     whether its disk lets a node lead
  *   seek           where the others are now, when nobody knows
  *   quorum_loss    groups whose majority is lost for good go on, when an operator says so
+ *   forks          a leader contradicts what is committed here
  *   trouble        what needs a person: replicas that stand still, groups without a majority
  *   readiness      whether this node counts, so that another one may stop
  *   upgrade        how the cluster version rises
@@ -28,6 +29,7 @@
 #include "control/busy_script.h"
 #include "control/demand.h"
 #include "control/disk_watch.h"
+#include "control/forks.h"
 #include "control/readiness.h"
 #include "control/regrouping.h"
 #include "control/role.h"
@@ -113,6 +115,7 @@ struct cluster {
     struct upgrade upgrade;
     struct regrouping regrouping;
     struct demand demand;
+    struct forks forks;
     struct readiness readiness;
     uint64_t promised_until_ns; /* meta.promised_ms may fall to what the options say */
     uint64_t members_seen;      /* the epoch that peers and meta file know */

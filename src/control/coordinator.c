@@ -315,6 +315,7 @@ void coordinator_step(struct cluster *cluster)
     leader_hints_step(cluster->hints, are_many ? reports_epoch(cluster, epoch) : epoch,
                       cluster->shard->keyspace.cluster_version);
     removal_step(cluster);
+    forks_step(cluster);
     if (LIKELY(consensus->now_ms < coordinator->next_ms)) {
         return;
     }
@@ -340,6 +341,7 @@ void coordinator_step(struct cluster *cluster)
         cluster_dial(cluster); /* where they are: it may take their votes to change the list */
     }
     roster_step(cluster);
+    forks_look(cluster);
     removal_ask(cluster);
 }
 

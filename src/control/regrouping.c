@@ -160,7 +160,7 @@ void regrouping_follow(struct cluster *cluster)
         return;
     }
     if (cluster->members.layout.generation > consensus->layout.generation) {
-        if (waits_for_files(cluster)) {
+        if (forks_hold_data(cluster) || waits_for_files(cluster)) {
             return;
         }
         take_layout(cluster);

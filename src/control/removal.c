@@ -110,7 +110,7 @@ static bool is_leaving(const struct consensus *consensus, const struct replica *
 static bool may_be_gone(const struct consensus *consensus, const struct replica *replica)
 {
     if (replica->group == GROUP_META || replica_is_leader(replica) || replica->is_fetching ||
-        replica_is_empty(replica)) {
+        replica_is_empty(replica) || replica->is_contradicted) {
         return false;
     }
     return consensus->now_ms >= raft_leader_heard_ms(replica->raft) + SILENT_MS ||
@@ -201,32 +201,8 @@ static void vacate_unasked(struct cluster *cluster)
     }
 }
 
-/* What a leader contradicts is thrown away and fetched anew, as if the group had come here for the
- * first time.  The list of members cannot be: with it the whole node begins anew, and sets its
- * files aside. */
-static void drop_contradicted(struct cluster *cluster)
-{
-    for (uint32_t i = 0; i < cluster->consensus->count; i++) {
-        struct replica *replica = cluster->consensus->replicas[i];
-        const struct member *leader = members_find(&cluster->members, replica->leader);
-        if (LIKELY(!replica->is_contradicted) || leader == NULL) {
-            continue;
-        }
-        if (replica->group == GROUP_META) {
-            bool is_v6 = strchr(leader->host, ':') != NULL;
-            (void)snprintf(cluster->anew_seed, sizeof(cluster->anew_seed),
-                           is_v6 ? "[%s]:%u" : "%s:%u", leader->host, leader->cluster_port);
-            cluster->begins_again = true;
-            return;
-        }
-        forget(cluster, replica, leader, replica->term, UINT64_MAX);
-        replica->is_contradicted = !replica->is_vacated;
-    }
-}
-
 void removal_ask(struct cluster *cluster)
 {
-    drop_contradicted(cluster);
     if (MUTANT(MUT_VACATE_UNASKED)) {
         vacate_unasked(cluster);
     }
@@ -321,11 +297,17 @@ static void forget(struct cluster *cluster, struct replica *replica, const struc
     replica->read_index = 0;
     replica->any_floor = entries > replica->any_floor ? entries : replica->any_floor;
     replica->is_vacated = true;
+    replica->is_contradicted = false;
     replica->whole_index = 0;
     replica->applied_end = (struct log_end){ 0 };
     empty(cluster, replica);
     log_event(cluster->log, LOG_DEBUG, "replica_vacated", LOG_GROUP(replica->group),
               LOG_U64("entries", entries), LOG_U64("term", term));
+}
+
+void removal_forget(struct cluster *cluster, struct replica *replica, const struct member *leader)
+{
+    forget(cluster, replica, leader, replica->term, UINT64_MAX);
 }
 
 static void told_gone(struct cluster *cluster, uint64_t from, struct slice body)

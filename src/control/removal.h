@@ -11,8 +11,7 @@
  *   the reset is synced -> snapshot files are deleted -> the directory is synced
  *   and not before that a snapshot of the group may be written again, or the log be released
  *
- * A replica whose committed entries a leader contradicts (raft_distrust) goes the same way,
- * unasked.
+ * A replica whose committed entries a leader contradicts goes the same way, unasked (forks.h).
  *
  * Every step can be repeated: after a crash the log says that the replica is vacated, and files
  * that are left are deleted; without that record it asks again.
@@ -25,6 +24,7 @@
 
 struct io_event;
 struct cluster;
+struct member;
 struct peer_event;
 struct removal;
 
@@ -45,6 +45,8 @@ void removal_regroup(struct cluster *cluster);
 void removal_step(struct cluster *cluster);
 /* A few times a second: asks where this node may be removed. */
 void removal_ask(struct cluster *cluster);
+/* Vacates the replica without asking, unless its files are in use right now. */
+void removal_forget(struct cluster *cluster, struct replica *replica, const struct member *leader);
 /* A frame of a RAFT link: true when it was for us. */
 bool removal_on_frame(struct cluster *cluster, const struct peer_event *event);
 /* Events of the files it deletes. */

@@ -289,6 +289,7 @@ static void facts_of_groups(const struct cluster *cluster, struct host_facts *ou
     out->split_spanning_percent = demand.spanning_percent;
     demand_explain(cluster, out->split, sizeof(out->split));
     since_write(cluster, &quorum, out->raft_no_majority_since);
+    out->forks_aside = cluster->forks.aside;
     out->raft_groups = consensus->count;
     out->raft_elections = consensus->elections;
     out->raft_leader_changes = consensus->leader_changes;
@@ -298,6 +299,7 @@ static void facts_of_groups(const struct cluster *cluster, struct host_facts *ou
         out->term = replica->term > out->term ? replica->term : out->term;
         out->raft_groups_led += replica_is_leader(replica);
         out->raft_suspects += is_doubtful(replica);
+        out->raft_contradicted += replica->is_contradicted;
         /* What raft knows: a hint may name a leader that is gone with the majority. */
         out->raft_leaderless += raft_leader(replica->raft) == 0 && !replica->is_vacant &&
                                 !replica_is_bystander(replica);

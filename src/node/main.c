@@ -305,7 +305,12 @@ static int begin_anew(struct config *config, const struct node *node, struct io 
         return node->cluster.begins_again;
     }
     char aside[DATA_ASIDE_NAME_BYTES];
-    int status = data_aside(io, config->data_dir, io_random(io), aside);
+    bool is_fork = node->cluster.anew_seed[0] != '\0';
+    data_aside_name(io_random(io), is_fork, aside);
+    int status = data_aside(io, config->data_dir, aside);
+    if (status == 0 && is_fork) {
+        log_event(log, LOG_ERROR, "fork_set_aside", LOG_STR("aside", aside));
+    }
     log_event(log, status == 0 ? LOG_INFO : LOG_ERROR, "begins_anew", LOG_STR("aside", aside),
               status < 0 ? LOG_ERRNO("error", status) : LOG_SKIP);
     struct buffer error = { 0 };

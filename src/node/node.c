@@ -40,6 +40,7 @@
 #include "services/admin/admin.h"
 #include "services/push/push.h"
 #include "services/script/engine.h"
+#include "storage/data_copy.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -231,6 +232,8 @@ static uint32_t handle_events(struct node *node)
             snapshot_transfers_on_event(node->cluster.transfers, &event);
         } else if (removal_owns(node->cluster.removal, &event)) {
             removal_on_event(&node->cluster, &event);
+        } else if (data_copy_take_event(node->cluster.forks.copy, &event)) {
+            continue;
         } else if (event.kind != IO_EVENT_WAKE && server_owns(node->server, &event)) {
             front_on_event(&node->dispatch, &event);
         } else if (event.kind != IO_EVENT_WAKE && monitor_owns(node, &event)) {
@@ -681,17 +684,18 @@ static bool stop_is_complete(struct node *node)
     return true;
 }
 
-/* Waits until no operation of the snapshot writer, of relief or of the scrub is under way: their
- * memory must outlive them. */
+/* Waits until no operation of the snapshot writer, of relief, of the scrub or of a copy is under
+ * way: their memory must outlive them. */
 static void drain_files(struct node *node)
 {
     struct snapshot_writer *writer = node->snapshots.writer;
     while ((writer != NULL && snapshot_writer_is_busy(writer)) || relief_is_busy(&node->relief) ||
-           scrub_is_busy(&node->scrub)) {
+           scrub_is_busy(&node->scrub) || data_copy_is_busy(node->cluster.forks.copy)) {
         io_wait(node->io, io_clock_ns(node->io) + NS_PER_S);
         struct io_event event;
         while (io_next(node->io, &event)) {
-            if (scrub_take_event(&node->scrub, &event)) {
+            if (scrub_take_event(&node->scrub, &event) ||
+                data_copy_take_event(node->cluster.forks.copy, &event)) {
                 continue;
             }
             if (removal_owns(node->cluster.removal, &event)) {
@@ -726,6 +730,7 @@ void node_deinit(struct node *node)
     if (node->is_serving) {
         drain_files(node); /* first: who waits after it drops their events */
     }
+    forks_deinit(&node->cluster.forks);
     removal_free(&node->cluster);
     verify_free(node->cluster.verify);
     if (node->is_serving) {

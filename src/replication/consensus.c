@@ -426,18 +426,27 @@ static void deadline_set(struct consensus *consensus, const struct replica *repl
     }
 }
 
+COLD static void note_contradicted(struct consensus *consensus, struct replica *replica)
+{
+    uint64_t committed = raft_commit_index(replica->raft);
+    replica->is_contradicted = true;
+    if (replica->any_floor <= committed) { /* it answers no read */
+        replica->any_floor = committed + 1;
+    }
+    log_event(consensus->log, LOG_ERROR, "replica_contradicted", LOG_GROUP(replica->group),
+              LOG_U64("committed", committed),
+              LOG_STR("meaning", "the leader lacks writes that were acknowledged: this node sets "
+                                 "its files aside before it follows"));
+}
+
 static void take_output(struct consensus *consensus, struct replica *replica, bool is_proposal)
 {
     const struct raft_output *output = consensus->output;
     enum raft_role role = replica->role;
     uint64_t term = replica->term;
     uint64_t leader = replica->leader;
-    if (UNLIKELY(output->is_contradicted) && !replica->is_contradicted) {
-        replica->is_contradicted = true;
-        log_event(consensus->log, LOG_ERROR, "replica_contradicted", LOG_GROUP(replica->group),
-                  LOG_U64("committed", raft_commit_index(replica->raft)),
-                  LOG_STR("meaning", "a log has lost what was acknowledged, here or at the leader: "
-                                     "what this node has of the group is fetched anew"));
+    if (UNLIKELY(output->is_contradicted)) {
+        note_contradicted(consensus, replica);
     }
     if (output->hard_state_changed) {
         consensus_log_hard_state(consensus, replica, /* more= */ false);

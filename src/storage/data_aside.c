@@ -72,7 +72,7 @@ static int64_t move(struct io *io, const char *dir, const char *name)
     return result < 0 ? result : at_path(io, IO_FILE_SYNC_DIR, dir, NULL);
 }
 
-static int move_locked(struct io *io, const char *dir, const char *name)
+int data_aside(struct io *io, const char *dir, const char *name)
 {
     char path[PATH_BYTES];
     (void)snprintf(path, sizeof(path), "%s/lock", dir);
@@ -91,11 +91,10 @@ static int move_locked(struct io *io, const char *dir, const char *name)
     return (int)result;
 }
 
-int data_aside(struct io *io, const char *dir, uint64_t number,
-               char out_name[DATA_ASIDE_NAME_BYTES])
+void data_aside_name(uint64_t number, bool is_fork, char out[DATA_ASIDE_NAME_BYTES])
 {
-    (void)snprintf(out_name, DATA_ASIDE_NAME_BYTES, "aside-%016llx", (unsigned long long)number);
-    return move_locked(io, dir, out_name);
+    (void)snprintf(out, DATA_ASIDE_NAME_BYTES, "aside-%016llx%s", (unsigned long long)number,
+                   is_fork ? "-fork" : "");
 }
 
 int data_aside_finish(struct io *io, const char *dir)
@@ -104,13 +103,40 @@ int data_aside_finish(struct io *io, const char *dir)
     int result = 0;
     (void)list(io, dir, &names);
     for (size_t at = 0; result == 0 && at < names.size; at += strlen(names.data + at) + 1) {
-        if (matches(names.data + at, "aside-????????????????.tmp")) {
+        if (matches(names.data + at, "aside-????????????????.tmp") ||
+            matches(names.data + at, "aside-*-fork.tmp")) {
             char name[DATA_ASIDE_NAME_BYTES];
             (void)snprintf(name, sizeof(name), "%.*s", (int)strcspn(names.data + at, "."),
                            names.data + at);
-            result = move_locked(io, dir, name);
+            result = data_aside(io, dir, name);
         }
     }
     buffer_free(&names);
     return result == -EWOULDBLOCK ? 0 : result;
+}
+
+void data_aside_drop_unfinished(struct io *io, const char *dir)
+{
+    char folder[PATH_BYTES];
+    (void)snprintf(folder, sizeof(folder), "%s/" DATA_ASIDE_COPYING, dir);
+    struct buffer names = { 0 };
+    (void)list(io, folder, &names);
+    for (size_t at = 0; at < names.size; at += strlen(names.data + at) + 1) {
+        char path[2 * PATH_BYTES];
+        (void)snprintf(path, sizeof(path), "%s/%s", folder, names.data + at);
+        (void)at_path(io, IO_FILE_UNLINK, path, NULL);
+    }
+    buffer_free(&names);
+}
+
+uint32_t data_aside_forks(struct io *io, const char *dir)
+{
+    struct buffer names = { 0 };
+    uint32_t count = 0;
+    (void)list(io, dir, &names);
+    for (size_t at = 0; at < names.size; at += strlen(names.data + at) + 1) {
+        count += matches(names.data + at, "aside-*-fork");
+    }
+    buffer_free(&names);
+    return count;
 }

@@ -7,20 +7,32 @@
  * name the move is under way, and a start finishes it.  What was set aside is a data directory that
  * only people read.
  *
- * Both functions take the directory's lock for the time.  < 0: -errno.
+ * A folder with writes that the cluster has lost (control/forks.h) is `aside-<number>-fork`.  A
+ * running node makes such folders too, as copies (data_copy.h).
  */
 #pragma once
 
 #include "base/compiler.h"
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct io;
 
 enum { DATA_ASIDE_NAME_BYTES = 32 };
 
-/* `number` is one that was not used before.  Afterwards data_dir_open finds a new directory. */
-MUST_USE int data_aside(struct io *io, const char *dir, uint64_t number,
-                        char out_name[DATA_ASIDE_NAME_BYTES]);
+#define DATA_ASIDE_COPYING "aside.tmp"
+
+/* `number` is one that was not used before. */
+void data_aside_name(uint64_t number, bool is_fork, char out[DATA_ASIDE_NAME_BYTES]);
+
+/* These two take the directory's lock for the time.  < 0: -errno. */
+/* Afterwards data_dir_open finds a new directory. */
+MUST_USE int data_aside(struct io *io, const char *dir, const char *name);
 /* Before a start.  A directory that is missing, unreadable or in use is left to data_dir_open. */
 MUST_USE int data_aside_finish(struct io *io, const char *dir);
+
+/* Deletes the files of a copy that was not completed. */
+void data_aside_drop_unfinished(struct io *io, const char *dir);
+/* How many folders of forks there are. */
+uint32_t data_aside_forks(struct io *io, const char *dir);

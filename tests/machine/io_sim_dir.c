@@ -12,6 +12,8 @@
 #include "base/mem.h"
 #include "machine/io_sim_internal.h"
 
+#include <stdio.h>
+
 static char *text_copy(const char *text)
 {
     size_t size = strlen(text) + 1;
@@ -167,6 +169,25 @@ int64_t sim_dir_list(const struct sim_names *names, const char *dir, bool deep, 
 
 /* ── changes ─────────────────────────────────────────────────────────────────────────────────── */
 
+/* What stands in a directory goes with it. */
+static void names_move_below(struct sim_names *names, const char *dir, const char *dir_from)
+{
+    size_t size = strlen(dir_from);
+    for (size_t i = 0; i < names->count;) {
+        const struct sim_name *name = &names->list[i];
+        if (strncmp(name->path, dir_from, size) != 0 || name->path[size] != '/') {
+            i += 1;
+            continue;
+        }
+        char path[2 * SIM_PATH_MAX];
+        (void)snprintf(path, sizeof(path), "%s%s", dir, name->path + size);
+        struct sim_inode *inode = sim_inode_ref(name->inode);
+        names_remove_at(names, i);
+        sim_names_set(names, path, inode);
+        sim_inode_unref(inode);
+    }
+}
+
 static void names_change(struct sim_names *names, const char *path, const char *path_from,
                          struct sim_inode *inode)
 {
@@ -178,6 +199,9 @@ static void names_change(struct sim_names *names, const char *path, const char *
         sim_inode_unref(inode);
     } else {
         sim_names_set(names, path, inode);
+    }
+    if (path_from != NULL && inode->is_dir) {
+        names_move_below(names, path, path_from);
     }
 }
 

@@ -519,8 +519,8 @@ static int64_t path_rename(struct sim_io *io, const struct io_file_op *op)
     if (inode == NULL || !sim_names_has_parent(&disk->cache, to)) {
         return -ENOENT;
     }
-    if (inode->is_dir || (target != NULL && target->is_dir)) {
-        return -EISDIR; /* renaming directories is not simulated */
+    if (target != NULL && (inode->is_dir || target->is_dir)) {
+        return -EISDIR; /* replacing directories is not simulated */
     }
     if (inode != target) {
         sim_dir_change(disk, to, from, inode);

@@ -334,8 +334,9 @@ void sim_machine_turn(struct sim_machine *machine)
         sim_machine_reap(machine);
         return;
     }
-    if (status == 0 && machine->node->cluster.begins_again) {
-        bool is_empty = machine->node->meet_seed[0] != '\0';
+    bool is_replaced = machine->node->cluster.forks.awaits_replacement; /* by the operator */
+    if ((status == 0 && machine->node->cluster.begins_again) || is_replaced) {
+        bool is_empty = machine->node->meet_seed[0] != '\0' || is_replaced;
         sim_machine_crash(machine, /* power_loss= */ false);
         machine->restart_ns = sim_now(machine->sim); /* main.c does so at once */
         if (is_empty) {

@@ -268,6 +268,12 @@ static bool is_up_to_date(const struct raft *raft, const struct raft_message *me
     if (MUTANT(MUT_NO_LOG_UP_TO_DATE_CHECK)) {
         return true;
     }
+    /* A later term makes up for no committed entry: that log is of another history. */
+    if ((message->index < raft->commit_index ||
+         raft_is_contradicted(raft, message->index, message->log_term)) &&
+        !MUTANT(MUT_FORK_IS_ELECTED)) {
+        return false;
+    }
     if (message->log_term != raft->log.last_term) {
         return message->log_term > raft->log.last_term;
     }

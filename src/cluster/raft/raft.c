@@ -62,6 +62,9 @@ void raft_step(struct raft *raft, const struct raft_input *input, struct raft_ou
     case RAFT_INPUT_COMPACT:
         raft_compact(raft, input->compact.index, input->compact.snapshot);
         break;
+    case RAFT_INPUT_DISTRUST:
+        raft_distrust(raft);
+        break;
     case RAFT_INPUT_BUSY:
         raft_on_busy(raft, input->busy.node, input->busy.for_ms);
         break;
@@ -278,6 +281,10 @@ static void step_message(struct raft *raft, const struct raft_message *message)
         raft_leader_heard(raft, message->from);
         raft->leader_incarnation = message->from_incarnation;
     }
+    if (UNLIKELY(raft->is_contradicted) && message->kind != RAFT_MESSAGE_HEARTBEAT &&
+        !MUTANT(MUT_CONTRADICTED_FOLLOWS)) {
+        return;
+    }
     dispatch(raft, message);
 }
 
@@ -365,13 +372,15 @@ bool raft_disk_is_stalled(const struct raft *raft)
 
 void raft_distrust(struct raft *raft)
 {
+    ASSERT(raft->role != RAFT_LEADER);
+    raft->out->is_contradicted = !raft->is_contradicted;
+    raft->is_contradicted = true;
     raft->is_suspect = true;
     raft->is_cured = false;
     raft->suspect_target_index = 0;
     raft->verified_index = 0;
     raft->acked_index = 0;
     raft->owes_ack = false;
-    raft->out->is_contradicted = true;
 }
 
 /* ── messages ───────────────────────────────────────────────────────────────────────────────── */

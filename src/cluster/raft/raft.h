@@ -86,6 +86,7 @@ enum raft_input_kind {
     RAFT_INPUT_CONFCHANGE, /* leader: change the members to these */
     RAFT_INPUT_COMPACT,    /* a snapshot is durable; entries <= index may be forgotten */
     RAFT_INPUT_VACATE,     /* a leader said that this replica is no member: forget everything */
+    RAFT_INPUT_DISTRUST,   /* follower: the state machine is of another history than the log */
     RAFT_INPUT_BUSY,       /* a node lives, but does not listen now; this one: did not */
     RAFT_INPUT_CAMPAIGN,   /* the group is new: stand in its first term, without waiting */
     RAFT_INPUT_FORCE,      /* the majority is lost for good: lead without votes (election.c) */
@@ -173,7 +174,7 @@ struct raft_output {
     uint64_t read_index;        /* ... once this is applied */
     uint64_t read_round;   /* 0: none began; else its number: ask the members' nodes (UPHELD) */
     bool is_contradicted;  /* another entry is committed where one is here: certain damage.  It
-                                   is a suspect now, and to be vacated */
+                                   is a suspect now, and takes nothing until it is vacated */
     bool snapshot_adopted; /* the snapshot just fed is the state machine now */
     bool snapshot_wanted;  /* fetch this snapshot from snapshot_from; then SNAPSHOT_DONE */
     uint64_t snapshot_from;

@@ -59,7 +59,8 @@ struct raft {
     uint64_t persist_progress_ms; /* when the disk last moved, or when waiting for it began */
     uint64_t emitted_term, emitted_vote; /* the hard state of the last output */
     bool emitted_suspect;
-    bool is_cured; /* a suspect no more, as soon as the disk says so */
+    bool is_cured;        /* a suspect no more, as soon as the disk says so */
+    bool is_contradicted; /* log and state machine stay as they are, until it is vacated */
     /* Elections. */
     bool has_heard_leader;     /* since the start */
     bool is_transfer_campaign; /* the leader asked us to */
@@ -114,7 +115,8 @@ struct raft_message *raft_reply(struct raft *raft, enum raft_message_kind kind,
                                 const struct raft_message *to);
 bool raft_hard_state_is_durable(const struct raft *raft);
 bool raft_disk_is_stalled(const struct raft *raft);
-/* What is committed here is not what the leader has: nothing of it counts any more. */
+/* What is committed here is not what the leader has: nothing of it counts any more, and nothing
+ * replaces it, since it may be the only copy. */
 void raft_distrust(struct raft *raft);
 /* Appends a NOOP or, with `config`, a CONFIG entry of the current term.  There must be room. */
 void raft_append_own(struct raft *raft, const struct raft_config *config);

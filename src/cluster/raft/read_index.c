@@ -351,6 +351,12 @@ void raft_on_read_response(struct raft *raft, const struct raft_message *message
         is_late) {
         return;
     }
+    /* A leader names only entries of its own term.  Its APPEND may not have come yet. */
+    if (UNLIKELY(raft->log.last_term < raft->term && message->index <= raft->commit_index) &&
+        message->index > 0 && !MUTANT(MUT_FORK_IS_READ)) {
+        raft_distrust(raft);
+        return;
+    }
     reads->attempt_seq = 0;
     if (raft->is_suspect) {
         raft->suspect_target_index = message->index;

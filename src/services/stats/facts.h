@@ -86,10 +86,11 @@ struct host_facts {
     uint32_t split_data_percent, split_spanning_percent; /* control/demand.h */
     char split[384];                                     /* why it is one group; may be "" */
     uint32_t raft_groups, raft_groups_led, raft_suspects;
-    uint32_t raft_no_majority;       /* groups without one */
-    char raft_no_majority_since[32]; /* a time; "": all have one */
-    uint32_t raft_leaderless;        /* held here, and nobody leads them with a majority */
-    uint64_t term;                   /* the highest of all groups */
+    uint32_t raft_contradicted, forks_aside; /* control/forks.h */
+    uint32_t raft_no_majority;               /* groups without one */
+    char raft_no_majority_since[32];         /* a time; "": all have one */
+    uint32_t raft_leaderless;                /* held here, and nobody leads them with a majority */
+    uint64_t term;                           /* the highest of all groups */
     uint64_t raft_elections, raft_leader_changes;
     uint64_t raft_apply_lag;    /* entries committed and not applied yet */
     uint64_t raft_commit_lag;   /* entries logged and not committed yet */

@@ -892,6 +892,7 @@ struct aof_stats aof_stats(const struct aof *aof)
         .sync_last_us = aof->sync_last_us,
         .sync_max_us = aof->sync_max_us,
         .segment_number = segments->current.number,
+        .segment_used_bytes = segments->current.used,
     };
 }
 

@@ -149,6 +149,7 @@ struct aof_stats {
     uint64_t writes, syncs;
     uint64_t sync_last_us, sync_max_us;
     uint64_t segment_number;
+    uint64_t segment_used_bytes; /* where the last write to it ends, which may be under way */
 };
 struct aof_stats aof_stats(const struct aof *aof);
 /* Allocated for records that are on their way to the disk. */

@@ -114,4 +114,47 @@ TEST(a_committed_entry_that_the_leader_contradicts)
     }
 }
 
+/* Entries 1 to 3 are committed here. */
+static struct solo solo_committed(struct world_options *options)
+{
+    *options = world_options_default(3);
+    struct solo solo = solo_begin(options, 2, (uint64_t[]){ 1, 1, 2 }, 3);
+    (void)solo_append(&solo, 2, 3, 2, 3, NULL, 0);
+    return solo;
+}
+
+/* The leader's own entry is the third, and its answer overtakes that. */
+TEST(a_read_index_of_another_history_confirms_no_read)
+{
+    struct world_options options;
+    struct solo solo = solo_committed(&options);
+    (void)solo_feed_kind(&solo, 2, RAFT_MESSAGE_HEARTBEAT, 3);
+    (void)world_step(solo.world, solo.node,
+                     (struct raft_input){ .kind = RAFT_INPUT_READ, .read = { 1 } });
+    const struct raft_message *question = solo_sent(&solo, 2, RAFT_MESSAGE_READ);
+    CHECK(question != NULL);
+    struct raft_message answer = solo_message(&solo, 2, RAFT_MESSAGE_READ_RESPONSE, 3);
+    answer.index = 3;
+    answer.read_seq = question != NULL ? question->read_seq : 0;
+    const struct raft_output *output = solo_feed(&solo, &answer);
+    CHECK_EQ(output->read_id_confirmed, 0);
+    CHECK(output->is_contradicted);
+    solo_end(&solo);
+}
+
+TEST(a_later_term_makes_up_for_no_committed_entry)
+{
+    for (uint64_t last_index = 2; last_index <= 4; last_index++) {
+        struct world_options options;
+        struct solo solo = solo_committed(&options);
+        struct raft_message request = solo_message(&solo, 3, RAFT_MESSAGE_VOTE, 9);
+        request.index = last_index;
+        request.log_term = 8;
+        request.is_transfer = true;
+        (void)solo_feed(&solo, &request);
+        CHECK_EQ(raft_voted_for(solo.raft), last_index == 4 ? 3 : 0);
+        solo_end(&solo);
+    }
+}
+
 TEST_MAIN
