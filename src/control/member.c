@@ -197,6 +197,7 @@ static void step(struct cluster *cluster)
     struct consensus *consensus = cluster->consensus;
     timing_excuse(consensus);
     consensus->is_held = UNLIKELY(!cluster->has_asked_around) && !cluster_has_asked_around(cluster);
+    consensus->has_clock_terms = feature_is_on(cluster->meta.cluster_version, FEATURE_CLOCK_TERMS);
     consensus_tick(consensus);
     compare_doubted(cluster);
     consensus_flush(consensus);

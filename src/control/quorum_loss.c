@@ -348,6 +348,9 @@ static bool plan_make(struct cluster *cluster, struct buffer *orders)
         loss->plan[slot].outcome =
             loss_plan(survivors, loss->witnesses_count, voters, &best, &order);
         if (is_forced(loss->plan[slot].outcome)) {
+            uint64_t floor =
+                consensus_term_floor(cluster->consensus); /* the lost ones had it too */
+            order.term = order.term > floor ? order.term : floor;
             loss->plan[slot].term = order.term;
             loss_replica_write(&order, &orders[best]);
         }

@@ -397,6 +397,9 @@ static void post_messages(struct consensus *consensus, const struct replica *rep
         if (message->kind == RAFT_MESSAGE_READ_RESPONSE && !consensus->keeps_reads) {
             message->sent_ms = consensus->wall_ms;
         }
+        if (message->kind == RAFT_MESSAGE_SNAPSHOT && !consensus->has_clock_terms) {
+            message->hint = 0;
+        }
         if (!is_spare(consensus, replica, message)) {
             outboxes_post(&consensus->outboxes, replica, message);
         }
@@ -492,10 +495,23 @@ static void look_at_clock(struct consensus *consensus)
     consensus_set_clock(consensus, io_clock_ns(consensus->io));
 }
 
+uint64_t consensus_term_floor(const struct consensus *consensus)
+{
+    enum { TERMS_PER_MS = 16 };                 /* elections use them up more slowly than that */
+    const uint64_t last_ms = UINT64_C(7) << 40; /* in 2213; terms have 47 bits (reports.c) */
+    if (!consensus->has_clock_terms) {
+        return 0;
+    }
+    return 1 + (consensus->wall_ms < last_ms ? consensus->wall_ms * TERMS_PER_MS : 0);
+}
+
+/* A group that has ended skips no terms: few are left to it. */
 static void replica_tick(struct consensus *consensus, struct replica *replica)
 {
     if (LIKELY(!replica->is_frozen) || raft_term(replica->raft) + 1 < replica->end.term) {
-        consensus_step(consensus, replica, (struct raft_input){ .kind = RAFT_INPUT_TICK });
+        uint64_t floor = replica->is_frozen ? 0 : consensus_term_floor(consensus);
+        consensus_step(consensus, replica,
+                       (struct raft_input){ .kind = RAFT_INPUT_TICK, .tick = { floor } });
     } else { /* the next term is another group's */
         consensus->deadlines_ms[replica->slot] = consensus->now_ms + TICK_GRID_MS;
     }

@@ -35,8 +35,7 @@ enum {
     FLAGS_KNOWN = (1 << 10) - 1,
 };
 
-/* Indexes have 48 bits (entry.h); terms, one more than any that was seen, never get near.
- */
+/* Indexes have 48 bits (entry.h); terms stay below 47 (consensus_term_floor). */
 
 _Static_assert((int)ENTRY_NOOP == (int)RAFT_ENTRY_NOOP, "raft knows an empty entry");
 _Static_assert((int)ENTRY_CONFIG == (int)RAFT_ENTRY_CONFIG, "raft knows a configuration");

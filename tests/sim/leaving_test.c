@@ -45,7 +45,7 @@ static int64_t take_count(const struct several *nodes, const char *key)
 static struct several far_apart(uint32_t count, uint64_t latency_ms)
 {
     struct several nodes =
-        several_with(1, count,
+        several_with(2, count,
                      (const char *const[]){ "election-timeout-ms", "2000", "groups",
                                             count > 3 ? "8" : "1", NULL });
     sim_world_options(nodes.world)->latency_min_ns += latency_ms * MS;

@@ -14,6 +14,13 @@
  * tells it to campaign at once.  From then on its lease is void for the rest of the term, since
  * that order may be delivered at any later time.
  *
+ * A voter whose disk was rolled back has forgotten terms, and may help to elect a second leader in
+ * one of them.  Two histories with equal terms look like one.  So an election that follows a
+ * timeout skips terms: to a floor that the driver takes from the wall clock, and by a random
+ * number.  Then the histories differ visibly (raft_is_contradicted), and the later one has the
+ * higher terms, so that the other one's leader cannot be elected again.  Raft asks only that terms
+ * grow, so a wrong clock costs nothing else.
+ *
  * Slow links and busy nodes (replication/timing.h) move timeouts, never promises or leases.
  *
  * Read next: replication.c.
@@ -72,7 +79,7 @@ static bool may_lead_at_once(const struct raft *raft)
            (was_always_alone || raft->now_ms >= raft->promise_until_ms);
 }
 
-void raft_election_tick(struct raft *raft)
+void raft_election_tick(struct raft *raft, uint64_t term_floor)
 {
     if (raft->role == RAFT_LEADER) {
         leader_tick(raft);
@@ -81,6 +88,7 @@ void raft_election_tick(struct raft *raft)
     bool is_due = raft->now_ms >= raft->election_deadline_ms;
     bool is_candidate = raft->role != RAFT_FOLLOWER;
     if (is_due || (!is_candidate && may_lead_at_once(raft))) {
+        raft->term_floor = term_floor;
         campaign(raft, /* is_transfer= */ false);
     } else if (is_candidate && raft->now_ms >= raft->resend_deadline_ms) {
         request_votes(raft);
@@ -183,10 +191,20 @@ static void campaign(struct raft *raft, bool is_transfer)
     count_votes(raft);
 }
 
+static uint64_t next_term(struct raft *raft, bool is_transfer)
+{
+    bool has_others = raft->config.config.members_count > 1;
+    if (is_transfer || !has_others || raft->term_floor == 0 || MUTANT(MUT_TERM_USED_AGAIN)) {
+        return raft->term + 1;
+    }
+    uint64_t floor = MUTANT(MUT_TERM_WITHOUT_CLOCK) ? 0 : raft->term_floor;
+    return max_u64(raft->term, floor) + 1 + prng_below(&raft->prng, RAFT_TERM_SPREAD);
+}
+
 /* Our term rises; the rest waits for the disk (raft_keep_promises). */
 static void candidate_begin(struct raft *raft, bool is_transfer)
 {
-    raft_become_follower(raft, raft->term + 1, 0);
+    raft_become_follower(raft, next_term(raft, is_transfer), 0);
     raft->role = RAFT_CANDIDATE;
     raft->voted_for = raft->options.node;
     raft->is_transfer_campaign = is_transfer;

@@ -27,7 +27,7 @@ void raft_step(struct raft *raft, const struct raft_input *input, struct raft_ou
     step_begin(raft, input, output);
     switch (input->kind) {
     case RAFT_INPUT_TICK:
-        raft_election_tick(raft);
+        raft_election_tick(raft, input->tick.term_floor);
         break;
     case RAFT_INPUT_MESSAGE:
         step_message(raft, input->message);

@@ -27,6 +27,8 @@
 
 struct raft; /* raft_sizeof() bytes */
 
+enum { RAFT_TERM_SPREAD = 1024 }; /* of the random part of a term (tick.term_floor) */
+
 enum raft_role { RAFT_FOLLOWER, RAFT_PRECANDIDATE, RAFT_CANDIDATE, RAFT_LEADER };
 
 struct raft_options {
@@ -97,6 +99,10 @@ struct raft_input {
     uint64_t now_ms;
     uint64_t read_seq; /* read rounds that begin in this step have at least this number */
     union {
+        struct {
+            uint64_t term_floor; /* an election that begins now is for a random term above this,
+                                  * which grows with time (election.c); 0: for the next term */
+        } tick;
         const struct raft_message *message;
         struct {
             const struct raft_entry *entries;

@@ -92,6 +92,7 @@ struct raft {
     /* Looked at now and then. */
     uint64_t boot_commit_index;          /* while the log is recovered: committed up to here */
     uint64_t resend_deadline_ms;         /* (pre)candidate: ask the silent ones again */
+    uint64_t term_floor;                 /* precandidate: of the TICK that made it one */
     uint64_t vote_incarnation;           /* owes_vote: to this incarnation of voted_for */
     uint64_t installing_index;           /* a snapshot is being fetched; 0: none */
     uint64_t suspect_target_index;       /* durable up to here: trusted again; 0: not known yet */
@@ -140,7 +141,7 @@ bool raft_is_alone(const struct raft *raft);
 /* Another random election timeout, from now on. */
 void raft_election_timer_draw(struct raft *raft);
 void raft_become_follower(struct raft *raft, uint64_t term, uint64_t leader);
-void raft_election_tick(struct raft *raft);
+void raft_election_tick(struct raft *raft, uint64_t term_floor);
 void raft_leader_heard(struct raft *raft, uint64_t leader);
 void raft_on_vote_request(struct raft *raft, const struct raft_message *message);
 void raft_on_vote_response(struct raft *raft, const struct raft_message *message);

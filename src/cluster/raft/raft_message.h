@@ -15,13 +15,13 @@
  *   HEARTBEAT          all have it                       known to fit
  *   HEARTBEAT_RESPONSE
  *   COMMIT                                               known to fit
- *   SNAPSHOT           snapshot's last   its term
+ *   SNAPSHOT           snapshot's last   its term                      first of the leader's term
  *   TIMEOUT_NOW
  *   READ
  *   READ_RESPONSE      read index
  *
- * term is the sender's, except that PREVOTE and a granting PREVOTE_RESPONSE carry the term the
- * candidate would have.  sent_ms is the leader's own clock, echoed unread: it dates the answer.
+ * term is the sender's, except that PREVOTE and a granting PREVOTE_RESPONSE carry the one after
+ * the candidate's.  sent_ms is the leader's own clock, echoed unread: it dates the answer.
  *
  * Outgoing APPENDs describe their entries as a range: the driver adds the bytes of the entries
  * index + 1 .. index + entries_count.  Incoming ones carry `entries`.

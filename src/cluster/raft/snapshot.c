@@ -38,6 +38,7 @@ void raft_offer_snapshot(struct raft *raft, uint32_t i)
     if (message != NULL) {
         message->index = raft->snapshot.index;
         message->log_term = raft->snapshot.term;
+        message->hint = raft->term_begins_index;
         message->config = &raft->snapshot.config;
     }
 }
@@ -58,7 +59,11 @@ void raft_on_snapshot(struct raft *raft, const struct raft_message *message)
         message->log_term > message->term) {
         return;
     }
-    if (raft_is_contradicted(raft, message->index, message->log_term)) {
+    /* A snapshot beyond our log contradicts nothing in it, but the beginning of its sender's term
+     * may. */
+    bool has_hint = message->hint != 0 && !MUTANT(MUT_SNAPSHOT_HIDES_FORK);
+    if (raft_is_contradicted(raft, message->index, message->log_term) ||
+        (has_hint && raft_is_contradicted(raft, message->hint, message->term))) {
         raft_distrust(raft);
         return;
     }

@@ -7,9 +7,14 @@
 
 #include <inttypes.h>
 
+struct reign {
+    uint64_t term;
+    uint32_t machine;
+};
+
 struct terms {
-    uint8_t *leaders; /* leaders[term]: machine + 1; 0: none seen */
-    uint64_t capacity;
+    struct reign *reigns; /* in the order in which they were seen */
+    size_t count;
 };
 
 struct check_leaders {
@@ -28,7 +33,7 @@ struct check_leaders *check_leaders_new(struct sim *sim)
 void check_leaders_free(struct check_leaders *check)
 {
     for (uint32_t group = 0; group < SIM_GROUPS; group++) {
-        mem_free(check->groups[group].leaders);
+        mem_free(check->groups[group].reigns);
     }
     mem_free(check);
 }
@@ -69,19 +74,18 @@ void check_leaders_turn(struct check_leaders *check, const struct check_chain *c
     if (probe->role != RAFT_LEADER) {
         return;
     }
-    if (probe->term >= terms->capacity) {
-        uint64_t capacity = (probe->term + 16) * 2;
-        terms->leaders = mem_realloc(terms->leaders, capacity);
-        memset(terms->leaders + terms->capacity, 0, capacity - terms->capacity);
-        terms->capacity = capacity;
+    size_t at = terms->count;
+    while (at > 0 && terms->reigns[at - 1].term != probe->term) {
+        at--;
     }
-    uint8_t known = terms->leaders[probe->term];
-    if (known == 0) {
-        terms->leaders[probe->term] = (uint8_t)(machine->number + 1);
+    if (at == 0) {
+        terms->reigns = mem_realloc(terms->reigns, (terms->count + 1) * sizeof(*terms->reigns));
+        terms->reigns[terms->count++] = (struct reign){ probe->term, machine->number };
         check->elections += 1;
         check_completeness(check, chain, machine, group, probe);
-    } else if (known != machine->number + 1) {
+    } else if (terms->reigns[at - 1].machine != machine->number) {
         sim_fail(check->sim, "I1 one leader a term", "group %u, term %" PRIu64 ": node%u and %s",
-                 group, probe->term, known, sim_node_name(machine->machine));
+                 group, probe->term, terms->reigns[at - 1].machine + 1,
+                 sim_node_name(machine->machine));
     }
 }
