@@ -184,9 +184,10 @@ int io_socket_descriptor(struct io *io, struct io_socket *socket)
     return io->backend->socket_descriptor(io, socket);
 }
 
-bool io_socket_has_unacked(struct io *io, struct io_socket *socket)
+struct io_unacked io_socket_unacked(struct io *io, struct io_socket *socket)
 {
-    return io->backend->socket_has_unacked != NULL && io->backend->socket_has_unacked(io, socket);
+    return io->backend->socket_unacked != NULL ? io->backend->socket_unacked(io, socket)
+                                               : (struct io_unacked){ 0 };
 }
 
 void io_socket_shut_down(struct io *io, struct io_socket *socket)

@@ -117,8 +117,14 @@ MUST_USE int64_t io_send(struct io *io, struct io_socket *socket, struct slice d
 /* True when the kernel has all that io_send took, so that closing loses none of it.  Else
  * IO_EVENT_SEND_READY follows once. */
 bool io_socket_is_drained(struct io *io, struct io_socket *socket);
-/* True while the other side's kernel has not acknowledged all that this one has taken. */
-bool io_socket_has_unacked(struct io *io, struct io_socket *socket);
+/* Of what io_send took: the end that the other side's kernel has not acknowledged. */
+struct io_unacked {
+    size_t bytes;     /* at least as many as it has in the kernel, or on the way there */
+    size_t lag_bytes; /* so many more may be of no use yet, unless all is sent and acknowledged */
+    bool is_broken;   /* they never will be acknowledged */
+    bool is_overdue;  /* the kernel has had to repeat some of them */
+};
+struct io_unacked io_socket_unacked(struct io *io, struct io_socket *socket);
 /* Of a socket that is drained: the other side reads to an end, and may still send. */
 void io_socket_shut_down(struct io *io, struct io_socket *socket);
 /* Closes at once.  No event about this socket is handed out afterwards. */

@@ -59,9 +59,9 @@ struct io_backend {
                         size_t size);
     uint16_t (*socket_port)(struct io *io, struct io_socket *socket);
     int (*socket_descriptor)(struct io *io, struct io_socket *socket);
-    uint32_t (*socket_silent_ms)(struct io *io, struct io_socket *socket); /* NULL: 0 */
-    bool (*socket_has_unacked)(struct io *io, struct io_socket *socket);   /* NULL: false */
-    void (*socket_shut_down)(struct io *io, struct io_socket *socket);     /* NULL: at close */
+    uint32_t (*socket_silent_ms)(struct io *io, struct io_socket *socket);        /* NULL: 0 */
+    struct io_unacked (*socket_unacked)(struct io *io, struct io_socket *socket); /* NULL: zeros */
+    void (*socket_shut_down)(struct io *io, struct io_socket *socket); /* NULL: at close */
     uint32_t (*connections_limit)(struct io *io, uint32_t wanted);
     int64_t (*file_run)(struct io *io, struct io_file_op *op);
     void (*file_submit)(struct io *io, struct io_file_op *op);

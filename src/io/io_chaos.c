@@ -653,9 +653,9 @@ static int chaos_socket_descriptor(struct io *io, struct io_socket *socket)
     return io_socket_descriptor(io->inner, socket);
 }
 
-static bool chaos_socket_has_unacked(struct io *io, struct io_socket *socket)
+static struct io_unacked chaos_socket_unacked(struct io *io, struct io_socket *socket)
 {
-    return io_socket_has_unacked(io->inner, socket);
+    return io_socket_unacked(io->inner, socket);
 }
 
 static void chaos_socket_shut_down(struct io *io, struct io_socket *socket)
@@ -705,7 +705,7 @@ static const struct io_backend chaos_backend = {
     .socket_port = chaos_socket_port,
     .socket_descriptor = chaos_socket_descriptor,
     .socket_silent_ms = chaos_socket_silent_ms,
-    .socket_has_unacked = chaos_socket_has_unacked,
+    .socket_unacked = chaos_socket_unacked,
     .socket_shut_down = chaos_socket_shut_down,
     .connections_limit = chaos_connections_limit,
     .file_run = chaos_file_run,

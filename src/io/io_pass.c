@@ -80,11 +80,6 @@ int io_pass_socket_descriptor(struct io *io, struct io_socket *socket)
     return io_socket_descriptor(io->inner, inner_of(socket));
 }
 
-bool io_pass_socket_has_unacked(struct io *io, struct io_socket *socket)
-{
-    return io_socket_has_unacked(io->inner, inner_of(socket));
-}
-
 uint32_t io_pass_socket_silent_ms(struct io *io, struct io_socket *socket)
 {
     return io_socket_silent_ms(io->inner, inner_of(socket));

@@ -33,7 +33,6 @@ void io_pass_socket_name(struct io *io, struct io_socket *socket, bool remote, c
                          size_t size);
 uint16_t io_pass_socket_port(struct io *io, struct io_socket *socket);
 int io_pass_socket_descriptor(struct io *io, struct io_socket *socket);
-bool io_pass_socket_has_unacked(struct io *io, struct io_socket *socket);
 uint32_t io_pass_socket_silent_ms(struct io *io, struct io_socket *socket);
 struct io_security io_pass_socket_security(struct io *io, struct io_socket *socket,
                                            struct buffer *out_name);
@@ -41,5 +40,4 @@ struct io_security io_pass_socket_security(struct io *io, struct io_socket *sock
 #define IO_PASS_SOCKETS                                                                            \
     .datagram_send = io_pass_datagram_send, .datagram_from = io_pass_datagram_from,                \
     .socket_name = io_pass_socket_name, .socket_port = io_pass_socket_port,                        \
-    .socket_descriptor = io_pass_socket_descriptor, .socket_silent_ms = io_pass_socket_silent_ms,  \
-    .socket_has_unacked = io_pass_socket_has_unacked
+    .socket_descriptor = io_pass_socket_descriptor, .socket_silent_ms = io_pass_socket_silent_ms

@@ -18,7 +18,6 @@
 
 enum {
     RECORD_BYTES = 16 << 10,
-    SEND_BYTES = 64 << 10,        /* encrypted at a time */
     OUTPUT_BYTES_MAX = 256 << 10, /* beyond it the other side asks for answers and takes none */
     ALERT_BYTE = 0x15,
 };
@@ -323,7 +322,7 @@ int64_t tls_stream_send(struct tls_stream *stream, struct slice bytes)
     size_t taken = stream->owes_byte ? 1 : 0;
     stream->owes_byte = false;
     while (taken < bytes.size && stream->error == 0) {
-        size_t size = bytes.size - taken < SEND_BYTES ? bytes.size - taken : SEND_BYTES;
+        size_t size = bytes.size - taken < TLS_SEND_BYTES ? bytes.size - taken : TLS_SEND_BYTES;
         if (SSL_write_ex(stream->ssl, bytes.data + taken, size, &size) != 1) {
             fail_in_library(stream);
             break;

@@ -24,6 +24,10 @@ struct tls_stream;
 
 enum { TLS_FIRST_BYTE = 0x16 }; /* of what a client sends: a record of the handshake */
 
+/* Plain bytes that a stream may have taken and not passed on, and those of a record that has
+ * arrived in part. */
+enum { TLS_SEND_BYTES = 64 << 10, TLS_LAG_BYTES = TLS_SEND_BYTES + (16 << 10) };
+
 /* Returns the bytes taken (0: there is no room) or -errno. */
 typedef int64_t tls_wire_send(void *owner, struct slice bytes);
 

@@ -747,6 +747,7 @@ const struct io_backend sim_backend = {
     .datagram_from = sim_datagram_from,
     .close = sim_close,
     .socket_name = sim_socket_name,
+    .socket_unacked = sim_socket_unacked,
     .socket_port = sim_socket_port,
     .socket_descriptor = sim_socket_descriptor,
     .connections_limit = sim_connections_limit,

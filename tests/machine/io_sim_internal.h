@@ -88,6 +88,7 @@ struct io_socket {
     int error;            /* errno of a broken connection */
     uint64_t leaves_ns;   /* when the work before its last send is done */
     uint64_t unread;      /* bytes sent and, as far as this end knows, not yet read by the other */
+    uint64_t unarrived;   /* bytes sent that are in `outbox`, or were lost */
     struct buffer outbox; /* sent, not yet arrived */
     struct buffer inbox;  /* arrived, not yet read */
     struct sim_packet *packets; /* in order; the first is the one SIM_EVENT_PUMP is for */
@@ -293,6 +294,7 @@ void sim_recv_resume(struct io *io, struct io_socket *socket);
 int64_t sim_send(struct io *io, struct io_socket *socket, struct slice data);
 void sim_close(struct io *io, struct io_socket *socket);
 void sim_socket_name(struct io *io, struct io_socket *socket, bool remote, char *out, size_t size);
+struct io_unacked sim_socket_unacked(struct io *io, struct io_socket *socket);
 uint16_t sim_socket_port(struct io *io, struct io_socket *socket);
 /* Which machine a host name means to `self`: a node's name, 10.0.0.<n>, or itself; NULL: none. */
 struct sim_node *sim_host_find(struct sim_node *self, const char *host);

@@ -255,6 +255,7 @@ static void data_deliver(struct io_socket *from, struct io_socket *to, uint32_t 
     ASSERT(from->outbox.size >= bytes);
     buffer_append(&to->inbox, from->outbox.data, bytes);
     buffer_consume(&from->outbox, bytes);
+    from->unarrived -= bytes;
     char *arrived = to->inbox.data + to->inbox.size - bytes;
     if (is_inside && sim_happens(&world->prng_net, world->options.corrupt_ppm)) {
         uint64_t bit = prng_below(&world->prng_net, (uint64_t)bytes * 8);
@@ -535,6 +536,7 @@ static size_t end_send(struct io_socket *end, struct slice data)
     end->send_wanted = end->send_wanted || taken < data.size;
     buffer_append(&end->outbox, data.data, taken);
     end->unread += taken;
+    end->unarrived += taken;
     size_t least = taken / PACKETS_PER_SEND_MAX;
     for (size_t left = taken; left > 0;) {
         size_t bytes = least + 1 + prng_below(&world->prng_net, world->options.segment_bytes_max);
@@ -750,6 +752,16 @@ int64_t sim_send(struct io *base, struct io_socket *socket, struct slice data)
     const struct sim_world *world = socket->conn->world;
     socket->leaves_ns = world->now_ns + sim_worked_ns(world, /* is_send= */ true);
     return (int64_t)end_send(socket, data);
+}
+
+struct io_unacked sim_socket_unacked(struct io *io, struct io_socket *socket)
+{
+    (void)io;
+    return (struct io_unacked){
+        .bytes = socket->unarrived,
+        .is_broken = socket->error != 0,
+        .is_overdue = socket->unarrived > 0 && !link_is_open(socket->conn, socket->side),
+    };
 }
 
 void sim_close(struct io *base, struct io_socket *socket)

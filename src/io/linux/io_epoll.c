@@ -827,12 +827,20 @@ static int epoll_socket_descriptor(struct io *io, struct io_socket *socket)
     return socket->fd;
 }
 
-static bool epoll_socket_has_unacked(struct io *io, struct io_socket *socket)
+static struct io_unacked epoll_socket_unacked(struct io *io, struct io_socket *socket)
 {
     int bytes = 0;
-    struct pollfd state = { .fd = socket->fd }; /* a reset leaves the count as it was */
     (void)io;
-    return ioctl(socket->fd, TIOCOUTQ, &bytes) == 0 && bytes > 0 && poll(&state, 1, 0) <= 0;
+    if (ioctl(socket->fd, TIOCOUTQ, &bytes) != 0 || bytes <= 0) {
+        return (struct io_unacked){ 0 };
+    }
+    struct pollfd state = { .fd = socket->fd }; /* a reset leaves the count as it was */
+    struct tcp_info info = { .tcpi_retransmits = 0 };
+    socklen_t size = sizeof(info);
+    (void)getsockopt(socket->fd, IPPROTO_TCP, TCP_INFO, &info, &size);
+    return (struct io_unacked){ .bytes = (size_t)bytes,
+                                .is_broken = poll(&state, 1, 0) > 0,
+                                .is_overdue = info.tcpi_retransmits > 0 };
 }
 
 static void epoll_socket_shut_down(struct io *io, struct io_socket *socket)
@@ -964,7 +972,7 @@ static const struct io_backend epoll_backend = {
     .socket_port = epoll_socket_port,
     .socket_descriptor = epoll_socket_descriptor,
     .socket_silent_ms = epoll_socket_silent_ms,
-    .socket_has_unacked = epoll_socket_has_unacked,
+    .socket_unacked = epoll_socket_unacked,
     .socket_shut_down = epoll_socket_shut_down,
     .connections_limit = epoll_connections_limit,
     .file_run = epoll_file_run,

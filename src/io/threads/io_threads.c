@@ -373,6 +373,16 @@ static bool threads_socket_is_drained(struct io *io, struct io_socket *socket)
     return is_drained;
 }
 
+/* The thread says only on request how far it has got, so this is behind by one call. */
+static struct io_unacked threads_socket_unacked(struct io *io, struct io_socket *socket)
+{
+    struct io_unacked unacked = io_socket_unacked(io->inner, socket->inner);
+    (void)threads_socket_is_drained(io, socket);
+    unacked.bytes += (uint32_t)(socket->posted - socket->sent);
+    unacked.is_broken |= socket->error != 0;
+    return unacked;
+}
+
 static void threads_socket_shut_down(struct io *io, struct io_socket *socket)
 {
     if (socket->helper != NULL) {
@@ -518,6 +528,7 @@ static const struct io_backend threads_backend = {
     .socket_security = io_pass_socket_security,
     .socket_shut_down = threads_socket_shut_down,
     .socket_is_drained = threads_socket_is_drained,
+    .socket_unacked = threads_socket_unacked,
     .recv_pause = threads_recv_pause,
     .recv_resume = threads_recv_resume,
     .send = threads_send,

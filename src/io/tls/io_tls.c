@@ -567,6 +567,13 @@ static struct io_security tls_socket_security(struct io *io, struct io_socket *s
     return (struct io_security){ is_encrypted, has_name, socket->failure };
 }
 
+static struct io_unacked tls_socket_unacked(struct io *io, struct io_socket *socket)
+{
+    struct io_unacked unacked = io_socket_unacked(io->inner, socket->inner);
+    unacked.lag_bytes += socket->state == STATE_PLAIN ? 0 : TLS_LAG_BYTES;
+    return unacked;
+}
+
 static bool tls_socket_detach(struct io *io, struct io_socket *socket, struct io_wire *out)
 {
     bool is_quiet = socket->state == STATE_PLAIN ||
@@ -668,6 +675,7 @@ static const struct io_backend tls_backend = {
     .socket_role = tls_socket_role,
     .socket_security = tls_socket_security,
     .socket_shut_down = tls_socket_shut_down,
+    .socket_unacked = tls_socket_unacked,
     .socket_detach = tls_socket_detach,
     .socket_attach = tls_socket_attach,
     .recv_pause = tls_recv_pause,

@@ -89,14 +89,18 @@ void server_close_all(struct server *server)
     }
 }
 
+static bool awaits_acks(const struct conn *conn)
+{
+    struct io_unacked unacked = io_socket_unacked(conn->server->io, conn->socket);
+    return unacked.bytes > 0 && !unacked.is_broken;
+}
+
 /* A closed socket answers further requests with a reset, and its kernel then discards the replies
  * that have not got through. */
 static bool has_delivered(const struct conn *conn)
 {
-    struct io *io = conn->server->io;
-    return conn->info.is_reset ||
-           (io_socket_is_drained(io, conn->socket) &&
-            (!conn->server->is_stopping || !io_socket_has_unacked(io, conn->socket)));
+    return conn->info.is_reset || (io_socket_is_drained(conn->server->io, conn->socket) &&
+                                   (!conn->server->is_stopping || !awaits_acks(conn)));
 }
 
 /* A library whose send meets a reset discards the replies that it has not read yet.  So at a stop

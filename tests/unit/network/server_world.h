@@ -122,10 +122,10 @@ uint32_t io_socket_silent_ms(struct io *io, struct io_socket *socket)
     return 0;
 }
 
-bool io_socket_has_unacked(struct io *io, struct io_socket *socket)
+struct io_unacked io_socket_unacked(struct io *io, struct io_socket *socket)
 {
     (void)io, (void)socket;
-    return false;
+    return (struct io_unacked){ 0 };
 }
 
 void io_socket_shut_down(struct io *io, struct io_socket *socket)
