@@ -101,6 +101,9 @@ void conn_free(struct conn *conn)
 {
     input_free(conn);
     conn_reply_free(conn);
+    if (UNLIKELY(conn->receipts != NULL)) {
+        receipts_free(conn);
+    }
     transaction_free(&conn->info);
     conn_count(conn);
     buffer_free(&conn->info.settings.name);
@@ -174,6 +177,9 @@ void conn_kill(struct conn *conn)
         return;
     }
     struct server *server = conn->server;
+    if (UNLIKELY(conn->receipts != NULL)) {
+        receipts_close(conn);
+    }
     io_close(server->io, conn->socket);
     conn->socket = NULL;
     conn_tell_waiter(conn);

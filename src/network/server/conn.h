@@ -47,6 +47,7 @@
 
 #include "base/arena.h"
 #include "base/limits.h"
+#include "base/list.h"
 #include "io/io.h"
 #include "network/protocol/protocol_json.h"
 #include "network/protocol/protocol_resp.h"
@@ -164,6 +165,8 @@ struct conn {
     uint64_t soft_since_ms;          /* when it went over its soft limit; 0: it is not over */
     size_t output_room; /* unsent output at which no further request runs; stays during a pass */
 
+    struct conn_receipts *receipts; /* owned (receipt.c); NULL: none was asked for yet */
+
     /* the window (conn_window.c) */
     size_t reserved_bytes;               /* by the slots */
     uint32_t recent_bytes, recent_count; /* of its latest replies that had a reservation */
@@ -220,6 +223,7 @@ struct server {
     struct conn_list clogged;   /* so much output waits that they may be blocked for it */
     struct conn_list filling;   /* want the next slice of a gap */
     struct conn_list suspended; /* conn_suspend */
+    struct list receipts;       /* of the connections that await some (receipt.c) */
     uint64_t gaps_count;        /* of all connections */
     uint64_t pooled_bytes;      /* of all slots */
     struct conn *ticked;        /* where server_tick goes on; NULL: at the first */
@@ -315,6 +319,18 @@ void conn_end(struct conn *conn);
 bool conn_survives(struct conn *conn, int64_t error);
 /* Of one that has sent everything: whether its socket may be closed now. */
 bool conn_may_close(struct conn *conn);
+
+/* ── receipt.c: for a connection that has `receipts` ─────────────────────────────────────────── */
+
+/* The reply to the ticket is whole, and not ended yet. */
+void receipts_answer(struct conn *conn, uint64_t ticket, const struct reply *reply, bool is_silent);
+/* Notes where the replies end that have reached the output. */
+void receipts_place(struct conn *conn);
+/* False while the client's machine may yet acknowledge one of them. */
+bool receipts_are_in(const struct conn *conn);
+/* Before its socket is closed. */
+void receipts_close(struct conn *conn);
+void receipts_free(struct conn *conn);
 
 /* ── server_memory.c ─────────────────────────────────────────────────────────────────────────── */
 

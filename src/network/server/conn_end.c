@@ -108,7 +108,8 @@ static bool has_delivered(const struct conn *conn)
 bool conn_may_close(struct conn *conn)
 {
     const struct server *server = conn->server;
-    if (!conn->is_shut_down && !has_delivered(conn)) {
+    if (!conn->is_shut_down &&
+        (!has_delivered(conn) || (conn->receipts != NULL && !receipts_are_in(conn)))) {
         return false;
     }
     bool lingers = server->is_stopping && conn->info.writing != 0 && !conn_is_gone(conn) &&

@@ -306,6 +306,9 @@ void conn_deferred_end(struct conn *conn, uint64_t ticket)
         conn_window_release(conn, slot, &conn->server->reply);
     }
     tag_report(conn->server, &slot->tag);
+    if (UNLIKELY(conn->receipts != NULL)) {
+        receipts_answer(conn, ticket, &conn->server->reply, out == &conn->server->scratch);
+    }
     size_t size = answer_end(conn, /* is_silent= */ false);
     if (UNLIKELY(conn->server->reply.gaps != NULL)) {
         answer_place_gaps(conn, ticket);
@@ -556,6 +559,9 @@ void conn_flush(struct conn *conn)
         return;
     }
     bool has_sent = LIKELY(!conn->info.is_reset) && output_send(conn);
+    if (UNLIKELY(conn->receipts != NULL)) {
+        receipts_place(conn);
+    }
     if ((!has_sent && !output_discard(conn)) || UNLIKELY(conn->is_dropped)) {
         conn_kill(conn);
         return;

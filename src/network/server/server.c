@@ -25,6 +25,7 @@ struct server *server_new(struct io *io, const struct server_options *options)
 {
     struct server *server = mem_zalloc(sizeof(*server));
     server->io = io;
+    list_init(&server->receipts);
     server->options = *options;
     server->now_ms = options->now_ms;
     server_limit_arguments(server, STRING_BYTES_MAX, REQUEST_BYTES_MAX);

@@ -1,0 +1,183 @@
+/*
+ * receipt.c — see receipt.h.
+ */
+#include "network/server/receipt.h"
+
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "network/server/conn.h"
+
+struct conn_receipts {
+    struct conn *conn;
+    struct list in_server; /* while any is answered */
+    struct list owed;      /* by ticket */
+    struct list answered;
+    struct list placed; /* by their ends */
+    uint32_t count;
+    bool is_silent; /* the client's machine, at the last look */
+};
+
+static struct receipt *receipt_at(struct list *at)
+{
+    return OWNER_OF(at, struct receipt, in_conn);
+}
+
+static void receipt_move(struct receipt *receipt, struct list *to)
+{
+    list_remove(&receipt->in_conn);
+    list_push(to, &receipt->in_conn);
+}
+
+static void receipt_end(struct receipt *receipt, bool has_arrived)
+{
+    list_remove(&receipt->in_conn);
+    receipt->conn->receipts->count--;
+    receipt->calls->on_end(receipt, has_arrived);
+}
+
+static void give_up(struct list *list)
+{
+    while (!list_is_empty(list)) {
+        receipt_cancel(receipt_at(list->next));
+    }
+}
+
+/* ── for whoever asks ────────────────────────────────────────────────────────────────────────── */
+
+void receipt_ask(struct receipt *receipt, const struct receipt_calls *calls, struct conn *conn,
+                 uint64_t ticket)
+{
+    if (conn->receipts == NULL) {
+        conn->receipts = mem_zalloc(sizeof(*conn->receipts));
+        conn->receipts->conn = conn;
+        list_init(&conn->receipts->in_server);
+        list_init(&conn->receipts->owed);
+        list_init(&conn->receipts->answered);
+        list_init(&conn->receipts->placed);
+    }
+    *receipt = (struct receipt){ .calls = calls, .conn = conn, .ticket = ticket };
+    list_push(&conn->receipts->owed, &receipt->in_conn);
+    conn->receipts->count++;
+}
+
+void receipt_cancel(struct receipt *receipt)
+{
+    receipt_end(receipt, /* has_arrived= */ false);
+}
+
+bool receipt_is_under_way(const struct receipt *receipt)
+{
+    return receipt->is_answered && !receipt->conn->receipts->is_silent;
+}
+
+static void collect(struct conn_receipts *all)
+{
+    struct conn *conn = all->conn;
+    if (list_is_empty(&all->in_server)) {
+        return;
+    }
+    struct io_unacked unacked = io_socket_unacked(conn->server->io, conn->socket);
+    bool is_all_acked = unacked.bytes == 0 && conn->output.size == conn->output_sent &&
+                        conn->slice.size == conn->slice_sent;
+    uint64_t doubtful = is_all_acked ? 0 : unacked.bytes + unacked.lag_bytes;
+    if (MUTANT(MUT_SENT_IS_ARRIVED)) {
+        doubtful = 0;
+    }
+    while (!list_is_empty(&all->placed) &&
+           receipt_at(all->placed.next)->end + doubtful <= conn->info.bytes_out) {
+        receipt_end(receipt_at(all->placed.next), /* has_arrived= */ true);
+    }
+    all->is_silent = unacked.is_broken || unacked.is_overdue || conn->info.is_reset;
+    if (list_is_empty(&all->answered) && list_is_empty(&all->placed)) {
+        list_remove(&all->in_server);
+        all->is_silent = false;
+    }
+    if (conn->is_closing || conn->is_ended) {
+        conn_mark_dirty(conn); /* it may only be waiting for this */
+    }
+}
+
+bool conn_has_fewer_receipts(struct conn *conn, uint32_t count)
+{
+    if (conn->receipts != NULL && conn->receipts->count >= count) {
+        collect(conn->receipts);
+    }
+    return conn->receipts == NULL || conn->receipts->count < count;
+}
+
+bool server_awaits_receipts(const struct server *server)
+{
+    return !list_is_empty(&server->receipts);
+}
+
+void server_collect_receipts(struct server *server)
+{
+    for (struct list *at = server->receipts.next, *next = NULL; at != &server->receipts;
+         at = next) {
+        next = at->next;
+        collect(OWNER_OF(at, struct conn_receipts, in_server));
+    }
+}
+
+/* ── for the connection ──────────────────────────────────────────────────────────────────────── */
+
+void receipts_answer(struct conn *conn, uint64_t ticket, const struct reply *reply, bool is_silent)
+{
+    struct conn_receipts *all = conn->receipts;
+    for (struct list *at = all->owed.next, *next = NULL;
+         at != &all->owed && receipt_at(at)->ticket <= ticket; at = next) {
+        struct receipt *receipt = receipt_at(at);
+        next = at->next;
+        if (receipt->ticket < ticket) {
+            continue;
+        }
+        if (is_silent || conn->socket == NULL || !receipt->calls->is_wanted(receipt, reply)) {
+            receipt_cancel(receipt);
+            continue;
+        }
+        receipt->is_answered = true;
+        receipt_move(receipt, &all->answered);
+        if (list_is_empty(&all->in_server)) {
+            list_push(&conn->server->receipts, &all->in_server);
+        }
+    }
+}
+
+/* What follows a gap has no place yet, and the output of a reset connection is discarded. */
+void receipts_place(struct conn *conn)
+{
+    struct conn_receipts *all = conn->receipts;
+    if (conn->gaps != NULL || conn->info.is_reset) {
+        return;
+    }
+    for (struct list *at = all->answered.next, *next = NULL; at != &all->answered; at = next) {
+        struct receipt *receipt = receipt_at(at);
+        next = at->next;
+        if (receipt->ticket < conn->slots_head) {
+            receipt->end = conn->info.bytes_out + conn->output.size - conn->output_sent;
+            receipt_move(receipt, &all->placed);
+        }
+    }
+}
+
+bool receipts_are_in(const struct conn *conn)
+{
+    return list_is_empty(&conn->receipts->in_server) || conn->receipts->is_silent;
+}
+
+void receipts_close(struct conn *conn)
+{
+    collect(conn->receipts);
+    give_up(&conn->receipts->answered);
+    give_up(&conn->receipts->placed);
+    list_remove(&conn->receipts->in_server);
+}
+
+void receipts_free(struct conn *conn)
+{
+    give_up(&conn->receipts->owed);
+    give_up(&conn->receipts->answered);
+    give_up(&conn->receipts->placed);
+    list_remove(&conn->receipts->in_server);
+    mem_free(conn->receipts);
+}

@@ -1,0 +1,48 @@
+/*
+ * receipt.h — tells whether a reply has reached its client's machine.
+ *
+ * That is known once the client's kernel has acknowledged the reply's last byte.  A later request
+ * proves nothing, since it may have been pipelined.
+ *
+ *   owed ──> answered ──> placed in the output ──> acknowledged
+ *
+ * A connection that is to be closed stays open for its receipts, unless the other side is silent.
+ */
+#pragma once
+
+#include "base/list.h"
+#include "network/server/server.h"
+
+struct receipt;
+
+struct receipt_calls {
+    /* The reply is whole, and going to be sent.  False: its arrival does not matter. */
+    bool (*is_wanted)(struct receipt *receipt, const struct reply *reply);
+    /* The last call, exactly once. */
+    void (*on_end)(struct receipt *receipt, bool has_arrived);
+};
+
+/* Stands inside of what it belongs to. */
+struct receipt {
+    const struct receipt_calls *calls;
+    struct conn *conn;
+    struct list in_conn;
+    uint64_t ticket;
+    uint64_t end; /* of its reply, in conn_info.bytes_out; 0: it is not placed yet */
+    bool is_answered;
+};
+
+/* For a ticket that is not answered yet, or is the next to be given.  Tickets do not go back. */
+void receipt_ask(struct receipt *receipt, const struct receipt_calls *calls, struct conn *conn,
+                 uint64_t ticket);
+/* Ends it, as one that has not arrived. */
+void receipt_cancel(struct receipt *receipt);
+/* It is answered, and nothing says that the client's machine is gone: it is only slow to read. */
+bool receipt_is_under_way(const struct receipt *receipt);
+/* Whether the connection has fewer receipts than that, after a look at its socket if need be. */
+bool conn_has_fewer_receipts(struct conn *conn, uint32_t count);
+
+/* Whether any is answered and open. */
+bool server_awaits_receipts(const struct server *server);
+/* Looks at their sockets, and ends those that have arrived. */
+void server_collect_receipts(struct server *server);
