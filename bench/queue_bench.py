@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Job queues on three nodes: BullMQ, the time from a push to the waiter, and idle waiters.
+"""Job queues on three nodes: BullMQ, the time from a push to the waiter, `redeliver`, idle waiters.
 
 usage: REDIS_SERVER=valkey-server bench/queue_bench.py [--slices N]
 
@@ -98,6 +98,24 @@ def bench_waiters(nodes: list[servers.Server], leader: servers.Server) -> None:
         waiter.close()
 
 
+def bench_redeliver(nodes: list[servers.Server], leader: servers.Server, slices: int) -> None:
+    def cost_us(patterns: str, pipeline: int) -> float:
+        leader.command("CONFIG", "SET", "CLUSTER", "redeliver", patterns)
+        pops = 20_000 if pipeline == 1 else 200_000
+        servers.load(leader, "lpush", pops, 64)
+        before = servers.cpu_of(nodes)
+        servers.load(leader, "rpop", pops, pipeline)
+        time.sleep(0.6)     # until all are settled
+        return (servers.cpu_of(nodes) - before) * 1e6 / pops
+
+    for pipeline in 1, 16:
+        pairs = sorted(((cost_us("mylist", pipeline), cost_us("", pipeline))
+                        for _ in range(slices)), key=lambda pair: pair[0] / pair[1])
+        on, off = pairs[slices // 2]
+        print(f"RPOP at pipeline {pipeline} with redeliver, beside without: {on / off:.2f} "
+              f"({on:.2f} and {off:.2f} us)", flush=True)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser()
     parser.add_argument("--slices", type=int, default=3)
@@ -115,6 +133,7 @@ def main() -> None:
             bench_wake("leader to leader", leader, leader, pop)
             bench_wake("leader to follower", leader, first, pop)
             bench_wake("follower to follower", first, second, pop)
+        bench_redeliver(nodes, leader, slices)
         bench_waiters(nodes, leader)
         for node in nodes:
             node.stop()

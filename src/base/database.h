@@ -34,6 +34,11 @@
  *
  *   mark 0 {a n        number n, eight bytes
  *
+ * and a record of each pop that is not settled yet (types/generic/unsettled.h):
+ *
+ *   mark 0 {t}j d q p n   tag t as below; the database d, one byte, and the hash q of its key; the
+ *                         process p of the client's node, and its number n, eight bytes each
+ *
  * and, in a standby cluster, its record (services/standby/standby.h):
  *
  *   mark 0 {t}s        tag t, two bytes, whose slot is the partition's
@@ -61,6 +66,8 @@ enum {
     STANDBY_KEY_BYTES = DATABASE_MARK_BYTES + 5,
     PIECE_KEY_BYTES = DATABASE_MARK_BYTES + 10,
     CHUNK_KEY_BYTES = DATABASE_MARK_BYTES + 26,
+    UNSETTLED_DATABASE_AT = DATABASE_MARK_BYTES + 5,
+    UNSETTLED_KEY_BYTES = UNSETTLED_DATABASE_AT + 25,
 };
 
 /* Drawn by lot: no key that is older than the databases begins with it. */
@@ -210,4 +217,9 @@ static inline bool database_is_draft(struct slice key)
 static inline bool database_is_answer(struct slice key)
 {
     return database_is_piece(key) && key.data[DATABASE_MARK_BYTES + 1] == 'a';
+}
+
+static inline bool database_is_unsettled(struct slice key)
+{
+    return key.size == UNSETTLED_KEY_BYTES && database_is_catalog(key);
 }

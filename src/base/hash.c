@@ -94,6 +94,17 @@ uint16_t hash_slot(struct slice key)
     return crc16(key.data, key.size) & (HASH_SLOTS - 1);
 }
 
+/* The shift register of the CRC, run backwards. */
+uint16_t hash_slot_tag(uint32_t slot)
+{
+    const uint32_t polynomial = 0x11021;
+    uint32_t crc = slot;
+    for (uint32_t bit = 0; bit < 16; bit++) {
+        crc = ((crc & 1) != 0 ? crc ^ polynomial : crc) >> 1;
+    }
+    return (uint16_t)crc;
+}
+
 uint64_t hash_key(struct slice key, uint64_t seed)
 {
     return XXH3_64bits_withSeed(key.data, key.size, seed);

@@ -17,6 +17,8 @@ uint16_t hash_crc16(const char *data, size_t size);
 /* The cluster slot of a key, 0..16383 (Redis Cluster specification, "Hash tags"); the same in every
  * database. */
 uint16_t hash_slot(struct slice key);
+/* Two bytes, the high one first, that have this slot as a tag, unless one of them is a brace. */
+uint16_t hash_slot_tag(uint32_t slot);
 
 uint64_t hash_key(struct slice key, uint64_t seed);
 

@@ -224,6 +224,14 @@ enum {
     SESSIONS_LONG_BYTES_MAX = 4 << 20, /* long answers beside that: the oldest make way */
     SESSION_SPILLED_MS = 60000,        /* they are kept as keys then (storage/sessions/spill.h) */
     POP_DOUBT_MS = SESSION_SPILLED_MS, /* so long a node asks what became of a pop */
+    /* Pops that are taken back unless they arrive (request/common/deliveries.h). */
+    REDELIVER_PATTERNS_BYTES_MAX = 1024,
+    REDELIVER_ARGS_MAX = 1 << 14, /* of such a pop */
+    REDELIVER_SETTLE_MS = 100,    /* between two looks at what the clients have acknowledged */
+    REDELIVER_GRACE_MS = 300,     /* from then until the pop is settled */
+    REDELIVER_RENEW_MS = 1500,    /* between two renewals of a pop whose client is slow to read */
+    REDELIVER_AFTER_MS = 5000,    /* without either, a leader takes it back */
+    REDELIVER_UNACKED_MAX = 1 << 14, /* pops on their way to one client */
     POISON_REQUESTS_MAX =
         1024, /* remembered (request/exec/forward/poison.h); the oldest make way */
     /* Clients that number their writes (storage/sessions/clients.h). */

@@ -9,6 +9,7 @@
 #include "command/calls.h"
 #include "command/command_store.h"
 #include "command/stream_keys.h"
+#include "command/wrapped_pop.h"
 
 #include <stdio.h>
 
@@ -156,6 +157,9 @@ bool command_key_run(const struct command *command, uint32_t argc, const struct 
     if (command->keys == KEYS_CALLS) {
         return exec_key_run(command->table, argc, argv, walk);
     }
+    if (command->keys == KEYS_WRAPPED) {
+        return wrapped_key_run(command, argc, argv, walk);
+    }
     if (command->keys == KEYS_STREAMS) {
         return stream_key_run(argc, argv, walk);
     }
@@ -172,6 +176,10 @@ uint32_t command_effect(const struct command *command, uint32_t argc, const stru
     }
     if (command->keys == KEYS_CALLS) {
         return exec_effect(command->table, argc, argv);
+    }
+    struct call pop;
+    if (UNLIKELY(command->keys == KEYS_WRAPPED) && !wrapped_pop_read(command, argc, argv, &pop)) {
+        return command->flags & ~(uint32_t)COMMAND_POPS;
     }
     bool leaves =
         (command->flags & COMMAND_SCRIPT) != 0 || sort_reach(command, argc, argv) == SORT_ANY_SLOT;

@@ -206,6 +206,7 @@ struct config {
     bool slot_port_per_node;
     bool metrics_name_keys;
     char *notify_keyspace_events; /* as event_classes_write has them */
+    char *redeliver;
     /* names of encodings */
     uint32_t hash_max_listpack_entries, hash_max_listpack_value;
     uint32_t set_max_intset_entries, set_max_listpack_entries, set_max_listpack_value;

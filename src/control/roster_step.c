@@ -54,10 +54,11 @@ static void facts_gather(const struct cluster *cluster, struct roster_fact *fact
 bool roster_propose(struct cluster *cluster, const struct roster_change *change)
 {
     struct buffer body = { 0 };
-    if (change->change == MEMBER_SETTING) {
-        members_settings_encode(change->settings, change->settings_count, &body);
-    } else {
+    members_redeliver_encode(&change->redeliver, &body);
+    if (change->change != MEMBER_SETTING) {
         members_change_encode(change->change, &change->member, &body);
+    } else if (change->settings_count > 0) {
+        members_settings_encode(change->settings, change->settings_count, &body);
     }
     bool is_proposed =
         shard_propose_entry(cluster->shard, GROUP_META, ENTRY_META, buffer_slice(&body));

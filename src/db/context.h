@@ -74,6 +74,7 @@ enum command_keys {
     KEYS_STORE,   /* first, and behind STORE or STOREDIST (command/command_store.h) */
     KEYS_SORT,    /* first, behind STORE, and wherever its patterns lead */
     KEYS_CALLS,   /* in the commands that are its arguments (command/calls.h) */
+    KEYS_WRAPPED, /* counted, and those of a pop that may follow (command/wrapped_pop.h) */
 };
 
 typedef void command_fn(struct command_ctx *ctx);

@@ -16,6 +16,9 @@
  * WAS_ON_DEMAND added, which needs cluster version 0.5 as on-demand does.
  * A step of an attempt is u8 format (5) and the step.
  *
+ * Then, once it is set: u8 format (8), u16 size, and the patterns of the setting redeliver.  The
+ * change that sets them is the same, and a change of other settings may follow in its entry.
+ *
  * Last, if there is an assignment: u8 format (6), u16 partitions, u16 groups, u8 replicas of each,
  * and their places in the list, a byte each.  A count of 0 members then means 256.
  * A MEMBER_ADD that may go beyond 16 members is u8 format (6), u16 partitions, and the change.
@@ -36,6 +39,8 @@ enum {
     MEMBERS_FORMAT = 3,
     LAYOUT_FORMAT = 5,
     MANY_FORMAT = 6,
+    REDELIVER_FORMAT = 8, /* 4 and 7 are of the users (user_list.c) */
+    REDELIVER_HEADER_BYTES = 1 + 2,
     WAS_ON_DEMAND = 1 << 30,
     MANY_ADD_HEADER_BYTES = 1 + 2,
     ASSIGNMENT_HEADER_BYTES = 1 + 2 + 2 + 1,
@@ -48,7 +53,8 @@ enum {
     SETTING_UPGRADE = 255, /* the form of a setting, which release 0.2.0 passes over */
     MEMBERS_HEADER_BYTES = 1 + 3 * 8 + 2,
     MEMBERS_TAIL_BYTES_MAX = 1 + FIRST_SETTINGS * 8 + 1 + MEMBERS_GONE_MAX * 16 +
-                             LAYOUT_PART_BYTES + ASSIGNMENT_HEADER_BYTES +
+                             LAYOUT_PART_BYTES + REDELIVER_HEADER_BYTES +
+                             REDELIVER_PATTERNS_BYTES_MAX + ASSIGNMENT_HEADER_BYTES +
                              PARTITIONS_MAX * RAFT_VOTERS_MAX,
 };
 
@@ -232,6 +238,35 @@ void members_settings_encode(const struct setting_value *values, uint32_t count,
     }
 }
 
+static char *redeliver_write(const struct redeliver_setting *setting, char *to)
+{
+    if (!setting->is_set) {
+        return to;
+    }
+    struct slice patterns = slice_from(setting->patterns);
+    to[0] = REDELIVER_FORMAT;
+    store_u16(to + 1, (uint16_t)patterns.size);
+    slice_copy(to + REDELIVER_HEADER_BYTES, patterns);
+    return to + REDELIVER_HEADER_BYTES + patterns.size;
+}
+
+/* Takes it if it is next. */
+static bool redeliver_read(struct slice *left, struct redeliver_setting *out)
+{
+    if (left->size == 0 || left->data[0] != REDELIVER_FORMAT) {
+        return true;
+    }
+    const char *head = take(left, REDELIVER_HEADER_BYTES);
+    const char *text = head != NULL ? take(left, load_u16(head + 1)) : NULL;
+    return text != NULL && setting_redeliver_from(slice_make(text, load_u16(head + 1)), out);
+}
+
+void members_redeliver_encode(const struct redeliver_setting *setting, struct buffer *out)
+{
+    char *to = buffer_reserve(out, REDELIVER_HEADER_BYTES + REDELIVER_PATTERNS_BYTES_MAX);
+    out->size += (size_t)(redeliver_write(setting, to) - to);
+}
+
 void members_upgrade_encode(uint8_t version, struct buffer *out)
 {
     char bytes[SETTINGS_CHANGE_HEADER_BYTES + SETTING_VALUE_BYTES] = {
@@ -270,8 +305,25 @@ static void settings_change(struct members *members, struct slice body)
     }
     members->was_on_demand |= before.values[SETTING_GROUPS] == GROUPS_ON_DEMAND &&
                               members->settings.values[SETTING_GROUPS] != GROUPS_ON_DEMAND;
-    bool is_news = memcmp(&before, &members->settings, sizeof(before)) != 0;
+    bool is_news = memcmp(before.values, members->settings.values, sizeof(before.values)) != 0;
     members->epoch += is_news ? 1 : 0;
+}
+
+/* False: it is none. */
+static bool redeliver_change(struct members *members, struct slice body)
+{
+    struct redeliver_setting setting = { .is_set = false };
+    if (!redeliver_read(&body, &setting) || !setting.is_set ||
+        (body.size > 0 && !is_settings_change(body))) {
+        return false;
+    }
+    uint64_t epoch = members->epoch;
+    settings_change(members, body);
+    if (memcmp(&setting, &members->settings.redeliver, sizeof(setting)) != 0) {
+        members->settings.redeliver = setting;
+        members->epoch = epoch + 1;
+    }
+    return true;
 }
 
 bool members_apply(struct members *members, struct slice body, uint64_t index, uint64_t term)
@@ -292,7 +344,7 @@ bool members_apply(struct members *members, struct slice body, uint64_t index, u
     } else if (body.size > 0 && body.data[0] == LAYOUT_FORMAT &&
                layout_step_read(slice_make(body.data + 1, body.size - 1), &step)) {
         members->epoch += layout_step_apply(&step, epoch, &members->layout, &members->attempt);
-    } else {
+    } else if (!redeliver_change(members, body)) {
         return false;
     }
     if (members->epoch != epoch) { /* an attempt counts on who holds what */
@@ -625,6 +677,7 @@ static bool tail_read(struct slice *left, struct members *out)
     }
     bool has_layout = left->size > 0 && left->data[0] == LAYOUT_FORMAT;
     return (!has_layout || layout_part_read(left, out)) &&
+           redeliver_read(left, &out->settings.redeliver) &&
            (left->size == 0 || assignment_read(left, out)) && settings_are_sane(&out->settings);
 }
 
@@ -648,7 +701,8 @@ void members_encode(const struct members *members, struct buffer *out)
     for (uint32_t i = 0; i < members->count; i++) {
         to = member_write(&members->items[i], to);
     }
-    to = assignment_write(members, tail_write(members, to));
+    to = redeliver_write(&members->settings.redeliver, tail_write(members, to));
+    to = assignment_write(members, to);
     ASSERT((size_t)(to - start) <= most);
     out->size += (size_t)(to - start);
 }

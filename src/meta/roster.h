@@ -55,8 +55,9 @@ struct roster {
 struct roster_change {
     enum member_change change;
     struct member member;    /* with the state it should have */
-    uint32_t settings_count; /* MEMBER_SETTING: at least one, each once */
+    uint32_t settings_count; /* MEMBER_SETTING: each once; at least one, or `redeliver` is set */
     struct setting_value settings[SETTINGS_COUNT];
+    struct redeliver_setting redeliver;
 };
 
 /* Others of the list that must be ACTIVE and alive before one becomes DOWN. */

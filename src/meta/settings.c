@@ -5,7 +5,6 @@
 
 #include "base/assert.h"
 #include "base/features.h"
-#include "base/limits.h"
 
 enum {
     DOWN_REPLACE_AFTER_S = 600,            /* longer than a machine takes to start again */
@@ -30,6 +29,7 @@ void settings_default(struct settings *settings)
     for (uint32_t i = 0; i < SETTINGS_COUNT; i++) {
         settings->values[i] = rows[i].initial;
     }
+    settings->redeliver = (struct redeliver_setting){ .is_set = false };
 }
 
 const char *setting_name(enum setting setting)
@@ -78,6 +78,16 @@ void setting_range(enum setting setting, uint64_t *out_least, uint64_t *out_most
     ASSERT(setting < SETTINGS_COUNT);
     *out_least = rows[setting].least;
     *out_most = rows[setting].most;
+}
+
+bool setting_redeliver_from(struct slice patterns, struct redeliver_setting *out)
+{
+    *out = (struct redeliver_setting){ .is_set = true };
+    if (patterns.size > REDELIVER_PATTERNS_BYTES_MAX) {
+        return false;
+    }
+    slice_copy(out->patterns, patterns);
+    return strlen(out->patterns) == patterns.size;
 }
 
 bool settings_are_sane(const struct settings *settings)

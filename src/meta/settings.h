@@ -9,6 +9,7 @@
 #pragma once
 
 #include "base/compiler.h"
+#include "base/limits.h"
 #include "base/slice.h"
 
 #include <stdbool.h>
@@ -25,8 +26,15 @@ enum setting {
 
 enum { SETTING_IS_SET = 1 << 30 };
 
+/* The one setting that is a text. */
+struct redeliver_setting {
+    bool is_set;                                     /* else each node goes by its own option */
+    char patterns[REDELIVER_PATTERNS_BYTES_MAX + 1]; /* filled up with zeros */
+};
+
 struct settings {
     uint64_t values[SETTINGS_COUNT];
+    struct redeliver_setting redeliver;
 };
 
 /* What one is set to. */
@@ -47,5 +55,7 @@ bool setting_groups_are_automatic(uint64_t value);
 uint64_t setting_groups_to_store(uint64_t asked, uint8_t cluster_version);
 bool setting_takes(enum setting setting, uint64_t value);
 void setting_range(enum setting setting, uint64_t *out_least, uint64_t *out_most);
+/* False: the text is too long, or has a zero byte. */
+MUST_USE bool setting_redeliver_from(struct slice patterns, struct redeliver_setting *out);
 /* False when a value could never have been set. */
 bool settings_are_sane(const struct settings *settings);

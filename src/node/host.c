@@ -23,6 +23,7 @@
 #include "replication/consensus.h"
 #include "request/exec/forward/forward.h"
 #include "request/exec/txn/txn.h"
+#include "request/route/redeliver.h"
 #include "services/acl/acl.h"
 #include "services/push/push.h"
 
@@ -81,6 +82,9 @@ static void facts_of_process(const struct node *node, struct host_facts *out)
     out->memory_used = mem_allocated_bytes();
     out->memory_active = mem_active_bytes();
     out->evicted = node->evict.evicted;
+    out->redelivered = node->dispatch.redelivery.returned;
+    out->redeliver_dropped = node->dispatch.redelivery.dropped;
+    out->redeliver_unsettled = redeliver_unsettled(&node->dispatch);
     out->evicts = node->config->maxmemory_policy != MAXMEMORY_NOEVICTION;
     out->maxmemory_policy = config_word(node->config, CONFIG_ID_maxmemory_policy);
     out->defrag_moved = node->defrag.moved;

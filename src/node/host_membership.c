@@ -257,14 +257,24 @@ static enum host_failover host_failover(struct cluster *cluster, uint32_t partit
 
 /* ── settings ────────────────────────────────────────────────────────────────────────────────── */
 
+static const char redeliver_name[] = "redeliver";
+
 static const char *host_setting_name(uint32_t at)
 {
-    return at < SETTINGS_BY_NAME ? setting_name((enum setting)at) : NULL;
+    return at < SETTINGS_BY_NAME    ? setting_name((enum setting)at)
+           : at == SETTINGS_BY_NAME ? redeliver_name
+                                    : NULL;
 }
 
 static void host_setting_get(struct cluster *cluster, uint32_t at, struct buffer *out)
 {
-    ASSERT(at < SETTINGS_COUNT);
+    const struct redeliver_setting *redeliver = &cluster->members.settings.redeliver;
+    ASSERT(at <= SETTINGS_BY_NAME);
+    if (at == SETTINGS_BY_NAME) {
+        buffer_append_text(out,
+                           redeliver->is_set ? redeliver->patterns : cluster->config->redeliver);
+        return;
+    }
     uint64_t value = cluster->members.settings.values[at];
     if (value == 0 && at == SETTING_REPLICATION_FACTOR) {
         value = cluster->config->replication_factor;
@@ -295,6 +305,21 @@ static bool groups_parse(struct slice text, uint32_t partitions, uint64_t *out,
     return false;
 }
 
+static bool redeliver_parse(struct slice text, struct redeliver_setting *out, struct buffer *error)
+{
+    const char *failed = "ERR CONFIG SET failed (possibly related to argument 'redeliver')";
+    if (out->is_set) {
+        buffer_printf(error, "%s - duplicate parameter", failed);
+        return false;
+    }
+    if (!setting_redeliver_from(text, out)) {
+        buffer_printf(error, "%s - argument must have at most %d characters, and no zero byte",
+                      failed, REDELIVER_PATTERNS_BYTES_MAX);
+        return false;
+    }
+    return true;
+}
+
 /* Adds a pair to the change; false: `error` says what is wrong. */
 static bool setting_parse(const struct slice *pair, uint32_t partitions,
                           struct roster_change *change, struct buffer *error)
@@ -303,6 +328,9 @@ static bool setting_parse(const struct slice *pair, uint32_t partitions,
     struct setting_value set;
     uint64_t least = 0;
     uint64_t most = 0;
+    if (slice_equal_nocase(pair[0], redeliver_name)) {
+        return redeliver_parse(pair[1], &change->redeliver, error);
+    }
     if (!setting_find(pair[0], &set.setting)) {
         buffer_printf(error, "ERR Unknown option of the cluster - '%.*s'", name_size, pair[0].data);
         return false;
@@ -362,12 +390,29 @@ static enum host_change host_settings_set(struct cluster *cluster, const struct 
             return HOST_CHANGE_REFUSED;
         }
     }
+    if (change.redeliver.is_set &&
+        !feature_is_on(cluster->meta.cluster_version, FEATURE_REDELIVER_SETTING)) {
+        buffer_printf(error, "ERR redeliver needs cluster version 0.6: %s",
+                      cluster->upgrade.advice);
+        return HOST_CHANGE_REFUSED;
+    }
     if (cluster->consensus->is_lone) {
         return refused(
             error,
-            "ERR this node is standalone; set cluster options after another node has joined");
+            change.settings_count == 0
+                ? "ERR this node is standalone; use CONFIG SET redeliver"
+                : "ERR this node is standalone; set cluster options after another node has joined");
     }
     return roster_propose(cluster, &change) ? HOST_CHANGE_OK : HOST_CHANGE_BUSY;
+}
+
+void host_redeliver_follow(struct node *node)
+{
+    const struct redeliver_setting *setting = &node->cluster.members.settings.redeliver;
+    struct buffer error = { 0 };
+    bool is_taken = !setting->is_set || config_value_set(node->config, CONFIG_ID_redeliver,
+                                                         slice_from(setting->patterns), &error);
+    ASSERT(is_taken); /* both have the same bounds */
 }
 
 static bool host_is_member(struct cluster *cluster)

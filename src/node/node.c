@@ -35,6 +35,7 @@
 #include "request/exec/forward/forward.h"
 #include "request/exec/forward/poison.h"
 #include "request/front/index_sync.h"
+#include "request/route/redeliver.h"
 #include "search/indexes.h"
 #include "services/acl/acl.h"
 #include "services/admin/admin.h"
@@ -50,6 +51,7 @@ enum {
     NS_PER_S = 1000000000,
     STOP_WAIT_MS = 10000,     /* a clean stop waits this long for clients to take their answers */
     STOP_READERS_MS = 1000,   /* and this long for those that have not written */
+    STOP_SETTLING_MS = 3000,  /* and this long for a leader to settle their pops */
     STOP_LOOK_MS = 10,        /* between two looks at them */
     STOP_QUIET_MS = 300,      /* a member stays until it has seen no write for so long ... */
     STOP_VOTING_MS = 2000,    /* ... or for so long in all */
@@ -108,6 +110,18 @@ static int run_newcomer(struct node *node)
     return node->cluster.has_given_way ? -EEXIST : status;
 }
 
+static void follow_members(struct node *node)
+{
+    if (UNLIKELY(node->cluster.members.epoch != node->users_epoch)) {
+        host_users_follow(node);
+    }
+    if (UNLIKELY(node->cluster.members.epoch != node->settings_epoch)) {
+        node->settings_epoch = node->cluster.members.epoch;
+        host_notify_follow(node);
+        host_redeliver_follow(node);
+    }
+}
+
 static void send_to_clients(struct node *node)
 {
     admin_answer_waiting(&node->dispatch);
@@ -159,10 +173,7 @@ int node_run_once(struct node *node)
     }
     shard_apply_durable(shard); /* written on the spot, or in memory only: durable at once */
     member_send(&node->cluster, now_ns);
-    if (UNLIKELY(node->cluster.members.epoch != node->users_epoch)) {
-        host_users_follow(node);
-        host_notify_follow(node);
-    }
+    follow_members(node);
     send_to_clients(node);
     trace_sent(shard->answers.tracer, shard->now_ms);
     if (aof_failure(shard->aof) != 0) {
@@ -673,6 +684,7 @@ static bool stop_is_complete(struct node *node)
     if (waited_ms < STOP_WAIT_MS) {
         return !may_be_needed(node, waited_ms) && is_free && !server_has_gaps(node->server) &&
                !block_has_waiters(node->dispatch.block) &&
+               (redeliver_is_settled(&node->dispatch) || waited_ms >= STOP_SETTLING_MS) &&
                changes_may_stop(node->dispatch.changes) &&
                (waited_ms < STOP_READERS_MS ? server_stats(node->server)->clients
                                             : server_unanswered_writers(node->server)) == 0;
@@ -760,6 +772,7 @@ void node_deinit(struct node *node)
         meter_deinit(&node->meter);
     }
     block_free(node->dispatch.block);
+    redeliver_free(&node->dispatch);
     vitals_free(node->cluster.vitals);
     targets_deinit(&node->cluster.targets);
     join_free(node->cluster.join);

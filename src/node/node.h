@@ -69,7 +69,8 @@ struct node {
     struct acl *acl;              /* owned */
     struct buffer users_followed; /* the cluster's text that it was made of ... */
     struct change_listener notify_listener;
-    uint64_t users_epoch; /* ... and when that was looked at */
+    uint64_t users_epoch;    /* ... and when that was looked at */
+    uint64_t settings_epoch; /* of the members, when their settings were last followed */
     struct users_file users_file;
     struct host host;
     uint64_t tls_interval_began_ns; /* of tls-auto-reload-interval */
@@ -142,6 +143,8 @@ void node_tell_scrub(const struct config *config, struct scrub *scrub);
 /* What OBJECT answers depends on. */
 /* host_notify.c: after the option or the cluster's settings have changed. */
 void host_notify_follow(struct node *node);
+/* Likewise for `redeliver`: once the cluster has that setting, it takes the option's place. */
+void host_redeliver_follow(struct node *node);
 /* Logs that a gap in the events has disconnected subscribers. */
 void host_notify_report(struct node *node);
 void node_tell_keyspace(const struct config *config, struct keyspace *keyspace);

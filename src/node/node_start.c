@@ -340,6 +340,7 @@ void node_open_pipeline(struct node *node)
         *dispatch = (struct dispatch){
             .front = &node->front,
             .io = node->io,
+            .log = node->log,
             .shard = &node->shard,
             .server = node->server,
             .snapshots = &node->snapshots,
@@ -365,6 +366,7 @@ void node_open_pipeline(struct node *node)
     }
     host_users_follow(node);
     host_notify_follow(node);
+    host_redeliver_follow(node);
     dispatch->forward = node->cluster.forward;
     dispatch->txns = node->cluster.txns;
     dispatch->txn_stats = txns_stats(node->cluster.txns);

@@ -52,13 +52,14 @@ def is_installed(library):
 
 
 class Program:
-    def __init__(self, library, role, ports, directory):
+    def __init__(self, library, role, ports, directory, pause_s=0.02):
         self.path = os.path.join(directory, f"{library}-{role}")
         with open(self.path, "wb"), open(self.path + ".log", "wb") as log:
             self.process = subprocess.Popen(
                 command_line(library, role), cwd=PROGRAMS, stdin=subprocess.PIPE, stdout=log,
                 stderr=log, bufsize=0, start_new_session=True,
-                env={**os.environ, "NOTES": self.path, "PORTS": ",".join(map(str, ports))})
+                env={**os.environ, "NOTES": self.path, "PORTS": ",".join(map(str, ports)),
+                     "PAUSE_S": str(pause_s)})
 
     def numbers(self):
         with open(self.path, encoding="ascii") as notes:
@@ -212,7 +213,7 @@ class WhileGrowingAndShrinking(OnOtherNodes):
 
 class BySentinel(Applications, harness.TestCase):
     """The node that producer and worker are connected to is killed.  That is done while they wait:
-    a job on its way from a dying server to a worker is lost to BLPOP, whatever the server is."""
+    without `redeliver`, a job on its way from a dying node to a worker is lost."""
     libraries = ("ioredis", "node-redis", "redis-py", "bullmq", "celery", "sidekiq")
     is_exactly_once = False     # a producer repeats what was not answered
 
@@ -244,6 +245,45 @@ class BySentinel(Applications, harness.TestCase):
 
     def test_sidekiq(self):
         self.judge("sidekiq")
+
+
+class UnderABacklog(Applications, harness.TestCase):
+    """With `redeliver`, the node is killed while its workers take jobs as fast as they can."""
+    is_exactly_once = False
+
+    @classmethod
+    def setUpClass(cls):
+        cls.nodes = cls.enterClassContext(cluster.Quick(3, is_steady=True, is_sharded=False))
+        cls.nodes[0].command("CONFIG", "SET", "CLUSTER", "redeliver", "queue:* celery* rq:queue:*")
+
+    def work_off(self, library, jobs):
+        if not is_installed(library):
+            self.skipTest(f"not installed: {library}")
+        directory = self.enterContext(tempfile.TemporaryDirectory(prefix="minidb-queues-"))
+        ports = [node.port for node in self.nodes.nodes]
+        producer = Program(library, "producer", ports, directory, pause_s=0)
+        self.addCleanup(producer.end)
+        producer.process.stdin.write(b"".join(b"%d\n" % number for number in range(jobs)))
+        harness.await_true("the jobs are stored", lambda: len(producer.numbers()) == jobs)
+        worker = Program(library, "worker", ports, directory)
+        self.addCleanup(worker.end)
+        victim = self.nodes.leader_of("celery")
+        harness.await_true("work has begun", lambda: len(worker.numbers()) > jobs // 10)
+        victim.kill()
+        self.addCleanup(victim.start)
+        self.assertLess(len(worker.numbers()), jobs)
+        with contextlib.suppress(RuntimeError):
+            harness.await_true("jobs are done", lambda: len(set(worker.numbers())) == jobs)
+        self.assertEqual(set(range(jobs)) - set(worker.numbers()), set(), worker.log())
+
+    def test_sidekiq(self):
+        self.work_off("sidekiq", 1500)
+
+    def test_celery(self):
+        self.work_off("celery", 400)
+
+    def test_rq(self):
+        self.work_off("rq", 100)
 
 
 if __name__ == "__main__":

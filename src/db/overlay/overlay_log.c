@@ -19,6 +19,7 @@
 #include "db/overlay/drafts.h"
 #include "db/overlay/unapplied.h"
 #include "storage/kv/kv_block.h"
+#include "storage/kv/kv_unsettled.h"
 #include "storage/values/items_change.h"
 #include "storage/values/items_large.h"
 
@@ -335,7 +336,8 @@ static bool clears_database(const struct effects *effects, const struct layer *l
                             const struct kv *kv, uint32_t database)
 {
     return layer_is_cleared(layer, database) &&
-           (effects->remote != NULL || kv_database(kv, database).keys > 0);
+           (effects->remote != NULL || kv_database(kv, database).keys > 0 ||
+            kv_unsettled_count(kv) > 0);
 }
 
 static bool clears_keys(const struct effects *effects, const struct layer *layer,

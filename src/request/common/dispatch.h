@@ -18,11 +18,13 @@ struct ask;
 struct asks;
 struct block;
 struct config;
+struct deliveries;
 struct evict;
 struct forward;
 struct front;
 struct host;
 struct leader_hints;
+struct log;
 struct members;
 struct push;
 struct quorum;
@@ -82,10 +84,20 @@ struct poison {
     uint64_t named_run; /* that the others were told of */
 };
 
+/* See route/redeliver.h. */
+struct redelivery {
+    struct redeliver_errand *errands; /* owned list */
+    uint64_t settle_ms, sweep_ms;     /* when the next ones are due */
+    bool has_records;                 /* the last sweep met some */
+    uint64_t returned, dropped;       /* statistics: elements, and records */
+    uint64_t returned_logged;
+};
+
 struct dispatch {
     /* Borrowed. Whoever makes the struct sets these, and zeros all else. */
     struct front *front; /* executors cannot look into it */
     struct io *io;
+    struct log *log;
     struct shard *shard;
     struct server *server;
     struct snapshots *snapshots;
@@ -119,8 +131,10 @@ struct dispatch {
     struct local_reads local_reads;
     struct waiting_answer *waiting; /* owned list (admin_wait.c) */
     struct flushing *flushings;     /* owned list (flush.c) */
-    struct buffer captured;         /* scratch: a reply in RESP3 that may not be the final one */
-    struct arena arena;             /* scratch: prepared arguments */
+    struct deliveries *deliveries;  /* owned (deliveries.h); NULL until a pop needs them */
+    struct redelivery redelivery;
+    struct buffer captured; /* scratch: a reply in RESP3 that may not be the final one */
+    struct arena arena;     /* scratch: prepared arguments */
     uint64_t commands_processed;
 };
 

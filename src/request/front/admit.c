@@ -5,6 +5,8 @@
  */
 #include "request/front/front_internal.h"
 
+#include "request/common/deliveries.h"
+#include "request/common/replies.h"
 #include "request/exec/block/block.h"
 #include "services/admin/admin.h"
 
@@ -96,6 +98,31 @@ COLD static bool refuse_large(struct dispatch *dispatch, struct request *request
     return trouble != NULL;
 }
 
+/* Answers and returns true when a pop may not begin. */
+static bool refuse_pop(struct dispatch *dispatch, struct request *request)
+{
+    const char *refusal = delivery_refusal(dispatch, request);
+    if (refusal != NULL) {
+        request_reject(dispatch, request, refusal);
+    }
+    return refusal != NULL;
+}
+
+/* Runs a pop whose elements go back unless its reply arrives. */
+static void deliver(struct dispatch *dispatch, struct request *pop)
+{
+    struct request wrapped = *pop;
+    bool needs_room = replies_need_room(dispatch, pop);
+    uint32_t owed = conn_owed(pop->conn);
+    (void)delivery_begin(dispatch, &wrapped,
+                         pop->has_asker ? pop->asker.client.ticket : conn_tickets(pop->conn));
+    meter_share(dispatch->shard->meter, pop->command, /* took_ns= */ 0, /* count= */ 1);
+    dispatch_run(dispatch, &wrapped);
+    if (needs_room && conn_owed(pop->conn) > owed) {
+        replies_reserve(dispatch, pop);
+    }
+}
+
 static ALWAYS_INLINE void run(struct dispatch *dispatch, struct request *request)
 {
     const struct command *command = request->command;
@@ -105,7 +132,9 @@ static ALWAYS_INLINE void run(struct dispatch *dispatch, struct request *request
     if (UNLIKELY(request->by_slots) && !slots_admit(dispatch, request)) {
         return;
     }
-    if (version_is_behind(dispatch) && version_refuses(dispatch, request)) {
+    bool is_pop = UNLIKELY((command->flags & COMMAND_POPS) != 0);
+    if ((is_pop && refuse_pop(dispatch, request)) ||
+        (version_is_behind(dispatch) && version_refuses(dispatch, request))) {
         return;
     }
     spanning_sample(&dispatch->front->spanning, dispatch->shard, request);
@@ -114,7 +143,11 @@ static ALWAYS_INLINE void run(struct dispatch *dispatch, struct request *request
         search_takes(dispatch, request) || catalog_runs(dispatch, request)) {
         return;
     }
-    dispatch_run(dispatch, request);
+    if (is_pop && delivery_is_for(dispatch, request)) {
+        deliver(dispatch, request);
+    } else {
+        dispatch_run(dispatch, request);
+    }
 }
 
 void front_run(struct dispatch *dispatch, struct request *request)

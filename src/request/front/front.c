@@ -11,6 +11,7 @@
 #include "request/exec/leader/leader.h"
 #include "request/exec/read/local_reads.h"
 #include "request/exec/txn/txn.h"
+#include "request/route/redeliver.h"
 #include "request/route/script_code.h"
 
 void front_deinit(struct dispatch *dispatch)
@@ -74,6 +75,7 @@ void front_resume(struct dispatch *dispatch)
     runs_end(dispatch);
     search_resume(dispatch);
     catalog_resume(dispatch);
+    redeliver_step(dispatch);
     route_resume(dispatch);
     psync_step(dispatch->changes->psync, ask_for_copy, dispatch);
 }
@@ -93,6 +95,7 @@ uint64_t front_deadline_ms(const struct dispatch *dispatch)
         block_deadline_ms(dispatch->block),
         queues_deadline_ms(dispatch),
         catalog_deadline_ms(dispatch),
+        redeliver_deadline_ms(dispatch),
     };
     uint64_t first_ms = UINT64_MAX;
     for (size_t i = 0; i < ARRAY_COUNT(due_ms); i++) {

@@ -17,12 +17,14 @@
 #include "network/protocol/reply_check.h"
 #include "partition/forecast.h"
 #include "replication/wait_replicas.h"
+#include "request/common/deliveries.h"
 #include "request/exec/block/block.h"
 #include "services/push/monitor.h"
 
 struct run_member {
     const struct command *command;
-    uint32_t end; /* in the input, from the start of the first */
+    struct delivery *delivery; /* NULL: it has none */
+    uint32_t end;              /* in the input, from the start of the first */
     bool may_block;
 };
 
@@ -53,7 +55,8 @@ static bool may_join(const struct dispatch *dispatch, const struct request *requ
     }
     if ((command->flags & (COMMAND_READ | COMMAND_WRITE)) == 0 || audit_may_cover(command) ||
         (command_effect(command, request->argc, request->argv) & others) != 0 ||
-        !request_may_share(request)) {
+        !request_may_share(request) ||
+        ((command->flags & COMMAND_POPS) != 0 && delivery_refusal(dispatch, request) != NULL)) {
         return false;
     }
     bool names_level = command->id == COMMAND_ID_get && request->argc > 2;
@@ -152,7 +155,8 @@ static void run_add(struct dispatch *dispatch, struct run *run, const struct req
                     size_t end, struct words *words)
 {
     bool may_block = block_is_for(request->command) && block_may_wait(dispatch->block, request);
-    run->members[run->count++] = (struct run_member){ request->command, (uint32_t)end, may_block };
+    struct run_member *member = &run->members[run->count++];
+    *member = (struct run_member){ request->command, NULL, (uint32_t)end, may_block };
     if ((request->command->flags & (COMMAND_READ | COMMAND_WRITE)) == 0) {
         add_known_reply(dispatch, request, words);
         return;
@@ -160,9 +164,13 @@ static void run_add(struct dispatch *dispatch, struct run *run, const struct req
     if (may_block) {
         words_add_stop(words);
     }
-    words_add_number(words, request->argc);
-    for (uint32_t i = 0; i < request->argc; i++) {
-        words_add(words, request->argv[i]);
+    struct request call = *request;
+    if (delivery_is_for(dispatch, request)) {
+        member->delivery = delivery_begin(dispatch, &call, conn_tickets(request->conn));
+    }
+    words_add_number(words, call.argc);
+    for (uint32_t i = 0; i < call.argc; i++) {
+        words_add(words, call.argv[i]);
     }
 }
 
@@ -212,6 +220,9 @@ static uint32_t replies_write(struct dispatch *dispatch, const struct run *run, 
         one.size = reply_value_size(one);
         used += is_for_all ? 0 : one.size;
         reply_another(reply, one);
+        if (run->members[count].delivery != NULL) {
+            delivery_answer(run->members[count].delivery, one);
+        }
         meter_share(dispatch->shard->meter, command, 0, 1);
         if (reply_begins(one, "-")) {
             meter_error(dispatch->shard->meter, command, reply);
@@ -227,6 +238,9 @@ static void run_end(struct dispatch *dispatch, struct run *run)
     struct reply *reply = conn_deferred_begin(conn, run->taker.ticket);
     reply_by_pushes(reply);
     uint32_t count = replies_write(dispatch, run, reply);
+    for (uint32_t i = count; i < run->count; i++) {
+        delivery_cancel(run->members[i].delivery);
+    }
     if (count > 0) {
         conn_skip(conn, count, run->members[count - 1].end);
         conn_note_command(conn, run->members[count - 1].command->full_name);

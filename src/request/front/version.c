@@ -22,7 +22,9 @@ static bool may_have_new_arguments(const struct command_ctx *ctx)
 static bool call_is_too_new(struct dispatch *dispatch, const struct call *call, struct reply *reply)
 {
     const struct command *command = call->command;
-    if (command == NULL || command_container(command)->opcode == 0) {
+    /* REDELIVER refuses a client in every version. */
+    if (command == NULL || command_container(command)->opcode == 0 ||
+        command->keys == KEYS_WRAPPED) {
         return false;
     }
     struct command_ctx ctx = {

@@ -251,7 +251,9 @@ static bool config_set_check(struct command_ctx *ctx)
     }
     for (uint32_t i = 2; i < ctx->argc; i += 2) {
         struct slice name = ctx->argv[i];
-        if (config_find(ctx->host->control->setting_name, name) != CONFIG_NONE) {
+        bool is_own =
+            args_is(ctx, i, "redeliver") && !ctx->host->control->is_member(ctx->host->cluster);
+        if (!is_own && config_find(ctx->host->control->setting_name, name) != CONFIG_NONE) {
             reply_errorf(ctx->reply,
                          "ERR CONFIG SET failed (possibly related to argument '%.*s') - can't set "
                          "immutable config; in a cluster, use CONFIG SET CLUSTER",

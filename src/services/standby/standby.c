@@ -53,22 +53,12 @@ struct standby_record standby_record_read(const struct kv_entry *entry)
     };
 }
 
-/* The two bytes that have this CRC-16: the shift register, run backwards. */
-static uint16_t tag_of(uint32_t crc)
-{
-    const uint32_t polynomial = 0x11021;
-    for (uint32_t bit = 0; bit < 16; bit++) {
-        crc = ((crc & 1) != 0 ? crc ^ polynomial : crc) >> 1;
-    }
-    return (uint16_t)crc;
-}
-
 struct slice standby_key(const struct keyspace *keyspace, uint32_t partition,
                          char to[STANDBY_KEY_BYTES])
 {
     for (uint32_t slot = partition << keyspace->slot_shift;; slot++) {
         ASSERT(slot >> keyspace->slot_shift == partition);
-        struct slice key = database_standby_key(to, tag_of(slot));
+        struct slice key = database_standby_key(to, hash_slot_tag(slot));
         if (hash_slot(key) == slot) { /* else a brace in the tag has cut it short */
             return key;
         }

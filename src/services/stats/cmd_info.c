@@ -537,6 +537,9 @@ static void info_stats(struct info *info)
     line_number(info, "expired_keys", info->kv.expired);
     line_ratio(info, "expired_keys_per_sec", facts->expired_per_second_x100, 100);
     line_number(info, "evicted_keys", facts->evicted);
+    line_number(info, "redelivered_jobs", facts->redelivered);
+    line_number(info, "redeliver_dropped_pops", facts->redeliver_dropped);
+    line_number(info, "redeliver_unsettled_pops", facts->redeliver_unsettled);
     line_number(info, "evicted_clients", stats->evicted);
     line_number(info, "evicted_scripts",
                 since(catalog_evicted(host->keyspace), host->evicted_scripts_before));

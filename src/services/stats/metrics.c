@@ -74,6 +74,12 @@ static const struct row rows[] = {
     KEPT(keys, "keys", "gauge", 1, "Keys held here."),
     KEPT(volatile_keys, "keys_with_expiry", "gauge", 1, "Of them with an expiry."),
     KEPT(expired, "keys_expired_total", "counter", 1, "Keys removed because they expired."),
+    FACT(redelivered, "jobs_redelivered_total", "counter", 1,
+         "Popped elements that this node has put back."),
+    FACT(redeliver_dropped, "pops_dropped_total", "counter", 1,
+         "Pops that it could not take back, since their key held another type."),
+    FACT(redeliver_unsettled, "pops_unsettled", "gauge", 1,
+         "Pops in the partitions that it leads whose replies are not known to have arrived."),
     KEPT(memory_bytes, "dataset_bytes", "gauge", 1, "Memory of keys, values and their tables."),
 
     FACT(memory_used, "memory_used_bytes", "gauge", 1, "Allocated."),

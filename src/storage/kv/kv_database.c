@@ -107,12 +107,14 @@ void kv_clear_database(struct kv *kv, uint32_t database, uint32_t part, uint32_t
     uint64_t keys = kv_database(kv, database).keys;
     if (keys + kv_database(kv, DATABASE_CATALOG).keys == kv->stats.keys) {
         kv_report_range(kv, CHANGE_FLUSHED, database, 0, UINT64_MAX);
+        kv_unsettled_flush(kv, database);
         kv_remove_all(kv);
         return;
     }
     const struct kv_entry *entries[CLEAR_STEP + KV_SCAN_SLACK];
     uint64_t position = bits == 0 ? 0 : (uint64_t)part << (64 - bits);
     kv_report_range(kv, CHANGE_FLUSHED, database, position, position | UINT64_MAX >> bits);
+    kv_unsettled_flush(kv, database);
     bool is_inside = keys > 0;
     while (is_inside) {
         uint32_t count = kv_scan(kv, &position, CLEAR_STEP, entries, ARRAY_COUNT(entries));

@@ -65,7 +65,9 @@ struct kv {
     struct kv_stats stats;
     uint64_t entries_bytes;        /* the part of stats.memory_bytes that entries take */
     struct kv_database *databases; /* owned; NULL until a key of another one than 0 comes */
-    uint64_t digests[KV_DIGESTS];  /* sums, by the top bits of the hash */
+    struct kv *unsettled;          /* owned (kv_unsettled.c); NULL until it has had such a key */
+    uint64_t unsettled_ticks;
+    uint64_t digests[KV_DIGESTS]; /* sums, by the top bits of the hash */
     char standby_key[STANDBY_KEY_BYTES], import_key[STANDBY_KEY_BYTES];
     bool is_wheel_ahead;     /* the clock was set back: `wheel` finds what is due too late */
     struct change_edit edit; /* of `edited` */
@@ -105,8 +107,17 @@ void kv_table_detach(struct kv *kv, struct kv_table *table);
 void kv_put_plan(struct kv *kv, struct kv_entry_plan *plan, uint64_t hash);
 /* Removes an entry that kv_table_find found.  CHANGE_FLUSHED: that has been reported. */
 void kv_remove_place(struct kv *kv, struct kv_place place, uint64_t hash, enum change_kind why);
-/* kv_clear without its report. */
+/* kv_clear without its report, and the records of pops stay. */
 void kv_remove_all(struct kv *kv);
+
+/* ── kv_unsettled.c ──────────────────────────────────────────────────────────────────────────── */
+
+/* The record of a pop comes or goes. */
+void kv_unsettled_note(struct kv *kv, const struct kv_entry *entry, int add);
+/* Appends the keys of all records, which have UNSETTLED_KEY_BYTES each. */
+void kv_unsettled_list(const struct kv *kv, struct buffer *out);
+/* Removes those of a database, or of CHANGE_ALL_DATABASES, as a part of its flush. */
+void kv_unsettled_flush(struct kv *kv, uint32_t database);
 
 /* ── reports (changes.h) ─────────────────────────────────────────────────────────────────────── */
 

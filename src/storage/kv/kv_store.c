@@ -32,6 +32,9 @@ static void stats_count_marked(struct kv *kv, const struct kv_entry *entry, int 
     if (database_is_import(kv_entry_key_slice(entry))) {
         kv_import_count(kv, entry, sign);
     }
+    if (database_is_unsettled(kv_entry_key_slice(entry)) && kv->trees == NULL) {
+        kv_unsettled_note(kv, entry, sign);
+    }
     if (database_is_answer(kv_entry_key_slice(entry)) && !MUTANT(MUT_ANSWERS_ARE_DATA)) {
         kv->stats.data_bytes -= (uint64_t)sign * kv_entry_data_bytes(entry);
         kv->stats.answer_bytes += (uint64_t)sign * kv_entry_value_size(entry);
@@ -316,16 +319,26 @@ void kv_remove_place(struct kv *kv, struct kv_place place, uint64_t hash, enum c
 void kv_clear(struct kv *kv)
 {
     kv_report_range(kv, CHANGE_FLUSHED, CHANGE_ALL_DATABASES, 0, UINT64_MAX);
+    kv_unsettled_flush(kv, CHANGE_ALL_DATABASES);
     kv_remove_all(kv);
 }
 
 /* The old entries are there until kv_reclaim: those of the catalog are copied from them. */
 void kv_remove_all(struct kv *kv)
 {
-    const struct kv_entry *kept[2 + CATALOG_KEYS] = { kv_standby_record(kv) };
+    struct buffer pops = { 0 };
+    kv_unsettled_list(kv, &pops);
+    size_t most = 2 + CATALOG_KEYS + pops.size / UNSETTLED_KEY_BYTES;
+    const struct kv_entry **kept = mem_alloc(most * sizeof(const struct kv_entry *));
+    kept[0] = kv_standby_record(kv);
     uint32_t count = kept[0] != NULL;
     kept[count] = kv_import_entry(kv);
     count += kept[count] != NULL;
+    for (size_t at = 0; at < pops.size; at += UNSETTLED_KEY_BYTES) {
+        struct slice key = slice_make(pops.data + at, UNSETTLED_KEY_BYTES);
+        kept[count] = kv_peek(kv, key, kv_hash(kv, key));
+        count += kept[count] != NULL;
+    }
     for (uint32_t i = 0; kv->databases != NULL && i < CATALOG_KEYS; i++) {
         char room[CATALOG_KEY_BYTES];
         struct slice key = database_catalog_key(room, i);
@@ -340,11 +353,15 @@ void kv_remove_all(struct kv *kv)
         kv_insert(kv, &plan, kv_hash(kv, plan.key));
     }
     kv->import = import;
+    mem_free(kept);
+    buffer_free(&pops);
 }
 
 static void table_give_up(struct kv *kv)
 {
     kv->changes += 1;
+    kv_free(kv->unsettled);
+    kv->unsettled = NULL;
     if (kv->table.count == 0) {
         return; /* views of an empty table lose nothing */
     }

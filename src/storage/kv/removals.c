@@ -60,12 +60,12 @@ static void note(struct removals *removals, const struct key_change *change, uin
     *newest = removals->count;
 }
 
-/* Drafts and the records of transactions come and go all the time, and no request reads them. */
+/* Drafts and records of transactions or pops come and go constantly, and no client reads them. */
 static bool is_bookkeeping(struct slice key)
 {
     char room[CATALOG_KEY_BYTES];
-    return database_is_catalog(key) &&
-           (database_is_draft(key) || slice_equal(key, database_transactions_key(room)));
+    return database_is_catalog(key) && (database_is_draft(key) || database_is_unsettled(key) ||
+                                        slice_equal(key, database_transactions_key(room)));
 }
 
 static void on_change(void *context, const struct key_change *change)

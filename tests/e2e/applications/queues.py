@@ -13,6 +13,7 @@ from redis.sentinel import Sentinel
 
 PORTS = [int(port) for port in os.environ["PORTS"].split(",")]
 HAS_SENTINELS = len(PORTS) > 1
+PAUSE_S = float(os.environ["PAUSE_S"])
 
 
 def note(number, _padding=""):
@@ -31,6 +32,10 @@ def retried(call, errors=(redis.ConnectionError,)):
                 raise
             print(repr(error), file=sys.stderr)
             time.sleep(0.1)
+
+
+def master():
+    return Sentinel([("127.0.0.1", port) for port in PORTS]).master_for("mymaster")
 
 
 # Each works for ever, or returns the function that adds a job.
@@ -57,9 +62,10 @@ def celery(is_worker):
 
 def rq(is_worker):
     from rq import Queue, Worker
-    queue = Queue(connection=redis.Redis(port=PORTS[0]))
-    if is_worker:
-        Worker([queue], connection=queue.connection).work()
+    queue = Queue(connection=master() if HAS_SENTINELS else redis.Redis(port=PORTS[0]))
+    while is_worker:    # a worker ends when its connection breaks, and a supervisor starts another
+        retried(lambda: Worker([queue], connection=queue.connection).work())
+        is_worker = HAS_SENTINELS
     return lambda number: queue.enqueue("queues.note", number)
 
 
@@ -75,7 +81,7 @@ def channels(is_worker):
 
 
 def redis_py(is_worker):
-    client = Sentinel([("127.0.0.1", port) for port in PORTS]).master_for("mymaster")
+    client = master()
     while is_worker:
         note(int(retried(lambda: client.blpop("redis-py"))[1]))
     return lambda number: client.rpush("redis-py", number)
@@ -87,7 +93,7 @@ def main(library, role):
     for line in sys.stdin:
         retried(lambda: add(line.strip()))
         note(line.strip())
-        time.sleep(0.02)
+        time.sleep(PAUSE_S)
 
 
 if __name__ == "__main__":

@@ -35,6 +35,6 @@ unless Sidekiq.server?
       retry
     end
     Note.new.perform(number)
-    sleep 0.02
+    sleep ENV.fetch("PAUSE_S").to_f
   end
 end

@@ -377,13 +377,14 @@ bool row_is_drawn(const struct command *command)
     struct slice name = slice_from(command->full_name);
     /* Scripts and transactions are forms of requests.  The model has no indexes.  The others are no
      * commands of users. */
-    bool is_apart = (command->flags & COMMAND_SCRIPT) != 0 ||
-                    strcmp(command_container(command)->group, "search") == 0 ||
-                    is_listed(" exec watch readout script|cache script|touch script|revision "
-                              "script|suspend script|resume ",
-                              name) ||
-                    strcmp(command_container(command)->name, "standby") == 0 ||
-                    command_subcommand_at(command, 0) != NULL;
+    bool is_apart =
+        (command->flags & COMMAND_SCRIPT) != 0 ||
+        strcmp(command_container(command)->group, "search") == 0 ||
+        is_listed(" exec watch readout redeliver script|cache script|touch script|revision "
+                  "script|suspend script|resume ",
+                  name) ||
+        strcmp(command_container(command)->name, "standby") == 0 ||
+        command_subcommand_at(command, 0) != NULL;
     return is_listed(" echo select time ", name) ||
            (!is_apart && (command->flags & (COMMAND_READ | COMMAND_WRITE)) != 0);
 }

@@ -9,6 +9,7 @@
 #include "io/log.h"
 #include "network/protocol/reply_check.h"
 #include "request/common/common.h"
+#include "request/common/deliveries.h"
 #include "request/exec/block/block_internal.h"
 #include "services/acl/acl.h"
 #include "services/admin/host.h"
@@ -47,7 +48,8 @@ struct waiter {
     bool is_early;  /* the attempt follows a push that is not applied yet */
     bool has_answer;
     struct buffer answer;
-    struct standing standing; /* of its only place */
+    struct delivery *delivery; /* of its last attempt; or NULL */
+    struct standing standing;  /* of its only place */
     struct place places[];
 };
 
@@ -564,6 +566,18 @@ static void attempt_begins(struct waiter *waiter, bool is_early)
     conn_info(conn_of(waiter))->is_blocked = false;
 }
 
+/* An earlier attempt has taken nothing. */
+static void attempt_deliver(struct waiter *waiter, struct request *attempt)
+{
+    struct dispatch *dispatch = waiter->block->dispatch;
+    delivery_cancel(waiter->delivery);
+    waiter->delivery = NULL;
+    if (delivery_is_for(dispatch, attempt)) {
+        meter_share(dispatch->shard->meter, attempt->command, /* took_ns= */ 0, /* count= */ 1);
+        waiter->delivery = delivery_begin(dispatch, attempt, waiter->request->asker.client.ticket);
+    }
+}
+
 enum advance { ADVANCE_RESTS, ADVANCE_ATTEMPTS, ADVANCE_PARKS /* no write may begin right now */ };
 
 /* Makes the command for the n-th key. */
@@ -584,6 +598,7 @@ static enum advance attempt(struct waiter *waiter, uint32_t nth, struct block_at
     if (waiter->blocking.condition.kind == WAIT_STREAM) {
         out->request.argv = resolved_argv(waiter, &dispatch->arena);
     }
+    attempt_deliver(waiter, &out->request);
     return ADVANCE_ATTEMPTS;
 }
 
@@ -607,12 +622,13 @@ bool block_early_pop(struct block *block, uint64_t id, struct block_attempt *out
     return is_still_allowed(block->dispatch, &out->request, &denial);
 }
 
-void block_early_pop_begins(struct block *block, uint64_t id)
+void block_early_pop_begins(struct block *block, uint64_t id, struct request *pop)
 {
     struct place *place = handles_find(&block->slots, block_slot(id));
     ASSERT(place != NULL);
     place->is_ready = true;
     attempt_begins(place->waiter, /* is_early= */ true);
+    attempt_deliver(place->waiter, pop);
 }
 
 /* False: the attempt has found nothing, and the wait goes on.  So it does when an early one has

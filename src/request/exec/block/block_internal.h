@@ -36,4 +36,4 @@ bool block_is_in_one_group(const struct shard *shard, const struct request *requ
 /* The pop of the place with this id.  It is open, but has no scope yet.
  * False: its waiter does not just wait for that key, or may not pop. */
 bool block_early_pop(struct block *block, uint64_t id, struct block_attempt *out);
-void block_early_pop_begins(struct block *block, uint64_t id);
+void block_early_pop_begins(struct block *block, uint64_t id, struct request *pop);

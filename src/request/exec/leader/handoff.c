@@ -86,7 +86,7 @@ static void pop_run(struct block *block, const struct wait_turn *turn, struct re
     bool is_own = turn->link == block->self;
     wait_queues_hand(&block->queues);
     if (is_own) {
-        block_early_pop_begins(block, turn->id);
+        block_early_pop_begins(block, turn->id, pop);
     }
     if (is_own && dispatch->forward != NULL) {
         seen_ask(pop->conn, replica->first);

@@ -285,7 +285,8 @@ void shipping_run(struct remote *remote, struct command_ctx *ctx)
     workspace->is_in_script = ctx->is_scripted;
     if (remote->is_halted) {
         shipping_halt(workspace, ctx->reply);
-    } else if ((ctx->command->flags & (COMMAND_SCRIPT | COMMAND_TRANSACTION)) != 0) {
+    } else if ((ctx->command->flags & (COMMAND_SCRIPT | COMMAND_TRANSACTION)) != 0 ||
+               ctx->command->keys == KEYS_WRAPPED) {
         ctx->command->run(ctx);
     } else if (UNLIKELY(ctx->command->id == COMMAND_ID_readout)) {
         run_readout(workspace, ctx);

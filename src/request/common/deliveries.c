@@ -1,0 +1,263 @@
+/*
+ * deliveries.c — see deliveries.h.  Order: which pops, their replies, beginning, all together.
+ */
+#include "request/common/deliveries.h"
+
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "base/text.h"
+#include "command/wrapped_pop.h"
+#include "config/config.h"
+#include "network/protocol/reply_check.h"
+#include "network/server/receipt.h"
+#include "request/common/common.h"
+#include "types/generic/unsettled.h"
+
+enum { GRACE_LOOKS = REDELIVER_GRACE_MS / REDELIVER_SETTLE_MS };
+
+struct deliveries {
+    struct list all;
+    uint64_t process, numbers;
+    struct buffer arrived[GRACE_LOOKS + 1]; /* keys of records, by the looks since they arrived */
+    size_t arrived_bytes;
+};
+
+struct delivery {
+    struct receipt receipt;
+    struct deliveries *deliveries;
+    struct list in_all;
+    const struct command *command;
+    uint64_t renew_ms; /* the shard's timer_ms */
+    bool has_answer;
+    uint32_t count; /* of the records that the pop may have written */
+    char names[][UNSETTLED_KEY_BYTES];
+};
+
+/* ── which pops ──────────────────────────────────────────────────────────────────────────────── */
+
+/* A pattern that is too hard to decide counts as a match: that loses nothing. */
+static bool key_matches(const char *patterns, struct slice key)
+{
+    for (const char *at = patterns; *(at += strspn(at, " ")) != '\0';) {
+        struct slice pattern = slice_make(at, strcspn(at, " "));
+        if (text_glob_match(pattern, database_bare(key), /* ignore_case= */ false) !=
+            TEXT_DIFFERS) {
+            return true;
+        }
+        at += pattern.size;
+    }
+    return false;
+}
+
+/* A client that numbers its pop can ask for the reply again, and one without replies wants none. */
+bool delivery_is_for(const struct dispatch *dispatch, const struct request *request)
+{
+    const char *patterns = dispatch->config->redeliver;
+    if (LIKELY(patterns[0] == '\0') || !command_takes_elements(request->command) ||
+        request->origin_node != 0 || conn_state(request->conn)->reply_mode != CONN_REPLY_ON ||
+        !feature_is_on(dispatch->shard->keyspace.cluster_version, FEATURE_REDELIVER)) {
+        return false;
+    }
+    for (struct key_walk walk = { 0 };
+         command_key_next(request->command, request->argc, request->argv, &walk);) {
+        if (key_matches(patterns, request->argv[walk.at])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+const char *delivery_refusal(const struct dispatch *dispatch, const struct request *request)
+{
+    if (UNLIKELY(request->command->keys == KEYS_WRAPPED)) {
+        return unsettled_only_for_nodes;
+    }
+    if (LIKELY(!delivery_is_for(dispatch, request))) {
+        return NULL;
+    }
+    if (request->argc > REDELIVER_ARGS_MAX) {
+        return "ERR the pop names too many keys for 'redeliver'";
+    }
+    return conn_has_fewer_receipts(request->conn, REDELIVER_UNACKED_MAX)
+               ? NULL
+               : "ERR too many popped elements are on their way to this client; read the replies";
+}
+
+/* ── their replies ───────────────────────────────────────────────────────────────────────────── */
+
+/* Only the record for this key can have been written. */
+static void narrow(struct delivery *delivery, struct slice bare)
+{
+    for (uint32_t i = 0; i < delivery->count; i++) {
+        if (unsettled_is_of(delivery->names[i], bare)) {
+            memmove(delivery->names[0], delivery->names[i], UNSETTLED_KEY_BYTES);
+            delivery->count = 1;
+            return;
+        }
+    }
+    delivery->count = 0;
+}
+
+/* After an error the pop may have happened all the same.  Its record then must not be settled. */
+void delivery_answer(struct delivery *delivery, struct slice resp)
+{
+    struct slice first;
+    bool is_error = reply_begins(resp, "-");
+    delivery->has_answer = true;
+    if (is_error && MUTANT(MUT_UNKNOWN_POP_SETTLED)) {
+        return;
+    }
+    if (is_error || !unsettled_reply_next(&resp, &first)) {
+        delivery->count = 0;
+    } else if (unsettled_reply_names_key(delivery->command)) {
+        narrow(delivery, first);
+    }
+}
+
+/* A record that was not written can be settled all the same. */
+static bool is_wanted(struct receipt *receipt, const struct reply *reply)
+{
+    struct delivery *delivery = OWNER_OF(receipt, struct delivery, receipt);
+    struct slice said = slice_make(reply->out->data + reply->start, reply_size(reply));
+    if (delivery->has_answer) {
+        return delivery->count > 0;
+    }
+    if (reply->protocol == PROTOCOL_JSON || reply->gaps != NULL) {
+        bool is_empty = reply->protocol == PROTOCOL_JSON && reply->gaps == NULL &&
+                        (reply_is_null(reply) ||
+                         (said.size >= 2 && memcmp(said.data + said.size - 2, "[]", 2) == 0));
+        return !reply->is_error && !is_empty;
+    }
+    delivery_answer(delivery, said);
+    return delivery->count > 0;
+}
+
+static void on_end(struct receipt *receipt, bool has_arrived)
+{
+    struct delivery *delivery = OWNER_OF(receipt, struct delivery, receipt);
+    if (has_arrived) {
+        size_t size = (size_t)delivery->count * UNSETTLED_KEY_BYTES;
+        buffer_append(&delivery->deliveries->arrived[0], delivery->names, size);
+        delivery->deliveries->arrived_bytes += size;
+    }
+    list_remove(&delivery->in_all);
+    mem_free(delivery);
+}
+
+void delivery_cancel(struct delivery *delivery)
+{
+    if (delivery != NULL) {
+        receipt_cancel(&delivery->receipt);
+    }
+}
+
+/* ── beginning ───────────────────────────────────────────────────────────────────────────────── */
+
+static struct deliveries *deliveries_of(struct dispatch *dispatch)
+{
+    if (UNLIKELY(dispatch->deliveries == NULL)) {
+        dispatch->deliveries = mem_zalloc(sizeof(*dispatch->deliveries));
+        dispatch->deliveries->process = prng_next(&dispatch->shard->prng);
+        list_init(&dispatch->deliveries->all);
+    }
+    return dispatch->deliveries;
+}
+
+static void wrap(struct dispatch *dispatch, const struct delivery *delivery, struct request *pop)
+{
+    const struct command *redeliver = command_at(COMMAND_ID_redeliver);
+    struct words words;
+    words_begin(&words, &dispatch->arena, redeliver->name);
+    words_add_number(&words, delivery->count);
+    for (uint32_t i = 0; i < delivery->count; i++) {
+        words_add_copy(&words, slice_make(delivery->names[i], UNSETTLED_KEY_BYTES));
+    }
+    pop->wire_bytes += words.bytes;
+    for (uint32_t i = 0; i < pop->argc; i++) {
+        words_add(&words, pop->argv[i]);
+    }
+    pop->command = redeliver;
+    pop->argc = words.argc;
+    pop->argv = words.argv;
+}
+
+struct delivery *delivery_begin(struct dispatch *dispatch, struct request *pop, uint64_t ticket)
+{
+    static const struct receipt_calls calls = { is_wanted, on_end };
+    struct deliveries *all = deliveries_of(dispatch);
+    struct key_walk walk = { 0 };
+    bool has_keys = command_key_run(pop->command, pop->argc, pop->argv, &walk);
+    ASSERT(has_keys);
+    size_t keys = walk.last - walk.at + 1;
+    struct delivery *delivery = mem_alloc(sizeof(*delivery) + keys * UNSETTLED_KEY_BYTES);
+    *delivery = (struct delivery){ .deliveries = all,
+                                   .command = pop->command,
+                                   .renew_ms = dispatch->shard->timer_ms + REDELIVER_RENEW_MS };
+    all->numbers++;
+    for (uint32_t at = walk.at; at <= walk.last; at++) {
+        if (keys == 1 || key_matches(dispatch->config->redeliver, pop->argv[at])) {
+            unsettled_name(&dispatch->shard->keyspace, pop->argv[at], all->process, all->numbers,
+                           delivery->names[delivery->count++]);
+        }
+    }
+    list_push(&all->all, &delivery->in_all);
+    receipt_ask(&delivery->receipt, &calls, pop->conn, ticket);
+    wrap(dispatch, delivery, pop);
+    return delivery;
+}
+
+/* ── all together ────────────────────────────────────────────────────────────────────────────── */
+
+void deliveries_take_arrived(struct dispatch *dispatch, struct buffer *out)
+{
+    struct deliveries *all = dispatch->deliveries;
+    if (all == NULL) {
+        return;
+    }
+    server_collect_receipts(dispatch->server);
+    struct buffer *oldest = &all->arrived[MUTANT(MUT_SETTLED_AT_ONCE) ? 0 : GRACE_LOOKS];
+    buffer_append_slice(out, buffer_slice(oldest));
+    all->arrived_bytes -= oldest->size;
+    buffer_free(oldest);
+    memmove(all->arrived + 1, all->arrived, GRACE_LOOKS * sizeof(*oldest));
+    all->arrived[0] = (struct buffer){ 0 };
+}
+
+void deliveries_take_held(struct dispatch *dispatch, struct buffer *out)
+{
+    uint64_t now_ms = dispatch->shard->timer_ms;
+    if (!server_awaits_receipts(dispatch->server) || MUTANT(MUT_POP_NOT_RENEWED)) {
+        return;
+    }
+    const struct list *all = &dispatch->deliveries->all;
+    for (struct list *at = all->next; at != all; at = at->next) {
+        struct delivery *delivery = OWNER_OF(at, struct delivery, in_all);
+        if (now_ms >= delivery->renew_ms && receipt_is_under_way(&delivery->receipt)) {
+            delivery->renew_ms = now_ms + REDELIVER_RENEW_MS;
+            buffer_append(out, delivery->names, (size_t)delivery->count * UNSETTLED_KEY_BYTES);
+        }
+    }
+}
+
+bool deliveries_are_open(const struct dispatch *dispatch)
+{
+    return dispatch->deliveries != NULL &&
+           (dispatch->deliveries->arrived_bytes > 0 || server_awaits_receipts(dispatch->server));
+}
+
+void deliveries_free(struct dispatch *dispatch)
+{
+    struct deliveries *all = dispatch->deliveries;
+    if (all == NULL) {
+        return;
+    }
+    for (struct list *at = all->all.next, *next = NULL; at != &all->all; at = next) {
+        next = at->next;
+        delivery_cancel(OWNER_OF(at, struct delivery, in_all));
+    }
+    for (size_t i = 0; i < ARRAY_COUNT(all->arrived); i++) {
+        buffer_free(&all->arrived[i]);
+    }
+    mem_free(all);
+    dispatch->deliveries = NULL;
+}

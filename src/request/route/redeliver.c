@@ -1,0 +1,306 @@
+/*
+ * redeliver.c — see redeliver.h.  Order: errands, settling, sweeping, the loop.
+ */
+#include "request/route/redeliver.h"
+
+#include "base/grid.h"
+#include "base/list.h"
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "base/text.h"
+#include "command/calls.h"
+#include "io/log.h"
+#include "network/protocol/reply_check.h"
+#include "request/common/deliveries.h"
+#include "request/exec/forward/forward.h"
+#include "request/route/route.h"
+#include "storage/kv/kv_seal.h"
+#include "storage/kv/kv_unsettled.h"
+#include "types/generic/unsettled.h"
+
+#include <stdlib.h>
+
+enum {
+    SWEEP_MS = 250,
+    SWEEP_RECORDS_MAX = 4096, /* that one sweep returns */
+    ERRAND_RECORDS_MAX = 1024,
+};
+
+enum verb { SETTLE, RENEW, RETURN };
+enum errand_state { ERRAND_DUE, ERRAND_UNDER_WAY, ERRAND_OVER };
+
+/* One REDELIVER for one partition. */
+struct redeliver_errand {
+    struct redeliver_errand *next;
+    struct answer_taker taker;
+    struct dispatch *dispatch;
+    enum verb verb;
+    enum errand_state state;
+    uint32_t partition, count;
+    uint64_t until_ms; /* so long it is tried again */
+    size_t key_size;
+    char names[]; /* `count` keys of records; for RETURN then the key that was popped */
+};
+
+/* ── errands ─────────────────────────────────────────────────────────────────────────────────── */
+
+static struct slice errand_key(const struct redeliver_errand *errand)
+{
+    return slice_make(errand->names + (size_t)errand->count * UNSETTLED_KEY_BYTES,
+                      errand->key_size);
+}
+
+static void count_returned(const struct redeliver_errand *errand, struct slice resp)
+{
+    struct dispatch *dispatch = errand->dispatch;
+    uint64_t count = 0;
+    if (reply_begins(resp, ":") && text_to_u64(slice_make(resp.data + 1, resp.size - 3), &count)) {
+        dispatch->redelivery.returned += count;
+    } else if (reply_begins(resp, "-WRONGTYPE")) {
+        dispatch->redelivery.dropped++;
+        log_event(dispatch->log, LOG_WARN, "job_dropped", LOG_SELDOM,
+                  LOG_U64("partition", errand->partition),
+                  LOG_U64("so_far", dispatch->redelivery.dropped));
+    }
+}
+
+/* A RETURN that fails is made again by a later sweep. */
+static void on_answer(struct answer_taker *taker, struct slice resp)
+{
+    struct redeliver_errand *errand = OWNER_OF(taker, struct redeliver_errand, taker);
+    bool is_repeated = errand->verb != RETURN && reply_begins(resp, "-") &&
+                       errand->dispatch->shard->timer_ms < errand->until_ms;
+    errand->state = is_repeated ? ERRAND_DUE : ERRAND_OVER;
+    if (errand->verb == RETURN) {
+        count_returned(errand, resp);
+    }
+}
+
+static void errand_add(struct dispatch *dispatch, enum verb verb, struct slice names,
+                       struct slice key)
+{
+    struct shard *shard = dispatch->shard;
+    struct redeliver_errand *errand = mem_alloc(sizeof(*errand) + names.size + key.size);
+    *errand = (struct redeliver_errand){
+        .next = dispatch->redelivery.errands,
+        .taker = { .take = on_answer },
+        .dispatch = dispatch,
+        .verb = verb,
+        .partition =
+            keyspace_partition(&shard->keyspace, slice_make(names.data, UNSETTLED_KEY_BYTES)),
+        .count = (uint32_t)(names.size / UNSETTLED_KEY_BYTES),
+        .until_ms = shard->timer_ms + (verb == SETTLE ? POP_DOUBT_MS : REDELIVER_RENEW_MS),
+        .key_size = key.size,
+    };
+    slice_copy(errand->names, names);
+    slice_copy(errand->names + names.size, key);
+    dispatch->redelivery.errands = errand;
+}
+
+static void errand_send(struct dispatch *dispatch, struct redeliver_errand *errand)
+{
+    static const char *const verbs[] = { "settle", "renew", "return" };
+    const struct command *command = command_at(COMMAND_ID_redeliver);
+    struct words words;
+    words_begin(&words, &dispatch->arena, command->name);
+    words_add_number(&words, errand->count + (errand->verb == RETURN));
+    for (size_t i = 0; i < errand->count; i++) {
+        words_add(&words, slice_make(errand->names + i * UNSETTLED_KEY_BYTES, UNSETTLED_KEY_BYTES));
+    }
+    if (errand->verb == RETURN) {
+        words_add(&words, errand_key(errand));
+    }
+    words_add(&words, slice_from(verbs[errand->verb]));
+    struct request request = { .command = command,
+                               .argc = words.argc,
+                               .argv = words.argv,
+                               .wire_bytes = words.bytes,
+                               .has_asker = true,
+                               .asker = { .kind = ASKER_TAKER, .taker = &errand->taker },
+                               .scope = errand->partition };
+    if (errand->verb == RETURN ? request_may_begin(dispatch, &request)
+                               : request_has_log(dispatch, &request)) {
+        errand->state = ERRAND_UNDER_WAY;
+        request_open(dispatch, &request, /* is_write= */ true);
+        if (dispatch->forward != NULL) { /* it has no connection to keep in order */
+            forward_pass_on(dispatch, &request);
+        } else {
+            route_to_group(dispatch, &request);
+        }
+        backpressure_check(dispatch);
+    }
+    arena_reset(&dispatch->arena);
+}
+
+static void errands_run(struct dispatch *dispatch)
+{
+    for (struct redeliver_errand **at = &dispatch->redelivery.errands; *at != NULL;) {
+        struct redeliver_errand *errand = *at;
+        if (errand->state == ERRAND_DUE && dispatch->shard->timer_ms >= errand->until_ms) {
+            errand->state = ERRAND_OVER;
+        } else if (errand->state == ERRAND_DUE) {
+            errand_send(dispatch, errand);
+        }
+        if (errand->state == ERRAND_OVER) {
+            *at = errand->next;
+            mem_free(errand);
+        } else {
+            at = &errand->next;
+        }
+    }
+}
+
+/* ── settling ────────────────────────────────────────────────────────────────────────────────── */
+
+/* The keys of one partition's records begin alike. */
+static int tag_compare(const void *one, const void *other)
+{
+    return memcmp(one, other, UNSETTLED_DATABASE_AT);
+}
+
+/* Empties `names`. */
+static void errands_add(struct dispatch *dispatch, enum verb verb, struct buffer *names)
+{
+    const size_t most = (size_t)ERRAND_RECORDS_MAX * UNSETTLED_KEY_BYTES;
+    if (names->size > 0) {
+        qsort(names->data, names->size / UNSETTLED_KEY_BYTES, UNSETTLED_KEY_BYTES, tag_compare);
+    }
+    for (size_t first = 0, end = 0; first < names->size; first = end) {
+        while (end < names->size && end - first < most &&
+               tag_compare(names->data + first, names->data + end) == 0) {
+            end += UNSETTLED_KEY_BYTES;
+        }
+        errand_add(dispatch, verb, slice_make(names->data + first, end - first), slice_from(""));
+    }
+    buffer_free(names);
+}
+
+static void settle(struct dispatch *dispatch)
+{
+    struct buffer names = { 0 };
+    deliveries_take_arrived(dispatch, &names);
+    errands_add(dispatch, SETTLE, &names);
+    deliveries_take_held(dispatch, &names);
+    errands_add(dispatch, RENEW, &names);
+}
+
+/* ── sweeping ────────────────────────────────────────────────────────────────────────────────── */
+
+static bool leads(const struct shard *shard, uint32_t partition)
+{
+    return replica_is_leader(consensus_replica(shard->consensus, partition));
+}
+
+static bool takes_writes(const struct dispatch *dispatch, uint32_t partition)
+{
+    const struct consensus *consensus = dispatch->shard->consensus;
+    return leads(dispatch->shard, partition) && dispatch->holds == 0 &&
+           dispatch->pause_until_ms == 0 &&
+           !consensus_is_stuck(consensus, consensus_replica(consensus, partition));
+}
+
+static void return_record(struct dispatch *dispatch, struct slice name)
+{
+    const struct keyspace *keyspace = &dispatch->shard->keyspace;
+    struct kv *kv = keyspace->partitions[keyspace_partition(keyspace, name)];
+    uint64_t hash = kv_hash(kv, name);
+    uint64_t broken = seals_broken;
+    const struct kv_entry *record = kv_find(kv, name, hash, /* now_ms= */ 0);
+    struct kv_scratch scratch;
+    struct slice key;
+    bool is_read = record != NULL && unsettled_key(record, &scratch, &key);
+    if (is_read && seals_broken == broken) {
+        errand_add(dispatch, RETURN, name, key);
+    }
+}
+
+static void sweep(struct dispatch *dispatch)
+{
+    const struct keyspace *keyspace = &dispatch->shard->keyspace;
+    struct redelivery *redelivery = &dispatch->redelivery;
+    struct buffer names = { 0 };
+    redelivery->has_records = false;
+    for (uint32_t i = 0; i < keyspace->count; i++) {
+        if (UNLIKELY(kv_unsettled_count(keyspace->partitions[i]) > 0)) {
+            redelivery->has_records = true;
+            if (takes_writes(dispatch, i)) {
+                kv_unsettled_tick(keyspace->partitions[i], REDELIVER_AFTER_MS / SWEEP_MS,
+                                  SWEEP_RECORDS_MAX, &names);
+            }
+        }
+    }
+    for (size_t at = 0; at < names.size; at += UNSETTLED_KEY_BYTES) {
+        return_record(dispatch, slice_make(names.data + at, UNSETTLED_KEY_BYTES));
+    }
+    buffer_free(&names);
+}
+
+/* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
+
+static void log_returned(struct dispatch *dispatch)
+{
+    struct redelivery *redelivery = &dispatch->redelivery;
+    if (UNLIKELY(redelivery->returned != redelivery->returned_logged)) {
+        log_event(dispatch->log, LOG_WARN, "jobs_redelivered", LOG_SELDOM,
+                  LOG_U64("jobs", redelivery->returned - redelivery->returned_logged),
+                  LOG_U64("so_far", redelivery->returned));
+        redelivery->returned_logged = redelivery->returned;
+    }
+}
+
+void redeliver_step(struct dispatch *dispatch)
+{
+    struct redelivery *redelivery = &dispatch->redelivery;
+    uint64_t now_ms = dispatch->shard->timer_ms;
+    if (LIKELY(now_ms < redelivery->settle_ms && now_ms < redelivery->sweep_ms)) {
+        return;
+    }
+    if (now_ms >= redelivery->settle_ms) {
+        redelivery->settle_ms = grid_next(now_ms, REDELIVER_SETTLE_MS);
+        settle(dispatch);
+    }
+    if (now_ms >= redelivery->sweep_ms) {
+        redelivery->sweep_ms = grid_next(now_ms, SWEEP_MS);
+        sweep(dispatch);
+    }
+    errands_run(dispatch);
+    log_returned(dispatch);
+}
+
+uint64_t redeliver_deadline_ms(const struct dispatch *dispatch)
+{
+    const struct redelivery *redelivery = &dispatch->redelivery;
+    uint64_t sweep_ms = redelivery->has_records ? redelivery->sweep_ms : UINT64_MAX;
+    bool is_busy = redelivery->errands != NULL || deliveries_are_open(dispatch);
+    return is_busy && redelivery->settle_ms < sweep_ms ? redelivery->settle_ms : sweep_ms;
+}
+
+bool redeliver_is_settled(const struct dispatch *dispatch)
+{
+    for (const struct redeliver_errand *at = dispatch->redelivery.errands; at != NULL;
+         at = at->next) {
+        if (at->verb == SETTLE && at->state != ERRAND_OVER && !MUTANT(MUT_STOP_UNSETTLED)) {
+            return false;
+        }
+    }
+    return !deliveries_are_open(dispatch) || MUTANT(MUT_STOP_UNSETTLED);
+}
+
+uint64_t redeliver_unsettled(const struct dispatch *dispatch)
+{
+    const struct shard *shard = dispatch->shard;
+    uint64_t count = 0;
+    for (uint32_t i = 0; dispatch->redelivery.has_records && i < shard->keyspace.count; i++) {
+        count += leads(shard, i) ? kv_unsettled_count(shard->keyspace.partitions[i]) : 0;
+    }
+    return count;
+}
+
+void redeliver_free(struct dispatch *dispatch)
+{
+    for (struct redeliver_errand *errand = NULL; (errand = dispatch->redelivery.errands) != NULL;) {
+        dispatch->redelivery.errands = errand->next;
+        mem_free(errand);
+    }
+    deliveries_free(dispatch);
+}

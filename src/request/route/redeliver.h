@@ -1,0 +1,21 @@
+/*
+ * redeliver.h — the writes that a node makes by itself for the records of pops.
+ *
+ * It settles and renews those of its own clients (common/deliveries.h).  And in the partitions that
+ * it leads, it returns those that nobody has attended to.  That time is counted in sweeps, and only
+ * while writes get through: what has kept a record from being settled must not return it as well.
+ */
+#pragma once
+
+#include "request/common/dispatch.h"
+
+/* Once per iteration. */
+void redeliver_step(struct dispatch *dispatch);
+/* In the shard's timer_ms; UINT64_MAX: the loop need not wake for it. */
+uint64_t redeliver_deadline_ms(const struct dispatch *dispatch);
+/* For a stop: no pop that has arrived, or may yet, is left to be returned. */
+bool redeliver_is_settled(const struct dispatch *dispatch);
+/* The records in the partitions that this node leads. */
+uint64_t redeliver_unsettled(const struct dispatch *dispatch);
+/* When no answer can come any more, and before the connections go. */
+void redeliver_free(struct dispatch *dispatch);
