@@ -15,7 +15,7 @@ bool wrapped_pop_read(const struct command *command, uint32_t argc, const struct
     *out = (struct call){ .command = command->table->resolve(argc - at, argv + at),
                           .argc = argc - at,
                           .argv = argv + at };
-    return out->command != NULL && command_takes_elements(out->command) &&
+    return out->command != NULL && (out->command->flags & COMMAND_TAKES) != 0 &&
            command_arity_ok(out->command, out->argc);
 }
 

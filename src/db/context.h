@@ -51,6 +51,7 @@ enum command_flag {
     COMMAND_POPS = 1 << 23,      /* hands out a job: its answer must not be lost (forward.h) */
     COMMAND_GROWS = 1 << 24,     /* may need much more memory than it brings (type_ops.growth) */
     COMMAND_LONG_ARGS = 1 << 25, /* an argument may exceed VALUE_BYTES_MAX */
+    COMMAND_TAKES = 1 << 26,     /* pops a list, set or sorted set into its reply (deliveries.h) */
     COMMAND_SCRIPT = 1 << 29,    /* runs a script: it has one more argument (script/caller.h) */
 };
 

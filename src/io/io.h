@@ -122,8 +122,9 @@ struct io_unacked {
     size_t bytes;     /* at least as many as it has in the kernel, or on the way there */
     size_t lag_bytes; /* so many more may be of no use yet, unless all is sent and acknowledged */
     bool is_broken;   /* they never will be acknowledged */
-    bool is_overdue;  /* the kernel has had to repeat some of them */
+    bool is_overdue;  /* the other side leaves repetitions or probes unanswered */
 };
+#define IO_UNACKED_ANY (SIZE_MAX / 4) /* as `bytes`: nothing can be said */
 struct io_unacked io_socket_unacked(struct io *io, struct io_socket *socket);
 /* Of a socket that is drained: the other side reads to an end, and may still send. */
 void io_socket_shut_down(struct io *io, struct io_socket *socket);

@@ -51,7 +51,6 @@ enum {
     NS_PER_S = 1000000000,
     STOP_WAIT_MS = 10000,     /* a clean stop waits this long for clients to take their answers */
     STOP_READERS_MS = 1000,   /* and this long for those that have not written */
-    STOP_SETTLING_MS = 3000,  /* and this long for a leader to settle their pops */
     STOP_LOOK_MS = 10,        /* between two looks at them */
     STOP_QUIET_MS = 300,      /* a member stays until it has seen no write for so long ... */
     STOP_VOTING_MS = 2000,    /* ... or for so long in all */
@@ -657,7 +656,7 @@ static bool may_be_needed(struct node *node, uint64_t waited_ms)
         logged += replica->window_last;
         has_uncommitted |= replica->leader != 0 && replica->commit_index < replica->window_last;
     }
-    if (has_uncommitted || logged != node->stop_logged) {
+    if (has_uncommitted || logged != node->stop_logged || redeliver_has_records(&node->dispatch)) {
         node->stop_logged = logged;
         node->stop_busy_ms = waited_ms;
     }
@@ -683,8 +682,7 @@ static bool stop_is_complete(struct node *node)
     }
     if (waited_ms < STOP_WAIT_MS) {
         return !may_be_needed(node, waited_ms) && is_free && !server_has_gaps(node->server) &&
-               !block_has_waiters(node->dispatch.block) &&
-               (redeliver_is_settled(&node->dispatch) || waited_ms >= STOP_SETTLING_MS) &&
+               !block_has_waiters(node->dispatch.block) && redeliver_may_stop(&node->dispatch) &&
                changes_may_stop(node->dispatch.changes) &&
                (waited_ms < STOP_READERS_MS ? server_stats(node->server)->clients
                                             : server_unanswered_writers(node->server)) == 0;

@@ -4,7 +4,7 @@
 #include "partition/forecast.h"
 
 #include "base/text.h"
-#include "command/calls.h"
+#include "command/wrapped_pop.h"
 #include "replication/consensus.h"
 #include "storage/kv/kv_seal.h"
 #include "storage/values/items_large.h"
@@ -62,7 +62,7 @@ const uint8_t forecast_shapes[COMMANDS_COUNT + SUBCOMMANDS_COUNT] = {
     [COMMAND_ID_evalsha_ro] = SHAPE_SOME, [COMMAND_ID_fcall_ro] = SHAPE_SOME,
     [COMMAND_ID_bf_scandump] = SHAPE_SOME,
 
-    [COMMAND_ID_exec] = SHAPE_CALLS,
+    [COMMAND_ID_exec] = SHAPE_CALLS, [COMMAND_ID_redeliver] = SHAPE_CALLS,
 };
 /* clang-format on */
 
@@ -175,6 +175,13 @@ static void add_call(const struct shard *shard, const struct call *call, struct 
 {
     if (call->command == NULL || !command_arity_ok(call->command, call->argc)) {
         return;
+    }
+    struct call pop;
+    if (UNLIKELY(call->command->keys == KEYS_WRAPPED)) {
+        if (!wrapped_pop_read(call->command, call->argc, call->argv, &pop)) {
+            return;
+        }
+        call = &pop;
     }
     uint8_t shape = forecast_shapes[call->command->id];
     if (shape == SHAPE_SHORT || (shape == SHAPE_SET && !has_option_get(call))) {

@@ -26,7 +26,7 @@ enum reply_shape {
     SHAPE_COUNTED, /* as many items as the argument after the key says, or one */
     SHAPE_RANKS,   /* the items or bytes between two ranks */
     SHAPE_SOME,    /* a part of its keys that is only known when it runs */
-    SHAPE_CALLS,   /* the replies of a transaction's calls */
+    SHAPE_CALLS,   /* the replies of a transaction's calls, or of a wrapped pop */
 };
 
 /* An enum reply_shape for each command->id. */

@@ -18,6 +18,7 @@ from certificates import Authority
 from test_blocking import info
 
 SHORT, LONG = b"job", os.urandom(200_000)   # the second fits the node's kernel, not the client's
+HASTY = 20
 
 
 class Worker(wire.Client):
@@ -54,16 +55,28 @@ class Sockets(harness.TestCase):
         dies.send(wire.encode("BRPOP", "q:dies", "0"))
         harness.await_true("it is popped", lambda: node.command("EXISTS", "q:dies") == 0)
         dies.reset()
+        self.reset_before_replies(node, port, context)
         return slow
 
+    def reset_before_replies(self, node: harness.Server, port: int,
+                             context: ssl.SSLContext | None) -> None:
+        """Whether a pop runs is a race.  If it does, its reply meets a socket that is broken."""
+        for number in range(HASTY):
+            node.command("RPUSH", "q:hasty", str(number))
+            hasty = Worker(port, context)
+            hasty.call("PING")
+            hasty.send(wire.encode("DEBUG", "SLEEP", "0.002") + wire.encode("LPOP", "q:hasty"))
+            hasty.reset()
+
     def end(self, node: harness.Server, slow: Worker) -> None:
-        """The job of `dies` was popped last, so any other would be back by then."""
-        harness.await_true("a job is back", lambda: info(node.port, "redelivered_jobs") > 0)
+        """The job of `dies` was popped after that of `slow`, which would be back by then."""
+        harness.await_true("a job is back", lambda: node.command("EXISTS", "q:dies") == 1)
         self.assertEqual(slow.reply(), LONG)
         harness.await_true("all is settled",
                            lambda: info(node.port, "redeliver_unsettled_pops") == 0)
         with wire.Client(node.port) as judge:
-            self.assertEqual(judge.call("KEYS", "*"), [b"q:dies"])
+            self.assertCountEqual(judge.call("KEYS", "*"), [b"q:dies", b"q:hasty"])
+            self.assertEqual(judge.call("LLEN", "q:hasty"), HASTY)
             self.assertEqual(judge.call("LRANGE", "q:dies", "0", "-1"), [LONG])
         harness.await_true("it is logged", lambda: "event=jobs_redelivered" in node.log())
 
@@ -84,7 +97,7 @@ class Sockets(harness.TestCase):
                 self.end(node, slow)
         with contextlib.closing(
                 urllib.request.urlopen(f"http://127.0.0.1:{metrics_port}/metrics")) as page:
-            self.assertRegex(page.read().decode(), r"\nminidb_jobs_redelivered_total\S* 1\n")
+            self.assertRegex(page.read().decode(), r"\nminidb_jobs_redelivered_total\S* [1-9]")
 
 
 if __name__ == "__main__":

@@ -198,9 +198,11 @@ TEST(other_keys_and_other_pops_are_left_alone)
         "ONCE worker 1 BLPOP q:l 0\r\n",
         "LMOVE q:l done LEFT LEFT\r\n",
         "CLIENT REPLY OFF\r\nLPOP q:l\r\n",
+        "CLIENT REPLY SKIP\r\nBLPOP q:l 0\r\n",
+        "JSON.SET q:j $ [1,2]\r\nJSON.ARRPOP q:j\r\n",
     };
     struct machine *alone = alone_new();
-    (void)tell(alone, "RPUSH q:l 1 2 3 4 5\r\nRPUSH other 1 2\r\n");
+    (void)tell(alone, "RPUSH q:l 1 2 3 4 5 6\r\nRPUSH other 1 2\r\n");
     for (size_t i = 0; i < ARRAY_COUNT(others); i++) {
         send_and_vanish(alone, others[i]);
         CHECK_EQ(records_on(alone), 0);
@@ -397,6 +399,69 @@ TEST(a_quit_or_a_pause_behind_the_pop_returns_nothing)
         sim_client_close(client);
     }
     several_free(&nodes);
+}
+
+/* They all start again when the last one has stopped.  `reader` begins to read after a while. */
+static void stop_all(const struct several *nodes, struct sim_client *reader, uint64_t after_ms)
+{
+    uint64_t began_ns = sim_world_now_ns(nodes->world);
+    uint32_t running = nodes->count;
+    struct buffer got = { 0 };
+    for (uint32_t i = 0; i < nodes->count; i++) {
+        node_stop(nodes->machines[i]->minidb);
+        io_wake(nodes->machines[i]->io);
+    }
+    for (struct sim_turn turn;
+         running > 0 && sim_world_step(nodes->world, began_ns + 20 * SECOND, &turn);) {
+        struct machine *machine = turn.node != NULL ? sim_node_owner(turn.node) : NULL;
+        if (sim_world_now_ns(nodes->world) >= began_ns + after_ms * (SECOND / 1000)) {
+            (void)sim_client_recv(reader, &got);
+        }
+        if (machine != NULL && node_run_once(machine->minidb) <= 0) {
+            sim_client_close(machine->client);
+            node_deinit(machine->minidb);
+            sim_node_crash(machine->node, /* power_loss= */ false);
+            io_free(machine->io);
+            running--;
+        }
+    }
+    for (uint32_t i = 0; i < nodes->count; i++) {
+        start(nodes->machines[i]);
+    }
+    buffer_free(&got);
+}
+
+TEST(a_stop_of_all_nodes_returns_nothing)
+{
+    struct several nodes = several_with(1, 3, queues);
+    for (uint32_t i = 0; i < 2 * nodes.count; i++) {
+        struct machine *machine = nodes.machines[i % nodes.count];
+        struct sim_client *worker = client_at(machine);
+        CHECK_EQ(number_of(ASK(machine, "RPUSH", "{k}q", "job")), 1);
+        wait_ms(&nodes, 1000 + 17 * i);
+        client_send(worker, "LPOP {k}q\r\n");
+        wait_ms(&nodes, 2);
+        stop_all(&nodes, worker, /* after_ms= */ 0);
+        sim_client_close(worker);
+        wait_ms(&nodes, 2 * BACK_MS);
+        CHECK_EQ(number_of(ASK(machine, "LLEN", "{k}q")), 0);
+    }
+    several_free(&nodes);
+}
+
+TEST(nor_does_a_stop_that_has_waited_for_a_slow_reader)
+{
+    struct machine *alone = alone_new();
+    struct several nodes = { .world = alone->world, .count = 1, .machines = { alone } };
+    struct sim_client *slow = client_at(alone);
+    push_long_jobs(alone, 2, 200 << 10);
+    client_send(slow, "LPOP {k}q 2\r\n");
+    run_ms(alone, 100);
+    stop_all(&nodes, slow, /* after_ms= */ 7000);
+    sim_client_close(slow);
+    run_ms(alone, BACK_MS);
+    CHECK_EQ(number_of(ASK(alone, "LLEN", "{k}q")), 0);
+    machine_free(alone);
 }
 
 TEST(a_pop_that_finds_nothing_needs_no_settling)

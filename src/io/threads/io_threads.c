@@ -32,6 +32,7 @@ struct io_socket {
     void *owner;
     struct helper *helper; /* NULL: the inner io serves it */
     uint32_t posted, sent; /* bytes that io_send took, and that the kernel has; they wrap around */
+    uint32_t drained;      /* `sent` when nothing was last waiting to be sent */
     int32_t error;         /* of sending */
     bool is_client, is_paused;
     bool awaits_drained; /* SEND_READY is owed */
@@ -174,6 +175,9 @@ static bool news_read(struct io_threads *threads, struct io_helper *thread, stru
             continue;
         }
         socket->sent = letter.sent;
+        if (letter.sent == socket->posted || letter.kind == LETTER_DRAINED) {
+            socket->drained = letter.sent;
+        }
         if (LIKELY(letter.kind == LETTER_RECV && !socket->is_paused && out != NULL)) {
             hand_out(socket, bytes, letter.error, out);
             return true;
@@ -378,8 +382,14 @@ static struct io_unacked threads_socket_unacked(struct io *io, struct io_socket 
 {
     struct io_unacked unacked = io_socket_unacked(io->inner, socket->inner);
     (void)threads_socket_is_drained(io, socket);
+    if (unacked.bytes == 0 && socket->helper != NULL && socket->drained == socket->sent) {
+        unacked.lag_bytes = 0; /* no part of `sent` was held back for the kernel */
+    }
     unacked.bytes += (uint32_t)(socket->posted - socket->sent);
     unacked.is_broken |= socket->error != 0;
+    if (unacked.is_broken && socket->helper != NULL) { /* `sent` counts what was discarded */
+        unacked.bytes = IO_UNACKED_ANY;
+    }
     return unacked;
 }
 

@@ -570,7 +570,10 @@ static struct io_security tls_socket_security(struct io *io, struct io_socket *s
 static struct io_unacked tls_socket_unacked(struct io *io, struct io_socket *socket)
 {
     struct io_unacked unacked = io_socket_unacked(io->inner, socket->inner);
-    unacked.lag_bytes += socket->state == STATE_PLAIN ? 0 : TLS_LAG_BYTES;
+    if (socket->state != STATE_PLAIN) { /* a stream that breaks takes what it does not pass on */
+        unacked.lag_bytes += TLS_LAG_BYTES;
+        unacked.bytes = unacked.is_broken ? IO_UNACKED_ANY : unacked.bytes;
+    }
     return unacked;
 }
 

@@ -78,8 +78,7 @@ static ALWAYS_INLINE bool must_await_room(const struct dispatch *dispatch, struc
 
 bool request_has_log(const struct dispatch *dispatch, const struct request *write)
 {
-    return (dispatch->holds & ~(uint32_t)HOLD_PAUSE) == 0 &&
-           !must_await_room(dispatch, need_of(dispatch, write, 0));
+    return !must_await_room(dispatch, need_of(dispatch, write, 0));
 }
 
 bool request_may_begin(const struct dispatch *dispatch, const struct request *request)

@@ -172,7 +172,7 @@ bool request_needs_memory(const struct request *request);
 const char *write_refusal_here(const struct dispatch *dispatch, const struct request *request);
 /* Of a request that this node makes up: nothing holds it back right now. */
 bool request_may_begin(const struct dispatch *dispatch, const struct request *request);
-/* The same of a write that changes nothing for clients, so that no pause holds it back. */
+/* The same of a write that ends work and changes nothing for clients: no pause or hold counts. */
 bool request_has_log(const struct dispatch *dispatch, const struct request *write);
 /* True: the log has no room for the write yet, and no connection is read until it has. */
 bool backpressure_awaits_room(struct dispatch *dispatch, const struct request *request,

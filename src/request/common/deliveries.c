@@ -6,7 +6,7 @@
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "base/text.h"
-#include "command/wrapped_pop.h"
+#include "command/calls.h"
 #include "config/config.h"
 #include "network/protocol/reply_check.h"
 #include "network/server/receipt.h"
@@ -53,7 +53,7 @@ static bool key_matches(const char *patterns, struct slice key)
 bool delivery_is_for(const struct dispatch *dispatch, const struct request *request)
 {
     const char *patterns = dispatch->config->redeliver;
-    if (LIKELY(patterns[0] == '\0') || !command_takes_elements(request->command) ||
+    if (LIKELY(patterns[0] == '\0') || (request->command->flags & COMMAND_TAKES) == 0 ||
         request->origin_node != 0 || conn_state(request->conn)->reply_mode != CONN_REPLY_ON ||
         !feature_is_on(dispatch->shard->keyspace.cluster_version, FEATURE_REDELIVER)) {
         return false;

@@ -6,7 +6,6 @@
 #include "request/front/front_internal.h"
 
 #include "request/common/deliveries.h"
-#include "request/common/replies.h"
 #include "request/exec/block/block.h"
 #include "services/admin/admin.h"
 
@@ -112,15 +111,10 @@ static bool refuse_pop(struct dispatch *dispatch, struct request *request)
 static void deliver(struct dispatch *dispatch, struct request *pop)
 {
     struct request wrapped = *pop;
-    bool needs_room = replies_need_room(dispatch, pop);
-    uint32_t owed = conn_owed(pop->conn);
     (void)delivery_begin(dispatch, &wrapped,
                          pop->has_asker ? pop->asker.client.ticket : conn_tickets(pop->conn));
     meter_share(dispatch->shard->meter, pop->command, /* took_ns= */ 0, /* count= */ 1);
     dispatch_run(dispatch, &wrapped);
-    if (needs_room && conn_owed(pop->conn) > owed) {
-        replies_reserve(dispatch, pop);
-    }
 }
 
 static ALWAYS_INLINE void run(struct dispatch *dispatch, struct request *request)

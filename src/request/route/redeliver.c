@@ -24,6 +24,7 @@ enum {
     SWEEP_MS = 250,
     SWEEP_RECORDS_MAX = 4096, /* that one sweep returns */
     ERRAND_RECORDS_MAX = 1024,
+    STOP_MS = 2000, /* that a stop waits for a SETTLE */
 };
 
 enum verb { SETTLE, RENEW, RETURN };
@@ -37,7 +38,7 @@ struct redeliver_errand {
     enum verb verb;
     enum errand_state state;
     uint32_t partition, count;
-    uint64_t until_ms; /* so long it is tried again */
+    uint64_t since_ms, until_ms; /* so long it is tried */
     size_t key_size;
     char names[]; /* `count` keys of records; for RETURN then the key that was popped */
 };
@@ -89,6 +90,7 @@ static void errand_add(struct dispatch *dispatch, enum verb verb, struct slice n
         .partition =
             keyspace_partition(&shard->keyspace, slice_make(names.data, UNSETTLED_KEY_BYTES)),
         .count = (uint32_t)(names.size / UNSETTLED_KEY_BYTES),
+        .since_ms = shard->timer_ms,
         .until_ms = shard->timer_ms + (verb == SETTLE ? POP_DOUBT_MS : REDELIVER_RENEW_MS),
         .key_size = key.size,
     };
@@ -275,15 +277,26 @@ uint64_t redeliver_deadline_ms(const struct dispatch *dispatch)
     return is_busy && redelivery->settle_ms < sweep_ms ? redelivery->settle_ms : sweep_ms;
 }
 
-bool redeliver_is_settled(const struct dispatch *dispatch)
+bool redeliver_may_stop(const struct dispatch *dispatch)
 {
+    bool is_waiting = deliveries_are_open(dispatch);
     for (const struct redeliver_errand *at = dispatch->redelivery.errands; at != NULL;
          at = at->next) {
-        if (at->verb == SETTLE && at->state != ERRAND_OVER && !MUTANT(MUT_STOP_UNSETTLED)) {
-            return false;
+        is_waiting |= at->verb == SETTLE && at->state != ERRAND_OVER &&
+                      dispatch->shard->timer_ms < at->since_ms + STOP_MS;
+    }
+    return !is_waiting || MUTANT(MUT_STOP_UNSETTLED);
+}
+
+bool redeliver_has_records(const struct dispatch *dispatch)
+{
+    const struct keyspace *keyspace = &dispatch->shard->keyspace;
+    for (uint32_t i = 0; i < keyspace->count; i++) {
+        if (kv_unsettled_count(keyspace->partitions[i]) > 0) {
+            return !MUTANT(MUT_STOP_BEFORE_SETTLE);
         }
     }
-    return !deliveries_are_open(dispatch) || MUTANT(MUT_STOP_UNSETTLED);
+    return false;
 }
 
 uint64_t redeliver_unsettled(const struct dispatch *dispatch)

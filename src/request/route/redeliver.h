@@ -13,8 +13,10 @@
 void redeliver_step(struct dispatch *dispatch);
 /* In the shard's timer_ms; UINT64_MAX: the loop need not wake for it. */
 uint64_t redeliver_deadline_ms(const struct dispatch *dispatch);
-/* For a stop: no pop that has arrived, or may yet, is left to be returned. */
-bool redeliver_is_settled(const struct dispatch *dispatch);
+/* The pops that have arrived, or may yet, are settled; or no leader answers. */
+bool redeliver_may_stop(const struct dispatch *dispatch);
+/* Some node may be about to settle a pop in this node's partitions. */
+bool redeliver_has_records(const struct dispatch *dispatch);
 /* The records in the partitions that this node leads. */
 uint64_t redeliver_unsettled(const struct dispatch *dispatch);
 /* When no answer can come any more, and before the connections go. */

@@ -43,7 +43,13 @@ uint64_t kv_unsettled_count(const struct kv *kv)
     return kv->unsettled != NULL ? kv->unsettled->stats.keys : 0;
 }
 
-void kv_unsettled_list(const struct kv *kv, struct buffer *out)
+static uint64_t age_noted(const struct kv *kv, const struct kv_entry *noted)
+{
+    struct kv_scratch scratch;
+    return kv->unsettled_ticks - load_u64(kv_entry_value_unchecked(noted, &scratch).data);
+}
+
+static void list_from_age(const struct kv *kv, uint64_t age, struct buffer *out)
 {
     const struct kv_entry *entries[SCAN_STEP + KV_SCAN_SLACK];
     uint64_t position = 0;
@@ -51,12 +57,20 @@ void kv_unsettled_list(const struct kv *kv, struct buffer *out)
         uint32_t count =
             kv_scan(kv->unsettled, &position, SCAN_STEP, entries, ARRAY_COUNT(entries));
         for (uint32_t i = 0; i < count; i++) {
+            if (age_noted(kv, entries[i]) < age) {
+                continue;
+            }
             (void)database_mark(buffer_reserve(out, DATABASE_MARK_BYTES), 0);
             out->size += DATABASE_MARK_BYTES;
             buffer_append(out, kv_entry_key_slice(entries[i]).data,
                           UNSETTLED_KEY_BYTES - DATABASE_MARK_BYTES);
         }
     }
+}
+
+void kv_unsettled_list(const struct kv *kv, struct buffer *out)
+{
+    list_from_age(kv, /* age= */ 0, out);
 }
 
 void kv_unsettled_flush(struct kv *kv, uint32_t database)
@@ -81,19 +95,18 @@ static uint64_t age_of(struct kv *kv, struct slice key, const struct kv_entry *r
 {
     struct slice name = database_bare(key);
     const struct kv_entry *noted = kv_peek(kv->unsettled, name, kv_hash(kv->unsettled, name));
-    struct kv_scratch scratch;
     if (noted == NULL || kv_entry_version(noted) != kv_entry_version(record)) {
         index_put(kv, key, kv_entry_version(record));
         return 0;
     }
-    return kv->unsettled_ticks - load_u64(kv_entry_value_unchecked(noted, &scratch).data);
+    return age_noted(kv, noted);
 }
 
 void kv_unsettled_tick(struct kv *kv, uint64_t age, size_t most, struct buffer *out)
 {
     struct buffer keys = { 0 };
     kv->unsettled_ticks++;
-    kv_unsettled_list(kv, &keys);
+    list_from_age(kv, age / 4, &keys); /* nearly all are gone before that */
     for (size_t at = 0; at < keys.size; at += UNSETTLED_KEY_BYTES) {
         struct slice key = slice_make(keys.data + at, UNSETTLED_KEY_BYTES);
         const struct kv_entry *record = kv_peek(kv, key, kv_hash(kv, key));

@@ -44,6 +44,7 @@ struct waiter {
     uint32_t unanswered; /* places */
     enum conn_interruption interruption;
     bool has_slept, has_tried;
+    bool is_silent; /* by CLIENT REPLY */
     uint32_t tried; /* the place; with all keys at once: blocking.keys */
     bool is_early;  /* the attempt follows a push that is not applied yet */
     bool has_answer;
@@ -217,6 +218,7 @@ static void waiter_begin(struct block *block, struct request *sent, const struct
 {
     uint64_t now_ms = block->shard->timer_ms;
     struct waiter *waiter = mem_zalloc(sizeof(*waiter) + blocking->keys * sizeof(struct place));
+    waiter->is_silent = conn_state(sent->conn)->reply_mode != CONN_REPLY_ON;
     (void)request_asker(sent);
     struct request *request = request_copy(sent);
     request->origin_node = (request->command->flags & COMMAND_WRITE) != 0 ? sent->origin_node : 0;
@@ -572,7 +574,7 @@ static void attempt_deliver(struct waiter *waiter, struct request *attempt)
     struct dispatch *dispatch = waiter->block->dispatch;
     delivery_cancel(waiter->delivery);
     waiter->delivery = NULL;
-    if (delivery_is_for(dispatch, attempt)) {
+    if (!waiter->is_silent && delivery_is_for(dispatch, attempt)) {
         meter_share(dispatch->shard->meter, attempt->command, /* took_ns= */ 0, /* count= */ 1);
         waiter->delivery = delivery_begin(dispatch, attempt, waiter->request->asker.client.ticket);
     }
