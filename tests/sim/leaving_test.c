@@ -16,7 +16,12 @@ static void send_and_close(const struct several *nodes, const struct machine *to
     while (sim_client_state(client) == SIM_CLIENT_CONNECTING) {
         wait_ms(nodes, 1);
     }
+    /* In one segment.  The reply to a first one would bring a reset, which may destroy a second. */
+    struct sim_options *options = sim_world_options(nodes->world);
+    uint32_t segment_bytes_max = options->segment_bytes_max;
+    options->segment_bytes_max = UINT32_MAX;
     CHECK_EQ(sim_client_send(client, buffer_slice(&all)), all.size);
+    options->segment_bytes_max = segment_bytes_max;
     sim_client_close(client);
     buffer_free(&all);
 }
@@ -45,7 +50,7 @@ static int64_t take_count(const struct several *nodes, const char *key)
 static struct several far_apart(uint32_t count, uint64_t latency_ms)
 {
     struct several nodes =
-        several_with(2, count,
+        several_with(1, count,
                      (const char *const[]){ "election-timeout-ms", "2000", "groups",
                                             count > 3 ? "8" : "1", NULL });
     sim_world_options(nodes.world)->latency_min_ns += latency_ms * MS;
@@ -137,7 +142,6 @@ TEST(nothing_runs_behind_a_write_that_has_found_no_leader)
 TEST(a_close_is_seen_while_a_pop_and_its_pipeline_wait_for_a_leader)
 {
     struct several nodes = several_new(2, 3);
-    sim_world_options(nodes.world)->segment_bytes_max = UINT32_MAX;
     CHECK_EQ(number_of(ASK(nodes.leader, "RPUSH", "q", "job")), 1);
     cut_off(&nodes, nodes.second);
     wait_ms(&nodes, 2000);
