@@ -315,6 +315,9 @@ static void check_wakes(struct machine *leader, struct machine *producer, struct
         (void)ASK(leader, "XGROUP", "CREATECONSUMER", "{k}s", "g", "c");
         (void)ASK(producer, "SCRIPT", "LOAD", "redis.call('zadd', KEYS[1], 1, 'job')");
         struct sim_client *waiter = waiter_at(worker, wake->wait);
+        /* Commit hints are written, and synced, at each full second. */
+        pass(leader, SECOND - io_clock_ns(leader->io) % SECOND + SECOND / 10,
+             /* until_answer= */ false);
         uint64_t before = syncs_of(leader);
         send_text(producer, wake->writes);
         (void)answers(producer, 20);
