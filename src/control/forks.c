@@ -13,7 +13,6 @@
 #include "replication/consensus.h"
 #include "storage/data_copy.h"
 
-#include <errno.h>
 #include <stdio.h>
 
 enum { RETRY_MS = 2000, COUNT_MS = 5000 };
@@ -81,7 +80,7 @@ void forks_step(struct cluster *cluster)
             cluster->consensus->replicas[i]->aside.is_complete = true;
         }
         log_event(cluster->log, LOG_ERROR, "fork_set_aside", LOG_STR("aside", forks->name));
-    } else if (status != -EAGAIN) {
+    } else {
         log_event(cluster->log, LOG_ERROR, "fork_waits", LOG_SELDOM, LOG_ERRNO("error", status),
                   LOG_U64("free_bytes_needed", data_copy_room_bytes(forks->copy)),
                   LOG_STR("meaning", "the files cannot be copied, so contradicted replicas keep "
@@ -91,11 +90,14 @@ void forks_step(struct cluster *cluster)
     forks_deinit(forks);
 }
 
+/* leader: NULL if none is known, as to a replica that was removed.  That one asks (removal.h). */
 static void give_up_data(struct cluster *cluster, struct replica *replica,
                          const struct member *leader)
 {
     if (cluster->data_dir == NULL || is_copied(replica) || MUTANT(MUT_FORK_DISCARDED)) {
-        removal_forget(cluster, replica, leader);
+        if (leader != NULL) {
+            removal_forget(cluster, replica, leader);
+        }
     } else if (cluster->forks.copy == NULL &&
                cluster->consensus->now_ms >= cluster->forks.retry_ms) {
         copy_begin(cluster);
@@ -151,7 +153,7 @@ void forks_look(struct cluster *cluster)
             continue;
         }
         const struct member *leader = members_find(&cluster->members, replica->leader);
-        if (leader == NULL) {
+        if (leader == NULL && replica->group == GROUP_META) {
             continue;
         }
         /* Raft does not know yet if it was an entry that showed it, when it was applied. */

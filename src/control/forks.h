@@ -12,7 +12,7 @@
  *                           if the others surely have a majority in all groups.  Else it waits to
  *                           be replaced: several nodes may be contradicted at once.
  *
- * After a crash the leader contradicts the replica again.  Only people delete what was set aside.
+ * A restart forgets a contradiction whose copy is not complete.  Only people delete a copy.
  *
  * Read next: removal.h, cluster/raft/election.c (why the later history wins).
  */

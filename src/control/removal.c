@@ -110,7 +110,7 @@ static bool is_leaving(const struct consensus *consensus, const struct replica *
 static bool may_be_gone(const struct consensus *consensus, const struct replica *replica)
 {
     if (replica->group == GROUP_META || replica_is_leader(replica) || replica->is_fetching ||
-        replica_is_empty(replica) || replica->is_contradicted) {
+        replica_is_empty(replica)) {
         return false;
     }
     return consensus->now_ms >= raft_leader_heard_ms(replica->raft) + SILENT_MS ||
@@ -310,15 +310,36 @@ void removal_forget(struct cluster *cluster, struct replica *replica, const stru
     forget(cluster, replica, leader, replica->term, UINT64_MAX);
 }
 
+/* A leader names an entry of its own term.  Another one is committed there. */
+static bool contradicts(const struct removal_gone *gone, const struct raft *raft)
+{
+    uint64_t term = 0;
+    uint8_t kind = 0;
+    if (gone->index > raft_commit_index(raft)) {
+        return false;
+    }
+    return raft_entry_at(raft, gone->index, &term, &kind) ? term != gone->term
+                                                          : raft_last_term(raft) < gone->term;
+}
+
 static void told_gone(struct cluster *cluster, uint64_t from, struct slice body)
 {
     const struct member *leader = members_find(&cluster->members, from);
     struct removal_gone gone;
     while (leader != NULL && removal_gone_read(&body, &gone)) {
         struct replica *replica = consensus_group(cluster->consensus, gone.group);
-        if (replica != NULL && may_be_gone(cluster->consensus, replica) &&
-            consensus_is_its_term(cluster->consensus, replica, gone.term)) {
+        if (replica == NULL || !may_be_gone(cluster->consensus, replica) ||
+            !consensus_is_its_term(cluster->consensus, replica, gone.term)) {
+            continue;
+        }
+        if (contradicts(&gone, replica->raft)) {
+            consensus_step(cluster->consensus, replica,
+                           (struct raft_input){ .kind = RAFT_INPUT_DISTRUST });
+        }
+        if (!replica->is_contradicted) {
             forget(cluster, replica, leader, gone.term, gone.index);
+        } else if (!forks_hold_data(cluster)) {
+            forget(cluster, replica, leader, gone.term, UINT64_MAX);
         }
     }
 }

@@ -65,6 +65,7 @@ static uint64_t next_deadline_ns(const struct node *node);
 static void evict(struct node *node, uint64_t now_ns);
 static void expire(struct node *node);
 static bool may_expire(const struct node *node);
+static bool may_snapshot(const struct node *node);
 static bool may_evict(const struct node *node);
 static void housekeeping(struct node *node, uint64_t now_ns);
 static void move_clients(struct node *node);
@@ -163,7 +164,9 @@ int node_run_once(struct node *node)
     defrag_step(&node->defrag);
     evict(node, now_ns);
     scrub_step(&node->scrub, now_ns);
-    snapshots_step(&node->snapshots);
+    if (may_snapshot(node)) {
+        snapshots_step(&node->snapshots);
+    }
     verify_step(node->cluster.verify);
     node->cluster.role->flush(&node->cluster);
     bool is_lingering = must_linger(node, events);
@@ -258,7 +261,8 @@ static uint64_t next_deadline_ns(const struct node *node)
 {
     bool has_work = server_has_work(node->server) ||
                     (may_expire(node) && expiry_has_work(&node->expiry, &node->shard)) ||
-                    relief_has_work(&node->relief) || snapshots_has_work(&node->snapshots) ||
+                    relief_has_work(&node->relief) ||
+                    (may_snapshot(node) && snapshots_has_work(&node->snapshots)) ||
                     verify_has_work(node->cluster.verify) ||
                     indexes_have_work(node->shard.keyspace.indexes);
     if (has_work) {
@@ -514,6 +518,12 @@ static bool may_expire(const struct node *node)
 {
     return node->is_expiry_active && !node->cluster.is_stopping &&
            dispatch_lets_log(&node->dispatch);
+}
+
+/* A round deletes files that a copy needs (control/forks.h). */
+static bool may_snapshot(const struct node *node)
+{
+    return node->cluster.forks.copy == NULL;
 }
 
 static void expire(struct node *node)

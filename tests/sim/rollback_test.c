@@ -9,12 +9,13 @@
 #include "node/check.h"
 #include "storage/data_aside.h"
 
-enum { LOST = 300, NEW = 20 }; /* writes; the first are enough for a commit hint */
+enum { LOST = 300, NEW = 20 }; /* writes */
 
 struct scene {
     struct several nodes;
     struct machine *old, *rolled, *behind;
     struct sim_node *shelf;
+    uint32_t lost;       /* writes */
     uint32_t begun_anew; /* times that a node has */
 };
 
@@ -100,7 +101,7 @@ static bool reads(struct machine *machine, const char *key, uint32_t number)
 /* One member is down, and the volume of another one is kept. */
 static struct scene scene_new(uint64_t seed, uint32_t count, const char *const *options)
 {
-    struct scene scene = { .nodes = several_with(seed, count, options) };
+    struct scene scene = { .nodes = several_with(seed, count, options), .lost = LOST };
     scene.old = scene.nodes.leader;
     scene.rolled = scene.nodes.first;
     scene.behind = scene.nodes.second;
@@ -128,7 +129,8 @@ static void elect_again(struct scene *scene)
 
 static void roll_back(struct scene *scene)
 {
-    count_up(scene->old, "{k}lost", LOST);
+    count_up(scene->old, "{k}lost", scene->lost);
+    run(scene, 1100); /* the commit hint is written */
     stop(scene->old);
     stop(scene->rolled);
     sim_disk_copy(scene->rolled->node, scene->shelf, /* is_volume= */ true);
@@ -188,7 +190,7 @@ static void check_aside(struct scene *scene)
     boot(reader);
     run(scene, 2000);
     CHECK(reads(reader, "{k}before", 1));
-    CHECK(reads(reader, "{k}lost", LOST));
+    CHECK(reads(reader, "{k}lost", scene->lost));
     CHECK(reads(reader, "{k}new", 0));
     machine_remove(reader);
 }
@@ -230,6 +232,15 @@ TEST(the_old_leader_returns_later)
     struct scene scene = three_new(4, "1");
     fork_history(&scene);
     run(&scene, 10000);
+    boot(scene.old);
+    end_with_one_history(&scene, NEW);
+}
+
+TEST(the_old_leader_has_crashed_after_a_few_writes)
+{
+    struct scene scene = three_new(12, "1");
+    scene.lost = 3;
+    fork_history(&scene);
     boot(scene.old);
     end_with_one_history(&scene, NEW);
 }
@@ -301,6 +312,29 @@ TEST(terms_rise_by_one_under_earlier_cluster_versions)
     CHECK(replica_on(&scene.nodes, scene.behind)->term < 20);
     boot(scene.old);
     end_with_one_history(&scene, NEW);
+}
+
+/* Neither votes for the other.  As RECOVERY.md says. */
+TEST(two_histories_are_left_and_an_operator_chooses)
+{
+    struct scene scene = three_new(13, "1");
+    const char *rolled = scene.rolled->config.node_id;
+    fork_history(&scene);
+    run(&scene, 2000);
+    stop(scene.rolled);
+    run(&scene, 2000);
+    boot(scene.old);
+    run(&scene, 20000);
+    CHECK(begins(ASK(scene.behind, "GET", "{k}new"), "-NOQUORUM"));
+    CHECK(begins(ASK(scene.behind, "CLUSTER", "RECOVER", rolled), "-ERR"));
+    stop(scene.old);
+    run(&scene, 20000);
+    CHECK(begins(ASK(scene.behind, "CLUSTER", "RECOVER", rolled, scene.old->config.node_id), "*"));
+    count_up(scene.behind, "{k}new", 1);
+    CHECK(reads(scene.behind, "{k}new", NEW + 1));
+    boot(scene.old);
+    boot(scene.rolled);
+    several_free(&scene.nodes);
 }
 
 /* ── what is given up ────────────────────────────────────────────────────────────────────────── */
@@ -396,6 +430,28 @@ TEST(in_a_larger_cluster_nobody_begins_anew_by_itself)
     several_free(&scene.nodes);
 }
 
+/* No leader sends it entries: it is told that it is gone. */
+TEST(the_old_leader_was_replaced_while_it_was_away)
+{
+    for (uint64_t seed = 0; seed < 4; seed++) {
+        struct scene scene = scene_new(seed, 4, (const char *const[]){ "groups", "4", NULL });
+        stop(scene.nodes.outsider); /* it would recognise the volume */
+        roll_back(&scene);
+        boot(scene.nodes.outsider);
+        run(&scene, 10);
+        count_up(scene.behind, "{k}new", NEW);
+        CHECK(begins(ASK(scene.behind, "CONFIG", "SET", "CLUSTER", "down-replace-after", "5"),
+                     "+OK"));
+        run(&scene, 30000);
+        CHECK(holds(&scene.nodes, scene.nodes.outsider, "{k}new"));
+        boot(scene.old);
+        run(&scene, 15000);
+        CHECK(!holds(&scene.nodes, scene.old, "{k}lost"));
+        check_aside(&scene);
+        several_free(&scene.nodes);
+    }
+}
+
 /* ── trouble with the copy ───────────────────────────────────────────────────────────────────── */
 
 TEST(the_power_fails_while_the_files_are_copied)
@@ -416,6 +472,37 @@ TEST(the_power_fails_while_the_files_are_copied)
         boot(scene.old);
         end_with_one_history(&scene, NEW);
     }
+}
+
+/* Each round replaces the file of a partition that is written all the time. */
+TEST(rounds_of_snapshots_do_not_spoil_the_copy)
+{
+    struct scene scene =
+        scene_new(14, 3, (const char *const[]){ "groups", "4", "partitions", "64", NULL });
+    const struct consensus *consensus = cluster_on(scene.old)->consensus;
+    const struct keyspace *keyspace = &scene.old->minidb->shard.keyspace;
+    char key[16], write[32] = "";
+    for (uint32_t i = 0; i < 200; i++) {
+        (void)snprintf(key, sizeof(key), "key%u", i);
+        count_up(scene.old, key, 1);
+        uint32_t partition = keyspace_partition(keyspace, slice_from(key));
+        if (consensus_replica(consensus, partition) != replica_on(&scene.nodes, scene.old)) {
+            (void)snprintf(write, sizeof(write), "INCR %s\r\n", key);
+        }
+    }
+    CHECK(begins(ASK(scene.old, "SAVE"), "+OK"));
+    run(&scene, 2000);
+    sim_disk_copy(scene.shelf, scene.rolled->node, /* is_volume= */ true);
+    fork_history(&scene);
+    run(&scene, 2000);
+    boot(scene.old);
+    for (uint32_t ms = 0; ms < 10000 && cluster_on(scene.old)->forks.aside == 0; ms++) {
+        send_text(scene.rolled, write);
+        (void)snapshots_start(&scene.old->minidb->snapshots);
+        run(&scene, 1);
+    }
+    CHECK_EQ(cluster_on(scene.old)->forks.aside, 1);
+    end_with_one_history(&scene, NEW);
 }
 
 /* The copy would fit, but leave too little.  The next leader's snapshot shows no fork. */

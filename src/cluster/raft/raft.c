@@ -373,6 +373,9 @@ bool raft_disk_is_stalled(const struct raft *raft)
 void raft_distrust(struct raft *raft)
 {
     ASSERT(raft->role != RAFT_LEADER);
+    if (raft->role != RAFT_FOLLOWER) {
+        raft_become_follower(raft, raft->term, 0);
+    }
     raft->out->is_contradicted = !raft->is_contradicted;
     raft->is_contradicted = true;
     raft->is_suspect = true;
