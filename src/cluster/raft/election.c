@@ -19,7 +19,8 @@
  * timeout skips terms: to a floor that the driver takes from the wall clock, and by a random
  * number.  Then the histories differ visibly (raft_is_contradicted), and the later one has the
  * higher terms, so that the other one's leader cannot be elected again.  Raft asks only that terms
- * grow, so a wrong clock costs nothing else.
+ * grow, so a wrong clock does no other harm.  But a clock that was once far ahead has left terms
+ * above the floor, and until the time has come only the random number tells histories apart.
  *
  * Slow links and busy nodes (replication/timing.h) move timeouts, never promises or leases.
  *
