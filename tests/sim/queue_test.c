@@ -307,6 +307,7 @@ static const struct wake wakes[] = {
 
 static void check_wakes(struct machine *leader, struct machine *producer, struct machine *worker)
 {
+    sim_world_options(leader->world)->segment_bytes_max = UINT32_MAX; /* the writes come together */
     for (const struct wake *wake = wakes; wake < wakes + ARRAY_COUNT(wakes); wake++) {
         if (worker != leader && !wake->keeps_job) {
             continue;
