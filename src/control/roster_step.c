@@ -77,6 +77,20 @@ static void note(struct cluster *cluster, const struct roster_change *change)
     }
 }
 
+/* Until the cluster has the setting, the option of whoever leads becomes it: a standalone node that
+ * others join must not be the only one that redelivers. */
+static bool redeliver_next(const struct cluster *cluster, struct roster_change *out_change)
+{
+    const char *own = cluster->config->redeliver;
+    if (own[0] == '\0' || cluster->members.settings.redeliver.is_set ||
+        !cluster_decides_here(cluster) ||
+        !feature_is_on(cluster->meta.cluster_version, FEATURE_REDELIVER_SETTING)) {
+        return false;
+    }
+    *out_change = (struct roster_change){ .change = MEMBER_SETTING };
+    return setting_redeliver_from(slice_from(own), &out_change->redeliver);
+}
+
 void roster_step(struct cluster *cluster)
 {
     const struct replica *meta = consensus_replica(cluster->consensus, GROUP_META);
@@ -89,8 +103,9 @@ void roster_step(struct cluster *cluster)
     uint64_t now_ms = cluster->consensus->now_ms;
     facts_gather(cluster, facts);
     roster_look(&cluster->roster, &cluster->members, facts, meta->term, now_ms);
-    if (roster_next(&cluster->roster, &cluster->members, facts, cluster->config->replication_factor,
-                    now_ms, &change) &&
+    if ((roster_next(&cluster->roster, &cluster->members, facts,
+                     cluster->config->replication_factor, now_ms, &change) ||
+         redeliver_next(cluster, &change)) &&
         roster_propose(cluster, &change)) {
         note(cluster, &change);
     }

@@ -271,8 +271,7 @@ static void host_setting_get(struct cluster *cluster, uint32_t at, struct buffer
     const struct redeliver_setting *redeliver = &cluster->members.settings.redeliver;
     ASSERT(at <= SETTINGS_BY_NAME);
     if (at == SETTINGS_BY_NAME) {
-        buffer_append_text(out,
-                           redeliver->is_set ? redeliver->patterns : cluster->config->redeliver);
+        buffer_append_text(out, redeliver->patterns);
         return;
     }
     uint64_t value = cluster->members.settings.values[at];

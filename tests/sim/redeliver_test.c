@@ -77,6 +77,7 @@ static const char *const pops[] = {
     "LPOP q:l\r\n",
     "RPOP q:l\r\n",
     "LPOP q:l 2\r\n",
+    "LPOP q:l\r\nLPOP q:l\r\nLPOP q:l\r\nLPOP q:l\r\n",
     "RPOP q:l 1000\r\n",
     "LMPOP 2 q:none q:l LEFT COUNT 3\r\n",
     "LMPOP 3 other q:none q:l RIGHT COUNT 2\r\n",
@@ -511,6 +512,21 @@ TEST(the_setting_reaches_waiting_workers_and_outlives_restarts)
     CHECK(begins(ASK(nodes.second, "CONFIG", "SET", "CLUSTER", "redeliver", ""), "+OK"));
     wait_ms(&nodes, 100);
     CHECK(has_patterns(nodes.first, ""));
+    several_free(&nodes);
+}
+
+TEST(nodes_that_join_take_over_the_option_of_the_first)
+{
+    struct sim_options calm = sim_options_calm();
+    struct several nodes = { .world = sim_world_new(1, &calm), .count = 3 };
+    for (uint32_t i = 0; i < nodes.count; i++) {
+        nodes.machines[i] = member_start(nodes.world, i + 1, i == 0 ? queues : queues + 2);
+    }
+    wait_ms(&nodes, 20000);
+    struct machine *last = nodes.machines[2];
+    sim_client_close(last->client);
+    last->client = client_at(last);
+    CHECK(has_patterns(last, queues[1]));
     several_free(&nodes);
 }
 

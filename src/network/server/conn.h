@@ -327,7 +327,7 @@ void receipts_answer(struct conn *conn, uint64_t ticket, const struct reply *rep
 /* Notes where the replies end that have reached the output. */
 void receipts_place(struct conn *conn);
 /* False while the client's machine may yet acknowledge one of them. */
-bool receipts_are_in(const struct conn *conn);
+bool receipts_are_in(struct conn *conn);
 /* Before its socket is closed. */
 void receipts_close(struct conn *conn);
 void receipts_free(struct conn *conn);

@@ -92,9 +92,6 @@ static void collect(struct conn_receipts *all)
         list_remove(&all->in_server);
         all->is_silent = false;
     }
-    if (conn->is_closing || conn->is_ended) {
-        conn_mark_dirty(conn); /* it may only be waiting for this */
-    }
 }
 
 bool conn_has_fewer_receipts(struct conn *conn, uint32_t count)
@@ -115,7 +112,11 @@ void server_collect_receipts(struct server *server)
     for (struct list *at = server->receipts.next, *next = NULL; at != &server->receipts;
          at = next) {
         next = at->next;
-        collect(OWNER_OF(at, struct conn_receipts, in_server));
+        struct conn_receipts *all = OWNER_OF(at, struct conn_receipts, in_server);
+        collect(all);
+        if (all->conn->is_closing || all->conn->is_ended) {
+            conn_mark_dirty(all->conn); /* it may only be waiting for this */
+        }
     }
 }
 
@@ -160,8 +161,9 @@ void receipts_place(struct conn *conn)
     }
 }
 
-bool receipts_are_in(const struct conn *conn)
+bool receipts_are_in(struct conn *conn)
 {
+    collect(conn->receipts);
     return list_is_empty(&conn->receipts->in_server) || conn->receipts->is_silent;
 }
 

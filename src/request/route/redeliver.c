@@ -231,6 +231,9 @@ static void sweep(struct dispatch *dispatch)
             }
         }
     }
+    if (names.size > 0) { /* the last errand runs first, so the first pop's job ends up in front */
+        qsort(names.data, names.size / UNSETTLED_KEY_BYTES, UNSETTLED_KEY_BYTES, unsettled_compare);
+    }
     for (size_t at = 0; at < names.size; at += UNSETTLED_KEY_BYTES) {
         return_record(dispatch, slice_make(names.data + at, UNSETTLED_KEY_BYTES));
     }

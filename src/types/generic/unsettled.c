@@ -56,6 +56,13 @@ bool unsettled_is_of(const char name[UNSETTLED_KEY_BYTES], struct slice bare)
     return load_u64(name + QUEUE_AT) == hash_key(bare, /* seed= */ 0);
 }
 
+int unsettled_compare(const void *one, const void *other)
+{
+    uint64_t first = load_u64((const char *)one + NUMBER_AT);
+    uint64_t second = load_u64((const char *)other + NUMBER_AT);
+    return (first > second) - (first < second);
+}
+
 /* Leaves `value` at the first element. */
 static enum source record_open(struct wire *value, struct slice *out_key)
 {

@@ -28,6 +28,8 @@ void unsettled_name(const struct keyspace *keyspace, struct slice key, uint64_t 
                     uint64_t number, char to[UNSETTLED_KEY_BYTES]);
 /* Whether that key of a record was made for this one, as its client wrote it. */
 bool unsettled_is_of(const char name[UNSETTLED_KEY_BYTES], struct slice bare);
+/* For qsort, of such keys: the pops of one process come in their order. */
+int unsettled_compare(const void *one, const void *other);
 /* The key that a record's elements came from.  False: it is malformed. */
 MUST_USE bool unsettled_key(const struct kv_entry *record, struct kv_scratch *scratch,
                             struct slice *out_key);
