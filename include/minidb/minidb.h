@@ -19,7 +19,8 @@
  * until they are answered.  A pipeline keeps its order (with `ordered-pipelines no`, only within a
  * group): what is refused while later requests are under way is reported instead of repeated
  * behind them.  Only when a connection breaks before that was heard can it take effect
- * behind later ones.
+ * behind later ones.  A read is not sent again behind a write that may have changed its keys: it
+ * fails.
  *
  * The time that a blocking command (BLPOP, XREAD BLOCK) waits at its node is added to the timeout
  * of that request and of those behind it.

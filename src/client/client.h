@@ -4,6 +4,7 @@
  *   client.c         the public functions
  *   client_step.c    the way of a connection: dial, greet, serve, leave; what answers mean
  *   client_queue.h   requests that wait, and their numbers
+ *   client_place.h   reads that must not be sent again
  *   client_nodes.h   which node is next
  *   client_greet.h   what is said first
  *   client_listen.h  subscriptions and their messages

@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "client/client_block.h"
+#include "client/client_place.h"
 
 enum { RING_FIRST = 64, WIRE_KEPT_BYTES = 64 << 10 };
 
@@ -330,17 +331,41 @@ void client_queue_again_plain(struct client_queue *queue)
     sweep(queue, /* plain= */ 1);
 }
 
+/* The requests that are under way, in part at least; the caller frees them. */
+static struct client_sent *sent_list(const struct client_queue *queue, size_t *out_count)
+{
+    struct client_sent *sent = mem_alloc((queue->tail - queue->head + 1) * sizeof(*sent));
+    size_t count = 0;
+    for (size_t from = queue->front; from < queue->sent; count++) {
+        const struct client_waiting *waiting = waiting_at(queue, queue->head + count);
+        const char *bytes = queue->wire.data + from;
+        const char *words = waiting->prefix > 0
+                                ? bytes + waiting->prefix
+                                : (const char *)memchr(bytes, '\n', waiting->size) + 1;
+        sent[count] = (struct client_sent){
+            .wire = slice_make(words, (size_t)(bytes + waiting->size - words)),
+            .is_read = waiting->kind == CLIENT_READ || waiting->kind == CLIENT_LEVEL,
+        };
+        from += waiting->size;
+    }
+    *out_count = count;
+    return sent;
+}
+
 void client_queue_lost(struct client_queue *queue, struct client_endings *out)
 {
-    size_t from = queue->front;
-    for (uint64_t at = queue->head; at != queue->tail && from < queue->sent; at++) {
-        struct client_waiting *waiting = waiting_at(queue, at);
-        from += waiting->size;
-        if (waiting->kind == CLIENT_SINGLE && !waiting->is_over) {
-            ending_add(out, queue, waiting, MINIDB_UNKNOWN);
+    size_t count = 0;
+    struct client_sent *sent = sent_list(queue, &count);
+    client_places_review(sent, count);
+    for (size_t i = 0; i < count; i++) {
+        struct client_waiting *waiting = waiting_at(queue, queue->head + i);
+        if ((waiting->kind == CLIENT_SINGLE || sent[i].has_lost_place) && !waiting->is_over) {
+            ending_add(out, queue, waiting,
+                       waiting->kind == CLIENT_READ ? MINIDB_NOT_DONE : MINIDB_UNKNOWN);
         }
         waiting->is_doubtful = true;
     }
+    mem_free(sent);
     queue->sent = queue->front;
     sweep(queue, /* plain= */ 0);
 }

@@ -28,7 +28,7 @@ enum {
 };
 
 enum client_kind {
-    CLIENT_READ,     /* may be sent as often as one likes */
+    CLIENT_READ,     /* may be sent again, unless it has lost its place (client_place.h) */
     CLIENT_NUMBERED, /* likewise: it is carried out once */
     CLIENT_SINGLE,   /* may be sent again only when it was refused */
     CLIENT_LEVEL,    /* CONSISTENCY, by the client itself; nobody waits for the answer */

@@ -133,6 +133,43 @@ TEST(what_was_under_way_is_sent_again_as_it_was)
     world_close(&world);
 }
 
+TEST(a_read_is_not_sent_again_behind_a_write_of_its_keys)
+{
+    static const struct {
+        const char *first, *second;
+        bool is_sent_again;
+    } pipelines[] = {
+        { "GET k", "DEL k", false },
+        { "MGET a k", "MSET b 1 k 2", false },
+        { "ZCARD k", "DEL k", false },
+        { "SORT k", "SET weight 1", false },
+        { "DBSIZE", "SET k 1", false },
+        { "GET k", "EVAL body 0", false },
+        { "GET k", "EXEC 2 GET a 1 FLUSHALL", false },
+        { "EXEC 2 GET a 2 GET k", "INCR k", false },
+        { "GET k", "DEL other", true },
+        { "GET k", "ZCARD k", true },
+        { "DEL k", "GET k", true },
+        { "INCR k", "DEL k", true },
+        { "SORT k STORE to", "DEL k", true },
+        { "EXEC 2 GET k 2 INCR a", "DEL k", true },
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(pipelines); i++) {
+        struct world world;
+        world_open(&world, 2);
+        scripted_will(&world.nodes[0], "close");
+        scripted_will(&world.nodes[1], ":1\r\n");
+        scripted_will(&world.nodes[1], ":1\r\n");
+        send_one(&world, pipelines[i].first);
+        send_one(&world, pipelines[i].second);
+        world_run(&world, 2);
+        CHECK_EQ(world.nodes[1].requests, 1 + pipelines[i].is_sent_again);
+        CHECK_EQ(world.answers.outcome[0] == MINIDB_DONE, pipelines[i].is_sent_again);
+        CHECK_EQ(world.answers.outcome[1], MINIDB_DONE);
+        world_close(&world);
+    }
+}
+
 TEST(a_dead_node_is_passed_over)
 {
     struct world world;

@@ -1,0 +1,24 @@
+/*
+ * client_reads_test.c — the client library has no command table, but must know its reads.
+ */
+#include "client/client_place.h"
+#include "services/table.h"
+
+#include "test.h"
+
+TEST(the_library_knows_the_reads_of_the_command_table)
+{
+    for (uint32_t id = 0; id < COMMANDS_COUNT; id++) {
+        const struct command *command = command_at(id);
+        uint32_t flags = command->flags & (COMMAND_READ | COMMAND_WRITE | COMMAND_TRANSACTION);
+        bool reads = flags == COMMAND_READ || command->reader != 0;
+        bool is_known = client_may_be_read(slice_from(command->name)) == reads ||
+                        (flags != COMMAND_READ && flags != COMMAND_WRITE);
+        if (!is_known) {
+            printf("src/client/client_place.c is wrong about %s\n", command->name);
+        }
+        CHECK(is_known);
+    }
+}
+
+TEST_MAIN
