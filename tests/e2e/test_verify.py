@@ -105,6 +105,7 @@ class Sound(harness.TestCase):
         self.assertRegex(said, r"SOUND: every promise was kept \(seed \d+\)")
         self.assertRegex(said, r" [1-9]\d* answered")
         self.assertRegex(said, r"jobs that a queue handed out +[1-9]")
+        self.assertRegex(said, r"reads pipelined before a write +[1-9]")
         self.assertRegex(said, r"transactions over several keys +[1-9]\d*\n")
         xml.dom.minidom.parse(picture)
         self.assertEqual(cluster.ask_until(nodes, "DBSIZE"), 0, "its keys are deleted")
@@ -222,6 +223,21 @@ class Teeth(harness.TestCase):
                     break
             self.assertEqual(status, 1, said)
             self.assertRegex(said, r"(a part of one|without one order) +[1-9]")
+
+    def test_a_write_that_overtakes_the_read_before_it(self):
+        with mutant("MUT_LOCAL_READ_OVERTAKEN"), \
+             cluster.Quick(3, "--partitions", "32", "--chaos", "yes", is_sharded=False) as nodes:
+            for node in nodes.nodes:        # a read index takes as long as a commit
+                self.assertEqual(node.command("FAULT", "DELAY", 2, "FOR", "1h"), "OK")
+            for _ in range(ROUNDS):
+                verify = Verify(self, nodes[0].port, *BRISK, "--levels", "strong",
+                                "--faults", "none")
+                await_load(nodes[0])
+                status, said = verify.interrupt()
+                if status != 0:
+                    break
+            self.assertEqual(status, 1, said)
+            self.assertRegex(said, r"that showed it +[1-9]")
 
     def test_a_minidb_with_a_known_bug(self):
         """Followers answer reads that ask the leader."""

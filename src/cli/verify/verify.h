@@ -18,7 +18,8 @@
  *
  * Clients wander from node to node.  Most number their writes; some send them once, as clients of
  * Redis do, and believe an error that says that nothing was done.  Some entries of logs are written
- * in pieces by a transaction, of which nobody may see a part.
+ * in pieces by a transaction, of which nobody may see a part.  Some writes follow a read of their
+ * key in one pipeline, and that read must not show them.
  *
  * The judge of all three is judge/linearizability.h.  Counters and logs also say how many writes
  * were lost or carried out twice.  A key is replaced by a new one after some hundred operations, as
@@ -55,6 +56,7 @@ struct verify_op {
     uint8_t level;  /* of a read */
     uint8_t answer; /* enum lin_answer */
     uint8_t found;  /* an entry of a log: in the end not there, once, more often */
+    bool is_paired; /* a read: the next operation is a write that was sent right behind it */
     int64_t number;
     size_t text, text_size; /* in history.texts */
 };
@@ -77,6 +79,8 @@ struct verify_history {
 struct verify_verdict {
     uint32_t answered, refused, unknown;
     uint32_t lost, doubled; /* acknowledged writes */
+    uint32_t pairs;         /* whose read was answered */
+    uint32_t overtaken;     /* of those: it shows the write behind it, or a later one */
     uint32_t transactions;  /* that were answered */
     uint32_t torn;          /* reads that saw a part of a transaction */
     uint32_t unordered;     /* sets of keys whose transactions no order explains */
@@ -125,7 +129,8 @@ struct verify;
 struct verify_client {
     struct verify *verify;
     struct minidb *db;
-    uint32_t op; /* under way; VERIFY_NONE: none */
+    uint32_t op;   /* under way; VERIFY_NONE: none */
+    uint32_t read; /* likewise: the one before it in its pipeline */
     uint32_t slot;
     uint64_t next_us;
     uint64_t move_us;  /* when it goes to another node */
@@ -245,6 +250,8 @@ uint32_t verify_op_add(struct verify_history *history, uint32_t key, const struc
 /* What the operation writes: of no other operation, and for APPEND with an end. */
 size_t verify_op_value(const struct verify_history *history, uint32_t op, char *out);
 void verify_op_show(struct verify_history *history, uint32_t op, const char *text, size_t size);
+/* Counters and logs only grow: how far, as this answer says; -1: it says nothing. */
+int64_t verify_op_amount(const struct verify_history *history, const struct verify_op *op);
 void verify_judge(struct verify *verify);
 void verify_history_free(struct verify_history *history);
 

@@ -68,6 +68,22 @@ static bool is_read(const struct verify_op *op)
     return op->kind == LIN_GET || op->kind == LIN_EXISTS;
 }
 
+int64_t verify_op_amount(const struct verify_history *history, const struct verify_op *op)
+{
+    int64_t number = 0;
+    enum verify_class class = history->keys[op->key].class;
+    if (class == VERIFY_REGISTER) {
+        return -1;
+    }
+    if (op->kind != LIN_GET) {
+        return op->number;
+    }
+    struct slice text = shown(history, op);
+    return op->answer != LIN_TEXT                                  ? 0
+           : class == VERIFY_COUNTER && text_to_i64(text, &number) ? number
+                                                                   : (int64_t)text.size;
+}
+
 /* ── is there an order? ──────────────────────────────────────────────────────────────────────── */
 
 struct judging {
@@ -222,6 +238,38 @@ static void judge_any(struct verify *verify, const struct verify_key *key, struc
     }
 }
 
+/* ── a read, and the write behind it in its pipeline ─────────────────────────────────────────── */
+
+static bool shows_write(const struct verify_history *history, uint32_t read, uint32_t write)
+{
+    const struct verify_op *op = &history->ops[write];
+    struct slice text = shown(history, &history->ops[read]);
+    char value[VALUE_BYTES];
+    size_t size = verify_op_value(history, write, value);
+    switch (history->keys[op->key].class) {
+    case VERIFY_REGISTER:
+        return slice_equal(text, slice_make(value, size));
+    case VERIFY_LOG:
+        return op->kind == LIN_APPEND && memmem(text.data, text.size, value, size) != NULL;
+    case VERIFY_COUNTER:
+    case VERIFY_CLASSES:
+        break;
+    }
+    return op->kind == LIN_INCR && op->returned_us != LIN_NEVER &&
+           verify_op_amount(history, &history->ops[read]) >= op->number;
+}
+
+static void judge_pairs(struct verify *verify)
+{
+    for (uint32_t at = 0; at < verify->history.count; at++) {
+        const struct verify_op *op = &verify->history.ops[at];
+        if (op->is_paired && op->kind == LIN_GET && op->returned_us != LIN_NEVER) {
+            verify->verdict.pairs++;
+            verify->verdict.overtaken += shows_write(&verify->history, at, at + 1);
+        }
+    }
+}
+
 /* ── all keys ────────────────────────────────────────────────────────────────────────────────── */
 
 static void judge_key(struct verify *verify, uint32_t number, struct judging *judging)
@@ -268,6 +316,7 @@ void verify_judge(struct verify *verify)
     };
     verify->verdict.culprit = VERIFY_NONE;
     count_answers(verify);
+    judge_pairs(verify);
     for (uint32_t key = 0; key < verify->history.keys_count; key++) {
         judge_key(verify, key, &judging);
     }

@@ -1,10 +1,9 @@
 /*
  * verify_load.c — what the clients of `minidb-cli verify` ask (verify.h).  Each waits for its
- * answer before it asks again.
+ * answers before it asks again.
  */
 #include "base/assert.h"
 #include "base/mem.h"
-#include "base/text.h"
 #include "cli/verify/verify.h"
 
 #include <stdio.h>
@@ -15,6 +14,7 @@ enum {
     KEY_BYTES = 64,
     PLAIN_CLIENTS = 4, /* one of so many does not number its writes */
     TRANSACTIONS = 4,  /* one of so many entries of a log is one */
+    PAIRS = 4,         /* one of so many writes follows a read of its key */
     STAY_US = 1000000, /* with one node: at least, and up to three times that */
     SWEEP_TRIES = 3,
     SWEEP_PATIENCE_US = 60000000, /* behind the load; then nothing is tried again */
@@ -32,6 +32,7 @@ void verify_load_begin(struct verify *verify)
     }
     for (uint32_t i = 0; i < verify->options.clients; i++) {
         struct verify_client *client = &verify->clients[i];
+        client->read = VERIFY_NONE;
         client->seen = mem_alloc(verify->options.keys * sizeof(*client->seen));
         for (uint32_t slot = 0; slot < verify->options.keys; slot++) {
             client->seen[slot] = (struct verify_seen){ .key = VERIFY_NONE };
@@ -41,30 +42,13 @@ void verify_load_begin(struct verify *verify)
 
 /* ── answers ─────────────────────────────────────────────────────────────────────────────────── */
 
-/* Counters and logs only grow: how far, as this answer says; -1: it says nothing. */
-static int64_t amount_of(const struct verify *verify, const struct verify_op *op)
-{
-    int64_t number = 0;
-    enum verify_class class = verify->history.keys[op->key].class;
-    if (class == VERIFY_REGISTER) {
-        return -1;
-    }
-    if (op->kind != LIN_GET) {
-        return op->number;
-    }
-    struct slice text = slice_make(verify->history.texts.data + op->text, op->text_size);
-    return op->answer != LIN_TEXT                                  ? 0
-           : class == VERIFY_COUNTER && text_to_i64(text, &number) ? number
-                                                                   : (int64_t)text.size;
-}
-
 /* A connection never sees less than it has seen, at any level. */
 static void seen_note(struct verify_client *client, const struct verify_op *op)
 {
     struct verify *verify = client->verify;
     struct verify_seen *seen = &client->seen[client->slot];
     unsigned long connection = minidb_connections(client->db);
-    int64_t amount = amount_of(verify, op);
+    int64_t amount = verify_op_amount(&verify->history, op);
     if (amount < 0 || verify->phase != VERIFY_LOADING) {
         return;
     }
@@ -105,22 +89,41 @@ static void op_end(struct verify_client *client, enum minidb_outcome outcome)
     client->op = VERIFY_NONE;
 }
 
-static void answered(void *context, enum minidb_outcome outcome, const struct minidb_reply *reply)
+static void outcome_note(struct verify_client *client, uint32_t at, enum minidb_outcome outcome,
+                         const struct minidb_reply *reply)
 {
-    struct verify_client *client = context;
     struct verify *verify = client->verify;
-    struct verify_op *op = &verify->history.ops[client->op];
+    struct verify_op *op = &verify->history.ops[at];
     bool is_read = op->kind == LIN_GET || op->kind == LIN_EXISTS;
     op->returned_us = verify_now_us(verify);
     if (outcome == MINIDB_DONE) {
-        answer_note(&verify->history, client->op, reply);
+        answer_note(&verify->history, at, reply);
         seen_note(client, op);
     } else {
         (void)snprintf(verify->refusal, sizeof(verify->refusal), "%.120s", reply->text);
         op->kind = outcome == MINIDB_UNKNOWN && !is_read ? op->kind : LIN_KINDS;
         op->returned_us = op->kind == LIN_KINDS ? op->returned_us : LIN_NEVER;
     }
+}
+
+static void answered(void *context, enum minidb_outcome outcome, const struct minidb_reply *reply)
+{
+    struct verify_client *client = context;
+    outcome_note(client, client->op, outcome, reply);
     op_end(client, outcome);
+}
+
+static void read_answered(void *context, enum minidb_outcome outcome,
+                          const struct minidb_reply *reply)
+{
+    struct verify_client *client = context;
+    outcome_note(client, client->read, outcome, reply);
+    client->read = VERIFY_NONE;
+}
+
+static bool is_waiting(const struct verify_client *client)
+{
+    return client->op != VERIFY_NONE || client->read != VERIFY_NONE;
 }
 
 /* ── requests ────────────────────────────────────────────────────────────────────────────────── */
@@ -177,23 +180,26 @@ static void write_send(struct verify_client *client, enum lin_kind kind, const c
     minidb_send_request(client->db, &request);
 }
 
+/* is_paired: a read that the caller sends a write behind. */
 static void ask(struct verify_client *client, uint32_t key, enum lin_kind kind,
-                enum minidb_level level)
+                enum minidb_level level, bool is_paired)
 {
     struct verify *verify = client->verify;
     struct verify_op op = { .invoked_us = verify_now_us(verify),
                             .returned_us = LIN_NEVER,
                             .client = (uint16_t)(client - verify->clients),
                             .kind = (uint8_t)kind,
-                            .level = (uint8_t)level };
+                            .level = (uint8_t)level,
+                            .is_paired = is_paired };
     char name[KEY_BYTES];
     char value[32];
     key_name(verify, key, name);
-    client->op = verify_op_add(&verify->history, key, &op);
-    value[verify_op_value(&verify->history, client->op, value)] = '\0';
+    uint32_t at = verify_op_add(&verify->history, key, &op);
+    *(is_paired ? &client->read : &client->op) = at;
+    value[verify_op_value(&verify->history, at, value)] = '\0';
     if (kind == LIN_GET) {
-        minidb_send_read(client->db, verify->is_redis ? MINIDB_DEFAULT : level, answered, client,
-                         "GET %s", name);
+        minidb_send_read(client->db, verify->is_redis ? MINIDB_DEFAULT : level,
+                         is_paired ? read_answered : answered, client, "GET %s", name);
     } else {
         write_send(client, kind, name, value);
     }
@@ -227,7 +233,10 @@ static void load_one(struct verify_client *client)
     bool reads = prng_chance(&verify->prng, 1, 2);
     enum lin_kind kind = reads ? LIN_GET : choose_write(verify, key->class);
     enum minidb_level level = reads ? choose_level(verify) : MINIDB_DEFAULT;
-    ask(client, verify->slots[slot], kind, level);
+    if (!reads && prng_chance(&verify->prng, 1, PAIRS)) {
+        ask(client, verify->slots[slot], LIN_GET, choose_level(verify), /* is_paired= */ true);
+    }
+    ask(client, verify->slots[slot], kind, level, /* is_paired= */ false);
     uint64_t pause_us = 1000000 * verify->options.clients / verify->options.rate;
     client->next_us =
         verify_now_us(verify) + pause_us / 2 + prng_below(&verify->prng, pause_us + 1);
@@ -248,7 +257,7 @@ static void sweep_one(struct verify_client *client)
     uint32_t key = client->failures > 0 ? client->swept : verify->swept++;
     client->swept = key;
     if (verify->phase == VERIFY_READING) {
-        ask(client, key, LIN_GET, MINIDB_STRONG);
+        ask(client, key, LIN_GET, MINIDB_STRONG, /* is_paired= */ false);
         verify->history.keys[key].final = client->op;
         return;
     }
@@ -264,7 +273,7 @@ uint64_t verify_load_step(struct verify *verify)
     uint64_t now_us = verify_now_us(verify);
     for (uint32_t i = 0; i < verify->options.clients; i++) {
         struct verify_client *client = &verify->clients[i];
-        if (client->op != VERIFY_NONE) {
+        if (is_waiting(client)) {
             continue;
         }
         if (verify->phase != VERIFY_LOADING) {
@@ -284,7 +293,7 @@ uint64_t verify_load_step(struct verify *verify)
 bool verify_load_is_idle(const struct verify *verify)
 {
     for (uint32_t i = 0; i < verify->options.clients; i++) {
-        if (verify->clients[i].op != VERIFY_NONE || verify->clients[i].failures > 0) {
+        if (is_waiting(&verify->clients[i]) || verify->clients[i].failures > 0) {
             return false;
         }
     }

@@ -143,7 +143,7 @@ bool verify_is_sound(const struct verify_verdict *verdict)
 {
     uint32_t broken = verdict->lost + verdict->doubled + verdict->went_back + verdict->made_up +
                       verdict->jobs_lost + verdict->jobs_doubled + verdict->torn +
-                      verdict->unordered;
+                      verdict->unordered + verdict->overtaken;
     for (uint32_t level = 0; level < VERIFY_LEVELS; level++) {
         broken += verdict->broken[level];
     }
@@ -199,6 +199,9 @@ void verify_report(const struct verify *verify)
            "keys that are not linearizable, with their reads at\n",
            verdict->lost, verdict->doubled);
     print_levels(verify);
+    printf("reads pipelined before a write       %u\n"
+           "  that showed it                     %u\n",
+           verdict->pairs, verdict->overtaken);
     print_transactions(verify);
     if (verify->queue.clients_count > 0) {
         printf("jobs that a queue handed out         %u\n"
