@@ -178,7 +178,8 @@ struct iso_bystander {
     uint32_t used;  /* a set of tags */
     uint32_t replies_due, replies_seen;
     struct buffer expected[ISO_REPLIES_MAX]; /* how each reply begins */
-    uint32_t reads[ISO_REPLIES_MAX];         /* sets of counters */
+    uint32_t reads[ISO_REPLIES_MAX];         /* sets of counters ... */
+    uint32_t overwritten[ISO_REPLIES_MAX];   /* ... and those that later requests may change */
     bool is_in_doubt;                        /* a reply was wrong, so the counters are unknown */
 };
 

@@ -54,7 +54,7 @@ void iso_bystanders_store(struct iso *iso)
 static struct buffer *expect(struct iso_bystander *bystander)
 {
     ASSERT(bystander->replies_due < ISO_REPLIES_MAX);
-    bystander->reads[bystander->replies_due] = 0;
+    bystander->reads[bystander->replies_due] = bystander->overwritten[bystander->replies_due] = 0;
     struct buffer *expected = &bystander->expected[bystander->replies_due++];
     expected->size = 0;
     return expected;
@@ -88,6 +88,13 @@ static void expect_read(struct iso_bystander *bystander, uint32_t read)
     bystander->reads[bystander->replies_due - 1] = read;
 }
 
+static void note_write(struct iso_bystander *bystander, uint32_t written)
+{
+    for (uint32_t i = 0; i < bystander->replies_due; i++) {
+        bystander->overwritten[i] |= written;
+    }
+}
+
 static void two_keys_add(struct iso *iso, struct iso_bystander *bystander, enum iso_step step)
 {
     const char *first = iso->tags[bystander->tags[0]].name;
@@ -105,6 +112,7 @@ static void two_keys_add(struct iso *iso, struct iso_bystander *bystander, enum 
     buffer_append_text(expect(bystander), "+OK\r\n");
     buffer_append_text(expect(bystander), "+QUEUED\r\n");
     buffer_append_text(expect(bystander), "+QUEUED\r\n");
+    note_write(bystander, BOTH_COUNTERS);
     counters[0] += 1;
     counters[1] += 1;
     buffer_printf(expect(bystander), "*2\r\n:%" PRIu64 "\r\n:%" PRIu64 "\r\n", counters[0],
@@ -128,6 +136,7 @@ static void one_key_add(struct iso *iso, struct iso_bystander *bystander, enum i
         iso_encode(out, name, NULL, "INCRBY @1shared 0");
         buffer_append_text(expect(bystander), ":0\r\n");
     } else if (step == ISO_SET) {
+        note_write(bystander, 1u << which);
         *counter = 1 + iso_draw(iso, 1000);
         iso_encode(out, name, NULL, "SET %s %" PRIu64, key, *counter);
         buffer_append_text(expect(bystander), "+OK\r\n");
@@ -143,6 +152,7 @@ static void one_key_add(struct iso *iso, struct iso_bystander *bystander, enum i
                                                   : "FCALL increment 1";
             iso_encode(out, name, NULL, "%s %s", call, key);
         }
+        note_write(bystander, step == ISO_INCR ? 1u << which : BOTH_COUNTERS); /* as a script may */
         *counter += 1;
         buffer_printf(expect(bystander), ":%" PRIu64 "\r\n", *counter);
     }
@@ -265,7 +275,7 @@ static bool has_lost_its_place(const struct iso *iso, const struct iso_bystander
         meets_fault |=
             iso_has(read, i) && iso_has(iso->faulty, iso->tags[bystander->tags[i]].leader);
     }
-    return meets_fault && bystander->replies_seen < bystander->replies_due &&
+    return meets_fault && (read & bystander->overwritten[bystander->replies_seen - 1]) != 0 &&
            begins(reply, "-UNKNOWN the answer to the read was lost");
 }
 

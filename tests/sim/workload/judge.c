@@ -91,30 +91,36 @@ static bool runs_as_read(const struct query *query)
             !step_has_word(step, "STORE") && !step_has_word(step, "STOREDIST"));
 }
 
-/* Whether the later request has a write of a single key, which the earlier one reads. */
-static bool changes_what_is_read(const struct query *earlier, const struct query *later)
+/* Whether the later request reads or changes a key that the earlier one reads. */
+static bool have_key_in_common(const struct query *earlier, const struct query *later)
 {
     uint32_t read = 0;
-    uint32_t written = 0;
+    uint32_t used = 0;
     for (uint32_t i = earlier->form == FORM_WATCHED; i < earlier->count; i++) {
-        read |= earlier->steps[i].names;
+        const struct step *step = &earlier->steps[i];
+        read |= step_is_among(step, " dbsize keys ") ? UINT32_MAX : step->names;
     }
-    for (uint32_t i = 0; i < later->count && !runs_as_read(later); i++) {
+    bool is_write = !runs_as_read(later);
+    for (uint32_t i = 0; i < later->count; i++) {
         const struct step *step = &later->steps[i];
-        if ((step->command->flags & COMMAND_WRITE) != 0 && !spans(step->names)) {
-            written |= step->names;
-        }
+        uint32_t names =
+            step_is_among(step, " flushall flushdb swapdb ") ? UINT32_MAX : step->names;
+        bool is_in_database = earlier->database == later->database ||
+                              step_is_among(step, " flushall swapdb move copy ");
+        bool counts = is_write ? (step->command->flags & COMMAND_WRITE) != 0
+                               : !has_level(earlier) && !has_level(later);
+        used |= counts && is_in_database ? names : 0;
     }
-    return earlier->database == later->database && (read & written) != 0;
+    return (read & used) != 0;
 }
 
 bool order_is_promised(const struct round *round, bool orders_pipelines,
                        const struct query *earlier, const struct query *later)
 {
-    /* A read that meets a change of leader is sent again, unless a later write changes its keys. */
+    /* A read that meets a change of leader is sent again, and may be newer than other keys. */
     if (earlier->client != later->client || earlier >= later || earlier->fate != FATE_DONE ||
         (!round_keeps_leaders(round) && runs_as_read(earlier) &&
-         !changes_what_is_read(earlier, later))) {
+         !have_key_in_common(earlier, later))) {
         return false;
     }
     return is_promised_among(round, orders_pipelines, earlier, later, round->groups_before) &&
