@@ -131,6 +131,15 @@ void command_reply_arity(struct reply *reply, const struct command *command);
 /* For `prepare`, of reads too.  True: the feature is not on, and the error was answered. */
 MUST_USE bool command_lacks(struct command_ctx *ctx, enum feature feature);
 
+/* A read that may stand in the log by itself (partition/logged_reads.h). */
+static inline bool command_is_plain_read(const struct command *command)
+{
+    uint32_t others = COMMAND_WRITE | COMMAND_TRANSACTION | COMMAND_SCRIPT | COMMAND_BLOCKING |
+                      COMMAND_KEYSPACE | COMMAND_OTHER_KEYS | COMMAND_NOMULTI;
+    return (command->flags & (COMMAND_READ | others)) == COMMAND_READ && command->first_key == 1 &&
+           command->opcode != 0;
+}
+
 /* ── the log form of a write ─────────────────────────────────────────────────────────────────── */
 
 /* Upper bound of command_encode's output. */

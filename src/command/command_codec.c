@@ -89,8 +89,7 @@ bool command_decode(const struct command_table *table, struct slice body, struct
         at += size;
     }
     command = command_within(command, argc, args->argv);
-    /* What changes nothing stands in the log only within a transaction. */
-    if (at != end || (command->flags & COMMAND_WRITE) == 0 ||
+    if (at != end || ((command->flags & COMMAND_WRITE) == 0 && !command_is_plain_read(command)) ||
         command_check(command, argc, args->argv) != COMMAND_FITS) {
         return false;
     }

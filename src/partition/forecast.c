@@ -94,6 +94,12 @@ static struct extent extent_of(const struct kv *kv, struct slice key)
                             items > 0 ? items_large_bytes(large) / items + ITEM_FRAMING_BYTES : 0 };
 }
 
+uint64_t forecast_value_bytes(const struct shard *shard, uint32_t partition, struct slice key)
+{
+    struct extent extent = extent_of(shard->keyspace.partitions[partition], key);
+    return extent.items * extent.item_bytes;
+}
+
 /* A rank counts from the end if it is negative.  The result may lie outside of the items. */
 static bool rank_read(struct slice word, uint64_t items, int64_t *out_rank)
 {

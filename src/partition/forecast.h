@@ -48,6 +48,9 @@ static inline bool forecast_is_needed(const struct command *command, uint32_t ar
 struct forecast forecast_reply(const struct shard *shard, const struct command *command,
                                uint32_t argc, const struct slice *argv);
 
+/* Of all of the key's value, which lies in this partition. */
+uint64_t forecast_value_bytes(const struct shard *shard, uint32_t partition, struct slice key);
+
 /* False if a command whose keys lie in this partition surely has a forecast of 0 bytes. */
 static inline bool forecast_may_be_long(const struct shard *shard, const struct command *command,
                                         uint32_t partition)

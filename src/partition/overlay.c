@@ -11,6 +11,7 @@
 #include "db/overlay/overlay.h"
 #include "db/room.h"
 #include "io/io.h"
+#include "partition/logged_reads.h"
 #include "partition/speculation.h"
 #include "partition/spoiled.h"
 #include "replication/consensus.h"
@@ -241,6 +242,14 @@ static void versions_fill(const struct shard *shard, const struct replica *repli
 }
 
 /* A repetition gets the same answer, unless that is too large to be kept. */
+static struct slice answer_to_log(const struct shard *shard, const struct overlay_request *request)
+{
+    struct slice answer = buffer_slice(&request->answer);
+    return request->is_logged_read
+               ? logged_read_kept(answer)
+               : sessions_answer_to_log(answer, shard->keyspace.cluster_version);
+}
+
 static uint32_t answers_record(const struct shard *shard, const struct overlay_request *requests,
                                uint32_t count, struct buffer *bodies, struct effect_record *records)
 {
@@ -249,8 +258,7 @@ static uint32_t answers_record(const struct shard *shard, const struct overlay_r
         const struct overlay_request *request = &requests[i];
         size_t before = bodies->size;
         if (request->is_remembered) {
-            effect_append_answer(bodies, sessions_answer_to_log(buffer_slice(&request->answer),
-                                                                shard->keyspace.cluster_version));
+            effect_append_answer(bodies, answer_to_log(shard, request));
             records[made++] = (struct effect_record){ request->home,
                                                       &request->origin,
                                                       { NULL, bodies->size - before } };
@@ -288,9 +296,8 @@ static size_t answers_size(const struct shard *shard, const struct overlay_reque
 {
     size_t bytes = 0;
     for (uint32_t i = 0; i < count; i++) {
-        struct slice answer = buffer_slice(&requests[i].answer);
         if (requests[i].is_remembered) {
-            bytes += sessions_answer_to_log(answer, shard->keyspace.cluster_version).size;
+            bytes += answer_to_log(shard, &requests[i]).size;
         }
     }
     return bytes;

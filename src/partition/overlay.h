@@ -39,7 +39,7 @@ struct overlay_request {
     struct spool *spool;               /* where large arguments lie; may be NULL */
     const struct preparsed *preparsed; /* of those; may be NULL */
     uint32_t voided;                   /* how often its pieces have been void */
-    bool is_write;
+    bool is_write, is_logged_read;
     bool is_guest; /* it could run without an overlay, and is postponed if it cannot be logged */
     bool is_beside_pieces; /* another request's are under way in the group */
 

@@ -268,6 +268,14 @@ uint32_t shard_unfit_partition(const struct shard *shard, uint32_t scope,
     return UINT32_MAX;
 }
 
+void shard_reply_disputed(uint32_t partition, struct reply *reply)
+{
+    reply_errorf(reply,
+                 "CLUSTERDOWN the replicas of partition %u differ and no majority agrees: only "
+                 "reads at ANY are answered; see VERIFY %u and the log",
+                 partition, partition);
+}
+
 bool shard_lacks_partition(const struct shard *shard, const struct replica *replica)
 {
     for (uint32_t i = 0; UNLIKELY(shard->damaged_count > 0) && i < replica->width; i++) {

@@ -137,7 +137,7 @@ enum propose_result {
     PROPOSE_BUSY,       /* nothing was done, nobody was answered: too much is under way */
 };
 
-/* A prepared write. */
+/* A prepared write, or a read that is logged. */
 struct proposal {
     const struct command *command;
     const struct command *asked; /* what the client said: SETEX, where SET is logged */
@@ -162,6 +162,9 @@ void shard_seal_origin(struct request_origin *origin, const struct command *comm
 /* Logs a write whose keys lie in one partition. */
 enum propose_result shard_propose_command(struct shard *shard, uint32_t partition,
                                           const struct proposal *proposal);
+/* Logs a read of one partition that has a node's number (logged_reads.h). */
+enum propose_result shard_propose_read(struct shard *shard, uint32_t partition,
+                                       const struct proposal *proposal);
 /* Removes what FLUSHALL or FLUSHDB means in the partition. */
 enum propose_result shard_propose_clear(struct shard *shard, uint32_t partition,
                                         const struct proposal *proposal);
@@ -193,6 +196,7 @@ uint32_t shard_unfit_partition(const struct shard *shard, uint32_t scope,
                                const struct command *command, uint32_t argc,
                                const struct slice *argv, bool (*is_unfit)(const struct group *));
 
+void shard_reply_disputed(uint32_t partition, struct reply *reply);
 /* Whether one of the replica's partitions is damaged. */
 bool shard_lacks_partition(const struct shard *shard, const struct replica *replica);
 

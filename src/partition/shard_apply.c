@@ -25,6 +25,7 @@
 #include "partition/backlog.h"
 #include "partition/late_reads.h"
 #include "partition/locks.h"
+#include "partition/logged_reads.h"
 #include "partition/settled.h"
 #include "partition/spoiled.h"
 #include "replication/consensus.h"
@@ -354,12 +355,22 @@ bool shard_answer_again(struct shard *shard, const struct entry *entry, const st
     return false;
 }
 
+static bool is_logged_read(const struct shard_stage *stage)
+{
+    return stage->entry.kind == ENTRY_COMMAND &&
+           (stage->decoded.command->flags & COMMAND_WRITE) == 0;
+}
+
 /* A write that says where it comes from is run once; its answer is kept for repetitions. */
 static bool apply_once(struct shard *shard, const struct shard_stage *stage,
                        const struct asker *asker, const struct command *command)
 {
     const struct entry *entry = &stage->entry;
     if (shard_answer_again(shard, entry, asker, command)) {
+        return true;
+    }
+    if (UNLIKELY(is_logged_read(stage))) {
+        logged_read_apply(shard, entry, &stage->decoded, asker);
         return true;
     }
     struct reply capture;
@@ -591,7 +602,10 @@ static ALWAYS_INLINE void apply_owned(struct shard *shard, struct shard_stage *s
     }
     stage->is_metered = times_alone(shard, stage);
     bool is_good = false;
-    if (LIKELY(!stage->is_metered)) {
+    if (!is_owned && UNLIKELY(is_logged_read(stage))) { /* it counts where it is answered */
+        stage->is_metered = true;
+        is_good = apply_write(shard, stage, &nobody);
+    } else if (LIKELY(!stage->is_metered)) {
         if (UNLIKELY(owner.typed != NULL)) {
             mem_free(owner.typed);
         }

@@ -25,6 +25,7 @@
 #include "base/endian.h"
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "partition/logged_reads.h"
 #include "partition/speculation.h"
 #include "replication/consensus.h"
 #include "services/table.h"
@@ -238,19 +239,25 @@ void shard_seal_origin(struct request_origin *origin, const struct command *comm
     }
 }
 
-static ALWAYS_INLINE enum propose_result append_write(struct append *append, uint32_t partition,
-                                                      const struct proposal *proposal, bool more)
+static ALWAYS_INLINE enum propose_result append_call(struct append *append, struct entry *entry,
+                                                     const struct proposal *proposal, bool more)
 {
-    struct entry entry = entry_new(append->shard, ENTRY_COMMAND, partition);
-    set_origin(append->shard, &entry, proposal->origin);
-    char *to = append_begin(append, &entry, command_encode_max(proposal->argc, proposal->argv));
+    set_origin(append->shard, entry, proposal->origin);
+    char *to = append_begin(append, entry, command_encode_max(proposal->argc, proposal->argv));
     if (UNLIKELY(to == NULL)) {
         return append->result;
     }
     size_t size = command_encode(proposal->command, proposal->argc, proposal->argv, to);
-    append_end(append, &entry, size, more);
+    append_end(append, entry, size, more);
     append_await(append, proposal, more);
     return PROPOSE_OK;
+}
+
+static ALWAYS_INLINE enum propose_result append_write(struct append *append, uint32_t partition,
+                                                      const struct proposal *proposal, bool more)
+{
+    struct entry entry = entry_new(append->shard, ENTRY_COMMAND, partition);
+    return append_call(append, &entry, proposal, more);
 }
 
 /* Whether its first argument is the only key that it may change. */
@@ -265,7 +272,8 @@ static inline bool is_of_one_key(const struct proposal *proposal)
 }
 
 /* Adds the command to the newest entry; false: that does not take it. */
-static inline bool join(struct append *append, uint32_t partition, const struct proposal *proposal)
+static ALWAYS_INLINE bool join(struct append *append, struct entry *entry,
+                               const struct proposal *proposal)
 {
     struct shard *shard = append->shard;
     struct replica *replica = append->replica;
@@ -274,17 +282,16 @@ static inline bool join(struct append *append, uint32_t partition, const struct 
         return false;
     }
     const struct window_entry *last = replica_window_slot(replica, replica->window_last);
-    struct entry entry = entry_new(shard, ENTRY_COMMAND, partition);
-    entry.time_ms = shard->consensus->wall_ms;
-    if (UNLIKELY(!entry_may_join(last->bytes, &entry)) && !MUTANT(MUT_JOINS_EARLIER_TIME)) {
+    entry->time_ms = shard->consensus->wall_ms;
+    if (UNLIKELY(!entry_may_join(last->bytes, entry)) && !MUTANT(MUT_JOINS_EARLIER_TIME)) {
         return false;
     }
-    set_origin(shard, &entry, proposal->origin);
-    entry.stamp = stamp_next(&shard->clock);
+    set_origin(shard, entry, proposal->origin);
+    entry->stamp = stamp_next(&shard->clock);
     append->place = (uint16_t)entry_weight_of(last->bytes);
-    char *body = entry_join_begin(last->bytes, last->size, replica->group, &entry);
+    char *body = entry_join_begin(last->bytes, last->size, replica->group, entry);
     size_t size = command_encode(proposal->command, proposal->argc, proposal->argv, body);
-    entry_join_end(&entry, body, size);
+    entry_join_end(entry, body, size);
     replica_window_grow(replica, (uint32_t)(body + size - last->bytes) - last->size);
     append_await(append, proposal, /* more= */ false);
     return true;
@@ -303,8 +310,9 @@ static enum propose_result append_shared(struct append append, uint32_t partitio
     bool may_join = replica->sharing.is_open &&
                     (*mark != (uint16_t)replica->window_last || MUTANT(MUT_JOINS_SAME_KEY)) &&
                     (is_tracked == replica->sharing.is_tracked || MUTANT(MUT_JOINS_UNTRACKED));
-    if (!may_join || !join(&append, partition, proposal)) {
-        if (append_write(&append, partition, proposal, /* more= */ false) != PROPOSE_OK) {
+    struct entry entry = entry_new(append.shard, ENTRY_COMMAND, partition);
+    if (!may_join || !join(&append, &entry, proposal)) {
+        if (append_call(&append, &entry, proposal, /* more= */ false) != PROPOSE_OK) {
             return append.result;
         }
         replica->sharing.is_open = true;
@@ -343,6 +351,29 @@ enum propose_result shard_propose_command(struct shard *shard, uint32_t partitio
                   : append_write(&append, partition, proposal, /* more= */ false);
     note_write(result == PROPOSE_OK ? speculation : NULL, proposal);
     return result;
+}
+
+enum propose_result shard_propose_read(struct shard *shard, uint32_t partition,
+                                       const struct proposal *proposal)
+{
+    struct append append = append_to(shard, partition);
+    struct speculation *speculation = speculation_of(&append);
+    struct entry entry = entry_new(shard, ENTRY_COMMAND, partition);
+    entry.seed = logged_read_seed(shard, partition, proposal);
+    bool may_join = append.replica->sharing.is_open &&
+                    (speculation != NULL) == append.replica->sharing.is_tracked;
+    if (!may_join || !join(&append, &entry, proposal)) {
+        if (append_call(&append, &entry, proposal, /* more= */ false) != PROPOSE_OK) {
+            return append.result;
+        }
+        append.replica->sharing.is_open = append.replica->has_others && append.replica->width > 1;
+        append.replica->sharing.is_tracked = speculation != NULL;
+    }
+    if (speculation != NULL) {
+        speculation_note_origin(speculation, proposal->origin);
+        speculation_note_keys(speculation, NULL, 0);
+    }
+    return PROPOSE_OK;
 }
 
 enum propose_result shard_propose_split(struct shard *shard, struct replica *replica,

@@ -42,9 +42,10 @@ struct request {
     bool precedes_overlay; /* one of those may need an overlay, which is to see this one */
 
     /* Its reply. */
-    bool has_asker;   /* the reply has a place of its own: `asker` */
-    bool is_rejected; /* it is answered without running, which is no failure of the command */
-    bool has_run;     /* a read that shares the time of its batch in the statistics */
+    bool has_asker;      /* the reply has a place of its own: `asker` */
+    bool is_rejected;    /* it is answered without running, which is no failure of the command */
+    bool has_run;        /* a read that shares the time of its batch in the statistics */
+    bool is_logged_read; /* its reply is kept, so it counts as a write (partition/logged_reads.h) */
     struct asker asker;
     uint64_t since_ms; /* see request_deadline_ms; 0: it has not waited */
 

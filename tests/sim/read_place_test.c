@@ -3,6 +3,8 @@
  */
 #include "several.h"
 
+#include "request/exec/forward/forward.h"
+
 enum { MS = 1000 * 1000 };
 
 static const char lost[] = "-UNKNOWN the answer to the read was lost";
@@ -10,13 +12,23 @@ static const char lost[] = "-UNKNOWN the answer to the read was lost";
 static const struct pair {
     const char *requests;
     const char *read, *write; /* their replies */
+    bool is_logged;
 } pairs[] = {
-    { "GET k\r\nDEL k\r\n", "$5\r\ntoken\r\n", ":1\r\n" },
-    { "MGET {k}none k\r\nMSET {k}other 1 k new\r\n", "*2\r\n$-1\r\n$5\r\ntoken\r\n", "+OK\r\n" },
-    { "STRLEN k\r\nEVAL \"return redis.call('DEL', 'k')\" 1 {k}other\r\n", ":5\r\n", ":1\r\n" },
+    { "GET k\r\nDEL k\r\n", "$5\r\ntoken\r\n", ":1\r\n", true },
+    { "EXISTS k\r\nSET {k}other 1\r\nDEL none k\r\n", ":1\r\n", "+OK\r\n:1\r\n", true },
+    { "GET k\r\nMULTI\r\nDEL k\r\nINCRBY n 0\r\nEXEC\r\n", "$5\r\ntoken\r\n",
+      "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:1\r\n:0\r\n", true },
+    { "GET k\r\nEVAL \"return redis.call('DEL', KEYS[1])\" 1 k\r\n", "$5\r\ntoken\r\n", ":1\r\n",
+      true },
+    { "DBSIZE\r\nDEL k\r\n", ":1\r\n", ":1\r\n", false },
+    { "KEYS k\r\nDEL k\r\n", "*1\r\n$1\r\nk\r\n", ":1\r\n", false },
+    { "MGET {k}none k\r\nMSET {k}other 1 k new\r\n", "*2\r\n$-1\r\n$5\r\ntoken\r\n", "+OK\r\n",
+      false },
+    { "STRLEN k\r\nEVAL \"return redis.call('DEL', 'k')\" 1 {k}other\r\n", ":5\r\n", ":1\r\n",
+      false },
     { "EVAL_RO \"return redis.call('GET', 'k')\" 1 {k}other\r\nDEL k\r\n", "$5\r\ntoken\r\n",
-      ":1\r\n" },
-    { "EXEC 2 EXISTS k 2 STRLEN k\r\nAPPEND k !\r\n", "*2\r\n:1\r\n:5\r\n", ":6\r\n" },
+      ":1\r\n", false },
+    { "EXEC 2 EXISTS k 2 STRLEN k\r\nAPPEND k !\r\n", "*2\r\n:1\r\n:5\r\n", ":6\r\n", false },
 };
 
 static struct several four(uint64_t seed, const char *groups)
@@ -33,6 +45,21 @@ static void send_unheard(struct several *nodes, struct machine *asked, const cha
     sim_net_clog(nodes->world, nodes->leader->node, asked->node, ms * MS);
     send_text(asked, requests);
     wait_ms(nodes, 10);
+}
+
+/* Waits for so many lines of replies. */
+static const char *lines(struct machine *asked, uint32_t count)
+{
+    asked->answer.size = 0;
+    for (uint32_t ms = 0, seen = 0, at = 0; seen < count && ms < 20000; ms++) {
+        pass(asked, MS, /* until_answer= */ false);
+        (void)sim_client_recv(asked->client, &asked->answer);
+        for (; at < asked->answer.size; at++) {
+            seen += asked->answer.data[at] == '\n';
+        }
+    }
+    buffer_append_byte(&asked->answer, '\0');
+    return asked->answer.data;
 }
 
 static void hand_over(const struct several *nodes)
@@ -69,6 +96,7 @@ TEST(nor_does_a_split)
         const struct pair *pair = &pairs[i / 2];
         struct several nodes = four(i, "1");
         struct machine *asked = i % 2 == 0 ? nodes.second : nodes.outsider;
+        forbid_relays(&nodes); /* a link that changes its way loses its answers */
         send_text(nodes.first, "CONFIG SET CLUSTER groups 4\r\n");
         for (uint32_t turn = 0; turn < 500 && asked->minidb->shard.consensus->count == 2; turn++) {
             send_unheard(&nodes, asked, pair->requests, 80);
@@ -86,7 +114,7 @@ TEST(nor_does_a_split)
     }
 }
 
-TEST(after_a_crash_the_read_gets_an_error_and_the_write_its_answer)
+TEST(after_a_crash_the_read_gets_its_answer_or_an_error)
 {
     for (uint32_t i = 0; i < 2 * ARRAY_COUNT(pairs); i++) {
         const struct pair *pair = &pairs[i / 2];
@@ -94,9 +122,153 @@ TEST(after_a_crash_the_read_gets_an_error_and_the_write_its_answer)
         struct machine *asked = i % 2 == 0 ? nodes.second : nodes.outsider;
         send_unheard(&nodes, asked, pair->requests, 60000);
         sim_node_pause(nodes.leader->node, 60 * SECOND);
-        CHECK(is_answered(answers(asked, 1500), lost, pair->write));
+        CHECK(is_answered(answers(asked, 1500), pair->is_logged ? pair->read : lost, pair->write));
         several_free(&nodes);
     }
+}
+
+TEST(a_pair_that_never_arrived_runs_at_the_next_leader)
+{
+    struct several nodes = four(1, "1");
+    CHECK(begins(ASK(nodes.second, "SET", "k", "token"), "+OK"));
+    sim_node_pause(nodes.leader->node, 60 * SECOND);
+    send_text(nodes.second, pairs[0].requests);
+    CHECK(is_answered(answers(nodes.second, 1500), pairs[0].read, pairs[0].write));
+    several_free(&nodes);
+}
+
+/* With several groups the pipeline goes to one of them, or is a transaction. */
+TEST(a_pair_survives_a_crash_among_several_groups)
+{
+    for (uint32_t i = 0; i < 2; i++) {
+        struct several nodes = four(i, "4");
+        send_unheard(&nodes, nodes.second,
+                     i == 0 ? "GET k\r\nDEL k\r\n" : "GET k\r\nDEL k\r\nINCR a\r\nINCR b\r\n",
+                     60000);
+        sim_node_pause(nodes.leader->node, 60 * SECOND);
+        CHECK(is_answered(answers(nodes.second, 3000), pairs[0].read, pairs[0].write));
+        several_free(&nodes);
+    }
+}
+
+TEST(every_read_of_a_deep_pipeline_survives_a_crash)
+{
+    struct several nodes = four(1, "1");
+    struct buffer requests = { 0 }, wanted = { 0 };
+    for (uint32_t i = 0; i < 400; i++) {
+        buffer_printf(&requests, i % 200 < 100 ? "STRLEN k%u\r\n" : "APPEND k%u x\r\n", i % 100);
+        buffer_printf(&wanted, ":%u\r\n", (i + 100) / 200);
+    }
+    buffer_append_byte(&requests, '\0');
+    buffer_append_byte(&wanted, '\0');
+    send_unheard(&nodes, nodes.outsider, "", 60000);
+    sim_node_pause(nodes.outsider->node, 5 * (uint64_t)MS); /* until all of it has arrived */
+    send_text(nodes.outsider, requests.data);
+    wait_ms(&nodes, 20);
+    CHECK(begins(ASK(nodes.first, "STRLEN", "k99"), ":2"));
+    sim_node_pause(nodes.leader->node, 60 * SECOND);
+    CHECK(begins(answers(nodes.outsider, 1500), wanted.data));
+    buffer_free(&requests);
+    buffer_free(&wanted);
+    several_free(&nodes);
+}
+
+/* The leader foresees its length, or does not, or runs the read over an overlay. */
+TEST(a_long_answer_is_not_kept_and_outlasts_only_a_handover)
+{
+    static const char *const pipelines[] = {
+        "SETRANGE k 99999 x\r\n", "GET k\r\nDEL k\r\n",
+        "SETRANGE k 5999 x\r\n",  "GET k\r\nDEL k\r\n",
+        "SETRANGE k 5999 x\r\n",  "GET k\r\nEVAL \"return redis.call('DEL', KEYS[1])\" 1 k\r\n",
+    };
+    for (uint32_t i = 0; i < ARRAY_COUNT(pipelines); i++) {
+        struct several nodes = four(i, "1");
+        bool crashes = i % 2 == 1;
+        send_text(nodes.second, pipelines[i / 2 * 2]);
+        int64_t size = number_of(answers(nodes.second, 50));
+        sim_net_clog(nodes.world, nodes.leader->node, nodes.second->node,
+                     (crashes ? 60000 : 80) * (uint64_t)MS);
+        send_text(nodes.second, pipelines[i / 2 * 2 + 1]);
+        wait_ms(&nodes, 10);
+        CHECK(begins(ASK(nodes.first, "EXISTS", "k"), ":0"));
+        CHECK(sessions_memory(&nodes.first->minidb->shard.sessions[nodes.partition]) < 4096);
+        if (crashes) {
+            sim_node_pause(nodes.leader->node, 60 * SECOND);
+            CHECK(is_answered(answers(nodes.second, 1500), lost, ":1\r\n"));
+        } else {
+            hand_over(&nodes);
+            const char *said = answers(nodes.second, 450);
+            CHECK(begins(said, "$") && strtoll(said + 1, NULL, 10) == size);
+        }
+        several_free(&nodes);
+    }
+}
+
+TEST(a_logged_read_counts_once)
+{
+    struct several nodes = four(1, "1");
+    send_text(nodes.second, "GET k\r\nSET k 1\r\nGET k\r\nSET k 2\r\n");
+    CHECK(begins(answers(nodes.second, 500), "$-1\r\n+OK\r\n$1\r\n1\r\n+OK\r\n"));
+    for (uint32_t i = 0; i < nodes.count; i++) {
+        bool leads = nodes.machines[i] == nodes.leader;
+        const char *info = ASK(nodes.machines[i], "INFO", "commandstats", "stats");
+        CHECK_EQ(strstr(info, leads ? "cmdstat_get:calls=2," : "cmdstat_get:") != NULL, leads);
+        CHECK(strstr(info, leads ? "keyspace_hits:1\r" : "keyspace_hits:0\r") != NULL);
+        CHECK(strstr(info, leads ? "keyspace_misses:1\r" : "keyspace_misses:0\r") != NULL);
+    }
+    several_free(&nodes);
+}
+
+/* Before the client's node has heard of the disks, and afterwards. */
+TEST(a_read_is_answered_when_its_write_is_refused)
+{
+    struct several nodes =
+        several_with(1, 3, (const char *const[]){ "groups", "1", "chaos", "yes", NULL });
+    CHECK(begins(ASK(nodes.second, "SET", "k", "token"), "+OK"));
+    for (uint32_t i = 0; i < nodes.count; i++) {
+        CHECK(begins(ASK(nodes.machines[i], "FAULT", "DISK", "FULL"), "+OK"));
+    }
+    for (uint32_t i = 0, refused = 0; refused < 10; i++) {
+        ASSERT(i < 10000);
+        send_text(nodes.second, "GET k\r\nSET k token\r\n");
+        const char *said = lines(nodes.second, 3);
+        CHECK(begins(said, pairs[0].read));
+        refused += strstr(said, "-MISCONF") != NULL;
+    }
+    several_free(&nodes);
+}
+
+/* The second large write finds no room, so the pair waits behind it at the leader. */
+TEST(a_pair_that_has_waited_at_its_leader_keeps_its_place)
+{
+    enum { LARGE_BYTES = 1100 << 10 };
+    struct buffer requests = { 0 };
+    for (uint32_t i = 0; i < 2; i++) {
+        buffer_printf(&requests, "*3\r\n$3\r\nSET\r\n$1\r\nl\r\n$%d\r\n%0*d\r\n", LARGE_BYTES,
+                      LARGE_BYTES, 0);
+    }
+    buffer_append_text(&requests, "MGET {k}none k\r\nDEL k\r\n");
+    for (uint32_t turns = 0; turns < 8; turns++) {
+        struct several nodes = four(turns, "1");
+        const struct forward *forward = nodes.leader->minidb->cluster.forward;
+        CHECK(begins(ASK(nodes.outsider, "SET", "k", "token"), "+OK"));
+        sim_net_clog(nodes.world, nodes.first->node, nodes.leader->node, 60 * (uint64_t)MS);
+        sim_net_clog(nodes.world, nodes.second->node, nodes.leader->node, 60 * (uint64_t)MS);
+        uint64_t sent = forward_stats(forward).sent;
+        struct slice left = buffer_slice(&requests);
+        for (uint32_t i = 0; forward_stats(forward).sent < sent + 3; i++) {
+            ASSERT(i < 10000);
+            size_t size = left.size > 0 ? (size_t)sim_client_send(nodes.outsider->client, left) : 0;
+            left = slice_make(left.data + size, left.size - size);
+            pass(nodes.leader, MS / 50, /* until_answer= */ false);
+        }
+        sim_net_clog(nodes.world, nodes.leader->node, nodes.outsider->node, 80 * (uint64_t)MS);
+        pass(nodes.leader, (uint64_t)turns * MS / 5, /* until_answer= */ false);
+        hand_over(&nodes);
+        CHECK(begins(lines(nodes.outsider, 7), "+OK\r\n+OK\r\n*2\r\n$-1\r\n$5\r\ntoken\r\n:1\r\n"));
+        several_free(&nodes);
+    }
+    buffer_free(&requests);
 }
 
 /* The followers get both writes, but the leader does not hear that, and says UNKNOWN of both.  The
@@ -110,7 +282,7 @@ TEST(a_read_whose_write_is_given_up_first_stays_back)
     sim_net_block(nodes.world, nodes.first->node, nodes.leader->node, true);
     sim_net_block(nodes.world, nodes.second->node, nodes.leader->node, true);
     nodes.leader->minidb->shard.consensus->options.request_timeout_ms = 50;
-    send_text(nodes.outsider, "RPOP {k}jobs\r\nGET k\r\nDEL k\r\n");
+    send_text(nodes.outsider, "RPOP {k}jobs\r\nMGET {k}none k\r\nDEL k\r\n");
     const char *said = answers(nodes.outsider, 3000);
     CHECK(begins(said, "$3\r\njob\r\n") && is_answered(said + 9, lost, "-UNKNOWN"));
     CHECK(begins(ASK(nodes.first, "EXISTS", "k"), ":0"));

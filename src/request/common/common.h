@@ -86,6 +86,11 @@ static inline enum bundle_kind request_bundle_kind(const struct request *request
                                                    : BUNDLE_NONE;
 }
 
+static inline bool request_only_reads(const struct request *request)
+{
+    return !request->is_write || UNLIKELY(request->is_logged_read);
+}
+
 /* A pop that its client cannot repeat, so that this node has to find out what became of it. */
 static inline bool request_is_pop(const struct request *request)
 {

@@ -6,8 +6,10 @@
 
 #include "base/limits.h"
 #include "network/protocol/reply_check.h"
+#include "partition/logged_reads.h"
 #include "partition/spoiled.h"
 #include "replication/consensus.h"
+#include "request/common/common.h"
 #include "request/common/seen.h"
 #include "request/exec/forward/forward_internal.h"
 
@@ -139,7 +141,11 @@ static bool answer_take_whole(struct forward *forward, struct kept *kept,
     }
     bool says_undone =
         is_away || (!kept->request.is_step && error_is(answer->resp, spoiled_try_again));
-    if (says_undone && kept->request.is_write && kept->doubts > 1) {
+    if (UNLIKELY(kept->request.is_logged_read) && error_begins(answer->resp, "UNKNOWN")) {
+        kept_fail(forward, kept, READ_LOST_ITS_PLACE);
+        return true;
+    }
+    if (says_undone && !request_only_reads(&kept->request) && kept->doubts > 1) {
         static const char doubtful[] = "-UNKNOWN a retry of the write was refused; the first "
                                        "attempt may or may not have taken effect\r\n";
         static const struct forward_wire_answer unknown = { .kind = FORWARD_ANSWER_WHOLE };

@@ -6,12 +6,16 @@
  * out, it comes back from there, and becomes a transaction across groups.  What its connection has
  * sent behind it is parked meanwhile.
  *
+ * A read of all keys that must not be sent again (forward_reads.c) is parked too, and not split,
+ * until its former leader has answered or refused it.
+ *
  * In an ordered pipeline all requests but the first are parked.  One that may have been carried out
  * is sent again alone, when its turn has come.  The others go to the coordinator together.
  */
 #include "request/remote/remote.h"
 
 #include "base/mutant.h"
+#include "partition/logged_reads.h"
 #include "partition/overlay.h"
 #include "request/common/seen.h"
 #include "request/exec/forward/forward_internal.h"
@@ -52,10 +56,13 @@ static struct request request_of(struct forward *forward, const struct kept *kep
 {
     struct request request = forward_kept_request(forward, kept);
     request.conn = asker_conn(&request.asker);
+    request.is_write = !request_only_reads(&request);
+    request.is_logged_read = false;
     if (!request.is_write && !MUTANT(MUT_SPLIT_LOSES_READS)) {
         request.level = CONSISTENCY_STRONG; /* its leader answers it */
     }
-    request.origin = kept->is_numbered ? (struct request_origin){ 0 } : request.origin;
+    request.origin =
+        kept->is_numbered || !request.is_write ? (struct request_origin){ 0 } : request.origin;
     return request;
 }
 
@@ -93,12 +100,17 @@ static void park_behind(struct forward *forward, struct conn *conn)
     }
 }
 
+static void park(struct forward *forward, struct kept *kept)
+{
+    kept->group = &forward->parked;
+    list_push(&forward->parked.requests, &kept->in_group);
+}
+
 static void enqueue_or_park(struct forward *forward, struct kept *kept)
 {
     struct conn *conn = asker_conn(&kept->request.asker);
     if (forward->has_parked && conn != NULL && conn_info(conn)->order.parking == CONN_PARKS) {
-        kept->group = &forward->parked;
-        list_push(&forward->parked.requests, &kept->in_group);
+        park(forward, kept);
         return;
     }
     forward_enqueue(forward, kept);
@@ -126,9 +138,17 @@ static void sort_anew(struct forward *forward, struct kept *kept)
     if (kept->group == &forward->parked) {
         park_behind(forward, asker_conn(&kept->request.asker));
     }
-    kept->request.scope = kept->request.is_step ? kept->request.scope
-                                                : route_scope_again(forward->dispatch, &request);
-    if (kept->request.scope != UINT32_MAX) {
+    uint32_t scope = kept->request.is_step ? kept->request.scope
+                                           : route_scope_again(forward->dispatch, &request);
+    kept->is_unplaced = scope == SCOPE_NONE && !kept->request.is_write && kept->is_exposed &&
+                        kept->request.asker.kind == ASKER_CLIENT;
+    if (kept->is_unplaced) {
+        park_behind(forward, request.conn);
+        park(forward, kept);
+        return;
+    }
+    kept->request.scope = scope;
+    if (scope != SCOPE_NONE) {
         enqueue_or_park(forward, kept);
         return;
     }
@@ -136,7 +156,7 @@ static void sort_anew(struct forward *forward, struct kept *kept)
         kept->request.scope = 0;
         forward_enqueue(forward, kept);
         kept_fail(forward, kept,
-                  kept->is_exposed ? read_lost_its_place
+                  kept->is_exposed ? READ_LOST_ITS_PLACE
                                    : "TRYAGAIN the group was split while too many requests waited");
         return;
     }
@@ -194,16 +214,36 @@ static bool hands_over(struct forward *forward, struct kept *kept, struct conn_i
     return true;
 }
 
+/* Nothing of its connection is under way before it, and nothing behind it has left again. */
+static void unplaced_end(struct forward *forward, struct kept *kept)
+{
+    if (kept->is_exposed) {
+        kept_fail(forward, kept, READ_LOST_ITS_PLACE);
+        return;
+    }
+    struct request request = request_of(forward, kept);
+    route_split_again(forward->dispatch, &request, /* may_be_done= */ false);
+    forward_settle(forward, kept);
+}
+
 void remote_unpark(struct forward *forward)
 {
     struct list *parked = &forward->parked.requests;
     if (LIKELY(!forward_may_unpark(forward))) {
         return;
     }
+    reads_refresh(forward);
     for (struct list *at = parked->next, *next = NULL; at != parked; at = next) {
         struct kept *kept = OWNER_OF(at, struct kept, in_group);
         struct conn *conn = asker_conn(&kept->request.asker);
         next = at->next;
+        if (UNLIKELY(kept->is_unplaced)) {
+            conn_info(conn)->order.parking = CONN_PARKS;
+            if (asker_has_its_turn(&kept->request.asker) && !read_awaits_answer(forward, kept)) {
+                unplaced_end(forward, kept);
+            }
+            continue;
+        }
         if (hands_over(forward, kept, conn_info(conn))) {
             continue;
         }
@@ -231,6 +271,7 @@ void remote_regroup(struct forward *forward)
         list_push(&before, &kept->in_age);
     }
     groups_begin_anew(forward, awaited_ms);
+    forward->parked.awaited_ms = awaited_ms;
     forward->unparks_singly &= !list_is_empty(&forward->parked.requests);
     list_init(&forward->parked.requests);
     while (!list_is_empty(&before)) {

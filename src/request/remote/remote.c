@@ -41,6 +41,13 @@ static bool writes(const struct command *command, const struct forward_wire_call
     return (command_effect(command, call->argc, call->argv) & COMMAND_WRITE) != 0;
 }
 
+static bool is_logged_read(const struct forward_wire_request *request,
+                           const struct command *command)
+{
+    return request->is_write && UNLIKELY(command_is_plain_read(command)) &&
+           request->origin.node != 0 && request->group < GROUP_WIDE && !request->is_step;
+}
+
 /* What is wrong with the call for us; NULL: nothing.  The sender may be of another version. */
 static const char *call_trouble(const struct forward_wire_request *request,
                                 const struct command *command, const struct forward_wire_call *call)
@@ -57,7 +64,8 @@ static const char *call_trouble(const struct forward_wire_request *request,
     if (command_check(command, call->argc, call->argv) != COMMAND_FITS ||
         (UNLIKELY(call->bytes > VALUE_BYTES_MAX) &&
          sizes_trouble(command, call->argc, call->argv, VERSION_NEWEST) != NULL) ||
-        (!is_for_cluster && request->is_write != writes(command, call))) {
+        (!is_for_cluster && request->is_write != writes(command, call) &&
+         !is_logged_read(request, command))) {
         return "-ERR the partition's leader runs another version of this command; finish the "
                "upgrade\r\n";
     }
@@ -86,6 +94,7 @@ static bool request_run(struct forward *forward, uint64_t link,
         .wire_bytes = call->bytes,
         .spool = call->spool,
         .is_write = request->is_write,
+        .is_logged_read = is_logged_read(request, command),
         .follows_writes = request->follows_writes,
         .is_resp = request->is_resp,
         .precedes_overlay = request->precedes_overlay,
@@ -93,7 +102,11 @@ static bool request_run(struct forward *forward, uint64_t link,
         .is_step = request->is_step,
         .origin = request->origin,
     };
-    bool is_taken = route_remote(forward->dispatch, &remote) != OUTCOME_REPLAN;
+    /* The sender may have heard of the cluster's new version first. */
+    bool is_early =
+        remote.is_logged_read &&
+        !feature_is_on(forward->dispatch->shard->keyspace.cluster_version, FEATURE_LOGGED_READS);
+    bool is_taken = !is_early && route_remote(forward->dispatch, &remote) != OUTCOME_REPLAN;
     if (UNLIKELY(!is_taken)) {
         forward_refuse(forward, link, request->id);
     }
@@ -236,8 +249,7 @@ void remote_on_frame(struct forward *forward, const struct peer_event *event, ui
     }
 }
 
-/* The replies to requests that ran here. */
-static void own_answers_take(struct forward *forward)
+void remote_own_answers_take(struct forward *forward)
 {
     struct asking_link *own = forward->links[0];
     forward->answering_link = 0;
@@ -264,6 +276,6 @@ void remote_flush(struct forward *forward, uint64_t now_ms)
     for (struct request request; forward_own_next(forward, &request);) {
         forward_own_end(forward, &request, route_remote(forward->dispatch, &request));
     }
-    own_answers_take(forward);
+    remote_own_answers_take(forward);
     forward_flush_end(forward, now_ms);
 }

@@ -15,6 +15,8 @@ struct kept;
 void remote_on_frame(struct forward *forward, const struct peer_event *event, uint64_t now_ms);
 /* Once per iteration: deadlines, runs or sends what has waited, and sends the answers. */
 void remote_flush(struct forward *forward, uint64_t now_ms);
+/* Takes the replies to requests that ran here.  Also right before the groups change. */
+void remote_own_answers_take(struct forward *forward);
 /* The groups are others now: what is kept is sorted anew, and sent again. */
 void remote_regroup(struct forward *forward);
 

@@ -36,6 +36,7 @@
 #include "base/mutant.h"
 #include "io/log.h"
 #include "replication/consensus.h"
+#include "request/common/common.h"
 #include "request/exec/forward/poison.h"
 
 enum {
@@ -181,6 +182,13 @@ static uint64_t connection_of(const struct request *request)
     return (asker->remote.link << 16 | request->source) << 1 | 1; /* odd, as no address is */
 }
 
+void kept_number(const struct forward *forward, struct kept *kept, uint64_t seq)
+{
+    uint64_t self = MUTANT(MUT_ORIGIN_BY_NODE) ? forward->node : forward->consensus->options.start;
+    kept->request.origin = (struct request_origin){ self, forward->boot, seq, 0, 0 };
+    kept->is_numbered = true;
+}
+
 static struct kept *kept_new(struct forward *forward, const struct request *request)
 {
     struct kept *kept = forward_kept_new(forward, request);
@@ -201,14 +209,14 @@ static struct kept *kept_new(struct forward *forward, const struct request *requ
     } else if (has_session && request->is_write && request->origin.node != 0) {
         kept->request.origin = request->origin;
     } else if (has_session && request->is_write) {
-        uint64_t self =
-            MUTANT(MUT_ORIGIN_BY_NODE) ? forward->node : forward->consensus->options.start;
         forward->seq += SESSION_SEQ_STRIDE;
-        kept->request.origin = (struct request_origin){ self, forward->boot, forward->seq, 0, 0 };
-        kept->is_numbered = true;
+        kept_number(forward, kept, forward->seq);
         if (forward->on_numbered != NULL) {
             forward->on_numbered(forward->relay, &request->asker, &kept->request.origin);
         }
+    } else if (!request->is_write && request->place.is_known) {
+        kept->request.place.hash = request->place.hash;
+        forward->pairs.last_read = kept->arrival;
     }
     return kept;
 }
@@ -229,7 +237,7 @@ void forward_enqueue(struct forward *forward, struct kept *kept)
     kept->order = ++forward->arrivals;
     kept->writes_before = group->writes;
     group->writes += kept->request.is_write;
-    group->reads += !kept->request.is_write;
+    group->reads += request_only_reads(&kept->request);
     group->has_exposed |= kept->is_exposed;
     struct list *successor = &group->requests;
     /* The oldest write may wait for the very lock, and then the window would never move. */
@@ -250,6 +258,10 @@ void forward_enqueue(struct forward *forward, struct kept *kept)
 void forward_send(struct forward *forward, const struct request *request, uint64_t now_ms)
 {
     forward->now_ms = now_ms;
+    if (forward->pairs.last_read > forward->pairs.after && request->is_write &&
+        request->follows_writes) {
+        pairs_find(forward, request);
+    }
     struct kept *kept = kept_new(forward, request);
     kept->slot = SLOT_NONE;
     forward->kept_count++;
@@ -297,7 +309,8 @@ void forward_settle(struct forward *forward, struct kept *kept)
     if (group->cursor == &kept->in_group) {
         group->cursor = kept->in_group.next;
     }
-    group->reads -= !kept->request.is_write;
+    group->reads -= request_only_reads(&kept->request);
+    forward->pairs.after = forward->arrivals;
     list_remove(&kept->in_group);
     kept_leave_ages(forward, kept);
     list_remove(&kept->in_writes);
@@ -554,7 +567,7 @@ static void kept_begin(struct forward *forward, struct kept *kept)
         forward->stats.repeated++;
     }
     kept->doubts++;
-    kept->was_sent = true;
+    kept->was_sent = kept->is_asked = true;
     kept_partial_free(forward, kept);
     group->cursor = kept->in_group.next;
     group->is_renewed = false;
@@ -814,6 +827,7 @@ void kept_refused(struct forward *forward, uint64_t id)
     forward->needs_review = true;
     forward->stats.refused++;
     if (id == kept->id) {
+        kept->is_asked = false;
         kept_rewind(forward, kept);
     }
 }
@@ -858,12 +872,17 @@ void forward_flush_begin(struct forward *forward, uint64_t now_ms)
         buffer_free(&forward->settled);
         forward->settled_trimmed = 0;
     }
+    if (forward->pairs.first != 0) {
+        pairs_number(forward);
+    }
     kept_expire_due(forward);
     refused_retry(forward);
 }
 
 void forward_flush_end(struct forward *forward, uint64_t now_ms)
 {
+    forward->pairs.after = forward->arrivals;
+    forward->pairs.first = 0;
     forward_release_step(forward);
     for (uint32_t i = 1; i < forward->routes_count; i++) {
         struct route *route = forward->routes[i];
@@ -888,7 +907,8 @@ bool forward_may_unpark(const struct forward *forward)
 {
     const struct list *parked = &forward->parked.requests;
     for (struct list *at = parked->next; at != parked; at = at->next) {
-        if (asker_has_its_turn(&OWNER_OF(at, struct kept, in_group)->request.asker)) {
+        const struct kept *kept = OWNER_OF(at, struct kept, in_group);
+        if (asker_has_its_turn(&kept->request.asker) && !read_awaits_answer(forward, kept)) {
             return !MUTANT(MUT_PARKED_FOR_EVER);
         }
     }
@@ -911,6 +931,10 @@ uint64_t forward_deadline_ms(const struct forward *forward)
     if (!list_is_empty(&forward->refused)) {
         uint64_t retry_ms = OWNER_OF(forward->refused.next, struct kept_group, in_list)->retry_ms;
         deadline_ms = retry_ms < deadline_ms ? retry_ms : deadline_ms;
+    }
+    if (UNLIKELY(forward->now_ms < forward->parked.awaited_ms) &&
+        forward->parked.awaited_ms < deadline_ms) {
+        deadline_ms = forward->parked.awaited_ms;
     }
     if (forward->overdue_count > 0 && forward->overdue_check_ms < deadline_ms) {
         deadline_ms = forward->overdue_check_ms;

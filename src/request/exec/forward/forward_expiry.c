@@ -43,7 +43,7 @@ bool kept_drops(const struct forward *forward, const struct kept *kept)
 
 void kept_abandon(struct forward *forward, struct kept *kept)
 {
-    bool is_doubtful = kept->request.is_write && kept->doubts > 0;
+    bool is_doubtful = !request_only_reads(&kept->request) && kept->doubts > 0;
     forward->stats.abandoned++;
     kept_fail(forward, kept,
               is_doubtful ? "UNKNOWN the client disconnected before the write was acknowledged; it "
@@ -58,7 +58,7 @@ static void kept_expire(struct forward *forward, struct kept *kept)
         (void)snprintf(where, sizeof(where), "partition %s", group_name(kept->request.scope).text);
     }
     char message[160];
-    if (kept->request.is_write && kept->doubts > 0 && !MUTANT(MUT_DOUBT_IS_DEFINITE)) {
+    if (!request_only_reads(&kept->request) && kept->doubts > 0 && !MUTANT(MUT_DOUBT_IS_DEFINITE)) {
         (void)snprintf(message, sizeof(message),
                        "UNKNOWN the leader of %s did not answer in time; the write may or may not "
                        "take effect",

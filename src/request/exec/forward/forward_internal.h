@@ -15,6 +15,7 @@
 enum {
     FORWARD_FRAME_BYTES = 256 << 10, /* a frame is closed when it has so much */
     POP_BUCKETS = 1024,
+    READ_BUCKETS = 256,
 };
 
 /* A request that is not settled, and what is known of its sendings. */
@@ -27,23 +28,26 @@ struct kept {
     uint64_t writes_before;      /* of its group */
     uint64_t home_writes_before; /* see forward->home_writes */
     uint64_t first_id, id;       /* of the first and the latest sending; 0: none */
-    uint32_t slot;
+    uint32_t slot, call_size;
     uint32_t doubts;  /* sendings that were not refused */
     bool is_numbered; /* by this node */
     bool is_overdue;  /* a pop in doubt after `request-timeout`; in_writes is in its group's list */
     bool is_poison;   /* it is not sent again */
     bool was_sent;    /* ever */
+    bool is_asked;    /* its latest sending may still be answered */
+    bool is_paired;   /* a read whose key a later write names (forward_pairs.c) */
     bool is_exposed;  /* a read (forward_reads.c) */
+    bool is_unplaced; /* an exposed read of groups that have split: it is parked, and whole */
     bool may_expose;  /* a write that came behind an exposed read */
     uint64_t connection; /* tells its client's from others, also of another node; 0: it has none */
     uint64_t arrival;    /* as `order`, but it stays when the groups change */
+    struct kept *in_bucket;      /* the next older read of its read_bucket */
     struct buffer partial;       /* of an answer that comes in parts */
     struct long_call *long_call; /* owned; NULL: `call` is more than an outline */
     struct references *code;     /* owned: what `call` leaves out; may be NULL */
     /* Its arguments are kept as they are sent, in `call`: forward_kept_request reads them.  The
      * term of another node's request is the one in which this node led when it came. */
     struct request request;
-    size_t call_size;
     char call[]; /* forward_wire_call_write */
 };
 
@@ -56,8 +60,9 @@ struct kept_group {
     struct list *cursor; /* the first to be sent; &requests: none */
     struct route *route; /* NULL: no leader is known */
     uint64_t term;
-    uint64_t writes; /* kept so far */
-    uint32_t reads;  /* among the requests */
+    uint64_t writes;       /* kept so far */
+    uint32_t reads;        /* among the requests, logged or not */
+    uint32_t newly_logged; /* scratch of pairs_number */
     uint64_t retry_ms;
     uint64_t stalled_ms;                  /* when its leader, or the link to it, last changed */
     uint64_t progress_ms, next_notice_ms; /* of something long (forward_long.c); 0: none */
@@ -94,6 +99,19 @@ struct asking_link {
     struct link_credit *credit; /* owned; NULL: no long answer was asked for */
     uint64_t *refused; /* owned bit set of groups: refuse all until one is marked as renewed */
     struct dictionary *dictionary; /* owned: what has come of the asker's; may be NULL */
+};
+
+/* The reads that one connection has sent in this turn (forward_pairs.c).  Numbers are arrivals. */
+struct pairs {
+    uint64_t after; /* up to here they are none of those, and may have been freed */
+    uint64_t last_read, last_write;
+    uint64_t first;          /* that `is_paired`; 0: none is */
+    const struct conn *conn; /* only to be compared */
+    uint64_t partitions;     /* of the reads, modulo 64: a set */
+    struct read_bucket {
+        uint64_t arrival;
+        struct kept *newest;
+    } buckets[READ_BUCKETS]; /* by request.place.hash */
 };
 
 struct forward {
@@ -153,6 +171,7 @@ struct forward {
     struct command_args args; /* scratch of decoding */
     bool has_news;            /* remote_flush has something to do right now */
     struct dictionary dictionary;
+    struct pairs pairs;
 };
 
 /* NULL: there is no such group. */
@@ -162,6 +181,8 @@ struct kept_group *forward_group(const struct forward *forward, uint32_t number)
 void forward_enqueue(struct forward *forward, struct kept *kept);
 void forward_settle(struct forward *forward, struct kept *kept);
 
+/* Gives it an origin of this node. */
+void kept_number(const struct forward *forward, struct kept *kept, uint64_t seq);
 /* The request one of whose sendings had this id; NULL: it is settled, or never was. */
 struct kept *kept_find(const struct forward *forward, uint64_t id);
 /* Looks where the group's leader is. */
@@ -267,8 +288,6 @@ void kept_leave_ages(struct forward *forward, struct kept *kept);
 
 /* ── forward_reads.c ─────────────────────────────────────────────────────────────────────────── */
 
-extern const char read_lost_its_place[];
-
 /* Before requests are to be sent again, for each reason: these find the exposed reads. */
 void reads_before_refusal(struct forward *forward, struct kept_group *group);
 void reads_before_new_leader(struct forward *forward, struct kept_group *group);
@@ -279,8 +298,19 @@ void reads_before_new_link(struct forward *forward, struct kept_group *group,
 uint64_t reads_before_new_groups(struct forward *forward);
 /* A write is about to be settled, and reads may be kept before it. */
 void reads_before_write_ends(struct forward *forward, const struct kept *write);
+/* Brings `is_exposed` up to date. */
+void reads_refresh(struct forward *forward);
+/* Of one that is parked: its former leader may still answer it. */
+bool read_awaits_answer(const struct forward *forward, const struct kept *kept);
 /* Of a group with `has_exposed`: fails the reads that wait in vain.  False: others wait on. */
 bool reads_let_group_send(struct forward *forward, struct kept_group *group);
+
+/* ── forward_pairs.c ─────────────────────────────────────────────────────────────────────────── */
+
+/* Before a write is kept that reads of this turn may have come before. */
+void pairs_find(struct forward *forward, const struct request *write);
+/* Before anything is sent, if some were found. */
+void pairs_number(struct forward *forward);
 
 /* ── forward_release.c ───────────────────────────────────────────────────────────────────────── */
 

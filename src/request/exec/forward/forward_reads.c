@@ -11,7 +11,8 @@
  * one of the two is refused.  The requests before the read wait too,
  * since a newer answer to one of them would put the old answer out of order.
  *
- * If no word comes, the read gets UNKNOWN.
+ * If no word comes, the read gets UNKNOWN.  A logged read (forward_pairs.c) is sent again instead.
+ * It waits for that word all the same, because the sessions keep no long answer.
  *
  * All this holds as well for the requests of other nodes that wait here, at their leader.
  */
@@ -21,6 +22,7 @@
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "partition/locks.h"
+#include "partition/logged_reads.h"
 #include "replication/consensus.h"
 
 #include <stdlib.h>
@@ -30,10 +32,6 @@ enum {
     HEARD_MS = 150,         /* one that was silent for longer has not handed over, but is lost */
     SETTLED_SLACK_BYTES = 64 << 10,
 };
-
-const char read_lost_its_place[] = "UNKNOWN the answer to the read was lost, and a later write of "
-                                   "this connection may have changed "
-                                   "its keys since";
 
 /* ── which reads are exposed ─────────────────────────────────────────────────────────────────── */
 
@@ -88,7 +86,9 @@ static void changes_add(struct buffer *changes, const struct kept *kept, struct 
     }
     for (struct key_walk walk = { 0 };
          command_key_next(write.command, write.argc, write.argv, &walk);) {
-        if (key_use_at(write.command, write.argc, write.argv, &walk) != KEY_READ) {
+        /* An earlier read of the key must not be newer than a logged one, either. */
+        if (write.is_logged_read ||
+            key_use_at(write.command, write.argc, write.argv, &walk) != KEY_READ) {
             change_add(changes, what_key(kept, write.argv[walk.at]), kept);
         }
     }
@@ -194,6 +194,9 @@ static void reads_review(struct forward *forward, struct kept_group *group)
     for (struct kept *kept = NULL; (kept = next_of(forward, group, kept)) != NULL;) {
         if (kept->request.is_write) {
             kept->may_expose |= is_any;
+            kept->is_exposed = kept->request.is_logged_read && kept->is_asked &&
+                               !MUTANT(MUT_LOGGED_READ_UNAWAITED);
+            is_any |= kept->is_exposed;
         } else {
             kept->is_exposed =
                 (group != NULL && kept->is_exposed) || read_is_exposed(&review, kept);
@@ -271,11 +274,22 @@ void reads_before_write_ends(struct forward *forward, const struct kept *write)
     }
 }
 
-bool reads_let_group_send(struct forward *forward, struct kept_group *group)
+void reads_refresh(struct forward *forward)
 {
     if (forward->needs_review) {
         reads_review(forward, NULL);
     }
+}
+
+bool read_awaits_answer(const struct forward *forward, const struct kept *kept)
+{
+    return kept->is_unplaced && kept->is_exposed && !forward->needs_review &&
+           forward->now_ms < forward->parked.awaited_ms && !MUTANT(MUT_SPLIT_READ_UNAWAITED);
+}
+
+bool reads_let_group_send(struct forward *forward, struct kept_group *group)
+{
+    reads_refresh(forward);
     bool may_wait = forward->now_ms < group->awaited_ms && !MUTANT(MUT_FORMER_LEADER_UNHEARD);
     group->has_exposed = false;
     for (struct list *at = group->cursor; at != &group->requests;) {
@@ -283,8 +297,10 @@ bool reads_let_group_send(struct forward *forward, struct kept_group *group)
         at = at->next;
         if (kept->is_exposed && may_wait) {
             group->has_exposed = true;
+        } else if (kept->is_exposed && kept->request.is_logged_read) {
+            kept->is_exposed = kept->is_asked = false;
         } else if (kept->is_exposed) {
-            kept_fail(forward, kept, read_lost_its_place);
+            kept_fail(forward, kept, READ_LOST_ITS_PLACE);
         }
     }
     return !group->has_exposed;

@@ -51,10 +51,7 @@ void leader_reply_unfit(const struct shard *shard, uint32_t partition, struct re
                      "restart the node, which loads it from disk",
                      partition);
     } else {
-        reply_errorf(reply,
-                     "CLUSTERDOWN the replicas of partition %u differ and no majority agrees: only "
-                     "reads at ANY are answered; see VERIFY %u and the log",
-                     partition, partition);
+        shard_reply_disputed(partition, reply);
     }
 }
 
@@ -155,6 +152,9 @@ static ALWAYS_INLINE const char *write_refusal(const struct dispatch *dispatch,
         if (standby_hides(kv, request->command, request->argc, request->argv)) {
             return standby_loading; /* a transaction that reads and publishes */
         }
+    }
+    if (UNLIKELY(request->is_logged_read)) {
+        return NULL;
     }
     if (UNLIKELY(consensus->disks.unfit_count > 0) &&
         (request->command->flags & COMMAND_FREES) == 0 && disks_lack_majority(consensus, replica)) {
@@ -310,6 +310,38 @@ static enum outcome read_here(struct dispatch *dispatch, struct replica *replica
     return OUTCOME_WAITING;
 }
 
+/* It may use what a full disk keeps for deletions.  Without that no write passes it either. */
+static enum outcome read_in_log(struct dispatch *dispatch, struct replica *replica,
+                                struct request *request)
+{
+    struct shard *shard = dispatch->shard;
+    uint64_t bytes = command_encode_max(request->argc, request->argv);
+    if (UNLIKELY(aof_room_to_free(shard->aof, bytes) == AOF_ROOM_NONE)) {
+        if (!replica_is_drained(replica)) { /* it may be in the log already */
+            request->lacks_room = true;
+            return OUTCOME_REPLAN;
+        }
+        return leader_answer_again(dispatch, request) ? OUTCOME_DONE
+                                                      : read_here(dispatch, replica, request);
+    }
+    struct proposal proposal = {
+        .command = request->command,
+        .asked = request->command,
+        .argc = request->argc,
+        .argv = request->argv,
+        .origin = &request->origin,
+        .typed = meter_type(shard->meter, request->command, request->argv, request->argc),
+        .asker = request->asker,
+    };
+    enum propose_result result = shard_propose_read(shard, request->scope, &proposal);
+    if (LIKELY(result == PROPOSE_OK)) {
+        return OUTCOME_WAITING;
+    }
+    mem_free(proposal.typed);
+    request->lacks_room = result == PROPOSE_BUSY;
+    return OUTCOME_REPLAN;
+}
+
 /* ── writes ──────────────────────────────────────────────────────────────────────────────────── */
 
 static ALWAYS_INLINE enum outcome propose(struct dispatch *dispatch, struct replica *replica,
@@ -354,6 +386,9 @@ static ALWAYS_INLINE enum outcome run_admitted(struct dispatch *dispatch, struct
     struct command_ctx ctx;
     if (!request->is_write) {
         return read_here(dispatch, replica, request);
+    }
+    if (UNLIKELY(request->is_logged_read)) {
+        return read_in_log(dispatch, replica, request);
     }
     if (!command_needs_prepare(request->command, request->argc)) {
         return propose(dispatch, replica, request, request->command, request->argc, request->argv);

@@ -150,6 +150,7 @@ static bool request_make(struct dispatch *dispatch, struct queued *item,
         .spool = request->spool,
         .preparsed = preparser_results(item->preparser),
         .is_write = request->is_write,
+        .is_logged_read = request->is_logged_read,
         .voided = item->voided
     };
     shard_seal_origin(&out->origin, request->command, request->argc, request->argv);
@@ -221,7 +222,7 @@ static uint32_t choose(struct dispatch *dispatch, const struct replica *replica,
             continue;
         }
         queue->must_drain = speculates && !may_speculate(dispatch->shard, replica, item->request);
-        if (queue->must_drain && !item->needs_overlay && !item->request->is_write &&
+        if (queue->must_drain && !item->needs_overlay && request_only_reads(item->request) &&
             item->request->precedes_overlay && !MUTANT(MUT_HOT_READ_DRAINS)) {
             queue->must_drain = false; /* run_plain takes it: a read index holds up nobody */
             sources_add(&waiting, item->source);

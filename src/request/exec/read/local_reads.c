@@ -52,6 +52,7 @@ static void pass_on(struct dispatch *dispatch, struct local_read *read)
         .command = late->command,
         .argc = late->argc,
         .argv = late->argv,
+        .place = read->place,
         .has_asker = true,
         .asker = late->asker,
         .scope = read->scope,

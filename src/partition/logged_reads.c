@@ -1,0 +1,82 @@
+/*
+ * logged_reads.c — see logged_reads.h.
+ */
+#include "partition/logged_reads.h"
+
+#include "partition/forecast.h"
+#include "partition/spoiled.h"
+
+static const char lost_answer[] = "-" READ_LOST_ITS_PLACE "\r\n";
+
+uint32_t logged_read_seed(struct shard *shard, uint32_t partition, const struct proposal *read)
+{
+    struct forecast reply = forecast_reply(shard, read->command, read->argc, read->argv);
+    bool may_be_short =
+        reply.is_guess
+            ? forecast_value_bytes(shard, partition, read->argv[1]) <= LOGGED_READ_VALUE_BYTES_MAX
+            : reply.bytes <= 2 * (uint64_t)LOGGED_READ_BYTES_MAX; /* it goes by averages */
+    return may_be_short && !group_is_disputed(&shard->groups[partition])
+               ? (uint32_t)prng_next(&shard->prng) | 1
+               : LOGGED_READ_UNKEPT;
+}
+
+struct slice logged_read_kept(struct slice answer)
+{
+    return answer.size <= LOGGED_READ_BYTES_MAX ? answer : slice_from(lost_answer);
+}
+
+/* Like a call of a transaction, and so alike on all replicas.  Only one of them counts it. */
+static struct slice run_everywhere(struct shard *shard, const struct entry *entry,
+                                   const struct command_decoded *read, bool is_asked)
+{
+    struct command_stats_delta uncounted = { 0 };
+    struct reply capture;
+    shard->captured.size = 0;
+    reply_begin_kept(&capture, &shard->captured);
+    kv_set_time(shard->keyspace.partitions[entry->group], entry->time_ms);
+    run_sealed(&shard->standby, &(struct command_ctx){
+                                    .command = read->command,
+                                    .argc = read->argc,
+                                    .argv = read->argv,
+                                    .reply = &capture,
+                                    .keyspace = &shard->keyspace,
+                                    .partition = entry->group,
+                                    .now_ms = entry->time_ms,
+                                    .version = entry->index,
+                                    .seed = entry->seed,
+                                    .logged_under = entry->cluster_version,
+                                    .stats = is_asked ? &shard->delta : &uncounted,
+                                });
+    reply_end(&capture);
+    return buffer_slice(&shard->captured);
+}
+
+static void run_for_asker(struct shard *shard, const struct entry *entry,
+                          const struct command_decoded *read, const struct asker *asker)
+{
+    struct reply *reply = answer_begin(&shard->answers, asker);
+    if (UNLIKELY(group_is_disputed(&shard->groups[entry->group]))) {
+        shard_reply_disputed(entry->group, reply);
+    } else {
+        struct read_moment moment = { entry->time_ms, prng_next(&shard->prng) };
+        shard_run_read_as_of(shard, read->command, read->argc, read->argv, (struct key_place){ 0 },
+                             moment, &shard->delta, reply);
+    }
+    answer_end(&shard->answers, asker, read->command);
+}
+
+void logged_read_apply(struct shard *shard, const struct entry *entry,
+                       const struct command_decoded *read, const struct asker *asker)
+{
+    bool is_asked = asker->kind != ASKER_NOBODY;
+    bool is_kept = entry->seed != LOGGED_READ_UNKEPT;
+    struct slice answer =
+        is_kept ? run_everywhere(shard, entry, read, is_asked) : slice_from(lost_answer);
+    sessions_note_entry(&shard->sessions[entry->group], shard->keyspace.partitions[entry->group],
+                        entry, logged_read_kept(answer));
+    if (is_asked && is_kept) {
+        answer_replay(&shard->answers, asker, read->command, answer, 0);
+    } else if (is_asked) {
+        run_for_asker(shard, entry, read, asker);
+    }
+}

@@ -1,0 +1,27 @@
+/*
+ * logged_reads.h — reads that stand in the log, so that a repetition gets their first answer.
+ *
+ * Such a read comes with a node's number (request/exec/forward/forward_pairs.c), and is an
+ * ENTRY_COMMAND.  Every replica runs it and keeps a short answer in the sessions.  In the place of
+ * a longer one they keep an error, so that the read never runs again behind later writes.
+ *
+ * If the leader expects a long answer, it gives the entry the seed LOGGED_READ_UNKEPT.  Then all
+ * keep that error, and only the replica at which somebody waits runs the read.
+ */
+#pragma once
+
+#include "partition/shard.h"
+
+enum { LOGGED_READ_UNKEPT = 0 };
+
+#define READ_LOST_ITS_PLACE                                                                        \
+    "UNKNOWN the answer to the read was lost, and a later write of this connection may have "      \
+    "changed its keys since"
+
+/* At the leader: the seed of the read's entry. */
+uint32_t logged_read_seed(struct shard *shard, uint32_t partition, const struct proposal *read);
+/* What the sessions keep of an answer. */
+struct slice logged_read_kept(struct slice answer);
+/* The entry is no repetition.  The asker may be nobody. */
+void logged_read_apply(struct shard *shard, const struct entry *entry,
+                       const struct command_decoded *read, const struct asker *asker);
