@@ -43,6 +43,7 @@ static void send_unheard(struct several *nodes, struct machine *asked, const cha
     CHECK(begins(ASK(asked, "SET", "k", "token"), "+OK"));
     CHECK(begins(ASK(asked, "EVAL_RO", "return redis.call('GET', 'k')", "1", "{k}other"), "$5"));
     sim_net_clog(nodes->world, nodes->leader->node, asked->node, ms * MS);
+    asked->answer.size = 0;
     send_text(asked, requests);
     wait_ms(nodes, 10);
 }
@@ -100,7 +101,6 @@ TEST(nor_does_a_split)
         send_text(nodes.first, "CONFIG SET CLUSTER groups 4\r\n");
         for (uint32_t turn = 0; turn < 500 && asked->minidb->shard.consensus->count == 2; turn++) {
             send_unheard(&nodes, asked, pair->requests, 80);
-            asked->answer.size = 0;
             size_t due = strlen(pair->read) + strlen(pair->write);
             for (uint32_t ms = 0; ms < 2000 && asked->answer.size < due; ms++) {
                 wait_ms(&nodes, 1);
