@@ -24,6 +24,7 @@ static const char reads_of_any[] = " dbsize eval_ro evalsha_ro fcall_ro ft._dump
                                    " ft.aggregate ft.info ft.search keys randomkey readout scan"
                                    " sort_ro ";
 static const char reads_unless_stored[] = " georadius georadiusbymember sort ";
+static const char no_writes[] = " echo info ping publish spublish time watch ";
 static const char writes_of_any[] =
     " eval evalsha fcall flushall flushdb ft.drop ft.dropindex swapdb ";
 
@@ -75,7 +76,7 @@ static void call_add(struct effect *effect, struct slice name, struct slice *wir
     for (uint64_t i = 1; i < words && word_next(wire, &word); i++) {
         stores |= slice_equal_nocase(word, "store") || slice_equal_nocase(word, "storedist");
     }
-    effect->writes |= (!client_may_be_read(name) && !slice_equal_nocase(name, "watch")) ||
+    effect->writes |= (!client_may_be_read(name) && !is_listed(no_writes, name)) ||
                       (stores && is_listed(reads_unless_stored, name));
     effect->is_of_any_key |= is_listed(reads_of_any, name) || is_listed(writes_of_any, name) ||
                              slice_equal_nocase(name, "sort");

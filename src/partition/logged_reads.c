@@ -3,19 +3,43 @@
  */
 #include "partition/logged_reads.h"
 
+#include "base/text.h"
 #include "partition/forecast.h"
 #include "partition/spoiled.h"
 
 static const char lost_answer[] = "-" READ_LOST_ITS_PLACE "\r\n";
 
-uint32_t logged_read_seed(struct shard *shard, uint32_t partition, const struct proposal *read)
+static bool has_small_values(const struct shard *shard, uint32_t partition,
+                             const struct proposal *read)
+{
+    uint64_t bytes = 0;
+    for (struct key_walk walk = { 0 };
+         command_key_next(read->command, read->argc, read->argv, &walk);) {
+        bytes += forecast_value_bytes(shard, partition, read->argv[walk.at]);
+    }
+    return bytes <= LOGGED_READ_VALUE_BYTES_MAX;
+}
+
+/* Every replica is going to run it, also at a start.  A short reply can be much work (BITCOUNT),
+ * and a small value can make a long reply (SRANDMEMBER with a negative count). */
+static bool is_cheap(const struct shard *shard, uint32_t partition, const struct proposal *read)
 {
     struct forecast reply = forecast_reply(shard, read->command, read->argc, read->argv);
-    bool may_be_short =
-        reply.is_guess
-            ? forecast_value_bytes(shard, partition, read->argv[1]) <= LOGGED_READ_VALUE_BYTES_MAX
-            : reply.bytes <= 2 * (uint64_t)LOGGED_READ_BYTES_MAX; /* it goes by averages */
-    return may_be_short && !group_is_disputed(&shard->groups[partition])
+    uint8_t shape = forecast_shapes[read->command->id];
+    int64_t count = 0;
+    if (shape == SHAPE_COUNTED && read->argc > 2 && text_to_i64(read->argv[2], &count) &&
+        count < -LOGGED_READ_BYTES_MAX) {
+        return false;
+    }
+    bool may_scan = shape == SHAPE_SHORT && (read->command->flags & COMMAND_FAST) == 0;
+    return reply.is_guess || may_scan
+               ? has_small_values(shard, partition, read)
+               : reply.bytes <= 2 * (uint64_t)LOGGED_READ_BYTES_MAX; /* it goes by averages */
+}
+
+uint32_t logged_read_seed(struct shard *shard, uint32_t partition, const struct proposal *read)
+{
+    return is_cheap(shard, partition, read) && !group_is_disputed(&shard->groups[partition])
                ? (uint32_t)prng_next(&shard->prng) | 1
                : LOGGED_READ_UNKEPT;
 }
@@ -78,5 +102,8 @@ void logged_read_apply(struct shard *shard, const struct entry *entry,
         answer_replay(&shard->answers, asker, read->command, answer, 0);
     } else if (is_asked) {
         run_for_asker(shard, entry, read, asker);
+    }
+    if (UNLIKELY(answer.size > LOGGED_READ_VALUE_BYTES_MAX)) { /* its value was not applied yet */
+        buffer_free(&shard->captured);
     }
 }

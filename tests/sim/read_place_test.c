@@ -204,6 +204,27 @@ TEST(a_long_answer_is_not_kept_and_outlasts_only_a_handover)
     }
 }
 
+/* Only a read that all replicas have run has an answer after the crash. */
+TEST(a_costly_read_runs_on_one_replica)
+{
+    static const char *const scenes[][3] = {
+        { "SETRANGE k 999 x\r\n", "BITCOUNT k\r\nDEL k\r\n", ":4\r\n" },
+        { "SETRANGE k 1999999 x\r\n", "BITCOUNT k\r\nDEL k\r\n", lost },
+    };
+    for (uint32_t i = 0; i < ARRAY_COUNT(scenes); i++) {
+        struct several nodes = four(i, "1");
+        send_text(nodes.second, scenes[i][0]);
+        CHECK(number_of(answers(nodes.second, 200)) > 0);
+        sim_net_clog(nodes.world, nodes.leader->node, nodes.second->node, 60 * SECOND);
+        send_text(nodes.second, scenes[i][1]);
+        wait_ms(&nodes, 10);
+        CHECK(begins(ASK(nodes.first, "EXISTS", "k"), ":0"));
+        sim_node_pause(nodes.leader->node, 60 * SECOND);
+        CHECK(is_answered(answers(nodes.second, 1500), scenes[i][2], ":1\r\n"));
+        several_free(&nodes);
+    }
+}
+
 TEST(a_logged_read_counts_once)
 {
     struct several nodes = four(1, "1");
