@@ -114,12 +114,13 @@ struct conn {
 
     bool is_json;
     bool is_in_pass;
-    bool is_borrowing; /* what this pass reads is lent by the io */
-    bool is_dirty;     /* in server->dirty */
-    bool is_resumable; /* in server->resumable */
-    bool is_blocked;   /* not read until it has drained or the hold ends */
-    bool is_paused;    /* the io receives nothing for it */
-    bool is_suspended; /* in server->suspended */
+    bool may_have_more; /* the last conn_next_request found one */
+    bool is_borrowing;  /* what this pass reads is lent by the io */
+    bool is_dirty;      /* in server->dirty */
+    bool is_resumable;  /* in server->resumable */
+    bool is_blocked;    /* not read until it has drained or the hold ends */
+    bool is_paused;     /* the io receives nothing for it */
+    bool is_suspended;  /* in server->suspended */
     bool is_ended, is_closing;
     bool is_operator;       /* it has run an admin command from the reserve */
     bool is_dropped;        /* conn_drop */
@@ -138,7 +139,6 @@ struct conn {
     size_t input_at;            /* bytes of `input` parsed in this pass */
     size_t input_copied;        /* of the last bytes of `input`: came from `fresh` */
     uint32_t in_hand;           /* requests handed out and not yet answered or deferred */
-    bool may_have_more;         /* the last conn_next_request found one */
     enum malformed malformed;   /* what the parser's error text is about */
     struct slice malformed_id;  /* JSON id to echo; lies in the arena */
     union {

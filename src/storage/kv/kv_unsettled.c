@@ -14,8 +14,8 @@ enum { SCAN_STEP = 256 };
 static void index_put(struct kv *kv, struct slice key, uint64_t version)
 {
     struct slice name = database_bare(key);
-    char tick[sizeof(uint64_t)];
-    store_u64(tick, kv->unsettled_ticks);
+    char tick[sizeof(uint32_t)];
+    store_u32(tick, kv->unsettled_ticks);
     kv_put_raw(kv->unsettled, name, kv_hash(kv->unsettled, name), slice_make(tick, sizeof(tick)),
                KV_NO_EXPIRY, version);
 }
@@ -46,7 +46,7 @@ uint64_t kv_unsettled_count(const struct kv *kv)
 static uint64_t age_noted(const struct kv *kv, const struct kv_entry *noted)
 {
     struct kv_scratch scratch;
-    return kv->unsettled_ticks - load_u64(kv_entry_value_unchecked(noted, &scratch).data);
+    return kv->unsettled_ticks - load_u32(kv_entry_value_unchecked(noted, &scratch).data);
 }
 
 static void list_from_age(const struct kv *kv, uint64_t age, struct buffer *out)
