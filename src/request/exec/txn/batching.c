@@ -193,9 +193,11 @@ static struct needs needs_of(const struct txns *txns, const struct txn_request *
     struct needs needs = { first->is_plain,
                            first->record->is_write || first->is_first || first->lane == LANE_WIDE,
                            first->is_apart };
+    /* No write joins a survey, whose locks would stop all others. */
+    bool may_be_followed = first->keeps_order && first->lane != LANE_SURVEYS;
     uint32_t count = 1;
     for (const struct txn_request *at = first->next;
-         first->keeps_order && request_may_follow(at) && count < PLAIN_RUN_LEAST;
+         may_be_followed && request_may_follow(at) && count < PLAIN_RUN_LEAST;
          at = at->next, count++) {
         needs.is_plain &= at->is_plain;
         needs.is_apart |= at->is_apart;
