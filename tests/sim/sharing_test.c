@@ -117,9 +117,13 @@ TEST(a_read_does_not_see_the_write_behind_it)
                             "INCR a\r\nINCR b\r\nEXISTS a b c d\r\nINCR c\r\nINCR d\r\n",
                             ":1\r\n:1\r\n:2\r\n:1\r\n:1\r\n"),
                  2);
-        CHECK_EQ(entries_of(&nodes, nodes.first, "INCR a\r\nGET c\r\nINCR c\r\n",
-                            ":2\r\n$1\r\n1\r\n:2\r\n"),
+        CHECK_EQ(entries_of(&nodes, nodes.first, "INCR a\r\nEXISTS b c e\r\nINCR e\r\n",
+                            ":2\r\n:2\r\n:1\r\n"),
                  2);
+        /* This read is logged, so it has its place inside of the entry. */
+        CHECK_EQ(entries_of(&nodes, nodes.first, "INCR a\r\nGET c\r\nINCR c\r\n",
+                            ":3\r\n$1\r\n1\r\n:2\r\n"),
+                 1);
         several_free(&nodes);
     }
 }

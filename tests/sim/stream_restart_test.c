@@ -284,6 +284,9 @@ TEST(entries_that_members_apply_again_are_recorded_once)
 {
     struct many *many = nodes_new(3);
     struct mark from = now(many);
+    for (uint32_t i = 0; i < many->count; i++) { /* the second in which no commit hint is written */
+        many->machines[i]->minidb->shard.consensus->next_sweep_ms += 2000;
+    }
     put(many, "a");
     put(many, "b");
     many_wait(many, 500);
