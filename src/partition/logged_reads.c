@@ -4,6 +4,7 @@
 #include "partition/logged_reads.h"
 
 #include "base/text.h"
+#include "network/protocol/reply_check.h"
 #include "partition/forecast.h"
 #include "partition/spoiled.h"
 
@@ -94,8 +95,10 @@ void logged_read_apply(struct shard *shard, const struct entry *entry,
 {
     bool is_asked = asker->kind != ASKER_NOBODY;
     bool is_kept = entry->seed != LOGGED_READ_UNKEPT;
-    struct slice answer =
-        is_kept ? run_everywhere(shard, entry, read, is_asked) : slice_from(lost_answer);
+    struct slice answer = is_kept ? run_everywhere(shard, entry, read, is_asked) : slice_from("");
+    /* The limits of one step are no answer: by itself the read may go on in slices. */
+    is_kept &= !reply_begins(answer, "-ERR ");
+    answer = is_kept ? answer : slice_from(lost_answer);
     sessions_note_entry(&shard->sessions[entry->group], shard->keyspace.partitions[entry->group],
                         entry, logged_read_kept(answer));
     if (is_asked && is_kept) {
