@@ -524,8 +524,9 @@ TEST(nodes_that_join_take_over_the_option_of_the_first)
     }
     wait_ms(&nodes, 20000);
     struct machine *last = nodes.machines[2];
+    struct sim_client *client = client_at(last); /* it took none while it asked to join */
     sim_client_close(last->client);
-    last->client = client_at(last);
+    last->client = client;
     CHECK(has_patterns(last, queues[1]));
     several_free(&nodes);
 }
