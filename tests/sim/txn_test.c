@@ -671,6 +671,36 @@ TEST(a_transaction_that_cannot_reach_a_group_keeps_no_locks_in_others)
     }
 }
 
+/* Two clients share a batch.  Each needs another leader that is cut off, and one of those returns. */
+TEST(a_transaction_waits_only_for_the_leaders_that_it_needs)
+{
+    struct scene scene = scene_new(47);
+    char other[16], line[80];
+    key_find(scene.witness, scene.coordinator, other);
+    (void)snprintf(line, sizeof(line), "EXEC 2 INCR {%%h}x 2 INCR %s", other);
+    forbid_relays(&scene.nodes);
+    struct sim_client *stranded = scene.coordinator->client;
+    struct sim_client *lucky =
+        sim_client_connect(scene.nodes.world, scene.coordinator->node, PORT, NULL);
+    wait_ms(&scene.nodes, 10);
+    block(&scene.nodes, scene.coordinator, scene.part, true);
+    block(&scene.nodes, scene.coordinator, scene.witness, true);
+    sim_node_pause(scene.coordinator->node, 5 * (uint64_t)MS); /* both come in one turn */
+    (void)request(&scene, scene.coordinator, transfer, 0);
+    scene.coordinator->client = lucky;
+    CHECK_EQ(request(&scene, scene.coordinator, line, 600)[0], '\0');
+    const struct list *batches = &scene.coordinator->minidb->cluster.txns->batches;
+    CHECK_EQ(OWNER_OF(batches->next, struct batch, in_list)->count, 2);
+    block(&scene.nodes, scene.coordinator, scene.witness, false);
+    CHECK(begins(heard(scene.coordinator, 2000), "*2\r\n:1\r\n:1\r\n"));
+    sim_client_close(lucky);
+    scene.coordinator->client = stranded;
+    scene.coordinator->answer.size = 0;
+    sim_net_heal(scene.nodes.world);
+    CHECK(begins(heard(scene.coordinator, 2000), "*2\r\n:1\r\n:1\r\n"));
+    several_free(&scene.nodes);
+}
+
 /* Its PREPARE is in the log, and the group takes nothing more. */
 TEST(an_abort_that_has_to_wait_lets_its_node_sleep)
 {

@@ -3,7 +3,8 @@
  *
  * It would keep its locks in other groups until `request-timeout`.  So its attempt is aborted
  * before a step is sent for which there is no route, and when a leader that owes a reply answers no
- * pings.  The requests that need that leader are stranded: they wait without locks or claims.
+ * pings.  The requests that need that leader are stranded: they wait without locks or claims.  If
+ * they wait for several leaders, each goes on when those that it needs have answered.
  *
  * So do those that need a key whose lock is stuck, or the trouble would spread from key to key.
  */
@@ -103,8 +104,32 @@ void strand_at_stuck(struct part *part)
     strand(batch);
 }
 
+/* Lets the requests go on that are known to need none of the replies that are still due. */
+static void release_answered(struct batch *batch)
+{
+    uint32_t marked = 0;
+    for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
+        struct txn_request *request = request_at(at);
+        for (uint32_t i = 0; i < batch->workspace->parts_count && !request->is_stranded; i++) {
+            const struct part *part = batch->workspace->parts[i];
+            request->is_stranded = part->is_awaited && request_is_known_to_use(request, part);
+        }
+        marked += request->is_stranded;
+    }
+    if (marked > 0 && marked < batch->count) {
+        lanes_split(batch);
+        return;
+    }
+    for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
+        request_at(at)->is_stranded = false;
+    }
+}
+
 void strand_if_unheard(struct batch *batch, uint64_t interval_ms)
 {
+    if (batch->is_split && batch->failure.size == 0 && !MUTANT(MUT_STRANDED_TOGETHER)) {
+        release_answered(batch);
+    }
     bool may_abort = batch->phase == PHASE_RUN || batch->phase == PHASE_PREPARE ||
                      (batch->phase == PHASE_CHECK && batch->is_shared) ||
                      (batch->phase == PHASE_ABORT && !batch->is_split && batch->failure.size == 0 &&
