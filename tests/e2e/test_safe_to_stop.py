@@ -133,7 +133,11 @@ class LocalBackup(Case):
             cluster.ask_until_node(nodes[0], "SET", key, value)
         self.await_safe(nodes[0])
         cluster.await_true("all have applied it", lambda: 3 * len(VALUES) == sum(
-            shard["keys"] for node in nodes.nodes for shard in node.asked("SHARDS")))
+            shard["keys"] or 0 for node in nodes.nodes for shard in node.asked("SHARDS")))
+        cluster.await_true("a node counts only what it holds", lambda: all(
+            (shard["keys"] is None) == (f"n{node.number}" not in [one["id"] for one in
+                                                                  shard["replicas"]])
+            for node in nodes.nodes for shard in node.asked("SHARDS")))
         for node in nodes[3:]:
             node.kill()
         for node in nodes[1:3]:

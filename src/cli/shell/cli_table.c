@@ -412,8 +412,13 @@ static uint32_t group_row_add(struct table *table, const struct cli_reply *reply
     field_add(table, reply, first, "address");
     field_add(table, reply, first, "state");
     field_add(table, reply, first, "replicas");
-    cell_add(table, slice_make(text, text_from_u64(keys, text)), /* is_number= */ true);
-    cell_add(table, slice_make(text, text_from_u64(bytes, text)), /* is_number= */ true);
+    if (keys > 0 || cli_field_or(reply, first, "keys", -1) >= 0) {
+        cell_add(table, slice_make(text, text_from_u64(keys, text)), /* is_number= */ true);
+        cell_add(table, slice_make(text, text_from_u64(bytes, text)), /* is_number= */ true);
+    } else { /* the group is held elsewhere */
+        field_add(table, reply, first, "keys");
+        field_add(table, reply, first, "bytes");
+    }
     field_add(table, reply, first, "term");
     field_add(table, reply, first, "last_index");
     return reply->nodes[last].end;

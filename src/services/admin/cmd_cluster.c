@@ -322,8 +322,15 @@ static void shard_reply(struct reply *reply, struct host *host, uint32_t at, con
     reply_field_text(reply, "state", partition.state);
     reply_text(reply, "replicas");
     replicas_reply(reply, host, &partition);
-    reply_field_integer(reply, "keys", kv->keys);
-    reply_field_integer(reply, "bytes", kv->memory_bytes);
+    if (partition.is_held || kv->keys > 0) {
+        reply_field_integer(reply, "keys", kv->keys);
+        reply_field_integer(reply, "bytes", kv->memory_bytes);
+    } else { /* only other nodes know */
+        reply_text(reply, "keys");
+        reply_null(reply);
+        reply_text(reply, "bytes");
+        reply_null(reply);
+    }
     reply_field_integer(reply, "term", partition.term);
     reply_field_integer(reply, "first_index", partition.first_index);
     reply_field_integer(reply, "last_index", partition.last_index);
