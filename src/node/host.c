@@ -171,9 +171,9 @@ static void facts_of_scrub(const struct scrub *scrub, struct host_facts *out)
 
 static void facts_of_loading(const struct node *node, struct host_facts *out)
 {
+    out->loading = node->front.is_loading;
     if (node->loading != NULL) {
         struct load_progress progress = node_load_progress(node);
-        out->loading = true;
         out->loading_done_bytes = progress.done_bytes;
         out->loading_total_bytes = progress.total_bytes;
         out->loading_left_s = progress.left_s;

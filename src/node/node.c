@@ -554,6 +554,10 @@ static void housekeeping(struct node *node, uint64_t now_ns)
     node_tls_tick(node, now_ns);
     note_faults(node);
     upgrade_step(&node->cluster);
+    if (UNLIKELY(node->front.is_loading) &&
+        io_clock_ns(node->io) / 1000000 >= node->admission_due_ms) {
+        node_say_ready(node);
+    }
     readiness_step(&node->cluster);
     node_tell_readiness(node);
     sentinel_tick(node);

@@ -55,9 +55,10 @@ struct node {
     struct io *io;         /* borrowed */
     struct log *log;       /* borrowed; NULL: none */
     struct server *server;
-    struct http *http;       /* monitor.h; NULL: no metrics-port */
-    struct survey *survey;   /* monitor_survey.c; NULL until the page asks */
-    struct loading *loading; /* node_load.h; NULL: all is loaded, or nothing yet */
+    struct http *http;         /* monitor.h; NULL: no metrics-port */
+    struct survey *survey;     /* monitor_survey.c; NULL until the page asks */
+    struct loading *loading;   /* node_load.h; NULL: all is loaded, or nothing yet */
+    uint64_t admission_due_ms; /* of a copy that is loaded: until then it says LOADING */
     struct meter meter;
     struct shard shard;
     struct dispatch dispatch;
@@ -160,6 +161,8 @@ MUST_USE int node_loaded(struct node *node, int status, struct recovery_result *
                          size_t error_size);
 /* A newcomer is welcome: it takes over the cluster's identity and serves.  < 0: it cannot. */
 MUST_USE int node_joined(struct node *node, const struct join_welcome *welcome);
+/* node_start.c: it takes requests from now on. */
+void node_say_ready(struct node *node);
 /* host.c: fills in node->host. */
 void host_init(struct node *node);
 extern const struct host_view host_view;

@@ -390,6 +390,18 @@ static void start_changes(struct node *node, const struct recovery_result *resul
     changes_start(node->dispatch.changes, dir != NULL ? &node->cluster.meta : NULL, objection);
 }
 
+void node_say_ready(struct node *node)
+{
+    node->front.is_loading = false;
+    log_event(node->log, LOG_INFO, "ready", LOG_STR("node_id", node->cluster.meta.node_id),
+              LOG_U64("members", node->cluster.members.count),
+              LOG_U64("took_ms", io_wall_ms(node->io) - node->started_ms));
+}
+
+/* A copy starts again as soon as the others have admitted it, which ends its connections.  So it
+ * goes on saying LOADING.  If nobody admits it for so long, its operator needs it as it is. */
+enum { ADMISSION_PATIENCE_MS = 5000 };
+
 int node_loaded(struct node *node, int status, struct recovery_result *result, char *error,
                 size_t error_size)
 {
@@ -431,9 +443,12 @@ int node_loaded(struct node *node, int status, struct recovery_result *result, c
     start_changes(node, result);
     node_sample_memory(node);
     node->is_serving = true;
-    log_event(node->log, LOG_INFO, "ready", LOG_STR("node_id", node->cluster.meta.node_id),
-              LOG_U64("members", node->cluster.members.count),
-              LOG_U64("took_ms", io_wall_ms(node->io) - node->started_ms));
+    if (node->cluster.meta.is_outside) {
+        node->front.is_loading = true;
+        node->admission_due_ms = io_clock_ns(node->io) / 1000000 + ADMISSION_PATIENCE_MS;
+    } else {
+        node_say_ready(node);
+    }
     readiness_step(&node->cluster);
     node_tell_readiness(node);
     return 0;

@@ -135,8 +135,13 @@ class Copies(harness.TestCase):
             keys = write(nodes[1], "key", 1500)
             nodes[1].stop()
             put_back(nodes[1], copy)
+            earlier = len(nodes[1].log())
             nodes[1].start()
-            nodes.wait_steady()
+            with cluster.Connection(nodes[1]) as connection:    # who has got PONG stays connected
+                nodes.wait_steady()
+                self.assertEqual(connection.command("PING"), "PONG")
+            self.assertEqual(re.findall("event=(ready|admitted) ", nodes[1].log()[earlier:]),
+                             ["admitted", "ready"])
             again = write(nodes[1], "again", 1500)
             self.assertEqual((len(keys), len(again)), (1500, 1500))
             nodes[0].kill()
