@@ -114,9 +114,12 @@ struct config {
     bool ordered_pipelines;
     /* cluster */
     char *seed;
-    uint16_t cluster_port; /* as given; see config_cluster_port */
-    char *announce_host;   /* as given; see config_announce_host */
-    uint16_t slot_port;    /* for cluster-aware clients; 0: none */
+    uint16_t cluster_port;      /* as given; see config_cluster_port */
+    char *announce_host;        /* as given; see config_announce_host */
+    uint16_t slot_port;         /* for cluster-aware clients; 0: none */
+    char *announce_client_host; /* "": announce_host */
+    uint16_t announce_port, announce_tls_port, announce_slot_port, announce_sentinel_port,
+        announce_replica_port; /* see config_announce_port */
     char *zone;
     char *cluster_secret;        /* "": what all members know anyway */
     char *cluster_secret_also;   /* as good, while it is being changed; "": none */
@@ -177,7 +180,7 @@ struct config {
     uint64_t maxmemory;
     enum config_maxmemory_policy maxmemory_policy;
     bool activedefrag;
-    uint32_t timeout; /* seconds */
+    uint32_t timeout, tcp_keepalive; /* seconds */
     struct config_output_limit client_output_limit;
     uint64_t maxmemory_clients; /* read it with config_share_bytes */
     uint64_t changes_backlog;
@@ -294,6 +297,8 @@ bool config_wants_cluster(const struct config *config);
 uint16_t config_cluster_port(const struct config *config);
 /* The address other nodes are told; NULL when it would be a wildcard. */
 const char *config_announce_host(const struct config *config);
+/* What clients are told of one of the ports at which this node listens for them; 0 for 0. */
+uint16_t config_announce_port(const struct config *config, uint16_t port);
 /* 10.0.0.1 or fd00::1. */
 bool config_is_numeric(const char *host);
 /* That, or what can be the name of a machine. */

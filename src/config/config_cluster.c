@@ -76,6 +76,16 @@ const char *config_announce_host(const struct config *config)
     return is_wildcard(host) ? NULL : host;
 }
 
+uint16_t config_announce_port(const struct config *config, uint16_t port)
+{
+    uint16_t told = port == config->tls_port        ? config->announce_tls_port
+                    : port == config->slot_port     ? config->announce_slot_port
+                    : port == config->sentinel_port ? config->announce_sentinel_port
+                    : port == config->replica_port  ? config->announce_replica_port
+                                                    : config->announce_port;
+    return port != 0 && told != 0 ? told : port;
+}
+
 /* ── seeds ───────────────────────────────────────────────────────────────────────────────────── */
 
 /* "10.0.0.1:8001", "node1:8001", "[fd00::1]:8001". */
@@ -182,6 +192,38 @@ static bool is_endpoint(const char *text)
            (config_is_numeric(host) || text_is_host_name(host));
 }
 
+static const char *announce_trouble(const struct config *config)
+{
+    const char *client_host = config->announce_client_host;
+    if (config->announce_host[0] != '\0' && config_announce_host(config) == NULL) {
+        return "announce-host: must be an address that other nodes can reach, not a wildcard";
+    }
+    if (config->announce_host[0] != '\0' && !config_is_host(config_announce_host(config))) {
+        return "announce-host: must be an address such as 10.0.0.1, or a name of at most 63 "
+               "characters";
+    }
+    if (client_host[0] != '\0' && (!config_is_host(client_host) || is_wildcard(client_host))) {
+        return "announce-client-host: must be an address or a name that clients can reach, without "
+               "a port";
+    }
+    if (config->announce_port != 0 && config->port == 0 && config->tls_port != 0) {
+        return "announce-port: this node has only a tls-port; use announce-tls-port";
+    }
+    if (config->announce_tls_port != 0 && config->tls_port == 0) {
+        return "announce-tls-port: needs tls-port";
+    }
+    if (config->announce_slot_port != 0 && config->slot_port == 0) {
+        return "announce-slot-port: needs slot-port";
+    }
+    if (config->announce_sentinel_port != 0 && config->sentinel_port == 0) {
+        return "announce-sentinel-port: needs sentinel-port";
+    }
+    if (config->announce_replica_port != 0 && config->replica_port == 0) {
+        return "announce-replica-port: needs replica-port";
+    }
+    return NULL;
+}
+
 static const char *cluster_trouble(const struct config *config)
 {
     if (!is_endpoint(config->moving_endpoint)) {
@@ -190,13 +232,6 @@ static const char *cluster_trouble(const struct config *config)
     if (config->election_timeout_ms < 2 * config->heartbeat_ms) {
         return "election-timeout-ms: must be at least twice heartbeat-ms: one lost heartbeat is no "
                "reason for an election";
-    }
-    if (config->announce_host[0] != '\0' && config_announce_host(config) == NULL) {
-        return "announce-host: must be an address that other nodes can reach, not a wildcard";
-    }
-    if (config->announce_host[0] != '\0' && !config_is_host(config_announce_host(config))) {
-        return "announce-host: must be an address such as 10.0.0.1, or a name of at most 63 "
-               "characters";
     }
     if (config->slot_port != 0 &&
         (config->slot_port == config->port || config->slot_port == config_cluster_port(config))) {
@@ -229,7 +264,8 @@ static const char *cluster_trouble(const struct config *config)
 
 bool config_cluster_ok(const struct config *config, struct buffer *error)
 {
-    const char *trouble = cluster_trouble(config);
+    const char *trouble = announce_trouble(config);
+    trouble = trouble != NULL ? trouble : cluster_trouble(config);
     if (trouble != NULL) {
         buffer_append_text(error, trouble);
     }

@@ -8,8 +8,11 @@
 #include "config/config.h"
 
 #include <ctype.h>
+#include <stdio.h>
 
 enum { ENV_NAME_MAX = 64 };
+
+static const char file_suffix[] = "_FILE"; /* of a variable that names the file with the value */
 
 /* ── flags ───────────────────────────────────────────────────────────────────────────────────── */
 
@@ -206,8 +209,32 @@ static void environment_name(const char *option, char out[ENV_NAME_MAX])
     buffer_free(&name);
 }
 
-/* A variable that is almost an option's name is worth a warning.  Others are none of our business:
- * orchestrators set some that begin alike. */
+/* Of MINIDB_<name>: the variable that was probably meant.  False: it is right, or none of our
+ * business, as orchestrators set some that begin alike. */
+static bool variable_meant(struct slice name, char out[ENV_NAME_MAX], const char **out_suffix)
+{
+    size_t size = name.size > strlen(file_suffix) ? name.size - strlen(file_suffix) : 0;
+    bool names_file = size > 0 && memcmp(name.data + size, file_suffix, name.size - size) == 0;
+    struct slice stem = names_file ? slice_make(name.data, size) : name;
+    int id = config_option_find(name);
+    const char *near = NULL;
+    *out_suffix = "";
+    if (id >= 0) { /* an alias is not read */
+        near = config_option_at((enum config_id)id)->name;
+        near = config_name_equal(name, near) ? NULL : near;
+    } else if (slice_equal(stem, slice_from("CONFIG"))) {
+        near = names_file ? "config" : NULL;
+    } else if (config_option_find(stem) < 0 && !slice_equal(stem, slice_from("PASSWORD"))) {
+        near = config_option_suggest(name);
+        if (near == NULL && names_file) {
+            near = config_option_suggest(stem);
+            *out_suffix = file_suffix;
+        }
+    }
+    environment_name(near != NULL ? near : "", out);
+    return near != NULL;
+}
+
 static void environment_warn(struct config *config, char **environment)
 {
     for (char **entry = environment; entry != NULL && *entry != NULL; entry++) {
@@ -216,36 +243,71 @@ static void environment_warn(struct config *config, char **environment)
             continue;
         }
         struct slice name = slice_make(*entry + 7, (size_t)(equals - *entry - 7));
-        bool is_ours = slice_equal(name, slice_from("CONFIG")) ||
-                       slice_equal(name, slice_from("PASSWORD")) || config_option_find(name) >= 0;
-        const char *near = is_ours ? NULL : config_option_suggest(name);
-        if (near != NULL) {
-            char known[ENV_NAME_MAX];
-            environment_name(near, known);
-            buffer_printf(&config->warnings, "MINIDB_%.*s is not an option; did you mean %s?\n",
-                          (int)name.size, name.data, known);
+        char known[ENV_NAME_MAX];
+        const char *suffix = NULL;
+        if (variable_meant(name, known, &suffix)) {
+            buffer_printf(&config->warnings, "MINIDB_%.*s is not an option; did you mean %s%s?\n",
+                          (int)name.size, name.data, known, suffix);
         }
     }
+}
+
+/* An empty file is an error, as a secret that is missing must not pass in silence. */
+static bool value_file_load(struct config *config, enum config_id id, const char *path,
+                            struct buffer *error)
+{
+    struct buffer text = { 0 };
+    int status = config_text_read(path, &text);
+    while (text.size > 0 &&
+           (text.data[text.size - 1] == '\n' || text.data[text.size - 1] == '\r')) {
+        text.size--;
+    }
+    struct slice value = buffer_slice(&text);
+    bool is_good = false;
+    if (status < 0) {
+        buffer_printf(error, "cannot read %.512s: %s", path, strerror(-status));
+    } else if (value.size == 0 || memchr(value.data, '\n', value.size) != NULL) {
+        buffer_printf(error, "%.512s must hold the value on one line", path);
+    } else {
+        is_good = config_assign(config, id, SOURCE_ENV, value, error);
+    }
+    buffer_free(&text);
+    return is_good;
+}
+
+static bool variable_load(struct config *config, enum config_id id, char **environment,
+                          struct buffer *error)
+{
+    char name[ENV_NAME_MAX], file_name[ENV_NAME_MAX + sizeof(file_suffix)];
+    environment_name(config_option_at(id)->name, name);
+    (void)snprintf(file_name, sizeof(file_name), "%s%s", name, file_suffix);
+    const char *value = environment_find(environment, name);
+    const char *path = environment_find(environment, file_name);
+    bool has_path = path != NULL && path[0] != '\0';
+    if (value == NULL && !has_path) {
+        return true;
+    }
+    buffer_printf(error, "environment variable %s: ", has_path ? file_name : name);
+    if (has_path && value != NULL && value[0] != '\0') {
+        buffer_printf(error, "%s is set too; keep one of them", name);
+        return false;
+    }
+    if (has_path ? !value_file_load(config, id, path, error)
+                 : !config_assign(config, id, SOURCE_ENV, slice_from(value), error)) {
+        return false;
+    }
+    error->size = 0;
+    return true;
 }
 
 static bool environment_load(struct config *config, char **environment, struct buffer *error)
 {
     for (uint32_t id = 0; id < CONFIG_OPTIONS_COUNT; id++) {
         const struct config_option *option = config_option_at(id);
-        if (option->kind == CONFIG_CONSTANT || (option->flags & CONFIG_IGNORED) != 0) {
-            continue;
-        }
-        char name[ENV_NAME_MAX];
-        environment_name(option->name, name);
-        const char *value = environment_find(environment, name);
-        if (value == NULL) {
-            continue;
-        }
-        buffer_printf(error, "environment variable %s: ", name);
-        if (!config_assign(config, id, SOURCE_ENV, slice_from(value), error)) {
+        bool is_read = option->kind != CONFIG_CONSTANT && (option->flags & CONFIG_IGNORED) == 0;
+        if (is_read && !variable_load(config, id, environment, error)) {
             return false;
         }
-        error->size = 0;
     }
     environment_warn(config, environment);
     return true;

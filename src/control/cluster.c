@@ -63,23 +63,33 @@ _Static_assert((int)MEMBERS_BYTES_MAX <= (int)DATA_DIR_MEMBERS_BYTES_MAX,
 
 /* ── who we are ──────────────────────────────────────────────────────────────────────────────── */
 
+void cluster_client_host_set(const struct cluster *cluster, struct member *member, const char *host)
+{
+    bool is_listed = !cluster->meta.is_outside &&
+                     feature_is_on(cluster->meta.cluster_version, FEATURE_CLIENT_HOSTS);
+    (void)snprintf(member->client_host, sizeof(member->client_host), "%s", is_listed ? host : "");
+}
+
 void cluster_self(const struct cluster *cluster, struct member *out)
 {
-    const char *host = config_announce_host(cluster->config);
+    const struct config *config = cluster->config;
+    const struct server *server = cluster->server;
+    const char *host = config_announce_host(config);
+    uint16_t port = server != NULL ? server_port(server) : config_client_port(config);
+    uint16_t slot_port = server != NULL ? server_slot_port(server) : config->slot_port;
     *out = (struct member){
         .number = members_number(cluster->meta.node_id),
         .incarnation = cluster->meta.incarnation,
         .cluster_port = cluster->peers != NULL ? peers_port(cluster->peers) : 0,
-        .port = cluster->server != NULL ? server_port(cluster->server)
-                                        : config_client_port(cluster->config),
-        .slot_port = cluster->server != NULL ? server_slot_port(cluster->server)
-                                             : cluster->config->slot_port,
-        .weight = (uint8_t)cluster->config->weight,
+        .port = config_announce_port(config, port),
+        .slot_port = config_announce_port(config, slot_port),
+        .weight = (uint8_t)config->weight,
         .state = MEMBER_ACTIVE,
     };
     (void)snprintf(out->id, sizeof(out->id), "%s", cluster->meta.node_id);
     (void)snprintf(out->host, sizeof(out->host), "%s", host != NULL ? host : "");
-    (void)snprintf(out->zone, sizeof(out->zone), "%s", cluster->config->zone);
+    (void)snprintf(out->zone, sizeof(out->zone), "%s", config->zone);
+    cluster_client_host_set(cluster, out, config->announce_client_host);
 }
 
 static bool has_cluster_id(const struct data_dir_meta *meta)
@@ -113,6 +123,8 @@ static void hello_make(const struct cluster *cluster, struct peer_hello *out)
     memcpy(out->node, self.id, sizeof(out->node));
     memcpy(out->host, self.host, sizeof(out->host));
     memcpy(out->zone, self.zone, sizeof(out->zone));
+    (void)snprintf(out->client_host, sizeof(out->client_host), "%s",
+                   cluster->config->announce_client_host);
     (void)snprintf(out->version, sizeof(out->version), "%s", MINIDB_VERSION);
     for (size_t i = 0; has_cluster_id(&cluster->meta) && i < sizeof(cluster->meta.cluster_id);
          i++) {

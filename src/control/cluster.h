@@ -136,6 +136,9 @@ struct cluster {
 
 /* This node as the list of members shows it, now. */
 void cluster_self(const struct cluster *cluster, struct member *out);
+/* Leaves it empty unless the list of members can hold it at the cluster's version. */
+void cluster_client_host_set(const struct cluster *cluster, struct member *member,
+                             const char *host);
 /* Opens the cluster port: peers and join; both stay NULL where a lone node does without it. */
 MUST_USE int cluster_listen(struct cluster *cluster, char *error, size_t error_size);
 /* Unless its operator says otherwise, a member acknowledges what is on disk. */

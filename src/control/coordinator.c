@@ -185,7 +185,9 @@ struct peer_ports coordinator_ports(const struct cluster *cluster, uint64_t numb
 {
     const struct config *config = cluster->config;
     if (number == members_number(cluster->meta.node_id)) {
-        return (struct peer_ports){ config->tls_port, config->sentinel_port, config->replica_port };
+        return (struct peer_ports){ config_announce_port(config, config->tls_port),
+                                    config_announce_port(config, config->sentinel_port),
+                                    config_announce_port(config, config->replica_port) };
     }
     const struct node_watch *watch = watch_of(cluster, number);
     return watch != NULL ? watch->hello.ports : (struct peer_ports){ 0 };
@@ -577,6 +579,7 @@ bool coordinator_heard_at(const struct cluster *cluster, const struct member *li
     *out = *listed;
     memcpy(out->host, watch->hello.host, sizeof(out->host));
     memcpy(out->zone, watch->hello.zone, sizeof(out->zone));
+    cluster_client_host_set(cluster, out, watch->hello.client_host);
     out->port = watch->hello.port;
     out->cluster_port = watch->hello.cluster_port;
     out->slot_port = watch->hello.slot_port;

@@ -260,6 +260,8 @@ static void ask_take(struct cluster *cluster, uint64_t link, struct slice body)
         return;
     }
     ask.member = question.member;
+    const struct peer_hello *hello = peers_hello(cluster->peers, link);
+    cluster_client_host_set(cluster, &ask.member, hello != NULL ? hello->client_host : "");
     if (question.partitions != 0 && question.partitions != cluster->meta.partitions) {
         (void)snprintf(text, sizeof(text), "the cluster has %u partitions, not %u (--partitions)",
                        cluster->meta.partitions, question.partitions);

@@ -202,6 +202,15 @@ uint32_t io_socket_silent_ms(struct io *io, struct io_socket *socket)
     return io->backend->socket_silent_ms == NULL ? 0 : io->backend->socket_silent_ms(io, socket);
 }
 
+void io_keepalive_set(struct io *io, uint32_t idle_s)
+{
+    for (; io != NULL; io = io->inner) {
+        if (io->backend->keepalive_set != NULL) {
+            io->backend->keepalive_set(io, idle_s);
+        }
+    }
+}
+
 uint32_t io_connections_limit(struct io *io, uint32_t wanted)
 {
     return io->backend->connections_limit(io, wanted);

@@ -138,6 +138,8 @@ uint16_t io_socket_port(struct io *io, struct io_socket *socket);
 int io_socket_descriptor(struct io *io, struct io_socket *socket);
 /* For at least so long no data has arrived, whether it was read or not; 0 when that is unknown. */
 uint32_t io_socket_silent_ms(struct io *io, struct io_socket *socket);
+/* Connections that begin from now on are probed when they have been idle for so long; 0: never. */
+void io_keepalive_set(struct io *io, uint32_t idle_s);
 /* How many of the connections wanted the machine's limit of open files allows, after raising that
  * as far as it goes.  0: not even one, beside what the node itself has open. */
 uint32_t io_connections_limit(struct io *io, uint32_t wanted);

@@ -62,6 +62,7 @@ struct io_backend {
     uint32_t (*socket_silent_ms)(struct io *io, struct io_socket *socket);        /* NULL: 0 */
     struct io_unacked (*socket_unacked)(struct io *io, struct io_socket *socket); /* NULL: zeros */
     void (*socket_shut_down)(struct io *io, struct io_socket *socket); /* NULL: at close */
+    void (*keepalive_set)(struct io *io, uint32_t idle_s); /* NULL: that of the inner io, if any */
     uint32_t (*connections_limit)(struct io *io, uint32_t wanted);
     int64_t (*file_run)(struct io *io, struct io_file_op *op);
     void (*file_submit)(struct io *io, struct io_file_op *op);

@@ -4,7 +4,8 @@
  * Bytes, little-endian; a text is u8 size and its bytes:
  *
  *   member   text id, text host, text zone, u64 incarnation, u16 cluster port, u16 port,
- *            u16 slot port, u8 weight, u8 enum member_state
+ *            u16 slot port, u8 weight, u8 enum member_state; from cluster version 0.6 on the state
+ *            may have HAS_CLIENT_HOST added, and then a text with that host follows
  *   change   u8 format (3), u8 enum member_change, member; MEMBER_REPLACE: u64 predecessor;
  *            MEMBER_SETTING: u8 enum setting, u64 value, once or more often
  *   all      u8 format (3), u64 epoch, u64 index, u64 term, u16 size and the configuration
@@ -42,12 +43,13 @@ enum {
     REDELIVER_FORMAT = 8, /* 4 and 7 are of the users (user_list.c) */
     REDELIVER_HEADER_BYTES = 1 + 2,
     WAS_ON_DEMAND = 1 << 30,
+    HAS_CLIENT_HOST = 1 << 7,
     MANY_ADD_HEADER_BYTES = 1 + 2,
     ASSIGNMENT_HEADER_BYTES = 1 + 2 + 2 + 1,
     FIRST_SETTINGS = SETTING_GROUPS, /* those that every release knows */
     LAYOUT_PART_BYTES = 1 + 8 + LAYOUT_BYTES + LAYOUT_ATTEMPT_BYTES + 8,
     MEMBER_FIXED_BYTES = 8 + 2 + 2 + 2 + 1 + 1, /* behind the texts */
-    MEMBER_BYTES_MAX = 3 * (1 + MEMBER_TEXT_MAX) + MEMBER_FIXED_BYTES,
+    MEMBER_BYTES_MAX = 4 * MEMBER_TEXT_MAX + MEMBER_FIXED_BYTES,
     SETTINGS_CHANGE_HEADER_BYTES = 1 + 1,
     SETTING_VALUE_BYTES = 1 + 8,
     SETTING_UPGRADE = 255, /* the form of a setting, which release 0.2.0 passes over */
@@ -137,7 +139,8 @@ bool member_is_elsewhere(const struct member *a, const struct member *b)
 {
     return a->port != b->port || a->cluster_port != b->cluster_port ||
            a->slot_port != b->slot_port || a->weight != b->weight ||
-           strcmp(a->host, b->host) != 0 || strcmp(a->zone, b->zone) != 0;
+           strcmp(a->host, b->host) != 0 || strcmp(a->client_host, b->client_host) != 0 ||
+           strcmp(a->zone, b->zone) != 0;
 }
 
 bool members_is_gone(const struct members *members, uint64_t number, uint64_t incarnation)
@@ -515,8 +518,10 @@ static char *member_write(const struct member *member, char *to)
     store_u16(to + 10, member->port);
     store_u16(to + 12, member->slot_port);
     to[14] = (char)member->weight;
-    to[15] = (char)member->state;
-    return to + MEMBER_FIXED_BYTES;
+    bool has_client_host = member->client_host[0] != '\0';
+    to[15] = (char)(member->state | (has_client_host ? HAS_CLIENT_HOST : 0));
+    to += MEMBER_FIXED_BYTES;
+    return has_client_host ? text_write(member->client_host, to) : to;
 }
 
 /* The next `size` bytes, or NULL when there are not so many. */
@@ -558,7 +563,11 @@ static bool member_read(struct slice *left, struct member *out)
     out->port = load_u16(rest + 10);
     out->slot_port = load_u16(rest + 12);
     out->weight = (uint8_t)rest[14];
-    out->state = (uint8_t)rest[15];
+    out->state = (uint8_t)rest[15] % HAS_CLIENT_HOST;
+    if (((uint8_t)rest[15] & HAS_CLIENT_HOST) != 0 &&
+        (!text_read(left, out->client_host) || out->client_host[0] == '\0')) {
+        return false;
+    }
     return out->incarnation != 0 && out->weight >= 1 && out->weight <= RING_WEIGHT_MAX &&
            out->state >= MEMBER_ACTIVE && out->state <= MEMBER_DOWN;
 }

@@ -38,9 +38,9 @@
 
 enum {
     MEMBER_TEXT_MAX = 64,
-    MEMBERS_GONE_MAX = 16,        /* removed ones remembered */
-    MEMBERS_SAFE = 3,             /* with fewer to place on, a partition has one voter */
-    MEMBERS_BYTES_MAX = 84 << 10, /* of the whole list, encoded */
+    MEMBERS_GONE_MAX = 16,         /* removed ones remembered */
+    MEMBERS_SAFE = 3,              /* with fewer to place on, a partition has one voter */
+    MEMBERS_BYTES_MAX = 100 << 10, /* of the whole list, encoded */
 };
 
 enum member_state {
@@ -51,16 +51,17 @@ enum member_state {
 };
 
 struct member {
-    char id[MEMBER_TEXT_MAX];   /* --node-id; NUL-terminated, as the other texts */
-    char host[MEMBER_TEXT_MAX]; /* where other nodes and clients reach it */
+    char id[MEMBER_TEXT_MAX];          /* --node-id; NUL-terminated, as the other texts */
+    char host[MEMBER_TEXT_MAX];        /* where other nodes reach it */
+    char client_host[MEMBER_TEXT_MAX]; /* "": clients reach it there too */
     char zone[MEMBER_TEXT_MAX];
     uint64_t number;      /* members_number(id): raft's node */
     uint64_t incarnation; /* of its log: votes and acknowledgements belong to it, not to the id */
     uint64_t predecessor; /* of a REPLACE: the incarnation that goes; else 0 */
-    uint16_t cluster_port, port;
-    uint16_t slot_port; /* 0: none */
-    uint8_t weight;     /* 1..RING_WEIGHT_MAX: how much it takes, beside others */
-    uint8_t state;      /* enum member_state */
+    uint16_t cluster_port;
+    uint16_t port, slot_port; /* as clients are told; 0: none */
+    uint8_t weight;           /* 1..RING_WEIGHT_MAX: how much it takes, beside others */
+    uint8_t state;            /* enum member_state */
 };
 
 /* A data directory that belongs to no member any more. */
@@ -99,6 +100,10 @@ uint32_t members_active(const struct members *members);
 static inline bool members_are_many(const struct members *members)
 {
     return members->count > MEMBERS_MESH_MAX;
+}
+static inline const char *member_client_host(const struct member *member)
+{
+    return member->client_host[0] != '\0' ? member->client_host : member->host;
 }
 /* They differ in address, zone or weight. */
 bool member_is_elsewhere(const struct member *a, const struct member *b);

@@ -268,6 +268,7 @@ void node_tell_scrub(const struct config *config, struct scrub *scrub)
 static void tell_services(struct node *node)
 {
     const struct config *config = node->config;
+    io_keepalive_set(node->io, config->tcp_keepalive);
     rates_set(&node->front.rates, config);
     node->dispatch.push->tracked_keys_max = config->tracking_table_max_keys;
     node->audit.hides_users = config->hide_user_data_from_log;

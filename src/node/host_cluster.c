@@ -65,7 +65,9 @@ static void member_self(const struct node *node, struct host_member *out)
 {
     struct member self;
     cluster_self(&node->cluster, &self);
-    const char *host = self.host[0] != '\0' ? self.host : node->config->host.items[0];
+    const char *told = node->config->announce_client_host; /* at any version of the cluster */
+    told = told[0] != '\0' ? told : self.host;
+    const char *host = told[0] != '\0' ? told : node->config->host.items[0];
     out->is_self = out->is_linked = true;
     out->is_cut_off = readiness_is_cut_off(&node->cluster);
     out->memory_percent = node->memory_percent;
@@ -74,7 +76,7 @@ static void member_self(const struct node *node, struct host_member *out)
     out->cluster_port = self.cluster_port;
     memcpy(out->zone, self.zone, sizeof(out->zone));
     address_write(host, self.port, out->address, sizeof(out->address));
-    memcpy(out->host, self.host, sizeof(out->host));
+    (void)snprintf(out->host, sizeof(out->host), "%s", told);
     out->port = self.port;
     out->slot_port = self.slot_port;
 }
@@ -152,8 +154,8 @@ static void view_member(struct cluster *cluster, uint32_t at, struct host_member
     };
     memcpy(out->id, member->id, sizeof(out->id));
     memcpy(out->zone, member->zone, sizeof(out->zone));
-    memcpy(out->host, member->host, sizeof(out->host));
-    address_write(member->host, member->port, out->address, sizeof(out->address));
+    memcpy(out->host, member_client_host(member), sizeof(out->host));
+    address_write(out->host, member->port, out->address, sizeof(out->address));
     member_trouble(cluster, member->number, out);
     if (strcmp(member->id, cluster->meta.node_id) == 0) {
         member_self(node, out);

@@ -29,7 +29,7 @@ enum {
     DATA_DIR_ID_MAX = 64,
     DATA_DIR_COPIES = 2,
     DATA_DIR_BOOT_MAX = 40,
-    DATA_DIR_MEMBERS_BYTES_MAX = 84 << 10,
+    DATA_DIR_MEMBERS_BYTES_MAX = 100 << 10,
 };
 
 struct data_dir_meta {

@@ -103,6 +103,7 @@ struct epoll_io {
     int wake_fd;
     bool has_pwait2;
     uint32_t accepts_left, datagrams_left;
+    uint32_t keepalive_s;
     struct io_address datagram_from; /* of the packet handed out last */
     atomic_bool asleep;
     atomic_bool wake_requested;
@@ -159,6 +160,7 @@ struct io *io_epoll_new(void)
     struct epoll_io *epoll = mem_zalloc(sizeof(*epoll));
     epoll->io.backend = &epoll_backend;
     epoll->has_pwait2 = true;
+    epoll->keepalive_s = IO_KEEPALIVE_DEFAULT_S;
     epoll->accept_resume_ns = UINT64_MAX;
     epoll->epoll_fd = epoll_fd;
     epoll->wake_fd = wake_fd;
@@ -396,6 +398,18 @@ static bool socket_next(struct epoll_io *epoll, struct epoll_event *ready, struc
     UNREACHABLE();
 }
 
+static void epoll_keepalive_set(struct io *io, uint32_t idle_s)
+{
+    epoll_from(io)->keepalive_s = idle_s;
+}
+
+static void keepalive_give(const struct epoll_io *epoll, int fd)
+{
+    if (epoll->keepalive_s != IO_KEEPALIVE_DEFAULT_S) {
+        io_make_keepalive(fd, epoll->keepalive_s);
+    }
+}
+
 /* Errors that concern the one connection being accepted: the next may be fine (accept(2)). */
 static bool accept_error_passes(int error)
 {
@@ -414,6 +428,7 @@ static bool accept_next(struct epoll_io *epoll, struct io_socket *listener, stru
         error = fd < 0 ? errno : 0;
         struct io_socket *socket = NULL;
         if (fd >= 0) {
+            keepalive_give(epoll, fd);
             error = -socket_register(epoll, fd, SOCKET_OPEN, EPOLLIN, &socket);
         }
         if (error == 0) {
@@ -654,6 +669,7 @@ static int epoll_connect(struct io *io, const char *host, uint16_t port, void *o
     if (fd < 0) {
         return fd;
     }
+    keepalive_give(epoll_from(io), fd);
     /* Interrupted, it goes on by itself like one in progress. */
     if (connect(fd, (const struct sockaddr *)&address.storage, address.size) != 0 &&
         errno != EINPROGRESS && errno != EINTR) {
@@ -971,6 +987,7 @@ static const struct io_backend epoll_backend = {
     .socket_port = epoll_socket_port,
     .socket_descriptor = epoll_socket_descriptor,
     .socket_silent_ms = epoll_socket_silent_ms,
+    .keepalive_set = epoll_keepalive_set,
     .socket_unacked = epoll_socket_unacked,
     .socket_shut_down = epoll_socket_shut_down,
     .connections_limit = epoll_connections_limit,

@@ -9,29 +9,33 @@
 #include <unistd.h>
 
 enum { LISTEN_BACKLOG = 4096 }; /* the kernel cuts it to net.core.somaxconn */
+enum { PROBES = 3 };
 
 static void option_set(int fd, int level, int option, int value)
 {
     (void)setsockopt(fd, level, option, &value, sizeof(value)); /* each is a refinement only */
 }
 
-/* Connections inherit these from their listener, so an accept costs no further calls. */
-static void options_set(int fd)
+/* A peer that has vanished is found after twice the idle time, as in Redis. */
+void io_make_keepalive(int fd, uint32_t idle_s)
 {
-    option_set(fd, IPPROTO_TCP, TCP_NODELAY, 1);
-    option_set(fd, SOL_SOCKET, SO_KEEPALIVE, 1); /* finds peers that vanished: 300 s + 3 * 100 s */
-    option_set(fd, IPPROTO_TCP, TCP_KEEPIDLE, 300);
-    option_set(fd, IPPROTO_TCP, TCP_KEEPINTVL, 100);
-    option_set(fd, IPPROTO_TCP, TCP_KEEPCNT, 3);
+    option_set(fd, SOL_SOCKET, SO_KEEPALIVE, idle_s > 0);
+    if (idle_s > 0) {
+        option_set(fd, IPPROTO_TCP, TCP_KEEPIDLE, (int)idle_s);
+        option_set(fd, IPPROTO_TCP, TCP_KEEPINTVL, idle_s >= PROBES ? (int)idle_s / PROBES : 1);
+        option_set(fd, IPPROTO_TCP, TCP_KEEPCNT, PROBES);
+    }
 }
 
+/* Connections inherit the options of their listener, so an accept costs no further calls. */
 int io_make_stream(const struct io_address *address)
 {
     int fd = socket(address->storage.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0) {
         return -errno;
     }
-    options_set(fd);
+    option_set(fd, IPPROTO_TCP, TCP_NODELAY, 1);
+    io_make_keepalive(fd, IO_KEEPALIVE_DEFAULT_S);
     return fd;
 }
 

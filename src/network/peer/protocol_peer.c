@@ -31,6 +31,8 @@ static const struct hello_member {
     { "node", offsetof(struct peer_hello, node), sizeof(((struct peer_hello *)0)->node) },
     { "cluster", offsetof(struct peer_hello, cluster), sizeof(((struct peer_hello *)0)->cluster) },
     { "host", offsetof(struct peer_hello, host), sizeof(((struct peer_hello *)0)->host) },
+    { "client_host", offsetof(struct peer_hello, client_host),
+      sizeof(((struct peer_hello *)0)->client_host) },
     { "version", offsetof(struct peer_hello, version), sizeof(((struct peer_hello *)0)->version) },
     { "zone", offsetof(struct peer_hello, zone), sizeof(((struct peer_hello *)0)->zone) },
     { "nonce", offsetof(struct peer_hello, nonce), sizeof(((struct peer_hello *)0)->nonce) },
@@ -133,7 +135,7 @@ size_t peer_hello_encode(const struct peer_hello *hello, char *out)
     member_set(object, "channel", json_string(peer_channel_name(hello->channel)));
     for (size_t i = 0; i < ARRAY_COUNT(hello_texts); i++) {
         const char *text = base + hello_texts[i].offset;
-        if (text[0] != '\0' || text != hello->nonce) { /* without a secret nothing is new */
+        if (text[0] != '\0' || (text != hello->nonce && text != hello->client_host)) {
             member_set(object, hello_texts[i].name, text_to_json(text));
         }
     }

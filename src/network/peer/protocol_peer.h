@@ -76,6 +76,7 @@ struct peer_hello {
     char cluster[33];                /* the 16-byte cluster id as 32 hex digits; "": has none yet */
     uint8_t channel;       /* enum peer_channel: what the dialing side opens the link for */
     char host[64];         /* where it can be reached: an address or a name */
+    char client_host[64];  /* by clients, if that is another */
     uint16_t cluster_port; /* by nodes */
     uint16_t port;         /* by clients */
     uint16_t slot_port;    /* by cluster-aware clients; 0: not at all */

@@ -78,7 +78,8 @@ static bool is_served_here(struct dispatch *dispatch, struct request *request, u
         bool waits = (request->command->flags & (COMMAND_READ | COMMAND_WRITE)) != 0;
         return waits || refuse(dispatch, request, "CLUSTERDOWN Hash slot not served");
     }
-    request_rejectf(dispatch, request, "MOVED %u %.63s:%u", slot, leader->host, leader->slot_port);
+    request_rejectf(dispatch, request, "MOVED %u %.63s:%u", slot, member_client_host(leader),
+                    leader->slot_port);
     return false;
 }
 

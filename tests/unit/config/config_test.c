@@ -103,6 +103,78 @@ TEST(defaults)
     buffer_free(&error);
 }
 
+static enum config_outcome load_secret(struct config *config, struct buffer *error,
+                                       const char *text, const char *other_variable)
+{
+    char path[32], variable[64];
+    file_make(path, text);
+    (void)snprintf(variable, sizeof(variable), "MINIDB_CLUSTER_SECRET_FILE=%s", path);
+    enum config_outcome outcome = load(config, error, ENV(variable, other_variable), ARGS(NULL));
+    (void)unlink(path);
+    return outcome;
+}
+
+TEST(a_variable_names_a_file_with_the_value)
+{
+    static const char *const good[] = { "a b \"c\"", "a b \"c\"\n", "a b \"c\"\r\n" };
+    static const char *const bad[] = { "", "\n", "two\nlines\n" };
+    struct config config;
+    struct buffer error = { 0 };
+    for (size_t i = 0; i < ARRAY_COUNT(good); i++) {
+        CHECK_EQ(load_secret(&config, &error, good[i], "MINIDB_CLUSTER_SECRET="), CONFIG_SERVE);
+        CHECK(strcmp(config.cluster_secret, good[0]) == 0);
+        CHECK_EQ(config.warnings.size, 0);
+        config_deinit(&config);
+        CHECK_EQ(load_secret(&config, &error, bad[i], "OTHER=1"), CONFIG_BAD);
+        CHECK(strstr(error.data, "must hold the value on one line") != NULL);
+        config_deinit(&config);
+    }
+    check_error(
+        load_secret(&config, &error, "one", "MINIDB_CLUSTER_SECRET=two"), CONFIG_BAD, &error,
+        "environment variable MINIDB_CLUSTER_SECRET_FILE: MINIDB_CLUSTER_SECRET is set too; "
+        "keep one of them");
+    config_deinit(&config);
+    check_error(
+        load(&config, &error, ENV("MINIDB_REQUIREPASS_FILE=/none/such"), ARGS(NULL)), CONFIG_BAD,
+        &error,
+        "environment variable MINIDB_REQUIREPASS_FILE: cannot read /none/such: No such file "
+        "or directory");
+    config_deinit(&config);
+    buffer_free(&error);
+}
+
+TEST(a_variable_that_is_not_read_is_named)
+{
+    static const char *const cases[][2] = {
+        { "MINIDB_CLUSTER_SECRETS_FILE=x", "MINIDB_CLUSTER_SECRET_FILE?" },
+        { "MINIDB_TLS_KEYS_FILE=x", "MINIDB_TLS_KEY_FILE?" },
+        { "MINIDB_CONFIG_FILE=x", "MINIDB_CONFIG?" },
+        { "MINIDB_LOGLEVEL=debug", "MINIDB_LOG_LEVEL?" },
+        { "MINIDB_PASSWORD_FILE=x", NULL },
+        { "MINIDB_LOG_FILE=x", NULL },
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        struct config config;
+        struct buffer error = { 0 };
+        CHECK_EQ(load(&config, &error, ENV(cases[i][0]), ARGS(NULL)), CONFIG_SERVE);
+        buffer_append_byte(&config.warnings, '\0');
+        CHECK(cases[i][1] != NULL ? strstr(config.warnings.data, cases[i][1]) != NULL
+                                  : config.warnings.size == 1);
+        config_deinit(&config);
+        buffer_free(&error);
+    }
+}
+
+/* Options that end so must not be taken for the file of another one. */
+TEST(no_option_is_another_ones_file)
+{
+    for (uint32_t id = 0; id < CONFIG_OPTIONS_COUNT; id++) {
+        char name[128];
+        (void)snprintf(name, sizeof(name), "%s-file", config_option_at(id)->name);
+        CHECK(config_option_find(slice_from(name)) < 0);
+    }
+}
+
 TEST(flag_beats_environment_beats_file_beats_default)
 {
     char path[32];

@@ -125,6 +125,9 @@ TEST(state_round_trips_and_is_canonical)
             const struct member *at = &members.items[prng_below(&prng, members.count)];
             struct member moved = in_state(at, 1 + (enum member_state)prng_below(&prng, 4));
             moved.weight = (uint8_t)(1 + prng_below(&prng, RING_WEIGHT_MAX));
+            size_t size = prng_chance(&prng, 1, 2) ? prng_below(&prng, MEMBER_TEXT_MAX) : 0;
+            memset(moved.client_host, 0, sizeof(moved.client_host));
+            memset(moved.client_host, 'c', size);
             CHECK(change(&members, (enum member_change)(2 + prng_below(&prng, 3)), &moved));
         }
         struct buffer bytes = { 0 };
@@ -136,6 +139,7 @@ TEST(state_round_trips_and_is_canonical)
         CHECK_EQ(decoded.items[members.count - 1].number, members.items[members.count - 1].number);
         CHECK_EQ(decoded.items[0].weight, members.items[0].weight);
         CHECK_EQ(decoded.items[0].state, members.items[0].state);
+        CHECK(strcmp(decoded.items[0].client_host, members.items[0].client_host) == 0);
         CHECK_EQ(decoded.gone_count, members.gone_count);
         for (size_t cut = 0; cut < bytes.size; cut++) {
             CHECK(!members_decode(&decoded, slice_make(bytes.data, cut)));
