@@ -66,7 +66,8 @@ static bool is_direct(const struct config *config, const struct conn *conn)
 {
     const char *host = config_announce_host(config);
     return host != NULL && !conn_is_encrypted(conn) &&
-           (slice_equal(host_of(conn_state(conn)->local_address), slice_from(host)) ||
+           (config->announce_client_host[0] != '\0' ||
+            slice_equal(host_of(conn_state(conn)->local_address), slice_from(host)) ||
             (config->host.count == 1 && strcmp(config->host.items[0], host) == 0));
 }
 
@@ -92,9 +93,10 @@ static bool peer_choose(const struct node *node, const struct destinations *othe
         uint64_t rank = (uint64_t)(strcmp(member->zone, node->config->zone) == 0) << 63 |
                         hash_key(host_of(conn_state(conn)->address), member->number) >> 1 | 1;
         bool fits = admin_client_uses(conn_state(conn), "redis-py") ? port == own_port : port != 0;
-        if (fits && strchr(member->host, ':') == NULL && rank > best) {
+        const char *host = member_client_host(member);
+        if (fits && strchr(host, ':') == NULL && rank > best) {
             best = rank;
-            (void)snprintf(out, ENDPOINT_BYTES, "%s:%u", member->host, port);
+            (void)snprintf(out, ENDPOINT_BYTES, "%s:%u", host, port);
         }
     }
     return best != 0;
@@ -106,7 +108,8 @@ static bool endpoint_choose(const struct node *node, const struct destinations *
 {
     const struct config *config = node->config;
     const char *option = config->moving_endpoint;
-    uint32_t port = conn_port_kind(conn) == PORT_TLS ? config->tls_port : node_port(node);
+    uint32_t port = config_announce_port(
+        config, conn_port_kind(conn) == PORT_TLS ? config->tls_port : node_port(node));
     bool is_auto = strcmp(option, "auto") == 0;
     if (is_auto || strcmp(option, "peer") == 0) {
         return (!is_auto || is_direct(config, conn)) && peer_choose(node, others, conn, port, out);

@@ -75,18 +75,21 @@ class Announced(harness.TestCase):
         self.assertEqual(named(sentinel("sentinels")),
                          {address(node, "sentinel-port") for node in (leader, other)})
 
-        other.stop()
+        with cluster.Connection(other) as connection:
+            connection.socket.sendall(b"HELLO 3\r\nCLIENT SETINFO LIB-NAME ioredis\r\n"
+                                      b"CLIENT MAINT_NOTIFICATIONS ON\r\nPING\r\n")
+            while connection.file.readline() not in (b"+PONG\r\n", b""):
+                pass
+            other.stop()
+            self.assertRegex(connection.file.read().decode(), "(?s)MOVING.*({}|{})".format(
+                address(leader, "port"), address(follower, "port")))
         announce(other, "192.0.2.7")
         other.start()
         self.await_listed(nodes)
         other.stop()
         follower.stop()
         follower.start()    # it has not heard from the other one since
-        self.await_listed_by(follower, other)
-
-    def await_listed_by(self, asked: cluster.Node, node: cluster.Node) -> None:
-        await_true("it remembers", lambda: (
-            address(node, "port") in [row["address"] for row in asked.asked("NODES")]))
+        self.assertIn(address(other, "port"), [row["address"] for row in follower.asked("NODES")])
 
     def test_the_list_of_members_takes_hosts_only_after_the_upgrade(self) -> None:
         nodes = self.start("--initial-cluster-version", "0.5")
