@@ -10,28 +10,51 @@
 #include "services/acl/acl.h"
 #include "tls/tls_context.h"
 
-static bool files_load(struct node *node, const struct config *config, struct buffer *error)
+static uint64_t fingerprint_of(const struct io_tls_policy *policy)
 {
+    uint64_t sum = 0;
+    for (size_t i = 0; i < IO_ROLES; i++) {
+        const struct io_tls_rule *rule = &policy->rules[i];
+        sum += rule->accepting != NULL ? rule->accepting->fingerprint : 0;
+        sum += rule->dialing != NULL ? rule->dialing->fingerprint : 0;
+    }
+    return sum;
+}
+
+/* What nobody has asked for is logged only if it changes something. */
+static bool files_load(struct node *node, const struct config *config, bool is_asked_for,
+                       struct buffer *error)
+{
+    struct io_tls *tls = io_tls_find(node->io);
     struct io_tls_policy policy;
     if (!config_tls_load(config, &policy, error)) {
         return false;
     }
-    io_tls_set_policy(io_tls_find(node->io), &policy);
+    if (is_asked_for || node->has_tls_reload_failed ||
+        fingerprint_of(&policy) != fingerprint_of(io_tls_policy(tls))) {
+        log_event(node->log, LOG_INFO, "tls_reloaded",
+                  LOG_STR("certificate", config->tls_cert_file));
+    }
+    io_tls_set_policy(tls, &policy);
     node->has_tls_reload_failed = false;
-    log_event(node->log, LOG_INFO, "tls_reloaded", LOG_STR("certificate", config->tls_cert_file));
     return true;
 }
 
-void node_tls_reload(struct node *node)
+static void reload(struct node *node, bool is_asked_for)
 {
     struct buffer error = { 0 };
-    if (io_tls_find(node->io) != NULL && !files_load(node, node->config, &error)) {
+    if (io_tls_find(node->io) != NULL && !files_load(node, node->config, is_asked_for, &error)) {
         node->has_tls_reload_failed = true;
         log_event(node->log, LOG_ERROR, "tls_reload_failed",
                   LOG_SLICE("reason", buffer_slice(&error)),
                   LOG_STR("meaning", "the certificates of before stay in use"));
     }
     buffer_free(&error);
+}
+
+void node_tls_reload(struct node *node)
+{
+    reload(node, /* is_asked_for= */ true);
 }
 
 void node_tls_tick(struct node *node, uint64_t now_ns)
@@ -41,7 +64,7 @@ void node_tls_tick(struct node *node, uint64_t now_ns)
         node->tls_interval_began_ns = now_ns;
     } else if (now_ns - node->tls_interval_began_ns >= interval_ns) {
         node->tls_interval_began_ns = now_ns;
-        node_tls_reload(node);
+        reload(node, /* is_asked_for= */ false);
     }
 }
 
@@ -85,7 +108,7 @@ static bool change_take(void *owner, const struct config *config, struct buffer 
                       link.node);
         return false;
     }
-    return files_load(node, config, error);
+    return files_load(node, config, /* is_asked_for= */ true, error);
 }
 
 int node_tls_config_set(struct node *node, const struct slice *pairs, uint32_t count,

@@ -362,6 +362,32 @@ static bool rules_set(SSL_CTX *ssl, const struct tls_settings *settings, struct 
 
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
 
+static uint64_t fingerprint_of(const X509 *certificate)
+{
+    unsigned char digest[EVP_MAX_MD_SIZE] = { 0 };
+    uint64_t fingerprint = 0;
+    if (certificate != NULL) {
+        (void)X509_digest(certificate, EVP_sha256(), digest, NULL);
+    }
+    memcpy(&fingerprint, digest, sizeof(fingerprint));
+    return fingerprint;
+}
+
+static void fingerprint_note(struct tls_context *context)
+{
+    STACK_OF(X509) *chain = NULL;
+    STACK_OF(X509_OBJECT) *trusted = X509_STORE_get0_objects(SSL_CTX_get_cert_store(context->ssl));
+    (void)SSL_CTX_get0_chain_certs(context->ssl, &chain);
+    context->fingerprint = fingerprint_of(SSL_CTX_get0_certificate(context->ssl));
+    for (int i = 0; i < sk_X509_num(chain); i++) {
+        context->fingerprint += fingerprint_of(sk_X509_value(chain, i));
+    }
+    for (int i = 0; i < sk_X509_OBJECT_num(trusted); i++) {
+        context->fingerprint +=
+            fingerprint_of(X509_OBJECT_get0_X509(sk_X509_OBJECT_value(trusted, i)));
+    }
+}
+
 static bool context_load(struct tls_context *context, const struct tls_settings *settings,
                          struct buffer *error)
 {
@@ -396,6 +422,7 @@ struct tls_context *tls_context_new(const struct tls_settings *settings, struct 
         tls_context_release(context);
         return NULL;
     }
+    fingerprint_note(context);
     return context;
 }
 

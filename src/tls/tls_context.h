@@ -55,6 +55,7 @@ struct tls_context {
     /* In seconds since 1970; 0: there is none. */
     int64_t expiry_s;           /* of the first to expire in cert_file */
     int64_t authority_expiry_s; /* of the authority that signed it, or else of the first trusted */
+    uint64_t fingerprint;       /* of its own certificates and of those in ca_file */
 };
 
 /* NULL: one line that names the file, and what is wrong with it, is appended to `error`. */

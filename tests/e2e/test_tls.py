@@ -92,6 +92,38 @@ class Intermediate(Case):
             harness.await_true("a client that knows only the root gets in", is_trusted)
 
 
+class Renewal(Case):
+    def publish(self, name):
+        """As the kubelet replaces the files of a Secret."""
+        folder = tempfile.mkdtemp(dir=self.home)
+        for suffix in (".crt", ".key"):
+            shutil.copy(self.ours.path(name + suffix), f"{folder}/tls{suffix}")
+        os.symlink(folder, self.ours.path("next"))
+        os.rename(self.ours.path("next"), self.ours.path("data"))
+
+    def test_a_renewed_certificate_is_used_and_logged_once(self):
+        self.publish("n1")
+        with Server(*self.ours.for_node("data/tls"), "--tls-auto-reload-interval", "1") as server:
+            def forgets_sessions():
+                """Each reload does that."""
+                context = self.ours.context()
+                context.maximum_version = ssl.TLSVersion.TLSv1_2
+                with connect(server.tls_port, context) as first:
+                    def is_forgotten():
+                        with connect(server.tls_port, context, session=first.session) as again:
+                            return not again.session_reused
+                    harness.await_true("a reload", is_forgotten, pause_s=0.1)
+
+            forgets_sessions()
+            self.assertEqual(server.log().count("event=tls_reloaded"), 0)
+            self.publish("n2")
+            harness.await_true("it says so", lambda: "event=tls_reloaded" in server.log())
+            with connect(server.tls_port, self.ours.context()) as connection:
+                self.assertIn(("DNS", "n2"), connection.getpeercert()["subjectAltName"])
+            forgets_sessions()
+            self.assertEqual(server.log().count("event=tls_reloaded"), 1)
+
+
 class Clients(Case):
     @classmethod
     def setUpClass(cls):
