@@ -56,6 +56,7 @@ install: programs                  ## install programs, client library, manual, 
 	  install -D -m 644 dist/completion.sh '$(to_words)'/$$name; \
 	done; \
 	echo "installed the $$what: $(to_bin)/minidb, $(to_bin)/minidb-cli"
+	@install dist/offsite.sh '$(to_bin)'/minidb-offsite
 	@$(call write_manual,$(to_doc))
 	@install -D -m 644 include/minidb/minidb.h '$(to_api)'
 	@install -D -m 644 build/release/libminidb.so '$(to_lib)'/libminidb.so.0
@@ -63,8 +64,10 @@ install: programs                  ## install programs, client library, manual, 
 	@ln -sf libminidb.so.0 '$(to_lib)'/libminidb.so
 	@sed 's|@PREFIX@|$(PREFIX)|; s|@LIBDIR@|$(LIBDIR)|; s|@VERSION@|$(VERSION)|' dist/libminidb.pc.in \
 	  | $(write) '$(to_lib)'/pkgconfig/libminidb.pc
-	@$(with_paths) dist/minidb.service.in | $(write) '$(to_units)'/minidb.service
-	@$(with_paths) dist/minidb-backup.service.in | $(write) '$(to_units)'/minidb-backup.service
+	@for name in minidb{,-backup,-offsite}.service; do \
+	  $(with_paths) dist/$$name.in | $(write) '$(to_units)'/$$name; \
+	done
+	@install -m 644 dist/minidb-offsite.timer '$(to_units)'
 	@$(with_paths) dist/sysusers.conf.in | $(write) '$(to_users)'
 	@$(with_paths) dist/tmpfiles.conf.in | $(write) '$(to_files)'
 	@[ -e '$(to_conf)' ] || $(write_conf) | $(write) '$(to_conf)'
@@ -73,9 +76,10 @@ uninstall:                         ## remove what was installed, but for the dat
 	@if [ -e '$(to_conf)' ]; then \
 	  if $(write_conf) | cmp -s - '$(to_conf)'; then rm '$(to_conf)'; else echo 'kept: $(to_conf)'; fi; \
 	fi
-	@rm -f '$(to_bin)'/minidb{,-cli} '$(to_man)'/minidb{,-cli}.1 '$(to_words)'/minidb{,-cli} \
+	@rm -f '$(to_bin)'/minidb{,-cli,-offsite} '$(to_man)'/minidb{,-cli}.1 '$(to_words)'/minidb{,-cli} \
 	  '$(to_users)' '$(to_files)' '$(to_api)' '$(to_lib)'/libminidb.{so,so.0,a} \
-	  '$(to_lib)'/pkgconfig/libminidb.pc '$(to_units)'/minidb{,-backup}.service
+	  '$(to_lib)'/pkgconfig/libminidb.pc '$(to_units)'/minidb{,-backup}.service \
+	  '$(to_units)'/minidb-offsite.{service,timer}
 	@rm -rf '$(to_doc)'
 
 # ── container image ─────────────────────────────────────────────────────────────────────────────

@@ -54,6 +54,7 @@ done
 glibc=$(objdump -p "$folder"/{bin,lib}/* | sed -n 's/.* GLIBC_\([0-9]\)/\1/p' | sort -V | tail -1)
 needs=${glibc:+glibc $glibc or later}
 name=${folder##*/}
+install "$(dirname "$0")/offsite.sh" "$folder/bin/minidb-offsite"
 cat >"$folder/README" <<END
 $name runs where it is unpacked.  It needs ${needs:-musl}.
 

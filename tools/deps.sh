@@ -50,16 +50,16 @@ rest_packages="clang clang-format clang-tidy flake8 mypy python3-typeshed shellc
                man-db $deb_packages $released_packages $sandbox_packages
                python3-django-redis python3-channels-redis python3-limits
                php-cli php-redis php-illuminate-queue php-illuminate-redis php-illuminate-events
-               php-predis python3-celery python3-rq ruby-sidekiq redis-redisearch"
+               php-predis python3-celery python3-rq ruby-sidekiq redis-redisearch rclone"
 ci_packages="golang-gopkg-redis.v5-dev"
-container_packages="buildah mmdebstrap etcd-server openssl $sandbox_packages"
+container_packages="buildah mmdebstrap etcd-server openssl rclone $sandbox_packages"
 bench_packages="redis-server redis-tools libhiredis-dev python3 etcd-server
                 python3-numpy python3-hnswlib python3-faiss redis-redisearch"
 # These may come from elsewhere: looked for by command.
 test_commands="node:nodejs npm:npm"
 ci_commands="promtool:prometheus chromium:chromium go:golang-go"
 # Newer than Debian's, from conda-forge: the folder in build/peers, and the package.
-peers="valkey:valkey-server=9.1 redis:redis-server=8.8"
+peers="valkey:valkey-server=9.1 redis:redis-server=8.8 rclone:rclone=1.73"
 # Servers that Debian starts when their package is installed.  Ours is not to have them running.
 services="redis-server:redis-server etcd-server:etcd prometheus:prometheus"
 
@@ -207,7 +207,7 @@ install_peers() {
     local pair to package
     for pair in $peers; do
         to=build/peers/${pair%%:*} package=${pair##*:}
-        if [[ $("$to/bin/${package%=*}" --version 2>/dev/null) = *" v=${package#*=}."* ]]; then
+        if [[ $("$to/bin/${package%=*}" --version 2>/dev/null) = *[=v]"${package#*=}."* ]]; then
             continue
         elif ! has micromamba; then
             say "no micromamba, so no $package: the tests that need it are skipped"

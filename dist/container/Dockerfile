@@ -13,13 +13,14 @@ ARG COMMIT=
 RUN make -j"$(nproc)" ${COMMIT:+"COMMIT=$COMMIT"} all \
  && install -D -t /out build/minidb build/minidb-cli \
  && strip --strip-debug /out/* \
+ && install dist/offsite.sh /out/minidb-offsite \
  && for name in member readyz shrink; do install dist/container/$name.sh /out/minidb-$name; done
 
 FROM $BASE
 RUN apt-get update \
  && apt-get install -y --no-install-recommends \
         libedit2 libjansson4 libjemalloc2 liblzf1 libssl3 libstemmer0d libutf8proc2 \
-        libxxhash0 openssl tzdata \
+        libxxhash0 ca-certificates openssl rclone tzdata \
  && apt-get clean && rm -rf /var/lib/apt/lists/* \
  && groupadd --system --gid 999 minidb \
  && useradd --system --uid 999 --gid 999 --home-dir /data minidb \

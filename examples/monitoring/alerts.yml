@@ -168,6 +168,17 @@ groups:
           summary: "{{ $labels.instance }}: the continuous backup cannot take or drop a base"
           description: Its directory grows, and a restore takes longer. Its log says why.
 
+      - alert: MinidbOffsiteBehind
+        expr: >
+          (time() - minidb_offsite_copied_timestamp_seconds > 120
+            unless time() - minidb_offsite_uploading_timestamp_seconds < 300)
+          or up{job="minidb-offsite"} == 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }}: the copy off site is behind, or does not run"
+          description: Recent writes would be lost with the backup's volume. Its log says why.
+
       - alert: MinidbCertificateExpires
         expr: minidb_tls_certificate_expiry_days < 21
         labels: { severity: ticket }
@@ -177,6 +188,7 @@ groups:
 
       - alert: MinidbCertificateNotReplaced
         expr: minidb_tls_reload_failed == 1
+        for: 5m # files that are replaced may not fit together for a moment
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} could not read its new certificates"

@@ -21,6 +21,37 @@ tests:
               description: Recent writes could not be restored. Its log says why.
       - { eval_time: 30m, alertname: MinidbBackupBehind, exp_alerts: *behind }
 
+  - name: the copy off site uploads a base for half an hour, and then hangs
+    interval: 1m
+    input_series:
+      - series: minidb_offsite_copied_timestamp_seconds{instance="z"}
+        values: 0+60x10 600x50
+      - series: minidb_offsite_uploading_timestamp_seconds{instance="z"}
+        values: 0x10 660+60x29 2400x20
+    alert_rule_test:
+      - { eval_time: 10m, alertname: MinidbOffsiteBehind }
+      - { eval_time: 40m, alertname: MinidbOffsiteBehind }
+      - eval_time: 51m
+        alertname: MinidbOffsiteBehind
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: z }
+            exp_annotations: &offsite
+              summary: "z: the copy off site is behind, or does not run"
+              description: Recent writes would be lost with the backup's volume. Its log says why.
+
+  - name: the pod of the copy off site is gone
+    interval: 1m
+    input_series:
+      - series: up{job="minidb-offsite", instance="z"}
+        values: 1x4 0x9
+    alert_rule_test:
+      - { eval_time: 4m, alertname: MinidbOffsiteBehind }
+      - eval_time: 11m
+        alertname: MinidbOffsiteBehind
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: minidb-offsite, instance: z }
+            exp_annotations: *offsite
+
   - name: another source answers the continuous backup
     interval: 1m
     input_series:

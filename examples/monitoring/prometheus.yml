@@ -19,3 +19,8 @@ scrape_configs:
   - job_name: minidb-backup
     static_configs:
       - targets: ["10.0.0.9:9122"]
+
+  # The node exporter of that machine, whose textfile collector has the file of minidb-offsite.
+  # - job_name: minidb-offsite
+  #   static_configs:
+  #     - targets: ["10.0.0.9:9100"]

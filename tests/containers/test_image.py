@@ -55,6 +55,11 @@ class Image(harness.TestCase):
         for program in ("minidb", "minidb-cli"):
             self.assertIn(COMMIT[:12], self.inside(program, "--version"))
 
+    def test_it_can_copy_a_backup_off_site(self):
+        self.assertIn("has no base", self.inside("minidb-offsite", "/data", "/tmp/far", status=1))
+        self.assertIn("s3", self.inside("rclone", "help", "backends").split())
+        self.inside("test", "-s", "/etc/ssl/certs/ca-certificates.crt")
+
     def test_its_command_wants_a_password(self):
         command = json.loads(self.buildah("inspect", self.container))["Docker"]["config"]["Cmd"]
         self.assertIn("requirepass", self.inside(*command, "--check-config", status=1))

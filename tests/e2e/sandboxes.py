@@ -135,6 +135,7 @@ class Runtime:
         os.mkdir(self.programs)
         os.chmod(self.programs, 0o755)
         programs = {"minidb": harness.MINIDB, "minidb-cli": harness.MINIDB_CLI,
+                    "minidb-offsite": os.path.join(harness.ROOT, "dist", "offsite.sh"),
                     **{f"minidb-{name[:-3]}": os.path.join(CONTAINER, name)
                        for name in os.listdir(CONTAINER) if name.endswith(".sh")}}
         for name, path in programs.items():

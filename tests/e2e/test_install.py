@@ -16,9 +16,11 @@ import harness
 
 BIN, SHARE = "usr/local/bin/", "usr/local/share/"
 FILES = {
-    BIN + "minidb", BIN + "minidb-cli", "etc/minidb/minidb.conf",
+    BIN + "minidb", BIN + "minidb-cli", BIN + "minidb-offsite", "etc/minidb/minidb.conf",
     "usr/local/lib/systemd/system/minidb.service",
     "usr/local/lib/systemd/system/minidb-backup.service",
+    "usr/local/lib/systemd/system/minidb-offsite.service",
+    "usr/local/lib/systemd/system/minidb-offsite.timer",
     "usr/local/lib/sysusers.d/minidb.conf", "usr/local/lib/tmpfiles.d/minidb.conf",
     SHARE + "man/man1/minidb.1", SHARE + "man/man1/minidb-cli.1",
     SHARE + "bash-completion/completions/minidb", SHARE + "bash-completion/completions/minidb-cli",
@@ -30,13 +32,14 @@ MANUAL = {"README.md", "CHANGELOG.md", "examples/monitoring/alerts.yml",
           *glob.glob("docs/**/*.*", root_dir=harness.ROOT, recursive=True)}
 SERVER_FILES = {
     "etc/minidb/minidb.conf", "lib/systemd/system/minidb.service", "usr/bin/minidb",
-    "lib/systemd/system/minidb-backup.service",
+    "lib/systemd/system/minidb-backup.service", "lib/systemd/system/minidb-offsite.service",
+    "lib/systemd/system/minidb-offsite.timer",
     "usr/lib/sysusers.d/minidb.conf", "usr/lib/tmpfiles.d/minidb.conf",
     "usr/share/bash-completion/completions/minidb", "usr/share/man/man1/minidb.1.gz",
 }
 TOOLS_FILES = {
     "usr/bin/minidb-cli", "usr/share/bash-completion/completions/minidb-cli",
-    "usr/share/man/man1/minidb-cli.1.gz",
+    "usr/share/man/man1/minidb-cli.1.gz", "usr/bin/minidb-offsite",
 }
 LIBRARY_FILES = {"usr/lib/*/libminidb.so.0"}
 DEVELOPMENT_FILES = {
@@ -158,14 +161,14 @@ class Files(Installed):
 
     @harness.needs("systemd-analyze")
     def test_the_units_are_valid(self):
-        for name, program in ("minidb.service", "minidb"), ("minidb-backup.service", "minidb-cli"):
-            text = self.read("usr/local/lib/systemd/system/" + name)
-            with tempfile.TemporaryDirectory() as home:
-                os.symlink(self.path(BIN + program), os.path.join(home, program))
-                unit = os.path.join(home, name)
-                with open(unit, "w", encoding="utf-8") as file:
-                    file.write(text.replace("/usr/local/bin", home))
-                self.assertNotIn(name, run("systemd-analyze", "verify", "--man=no", unit).stderr)
+        with tempfile.TemporaryDirectory() as home:
+            os.symlink(self.path(BIN), os.path.join(home, "bin"))
+            units = [name for name in FILES if "/systemd/" in name]
+            copies = [os.path.join(home, os.path.basename(name)) for name in units]
+            for name, copy in zip(units, copies):
+                with open(copy, "w", encoding="utf-8") as file:
+                    file.write(self.read(name).replace("/usr/local/bin", f"{home}/bin"))
+            self.assertNotIn("minidb", run("systemd-analyze", "verify", "--man=no", *copies).stderr)
 
     def test_the_chart_has_the_version_of_the_programs(self):
         version = run(self.path(BIN + "minidb"), "--version").stdout.split()[1]

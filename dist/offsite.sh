@@ -1,0 +1,325 @@
+#!/bin/bash
+# minidb-offsite — copies the directory of a continuous backup to a remote of rclone.
+#
+# Each source has a folder of its own there, which is a continuous backup again.  So another cluster
+# neither mixes with a copy nor makes it old.  A round compares names and sizes, and remembers
+# nothing: it may be interrupted anywhere, and may run beside another one.
+#
+#   - Files of a backup only grow, so none is replaced by a shorter one.
+#   - The open increment goes after the finished ones, and a manifest after the rest of its base.
+#   - A file is removed for its age, and never because the directory lacks it.
+set -euo pipefail
+shopt -s nullglob
+export LC_ALL=C
+PATH+=:$(dirname "$0") # minidb-cli is installed beside it
+
+usage() {
+    cat <<END
+usage: minidb-offsite [OPTION ...] DIR REMOTE:PATH
+
+Copies the continuous backup in DIR to a remote of rclone, into a folder for each source.
+
+  --retain TIME        how far back the copy restores, if further than DIR (7d)
+  --every SECONDS      goes on, with such a pause between rounds
+  --metrics-file FILE  tells Prometheus there when the copy was last up to date
+
+rclone finds its remotes as usual, such as in the file that RCLONE_CONFIG names.
+END
+}
+
+say() { echo "minidb-offsite: $*" >&2; }
+
+refuse() {
+    say "$*; see --help"
+    exit 2
+}
+
+NAME='[0-9]{8}T[0-9]{6}\.[0-9]{3}Z\.(aof|aof\.open|base/[^ ]+)'
+PAUSE_S=20 # between copies of the changes while a base is uploaded, without --every
+
+# ── what there is ────────────────────────────────────────────────────────────────────────────────
+
+# Of lines "NAME SIZE" those of a backup's files, in the order of their times.
+files_pick() { { grep -E "^$NAME [0-9]+$" || true; } | sort; }
+
+# Writes "NAME SIZE SOURCE" for each file of the directory into $work/here.  The open increment is
+# set aside first: it grows, and if it is finished meanwhile, the listing has it.
+scan() {
+    local file
+    rm -rf "$work/open"
+    mkdir "$work/open"
+    for file in "$dir"/*Z.aof.open; do
+        cp --preserve=timestamps "$file" "$work/open" 2>"$work/why" || [ ! -e "$file" ] ||
+            { say "$(<"$work/why")" && return 1; }
+    done
+    (cd "$dir" && find -L . "$work/open" -ignore_readdir_race -mindepth 1 -maxdepth 2 \
+        \( -path './*.open' -o -path './[!0-9]*' \) -prune -o -type f -printf '%P %s\n') |
+        files_pick | DIR=$dir OPEN=$work/open awk '
+        # The first line ends with a position, which begins with the source.
+        function source_in(file, otherwise,    line) {
+            getline line <file
+            close(file)
+            sub(/^#minidb changes [0-9]+ /, "", line)
+            return line ~ /^[0-9a-f]+-/ && index(line, "-") == 17 ? substr(line, 1, 8) : otherwise
+        }
+        /\// {
+            print $0, source_in(ENVIRON["DIR"] "/" substr($1, 1, 25) "/position", "unknown")
+            next
+        }
+        # One that is damaged goes with the one before.
+        (last = source_in(ENVIRON[$1 ~ /open$/ ? "OPEN" : "DIR"] "/" $1, last)) != "" {
+            print $0, last
+        }' >"$work/here"
+}
+
+# The next round is the next try.
+rclone() { command rclone "$@" --retries 1 </dev/null; }
+
+# Writes "NAME SIZE" for each file of a source's folder into $work/there.
+list() { # SOURCE
+    local status=0
+    rclone lsf --recursive --files-only --fast-list --format ps --separator ' ' "$remote$1" \
+        2>"$work/why" | files_pick >"$work/there" || status=$?
+    if [ $status != 0 ] && [ $status != 3 ]; then # 3: there is no such folder yet
+        cat "$work/why" >&2
+        return 1
+    fi
+}
+
+# ── what is to be done ───────────────────────────────────────────────────────────────────────────
+
+# Writes lines "KIND NAME" into $work/SOURCE.plan:
+#
+#   finished, open    an increment to send
+#   lacking           a file of a base to send
+#   old, needless     a base and an increment to remove, once all bases have arrived
+#
+# The newest base that is older than --retain stays, with the increment in which it began and all
+# that follows.  So does all that the directory has.
+plan() { # SOURCE
+    awk -v source="$1" -v limit="$(date -u -d "-$retain_s seconds" +%Y%m%dT%H%M%S.%3NZ)" '
+        function id(name) { return substr(name, 1, 20) }
+        function size_there(name) { return name in there ? there[name] : -1 }
+
+        function plan_sending(name, size,    finished) {
+            finished = id(name) ".aof"
+            if (name ~ /\//) {
+                if (size > size_there(name)) print "lacking", name
+            } else if (size > size_there(finished) && size > size_there(finished ".open")) {
+                if (name == finished) print "finished", name
+                else if (!(finished in here)) print "open", name
+            }
+        }
+
+        function plan_removal(name) {
+            if (name ~ /\//) {
+                if (id(name) < kept) print "old", id(name) ".base"
+            } else if (id(name) < first && !(name in here)) {
+                print "needless", name
+            } else if (name ~ /open$/ && there[name] <= size_there(id(name) ".aof")) {
+                print "needless", name # it has arrived under its final name
+            }
+        }
+
+        NF == 2 { there[theirs[++theirs_count] = $1] = $2 + 0 }
+        NF == 3 && $3 "" == source "" {
+            here[ours[++ours_count] = $1] = $2 + 0
+            if (oldest == "" && /\//) oldest = id($1)
+        }
+
+        END {
+            for (i = 1; i <= ours_count; i++) plan_sending(ours[i], here[ours[i]])
+            for (i = 1; i <= theirs_count; i++) {
+                at = id(theirs[i])
+                if (theirs[i] ~ /\/manifest$/ && at < limit && at <= oldest) kept = at
+            }
+            for (i = 1; i <= theirs_count && id(theirs[i]) < kept; i++) {
+                if (theirs[i] !~ /\//) first = id(theirs[i])
+            }
+            for (i = 1; i <= theirs_count; i++) plan_removal(theirs[i])
+        }' "$work/there" "$work/here" | uniq >"$work/$1.plan"
+}
+
+planned() { sed -n "s/^$2 //p" "$work/$1.plan"; } # SOURCE KIND
+
+# ── doing it ─────────────────────────────────────────────────────────────────────────────────────
+
+# Runs a command of rclone on the files of a kind, if there are any.
+on_planned() { # SOURCE KIND COMMAND ARGUMENT...
+    planned "$1" "$2" >"$work/names"
+    [ ! -s "$work/names" ] || rclone "${@:3}" --files-from-raw "$work/names"
+}
+
+changes_send() { # SOURCE
+    local copy=(copy --no-traverse --size-only --check-first --order-by name)
+    on_planned "$1" finished "${copy[@]}" "$dir" "$remote$1"
+    on_planned "$1" open "${copy[@]}" "$work/open" "$remote$1"
+}
+
+# A damaged base stays away: it would make good ones needless.  It does not hold up the others.
+bases_send() { # SOURCE/BASE...
+    local base from status=0
+    for base in "$@"; do
+        from=$dir/${base#*/}
+        if ! minidb-cli backup --list "$from" >/dev/null; then
+            say "$from is damaged, so it is not copied; delete it"
+            status=1
+            continue
+        fi
+        rclone copy --size-only --check-first --order-by size --exclude /manifest \
+            "$from" "$remote$base"
+        rclone copy --size-only "$from/manifest" "$remote$base"
+        echo "$remote$base: the base has arrived"
+    done
+    return $status
+}
+
+old_remove() { # SOURCE
+    local base
+    for base in $(planned "$1" old); do
+        rclone purge "$remote$1/$base"
+        echo "$remote$1/$base: removed, since a later base is old enough"
+    done
+    on_planned "$1" needless delete "$remote$1"
+}
+
+# ── a round ──────────────────────────────────────────────────────────────────────────────────────
+
+# Without a value a gauge stays as it was.  The file keeps its size, so it can be served while it is
+# replaced.
+metrics_write() { # COPIED UPLOADING
+    [ -n "$metrics" ] || return 0
+    local name before value
+    for name in copied uploading; do
+        name=minidb_offsite_${name}_timestamp_seconds
+        before=$(sed -n "s/^$name \([0-9]*\)$/\1/p" "$metrics" 2>/dev/null) || true
+        value=${1:-${before:-0}}
+        printf '# TYPE %s gauge\n%s %010d\n' "$name" "$name" "$((10#$value))"
+        shift
+    done >"$metrics.$$"
+    mv "$metrics.$$" "$metrics"
+}
+
+# Sends the changes of each source that has a base.  Sets `lacking` to the bases that have not
+# arrived, the newest first, and `files_lacking` to the number of their files that have not.
+pass() {
+    local source
+    began=$(date +%s)
+    scan
+    sources=$(awk '/\// && $3 != "unknown" { print $3 }' "$work/here" | sort -u)
+    : >"$work/lacking"
+    for source in $sources; do
+        list "$source"
+        plan "$source"
+        changes_send "$source"
+        planned "$source" lacking | sed "s,/.*,,; s,^,$source/," >>"$work/lacking"
+    done
+    files_lacking=$(wc -l <"$work/lacking")
+    mapfile -t lacking < <(sort -u -r -t / -k 2 "$work/lacking")
+}
+
+# Prints why the copy cannot be up to date though all was sent.
+directory_fault() {
+    awk '
+        !/\// { recorded = $3; next }
+        { base = substr($1, 1, 25); has_base[$3] }
+        !(base in is_whole) { is_whole[base] = 0 }
+        /\/manifest / && $3 != "unknown" { is_whole[base] = 1 }
+        END {
+            for (base in is_whole) if (!is_whole[base]) print "has a damaged " base "; delete it"
+            if (!(recorded in has_base)) print "has no base yet; the copy keeps what it has"
+        }' "$work/here"
+}
+
+# The changes go on while bases are uploaded.  An upload excuses the copy only once it gets further
+# than those before it.
+bases_await() {
+    local upload tick at_first=$files_lacking
+    bases_send "${lacking[@]}" &
+    upload=$!
+    for ((tick = 1; ; tick++)); do
+        kill -0 $upload 2>/dev/null || break
+        sleep 0.2
+        if ((tick % (${every:-$PAUSE_S} * 5) == 0)); then
+            pass
+            ((files_lacking >= at_first)) || metrics_write '' "$(date +%s)"
+        fi
+    done
+    wait $upload
+}
+
+round() {
+    local began sources source lacking files_lacking sent fault
+    metrics_write '' ''
+    pass
+    while [ ${#lacking[@]} != 0 ]; do
+        sent=${lacking[*]}
+        bases_await
+        pass
+        [ "${lacking[*]}" != "$sent" ] || { say "$remote does not list $sent" && return 1; }
+    done
+    fault=$(directory_fault)
+    [ -z "$fault" ] || { say "$dir $fault" && return 1; }
+    metrics_write "$began" 0
+    for source in $sources; do
+        old_remove "$source"
+    done
+}
+
+# In a process group of its own, so that a signal is heard at once, and nothing is left behind.
+job_run() {
+    set -m
+    "$@" &
+    job=$!
+    set +m
+    status=0
+    wait $job || status=$?
+    job_end
+}
+
+job_end() {
+    [ -z "$job" ] || kill -- "-$job" 2>/dev/null || true
+    job=''
+}
+
+# ── the command line ─────────────────────────────────────────────────────────────────────────────
+
+retain=7d every='' metrics='' words=()
+while [ $# != 0 ]; do
+    case $1 in
+    --help) usage && exit ;;
+    --retain | --every | --metrics-file)
+        [ -n "${2:-}" ] || refuse "$1 needs a value"
+        case $1 in
+        --retain) retain=$2 ;;
+        --every) every=$2 ;;
+        *) metrics=$2 ;;
+        esac
+        shift
+        ;;
+    -*) refuse "there is no option $1" ;;
+    *) words+=("$1") ;;
+    esac
+    shift
+done
+[ ${#words[@]} = 2 ] || refuse "name a directory and a remote"
+dir=$(realpath -m "${words[0]}") remote=${words[1]}
+[[ $remote = *:* || $remote = /* ]] || refuse "$remote is no remote, such as offsite:shop"
+[[ $remote = *[:/] ]] || remote+=/
+[[ $every =~ ^([1-9][0-9]{0,5})?$ ]] || refuse "--every takes seconds"
+[[ $retain =~ ^[1-9][0-9]{0,8}[smhd]$ ]] || refuse "--retain takes a time with a unit, such as 30d"
+declare -A seconds=([s]=1 [m]=60 [h]=3600 [d]=86400)
+retain_s=$((${retain%?} * ${seconds[${retain: -1}]}))
+for program in rclone minidb-cli; do
+    type -P $program >/dev/null || { say "$program is not installed" && exit 1; }
+done
+
+job='' work=$(mktemp -d)
+trap 'job_end; rm -rf "$work"' EXIT
+trap 'exit 143' TERM INT HUP
+while true; do
+    job_run round
+    [ $status = 0 ] || say "the round has failed"
+    [ -n "$every" ] || exit $((status != 0))
+    job_run sleep "$every"
+done
