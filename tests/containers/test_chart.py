@@ -3,11 +3,17 @@
 
 import copy
 import os
+import re
+import shlex
 import shutil
 import signal
+import ssl
 import subprocess
 import sys
+import time
 import unittest
+import urllib.request
+from pathlib import Path
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "e2e"))
@@ -23,6 +29,21 @@ from cluster import Connection, await_true                         # noqa: E402
 CHART = os.path.join(harness.ROOT, "dist", "helm", "minidb")
 SECRET = "a-secret-of-some-length"
 VALUES = {f"key:{i}": str(i) for i in range(1000)}
+OFFSITE = "backup.enabled=true,backup.offsite.remote=offsite:shop,backup.offsite.secret=rclone"
+EXTRAS = """
+podLabels: {team: shop}
+serviceAccount: {create: true, annotations: {role: backups}}
+initContainers: [{name: first, image: other}]
+sidecars: [{name: beside, image: other}]
+extraVolumes: [{name: users, secret: {secretName: users}}]
+extraVolumeMounts: [{name: users, mountPath: /run/users}]
+backup:
+  enabled: true
+  offsite: {remote: /far, env: [{name: RCLONE_BWLIMIT, value: 10M}]}
+  sidecars: [{name: beside, image: other}]
+  extraVolumes: [{name: far, emptyDir: {}}]
+  extraVolumeMounts: [{name: far, mountPath: /far}]
+"""
 
 
 def helm(*words, given=""):
@@ -37,6 +58,55 @@ class Rendering(harness.TestCase):
         self.assertEqual(done.returncode, 0, done.stderr)
         nodes, = (one for one in yaml.safe_load_all(done.stdout) if one["kind"] == "StatefulSet")
         return nodes["spec"]["template"]["spec"]["containers"][0]["command"]
+
+    def objects(self, *words, given="{}"):
+        done = helm("template", "db", CHART, "--values", "-", *words, given=given)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        return {(one["kind"], one["metadata"]["name"].removeprefix("db-minidb")): one
+                for one in yaml.safe_load_all(done.stdout)}
+
+    def test_labels_account_volumes_and_containers_arrive(self):
+        objects = self.objects(given=EXTRAS)
+        self.assertEqual(objects["ServiceAccount", ""]["metadata"]["annotations"],
+                         {"role": "backups"})
+        pods = {name: one["spec"]["template"] for (_, name), one in objects.items()
+                if "template" in one.get("spec", {})}
+        self.assertEqual({name: (pod["metadata"]["labels"]["team"],
+                                 pod["spec"].get("serviceAccountName"),
+                                 [one["name"] for one in pod["spec"]["containers"]])
+                          for name, pod in pods.items()},
+                         {"": ("shop", "db-minidb", ["minidb", "beside"]),
+                          "-backup": ("shop", "db-minidb",
+                                      ["backup", "offsite", "offsite-metrics", "beside"]),
+                          "-shrink": ("shop", None, ["shrink"]),
+                          "-rollback": ("shop", None, ["shrink"])})
+        self.assertEqual(pods[""]["spec"]["initContainers"][0]["name"], "first")
+        for name, at, volume in (("", 0, "users"), ("-backup", 0, "far"), ("-backup", 1, "far")):
+            spec = pods[name]["spec"]
+            self.assertEqual([spec["volumes"][-1]["name"],
+                              spec["containers"][at]["volumeMounts"][-1]["name"]], [volume] * 2)
+        job = self.objects("--set", "serviceAccount.name=mine")["Job", "-shrink"]
+        self.assertEqual(job["spec"]["template"]["spec"]["serviceAccountName"], "mine")
+
+    def test_the_service_monitor_has_the_jobs_of_the_alerts(self):
+        objects = self.objects("--set", f"serviceMonitor.enabled=true,tls.secret=certs,{OFFSITE}")
+        spec = objects["ServiceMonitor", ""]["spec"]
+        ports = [port["name"] for (kind, _), one in objects.items() if kind == "Service" and
+                 spec["selector"]["matchLabels"].items() <= one["metadata"]["labels"].items()
+                 for port in one["spec"]["ports"]]
+        self.assertEqual([(ports.count(one["port"]), one.get("scheme"))
+                          for one in spec["endpoints"]], [(1, None), (1, "https"), (1, None)])
+        alerts = Path(harness.ROOT, "examples/monitoring/alerts.yml").read_text("utf-8")
+        self.assertEqual({one["relabelings"][0]["replacement"] for one in spec["endpoints"]},
+                         set(re.findall(r'job="(.*?)"', alerts)))
+
+    def test_values_of_an_earlier_chart_are_enough(self):
+        gone = ("serviceMonitor serviceAccount initContainers sidecars extraVolumes podLabels "
+                "extraVolumeMounts backup.offsite backup.extraVolumes backup.extraVolumeMounts")
+        self.assertEqual(
+            self.objects("--set", "backup.enabled=true,existingSecret=s",
+                         *(f"--set={name}=null" for name in gone.split())),
+            self.objects("--set", "backup.enabled=true,existingSecret=s"))
 
     def test_lint(self):
         self.assertEqual(helm("lint", "--strict", CHART).returncode, 0)
@@ -97,6 +167,9 @@ class Rendering(harness.TestCase):
                              (["db", "--set", "replica=5"], "replica"),
                              (["db", "--set", "tls.authClients=true"], "need tls.secret"),
                              (["db", "--set", "tls.secret=s,options.tls-port=1"], "by the chart"),
+                             (["db", "--set", r"podLabels.app\.kubernetes\.io/name=x"], "by the"),
+                             (["db", "--set", "backup.offsite.remote=a:b"], "backup.enabled"),
+                             (["db", "--set", OFFSITE.replace(":", "")], "remote"),
                              (["db", "--set", "options.port=1"], "set by the chart")):
             self.assertIn(error, helm("template", words[0], CHART, *words[1:]).stderr)
 
@@ -108,13 +181,21 @@ class Pods(harness.TestCase):
     def setUp(self):
         self.runtime = self.enterContext(sandboxes.Runtime(sandboxes.IPV6))
         self.pods = [self.runtime.sandbox() for _ in range(3)]
-        self.runtime.name({f"db-minidb-{i}.db-minidb-nodes.default.svc": pod.host
-                           for i, pod in enumerate(self.pods)})
+        self.runtime.name({"db-minidb": self.pods[0].host} | {
+            f"db-minidb-{i}.db-minidb-nodes.default.svc": pod.host
+            for i, pod in enumerate(self.pods)})
+        self.issue()
+
+    def issue(self):
+        """Puts a new certificate into the Secret `certs`, and returns it."""
         made, name = os.path.join(self.runtime.home, "made"), "db-minidb.default.svc"
+        for suffix in ("crt", "key"):
+            Path(made, f"{name}.{suffix}").unlink(missing_ok=True)
         subprocess.run([harness.MINIDB_CLI, "certificates", made, name], capture_output=True,
                        check=True)
         for file, key in (("ca.crt",) * 2, (f"{name}.crt", "tls.crt"), (f"{name}.key", "tls.key")):
             os.chmod(shutil.copy(f"{made}/{file}", f"{self.runtime.volume('certs')}/{key}"), 0o644)
+        return Path(made, f"{name}.crt").read_text("ascii")
 
     def render(self, settings):
         done = helm("template", "db", CHART, "--namespace", "default", "--set",
@@ -125,13 +206,14 @@ class Pods(harness.TestCase):
                       if one["kind"] in ("Job", "StatefulSet")}
         self.container = self.specs["db-minidb"]["containers"][0]
 
-    def start(self, sandbox, kind, number=0, command=None):
+    def start(self, sandbox, kind, number=0, command=None, container_name=None):
         spec, name = self.specs[kind], f"{kind}-{number}"
-        container, = spec["containers"]
-        env = {one["name"]: one.get("value", SECRET) for one in container["env"]}
+        container, = (one for one in spec["containers"] if container_name in (None, one["name"]))
+        env = {one["name"]: one.get("value", SECRET) for one in container.get("env", [])}
         secrets = {one["name"]: one["secret"]["secretName"] for one in spec.get("volumes", [])
                    if "secret" in one}
         sandbox.start([word.replace("$(POD)", name).replace("$(ZONE)", "")
+                       .replace("$(POD_IP)", sandbox.host)
                        for word in command or container["command"]], {**env, "POD": name},
                       {one["mountPath"]: self.runtime.volume(
                           secrets.get(one["name"], f"{name}-{one['name']}"))
@@ -171,6 +253,67 @@ class Pods(harness.TestCase):
         await_true("it waits", lambda: "\ndb-minidb-2 does not answer" in hook.log())
         self.start(self.pods[2], "db-minidb", 2)
         self.assert_succeeds(hook)
+
+    def test_nodes_use_a_renewed_secret(self):
+        self.install("tls.secret=certs")
+        renewed = ssl.PEM_cert_to_DER_cert(self.issue())
+        for pod in self.pods:
+            harness.await_true("it shows the new certificate", lambda pod=pod: renewed == (
+                ssl.PEM_cert_to_DER_cert(ssl.get_server_certificate((pod.host, 7001)))),
+                within_s=180, pause_s=1)
+
+    def start_backup(self):
+        """Returns its containers, which share a network."""
+        pod = self.runtime.sandbox()
+        containers = [self.start(copy.copy(pod), "db-minidb-backup", container_name=one["name"])
+                      for one in self.specs["db-minidb-backup"]["containers"]]
+        for container in containers:
+            self.addCleanup(container.process.wait, 60)
+            self.addCleanup(container.signal, signal.SIGKILL)
+        return containers
+
+    def await_copy(self, pod):
+        """Of all that was written so far."""
+        def metric(port, name):
+            opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+            with opener.open(f"http://[{pod.host}]:{port}/metrics", timeout=10) as page:
+                self.assertEqual(page.headers.get_content_type(), "text/plain")
+                return float(re.search(rf"(?m)^minidb_{name} (.*)", page.read().decode())[1])
+        then = time.time() + 3
+        harness.await_true("the copy is up to date", lambda: metric(
+            9123, "offsite_copied_timestamp_seconds") > then or pod.log()[-1500:],
+            within_s=120, despite=(OSError,), pause_s=0.5)
+
+    @harness.needs("rclone")
+    def test_all_volumes_are_lost_and_the_manual_restores_the_copy(self):
+        Path(self.runtime.volume("rclone"), "rclone.conf").write_text(
+            "[offsite]\ntype = alias\nremote = /far\n")
+        settings = (f"service.port=7001,{OFFSITE},backup.extraVolumes[0].name=far,"
+                    "backup.extraVolumes[0].secret.secretName=far,"
+                    "backup.extraVolumeMounts[0].name=far,"
+                    "backup.extraVolumeMounts[0].mountPath=/far")
+        self.install(settings)
+        containers = self.start_backup()
+        with self.pods[0].connect(SECRET) as client:
+            self.assertEqual(client.command("MSET", *sum(VALUES.items(), ())), "OK")
+        self.await_copy(containers[0])
+        for container in containers + self.pods:
+            container.signal(signal.SIGTERM)
+        for container in containers + self.pods:
+            container.process.wait(60)
+        for volume in Path(self.runtime.home, "volumes").glob("db-minidb-*"):
+            shutil.rmtree(volume)
+        source, = os.listdir(self.runtime.volume("far") + "/shop")
+
+        self.install(settings)
+        pod = self.start_backup()[0]
+        self.await_copy(pod)
+        manual = Path(harness.ROOT, "docs/start/CONTAINERS.md").read_text("utf-8")
+        steps = re.findall(r"(?m)^kubectl exec db-minidb-backup-0 -c (\w+) -- (.*)", manual)
+        for name, line in steps:
+            words = shlex.split(line.replace("91c07e55", source).replace("6379", "7001"), True)
+            self.assert_succeeds(self.start(copy.copy(pod), "db-minidb-backup", 0, words, name))
+        sandboxes.await_all_keys(self.pods[1], SECRET, VALUES)
 
     def test_a_running_release_goes_over_to_tls(self):
         self.install("replicas=3")
@@ -253,6 +396,13 @@ class Life(harness.TestCase):
         os.rename(first.volumes["/data"], first.volumes["/data"] + ".lost")
         self.kubernetes.call("DELETE", f"{kubernetes.PODS}/{first.name}")
         self.await_cluster(3, but=[first.sandbox.host])
+
+    def test_kubernetes_takes_the_extras(self):
+        done = helm("--kubeconfig", self.kubernetes.config, "install", "db", CHART, "--values", "-",
+                    "--set", "replicas=1,nodeSelector.host=none", given=EXTRAS)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertIn("would violate PodSecurity", done.stderr)     # the guests have no context
+        self.assertNotRegex(done.stderr, r'"(minidb|backup|offsite|offsite-metrics)"[ ,]')
 
     def test_it_grows_shrinks_and_grows_again(self):
         addresses = self.install()

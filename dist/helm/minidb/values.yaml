@@ -15,6 +15,7 @@ existingSecret: ""
 
 tls:
   # A Secret with the keys `tls.crt`, `tls.key` and `ca.crt`.  Empty: no TLS.
+  # Pods use a renewed one without a restart.
   secret: ""
   # The name in that certificate, which nodes check.  Empty: the Service's, NAME.NAMESPACE.svc.
   name: ""
@@ -59,8 +60,22 @@ backup:
   resources:
     requests: {cpu: 100m, memory: 128Mi}
   podAnnotations: {}
-  # Further containers, such as one that copies the volume `backup` to another place.
+  # A sidecar that copies the backup to a remote of rclone, with metrics on port 9123.
+  offsite:
+    # Such as offsite:shop.  Empty: no copy.
+    remote: ""
+    # A Secret with the key `rclone.conf`, which defines the remote.
+    secret: ""
+    # How far back the copy restores.  Empty: as far as the backup.
+    retain: ""
+    # Variables of rclone, such as {name: RCLONE_BWLIMIT, value: 10M}.
+    env: []
+    resources:
+      requests: {cpu: 100m, memory: 256Mi}
+  # Further containers and volumes of this pod.  The mounts are for `backup` and `offsite`.
   sidecars: []
+  extraVolumes: []
+  extraVolumeMounts: []
 
 service:
   type: ClusterIP
@@ -75,6 +90,29 @@ spread:
 # Only the release's pods reach the port on which nodes talk to each other.
 networkPolicy: true
 
+# For the Prometheus Operator.  It covers the nodes, the backup and its copy.
+serviceMonitor:
+  enabled: false
+  # Those by which your Prometheus selects ServiceMonitors.
+  labels: {}
+  interval: 15s
+
+# minidb needs no rights in Kubernetes, but a sidecar may, or the copy at its remote.
+serviceAccount:
+  create: false
+  # Empty: the release's name with `create`, and else `default`.
+  name: ""
+  annotations: {}
+  mountToken: false
+
+# Further containers and volumes of the nodes' pods.  The mounts are for the container `minidb`.
+initContainers: []
+sidecars: []
+extraVolumes: []
+extraVolumeMounts: []
+
+# Of all pods.
+podLabels: {}
 podAnnotations: {}
 podSecurityContext:
   runAsNonRoot: true

@@ -75,14 +75,35 @@ slot-port. */}}
 {{- end }}
 {{- end -}}
 
+{{- define "minidb.podLabels" -}}
+{{- range $label, $value := .Values.podLabels }}
+{{- if has $label (include "minidb.selector" $ | fromYaml | keys) }}
+{{- fail (printf "podLabels.%s is set by the chart" $label) }}
+{{- end }}
+{{ quote $label }}: {{ quote $value }}
+{{- end }}
+{{- end -}}
+
+{{- define "minidb.account" -}}
+{{- $account := .Values.serviceAccount | default dict -}}
+{{- $account.name | default (empty $account.create | ternary "default" (include "minidb.name" .)) -}}
+{{- end -}}
+
 {{- define "minidb.pod" -}}
 # A Service called minidb would set MINIDB_PORT.
 enableServiceLinks: false
-automountServiceAccountToken: false
+automountServiceAccountToken: {{ (.Values.serviceAccount).mountToken | default false }}
 securityContext: {{ toJson .Values.podSecurityContext }}
 imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
 nodeSelector: {{ toJson .Values.nodeSelector }}
 tolerations: {{ toJson .Values.tolerations }}
+{{- end -}}
+
+{{/* The items of a list that was given, to go after the chart's own. */}}
+{{- define "minidb.items" -}}
+{{- range . }}
+- {{ toJson . }}
+{{- end }}
 {{- end -}}
 
 {{- define "minidb.container" -}}

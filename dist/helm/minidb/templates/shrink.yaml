@@ -17,8 +17,12 @@ spec:
       labels:
         {{- include "minidb.release" $ | nindent 8 }}
         app.kubernetes.io/component: shrink
+        {{- include "minidb.podLabels" $ | indent 8 }}
     spec:
       {{- include "minidb.pod" $ | nindent 6 }}
+      {{- if not ($.Values.serviceAccount).create }}{{/* else it may not exist before the upgrade */}}
+      serviceAccountName: {{ include "minidb.account" $ | quote }}
+      {{- end }}
       restartPolicy: Never
       containers:
         - name: shrink

@@ -30,10 +30,13 @@ spec:
     matchLabels: {{- include "minidb.selector" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "minidb.selector" . | nindent 8 }}
+      labels:
+        {{- include "minidb.selector" . | nindent 8 }}
+        {{- include "minidb.podLabels" . | indent 8 }}
       annotations: {{ toJson .Values.podAnnotations }}
     spec:
       {{- include "minidb.pod" . | nindent 6 }}
+      serviceAccountName: {{ include "minidb.account" . | quote }}
       affinity: {{ toJson .Values.affinity }}
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ . }}
@@ -47,6 +50,9 @@ spec:
           labelSelector:
             matchLabels: {{- include "minidb.selector" $ | nindent 14 }}
         {{- end }}
+      {{- with .Values.initContainers }}
+      initContainers: {{ toJson . }}
+      {{- end }}
       containers:
         - name: minidb
           {{- include "minidb.container" . | nindent 10 }}
@@ -93,6 +99,8 @@ spec:
             - {name: MINIDB_TLS_CERT_FILE, value: /run/tls/tls.crt}
             - {name: MINIDB_TLS_KEY_FILE, value: /run/tls/tls.key}
             - {name: MINIDB_TLS_CA_CERT_FILE, value: /run/tls/ca.crt}
+            # The kubelet replaces the files when the Secret is renewed, and tells nobody.
+            - {name: MINIDB_TLS_AUTO_RELOAD_INTERVAL, value: "60"}
             - {name: MINIDB_TLS_AUTH_CLIENTS, value: {{ empty $tls.authClients | ternary "no" "yes" | quote }}}
             {{- end }}
             # For minidb-cli in the pod.
@@ -139,11 +147,14 @@ spec:
             {{- if $tls.secret }}
             - {name: tls, mountPath: /run/tls, readOnly: true}
             {{- end }}
+            {{- include "minidb.items" .Values.extraVolumeMounts | indent 12 }}
+        {{- include "minidb.items" .Values.sidecars | indent 8 }}
       volumes:
         - {name: pod, emptyDir: {}}
         {{- with $tls.secret }}
         - {name: tls, secret: {secretName: {{ quote . }}}}
         {{- end }}
+        {{- include "minidb.items" .Values.extraVolumes | indent 8 }}
   volumeClaimTemplates:
     - metadata:
         name: data
