@@ -136,12 +136,32 @@ static bool may_move(const struct config *config, const struct conn_info *info)
            (info->port_kind == PORT_PLAIN || info->port_kind == PORT_TLS);
 }
 
-/* redis-py reads a push only ahead of a reply.  One that lies unread hides the end of the
- * connection from its pool, and the next request fails, however much later it comes. */
-static bool may_tell_now(const struct conn_info *info, uint64_t waited_ms)
+/* Pools such as those of redis-py, go-redis and Jedis read a push only ahead of a reply.  One that
+ * lies unread hides the end of the connection, and the next request fails, however much later it
+ * comes.  These libraries read their sockets all the time. */
+static bool reads_when_idle(const struct conn_info *info)
 {
-    return info->transaction == NULL &&
-           (info->owed > 0 || (waited_ms >= REPLY_WAIT_MS && !admin_client_uses(info, "redis-py")));
+    static const char *const libraries[] = { "node-redis", "ioredis", "Lettuce", "SE.Redis" };
+    for (size_t i = 0; i < ARRAY_COUNT(libraries); i++) {
+        if (admin_client_uses(info, libraries[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Each turn decides anew whether the push is due.  True: a request has waited for it. */
+static bool due_end(struct conn *conn)
+{
+    struct conn_info *info = conn_info(conn);
+    bool listens = info->moving == CONN_MOVING_LISTENS;
+    if (listens || info->moving == CONN_MOVING_DUE) {
+        info->moving = CONN_MOVING_ASKED;
+    }
+    if (listens) {
+        conn_wake(conn);
+    }
+    return listens;
 }
 
 /* `endpoint` may be empty.  Clients ignore a sequence number that they have seen. */
@@ -175,9 +195,9 @@ static bool unblock(const struct conn_info *info, uint64_t waited_ms)
 
 /* True while the client is expected to leave. */
 static bool client_step(const struct node *node, const struct destinations *others,
-                        struct conn *conn, uint64_t waited_ms)
+                        struct conn *conn, bool listens, uint64_t waited_ms)
 {
-    const struct conn_info *info = conn_info(conn);
+    struct conn_info *info = conn_info(conn);
     if (info->moving == CONN_MOVING_TOLD) {
         return info->waiter == NULL || unblock(info, waited_ms);
     }
@@ -186,8 +206,13 @@ static bool client_step(const struct node *node, const struct destinations *othe
         (info->wants_endpoint && !endpoint_choose(node, others, conn, endpoint))) {
         return false;
     }
-    if (may_tell_now(info, waited_ms)) {
+    if (info->transaction != NULL) {
+        return true;
+    }
+    if (listens || info->owed > 0 || (waited_ms >= REPLY_WAIT_MS && reads_when_idle(info))) {
         tell(node, conn, endpoint);
+    } else {
+        info->moving = CONN_MOVING_DUE;
     }
     return true;
 }
@@ -203,15 +228,15 @@ bool moving_is_wanted(const struct node *node)
 
 bool moving_step(struct node *node, uint64_t waited_ms)
 {
-    if (waited_ms >= node->config->moving_wait_ms || readiness_is_cut_off(&node->cluster)) {
-        return false;
-    }
     struct destinations others;
     destinations_find(&node->cluster, &others);
+    bool goes_on = others.count > 0 && waited_ms < node->config->moving_wait_ms &&
+                   !readiness_is_cut_off(&node->cluster);
     bool waits = false;
-    struct conn *conn = others.count > 0 ? server_next_conn(node->server, NULL) : NULL;
+    struct conn *conn = server_next_conn(node->server, NULL);
     for (; conn != NULL; conn = server_next_conn(node->server, conn)) {
-        waits |= client_step(node, &others, conn, waited_ms);
+        bool listens = due_end(conn);
+        waits |= goes_on && client_step(node, &others, conn, listens, waited_ms);
     }
     return waits;
 }

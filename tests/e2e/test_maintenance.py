@@ -21,7 +21,7 @@ OPTIONS = "--partitions", "16", "--moving-wait-ms", "600000"
 class Client(cluster.Connection):
     """RESP3, which has asked for notifications.  Pushes are kept apart."""
 
-    def __init__(self, node, *commands, kind="external-ip", port=None, tls=None, library="test"):
+    def __init__(self, node, *commands, kind="external-ip", port=None, tls=None, library="Lettuce"):
         super().__init__(node, harness.WAIT_S, port)
         if tls:
             self.file.close()
@@ -99,7 +99,7 @@ class Restarts(harness.TestCase):
                      self.client(port=self.node.tls_port, tls=self.tls), self.client()]
         left_out[-1].send("SUBSCRIBE", "news")
         left_out[-1].value()
-        plain, unnamed = self.client("SELECT 2", library=None), self.client(kind="none")
+        plain, unnamed = self.client("SELECT 2", library="SE.Redis"), self.client(kind="none")
         watcher, timed, untimed = self.client("WATCH w"), self.client(), self.client()
         timed.send("BLPOP", "empty", 600)
         untimed.send("BLPOP", "empty", 0)
@@ -119,19 +119,27 @@ class Restarts(harness.TestCase):
             client.close()
         self.ends(untimed, *left_out)
 
-    def test_redis_py_is_told_only_ahead_of_a_reply(self):
+    def test_pools_are_told_only_ahead_of_a_reply(self):
         self.configure("moving-endpoint", "localhost:6379", "maint-notifications", "all")
-        writer, reader = self.client(library="redis-py"), self.client(library="redis-py")
-        other = self.client(library=None)
+        names = "redis-py", "go-redis(,go1.26.3)", "jedis", None
+        busy, idle = ([self.client(library=name) for name in names] for _ in range(2))
+        watcher, other = self.client(library="jedis"), self.client(library="ioredis")
         self.node.signal(signal.SIGTERM)
         other.endpoint()        # idle clients are told in one turn
-        for client, request in (writer, ("SET", "k", "OK")), (reader, ("BLPOP", "empty", 600)):
-            self.assertEqual([client.command("PING"), client.pushes], ["PONG", []])
-            client.command(*request)
+        for client, (line, reply) in zip(busy, (("SET k v", "OK"), ("GET k", "v"), ("PING", "PONG"),
+                                                ("BLPOP empty 600", None))):
+            self.assertEqual(client.command(*line.split()), reply)
             self.assertEqual([push[3] for push in client.pushes], ["localhost:6379"])
             client.close()
-        other.close()
-        self.ends()
+        self.assertEqual([watcher.command("WATCH", "k"), watcher.command("GET", "k")], ["OK", "v"])
+        self.assertEqual(self.others[0].stop(), 0)      # which ends the wait
+        self.ends(watcher, other, *idle)
+
+    def test_asking_needs_no_right(self):
+        self.assertEqual(self.node.command("ACL", "SETUSER", "app", "on", ">word", "+get"), "OK")
+        client = self.client("AUTH app word", "CLIENT MAINT_NOTIFICATIONS ON")
+        self.assertEqual(self.node.command("ACL", "LOG"), [])
+        self.assertIn("NOPERM", client.command("CLIENT", "NO-TOUCH", "ON"))
 
     def test_no_state_begins_after_the_push(self):
         self.configure("moving-endpoint", "localhost:6379")

@@ -69,7 +69,8 @@ class WaysIn(harness.TestCase):
                      ("batcher", "on", ">word", "~*", "+multi", "+exec", "+discard")):
             assert cluster.ask_until(cls.nodes, "ACL", "SETUSER", *user) == "OK"
         cls.lines = [line for line in spec_lines() + table_lines(cls.nodes[0])
-                     if line[0].upper() not in FREE]
+                     if line[0].upper() not in FREE
+                     and "MAINT_NOTIFICATIONS" not in str(line).upper()]
 
     def connect(self, user, kind=cluster.Connection, **options):
         connection = kind(self.nodes[1], 60, **options)

@@ -294,8 +294,15 @@ enum conn_reply_mode { CONN_REPLY_ON, CONN_REPLY_OFF, CONN_REPLY_SKIP_NEXT, CONN
 /* request/remote/regroup.c */
 enum conn_parking { CONN_PARKS_NOTHING, CONN_PARKS, CONN_UNPARKS, CONN_HANDS_OVER };
 
-/* node/moving.h.  HELD: it was told, and its next request must not run here. */
-enum conn_moving { CONN_MOVING_OFF, CONN_MOVING_ASKED, CONN_MOVING_TOLD, CONN_MOVING_HELD };
+/* node/moving.h */
+enum conn_moving {
+    CONN_MOVING_OFF,
+    CONN_MOVING_ASKED,
+    CONN_MOVING_DUE,     /* it is to be told ahead of its next reply */
+    CONN_MOVING_LISTENS, /* so a request of it waits until the end of the turn */
+    CONN_MOVING_TOLD,
+    CONN_MOVING_HELD, /* it was told, and its next request must not run here */
+};
 
 /* What an RDB file is to hold. */
 enum rdb_filter { RDB_FILTER_ALL, RDB_FILTER_FUNCTIONS, RDB_FILTER_NOTHING };

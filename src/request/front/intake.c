@@ -207,7 +207,7 @@ static uint32_t batch_run(struct dispatch *dispatch, struct request *batch, uint
     struct tracer *tracer = dispatch->shard->answers.tracer;
     uint32_t traced = trace_pick(tracer, &tracer->clients, count);
     for (uint32_t i = 0; i < count; i++) {
-        if (UNLIKELY(conn_info(conn)->moving >= CONN_MOVING_TOLD) && moved_holds(&batch[i])) {
+        if (UNLIKELY(conn_info(conn)->moving >= CONN_MOVING_DUE) && moved_holds(&batch[i])) {
             conn_untake(conn, count - i);
             count = i;
             break;

@@ -4,6 +4,8 @@
  * The client sends its next ones on a new connection.  An EXEC there would not know of a WATCH
  * here, and the second half of a transaction would run by itself.  So a request that leaves state
  * behind does not run: it waits until the stop closes the connection.
+ *
+ * While the push is due, any other request waits for it, so that the push precedes the reply.
  */
 #include "request/front/front_internal.h"
 
@@ -36,11 +38,14 @@ static bool has_arrived_whole(struct conn *conn)
 bool moved_holds(const struct request *request)
 {
     const struct command *command = request->command;
-    if (command == NULL || !leaves_state(command) ||
-        (command->id == COMMAND_ID_multi && has_arrived_whole(request->conn))) {
+    struct conn_info *info = conn_info(request->conn);
+    bool is_told = info->moving >= CONN_MOVING_TOLD;
+    bool has_state = command != NULL && leaves_state(command) &&
+                     !(command->id == COMMAND_ID_multi && has_arrived_whole(request->conn));
+    if (has_state != is_told) {
         return false;
     }
-    conn_info(request->conn)->moving = CONN_MOVING_HELD;
+    info->moving = is_told ? CONN_MOVING_HELD : CONN_MOVING_LISTENS;
     conn_suspend(request->conn);
     return true;
 }

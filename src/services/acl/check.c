@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "command/command_store.h"
 #include "services/admin/command_specs.h"
+#include "services/table.h"
 
 /* SORT without STORE runs as SORT_RO, but rules go by the name that was sent. */
 static const struct command *command_named(const struct call *call)
@@ -17,11 +18,18 @@ static const struct command *command_named(const struct call *call)
     return named != NULL ? named : command;
 }
 
+/* Libraries ask for notices by default, which rules that were written for Redis do not foresee. */
+static bool needs_no_right(const struct command *command)
+{
+    return (command->flags & COMMAND_NOAUTH) != 0 ||
+           command->run == client_maint_notifications_command;
+}
+
 static bool command_is_allowed(const struct acl_selector *selector, const struct command *command,
                                const struct call *call)
 {
     uint32_t id = command->id;
-    if (LIKELY(acl_selector_allows(selector, id)) || (command->flags & COMMAND_NOAUTH) != 0) {
+    if (LIKELY(acl_selector_allows(selector, id)) || needs_no_right(command)) {
         return true;
     }
     for (uint32_t i = 0; call->argc > 1 && i < selector->first_args.count; i++) {
