@@ -179,6 +179,13 @@ groups:
           summary: "{{ $labels.instance }}: the copy off site is behind, or does not run"
           description: Recent writes would be lost with the backup's volume. Its log says why.
 
+      - alert: MinidbBackupCertificateExpires
+        expr: ((minidb_backup_certificate_expiry_timestamp_seconds > 0) - time()) / 86400 < 21
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }}: the backup's certificate expires in {{ $value | humanize }} days"
+          description: After that it takes no base, and stops at a node's next restart. Replace its files.
+
       - alert: MinidbCertificateExpires
         expr: minidb_tls_certificate_expiry_days < 21
         labels: { severity: ticket }

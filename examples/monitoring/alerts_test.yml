@@ -67,6 +67,23 @@ tests:
               summary: "z: the backup's source has lost its data, or is another cluster"
               description: The backup may be the last copy, and records nothing. Its log says what to do.
 
+  - name: the backup's certificate is renewed late, and another backup has none
+    interval: 1m
+    input_series:
+      - series: minidb_backup_certificate_expiry_timestamp_seconds{instance="z"}
+        values: 1728180x4 31536000x4
+      - series: minidb_backup_certificate_expiry_timestamp_seconds{instance="plain"}
+        values: 0x9
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: MinidbBackupCertificateExpires
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: z }
+            exp_annotations:
+              summary: "z: the backup's certificate expires in 20 days"
+              description: After that it takes no base, and stops at a node's next restart. Replace its files.
+      - { eval_time: 7m, alertname: MinidbBackupCertificateExpires }
+
   - name: two of three nodes are lost
     interval: 15s
     input_series:

@@ -14,6 +14,7 @@
 #include "cli/cli_certificates.h"
 #include "cli/cli_login.h"
 #include "cli/cli_nodes.h"
+#include "cli/cli_secret.h"
 #include "cli/cli_stop.h"
 #include "cli/cli_tls.h"
 #include "cli/migrate/cli_move.h"
@@ -49,7 +50,8 @@ static const char usage[] =
     "  -h, --host host       server [127.0.0.1]\n"
     "  -p, --port port       its port [7001]\n"
     "  -u url                redis://[[user]:password@]host[:port][/database]; rediss:// for TLS\n"
-    "  -a, --pass password   password; better in MINIDB_PASSWORD (or REDISCLI_AUTH)\n"
+    "  -a, --pass password   password; better in MINIDB_PASSWORD (or REDISCLI_AUTH), or in the\n"
+    "                        file that MINIDB_PASSWORD_FILE names\n"
     "  --askpass             read the password from the keyboard or standard input\n"
     "  --user name           user name\n"
     "  -n number             database [0]\n"
@@ -94,7 +96,8 @@ static const char usage[] =
     "Following changes.  Exit status 3: the position is too old.\n\n"
     "  changes               print every commit as a line of JSON, until Ctrl-C\n\n"
     "  --from position       begin after the line that had this position [now]\n"
-    "  --match glob          only the changes of keys that match, and flushes\n\n"
+    "  --match glob          only the changes of keys that match, and flushes\n"
+    "  --timeout time        give up when the feed has stood still for so long [never]\n\n"
     "Moving data.  What is interrupted goes on with the same command.\n\n"
     "  backup DIR            write all keys of the cluster into files, while it serves\n"
     "  backup --follow DIR   keep a base and all changes since, until Ctrl-C\n"
@@ -160,8 +163,12 @@ struct options {
     struct cli_move_options move;
     struct cli_stop_options stop;
     char *source_password; /* borrowed */
-    const char *script;    /* the file of --eval */
-    const char *operand;   /* of backup, restore, import, safe-to-stop */
+    struct {
+        char *own, *source; /* owned; NULL: none */
+        const char *own_file;
+    } passwords;         /* wherever they came from */
+    const char *script;  /* the file of --eval */
+    const char *operand; /* of backup, restore, import, safe-to-stop */
 };
 
 /* ── options ─────────────────────────────────────────────────────────────────────────────────── */
@@ -506,14 +513,14 @@ static int options_check(const struct options *options)
         return usage_error("--match goes only with ", "changes and restore");
     }
     const char *why = archive_options_check(&options->move, options->mode == MODE_BACKUP,
-                                            options->mode == MODE_RESTORE);
+                                            options->mode == MODE_RESTORE, options->operand);
     if (why != NULL || (options->is_json && options->move.lists)) {
         return usage_error(why != NULL ? why : "--json does not go with --list", "");
     }
     if (options->is_json && options->mode == MODE_STOP) {
         return usage_error("--json does not go with ", "safe-to-stop");
     }
-    return options->stop.timeout_ms == 0 || options->stop.waits
+    return options->stop.timeout_ms == 0 || options->stop.waits || options->mode == MODE_CHANGES
                ? -1
                : usage_error("--timeout needs ", "--wait");
 }
@@ -760,8 +767,7 @@ static int help_run(struct cli *cli, int argc, char **argv)
     return is_known ? EXIT_SUCCESS : EXIT_FAILURE;
 }
 
-/* `typed`: the password of --askpass, or NULL. */
-static void cli_setup(struct cli *cli, const struct options *options, const char *typed)
+static void cli_setup(struct cli *cli, const struct options *options)
 {
     cli_conn_init(&cli->conn);
     struct slice host = options->host.size > 0 ? options->host : slice_from("127.0.0.1");
@@ -774,12 +780,8 @@ static void cli_setup(struct cli *cli, const struct options *options, const char
         cli->conn.connect_ms = options->timeout_ms > 0 ? (int)options->timeout_ms : -1;
         cli->conn.greeting_ms = cli->conn.connect_ms;
     }
-    const char *password = typed != NULL ? typed : options->password;
-    password = password != NULL ? password : options->url.password;
-    password = password != NULL ? password : getenv("MINIDB_PASSWORD");
-    password = password != NULL ? password : getenv("REDISCLI_AUTH");
-    cli_conn_login(&cli->conn, options->user,
-                   password != NULL && password[0] != '\0' ? password : NULL);
+    cli_conn_login(&cli->conn, options->user, options->passwords.own);
+    cli->conn.password_file = options->passwords.own_file;
     if (options->password != NULL) { /* not for the eyes of `ps` */
         memset(options->password, '*', strlen(options->password));
     }
@@ -829,7 +831,8 @@ static int cli_run(struct cli *cli, const struct options *options, int argc, cha
     case MODE_PIPE:
         return cli_pipe_run(cli, /* is_bulk= */ true);
     case MODE_CHANGES:
-        return cli_changes_run(&cli->conn, options->move.from, options->move.match);
+        return cli_changes_run(&cli->conn, options->move.from, options->move.match,
+                               options->stop.timeout_ms);
     case MODE_STAT:
         return cli_stat_run(cli, options->interval_ms);
     case MODE_BACKUP:
@@ -851,14 +854,40 @@ static int cli_run(struct cli *cli, const struct options *options, int argc, cha
     return EXIT_FAILURE;
 }
 
-/* It is wiped from argv, and used later. */
-static char *source_password_copy(struct options *options)
+/* `given`: on the command line, where it is wiped; NULL: not there, and "": there is none. */
+static bool password_find(const char *given, const char *variable, char **out, const char **file)
 {
-    const char *word = options->source_password != NULL ? options->source_password
-                                                        : getenv("MINIDB_SOURCE_PASSWORD");
-    char *copy = word != NULL && word[0] != '\0' ? client_text_copy(word) : NULL;
-    options->move.source_password = copy;
-    return copy;
+    if (given == NULL) {
+        return cli_secret_find(variable, out, file);
+    }
+    *out = given[0] != '\0' ? client_text_copy(given) : NULL;
+    return true;
+}
+
+/* False: standard error says what is wrong. */
+static bool passwords_find(struct options *options)
+{
+    const char *given = options->password != NULL ? options->password : options->url.password;
+    const char *of_redis = getenv("REDISCLI_AUTH");
+    char **own = &options->passwords.own;
+    if (options->asks_password) {
+        *own = cli_password_ask();
+        if (*own == NULL) {
+            (void)fputs("minidb-cli: no password was given; type it, or set MINIDB_PASSWORD\n",
+                        stderr);
+            return false;
+        }
+    } else if (!password_find(given, "MINIDB_PASSWORD", own, &options->passwords.own_file)) {
+        return false;
+    } else if (given == NULL && *own == NULL && getenv("MINIDB_PASSWORD") == NULL &&
+               of_redis != NULL && of_redis[0] != '\0') {
+        *own = client_text_copy(of_redis);
+    }
+    bool is_good = options->mode != MODE_IMPORT ||
+                   password_find(options->source_password, "MINIDB_SOURCE_PASSWORD",
+                                 &options->passwords.source, &options->move.source_password_file);
+    options->move.source_password = options->passwords.source;
+    return is_good;
 }
 
 int main(int argc, char **argv)
@@ -879,32 +908,23 @@ int main(int argc, char **argv)
     struct client_tls *tls = NULL;
     struct client_tls *source_tls = NULL;
     if (status < 0 &&
-        !(cli_tls_open(&options.tls, &tls) && cli_tls_open(&options.source_tls, &source_tls))) {
+        !(cli_tls_open(&options.tls, &tls) && cli_tls_open(&options.source_tls, &source_tls) &&
+          passwords_find(&options))) {
         status = EXIT_FAILURE;
     }
     options.move.source_tls = source_tls;
-    char *typed = status < 0 && options.asks_password ? cli_password_ask() : NULL;
-    if (status < 0 && options.asks_password && typed == NULL) {
-        (void)fputs("minidb-cli: no password was given; type it, or set MINIDB_PASSWORD\n", stderr);
-        status = EXIT_FAILURE;
+    if (status < 0) {
+        struct cli cli = { 0 };
+        cli_setup(&cli, &options);
+        cli.conn.link.tls = tls;
+        status = cli_run(&cli, &options, argc, argv);
+        cli_conn_deinit(&cli.conn);
+        cli_help_free(&cli.help);
     }
-    if (status >= 0) {
-        client_tls_free(tls);
-        client_tls_free(source_tls);
-        cli_url_free(&options.url);
-        return status;
-    }
-    char *source_password = source_password_copy(&options);
-    struct cli cli = { 0 };
-    cli_setup(&cli, &options, typed);
-    cli.conn.link.tls = tls;
-    status = cli_run(&cli, &options, argc, argv);
-    cli_conn_deinit(&cli.conn);
-    cli_help_free(&cli.help);
     client_tls_free(source_tls);
     client_tls_free(tls);
-    mem_free(source_password);
-    mem_free(typed);
+    mem_free(options.passwords.source);
+    mem_free(options.passwords.own);
     cli_url_free(&options.url);
     return status;
 }

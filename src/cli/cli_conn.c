@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "base/text.h"
+#include "cli/cli_secret.h"
 #include "cli/shell/cli_line.h"
 
 #include <errno.h>
@@ -25,6 +26,7 @@ void cli_conn_init_like(struct cli_conn *conn, const struct cli_conn *other)
     cli_conn_init(conn);
     cli_conn_target(conn, slice_from(other->host), other->port);
     cli_conn_login(conn, other->user, other->password);
+    conn->password_file = other->password_file;
     conn->wants_resp3 = other->wants_resp3;
     conn->link.tls = other->link.tls;
     conn->cancel_fd = other->cancel_fd;
@@ -65,6 +67,7 @@ void cli_conn_login(struct cli_conn *conn, const char *user, const char *passwor
     mem_free(conn->password);
     conn->user = client_text_copy(user);
     conn->password = client_text_copy(password);
+    conn->password_file = NULL;
 }
 
 static void word_keep(char **to, const struct slice *word)
@@ -94,8 +97,9 @@ static bool login_read(const struct slice *args, uint32_t count, char **user, ch
 
 void cli_conn_take_login(struct cli_conn *conn, const struct slice *args, uint32_t count)
 {
-    if (!login_read(args, count, &conn->user, &conn->password) &&
-        slice_equal_nocase(args[0], "reset")) {
+    if (login_read(args, count, &conn->user, &conn->password)) {
+        conn->password_file = NULL;
+    } else if (slice_equal_nocase(args[0], "reset")) {
         cli_conn_login(conn, NULL, NULL);
     }
 }
@@ -166,6 +170,7 @@ static int connect_wait(struct cli_conn *conn)
 
 static int greet(struct cli_conn *conn)
 {
+    cli_secret_renew(conn->password_file, &conn->password);
     struct client_greeting greeting = { 0 };
     struct client_greeting_words words = {
         .user = conn->user,

@@ -19,8 +19,9 @@ enum { CLI_CONNECT_MS = 5000, CLI_REDIRECTS_MAX = 16 };
 struct cli_conn {
     char *host; /* owned */
     uint16_t port;
-    char *user, *password; /* owned; NULL: none */
-    uint32_t database;     /* selected, and again whenever the connection is opened */
+    char *user, *password;     /* owned; NULL: none */
+    const char *password_file; /* borrowed, and read for each login; NULL: none */
+    uint32_t database;         /* selected, and again whenever the connection is opened */
     uint32_t queued; /* what a SELECT behind MULTI will make of it, plus one; 0: there is none */
     uint32_t calls;  /* commands that were queued since MULTI */
     struct cli_queued_login {

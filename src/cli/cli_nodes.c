@@ -57,18 +57,25 @@ static bool has_room(struct cli_conn *conn)
 
 int cli_nodes_open(struct cli_nodes *nodes, struct cli_conn *conn)
 {
+    return cli_nodes_open_within(nodes, conn, CLI_PATIENCE_MS);
+}
+
+int cli_nodes_open_within(struct cli_nodes *nodes, struct cli_conn *conn, uint32_t patience_ms)
+{
     struct client_nodes *known = &nodes->known;
     if (known->count == 0) {
         return cli_conn_open(conn);
     }
     const struct client_node *node = &known->list[known->at];
-    uint64_t end_ms = client_now_ms() + CLI_PATIENCE_MS;
+    uint64_t end_ms = client_now_ms() + patience_ms;
+    int result = 0;
     do {
         if (node == NULL) { /* all rest */
             cli_sleep_ms(CLIENT_REST_MS);
         } else {
             cli_conn_target(conn, slice_from(node->host), node->port);
-            if (cli_conn_open(conn) == 0 && (known->count == 1 || has_room(conn))) {
+            result = cli_conn_open(conn);
+            if (result == 0 && (known->count == 1 || has_room(conn))) {
                 client_nodes_served(known);
                 return 0;
             }
@@ -77,7 +84,7 @@ int cli_nodes_open(struct cli_nodes *nodes, struct cli_conn *conn)
         uint64_t ready_ms = 0;
         node = client_nodes_next(known, client_now_ms(), &ready_ms);
     } while (client_now_ms() < end_ms);
-    return -EHOSTUNREACH;
+    return result < 0 ? result : -EHOSTUNREACH;
 }
 
 bool cli_error_passes(struct slice error)

@@ -21,6 +21,9 @@ void cli_nodes_deinit(struct cli_nodes *nodes);
 void cli_nodes_pass(struct cli_nodes *nodes);
 /* Connects to a node that answers; tries all of them for CLI_PATIENCE_MS.  < 0: conn->error. */
 MUST_USE int cli_nodes_open(struct cli_nodes *nodes, struct cli_conn *conn);
+/* The same for so long, and at least one node.  The error is that of the last cli_conn_open. */
+MUST_USE int cli_nodes_open_within(struct cli_nodes *nodes, struct cli_conn *conn,
+                                   uint32_t patience_ms);
 /* Whether an error says that the same request may do better in a moment: a leader has gone, a node
  * starts. */
 bool cli_error_passes(struct slice error);

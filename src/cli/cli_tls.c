@@ -3,8 +3,24 @@
  */
 #include "cli/cli_tls.h"
 
+#include "base/mem.h"
+#include "cli/cli_secret.h"
+#include "cli/cli_trouble.h"
+#include "client/client.h"
+
 #include <stdio.h>
-#include <stdlib.h>
+
+enum { FRESH_MS = 1000 };
+
+struct renewed_tls {
+    struct client_tls shared; /* the first field: what links see of `read` */
+    struct client_tls *read;  /* owned */
+    struct cli_tls_options options;
+    char *key_password; /* owned; NULL: none */
+    const char *key_password_file;
+    uint64_t read_ms;
+    struct cli_trouble trouble;
+};
 
 bool cli_tls_flag(struct cli_tls_options *options, const char *name)
 {
@@ -39,20 +55,90 @@ bool cli_tls_value(struct cli_tls_options *options, const char *name, const char
     return false;
 }
 
+/* ── the files ───────────────────────────────────────────────────────────────────────────────── */
+
+static enum client_link_state renewed_connected(struct client_link *link);
+
+static void renewed_free(struct client_tls *shared)
+{
+    struct renewed_tls *tls = (struct renewed_tls *)shared;
+    client_tls_free(tls->read);
+    mem_free(tls->key_password);
+    mem_free(tls);
+}
+
+/* Open connections keep the context that they began with. */
+static bool files_read(struct renewed_tls *tls, struct buffer *error)
+{
+    tls->options.settings.key_password = tls->key_password;
+    struct client_tls *read =
+        client_tls_new(&tls->options.settings, tls->options.server_name, error);
+    tls->read_ms = client_now_ms();
+    if (read != NULL) {
+        client_tls_free(tls->read);
+        tls->read = read;
+        tls->shared = *read;
+        tls->shared.connected = renewed_connected;
+        tls->shared.free = renewed_free;
+    }
+    return read != NULL;
+}
+
+static struct renewed_tls *renew(const struct client_tls *shared)
+{
+    struct renewed_tls *tls = (struct renewed_tls *)(uintptr_t)shared; // NOLINT: it is ours
+    if (client_now_ms() - tls->read_ms < FRESH_MS) {
+        return tls;
+    }
+    struct buffer error = { 0 };
+    cli_secret_renew(tls->key_password_file, &tls->key_password);
+    if (files_read(tls, &error)) {
+        (void)cli_trouble_end(&tls->trouble);
+    } else if (cli_trouble_is_news(&tls->trouble, buffer_slice(&error), tls->read_ms)) {
+        (void)fprintf(stderr, "minidb-cli: keeps its previous certificates: %.*s\n",
+                      (int)error.size, error.data);
+    }
+    buffer_free(&error);
+    return tls;
+}
+
+static enum client_link_state renewed_connected(struct client_link *link)
+{
+    const struct renewed_tls *tls =
+        link->stream == NULL ? renew(link->tls) : (const struct renewed_tls *)link->tls;
+    return tls->read->connected(link);
+}
+
 bool cli_tls_open(const struct cli_tls_options *options, struct client_tls **out_tls)
 {
     *out_tls = NULL;
     if (!options->is_on) {
         return true;
     }
-    struct tls_settings settings = options->settings;
-    settings.verify = options->is_insecure ? TLS_VERIFY_NO : TLS_VERIFY_YES;
-    settings.key_password = getenv("MINIDB_KEY_PASSWORD");
+    struct renewed_tls *tls = mem_zalloc(sizeof(*tls));
     struct buffer error = { 0 };
-    *out_tls = client_tls_new(&settings, options->server_name, &error);
-    if (*out_tls == NULL) {
+    tls->options = *options;
+    tls->options.settings.verify = options->is_insecure ? TLS_VERIFY_NO : TLS_VERIFY_YES;
+    if (cli_secret_find("MINIDB_KEY_PASSWORD", &tls->key_password, &tls->key_password_file) &&
+        files_read(tls, &error)) {
+        *out_tls = &tls->shared;
+        return true;
+    }
+    if (error.size > 0) {
         (void)fprintf(stderr, "minidb-cli: %.*s\n", (int)error.size, error.data);
     }
     buffer_free(&error);
-    return *out_tls != NULL;
+    renewed_free(&tls->shared);
+    return false;
+}
+
+int64_t cli_tls_expiry_s(const struct client_tls *tls)
+{
+    if (tls == NULL) {
+        return 0;
+    }
+    const struct tls_context *context = renew(tls)->read->context;
+    bool is_authority_first =
+        context->authority_expiry_s != 0 && context->authority_expiry_s < context->expiry_s;
+    return is_authority_first ? context->authority_expiry_s : context->expiry_s;
 }

@@ -8,7 +8,7 @@
  *   client_nodes.h   which node is next
  *   client_greet.h   what is said first
  *   client_listen.h  subscriptions and their messages
- *   client_feed.c    the feed of changes, on a connection of its own
+ *   client_feed.h    the feed of changes, on a connection of its own
  *   client_commit.h  its commits, parsed
  *   client_link.h    the socket
  *   client_tls.h     TLS over it

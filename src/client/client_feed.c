@@ -7,6 +7,8 @@
  * after the last whole one.  The socket is read only when no whole commit is left in the input, so
  * a slow consumer buffers one commit at most.
  */
+#include "client/client_feed.h"
+
 #include "base/mem.h"
 #include "client/client.h"
 #include "client/client_commit.h"
@@ -26,6 +28,8 @@ enum feed_state { FEED_AWAY, FEED_CONNECTING, FEED_AUTH, FEED_NODES, FEED_STREAM
 
 struct minidb_feed {
     char *user, *password, *pattern; /* owned; NULL: none */
+    client_password_renew *renew;    /* NULL: the password stays */
+    const char *password_file;
     struct client_nodes nodes;
     struct client_link link;
     struct buffer output;
@@ -78,11 +82,23 @@ const char *minidb_feed_error(const struct minidb_feed *feed)
     return feed->error[0] != '\0' ? feed->error : NULL;
 }
 
+void client_feed_renew_password(struct minidb_feed *feed, client_password_renew *renew,
+                                const char *file)
+{
+    feed->renew = renew;
+    feed->password_file = file;
+}
+
+const struct client_node *client_feed_node(const struct minidb_feed *feed)
+{
+    return &feed->nodes.list[feed->nodes.at];
+}
+
 /* ── failures ────────────────────────────────────────────────────────────────────────────────── */
 
 static void leave(struct minidb_feed *feed, struct slice why)
 {
-    const struct client_node *node = &feed->nodes.list[feed->nodes.at];
+    const struct client_node *node = client_feed_node(feed);
     char name[CLIENT_HOST_BYTES_MAX + 16];
     int size = (int)(why.size < 400 ? why.size : 400);
     client_node_name(node->host, node->port, name, sizeof(name));
@@ -126,6 +142,9 @@ static void ask_next(struct minidb_feed *feed)
     uint32_t count = 0;
     if (feed->state == FEED_CONNECTING && feed->password != NULL) {
         feed->state = FEED_AUTH;
+        if (feed->renew != NULL) {
+            feed->renew(feed->password_file, &feed->password);
+        }
         words[count++] = slice_from("AUTH");
         if (feed->user != NULL) {
             words[count++] = slice_from(feed->user);

@@ -41,13 +41,13 @@ def spans(directory):
             for pair in re.findall(r"restorable from (\S+) to (\S+),", listing(directory).stdout)]
 
 
-class Follower(contextlib.AbstractContextManager):
-    def __init__(self, port, directory, *options, prefix=()):
-        self.directory, self.said, self.metrics_port = directory, "", harness.free_port()
-        self.process = subprocess.Popen(
-            [*prefix, harness.MINIDB_CLI, "-p", str(port), "backup", "--follow", directory,
-             "--metrics", str(self.metrics_port), *options],
-            text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+class Tool(contextlib.AbstractContextManager):
+    """A minidb-cli that keeps running."""
+
+    def __init__(self, *words, prefix=(), env=None):
+        self.said = ""
+        self.process = subprocess.Popen([*prefix, harness.MINIDB_CLI, *map(str, words)], env=env,
+                                        text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
         self.reader = threading.Thread(target=self.listen, args=(self.process.stdout,))
         self.reader.start()
 
@@ -58,6 +58,22 @@ class Follower(contextlib.AbstractContextManager):
 
     def says(self, text, times=1):
         harness.await_true(text, lambda: self.said.count(text) >= times or self.said)
+
+    def stop(self):
+        self.process.terminate()
+        assert self.process.wait(harness.WAIT_S) == 0, self.said
+
+    def __exit__(self, *_):
+        self.process.kill()
+        self.process.wait()
+        self.reader.join()
+
+
+class Follower(Tool):
+    def __init__(self, port, directory, *options, **more):
+        self.directory, self.metrics_port = directory, harness.free_port()
+        super().__init__("-p", port, "backup", "--follow", directory, "--metrics",
+                         self.metrics_port, *options, **more)
 
     def catches_up(self):
         """Returns a time that can be restored, before which no later write lies."""
@@ -72,15 +88,6 @@ class Follower(contextlib.AbstractContextManager):
         with opener.open(f"http://127.0.0.1:{self.metrics_port}/metrics", timeout=60) as page:
             return {name: float(value) for name, value in
                     re.findall(r"(?m)^minidb_backup_(\w+) (\S+)$", page.read().decode())}
-
-    def stop(self):
-        self.process.terminate()
-        assert self.process.wait(harness.WAIT_S) == 0, self.said
-
-    def __exit__(self, *_):
-        self.process.kill()
-        self.process.wait()
-        self.reader.join()
 
 
 def scramble(port, seed):
@@ -194,6 +201,20 @@ class Moments(Case):
         self.refuses("only with backup --follow", "--retain", "7d", status=2)
         self.directory, = self.directory.glob("*.base")
         self.refuses("--follow", "--until", begin)
+
+    def test_what_is_no_directory_is_told_what_to_type(self):
+        home = self.directory.parent
+        for line, hint in (("backup s3://key:secret@shop", "-offsite"), ("backup -", "tar -c"),
+                           ("backup --follow gs://shop", "BACKUP.md"), ("backup dump.RDB", "--for"),
+                           ("backup --for redis-7.0 -", "redis-cli --rdb"), ("restore -", "unpack"),
+                           ("restore s3://shop", "rclone copy"),
+                           ("backup --list s3://shop", "rclone copy"),
+                           ("backup --for redis-7.0 --from s3://shop a.rdb", "rclone copy")):
+            status, _, err = run(self.target.port, *line.split(), cwd=home)
+            self.assertEqual((status, hint in err, "secret" in err), (2, True, False), err)
+        self.assertEqual(list(home.iterdir()), [self.directory])
+        self.assertEqual(run(self.target.port, "backup", "old.rdb/", cwd=home)[0], 0)
+        self.assertIn("complete backup", run(self.target.port, "backup", "old.rdb", cwd=home)[2])
 
     def test_some_keys_come_back_among_others(self):
         self.refuses("256 bytes", "--match", "*" * 257, status=2)
@@ -453,6 +474,43 @@ class Following(Case):
         self.source.command("SET", "k", "v")
         self.restores(all_of(self.source.port), "--until", follower.catches_up())
         self.refuses("users cannot be restored", "--with-users")
+        follower.catches_up()
+        follower.catches_up()
+        self.assertLessEqual(int(re.search(rb"acl\|list:.*rejected_calls=(\d+)",
+                                           self.source.command("INFO", "commandstats"))[1]), 3)
+
+    def test_users_and_settings_are_those_of_the_moment(self):
+        def view(server):
+            with Client(server.port) as client:
+                return client.pipeline([["ACL", "LIST"], ["CONFIG", "GET", "notify-*"]])
+
+        def recorded(follower, text):
+            harness.await_true("the change is recorded", lambda: any(
+                text in one.read_bytes() for one in self.directory.glob("*.aof*")), pause_s=0.1)
+            return follower.catches_up(), view(self.source)
+
+        self.source.command("ACL", "SETUSER", "former", "on", ">one")
+        follower = self.follow()
+        states = [recorded(follower, b"former")]
+        self.source.command("CONFIG", "SET", "notify-keyspace-events", "Ex")
+        self.source.command("ACL", "DELUSER", "former")
+        self.source.command("ACL", "SETUSER", "shop", "on", *(f"~shop:{n}" for n in range(300)))
+        states.append(recorded(follower, b"shop"))
+        follower.stop()
+        states.append((now_ms(), states[-1][1]))
+        self.source.command("SET", "k", "v")
+        self.source.command("ACL", "SETUSER", "unwatched")
+        follower = self.enterContext(Follower(self.source.port, self.directory))
+        states.append(recorded(follower, b"unwatched"))
+        follower.stop()
+        for moment, state in states:
+            with harness.Server(*SMALL) as self.target:
+                self.restore("--until", moment, "--with-users", "--with-settings")
+                self.assertEqual(view(self.target), state)
+        changes = b"".join(one.read_bytes() for one in self.directory.glob("*.aof"))
+        self.assertEqual(changes.count(b"user shop"), 2)
+        for one in self.directory.glob("*.aof") if shutil.which("redis-check-aof") else ():
+            subprocess.run(["redis-check-aof", one], capture_output=True, check=True)
 
 
 class WrongClocks(Case):

@@ -1,6 +1,6 @@
 /*
- * fuzz_increment.c — any bytes as an increment of a continuous backup, as the commands of one of
- * its records, and as a typed time.
+ * fuzz_increment.c — any bytes as an increment of a continuous backup, as the commands or notes of
+ * one of its records, and as a typed time.
  */
 #include "base/assert.h"
 #include "cli/archive/cli_time.h"
@@ -24,6 +24,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     increment_command_free(&command);
 
     struct buffer text = { 0 };
+    char kind = '\0';
+    for (struct slice rest = bytes; increment_note_next(&rest, &kind, &text); text.size = 0) {
+        ASSERT(text.data[text.size - 1] == '\n');
+    }
+    text.size = 0;
     uint64_t time_ms = 0;
     buffer_append_slice(&text, bytes);
     buffer_append_byte(&text, '\0');

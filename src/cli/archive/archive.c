@@ -180,6 +180,12 @@ static bool record_take(struct archive_span *span, const struct increment_record
         (is_commit || record->stamp < span->end_stamp || span->begin_ms == 0)) {
         span->begin_ms = span->end_ms = archive_time_after(span->begin_ms, record->time_ms);
     }
+    if (record->kind == INCREMENT_HEARTBEAT && record->commands.size > 0 &&
+        record->stamp <= span->until_stamp && span->on_notes != NULL &&
+        !span->on_notes(span->context, record)) {
+        span->end = SPAN_STOPPED;
+        return false;
+    }
     span->is_joined |= record->stamp >= span->end_stamp;
     if (record->stamp < span->end_stamp || (is_commit && record->stamp == span->end_stamp)) {
         return true; /* the base has it */

@@ -84,6 +84,8 @@ struct archive_span {
     /* Set by the caller: the span ends before the first commit that is later. */
     uint64_t until_stamp;
     bool (*on_commit)(void *context, const struct increment_record *commit); /* NULL: none */
+    /* Heartbeats that have notes, also those shortly before the base; NULL: none. */
+    bool (*on_notes)(void *context, const struct increment_record *heartbeat);
     void *context;
 
     uint64_t begin_ms, end_ms; /* by the nodes' clocks, right or wrong (dating.h) */

@@ -6,14 +6,17 @@
  * the next session marks a gap, and the upkeep takes a new base.  But if another source answers,
  * nothing is recorded or dropped, and later sessions try the old position again.
  *
- * Read next: writer.h, upkeep.h.
+ * Read next: writer.h, upkeep.h, sidecar_watch.h.
  */
 #include "cli/archive/cli_time.h"
 #include "cli/archive/metrics.h"
+#include "cli/archive/sidecar_watch.h"
 #include "cli/archive/upkeep.h"
 #include "cli/archive/writer.h"
 #include "cli/changes/cli_changes.h"
 #include "cli/changes/cli_guard.h"
+#include "cli/cli_tls.h"
+#include "client/client_feed.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -25,14 +28,16 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum { TICK_MS = 100, SYNC_MS = 1000, RETRY_MS = 1000, WARN_MS = 60000, BACKOFF_STEPS = 9 };
+enum { TICK_MS = 100, SYNC_MS = 1000, RETRY_MS = 1000, BACKOFF_STEPS = 9 };
 
 enum outcome { GOES_ON, RETRIES, HAS_GAP, STOPS, FAILS };
 
 struct follower {
     struct cli *cli;
     struct cli_nodes nodes;
+    struct minidb_feed *feed; /* of the session */
     struct writer writer;
+    struct sidecar_watch watch;
     struct backup_metrics metrics;
     int dir_fd, lock_fd;
     sigset_t stops;     /* blocked while an increment may be open */
@@ -48,14 +53,15 @@ struct follower {
     uint64_t heartbeat_ms, complete_ms; /* by client_now_ms: when the last one came, and was made */
     uint64_t heard_time_ms, heard_ms; /* the stream's time at an upkeep, and since when it stands */
     /* When each is due, by client_now_ms: */
-    uint64_t tick_ms, sync_ms, finish_ms, upkeep_ms, warn_ms;
+    uint64_t tick_ms, sync_ms, finish_ms, upkeep_ms;
+    uint64_t silent_ms; /* since when the stream has stood still; 0: it moves */
+    struct cli_trouble trouble;
     struct buffer error;
 };
 
 static void warn(struct follower *follower, struct slice why)
 {
-    if (client_now_ms() >= follower->warn_ms) {
-        follower->warn_ms = client_now_ms() + WARN_MS;
+    if (cli_trouble_is_news(&follower->trouble, why, client_now_ms())) {
         (void)fprintf(stderr, "minidb-cli: nothing is recorded: %.*s; it keeps trying\n",
                       (int)why.size, why.data);
     }
@@ -69,6 +75,9 @@ static void upkeep_ended(struct follower *follower, int result)
     follower->child = 0;
     follower->upkeep.is_covered |= (result & UPKEEP_COVERED) != 0;
     follower->metrics.is_upkeep_failing = has_failed;
+    if ((result & UPKEEP_NEW_BASE) != 0) { /* it may have users that the watch has never seen */
+        sidecar_watch_reset(&follower->watch);
+    }
     if (has_failed) {
         cli_nodes_pass(&follower->nodes); /* the node may be of another source by now */
     }
@@ -101,6 +110,7 @@ static void inherited_close(void)
 static void upkeep_start(struct follower *follower)
 {
     pid_t parent = getpid();
+    follower->metrics.expiry_s = cli_tls_expiry_s(follower->cli->conn.link.tls);
     follower->upkeep.is_recording = follower->writer.fd >= 0;
     follower->upkeep.id = writer_next_id(&follower->writer);
     follower->upkeep.now_ms = upkeep_clock_read(&follower->clock, cli_wall_ms(), client_now_ms(),
@@ -154,10 +164,9 @@ static bool sync_now(struct follower *follower)
     if (!writer_sync(&follower->writer)) {
         return false;
     }
-    if (follower->warn_ms != 0 &&
-        follower->writer.state.position.stamp != follower->upkeep.position.stamp) {
+    if (follower->writer.state.position.stamp != follower->upkeep.position.stamp &&
+        cli_trouble_end(&follower->trouble)) {
         printf("%s: records again\n", follower->writer.dir);
-        follower->warn_ms = 0;
     }
     follower->sync_ms = client_now_ms() + SYNC_MS;
     follower->upkeep.position = follower->writer.state.position;
@@ -199,7 +208,6 @@ static bool source_admit(struct follower *follower, struct position position)
         cli_guard_admits(held, position, follower->new_source,
                          "record it; else restore this backup first", &follower->error);
     if (!is_admitted) {
-        follower->warn_ms = follower->metrics.is_source_refused ? follower->warn_ms : 0;
         follower->is_after_gap = false;
         cli_nodes_pass(&follower->nodes);
     } else if (follower->gap.size > 0) {
@@ -240,6 +248,22 @@ static void heartbeat_note(struct follower *follower)
     follower->complete_ms = due_ms < follower->heartbeat_ms ? due_ms : follower->heartbeat_ms;
 }
 
+/* One that is there as soon as the last is synced has waited in a socket, and its time is past. */
+static bool heartbeat_take(struct follower *follower, uint64_t stamp, uint64_t time_ms)
+{
+    struct buffer notes = { 0 };
+    if (client_now_ms() - follower->heartbeat_ms >= TICK_MS) {
+        sidecar_watch_beat(&follower->watch, client_feed_node(follower->feed), &notes);
+    }
+    bool is_good = writer_add(&follower->writer, stamp, time_ms, buffer_slice(&notes), 0) &&
+                   sync_now(follower);
+    buffer_free(&notes);
+    if (is_good) {
+        heartbeat_note(follower);
+    }
+    return is_good;
+}
+
 static bool commit_take(struct follower *follower, const struct minidb_commit *commit)
 {
     struct position position;
@@ -254,17 +278,11 @@ static bool commit_take(struct follower *follower, const struct minidb_commit *c
     if (commit->raw_count == 0 && commit->time_ms == 0) {
         return true; /* the stream is stalled */
     }
-    if (!writer_add(&follower->writer, position.stamp, (uint64_t)commit->time_ms,
-                    slice_make(commit->raw.data, commit->raw.size), commit->raw_count)) {
-        return false;
-    }
-    if (commit->raw_count == 0) {
-        if (!sync_now(follower)) {
-            return false;
-        }
-        heartbeat_note(follower);
-    }
-    return true;
+    follower->silent_ms = 0;
+    return commit->raw_count == 0
+               ? heartbeat_take(follower, position.stamp, (uint64_t)commit->time_ms)
+               : writer_add(&follower->writer, position.stamp, (uint64_t)commit->time_ms,
+                            slice_make(commit->raw.data, commit->raw.size), commit->raw_count);
 }
 
 static enum outcome tick(struct follower *follower, uint64_t now_ms)
@@ -290,8 +308,19 @@ static enum outcome tick(struct follower *follower, uint64_t now_ms)
     return GOES_ON;
 }
 
-static enum outcome step(struct follower *follower, struct minidb_feed *feed)
+static void silence_report(struct follower *follower)
 {
+    uint64_t now_ms = client_now_ms();
+    follower->silent_ms = follower->silent_ms != 0 ? follower->silent_ms : now_ms;
+    const char *why = cli_changes_trouble(follower->feed, now_ms - follower->silent_ms);
+    if (why != NULL) {
+        warn(follower, slice_from(why));
+    }
+}
+
+static enum outcome step(struct follower *follower)
+{
+    struct minidb_feed *feed = follower->feed;
     const struct minidb_commit *commit = NULL;
     switch (minidb_feed_next(feed, TICK_MS, &commit)) {
     case MINIDB_FEED_COMMIT:
@@ -301,9 +330,7 @@ static enum outcome step(struct follower *follower, struct minidb_feed *feed)
         }
         break;
     case MINIDB_FEED_TIMEOUT:
-        if (minidb_feed_error(feed) != NULL) {
-            warn(follower, slice_from(minidb_feed_error(feed)));
-        }
+        silence_report(follower);
         break;
     case MINIDB_FEED_TOO_OLD:
         (void)cli_fail(&follower->gap, "%s", minidb_feed_error(feed));
@@ -318,6 +345,7 @@ static enum outcome step(struct follower *follower, struct minidb_feed *feed)
     return now_ms >= follower->tick_ms ? tick(follower, now_ms) : GOES_ON;
 }
 
+/* The feed judges whether a refused login is final. */
 static struct minidb_feed *feed_open(struct follower *follower)
 {
     struct cli_conn *conn = &follower->cli->conn;
@@ -325,11 +353,12 @@ static struct minidb_feed *feed_open(struct follower *follower)
     bool resumes = follower->writer.has_position && !follower->is_after_gap;
     (void)position_write(follower->writer.state.position, from);
     struct minidb_feed *feed = NULL;
-    if (cli_nodes_open(&follower->nodes, conn) == 0) {
+    int status = cli_nodes_open_within(&follower->nodes, conn, RETRY_MS);
+    if (status == 0 || status == -EACCES) {
         feed = cli_changes_open(conn, resumes ? from : NULL, NULL);
     }
     if (feed == NULL) {
-        (void)cli_fail(&follower->error, "cannot read the changes from any node: %s", conn->error);
+        (void)cli_fail(&follower->error, "%s", conn->error);
     }
     cli_conn_close(conn);
     return feed;
@@ -354,13 +383,15 @@ static enum outcome session(struct follower *follower)
         lag_inherit(follower);
     }
     follower->has_had_session = true;
-    struct minidb_feed *feed = is_recovered ? feed_open(follower) : NULL;
-    enum outcome outcome = feed != NULL ? GOES_ON : RETRIES;
+    follower->feed = is_recovered ? feed_open(follower) : NULL;
+    follower->silent_ms = 0;
+    enum outcome outcome = follower->feed != NULL ? GOES_ON : RETRIES;
     (void)pthread_sigmask(SIG_BLOCK, &follower->stops, NULL);
     while (outcome == GOES_ON) {
-        outcome = step(follower, feed);
+        outcome = step(follower);
     }
-    minidb_feed_close(feed);
+    minidb_feed_close(follower->feed);
+    sidecar_watch_reset(&follower->watch);
     if (outcome != RETRIES && writer->fd >= 0 && !writer_finish(writer)) {
         outcome = outcome == HAS_GAP ? RETRIES : FAILS;
     }
@@ -445,6 +476,7 @@ int archive_follow_run(struct cli *cli, const struct cli_move_options *options, 
     (void)setvbuf(stdout, NULL, _IOLBF, 0);
     cli->conn.greeting_ms = cli->conn.connect_ms; /* a frozen node is passed over */
     cli_nodes_init(&follower.nodes, &cli->conn);
+    sidecar_watch_init(&follower.watch, &cli->conn);
     signals_set(&follower.stops);
     bool is_good = directory_take(&follower, dir) &&
                    (options->metrics_port == 0 ||
@@ -458,6 +490,7 @@ int archive_follow_run(struct cli *cli, const struct cli_move_options *options, 
     backup_metrics_close(&follower.metrics);
     (void)close(follower.lock_fd);
     (void)close(follower.dir_fd);
+    sidecar_watch_deinit(&follower.watch);
     cli_nodes_deinit(&follower.nodes);
     buffer_free(&follower.gap);
     buffer_free(&follower.error);

@@ -8,6 +8,7 @@
 #include "base/text.h"
 
 enum { STAMP_DIGITS = 16, CRC_DIGITS = 8, LINE_BYTES_MAX = 80 };
+enum { PIECE_BYTES = 1000 }; /* Redis reads lines of up to 1023 bytes */
 
 static const char head[] = "#minidb changes 1 ";
 static const char multi[] = "*1\r\n$5\r\nMULTI\r\n";
@@ -69,6 +70,20 @@ void increment_put(struct buffer *out, struct increment_state *state,
     hex_write(out->data + crc_at, state->crc, CRC_DIGITS);
     state->position.stamp = record->stamp;
     state->time_ms = record->time_ms;
+}
+
+void increment_note_put(struct buffer *out, char kind, struct slice text)
+{
+    while (text.size > 0) {
+        size_t size = text.size < PIECE_BYTES ? text.size : PIECE_BYTES;
+        const char *end = memchr(text.data, '\n', size);
+        size = end != NULL ? (size_t)(end - text.data) : size;
+        buffer_append(out, (char[]){ '#', kind, end != NULL ? ' ' : '+' }, 3);
+        buffer_append(out, text.data, size);
+        buffer_append_text(out, "\r\n");
+        size += end != NULL;
+        text = slice_make(text.data + size, text.size - size);
+    }
 }
 
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
@@ -159,6 +174,28 @@ enum increment_result increment_take(struct increment_reader *reader, struct inc
     reader->state.position.stamp = out->stamp;
     reader->state.time_ms = out->time_ms;
     return INCREMENT_GOOD;
+}
+
+bool increment_note_next(struct slice *rest, char *out_kind, struct buffer *text)
+{
+    if (rest->size < 2) {
+        return false;
+    }
+    *out_kind = rest->data[1];
+    struct slice left = *rest;
+    bool ends_line = false;
+    while (left.size > 3 && left.data[0] == '#' && left.data[1] == *out_kind) {
+        ends_line = bytes_take(&left, 3).data[2] == ' ';
+        const char *end = memmem(left.data, left.size, "\r\n", 2);
+        if (end == NULL) {
+            return false;
+        }
+        buffer_append_slice(text, bytes_take(&left, (size_t)(end - left.data)));
+        buffer_append(text, "\n", ends_line ? 1 : 0);
+        (void)bytes_take(&left, 2);
+    }
+    *rest = ends_line ? left : *rest;
+    return ends_line;
 }
 
 bool increment_command_next(struct slice *rest, struct increment_command *command)

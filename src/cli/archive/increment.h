@@ -6,6 +6,11 @@
  *   #TS:SECONDS                      before a record of another second
  *   #K STAMP TIME_MS BYTES CRC       a record of kind K, then BYTES of commands
  *
+ * A heartbeat has no commands, but may have notes in their place: texts, each of a kind N.
+ *
+ *   #N+PIECE                         more of this line follows
+ *   #N PIECE                         the end of a line
+ *
  * A record's CRC-32C covers the file from its start to the record's end, without the CRCs and their
  * line ends.  So a file that is cut anywhere is good up to its last whole record.
  */
@@ -25,7 +30,7 @@ enum increment_kind {
 struct increment_record {
     enum increment_kind kind;
     uint64_t stamp, time_ms;
-    struct slice commands;
+    struct slice commands; /* or notes */
 };
 
 /* What a reader or a writer knows after the last record. */
@@ -51,6 +56,12 @@ struct increment_reader {
 enum increment_result increment_take_head(struct increment_reader *reader, struct slice bytes,
                                           struct increment_record *out_first);
 enum increment_result increment_take(struct increment_reader *reader, struct increment_record *out);
+
+/* `text` is whole lines. */
+void increment_note_put(struct buffer *out, char kind, struct slice text);
+/* Appends the next note to `text`.  False with an empty *rest: there are no more; else they are
+ * malformed. */
+MUST_USE bool increment_note_next(struct slice *rest, char *out_kind, struct buffer *text);
 
 /* Zeroed it is empty. */
 struct increment_command {

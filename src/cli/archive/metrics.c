@@ -27,6 +27,8 @@ struct scraper {
 #define GAP GAUGE("minidb_backup_last_gap_timestamp_seconds", "When changes were last missed.")
 #define FAILING GAUGE("minidb_backup_base_failing", "1 if a base could not be taken or dropped.")
 #define REFUSED GAUGE("minidb_backup_source_refused", "1 while another source answers.")
+#define EXPIRY                                                                                     \
+    GAUGE("minidb_backup_certificate_expiry_timestamp_seconds", "Of its own certificate.")
 
 static void answer(const struct backup_metrics *metrics, int fd, const struct http_request *request)
 {
@@ -41,9 +43,10 @@ static void answer(const struct backup_metrics *metrics, int fd, const struct ht
     if (is_found && request->method == HTTP_GET) {
         size += snprintf(text + size, sizeof(text) - (size_t)size,
                          LAG " %" PRIu64 ".%03" PRIu64 "\n" GAP " %" PRIu64 "\n" FAILING
-                             " %d\n" REFUSED " %d\n",
+                             " %d\n" REFUSED " %d\n" EXPIRY " %" PRId64 "\n",
                          lag_ms / 1000, lag_ms % 1000, metrics->gap_ms / 1000,
-                         (int)metrics->is_upkeep_failing, (int)metrics->is_source_refused);
+                         (int)metrics->is_upkeep_failing, (int)metrics->is_source_refused,
+                         (int64_t)metrics->expiry_s);
     }
     (void)send(fd, text, (size_t)size, MSG_NOSIGNAL);
 }

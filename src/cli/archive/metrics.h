@@ -14,6 +14,7 @@
 struct backup_metrics {
     _Atomic uint64_t restorable_ms; /* of the latest state that can be restored, by client_now_ms */
     _Atomic uint64_t gap_ms;        /* when the last gap was found; 0: never */
+    _Atomic int64_t expiry_s;       /* cli_tls_expiry_s */
     _Atomic bool is_upkeep_failing, is_source_refused;
     bool is_open;
     int fd;

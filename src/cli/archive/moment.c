@@ -9,7 +9,7 @@
 #include "cli/archive/archive.h"
 #include "cli/archive/cli_time.h"
 #include "cli/archive/dating.h"
-#include "cli/archive/sidecar.h"
+#include "cli/archive/sidecar_watch.h"
 #include "cli/migrate/cli_key_set.h"
 #include "cli/migrate/cli_replay.h"
 #include "io/linux/io_machine.h"
@@ -227,11 +227,20 @@ static bool commit_take(void *context, const struct increment_record *commit)
     return false;
 }
 
+static bool notes_take(void *context, const struct increment_record *heartbeat)
+{
+    struct moment *moment = context;
+    return sidecar_notes_take(&moment->facts.sidecars, heartbeat->commands) ||
+           cli_fail(moment->error, "the users or settings of %s are malformed",
+                    cli_time_show(heartbeat->time_ms).text);
+}
+
 static bool commands_walk(struct moment *moment, change_fn *fn)
 {
     struct archive_span span = {
         .until_stamp = moment->span.end_stamp,
         .on_commit = commit_take,
+        .on_notes = notes_take,
         .context = moment,
     };
     moment->on_command = fn;
@@ -449,6 +458,7 @@ void moment_free(struct moment *moment)
         replay_free(moment->replay);
         cli_catalog_free(&moment->facts.catalog);
         cli_catalog_free(&moment->notes.catalog);
+        sidecars_free(&moment->facts.sidecars);
         increment_command_free(&moment->command);
         key_set_free(&moment->changed);
         files_free(&moment->files);

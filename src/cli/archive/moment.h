@@ -10,6 +10,7 @@
  */
 #pragma once
 
+#include "cli/archive/sidecar.h"
 #include "cli/migrate/cli_catalog.h"
 #include "cli/migrate/cli_files.h"
 #include "cli/migrate/cli_origin.h"
@@ -23,6 +24,7 @@ struct moment_facts {
     uint64_t fingerprint; /* the same for moments whose parts are the same */
     bool is_short;        /* the latest state was asked for, and later changes are out of reach */
     struct cli_catalog catalog;
+    struct sidecars sidecars; /* where one is empty, the base's file holds */
     struct cli_origin origin; /* of the base, with the highest version of all bases */
 };
 

@@ -7,6 +7,8 @@
 #include "base/limits.h"
 #include "cli/archive/cli_time.h"
 
+#include <sys/stat.h>
+
 bool archive_flag(struct cli_move_options *options, const char *name)
 {
     bool *flag = strcmp(name, "--list") == 0             ? &options->lists
@@ -70,10 +72,38 @@ bool archive_option(struct cli_move_options *options, const char *name, const ch
     return true;
 }
 
+/* The texts quote no URL, which may hold a password. */
+static const char *place_check(const struct cli_move_options *options, bool writes,
+                               const char *path)
+{
+    struct stat about;
+    if (path == NULL || (stat(path, &about) == 0 && S_ISDIR(about.st_mode))) {
+        return NULL;
+    }
+    if (strstr(path, "://") != NULL) {
+        return writes
+                   ? "a backup is written to a local directory, not to a URL: type `backup "
+                     "--follow DIR`, and also `minidb-offsite DIR REMOTE`, as BACKUP.md describes"
+                   : "a backup is read from a local directory, not from a URL: fetch it with "
+                     "`rclone copy REMOTE/SOURCE DIR`, as BACKUP.md describes, and name DIR";
+    }
+    if (strcmp(path, "-") == 0) {
+        return writes
+                   ? "a backup cannot go to standard output: type `backup DIR`, and then `tar "
+                     "-c DIR`; `redis-cli --rdb -` streams one RDB file"
+                   : "a backup cannot come from standard input: unpack it, and name its directory";
+    }
+    return writes && options->server == NULL &&
+                   text_glob(slice_from("*.rdb"), slice_from(path), /* ignore_case= */ true)
+               ? "a backup is a directory: type `backup DIR`, or for one RDB file name its reader, "
+                 "as in `backup --for valkey-9.1 dump.rdb`"
+               : NULL;
+}
+
 _Static_assert(TEXT_GLOB_SURE_BYTES == 256, "the text says so");
 
 const char *archive_options_check(const struct cli_move_options *options, bool is_backup,
-                                  bool is_restore)
+                                  bool is_restore, const char *path)
 {
     bool follows = is_backup && options->follows;
     bool reads = is_restore || (is_backup && options->from != NULL);
@@ -94,7 +124,11 @@ const char *archive_options_check(const struct cli_move_options *options, bool i
         (options->with_users || options->with_settings || options->allows_eviction)) {
         return "--with-users, --with-settings and --allow-eviction go only with restore";
     }
-    return is_restore && options->match != NULL && strlen(options->match) > TEXT_GLOB_SURE_BYTES
-               ? "the pattern of --match has more than 256 bytes; shorten it"
-               : NULL;
+    if (is_restore && options->match != NULL && strlen(options->match) > TEXT_GLOB_SURE_BYTES) {
+        return "the pattern of --match has more than 256 bytes; shorten it";
+    }
+    const char *why = is_backup ? place_check(options, /* writes= */ false, options->from) : NULL;
+    return why == NULL && (is_backup || is_restore)
+               ? place_check(options, is_backup && !options->lists, path)
+               : why;
 }

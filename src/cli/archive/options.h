@@ -12,4 +12,4 @@ bool archive_option(struct cli_move_options *options, const char *name, const ch
                     const char **out_why);
 /* NULL, or which options do not go together. */
 const char *archive_options_check(const struct cli_move_options *options, bool is_backup,
-                                  bool is_restore);
+                                  bool is_restore, const char *path);

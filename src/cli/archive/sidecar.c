@@ -104,7 +104,15 @@ struct cli_origin sidecar_read_origin(const char *dir)
 
 /* ── saving ──────────────────────────────────────────────────────────────────────────────────── */
 
-/* Appends the elements of the reply, so many on a line.  False: *why. */
+void sidecar_lines_add(struct buffer *text, const struct cli_reply *reply, uint32_t per_line)
+{
+    for (uint32_t i = 1; i < reply->count; i++) {
+        buffer_append_slice(text, cli_text(reply, i));
+        buffer_append_byte(text, i % per_line == 0 ? '\n' : ' ');
+    }
+}
+
+/* Appends the lines of the reply.  False: *why. */
 static bool lines_ask(struct cli_nodes *nodes, struct cli_conn *conn, const char *command,
                       uint32_t per_line, struct buffer *text, struct slice *why)
 {
@@ -120,10 +128,7 @@ static bool lines_ask(struct cli_nodes *nodes, struct cli_conn *conn, const char
             return false;
         }
     }
-    for (uint32_t i = 1; i < reply->count; i++) {
-        buffer_append_slice(text, cli_text(reply, i));
-        buffer_append_byte(text, i % per_line == 0 ? '\n' : ' ');
-    }
+    sidecar_lines_add(text, reply, per_line);
     *why = cli_text(reply, 0);
     return reply->nodes[0].kind != CLI_ERROR;
 }
@@ -165,12 +170,19 @@ bool sidecars_save(struct cli_nodes *nodes, struct cli_conn *conn, const char *d
 
 /* ── restoring ───────────────────────────────────────────────────────────────────────────────── */
 
-bool sidecars_read(struct sidecars *sidecars, const char *dir,
+bool sidecars_read(struct sidecars *sidecars, const char *dir, const struct sidecars *later,
                    const struct cli_move_options *options, struct buffer *error)
 {
-    bool has_users = !options->with_users || file_read(dir, "users.acl", &sidecars->users, error);
-    if (has_users &&
-        (!options->with_settings || file_read(dir, "settings", &sidecars->settings, error))) {
+    if (later != NULL && options->with_users) {
+        buffer_append_slice(&sidecars->users, buffer_slice(&later->users));
+    }
+    if (later != NULL && options->with_settings) {
+        buffer_append_slice(&sidecars->settings, buffer_slice(&later->settings));
+    }
+    bool has_users = !options->with_users || sidecars->users.size > 0 ||
+                     file_read(dir, "users.acl", &sidecars->users, error);
+    if (has_users && (!options->with_settings || sidecars->settings.size > 0 ||
+                      file_read(dir, "settings", &sidecars->settings, error))) {
         return true;
     }
     buffer_printf(error, ", so the %s cannot be restored (nothing was written)",

@@ -19,6 +19,8 @@ MUST_USE bool sidecar_read_position(const char *dir, struct position *out, struc
 MUST_USE bool sidecar_write_origin(const char *dir, struct cli_origin origin, struct buffer *error);
 struct cli_origin sidecar_read_origin(const char *dir);
 
+/* Appends the elements of a reply, so many on a line. */
+void sidecar_lines_add(struct buffer *text, const struct cli_reply *reply, uint32_t per_line);
 /* Saves users and settings.  What the server refuses to tell is left out, with a warning.
  * `nodes`: where to go on if the connection breaks; NULL: nowhere. */
 MUST_USE bool sidecars_save(struct cli_nodes *nodes, struct cli_conn *conn, const char *dir,
@@ -29,9 +31,10 @@ struct sidecars {
     struct buffer users, settings;
 };
 
-/* Reads those that the options ask for. */
+/* Reads those that the options ask for.  What `later` has, if not NULL, stands for its file. */
 MUST_USE bool sidecars_read(struct sidecars *sidecars, const char *dir,
-                            const struct cli_move_options *options, struct buffer *error);
+                            const struct sidecars *later, const struct cli_move_options *options,
+                            struct buffer *error);
 /* The last step of a restore, since its own login may end with it.  False: load->error, or
  * something was refused and has been named. */
 MUST_USE bool sidecars_restore(const struct sidecars *sidecars, struct cli_load *load);

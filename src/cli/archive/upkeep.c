@@ -274,8 +274,8 @@ int upkeep_run(const struct upkeep *upkeep)
     int result = failure_say("old files stay", &error);
     if (is_open && upkeep->is_recording) {
         is_covered = is_covered || newest_leads_to(&archive, upkeep->position);
-        if (!is_covered || base_is_due(&archive, upkeep)) {
-            is_covered |= base_take(&archive, upkeep, &error);
+        if ((!is_covered || base_is_due(&archive, upkeep)) && base_take(&archive, upkeep, &error)) {
+            result |= UPKEEP_NEW_BASE | UPKEEP_COVERED;
         }
     }
     archive_close(&archive);

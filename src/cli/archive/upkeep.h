@@ -30,6 +30,6 @@ uint64_t upkeep_clock_read(struct upkeep_clock *clock, uint64_t wall_ms, uint64_
                            uint64_t retain_ms);
 
 /* Bits of the result. */
-enum { UPKEEP_FAILED = 1, UPKEEP_COVERED = 2 };
+enum { UPKEEP_FAILED = 1, UPKEEP_COVERED = 2, UPKEEP_NEW_BASE = 4 };
 
 int upkeep_run(const struct upkeep *upkeep);

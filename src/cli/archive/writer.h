@@ -28,7 +28,7 @@ MUST_USE bool writer_recover(struct writer *writer);
 uint64_t writer_next_id(struct writer *writer);
 /* Opens an increment at writer->state. */
 MUST_USE bool writer_begin(struct writer *writer, bool is_gap);
-/* A commit of so many commands; of none: a heartbeat. */
+/* A commit of so many commands; of none: a heartbeat, with its notes. */
 MUST_USE bool writer_add(struct writer *writer, uint64_t stamp, uint64_t time_ms,
                          struct slice commands, size_t count);
 MUST_USE bool writer_sync(struct writer *writer);

@@ -7,6 +7,7 @@
 #include "cli/changes/cli_changes.h"
 
 #include "base/text.h"
+#include "cli/cli_trouble.h"
 #include "cli/shell/cli_print.h"
 
 #include <errno.h>
@@ -21,6 +22,7 @@
 enum {
     BATCH_BYTES = 64 << 10, /* lines are gathered up to this size while more commits wait */
     QUIET_MS = 5000,
+    LOOK_MS = 1000, /* at the time for which the feed has stood still */
     STOP_MS = 2000, /* after a signal, the patience with a reader that takes nothing */
     EXIT_TOO_OLD = 3,
 };
@@ -32,7 +34,9 @@ struct printer {
     struct minidb_commit heartbeat;      /* the latest */
     char position[MINIDB_POSITION_SIZE]; /* of the last line, or of --from; empty: none */
     uint64_t written_ms;
-    bool is_lost;     /* standard error has said that the feed has no node */
+    uint64_t moved_ms; /* when the feed last did */
+    uint32_t timeout_ms;
+    struct cli_trouble trouble;
     bool is_stopping; /* a signal has come */
     int output_error; /* an errno; 0: none */
 };
@@ -109,27 +113,38 @@ static void lines_write(struct printer *printer)
 /* Waits for the feed, a signal, or the end of the pipe's reader. */
 static void await(struct printer *printer)
 {
-    const char *error = minidb_feed_error(printer->feed);
-    if (error != NULL && !printer->is_lost) {
-        (void)fprintf(stderr, "minidb-cli: %s; trying again\n", error);
-    } else if (error == NULL && printer->is_lost) {
-        (void)fputs("minidb-cli: resumed\n", stderr);
-    }
-    printer->is_lost = error != NULL;
-
     struct minidb_wants wants;
     minidb_feed_wants(printer->feed, &wants);
     struct pollfd ready[] = { { .fd = STDOUT_FILENO },
                               { .fd = printer->signals, .events = POLLIN },
                               { .fd = wants.fd, .events = wants.events } };
-    (void)poll(ready, ARRAY_COUNT(ready), wants.timeout_ms);
+    (void)poll(ready, ARRAY_COUNT(ready), wants.timeout_ms < LOOK_MS ? wants.timeout_ms : LOOK_MS);
     printer->output_error = ready[0].revents != 0 ? EPIPE : 0;
     printer->is_stopping = ready[1].revents != 0;
+}
+
+/* False: the time is over. */
+static bool trouble_report(struct printer *printer)
+{
+    uint64_t now_ms = client_now_ms();
+    uint64_t still_ms = now_ms - printer->moved_ms;
+    const char *why = cli_changes_trouble(printer->feed, still_ms);
+    if (why == NULL) {
+        if (cli_trouble_end(&printer->trouble)) {
+            (void)fputs("minidb-cli: resumed\n", stderr);
+        }
+    } else if (printer->timeout_ms != 0 && still_ms >= printer->timeout_ms) {
+        return false;
+    } else if (cli_trouble_is_news(&printer->trouble, slice_from(why), now_ms)) {
+        (void)fprintf(stderr, "minidb-cli: %s; trying again\n", why);
+    }
+    return true;
 }
 
 /* Returns the exit status that the feed calls for. */
 static int follow(struct printer *printer)
 {
+    bool has_moved = true;
     while (!printer->is_stopping && printer->output_error == 0) {
         const struct minidb_commit *commit = NULL;
         switch (minidb_feed_next(printer->feed, 0, &commit)) {
@@ -138,8 +153,11 @@ static int follow(struct printer *printer)
             if (printer->lines.size >= BATCH_BYTES) {
                 lines_write(printer);
             }
+            has_moved = true;
             break;
         case MINIDB_FEED_HEARTBEAT:
+            has_moved |=
+                commit->time_ms > 0 || strcmp(commit->position, printer->heartbeat.position) != 0;
             printer->heartbeat = *commit;
             lines_write(printer);
             if (printer->position[0] == '\0' || client_now_ms() >= printer->written_ms + QUIET_MS) {
@@ -149,9 +167,14 @@ static int follow(struct printer *printer)
         case MINIDB_FEED_TIMEOUT:
             if (printer->lines.size > 0) {
                 lines_write(printer);
-            } else {
-                await(printer);
+                break;
             }
+            printer->moved_ms = has_moved ? client_now_ms() : printer->moved_ms;
+            has_moved = false;
+            if (!trouble_report(printer)) {
+                return EXIT_FAILURE;
+            }
+            await(printer);
             break;
         case MINIDB_FEED_TOO_OLD:
             return EXIT_TOO_OLD;
@@ -162,10 +185,12 @@ static int follow(struct printer *printer)
     return EXIT_SUCCESS;
 }
 
-int cli_changes_run(struct cli_conn *conn, const char *from, const char *pattern)
+int cli_changes_run(struct cli_conn *conn, const char *from, const char *pattern,
+                    uint32_t timeout_ms)
 {
     struct printer printer = { .feed = cli_changes_open(conn, from, pattern),
-                               .written_ms = client_now_ms() };
+                               .written_ms = client_now_ms(),
+                               .timeout_ms = timeout_ms };
     if (printer.feed == NULL) {
         (void)fprintf(stderr, "minidb-cli: not an address: %s; check -h and -p\n", conn->host);
         return EXIT_FAILURE;
@@ -186,7 +211,7 @@ int cli_changes_run(struct cli_conn *conn, const char *from, const char *pattern
     if (status != EXIT_SUCCESS) {
         (void)fprintf(stderr, "minidb-cli: %s%s\n",
                       status == EXIT_TOO_OLD ? "the position is too old: " : "",
-                      minidb_feed_error(printer.feed));
+                      cli_changes_trouble(printer.feed, UINT64_MAX));
     } else if (printer.output_error != 0 && printer.output_error != EPIPE) {
         (void)fprintf(stderr, "minidb-cli: cannot write the changes: %s\n",
                       strerror(printer.output_error));

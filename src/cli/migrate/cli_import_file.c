@@ -192,7 +192,7 @@ static bool backup_read(struct reading *reading)
     import->origin = sidecar_read_origin(import->from);
     return moment_is_not_asked(import->from, import->options, &import->error) &&
            files_of_backup(&reading->files, import->from, &import->error) &&
-           sidecars_read(&import->sidecars, import->from, import->options, &import->error) &&
+           sidecars_read(&import->sidecars, import->from, NULL, import->options, &import->error) &&
            check_all(reading, &goes_on);
 }
 
@@ -210,7 +210,8 @@ static bool moment_read(struct reading *reading)
     cli_catalog_add_all(&import->catalog, buffer_slice(&facts->catalog.libraries));
     buffer_append_slice(&import->catalog.scripts, buffer_slice(&facts->catalog.scripts));
     cli_indexes_add_all(&import->catalog.indexes, buffer_slice(&facts->catalog.indexes));
-    return sidecars_read(&import->sidecars, facts->base, import->options, &import->error);
+    return sidecars_read(&import->sidecars, facts->base, &facts->sidecars, import->options,
+                         &import->error);
 }
 
 int cli_restore_run(struct cli *cli, const struct cli_move_options *options, const char *dir)

@@ -35,6 +35,7 @@ struct cli_move_options {
     bool skips_functions, skips_modules;       /* to leave them behind is no failure */
     bool is_one_node;                          /* of a Redis Cluster, and not all */
     const char *source_user, *source_password; /* of the Redis; NULL: none */
+    const char *source_password_file;          /* likewise */
     const struct client_tls *source_tls;       /* likewise */
     const char *server;                        /* that a backup is for; NULL: minidb */
     const char *from;                          /* a backup to make that one of; NULL: the cluster */

@@ -315,6 +315,7 @@ static bool source_open(struct source *source, struct import *import,
     cli_conn_init(&source->conn);
     cli_conn_target(&source->conn, slice_from(node->host), node->port);
     cli_conn_login(&source->conn, import->options->source_user, import->options->source_password);
+    source->conn.password_file = import->options->source_password_file;
     cli_conn_name(&source->conn, source->name, sizeof(source->name));
     source->conn.wants_resp3 = false;
     source->conn.link.tls = import->options->source_tls;

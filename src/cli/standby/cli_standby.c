@@ -5,13 +5,14 @@
 
 #include "cli/changes/cli_changes.h"
 #include "cli/changes/cli_guard.h"
+#include "cli/cli_trouble.h"
 #include "cli/migrate/cli_redis.h"
 #include "cli/standby/cli_base.h"
 
 #include <inttypes.h>
 #include <signal.h>
 
-enum { WAIT_MS = 100, SILENCE_MS = 5000 };
+enum { WAIT_MS = 100, BATCH_MS = 500 };
 
 struct follower {
     struct import *import;
@@ -21,7 +22,8 @@ struct follower {
     struct minidb_feed *feed; /* owned */
     bool is_too_old;          /* the source does not have the changes after the position */
     uint32_t source_seen;
-    bool has_caught_up, is_silent;
+    bool has_caught_up;
+    struct cli_trouble trouble;
     uint64_t heard_ms; /* when the stream last moved */
     uint64_t changes;
 };
@@ -87,14 +89,15 @@ static bool feed_start(struct follower *follower, const struct position *from,
 
 static void silence_report(struct follower *follower)
 {
-    bool is_silent = client_now_ms() - follower->heard_ms > SILENCE_MS;
-    const char *why = minidb_feed_error(follower->feed);
-    if (is_silent && !follower->is_silent) {
-        printf("waits for the source: %s\n", why != NULL ? why : "its stream has stalled");
-    } else if (!is_silent && follower->is_silent) {
+    uint64_t now_ms = client_now_ms();
+    uint64_t still_ms = now_ms - follower->heard_ms;
+    const char *why =
+        still_ms > CLI_STALL_MS ? cli_changes_trouble(follower->feed, still_ms) : NULL;
+    if (why != NULL && cli_trouble_is_news(&follower->trouble, slice_from(why), now_ms)) {
+        printf("waits for the source: %s\n", why);
+    } else if (why == NULL && cli_trouble_end(&follower->trouble)) {
         printf("follows again\n");
     }
-    follower->is_silent = is_silent;
     (void)fflush(stdout);
 }
 
@@ -108,7 +111,7 @@ static bool versions_raise(struct follower *follower, struct cli_origin origin)
 static bool step(struct follower *follower)
 {
     struct cli_apply *apply = &follower->apply;
-    uint64_t end_ms = client_now_ms() + SILENCE_MS / 10;
+    uint64_t end_ms = client_now_ms() + BATCH_MS;
     bool is_current = false;
     const struct minidb_commit *commit = commit_next(follower, follower->feed, WAIT_MS);
     bool has_news = commit != NULL;

@@ -137,4 +137,26 @@ TEST(an_increment_is_good_up_to_the_record_before_a_cut_or_a_flipped_bit)
     buffer_free(&file);
 }
 
+TEST(notes_come_back_whatever_the_length_of_their_lines)
+{
+    for (size_t size = 0; size < 2100; size++) {
+        struct buffer text = { 0 }, notes = { 0 }, back = { 0 };
+        memset(buffer_reserve(&text, size + 1), '#', size);
+        text.size = size;
+        buffer_append_text(&text, "\nlast\n");
+        increment_note_put(&notes, 'U', buffer_slice(&text));
+        increment_note_put(&notes, 'S', slice_from("a b\n"));
+        struct slice rest = slice_make(notes.data, notes.size - 1);
+        char kind = '\0';
+        CHECK(increment_note_next(&rest, &kind, &back) && kind == 'U');
+        CHECK(slice_equal(buffer_slice(&back), buffer_slice(&text)));
+        CHECK(!increment_note_next(&rest, &kind, &back) && rest.size > 0);
+        rest.size += 1;
+        CHECK(increment_note_next(&rest, &kind, &back) && kind == 'S' && rest.size == 0);
+        buffer_free(&text);
+        buffer_free(&notes);
+        buffer_free(&back);
+    }
+}
+
 TEST_MAIN

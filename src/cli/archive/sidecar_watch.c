@@ -1,0 +1,168 @@
+/*
+ * sidecar_watch.c — see sidecar_watch.h.
+ */
+#include "cli/archive/sidecar_watch.h"
+
+#include "cli/archive/increment.h"
+
+#include <stdio.h>
+
+enum {
+    OPEN_MS = 2000,
+    SILENCE_BEATS = 10,
+    BYTES_PER_BEAT = 128 << 10, /* a node that has many users is asked less often */
+    USERS = 'U',
+    SETTINGS = 'S',
+};
+
+static const struct {
+    const char *request;
+    char kind;
+    uint32_t per_line;
+} questions[] = {
+    { "ACL LIST\r\n", USERS, 1 },
+    { "CONFIG GET notify-keyspace-events\r\n", SETTINGS, 2 },
+    { "CONFIG GET CLUSTER *\r\n", SETTINGS, 2 },
+};
+
+void sidecar_watch_init(struct sidecar_watch *watch, const struct cli_conn *like)
+{
+    *watch = (struct sidecar_watch){ .awaited = 0 };
+    cli_conn_init_like(&watch->conn, like);
+    watch->conn.connect_ms = watch->conn.greeting_ms = OPEN_MS;
+}
+
+void sidecar_watch_deinit(struct sidecar_watch *watch)
+{
+    cli_conn_deinit(&watch->conn);
+    sidecars_free(&watch->answers);
+    sidecars_free(&watch->recorded);
+}
+
+static void hang_up(struct sidecar_watch *watch)
+{
+    cli_conn_close(&watch->conn);
+    watch->awaited = watch->rest_beats = 0;
+}
+
+void sidecar_watch_reset(struct sidecar_watch *watch)
+{
+    hang_up(watch);
+    sidecars_free(&watch->recorded);
+    watch->refused = 0;
+}
+
+static struct buffer *text_of(struct sidecars *sidecars, char kind)
+{
+    return kind == USERS ? &sidecars->users : &sidecars->settings;
+}
+
+static void warn(struct sidecar_watch *watch, struct slice why)
+{
+    if (cli_trouble_is_news(&watch->trouble, why, client_now_ms())) {
+        (void)fprintf(stderr, "minidb-cli: changes of users or settings are not recorded: %.*s\n",
+                      (int)why.size, why.data);
+    }
+}
+
+static void ask(struct sidecar_watch *watch)
+{
+    struct cli_conn *conn = &watch->conn;
+    watch->rest_beats = SILENCE_BEATS;
+    if (conn->link.fd < 0 && cli_conn_open(conn) < 0) {
+        warn(watch, slice_from(conn->error));
+        return;
+    }
+    sidecars_free(&watch->answers);
+    watch->is_spoiled = false;
+    for (uint32_t i = 0; i < ARRAY_COUNT(questions); i++) {
+        if ((watch->refused >> i & 1) == 0) {
+            buffer_append_text(&conn->output, questions[i].request);
+            watch->awaited |= 1u << i;
+        }
+    }
+    (void)cli_conn_flush(conn);
+}
+
+/* The base tells of rights that lack from the start.  An older server may not know the settings of
+ * a cluster. */
+static void answer_take(struct sidecar_watch *watch, const struct cli_reply *reply)
+{
+    uint32_t at = (uint32_t)__builtin_ctz(watch->awaited);
+    struct slice error = cli_text(reply, 0);
+    watch->awaited &= ~(1u << at);
+    if (reply->nodes[0].kind != CLI_ERROR) {
+        sidecar_lines_add(text_of(&watch->answers, questions[at].kind), reply,
+                          questions[at].per_line);
+    } else if (slice_begins(error, "NOPERM ") ||
+               (slice_begins(error, "ERR ") && !slice_begins(error, "ERR max number"))) {
+        watch->refused |= 1u << at;
+        if (text_of(&watch->recorded, questions[at].kind)->size > 0) {
+            warn(watch, error);
+        }
+    } else {
+        watch->is_spoiled = true;
+        warn(watch, error);
+    }
+}
+
+/* True: the last answer has come. */
+static bool receive(struct sidecar_watch *watch)
+{
+    struct cli_conn *conn = &watch->conn;
+    while (watch->awaited != 0 && conn->link.fd >= 0 && cli_conn_receive(conn) > 0) {
+        watch->rest_beats = SILENCE_BEATS;
+        while (watch->awaited != 0 && cli_conn_next(conn) == CLI_PARSE_DONE) {
+            answer_take(watch, &conn->link.parser.reply);
+        }
+    }
+    return watch->awaited == 0;
+}
+
+static void change_put(struct sidecar_watch *watch, char kind, struct buffer *notes)
+{
+    struct slice text = buffer_slice(text_of(&watch->answers, kind));
+    struct buffer *recorded = text_of(&watch->recorded, kind);
+    if (text.size > 0 && !slice_equal(text, buffer_slice(recorded))) {
+        increment_note_put(notes, kind, text);
+        recorded->size = 0;
+        buffer_append_slice(recorded, text);
+    }
+}
+
+void sidecar_watch_beat(struct sidecar_watch *watch, const struct client_node *node,
+                        struct buffer *notes)
+{
+    struct cli_conn *conn = &watch->conn;
+    if (strcmp(conn->host, node->host) != 0 || conn->port != node->port) {
+        hang_up(watch);
+        cli_conn_target(conn, slice_from(node->host), node->port);
+    }
+    watch->rest_beats -= watch->rest_beats > 0;
+    if (watch->awaited != 0 && receive(watch)) {
+        watch->rest_beats = (uint32_t)(watch->answers.users.size / BYTES_PER_BEAT);
+        if (!watch->is_spoiled) {
+            change_put(watch, USERS, notes);
+            change_put(watch, SETTINGS, notes);
+        }
+    } else if (watch->awaited != 0 && (conn->link.fd < 0 || watch->rest_beats == 0)) {
+        hang_up(watch);
+    }
+    if (watch->awaited == 0 && watch->rest_beats == 0 &&
+        watch->refused != (1u << ARRAY_COUNT(questions)) - 1) {
+        ask(watch);
+    }
+}
+
+bool sidecar_notes_take(struct sidecars *sidecars, struct slice notes)
+{
+    struct buffer text = { 0 };
+    for (char kind = '\0'; increment_note_next(&notes, &kind, &text); text.size = 0) {
+        if (kind == USERS || kind == SETTINGS) {
+            text_of(sidecars, kind)->size = 0;
+            buffer_append_slice(text_of(sidecars, kind), buffer_slice(&text));
+        }
+    }
+    buffer_free(&text);
+    return notes.size == 0;
+}

@@ -1,0 +1,75 @@
+/*
+ * cli_secret.c — see cli_secret.h.
+ */
+#include "cli/cli_secret.h"
+
+#include "base/mem.h"
+#include "client/client.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+enum { SECRET_BYTES_MAX = 4096 };
+
+/* NULL, or what is wrong; then *secret stays. */
+static const char *file_read(const char *path, char **secret)
+{
+    char text[SECRET_BYTES_MAX + sizeof("\r\n")];
+    FILE *file = fopen(path, "rbe");
+    if (file == NULL) {
+        return strerror(errno);
+    }
+    size_t size = fread(text, 1, sizeof(text), file);
+    int error = ferror(file) != 0 ? errno : 0;
+    (void)fclose(file);
+    size -= size > 0 && text[size - 1] == '\n';
+    size -= size > 0 && text[size - 1] == '\r';
+    if (error != 0 || size == 0) {
+        return error != 0 ? strerror(error) : "it is empty";
+    }
+    if (size > SECRET_BYTES_MAX || memchr(text, '\0', size) != NULL ||
+        memchr(text, '\n', size) != NULL) {
+        return "it has to be one line of text, of at most 4096 bytes";
+    }
+    text[size] = '\0';
+    mem_free(*secret);
+    *secret = client_text_copy(text);
+    return NULL;
+}
+
+static const char *variable(const char *name)
+{
+    const char *value = getenv(name);
+    return value != NULL && value[0] != '\0' ? value : NULL;
+}
+
+bool cli_secret_find(const char *name, char **out_secret, const char **out_file)
+{
+    char file_name[64];
+    (void)snprintf(file_name, sizeof(file_name), "%s_FILE", name);
+    *out_secret = NULL;
+    *out_file = variable(file_name);
+    if (*out_file == NULL) {
+        *out_secret = client_text_copy(variable(name));
+        return true;
+    }
+    if (variable(name) != NULL) {
+        (void)fprintf(stderr, "minidb-cli: both %s and %s are set; unset one\n", name, file_name);
+        return false;
+    }
+    const char *why = file_read(*out_file, out_secret);
+    if (why != NULL) {
+        (void)fprintf(stderr, "minidb-cli: %s: %s: %s\n", file_name, *out_file, why);
+    }
+    return why == NULL;
+}
+
+void cli_secret_renew(const char *file, char **secret)
+{
+    struct stat about; /* a pipe can be read only once */
+    if (file != NULL && stat(file, &about) == 0 && S_ISREG(about.st_mode)) {
+        (void)file_read(file, secret);
+    }
+}
