@@ -347,7 +347,7 @@ static int value_option(struct options *options, const char *name, char *value)
 {
     bool ok = true;
     if (is_one_of(name, "-h", "--host")) {
-        options->host = slice_from(value);
+        options->host = client_host_bare(slice_from(value));
         ok = options->host.size > 0;
     } else if (is_one_of(name, "-p", "--port")) {
         ok = port_parse(value, &options->port);
@@ -403,7 +403,8 @@ static bool is_host(int argc, char **argv, int at)
     const char *word = argv[at];
     unsigned char bytes[16];
     if (strcmp(word, "localhost") == 0 || inet_pton(AF_INET, word, bytes) == 1 ||
-        inet_pton(AF_INET6, word, bytes) == 1) {
+        inet_pton(AF_INET6, word, bytes) == 1 ||
+        client_host_bare(slice_from(word)).size < strlen(word)) {
         return true;
     }
     uint16_t port = 0;
@@ -561,7 +562,7 @@ static int options_parse(struct options *options, int argc, char **argv)
             port_given = port_given || is_one_of(word, "-p", "--port") || options->url.host != NULL;
             at++;
         } else if (may_be_address && !host_given && is_host(argc, argv, at)) {
-            options->host = slice_from(word);
+            options->host = client_host_bare(slice_from(word));
             host_given = true;
         } else if (may_be_address && port_parse(word, &options->port)) {
             port_given = true;

@@ -9,6 +9,7 @@
 #include "base/buffer.h"
 #include "base/mem.h"
 #include "base/text.h"
+#include "client/client_nodes.h"
 #include "tls/tls_certificate.h"
 
 #include <arpa/inet.h>
@@ -98,7 +99,8 @@ static bool hosts_append(const char *hosts, struct buffer *out)
         char host[256];
         unsigned char bytes[sizeof(struct in6_addr)];
         size_t size = strcspn(at, ",");
-        (void)snprintf(host, sizeof(host), "%.*s", (int)size, at);
+        struct slice bare = client_host_bare(slice_make(at, size));
+        (void)snprintf(host, sizeof(host), "%.*s", (int)bare.size, bare.data);
         bool is_address =
             inet_pton(AF_INET, host, bytes) == 1 || inet_pton(AF_INET6, host, bytes) == 1;
         const char *name = strncmp(host, "*.", 2) == 0 ? host + 2 : host;
@@ -132,7 +134,8 @@ static bool want(struct job *job, enum kind kind, const char *text)
             text, "the name has more than 64 characters; shorten it, or list a shorter host first");
     }
     *wanted = (struct wanted){ .kind = kind, .hosts = text };
-    memcpy(wanted->name, text, size);
+    struct slice name = slice_make(text, size);
+    slice_copy(wanted->name, kind == KIND_NODE ? client_host_bare(name) : name);
     for (uint32_t i = 0; i < job->count; i++) {
         if (strcmp(job->wanted[i].name, wanted->name) == 0) {
             return fail(wanted->name, "is named twice");

@@ -129,7 +129,8 @@ struct client_tls *client_tls_new(const struct tls_settings *settings, const cha
         .free = tls_free,
     };
     if (server_name != NULL && server_name[0] != '\0') {
-        buffer_append(&tls->server_name, server_name, strlen(server_name) + 1);
+        buffer_append_slice(&tls->server_name, client_host_bare(slice_from(server_name)));
+        buffer_append_byte(&tls->server_name, '\0');
     }
     return tls;
 }

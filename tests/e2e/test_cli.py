@@ -99,6 +99,22 @@ class Terminal:
         os.close(self.fd)
 
 
+def first_row(text):
+    """What an xterm shows in it."""
+    row, at, saved = [" "] * 200, 0, 0
+    for number, code, other in re.findall(r"\033\[?(\d*?)([A-Za-z]|(?<=\033)[78])|(.)",
+                                          text.split("\n")[0]):
+        if code == "K":
+            row[at:] = [" "] * (200 - at)
+        elif other >= " ":
+            row[at], at = other, at + 1
+        saved = at if code == "7" else saved
+        count = int(number or 1)
+        at = ({"G": count - 1, "C": at + count, "D": at - count, "8": saved}.get(code, at) if code
+              else {"\r": 0, "\b": at - 1}.get(other, at))
+    return "".join(row)
+
+
 class CliCase(harness.TestCase):
     options = ()
 
@@ -425,6 +441,25 @@ class Shell(CliCase):
             terminal.type("getrange ", r"key start end")
             terminal.type("\x03", r"\^C\r\n.*> ")
             terminal.type("config set ", r"parameter value")
+
+    def test_a_line_that_is_left_keeps_no_hint(self):
+        for keys, answer in ("\n", "error"), ("\x01\r", "error"), ("\x03", r"\^C\r\n"):
+            with self.terminal() as terminal:
+                terminal.type("getrange k ", r"key start end")
+                self.assertIn("key start end", first_row(terminal.text))
+                terminal.type(keys, answer)
+                self.assertRegex(first_row(terminal.text), r"> getrange k (\^C)? *$")
+
+    def test_a_host_in_brackets(self):
+        port = str(self.server.port)
+        for words in ["-h", "[127.0.0.1]"], ["[127.0.0.1]"]:
+            result = subprocess.run([harness.MINIDB_CLI, *words, "-p", port, "PING"], check=False,
+                                    capture_output=True, timeout=WAIT_S)
+            self.assertEqual(result.stdout, b"PONG\n", result.stderr)
+        with self.terminal() as terminal:
+            terminal.type(f"connect [127.0.0.1] {port}\n", f"connected to 127.0.0.1:{port}")
+        self.assertEqual(self.run_cli("certificates", self.home, "[::1],[fd00::2]").returncode, 0)
+        self.assertIn("::1.crt", os.listdir(self.home))
 
     def test_help(self):
         with self.terminal() as terminal:

@@ -42,6 +42,7 @@ struct shell {
     bool is_over;
     char prompt[200];
     char hint[HINT_BYTES];
+    int hint_column; /* where it begins, from 1; 0: none is shown */
     struct cli_args args;
 };
 
@@ -307,7 +308,7 @@ static void connect_run(struct shell *shell)
         printf("usage: connect host [port]\n");
         return;
     }
-    cli_conn_target(&shell->cli->conn, args->items[1], (uint16_t)port);
+    cli_conn_target(&shell->cli->conn, client_host_bare(args->items[1]), (uint16_t)port);
     (void)shell_connect(shell, /* is_again= */ true);
 }
 
@@ -372,6 +373,7 @@ static char *hint_text(EditLine *editor)
     const LineInfo *info = el_line(editor);
     size_t typed = (size_t)(info->lastchar - info->buffer);
     shell->hint[0] = '\0';
+    shell->hint_column = 0;
     struct cli_args args = { 0 };
     bool is_begun = typed > 0 && memchr(info->buffer, ' ', typed) != NULL &&
                     cli_args_split(&args, slice_make(info->buffer, typed));
@@ -381,12 +383,23 @@ static char *hint_text(EditLine *editor)
     long room = columns_count() - (long)strlen(shell->prompt) - (long)typed - 6;
     if (command != NULL && command->syntax[0] != '\0' && room >= 12) {
         long size = (long)strlen(command->syntax);
-        bool is_cut = size > room;
         room = room < HINT_BYTES - 32 ? room : HINT_BYTES - 32;
+        bool is_cut = size > room;
+        shell->hint_column = columns_count() - (int)(is_cut ? room : size) - 1;
         (void)snprintf(shell->hint, sizeof(shell->hint), "\1\033[90m\1%.*s%s\1\033[0m\1 ",
                        (int)(is_cut ? room - 3 : room), command->syntax, is_cut ? "..." : "");
     }
     return shell->hint;
+}
+
+/* Before the cursor leaves the line, which the editor does not draw again. */
+static void hint_erase(struct shell *shell)
+{
+    if (shell->hint_column > 0) {
+        printf("\0337\033[%dG\033[K\0338", shell->hint_column);
+        (void)fflush(stdout);
+    }
+    shell->hint_column = 0;
 }
 
 /* Reads one character, in whatever bytes it comes; a Ctrl-C ends the line.  NUL is passed over: the
@@ -408,6 +421,7 @@ static int character_read(EditLine *editor, wchar_t *out)
             (void)el_set(editor, EL_REFRESH);
         }
         if (fds[1].revents != 0 && signals_take(shell->interrupts)) {
+            hint_erase(shell);
             shell->was_interrupted = true;
             errno = EINTR;
             return -1;
@@ -421,6 +435,9 @@ static int character_read(EditLine *editor, wchar_t *out)
         }
         if (byte == '\0') {
             continue; /* how the terminal keeps a Ctrl-D typed while a command ran */
+        }
+        if (byte == '\n' || byte == '\r') {
+            hint_erase(shell);
         }
         size_t used = mbrtowc(out, &byte, 1, &state);
         if (used == (size_t)-1) {
@@ -518,6 +535,7 @@ static unsigned char completion(EditLine *editor, int key)
         common_insert(editor, typed, first, common, count == 1);
         return CC_REFRESH;
     }
+    hint_erase(shell_of(editor));
     candidates_print(help, typed, count);
     return CC_REDISPLAY;
 }
