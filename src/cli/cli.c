@@ -114,8 +114,8 @@ static const char usage[] =
     "  --until time          restore the state of 2026-12-26T14:02:59Z, 14:02, '10 minutes ago',\n"
     "                        or of a position [the latest]\n"
     "  --match glob          restore only the keys that match\n"
-    "  --with-users          restore the users, too\n"
-    "  --with-settings       restore the settings of the cluster, too\n"
+    "  --with-users          restore or import the users, too\n"
+    "  --with-settings       restore the settings, too, or import notify-keyspace-events\n"
     "  --allow-eviction      restore even if the cluster evicts for it\n"
     "  --memory size         about how much the replay of changes may hold [half of all]\n"
     "  --replace             keys that exist get the new value [no key may exist]\n"
@@ -124,7 +124,7 @@ static const char usage[] =
     "  --follow              of a running Redis: go on with what changes there, until Ctrl-C\n"
     "  --standby             with --follow, of minidb: stay its standby until STANDBY PROMOTE\n"
     "  --new-source id       with --follow: let a standby or backup go on with this other source\n"
-    "  --no-compare          do not compare both sides at the end\n"
+    "  --no-compare          do not compare both sides\n"
     "  --one-node            of a Redis Cluster: only the node that is named\n"
     "  --skip-functions      leave functions and scripts behind\n"
     "  --skip-module-data    it is no failure that what modules keep stays behind\n"
@@ -512,6 +512,12 @@ static int options_check(const struct options *options)
     if (options->move.match != NULL && options->mode != MODE_CHANGES &&
         options->mode != MODE_RESTORE) {
         return usage_error("--match goes only with ", "changes and restore");
+    }
+    if ((options->move.with_users || options->move.with_settings) &&
+        ((options->mode != MODE_RESTORE && options->mode != MODE_IMPORT) ||
+         options->move.is_standby)) {
+        return usage_error("--with-users and --with-settings go only with ",
+                           "restore, and import without --standby");
     }
     const char *why = archive_options_check(&options->move, options->mode == MODE_BACKUP,
                                             options->mode == MODE_RESTORE, options->operand);

@@ -6,6 +6,7 @@ import contextlib
 import glob
 import json
 import os
+import re
 import shutil
 import signal
 import socket
@@ -87,11 +88,23 @@ class Case(harness.TestCase):
     def follow(self, source, *options, **more):
         process = self.begin("import", "--follow", *options, source.address, **more)
         self.said = ""
-        while "follows: all is here" not in self.said:
+        self.hear(process)
+        return process
+
+    def hear(self, process, words="follows: all is here"):
+        line = ""
+        while words not in line:
             line = process.stdout.readline()
             self.assertTrue(line, self.said + ("" if line else process.stderr.read()))
             self.said += line
-        return process
+
+    def relay(self, hook):
+        """The port of a way to NODE on which hook(words) may act, and returns what to pass on."""
+        server = self.enterContext(socketserver.ThreadingTCPServer(("127.0.0.1", 0), Hooked))
+        server.daemon_threads, server.hook = True, hook
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        self.addCleanup(server.shutdown)
+        return server.server_address[1]
 
     def stop(self, process, status=0):
         process.send_signal(signal.SIGINT)
@@ -371,8 +384,15 @@ class EveryServer(Case):
         process = self.follow(nodes[2], port=self.empty_cluster())
         write("RPUSH", "b")
         nodes[0].command("FLUSHALL")
-        self.stop(process)
+        self.assertIn(f"compared: {len(whole())} keys are equal\n", self.stop(process))
         self.assertEqual(state(NODES[1].port), whole())
+        NODE.command("FLUSHALL")
+        for options, missing in ([], len(whole())), (["--one-node"], nodes[1].command("DBSIZE")):
+            process = self.follow(nodes[1], *options)
+            send(NODE.port, [("DEL", *(f"k{i}" for i in range(200))),
+                             *(("SET", f"more{i}", 1) for i in range(20))])
+            self.assertRegex(self.stop(process, 1), f" 0 keys are equal, {missing} are mis.* 20 ")
+            NODE.command("FLUSHALL")
         nodes[0].command("CLUSTER", "SETSLOT", 1, "MIGRATING", nodes[1].command("CLUSTER", "MYID"))
         self.fails("slots of its cluster are moving", "import", "--replace", nodes[2].address)
         nodes[0].stop()
@@ -436,8 +456,10 @@ class WithClock(socketserver.StreamRequestHandler):
             self.wfile.write(answers.get(words[0], b"-ERR unknown command\r\n"))
 
 
-class ShortOfRoom(socketserver.StreamRequestHandler):
-    """Passes requests on to NODE, but for those RPUSHes that it is to refuse."""
+class Hooked(socketserver.StreamRequestHandler):
+    """See Case.relay."""
+
+    disable_nagle_algorithm = True
 
     def handle(self):
         with socket.create_connection(("127.0.0.1", NODE.port)) as node:
@@ -445,28 +467,29 @@ class ShortOfRoom(socketserver.StreamRequestHandler):
                 with contextlib.suppress(OSError):
                     while data := node.recv(1 << 16):
                         self.request.sendall(data)
+                    self.request.shutdown(socket.SHUT_RDWR)
             threading.Thread(target=answer, daemon=True).start()
-            while line := self.rfile.readline():
-                words = [self.rfile.read(int(self.rfile.readline()[1:]) + 2)[:-2]
-                         for _ in range(int(line[1:]))]
-                if words[0] == b"RPUSH" and self.server.refusals and self.server.refusals.pop():
-                    words = ["EVAL", "return {err = ARGV[1]}", 0, "OOM the node has no room for "
-                             "what this request needs; nothing was written"]
-                node.sendall(wire.encode(*words))
-            node.shutdown(socket.SHUT_RDWR)
+            with contextlib.suppress(OSError):
+                while line := self.rfile.readline():
+                    words = [self.rfile.read(int(self.rfile.readline()[1:]) + 2)[:-2]
+                             for _ in range(int(line[1:]))]
+                    node.sendall(wire.encode(*self.server.hook(words)))
+                node.shutdown(socket.SHUT_RDWR)
 
 
 class Doubts(Case):
     def test_a_large_value_waits_for_room(self):
-        server = self.enterContext(socketserver.ThreadingTCPServer(("127.0.0.1", 0), ShortOfRoom))
-        server.daemon_threads = True
-        server.refusals = [True] + [False] * 5
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        self.addCleanup(server.shutdown)
+        refusals = [True] + [False] * 5
+
+        def refuse(words):
+            if words[0] == b"RPUSH" and refusals and refusals.pop():
+                return ["EVAL", "return {err = ARGV[1]}", 0, "OOM the node has no room for "
+                        "what this request needs; nothing was written"]
+            return words
         source = self.source("--rdbcompression", "no")
         send(source.port, [("RPUSH", "list", *(f"{i}".ljust(1000) for i in range(1200)))])
-        self.cli("import", source.address, port=server.server_address[1])
-        self.assertEqual((state(NODE.port), server.refusals), (state(source.port), []))
+        self.cli("import", source.address, port=self.relay(refuse))
+        self.assertEqual((state(NODE.port), refusals), (state(source.port), []))
 
     def test_clocks_differ(self):
         server = self.enterContext(socketserver.ThreadingTCPServer(("127.0.0.1", 0), WithClock))
@@ -546,6 +569,228 @@ class Comparison(Case):
         send(NODE.port, lines("XACK stream g 2-1; XGROUP SETID huge g 1-1; LSET list 5 other"))
         self.assertIn("0 keys are equal, 0 are missing, 3 hold something else",
                       self.cli("import", "--keep", source.address))
+
+
+class Pause(Case):
+    """What is left to do after Ctrl-C, and that it finds all that a whole comparison would."""
+
+    DAMAGE = lines("SET k1 other; HSET hash f other; DEL k2; PEXPIREAT k3 FAR; SET surplus 1")
+    FOUND = "1 are missing, 2 hold something else, 1 expire at another time, 1 are not in the"
+
+    def filled(self, *options, keys=10):
+        source = self.source(*options)
+        NODE.command("FLUSHALL")
+        send(source.port, [("HSET", "hash", "f", 1), *(("SET", f"k{i}", i) for i in range(keys))])
+        return source
+
+    def stop_counting(self, process, source):
+        """-> its output, and the most requests that one side has got for that"""
+        def requests():
+            return [int(re.search(rb"total_commands_processed:(\d+)",
+                                  server.command("INFO", "stats"))[1]) for server in (source, NODE)]
+        before = requests()
+        out = self.stop(process)
+        return out, max(now - then for now, then in zip(requests(), before))
+
+    def test_it_does_not_grow_with_the_keys(self):
+        for options in (), NO_REPLICAS:
+            source = self.filled(*options, keys=1000)
+            send(source.port, [words for i in range(500) for words in (
+                ("SET", f"timed{i}", i, "PXAT", FAR_MS), ("XADD", f"log{i}", "1-1", "f", i))])
+            send(NODE.port, [("SET", f"own{i}", i) for i in range(500)])
+            process = self.follow(source, "--replace")
+            send(source.port, lines("SET k1 other; DEL k2; SET n 1; PEXPIRE k3 1; PERSIST timed1"))
+            harness.await_true("it expires", lambda: source.command("EXISTS", "k3") == 0)
+            out, requests = self.stop_counting(process, source)
+            self.assertIn("compared: 2000 keys are equal\nkept: 500 keys that only", out)
+            self.assertLess(requests, 150, options)
+
+    def test_nor_after_whole_databases_have_changed(self):
+        source = self.filled("--repl-backlog-size", "16k", keys=2000)
+        process = self.follow(source)
+        for commands in (lines("FLUSHALL") + [("SET", f"new{i}", i) for i in range(2000)],
+                         lines("SWAPDB 0 5"),
+                         lines("CLIENT KILL TYPE replica") + [("SET", "k", "x" * 9000)] * 9):
+            with stopped(process):
+                send(source.port, commands)
+            self.hear(process, "whole databases are read again")
+            self.hear(process)
+        self.assertEqual(source.info("sync_full"), "2")
+        self.await_same(source)
+        out, requests = self.stop_counting(process, source)
+        self.assertIn("compared: 2001 keys are equal\n", out)
+        self.assertLess(requests, 2000)    # a backlog of 1000 keys may be left
+
+    def test_damage_is_found_whenever_it_happens(self):
+        """Before the cluster's changes are told, behind the comparison of the values, while it
+        follows, and after Ctrl-C."""
+        def damage(words):
+            if words[0] in awaited:
+                awaited.clear()
+                send(NODE.port, self.DAMAGE)
+            return words
+        awaited = []
+        port = self.relay(damage)
+        for options in (), NO_REPLICAS:
+            source = self.filled(*options)
+            for first, last in ([b"CHANGES"], []), ([b"SCAN"], []), ([], []), ([], [b"CHANGES"]):
+                NODE.command("FLUSHALL")
+                awaited += first
+                process = self.follow(source, port=port)
+                self.assertEqual(awaited, [])
+                awaited += last
+                if not first + last:
+                    send(NODE.port, self.DAMAGE)
+                self.assertIn("8 keys are equal, " + self.FOUND, self.stop(process, 1))
+
+    def test_damage_that_is_undone_is_none(self):
+        source = self.filled()
+        process = self.follow(source)
+        source.command("CONFIG", "RESETSTAT")
+        send(NODE.port, self.DAMAGE)
+        harness.await_true("they are compared", lambda: b"cmdstat_dump:calls=5," in source.command(
+            "INFO", "commandstats"))
+        send(source.port, lines("SET k1 a; HSET hash f a; SET k2 a; SET k3 a; SET surplus a"))
+        self.assertIn("compared: 12 keys are equal\n", self.stop(process))
+
+    def test_whole_databases_of_the_cluster_are_damaged(self):
+        source = self.filled()
+        for damage, found in (("FLUSHALL", "11 are missing"), ("FLUSHDB", "11 are missing"),
+                              ("SWAPDB 0 1", "11 are missing.* 11 are not in the source")):
+            NODE.command("FLUSHALL")
+            process = self.follow(source)
+            send(NODE.port, lines(damage))
+            self.assertRegex(self.stop(process, 1), "0 keys are equal, " + found)
+
+    def test_the_cluster_comes_back_without_its_last_writes(self):
+        source = self.filled()
+        with harness.Server() as target:
+            process = self.follow(source, port=target.port)
+            with stopped(process):
+                target.kill()
+                shutil.rmtree(os.path.join(target.directory, "data"))
+                target.start()
+            self.assertIn("0 keys are equal, 11 are missing", self.stop(process, 1))
+
+    def test_the_cluster_does_not_tell_its_changes(self):
+        source = self.filled()
+        process = self.follow(source, port=self.relay(
+            lambda words: ["UNKNOWN"] if words[0] == b"CHANGES" else words))
+        self.assertIn("all keys are compared after Ctrl-C", self.said)
+        send(NODE.port, self.DAMAGE)
+        self.assertIn(self.FOUND, self.stop(process, 1))
+
+    def test_a_client_that_was_not_stopped(self):
+        def write(words):
+            if words[0] == b"CHANGES" and late:
+                send(source.port, [late.pop()])
+            return words
+        late = []
+        for options in (), NO_REPLICAS:
+            source = self.filled(*options)
+            process = self.follow(source, port=self.relay(write))
+            late.append(("SET", "k1", "late"))
+            self.assertIn("1 hold something else", self.stop(process, 1))
+
+    def test_keys_that_are_not_replicated(self):
+        source = self.filled()
+        for write, found in ("'SET', 'quiet', 1", "1 are missing"), ("'DEL', 'k1'", "1 are not in"):
+            NODE.command("FLUSHALL")
+            process = self.follow(source)
+            source.command("EVAL", f"redis.set_repl(redis.REPL_NONE) redis.call({write})", 0)
+            self.assertIn(found, self.stop(process, 1))
+
+    def test_a_replica_that_takes_writes(self):
+        master = self.filled()
+        replica = self.source("--replicaof", "127.0.0.1", str(master.port),
+                              "--replica-read-only", "no")
+        harness.await_true("it is a replica", lambda: replica.info("master_link_status") == "up")
+        process = self.follow(replica)
+        replica.command("SET", "k1", "its own")
+        self.stop(process)
+        self.assertEqual(state(NODE.port), state(replica.port))
+
+    def test_changes_without_events(self):
+        silent = """CONFIG SET notify-keyspace-events K; SET k1 a
+                    CONFIG SET notify-keyspace-events AE"""
+        for commands in silent, silent + "; CONFIG RESETSTAT", "PFCOUNT visitors":
+            source = self.filled(*NO_REPLICAS)
+            source.command("PFADD", "visitors", "a")
+            process = self.follow(source)
+            with stopped(process):
+                send(source.port, lines(commands))
+            self.assertIn("all keys are copied once more", self.stop(process))
+            self.assertEqual(state(NODE.port), state(source.port))
+
+
+class Access(Case):
+    USERS = lines("""ACL SETUSER shop on >shop-secret ~shop:* +@all -@dangerous (%R~other +get)
+                     ACL SETUSER admin on >old-secret ~* +@all; ACL SETUSER former off
+                     CONFIG SET notify-keyspace-events Ex; SET k v""")
+
+    def setUp(self):
+        super().setUp()
+        self.target = self.enterContext(harness.Server("--partitions", "16"))
+        self.old = self.source()
+        send(self.old.port, self.USERS)
+
+    def run_import(self, *options, status=0, **env):
+        out = self.cli("import", *options, self.old.address, status=status, port=self.target.port,
+                       **env)
+        self.assertNotRegex(out, "secret|[0-9a-f]{32}")
+        return out
+
+    def logs_in(self, name, password):
+        return self.target.command("AUTH", name, password) == b"OK"
+
+    def flags(self):
+        with wire.Client(self.target.port) as client:
+            return client.call("CONFIG", "GET", "notify-keyspace-events")[1]
+
+    def test_they_are_named(self):
+        out = self.run_import()
+        self.assertIn('not taken: 3 users ("admin", "former", "shop"): add --with-users\n', out)
+        self.assertIn('not taken: notify-keyspace-events "xE": add --with-settings\n', out)
+        self.assertEqual((self.logs_in("shop", "shop-secret"), self.flags()), (False, b""))
+        self.run_import("--replace", "--with-users", "--with-settings")
+        self.assertNotIn("taken", self.run_import("--replace"))
+
+    def test_they_come_along_as_they_are_at_the_end(self):
+        self.old.command("ACL", "SETUSER", "default", "-psync", "-sync")
+        process = self.follow(self.old, "--with-users", "--with-settings", port=self.target.port)
+        self.assertEqual((self.logs_in("shop", "shop-secret"), self.flags()), (True, b""))
+        send(self.old.port, lines("ACL DELUSER former; ACL SETUSER admin resetpass >new-secret"))
+        self.assertIn('taken: 1 users ("admin")\n', self.stop(process))
+        self.assertEqual([self.logs_in("admin", word) for word in ("old-secret", "new-secret")],
+                         [False, True])
+        self.assertEqual(self.flags(), b"xE")
+        with wire.Client(self.target.port) as client:
+            self.assertEqual(sorted(client.call("ACL", "USERS")), [b"admin", b"default", b"shop"])
+            client.call("AUTH", "shop", "shop-secret")
+            self.assertEqual([isinstance(client.call(*words), wire.Error) for words in lines(
+                "SET shop:1 1; GET other; SET other 1; FLUSHALL")], [False, False, True, True])
+
+    def test_nobody_is_locked_out_or_let_in(self):
+        send(self.target.port, lines("""ACL SETUSER admin on >own-secret ~* &* +@all
+            ACL SETUSER shop on >kept-secret; ACL SETUSER default >default-secret"""))
+        self.old.command("ACL", "SETUSER", "default", "-flushall")
+        for options, kept, password in (([], '"admin", "default", "shop"', "kept-secret"),
+                                        (["--replace"], '"admin", "default"', "shop-secret")):
+            out = self.run_import("--user", "admin", "--with-users", *options,
+                                  MINIDB_PASSWORD="own-secret")
+            self.assertIn(f"users ({kept}), which the cluster has with other rules", out)
+            self.assertEqual([self.logs_in(*login) for login in (
+                ("admin", "own-secret"), ("default", "default-secret"), ("default", "any"),
+                ("shop", password))], [True, True, False, True])
+
+    def test_what_was_asked_for_and_stays_behind_is_a_failure(self):
+        self.target.command("ACL", "SETUSER", "default", "-acl|setuser")
+        self.assertIn('the user "shop": NOPERM', self.run_import("--with-users", status=1))
+        self.old.command("ACL", "SETUSER", "default", "-acl", "-config")
+        self.assertRegex(self.run_import("--keep"), "does not list.*\n.*does not tell")
+        for option in "--with-users", "--with-settings":
+            self.run_import("--keep", option, status=1)
+            self.fails("a file holds no users", "import", option, self.path("dump.rdb", b""))
 
 
 class Following(Case):

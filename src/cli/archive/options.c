@@ -120,9 +120,8 @@ const char *archive_options_check(const struct cli_move_options *options, bool i
     if (!reads && (options->until != NULL || options->memory_bytes != 0)) {
         return "--until and --memory go only with restore, and with backup --for --from";
     }
-    if (!is_restore &&
-        (options->with_users || options->with_settings || options->allows_eviction)) {
-        return "--with-users, --with-settings and --allow-eviction go only with restore";
+    if (!is_restore && options->allows_eviction) {
+        return "--allow-eviction goes only with restore";
     }
     if (is_restore && options->match != NULL && strlen(options->match) > TEXT_GLOB_SURE_BYTES) {
         return "the pattern of --match has more than 256 bytes; shorten it";

@@ -15,12 +15,6 @@
 #include "cli/migrate/cli_redis.h"
 #include "cli/migrate/cli_words.h"
 
-/* Keys, each once.  Zeroed there are none. */
-struct changes {
-    struct buffer keys[DATABASES]; /* keys_add */
-    struct key_set set;
-};
-
 enum { REPLICA_ID_BYTES = 40, EVENTS_FLAGS_BYTES = 32 };
 
 struct replica_feed {
@@ -41,13 +35,17 @@ struct events_feed {
     bool is_changed; /* the setting, which had these flags */
     char flags[EVENTS_FLAGS_BYTES];
     uint64_t flushes, reads; /* how often the commands without events were called */
+    uint64_t others;         /* a hash of that, for commands whose effects are not known */
+    uint64_t infos;          /* calls of INFO: they only rise, unless the statistics are reset */
+    bool is_awaited;         /* the answer to events_mark */
 };
 
 struct feed {
     struct source *source; /* borrowed */
     struct cli_conn conn;
-    struct changes changed;
-    struct changes streams; /* all that were copied: reading one changes it, and may tell nobody */
+    struct key_list changed[DATABASES];
+    /* Those with groups: reading one changes it, and may tell nobody. */
+    struct key_list streams[DATABASES];
     bool are_streams_stale;
     uint32_t stale;        /* databases, a bit for each */
     uint32_t stale_at_end; /* those that may change without a word */
@@ -60,6 +58,8 @@ struct feed {
 
 /* cli_follow.c */
 void feed_note(struct feed *feed, uint32_t database, struct slice key);
+/* The feed may miss changes, so all keys are copied once more at the end. */
+void feed_distrust(struct feed *feed, const char *why);
 
 /* All return false with import->error. */
 
@@ -79,5 +79,7 @@ void replica_close(struct feed *feed);
 MUST_USE bool events_open(struct feed *feed);
 void events_take(struct feed *feed);
 MUST_USE bool events_tick(struct feed *feed);
+/* All events up to now have been taken once feed->events.is_awaited is false again. */
+void events_mark(struct feed *feed);
 /* Gives the server its setting back. */
 MUST_USE bool events_close(struct feed *feed);

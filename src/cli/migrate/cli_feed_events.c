@@ -2,14 +2,19 @@
  * cli_feed_events.c — see cli_feed.h: keyspace events.
  *
  * The server has to be told to send them (notify-keyspace-events), and sends none for FLUSHDB,
- * SWAPDB, and what consumers do to a stream.  That these were called shows in its statistics.
+ * SWAPDB, and what consumers do to a stream.  That these were called shows in its statistics.  So
+ * does any other command that may have changed a key without an event, or may have turned them off.
  */
+#include "base/hash.h"
 #include "base/text.h"
 #include "cli/migrate/cli_feed.h"
+#include "services/table.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 static const char setting[] = "notify-keyspace-events";
+static const char pattern[] = "__keyevent@*__:*";
 
 /* ── the setting ─────────────────────────────────────────────────────────────────────────────── */
 
@@ -58,41 +63,59 @@ bool events_close(struct feed *feed)
 
 /* ── what has no events ──────────────────────────────────────────────────────────────────────── */
 
-/* "cmdstat_flushdb:calls=3,..." */
-static uint64_t calls_of(struct slice stats, const char *names)
+/* Modules need not send events.  PFCOUNT keeps its result in the value.  Before 7.0 CONFIG has one
+ * count for all its subcommands. */
+static bool is_unknown(struct slice name)
 {
-    uint64_t calls = 0;
-    for (struct slice rest = slice_from(names); rest.size > 0;) {
-        char line[48];
-        struct slice name = cli_word_next(&rest);
-        int size = snprintf(line, sizeof(line), "cmdstat_%.*s:calls=", (int)name.size, name.data);
-        const char *at = memmem(stats.data, stats.size, line, (size_t)size);
-        uint64_t number = 0;
-        for (at = at != NULL ? at + size : ""; *at >= '0' && *at <= '9'; at++) {
-            number = number * 10 + (uint64_t)(*at - '0');
-        }
-        calls += number;
+    const char *bar = memchr(name.data, '|', name.size);
+    const struct command *command =
+        command_lookup(bar != NULL ? slice_make(name.data, (size_t)(bar - name.data)) : name);
+    return command == NULL ||
+           (memchr(name.data, '.', name.size) != NULL && (command->flags & COMMAND_WRITE) != 0) ||
+           cli_word_is_one_of(name, "config config|set config|resetstat debug pfcount pfdebug "
+                                    "xcfgset replicaof slaveof failover cluster|flushslot");
+}
+
+/* "cmdstat_flushdb:calls=3,..." */
+static void line_count(struct events_feed *events, struct slice line)
+{
+    const char *colon = memmem(line.data, line.size, ":calls=", strlen(":calls="));
+    if (!slice_begins(line, "cmdstat_") || colon == NULL) {
+        return;
     }
-    return calls;
+    const char *begin = line.data + strlen("cmdstat_");
+    struct slice name = slice_make(begin, (size_t)(colon - begin));
+    uint64_t calls = strtoull(colon + strlen(":calls="), NULL, 10); /* a line end follows */
+    if (cli_word_is_one_of(name, "flushdb flushall swapdb")) {
+        events->flushes += calls;
+    } else if (cli_word_is_one_of(name, "xreadgroup xack xclaim xautoclaim xackdel xnack")) {
+        events->reads += calls;
+    } else if (slice_equal_nocase(name, "info")) {
+        events->infos = calls;
+    } else if (calls > 0 && is_unknown(name)) {
+        events->others += hash_key(name, 0) * (2 * calls + 1);
+    }
 }
 
 bool events_tick(struct feed *feed)
 {
     struct events_feed *events = &feed->events;
+    const struct events_feed before = *events;
     const struct cli_reply *reply = source_try(feed->source, "INFO commandstats");
     if (reply == NULL) {
         return false;
     }
-    struct slice stats = cli_text(reply, 0);
-    if (reply->nodes[0].kind != CLI_BULK || stats.size == 0 || stats.data[stats.size - 1] != '\n') {
-        return true;
+    events->flushes = events->reads = events->others = events->infos = 0;
+    for (struct slice rest = cli_text(reply, 0), line; cli_line_next(&rest, &line);) {
+        line_count(events, line);
     }
-    uint64_t flushes = calls_of(stats, "flushdb flushall swapdb");
-    uint64_t reads = calls_of(stats, "xreadgroup xack xclaim xautoclaim xackdel xnack");
-    feed->stale |= flushes != events->flushes ? UINT32_MAX : 0;
-    feed->are_streams_stale = feed->are_streams_stale || reads != events->reads;
-    events->flushes = flushes;
-    events->reads = reads;
+    feed->stale |= events->flushes != before.flushes ? UINT32_MAX : 0;
+    feed->are_streams_stale = feed->are_streams_stale || events->reads != before.reads;
+    if (events->infos <= before.infos) {
+        feed_distrust(feed, "its statistics of commands are missing, or were reset");
+    } else if (before.infos > 0 && events->others != before.others) {
+        feed_distrust(feed, "it has run a command that may change keys without an event");
+    }
     return true;
 }
 
@@ -100,7 +123,7 @@ bool events_tick(struct feed *feed)
 
 bool events_open(struct feed *feed)
 {
-    const struct slice args[2] = { slice_from("PSUBSCRIBE"), slice_from("__keyevent@*__:*") };
+    const struct slice args[2] = { slice_from("PSUBSCRIBE"), slice_from(pattern) };
     const struct cli_reply *reply = &feed->conn.link.parser.reply;
     if (cli_conn_open(&feed->conn) < 0 || cli_conn_command(&feed->conn, args, 2) < 0) {
         return cli_fail(&feed->source->import->error, "%s", feed->conn.error);
@@ -108,14 +131,28 @@ bool events_open(struct feed *feed)
     if (reply->nodes[0].kind == CLI_ERROR) {
         return source_fail(feed->source, cli_text(reply, 0));
     }
-    /* Statistics can be reset, commands renamed, and the setting changed by somebody else. */
-    feed->stale_at_end = UINT32_MAX;
+    if (slice_equal(source_field(feed->source, "role"), slice_from("slave"))) {
+        feed_distrust(feed, "it is a replica, whose master may replace all keys");
+    }
+    feed->events.is_awaited = false;
+    feed->events.infos = 0; /* all keys are copied from here on */
     return flags_widen(feed) && events_tick(feed);
+}
+
+/* The answer comes behind all earlier events, and needs no further right. */
+void events_mark(struct feed *feed)
+{
+    const struct slice args[2] = { slice_from("PSUBSCRIBE"), slice_from(pattern) };
+    cli_request(&feed->conn.output, args, 2);
+    feed->events.is_awaited = true;
 }
 
 /* "pmessage", the pattern, "__keyevent@3__:set", the key. */
 static void event_take(struct feed *feed, const struct cli_reply *reply)
 {
+    if (reply->count == 4 && slice_equal(cli_text(reply, 1), slice_from("psubscribe"))) {
+        feed->events.is_awaited = false;
+    }
     if (reply->count != 5 || !slice_equal(cli_text(reply, 1), slice_from("pmessage"))) {
         return;
     }

@@ -42,6 +42,9 @@ bool replica_open(struct feed *feed)
         args[1] = slice_from(replica->id);
         args[2] = slice_make(offset, text_from_u64(replica->offset + 1, offset));
     }
+    if (slice_equal(source_field(feed->source, "slave_read_only"), slice_from("0"))) {
+        feed_distrust(feed, "it is a replica that takes writes");
+    }
     replica->state = REPLICA_ASKED;
     replica->partial = 0;
     if (cli_conn_open(&feed->conn) < 0) {
@@ -230,19 +233,6 @@ static uint32_t bit_of(uint64_t database)
     return database < DATABASES ? 1u << database : 0;
 }
 
-static bool is_one_of(struct slice word, const char *names)
-{
-    for (struct slice rest = slice_from(names); rest.size > 0;) {
-        char name[16];
-        struct slice next = cli_word_next(&rest);
-        (void)snprintf(name, sizeof(name), "%.*s", (int)next.size, next.data);
-        if (slice_equal_nocase(word, name)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* The server knows the keys of its own commands.  One without any may have changed all. */
 static bool keys_ask(struct feed *feed, struct cli_words *words)
 {
@@ -299,10 +289,12 @@ static bool command_take(struct feed *feed, struct cli_words *words)
         feed->stale |= bit_of(numbers[0]) | bit_of(numbers[1]);
     } else if (slice_equal_nocase(argv[0], "flushdb")) {
         feed->stale |= bit_of(feed->replica.database);
-    } else if (is_one_of(argv[0], "eval evalsha")) { /* before 7.0; it may not name all its keys */
-        feed->stale_at_end = UINT32_MAX;
+    } else if (cli_word_is_one_of(argv[0],
+                                  "eval evalsha")) { /* before 7.0; it may not name all its keys */
+        feed_distrust(feed, "it replicates scripts, and not their effects");
         return (words->count > 2 && slice_equal(argv[2], slice_from("0"))) || keys_ask(feed, words);
-    } else if (!is_one_of(argv[0], "multi exec ping replconf publish spublish script function")) {
+    } else if (!cli_word_is_one_of(argv[0],
+                                   "multi exec ping replconf publish spublish script function")) {
         return keys_ask(feed, words);
     }
     return true;

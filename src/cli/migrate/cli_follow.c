@@ -5,12 +5,15 @@
  * A feed tells which keys change.  Their values are asked for like all others, round after round,
  * each key once in a round.  So it does not matter which commands changed them, and to bring one
  * over twice does no harm.  A large key rests between two copies, to spare the source.
+ * The comparison keeps up between the rounds, so that little is left for the clients' pause.
  *
- * Read next: cli_feed.h, cli_import_redis.c.
+ * Read next: cli_feed.h, cli_comparison.h, cli_import_redis.c.
  */
 #include "base/mem.h"
 #include "base/text.h"
+#include "cli/migrate/cli_comparison.h"
 #include "cli/migrate/cli_feed.h"
+#include "storage/values/stream.h"
 
 #include <inttypes.h>
 #include <poll.h>
@@ -21,10 +24,12 @@ enum {
     WAIT_MS = 100,
     TICK_MS = 250,
     RECEIVES_MAX = 256, /* of one feed, before anything else is done */
+    CATCH_UP_TRIES = 5, /* rounds in a row that gain nothing */
     RESTING_MAX = 256,
     REST_BYTES_MIN = 256 << 10,
     REST_BYTES_PER_MS = 1000,
     REST_MS_MAX = 60000,
+    LOOK_BYTES_MAX = 64 << 10, /* a larger stream is taken to have groups */
 };
 
 static const int interrupts[] = { SIGINT, SIGTERM, SIGHUP };
@@ -33,6 +38,7 @@ struct follow {
     struct feed *feeds; /* owned; one for each source */
     struct pollfd *fds; /* likewise */
     bool is_copied;     /* all keys were there once: Ctrl-C is the end, and no mistake */
+    bool is_ready;      /* it has said that all is here, and that still holds */
     uint64_t keys;      /* changes brought over */
     struct resting {
         uint64_t key, until_ms;
@@ -79,19 +85,22 @@ bool follow_is_interrupted(void)
 
 /* ── what has changed ────────────────────────────────────────────────────────────────────────── */
 
-static void changes_add(struct changes *changes, uint32_t database, struct slice key)
+static void lists_free(struct key_list lists[DATABASES])
 {
-    if (key_set_add(&changes->set, database, key)) {
-        rdb_texts_add(&changes->keys[database], key);
+    for (uint32_t i = 0; i < DATABASES; i++) {
+        key_list_free(&lists[i]);
     }
 }
 
-static void changes_free(struct changes *changes)
+void feed_distrust(struct feed *feed, const char *why)
 {
-    for (uint32_t i = 0; i < DATABASES; i++) {
-        buffer_free(&changes->keys[i]);
+    if (feed->stale_at_end == 0) {
+        printf(
+            "%s: %s, so all keys are copied once more after Ctrl-C, which makes the pause longer\n",
+            feed->source->name, why);
+        (void)fflush(stdout);
     }
-    key_set_free(&changes->set);
+    feed->stale_at_end = UINT32_MAX;
 }
 
 void feed_note(struct feed *feed, uint32_t database, struct slice key)
@@ -101,7 +110,7 @@ void feed_note(struct feed *feed, uint32_t database, struct slice key)
         return;
     }
     if (database < DATABASES) {
-        changes_add(&feed->changed, database, key);
+        key_list_add(&feed->changed[database], key);
     } else {
         const struct rdb_record record = { .database = database, .key = key };
         cli_load_refuse(&import->load, slice_from(load_unfit(&record)), key);
@@ -160,6 +169,7 @@ bool follow_note(struct redis *redis)
             return false;
         }
     }
+    comparison_listen(redis->comparison);
     return (!follow_has_signal(SIGHUP) && (redis->follow->is_copied || !is_over())) ||
            cli_fail(&redis->import.error, "interrupted");
 }
@@ -242,14 +252,16 @@ bool follow_end(struct redis *redis)
         is_good = events_close(feed) && is_good;
         replica_close(feed);
         cli_conn_deinit(&feed->conn);
-        changes_free(&feed->changed);
-        changes_free(&feed->streams);
+        lists_free(feed->changed);
+        lists_free(feed->streams);
     }
     for (size_t i = 0; i < ARRAY_COUNT(interrupts); i++) {
         if (signal(interrupts[i], SIG_DFL) == SIG_IGN) {
             (void)signal(interrupts[i], SIG_IGN);
         }
     }
+    comparison_free(redis->comparison);
+    redis->comparison = NULL;
     mem_free(follow->feeds);
     mem_free(follow->fds);
     mem_free(follow);
@@ -259,13 +271,29 @@ bool follow_end(struct redis *redis)
 
 /* ── bringing it over ────────────────────────────────────────────────────────────────────────── */
 
+static bool may_have_groups(const struct rdb_record *record)
+{
+    struct rdb_reader reader = { .rest = record->value, .bytes_left = UINT64_MAX };
+    struct rdb_form form;
+    struct rdb_loaded loaded;
+    struct stream_names groups = { .left = 1 };
+    if (load_form(record, &form) != RDB_OK || !value_ops_of(form.type)->has_quiet_edits) {
+        return false;
+    }
+    if (record->value.size <= LOOK_BYTES_MAX) {
+        if (rdb_load(&loaded, &reader, form) == RDB_OK && loaded.items.large != NULL) {
+            stream_groups(loaded.items.large, &groups);
+        }
+        rdb_unload(&loaded);
+    }
+    return groups.left > 0;
+}
+
 void follow_copied(struct redis *redis, const struct rdb_record *record)
 {
     struct follow *follow = redis->follow;
-    struct rdb_form form;
-    if (record->database < DATABASES && load_form(record, &form) == RDB_OK &&
-        value_ops_of(form.type)->has_quiet_edits) {
-        changes_add(&follow->feeds[redis->at].streams, record->database, record->key);
+    if (record->database < DATABASES && may_have_groups(record)) {
+        key_list_add(&follow->feeds[redis->at].streams[record->database], record->key);
     }
     if (follow->is_copied && record->value.size >= REST_BYTES_MIN &&
         follow->resting_count < RESTING_MAX) {
@@ -307,6 +335,7 @@ static bool keys_run(struct redis *redis, uint32_t database, struct slice keys, 
         batch.size = 0;
         for (uint32_t count = 0; count < BATCH_KEYS && keys.size > 0; count++) {
             struct slice key = keys_next(&keys);
+            comparison_doubt(redis->comparison, database, key);
             if (rests(follow, database, key)) {
                 feed_note(&follow->feeds[redis->at], database, key);
                 *is_all = false;
@@ -326,26 +355,37 @@ static bool feed_run(struct redis *redis)
 {
     struct feed *feed = &redis->follow->feeds[redis->at];
     for (uint32_t i = 0; feed->are_streams_stale && i < DATABASES; i++) {
-        for (struct slice rest = buffer_slice(&feed->streams.keys[i]); rest.size > 0;) {
+        for (struct slice rest = buffer_slice(&feed->streams[i].keys); rest.size > 0;) {
             feed_note(feed, i, keys_next(&rest));
         }
     }
     feed->are_streams_stale = false;
-    struct changes changed = feed->changed;
+    struct key_list changed[DATABASES];
     uint64_t offset = feed->replica.offset;
     bool is_all = feed->stale == 0;
     bool is_good = true;
-    feed->changed = (struct changes){ 0 };
+    memcpy(changed, feed->changed, sizeof(changed));
+    memset(feed->changed, 0, sizeof(changed));
     for (uint32_t i = 0; is_good && i < DATABASES; i++) {
-        is_good = keys_run(redis, i, buffer_slice(&changed.keys[i]), &is_all);
+        is_good = keys_run(redis, i, buffer_slice(&changed[i].keys), &is_all);
     }
-    changes_free(&changed);
+    lists_free(changed);
     /* A key that changes again must not overtake itself on another connection. */
     is_good = is_good && cli_load_finish(&redis->import.load);
     if (is_good && is_all && feed->stale == 0) {
         feed->replica.written = offset;
     }
     return is_good;
+}
+
+/* Before a pass over whole databases, which is no time to stop the clients. */
+static void ready_take_back(struct follow *follow)
+{
+    if (follow->is_ready && !is_over()) {
+        printf("follows: whole databases are read again; let the clients run\n");
+        (void)fflush(stdout);
+    }
+    follow->is_ready = false;
 }
 
 static bool round_run(struct redis *redis, bool is_last)
@@ -361,6 +401,10 @@ static bool round_run(struct redis *redis, bool is_last)
         feed->stale = 0;
         feed->are_streams_stale = is_last ? feed->stale_at_end == 0 : feed->are_streams_stale;
     }
+    if ((stale & redis->import.options->databases) != 0) {
+        ready_take_back(follow);
+    }
+    comparison_doubt_all(redis->comparison, stale);
     bool is_good = stale == 0 || redis_mirror(redis, stale);
     for (redis->at = 0; is_good && redis->at < redis->sources.count; redis->at++) {
         rests_end(follow, is_last ? UINT64_MAX : client_now_ms());
@@ -369,18 +413,27 @@ static bool round_run(struct redis *redis, bool is_last)
     return is_good;
 }
 
-/* Waits until a replica was told everything that its server has done up to now. */
-static bool offset_await(struct redis *redis, struct feed *feed)
+/* ── the end ─────────────────────────────────────────────────────────────────────────────────── */
+
+static bool is_told_up_to(const struct feed *feed, uint64_t offset)
+{
+    return feed->stale == UINT32_MAX ||
+           (feed->is_replica ? feed->replica.offset >= offset : !feed->events.is_awaited);
+}
+
+/* Waits until the feed has told everything that its server has done up to now. */
+static bool feed_await(struct redis *redis, struct feed *feed)
 {
     uint64_t end = 0;
-    if (!source_check(feed->source)) {
+    if (!source_check(feed->source) || !feed_tick(feed)) {
         return false;
     }
-    if (!text_to_u64(source_field(feed->source, "master_repl_offset"), &end)) {
+    if (!feed->is_replica) {
+        events_mark(feed);
+    } else if (!text_to_u64(source_field(feed->source, "master_repl_offset"), &end)) {
         feed->stale = UINT32_MAX;
     }
-    for (uint64_t heard_ms = client_now_ms();
-         feed->stale != UINT32_MAX && feed->replica.offset < end;) {
+    for (uint64_t heard_ms = client_now_ms(); !is_told_up_to(feed, end);) {
         uint64_t before = feed->replica.offset;
         if (!note_later(redis)) {
             return false;
@@ -395,30 +448,115 @@ static bool offset_await(struct redis *redis, struct feed *feed)
     return true;
 }
 
+static bool ends_await(struct redis *redis)
+{
+    bool is_good = true;
+    for (uint32_t i = 0; is_good && i < redis->sources.count; i++) {
+        is_good = feed_await(redis, &redis->follow->feeds[i]);
+    }
+    return is_good;
+}
+
+/* What a client has written behind the last round is not copied any more, but has to be found. */
+static bool last_compare(struct redis *redis)
+{
+    if (!comparison_catch_up(redis->comparison) || !ends_await(redis)) {
+        return false;
+    }
+    for (uint32_t at = 0; at < redis->sources.count; at++) {
+        const struct feed *feed = &redis->follow->feeds[at];
+        comparison_doubt_all(redis->comparison, feed->stale);
+        for (uint32_t i = 0; i < DATABASES; i++) {
+            for (struct slice rest = buffer_slice(&feed->changed[i].keys); rest.size > 0;) {
+                comparison_doubt(redis->comparison, i, keys_next(&rest));
+            }
+        }
+    }
+    return comparison_finish(redis->comparison);
+}
+
+/* ── the course of it ────────────────────────────────────────────────────────────────────────── */
+
+/* Keys that are still to be copied or compared; UINT64_MAX: whole databases are. */
+static uint64_t backlog_of(const struct redis *redis)
+{
+    uint64_t keys = comparison_backlog(redis->comparison);
+    bool is_stale = comparison_is_stale(redis->comparison);
+    for (uint32_t at = 0; at < redis->sources.count; at++) {
+        const struct feed *feed = &redis->follow->feeds[at];
+        is_stale = is_stale || (feed->stale & redis->import.options->databases) != 0;
+        for (uint32_t i = 0; i < DATABASES; i++) {
+            keys += feed->changed[i].set.count;
+        }
+    }
+    return is_stale ? UINT64_MAX : keys;
+}
+
+static bool step(struct redis *redis)
+{
+    bool is_good = round_run(redis, /* is_last= */ false);
+    if (comparison_is_stale(redis->comparison)) {
+        ready_take_back(redis->follow);
+    }
+    is_good = is_good && comparison_step(redis->comparison);
+    if (is_good && import_is_due(&redis->import)) {
+        import_save(&redis->import, 0, 0); /* with a key that is still there */
+    }
+    return is_good;
+}
+
+/* Much piles up during a pass over all keys.  This goes on until the backlog is small, or shrinks
+ * no more, as the clients write too fast. */
+static bool catch_up(struct redis *redis)
+{
+    uint64_t least = UINT64_MAX;
+    for (uint32_t tries = 0; tries < CATCH_UP_TRIES && !is_over();) {
+        if (!step(redis) || !follow_note(redis)) {
+            return false;
+        }
+        cli_progress_clear(&redis->import.progress);
+        redis->import.progress.is_shown = false;
+        uint64_t backlog = backlog_of(redis);
+        if (backlog <= BATCH_KEYS) {
+            break;
+        }
+        tries = backlog < least - least / 8 ? 0 : tries + 1;
+        least = backlog < least ? backlog : least;
+        if (tries > 0) {
+            cli_sleep_ms(WAIT_MS); /* keys have to come to rest */
+        }
+    }
+    return true;
+}
+
 bool follow_run(struct redis *redis)
 {
     struct follow *follow = redis->follow;
     struct import *import = &redis->import;
     follow->is_copied = true;
     import->load.is_mirror = true;
-    import->progress.is_shown = false;
-    bool is_good = follow_note(redis) && round_run(redis, /* is_last= */ false) &&
-                   cli_catalog_write(&import->catalog, &import->load, import->options);
+    import->keys = 0;
+    cli_progress_begin(&import->progress, "compare", 0);
+    if (!import->options->skips_compare) {
+        comparison_begin(redis);
+    }
+    bool is_good =
+        follow_note(redis) && cli_catalog_write(&import->catalog, &import->load, import->options) &&
+        catch_up(redis) && access_bring(&redis->access, &redis->sources, /* is_last= */ false);
     if (is_good) {
         (void)import_say_left(import); /* while there is time to think again */
-        printf("follows: all is here; stop the clients of the old server, then press Ctrl-C\n");
-        (void)fflush(stdout);
     }
     while (is_good && !is_over()) {
-        is_good = note_later(redis) && round_run(redis, /* is_last= */ false);
-        if (is_good && import_is_due(import)) {
-            import_save(import, 0, 0); /* with a key that is still there */
+        if (!follow->is_ready) {
+            follow->is_ready = true;
+            printf("follows: all is here; stop the clients of the old server, then press Ctrl-C\n");
+            (void)fflush(stdout);
         }
+        is_good = note_later(redis) && (is_over() || step(redis)) &&
+                  (follow->is_ready || catch_up(redis));
     }
-    for (uint32_t i = 0; is_good && i < redis->sources.count; i++) {
-        is_good = !follow->feeds[i].is_replica || offset_await(redis, &follow->feeds[i]);
-    }
-    if (!is_good || !round_run(redis, /* is_last= */ true)) {
+    if (!is_good || !ends_await(redis) || !round_run(redis, /* is_last= */ true) ||
+        (redis->comparison != NULL && !last_compare(redis))) {
         return false;
     }
     printf("followed: %" PRIu64 " changes\n", follow->keys);

@@ -267,6 +267,11 @@ int cli_import_run(struct cli *cli, const struct cli_move_options *options, cons
     if (!is_file && client_node_parse(slice_from(from), 0, &source)) {
         return import_redis_run(cli, options, from);
     }
+    if (options->with_users || options->with_settings) {
+        (void)fprintf(stderr, "minidb-cli: a file holds no users or settings; import HOST:PORT, or "
+                              "give the nodes the old redis.conf\n");
+        return EXIT_FAILURE;
+    }
     struct reading reading = { 0 };
     import_init(&reading.import, cli, options, "import", from);
     files_of_one(&reading.files, from);

@@ -13,25 +13,33 @@
 
 #include "base/database.h"
 #include "base/text.h"
+#include "cli/migrate/cli_comparison.h"
 #include "cli/migrate/cli_files.h"
 #include "cli/migrate/cli_itself.h"
 #include "cli/standby/cli_standby.h"
 
+#include <stdlib.h>
 #include <unistd.h>
 
 enum {
     TRIES_MAX = 3,     /* connections in a row that break before one key has come */
     NOTE_KEYS = 1024,  /* of a snapshot, between two looks at what has changed */
-    EXPIRY_ASKS = 1000 /* so many surplus keys are no matter of clocks */
+    BATCH_KEYS = 1000, /* that are asked for at once */
 };
 
 /* What is done with a key. */
 enum pass {
-    PASS_COPY,   /* for the first time */
-    PASS_MIRROR, /* again, with all of its database */
-    PASS_CHANGE, /* again, by itself */
-    PASS_COMPARE,
+    PASS_COPY,    /* for the first time */
+    PASS_MIRROR,  /* again, with all of its database */
+    PASS_CHANGE,  /* again, by itself */
+    PASS_COMPARE, /* with all of its database */
+    PASS_RECHECK, /* compared by itself */
 };
+
+static bool compares(enum pass pass)
+{
+    return pass == PASS_COMPARE || pass == PASS_RECHECK;
+}
 
 /* Whether the import has written it, and so may delete it. */
 static bool is_ours(const struct redis *redis, uint32_t database, struct slice key)
@@ -39,13 +47,33 @@ static bool is_ours(const struct redis *redis, uint32_t database, struct slice k
     return redis->import.owns_all || key_set_has(&redis->imported, database, key);
 }
 
+bool redis_is_foreign(const struct redis *redis, uint32_t database, struct slice key)
+{
+    const struct import *import = &redis->import;
+    /* What an interrupted run has written is not known any more. */
+    return !is_ours(redis, database, key) && import->options->existing != CLI_EXISTING_NONE &&
+           !(import->is_resumed && import->options->follows);
+}
+
+/* The source does not have the key. */
+static bool absence_take(struct redis *redis, const struct rdb_record *record, enum pass pass)
+{
+    if (pass == PASS_RECHECK) {
+        return cli_load_compare_absent(&redis->import.load, record->database, record->key);
+    }
+    return pass != PASS_CHANGE || !is_ours(redis, record->database, record->key) ||
+           import_delete(&redis->import, record->database, record->key);
+}
+
 static bool record_take(struct redis *redis, const struct rdb_record *record, enum pass pass)
 {
     struct import *import = &redis->import;
-    if (pass == PASS_COMPARE || (pass != PASS_CHANGE && import->load.is_mirror)) {
+    if (pass == PASS_COMPARE ||
+        (pass != PASS_CHANGE && pass != PASS_RECHECK && import->load.is_mirror)) {
         (void)key_set_add(&redis->seen, record->database, record->key);
     }
-    if (pass == PASS_COMPARE) {
+    if (compares(pass)) {
+        comparison_meet(redis->comparison, record);
         return import_compare(import, record);
     }
     if (import->options->follows || import->options->existing == CLI_EXISTING_REPLACE) {
@@ -75,10 +103,13 @@ static bool value_take(struct redis *redis, struct rdb_record *record, enum cli_
     const struct cli_reply *reply = &source->conn.link.parser.reply;
     struct slice payload = buffer_slice(&redis->payload);
     if (kind == CLI_ERROR) {
+        if (pass == PASS_RECHECK && source->slots == 0 && slice_begins(payload, "MOVED ")) {
+            return absence_take(redis, record, pass); /* --one-node, and a key of another */
+        }
         if (is_of_the_server(payload)) {
             return source_fail(source, payload);
         }
-        if (pass != PASS_COMPARE || redis->import.load.refusals_count == 0) {
+        if (!compares(pass) || redis->import.load.refusals_count == 0) {
             cli_load_refuse(&redis->import.load, payload, record->key);
         }
         return true;
@@ -88,8 +119,7 @@ static bool value_take(struct redis *redis, struct rdb_record *record, enum cli_
     }
     int64_t expiry = reply->nodes[0].integer;
     if (kind == CLI_NULL || expiry == -2) {
-        return pass != PASS_CHANGE || !is_ours(redis, record->database, record->key) ||
-               import_delete(&redis->import, record->database, record->key);
+        return absence_take(redis, record, pass);
     }
     if (kind != CLI_BULK || expiry < -1 || !load_take_payload(payload, record)) {
         return source_fail(source,
@@ -151,6 +181,28 @@ static bool values_take(struct redis *redis, uint32_t database, struct slice key
 bool redis_keys_mirror(struct redis *redis, uint32_t database, struct slice keys)
 {
     return values_take(redis, database, keys, PASS_CHANGE);
+}
+
+bool redis_keys_compare(struct redis *redis, uint32_t database, struct slice keys)
+{
+    struct buffer batch = { 0 };
+    bool is_good = true;
+    for (redis->at = 0; redis->at < redis->sources.count; redis->at++) {
+        for (struct slice rest = keys; is_good && rest.size > 0;) {
+            batch.size = 0;
+            for (uint32_t count = 0; count < BATCH_KEYS && rest.size > 0;) {
+                struct slice key = keys_next(&rest);
+                if (source_has_slot(&redis->sources.all[redis->at], key)) {
+                    rdb_texts_add(&batch, key);
+                    count += 1;
+                }
+            }
+            is_good = values_take(redis, database, buffer_slice(&batch), PASS_RECHECK) &&
+                      follow_note(redis);
+        }
+    }
+    buffer_free(&batch);
+    return is_good;
 }
 
 /* ── scans ───────────────────────────────────────────────────────────────────────────────────── */
@@ -237,26 +289,14 @@ static bool source_walk(struct redis *redis, uint32_t databases, uint32_t first,
 static bool surplus_take(struct redis *redis, uint32_t database, struct slice key, enum pass pass)
 {
     struct import *import = &redis->import;
-    bool is_foreign = !is_ours(redis, database, key);
     if (pass != PASS_COMPARE) {
-        return is_foreign || import_delete(import, database, key);
+        return !is_ours(redis, database, key) || import_delete(import, database, key);
     }
-    /* What an interrupted run has written is not known any more. */
-    if (is_foreign && import->options->existing != CLI_EXISTING_NONE &&
-        !(import->is_resumed && import->options->follows)) {
-        import->foreign += 1;
-        return true;
+    if (!redis_is_foreign(redis, database, key)) {
+        return cli_load_compare_absent(&import->load, database, key);
     }
-    if (import->load.surplus < EXPIRY_ASKS) {
-        const struct slice args[2] = { slice_from("PTTL"), key };
-        const struct cli_reply *reply = load_ask(&import->load, database, args, 2);
-        if (reply == NULL ||
-            (reply->nodes[0].kind == CLI_INTEGER && reply->nodes[0].integer != -1 &&
-             reply->nodes[0].integer <= LOAD_SLACK_MS)) {
-            return reply != NULL;
-        }
-    }
-    load_differs(&import->load, &import->load.surplus, key);
+    import->foreign += redis->comparison == NULL;
+    comparison_meet_foreign(redis->comparison, database, key);
     return true;
 }
 
@@ -307,6 +347,11 @@ static bool all_walk(struct redis *redis, uint32_t databases, enum pass pass)
 bool redis_mirror(struct redis *redis, uint32_t databases)
 {
     return all_walk(redis, databases & redis->import.options->databases, PASS_MIRROR);
+}
+
+bool redis_compare(struct redis *redis, uint32_t databases)
+{
+    return all_walk(redis, databases & redis->import.options->databases, PASS_COMPARE);
 }
 
 /* ── the course of it ────────────────────────────────────────────────────────────────────────── */
@@ -403,8 +448,9 @@ static bool keys_import(struct redis *redis)
     struct import *import = &redis->import;
     const struct cli_move_options *options = import->options;
     bool is_good = sources_count(redis) && import_begin(import, sources_stamp(&redis->sources)) &&
-                   (!options->follows || follow_begin(redis)) && copy(redis) &&
-                   (!options->follows || follow_run(redis));
+                   (!options->follows ||
+                    (access_read_events(&redis->access, &redis->sources) && follow_begin(redis))) &&
+                   copy(redis) && (!options->follows || follow_run(redis));
     return follow_end(redis) && is_good;
 }
 
@@ -427,7 +473,7 @@ static bool run(struct redis *redis, struct cli_move_options *options)
     enum cli_standby_end end =
         options->follows ? cli_standby_run(import, &redis->sources.all[0]) : CLI_STANDBY_UNFIT;
     options->skips_compare |= end == CLI_STANDBY_STOPPED;
-    if (end == CLI_STANDBY_FAILED || (end != CLI_STANDBY_UNFIT && options->skips_compare)) {
+    if (end == CLI_STANDBY_FAILED || end == CLI_STANDBY_STOPPED) {
         return end != CLI_STANDBY_FAILED;
     }
     if (end == CLI_STANDBY_MOVED) {
@@ -436,11 +482,14 @@ static bool run(struct redis *redis, struct cli_move_options *options)
         origin_learn(import, &redis->sources.all[0]);
     }
     if (!(end == CLI_STANDBY_MOVED ? sources_open(&redis->sources, import) : keys_import(redis)) ||
-        !sources_count(redis)) {
+        !access_read_events(&redis->access, &redis->sources) ||
+        !access_bring(&redis->access, &redis->sources, /* is_last= */ true)) {
         return false;
     }
+    bool is_compared = options->follows && end == CLI_STANDBY_UNFIT;
     cli_progress_begin(&import->progress, "compare", 0);
-    return options->skips_compare || all_walk(redis, options->databases, PASS_COMPARE);
+    return sources_count(redis) &&
+           (options->skips_compare || is_compared || redis_compare(redis, UINT32_MAX));
 }
 
 int import_redis_run(struct cli *cli, const struct cli_move_options *options, const char *from)
@@ -453,5 +502,7 @@ int import_redis_run(struct cli *cli, const struct cli_move_options *options, co
     key_set_free(&redis.seen);
     key_set_free(&redis.imported);
     buffer_free(&redis.payload);
-    return import_end(&redis.import, is_good);
+    access_free(&redis.access);
+    int status = import_end(&redis.import, is_good);
+    return redis.access.has_left ? EXIT_FAILURE : status;
 }

@@ -33,6 +33,7 @@ enum sent_kind {
     SENT_CHECK_TEXT,   /* GET */
     SENT_CHECK_ITEMS,  /* DUMP */
     SENT_CHECK_EXPIRY, /* PEXPIRETIME */
+    SENT_CHECK_ABSENT, /* PTTL */
 };
 
 /* A request without an answer. */
@@ -200,8 +201,14 @@ static struct slice request_arg(struct slice request, uint32_t at)
 
 /* ── answers ─────────────────────────────────────────────────────────────────────────────────── */
 
-void load_differs(struct cli_load *load, uint64_t *counter, struct slice key)
+void load_differs(struct cli_load *load, uint64_t *counter, uint32_t database, struct slice key,
+                  bool is_due)
 {
+    if ((load->on_mismatch != NULL &&
+         load->on_mismatch(load->context, database, key, counter == &load->surplus)) ||
+        is_due) {
+        return;
+    }
     if (load->missing + load->different + load->changed_expiry + load->surplus == 0) {
         load_show_key(key, load->example);
     }
@@ -230,6 +237,8 @@ static bool is_as_expected(const struct sent *sent, const struct cli_reply *repl
         return node->kind == CLI_INTEGER &&
                (node->integer == -2 ||
                 load_expiry_is(sent->expected, node->integer < 0 ? 0 : (uint64_t)node->integer));
+    case SENT_CHECK_ABSENT: /* or about to expire */
+        return node->kind == CLI_INTEGER && node->integer != -1 && node->integer <= LOAD_SLACK_MS;
     case SENT_SELECT:
     case SENT_WRITE:
         break;
@@ -242,13 +251,14 @@ static void check_take(struct cli_load *load, const struct sent *sent, struct sl
 {
     struct slice key = request_arg(request, 1);
     if (is_as_expected(sent, reply)) {
-        load->equal += sent->kind != SENT_CHECK_EXPIRY;
-    } else if (!load_is_due(sent->expire_ms)) {
+        load->equal += sent->kind == SENT_CHECK_TEXT || sent->kind == SENT_CHECK_ITEMS;
+    } else {
         load_differs(load,
                      sent->kind == SENT_CHECK_EXPIRY    ? &load->changed_expiry
+                     : sent->kind == SENT_CHECK_ABSENT  ? &load->surplus
                      : reply->nodes[0].kind == CLI_NULL ? &load->missing
                                                         : &load->different,
-                     key);
+                     sent->database, key, load_is_due(sent->expire_ms));
     }
 }
 
@@ -292,8 +302,9 @@ static void error_take(struct cli_load *load, struct load_lane *lane, const stru
         (void)cli_fail_text(load->error, error);
         lane->ended -= 1; /* it is still to be done: cli_load_position stays before it */
         lane->ended_at -= sent->size;
-    } else if (sent->kind != SENT_WRITE) {
-        load_differs(load, &load->different, request_arg(request, 1)); /* WRONGTYPE */
+    } else if (sent->kind != SENT_WRITE) { /* WRONGTYPE */
+        load_differs(load, &load->different, sent->database, request_arg(request, 1),
+                     /* is_due= */ false);
     } else if (slice_begins(error, "BUSYKEY ")) {
         load->kept += 1;
     } else {
@@ -653,4 +664,16 @@ bool cli_load_compare(struct cli_load *load, const struct rdb_record *record)
         lane_add(lane, &sent, args, 2);
     }
     return true;
+}
+
+bool cli_load_compare_absent(struct cli_load *load, uint32_t database, struct slice key)
+{
+    const struct sent sent = { .kind = SENT_CHECK_ABSENT, .database = database };
+    const struct slice args[2] = { slice_from("PTTL"), key };
+    struct load_lane *lane = key.size <= KEY_BYTES_MAX ? lane_next(load) : NULL;
+    if (lane != NULL) {
+        lane_select(lane, database);
+        lane_add(lane, &sent, args, 2);
+    }
+    return load->error->size == 0;
 }

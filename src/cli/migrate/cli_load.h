@@ -52,6 +52,9 @@ struct cli_load {
     uint64_t equal, missing, different, changed_expiry; /* compared */
     uint64_t surplus;                    /* likewise: the source does not have them */
     char example[LOAD_SAMPLE_BYTES * 4]; /* of the first that is not equal */
+    /* Hears of each key that is not equal.  True: it is not to be counted.  NULL: all are. */
+    bool (*on_mismatch)(void *context, uint32_t database, struct slice key, bool is_surplus);
+    void *context;
     struct load_refusal refusals[LOAD_REFUSALS_MAX];
     uint32_t refusals_count;
     struct rdb_tally module_keys; /* left behind, too, which --skip-module-data allows */
@@ -72,6 +75,8 @@ MUST_USE bool cli_load_write(struct cli_load *load, const struct rdb_record *rec
 /* Deletes the record's key. */
 MUST_USE bool cli_load_delete(struct cli_load *load, const struct rdb_record *record);
 MUST_USE bool cli_load_compare(struct cli_load *load, const struct rdb_record *record);
+/* The source does not have this key. */
+MUST_USE bool cli_load_compare_absent(struct cli_load *load, uint32_t database, struct slice key);
 /* Waits until all is answered. */
 MUST_USE bool cli_load_finish(struct cli_load *load);
 /* The first that may not have been written; UINT64_MAX: all have. */
@@ -82,8 +87,9 @@ uint64_t cli_load_refused(const struct cli_load *load);
 void cli_load_refuse(struct cli_load *load, struct slice why, struct slice key);
 /* So many that an earlier run could not take. */
 void cli_load_refuse_earlier(struct cli_load *load, uint64_t keys);
-/* One more that is not equal; `counter`: in which way. */
-void load_differs(struct cli_load *load, uint64_t *counter, struct slice key);
+/* One more that is not equal; `counter`: in which way.  `is_due`: an expiry may be the cause. */
+void load_differs(struct cli_load *load, uint64_t *counter, uint32_t database, struct slice key,
+                  bool is_due);
 
 /* Why it cannot be taken, whatever is in its value; NULL: it may be. */
 const char *load_unfit(const struct rdb_record *record);

@@ -114,8 +114,9 @@ bool load_compare_large(struct cli_load *load, const struct rdb_record *record)
         uint64_t until_ms = 0;
         uint64_t *counter = difference(load, record, buffer_slice(&partition), &until_ms);
         load->equal += counter == NULL;
-        if (counter != NULL && !load_is_due(record->expire_ms) && !load_is_due(until_ms)) {
-            load_differs(load, counter, record->key);
+        if (counter != NULL) {
+            load_differs(load, counter, record->database, record->key,
+                         load_is_due(record->expire_ms) || load_is_due(until_ms));
         }
     }
     buffer_free(&partition);

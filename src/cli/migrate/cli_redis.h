@@ -2,23 +2,25 @@
  * cli_redis.h — a running Redis whose keys are imported: what the scan of it and the following of
  * its changes share.
  *
- * Read next: cli_import_redis.c, cli_follow.c.
+ * Read next: cli_import_redis.c, cli_follow.c, cli_comparison.h.
  */
 #pragma once
 
-#include "cli/migrate/cli_key_set.h"
-#include "cli/migrate/cli_source.h"
+#include "cli/migrate/cli_access.h"
 
+struct comparison;
 struct follow;
 
 struct redis {
     struct import import;
     struct sources sources;
+    struct access access;
     uint32_t at;             /* the source that is being read */
     struct key_set seen;     /* by the pass over all keys that is under way */
     struct key_set imported; /* with --follow or --replace: the cluster may have others, too */
     struct buffer payload;   /* scratch */
     struct follow *follow;   /* owned; NULL: changes are not followed */
+    struct comparison *comparison; /* owned, while they are; NULL: there is none */
 };
 
 /* Lists of keys are those of rdb_texts_add. */
@@ -32,6 +34,12 @@ static inline struct slice keys_next(struct slice *rest)
 MUST_USE bool redis_keys_mirror(struct redis *redis, uint32_t database, struct slice keys);
 /* The same for all keys of some databases, a bit for each, and of all sources. */
 MUST_USE bool redis_mirror(struct redis *redis, uint32_t databases);
+/* Likewise, to compare them.  The first asks whichever source has a key's slot, and answers may be
+ * outstanding after it (cli_load_finish). */
+MUST_USE bool redis_keys_compare(struct redis *redis, uint32_t database, struct slice keys);
+MUST_USE bool redis_compare(struct redis *redis, uint32_t databases);
+/* Whether a key that only the cluster has is its own, and so no difference. */
+bool redis_is_foreign(const struct redis *redis, uint32_t database, struct slice key);
 
 /* ── cli_follow.c ────────────────────────────────────────────────────────────────────────────── */
 

@@ -131,6 +131,20 @@ bool source_database(const struct source *source, uint32_t *database, uint64_t *
     return false;
 }
 
+uint64_t source_lasting_keys(const struct source *source, uint32_t database)
+{
+    char name[16];
+    (void)snprintf(name, sizeof(name), "db%u", database);
+    struct slice line = source_field(source, name);
+    if (!slice_begins(line, "keys=")) {
+        return 0;
+    }
+    char *end = NULL;
+    uint64_t keys = strtoull(line.data + strlen("keys="), &end, 10);
+    bool tells = strncmp(end, ",expires=", strlen(",expires=")) == 0;
+    return keys - (tells ? strtoull(end + strlen(",expires="), NULL, 10) : 0);
+}
+
 static const char *doubt_of(const struct source *source)
 {
     if (strstr(source->info.data, "\n# Keyspace") == NULL) {
@@ -239,9 +253,9 @@ static bool line_next(struct slice *rest, struct node_line *out)
 }
 
 /* "0-5460 7000" */
-static uint32_t slots_count(struct slice slots)
+static void slots_take(struct source *source, struct slice slots)
 {
-    uint32_t count = 0;
+    source->slots_count = 0;
     while (slots.size > 0) {
         struct slice range = cli_word_next(&slots);
         const char *dash = memchr(range.data, '-', range.size);
@@ -252,9 +266,17 @@ static uint32_t slots_count(struct slice slots)
         last = first;
         is_good = is_good &&
                   (dash == NULL || text_to_u64(slice_make(dash + 1, range.size - size - 1), &last));
-        count += is_good && first <= last && last < SLOTS_COUNT ? (uint32_t)(last - first + 1) : 0;
+        for (uint64_t slot = first; is_good && slot <= last && last < SLOTS_COUNT; slot++) {
+            source->slot_bits[slot / 8] |= (uint8_t)(1u << slot % 8);
+            source->slots_count += 1;
+        }
     }
-    return count;
+}
+
+bool source_has_slot(const struct source *source, struct slice key)
+{
+    uint16_t slot = hash_slot(key);
+    return source->slots == 0 || (source->slot_bits[slot / 8] >> slot % 8 & 1) != 0;
 }
 
 static bool nodes_ask(struct source *source, struct slice *out)
@@ -283,7 +305,7 @@ static bool slots_check(struct source *source)
                 "slots of its cluster are moving, or have moved; wait until resharding has ended"));
     }
     source->slots = slots;
-    source->slots_count = slots_count(line.slots);
+    slots_take(source, line.slots);
     return true;
 }
 

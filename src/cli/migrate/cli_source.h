@@ -10,6 +10,7 @@
  */
 #pragma once
 
+#include "base/limits.h"
 #include "cli/migrate/cli_import.h"
 
 struct source {
@@ -20,6 +21,7 @@ struct source {
     uint64_t run;       /* of its run_id */
     uint64_t slots;     /* of those that it has; 0: it is no part of a cluster */
     uint32_t slots_count;
+    uint8_t slot_bits[SLOTS_COUNT / 8];
     bool says_when; /* PEXPIRETIME: since 7.0.  Else PTTL says how long */
 };
 
@@ -52,5 +54,9 @@ MUST_USE bool source_check(struct source *source);
 struct slice source_field(const struct source *source, const char *name);
 /* The first database from *database on that has keys; false: there is none. */
 bool source_database(const struct source *source, uint32_t *database, uint64_t *out_keys);
+/* So many keys of a database have no expiry. */
+uint64_t source_lasting_keys(const struct source *source, uint32_t database);
+/* False: the key belongs to another master of its cluster. */
+bool source_has_slot(const struct source *source, struct slice key);
 /* Notes its libraries of functions in the import. */
 MUST_USE bool source_note_functions(struct source *source);

@@ -4,6 +4,9 @@
 #include "cli/migrate/cli_words.h"
 
 #include "base/mem.h"
+#include "cli/shell/cli_line.h"
+
+#include <strings.h>
 
 bool cli_words_take(struct cli_words *words, const struct cli_reply *reply)
 {
@@ -27,4 +30,15 @@ bool cli_words_take(struct cli_words *words, const struct cli_reply *reply)
 void cli_words_free(struct cli_words *words)
 {
     mem_free(words->at);
+}
+
+bool cli_word_is_one_of(struct slice word, const char *names)
+{
+    for (struct slice rest = slice_from(names); rest.size > 0;) {
+        struct slice name = cli_word_next(&rest);
+        if (name.size == word.size && strncasecmp(name.data, word.data, word.size) == 0) {
+            return true;
+        }
+    }
+    return false;
 }

@@ -14,3 +14,6 @@ struct cli_words {
 /* False: it is no command. */
 MUST_USE bool cli_words_take(struct cli_words *words, const struct cli_reply *reply);
 void cli_words_free(struct cli_words *words);
+
+/* In any case of its letters.  The names have spaces between them. */
+bool cli_word_is_one_of(struct slice word, const char *names);
