@@ -5,7 +5,8 @@
 # it can be run again.
 #
 # The StatefulSet restarts a pod next, even while another one is down.  So the script succeeds only
-# when every member is alive and safe to stop, unless MINIDB_ALLOW_DEGRADED is yes.
+# when every member is alive and safe to stop, unless MINIDB_ALLOW_DEGRADED is yes.  It waits for
+# search indexes as long as their builds take.
 set -eu
 
 if [ $# -lt 2 ] || [[ ! $1 =~ ^[1-9][0-9]*$ ]]; then
@@ -70,15 +71,18 @@ has_spare_voters() {
         [[ $(ask CONFIG GET CLUSTER replication-factor) != *$'\n'[12] ]]
 }
 
-# Prints why the pods must not be restarted now; nothing if they may.
+# Prints why the pods must not be restarted now; nothing if they may.  Status 3: for indexes.
 degradation() {
     local answer
     if members | awk '$2 != "ALIVE" { print $1 " is " $2; found = 1 } END { exit !found }'; then
         return
     fi
-    if has_spare_voters && ! answer=$(ask_s=300 ask safe-to-stop --any); then
-        echo "${answer:-safe-to-stop gives no answer}"
-        return
+    if has_spare_voters; then
+        answer=$(ask_s=300 ask safe-to-stop --any) || {
+            local status=$?
+            echo "${answer:-safe-to-stop gives no answer}"
+            return $status
+        }
     fi
     ask MIGRATE STATUS | awk '
         before == "running" || before == "waiting" { moves += $0; if (++seen == 2) exit }
@@ -105,7 +109,7 @@ if [ "${MINIDB_ALLOW_DEGRADED:-no}" = yes ]; then
 fi
 give_up=$((SECONDS + patience_s))
 while true; do
-    why=$(degradation)
+    why=$(degradation) || [ $? != 3 ] || give_up=$((SECONDS + patience_s))
     [ -n "$why" ] || break
     if [ $SECONDS -ge $give_up ]; then
         say "the cluster is degraded, so no node may be restarted: $why"

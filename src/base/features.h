@@ -29,7 +29,7 @@ enum {
     VERSION_0_6 = 6,
     VERSION_OLDEST = VERSION_0_2, /* that this program runs at */
     VERSION_NEWEST = VERSION_0_6,
-    VERSION_ALL_REQUESTS = VERSION_0_5, /* from here on no command or option is refused as new */
+    VERSION_ALL_REQUESTS = VERSION_0_6, /* from here on no command or option is refused as new */
     VERSION_MAX = 127,                  /* what an entry of the log has room for */
 };
 

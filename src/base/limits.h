@@ -156,6 +156,7 @@ enum {
 
     /* Search (search/indexes.h). */
     SEARCH_INDEXES_MAX = 1024,
+    SEARCH_ALIASES_MAX = 1024,
     SEARCH_FIELDS_MAX = 1024,  /* of an index */
     SEARCH_PREFIXES_MAX = 256, /* likewise */
     SEARCH_DEFINITION_BYTES_MAX = 256 << 10,

@@ -9,10 +9,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { PAUSE_MS = 500 };
+enum { PAUSE_MS = 500, EXIT_INDEXING = 3 };
 
 enum answer {
     ANSWER_YES,
+    ANSWER_INDEXING, /* only search indexes hold it up */
     ANSWER_NO,
     ANSWER_NONE,    /* the node that is asked is away, perhaps for a moment */
     ANSWER_REFUSED, /* waiting does not help */
@@ -75,17 +76,33 @@ static bool reports_collect(struct cli_conn *conn, struct slice members, struct 
     return true;
 }
 
-static enum answer judge(const struct stop_facts *facts, struct slice members, const char *node,
-                         struct buffer *out)
+typedef bool stop_rule_fn(const struct stop_facts *facts, struct slice node, struct buffer *why);
+
+static bool rule_allows(stop_rule_fn *rule, const struct stop_facts *facts, struct slice members,
+                        const char *node, struct buffer *out)
 {
     while (members.size > 0) {
         struct slice id = cli_word_next(&members);
         (void)cli_word_next(&members);
         buffer_printf(out, "%.*s must not stop: ", (int)id.size, id.data);
-        if ((node == NULL || slice_equal(id, slice_from(node))) && !stop_is_safe(facts, id, out)) {
-            return ANSWER_NO;
+        if ((node == NULL || slice_equal(id, slice_from(node))) && !rule(facts, id, out)) {
+            return false;
         }
         out->size = 0;
+    }
+    return true;
+}
+
+static enum answer judge(const struct stop_facts *facts, struct slice members, const char *node,
+                         struct buffer *out)
+{
+    if (!rule_allows(stop_is_safe, facts, members, node, out)) {
+        return ANSWER_NO;
+    }
+    bool spares_searches = rule_allows(stop_spares_searches, facts, members, node, out);
+    stop_notes_write(facts, out);
+    if (!spares_searches) {
+        return ANSWER_INDEXING;
     }
     buffer_printf(out, "%s may stop\n", node != NULL ? node : "any one node");
     return ANSWER_YES;
@@ -121,7 +138,7 @@ int cli_stop_run(struct cli *cli, const struct cli_stop_options *options, const 
         struct buffer text = { 0 };
         enum answer answer = look(&cli->conn, node, &text);
         if (!slice_equal(buffer_slice(&text), buffer_slice(&said))) {
-            FILE *to = answer == ANSWER_YES || answer == ANSWER_NO ? stdout : stderr;
+            FILE *to = answer <= ANSWER_NO ? stdout : stderr;
             (void)fwrite(text.data, 1, text.size, to);
             (void)fflush(to);
         }
@@ -130,7 +147,9 @@ int cli_stop_run(struct cli *cli, const struct cli_stop_options *options, const 
         if (answer == ANSWER_YES || answer == ANSWER_REFUSED || !options->waits ||
             client_now_ms() >= end_ms) {
             buffer_free(&said);
-            return answer == ANSWER_YES ? EXIT_SUCCESS : EXIT_FAILURE;
+            return answer == ANSWER_YES        ? EXIT_SUCCESS
+                   : answer == ANSWER_INDEXING ? EXIT_INDEXING
+                                               : EXIT_FAILURE;
         }
         cli_sleep_ms(PAUSE_MS);
     }

@@ -25,6 +25,7 @@
 #include "control/census.h"
 #include "control/coordinator.h"
 #include "control/gossip.h"
+#include "control/index_wait.h"
 #include "control/join.h"
 #include "control/quorum_loss.h"
 #include "control/rebalance.h"
@@ -361,6 +362,7 @@ void cluster_start(struct cluster *cluster, const struct layout *layout,
         cluster->data_dir != NULL ? config->data_dir : NULL, cluster->meta.identity);
     snapshot_transfers_set_rate(cluster->transfers, (uint64_t)config->migrate_rate << 20);
     cluster->moves = rebalance_new(ground.partitions + 1);
+    cluster->index_waits = index_waits_new(ground.partitions + 1);
     cluster->hints = leader_hints_new(consensus, cluster->peers, &cluster->members);
     cluster->acks = wait_replicas_new(consensus, cluster->peers, &cluster->members, cluster->hints);
     struct quorum_ground quorum = {
@@ -577,6 +579,7 @@ void cluster_end(struct cluster *cluster)
     forward_free(cluster->forward);
     txns_free(cluster->txns);
     asks_free(cluster->asks);
+    index_waits_free(cluster->index_waits);
     relay_free(cluster->relay);
     consensus_free(cluster->consensus);
 }

@@ -51,6 +51,7 @@ struct gossip;
 struct leader_hints;
 struct quorum;
 struct quorum_loss;
+struct index_waits;
 struct io;
 struct join;
 struct join_welcome;
@@ -103,6 +104,7 @@ struct cluster {
     struct wait_replicas *acks;
     struct rebalance *moves;
     bool are_moves_held; /* for tests: partitions stay as they are */
+    struct index_waits *index_waits;
     struct leader_hints *hints;
     struct quorum *quorum;
     struct removal *removal;

@@ -43,6 +43,10 @@ static bool move_blame(const struct cluster *cluster, const struct move *move, c
             return true;
         }
     }
+    if (move->is_known && move->phase == MIGRATION_INDEXING) {
+        (void)snprintf(out, size, "%s needs the search indexes of its future voters", who);
+        return true;
+    }
     if (!move->is_known || (move->phase != MIGRATION_ABSENT && move->phase != MIGRATION_UNSAFE)) {
         return false;
     }

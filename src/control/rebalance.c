@@ -10,6 +10,7 @@
 #include "config/config.h"
 #include "control/cluster.h"
 #include "control/coordinator.h"
+#include "control/index_wait.h"
 #include "io/log.h"
 #include "partition/shard.h"
 #include "partition/snapshot/snapshot_transfer.h"
@@ -81,6 +82,9 @@ void rebalance_regroup(struct cluster *cluster)
     memset(cluster->moves->phases, 0, slots);
     memset(cluster->moves->settled, 0, slots * sizeof(*cluster->moves->settled));
     memset(cluster->moves->comparisons, 0, slots * sizeof(*cluster->moves->comparisons));
+    for (uint32_t slot = 0; slot < slots; slot++) {
+        index_wait_end(cluster->index_waits, slot);
+    }
 }
 
 /* ── what migration has to know ──────────────────────────────────────────────────────────────── */
@@ -323,6 +327,10 @@ static void tell(struct cluster *cluster)
         if (!move_look(cluster, replica, &move)) {
             move.phase = MIGRATION_SETTLED;
             move.bytes_left = 0;
+        } else if (move.phase == MIGRATION_INDEXING &&
+                   !feature_is_on(cluster->shard->keyspace.cluster_version,
+                                  FEATURE_INDEXING_PHASE)) {
+            move.phase = MIGRATION_COPYING;
         }
         leader_hints_set_moving(cluster->hints, replica, (uint8_t)(move.phase << PHASE_SHIFT),
                                 move.bytes_left);
@@ -447,15 +455,21 @@ void rebalance_step(struct cluster *cluster)
         bool moves = cluster->moves->phases[i] != MIGRATION_SETTLED;
         if (LIKELY(!moves) || cluster->are_moves_held || is_joint(replica) ||
             !migration_make(cluster, replica, &migration)) {
+            index_wait_end(cluster->index_waits, i);
             continue; /* a joint configuration the leader leaves by itself */
         }
         migration_next(&migration, &budget, &step);
+        bool swaps = step.action == MIGRATION_CHANGE && step.phase == MIGRATION_SWITCHING;
         if (UNLIKELY(is_disputed_by_learners(cluster, replica))) {
             step = (struct migration_step){ .action = MIGRATION_WAIT, .phase = MIGRATION_UNSAFE };
-        } else if (step.action == MIGRATION_CHANGE && step.phase == MIGRATION_SWITCHING &&
-                   awaits_comparison(cluster, replica, &migration)) {
+        } else if (swaps && index_wait_goes_on(cluster, replica, &migration)) {
+            step = (struct migration_step){ .action = MIGRATION_WAIT, .phase = MIGRATION_INDEXING };
+        } else if (swaps && awaits_comparison(cluster, replica, &migration)) {
             step.action = MIGRATION_WAIT;
             step.phase = is_disputed(cluster, replica) ? MIGRATION_UNSAFE : step.phase;
+        }
+        if (!swaps) {
+            index_wait_end(cluster->index_waits, i);
         }
         cluster->moves->phases[i] = (uint8_t)step.phase;
         carry_out(cluster, replica, &step);

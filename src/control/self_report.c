@@ -3,6 +3,7 @@
  */
 #include "control/self_report.h"
 
+#include "answer/ask.h"
 #include "config/config.h"
 #include "control/cluster.h"
 #include "control/coordinator.h"
@@ -10,6 +11,11 @@
 #include "network/peer/peers.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
+#include "request/front/front.h"
+#include "request/front/index_sync.h"
+#include "search/indexes.h"
+#include "services/admin/stop_rule.h"
+#include "services/search/index_stats.h"
 
 #include <inttypes.h>
 
@@ -109,6 +115,58 @@ static void cuts_write(const struct cluster *cluster, struct buffer *out)
     }
 }
 
+/* The oldest index whose build is in this state for those partitions, or NULL. */
+static const struct local_index *index_in_state(const struct indexes *indexes, uint32_t first,
+                                                uint32_t count, enum index_state state)
+{
+    for (uint32_t i = 0; i < indexes_count(indexes); i++) {
+        if (local_index_build(indexes_at(indexes, i), first, count) == state) {
+            return indexes_at(indexes, i);
+        }
+    }
+    return NULL;
+}
+
+static void index_write(const char *trouble, const struct local_index *index, struct buffer *out)
+{
+    buffer_printf(out, "%s the search index ", trouble);
+    index_name_write(index, out);
+    buffer_printf(out, " (%u %% done)\n", (unsigned)(100 * local_index_progress(index).built));
+}
+
+static void builds_write(const struct cluster *cluster, struct buffer *out)
+{
+    const struct indexes *indexes = cluster->shard->keyspace.indexes;
+    const struct consensus *consensus = cluster->consensus;
+    if (indexes == NULL) {
+        return;
+    }
+    if (cluster->config->skip_indexing) {
+        buffer_append_text(out, "note builds no search index, because of skip-indexing\n");
+        return;
+    }
+    if (index_sync_is_uninformed(cluster->dispatch->front->index_sync)) {
+        buffer_printf(out, "building 0 %u 0 has yet to learn which search indexes there are\n",
+                      consensus->partitions);
+    }
+    const struct local_index *index =
+        index_in_state(indexes, 0, consensus->partitions, INDEX_NO_ROOM);
+    if (index != NULL) {
+        index_write("note lacks the memory to build", index, out);
+    }
+    for (uint32_t i = 0; i < consensus->count; i++) {
+        const struct replica *replica = consensus->replicas[i];
+        index = replica->is_vacant || replica->group == GROUP_META
+                    ? NULL
+                    : index_in_state(indexes, replica->first, replica->width, INDEX_BUILDING);
+        if (index != NULL) {
+            buffer_printf(out, "building %u %u %" PRIu64 " ", replica->first, replica->width,
+                          index->id);
+            index_write("is building", index, out);
+        }
+    }
+}
+
 static bool is_far_behind(const struct replica *replica, uint64_t match)
 {
     if (match + 1 < replica->window_first ||
@@ -175,10 +233,42 @@ void self_report_write(const struct cluster *cluster, struct buffer *out)
     buffer_printf(out, "partitions %u\n", consensus->partitions);
     fitness_write(cluster, out);
     cuts_write(cluster, out);
+    builds_write(cluster, out);
     for (uint32_t i = 0; i < consensus->count; i++) {
         if (replica_is_leader(consensus->replicas[i])) {
             group_write(cluster, consensus->replicas[i], out);
         }
     }
     options_write(cluster, out);
+}
+
+void self_report_ask(struct cluster *cluster, uint64_t node, struct answer_taker *taker)
+{
+    if (node == cluster->consensus->options.node) {
+        CLEANUP(buffer_free) struct buffer report = { 0 };
+        CLEANUP(buffer_free) struct buffer resp = { 0 };
+        self_report_write(cluster, &report);
+        buffer_printf(&resp, "$%zu\r\n%.*s\r\n", report.size, (int)report.size, report.data);
+        taker->take(taker, buffer_slice(&resp));
+        return;
+    }
+    const struct slice words[] = { slice_from("CLUSTER"), slice_from("REPORT") };
+    struct ask ask = {
+        .node = node,
+        .name = members_id(&cluster->members, node),
+        .argc = ARRAY_COUNT(words),
+        .argv = words,
+        .timeout_ms = REPORT_WAIT_MS,
+        .asker = { .kind = ASKER_TAKER, .taker = taker },
+    };
+    asks_put(cluster->asks, &ask, cluster->consensus->now_ms);
+}
+
+struct slice self_report_of_reply(struct slice resp)
+{
+    const char *head_end = resp.size > 4 ? memchr(resp.data, '\n', resp.size - 2) : NULL;
+    if (head_end == NULL || resp.data[0] != '$') {
+        return slice_from("");
+    }
+    return slice_make(head_end + 1, resp.size - 2 - (size_t)(head_end + 1 - resp.data));
 }

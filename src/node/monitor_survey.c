@@ -48,11 +48,9 @@ void monitor_survey_free(struct survey *survey)
 static void report_take(struct answer_taker *taker, struct slice resp)
 {
     struct respondent *member = (struct respondent *)taker;
-    const char *text = resp.size > 4 ? memchr(resp.data, '\n', resp.size - 2) : NULL;
     member->is_awaited = false;
-    if (text != NULL && resp.data[0] == '$') {
-        buffer_append(&member->report, text + 1, resp.size - 2 - (size_t)(text + 1 - resp.data));
-    } else if (resp.size > 4 && memcmp(resp.data, "-ERR", 4) == 0) {
+    buffer_append_slice(&member->report, self_report_of_reply(resp));
+    if (slice_begins(resp, "-ERR")) {
         buffer_append_text(&member->report,
                            "unfit runs an earlier release: ask minidb-cli safe-to-stop\n");
     }
@@ -60,7 +58,6 @@ static void report_take(struct answer_taker *taker, struct slice resp)
 
 static void round_begin(struct survey *survey, struct cluster *cluster)
 {
-    const struct slice words[] = { slice_from("CLUSTER"), slice_from("REPORT") };
     for (uint32_t i = 0; i < cluster->members.count; i++) {
         const struct member *member = &cluster->members.items[i];
         if (member->state == MEMBER_LEFT) {
@@ -69,20 +66,8 @@ static void round_begin(struct survey *survey, struct cluster *cluster)
         struct respondent *asked = &survey->members[survey->count++];
         *asked = (struct respondent){ .taker.take = report_take };
         memcpy(asked->id, member->id, sizeof(asked->id));
-        if (member->number == cluster->consensus->options.node) {
-            self_report_write(cluster, &asked->report);
-            continue;
-        }
-        struct ask ask = {
-            .node = member->number,
-            .name = member->id,
-            .argc = ARRAY_COUNT(words),
-            .argv = words,
-            .timeout_ms = REPORT_WAIT_MS,
-            .asker = { .kind = ASKER_TAKER, .taker = &asked->taker },
-        };
         asked->is_awaited = true;
-        asks_put(cluster->asks, &ask, cluster->consensus->now_ms);
+        self_report_ask(cluster, member->number, &asked->taker);
     }
 }
 
@@ -98,7 +83,9 @@ static void stop_write(const struct survey *survey, struct reply *reply)
     reply_map(reply, survey->count);
     for (uint32_t i = 0; i < survey->count; i++) {
         why.size = 0;
-        (void)stop_is_safe(facts, slice_from(survey->members[i].id), &why);
+        if (stop_is_safe(facts, slice_from(survey->members[i].id), &why)) {
+            (void)stop_spares_searches(facts, slice_from(survey->members[i].id), &why);
+        }
         reply_text(reply, survey->members[i].id);
         reply_bulk(reply, buffer_slice(&why));
     }

@@ -494,6 +494,11 @@ enum index_state local_index_state(struct local_index *index, uint64_t ticket, u
     return state;
 }
 
+enum index_state local_index_build(const struct local_index *index, uint32_t first, uint32_t count)
+{
+    return upkeep_build(&kept_of(index)->upkeep, first, count);
+}
+
 uint64_t local_index_resets(const struct local_index *index, uint32_t first, uint32_t count)
 {
     uint64_t sum = 0;

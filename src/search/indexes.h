@@ -69,6 +69,8 @@ enum index_state {
  * partition that this node does not hold counts as empty. */
 enum index_state local_index_state(struct local_index *index, uint64_t ticket, uint32_t first,
                                    uint32_t count, uint64_t now_ms);
+/* Likewise, but only of the build: never INDEX_BEHIND. */
+enum index_state local_index_build(const struct local_index *index, uint32_t first, uint32_t count);
 /* Grows when one of these partitions is replaced, vacated or flushed. */
 uint64_t local_index_resets(const struct local_index *index, uint32_t first, uint32_t count);
 

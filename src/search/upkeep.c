@@ -207,14 +207,10 @@ void upkeep_run_job(struct upkeep *upkeep, enum upkeep_job job)
 
 /* ── how far it is ───────────────────────────────────────────────────────────────────────────── */
 
-enum index_state upkeep_state(struct upkeep *upkeep, uint64_t ticket, uint32_t first,
-                              uint32_t count, uint64_t now_ms)
+enum index_state upkeep_build(const struct upkeep *upkeep, uint32_t first, uint32_t count)
 {
     if (upkeep->index.is_dropped) {
         return INDEX_DROPPED;
-    }
-    if (now_ms > upkeep->now_ms || !has_stale(upkeep, upkeep->now_ms)) {
-        upkeep->now_ms = now_ms;
     }
     for (uint32_t i = first; upkeep->unbuilt + upkeep->damaged > 0 && i < first + count; i++) {
         if (upkeep->phases[i] != BUILD_DONE) {
@@ -223,7 +219,19 @@ enum index_state upkeep_state(struct upkeep *upkeep, uint64_t ticket, uint32_t f
                                                       : INDEX_BUILDING;
         }
     }
-    return upkeep->indexed < ticket || has_stale(upkeep, now_ms) ? INDEX_BEHIND : INDEX_READY;
+    return INDEX_READY;
+}
+
+enum index_state upkeep_state(struct upkeep *upkeep, uint64_t ticket, uint32_t first,
+                              uint32_t count, uint64_t now_ms)
+{
+    enum index_state state = upkeep_build(upkeep, first, count);
+    if (state != INDEX_DROPPED && (now_ms > upkeep->now_ms || !has_stale(upkeep, upkeep->now_ms))) {
+        upkeep->now_ms = now_ms;
+    }
+    return state == INDEX_READY && (upkeep->indexed < ticket || has_stale(upkeep, now_ms))
+               ? INDEX_BEHIND
+               : state;
 }
 
 /* By keys, since one partition may have them all. */

@@ -65,7 +65,8 @@ bool upkeep_has_job(const struct upkeep *upkeep, enum upkeep_job job);
 /* There is such a job.  It may pause, and no other may begin meanwhile. */
 void upkeep_run_job(struct upkeep *upkeep, enum upkeep_job job);
 
-/* As local_index_state and local_index_progress. */
+/* As local_index_build, local_index_state and local_index_progress. */
+enum index_state upkeep_build(const struct upkeep *upkeep, uint32_t first, uint32_t count);
 enum index_state upkeep_state(struct upkeep *upkeep, uint64_t ticket, uint32_t first,
                               uint32_t count, uint64_t now_ms);
 struct index_progress upkeep_progress(const struct upkeep *upkeep);

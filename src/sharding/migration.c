@@ -11,7 +11,7 @@ const char *migration_phase_name(enum migration_phase phase)
 {
     static const char *const names[MIGRATION_PHASES] = { "settled",   "queued",  "copying",
                                                          "switching", "leaving", "absent",
-                                                         "unsafe" };
+                                                         "unsafe",    "indexing" };
     ASSERT(phase < MIGRATION_PHASES);
     return names[phase];
 }

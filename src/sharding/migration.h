@@ -70,9 +70,10 @@ enum migration_phase {
     MIGRATION_QUEUED,  /* others move first */
     MIGRATION_COPYING, /* learners catch up */
     MIGRATION_SWITCHING,
-    MIGRATION_LEAVING, /* nodes that should not hold it go */
-    MIGRATION_ABSENT,  /* a node that should hold it does not answer */
-    MIGRATION_UNSAFE,  /* of those who should vote too few live and have caught up */
+    MIGRATION_LEAVING,  /* nodes that should not hold it go */
+    MIGRATION_ABSENT,   /* a node that should hold it does not answer */
+    MIGRATION_UNSAFE,   /* of those who should vote too few live and have caught up */
+    MIGRATION_INDEXING, /* they build their search indexes (control/index_wait.h) */
     MIGRATION_PHASES,
 };
 

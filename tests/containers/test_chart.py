@@ -108,6 +108,19 @@ class Rendering(harness.TestCase):
                          *(f"--set={name}=null" for name in gone.split())),
             self.objects("--set", "backup.enabled=true,existingSecret=s"))
 
+    def test_the_stop_hook_asks_again_only_for_indexes(self):
+        for seconds, statuses, asked, status in ((900, "3 3 0", 3, 0), (900, "3 1", 2, 1),
+                                                 (0, "3", 1, 1)):
+            done = helm("template", "db", CHART, "--show-only", "templates/statefulset.yaml",
+                        "--set", f"preStop.pauseSeconds=0,preStop.indexWaitSeconds={seconds}")
+            pod = yaml.safe_load(done.stdout)["spec"]["template"]["spec"]
+            self.assertGreater(pod["terminationGracePeriodSeconds"], seconds)
+            *shell, hook = pod["containers"][0]["lifecycle"]["preStop"]["exec"]["command"]
+            cli = f"all=({statuses}); minidb-cli() {{ echo; return ${{all[i++]}}; }}\n"
+            done = subprocess.run([*shell, cli + hook], capture_output=True, timeout=60,
+                                  check=False)
+            self.assertEqual((len(done.stdout), done.returncode), (asked, status))
+
     def test_lint(self):
         self.assertEqual(helm("lint", "--strict", CHART).returncode, 0)
 

@@ -49,6 +49,22 @@ class Stops(Case):
                     ("7 --timeout 1", 2, "needs --wait"), ("7 --local", 2, "only with backup")):
                 self.assert_says(server, "safe-to-stop " + words, status, pattern)
 
+    def test_the_indexes_of_the_others_are_awaited_unless_they_lack_memory(self) -> None:
+        first, second, third = self.enterContext(cluster.Cluster(3, "--partitions", "16")).nodes
+        for i in range(300):
+            first.command("HSET", f"d{i}", "w", "word " * 900)
+        self.await_safe(first)
+        # A quarter of a billion words: the build outlasts the test.
+        fields = [word for i in range(1000) for word in ("w", "AS", f"f{i}", "TEXT")]
+        first.command("FT.CREATE", "a b", "SCHEMA", *fields)
+        cluster.await_true("n3 builds", lambda: "n3 is" in cli(first, "safe-to-stop", "n1")[1])
+        self.assert_says(first, "safe-to-stop --any --wait --timeout 1ms", 3,
+                         "^n1 must not stop: searches may.*\n(n. is building the search index "
+                         r"a%20b \(\d+ % done\)\n)+$")
+        for node in second, third:
+            node.command("CONFIG", "SET", "maxmemory", "1")
+        self.assertRegex(self.await_safe(first, "n1"), "note: n3 lacks the memory to build")
+
     def test_three_nodes(self) -> None:
         nodes = cluster.Quick(3, *OPTIONS, "--migrate-rate", "1")
         first, second, third = nodes.nodes

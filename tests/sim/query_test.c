@@ -2,63 +2,14 @@
  * query_test.c — what a search waits for, and where it goes when a replica cannot answer
  * (request/exec/query/queries.h).
  */
-#include "scene.h"
+#include "searching.h"
 
-#include "request/exec/query/query_internal.h"
-
-#define CREATE "FT.CREATE i SCHEMA t TAG n NUMERIC w TEXT"
-#define COUNT(query) "FT.SEARCH i " query " LIMIT 0 0"
-#define FOUND(count) "*1\r\n:" #count "\r\n"
-#define FILL(prefix, count, fields)                                                                \
-    "EVAL \"for i = 1, " #count " do redis.call('HSET', '" prefix "' .. i, " fields ") end "       \
-    "return 1\" 0"
-#define LONG_TEXT "'t', 'a', 'n', i, 'w', string.rep('some words ', 200)"
 /* It takes many slices, for documents with LONG_TEXT. */
 #define LONG_QUERY                                                                                 \
     "FT.AGGREGATE i @t:{a} LOAD 1 w FILTER "                                                       \
     "strlen(upper(lower(upper(lower(upper(lower(@w)))))))>0 "                                      \
     "GROUPBY 0 REDUCE COUNT 0 AS c"
 #define LONG_ANSWER "*2\r\n:1\r\n*2\r\n$1\r\nc\r\n$3\r\n400\r\n"
-
-static const char *say(struct machine *machine, const char *line)
-{
-    return request(NULL, machine, line, 20000);
-}
-
-static void begin_saying(struct machine *machine, const char *lines)
-{
-    (void)request(NULL, machine, lines, 0);
-}
-
-static const struct queries *queries_on(const struct machine *machine)
-{
-    return machine->minidb->front.queries;
-}
-
-/* k has the tag "old", and every node has found it. */
-static struct several warmed(uint64_t seed, uint32_t count, const char *groups)
-{
-    const char *const options[] = { "chaos", "yes", "groups", groups, "aof-segment-size",
-                                    "4mb",   NULL };
-    struct several nodes = several_with(seed, count, options);
-    sim_world_options(nodes.world)->segment_bytes_max = UINT32_MAX;
-    CHECK(begins(say(nodes.leader, CREATE), "+OK"));
-    CHECK(begins(say(nodes.leader, "HSET k t old"), ":1"));
-    for (uint32_t i = 0; i < count; i++) {
-        CHECK(begins(say(nodes.machines[i], COUNT("@t:{old}")), FOUND(1)));
-    }
-    wait_ms(&nodes, 100);
-    return nodes;
-}
-
-static struct machine *lone_new(void)
-{
-    struct machine *machine = machine_make(1);
-    sim_world_options(machine->world)->segment_bytes_max = UINT32_MAX;
-    option(machine, "partitions", "16");
-    start(machine);
-    return machine;
-}
 
 /* The machine speaks through another connection, or a new one.  Returns the one that it had. */
 static struct sim_client *switch_to(struct machine *machine, struct sim_client *client)

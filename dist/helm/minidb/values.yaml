@@ -30,6 +30,8 @@ preStop:
   pauseSeconds: 5
   # Then it waits at most so long until it is safe to stop.  0: it does not ask.
   waitSeconds: 30
+  # And so much longer while other nodes build their search indexes.
+  indexWaitSeconds: 3600
 
 # Options of minidb, such as {maxmemory-policy: allkeys-lru}.
 # The chart's defaults are sentinel-port 26379, replica-port 6380 and slot-port-per-node yes.

@@ -33,7 +33,7 @@ struct index_sync {
     struct catalog_stamp stamp; /* when they were last read */
     uint64_t announced;         /* a hash of their ids */
     struct answer_taker taker;
-    bool is_fetching, has_failed;
+    bool is_fetching, has_failed, has_read;
     bool is_stopped; /* some build is, as last logged */
     uint64_t look_ms, fetched_ms, retry_ms;
 };
@@ -71,6 +71,7 @@ static void replica_read(struct index_sync *sync)
     }
     sync->stamp = stamp;
     sync->announced = ids;
+    sync->has_read = true;
 }
 
 /* The number in a line of RESP that has this type. */
@@ -103,6 +104,7 @@ static void dump_take(struct answer_taker *taker, struct slice resp)
     sync->has_failed = wire.has_failed || count > ARRAY_COUNT(all);
     if (!sync->has_failed) {
         indexes_define(sync->indexes, all, (uint32_t)count, revision);
+        sync->has_read = true;
     }
 }
 
@@ -200,6 +202,12 @@ void index_sync_step(struct index_sync *sync)
     if (indexes_have_work(sync->indexes) || sync->dispatch->shard->timer_ms >= sync->look_ms) {
         step(sync);
     }
+}
+
+bool index_sync_is_uninformed(const struct index_sync *sync)
+{
+    return !sync->has_read && sync->dispatch->front->catalog.revision != 0 &&
+           feature_is_on(sync->dispatch->shard->keyspace.cluster_version, FEATURE_SEARCH);
 }
 
 /* The writes of a transaction wait when they are queued. */

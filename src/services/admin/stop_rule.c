@@ -1,5 +1,5 @@
 /*
- * stop_rule.c — see stop_rule.h.  Order: reading reports, the verdict.
+ * stop_rule.c — see stop_rule.h.  Order: reading reports, the verdict, searches.
  */
 #include "services/admin/stop_rule.h"
 
@@ -23,7 +23,7 @@ struct stop_node {
     struct buffer name, report;
     struct slice objection; /* its own, in `report` */
     struct path *paths;     /* owned, by node; NULL: no link is cut */
-    bool is_member;
+    bool is_member, is_building;
 };
 
 /* A node's place in a group. */
@@ -165,6 +165,7 @@ static bool report_read(struct stop_facts *facts, struct stop_node *node)
         } else if (slice_equal_nocase(kind, "cut")) {
             is_good = cut_read(facts, node, line);
         }
+        node->is_building |= slice_equal_nocase(kind, "building");
         for (enum role role = 0; role < ROLES; role++) {
             if (slice_equal_nocase(kind, roles[role])) {
                 is_good = facts->groups_count > groups_before && seat_read(facts, role, line);
@@ -191,12 +192,22 @@ void stop_facts_add(struct stop_facts *facts, struct slice node, struct slice re
     }
 }
 
+/* Takes all up to the next line of this kind off the report. */
+static bool line_next(struct slice *report, const char *kind, struct slice *out_rest)
+{
+    while (report->size > 0) {
+        *out_rest = take(report, '\n');
+        if (slice_equal_nocase(take(out_rest, ' '), kind)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool report_option(struct slice report, const char *name, struct slice *out_value)
 {
-    while (report.size > 0) {
-        *out_value = take(&report, '\n');
-        if (slice_equal_nocase(take(out_value, ' '), "option") &&
-            slice_equal_nocase(take(out_value, ' '), name)) {
+    while (line_next(&report, "option", out_value)) {
+        if (slice_equal_nocase(take(out_value, ' '), name)) {
             return true;
         }
     }
@@ -347,4 +358,89 @@ bool stop_is_safe(const struct stop_facts *facts, struct slice node, struct buff
         buffer_append_text(why, "a group needs three voters to spare one\n");
     }
     return !loses && !is_unknown;
+}
+
+/* ── searches ────────────────────────────────────────────────────────────────────────────────── */
+
+/* The objection; empty: there is no such build. */
+static struct slice build_find(struct slice report, uint32_t first, uint32_t width,
+                               uint64_t newest_id)
+{
+    for (struct slice line; width > 0 && line_next(&report, "building", &line);) {
+        uint32_t from = 0;
+        uint32_t count = 0;
+        uint64_t id = 0;
+        if (take_number(&line, PARTITIONS_MAX, &from) &&
+            take_number(&line, PARTITIONS_MAX, &count) && text_to_u64(take(&line, ' '), &id) &&
+            from < first + width && first < from + count && id <= newest_id) {
+            return line;
+        }
+    }
+    return slice_from("");
+}
+
+bool report_is_building(struct slice report, uint32_t first, uint32_t width, uint64_t newest_id)
+{
+    return build_find(report, first, width, newest_id).size > 0;
+}
+
+static bool has_seat(const struct stop_group *group, uint32_t node)
+{
+    for (uint32_t i = 0; i < group->seats_count; i++) {
+        if (group->seats[i].node == node) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Of the other node, in a group that it shares with the stopping one. */
+static struct slice shared_build_find(const struct stop_facts *facts, uint32_t stopping,
+                                      uint32_t other)
+{
+    struct slice report = buffer_slice(&facts->nodes[other].report);
+    struct slice objection = slice_from("");
+    for (uint32_t i = 0; i < facts->groups_count && objection.size == 0; i++) {
+        const struct stop_group *group = &facts->groups[i];
+        if (has_seat(group, stopping) && has_seat(group, other)) {
+            objection = build_find(report, group->first, group->width, UINT64_MAX);
+        }
+    }
+    return objection;
+}
+
+static void sentence_write(const struct stop_node *node, struct slice rest, struct buffer *out)
+{
+    buffer_append_slice(out, buffer_slice(&node->name));
+    buffer_append_byte(out, ' ');
+    buffer_append_slice(out, rest);
+    buffer_append_byte(out, '\n');
+}
+
+bool stop_spares_searches(const struct stop_facts *facts, struct slice node, struct buffer *why)
+{
+    uint32_t stopping = node_find(facts, node);
+    uint32_t builders = 0;
+    for (uint32_t i = 0; i < facts->nodes_count && builders < MISSING_SHOWN; i++) {
+        if (i == stopping || !facts->nodes[i].is_building) {
+            continue;
+        }
+        struct slice objection = shared_build_find(facts, stopping, i);
+        if (objection.size > 0) {
+            buffer_append_text(why, builders++ == 0 ? "searches may still need its indexes\n" : "");
+            sentence_write(&facts->nodes[i], objection, why);
+        }
+    }
+    return builders == 0;
+}
+
+void stop_notes_write(const struct stop_facts *facts, struct buffer *out)
+{
+    for (uint32_t i = 0; i < facts->nodes_count; i++) {
+        struct slice report = buffer_slice(&facts->nodes[i].report);
+        for (struct slice note; line_next(&report, "note", &note);) {
+            buffer_append_text(out, "note: ");
+            sentence_write(&facts->nodes[i], note, out);
+        }
+    }
 }

@@ -5,12 +5,17 @@
  * A voter counts if it has answered, and neither it nor its leader has an objection.  A node
  * may stop if every group has a leader that has answered, and a majority of voters that count
  * and reach each other without that node.  A joint configuration needs a majority of both halves.
+ * For the sake of searches it also waits while another member of one of its groups builds an index
+ * for that group.  A build that cannot go on is only noted.
  *
  * A report is lines of words; a line of an unknown kind is ignored:
  *
  *   partitions COUNT
  *   unfit OBJECTION           the node counts in no group
  *   cut NODE [RELAY]          it has no link to that node, or only one through the relay
+ *   building FIRST COUNT ID OBJECTION
+ *                             it builds search indexes for these partitions; ID is the oldest's
+ *   note OBJECTION            something that holds nobody up
  *   group FIRST COUNT         it leads these partitions; COUNT 0: the meta group
  *   ROLE NODE [OBJECTION]     a member of that group: voter, incoming, outgoing or learner; or
  *                             unsure, of which an earlier release does not tell how it votes
@@ -35,6 +40,12 @@ void stop_facts_free(struct stop_facts *facts);
 void stop_facts_add(struct stop_facts *facts, struct slice node, struct slice report);
 /* False: it has appended lines to `why`: what would be lost, and then who is missing. */
 bool stop_is_safe(const struct stop_facts *facts, struct slice node, struct buffer *why);
+/* Likewise: false while other nodes build indexes. */
+bool stop_spares_searches(const struct stop_facts *facts, struct slice node, struct buffer *why);
+/* Appends a line for each note. */
+void stop_notes_write(const struct stop_facts *facts, struct buffer *out);
 
+/* Whether the node builds an index with at most this id for one of these partitions. */
+bool report_is_building(struct slice report, uint32_t first, uint32_t width, uint64_t newest_id);
 /* False: the report does not have this option. */
 MUST_USE bool report_option(struct slice report, const char *name, struct slice *out_value);

@@ -32,6 +32,18 @@ struct rows {
     uint32_t count;
 };
 
+void index_name_write(const struct local_index *index, struct buffer *out)
+{
+    for (size_t i = 0; i < index->schema->name.size; i++) {
+        unsigned char byte = (unsigned char)index->schema->name.data[i];
+        if (byte > ' ' && byte < 0x7f && strchr("%,=\"\\", byte) == NULL) {
+            buffer_append_byte(out, (char)byte);
+        } else {
+            buffer_printf(out, "%%%02X", byte);
+        }
+    }
+}
+
 static void row_fill(struct row *row, const struct local_index *index)
 {
     struct index_progress progress = local_index_progress(index);
@@ -45,14 +57,7 @@ static void row_fill(struct row *row, const struct local_index *index)
                              [UNLINKED] = info.vector_backlog,
                              [STOPPED] = progress.lacks_room,
                          } };
-    for (size_t i = 0; i < index->schema->name.size; i++) {
-        unsigned char byte = (unsigned char)index->schema->name.data[i];
-        if (byte > ' ' && byte < 0x7f && strchr("%,=\"\\", byte) == NULL) {
-            buffer_append_byte(&row->name, (char)byte);
-        } else {
-            buffer_printf(&row->name, "%%%02X", byte);
-        }
-    }
+    index_name_write(index, &row->name);
     buffer_append_byte(&row->name, '\0');
 }
 

@@ -6,7 +6,11 @@
 #include "base/buffer.h"
 
 struct indexes;
+struct local_index;
 struct reply;
+
+/* Percent-encoded, so that it is one printable word. */
+void index_name_write(const struct local_index *index, struct buffer *out);
 
 /* The lines of INFO search. */
 void index_stats_info(const struct indexes *indexes, struct buffer *out);

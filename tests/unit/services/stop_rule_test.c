@@ -88,4 +88,32 @@ TEST(it_says_why_b_must_not_stop)
     }
 }
 
+TEST(b_waits_for_the_builds_in_its_groups)
+{
+#define NEEDED "searches may still need its indexes\n"
+    static const char *const cases[][3] = {
+        { "c", "building 1 1 7 is slow\n", NEEDED "c is slow\n" },
+        { "c", "building 2 2 7 is idle\nbuilding 0 4 8 is slow\n", NEEDED "c is slow\n" },
+        { "c", "building 2 2 7 is slow\n", "" },
+        { "d", "building 0 4 7 is slow\n", "" },
+        { "b", "building 0 2 7 is slow\n", "" },
+        { "c", "building 0 x\nnote is full\n", "note: c is full\n" },
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        struct stop_facts *facts = stop_facts_new();
+        struct buffer why = { 0 };
+        stop_facts_add(facts, slice_from("a"),
+                       slice_from(META "voter b\nvoter d\ngroup 0 2\nvoter b\nvoter c\n"
+                                       "group 2 2\nvoter c\nvoter d\n"));
+        stop_facts_add(facts, slice_from(cases[i][0]), slice_from(cases[i][1]));
+        CHECK(stop_spares_searches(facts, slice_from("b"), &why) == (cases[i][2][0] != 's'));
+        stop_notes_write(facts, &why);
+        CHECK(slice_equal(buffer_slice(&why), slice_from(cases[i][2])));
+        buffer_free(&why);
+        stop_facts_free(facts);
+    }
+    CHECK(report_is_building(slice_from(cases[0][1]), 0, 2, 7));
+    CHECK(!report_is_building(slice_from(cases[0][1]), 0, 2, 6));
+}
+
 TEST_MAIN

@@ -3,6 +3,7 @@
 {{- $scheme := include "minidb.cliTls" . | empty | ternary "HTTP" "HTTPS" }}
 {{- $pause := dig "pauseSeconds" 5 (.Values.preStop | default dict) | int }}
 {{- $wait := dig "waitSeconds" 30 (.Values.preStop | default dict) | int }}
+{{- $indexWait := dig "indexWaitSeconds" 3600 (.Values.preStop | default dict) | int }}
 {{- if lt (min .Values.replicas (get .Values.options "replication-factor" | default 3)) 3 }}
 {{- $wait = 0 }}{{/* no stop is ever safe */}}
 {{- end }}
@@ -41,7 +42,7 @@ spec:
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ . }}
       {{- end }}
-      terminationGracePeriodSeconds: {{ add 60 $pause $wait }}
+      terminationGracePeriodSeconds: {{ add 60 $pause $wait (eq $wait 0 | ternary 0 $indexWait) }}
       topologySpreadConstraints:
         {{- range $key, $when := dict "topology.kubernetes.io/zone" .Values.spread.zones "kubernetes.io/hostname" .Values.spread.hosts }}
         - topologyKey: {{ $key }}
@@ -138,7 +139,10 @@ spec:
                   - |
                     sleep {{ $pause }}
                     {{- if $wait }}
-                    minidb-cli safe-to-stop "$POD" --wait --timeout {{ $wait }} {{ include "minidb.cliTls" . }}
+                    until minidb-cli safe-to-stop "$POD" --wait --timeout {{ $wait }} {{ include "minidb.cliTls" . }}; do
+                      # Status 3: only search indexes hold it up.
+                      (($? == 3 && SECONDS < {{ add $pause $indexWait }})) || exit 1
+                    done
                     {{- end }}
           resources: {{ toJson .Values.resources }}
           volumeMounts:
