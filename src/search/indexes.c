@@ -1,9 +1,9 @@
 /*
  * indexes.c — see indexes.h.
  *
- * The indexes that have work take turns within a slice.  Jobs run on a fiber, but a slice ends
- * between two of them if it can.  So only an index that is inside a huge document keeps a fiber,
- * and it holds up no other.
+ * The walk and the indexes that have work take turns within a slice.  Jobs run on a fiber, but a
+ * slice ends between two of them if it can.  So only an index that is inside a huge document keeps
+ * a fiber, and it holds up no other.
  */
 #include "search/indexes.h"
 
@@ -14,8 +14,7 @@
 #include "base/order.h"
 #include "base/seal.h"
 #include "io/linux/io_fiber.h"
-#include "search/prefixes.h"
-#include "search/upkeep.h"
+#include "search/walk.h"
 #include "storage/kv/keyspace.h"
 #include "storage/kv/kv_entry.h"
 
@@ -53,7 +52,8 @@ struct indexes {
     struct prefixes prefixes;
     uint64_t revision, epoch, bytes, garbage_bytes;
     uint64_t resets[PARTITIONS_MAX];
-    struct list busy;       /* those that may have work */
+    struct list busy; /* those that may have work */
+    struct list walk_in_busy;
     struct io_fiber *spare; /* owned */
     size_t spent_bytes;     /* of this slice */
     bool is_slice_over;
@@ -71,6 +71,18 @@ static void wake(struct kept *kept)
 {
     if (list_is_empty(&kept->in_busy)) {
         list_push(&kept->owner->busy, &kept->in_busy);
+    }
+}
+
+static void on_found(struct upkeep *upkeep)
+{
+    wake(kept_of(&upkeep->index));
+}
+
+static void walk_wake(struct indexes *indexes)
+{
+    if (list_is_empty(&indexes->walk_in_busy) && !list_is_empty(&indexes->shared.builders)) {
+        list_push(&indexes->busy, &indexes->walk_in_busy);
     }
 }
 
@@ -241,6 +253,18 @@ static void turn(struct indexes *indexes, struct kept *kept)
     }
 }
 
+static void walk_turn(struct indexes *indexes)
+{
+    list_remove(&indexes->walk_in_busy);
+    while (!indexes->is_slice_over && walk_goes_on(&indexes->shared)) {
+        indexes->spent_bytes += walk_step(&indexes->shared, &indexes->prefixes);
+        indexes->is_slice_over = indexes->spent_bytes >= PACE_SLICE_BYTES;
+    }
+    if (indexes->is_slice_over) {
+        walk_wake(indexes);
+    }
+}
+
 /* Returns the longest backlog that it has met. */
 static uint64_t slice_run(struct indexes *indexes)
 {
@@ -248,9 +272,14 @@ static uint64_t slice_run(struct indexes *indexes)
     indexes->spent_bytes = 0;
     indexes->is_slice_over = false;
     while (!indexes->is_slice_over && indexes_have_work(indexes)) {
+        if (indexes->busy.next == &indexes->walk_in_busy) {
+            walk_turn(indexes);
+            continue;
+        }
         struct kept *kept = OWNER_OF(indexes->busy.next, struct kept, in_busy);
         backlog = max_u64(backlog, kept->upkeep.marks.count);
         turn(indexes, kept);
+        walk_wake(indexes);
     }
     return backlog;
 }
@@ -279,7 +308,7 @@ void indexes_retry(struct indexes *indexes)
 {
     for (uint32_t i = 0; i < indexes->count; i++) {
         struct upkeep *upkeep = &indexes->all[i]->upkeep;
-        for (uint32_t partition = 0; upkeep->damaged > 0; partition++) {
+        for (uint32_t partition = 0; upkeep->in_phase[BUILD_DAMAGED] > 0; partition++) {
             if (upkeep->phases[partition] == BUILD_DAMAGED) {
                 upkeep_rebuild(upkeep, partition);
                 wake(indexes->all[i]);
@@ -291,6 +320,11 @@ void indexes_retry(struct indexes *indexes)
 uint64_t indexes_bytes(const struct indexes *indexes)
 {
     return indexes->bytes;
+}
+
+uint64_t indexes_walked_keys(const struct indexes *indexes)
+{
+    return indexes->shared.walked;
 }
 
 uint64_t indexes_garbage_bytes(const struct indexes *indexes)
@@ -318,7 +352,10 @@ bool indexes_delay(struct indexes *indexes, struct slice key)
 struct indexes *indexes_new(struct keyspace *keyspace)
 {
     struct indexes *indexes = mem_zalloc(sizeof(*indexes));
-    indexes->shared = (struct upkeep_shared){ .keyspace = keyspace, .has_room = true };
+    indexes->shared =
+        (struct upkeep_shared){ .keyspace = keyspace, .has_room = true, .wake = on_found };
+    list_init(&indexes->shared.builders);
+    list_init(&indexes->walk_in_busy);
     indexes->listener = (struct change_listener){ .on_change = on_change, .context = indexes };
     list_init(&indexes->busy);
     return indexes;
@@ -412,7 +449,7 @@ void indexes_define(struct indexes *indexes, const struct index_definition *defi
             kept->is_listed = false;
             indexes->all[indexes->count++] = kept;
         } else {
-            kept->upkeep.index.is_dropped = true;
+            upkeep_drop(&kept->upkeep);
             writers_release(kept);
             wake(kept);
         }

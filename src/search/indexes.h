@@ -94,6 +94,8 @@ void indexes_retry(struct indexes *indexes);
 uint64_t indexes_bytes(const struct indexes *indexes);
 /* About so much of that waits to be freed: dropped indexes, and documents of deleted keys. */
 uint64_t indexes_garbage_bytes(const struct indexes *indexes);
+/* The keys that builds have looked at. */
+uint64_t indexes_walked_keys(const struct indexes *indexes);
 
 /* Some index has such a backlog that the writers of its keys should wait. */
 bool indexes_are_congested(const struct indexes *indexes);

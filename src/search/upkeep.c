@@ -10,10 +10,10 @@
 #include "search/index/index.h"
 #include "storage/kv/keyspace.h"
 
-enum { WALK_STEP = 128, FREED_MARKS = 8192 };
-enum { JOB_COST = 128, WALKED_KEY_COST = 32 }; /* in the bytes of pace_spend */
+enum { FREED_MARKS = 8192 };
+enum { JOB_COST = 128 }; /* in the bytes of pace_spend */
 
-void upkeep_init(struct upkeep *upkeep, const struct upkeep_shared *shared, uint64_t id,
+void upkeep_init(struct upkeep *upkeep, struct upkeep_shared *shared, uint64_t id,
                  struct search_schema *schema)
 {
     const struct keyspace *keyspace = shared->keyspace;
@@ -22,8 +22,17 @@ void upkeep_init(struct upkeep *upkeep, const struct upkeep_shared *shared, uint
                    .schema = schema,
                    .contents = index_new(schema, keyspace->count, keyspace->hash_seed) },
         .shared = shared,
-        .unbuilt = keyspace->count,
+        .in_phase[BUILD_PENDING] = keyspace->count,
+        .unread = mem_zalloc(keyspace->count * sizeof(*upkeep->unread)),
     };
+    list_init(&upkeep->in_builders);
+}
+
+void upkeep_drop(struct upkeep *upkeep)
+{
+    upkeep->index.is_dropped = true;
+    upkeep->shared->found -= upkeep->found.count;
+    list_remove(&upkeep->in_builders);
 }
 
 bool upkeep_free_step(struct upkeep *upkeep)
@@ -33,6 +42,7 @@ bool upkeep_free_step(struct upkeep *upkeep)
         return false;
     }
     search_schema_free(upkeep->index.schema);
+    mem_free(upkeep->unread);
     return true;
 }
 
@@ -55,11 +65,14 @@ uint64_t upkeep_garbage_bytes(const struct upkeep *upkeep)
 
 static void phase_set(struct upkeep *upkeep, uint32_t partition, enum build_phase phase)
 {
-    upkeep->unbuilt -= upkeep->phases[partition] < BUILD_DONE;
-    upkeep->damaged -= upkeep->phases[partition] == BUILD_DAMAGED;
+    upkeep->in_phase[upkeep->phases[partition]]--;
     upkeep->phases[partition] = (uint8_t)phase;
-    upkeep->unbuilt += phase < BUILD_DONE;
-    upkeep->damaged += phase == BUILD_DAMAGED;
+    upkeep->in_phase[phase]++;
+    if (upkeep_unbuilt(upkeep) == 0 || upkeep->index.is_dropped) {
+        list_remove(&upkeep->in_builders);
+    } else if (phase != BUILD_PENDING && list_is_empty(&upkeep->in_builders)) {
+        list_push(&upkeep->shared->builders, &upkeep->in_builders);
+    }
 }
 
 void upkeep_mark(struct upkeep *upkeep, const struct key_change *change)
@@ -75,6 +88,37 @@ void upkeep_mark(struct upkeep *upkeep, const struct key_change *change)
 void upkeep_rebuild(struct upkeep *upkeep, uint32_t partition)
 {
     phase_set(upkeep, partition, BUILD_PENDING);
+}
+
+/* ── the walk ────────────────────────────────────────────────────────────────────────────────── */
+
+static void finish_if_read(struct upkeep *upkeep, uint32_t partition)
+{
+    if (upkeep->phases[partition] == BUILD_WALKED && upkeep->unread[partition] == 0) {
+        phase_set(upkeep, partition, BUILD_DONE);
+    }
+}
+
+void upkeep_walk_begin(struct upkeep *upkeep, uint32_t partition)
+{
+    phase_set(upkeep, partition, BUILD_WALKING);
+}
+
+void upkeep_feed(struct upkeep *upkeep, struct slice key, uint64_t hash, uint32_t partition)
+{
+    if (marks_add(&upkeep->found, key, hash, partition)) {
+        upkeep->unread[partition]++;
+        upkeep->shared->found++;
+        upkeep->shared->wake(upkeep);
+    }
+}
+
+void upkeep_walk_end(struct upkeep *upkeep, uint32_t partition)
+{
+    if (upkeep->phases[partition] == BUILD_WALKING) {
+        phase_set(upkeep, partition, BUILD_WALKED);
+        finish_if_read(upkeep, partition);
+    }
 }
 
 /* ── jobs ────────────────────────────────────────────────────────────────────────────────────── */
@@ -104,14 +148,6 @@ static void key_index(struct upkeep *upkeep, const struct mark *mark)
     }
 }
 
-static void next_index(struct upkeep *upkeep, struct marks *marks)
-{
-    struct mark *mark = marks_take(marks);
-    key_index(upkeep, mark);
-    upkeep->removals -= mark->is_removal;
-    mem_free(mark);
-}
-
 static bool has_stale(const struct upkeep *upkeep, uint64_t now_ms)
 {
     struct slice key;
@@ -126,8 +162,11 @@ static void mark_run(struct upkeep *upkeep)
     struct slice key;
     uint32_t partition = 0;
     if (!index_find_stale(upkeep->index.contents, upkeep->now_ms, &key, &partition)) {
-        next_index(upkeep, &upkeep->marks);
+        struct mark *next = marks_take(&upkeep->marks);
+        key_index(upkeep, next);
+        upkeep->removals -= next->is_removal;
         upkeep->indexed++;
+        mem_free(next);
         return;
     }
     struct mark *mark = mem_zalloc(sizeof(*mark) + key.size);
@@ -139,49 +178,27 @@ static void mark_run(struct upkeep *upkeep)
     mem_free(mark);
 }
 
-static void walk_on(struct upkeep *upkeep, const struct kv *kv)
-{
-    const struct kv_entry *entries[WALK_STEP + KV_SCAN_SLACK];
-    uint32_t count = kv_scan(kv, &upkeep->position, WALK_STEP, entries, ARRAY_COUNT(entries));
-    for (uint32_t i = 0; i < count; i++) {
-        struct slice key = kv_entry_key(entries[i]);
-        if (kv_entry_type(entries[i]) == upkeep_type(upkeep) && database_of(key) == 0 &&
-            search_schema_covers(upkeep->index.schema, database_bare(key))) {
-            (void)marks_add(&upkeep->found, key, kv_hash(kv, key), upkeep->partition);
-        }
-    }
-    upkeep->is_walked = upkeep->position == 0;
-    (void)pace_spend(&upkeep->pace,
-                     (size_t)count * (WALKED_KEY_COST + upkeep->index.schema->prefix_count));
-}
-
-static void build_run(struct upkeep *upkeep)
+static void clear_run(struct upkeep *upkeep)
 {
     const struct keyspace *keyspace = upkeep->shared->keyspace;
-    while (upkeep->phases[upkeep->partition] >= BUILD_DONE) {
-        upkeep->partition = (upkeep->partition + 1) % keyspace->count;
+    while (upkeep->phases[upkeep->clearing] != BUILD_PENDING) {
+        upkeep->clearing = (upkeep->clearing + 1) % keyspace->count;
     }
-    uint32_t partition = upkeep->partition;
-    if (upkeep->phases[partition] == BUILD_PENDING) {
-        if (marks_free_some(&upkeep->found, FREED_MARKS) &&
-            !index_remove_any(upkeep->index.contents, partition, &upkeep->pace)) {
-            phase_set(upkeep, partition, BUILD_WALKING);
-            upkeep->position = 0;
-            upkeep->is_walked = kv_database(keyspace->partitions[partition], 0).keys == 0;
-        }
-    } else if (upkeep->found.count > 0) {
-        next_index(upkeep, &upkeep->found);
-    } else if (!upkeep->is_walked) {
-        walk_on(upkeep, keyspace->partitions[partition]);
-    } else {
-        phase_set(upkeep, partition, BUILD_DONE);
+    uint32_t partition = upkeep->clearing;
+    if (!index_remove_any(upkeep->index.contents, partition, &upkeep->pace)) {
+        bool is_empty = kv_database(keyspace->partitions[partition], 0).keys == 0;
+        phase_set(upkeep, partition, is_empty ? BUILD_DONE : BUILD_CLEARED);
     }
 }
 
-static bool lacks_room(const struct upkeep *upkeep)
+static void found_run(struct upkeep *upkeep)
 {
-    return !upkeep->shared->has_room && upkeep->found.count > 0 &&
-           upkeep->phases[upkeep->partition] == BUILD_WALKING;
+    struct mark *mark = marks_take(&upkeep->found);
+    upkeep->shared->found--;
+    key_index(upkeep, mark);
+    upkeep->unread[mark->partition]--;
+    finish_if_read(upkeep, mark->partition);
+    mem_free(mark);
 }
 
 bool upkeep_has_job(const struct upkeep *upkeep, enum upkeep_job job)
@@ -189,7 +206,8 @@ bool upkeep_has_job(const struct upkeep *upkeep, enum upkeep_job job)
     if (job == JOB_MARK) {
         return upkeep->marks.count > 0 || has_stale(upkeep, upkeep->now_ms);
     }
-    return job == JOB_BUILD ? upkeep->unbuilt > 0 && !lacks_room(upkeep)
+    return job == JOB_BUILD ? upkeep->in_phase[BUILD_PENDING] > 0 ||
+                                  (upkeep->found.count > 0 && upkeep->shared->has_room)
                             : index_has_work(upkeep->index.contents);
 }
 
@@ -198,7 +216,7 @@ void upkeep_run_job(struct upkeep *upkeep, enum upkeep_job job)
     if (job == JOB_MARK) {
         mark_run(upkeep);
     } else if (job == JOB_BUILD) {
-        build_run(upkeep);
+        (upkeep->in_phase[BUILD_PENDING] > 0 ? clear_run : found_run)(upkeep);
     } else {
         index_work(upkeep->index.contents, &upkeep->pace);
     }
@@ -207,15 +225,20 @@ void upkeep_run_job(struct upkeep *upkeep, enum upkeep_job job)
 
 /* ── how far it is ───────────────────────────────────────────────────────────────────────────── */
 
+static bool is_built(const struct upkeep *upkeep)
+{
+    return upkeep->in_phase[BUILD_DONE] == upkeep->shared->keyspace->count;
+}
+
 enum index_state upkeep_build(const struct upkeep *upkeep, uint32_t first, uint32_t count)
 {
     if (upkeep->index.is_dropped) {
         return INDEX_DROPPED;
     }
-    for (uint32_t i = first; upkeep->unbuilt + upkeep->damaged > 0 && i < first + count; i++) {
+    for (uint32_t i = first; !is_built(upkeep) && i < first + count; i++) {
         if (upkeep->phases[i] != BUILD_DONE) {
             return upkeep->phases[i] == BUILD_DAMAGED ? INDEX_DAMAGED
-                   : lacks_room(upkeep)               ? INDEX_NO_ROOM
+                   : upkeep_lacks_room(upkeep)        ? INDEX_NO_ROOM
                                                       : INDEX_BUILDING;
         }
     }
@@ -238,15 +261,17 @@ enum index_state upkeep_state(struct upkeep *upkeep, uint64_t ticket, uint32_t f
 static double built_share(const struct upkeep *upkeep)
 {
     const struct keyspace *keyspace = upkeep->shared->keyspace;
-    double walked = upkeep->is_walked ? 1 : (double)upkeep->position * 0x1p-64;
+    double walked = (double)upkeep->shared->position * 0x1p-64;
     double all = 1; /* so that the share stays below 1 */
     double built = 0;
     for (uint32_t i = 0; i < keyspace->count; i++) {
         double keys = (double)kv_database(keyspace->partitions[i], 0).keys;
         all += keys;
-        built += upkeep->phases[i] == BUILD_DONE      ? keys
-                 : upkeep->phases[i] == BUILD_WALKING ? keys * walked
-                                                      : 0;
+        enum build_phase phase = upkeep->phases[i];
+        double seen = phase == BUILD_WALKING                         ? keys * walked
+                      : phase == BUILD_WALKED || phase == BUILD_DONE ? keys
+                                                                     : 0;
+        built += seen > upkeep->unread[i] ? seen - upkeep->unread[i] : 0;
     }
     return built / all;
 }
@@ -254,9 +279,9 @@ static double built_share(const struct upkeep *upkeep)
 struct index_progress upkeep_progress(const struct upkeep *upkeep)
 {
     return (struct index_progress){
-        .built = upkeep->unbuilt + upkeep->damaged == 0 ? 1 : built_share(upkeep),
+        .built = is_built(upkeep) ? 1 : built_share(upkeep),
         .backlog = upkeep->marked - upkeep->indexed,
         .bytes = upkeep_bytes(upkeep),
-        .lacks_room = lacks_room(upkeep),
+        .lacks_room = upkeep_lacks_room(upkeep),
     };
 }

@@ -88,6 +88,8 @@ void index_stats_info(const struct indexes *indexes, struct buffer *out)
     struct rows rows = rows_of(indexes);
     buffer_printf(out, "search_number_of_indexes:%u\r\nsearch_used_memory_indexes:%" PRIu64 "\r\n",
                   rows.count, indexes != NULL ? indexes_bytes(indexes) : 0);
+    buffer_printf(out, "search_walked_keys:%" PRIu64 "\r\n",
+                  indexes != NULL ? indexes_walked_keys(indexes) : 0);
     for (uint32_t i = 0; i < rows.count; i++) {
         buffer_printf(out, "search_index%u:name=%s", i, rows.all[i].name.data);
         for (enum figure figure = 0; figure < FIGURES; figure++) {

@@ -307,6 +307,48 @@ TEST(small_indexes_are_freed_many_at_a_time)
     end();
 }
 
+TEST(one_walk_feeds_all_indexes)
+{
+    enum { TENANTS = 50, DOCUMENTS = 10000 };
+    struct local_index *all[TENANTS];
+    char name[16], words[48];
+    begin();
+    for (uint32_t i = 0; i < DOCUMENTS; i++) {
+        (void)say("HSET t%u:%u n 1", i % TENANTS, i);
+    }
+    for (uint32_t i = 0; i < TENANTS; i++) {
+        (void)snprintf(name, sizeof(name), "i%u", i);
+        (void)snprintf(words, sizeof(words), "PREFIX 1 t%u: SCHEMA n NUMERIC", i);
+        all[i] = create(name, words);
+    }
+    for (uint32_t round = 1; round <= 2; round++) { /* the second has old documents to remove */
+        uint64_t before = indexes_walked_keys(indexes);
+        for (uint32_t i = 0; i < TENANTS; i++) {
+            CHECK_EQ(count_of(all[i]), DOCUMENTS / TENANTS);
+        }
+        CHECK_EQ((indexes_walked_keys(indexes) - before) / DOCUMENTS, 1);
+        for (uint32_t partition = 0; partition < db.keyspace.count; partition++) {
+            keyspace_report_replaced(&db.keyspace, partition);
+        }
+    }
+    end();
+}
+
+TEST(a_slow_build_holds_up_no_quick_one)
+{
+    begin();
+    for (uint32_t i = 0; i < 8000; i++) {
+        (void)say("HSET k%u t a,b,c,d,e,f,g,h,i,j,k,l,m,n,o,p,q,r,s,t,u,v,w,x,y,z", i);
+    }
+    struct local_index *slow = create("slow", "SCHEMA t TEXT t AS u TAG");
+    (void)step();
+    (void)step();
+    CHECK_EQ(count_of(create("quick", "PREFIX 1 k799 SCHEMA t TAG")), 11);
+    CHECK(local_index_progress(slow).built < 0.5);
+    CHECK_EQ(count_of(slow), 8000);
+    end();
+}
+
 TEST(a_build_rests_without_room)
 {
     begin();
@@ -314,7 +356,9 @@ TEST(a_build_rests_without_room)
         (void)say("HSET {one}%u n %u", i, i);
     }
     struct local_index *index = create("i", "SCHEMA n NUMERIC");
-    (void)step();
+    for (uint32_t i = 0; i < STEPS_MAX && index_info(index->contents, NULL).documents == 0; i++) {
+        (void)step();
+    }
     CHECK_EQ(state_of(index), INDEX_BUILDING);
     (void)indexes_step(indexes, /* has_room= */ false);
     struct index_progress progress = local_index_progress(index);
