@@ -85,7 +85,7 @@ static struct minidb_text key_of(const struct minidb_change *change)
 {
     size_t index = is_named(change, "XGROUP") ? 2 : 1;
     bool has_key = index < change->count && !is_flush(change) && !is_named(change, "FUNCTION") &&
-                   !is_named(change, "FT.CREATE") && !is_named(change, "FT.DROPINDEX");
+                   !slice_begins(slice_make(change->words[0].data, change->words[0].size), "FT.");
     return has_key ? change->words[index] : (struct minidb_text){ NULL, 0 };
 }
 

@@ -4,8 +4,9 @@
  * They are one hash under a hidden key of partition 0 (database_indexes_key).  A field is an
  * index's name.  Its value is a u64 id and the packed words of FT.CREATE (query/schema.h).
  *
- * The id is the catalog's revision after FT.CREATE or FT.ALTER.  So ids grow, an id always means
- * the same words, and a catalog that has reached an id and lacks it has dropped that index.
+ * The id is the catalog's revision after FT.CREATE.  So ids grow, and a catalog that has reached an
+ * id and lacks it has dropped that index.  FT.ALTER appends words and keeps the id.  Without
+ * FEATURE_ALTER_IN_PLACE it takes a new one.
  */
 #pragma once
 
@@ -27,4 +28,17 @@ static inline struct index_definition index_definition_of(struct slice value)
         .id = load_u64(value.data),
         .packed = slice_make(value.data + sizeof(uint64_t), value.size - sizeof(uint64_t)),
     };
+}
+
+static inline bool index_definition_equal(struct index_definition a, struct index_definition b)
+{
+    return a.id == b.id && slice_equal(a.packed, b.packed);
+}
+
+/* Whether FT.ALTER has made the one of the other. */
+static inline bool index_definition_extends(struct index_definition later,
+                                            struct index_definition earlier)
+{
+    return later.id == earlier.id && later.packed.size > earlier.packed.size &&
+           slice_equal(slice_make(later.packed.data, earlier.packed.size), earlier.packed);
 }

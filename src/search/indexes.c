@@ -26,7 +26,7 @@ enum {
     /* The writers of other nodes cannot be held back, so their backlog slows the whole loop. */
     MARKS_PER_EXTRA_SLICE = 32768,
     EXTRA_SLICES_MAX = 15,
-    KEPT_MAX = 2 * SEARCH_INDEXES_MAX, /* with those whose end this node has yet to hear of */
+    KEPT_MAX = 3 * SEARCH_INDEXES_MAX, /* with former ones, and those whose end is not known yet */
 };
 
 enum { FREE_COST = 512, FREED_BYTES_PER_COST = 4 }; /* in the bytes of pace_spend */
@@ -37,7 +37,7 @@ struct kept {
     struct list in_busy;
     struct io_fiber *fiber; /* owned, while a job runs or is paused */
     bool is_paused;
-    bool is_listed; /* scratch of indexes_define */
+    uint64_t later_than; /* a catalog of up to this revision may not have it yet */
     uint32_t pins;
     uint32_t turns, turns_behind;
     uint64_t awaited;              /* the ticket that writers wait for; 0: they do not */
@@ -47,8 +47,9 @@ struct kept {
 struct indexes {
     struct upkeep_shared shared;
     struct change_listener listener;
-    struct kept **all; /* by id; not the dropped ones */
+    struct kept **all; /* by id and then by length; not the dropped ones */
     uint32_t count, capacity;
+    uint32_t formers;
     struct prefixes prefixes;
     uint64_t revision, epoch, bytes, garbage_bytes;
     uint64_t resets[PARTITIONS_MAX];
@@ -66,6 +67,8 @@ static struct kept *kept_of(const struct local_index *index)
 {
     return OWNER_OF((uintptr_t)index, struct kept, upkeep.index);
 }
+
+static void outdated_drop(struct indexes *indexes);
 
 static void wake(struct kept *kept)
 {
@@ -294,6 +297,9 @@ bool indexes_step(struct indexes *indexes, bool has_room)
     for (; extra > 0; extra--) {
         (void)slice_run(indexes);
     }
+    if (indexes->formers > 0) {
+        outdated_drop(indexes);
+    }
     bool has_relief = indexes->has_relief;
     indexes->has_relief = false;
     return has_relief;
@@ -380,8 +386,18 @@ void indexes_free(struct indexes *indexes)
     mem_free(indexes);
 }
 
-/* *out_place: where it is, or belongs. */
-static struct kept *kept_find(const struct indexes *indexes, uint64_t id, uint32_t *out_place)
+static struct index_definition definition_at(const struct indexes *indexes, uint32_t at)
+{
+    return local_index_definition(indexes_at(indexes, at));
+}
+
+static bool has_id(const struct indexes *indexes, uint32_t at, uint64_t id)
+{
+    return at < indexes->count && indexes_at(indexes, at)->id == id;
+}
+
+/* Where the first with this id is, or belongs. */
+static uint32_t place_of(const struct indexes *indexes, uint64_t id)
 {
     uint32_t low = 0;
     for (uint32_t high = indexes->count; low < high;) {
@@ -392,8 +408,23 @@ static struct kept *kept_find(const struct indexes *indexes, uint64_t id, uint32
             high = middle;
         }
     }
-    *out_place = low;
-    return low < indexes->count && indexes_at(indexes, low)->id == id ? indexes->all[low] : NULL;
+    return low;
+}
+
+/* NULL: it belongs at *out_place. */
+static struct kept *kept_find(const struct indexes *indexes, struct index_definition definition,
+                              uint32_t *out_place)
+{
+    uint32_t at = place_of(indexes, definition.id);
+    for (; has_id(indexes, at, definition.id) &&
+           definition_at(indexes, at).packed.size <= definition.packed.size;
+         at++) {
+        if (index_definition_equal(definition_at(indexes, at), definition)) {
+            return indexes->all[at];
+        }
+    }
+    *out_place = at;
+    return NULL;
 }
 
 static void listen_for(struct indexes *indexes, struct kept *kept)
@@ -429,32 +460,41 @@ static struct kept *kept_add(struct indexes *indexes, struct index_definition de
     return kept;
 }
 
-void indexes_define(struct indexes *indexes, const struct index_definition *definitions,
-                    uint32_t count, uint64_t revision)
+/* Whether an outdated index is the former one of an index that needs it. */
+static bool stands_in(const struct indexes *indexes, uint32_t at)
 {
-    for (uint32_t i = 0; i < count; i++) {
-        uint32_t place = 0;
-        struct kept *kept = kept_find(indexes, definitions[i].id, &place);
-        kept = kept != NULL ? kept : kept_add(indexes, definitions[i], place);
-        if (kept != NULL) {
-            kept->is_listed = true;
+    const struct upkeep *former = &indexes->all[at]->upkeep;
+    while (has_id(indexes, ++at, former->index.id)) {
+        const struct upkeep *later = &indexes->all[at]->upkeep;
+        if (!later->index.is_outdated) {
+            return index_definition_extends(definition_at(indexes, at),
+                                            local_index_definition(&former->index)) &&
+                   upkeep_unbuilt(former) < upkeep_unbuilt(later) && !upkeep_lacks_room(later);
         }
     }
-    uint32_t before = indexes->count;
-    indexes->count = 0;
-    indexes->revision = revision;
-    for (uint32_t i = 0; i < before; i++) {
+    return false;
+}
+
+/* Of several former ones the oldest stays. */
+static void outdated_drop(struct indexes *indexes)
+{
+    uint32_t left = 0;
+    indexes->formers = 0;
+    for (uint32_t i = 0; i < indexes->count; i++) {
         struct kept *kept = indexes->all[i];
-        if (kept->is_listed || kept->upkeep.index.id > revision) {
-            kept->is_listed = false;
-            indexes->all[indexes->count++] = kept;
+        const struct local_index *index = &kept->upkeep.index;
+        bool is_oldest = left == 0 || !has_id(indexes, left - 1, index->id);
+        if (!index->is_outdated || (is_oldest && stands_in(indexes, i))) {
+            indexes->formers += index->is_outdated;
+            indexes->all[left++] = kept;
         } else {
             upkeep_drop(&kept->upkeep);
             writers_release(kept);
             wake(kept);
         }
     }
-    if (indexes->count < before) {
+    if (left < indexes->count) {
+        indexes->count = left;
         changes_unlisten(&indexes->shared.keyspace->changes, &indexes->listener);
         prefixes_free(&indexes->prefixes);
         for (uint32_t i = 0; i < indexes->count; i++) {
@@ -463,15 +503,43 @@ void indexes_define(struct indexes *indexes, const struct index_definition *defi
     }
 }
 
+void indexes_define(struct indexes *indexes, const struct index_definition *definitions,
+                    uint32_t count, uint64_t revision)
+{
+    indexes->revision = revision;
+    for (uint32_t i = 0; i < indexes->count; i++) {
+        indexes_at(indexes, i)->is_outdated |= revision > indexes->all[i]->later_than;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        uint32_t place = 0;
+        struct kept *kept = kept_find(indexes, definitions[i], &place);
+        kept = kept != NULL ? kept : kept_add(indexes, definitions[i], place);
+        if (kept != NULL) {
+            kept->upkeep.index.is_outdated = false;
+            kept->later_than = definitions[i].id - 1;
+        }
+    }
+    outdated_drop(indexes);
+}
+
 struct local_index *indexes_adopt(struct indexes *indexes, struct index_definition definition)
 {
     uint32_t place = 0;
-    struct kept *kept = kept_find(indexes, definition.id, &place);
-    indexes->epoch += kept == NULL;
-    if (kept == NULL && definition.id > indexes->revision && indexes->count < KEPT_MAX) {
+    struct kept *kept = kept_find(indexes, definition, &place);
+    if (kept != NULL) {
+        return &kept->upkeep.index;
+    }
+    indexes->epoch++;
+    bool is_altered = place > 0 && !indexes_at(indexes, place - 1)->is_outdated &&
+                      index_definition_extends(definition, definition_at(indexes, place - 1));
+    if ((definition.id > indexes->revision || is_altered) && indexes->count < KEPT_MAX) {
         kept = kept_add(indexes, definition, place);
     }
-    return kept != NULL ? &kept->upkeep.index : NULL;
+    if (kept == NULL) {
+        return NULL;
+    }
+    kept->later_than = max_u64(definition.id - 1, indexes->revision);
+    return &kept->upkeep.index;
 }
 
 struct local_index *indexes_find(const struct indexes *indexes, struct slice name)
@@ -500,6 +568,17 @@ uint64_t indexes_epoch(const struct indexes *indexes)
 }
 
 /* ── for a query ─────────────────────────────────────────────────────────────────────────────── */
+
+struct local_index *local_index_former(const struct local_index *index)
+{
+    const struct indexes *indexes = kept_of(index)->owner;
+    for (uint32_t at = place_of(indexes, index->id); has_id(indexes, at, index->id); at++) {
+        if (index_definition_extends(local_index_definition(index), definition_at(indexes, at))) {
+            return indexes_at(indexes, at);
+        }
+    }
+    return NULL;
+}
 
 void local_index_pin(struct local_index *index)
 {

@@ -8,6 +8,9 @@
  * The set of indexes follows the catalog with a delay.  A query does not rely on it: it checks its
  * definition at partition 0, and brings it to the other nodes (indexes_adopt).
  *
+ * FT.ALTER builds a second index.  The *former* one follows the keys until that has caught up with
+ * it, or needs its memory.
+ *
  * Read next: definitions.h, index/index.h, services/search/index_catalog.h.
  */
 #pragma once
@@ -24,8 +27,14 @@ struct local_index {
     uint64_t id;
     struct search_schema *schema;
     struct search_index *contents;
-    bool is_dropped; /* it no longer follows the keys; runs that have begun may finish */
+    bool is_outdated; /* the catalog has gone on without it */
+    bool is_dropped;  /* it no longer follows the keys; runs that have begun may finish */
 };
+
+static inline struct index_definition local_index_definition(const struct local_index *index)
+{
+    return (struct index_definition){ index->id, index->schema->packed };
+}
 
 struct indexes *indexes_new(struct keyspace *keyspace);
 /* Before the first step: no build ever begins, so no key is read or marked. */
@@ -35,10 +44,10 @@ void indexes_free(struct indexes *indexes);
 
 /* ── definitions ─────────────────────────────────────────────────────────────────────────────── */
 
-/* The catalog had these at this revision.  Drops all other indexes up to that id. */
+/* The catalog had these at this revision.  Other indexes are outdated, unless they may be newer. */
 void indexes_define(struct indexes *indexes, const struct index_definition *definitions,
                     uint32_t count, uint64_t revision);
-/* The index with this id, whose build begins now if it is new here.  NULL: the definition is
+/* The index with this definition, whose build begins now if it is new here.  NULL: that is
  * malformed or outdated, or there are too many. */
 struct local_index *indexes_adopt(struct indexes *indexes, struct index_definition definition);
 /* The newest that this node knows by that name, or NULL. */
@@ -50,6 +59,8 @@ uint64_t indexes_epoch(const struct indexes *indexes);
 
 /* ── for a query ─────────────────────────────────────────────────────────────────────────────── */
 
+/* The index as it was before FT.ALTER, or NULL.  Its fields are the first of this one. */
+struct local_index *local_index_former(const struct local_index *index);
 /* A pinned index is not freed. */
 void local_index_pin(struct local_index *index);
 void local_index_unpin(struct local_index *index);

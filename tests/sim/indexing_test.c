@@ -122,4 +122,62 @@ TEST(a_voter_that_has_failed_is_replaced_at_once)
     several_free(&nodes);
 }
 
+/* ── FT.ALTER ────────────────────────────────────────────────────────────────────────────────── */
+
+static uint32_t indexes_on(const struct machine *machine)
+{
+    return indexes_count(machine->minidb->shard.keyspace.indexes);
+}
+
+TEST(the_old_fields_answer_during_the_build_and_the_new_ones_do_not)
+{
+    static const char *const cases[][2] = {
+        { COUNT("@t:{old}"), FOUND(1) },
+        { "FT.SEARCH i apple NOCONTENT WITHSCORES", "*3\r\n:1\r\n" },
+        { "FT.SEARCH i * RETURN 1 m", "*3\r\n:1\r\n$1\r\nk\r\n*2\r\n$1\r\nm\r\n$1\r\n7" },
+        { COUNT("@m:[7,7]"), "-LOADING" },
+        { COUNT("-@x:pear"), "-LOADING" },
+        { COUNT("pear INFIELDS 1 x"), "-LOADING" },
+        { COUNT("* FILTER m 0 9"), "-LOADING" },
+        { "FT.SEARCH i * SORTBY m", "-LOADING" },
+        { "FT.SEARCH i \"*=>[KNN 1 @v $q]\" PARAMS 2 q 000A DIALECT 2", "-LOADING" },
+    };
+    struct several nodes = warmed(5, 4, "4");
+    CHECK(begins(say(nodes.leader, "HSET k w apple x pear raw 7"), ":3"));
+    wait_ms(&nodes, 500);
+    for (uint32_t i = 0; i < nodes.count; i++) {
+        stall_builds(nodes.machines[i]);
+    }
+    CHECK(begins(say(nodes.leader, "FT.ALTER i SCHEMA ADD raw AS m NUMERIC x TEXT"), "+OK"));
+    CHECK(begins(say(nodes.first, COUNT("*")), FOUND(1)));
+    CHECK(begins(say(nodes.leader, "FT.ALTER i SCHEMA ADD v VECTOR FLAT 6 TYPE FLOAT32 DIM 1 "
+                                   "DISTANCE_METRIC L2"),
+                 "+OK"));
+    for (size_t i = 0; i < 2 * ARRAY_COUNT(cases); i++) {
+        CHECK(begins(say(i % 2 == 0 ? nodes.outsider : nodes.first, cases[i / 2][0]),
+                     cases[i / 2][1]));
+    }
+    CHECK_EQ(indexes_on(nodes.outsider), 2);
+    /* The same words, but another index: nothing stands in for it. */
+    begin_saying(nodes.leader, "FT.DROPINDEX i\r\n" CREATE " x TEXT");
+    CHECK(begins(heard(nodes.leader, 200), "+OK\r\n+OK"));
+    CHECK(begins(say(nodes.first, COUNT("*")), "-LOADING"));
+    several_free(&nodes);
+}
+
+TEST(the_former_index_sees_writes_and_goes_when_the_build_is_done)
+{
+    struct machine *machine = lone_new();
+    CHECK(begins(say(machine, CREATE), "+OK"));
+    CHECK(begins(say(machine, FILL("d", 400, LONG_TEXT)), ":1"));
+    CHECK(begins(say(machine, COUNT("*")), FOUND(400)));
+    begin_saying(machine, "FT.ALTER i SCHEMA ADD n AS m NUMERIC\r\nDEL d1\r\n" COUNT(
+                              "*") "\r\nFT.INFO i\r\n" COUNT("@m:[0,9]"));
+    const char *all = heard(machine, 2000);
+    CHECK(begins(all, "+OK\r\n:1\r\n" FOUND(399)));
+    CHECK(strstr(all, "indexing\r\n:1\r\n") != NULL && strstr(all, FOUND(8)) != NULL);
+    CHECK_EQ(indexes_on(machine), 1);
+    machine_free(machine);
+}
+
 TEST_MAIN

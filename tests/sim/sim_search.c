@@ -431,7 +431,12 @@ static void ask_writes(struct sim_search *search, struct client *client)
     uint32_t index = draw(search, INDEXES);
     const struct write *last = &search->writes[search->latest[SIM_SEARCH_KEYS + index]];
     bool exists = last->is_present && last->fate == OP_ANSWERED;
-    if (draw(search, exists ? 15 : 3) == 0) {
+    bool defines = draw(search, exists ? 15 : 3) == 0;
+    if (defines && exists && index < LASTING && search->count % 2 == 0) {
+        (void)add_write(search, client, SIM_SEARCH_KEYS + index, /* is_present= */ true);
+        buffer_printf(&client->connection.out, "FT.ALTER i%u SCHEMA ADD x%u TAG\r\n", index,
+                      search->count);
+    } else if (defines) {
         ask_definition(search, client, index, !exists || index < LASTING);
     } else {
         uint32_t place = draw(search, PLACES);

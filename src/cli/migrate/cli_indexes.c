@@ -47,6 +47,17 @@ static void index_forget(struct buffer *list, struct slice name)
     *list = others;
 }
 
+static bool index_copy(const struct buffer *list, struct slice name, struct buffer *out)
+{
+    for (struct slice rest = buffer_slice(list), packed; rdb_texts_next(&rest, &packed);) {
+        if (slice_equal(cli_index_name(packed), name)) {
+            buffer_append_slice(out, packed);
+            return true;
+        }
+    }
+    return false;
+}
+
 static void index_note(struct buffer *list, struct slice packed)
 {
     index_forget(list, cli_index_name(packed));
@@ -66,11 +77,15 @@ bool cli_indexes_replay(struct buffer *list, uint32_t argc, const struct slice *
         index_forget(list, argv[1]);
         return true;
     }
-    if (argc < 2 || !slice_equal_nocase(argv[0], "ft.create")) {
+    bool alters = argc > 4 && slice_equal_nocase(argv[0], "ft.alter");
+    if (!alters && (argc < 2 || !slice_equal_nocase(argv[0], "ft.create"))) {
         return false;
     }
     CLEANUP(buffer_free) struct buffer packed = { 0 };
-    for (uint32_t i = 1; i < argc; i++) {
+    if (alters && !index_copy(list, argv[1], &packed)) {
+        return true; /* the later passes of a restore keep no list */
+    }
+    for (uint32_t i = alters ? 4 : 1; i < argc; i++) {
         buffer_append_sized(&packed, argv[i]);
     }
     index_note(list, buffer_slice(&packed));

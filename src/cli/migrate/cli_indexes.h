@@ -18,7 +18,7 @@ struct slice *cli_index_command(struct slice packed, uint32_t *out_count);
 
 /* Each takes the place of the index with its name. */
 void cli_indexes_add_all(struct buffer *list, struct slice others);
-/* Repeats an FT.CREATE or FT.DROPINDEX of the stream of changes.  False: it is neither. */
+/* Repeats an FT.* command of the stream of changes.  False: it is none. */
 bool cli_indexes_replay(struct buffer *list, uint32_t argc, const struct slice *argv);
 /* Adds those of a running server to its import.  False: import->error. */
 MUST_USE bool cli_indexes_read(struct source *source);

@@ -31,7 +31,7 @@ struct index_sync {
     struct log *log;
     struct indexes *indexes;
     struct catalog_stamp stamp; /* when they were last read */
-    uint64_t announced;         /* a hash of their ids */
+    uint64_t announced;         /* a hash of them */
     struct answer_taker taker;
     bool is_fetching, has_failed, has_read;
     bool is_stopped; /* some build is, as last logged */
@@ -54,23 +54,23 @@ static void replica_read(struct index_sync *sync)
     }
     struct index_definition all[SEARCH_INDEXES_MAX];
     uint32_t count = 0;
-    uint64_t ids = 0;
+    uint64_t hash = 0;
     struct items_walk walk;
     struct item item;
     items_walk_begin(&walk, &table, 0);
     for (; count < ARRAY_COUNT(all) && items_next(&walk, &item); count++) {
         all[count] = index_definition_of(item.value);
-        ids = hash_bytes(&all[count].id, sizeof(uint64_t), ids);
+        hash = hash_bytes(item.value.data, item.value.size, hash);
     }
     if (seals_broken != broken) {
         return;
     }
     indexes_define(sync->indexes, all, count, stamp.revision);
-    if (ids != sync->announced && catalog_peers_are_on(peers)) {
+    if (hash != sync->announced && catalog_peers_are_on(peers)) {
         catalog_peers_announce(peers);
     }
     sync->stamp = stamp;
-    sync->announced = ids;
+    sync->announced = hash;
     sync->has_read = true;
 }
 

@@ -370,6 +370,33 @@ struct search_request *search_request_parse(const struct search_schema *schema,
     return request;
 }
 
+static bool nodes_fit(const struct query_node *first, uint32_t field_count)
+{
+    bool fit = true;
+    for (const struct query_node *node = first; fit && node != NULL; node = node->next) {
+        fit = (node->field == NULL || node->field->number < field_count) &&
+              nodes_fit(node->children, field_count);
+        for (uint32_t i = 0; i < node->scope.count; i++) {
+            fit &= node->scope.fields[i] < field_count;
+        }
+    }
+    return fit;
+}
+
+/* Other columns are read from the keys. */
+bool search_request_fits(const struct search_request *request, uint32_t field_count)
+{
+    bool fits = nodes_fit(request->query.root, field_count);
+    for (uint32_t i = 0; i < request->query.vector_count; i++) {
+        fits &= request->query.vectors[i]->field->number < field_count;
+    }
+    for (uint32_t i = 0; i < request->plan->column_count; i++) {
+        const struct plan_column *column = &request->plan->columns[i];
+        fits &= column->source != PLAN_SORT_VALUE || column->field->number < field_count;
+    }
+    return fits;
+}
+
 void search_request_free(struct search_request *request)
 {
     if (request != NULL) {

@@ -28,4 +28,7 @@ MUST_USE struct search_request *search_request_parse(const struct search_schema 
                                                      enum search_command command,
                                                      const struct slice *words, uint32_t count,
                                                      struct search_error *error);
+/* Whether an index with only the first so many fields of the schema can run it.  Words without a
+ * field are then sought in those. */
+bool search_request_fits(const struct search_request *request, uint32_t field_count);
 void search_request_free(struct search_request *request); /* NULL is allowed */

@@ -262,7 +262,38 @@ static void write_libraries(struct emitter *emitter, struct items *was,
     }
 }
 
-/* Likewise.  An index that is altered is dropped and created. */
+static void emit_packed(struct emitter *emitter, struct slice packed)
+{
+    for (struct wire words = wire_of(packed); words.left.size > 0 && !words.has_failed;) {
+        emit_word(emitter, wire_text(&words));
+    }
+}
+
+/* Id 0 and no words: there is none. */
+static struct index_definition definition_in(const struct items *table, struct slice name)
+{
+    struct item item;
+    return index_definition_of(items_find(table, name, &item) ? item.value : slice_from(""));
+}
+
+static void write_index(struct emitter *emitter, const struct items *was, const struct item *item)
+{
+    struct index_definition old = definition_in(was, item->member);
+    struct index_definition index = index_definition_of(item->value);
+    if (index.id != old.id) {
+        emit_keyless(emitter, "FT.CREATE");
+        emit_packed(emitter, index.packed);
+    } else if (index_definition_extends(index, old)) {
+        emit_keyless(emitter, "FT.ALTER");
+        emit_word(emitter, item->member);
+        emit_text(emitter, "SCHEMA");
+        emit_text(emitter, "ADD");
+        emit_packed(emitter, slice_make(index.packed.data + old.packed.size,
+                                        index.packed.size - old.packed.size));
+    }
+}
+
+/* As write_libraries. */
 static void write_indexes(struct emitter *emitter, struct items *was, const struct kv_entry *after)
 {
     struct items now;
@@ -277,19 +308,13 @@ static void write_indexes(struct emitter *emitter, struct items *was, const stru
     }
     was->type = now.type;
     for (items_walk_begin(&walk, was, 0); items_next(&walk, &index);) {
-        if (!has_same(&now, &index)) {
+        if (definition_in(&now, index.member).id != index_definition_of(index.value).id) {
             emit_keyless(emitter, "FT.DROPINDEX");
             emit_word(emitter, index.member);
         }
     }
     for (items_walk_begin(&walk, &now, 0); items_next(&walk, &index);) {
-        if (!has_same(was, &index)) {
-            emit_keyless(emitter, "FT.CREATE");
-            for (struct wire words = wire_of(index_definition_of(index.value).packed);
-                 words.left.size > 0 && !words.has_failed;) {
-                emit_word(emitter, wire_text(&words));
-            }
-        }
+        write_index(emitter, was, &index);
     }
 }
 

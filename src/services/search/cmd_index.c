@@ -13,21 +13,22 @@
 static const char error_unknown[] = "Unknown index name";
 const char index_replaced[] = "ERR the index was altered or created again meanwhile, and is kept";
 
-/* Frees the schema.  NULL: the error is the reply. */
-static void store(struct command_ctx *ctx, struct search_schema *schema, size_t replaced_bytes,
-                  const struct search_error *error)
+/* Frees the schema.  NULL: the error is the reply.  `altered` has id 0 for a new index. */
+static void store(struct command_ctx *ctx, struct search_schema *schema,
+                  struct index_definition altered, const struct search_error *error)
 {
     if (schema == NULL) {
         reply_error(ctx->reply, error->text);
     } else if (catalog_bytes(ctx, CATALOG_INDEXES) + schema->packed.size >
-               SEARCH_CATALOG_BYTES_MAX + replaced_bytes) {
+               SEARCH_CATALOG_BYTES_MAX + altered.packed.size) {
         reply_errorf(ctx->reply, "ERR the definitions of all indexes would exceed %d MiB",
                      SEARCH_CATALOG_BYTES_MAX >> 20);
     } else {
         struct buffer value = { 0 };
         char id[sizeof(uint64_t)];
         catalog_revise(ctx);
-        store_u64(id, catalog_revision(ctx));
+        bool keeps_id = altered.id != 0 && command_has(ctx, FEATURE_ALTER_IN_PLACE);
+        store_u64(id, keeps_id ? altered.id : catalog_revision(ctx));
         buffer_append(&value, id, sizeof(id));
         buffer_append_slice(&value, schema->packed);
         catalog_set(ctx, CATALOG_INDEXES, schema->name, buffer_slice(&value));
@@ -49,7 +50,8 @@ void ft_create_command(struct command_ctx *ctx)
         reply_errorf(ctx->reply, "ERR too many indexes (at most %d); drop one with FT.DROPINDEX",
                      SEARCH_INDEXES_MAX);
     } else {
-        store(ctx, search_schema_parse(ctx->argv + 1, ctx->argc - 1, &error), 0, &error);
+        store(ctx, search_schema_parse(ctx->argv + 1, ctx->argc - 1, &error),
+              (struct index_definition){ 0 }, &error);
     }
 }
 
@@ -63,7 +65,7 @@ void ft_alter_command(struct command_ctx *ctx)
     }
     struct search_schema *old = search_schema_unpack(found.packed, &error);
     store(ctx, old != NULL ? search_schema_alter(old, ctx->argv + 2, ctx->argc - 2, &error) : NULL,
-          found.packed.size, &error);
+          found, &error);
     search_schema_free(old);
 }
 

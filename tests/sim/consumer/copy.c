@@ -137,7 +137,7 @@ bool copy_load(struct copy *copy, struct slice pieces)
     return result == RDB_FILE_END;
 }
 
-/* FT.CREATE or FT.DROPINDEX */
+/* FT.CREATE, FT.ALTER or FT.DROPINDEX */
 static struct value apply_definition(struct copy *copy, const struct value *command)
 {
     struct slice name = command->items[1].text;
@@ -146,10 +146,12 @@ static struct value apply_definition(struct copy *copy, const struct value *comm
         return RUN(copy, WORD("DEL"), name);
     }
     CLEANUP(buffer_free) struct buffer packed = { 0 };
-    for (uint32_t i = 1; i < command->count; i++) {
+    bool alters = value_is(&command->items[0], "FT.ALTER");
+    for (uint32_t i = alters ? 4 : 1; i < command->count; i++) {
         buffer_append_sized(&packed, command->items[i].text);
     }
-    return RUN(copy, WORD("SET"), name, buffer_slice(&packed), WORD("NX"));
+    return alters ? RUN(copy, WORD("APPEND"), name, buffer_slice(&packed))
+                  : RUN(copy, WORD("SET"), name, buffer_slice(&packed), WORD("NX"));
 }
 
 static struct value apply(struct copy *copy, const struct value *command, uint64_t *database)

@@ -372,6 +372,35 @@ TEST(a_build_rests_without_room)
     end();
 }
 
+static struct local_index *alter(const char *field)
+{
+    CHECK(strcmp(say("FT.ALTER i SCHEMA ADD %s TAG", field), "+OK\r\n") == 0);
+    struct index_definition definition = definition_of("i");
+    indexes_define(indexes, &definition, 1, definition.id + 1);
+    return indexes_find(indexes, slice_from("i"));
+}
+
+TEST(the_former_index_makes_room_for_the_altered_one)
+{
+    begin();
+    for (uint32_t i = 0; i < 4000; i++) {
+        (void)say("HSET k%u n %u", i, i);
+    }
+    struct local_index *first = create("i", "SCHEMA n NUMERIC");
+    CHECK_EQ(count_of(first), 4000);
+    CHECK(local_index_former(alter("a")) == first);
+    (void)step();
+    struct local_index *last = alter("b");
+    CHECK(local_index_former(last) == first && indexes_count(indexes) == 2);
+    for (uint32_t i = 0; i < STEPS_MAX && indexes_have_work(indexes); i++) {
+        (void)indexes_step(indexes, /* has_room= */ false);
+    }
+    CHECK(local_index_former(last) == NULL && state_of(last) == INDEX_NO_ROOM);
+    (void)step();
+    CHECK_EQ(count_of(last), 4000);
+    end();
+}
+
 TEST(a_damaged_key_is_not_passed_over)
 {
     begin();

@@ -150,11 +150,16 @@ static bool write_answer(struct query_part *part, struct search_budget *budget)
         const struct slice all[] = { slice_from("ft.search"), call->argv[1], slice_from("*") };
         part->request = part->own_request =
             call->kind == ROUND_KEYS
-                ? query_part_parse(part->index->schema, ARRAY_COUNT(all), all, &budget->error)
-                : query_part_parse(part->index->schema, call->argc, call->argv, &budget->error);
+                ? query_part_parse(part->defined->schema, ARRAY_COUNT(all), all, &budget->error)
+                : query_part_parse(part->defined->schema, call->argc, call->argv, &budget->error);
     }
     if (part->request == NULL) {
         return false;
+    }
+    if (part->index != part->defined &&
+        !search_request_fits(part->request, part->index->schema->field_count)) {
+        part->outcome = PART_BUILDING;
+        return true;
     }
     if (call->kind == ROUND_STATISTICS) {
         write_statistics(part);
@@ -245,12 +250,28 @@ static bool is_outdated(struct query_part *part)
     if (!index_catalog_find(&reader, call->argv[1], &current)) {
         return true;
     }
-    if (current.id != call->definition.id) {
-        store_u64(buffer_reserve(&part->answer, sizeof(current.id)), current.id);
-        part->answer.size = sizeof(current.id);
-        buffer_append_slice(&part->answer, current.packed);
+    if (index_definition_equal(current, call->definition)) {
+        return false;
     }
-    return current.id != call->definition.id;
+    store_u64(buffer_reserve(&part->answer, sizeof(current.id)), current.id);
+    part->answer.size = sizeof(current.id);
+    buffer_append_slice(&part->answer, current.packed);
+    return true;
+}
+
+static void choose_index(struct query_part *part)
+{
+    enum round_kind kind = part->call->kind;
+    struct local_index *former =
+        kind == ROUND_HITS || kind == ROUND_STATISTICS ? local_index_former(part->defined) : NULL;
+    struct index_partitions unbuilt = { 0 };
+    part->index = part->defined;
+    if (former != NULL && state_of(part, &unbuilt) == INDEX_BUILDING) {
+        part->index = former;
+    }
+    local_index_pin(part->defined);
+    local_index_pin(part->index);
+    part->ticket = local_index_ticket(part->index);
 }
 
 static enum part_status pass_barrier(struct query_part *part, struct index_partitions *refused)
@@ -269,12 +290,11 @@ static enum part_status pass_barrier(struct query_part *part, struct index_parti
     if (part->call->kind == ROUND_CHECK) {
         return PART_DONE;
     }
-    part->index = indexes_adopt(shard->keyspace.indexes, part->call->definition);
-    if (part->index == NULL) {
+    part->defined = indexes_adopt(shard->keyspace.indexes, part->call->definition);
+    if (part->defined == NULL) {
         return PART_UNAVAILABLE;
     }
-    local_index_pin(part->index);
-    part->ticket = local_index_ticket(part->index);
+    choose_index(part);
     return PART_WORKING;
 }
 
@@ -303,6 +323,9 @@ static enum part_status work(struct query_part *part, struct index_partitions *r
         return PART_WORKING;
     }
     query_job_cancel(&part->job);
+    if (part->outcome == PART_BUILDING) {
+        *refused = part->call->partitions;
+    }
     return queries_may_hold(part->queries, part->answer.size) ? part->outcome
                                                               : fail(part, queries_too_large);
 }
@@ -333,6 +356,7 @@ void query_part_free(struct query_part *part)
 {
     query_job_cancel(&part->job);
     if (part->index != NULL) {
+        local_index_unpin(part->defined);
         local_index_unpin(part->index);
     }
     barrier_free(&part->barrier);

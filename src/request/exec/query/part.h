@@ -3,7 +3,8 @@
  *
  * A part passes the barrier, checks the definition if it has partition 0, waits until the keys that
  * were marked by then are indexed, and runs as a job.  It never waits for a build: it refuses, so
- * that another replica can be asked.
+ * that another replica can be asked.  During the build after FT.ALTER it searches the former index,
+ * unless the request needs a new field.
  */
 #pragma once
 
@@ -23,7 +24,8 @@ struct query_part {
     struct buffer answer; /* see enum part_status */
 
     struct barrier barrier;
-    struct local_index *index; /* pinned once the barrier is passed */
+    struct local_index *defined; /* the call's; pinned once the barrier is passed */
+    struct local_index *index;   /* that is searched: the same or its former one; likewise */
     uint64_t ticket, resets;
     struct search_request *own_request; /* while the job runs */
     struct query_job job;

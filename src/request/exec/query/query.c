@@ -193,7 +193,7 @@ static void begin_round(struct query *query, enum round_kind kind)
         .took_ns = scatter->took_ns,
     };
     if (index != NULL) {
-        scatter->call.definition = (struct index_definition){ index->id, index->schema->packed };
+        scatter->call.definition = local_index_definition(index);
     }
     query_partitions_add(&scatter->call.partitions, NULL, 0,
                          kind == ROUND_CHECK ? 1 : query->queries->shard->keyspace.count);
@@ -346,6 +346,11 @@ static bool query_step(struct query *query)
     }
     if (status == PART_OUTDATED && take_definition(query, said)) {
         return true;
+    }
+    /* Its check may have passed just before the change, and no node will build it again. */
+    if (query->scatter.refusals > 0 && query->index != NULL && query->index->is_outdated) {
+        start_over(query, NULL);
+        query->queries->is_due = true;
     }
     bool is_hopeless =
         query->scatter.refusal >= PART_NO_ROOM && query->scatter.refusals >= LASTING_REFUSALS;
