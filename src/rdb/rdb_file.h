@@ -79,7 +79,8 @@ void rdb_put_database(struct buffer *out, uint32_t database);
 void rdb_put_library(struct buffer *out, struct slice code);
 /* As Redis 4 to 6 kept one: a text about the file, named "lua".  Later ones pass over it. */
 void rdb_put_script(struct buffer *out, struct slice body);
-/* Such a text named "minidb-index": the words after FT.CREATE, each after its size as a varint. */
+/* Such a text named "minidb-index": the words after FT.CREATE or FT.ALIASADD, each after its size
+ * as a varint. */
 void rdb_put_index(struct buffer *out, struct slice packed);
 void rdb_put_expiry(struct buffer *out, uint64_t expire_ms);
 /* `crc`: of all bytes before (crc64.h). */

@@ -7,11 +7,15 @@
  * The id is the catalog's revision after FT.CREATE.  So ids grow, and a catalog that has reached an
  * id and lacks it has dropped that index.  FT.ALTER appends words and keeps the id.  Without
  * FEATURE_ALTER_IN_PLACE it takes a new one.
+ *
+ * An alias is a field of the same hash, so no index has its name.  It has id 0 and two words: its
+ * name, and that of an index that exists.
  */
 #pragma once
 
+#include "base/buffer.h"
 #include "base/endian.h"
-#include "base/slice.h"
+#include "base/wire.h"
 
 struct index_definition {
     uint64_t id;
@@ -30,6 +34,13 @@ static inline struct index_definition index_definition_of(struct slice value)
     };
 }
 
+static inline void index_definition_write(struct index_definition definition, struct buffer *out)
+{
+    store_u64(buffer_reserve(out, sizeof(definition.id)), definition.id);
+    out->size += sizeof(definition.id);
+    buffer_append_slice(out, definition.packed);
+}
+
 static inline bool index_definition_equal(struct index_definition a, struct index_definition b)
 {
     return a.id == b.id && slice_equal(a.packed, b.packed);
@@ -41,4 +52,19 @@ static inline bool index_definition_extends(struct index_definition later,
 {
     return later.id == earlier.id && later.packed.size > earlier.packed.size &&
            slice_equal(slice_make(later.packed.data, earlier.packed.size), earlier.packed);
+}
+
+/* The name of the index that these words make an alias of; empty: they are no alias. */
+static inline struct slice index_alias_target(struct slice packed)
+{
+    struct wire wire = wire_of(packed);
+    (void)wire_text(&wire);
+    struct slice target = wire_text(&wire);
+    return !wire.has_failed && wire.left.size == 0 ? target : slice_from("");
+}
+
+static inline struct slice index_definition_name(struct slice packed)
+{
+    struct wire wire = wire_of(packed);
+    return wire_text(&wire);
 }

@@ -50,6 +50,7 @@ struct indexes {
     struct kept **all; /* by id and then by length; not the dropped ones */
     uint32_t count, capacity;
     uint32_t formers;
+    struct buffer aliases; /* their words, each after its size */
     struct prefixes prefixes;
     uint64_t revision, epoch, bytes, garbage_bytes;
     uint64_t resets[PARTITIONS_MAX];
@@ -382,6 +383,7 @@ void indexes_free(struct indexes *indexes)
         (void)slice_run(indexes);
     }
     io_fiber_free(indexes->spare);
+    buffer_free(&indexes->aliases);
     mem_free(indexes->all);
     mem_free(indexes);
 }
@@ -510,7 +512,12 @@ void indexes_define(struct indexes *indexes, const struct index_definition *defi
     for (uint32_t i = 0; i < indexes->count; i++) {
         indexes_at(indexes, i)->is_outdated |= revision > indexes->all[i]->later_than;
     }
+    indexes->aliases.size = 0;
     for (uint32_t i = 0; i < count; i++) {
+        if (definitions[i].id == 0) {
+            buffer_append_sized(&indexes->aliases, definitions[i].packed);
+            continue;
+        }
         uint32_t place = 0;
         struct kept *kept = kept_find(indexes, definitions[i], &place);
         kept = kept != NULL ? kept : kept_add(indexes, definitions[i], place);
@@ -542,7 +549,7 @@ struct local_index *indexes_adopt(struct indexes *indexes, struct index_definiti
     return &kept->upkeep.index;
 }
 
-struct local_index *indexes_find(const struct indexes *indexes, struct slice name)
+static struct local_index *index_named(const struct indexes *indexes, struct slice name)
 {
     for (uint32_t i = indexes->count; i-- > 0;) {
         if (slice_equal(indexes_at(indexes, i)->schema->name, name)) {
@@ -550,6 +557,19 @@ struct local_index *indexes_find(const struct indexes *indexes, struct slice nam
         }
     }
     return NULL;
+}
+
+struct local_index *indexes_find(const struct indexes *indexes, struct slice name)
+{
+    struct local_index *index = index_named(indexes, name);
+    for (struct wire rest = wire_of(buffer_slice(&indexes->aliases));
+         index == NULL && rest.left.size > 0;) {
+        struct slice alias = wire_text(&rest);
+        if (slice_equal(index_definition_name(alias), name)) {
+            return index_named(indexes, index_alias_target(alias));
+        }
+    }
+    return index;
 }
 
 uint32_t indexes_count(const struct indexes *indexes)

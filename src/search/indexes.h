@@ -50,7 +50,7 @@ void indexes_define(struct indexes *indexes, const struct index_definition *defi
 /* The index with this definition, whose build begins now if it is new here.  NULL: that is
  * malformed or outdated, or there are too many. */
 struct local_index *indexes_adopt(struct indexes *indexes, struct index_definition definition);
-/* The newest that this node knows by that name, or NULL. */
+/* The newest that this node knows by that name or alias, or NULL. */
 struct local_index *indexes_find(const struct indexes *indexes, struct slice name);
 uint32_t indexes_count(const struct indexes *indexes);
 struct local_index *indexes_at(const struct indexes *indexes, uint32_t at);

@@ -187,13 +187,17 @@ class Copies(Case):
         self.directory = os.path.join(self.enterContext(tempfile.TemporaryDirectory()), "backup")
         self.do(self.source, "FT.CREATE", "i", *SCHEMA)
         self.do(self.source, "FT.CREATE", "rich", *RICH)
+        for alias, index in ("a", "i"), ("moved", "rich"), ("gone", "rich"), ("new", "i"):
+            self.do(self.source, "FT.ALIASADD", alias, index)
         write(self.source, range(30))
 
     def is_copy(self):
         self.assertEqual(definitions(self.target), definitions(self.source))
-        self.finds_all(self.target)
+        self.finds_all(self.target, "a")
 
     def change_definitions(self):
+        self.do(self.source, "FT.ALIASUPDATE", "moved", "i")
+        self.do(self.source, "FT.ALIASDEL", "new")
         self.do(self.source, "FT.DROPINDEX", "rich")
         self.do(self.source, "FT.CREATE", "new", *RICH)
         self.do(self.source, "FT.ALTER", "i", "SCHEMA", "ADD", "g", "TAG")
@@ -201,15 +205,18 @@ class Copies(Case):
             self.do(self.source, "SWAPDB", 0, 1)
 
     def test_backup_and_restore(self):
+        self.do(self.source, "FT.CREATE", "x", "SCHEMA", "n", "TAG")
         self.cli(self.source, "backup", self.directory)
         self.do(self.target, "FT.CREATE", "i", *RICH)
         self.assertIn("defines it differently",
                       self.cli(self.target, "restore", self.directory, status=1))
         self.cli(self.target, "restore", "--keep", self.directory)
-        self.holds(self.target, i=0, rich=0)
+        self.holds(self.target, i=0, rich=0, x=30)
+        for words in "FT.DROPINDEX rich", "FT.ALIASADD rich i", "FT.ALIASUPDATE a x":
+            self.do(self.target, *words.split())
         self.cli(self.target, "restore", "--replace", self.directory)
         self.is_copy()
-        self.assertIn("2 search indexes are left out", self.cli(
+        self.assertIn("3 search indexes are left out", self.cli(
             self.source, "backup", "--for", "redis-7.0", self.directory + ".rdb", status=1))
 
     def test_continuous_backup(self):
@@ -260,7 +267,8 @@ class Copies(Case):
         catch_up(self.source.port, self.target.port)
         self.is_copy()
         ask(self.source.port, *calls(("FLUSHALL",), ("FT.CREATE", "i", *SCHEMA),
-                                     ("FT.CREATE", "brief", *SCHEMA), ("HSET", "doc:1", "n", 1)))
+                                     ("FT.CREATE", "brief", *SCHEMA), ("HSET", "doc:1", "n", 1),
+                                     ("FT.ALIASADD", "a", "i")))
         catch_up(self.source.port, self.target.port)
         self.is_copy()
         applier.send_signal(signal.SIGKILL)

@@ -180,4 +180,95 @@ TEST(the_former_index_sees_writes_and_goes_when_the_build_is_done)
     machine_free(machine);
 }
 
+/* ── aliases ─────────────────────────────────────────────────────────────────────────────────── */
+
+#define LIVE "FT.SEARCH live * LIMIT 0 0"
+
+TEST(every_node_follows_an_alias_at_once)
+{
+    struct several nodes = warmed(6, 4, "4");
+    CHECK(begins(say(nodes.leader, "FT.CREATE none PREFIX 1 x SCHEMA t TAG"), "+OK"));
+    for (uint32_t i = 0; i < 3 * nodes.count; i++) {
+        static const char *const steps[][2] = { { "FT.ALIASADD live i", FOUND(1) },
+                                                { "FT.ALIASUPDATE live none", FOUND(0) },
+                                                { "FT.ALIASDEL live", "-live: no such index" } };
+        CHECK(begins(say(nodes.machines[(i + 1) % nodes.count], steps[i % 3][0]), "+OK"));
+        CHECK(begins(say(nodes.machines[i % nodes.count], LIVE), steps[i % 3][1]));
+        wait_ms(&nodes, 500);
+        CHECK((indexes_find(nodes.outsider->minidb->shard.keyspace.indexes, slice_from("live")) ==
+               NULL) == (i % 3 == 2));
+    }
+    several_free(&nodes);
+}
+
+/* It holds partition 0, and needs another node for some other. */
+static struct machine *partial_holder(const struct several *nodes)
+{
+    for (uint32_t i = 0; i < nodes->count; i++) {
+        const struct consensus *consensus = nodes->machines[i]->minidb->shard.consensus;
+        for (uint32_t p = 1; p < consensus->partitions; p++) {
+            if (!consensus_replica(consensus, 0)->is_vacant &&
+                consensus_replica(consensus, p)->is_vacant) {
+                return nodes->machines[i];
+            }
+        }
+    }
+    UNREACHABLE();
+}
+
+TEST(a_search_under_way_outlasts_a_switch_and_the_drop_of_the_old_index)
+{
+    struct several nodes = warmed(7, 4, "8");
+    struct machine *here = partial_holder(&nodes);
+    struct machine *other = here == nodes.first ? nodes.second : nodes.first;
+    CHECK(begins(say(other, "FT.CREATE none PREFIX 1 x SCHEMA t TAG"), "+OK"));
+    CHECK(begins(say(other, "FT.ALIASADD live i"), "+OK"));
+    wait_ms(&nodes, 500);
+    for (uint32_t i = 0; i < nodes.count; i++) { /* they refuse parts for a while */
+        nodes.machines[i]->minidb->front.queries->served_count += SEARCH_PARTS_MAX;
+    }
+    CHECK(request(NULL, here, LIVE, 100)[0] == '\0');
+    CHECK(begins(say(other, "FT.ALIASUPDATE live none"), "+OK"));
+    CHECK(begins(say(other, "FT.DROPINDEX i"), "+OK"));
+    wait_ms(&nodes, 500);
+    for (uint32_t i = 0; i < nodes.count; i++) {
+        nodes.machines[i]->minidb->front.queries->served_count -= SEARCH_PARTS_MAX;
+    }
+    CHECK(begins(heard(here, 1000), FOUND(0)));
+    several_free(&nodes);
+}
+
+TEST(aliases_have_a_limit_of_their_own_and_outlast_a_restart)
+{
+    struct machine *machine = lone_new();
+    char line[32];
+    CHECK(begins(say(machine, CREATE), "+OK") && begins(say(machine, "HSET k t a"), ":1"));
+    for (uint32_t i = 0; i <= SEARCH_ALIASES_MAX; i++) {
+        (void)snprintf(line, sizeof(line), "FT.ALIASADD a%u i", i);
+        CHECK(begins(say(machine, line), i < SEARCH_ALIASES_MAX ? "+OK" : "-ERR too many"));
+    }
+    CHECK(begins(say(machine, "FT.CREATE j SCHEMA t TAG"), "+OK"));
+    CHECK(begins(say(machine, "FT.ALIASUPDATE a7 j"), "+OK"));
+    restart_with(machine, "partitions", "16");
+    CHECK(begins(say(machine, "FT.INFO a7"), "*") && says(machine, "FT.INFO a7", "\r\nj\r\n"));
+    CHECK(begins(say(machine, "FT.DROPINDEX a8 DD"), "+OK"));
+    CHECK(begins(say(machine, "EXISTS k"), ":0") && begins(say(machine, "FT._DUMP"), "*3\r\n"));
+    machine_free(machine);
+}
+
+TEST(an_older_cluster_version_has_no_aliases_and_alters_as_before)
+{
+    struct several nodes =
+        several_with(8, 3, (const char *const[]){ "initial-cluster-version", "0.5", NULL });
+    CHECK(begins(say(nodes.first, CREATE), "+OK") &&
+          begins(say(nodes.first, COUNT("*")), FOUND(0)));
+    CHECK(says(nodes.first, "FT.ALIASADD live i", "needs cluster version 0.6"));
+    const struct indexes *indexes = nodes.first->minidb->shard.keyspace.indexes;
+    uint64_t id = indexes_at(indexes, 0)->id;
+    CHECK(begins(say(nodes.first, "FT.ALTER i SCHEMA ADD u TAG"), "+OK"));
+    wait_ms(&nodes, 500);
+    CHECK(indexes_at(indexes, 0)->id > id);
+    several_free(&nodes);
+}
+
 TEST_MAIN

@@ -121,7 +121,9 @@ static void code_put(struct export *export, const struct rdb_file *rdb)
         rdb_put_script(&export->out, code);
     }
     for (struct slice rest = buffer_slice(&rdb->indexes); rdb_texts_next(&rest, &code);) {
-        lose(&export->indexes, cli_index_name(code));
+        if (index_alias_target(code).size == 0) {
+            lose(&export->indexes, index_definition_name(code));
+        }
     }
 }
 

@@ -7,17 +7,15 @@
 #include "base/text.h"
 #include "base/wire.h"
 #include "cli/migrate/cli_source.h"
-#include "search/definitions.h"
 #include "search/query/schema.h"
 
 #include <stdio.h>
 
 /* ── lists ───────────────────────────────────────────────────────────────────────────────────── */
 
-struct slice cli_index_name(struct slice packed)
+static bool is_alias(struct slice packed)
 {
-    struct wire wire = wire_of(packed);
-    return wire_text(&wire);
+    return index_alias_target(packed).size > 0;
 }
 
 struct slice *cli_index_command(struct slice packed, uint32_t *out_count)
@@ -25,7 +23,7 @@ struct slice *cli_index_command(struct slice packed, uint32_t *out_count)
     uint32_t count = 1;
     uint32_t capacity = 1;
     struct slice *words = mem_alloc(sizeof(*words));
-    words[0] = slice_from("FT.CREATE");
+    words[0] = slice_from(is_alias(packed) ? "FT.ALIASADD" : "FT.CREATE");
     for (struct wire wire = wire_of(packed); wire.left.size > 0 && !wire.has_failed;) {
         ARRAY_RESERVE(words, count, capacity, 1);
         words[count++] = wire_text(&wire);
@@ -39,7 +37,7 @@ static void index_forget(struct buffer *list, struct slice name)
     struct buffer others = { 0 };
     struct slice packed;
     for (struct slice rest = buffer_slice(list); rdb_texts_next(&rest, &packed);) {
-        if (!slice_equal(cli_index_name(packed), name)) {
+        if (!slice_equal(index_definition_name(packed), name)) {
             rdb_texts_add(&others, packed);
         }
     }
@@ -50,7 +48,7 @@ static void index_forget(struct buffer *list, struct slice name)
 static bool index_copy(const struct buffer *list, struct slice name, struct buffer *out)
 {
     for (struct slice rest = buffer_slice(list), packed; rdb_texts_next(&rest, &packed);) {
-        if (slice_equal(cli_index_name(packed), name)) {
+        if (slice_equal(index_definition_name(packed), name)) {
             buffer_append_slice(out, packed);
             return true;
         }
@@ -60,7 +58,7 @@ static bool index_copy(const struct buffer *list, struct slice name, struct buff
 
 static void index_note(struct buffer *list, struct slice packed)
 {
-    index_forget(list, cli_index_name(packed));
+    index_forget(list, index_definition_name(packed));
     rdb_texts_add(list, packed);
 }
 
@@ -71,14 +69,29 @@ void cli_indexes_add_all(struct buffer *list, struct slice others)
     }
 }
 
+void cli_indexes_sort(struct buffer *list)
+{
+    struct buffer indexes = { 0 };
+    CLEANUP(buffer_free) struct buffer aliases = { 0 };
+    for (struct slice rest = buffer_slice(list), packed; rdb_texts_next(&rest, &packed);) {
+        rdb_texts_add(is_alias(packed) ? &aliases : &indexes, packed);
+    }
+    buffer_append_slice(&indexes, buffer_slice(&aliases));
+    buffer_free(list);
+    *list = indexes;
+}
+
+/* The stream names each alias that goes with its index. */
 bool cli_indexes_replay(struct buffer *list, uint32_t argc, const struct slice *argv)
 {
-    if (argc == 2 && slice_equal_nocase(argv[0], "ft.dropindex")) {
+    if (argc == 2 && (slice_equal_nocase(argv[0], "ft.dropindex") ||
+                      slice_equal_nocase(argv[0], "ft.aliasdel"))) {
         index_forget(list, argv[1]);
         return true;
     }
     bool alters = argc > 4 && slice_equal_nocase(argv[0], "ft.alter");
-    if (!alters && (argc < 2 || !slice_equal_nocase(argv[0], "ft.create"))) {
+    if (!alters && (argc < 2 || (!slice_equal_nocase(argv[0], "ft.create") &&
+                                 !slice_equal_nocase(argv[0], "ft.aliasupdate")))) {
         return false;
     }
     CLEANUP(buffer_free) struct buffer packed = { 0 };
@@ -226,24 +239,26 @@ bool cli_indexes_read(struct source *source)
 
 /* ── into the cluster ────────────────────────────────────────────────────────────────────────── */
 
-/* Whether the cluster has this very definition. */
-static bool is_there(struct cli_load *load, struct slice packed)
+/* The cluster's words for this name, until its next reply; empty: there are none. */
+static struct slice present(struct cli_load *load, struct slice name)
 {
     struct slice dump = slice_from("FT._DUMP");
     const struct cli_reply *reply = load_ask(load, 0, &dump, 1);
     for (uint32_t at = DUMP_FIRST_NODE; reply != NULL && at < reply->count; at++) {
-        if (slice_equal(index_definition_of(cli_text(reply, at)).packed, packed)) {
-            return true;
+        struct slice packed = index_definition_of(cli_text(reply, at)).packed;
+        if (slice_equal(index_definition_name(packed), name)) {
+            return packed;
         }
     }
-    return false;
+    return slice_from("");
 }
 
 /* Returns the error, which is empty if there is none. */
-static struct slice create(struct cli_load *load, struct slice packed)
+static struct slice create(struct cli_load *load, struct slice packed, bool moves_alias)
 {
     uint32_t count = 0;
     struct slice *words = cli_index_command(packed, &count);
+    words[0] = moves_alias ? slice_from("FT.ALIASUPDATE") : words[0];
     const struct cli_reply *reply = count > 2 ? load_ask(load, 0, words, count) : NULL;
     mem_free(words);
     if (count <= 2) {
@@ -256,24 +271,30 @@ static struct slice create(struct cli_load *load, struct slice packed)
 static struct slice index_write(struct cli_load *load, struct slice packed,
                                 struct search_error *error)
 {
-    struct slice why = create(load, packed);
-    if (!slice_begins(why, "Index already exists")) {
+    struct slice why = create(load, packed, /* moves_alias= */ false);
+    if (!slice_begins(why, "Index already exists") && !slice_begins(why, "Alias already exists")) {
         return why;
     }
-    if (load->existing == CLI_EXISTING_KEEP || is_there(load, packed)) {
+    struct slice theirs = present(load, index_definition_name(packed));
+    if (load->existing == CLI_EXISTING_KEEP || slice_equal(theirs, packed)) {
         return slice_from("");
     }
     if (load->existing != CLI_EXISTING_REPLACE && !load->is_mirror) {
         return slice_from("the cluster defines it differently; use --replace or --keep");
+    }
+    if (is_alias(packed)) {
+        return create(load, packed, /* moves_alias= */ true);
     }
     struct search_schema *schema = search_schema_unpack(packed, error);
     if (schema == NULL) {
         return slice_from(error->text);
     }
     search_schema_free(schema);
-    const struct slice drop[] = { slice_from("FT.DROPINDEX"), cli_index_name(packed) };
-    return load_ask(load, 0, drop, ARRAY_COUNT(drop)) != NULL ? create(load, packed)
-                                                              : slice_from("");
+    const struct slice drop[] = { slice_from(is_alias(theirs) ? "FT.ALIASDEL" : "FT.DROPINDEX"),
+                                  index_definition_name(packed) };
+    return load_ask(load, 0, drop, ARRAY_COUNT(drop)) != NULL
+               ? create(load, packed, /* moves_alias= */ false)
+               : slice_from("");
 }
 
 void cli_indexes_write(struct cli_catalog *catalog, struct cli_load *load,
@@ -281,6 +302,7 @@ void cli_indexes_write(struct cli_catalog *catalog, struct cli_load *load,
 {
     struct search_error error;
     struct slice packed;
+    cli_indexes_sort(&catalog->indexes);
     struct slice rest = buffer_slice(&catalog->indexes);
     catalog->indexes_defined = 0;
     while (cli_move_wants(options->databases, 0) && load->error->size == 0 &&
@@ -289,12 +311,12 @@ void cli_indexes_write(struct cli_catalog *catalog, struct cli_load *load,
         size_t before = catalog->left.size;
         char name[LOAD_SAMPLE_BYTES * 4];
         if (why.size == 0) {
-            catalog->indexes_defined++;
+            catalog->indexes_defined += !is_alias(packed);
             continue;
         }
-        load_show_key(cli_index_name(packed), name);
-        buffer_printf(&catalog->left, "not taken: the search index %s: %.*s\n", name, (int)why.size,
-                      why.data);
+        load_show_key(index_definition_name(packed), name);
+        buffer_printf(&catalog->left, "not taken: the search %s %s: %.*s\n",
+                      is_alias(packed) ? "alias" : "index", name, (int)why.size, why.data);
         if (options->skips_modules) { /* it is named, and no failure */
             (void)fwrite(catalog->left.data + before, 1, catalog->left.size - before, stdout);
             catalog->left.size = before;

@@ -1,23 +1,26 @@
 /*
  * cli_indexes.h — the definitions of search indexes on their way into a cluster.
  *
- * A list of them is a buffer of texts (rdb_texts_next), each the packed words of an FT.CREATE.
+ * A list of them is a buffer of texts (rdb_texts_next), each the packed words of an FT.CREATE or
+ * an FT.ALIASADD.
  *
  * Read next: cli_catalog.h.
  */
 #pragma once
 
 #include "cli/migrate/cli_load.h"
+#include "search/definitions.h"
 
 struct cli_catalog;
 struct source;
 
-struct slice cli_index_name(struct slice packed);
 /* The whole command, for mem_free.  Its words point into `packed`. */
 struct slice *cli_index_command(struct slice packed, uint32_t *out_count);
 
 /* Each takes the place of the index with its name. */
 void cli_indexes_add_all(struct buffer *list, struct slice others);
+/* Into the order in which they can be created: aliases last. */
+void cli_indexes_sort(struct buffer *list);
 /* Repeats an FT.* command of the stream of changes.  False: it is none. */
 bool cli_indexes_replay(struct buffer *list, uint32_t argc, const struct slice *argv);
 /* Adds those of a running server to its import.  False: import->error. */

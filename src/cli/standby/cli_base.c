@@ -150,6 +150,7 @@ static bool partition_put(struct base *base)
     if (result == RDB_FILE_DAMAGED) {
         (void)cli_fail(&base->import->error, "the source's keys cannot be read: %s", file.wrong);
     }
+    cli_indexes_sort(&file.indexes);
     bool is_put = code_put(base, "FUNCTION", buffer_slice(&file.libraries)) &&
                   code_put(base, "SCRIPT", buffer_slice(&file.scripts)) &&
                   indexes_put(base, buffer_slice(&file.indexes));

@@ -52,7 +52,7 @@ static void replica_read(struct index_sync *sync)
     if (memcmp(&stamp, &sync->stamp, sizeof(stamp)) == 0) {
         return;
     }
-    struct index_definition all[SEARCH_INDEXES_MAX];
+    struct index_definition all[SEARCH_INDEXES_MAX + SEARCH_ALIASES_MAX];
     uint32_t count = 0;
     uint64_t hash = 0;
     struct items_walk walk;
@@ -92,7 +92,7 @@ static uint64_t line_take(struct wire *wire, char type)
 static void dump_take(struct answer_taker *taker, struct slice resp)
 {
     struct index_sync *sync = OWNER_OF(taker, struct index_sync, taker);
-    struct index_definition all[SEARCH_INDEXES_MAX];
+    struct index_definition all[SEARCH_INDEXES_MAX + SEARCH_ALIASES_MAX];
     struct wire wire = wire_of(resp);
     uint64_t count = line_take(&wire, '*') - 1;
     uint64_t revision = line_take(&wire, ':');

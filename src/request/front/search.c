@@ -7,6 +7,7 @@
  *   FT.DROPINDEX DD   The documents are listed and deleted in batches, and the index goes last.
  *                     So after an error the command can be sent again.
  *   a drop, FT.ALTER  of a user with limited keys: the index's prefixes are checked.
+ *   FT.ALIAS*         likewise, for the index that loses the alias and the one that gets it.
  *   FT.CREATE         of a known name is refused after a read.  LangGraph sends three
  *                     for each checkpoint, and the refusal of a forwarded write is logged.
  *
@@ -39,7 +40,7 @@ struct search_task {
 
     struct arena arena; /* of an EXEC: its calls so far, and where the next one is */
     struct words calls;
-    uint32_t at;
+    uint32_t at; /* also of FT.ALIAS*: the next name to check */
 
     struct buffer list; /* of a drop: the keys, and those that are left */
     struct wire keys;
@@ -264,12 +265,38 @@ static void create_step(struct search_task *task)
     }
 }
 
+static bool is_of_alias(const struct command *command)
+{
+    return command->run == ft_aliasadd_command || command->run == ft_aliasdel_command;
+}
+
+/* An unknown name is left to the command. */
+static void alias_step(struct search_task *task)
+{
+    const struct request *request = task->request;
+    struct slice answer = buffer_slice(&task->answer);
+    task->answer.size = 0;
+    if (slice_begins(answer, "-") && !slice_begins(answer, "-Unknown index name")) {
+        request_replay(task->dispatch, request, answer);
+        task_free(task);
+    } else if (task->at < request->argc) {
+        const struct slice argv[] = { request->argv[0], request->argv[task->at++] };
+        struct request check = step_of(task, ARRAY_COUNT(argv), argv);
+        queries_add(task->dispatch->front->queries, &check);
+    } else if (request_may_begin(task->dispatch, request)) {
+        task_end(task, request->argc, request->argv);
+    } else {
+        task_list(task, /* is_held= */ true);
+    }
+}
+
 /* ── a request comes ─────────────────────────────────────────────────────────────────────────── */
 
 static bool needs_check(const struct dispatch *dispatch, struct conn *conn, const struct call *call)
 {
     struct slice all = slice_from("");
-    return (call->command->run == ft_dropindex_command || call->command->run == ft_alter_command) &&
+    return (call->command->run == ft_dropindex_command || call->command->run == ft_alter_command ||
+            is_of_alias(call->command)) &&
            conn_is_checked(conn) &&
            !acl_allows_prefixes(acl_user_of(dispatch->host->acl, conn_info(conn)), call, &all, 1,
                                 ACL_KEY_READ);
@@ -383,6 +410,8 @@ static __attribute__((noinline)) void resume_all(struct dispatch *dispatch)
             exec_step(task);
         } else if (task->request->command->id == COMMAND_ID_ft_create) {
             create_step(task);
+        } else if (is_of_alias(task->request->command)) {
+            alias_step(task);
         } else {
             change_step(task);
         }

@@ -280,16 +280,29 @@ static void write_index(struct emitter *emitter, const struct items *was, const 
 {
     struct index_definition old = definition_in(was, item->member);
     struct index_definition index = index_definition_of(item->value);
-    if (index.id != old.id) {
+    if (index.id != 0 && index.id != old.id) {
         emit_keyless(emitter, "FT.CREATE");
         emit_packed(emitter, index.packed);
-    } else if (index_definition_extends(index, old)) {
+    } else if (index.id != 0 && index_definition_extends(index, old)) {
         emit_keyless(emitter, "FT.ALTER");
         emit_word(emitter, item->member);
         emit_text(emitter, "SCHEMA");
         emit_text(emitter, "ADD");
         emit_packed(emitter, slice_make(index.packed.data + old.packed.size,
                                         index.packed.size - old.packed.size));
+    }
+}
+
+/* Also if its index was dropped and created, since a drop takes the aliases along. */
+static void write_alias(struct emitter *emitter, const struct items *was, const struct items *now,
+                        const struct item *item)
+{
+    struct slice packed = index_definition_of(item->value).packed;
+    struct slice target = index_alias_target(packed);
+    if (target.size > 0 &&
+        (!has_same(was, item) || definition_in(was, target).id != definition_in(now, target).id)) {
+        emit_keyless(emitter, "FT.ALIASUPDATE");
+        emit_packed(emitter, packed);
     }
 }
 
@@ -308,13 +321,24 @@ static void write_indexes(struct emitter *emitter, struct items *was, const stru
     }
     was->type = now.type;
     for (items_walk_begin(&walk, was, 0); items_next(&walk, &index);) {
-        if (definition_in(&now, index.member).id != index_definition_of(index.value).id) {
+        if (index_definition_of(index.value).id == 0 &&
+            index_alias_target(definition_in(&now, index.member).packed).size == 0) {
+            emit_keyless(emitter, "FT.ALIASDEL");
+            emit_word(emitter, index.member);
+        }
+    }
+    for (items_walk_begin(&walk, was, 0); items_next(&walk, &index);) {
+        uint64_t id = index_definition_of(index.value).id;
+        if (id != 0 && id != definition_in(&now, index.member).id) {
             emit_keyless(emitter, "FT.DROPINDEX");
             emit_word(emitter, index.member);
         }
     }
     for (items_walk_begin(&walk, &now, 0); items_next(&walk, &index);) {
         write_index(emitter, was, &index);
+    }
+    for (items_walk_begin(&walk, &now, 0); items_next(&walk, &index);) {
+        write_alias(emitter, was, &now, &index);
     }
 }
 

@@ -19,20 +19,11 @@ static void store(struct command_ctx *ctx, struct search_schema *schema,
 {
     if (schema == NULL) {
         reply_error(ctx->reply, error->text);
-    } else if (catalog_bytes(ctx, CATALOG_INDEXES) + schema->packed.size >
-               SEARCH_CATALOG_BYTES_MAX + altered.packed.size) {
-        reply_errorf(ctx->reply, "ERR the definitions of all indexes would exceed %d MiB",
-                     SEARCH_CATALOG_BYTES_MAX >> 20);
-    } else {
-        struct buffer value = { 0 };
-        char id[sizeof(uint64_t)];
+    } else if (index_catalog_admits(ctx, schema->packed.size, altered.packed.size)) {
         catalog_revise(ctx);
         bool keeps_id = altered.id != 0 && command_has(ctx, FEATURE_ALTER_IN_PLACE);
-        store_u64(id, keeps_id ? altered.id : catalog_revision(ctx));
-        buffer_append(&value, id, sizeof(id));
-        buffer_append_slice(&value, schema->packed);
-        catalog_set(ctx, CATALOG_INDEXES, schema->name, buffer_slice(&value));
-        buffer_free(&value);
+        index_catalog_set(ctx, (struct index_definition){
+                                   keeps_id ? altered.id : catalog_revision(ctx), schema->packed });
         reply_ok(ctx->reply);
     }
     search_schema_free(schema);
@@ -41,12 +32,9 @@ static void store(struct command_ctx *ctx, struct search_schema *schema,
 void ft_create_command(struct command_ctx *ctx)
 {
     struct search_error error;
-    struct items all;
-    struct item item;
-    catalog_read(ctx, CATALOG_INDEXES, &all);
-    if (items_find(&all, ctx->argv[1], &item)) {
+    if (index_catalog_get(ctx, ctx->argv[1]).packed.size > 0) {
         reply_error(ctx->reply, "Index already exists");
-    } else if (items_count(&all) >= SEARCH_INDEXES_MAX) {
+    } else if (index_catalog_counts(ctx).indexes >= SEARCH_INDEXES_MAX) {
         reply_errorf(ctx->reply, "ERR too many indexes (at most %d); drop one with FT.DROPINDEX",
                      SEARCH_INDEXES_MAX);
     } else {
@@ -111,8 +99,7 @@ void ft_dropindex_command(struct command_ctx *ctx)
     } else if (index_drop_deletes(ctx->command, ctx->argc, ctx->argv)) {
         reply_error(ctx->reply, "ERR a transaction cannot drop an index with its documents");
     } else {
-        catalog_remove(ctx, CATALOG_INDEXES, ctx->argv[1]);
-        catalog_revise(ctx);
+        index_catalog_drop(ctx, found);
         reply_ok(ctx->reply);
     }
 }
@@ -123,9 +110,11 @@ void ft_list_command(struct command_ctx *ctx)
     struct items_walk walk;
     struct item item;
     catalog_read(ctx, CATALOG_INDEXES, &all);
-    reply_set(ctx->reply, (uint32_t)items_count(&all));
+    reply_set(ctx->reply, index_catalog_counts(ctx).indexes);
     for (items_walk_begin(&walk, &all, 0); items_next(&walk, &item);) {
-        reply_bulk(ctx->reply, item.member);
+        if (index_definition_of(item.value).id != 0) {
+            reply_bulk(ctx->reply, item.member);
+        }
     }
 }
 

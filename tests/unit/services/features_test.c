@@ -29,9 +29,7 @@ TEST(every_opcode_has_its_row)
     uint32_t of_0_3 = 0;
     for (uint32_t id = 0; id < command_count(); id++) {
         uint16_t opcode = command_at(id)->opcode;
-        bool is_of_nodes = id == COMMAND_ID_redeliver; /* no client's reaches a log */
-        CHECK(opcode == 0 || version_allows(is_of_nodes ? VERSION_NEWEST : VERSION_ALL_REQUESTS,
-                                            KIND_COMMAND, opcode));
+        CHECK(opcode == 0 || version_allows(VERSION_ALL_REQUESTS, KIND_COMMAND, opcode));
         of_0_2 += version_allows(VERSION_0_2, KIND_COMMAND, opcode);
         of_0_3 += version_allows(VERSION_0_3, KIND_COMMAND, opcode);
     }

@@ -253,9 +253,7 @@ static bool is_outdated(struct query_part *part)
     if (index_definition_equal(current, call->definition)) {
         return false;
     }
-    store_u64(buffer_reserve(&part->answer, sizeof(current.id)), current.id);
-    part->answer.size = sizeof(current.id);
-    buffer_append_slice(&part->answer, current.packed);
+    index_definition_write(current, &part->answer);
     return true;
 }
 
