@@ -154,6 +154,10 @@ static void builds_write(const struct cluster *cluster, struct buffer *out)
     if (index != NULL) {
         index_write("note lacks the memory to build", index, out);
     }
+    index = index_in_state(indexes, 0, consensus->partitions, INDEX_NO_STEMMER);
+    if (index != NULL) {
+        index_write("note has no stemmer for the language of", index, out);
+    }
     for (uint32_t i = 0; i < consensus->count; i++) {
         const struct replica *replica = consensus->replicas[i];
         index = replica->is_vacant || replica->group == GROUP_META

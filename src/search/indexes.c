@@ -161,7 +161,8 @@ static void on_pause(struct pace *pace)
 static enum upkeep_job next_job(const struct kept *kept)
 {
     uint32_t favoured = kept->turns % FAIR_TURNS;
-    if (kept->upkeep.index.is_dropped || kept->owner->skips_builds) {
+    if (kept->upkeep.index.is_dropped || kept->owner->skips_builds ||
+        kept->upkeep.index.schema->missing_language != NULL) {
         return JOB_KINDS;
     }
     if (favoured < JOB_KINDS && upkeep_has_job(&kept->upkeep, favoured)) {

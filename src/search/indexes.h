@@ -70,10 +70,11 @@ uint64_t local_index_ticket(const struct local_index *index);
 
 enum index_state {
     INDEX_READY,
-    INDEX_BEHIND,   /* marked keys are still to be indexed */
-    INDEX_BUILDING, /* some partition is still to be walked */
-    INDEX_NO_ROOM,  /* the same, and the build has stopped for lack of memory */
-    INDEX_DAMAGED,  /* a key has failed its checksum */
+    INDEX_BEHIND,     /* marked keys are still to be indexed */
+    INDEX_BUILDING,   /* some partition is still to be walked */
+    INDEX_NO_ROOM,    /* the same, and the build has stopped for lack of memory */
+    INDEX_DAMAGED,    /* a key has failed its checksum */
+    INDEX_NO_STEMMER, /* this node cannot build it, for its language */
     INDEX_DROPPED,
 };
 /* Whether a run that begins now sees the ticket's writes in `count` partitions from `first`.  A

@@ -235,6 +235,9 @@ enum index_state upkeep_build(const struct upkeep *upkeep, uint32_t first, uint3
     if (upkeep->index.is_dropped) {
         return INDEX_DROPPED;
     }
+    if (upkeep->index.schema->missing_language != NULL) {
+        return INDEX_NO_STEMMER;
+    }
     for (uint32_t i = first; !is_built(upkeep) && i < first + count; i++) {
         if (upkeep->phases[i] != BUILD_DONE) {
             return upkeep->phases[i] == BUILD_DAMAGED ? INDEX_DAMAGED

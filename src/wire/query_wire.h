@@ -36,6 +36,7 @@ enum part_status {
     PART_BUILDING,
     PART_NO_ROOM,
     PART_DAMAGED,
+    PART_NO_STEMMER, /* sent only with FEATURE_NO_STEMMER */
     PART_STATUSES,
 };
 

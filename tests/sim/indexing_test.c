@@ -6,6 +6,8 @@
 #include "control/self_report.h"
 #include "services/admin/stop_rule.h"
 
+#include <libstemmer.h>
+
 /* As if its builds took for ever.  It ends with the process. */
 static void stall_builds(const struct machine *machine)
 {
@@ -268,6 +270,37 @@ TEST(an_older_cluster_version_has_no_aliases_and_alters_as_before)
     CHECK(begins(say(nodes.first, "FT.ALTER i SCHEMA ADD u TAG"), "+OK"));
     wait_ms(&nodes, 500);
     CHECK(indexes_at(indexes, 0)->id > id);
+    several_free(&nodes);
+}
+
+/* ── languages ───────────────────────────────────────────────────────────────────────────────── */
+
+static const char *languages[] = { "english", "german", NULL };
+
+/* In the place of the library's.  A node asks it when it first meets a definition. */
+const char **sb_stemmer_list(void)
+{
+    return languages;
+}
+
+TEST(a_node_without_the_stemmer_asks_others_or_says_so)
+{
+    struct several nodes = warmed(9, 4, "1");
+    CHECK(begins(say(nodes.leader, "FT.CREATE j LANGUAGE german SCHEMA t TEXT"), "+OK"));
+    wait_ms(&nodes, 500);
+    languages[1] = NULL;
+    restart_with(nodes.first, "partitions", "16");
+    CHECK(begins(say(nodes.first, "FT.SEARCH j old LIMIT 0 0"), FOUND(1)));
+    CHECK(says(nodes.first, "FT.INFO j", "german"));
+    CHECK(stop_verdict_is(&nodes, nodes.second, "language of the search index j (0 % done)\nyes"));
+    restart_with(nodes.second, "partitions", "16");
+    restart_with(nodes.leader, "partitions", "16");
+    CHECK(begins(say(nodes.first, "FT.SEARCH j old"),
+                 "-ERR the stemmer of this node lacks the index's language, german"));
+    CHECK(begins(say(nodes.outsider, "FT.INFO j"), "-ERR the stemmer of node"));
+    CHECK(begins(say(nodes.first, "FT.CREATE l LANGUAGE german SCHEMA t TEXT"), "-ERR LANGUAGE"));
+    CHECK(begins(say(nodes.first, "FT.DROPINDEX j"), "+OK"));
+    languages[1] = "german";
     several_free(&nodes);
 }
 

@@ -320,6 +320,17 @@ bool search_schema_covers(const struct search_schema *schema, struct slice key)
     return false;
 }
 
+static bool parse_language(struct search_args *args, struct search_schema *schema)
+{
+    const struct slice *name = args->left > 0 ? args->at : NULL;
+    if (!search_args_language(args, &schema->language) && name != NULL) {
+        mem_free(schema->missing_language);
+        schema->language = schema->missing_language = mem_zalloc(name->size + 1);
+        slice_copy(schema->missing_language, *name);
+    }
+    return name != NULL;
+}
+
 static bool parse_index_option(struct search_args *args, struct search_schema *schema)
 {
     static const char *const left_out[] = {
@@ -338,7 +349,7 @@ static bool parse_index_option(struct search_args *args, struct search_schema *s
         return parse_stop_words(args, schema);
     }
     if (search_args_take(args, "LANGUAGE")) {
-        return search_args_language(args, &schema->language);
+        return parse_language(args, schema);
     }
     if (search_args_take(args, "SCORE")) {
         return search_args_double(args, "SCORE", 0, 1, &schema->score);
@@ -411,7 +422,14 @@ static struct search_schema *parse_appended(struct slice before, const struct sl
         }
         buffer_append_sized(&packed, words[i]);
     }
-    return search_schema_unpack(buffer_slice(&packed), error);
+    struct search_schema *schema = search_schema_unpack(buffer_slice(&packed), error);
+    if (schema != NULL && schema->missing_language != NULL) {
+        search_error_set(error, "ERR LANGUAGE %.*s is not supported",
+                         SEARCH_QUOTE(slice_from(schema->missing_language)));
+        search_schema_free(schema);
+        return NULL;
+    }
+    return schema;
 }
 
 struct search_schema *search_schema_parse(const struct slice *words, uint32_t count,
@@ -449,6 +467,7 @@ void search_schema_free(struct search_schema *schema)
     for (uint32_t i = 0; i < schema->field_count; i++) {
         doc_path_free(&schema->fields[i].path);
     }
+    mem_free(schema->missing_language);
     mem_free(schema->fields);
     mem_free(schema->by_name);
     mem_free(schema->stop_words);

@@ -52,8 +52,9 @@ struct search_schema {
     struct slice *stop_words; /* sorted, not folded; by default Redis's 33 */
     uint32_t stop_word_count;
     bool has_own_stop_words;
-    const char *language; /* libstemmer's name for it; static */
-    double score;         /* SCORE: multiplies the score of every document */
+    const char *language;   /* libstemmer's name for it */
+    char *missing_language; /* owned: the same, if this node's libstemmer lacks it; else NULL */
+    double score;           /* SCORE: multiplies the score of every document */
     struct search_field *fields;
     uint32_t field_count;
     uint16_t *by_name; /* the fields' numbers, sorted by name */
@@ -62,6 +63,7 @@ struct search_schema {
 /* These take untrusted input, and return NULL with an error.  `words` follow FT.CREATE. */
 MUST_USE struct search_schema *search_schema_parse(const struct slice *words, uint32_t count,
                                                    struct search_error *error);
+/* Another node may have accepted the words, so their language may be unknown here. */
 MUST_USE struct search_schema *search_schema_unpack(struct slice packed,
                                                     struct search_error *error);
 /* `words` follow FT.ALTER and the name: SCHEMA ADD ... */

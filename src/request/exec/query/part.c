@@ -299,9 +299,9 @@ static enum part_status pass_barrier(struct query_part *part, struct index_parti
 static enum part_status work(struct query_part *part, struct index_partitions *refused)
 {
     static const enum part_status by_state[] = {
-        [INDEX_BEHIND] = PART_WORKING,      [INDEX_BUILDING] = PART_BUILDING,
-        [INDEX_NO_ROOM] = PART_NO_ROOM,     [INDEX_DAMAGED] = PART_DAMAGED,
-        [INDEX_DROPPED] = PART_UNAVAILABLE,
+        [INDEX_BEHIND] = PART_WORKING,        [INDEX_BUILDING] = PART_BUILDING,
+        [INDEX_NO_ROOM] = PART_NO_ROOM,       [INDEX_DAMAGED] = PART_DAMAGED,
+        [INDEX_NO_STEMMER] = PART_NO_STEMMER, [INDEX_DROPPED] = PART_UNAVAILABLE,
     };
     if (is_torn(part)) {
         return fail(part, standby_loading);

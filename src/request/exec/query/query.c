@@ -96,6 +96,16 @@ __attribute__((format(printf, 2, 3))) static bool fail(struct query *query, cons
 static bool give_up(struct query *query)
 {
     enum part_status refusal = query->scatter.refusal;
+    if (refusal == PART_NO_STEMMER && query->index != NULL) {
+        const struct consensus *consensus = query->queries->shard->consensus;
+        uint64_t node = query->scatter.refuser;
+        return fail(query,
+                    "ERR the stemmer of %s lacks the index's language, %.64s; install a newer "
+                    "libstemmer there",
+                    node == consensus->options.node ? "this node"
+                                                    : members_id(consensus->members, node),
+                    query->index->schema->language);
+    }
     return fail(
         query, "%s",
         refusal == PART_BUILDING  ? "LOADING the index is being built; FT.INFO shows the progress"

@@ -59,6 +59,7 @@ struct scatter {
     uint8_t *attempts;           /* owned, by partition; NULL: none has failed */
     uint32_t refusals;
     enum part_status refusal; /* the gravest so far */
+    uint64_t refuser;         /* the node that it came from */
     uint64_t retry_ms;
     uint64_t took_ns; /* on this node */
 };

@@ -225,7 +225,10 @@ static void take_back(struct scatter *scatter, const struct subquery *subquery)
     if (!MUTANT(MUT_QUERY_LOSES_PART)) {
         query_partitions_add(&scatter->call.partitions, &subquery->call.partitions, 0, count);
     }
-    scatter->refusal = subquery->status > scatter->refusal ? subquery->status : scatter->refusal;
+    if (subquery->status > scatter->refusal) {
+        scatter->refusal = subquery->status;
+        scatter->refuser = subquery->node;
+    }
     if (++scatter->refusals <= PROMPT_RETRIES) {
         queries->is_due = true;
     } else {
