@@ -141,6 +141,23 @@ class Restarts(harness.TestCase):
         self.assertEqual(self.node.command("ACL", "LOG"), [])
         self.assertIn("NOPERM", client.command("CLIENT", "NO-TOUCH", "ON"))
 
+    def test_a_library_that_may_not_say_its_name_is_not_told(self):
+        self.configure("moving-endpoint", "localhost:6379")
+        clients = []
+        for user, rules in ("mute", ["+ping"]), ("free", ["+ping", "+client|setinfo"]):
+            self.assertEqual(self.node.command("ACL", "SETUSER", user, "on", ">a", *rules), "OK")
+            clients.append(self.client(f"AUTH {user} a", "CLIENT MAINT_NOTIFICATIONS ON",
+                                       library=None))
+        self.assertIn("NOPERM", clients[0].command("CLIENT", "SETINFO", "LIB-NAME", "node-redis"))
+        other = self.client()
+        self.node.signal(signal.SIGTERM)
+        other.endpoint()
+        self.assertEqual([(one.command("PING"), len(one.pushes)) for one in clients],
+                         [("PONG", 0), ("PONG", 1)])
+        other.close()
+        clients[1].close()
+        self.ends(clients[0])
+
     def test_no_state_begins_after_the_push(self):
         self.configure("moving-endpoint", "localhost:6379")
         lines = (b"WATCH w\r\nGET w", b"SELECT 1", b"SUBSCRIBE c", b"PSUBSCRIBE *", b"SSUBSCRIBE c",

@@ -107,6 +107,12 @@ static bool may_send(const struct acl *acl, const struct acl_user *user, const c
     return acl_allows(&acl->table, user, &call, /* is_inner= */ false, &denial);
 }
 
+bool acl_may_name_library(const struct acl *acl, const struct conn_info *info)
+{
+    return !info->login.is_checked ||
+           may_send(acl, acl_user_of(acl, info), "client", slice_from("setinfo"));
+}
+
 /* Whether `user` could begin everything that the connection listens to.  A client with BCAST is not
  * told of keys that it may not read, so its cache would go stale if it lost some of `before`. */
 static bool may_keep_listening(const struct acl *acl, const struct acl_user *before,

@@ -59,3 +59,5 @@ bool acl_shows_key(const struct acl *acl, const struct conn_info *info, struct s
 /* The same for a bare name, which may be of any database. */
 bool acl_shows_name(const struct acl *acl, const struct conn_info *info, struct slice name);
 bool acl_shows_all_keys(const struct acl *acl, const struct conn_info *info);
+/* Whether it may send CLIENT SETINFO. */
+bool acl_may_name_library(const struct acl *acl, const struct conn_info *info);

@@ -6,7 +6,7 @@
  * Read next: network/server/server.h, client_filter.h, cmd_client_kill.c.
  */
 #include "network/server/transaction.h"
-#include "services/acl/user.h"
+#include "services/acl/acl.h"
 #include "services/admin/admin.h"
 #include "services/admin/client_filter.h"
 #include "services/push/tracking.h"
@@ -139,6 +139,9 @@ void client_maint_notifications_command(struct command_ctx *ctx)
     } else {
         /* node-redis would move to the database that it began with, whichever it selects later. */
         is_on = is_on && !(admin_client_uses(info, "node-redis") && info->settings.database != 0);
+        /* A library that may not say its name may be one that the push harms. */
+        is_on = is_on &&
+                (info->settings.lib_name.size > 0 || acl_may_name_library(ctx->host->acl, info));
         info->moving = is_on ? CONN_MOVING_ASKED : CONN_MOVING_OFF;
         info->wants_endpoint = !args_is(ctx, 4, "none");
         reply_ok(ctx->reply);
