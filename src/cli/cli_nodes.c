@@ -9,6 +9,12 @@
 #include <errno.h>
 #include <time.h>
 
+enum {
+    RENEW_MS = 5000,
+    RENEW_REFUSED_MS = 30000, /* ACL LOG keeps one entry for such refusals */
+    RENEW_WAIT_MS = 1000,
+};
+
 void cli_sleep_ms(uint32_t ms)
 {
     struct timespec time = { .tv_sec = ms / 1000, .tv_nsec = (long)(ms % 1000) * 1000000 };
@@ -19,7 +25,7 @@ void cli_nodes_init(struct cli_nodes *nodes, struct cli_conn *first)
 {
     char name[CLIENT_HOST_BYTES_MAX + 16];
     struct slice ask = slice_from("NODES");
-    *nodes = (struct cli_nodes){ .like = first };
+    *nodes = (struct cli_nodes){ .like = first, .renew_ms = client_now_ms() + RENEW_MS };
     cli_conn_name(first, name, sizeof(name));
     if (client_nodes_give(&nodes->known, slice_from(name)) &&
         cli_conn_command(first, &ask, 1) == 0) {
@@ -30,6 +36,42 @@ void cli_nodes_init(struct cli_nodes *nodes, struct cli_conn *first)
 void cli_nodes_deinit(struct cli_nodes *nodes)
 {
     client_nodes_free(&nodes->known);
+}
+
+bool cli_nodes_renew(struct cli_nodes *nodes, const char *host, uint16_t port)
+{
+    if (nodes->known.count == 0 || client_now_ms() < nodes->renew_ms) {
+        return false;
+    }
+    char name[CLIENT_HOST_BYTES_MAX + 16];
+    struct client_nodes told = { 0 };
+    struct cli_conn conn;
+    client_node_name(host, port, name, sizeof(name));
+    cli_conn_init_like(&conn, nodes->like);
+    cli_conn_target(&conn, slice_from(host), port);
+    conn.connect_ms = conn.greeting_ms = RENEW_WAIT_MS;
+    bool is_answered = client_nodes_give(&told, slice_from(name)) && cli_conn_open(&conn) == 0;
+    if (is_answered) {
+        buffer_append_text(&conn.output, "NODES\r\n");
+        is_answered = cli_conn_answer_within(&conn, RENEW_WAIT_MS) == 0 &&
+                      conn.link.parser.reply.nodes[0].kind != CLI_ERROR;
+    }
+    if (is_answered) {
+        client_nodes_learn_all(&told, &conn.link.parser.reply);
+        client_nodes_learn_from(&nodes->known, &told);
+    }
+    nodes->renew_ms = client_now_ms() + (is_answered ? RENEW_MS : RENEW_REFUSED_MS);
+    client_nodes_free(&told);
+    cli_conn_deinit(&conn);
+    return is_answered;
+}
+
+void cli_nodes_renew_with(struct cli_nodes *nodes, struct minidb_feed *feed)
+{
+    const struct client_node *node = client_feed_node(feed);
+    if (cli_nodes_renew(nodes, node->host, node->port)) {
+        client_feed_learn(feed, &nodes->known);
+    }
 }
 
 void cli_nodes_pass(struct cli_nodes *nodes)

@@ -6,17 +6,24 @@
 #pragma once
 
 #include "cli/cli_conn.h"
+#include "client/client_feed.h"
 
 enum { CLI_PATIENCE_MS = 60000 };
 
 struct cli_nodes {
     const struct cli_conn *like; /* borrowed: its password, user and protocol are everybody's */
     struct client_nodes known;
+    uint64_t renew_ms; /* when cli_nodes_renew asks next */
 };
 
 /* `first` is open, and stays the caller's. */
 void cli_nodes_init(struct cli_nodes *nodes, struct cli_conn *first);
 void cli_nodes_deinit(struct cli_nodes *nodes);
+/* For work that outlives all nodes.  Now and then it asks this one, which has just served, who else
+ * there is.  True: it has told. */
+bool cli_nodes_renew(struct cli_nodes *nodes, const char *host, uint16_t port);
+/* The same with the node of a feed, which learns them too. */
+void cli_nodes_renew_with(struct cli_nodes *nodes, struct minidb_feed *feed);
 /* The next cli_nodes_open begins with another node. */
 void cli_nodes_pass(struct cli_nodes *nodes);
 /* Connects to a node that answers; tries all of them for CLI_PATIENCE_MS.  < 0: conn->error. */

@@ -89,6 +89,11 @@ void client_feed_renew_password(struct minidb_feed *feed, client_password_renew 
     feed->password_file = file;
 }
 
+void client_feed_learn(struct minidb_feed *feed, const struct client_nodes *newer)
+{
+    client_nodes_learn_from(&feed->nodes, newer);
+}
+
 const struct client_node *client_feed_node(const struct minidb_feed *feed)
 {
     return &feed->nodes.list[feed->nodes.at];

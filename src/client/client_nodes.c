@@ -47,14 +47,22 @@ bool client_node_parse(struct slice text, uint16_t port, struct client_node *out
     return true;
 }
 
+static bool is_known(const struct client_nodes *nodes, const struct client_node *node)
+{
+    for (uint32_t i = 0; i < nodes->count; i++) {
+        const struct client_node *known = &nodes->list[i];
+        if (known->port == node->port && strcmp(known->host, node->host) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* One that is known already stays as it is. */
 static void node_add(struct client_nodes *nodes, const struct client_node *node)
 {
-    for (uint32_t i = 0; i < nodes->count; i++) {
-        struct client_node *known = &nodes->list[i];
-        if (known->port == node->port && strcmp(known->host, node->host) == 0) {
-            return;
-        }
+    if (is_known(nodes, node)) {
+        return;
     }
     if (nodes->list == NULL) {
         nodes->list = mem_alloc(CLIENT_NODES_MAX * sizeof(*nodes->list));
@@ -102,12 +110,12 @@ void client_nodes_free(struct client_nodes *nodes)
 
 /* Those that the last list named and this one does not are forgotten; the one in use stays, as it
  * is the one that answers. */
-static void learned_forget(struct client_nodes *nodes)
+static void learned_forget(struct client_nodes *nodes, const struct client_nodes *except)
 {
     uint32_t kept = 0;
     uint32_t at = 0;
     for (uint32_t i = 0; i < nodes->count; i++) {
-        if (nodes->list[i].is_given || i == nodes->at) {
+        if (nodes->list[i].is_given || i == nodes->at || is_known(except, &nodes->list[i])) {
             at = i == nodes->at ? kept : at;
             nodes->list[kept++] = nodes->list[i];
         }
@@ -155,7 +163,7 @@ void client_nodes_learn_all(struct client_nodes *nodes, const struct cli_reply *
     if (reply->nodes[0].kind != CLI_ARRAY || reply->nodes[0].count < 2) {
         return; /* Redis has no such command, and a lone node knows nobody else */
     }
-    learned_forget(nodes);
+    learned_forget(nodes, &(struct client_nodes){ 0 });
     for (int round = 0; round < 2; round++) {
         for (uint32_t at = 1; at < reply->nodes[0].end; at = reply->nodes[at].end) {
             uint32_t address = cli_map_find(reply, at, "address");
@@ -165,6 +173,16 @@ void client_nodes_learn_all(struct client_nodes *nodes, const struct cli_reply *
                 client_nodes_learn(nodes, cli_text(reply, address));
             }
         }
+    }
+}
+
+void client_nodes_learn_from(struct client_nodes *nodes, const struct client_nodes *newer)
+{
+    learned_forget(nodes, newer);
+    for (uint32_t i = 0; i < newer->count; i++) {
+        struct client_node node = newer->list[i];
+        node.is_given = false;
+        node_add(nodes, &node);
     }
 }
 

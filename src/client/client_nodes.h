@@ -53,6 +53,8 @@ bool client_nodes_believes(const struct client_nodes *nodes, struct slice addres
 void client_nodes_learn(struct client_nodes *nodes, struct slice address);
 /* The cluster's own list: the reply to NODES. */
 void client_nodes_learn_all(struct client_nodes *nodes, const struct cli_reply *reply);
+/* The same from a newer list.  Those that stay keep their order. */
+void client_nodes_learn_from(struct client_nodes *nodes, const struct client_nodes *newer);
 
 /* Goes to the next node that may be tried; NULL: none before *out_ready_ms. */
 struct client_node *client_nodes_next(struct client_nodes *nodes, uint64_t now_ms,

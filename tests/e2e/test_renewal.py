@@ -3,11 +3,13 @@
 stuck now."""
 
 import os
+import re
 import shutil
 import subprocess
 import tempfile
 from pathlib import Path
 
+import cluster
 import harness
 from certificates import Authority
 from test_archive import SMALL, Follower, Tool
@@ -115,6 +117,34 @@ class Stuck(Case):
         self.assertEqual(subprocess.check_output(
             [harness.MINIDB_CLI, "-p", str(server.port), "PING"], input=b"one",
             env={**os.environ, "MINIDB_PASSWORD_FILE": "/dev/stdin"}), b"PONG\n")
+
+
+class NewNodes(Case):
+    def test_the_tools_outlive_all_addresses_that_they_began_with(self):
+        def asked(node):
+            found = re.search(r"cmdstat_nodes:calls=(\d+)", node.command("INFO", "commandstats"))
+            return int(found[1]) if found else 0
+
+        source, standby = (self.enterContext(cluster.Quick(3, *SMALL)) for _ in range(2))
+        backup = self.enterContext(Follower(source[0].port, self.home / "backup", "--retain", "8s"))
+        applier = self.enterContext(Tool("-p", standby[0].port, "import", "--follow", "--standby",
+                                         f"127.0.0.1:{source[0].port}"))
+        backup.says("took a base")
+        applier.says("all is here")
+        for node in *source.nodes[1:], *standby.nodes[1:]:
+            self.assertEqual(node.stop(), 0)
+            node.port = harness.free_port()
+            node.start()
+            node.cluster.wait_settled()
+        before = asked(standby[0])      # twice more, and each tool has had its turn
+        harness.await_true("they ask", lambda: asked(standby[0]) >= before + 2, pause_s=0.2)
+        backup.catches_up()
+        for nodes in source, standby:
+            nodes[0].kill()
+        cluster.ask_until_node(source[1], "SET", "k", "v")
+        backup.says("took a base", backup.said.count("took a base") + 1)
+        harness.await_true("the standby has it", lambda: cluster.ask_until_node(
+            standby[1], "GET", "k") == "v" or applier.said, pause_s=0.2)
 
 
 if __name__ == "__main__":

@@ -254,6 +254,7 @@ static bool heartbeat_take(struct follower *follower, uint64_t stamp, uint64_t t
     struct buffer notes = { 0 };
     if (client_now_ms() - follower->heartbeat_ms >= TICK_MS) {
         sidecar_watch_beat(&follower->watch, client_feed_node(follower->feed), &notes);
+        cli_nodes_renew_with(&follower->nodes, follower->feed);
     }
     bool is_good = writer_add(&follower->writer, stamp, time_ms, buffer_slice(&notes), 0) &&
                    sync_now(follower);

@@ -132,6 +132,11 @@ static bool step(struct follower *follower)
         follower->is_too_old = false; /* a new base would not help */
         return false;
     }
+    if (is_current) {
+        cli_nodes_renew_with(&follower->source.nodes, follower->feed);
+        (void)cli_nodes_renew(&apply->target.nodes, apply->target.conn.host,
+                              apply->target.conn.port);
+    }
     if (is_current && !follower->has_caught_up) {
         follower->has_caught_up = true;
         printf("follows: all is here; %s\n",
