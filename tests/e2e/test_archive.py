@@ -253,6 +253,19 @@ class Moments(Case):
             self.refuses("is missing", "--until", self.times[2])
             self.assertIn("is missing", self.restores(self.states[0], status=1))
 
+    def test_an_increment_that_has_arrived_in_part_is_no_obstacle(self):
+        last = max(self.directory.glob("*.aof*"))
+        whole = last.read_bytes()
+        last.unlink()
+        finished, still_open = (self.directory / (last.name[:20] + end)
+                                for end in (".aof", ".aof.open"))
+        for sizes in (0, -5), (len(whole) // 2, -5), (-5, len(whole) // 2):
+            for path, size in zip((finished, still_open), sizes):
+                path.write_bytes(whole[:size])
+            self.restores(self.states[-1])
+        still_open.unlink()
+        self.restores(self.states[-1], *re.findall(r"(--until) (\S+)", self.restore(status=1))[0])
+
     @harness.needs("redis-server", "redis-check-aof")
     def test_redis_reads_a_moment_and_the_increments(self):
         subprocess.run(["redis-check-aof", self.flush], capture_output=True, check=True)

@@ -129,6 +129,38 @@ bool archive_map(const char *dir, uint64_t id, struct mapped *file, bool *out_is
     return is_good;
 }
 
+static bool is_cut_short(struct slice bytes)
+{
+    struct increment_reader reader;
+    struct increment_record record;
+    enum increment_result result = increment_take_head(&reader, bytes, &record);
+    while (result == INCREMENT_GOOD && record.kind != INCREMENT_END) {
+        result = increment_take(&reader, &record);
+    }
+    return result == INCREMENT_CUT_SHORT;
+}
+
+bool archive_map_arrived(const char *dir, uint64_t id, struct mapped *file, bool *out_is_finished,
+                         struct buffer *error)
+{
+    if (!archive_map(dir, id, file, out_is_finished, error)) {
+        return false;
+    }
+    struct archive_path path = archive_path(dir, id, ARCHIVE_OPEN);
+    int fd = *out_is_finished ? open(path.text, O_RDONLY | O_CLOEXEC | O_NONBLOCK) : -1;
+    if (fd < 0) {
+        return true;
+    }
+    bool is_good = true;
+    *out_is_finished = !is_cut_short(file->bytes);
+    if (!*out_is_finished && lseek(fd, 0, SEEK_END) >= (off_t)file->bytes.size) {
+        (void)snprintf(file->path, sizeof(file->path), "%s", path.text);
+        is_good = mapped_take(file, fd, error);
+    }
+    (void)close(fd);
+    return is_good;
+}
+
 /* ── bases ───────────────────────────────────────────────────────────────────────────────────── */
 
 bool archive_base_read(const struct archive *archive, uint32_t at, struct archive_base *out,
@@ -265,7 +297,7 @@ void archive_walk(const struct archive *archive, const struct archive_base *base
          i++) {
         bool is_finished = false;
         span->end_id = archive->increments.at[i];
-        if (archive_map(archive->dir, span->end_id, &file, &is_finished, &error)) {
+        if (archive_map_arrived(archive->dir, span->end_id, &file, &is_finished, &error)) {
             goes_on = file_walk(&file, is_finished, base, span);
         } else if (span->end == SPAN_LATEST) {
             span->end = SPAN_DAMAGED;

@@ -57,6 +57,10 @@ void archive_close(struct archive *archive);
 /* Maps the finished file of this id, or else the open one. */
 MUST_USE bool archive_map(const char *dir, uint64_t id, struct mapped *file, bool *out_is_finished,
                           struct buffer *error);
+/* The same for reading a copy.  A finished file that is cut short beside the open one was still
+ * arriving, so the longer of them counts, as open. */
+MUST_USE bool archive_map_arrived(const char *dir, uint64_t id, struct mapped *file,
+                                  bool *out_is_finished, struct buffer *error);
 
 struct archive_base {
     struct archive_path path;

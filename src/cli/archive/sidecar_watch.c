@@ -10,6 +10,7 @@
 enum {
     OPEN_MS = 2000,
     SILENCE_BEATS = 10,
+    RETRY_BEATS = 30, /* ACL LOG keeps one entry for refusals that are less than a minute apart */
     BYTES_PER_BEAT = 128 << 10, /* a node that has many users is asked less often */
     USERS = 'U',
     SETTINGS = 'S',
@@ -60,7 +61,9 @@ static struct buffer *text_of(struct sidecars *sidecars, char kind)
 static void warn(struct sidecar_watch *watch, struct slice why)
 {
     if (cli_trouble_is_news(&watch->trouble, why, client_now_ms())) {
-        (void)fprintf(stderr, "minidb-cli: changes of users or settings are not recorded: %.*s\n",
+        (void)fprintf(stderr,
+                      "minidb-cli: changes of users or settings are not recorded: %.*s; "
+                      "it keeps asking\n",
                       (int)why.size, why.data);
     }
 }
@@ -76,7 +79,7 @@ static void ask(struct sidecar_watch *watch)
     sidecars_free(&watch->answers);
     watch->is_spoiled = false;
     for (uint32_t i = 0; i < ARRAY_COUNT(questions); i++) {
-        if ((watch->refused >> i & 1) == 0) {
+        if ((watch->refused >> i & 1) == 0 || watch->retry_beats == 0) {
             buffer_append_text(&conn->output, questions[i].request);
             watch->awaited |= 1u << i;
         }
@@ -92,14 +95,17 @@ static void answer_take(struct sidecar_watch *watch, const struct cli_reply *rep
     struct slice error = cli_text(reply, 0);
     watch->awaited &= ~(1u << at);
     if (reply->nodes[0].kind != CLI_ERROR) {
+        watch->refused &= ~(1u << at);
         sidecar_lines_add(text_of(&watch->answers, questions[at].kind), reply,
                           questions[at].per_line);
     } else if (slice_begins(error, "NOPERM ") ||
                (slice_begins(error, "ERR ") && !slice_begins(error, "ERR max number"))) {
-        watch->refused |= 1u << at;
-        if (text_of(&watch->recorded, questions[at].kind)->size > 0) {
+        if ((watch->refused >> at & 1) == 0 &&
+            text_of(&watch->recorded, questions[at].kind)->size > 0) {
             warn(watch, error);
         }
+        watch->refused |= 1u << at;
+        watch->retry_beats = RETRY_BEATS;
     } else {
         watch->is_spoiled = true;
         warn(watch, error);
@@ -130,6 +136,25 @@ static void change_put(struct sidecar_watch *watch, char kind, struct buffer *no
     }
 }
 
+static void changes_put(struct sidecar_watch *watch, struct buffer *notes)
+{
+    change_put(watch, USERS, notes);
+    change_put(watch, SETTINGS, notes);
+    if (watch->refused == 0 && cli_trouble_end(&watch->trouble)) {
+        (void)fprintf(stderr, "minidb-cli: changes of users and settings are recorded again\n");
+    }
+}
+
+/* One connection that ends is no news: nodes restart. */
+static void give_up(struct sidecar_watch *watch)
+{
+    if (watch->was_lost || watch->conn.link.fd >= 0) {
+        warn(watch, slice_from("the node does not answer"));
+    }
+    watch->was_lost = true;
+    hang_up(watch);
+}
+
 void sidecar_watch_beat(struct sidecar_watch *watch, const struct client_node *node,
                         struct buffer *notes)
 {
@@ -139,17 +164,18 @@ void sidecar_watch_beat(struct sidecar_watch *watch, const struct client_node *n
         cli_conn_target(conn, slice_from(node->host), node->port);
     }
     watch->rest_beats -= watch->rest_beats > 0;
+    watch->retry_beats -= watch->retry_beats > 0;
     if (watch->awaited != 0 && receive(watch)) {
+        watch->was_lost = false;
         watch->rest_beats = (uint32_t)(watch->answers.users.size / BYTES_PER_BEAT);
         if (!watch->is_spoiled) {
-            change_put(watch, USERS, notes);
-            change_put(watch, SETTINGS, notes);
+            changes_put(watch, notes);
         }
     } else if (watch->awaited != 0 && (conn->link.fd < 0 || watch->rest_beats == 0)) {
-        hang_up(watch);
+        give_up(watch);
     }
     if (watch->awaited == 0 && watch->rest_beats == 0 &&
-        watch->refused != (1u << ARRAY_COUNT(questions)) - 1) {
+        (watch->refused != (1u << ARRAY_COUNT(questions)) - 1 || watch->retry_beats == 0)) {
         ask(watch);
     }
 }

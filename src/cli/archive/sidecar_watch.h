@@ -14,10 +14,12 @@ struct sidecar_watch {
     struct cli_conn conn;
     struct sidecars answers; /* as far as they have come */
     struct sidecars recorded;
-    uint32_t awaited;    /* a bit for each question that is on its way */
-    uint32_t refused;    /* likewise; they are not repeated, since ACL LOG would show each */
-    bool is_spoiled;     /* an answer was an error that passes */
-    uint32_t rest_beats; /* until the next questions, or until those are given up */
+    uint32_t awaited;     /* a bit for each question that is on its way */
+    uint32_t refused;     /* likewise, by its last answer */
+    uint32_t retry_beats; /* until those are asked again */
+    bool was_lost;        /* the last questions got no answer */
+    bool is_spoiled;      /* an answer was an error that passes */
+    uint32_t rest_beats;  /* until the next questions, or until those are given up */
     struct cli_trouble trouble;
 };
 

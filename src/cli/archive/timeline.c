@@ -186,7 +186,7 @@ void timeline_read(struct timeline *timeline, uint32_t at)
     struct mapped file = { 0 };
     struct buffer why = { 0 }; /* archive_walk tells it, if the file is needed */
     bool is_finished = false;
-    if (archive_map(archive->dir, archive->increments.at[at], &file, &is_finished, &why)) {
+    if (archive_map_arrived(archive->dir, archive->increments.at[at], &file, &is_finished, &why)) {
         file_read(timeline, at, &file);
     }
     mapped_close(&file);
