@@ -10,6 +10,7 @@
 #   - A file is removed for its age, and never because the directory lacks it.
 set -euo pipefail
 shopt -s nullglob
+umask 077 # the remote may be a mounted directory
 export LC_ALL=C
 PATH+=:$(dirname "$0") # minidb-cli is installed beside it
 
@@ -36,6 +37,8 @@ refuse() {
 
 NAME='[0-9]{8}T[0-9]{6}\.[0-9]{3}Z\.(aof|aof\.open|base/[^ ]+)'
 PAUSE_S=20 # between copies of the changes while a base is uploaded, without --every
+GAP_S=120  # increments are at most a minute long; of a longer gap between them so much counts
+SLOWEST=131072 # bytes a second at which the upload of one file is still taken to get on
 
 # ── what there is ────────────────────────────────────────────────────────────────────────────────
 
@@ -91,20 +94,41 @@ list() { # SOURCE
 # Writes lines "KIND NAME" into $work/SOURCE.plan:
 #
 #   finished, open    an increment to send
-#   lacking           a file of a base to send
+#   lacking           a file of a base to send, and its size
 #   old, needless     a base and an increment to remove, once all bases have arrived
 #
 # The newest base that is older than --retain stays, with the increment in which it began and all
-# that follows.  So does all that the directory has.
+# that follows.  So does all that the directory has.  It has to be that old both by the clock and by
+# the increments that follow it, to which a clock that jumps adds next to nothing.
 plan() { # SOURCE
-    awk -v source="$1" -v limit="$(date -u -d "-$retain_s seconds" +%Y%m%dT%H%M%S.%3NZ)" '
+    awk -v source="$1" -v retain="$retain_s" -v gap="$GAP_S" \
+        -v limit="$(date -u -d "-$retain_s seconds" +%Y%m%dT%H%M%S.%3NZ)" '
         function id(name) { return substr(name, 1, 20) }
         function size_there(name) { return name in there ? there[name] : -1 }
+
+        # Between two ids.  The days between them do not count.
+        function seconds_between(early, late) {
+            return (second_of_day(late) - second_of_day(early) + 86400) % 86400
+        }
+        function second_of_day(at) {
+            return substr(at, 10, 2) * 3600 + substr(at, 12, 2) * 60 + substr(at, 14, 6)
+        }
+
+        # The newest id after which the remote has `retain` seconds of recording.
+        function recorded_limit(    i, at, later, step, sum) {
+            for (i = theirs_count; i >= 1 && sum < retain; i--) {
+                at = id(theirs[i])
+                step = later == "" ? 0 : seconds_between(at, later)
+                sum += step < gap ? step : gap
+                later = at
+            }
+            return sum < retain ? "" : at
+        }
 
         function plan_sending(name, size,    finished) {
             finished = id(name) ".aof"
             if (name ~ /\//) {
-                if (size > size_there(name)) print "lacking", name
+                if (size > size_there(name)) print "lacking", name, size
             } else if (size > size_there(finished) && size > size_there(finished ".open")) {
                 if (name == finished) print "finished", name
                 else if (!(finished in here)) print "open", name
@@ -129,9 +153,10 @@ plan() { # SOURCE
 
         END {
             for (i = 1; i <= ours_count; i++) plan_sending(ours[i], here[ours[i]])
+            if ((at = recorded_limit()) < limit) limit = at
             for (i = 1; i <= theirs_count; i++) {
                 at = id(theirs[i])
-                if (theirs[i] ~ /\/manifest$/ && at < limit && at <= oldest) kept = at
+                if (theirs[i] ~ /\/manifest$/ && at <= limit && at <= oldest) kept = at
             }
             for (i = 1; i <= theirs_count && id(theirs[i]) < kept; i++) {
                 if (theirs[i] !~ /\//) first = id(theirs[i])
@@ -197,11 +222,13 @@ metrics_write() { # COPIED UPLOADING
         printf '# TYPE %s gauge\n%s %010d\n' "$name" "$name" "$((10#$value))"
         shift
     done >"$metrics.$$"
+    chmod 644 "$metrics.$$"
     mv "$metrics.$$" "$metrics"
 }
 
 # Sends the changes of each source that has a base.  Sets `lacking` to the bases that have not
-# arrived, the newest first, and `files_lacking` to the number of their files that have not.
+# arrived, the newest first, `files_lacking` to the number of their files that have not, and
+# `largest` to the size of the largest of those.
 pass() {
     local source
     began=$(date +%s)
@@ -212,10 +239,11 @@ pass() {
         list "$source"
         plan "$source"
         changes_send "$source"
-        planned "$source" lacking | sed "s,/.*,,; s,^,$source/," >>"$work/lacking"
+        planned "$source" lacking | sed "s,/.* , ,; s,^,$source/," >>"$work/lacking"
     done
     files_lacking=$(wc -l <"$work/lacking")
-    mapfile -t lacking < <(sort -u -r -t / -k 2 "$work/lacking")
+    largest=$(cut -d ' ' -f 2 "$work/lacking" | sort -n | tail -n 1)
+    mapfile -t lacking < <(cut -d ' ' -f 1 "$work/lacking" | sort -u -r -t / -k 2)
 }
 
 # Prints why the copy cannot be up to date though all was sent.
@@ -232,9 +260,9 @@ directory_fault() {
 }
 
 # The changes go on while bases are uploaded.  An upload excuses the copy only once it gets further
-# than those before it.
+# than those before it, and after each file for as long as the largest of the rest may take.
 bases_await() {
-    local upload tick at_first=$files_lacking
+    local upload tick before=$files_lacking excused_until=0
     bases_send "${lacking[@]}" &
     upload=$!
     for ((tick = 1; ; tick++)); do
@@ -242,14 +270,16 @@ bases_await() {
         sleep 0.2
         if ((tick % (${every:-$PAUSE_S} * 5) == 0)); then
             pass
-            ((files_lacking >= at_first)) || metrics_write '' "$(date +%s)"
+            ((files_lacking >= before)) || excused_until=$((SECONDS + 2 + ${largest:-0} / SLOWEST))
+            ((SECONDS >= excused_until)) || metrics_write '' "$(date +%s)"
+            before=$files_lacking
         fi
     done
     wait $upload
 }
 
 round() {
-    local began sources source lacking files_lacking sent fault
+    local began sources source lacking files_lacking largest sent fault
     metrics_write '' ''
     pass
     while [ ${#lacking[@]} != 0 ]; do
@@ -297,14 +327,18 @@ while [ $# != 0 ]; do
         esac
         shift
         ;;
-    -*) refuse "there is no option $1" ;;
+    -*) refuse "there is no option ${1%%=*}" ;;
     *) words+=("$1") ;;
     esac
     shift
 done
 [ ${#words[@]} = 2 ] || refuse "name a directory and a remote"
 dir=$(realpath -m "${words[0]}") remote=${words[1]}
-[[ $remote = *:* || $remote = /* ]] || refuse "$remote is no remote, such as offsite:shop"
+[[ $remote = *:* || $remote = /* ]] || refuse "the last word is no remote, such as offsite:shop"
+if [[ $remote != /* && $remote = *[=@]* ]]; then # it may have credentials, which rclone prints too
+    export RCLONE_CONFIG_MINIDB_REMOTE_TYPE=alias RCLONE_CONFIG_MINIDB_REMOTE_REMOTE=$remote
+    remote=minidb_remote:
+fi
 [[ $remote = *[:/] ]] || remote+=/
 [[ $every =~ ^([1-9][0-9]{0,5})?$ ]] || refuse "--every takes seconds"
 [[ $retain =~ ^[1-9][0-9]{0,8}[smhd]$ ]] || refuse "--retain takes a time with a unit, such as 30d"

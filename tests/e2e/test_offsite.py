@@ -62,7 +62,8 @@ class Copying(Case):
     def begin(self, *options):
         process = subprocess.Popen(
             [OFFSITE, "--metrics-file", self.home / "metrics", *options, self.local, self.remote],
-            env=self.env, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+            env=self.env, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+            umask=0o022)
         self.addCleanup(process.communicate, timeout=harness.WAIT_S)
         self.addCleanup(process.terminate)
         return process
@@ -265,6 +266,66 @@ class BadDays(Copying):
         alerts = Path(harness.ROOT, "examples/monitoring/alerts.yml").read_text("utf-8")
         self.assertEqual(set(re.findall(r"minidb_offsite_(\w+)_timestamp_seconds", alerts)),
                          set(self.metrics()))
+
+    def gauges_after_more_passes(self):
+        """Of an upload that has got a little further, and then hangs."""
+        self.before_rclone('''
+            [ "$1" != lsf ] || echo >>~/passes
+            if [[ $* = *--exclude* ]]; then
+                $real "$@" --exclude 00003.rdb --exclude large
+                touch ~/hangs
+                exec sleep 600
+            fi''')
+        self.begin("--every", "1")
+        harness.await_true("it is excused", lambda: self.metrics()["uploading"] > 0,
+                           despite=(OSError,))
+        harness.await_true("it hangs", (self.home / "hangs").exists)
+        gauges = []
+        for _ in range(2):
+            (self.home / "passes").write_text("")
+            harness.await_true("passes", lambda: (self.home / "passes").stat().st_size >= 3)
+            gauges.append(self.metrics()["uploading"])
+        return gauges
+
+    def test_an_upload_that_gets_no_further_is_no_longer_excused(self):
+        self.assertEqual(*self.gauges_after_more_passes())
+
+    def test_a_large_file_is_given_its_time(self):
+        with open(self.local / bases(self.local)[-1] / "large", "wb") as file:
+            file.truncate(1 << 30)
+        self.assertLess(*self.gauges_after_more_passes())
+
+    def test_a_clock_that_is_ahead_removes_nothing(self):
+        """The backup has the same clock, and names an increment by it."""
+        (self.home / "bin/date").write_text(
+            f'#!/bin/bash\nexec {shutil.which("date")} "${{@/%seconds/seconds 1 year}}"\n')
+        (self.home / "bin/date").chmod(0o755)
+        last, = self.local.glob("*.aof.open")
+        shutil.copy(last, last.with_name(f"{int(last.name[:4]) + 1}0101T000000.000Z.aof"))
+        self.copy("--retain", "1h")
+        self.assert_has(self.early)
+
+    def test_only_the_metrics_are_for_everybody(self):
+        shutil.rmtree(self.bucket)
+        self.copy()
+        self.assertEqual({path.stat().st_mode & 0o77 for path in self.bucket.rglob("*")}, {0})
+        self.assertEqual((self.home / "metrics").stat().st_mode & 0o777, 0o644)
+
+    def test_a_connection_string_is_not_printed(self):
+        self.remote = f":local,password='a:secret':{self.bucket}"
+        said = self.copy("--retain", "1s")
+        self.assertEqual(files(self.directory), files(self.late))
+        self.remote = f":local,copy_links=maybe,password=secret:{self.bucket}"
+        said += self.copy(status=1)
+        self.assertRegex(said, "(?s)has arrived.*removed.*copy_links")
+        self.assertNotIn("secret", said)
+
+    def test_the_unit_lets_rclone_replace_its_file(self):
+        unit = Path(harness.ROOT, "dist/minidb-offsite.service.in").read_text("utf-8")
+        config = Path(re.findall(r"RCLONE_CONFIG=(.*)", unit)[0])
+        self.assertIn(f"ReadWritePaths=-{config.parent}\n", unit)
+        self.assertIn(f"chown -R minidb {config.parent}\n".replace("@CONFDIR@", "/etc/minidb"),
+                      Path(harness.ROOT, "docs/operations/BACKUP.md").read_text("utf-8"))
 
     def test_a_remote_that_cannot_be_listed_is_not_taken_for_empty(self):
         self.before_rclone('[ "$1" != lsf ] || { echo access denied >&2; exit 1; }')
