@@ -98,12 +98,17 @@ class Case(harness.TestCase):
             self.assertTrue(line, self.said + ("" if line else process.stderr.read()))
             self.said += line
 
-    def relay(self, hook):
-        """The port of a way to NODE on which hook(words) may act, and returns what to pass on."""
-        server = self.enterContext(socketserver.ThreadingTCPServer(("127.0.0.1", 0), Hooked))
-        server.daemon_threads, server.hook = True, hook
+    def serve(self, handler):
+        server = self.enterContext(socketserver.ThreadingTCPServer(("127.0.0.1", 0), handler))
+        server.daemon_threads = True
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         self.addCleanup(server.shutdown)
+        return server
+
+    def relay(self, hook):
+        """The port of a way to NODE on which hook(words) may act, and returns what to pass on."""
+        server = self.serve(Hooked)
+        server.hook = hook
         return server.server_address[1]
 
     def stop(self, process, status=0):
@@ -442,17 +447,20 @@ class Redis8(EveryServer):
 
 
 class WithClock(socketserver.StreamRequestHandler):
-    """An empty Redis whose clock is ahead_s ahead.  Before 6.2 only TIME tells it."""
+    """An empty Redis whose clock is ahead_s ahead.  Before 6.2 only TIME tells it, and its users
+    have no rules for channels."""
 
     def handle(self):
         while line := self.rfile.readline():
             words = [self.rfile.read(int(self.rfile.readline()[1:]) + 2)[:-2]
                      for _ in range(int(line[1:]))]
             now_us = int((time.time() + self.server.ahead_s) * 10 ** 6)
-            clock = b"" if self.server.is_old else b"server_time_usec:%d\r\n" % now_us
+            clock = (b"redis_version:6.0.16\r\n" if self.server.is_old
+                     else b"server_time_usec:%d\r\n" % now_us)
             info = b"# Server\r\n" + clock + b"# Keyspace\r\n"
             answers = {b"INFO": b"$%d\r\n%s\r\n" % (len(info), info),
-                       b"TIME": wire.encode(*divmod(now_us, 10 ** 6))}
+                       b"TIME": wire.encode(*divmod(now_us, 10 ** 6)),
+                       b"ACL": wire.encode("user app on nopass ~* +@all")}
             self.wfile.write(answers.get(words[0], b"-ERR unknown command\r\n"))
 
 
@@ -492,10 +500,7 @@ class Doubts(Case):
         self.assertEqual((state(NODE.port), refusals), (state(source.port), []))
 
     def test_clocks_differ(self):
-        server = self.enterContext(socketserver.ThreadingTCPServer(("127.0.0.1", 0), WithClock))
-        server.daemon_threads = True
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        self.addCleanup(server.shutdown)
+        server = self.serve(WithClock)
         address = f"127.0.0.1:{server.server_address[1]}"
         for server.is_old in False, True:
             for server.ahead_s, said in (600, "ahead of"), (-600, "behind"):
@@ -681,16 +686,67 @@ class Pause(Case):
         self.assertIn(self.FOUND, self.stop(process, 1))
 
     def test_a_client_that_was_not_stopped(self):
+        """It writes behind the last copy, or behind the comparison of the stream."""
         def write(words):
-            if words[0] == b"CHANGES" and late:
-                send(source.port, [late.pop()])
+            if late and words[0] == late[0][0]:
+                send(source.port, [late.pop()[1]])
             return words
         late = []
-        for options in (), NO_REPLICAS:
-            source = self.filled(*options)
-            process = self.follow(source, port=self.relay(write))
-            late.append(("SET", "k1", "late"))
-            self.assertIn("1 hold something else", self.stop(process, 1))
+        for options, moment, command in (((), b"CHANGES", "SET k1 late"),
+                                         (NO_REPLICAS, b"CHANGES", "SET k1 late"),
+                                         (NO_REPLICAS, b"CHANGES", "PFCOUNT visitors"),
+                                         (NO_REPLICAS, b"DUMP", "XACK log g 1-1")):
+            with self.subTest(command):
+                source = self.filled(*options)
+                send(source.port, lines("""PFADD visitors a; XADD log 1-1 f 1; XGROUP CREATE log g 0
+                                           XREADGROUP GROUP g c STREAMS log >"""))
+                process = self.follow(source, port=self.relay(write))
+                late.append((moment, command.split()))
+                self.assertIn("1 hold something else", self.stop(process, 1))
+
+    def test_keys_of_others_that_the_source_cannot_be_asked_for(self):
+        part = self.source("--cluster-enabled", "yes", "--cluster-port", str(harness.free_port()))
+        for source, options, command in (
+                (self.source("--databases", "2"), [], "SELECT 5; SET own 1"),
+                (self.source("--user", "default", "on", "nopass", "~app:*", "+@all"), [],
+                 "SET own 1"),
+                (part, ["--one-node"], "SET own 1")):
+            with self.subTest(source.options):
+                for more, status, said in ((["--replace"], 0, "kept: 1 keys that only"),
+                                           ([], 1, "1 are not in the source")):
+                    NODE.command("FLUSHALL")
+                    process = self.follow(source, *options, *more)
+                    send(NODE.port, lines(command))
+                    self.assertIn(said, self.stop(process, status))
+
+    def test_a_signal_before_all_is_here(self):
+        def interrupt(words):
+            if words[0] == b"CHANGES" and signals:
+                harness.await_true("it is known", lambda: len(processes) > 0)
+                processes.pop().send_signal(signals.pop())
+            return words
+        signals, processes = [], []
+        source, port = self.filled(), self.relay(interrupt)
+        for number in signal.SIGINT, signal.SIGTERM:
+            signals.append(number)
+            process = self.begin("import", "--follow", source.address, port=port)
+            processes.append(process)
+            _, err = process.communicate(timeout=harness.WAIT_S)
+            self.assertEqual((process.returncode, err),
+                             (1, "minidb-cli: interrupted; the same command goes on from here\n"))
+        self.assertIn("compared: 11 keys are equal", self.stop(self.follow(source, port=port)))
+
+    def test_other_nodes_of_a_minidb_change_keys_without_events(self):
+        for named in NODES[0], NODES[1]:    # the one that carries it out counts it, too
+            NODE.command("FLUSHALL")
+            send(self.empty_cluster(), lines("SET k before; SELECT 1; SET k after"))
+            process = self.begin("import", "--follow", "--databases", "0",
+                                 f"127.0.0.1:{named.port}")
+            self.said = ""
+            self.hear(process)
+            send(NODES[2].port, lines("SWAPDB 0 1"))
+            self.stop(process)
+            self.assertEqual(NODE.command("GET", "k"), b"after")
 
     def test_keys_that_are_not_replicated(self):
         source = self.filled()
@@ -758,9 +814,10 @@ class Access(Case):
     def test_they_come_along_as_they_are_at_the_end(self):
         self.old.command("ACL", "SETUSER", "default", "-psync", "-sync")
         process = self.follow(self.old, "--with-users", "--with-settings", port=self.target.port)
-        self.assertEqual((self.logs_in("shop", "shop-secret"), self.flags()), (True, b""))
+        self.assertEqual(self.flags(), b"")
+        self.assertIn('to be taken after Ctrl-C: 3 users', self.said)
         send(self.old.port, lines("ACL DELUSER former; ACL SETUSER admin resetpass >new-secret"))
-        self.assertIn('taken: 1 users ("admin")\n', self.stop(process))
+        self.assertIn('taken: 2 users ("admin", "shop")\n', self.stop(process))
         self.assertEqual([self.logs_in("admin", word) for word in ("old-secret", "new-secret")],
                          [False, True])
         self.assertEqual(self.flags(), b"xE")
@@ -769,6 +826,81 @@ class Access(Case):
             client.call("AUTH", "shop", "shop-secret")
             self.assertEqual([isinstance(client.call(*words), wire.Error) for words in lines(
                 "SET shop:1 1; GET other; SET other 1; FLUSHALL")], [False, False, True, True])
+
+    def test_what_is_revoked_between_two_runs_does_not_come(self):
+        for options in [], ["--replace"]:
+            with self.subTest(options):
+                send(self.target.port, lines("FLUSHALL; ACL DELUSER shop admin former"))
+                send(self.old.port, self.USERS)
+                process = self.follow(self.old, "--with-users", *options, port=self.target.port)
+                process.kill()
+                process.wait()
+                send(self.old.port, lines("ACL DELUSER shop; ACL SETUSER admin resetpass >new"))
+                self.stop(self.follow(self.old, "--with-users", *options, port=self.target.port))
+                self.assertEqual([self.logs_in(*login) for login in lines(
+                    "shop shop-secret; admin old-secret; admin new")], [False, False, True])
+
+    def publishes(self, name, channel):
+        with wire.Client(self.target.port) as client:
+            self.assertEqual(client.call("AUTH", name, "any"), b"OK")
+            return client.call("PUBLISH", channel, "hello") == 0
+
+    def test_channels_do_not_depend_on_the_default_of_the_cluster(self):
+        self.target.command("CONFIG", "SET", "acl-pubsub-default", "allchannels")
+        send(self.old.port, [*lines("""ACL SETUSER none on nopass +@all
+                                       ACL SETUSER some on nopass &news +@all"""),
+                             ("ACL", "SETUSER", "selector", "on", "nopass", "(~k +publish)")])
+        self.run_import("--with-users")
+        self.assertEqual([self.publishes(*words) for words in lines(
+            "none news; some news; some other; selector news")], [False, True, False, False])
+
+    def test_users_of_redis_6_0_have_all_channels(self):
+        server = self.serve(WithClock)
+        server.ahead_s = 0
+        for server.is_old in True, False:
+            self.cli("import", "--with-users", "--replace", f"127.0.0.1:{server.server_address[1]}",
+                     port=self.target.port)
+            self.assertEqual(self.publishes("app", "news"), server.is_old)
+
+    def test_flags_are_united(self):
+        self.target.command("CONFIG", "SET", "notify-keyspace-events", "Kl")
+        self.run_import("--with-settings")
+        self.assertEqual(self.flags(), b"lxKE")
+
+    def test_a_stands_for_its_flags(self):
+        self.target.command("CONFIG", "SET", "notify-keyspace-events", "AE")
+        self.assertNotIn("notify-keyspace-events", self.run_import())
+
+    def test_a_cluster_that_stays_open_is_named(self):
+        self.old.command("CONFIG", "SET", "requirepass", "old-secret")
+        login = {"MINIDB_SOURCE_PASSWORD": "old-secret"}
+        out = self.run_import("--with-users", **login)
+        self.assertNotIn("kept:", out)
+        advice = re.search(r"\nopen: everybody .*: minidb-cli (ACL .*)\n", out)
+        self.assertTrue(advice, out)
+        self.cli(*advice[1].replace("'", "").split(), port=self.target.port)
+        self.assertEqual([self.logs_in("default", word) for word in ("PASSWORD", "any")],
+                         [True, False])
+        self.assertNotIn("open:", self.run_import("--keep", MINIDB_PASSWORD="PASSWORD", **login))
+        with harness.Server("--partitions", "16") as self.target:
+            self.target.command("CONFIG", "SET", "requirepass", "p")
+            self.assertNotIn("open:", self.run_import(MINIDB_PASSWORD="p", **login))
+
+    def test_a_minidb_that_is_gone_behind_the_promotion(self):
+        def kill(words):
+            if words[:2] == [b"STANDBY", b"PROMOTE"]:
+                source.kill()
+            return words
+        for options, status in ([], 0), (["--with-users"], 1):
+            with harness.Server("--partitions", "16") as source:
+                NODE.command("FLUSHALL")
+                source.command("SET", "k", "v")
+                process = self.begin("import", "--follow", "--no-compare", *options,
+                                     f"127.0.0.1:{source.port}", port=self.relay(kill))
+                self.said = ""
+                self.hear(process, "goes on from")
+                self.assertIn("not taken: users and", self.stop(process, status))
+                self.assertEqual(NODE.command("GETDEL", "k"), b"v")
 
     def test_nobody_is_locked_out_or_let_in(self):
         send(self.target.port, lines("""ACL SETUSER admin on >own-secret ~* &* +@all

@@ -49,6 +49,7 @@ struct feed {
     bool are_streams_stale;
     uint32_t stale;        /* databases, a bit for each */
     uint32_t stale_at_end; /* those that may change without a word */
+    bool is_ended;         /* the last round has begun: what is told now is only compared */
     int snapshot;          /* a file; -1: none */
     uint64_t ticked_ms;
     bool is_replica;

@@ -4,6 +4,7 @@
  * The server has to be told to send them (notify-keyspace-events), and sends none for FLUSHDB,
  * SWAPDB, and what consumers do to a stream.  That these were called shows in its statistics.  So
  * does any other command that may have changed a key without an event, or may have turned them off.
+ * That holds only where one process runs all commands, and counts them.
  */
 #include "base/hash.h"
 #include "base/text.h"
@@ -133,6 +134,9 @@ bool events_open(struct feed *feed)
     }
     if (slice_equal(source_field(feed->source, "role"), slice_from("slave"))) {
         feed_distrust(feed, "it is a replica, whose master may replace all keys");
+    }
+    if (source_field(feed->source, "minidb_version").size > 0) {
+        feed_distrust(feed, "its statistics of commands are those of one node");
     }
     feed->events.is_awaited = false;
     feed->events.infos = 0; /* all keys are copied from here on */

@@ -37,7 +37,8 @@ static const int interrupts[] = { SIGINT, SIGTERM, SIGHUP };
 struct follow {
     struct feed *feeds; /* owned; one for each source */
     struct pollfd *fds; /* likewise */
-    bool is_copied;     /* all keys were there once: Ctrl-C is the end, and no mistake */
+    bool is_copied;     /* all keys were there once */
+    bool was_ready;     /* Ctrl-C is the end, and no mistake */
     bool is_ready;      /* it has said that all is here, and that still holds */
     uint64_t keys;      /* changes brought over */
     struct resting {
@@ -95,10 +96,10 @@ static void lists_free(struct key_list lists[DATABASES])
 void feed_distrust(struct feed *feed, const char *why)
 {
     if (feed->stale_at_end == 0) {
-        printf(
-            "%s: %s, so all keys are copied once more after Ctrl-C, which makes the pause longer\n",
-            feed->source->name, why);
+        printf("%s: %s, so all keys are %s, which makes the pause longer\n", feed->source->name,
+               why, feed->is_ended ? "compared again" : "copied once more after Ctrl-C");
         (void)fflush(stdout);
+        feed->stale |= feed->is_ended ? UINT32_MAX : 0;
     }
     feed->stale_at_end = UINT32_MAX;
 }
@@ -115,6 +116,21 @@ void feed_note(struct feed *feed, uint32_t database, struct slice key)
         const struct rdb_record record = { .database = database, .key = key };
         cli_load_refuse(&import->load, slice_from(load_unfit(&record)), key);
     }
+}
+
+bool follow_has_noted(const struct redis *redis, uint32_t database, struct slice key)
+{
+    return key_set_has(&redis->follow->feeds[redis->at].changed[database].set, 0, key);
+}
+
+static void streams_note(struct feed *feed)
+{
+    for (uint32_t i = 0; feed->are_streams_stale && i < DATABASES; i++) {
+        for (struct slice rest = buffer_slice(&feed->streams[i].keys); rest.size > 0;) {
+            feed_note(feed, i, keys_next(&rest));
+        }
+    }
+    feed->are_streams_stale = false;
 }
 
 /* Behind a connection that was lost. */
@@ -170,7 +186,7 @@ bool follow_note(struct redis *redis)
         }
     }
     comparison_listen(redis->comparison);
-    return (!follow_has_signal(SIGHUP) && (redis->follow->is_copied || !is_over())) ||
+    return (!follow_has_signal(SIGHUP) && (redis->follow->was_ready || !is_over())) ||
            cli_fail(&redis->import.error, "interrupted");
 }
 
@@ -354,12 +370,7 @@ static bool keys_run(struct redis *redis, uint32_t database, struct slice keys, 
 static bool feed_run(struct redis *redis)
 {
     struct feed *feed = &redis->follow->feeds[redis->at];
-    for (uint32_t i = 0; feed->are_streams_stale && i < DATABASES; i++) {
-        for (struct slice rest = buffer_slice(&feed->streams[i].keys); rest.size > 0;) {
-            feed_note(feed, i, keys_next(&rest));
-        }
-    }
-    feed->are_streams_stale = false;
+    streams_note(feed);
     struct key_list changed[DATABASES];
     uint64_t offset = feed->replica.offset;
     bool is_all = feed->stale == 0;
@@ -399,6 +410,7 @@ static bool round_run(struct redis *redis, bool is_last)
         struct feed *feed = &follow->feeds[i];
         stale |= feed->stale | (is_last ? feed->stale_at_end : 0);
         feed->stale = 0;
+        feed->is_ended = is_last;
         feed->are_streams_stale = is_last ? feed->stale_at_end == 0 : feed->are_streams_stale;
     }
     if ((stale & redis->import.options->databases) != 0) {
@@ -464,7 +476,8 @@ static bool last_compare(struct redis *redis)
         return false;
     }
     for (uint32_t at = 0; at < redis->sources.count; at++) {
-        const struct feed *feed = &redis->follow->feeds[at];
+        struct feed *feed = &redis->follow->feeds[at];
+        streams_note(feed);
         comparison_doubt_all(redis->comparison, feed->stale);
         for (uint32_t i = 0; i < DATABASES; i++) {
             for (struct slice rest = buffer_slice(&feed->changed[i].keys); rest.size > 0;) {
@@ -542,7 +555,9 @@ bool follow_run(struct redis *redis)
     }
     bool is_good =
         follow_note(redis) && cli_catalog_write(&import->catalog, &import->load, import->options) &&
-        catch_up(redis) && access_bring(&redis->access, &redis->sources, /* is_last= */ false);
+        catch_up(redis) && access_bring(&redis->access, &redis->sources, /* is_last= */ false) &&
+        follow_note(redis);
+    follow->was_ready = is_good;
     if (is_good) {
         (void)import_say_left(import); /* while there is time to think again */
     }

@@ -95,6 +95,19 @@ static bool is_of_the_server(struct slice error)
            slice_begins(error, "NOAUTH ") || slice_begins(error, "ERR unknown command");
 }
 
+/* Others may write any key to the cluster, also one that the source cannot be asked for.  If the
+ * source has never named it, such a key is not the source's. */
+static bool is_unnamed(const struct redis *redis, uint32_t database, struct slice key)
+{
+    return !key_set_has(&redis->imported, database, key) && !follow_has_noted(redis, database, key);
+}
+
+static bool is_out_of_reach(struct slice error)
+{
+    return slice_begins(error, "NOPERM ") || slice_begins(error, "MOVED ") ||
+           slice_begins(error, "ASK ") || slice_begins(error, "CLUSTERDOWN ");
+}
+
 /* `kind` and redis->payload: what DUMP has answered.  The connection holds the key's expiry. */
 static bool value_take(struct redis *redis, struct rdb_record *record, enum cli_kind kind,
                        enum pass pass)
@@ -103,8 +116,9 @@ static bool value_take(struct redis *redis, struct rdb_record *record, enum cli_
     const struct cli_reply *reply = &source->conn.link.parser.reply;
     struct slice payload = buffer_slice(&redis->payload);
     if (kind == CLI_ERROR) {
-        if (pass == PASS_RECHECK && source->slots == 0 && slice_begins(payload, "MOVED ")) {
-            return absence_take(redis, record, pass); /* --one-node, and a key of another */
+        if (pass == PASS_RECHECK && is_out_of_reach(payload) &&
+            is_unnamed(redis, record->database, record->key)) {
+            return absence_take(redis, record, pass);
         }
         if (is_of_the_server(payload)) {
             return source_fail(source, payload);
@@ -188,16 +202,23 @@ bool redis_keys_compare(struct redis *redis, uint32_t database, struct slice key
     struct buffer batch = { 0 };
     bool is_good = true;
     for (redis->at = 0; redis->at < redis->sources.count; redis->at++) {
+        struct source *source = &redis->sources.all[redis->at];
         for (struct slice rest = keys; is_good && rest.size > 0;) {
+            is_good = source_try_select(source, database);
             batch.size = 0;
-            for (uint32_t count = 0; count < BATCH_KEYS && rest.size > 0;) {
+            for (uint32_t count = 0; is_good && count < BATCH_KEYS && rest.size > 0;) {
                 struct slice key = keys_next(&rest);
-                if (source_has_slot(&redis->sources.all[redis->at], key)) {
+                if (!source_has_slot(source, key)) {
+                    continue;
+                }
+                count += 1;
+                if (source->conn.database != database && is_unnamed(redis, database, key)) {
+                    is_good = cli_load_compare_absent(&redis->import.load, database, key);
+                } else {
                     rdb_texts_add(&batch, key);
-                    count += 1;
                 }
             }
-            is_good = values_take(redis, database, buffer_slice(&batch), PASS_RECHECK) &&
+            is_good = is_good && values_take(redis, database, buffer_slice(&batch), PASS_RECHECK) &&
                       follow_note(redis);
         }
     }
@@ -462,6 +483,13 @@ static void origin_learn(struct import *import, struct source *source)
     cli_nodes_deinit(&nodes);
 }
 
+static bool access_end(struct redis *redis)
+{
+    cli_progress_clear(&redis->import.progress);
+    return access_read_events(&redis->access, &redis->sources) &&
+           access_bring(&redis->access, &redis->sources, /* is_last= */ true);
+}
+
 static bool run(struct redis *redis, struct cli_move_options *options)
 {
     struct import *import = &redis->import;
@@ -481,15 +509,21 @@ static bool run(struct redis *redis, struct cli_move_options *options)
     } else if (is_minidb) {
         origin_learn(import, &redis->sources.all[0]);
     }
-    if (!(end == CLI_STANDBY_MOVED ? sources_open(&redis->sources, import) : keys_import(redis)) ||
-        !access_read_events(&redis->access, &redis->sources) ||
-        !access_bring(&redis->access, &redis->sources, /* is_last= */ true)) {
+    bool is_good =
+        end == CLI_STANDBY_MOVED ? sources_open(&redis->sources, import) : keys_import(redis);
+    if (end == CLI_STANDBY_MOVED && options->skips_compare) { /* the move is complete */
+        if (!is_good || !access_end(redis)) {
+            access_give_up(&redis->access, import);
+        }
+        return true;
+    }
+    if (!is_good || !sources_count(redis)) {
         return false;
     }
     bool is_compared = options->follows && end == CLI_STANDBY_UNFIT;
     cli_progress_begin(&import->progress, "compare", 0);
-    return sources_count(redis) &&
-           (options->skips_compare || is_compared || redis_compare(redis, UINT32_MAX));
+    return (options->skips_compare || is_compared || redis_compare(redis, UINT32_MAX)) &&
+           access_end(redis);
 }
 
 int import_redis_run(struct cli *cli, const struct cli_move_options *options, const char *from)

@@ -7,6 +7,7 @@
 #pragma once
 
 #include "cli/migrate/cli_access.h"
+#include "cli/migrate/cli_key_set.h"
 
 struct comparison;
 struct follow;
@@ -54,6 +55,8 @@ MUST_USE bool follow_begin(struct redis *redis);
 int follow_take_snapshot(struct redis *redis);
 /* Takes what was told meanwhile; to be called often.  False: import->error, or Ctrl-C. */
 MUST_USE bool follow_note(struct redis *redis);
+/* Whether redis->at has told of a change of this key that is not brought over yet. */
+bool follow_has_noted(const struct redis *redis, uint32_t database, struct slice key);
 /* A key of redis->at is on its way to the cluster. */
 void follow_copied(struct redis *redis, const struct rdb_record *record);
 /* Brings the changes over until Ctrl-C, and then the last of them. */

@@ -90,16 +90,34 @@ const struct cli_reply *source_ask(struct source *source, const struct slice *ar
                                                                                         : NULL;
 }
 
-bool source_select(struct source *source, uint32_t database)
+static bool database_select(struct source *source, uint32_t database, bool may_refuse)
 {
     char number[TEXT_I64_BYTES_MAX];
     struct slice args[2] = { slice_from("SELECT") };
     args[1] = slice_make(number, text_from_u64(database, number));
-    if (source->conn.database != database && source_ask(source, args, 2) == NULL) {
+    if (source->conn.database == database) {
+        return true;
+    }
+    const struct cli_reply *reply = source_try_args(source, args, 2);
+    if (reply == NULL) {
         return false;
+    }
+    if (is_error(reply)) {
+        struct slice why = cli_text(reply, 0);
+        return (may_refuse && !cli_error_passes(why)) || source_fail(source, why);
     }
     source->conn.database = database;
     return true;
+}
+
+bool source_select(struct source *source, uint32_t database)
+{
+    return database_select(source, database, /* may_refuse= */ false);
+}
+
+bool source_try_select(struct source *source, uint32_t database)
+{
+    return database_select(source, database, /* may_refuse= */ true);
 }
 
 /* ── what it says of itself ──────────────────────────────────────────────────────────────────── */

@@ -47,6 +47,8 @@ const struct cli_reply *source_try_args(struct source *source, const struct slic
 /* The same, and an error is import->error. */
 const struct cli_reply *source_ask(struct source *source, const struct slice *args, uint32_t count);
 MUST_USE bool source_select(struct source *source, uint32_t database);
+/* The same.  A database that it does not have, or forbids, is no failure, and is not selected. */
+MUST_USE bool source_try_select(struct source *source, uint32_t database);
 
 /* Asks for source->info again, and whether the server can still be believed. */
 MUST_USE bool source_check(struct source *source);
