@@ -45,6 +45,27 @@ backup:
   extraVolumeMounts: [{name: far, mountPath: /far}]
 """
 
+# `phases` has statuses of safe-to-stop, and between them the second at which the next one begins.
+STUB = r"""
+sleep() { SECONDS=$((SECONDS + ($1 > 10 ? $1 : 10))); }
+timeout() { "${@:2}"; }
+minidb-cli() {
+    case $* in
+    *NODES) printf 'id\ndb-%s\nstate\nALIVE\nmembership\nACTIVE\n' 0 1 2 ;;
+    *STATUS) printf 'running\n0\nwaiting\n0\n' ;;
+    *safe-to-stop*)
+        set -- $phases
+        while (($# > 1 && SECONDS >= ${2:-0})); do shift 2; done
+        return "$1" ;;
+    esac
+}
+"""
+
+
+def run_with_stub(phases, script):
+    return subprocess.run(["bash", "-c", f"phases='{phases}'{STUB}{script}"], capture_output=True,
+                          timeout=60, check=False).returncode
+
 
 def helm(*words, given=""):
     return subprocess.run(["helm", *words], input=given, capture_output=True, text=True,
@@ -108,18 +129,25 @@ class Rendering(harness.TestCase):
                          *(f"--set={name}=null" for name in gone.split())),
             self.objects("--set", "backup.enabled=true,existingSecret=s"))
 
-    def test_the_stop_hook_asks_again_only_for_indexes(self):
-        for seconds, statuses, asked, status in ((900, "3 3 0", 3, 0), (900, "3 1", 2, 1),
-                                                 (0, "3", 1, 1)):
-            done = helm("template", "db", CHART, "--show-only", "templates/statefulset.yaml",
-                        "--set", f"preStop.pauseSeconds=0,preStop.indexWaitSeconds={seconds}")
-            pod = yaml.safe_load(done.stdout)["spec"]["template"]["spec"]
-            self.assertGreater(pod["terminationGracePeriodSeconds"], seconds)
-            *shell, hook = pod["containers"][0]["lifecycle"]["preStop"]["exec"]["command"]
-            cli = f"all=({statuses}); minidb-cli() {{ echo; return ${{all[i++]}}; }}\n"
-            done = subprocess.run([*shell, cli + hook], capture_output=True, timeout=60,
-                                  check=False)
-            self.assertEqual((len(done.stdout), done.returncode), (asked, status))
+    def assert_is_patient(self, loop):
+        """`loop` gives up after 60 s of status 1.  Sleeps only move the shell's clock."""
+        for phases, status in (("3 60 1 80 3 180 1 200 0", 0), ("1 30 0", 0), ("1 100 0", 1),
+                               ("3 100 1 200 0", 1)):
+            with self.subTest(phases):
+                self.assertEqual(run_with_stub(phases, loop), status)
+
+    def test_the_stop_hook_waits_long_only_for_indexes(self):
+        done = helm("template", "db", CHART, "--show-only", "templates/statefulset.yaml",
+                    "--set", "preStop.waitSeconds=60,preStop.indexWaitSeconds=900")
+        pod = yaml.safe_load(done.stdout)["spec"]["template"]["spec"]
+        self.assertGreater(pod["terminationGracePeriodSeconds"], 965)
+        hook = pod["containers"][0]["lifecycle"]["preStop"]["exec"]["command"][-1]
+        self.assert_is_patient(hook)
+        self.assertEqual(run_with_stub("3 1000 0", hook), 1)
+
+    def test_so_does_the_job_before_an_update(self):
+        script = os.path.join(harness.ROOT, "dist", "container", "shrink.sh")
+        self.assert_is_patient(f"source {shlex.quote(script)} 3 db")
 
     def test_lint(self):
         self.assertEqual(helm("lint", "--strict", CHART).returncode, 0)

@@ -139,9 +139,12 @@ spec:
                   - |
                     sleep {{ $pause }}
                     {{- if $wait }}
-                    until minidb-cli safe-to-stop "$POD" --wait --timeout {{ $wait }} {{ include "minidb.cliTls" . }}; do
+                    give_up=$((SECONDS + {{ $wait }}))
+                    until minidb-cli safe-to-stop "$POD" {{ include "minidb.cliTls" . }}; do
                       # Status 3: only search indexes hold it up.
-                      (($? == 3 && SECONDS < {{ add $pause $indexWait }})) || exit 1
+                      (($? != 3)) || give_up=$((SECONDS + {{ $wait }}))
+                      ((SECONDS < give_up && SECONDS < {{ add $pause $wait $indexWait }})) || exit 1
+                      sleep 1
                     done
                     {{- end }}
           resources: {{ toJson .Values.resources }}
