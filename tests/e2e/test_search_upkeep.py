@@ -219,6 +219,18 @@ class Copies(Case):
         self.assertIn("3 search indexes are left out", self.cli(
             self.source, "backup", "--for", "redis-7.0", self.directory + ".rdb", status=1))
 
+    def test_the_aliases_of_the_target_outlast_what_is_replaced(self):
+        for words in ("FT.CREATE i SCHEMA x TAG", "FT.ALIASADD own i",
+                      "FT.CREATE a SCHEMA x TAG", "FT.ALIASADD other a"):
+            self.do(self.target, *words.split())
+        source = f"127.0.0.1:{self.source.port}"
+        self.cli(self.target, "import", "--keep", source)
+        self.holds(self.target, i=30, a=30, rich=0)
+        self.cli(self.target, "import", "--replace", source)
+        for alias in "own", "other":
+            self.do(self.source, "FT.ALIASADD", alias, "i")
+        self.is_copy()
+
     def test_continuous_backup(self):
         with Follower(self.source.port, self.directory) as follower:
             follower.catches_up()

@@ -239,18 +239,14 @@ bool cli_indexes_read(struct source *source)
 
 /* ── into the cluster ────────────────────────────────────────────────────────────────────────── */
 
-/* The cluster's words for this name, until its next reply; empty: there are none. */
-static struct slice present(struct cli_load *load, struct slice name)
+/* The cluster's list. */
+static void present_read(struct cli_load *load, struct buffer *list)
 {
     struct slice dump = slice_from("FT._DUMP");
     const struct cli_reply *reply = load_ask(load, 0, &dump, 1);
     for (uint32_t at = DUMP_FIRST_NODE; reply != NULL && at < reply->count; at++) {
-        struct slice packed = index_definition_of(cli_text(reply, at)).packed;
-        if (slice_equal(index_definition_name(packed), name)) {
-            return packed;
-        }
+        rdb_texts_add(list, index_definition_of(cli_text(reply, at)).packed);
     }
-    return slice_from("");
 }
 
 /* Returns the error, which is empty if there is none. */
@@ -267,34 +263,69 @@ static struct slice create(struct cli_load *load, struct slice packed, bool move
     return reply != NULL && reply->nodes[0].kind == CLI_ERROR ? cli_text(reply, 0) : slice_from("");
 }
 
+/* Likewise.  The aliases in `present` that went with an index get what now has its name. */
+static struct slice aliases_restore(struct cli_load *load, struct slice present,
+                                    struct slice successor, struct search_error *error)
+{
+    struct slice name = index_definition_name(successor);
+    struct slice why = slice_from("");
+    for (struct slice old; rdb_texts_next(&present, &old);) {
+        if (!slice_equal(index_alias_target(old), name)) {
+            continue;
+        }
+        CLEANUP(buffer_free) struct buffer alias = { 0 };
+        buffer_append_sized(&alias, index_definition_name(old));
+        buffer_append_sized(&alias, is_alias(successor) ? index_alias_target(successor) : name);
+        struct slice refusal = create(load, buffer_slice(&alias), /* moves_alias= */ true);
+        if (refusal.size > 0) {
+            char shown[LOAD_SAMPLE_BYTES * 4];
+            load_show_key(index_definition_name(old), shown);
+            (void)search_fail(error, "it is defined, but the cluster has lost its alias %s: %.*s",
+                              shown, (int)refusal.size, refusal.data);
+            why = slice_from(error->text);
+        }
+    }
+    return why;
+}
+
 /* Likewise.  No index makes way for a definition that would be refused. */
 static struct slice index_write(struct cli_load *load, struct slice packed,
                                 struct search_error *error)
 {
     struct slice why = create(load, packed, /* moves_alias= */ false);
-    if (!slice_begins(why, "Index already exists") && !slice_begins(why, "Alias already exists")) {
+    if (!slice_begins(why, "Index already exists") && !slice_begins(why, "Alias already exists") &&
+        !slice_begins(why, "Alias conflicts")) {
         return why;
     }
-    struct slice theirs = present(load, index_definition_name(packed));
+    CLEANUP(buffer_free) struct buffer present = { 0 };
+    CLEANUP(buffer_free) struct buffer found = { 0 };
+    present_read(load, &present);
+    struct slice theirs = index_copy(&present, index_definition_name(packed), &found)
+                              ? buffer_slice(&found)
+                              : slice_from("");
     if (load->existing == CLI_EXISTING_KEEP || slice_equal(theirs, packed)) {
         return slice_from("");
     }
     if (load->existing != CLI_EXISTING_REPLACE && !load->is_mirror) {
         return slice_from("the cluster defines it differently; use --replace or --keep");
     }
-    if (is_alias(packed)) {
+    if (is_alias(packed) && is_alias(theirs)) {
         return create(load, packed, /* moves_alias= */ true);
     }
-    struct search_schema *schema = search_schema_unpack(packed, error);
-    if (schema == NULL) {
-        return slice_from(error->text);
+    if (!is_alias(packed)) {
+        struct search_schema *schema = search_schema_unpack(packed, error);
+        if (schema == NULL) {
+            return slice_from(error->text);
+        }
+        search_schema_free(schema);
     }
-    search_schema_free(schema);
     const struct slice drop[] = { slice_from(is_alias(theirs) ? "FT.ALIASDEL" : "FT.DROPINDEX"),
                                   index_definition_name(packed) };
-    return load_ask(load, 0, drop, ARRAY_COUNT(drop)) != NULL
-               ? create(load, packed, /* moves_alias= */ false)
-               : slice_from("");
+    if (load_ask(load, 0, drop, ARRAY_COUNT(drop)) == NULL) {
+        return slice_from("");
+    }
+    why = create(load, packed, /* moves_alias= */ false);
+    return why.size > 0 ? why : aliases_restore(load, buffer_slice(&present), packed, error);
 }
 
 void cli_indexes_write(struct cli_catalog *catalog, struct cli_load *load,
