@@ -14,6 +14,7 @@
 #include "partition/shard.h"
 #include "replication/consensus.h"
 #include "replication/leader_hints.h"
+#include "search/indexes.h"
 
 #include <stdio.h>
 
@@ -347,6 +348,9 @@ static void note_verdict(struct cluster *cluster)
         uint64_t since_ms =
             readiness->unready_ms != 0 ? readiness->unready_ms : cluster->started_ns / 1000000;
         readiness->has_said_so = true;
+        if (cluster->shard->keyspace.indexes != NULL) {
+            indexes_note_caught_up(cluster->shard->keyspace.indexes);
+        }
         log_event(cluster->log, LOG_INFO, "caught_up",
                   LOG_U64("keys", keyspace_stats(&cluster->shard->keyspace).keys),
                   LOG_U64("took_ms", readiness->looked_ms - since_ms));

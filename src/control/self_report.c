@@ -20,6 +20,7 @@
 #include <inttypes.h>
 
 enum { LAG_BYTES_MAX = 8 << 20 }; /* of committed entries, for a voter that has caught up */
+enum { ARREARS_MAX = 256 };       /* keys: so few hold up a search only briefly */
 
 /* With different values, an answer, a guarantee or a protection depends on the node that a client
  * meets.  The status page shows the values without a login, so no secret belongs here. */
@@ -134,6 +135,23 @@ static void index_write(const char *trouble, const struct local_index *index, st
     buffer_printf(out, " (%u %% done)\n", (unsigned)(100 * local_index_progress(index).built));
 }
 
+/* Only what the node had missed counts, or steady writes could hold up a stop for ever. */
+static void arrears_write(const struct indexes *indexes, uint32_t partitions, struct buffer *out)
+{
+    for (uint32_t i = 0; i < indexes_count(indexes); i++) {
+        const struct local_index *index = indexes_at(indexes, i);
+        if (local_index_arrears(index) > ARREARS_MAX) {
+            buffer_printf(out,
+                          "building 0 %u %" PRIu64 " has yet to add %" PRIu64
+                          " keys to the search index ",
+                          partitions, index->id, local_index_arrears(index));
+            index_name_write(index, out);
+            buffer_append_byte(out, '\n');
+            return;
+        }
+    }
+}
+
 static void builds_write(const struct cluster *cluster, struct buffer *out)
 {
     const struct indexes *indexes = cluster->shard->keyspace.indexes;
@@ -169,6 +187,7 @@ static void builds_write(const struct cluster *cluster, struct buffer *out)
             index_write("is building", index, out);
         }
     }
+    arrears_write(indexes, consensus->partitions, out);
 }
 
 static bool is_far_behind(const struct replica *replica, uint64_t match)

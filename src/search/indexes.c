@@ -41,6 +41,7 @@ struct kept {
     uint32_t pins;
     uint32_t turns, turns_behind;
     uint64_t awaited;              /* the ticket that writers wait for; 0: they do not */
+    uint64_t caught_up;            /* the ticket when the node last caught up with its leaders */
     uint64_t bytes, garbage_bytes; /* its part of the owner's */
 };
 
@@ -69,7 +70,7 @@ static struct kept *kept_of(const struct local_index *index)
     return OWNER_OF((uintptr_t)index, struct kept, upkeep.index);
 }
 
-static void outdated_drop(struct indexes *indexes);
+static void outdated_drop(struct indexes *indexes, bool keeps_formers);
 
 static void wake(struct kept *kept)
 {
@@ -300,7 +301,7 @@ bool indexes_step(struct indexes *indexes, bool has_room)
         (void)slice_run(indexes);
     }
     if (indexes->formers > 0) {
-        outdated_drop(indexes);
+        outdated_drop(indexes, /* keeps_formers= */ true);
     }
     bool has_relief = indexes->has_relief;
     indexes->has_relief = false;
@@ -322,6 +323,13 @@ void indexes_retry(struct indexes *indexes)
                 wake(indexes->all[i]);
             }
         }
+    }
+}
+
+void indexes_note_caught_up(struct indexes *indexes)
+{
+    for (uint32_t i = 0; i < indexes->count; i++) {
+        indexes->all[i]->caught_up = indexes->all[i]->upkeep.marked;
     }
 }
 
@@ -472,14 +480,14 @@ static bool stands_in(const struct indexes *indexes, uint32_t at)
         if (!later->index.is_outdated) {
             return index_definition_extends(definition_at(indexes, at),
                                             local_index_definition(&former->index)) &&
-                   upkeep_unbuilt(former) < upkeep_unbuilt(later) && !upkeep_lacks_room(later);
+                   upkeep_unbuilt(former) < upkeep_unbuilt(later);
         }
     }
     return false;
 }
 
 /* Of several former ones the oldest stays. */
-static void outdated_drop(struct indexes *indexes)
+static void outdated_drop(struct indexes *indexes, bool keeps_formers)
 {
     uint32_t left = 0;
     indexes->formers = 0;
@@ -487,11 +495,13 @@ static void outdated_drop(struct indexes *indexes)
         struct kept *kept = indexes->all[i];
         const struct local_index *index = &kept->upkeep.index;
         bool is_oldest = left == 0 || !has_id(indexes, left - 1, index->id);
-        if (!index->is_outdated || (is_oldest && stands_in(indexes, i))) {
+        if (!index->is_outdated || (keeps_formers && is_oldest && stands_in(indexes, i))) {
             indexes->formers += index->is_outdated;
             indexes->all[left++] = kept;
         } else {
             upkeep_drop(&kept->upkeep);
+            indexes->garbage_bytes += kept->bytes - kept->garbage_bytes;
+            kept->garbage_bytes = kept->bytes;
             writers_release(kept);
             wake(kept);
         }
@@ -527,7 +537,14 @@ void indexes_define(struct indexes *indexes, const struct index_definition *defi
             kept->later_than = definitions[i].id - 1;
         }
     }
-    outdated_drop(indexes);
+    outdated_drop(indexes, /* keeps_formers= */ true);
+}
+
+void indexes_drop_formers(struct indexes *indexes)
+{
+    if (indexes->formers > 0) {
+        outdated_drop(indexes, /* keeps_formers= */ false);
+    }
 }
 
 struct local_index *indexes_adopt(struct indexes *indexes, struct index_definition definition)
@@ -634,6 +651,12 @@ enum index_state local_index_state(struct local_index *index, uint64_t ticket, u
 enum index_state local_index_build(const struct local_index *index, uint32_t first, uint32_t count)
 {
     return upkeep_build(&kept_of(index)->upkeep, first, count);
+}
+
+uint64_t local_index_arrears(const struct local_index *index)
+{
+    const struct kept *kept = kept_of(index);
+    return kept->caught_up - min_u64(kept->caught_up, kept->upkeep.indexed);
 }
 
 uint64_t local_index_resets(const struct local_index *index, uint32_t first, uint32_t count)

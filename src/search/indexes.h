@@ -9,7 +9,7 @@
  * definition at partition 0, and brings it to the other nodes (indexes_adopt).
  *
  * FT.ALTER builds a second index.  The *former* one follows the keys until that has caught up with
- * it, or needs its memory.
+ * it, or memory gets short.
  *
  * Read next: definitions.h, index/index.h, services/search/index_catalog.h.
  */
@@ -47,6 +47,8 @@ void indexes_free(struct indexes *indexes);
 /* The catalog had these at this revision.  Other indexes are outdated, unless they may be newer. */
 void indexes_define(struct indexes *indexes, const struct index_definition *definitions,
                     uint32_t count, uint64_t revision);
+/* Their memory counts as garbage at once. */
+void indexes_drop_formers(struct indexes *indexes);
 /* The index with this definition, whose build begins now if it is new here.  NULL: that is
  * malformed or outdated, or there are too many. */
 struct local_index *indexes_adopt(struct indexes *indexes, struct index_definition definition);
@@ -83,6 +85,8 @@ enum index_state local_index_state(struct local_index *index, uint64_t ticket, u
                                    uint32_t count, uint64_t now_ms);
 /* Likewise, but only of the build: never INDEX_BEHIND. */
 enum index_state local_index_build(const struct local_index *index, uint32_t first, uint32_t count);
+/* The part of the backlog that is older than indexes_note_caught_up.  Later writes add nothing. */
+uint64_t local_index_arrears(const struct local_index *index);
 /* Grows when one of these partitions is replaced, vacated or flushed. */
 uint64_t local_index_resets(const struct local_index *index, uint32_t first, uint32_t count);
 
@@ -102,6 +106,8 @@ bool indexes_step(struct indexes *indexes, bool has_room);
 bool indexes_have_work(const struct indexes *indexes);
 /* Now and then: builds the partitions again in which a key was damaged. */
 void indexes_retry(struct indexes *indexes);
+/* The node has applied the writes that it had missed. */
+void indexes_note_caught_up(struct indexes *indexes);
 /* Of all indexes as of the last step. */
 uint64_t indexes_bytes(const struct indexes *indexes);
 /* About so much of that waits to be freed: dropped indexes, and documents of deleted keys. */

@@ -2,8 +2,8 @@
  * walk.h — one walk of a partition's keys feeds all indexes that are to build it.
  *
  * An index joins at the beginning of a partition.  One that has many keys left to read sits out,
- * and gets a later walk.  So a slow index holds up no quick one, and a further walk costs less than
- * the indexing that has caused it.
+ * and gets a later walk, which costs less than the indexing that has caused it.  Within a partition
+ * the walk waits while too many keys are unread, so there a slow index does hold up the quick ones.
  *
  * Read next: upkeep.h.
  */

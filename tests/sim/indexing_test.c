@@ -6,6 +6,7 @@
 #include "control/self_report.h"
 #include "services/admin/stop_rule.h"
 
+#include <inttypes.h>
 #include <libstemmer.h>
 
 /* As if its builds took for ever.  It ends with the process. */
@@ -61,6 +62,70 @@ TEST(a_stop_waits_for_builds_that_go_on)
     CHECK(stop_verdict_is(&nodes, nodes.leader, "yes"));
     restart_with(nodes.first, "skip-indexing", "yes");
     CHECK(stop_verdict_is(&nodes, nodes.leader, "because of skip-indexing\nyes"));
+    several_free(&nodes);
+}
+
+static void reconnect(const struct several *nodes, const struct machine *machine)
+{
+    for (uint32_t i = 0; i < nodes->count; i++) {
+        if (nodes->machines[i] != machine) {
+            block(nodes, machine, nodes->machines[i], false);
+        }
+    }
+}
+
+TEST(a_stop_waits_for_the_backlog_of_a_node_that_was_away_and_for_no_other)
+{
+    struct several nodes = warmed(10, 3, "1");
+    wait_ms(&nodes, 2000);
+    stall_builds(nodes.first);
+    stall_builds(nodes.second);
+    cut_off(&nodes, nodes.first);
+    CHECK(begins(say(nodes.leader, FILL("d", 2000, "'n', i")), ":1"));
+    wait_ms(&nodes, 15000);
+    reconnect(&nodes, nodes.first);
+    wait_ms(&nodes, 10000);
+    CHECK(stop_verdict_is(&nodes, nodes.leader, "has yet to add 2000 keys to the search index i"));
+    CHECK(stop_verdict_is(&nodes, nodes.first, "yes"));
+    several_free(&nodes);
+}
+
+static bool is_uninformed(const struct machine *machine)
+{
+    CLEANUP(buffer_free) struct buffer report = { 0 };
+    self_report_write(&machine->minidb->cluster, &report);
+    return report_is_building(buffer_slice(&report), 0, 1, /* newest_id= */ 0);
+}
+
+static struct machine *by_catalog(const struct several *nodes, bool holds_it)
+{
+    for (uint32_t i = 0; i < nodes->count; i++) {
+        struct machine *machine = nodes->machines[i];
+        const struct replica *replica = consensus_replica(machine->minidb->shard.consensus, 0);
+        if (replica->is_vacant != holds_it && !replica_is_leader(replica)) {
+            return machine;
+        }
+    }
+    UNREACHABLE();
+}
+
+TEST(a_node_is_awaited_until_it_knows_the_definitions_unless_they_are_damaged)
+{
+    struct several nodes = several_with(11, 4, (const char *const[]){ "groups", "8", NULL });
+    struct machine *far = by_catalog(&nodes, /* holds_it= */ false);
+    cut_off(&nodes, far);
+    restart_with(far, "groups", "8");
+    CHECK(is_uninformed(far));
+    reconnect(&nodes, far);
+    wait_ms(&nodes, 10000);
+    CHECK(!is_uninformed(far));
+
+    struct machine *near = by_catalog(&nodes, /* holds_it= */ true);
+    near->minidb->shard.groups[0].is_damaged = true;
+    CHECK(begins(say(far, CREATE), "+OK"));
+    wait_ms(&nodes, 500);
+    CHECK(near->minidb->shard.groups[0].is_damaged && near->minidb->front.catalog.revision != 0);
+    CHECK(!is_uninformed(near));
     several_free(&nodes);
 }
 
@@ -174,11 +239,39 @@ TEST(the_former_index_sees_writes_and_goes_when_the_build_is_done)
     CHECK(begins(say(machine, FILL("d", 400, LONG_TEXT)), ":1"));
     CHECK(begins(say(machine, COUNT("*")), FOUND(400)));
     begin_saying(machine, "FT.ALTER i SCHEMA ADD n AS m NUMERIC\r\nDEL d1\r\n" COUNT(
-                              "*") "\r\nFT.INFO i\r\n" COUNT("@m:[0,9]"));
+                              "*") "\r\nINFO search\r\n" COUNT("@m:[0,9]"));
     const char *all = heard(machine, 2000);
     CHECK(begins(all, "+OK\r\n:1\r\n" FOUND(399)));
-    CHECK(strstr(all, "indexing\r\n:1\r\n") != NULL && strstr(all, FOUND(8)) != NULL);
+    /* INFO runs when the search before it is answered. */
+    CHECK(strstr(all, "built_percent=") != NULL && strstr(all, "built_percent=100") == NULL);
+    CHECK(strstr(all, FOUND(8)) != NULL);
     CHECK_EQ(indexes_on(machine), 1);
+    machine_free(machine);
+}
+
+static void limit_memory(struct machine *machine, uint64_t percent_of_used)
+{
+    char line[64];
+    (void)snprintf(line, sizeof(line), "CONFIG SET maxmemory %" PRIu64,
+                   budget_used(&machine->minidb->evict.budget) * percent_of_used / 100);
+    CHECK(begins(say(machine, line), "+OK"));
+    (void)heard(machine, 1000);
+}
+
+TEST(the_former_index_goes_before_memory_is_full)
+{
+    struct machine *machine = lone_new();
+    CHECK(begins(say(machine, CREATE), "+OK"));
+    CHECK(begins(say(machine, FILL("d", 400, LONG_TEXT)), ":1"));
+    CHECK(begins(say(machine, COUNT("*")), FOUND(400)));
+    stall_builds(machine);
+    CHECK(begins(say(machine, "FT.ALTER i SCHEMA ADD u TAG"), "+OK"));
+    (void)heard(machine, 1000);
+    limit_memory(machine, 150);
+    CHECK_EQ(indexes_on(machine), 2);
+    limit_memory(machine, 103);
+    CHECK_EQ(indexes_on(machine), 1);
+    CHECK(begins(say(machine, "SET s 1"), "+OK"));
     machine_free(machine);
 }
 
@@ -300,6 +393,22 @@ TEST(a_node_without_the_stemmer_asks_others_or_says_so)
     CHECK(begins(say(nodes.outsider, "FT.INFO j"), "-ERR the stemmer of node"));
     CHECK(begins(say(nodes.first, "FT.CREATE l LANGUAGE german SCHEMA t TEXT"), "-ERR LANGUAGE"));
     CHECK(begins(say(nodes.first, "FT.DROPINDEX j"), "+OK"));
+    languages[1] = "german";
+    several_free(&nodes);
+}
+
+TEST(a_search_waits_for_replicas_that_build_although_one_lacks_the_stemmer)
+{
+    struct several nodes = warmed(12, 3, "1");
+    stall_builds(nodes.leader);
+    stall_builds(nodes.second);
+    CHECK(begins(say(nodes.leader, "FT.CREATE j LANGUAGE german SCHEMA t TEXT"), "+OK"));
+    wait_ms(&nodes, 500);
+    languages[1] = NULL;
+    restart_with(nodes.first, "partitions", "16");
+    for (uint32_t i = 0; i < nodes.count; i++) {
+        CHECK(begins(say(nodes.machines[i], "FT.SEARCH j old"), "-LOADING"));
+    }
     languages[1] = "german";
     several_free(&nodes);
 }

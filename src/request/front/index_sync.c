@@ -20,6 +20,8 @@ enum { LOOK_MS = 10, FETCH_AGAIN_MS = 200, POLL_MS = 30000, RETRY_MS = 5000 };
 /* Of maxmemory: builds may exceed it by so much, or a node that was full would lose its indexes by
  * a restart. */
 enum { OVERDRAFT_SHARE = 8 };
+/* Former indexes go when less is left, since other leaders hear of this node's memory late. */
+enum { RESERVE_SHARE = 16 };
 
 /* While it stays the same, so do the definitions. */
 struct catalog_stamp {
@@ -114,6 +116,8 @@ static void fetch_if_due(struct index_sync *sync)
     uint64_t now_ms = dispatch->shard->timer_ms;
     struct catalog_stamp stamp = { .revision = dispatch->front->catalog.revision,
                                    .epoch = indexes_epoch(sync->indexes) };
+    /* A catalog that was never changed has nothing to read. */
+    sync->has_read |= stamp.revision == 0 && dispatch->front->catalog.is_informed;
     bool is_due = sync->has_failed || stamp.revision != sync->stamp.revision ||
                   stamp.epoch != sync->stamp.epoch ||
                   (indexes_count(sync->indexes) > 0 && now_ms >= sync->fetched_ms + POLL_MS);
@@ -137,6 +141,15 @@ static bool has_room(const struct index_sync *sync)
     const struct budget *budget = &evict->budget;
     return !evict_is_full(evict) || (!sync->is_stopped && budget_used(budget) - budget->limit <
                                                               budget->limit / OVERDRAFT_SHARE);
+}
+
+static bool is_nearly_full(struct budget *budget)
+{
+    if (LIKELY(budget->limit == 0)) {
+        return false;
+    }
+    budget_update(budget);
+    return budget_used(budget) > budget->limit - budget->limit / RESERVE_SHARE;
 }
 
 static void stop_log(struct index_sync *sync)
@@ -189,6 +202,9 @@ static __attribute__((noinline)) void step(struct index_sync *sync)
     if (LIKELY(!has_work)) {
         return;
     }
+    if (is_nearly_full(&dispatch->evict->budget)) {
+        indexes_drop_formers(sync->indexes);
+    }
     if (indexes_step(sync->indexes, has_room(sync))) {
         server_wake_all(dispatch->server);
     }
@@ -206,8 +222,14 @@ void index_sync_step(struct index_sync *sync)
 
 bool index_sync_is_uninformed(const struct index_sync *sync)
 {
-    return !sync->has_read && sync->dispatch->front->catalog.revision != 0 &&
-           feature_is_on(sync->dispatch->shard->keyspace.cluster_version, FEATURE_SEARCH);
+    const struct shard *shard = sync->dispatch->shard;
+    const struct catalog_peers *peers = &sync->dispatch->front->catalog;
+    if (sync->has_read || !feature_is_on(shard->keyspace.cluster_version, FEATURE_SEARCH)) {
+        return false;
+    }
+    return consensus_replica(shard->consensus, 0)->is_vacant
+               ? peers->revision != 0 || catalog_peers_need_revision(peers)
+               : peers->revision != 0 && !shard->groups[0].is_damaged;
 }
 
 /* The writes of a transaction wait when they are queued. */

@@ -21,7 +21,8 @@ struct index_sync *index_sync_new(struct dispatch *dispatch, struct log *log);
 void index_sync_free(struct index_sync *sync);
 /* Once per iteration, after apply and before queries go on. */
 void index_sync_step(struct index_sync *sync);
-/* The node may lack definitions, since it has read none since its start. */
+/* The node may lack definitions, since it has read none since its start.  Not while its
+ * partition 0 is damaged: waiting may not help then. */
 bool index_sync_is_uninformed(const struct index_sync *sync);
 /* Whether a write has to wait for the backlog of an index.  Its connection is woken afterwards. */
 bool index_sync_delays(const struct index_sync *sync, const struct request *request);

@@ -294,6 +294,25 @@ TEST(a_long_backlog_gets_more_of_each_turn)
     end();
 }
 
+TEST(arrears_end_although_writes_go_on)
+{
+    begin();
+    struct local_index *index = create("i", "SCHEMA n NUMERIC");
+    CHECK_EQ(count_of(index), 0);
+    for (uint32_t i = 0; i < 20000; i++) {
+        if (i == 2000) {
+            indexes_note_caught_up(indexes);
+            CHECK_EQ(local_index_arrears(index), 2000);
+        }
+        (void)say("HSET k%u n 1", i);
+        if (i > 2000 && i % 500 == 0) {
+            (void)step();
+        }
+    }
+    CHECK(local_index_arrears(index) == 0 && local_index_progress(index).backlog > 2000);
+    end();
+}
+
 TEST(small_indexes_are_freed_many_at_a_time)
 {
     begin();
@@ -392,11 +411,9 @@ TEST(the_former_index_makes_room_for_the_altered_one)
     (void)step();
     struct local_index *last = alter("b");
     CHECK(local_index_former(last) == first && indexes_count(indexes) == 2);
-    for (uint32_t i = 0; i < STEPS_MAX && indexes_have_work(indexes); i++) {
-        (void)indexes_step(indexes, /* has_room= */ false);
-    }
-    CHECK(local_index_former(last) == NULL && state_of(last) == INDEX_NO_ROOM);
-    (void)step();
+    uint64_t bytes = local_index_progress(first).bytes;
+    indexes_drop_formers(indexes);
+    CHECK(local_index_former(last) == NULL && indexes_garbage_bytes(indexes) >= bytes);
     CHECK_EQ(count_of(last), 4000);
     end();
 }

@@ -93,9 +93,17 @@ __attribute__((format(printf, 2, 3))) static bool fail(struct query *query, cons
     return true;
 }
 
+/* While some replica builds, what the others lack may not matter. */
+static enum part_status refusal_of(const struct scatter *scatter)
+{
+    return scatter->building_at != 0 && scatter->refusals - scatter->building_at < LASTING_REFUSALS
+               ? PART_BUILDING
+               : scatter->refusal;
+}
+
 static bool give_up(struct query *query)
 {
-    enum part_status refusal = query->scatter.refusal;
+    enum part_status refusal = refusal_of(&query->scatter);
     if (refusal == PART_NO_STEMMER && query->index != NULL) {
         const struct consensus *consensus = query->queries->shard->consensus;
         uint64_t node = query->scatter.refuser;
@@ -363,7 +371,7 @@ static bool query_step(struct query *query)
         query->queries->is_due = true;
     }
     bool is_hopeless =
-        query->scatter.refusal >= PART_NO_ROOM && query->scatter.refusals >= LASTING_REFUSALS;
+        refusal_of(&query->scatter) >= PART_NO_ROOM && query->scatter.refusals >= LASTING_REFUSALS;
     uint64_t patience_ms = max_u64(query->queries->dispatch->config->request_timeout, timeout_ms);
     return (is_hopeless || query->waited_ms >= patience_ms) && give_up(query);
 }

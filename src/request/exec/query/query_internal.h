@@ -60,6 +60,7 @@ struct scatter {
     uint32_t refusals;
     enum part_status refusal; /* the gravest so far */
     uint64_t refuser;         /* the node that it came from */
+    uint32_t building_at;     /* the number of the last refusal for a build; 0: there was none */
     uint64_t retry_ms;
     uint64_t took_ns; /* on this node */
 };

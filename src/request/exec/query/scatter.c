@@ -229,7 +229,11 @@ static void take_back(struct scatter *scatter, const struct subquery *subquery)
         scatter->refusal = subquery->status;
         scatter->refuser = subquery->node;
     }
-    if (++scatter->refusals <= PROMPT_RETRIES) {
+    scatter->refusals++;
+    if (subquery->status == PART_BUILDING) {
+        scatter->building_at = scatter->refusals;
+    }
+    if (scatter->refusals <= PROMPT_RETRIES) {
         queries->is_due = true;
     } else {
         scatter->retry_ms =
