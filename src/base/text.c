@@ -191,8 +191,10 @@ bool text_to_double_loose(struct slice text, double *out)
     return read_double(text, out);
 }
 
-/* The shortest digits that read back to `value` (finite, > 0): value == 0.d1d2d3... * 10^point. */
-static int shortest_digits(double value, char *digits, int *out_point)
+/* Both functions give the nearest 15 digits if those read back to `value`, else 16, else 17:
+ * value == 0.d1d2d3... * 10^point.  Replicas compare replies, so that rule has to stay.  It is not
+ * always that of Ryu and its kind. */
+static int digits_by_library(double value, char *digits, int *out_point)
 {
     char text[40];
     int count = value < DBL_MIN ? 1 : DOUBLE_DIGITS_SAFE; /* subnormals keep fewer */
@@ -205,6 +207,50 @@ static int shortest_digits(double value, char *digits, int *out_point)
     digits[0] = text[0];
     memcpy(digits + 1, text + 2, (size_t)count - 1);
     *out_point = atoi(strchr(text, 'e') + 1) + 1;
+    return count;
+}
+
+/* For 2^-46 <= value < 2^52, where value * 10^places is exactly `scaled` / 2^shift. */
+static int digits_by_integers(double value, char *digits, int *out_point)
+{
+    const uint64_t hidden_bit = UINT64_C(1) << 52;
+    uint64_t bits = 0;
+    memcpy(&bits, &value, sizeof(bits));
+    uint64_t mantissa = bits % hidden_bit + hidden_bit;
+    int exponent = (int)(bits >> 52) - 1023;
+    int places = DOUBLE_DIGITS_MAX - 1 - (int)floor(exponent * M_LN2 / M_LN10); /* or one less */
+    unsigned __int128 gap = 1; /* to the next double, scaled alike */
+    for (int i = 1; i < places; i++) {
+        gap *= 5;
+    }
+    if (mantissa * gap * 5 >> (52 - exponent - places) < UINT64_C(100000000000000000)) {
+        gap *= 5;
+    } else {
+        places--;
+    }
+    int shift = 52 - exponent - places;
+    unsigned __int128 scaled = mantissa * gap;
+    uint64_t whole = (uint64_t)(scaled >> shift); /* of 17 digits */
+    for (uint64_t unit = 100;; unit /= 10) {
+        uint64_t kept = whole / unit;
+        unsigned __int128 below = scaled - ((unsigned __int128)(kept * unit) << shift);
+        unsigned __int128 above = ((unsigned __int128)unit << shift) - below;
+        bool is_up = above < below || (above == below && kept % 2 == 1);
+        /* Below a power of two the doubles lie twice as close.  The gap is odd: there is no tie. */
+        if (unit == 1 || (is_up ? 2 * above : (mantissa == hidden_bit ? 4 : 2) * below) < gap) {
+            char text[TEXT_I64_BYTES_MAX];
+            *out_point = (int)text_from_u64((kept + is_up) * unit, text) - places;
+            memcpy(digits, text, DOUBLE_DIGITS_MAX);
+            return DOUBLE_DIGITS_MAX;
+        }
+    }
+}
+
+/* The shortest digits that read back to `value`, which is finite and positive. */
+static int shortest_digits(double value, char *digits, int *out_point)
+{
+    int count = value >= 0x1p-46 && value < 0x1p52 ? digits_by_integers(value, digits, out_point)
+                                                   : digits_by_library(value, digits, out_point);
     while (count > 1 && digits[count - 1] == '0') {
         count--;
     }
@@ -224,11 +270,15 @@ static size_t double_layout(const char *digits, int count, int point, char *out)
     }
     if (zeros < 0 && (zeros > -7 || abs(exponent) < 4)) {
         if (point <= 0) {
-            at += sprintf(at, "0.%.*s", -point, "000000000");
+            memcpy(at, "0.000000000", 2 + (size_t)-point);
+            at += 2 - point;
             memcpy(at, digits, (size_t)count);
             return (size_t)(at - out) + (size_t)count;
         }
-        return (size_t)sprintf(out, "%.*s.%.*s", point, digits, count - point, digits + point);
+        memcpy(at, digits, (size_t)point);
+        at[point] = '.';
+        memcpy(at + point + 1, digits + point, (size_t)(count - point));
+        return (size_t)count + 1;
     }
     *at++ = digits[0];
     if (count > 1) {

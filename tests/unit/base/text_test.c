@@ -185,6 +185,58 @@ TEST(doubles_round_trip)
     }
 }
 
+/* Without leading and trailing zeros. */
+static void significant_digits(struct slice text, char out[TEXT_DOUBLE_BYTES_MAX])
+{
+    size_t count = 0;
+    for (size_t i = 0; i < text.size && text.data[i] != 'e'; i++) {
+        if (text.data[i] != '.' && (count > 0 || text.data[i] != '0')) {
+            out[count++] = text.data[i];
+        }
+    }
+    while (out[count - 1] == '0') {
+        count--;
+    }
+    out[count] = '\0';
+}
+
+static void check_digits(double value)
+{
+    char text[TEXT_DOUBLE_BYTES_MAX], printed[40];
+    char digits[TEXT_DOUBLE_BYTES_MAX], expected[TEXT_DOUBLE_BYTES_MAX];
+    double back = 0;
+    for (int count = 15; count <= 17 && back != value; count++) {
+        (void)snprintf(printed, sizeof(printed), "%.*e", count - 1, value);
+        back = strtod(printed, NULL);
+    }
+    struct slice written = slice_make(text, text_from_double(value, text));
+    significant_digits(slice_from(printed), expected);
+    significant_digits(written, digits);
+    CHECK(strcmp(digits, expected) == 0 && text_to_double(written, &back) && back == value);
+}
+
+/* Replicas of different releases compare their replies. */
+TEST(doubles_have_the_digits_of_printf)
+{
+    struct prng prng;
+    prng_init(&prng, 3);
+    for (int exponent = -60; exponent < 60; exponent++) {
+        const double edges[] = { ldexp(1, exponent), pow(10, floor(exponent / 3.)) };
+        for (size_t i = 0; i < ARRAY_COUNT(edges); i++) {
+            check_digits(edges[i]);
+            check_digits(nextafter(edges[i], 0));
+            check_digits(nextafter(edges[i], INFINITY));
+        }
+        for (unsigned i = 0; i < test_rounds(1000); i++) {
+            uint64_t mantissa = prng_next(&prng) >> 11 | UINT64_C(1) << 52;
+            uint64_t zeros = prng_chance(&prng, 1, 2) ? prng_below(&prng, 53) : 0; /* for ties */
+            check_digits(ldexp((double)(mantissa >> zeros << zeros), exponent - 52));
+            check_digits((double)(1 + (mantissa >> prng_below(&prng, 53))) /
+                         pow(10, (double)prng_below(&prng, 20)));
+        }
+    }
+}
+
 /* Redis's own algorithm, recursive, without its step limit: the dumb twin. */
 static bool glob_twin(const char *p, size_t p_size, const char *t, size_t t_size, bool nocase)
 {
