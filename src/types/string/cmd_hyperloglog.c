@@ -7,6 +7,7 @@
  *
  * Read next: hll.h.
  */
+#include "base/hash.h"
 #include "base/mem.h"
 #include "command/args.h"
 #include "db/notify/notify.h"
@@ -47,18 +48,47 @@ static bool merge_keys(struct command_ctx *ctx, struct hll *hll)
     return is_ok;
 }
 
-static void put(struct command_ctx *ctx, const struct kv_entry *before, const struct hll *hll)
+static void put_bytes(struct command_ctx *ctx, const struct kv_entry *before, struct slice value)
 {
-    char bytes[HLL_BYTES_MAX];
     uint64_t expire_ms = before == NULL ? KV_NO_EXPIRY : kv_entry_expire_ms(before);
-    db_put_raw(ctx, ctx->argv[1], slice_make(bytes, hll_write(hll, bytes)), expire_ms);
+    db_put_raw(ctx, ctx->argv[1], value, expire_ms);
     notify(ctx, NOTIFY_PFADD, ctx->argv[1]);
 }
 
-void pfadd_command(struct command_ctx *ctx)
+static void put(struct command_ctx *ctx, const struct kv_entry *before, const struct hll *hll)
+{
+    char bytes[HLL_BYTES_MAX];
+    put_bytes(ctx, before, slice_make(bytes, hll_write(hll, bytes)));
+}
+
+/* Most elements change nothing.  Else the whole value is put: a Redis replica may have written its
+ * count into the head. */
+static bool add_to_dense(struct command_ctx *ctx, const struct kv_entry *entry, struct slice value)
+{
+    uint32_t at = 2;
+    for (; at < ctx->argc; at++) {
+        struct hll_update update = hll_update_of(ctx->argv[at]);
+        kv_entry_check_part(entry, update.place, 2);
+        if (hll_update_changes(update, value.data)) {
+            break;
+        }
+    }
+    if (at == ctx->argc) {
+        return false;
+    }
+    char bytes[HLL_BYTES_MAX];
+    kv_entry_check_part(entry, 0, value.size);
+    memcpy(bytes, value.data, sizeof(bytes));
+    for (; at < ctx->argc; at++) {
+        hll_update_apply(hll_update_of(ctx->argv[at]), bytes);
+    }
+    put_bytes(ctx, entry, slice_make(bytes, sizeof(bytes)));
+    return true;
+}
+
+static void add_to_registers(struct command_ctx *ctx, const struct kv_entry *entry)
 {
     struct hll hll = { 0 };
-    const struct kv_entry *entry = db_peek(ctx, ctx->argv[1]);
     if (!merge_entry(ctx, entry, &hll)) {
         return;
     }
@@ -72,8 +102,62 @@ void pfadd_command(struct command_ctx *ctx)
     reply_integer(ctx->reply, is_changed);
 }
 
+void pfadd_command(struct command_ctx *ctx)
+{
+    struct kv_scratch scratch;
+    struct slice value;
+    const struct kv_entry *entry = db_peek(ctx, ctx->argv[1]);
+    if (!db_text_unchecked(ctx, entry, &scratch, &value)) {
+        return;
+    }
+    kv_entry_check_part(entry, 0, HLL_HEAD_BYTES);
+    if (hll_is_dense(value)) {
+        reply_integer(ctx->reply, add_to_dense(ctx, entry, value));
+    } else {
+        add_to_registers(ctx, entry);
+    }
+}
+
+/* Values that were counted lately, by the hash of their key.  Only the same bytes find a count
+ * here, so no change of a key has to tell.  Not for the log, which several threads replay. */
+static struct counted {
+    uint64_t count;
+    size_t size;
+    char bytes[HLL_BYTES_MAX];
+} counted[64];
+
+static void count_one(struct command_ctx *ctx)
+{
+    struct kv_scratch scratch;
+    struct slice value;
+    const struct kv_entry *entry = db_read(ctx, ctx->argv[1]);
+    struct counted *last = &counted[hash_key(ctx->argv[1], /* seed= */ 0) % ARRAY_COUNT(counted)];
+    if (!db_text(ctx, entry, &scratch, &value)) {
+        return;
+    }
+    if (value.size > 0 && slice_equal(value, slice_make(last->bytes, last->size))) {
+        reply_integer(ctx->reply, (int64_t)last->count);
+        return;
+    }
+    struct hll hll = { 0 };
+    if (!merge_entry(ctx, entry, &hll)) {
+        return;
+    }
+    uint64_t count = hll_count(&hll);
+    if (value.size <= sizeof(last->bytes)) {
+        last->count = count;
+        last->size = value.size;
+        slice_copy(last->bytes, value);
+    }
+    reply_integer(ctx->reply, (int64_t)count);
+}
+
 void pfcount_command(struct command_ctx *ctx)
 {
+    if (ctx->argc == 2 && ctx->version == 0) {
+        count_one(ctx);
+        return;
+    }
     struct hll hll = { 0 };
     if (merge_keys(ctx, &hll)) {
         reply_integer(ctx->reply, (int64_t)hll_count(&hll));

@@ -9,7 +9,7 @@
 #include <math.h>
 
 enum {
-    HEAD_BYTES = 16,
+    HEAD_BYTES = HLL_HEAD_BYTES,
     INDEX_BITS = 14, /* of an element's hash: its register */
     HASH_BITS = 64 - INDEX_BITS,
     DENSE = 0,
@@ -19,20 +19,66 @@ enum {
     SPARSE_SHORT_ZEROS = 64,
 };
 
+typedef uint64_t words __attribute__((vector_size(16)));
+
 /* ── elements ────────────────────────────────────────────────────────────────────────────────── */
+
+/* The number that the element gives to the register *out_at. */
+static unsigned char number_of(struct slice element, uint32_t *out_at)
+{
+    uint64_t bits = murmur_hash(element, /* seed= */ 0xadc83b19);
+    *out_at = bits % HLL_REGISTERS;
+    /* How many bits up to the first that is set; one behind the last always is. */
+    uint64_t rest = bits >> INDEX_BITS | UINT64_C(1) << HASH_BITS;
+    return (unsigned char)(__builtin_ctzll(rest) + 1);
+}
 
 bool hll_add(struct hll *hll, struct slice element)
 {
-    uint64_t bits = murmur_hash(element, /* seed= */ 0xadc83b19);
-    unsigned char *reg = &hll->registers[bits % HLL_REGISTERS];
-    /* How many bits up to the first that is set; one behind the last always is. */
-    uint64_t rest = bits >> INDEX_BITS | UINT64_C(1) << HASH_BITS;
-    unsigned char number = (unsigned char)(__builtin_ctzll(rest) + 1);
-    if (number <= *reg) {
+    uint32_t at = 0;
+    unsigned char number = number_of(element, &at);
+    if (number <= hll->registers[at]) {
         return false;
     }
-    *reg = number;
+    hll->registers[at] = number;
     return true;
+}
+
+bool hll_is_dense(struct slice value)
+{
+    return value.size == HLL_BYTES_MAX && memcmp(value.data, "HYLL", 4) == 0 &&
+           value.data[4] == DENSE;
+}
+
+struct hll_update hll_update_of(struct slice element)
+{
+    uint32_t at = 0;
+    unsigned number = number_of(element, &at);
+    size_t bit = HEAD_BYTES * 8 + at * 6;
+    size_t place = (bit + 5) / 8 - 1; /* the last register has no byte behind it */
+    return (struct hll_update){ place, (unsigned)(bit - place * 8), number };
+}
+
+bool hll_update_changes(struct hll_update update, const char *value)
+{
+    return update.number > (load_u16(value + update.place) >> update.shift & 63);
+}
+
+static void head_write(char *to, char form)
+{
+    memset(to, 0, HEAD_BYTES);
+    memcpy(to, "HYLL", 4);
+    to[4] = form;
+    to[HEAD_BYTES - 1] = (char)128; /* the count is out of date */
+}
+
+void hll_update_apply(struct hll_update update, char *value)
+{
+    if (hll_update_changes(update, value)) {
+        unsigned others = load_u16(value + update.place) & ~(63u << update.shift);
+        store_u16(value + update.place, (uint16_t)(others | update.number << update.shift));
+        head_write(value, DENSE);
+    }
 }
 
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
@@ -44,13 +90,19 @@ static void raise_to(struct hll *hll, uint32_t at, unsigned value)
     }
 }
 
+/* Sixteen registers at a time: in each word, eight of six bits are spread to a byte each. */
 static void merge_dense(struct hll *hll, const char *bytes)
 {
-    for (uint32_t i = 0; i < HLL_REGISTERS; i += 4, bytes += 3) {
-        uint32_t four = (unsigned char)bytes[0] | (uint32_t)(unsigned char)bytes[1] << 8 |
-                        (uint32_t)(unsigned char)bytes[2] << 16;
-        for (uint32_t r = 0; r < 4; r++) {
-            raise_to(hll, i + r, four >> 6 * r & 63);
+    for (size_t i = 0; i < HLL_REGISTERS; i += sizeof(words), bytes += 12) {
+        words x = (words){ load_u64(bytes - 2), load_u64(bytes + 4) } >> 16;
+        x = (x & 0xffffff) | (x >> 24) << 32;
+        x = (x & 0x00000fff00000fff) | (x & 0x00fff00000fff000) << 4;
+        x = (x & 0x003f003f003f003f) | (x & 0x0fc00fc00fc00fc0) << 2;
+        unsigned char read[sizeof(words)];
+        memcpy(read, &x, sizeof(x));
+        for (uint32_t r = 0; r < sizeof(words); r++) {
+            unsigned char *held = &hll->registers[i + r];
+            *held = read[r] > *held ? read[r] : *held;
         }
     }
 }
@@ -87,13 +139,12 @@ enum hll_result hll_merge(struct hll *hll, struct slice value)
     if (value.size < HEAD_BYTES || memcmp(value.data, "HYLL", 4) != 0) {
         return HLL_NOT_ONE;
     }
-    char form = value.data[4];
-    if (form == DENSE && value.size == HLL_BYTES_MAX) {
+    if (hll_is_dense(value)) {
         hll->is_dense = true;
         merge_dense(hll, value.data + HEAD_BYTES);
         return HLL_OK;
     }
-    if (form != SPARSE) {
+    if (value.data[4] != SPARSE) {
         return HLL_NOT_ONE;
     }
     struct slice runs = { value.data + HEAD_BYTES, value.size - HEAD_BYTES };
@@ -104,15 +155,25 @@ enum hll_result hll_merge(struct hll *hll, struct slice value)
 
 static size_t write_dense(const struct hll *hll, char *to)
 {
-    for (uint32_t i = 0; i < HLL_REGISTERS; i += 4, to += 3) {
-        const unsigned char *four = &hll->registers[i];
-        uint32_t bits =
-            four[0] | (uint32_t)four[1] << 6 | (uint32_t)four[2] << 12 | (uint32_t)four[3] << 18;
-        to[0] = (char)bits;
-        to[1] = (char)(bits >> 8);
-        to[2] = (char)(bits >> 16);
+    for (size_t i = 0; i < HLL_REGISTERS; i += sizeof(words), to += 12) {
+        words x;
+        memcpy(&x, &hll->registers[i], sizeof(x));
+        x = (x & 0x003f003f003f003f) | (x & 0x3f003f003f003f00) >> 2;
+        x = (x & 0x00000fff00000fff) | (x & 0x0fff00000fff0000) >> 4;
+        x = (x & 0xffffff) | (x >> 32) << 24;
+        store_u64(to, x[0] | x[1] << 48);
+        store_u32(to + 8, (uint32_t)(x[1] >> 16));
     }
     return HLL_BYTES_MAX;
+}
+
+/* Passes whole words of zeros. */
+static uint32_t zeros_skip(const struct hll *hll, uint32_t at)
+{
+    while (at + 8 <= HLL_REGISTERS && load_u64((const char *)&hll->registers[at]) == 0) {
+        at += 8;
+    }
+    return at;
 }
 
 /* 0: it cannot be, or would be too long. */
@@ -122,6 +183,7 @@ static size_t write_sparse(const struct hll *hll, char *to)
     for (uint32_t at = 0, next = 0; at < HLL_REGISTERS; at = next) {
         unsigned value = hll->registers[at];
         uint32_t most = value == 0 ? HLL_REGISTERS : SPARSE_REPEAT_MAX;
+        next = value == 0 ? zeros_skip(hll, at) : at;
         while (next < HLL_REGISTERS && hll->registers[next] == value && next - at < most) {
             next++;
         }
@@ -144,11 +206,8 @@ static size_t write_sparse(const struct hll *hll, char *to)
 
 size_t hll_write(const struct hll *hll, char to[HLL_BYTES_MAX])
 {
-    memset(to, 0, HEAD_BYTES);
-    memcpy(to, "HYLL", 4);
-    to[HEAD_BYTES - 1] = (char)128; /* the count is out of date */
     size_t size = hll->is_dense ? 0 : write_sparse(hll, to + HEAD_BYTES);
-    to[4] = size > 0 ? SPARSE : DENSE;
+    head_write(to, size > 0 ? SPARSE : DENSE);
     return size > 0 ? size : write_dense(hll, to + HEAD_BYTES);
 }
 
@@ -189,14 +248,32 @@ static double tau(double x)
     return z / 3;
 }
 
+/* Neighbours are often equal, so each place in a word has counters of its own. */
+static void registers_tally(const struct hll *hll, uint32_t seen[64])
+{
+    uint16_t tallies[8][64] = { 0 };
+    for (uint32_t i = 0; i < HLL_REGISTERS; i += 8) {
+        uint32_t next = hll->is_dense ? i : zeros_skip(hll, i);
+        seen[0] += next - i;
+        i = next;
+#pragma GCC unroll 8
+        for (uint32_t r = 0; r < 8 && i < HLL_REGISTERS; r++) {
+            tallies[r][hll->registers[i + r] & 63]++;
+        }
+    }
+    for (uint32_t r = 0; r < 8; r++) {
+        for (uint32_t number = 0; number < 64; number++) {
+            seen[number] += tallies[r][number];
+        }
+    }
+}
+
 uint64_t hll_count(const struct hll *hll)
 {
     const double alpha = 0.721347520444481703680; /* 1 / (2 ln 2) */
     const double m = HLL_REGISTERS;
     uint32_t seen[64] = { 0 };
-    for (uint32_t i = 0; i < HLL_REGISTERS; i++) {
-        seen[hll->registers[i] & 63]++;
-    }
+    registers_tally(hll, seen);
     double z = m * tau((m - seen[HASH_BITS + 1]) / m);
     for (int number = HASH_BITS; number >= 1; number--) {
         z = 0.5 * (z + seen[number]);

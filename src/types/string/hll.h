@@ -27,7 +27,8 @@
 enum {
     HLL_REGISTERS = 16384,
     HLL_SPARSE_BYTES_MAX = 3000, /* Redis's hll-sparse-max-bytes */
-    HLL_BYTES_MAX = 16 + HLL_REGISTERS * 6 / 8,
+    HLL_HEAD_BYTES = 16,
+    HLL_BYTES_MAX = HLL_HEAD_BYTES + HLL_REGISTERS * 6 / 8,
 };
 
 struct hll {
@@ -44,3 +45,16 @@ bool hll_add(struct hll *hll, struct slice element);
 uint64_t hll_count(const struct hll *hll);
 /* Writes the value; returns its size. */
 size_t hll_write(const struct hll *hll, char to[HLL_BYTES_MAX]);
+
+/* An element is added to a dense value as it is, without unpacking it. */
+struct hll_update {
+    size_t place;   /* of the two bytes that hold its register */
+    unsigned shift; /* of the register in them */
+    unsigned number;
+};
+
+/* It looks only at the head. */
+bool hll_is_dense(struct slice value);
+struct hll_update hll_update_of(struct slice element);
+bool hll_update_changes(struct hll_update update, const char *value);
+void hll_update_apply(struct hll_update update, char *value);

@@ -68,6 +68,41 @@ TEST(registers_survive)
     CHECK(was_sparse && was_dense);
 }
 
+/* Redis's layout, a bit at a time. */
+static unsigned dense_register(const char *value, uint32_t at)
+{
+    unsigned number = 0;
+    for (uint32_t bit = 0; bit < 6; bit++) {
+        uint32_t place = at * 6 + bit;
+        unsigned byte = (unsigned char)value[HLL_HEAD_BYTES + place / 8];
+        number |= (byte >> place % 8 & 1) << bit;
+    }
+    return number;
+}
+
+TEST(a_dense_value_is_changed_as_if_it_were_unpacked)
+{
+    struct prng prng;
+    struct hll hll = { .is_dense = true };
+    char bytes[HLL_BYTES_MAX], expected[HLL_BYTES_MAX];
+    prng_init(&prng, 3);
+    for (uint32_t i = 0; i < HLL_REGISTERS; i++) {
+        hll.registers[i] = prng_chance(&prng, 1, 2) ? (unsigned char)prng_below(&prng, 64) : 0;
+    }
+    CHECK(hll_is_dense(slice_make(bytes, hll_write(&hll, bytes))));
+    memset(bytes + 8, 1, 8); /* a count, as Redis leaves it */
+    for (uint64_t i = 0; i < 200000; i++) {
+        char text[TEXT_I64_BYTES_MAX];
+        struct slice element = slice_make(text, text_from_u64(i, text));
+        CHECK_EQ(hll_update_changes(hll_update_of(element), bytes), hll_add(&hll, element));
+        hll_update_apply(hll_update_of(element), bytes);
+    }
+    CHECK(memcmp(bytes, expected, hll_write(&hll, expected)) == 0);
+    for (uint32_t i = 0; i < HLL_REGISTERS; i++) {
+        CHECK_EQ(dense_register(bytes, i), hll.registers[i]);
+    }
+}
+
 /* Whatever a client wrote: no register outside, no byte behind the end (asan). */
 TEST(any_bytes_are_read)
 {
