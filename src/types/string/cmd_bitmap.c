@@ -13,6 +13,7 @@
 #include "db/notify/notify.h"
 #include "db/room.h"
 #include "types/common/text_reply.h"
+#include "types/string/bit_kernels.h"
 #include "types/string/bits.h"
 #include "types/string/commands.h"
 
@@ -152,19 +153,6 @@ static bool range_bits(const struct range *range, size_t size, uint64_t *out_fir
     return true;
 }
 
-static uint64_t ones_in(const char *bytes, size_t size)
-{
-    uint64_t ones = 0;
-    size_t at = 0;
-    for (; at + 8 <= size; at += 8) {
-        ones += (uint64_t)__builtin_popcountll(load_u64(bytes + at));
-    }
-    for (; at < size; at++) {
-        ones += (uint64_t)__builtin_popcount((unsigned char)bytes[at]);
-    }
-    return ones;
-}
-
 /* All of the bytes that they touch, less what stands before and behind them. */
 static uint64_t ones_between(struct slice text, uint64_t first, uint64_t last)
 {
@@ -172,8 +160,8 @@ static uint64_t ones_between(struct slice text, uint64_t first, uint64_t last)
     const char *end = text.data + last / 8;
     unsigned before = (unsigned char)*begin & ~(0xffu >> first % 8);
     unsigned behind = (unsigned char)*end & (0x7fu >> last % 8);
-    return ones_in(begin, (size_t)(end - begin) + 1) - (uint64_t)__builtin_popcount(before) -
-           (uint64_t)__builtin_popcount(behind);
+    return bits_count(slice_make(begin, (size_t)(end - begin) + 1)) -
+           (uint64_t)__builtin_popcount(before) - (uint64_t)__builtin_popcount(behind);
 }
 
 int bitcount_prepare(struct command_ctx *ctx)
@@ -271,23 +259,12 @@ void bitpos_command(struct command_ctx *ctx)
 
 /* ── BITOP operation destination key [key ...] ───────────────────────────────────────────────── */
 
-enum operation {
-    BITS_AND,
-    BITS_OR,
-    BITS_XOR,
-    BITS_NOT,
-    BITS_DIFF,  /* in the first source and in no other */
-    BITS_DIFF1, /* in another and not in the first */
-    BITS_ANDOR, /* in the first and in another */
-    BITS_ONE,   /* in exactly one */
-};
-
-static bool operation_read(struct command_ctx *ctx, enum operation *out)
+static bool operation_read(struct command_ctx *ctx, enum bits_operation *out)
 {
     static const char *const names[] = {
         "AND", "OR", "XOR", "NOT", "DIFF", "DIFF1", "ANDOR", "ONE"
     };
-    for (enum operation at = BITS_AND; at <= BITS_ONE; at++) {
+    for (enum bits_operation at = BITS_AND; at <= BITS_ONE; at++) {
         if (!args_is(ctx, 1, names[at])) {
             continue;
         }
@@ -310,7 +287,7 @@ static bool operation_read(struct command_ctx *ctx, enum operation *out)
 
 int bitop_prepare(struct command_ctx *ctx)
 {
-    enum operation operation = BITS_AND;
+    enum bits_operation operation = BITS_AND;
     return operation_read(ctx, &operation) ? 0 : 1;
 }
 
@@ -322,7 +299,7 @@ static bool sources_measure(struct command_ctx *ctx, size_t *out_longest)
     for (uint32_t i = 3; i < ctx->argc; i++) {
         struct kv_scratch scratch;
         struct slice text;
-        if (!db_text(ctx, notify_peek(ctx, ctx->argv[i]), &scratch, &text)) {
+        if (!db_text_unchecked(ctx, notify_peek(ctx, ctx->argv[i]), &scratch, &text)) {
             return false;
         }
         *out_longest = text.size > *out_longest ? text.size : *out_longest;
@@ -345,53 +322,9 @@ static struct slice source_at(struct command_ctx *ctx, uint32_t at, struct kv_sc
     return text;
 }
 
-/* Takes a source into the result; a shorter one ends with zeros.  ONE keeps behind the result
- * which bits any source had. */
-static void combine(enum operation operation, char *to, size_t size, struct slice text)
-{
-    switch (operation) {
-    case BITS_AND:
-    case BITS_ANDOR:
-        for (size_t i = 0; i < text.size; i++) {
-            to[i] = (char)(to[i] & text.data[i]);
-        }
-        memset(to + text.size, 0, size - text.size);
-        return;
-    case BITS_OR:
-        for (size_t i = 0; i < text.size; i++) {
-            to[i] = (char)(to[i] | text.data[i]);
-        }
-        return;
-    case BITS_XOR:
-        for (size_t i = 0; i < text.size; i++) {
-            to[i] = (char)(to[i] ^ text.data[i]);
-        }
-        return;
-    case BITS_NOT:
-    case BITS_DIFF:
-        for (size_t i = 0; i < text.size; i++) {
-            to[i] = (char)(operation == BITS_NOT ? ~text.data[i] : text.data[i] & ~to[i]);
-        }
-        memset(to + text.size, 0, size - text.size);
-        return;
-    case BITS_DIFF1:
-        for (size_t i = 0; i < text.size; i++) {
-            to[i] = (char)(to[i] & ~text.data[i]);
-        }
-        return;
-    case BITS_ONE:
-        for (size_t i = 0; i < text.size; i++) {
-            to[i] = (char)((to[i] & ~text.data[i]) | (text.data[i] & ~to[size + i]));
-            to[size + i] = (char)(to[size + i] | text.data[i]);
-        }
-        return;
-    }
-    UNREACHABLE();
-}
-
 void bitop_command(struct command_ctx *ctx)
 {
-    enum operation operation = BITS_AND;
+    enum bits_operation operation = BITS_AND;
     size_t size = 0;
     if (!operation_read(ctx, &operation) || !sources_measure(ctx, &size)) {
         return;
@@ -407,14 +340,20 @@ void bitop_command(struct command_ctx *ctx)
         return;
     }
     struct kv_scratch scratch;
-    char *bytes = mem_zalloc(scratch_bytes);
-    bool unites_others = operation > BITS_NOT && operation < BITS_ONE;
-    for (uint32_t i = ctx->argc - 1; i > 3; i--) { /* the first source comes last */
-        bool unites = unites_others || (operation == BITS_AND && i == ctx->argc - 1);
-        combine(unites ? BITS_OR : operation, bytes, size, source_at(ctx, i, &scratch));
+    struct slice last = source_at(ctx, ctx->argc - 1, &scratch);
+    char *bytes = mem_alloc(scratch_bytes);
+    for (char *to = bytes; to < bytes + scratch_bytes; to += size) {
+        slice_copy(to, last);
+        memset(to + last.size, 0, size - last.size);
     }
-    bool is_copy = operation == BITS_AND && ctx->argc == 4;
-    combine(is_copy ? BITS_OR : operation, bytes, size, source_at(ctx, 3, &scratch));
+    if (operation == BITS_NOT) {
+        bits_combine(BITS_NOT, bytes, size, last);
+    }
+    bool unites_others = operation > BITS_NOT && operation < BITS_ONE;
+    for (uint32_t i = ctx->argc - 2; i >= 3; i--) { /* the first source comes last */
+        bits_combine(unites_others && i > 3 ? BITS_OR : operation, bytes, size,
+                     source_at(ctx, i, &scratch));
+    }
     notify_setting(ctx, ctx->argv[2]);
     db_put_raw(ctx, ctx->argv[2], slice_make(bytes, size), KV_NO_EXPIRY);
     notify(ctx, NOTIFY_SET, ctx->argv[2]);
