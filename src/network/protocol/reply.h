@@ -136,6 +136,8 @@ void reply_replay(struct reply *reply, struct slice resp);
 void reply_another(struct reply *reply, struct slice resp);
 /* The same with `count` kept replies that are each reply_named of one: they become one. */
 void reply_replay_named(struct reply *reply, struct slice resp, uint32_t count);
+/* One whole value that is no error, in the version of RESP that the reply has. */
+void reply_encoded(struct reply *reply, struct slice value);
 /* The text of the last error written ("ERR no such key"); valid until the next write.  Of a JSON
  * reply in JSON's escapes.  Empty when there was none. */
 struct slice reply_error_text(const struct reply *reply);

@@ -226,6 +226,13 @@ void reply_replay_named(struct reply *reply, struct slice resp, uint32_t count)
     }
 }
 
+void reply_encoded(struct reply *reply, struct slice value)
+{
+    ASSERT(reply->protocol != PROTOCOL_JSON && !reply->is_sink && reply->owed > 0);
+    reply->owed -= 1;
+    buffer_append_slice(reply->out, value);
+}
+
 void reply_replay(struct reply *reply, struct slice resp)
 {
     if (slice_equal(resp, slice_from("+OK\r\n"))) { /* as most writes answer */

@@ -22,16 +22,35 @@ static void info_reply_command(struct reply *reply, const struct command *comman
 static void flags_reply(struct reply *reply, uint32_t flags);
 static void getkeys(struct command_ctx *ctx, bool with_flags);
 
+static void table_reply(struct reply *reply)
+{
+    reply_array(reply, command_count());
+    for (uint32_t id = 0; id < command_count(); id++) {
+        info_reply_command(reply, command_at(id));
+    }
+}
+
 void command_command(struct command_ctx *ctx)
 {
     if (ctx->argc > 1) {
         subcommand_command(ctx);
         return;
     }
-    reply_array(ctx->reply, command_count());
-    for (uint32_t id = 0; id < command_count(); id++) {
-        info_reply_command(ctx->reply, command_at(id));
+    /* Cluster clients ask at each connection, and the table never changes. */
+    static struct buffer encoded[2];
+    enum protocol protocol = ctx->reply->protocol;
+    if (protocol == PROTOCOL_JSON || ctx->reply->is_sink || ctx->reply->is_kept) {
+        table_reply(ctx->reply);
+        return;
     }
+    struct buffer *bytes = &encoded[protocol == PROTOCOL_RESP3];
+    if (bytes->size == 0) {
+        struct reply reply;
+        reply_begin(&reply, protocol, bytes, (struct slice){ 0 });
+        table_reply(&reply);
+        reply_end(&reply);
+    }
+    reply_encoded(ctx->reply, buffer_slice(bytes));
 }
 
 void command_count_command(struct command_ctx *ctx)

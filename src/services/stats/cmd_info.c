@@ -9,6 +9,7 @@
  */
 #include "base/mem.h"
 #include "base/sort.h"
+#include "base/text.h"
 #include "network/server/transaction.h"
 #include "services/acl/acl.h"
 #include "services/admin/modules.h"
@@ -202,14 +203,23 @@ static bool section_wanted(const struct command_ctx *ctx, uint32_t section)
 
 /* ── lines ───────────────────────────────────────────────────────────────────────────────────── */
 
+static void line_write(struct info *info, struct slice name, struct slice value)
+{
+    buffer_append_slice(&info->text, name);
+    buffer_append_byte(&info->text, ':');
+    buffer_append_slice(&info->text, value);
+    buffer_append(&info->text, "\r\n", 2);
+}
+
 static void line_text(struct info *info, const char *name, const char *value)
 {
-    buffer_printf(&info->text, "%s:%s\r\n", name, value == NULL ? "" : value);
+    line_write(info, slice_from(name), slice_from(value == NULL ? "" : value));
 }
 
 static void line_number(struct info *info, const char *name, uint64_t value)
 {
-    buffer_printf(&info->text, "%s:%" PRIu64 "\r\n", name, value);
+    char digits[TEXT_I64_BYTES_MAX];
+    line_write(info, slice_from(name), slice_make(digits, text_from_u64(value, digits)));
 }
 
 /* Counters of things that do not happen here, separated by spaces: monitors ask for them. */
@@ -217,7 +227,7 @@ static void line_zeros(struct info *info, const char *names)
 {
     while (*names != '\0') {
         size_t size = strcspn(names, " ");
-        buffer_printf(&info->text, "%.*s:0\r\n", (int)size, names);
+        line_write(info, slice_make(names, size), slice_from("0"));
         names += size + (names[size] == ' ');
     }
 }
