@@ -216,15 +216,16 @@ static bool variable_meant(struct slice name, char out[ENV_NAME_MAX], const char
     size_t size = name.size > strlen(file_suffix) ? name.size - strlen(file_suffix) : 0;
     bool names_file = size > 0 && memcmp(name.data + size, file_suffix, name.size - size) == 0;
     struct slice stem = names_file ? slice_make(name.data, size) : name;
-    int id = config_option_find(name);
+    bool is_file_of_option = config_option_find(name) < 0 && config_option_find(stem) >= 0;
+    int id = config_option_find(is_file_of_option ? stem : name);
     const char *near = NULL;
-    *out_suffix = "";
+    *out_suffix = is_file_of_option ? file_suffix : "";
     if (id >= 0) { /* an alias is not read */
         near = config_option_at((enum config_id)id)->name;
-        near = config_name_equal(name, near) ? NULL : near;
+        near = config_name_equal(is_file_of_option ? stem : name, near) ? NULL : near;
     } else if (slice_equal(stem, slice_from("CONFIG"))) {
         near = names_file ? "config" : NULL;
-    } else if (config_option_find(stem) < 0 && !slice_equal(stem, slice_from("PASSWORD"))) {
+    } else if (!slice_equal(stem, slice_from("PASSWORD"))) {
         near = config_option_suggest(name);
         if (near == NULL && names_file) {
             near = config_option_suggest(stem);

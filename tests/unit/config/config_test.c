@@ -150,6 +150,7 @@ TEST(a_variable_that_is_not_read_is_named)
         { "MINIDB_TLS_KEYS_FILE=x", "MINIDB_TLS_KEY_FILE?" },
         { "MINIDB_CONFIG_FILE=x", "MINIDB_CONFIG?" },
         { "MINIDB_LOGLEVEL=debug", "MINIDB_LOG_LEVEL?" },
+        { "MINIDB_LOGLEVEL_FILE=x", "MINIDB_LOG_LEVEL_FILE?" },
         { "MINIDB_PASSWORD_FILE=x", NULL },
         { "MINIDB_LOG_FILE=x", NULL },
     };
