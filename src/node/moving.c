@@ -94,6 +94,7 @@ static bool peer_choose(const struct node *node, const struct destinations *othe
                         hash_key(host_of(conn_state(conn)->address), member->number) >> 1 | 1;
         bool fits = admin_client_uses(conn_state(conn), "redis-py") ? port == own_port : port != 0;
         const char *host = member_client_host(member);
+        fits &= member->client_host[0] != '\0' || node->config->announce_client_host[0] == '\0';
         if (fits && strchr(host, ':') == NULL && rank > best) {
             best = rank;
             (void)snprintf(out, ENDPOINT_BYTES, "%s:%u", host, port);

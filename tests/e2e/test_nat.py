@@ -38,6 +38,16 @@ def named(rows: list) -> set[str]:
     return {"{ip}:{port}".format(**dict(zip(row[::2], row[1::2]))) for row in rows}
 
 
+def pushed_at_stop(node: cluster.Node) -> str:
+    with cluster.Connection(node) as connection:
+        connection.socket.sendall(b"HELLO 3\r\nCLIENT SETINFO LIB-NAME ioredis\r\n"
+                                  b"CLIENT MAINT_NOTIFICATIONS ON\r\nPING\r\n")
+        while connection.file.readline() not in (b"+PONG\r\n", b""):
+            pass
+        node.stop()
+        return connection.file.read().decode()
+
+
 class Announced(harness.TestCase):
     def start(self, *options: str) -> cluster.Cluster:
         nodes = cluster.Cluster(3, "--partitions", "16", *options, has_slot_ports=True)
@@ -75,14 +85,8 @@ class Announced(harness.TestCase):
         self.assertEqual(named(sentinel("sentinels")),
                          {address(node, "sentinel-port") for node in (leader, other)})
 
-        with cluster.Connection(other) as connection:
-            connection.socket.sendall(b"HELLO 3\r\nCLIENT SETINFO LIB-NAME ioredis\r\n"
-                                      b"CLIENT MAINT_NOTIFICATIONS ON\r\nPING\r\n")
-            while connection.file.readline() not in (b"+PONG\r\n", b""):
-                pass
-            other.stop()
-            self.assertRegex(connection.file.read().decode(), "(?s)MOVING.*({}|{})".format(
-                address(leader, "port"), address(follower, "port")))
+        self.assertRegex(pushed_at_stop(other), "(?s)MOVING.*({}|{})".format(
+            address(leader, "port"), address(follower, "port")))
         announce(other, "192.0.2.7")
         other.start()
         self.await_listed(nodes)
@@ -95,6 +99,8 @@ class Announced(harness.TestCase):
         nodes = self.start("--initial-cluster-version", "0.5")
         self.assertEqual([row["address"] for row in nodes[0].asked("NODES")],
                          [address(nodes[0], "port"), "127.0.0.1:1002", "127.0.0.1:1003"])
+        self.assertNotIn("MOVING", pushed_at_stop(nodes[2]))
+        nodes[2].start()
         await_true("it is upgraded", lambda: not isinstance(nodes[0].command("CLUSTER", "UPGRADE"),
                                                             cluster.Error))
         self.await_listed(nodes)
