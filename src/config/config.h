@@ -141,6 +141,7 @@ struct config {
     enum aof_sync appendfsync;
     uint64_t aof_segment_size;
     uint64_t snapshot_log_size;
+    uint32_t snapshot_log_percent;
     uint32_t scrub_interval;
     uint64_t scrub_rate;
     enum config_recover recover;

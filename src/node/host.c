@@ -258,10 +258,13 @@ void node_tell_keyspace(const struct config *config, struct keyspace *keyspace)
     };
 }
 
-void node_tell_scrub(const struct config *config, struct scrub *scrub)
+void node_tell_files(struct node *node)
 {
-    scrub->interval_ms = (uint64_t)config->scrub_interval * 1000;
-    scrub->rate_bytes_per_s = config->scrub_rate;
+    const struct config *config = node->config;
+    node->snapshots.schedule.log_bytes_min = config->snapshot_log_size;
+    node->snapshots.schedule.log_percent = config->snapshot_log_percent;
+    node->scrub.interval_ms = (uint64_t)config->scrub_interval * 1000;
+    node->scrub.rate_bytes_per_s = config->scrub_rate;
 }
 
 /* At the start, and after each change. */
@@ -298,8 +301,7 @@ static void apply_options(struct node *node)
     meter_set_slower_than(&node->meter, config->slowlog_log_slower_than);
     slowlog_resize(&node->meter.slowlog, config->slowlog_max_len);
     node->meter.latency.threshold_ms = config->latency_monitor_threshold;
-    node->snapshots.log_bytes_max = config->snapshot_log_size;
-    node_tell_scrub(config, &node->scrub);
+    node_tell_files(node);
     tell_services(node);
     host_scripts_follow(node);
     aof_set_sync(node->shard.aof, config->appendfsync);

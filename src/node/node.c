@@ -438,7 +438,7 @@ void node_sample_memory(struct node *node)
 static void note_disk_full(struct node *node)
 {
     bool is_full = aof_is_full(node->shard.aof);
-    snapshots_look_at_disk(&node->snapshots);
+    snapshots_tick(&node->snapshots);
     if (is_full != node->was_full) {
         node->was_full = is_full;
         log_event(node->log, is_full ? LOG_ERROR : LOG_INFO,

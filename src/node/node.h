@@ -140,7 +140,7 @@ void node_tell(struct node *node, const char *state);
 void node_tell_readiness(struct node *node);
 void node_sample_memory(struct node *node);
 /* How often and how fast files are read again. */
-void node_tell_scrub(const struct config *config, struct scrub *scrub);
+void node_tell_files(struct node *node); /* snapshots and the scrub */
 /* What OBJECT answers depends on. */
 /* host_notify.c: after the option or the cluster's settings have changed. */
 void host_notify_follow(struct node *node);

@@ -82,8 +82,7 @@ int node_load_begin(struct node *node, char *error, size_t error_size)
     }
     cluster_self(&node->cluster, &self); /* of the others it knows nothing yet */
     members_found(&node->cluster.members, &self);
-    snapshots_init(&node->snapshots, &node->shard, node->log, /* dir= */ NULL, /* identity= */ 0,
-                   /* log_bytes_max= */ 0);
+    snapshots_init(&node->snapshots, &node->shard, node->log, /* dir= */ NULL, /* identity= */ 0);
     node_open_pipeline(node);
     node->front.is_loading = true;
     thread_begin(node);

@@ -432,11 +432,11 @@ int node_loaded(struct node *node, int status, struct recovery_result *result, c
     cluster_say_hello(&node->cluster); /* with the client port */
     snapshots_init(&node->snapshots, &node->shard, node->log,
                    node->cluster.data_dir != NULL ? config->data_dir : NULL,
-                   node->cluster.meta.identity, config->snapshot_log_size);
+                   node->cluster.meta.identity);
     node->cluster.snapshots = &node->snapshots;
     scrub_init(&node->scrub, &node->snapshots, node->cluster.verify, node->cluster.data_dir,
                config->data_dir);
-    node_tell_scrub(config, &node->scrub);
+    node_tell_files(node);
     snapshots_members_written(&node->snapshots, node->cluster.members.index);
     upgrade_start(&node->cluster);
     node_open_pipeline(node);

@@ -56,6 +56,8 @@ void sim_machine_configure(const struct sim *sim, struct sim_machine *machine, c
     option_set(config, "appendfsync", syncs[sim->plan.sync]);
     option_set_number(config, "aof-segment-size", sim->plan.segment_bytes);
     option_set_number(config, "snapshot-log-size", sim->plan.snapshot_log_bytes);
+    /* Most lives are to have many rounds. */
+    option_set_number(config, "snapshot-log-percent", sim->seed % 4 == 0 ? 100 : 0);
     option_set_number(config, "scrub-interval", sim->plan.has_scrub ? 1 : 0);
     if (sim->plan.upgrade_ms != 0) {
         option_set(config, "initial-cluster-version", version_name(sim->plan.first_version).text);

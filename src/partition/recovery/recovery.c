@@ -802,7 +802,7 @@ static int open_log(struct recovery *recovery)
         .next_sequence = recovery->next_sequence,
         .next_segment = recovery->next_segment,
         .end_offset = end->offset,
-        .reserve_bytes = snapshots_reserve_bytes(shard),
+        .reserve_bytes = schedule_reserve_bytes(shard),
     };
     int status = aof_open(recovery->io, &options, &shard->aof);
     if (status < 0) {

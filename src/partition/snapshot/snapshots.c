@@ -14,7 +14,6 @@
 
 enum {
     SNAPSHOT_STEP_ENTRIES = 128, /* encoded in one loop iteration: some tens of microseconds */
-    BLOCK_BYTES = 4096,          /* of the file system */
     SNAPSHOT_RETRY_MS = 10000, /* after a failed round (disk full) before the next automatic one */
 };
 
@@ -41,7 +40,7 @@ static uint64_t first_unapplied(const struct shard *shard, uint32_t number);
 static void group_end(struct snapshots *snapshots);
 
 void snapshots_init(struct snapshots *snapshots, struct shard *shard, struct log *log,
-                    const char *dir, uint64_t identity, uint64_t log_bytes_max)
+                    const char *dir, uint64_t identity)
 {
     *snapshots = (struct snapshots){
         .io = shard->io,
@@ -49,9 +48,11 @@ void snapshots_init(struct snapshots *snapshots, struct shard *shard, struct log
         .log = log,
         .writer = dir == NULL ? NULL : snapshot_writer_new(shard->io, dir),
         .identity = identity,
-        .log_bytes_max = log_bytes_max,
         .last_ok = true,
     };
+    if (dir != NULL) {
+        schedule_init(&snapshots->schedule, shard);
+    }
 }
 
 void snapshots_deinit(struct snapshots *snapshots)
@@ -63,6 +64,7 @@ void snapshots_deinit(struct snapshots *snapshots)
         kv_view_end(snapshots->view);
     }
     buffer_free(&snapshots->aux);
+    schedule_deinit(&snapshots->schedule);
 }
 
 int snapshots_start(struct snapshots *snapshots)
@@ -82,10 +84,10 @@ int snapshots_start(struct snapshots *snapshots)
     snapshots->rounds_begun++;
     snapshots->round_started_ns = io_clock_ns(snapshots->io);
     snapshots->round_started_ms = snapshots->shard->timer_ms;
-    snapshots->log_bytes_at_round = aof_stats(snapshots->shard->aof).log_bytes;
+    schedule_round_begins(&snapshots->schedule);
     snapshots->writes_at_round = snapshots->shard->entries_applied;
     log_event(snapshots->log, LOG_INFO, "snapshot_started",
-              LOG_U64("log_bytes", snapshots->log_bytes_at_round), LOG_END);
+              LOG_U64("log_bytes", aof_stats(snapshots->shard->aof).log_bytes), LOG_END);
     return 0;
 }
 
@@ -104,90 +106,25 @@ bool snapshots_last_ok(const struct snapshots *snapshots)
     return snapshots->last_ok;
 }
 
-void snapshots_look_at_disk(struct snapshots *snapshots)
+void snapshots_tick(struct snapshots *snapshots)
 {
-    enum { RECORD_BYTES = 64 }; /* around key and value in the log, about */
-    const struct shard *shard = snapshots->shard;
-    struct kv_stats held = keyspace_stats(&shard->keyspace);
-    uint64_t data_bytes = held.key_bytes + held.value_bytes + held.keys * RECORD_BYTES;
-    bool has_shrunk = data_bytes < snapshots->data_bytes_seen;
-    snapshots->data_bytes_seen = data_bytes;
-    if (LIKELY(!aof_is_full(shard->aof))) {
-        return;
+    if (snapshots->writer != NULL) {
+        schedule_tick(&snapshots->schedule, snapshots->is_running);
     }
-    /* What was deleted or overwritten before the disk filled.  Only whole segments are given back,
-     * so one attempt for each is enough. */
-    struct aof_stats log = aof_stats(shard->aof);
-    bool is_mostly_void =
-        log.log_bytes > 2 * data_bytes && log.segment_number != snapshots->segment_at_free;
-    if (has_shrunk || is_mostly_void) {
-        snapshots->segment_at_free = log.segment_number;
-        /* The log serves the older of two generations, too.  A round under way began too early. */
-        snapshots->rounds_to_free = snapshots->is_running ? 3 : 2;
-    }
-}
-
-uint64_t snapshots_reserve_bytes(const struct shard *shard)
-{
-    enum { LOG_BYTES = 1 << 20 };
-    uint64_t bytes = LOG_BYTES;
-    for (uint32_t i = 0; i < shard->keyspace.count; i++) {
-        bytes += shard->groups[i].snapshot_index == 0 ? BLOCK_BYTES : 0;
-        bytes += shard->groups[i].snapshot_index_before == 0 ? BLOCK_BYTES : 0;
-    }
-    return bytes;
-}
-
-/* Whether new snapshots fit on a disk that is all but full: of each partition two generations are
- * kept, and the third makes room for the next partition's.  A round that does not fit would leave
- * no room for the one after further deletions. */
-static bool fits(const struct snapshots *snapshots)
-{
-    enum { ENTRY_BYTES = 24, FILE_BYTES = 256 }; /* around key and value, and around all of them */
-    const struct shard *shard = snapshots->shard;
-    uint64_t most = 0, needed = 0, keys = 0;
-    for (uint32_t i = 0; i < shard->keyspace.count; i++) {
-        const struct group *group = &shard->groups[i];
-        const struct kv_stats *stats = kv_stats(shard->keyspace.partitions[i]);
-        uint64_t bytes = stats->key_bytes + stats->value_bytes + stats->keys * ENTRY_BYTES;
-        bytes += group->last_index + shard_applied(shard, i) > 0 ? FILE_BYTES : 0;
-        bytes = (bytes + BLOCK_BYTES - 1) / BLOCK_BYTES * BLOCK_BYTES;
-        keys += stats->keys;
-        needed += group->snapshot_index == 0 ? bytes : 0;
-        needed += group->snapshot_index_before == 0 ? bytes : 0;
-        most = bytes > most ? bytes : most;
-    }
-    /* Without keys it will never need less. */
-    return (keys > 0 ? needed + most : 0) < aof_stats(shard->aof).free_bytes;
-}
-
-/* True when the log has grown enough for a round to start by itself. */
-static bool is_due(const struct snapshots *snapshots)
-{
-    if (snapshots->writer == NULL || snapshots->shard->timer_ms < snapshots->retry_at_ms) {
-        return false;
-    }
-    if (snapshots->rounds_to_free > 0 && fits(snapshots)) {
-        return true;
-    }
-    if (aof_is_full(snapshots->shard->aof)) { /* the space that is left is for these alone */
-        return false;
-    }
-    if (snapshots->log_bytes_max == 0) {
-        return false;
-    }
-    uint64_t log_bytes = aof_stats(snapshots->shard->aof).log_bytes;
-    uint64_t base = snapshots->log_bytes_at_round <= log_bytes ? snapshots->log_bytes_at_round : 0;
-    return log_bytes - base > snapshots->log_bytes_max;
 }
 
 void snapshots_step(struct snapshots *snapshots)
 {
+    if (snapshots->writer == NULL) {
+        return;
+    }
     if (snapshots->release != RELEASE_NONE) {
         release_step(snapshots);
     }
+    schedule_count_log(&snapshots->schedule);
     if (!snapshots->is_running) {
-        if (!is_due(snapshots)) {
+        if (snapshots->shard->timer_ms < snapshots->retry_at_ms ||
+            !schedule_is_due(&snapshots->schedule)) {
             return;
         }
         int started = snapshots_start(snapshots);
@@ -330,6 +267,7 @@ static void view_begin(struct snapshots *snapshots, const struct group *group)
     };
     rules_of(snapshots)->place(snapshots, &config);
     group_aux_encode(&config, &shard->sessions[snapshots->group], &snapshots->aux);
+    snapshots->view_bytes = schedule_file_bytes(shard, snapshots->group);
     snapshots->view = kv_view_begin(shard->keyspace.partitions[snapshots->group]);
 }
 
@@ -396,6 +334,7 @@ static void group_end(struct snapshots *snapshots)
     group->snapshot_index_before = group->snapshot_index;
     group->snapshot_index = meta.index;
     group->snapshot_sequence = snapshots->view_covers;
+    schedule_file_done(&snapshots->schedule, snapshots->group, snapshots->view_bytes);
 }
 
 /* ── the log in front of the snapshots ───────────────────────────────────────────────────────── */
@@ -509,7 +448,6 @@ static void release_step(struct snapshots *snapshots)
     log_event(snapshots->log, LOG_DEBUG, "log_released",
               LOG_U64("before", snapshots->release_sequence));
     aof_release(aof, snapshots->release_sequence);
-    snapshots->log_bytes_at_round = aof_stats(aof).log_bytes;
 }
 
 /* ── the round ───────────────────────────────────────────────────────────────────────────────── */
@@ -525,11 +463,10 @@ static void round_finish(struct snapshots *snapshots)
         snapshots->retry_at_ms = snapshots->shard->timer_ms + SNAPSHOT_RETRY_MS;
         return;
     }
-    snapshots->rounds_to_free -= snapshots->rounds_to_free > 0 ? 1 : 0;
-    aof_set_reserve(snapshots->shard->aof, snapshots_reserve_bytes(snapshots->shard));
+    schedule_round_done(&snapshots->schedule, snapshots->bytes);
+    aof_set_reserve(snapshots->shard->aof, schedule_reserve_bytes(snapshots->shard));
     snapshots->last_done_ms = snapshots->shard->now_ms;
     release_log(snapshots);
-    snapshots->log_bytes_at_round = aof_stats(snapshots->shard->aof).log_bytes;
     log_event(snapshots->log, LOG_INFO, "snapshot_done", LOG_U64("files", snapshots->files),
               LOG_U64("keys", snapshots->keys), LOG_U64("bytes", snapshots->bytes),
               LOG_U64("took_ms", snapshots->last_duration_ms), LOG_END);

@@ -1,10 +1,9 @@
 /*
- * snapshots.h — when partitions are written out, and which part of the log that frees.
+ * snapshots.h — how partitions are written out, and which part of the log that frees.
  *
  * A round writes one snapshot file per partition that changed since its last one, one after
- * another, while writes go on (snapshot.h).  A round starts by command, or by itself when
- * the log has grown by `snapshot-log-size` since the last one, or to get space back on a full
- * disk.  After each round the log is released up to where the older of the two generations of every
+ * another, while writes go on (snapshot.h).  A round starts by command, or by itself (schedule.h).
+ * After each round the log is released up to where the older of the two generations of every
  * partition still needs it.
  *
  * A member's log holds more than entries, so it is released in steps:
@@ -21,6 +20,7 @@
 #pragma once
 
 #include "partition/shard.h"
+#include "partition/snapshot/schedule.h"
 #include "storage/snapshot/snapshot.h"
 
 struct log;
@@ -33,27 +33,24 @@ struct snapshots {
     struct log *log;
     struct snapshot_writer *writer; /* owned; NULL without persistence */
     uint64_t identity;
-    uint64_t log_bytes_max; /* a round starts by itself beyond this; 0: never */
+    struct schedule schedule;
     bool is_running;
     uint32_t next_group;       /* of the running round */
     uint32_t group;            /* being written */
     struct kv_view *view;      /* of `group`; NULL between groups */
     struct snapshot_meta meta; /* of the view */
     struct buffer aux;         /* of the view: configuration and sessions */
+    uint64_t view_bytes;       /* schedule_file_bytes, when it was opened */
     uint64_t view_sequence;    /* what the view shows was logged up to here */
     uint64_t view_covers;      /* the group's records up to here are in the view, or void */
     uint64_t rounds_begun, rounds_done;
     uint64_t round_started_ns, round_started_ms;
     /* A member's release of the log that is under way. */
     enum snapshots_release release;
-    uint64_t release_sequence;   /* the log before it goes ... */
-    uint64_t release_synced;     /* ... when everything up to here is synced */
-    uint64_t members_index;      /* the meta file holds the members as of this entry */
-    uint64_t log_bytes_at_round; /* of the log, when the last round began */
-    uint64_t retry_at_ms;        /* after a failure: not before this */
-    uint32_t rounds_to_free;     /* still to be made for the disk to get its space back */
-    uint64_t segment_at_free;    /* the log's newest when they were asked for last */
-    uint64_t data_bytes_seen;    /* of all keys, at the last look at the disk */
+    uint64_t release_sequence; /* the log before it goes ... */
+    uint64_t release_synced;   /* ... when everything up to here is synced */
+    uint64_t members_index;    /* the meta file holds the members as of this entry */
+    uint64_t retry_at_ms;      /* after a failure: not before this */
     /* results */
     bool has_failed; /* in this round */
     bool last_ok;
@@ -64,15 +61,11 @@ struct snapshots {
 };
 
 void snapshots_init(struct snapshots *snapshots, struct shard *shard, struct log *log,
-                    const char *dir, uint64_t identity, uint64_t log_bytes_max);
+                    const char *dir, uint64_t identity);
 void snapshots_deinit(struct snapshots *snapshots);
 /* Begins a round: 0, -EALREADY while one runs, -ENOTSUP without persistence. */
 int snapshots_start(struct snapshots *snapshots);
-/* Free space that deletions need on a disk that is full to all others: for what is still missing of
- * two generations of an empty keyspace, and for the log of their making. */
-uint64_t snapshots_reserve_bytes(const struct shard *shard);
-/* Each tick.  On a full disk rounds follow until the log lets go of what is not held any more. */
-void snapshots_look_at_disk(struct snapshots *snapshots);
+void snapshots_tick(struct snapshots *snapshots);
 /* Does a bounded piece of work. */
 void snapshots_step(struct snapshots *snapshots);
 /* True when the next step has something to do at once, without waiting for disk or log. */
