@@ -254,7 +254,8 @@ directory_fault() {
         !(base in is_whole) { is_whole[base] = 0 }
         /\/manifest / && $3 != "unknown" { is_whole[base] = 1 }
         END {
-            for (base in is_whole) if (!is_whole[base]) print "has a damaged " base "; delete it"
+            for (base in is_whole)
+                if (!is_whole[base]) print "has an incomplete " base "; delete it if it stays so"
             if (!(recorded in has_base)) print "has no base yet; the copy keeps what it has"
         }' "$work/here"
 }
@@ -289,7 +290,7 @@ round() {
         [ "${lacking[*]}" != "$sent" ] || { say "$remote does not list $sent" && return 1; }
     done
     fault=$(directory_fault)
-    [ -z "$fault" ] || { say "$dir $fault" && return 1; }
+    [ -z "$fault" ] || { say "$dir ${fault%%$'\n'*}" && return 1; }
     metrics_write "$began" 0
     for source in $sources; do
         old_remove "$source"

@@ -213,6 +213,7 @@ class Moments(Case):
             status, _, err = run(self.target.port, *line.split(), cwd=home)
             self.assertEqual((status, hint in err, "secret" in err), (2, True, False), err)
         self.assertEqual(list(home.iterdir()), [self.directory])
+        self.assertIn("local disk", run(self.target.port, "backup", "offsite:shop", cwd=home)[2])
         self.assertEqual(run(self.target.port, "backup", "old.rdb/", cwd=home)[0], 0)
         self.assertIn("complete backup", run(self.target.port, "backup", "old.rdb", cwd=home)[2])
 
@@ -341,6 +342,20 @@ class Following(Case):
                                         r"fsync\(\S*/backup>.*took a base")
         calls = " ".join(re.findall(r"(\w+)\(\S*\.aof\.open>", follower.said))
         self.assertRegex(calls, r"^(pwrite64 (fdatasync )+){3}")
+
+    def test_a_directory_that_is_emptied_is_a_gap_and_is_locked_again(self):
+        follower = self.follow()
+        scramble(self.source.port, 1)
+        follower.catches_up()
+        self.directory.rename(self.directory.with_name("lost"))
+        follower.says("the directory was emptied or replaced")
+        follower.says("until its next base: its files are gone")
+        scramble(self.source.port, 2)
+        follower.catches_up()
+        self.assertGreater(follower.metrics()["last_gap_timestamp_seconds"], 0)
+        status, _, err = run(self.source.port, "backup", "--follow", self.directory)
+        self.assertEqual((status, "another backup" in err), (1, True), err)
+        self.restores(all_of(self.source.port))
 
     def test_a_gap_is_shown(self):
         follower = self.follow()

@@ -189,7 +189,7 @@ class BadDays(Copying):
         self.becomes(self.late)
         self.copy()
         (self.local / bases(self.late)[0] / "position").unlink()
-        self.assertIn("has a damaged", self.copy("--retain", "1s", status=1))
+        self.assertIn("has an incomplete", self.copy("--retain", "1s", status=1))
         self.assertIn(bases(self.early)[0], bases(self.directory))
 
     def test_a_round_may_break_off_in_any_step(self):

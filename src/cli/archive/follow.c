@@ -20,6 +20,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <sys/file.h>
@@ -39,7 +40,7 @@ struct follower {
     struct writer writer;
     struct sidecar_watch watch;
     struct backup_metrics metrics;
-    int dir_fd, lock_fd;
+    int lock_fd;        /* -1: the directory is not taken */
     sigset_t stops;     /* blocked while an increment may be open */
     uint64_t period_ms; /* between increments, and between upkeeps */
     bool is_after_gap;  /* the stream has to begin anew */
@@ -157,10 +158,74 @@ static void upkeep_reset(struct follower *follower)
     follower->upkeep_ms = 0;
 }
 
+/* ── the directory ───────────────────────────────────────────────────────────────────────────── */
+
+/* Its files can still be written when it has been emptied, or another is in its place. */
+static bool directory_is_ours(const struct follower *follower)
+{
+    char path[PATH_MAX];
+    struct stat named, held;
+    (void)snprintf(path, sizeof(path), "%s/lock", follower->writer.dir);
+    return fstat(follower->lock_fd, &held) == 0 && stat(path, &named) == 0 &&
+           named.st_dev == held.st_dev && named.st_ino == held.st_ino;
+}
+
+static bool directory_take(struct follower *follower)
+{
+    struct buffer *error = &follower->error;
+    const char *dir = follower->writer.dir;
+    (void)close(follower->lock_fd);
+    follower->lock_fd = -1;
+    int dir_fd = mkdir(dir, 0700) == 0 || errno == EEXIST
+                     ? open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+                     : -1;
+    if (dir_fd < 0) {
+        return cli_fail(error, "%s: %s", dir, strerror(errno));
+    }
+    bool is_ordinary = faccessat(dir_fd, "manifest", F_OK, 0) == 0;
+    int fd = is_ordinary ? -1 : openat(dir_fd, "lock", O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    bool is_taken = fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) == 0;
+    if (is_taken) {
+        follower->lock_fd = fd;
+    } else {
+        (void)cli_fail(
+            error, "%s: %s", dir,
+            is_ordinary ? "an ordinary backup is there; name another directory"
+            : errno == EWOULDBLOCK
+                ? "another backup is being written there; stop it, or name another directory"
+                : strerror(errno));
+        (void)close(fd);
+    }
+    (void)close(dir_fd);
+    return is_taken;
+}
+
+/* Finds out where the next session goes on. */
+static bool directory_recover(struct follower *follower)
+{
+    struct writer *writer = &follower->writer;
+    bool had_position = writer->has_position;
+    bool is_other = !directory_is_ours(follower);
+    if (is_other) {
+        upkeep_reset(follower);
+    }
+    if ((is_other && !directory_take(follower)) || !writer_recover(writer)) {
+        return false;
+    }
+    if (is_other && had_position && !writer->has_position) {
+        (void)cli_fail(&follower->gap, "its files are gone");
+    }
+    return true;
+}
+
 /* ── a session ───────────────────────────────────────────────────────────────────────────────── */
 
 static bool sync_now(struct follower *follower)
 {
+    if (!directory_is_ours(follower)) {
+        return cli_fail(&follower->error, "%s: the directory was emptied or replaced",
+                        follower->writer.dir);
+    }
     if (!writer_sync(&follower->writer)) {
         return false;
     }
@@ -379,7 +444,7 @@ static void lag_inherit(struct follower *follower)
 static enum outcome session(struct follower *follower)
 {
     struct writer *writer = &follower->writer;
-    bool is_recovered = writer_recover(writer);
+    bool is_recovered = directory_recover(follower);
     if (!follower->has_had_session) {
         lag_inherit(follower);
     }
@@ -423,28 +488,6 @@ static void signals_set(sigset_t *stops)
     (void)signal(SIGXFSZ, SIG_IGN);
 }
 
-static bool directory_take(struct follower *follower, const char *dir)
-{
-    struct buffer *error = &follower->error;
-    int *dir_fd = &follower->dir_fd;
-    if (mkdir(dir, 0700) == 0 || errno == EEXIST) {
-        *dir_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    }
-    if (*dir_fd < 0) {
-        return cli_fail(error, "%s: %s", dir, strerror(errno));
-    }
-    if (faccessat(*dir_fd, "manifest", F_OK, 0) == 0) {
-        return cli_fail(error, "%s: an ordinary backup is there; name another directory", dir);
-    }
-    follower->lock_fd = openat(*dir_fd, "lock", O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-    return (follower->lock_fd >= 0 && flock(follower->lock_fd, LOCK_EX | LOCK_NB) == 0) ||
-           cli_fail(
-               error, "%s: %s", dir,
-               errno == EWOULDBLOCK
-                   ? "another backup is being written there; stop it, or name another directory"
-                   : strerror(errno));
-}
-
 static bool sessions_run(struct follower *follower)
 {
     for (;;) {
@@ -455,7 +498,9 @@ static bool sessions_run(struct follower *follower)
         if (outcome == RETRIES) {
             warn(follower, buffer_slice(&follower->error));
             follower->error.size = 0;
-            upkeep_step(follower); /* it may make room */
+            if (directory_is_ours(follower)) {
+                upkeep_step(follower); /* it may make room */
+            }
         }
         cli_sleep_ms(outcome == RETRIES ? RETRY_MS : TICK_MS);
     }
@@ -469,7 +514,6 @@ int archive_follow_run(struct cli *cli, const struct cli_move_options *options, 
         .new_source = options->new_source,
         .writer = { .dir = dir, .fd = -1, .error = &follower.error },
         .upkeep = { .dir = dir, .nodes = &follower.nodes, .retain_ms = retain_ms },
-        .dir_fd = -1,
         .lock_fd = -1,
         .period_ms = retain_ms / 4 < ARCHIVE_INCREMENT_MS ? retain_ms / 4 : ARCHIVE_INCREMENT_MS,
     };
@@ -479,7 +523,7 @@ int archive_follow_run(struct cli *cli, const struct cli_move_options *options, 
     cli_nodes_init(&follower.nodes, &cli->conn);
     sidecar_watch_init(&follower.watch, &cli->conn);
     signals_set(&follower.stops);
-    bool is_good = directory_take(&follower, dir) &&
+    bool is_good = directory_take(&follower) &&
                    (options->metrics_port == 0 ||
                     backup_metrics_open(&follower.metrics, options->metrics_host,
                                         options->metrics_port, &follower.error)) &&
@@ -490,7 +534,6 @@ int archive_follow_run(struct cli *cli, const struct cli_move_options *options, 
     upkeep_reset(&follower);
     backup_metrics_close(&follower.metrics);
     (void)close(follower.lock_fd);
-    (void)close(follower.dir_fd);
     sidecar_watch_deinit(&follower.watch);
     cli_nodes_deinit(&follower.nodes);
     buffer_free(&follower.gap);

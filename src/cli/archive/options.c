@@ -7,6 +7,8 @@
 #include "base/limits.h"
 #include "cli/archive/cli_time.h"
 
+#include <ctype.h>
+#include <stdio.h>
 #include <sys/stat.h>
 
 bool archive_flag(struct cli_move_options *options, const char *name)
@@ -86,6 +88,13 @@ static const char *place_check(const struct cli_move_options *options, bool writ
                      "--follow DIR`, and also `minidb-offsite DIR REMOTE`, as BACKUP.md describes"
                    : "a backup is read from a local directory, not from a URL: fetch it with "
                      "`rclone copy REMOTE/SOURCE DIR`, as BACKUP.md describes, and name DIR";
+    }
+    /* It may be meant for a remote, unless the colon is that of a time. */
+    const char *colon = path + strcspn(path, "/:");
+    if (writes && *colon == ':' && !isdigit((unsigned char)colon[1])) {
+        (void)fputs("minidb-cli: this backup is written to the local disk, not to a remote of "
+                    "rclone; `minidb-offsite DIR REMOTE` does that\n",
+                    stderr);
     }
     if (strcmp(path, "-") == 0) {
         return writes
