@@ -246,4 +246,25 @@ TEST(a_copy_that_votes_alone_takes_no_write_until_all_have_answered)
     several_free(&nodes);
 }
 
+TEST(a_copy_that_nobody_admits_says_loading_for_a_while_and_rests)
+{
+    struct several nodes = filled(30, 3, "3");
+    struct machine *copy = nodes.first;
+    struct sim_node *shelf = sim_node_new(nodes.world, "shelf");
+    lose(&nodes, nodes.second);
+    stop(copy);
+    sim_disk_copy(shelf, copy->node, /* is_volume= */ false);
+    sim_disk_copy(copy->node, shelf, /* is_volume= */ false);
+    start(copy);
+    /* Work that it may not do yet. */
+    (void)catalog_peers_ask(&copy->minidb->front.catalog, /* settles= */ false);
+    uint64_t turns = sim_node_turns(copy->node);
+    wait_ms(&nodes, 3000);
+    CHECK(begins(ASK(copy, "PING"), "-LOADING"));
+    CHECK(sim_node_turns(copy->node) - turns < 3000);
+    wait_ms(&nodes, 3000);
+    CHECK(begins(ASK(copy, "PING"), "+PONG"));
+    several_free(&nodes);
+}
+
 TEST_MAIN

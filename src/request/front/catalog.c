@@ -465,7 +465,8 @@ void catalog_resume(struct dispatch *dispatch)
 
 uint64_t catalog_deadline_ms(const struct dispatch *dispatch)
 {
-    uint64_t deadline_ms = script_uses_deadline_ms(dispatch);
+    bool sends = !dispatch->front->is_loading;
+    uint64_t deadline_ms = sends ? script_uses_deadline_ms(dispatch) : UINT64_MAX;
     uint64_t look_ms = dispatch->shard->timer_ms + LOOK_MS;
     for (const struct lookup *at = dispatch->front->lookups; at != NULL; at = at->next) {
         bool is_in_round = at->round_ns != 0 && at->stage != STAGE_SUSPENDED &&
@@ -473,7 +474,7 @@ uint64_t catalog_deadline_ms(const struct dispatch *dispatch)
         uint64_t due_ms = !may_go_on(at) ? UINT64_MAX : is_in_round ? look_ms : 0;
         deadline_ms = due_ms < deadline_ms ? due_ms : deadline_ms;
     }
-    return catalog_peers_have_work(&dispatch->front->catalog) ? 0 : deadline_ms;
+    return sends && catalog_peers_have_work(&dispatch->front->catalog) ? 0 : deadline_ms;
 }
 
 void catalog_free(struct dispatch *dispatch)
