@@ -136,6 +136,9 @@ static void take_layout(struct cluster *cluster)
     local_reads_leave_groups(cluster->dispatch);
     txns_leave_groups(cluster->txns);
     queues_leave_groups(cluster->dispatch);
+    if (!MUTANT(MUT_QUEUED_DROPPED_UNSAID)) { /* these refusals take requests out of doubt */
+        remote_own_answers_take(cluster->forward);
+    }
     quorum_leave_groups(cluster->quorum);
     verify_leave_groups(cluster->verify);
     regroup_replicas(consensus, &cluster->members.layout);

@@ -114,6 +114,33 @@ TEST(nor_does_a_split)
     }
 }
 
+/* The leader keeps the pair behind requests of its own client, and has put all into its queue. */
+TEST(a_pair_that_waits_at_its_leader_during_a_split_is_refused)
+{
+    struct several nodes = four(1, "1");
+    struct replica *replica = replica_on(&nodes, nodes.leader);
+    const struct pair *pair = &pairs[ARRAY_COUNT(pairs) - 1];
+    forbid_relays(&nodes);
+    CHECK(begins(ASK(nodes.outsider, "SET", "k", "token"), "+OK"));
+    CHECK(begins(ASK(nodes.outsider, "RPUSH", "{k}q", "job"), ":1"));
+    replica->halt_index = replica->applied;
+    send_text(nodes.outsider, "SET {k}n 1\r\n");
+    wait_ms(&nodes, 5);
+    send_text(nodes.leader, "RPOP {k}q\r\nGET {k}m\r\n");
+    wait_ms(&nodes, 5);
+    send_text(nodes.outsider, "EVAL \"return redis.call('INCR', KEYS[1])\" 1 {k}n\r\n");
+    send_text(nodes.outsider, pair->requests);
+    send_text(nodes.first, "CONFIG SET CLUSTER groups 4\r\n");
+    for (uint32_t ms = 0; !replica->is_frozen; ms++) {
+        ASSERT(ms < 4000);
+        wait_ms(&nodes, 1);
+    }
+    replica->halt_index = 0;
+    const char *said = lines(nodes.outsider, 6);
+    CHECK(begins(said, "+OK\r\n:2\r\n") && is_answered(said + 9, pair->read, pair->write));
+    several_free(&nodes);
+}
+
 TEST(after_a_crash_the_read_gets_its_answer_or_an_error)
 {
     for (uint32_t i = 0; i < 2 * ARRAY_COUNT(pairs); i++) {
