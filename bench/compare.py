@@ -25,6 +25,7 @@ slices.
   json      JSON documents beside strings: CPU time, memory, bytes of a change, and pauses
   search    search beside hnswlib, faiss and RediSearch; search_bench.py runs single rows
   capacity  five and nine nodes beside three; it has options of its own
+  commands  only if named: every command on one node, beside Valkey; it has options of its own
   summary   only if named: three, scripts and mixed with clients at the leader, and three
             applications with clients at all nodes, beside the first of the others
 """
@@ -48,6 +49,7 @@ import bloom_bench
 import capacity_bench
 import changes_bench
 import cluster_bench
+import command_bench
 import json_bench
 import plot
 import search_bench
@@ -424,11 +426,12 @@ def main() -> None:
                                      formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("--quick", action="store_true",
                         help="a tenth of the keys, and fewer and shorter slices")
-    parts = [*PARTS, "capacity"]
+    parts = [*PARTS, "capacity", "commands"]
     parser.add_argument("--only", nargs="+", choices=parts, metavar="PART",
-                        default=[part for part in parts if part != "summary"])
+                        default=[part for part in parts if part not in ("summary", "commands")])
     parser.add_argument("--plot", metavar="FILE", help="writes the ratios as an SVG file")
     capacity_bench.add_arguments(parser)
+    command_bench.add_arguments(parser)
     options = parser.parse_args()
     programs = [os.environ[name] for name in ("VALKEY_SERVER", "REDIS_8_SERVER")
                 if os.environ.get(name)] or [servers.REDIS]
@@ -436,7 +439,7 @@ def main() -> None:
         if shutil.which(program) is None:
             sys.exit(f"{program} is missing")
     names = [name_of(program) for program in programs]
-    if options.only != ["capacity"]:
+    if PARTS.keys() & options.only:
         print("|", " | ".join(["figure", "minidb", *names, ""]), "|\n|" + "---|" * (len(names) + 3))
     with tempfile.TemporaryDirectory(prefix="minidb-bench-") as directory:
         run = (Run(programs, directory, servers.KEYS // 10, 3, 0.4) if options.quick
@@ -446,6 +449,8 @@ def main() -> None:
                 part(run)
     if "capacity" in options.only:
         capacity_bench.measure(options, run.keys, 1 if options.quick else 3)
+    if "commands" in options.only:
+        command_bench.measure(options, 3 if options.quick else 7)
     if options.plot and run.rows:
         with open(options.plot, "w", encoding="utf-8") as file:
             file.write(plot.svg("minidb's cost, divided by the other's: shorter is better", names,
