@@ -83,6 +83,9 @@ typedef void command_fn(struct command_ctx *ctx);
  * PXAT ms).  Returns 0, or writes an error reply (or the whole reply: nothing to do) and returns
  * 1.  New arguments are put into ctx->prepared. */
 typedef int command_prepare_fn(struct command_ctx *ctx);
+/* True when a write, as its client sent it, surely changes nothing on what is there.  It may always
+ * say false.  Its reply goes nowhere (partition/noop_writes.h). */
+typedef bool command_noop_fn(struct command_ctx *ctx);
 /* Parses argv[at], which is long, ahead of the command (db/preparsed.h). */
 typedef struct preparsed *command_preparse_fn(const struct command *command,
                                               const struct slice *argv, uint32_t at,
@@ -112,6 +115,7 @@ struct command {
     const struct command_table *table;
     /* The few rows that have these name them at their end. */
     command_preparse_fn *preparse;
+    command_noop_fn *is_noop;
     enum command_keys keys;
     uint16_t reader;     /* the opcode of the command that it is without STORE */
     bool always_touches; /* WATCH sees it, even if its stream stays as long as it was */

@@ -192,6 +192,7 @@ static void facts_of_node(struct host *host, struct host_facts *out)
         .port = node_port(node),
         .hz = node->config->hz,
         .commands_processed = node->dispatch.commands_processed,
+        .noop_writes = node->shard.noop_writes,
         .rate_refused = node->front.rates.refused,
         .ops_per_second = rates->commands_per_second,
         .bytes_in_per_second = rates->bytes_in_per_second,
@@ -218,6 +219,7 @@ static void host_stats_reset(struct host *host)
     struct node *node = node_of(host);
     node->shard.delta = (struct command_stats_delta){ 0 };
     node->dispatch.commands_processed = 0;
+    node->shard.noop_writes = 0;
     node->rates.commands = 0;
     if (node->cluster.txns != NULL) {
         txns_reset_stats(node->cluster.txns);

@@ -105,6 +105,7 @@ struct shard {
     struct meter *meter;    /* borrowed */
     struct command_stats_delta delta; /* hits and misses since the start (or RESETSTAT) */
     uint64_t entries_applied;
+    uint64_t noop_writes;      /* that were answered as reads */
     uint64_t sessions_refused; /* writes of clients that there was no room for (SESSION_FULL) */
     /* Of the command that runs.  Most fields stay zero: clearing them takes 3 % of a GET. */
     struct command_ctx reading;

@@ -39,6 +39,7 @@ struct request {
     bool has_marked_keys;             /* its arguments were rewritten to name their database */
     bool by_slots;                    /* it came by the slot port */
     bool is_followed;                 /* the next request of its connection was parsed with it */
+    bool is_repeat;                   /* its connection's last request had the same command */
     bool precedes_overlay; /* one of those may need an overlay, which is to see this one */
 
     /* Its reply. */

@@ -12,6 +12,7 @@
 #include "base/assert.h"
 #include "base/endian.h"
 #include "command/command_store.h"
+#include "types/common/noop.h"
 #include "types/json/json_preparse.h"
 
 #define COMMAND_ROWS "services/table.def"

@@ -58,6 +58,14 @@ static void route_split(struct dispatch *dispatch, struct request *request)
     mem_free(argv);
 }
 
+/* A write that follows others of its connection would have to wait for them. */
+static inline bool may_be_noop(const struct request *request)
+{
+    const struct command *command = request->command;
+    return (!request->follows_writes || MUTANT(MUT_NOOP_OVERTAKES)) && command->is_noop != NULL &&
+           !(command->id == COMMAND_ID_set && request->argc == 3);
+}
+
 void route_keys(struct dispatch *dispatch, struct request *request, bool is_write)
 {
     const struct command *command = request->command;
@@ -76,7 +84,9 @@ void route_keys(struct dispatch *dispatch, struct request *request, bool is_writ
         return;
     }
     if (LIKELY(scope != SCOPE_NONE)) {
-        route_to_group(dispatch, request);
+        if (!may_be_noop(request) || !route_as_read(dispatch, request)) {
+            route_to_group(dispatch, request);
+        }
     } else if (command->spread == SPREAD_SPLIT) {
         route_split(dispatch, request);
     } else {

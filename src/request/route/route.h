@@ -66,9 +66,11 @@ bool route_may_stray(const struct dispatch *dispatch, const struct request *requ
  * connection that it has.  is_first: then it must have none, for they would be later ones. */
 bool route_in_order(struct dispatch *dispatch, const struct request *request, bool is_first);
 
-/* ── keyspace.c, group.c ─────────────────────────────────────────────────────────────────────── */
+/* ── keyspace.c, noop.c, group.c ─────────────────────────────────────────────────────────────── */
 
 /* `shown`: of each partition, whether it is looked at; NULL: all are. */
 void route_keyspace(struct dispatch *dispatch, struct request *request, const bool *shown);
+/* An open write of one group, whose row has is_noop.  False: it has to be routed as a write. */
+bool route_as_read(struct dispatch *dispatch, struct request *request);
 /* An open request whose scope lies in one group. */
 void route_to_group(struct dispatch *dispatch, struct request *request);

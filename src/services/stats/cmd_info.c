@@ -532,6 +532,7 @@ static void info_stats(struct info *info)
     const struct server_stats *stats = server_stats(host->server);
     line_number(info, "total_connections_received", stats->connections_total);
     line_number(info, "total_commands_processed", facts->commands_processed);
+    line_number(info, "noop_writes", facts->noop_writes);
     line_number(info, "instantaneous_ops_per_sec", facts->ops_per_second);
     line_number(info, "total_net_input_bytes", stats->bytes_in);
     line_number(info, "total_net_output_bytes", stats->bytes_out);

@@ -46,6 +46,7 @@ struct host_facts {
     struct host_tls tls;
     uint64_t rate_refused; /* requests over a limit (RATELIMIT) */
     uint64_t commands_processed, ops_per_second, bytes_in_per_second, bytes_out_per_second;
+    uint64_t noop_writes;
     uint64_t hits, misses, evicted, expired_per_second_x100;
     uint64_t redelivered, redeliver_dropped, redeliver_unsettled;
     uint64_t memory_used, memory_resident, memory_peak, memory_limit, system_memory;

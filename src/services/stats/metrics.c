@@ -68,6 +68,8 @@ static const struct row rows[] = {
          "1: the files of TLS were wrong at the last SIGHUP; those of before are in use."),
 
     FACT(commands_processed, "commands_total", "counter", 1, "Commands of clients."),
+    FACT(noop_writes, "noop_writes_total", "counter", 1,
+         "Writes that changed nothing, and were answered without the log."),
     FACT(hits, "key_hits_total", "counter", 1, "Reads that found their key."),
     FACT(misses, "key_misses_total", "counter", 1, "Reads that did not."),
 

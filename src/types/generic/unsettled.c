@@ -13,6 +13,7 @@
 #include "command/wrapped_pop.h"
 #include "db/overlay/remote.h"
 #include "storage/kv/kv_entry.h"
+#include "types/common/noop.h"
 #include "types/generic/commands.h"
 #include "types/list/commands.h"
 #include "types/set/commands.h"
@@ -296,6 +297,16 @@ int redeliver_prepare(struct command_ctx *ctx)
     }
     struct command_ctx inner = inner_ctx(ctx, &pop, ctx->reply);
     return command_prepare(&inner);
+}
+
+bool redeliver_is_noop(struct command_ctx *ctx)
+{
+    struct call pop;
+    if (!wrapped_pop_read(ctx->command, ctx->argc, ctx->argv, &pop)) {
+        return false;
+    }
+    struct command_ctx inner = inner_ctx(ctx, &pop, ctx->reply);
+    return pop.command->is_noop != NULL && pop.command->is_noop(&inner);
 }
 
 void redeliver_command(struct command_ctx *ctx)

@@ -11,6 +11,7 @@
 #include "types/common/items_commands.h"
 #include "types/common/items_range.h"
 #include "types/common/items_reply.h"
+#include "types/common/noop.h"
 #include "types/hash/commands.h"
 
 /* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
@@ -70,6 +71,13 @@ void hsetnx_command(struct command_ctx *ctx)
     }
     items_end_write(ctx, ctx->argv[1], &hash, NOTIFY_HSET);
     reply_integer(ctx->reply, is_new);
+}
+
+bool hsetnx_is_noop(struct command_ctx *ctx)
+{
+    struct items hash;
+    struct item there;
+    return db_items(ctx, ctx->argv[1], KV_HASH, &hash) && items_find(&hash, ctx->argv[2], &there);
 }
 
 void hdel_command(struct command_ctx *ctx)

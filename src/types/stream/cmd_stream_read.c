@@ -18,8 +18,12 @@
 #include "db/notify/notify.h"
 #include "types/common/items_range.h"
 #include "types/common/items_reply.h"
+#include "types/common/noop.h"
 #include "types/stream/commands.h"
 #include "types/stream/stream_request.h"
+
+/* A consumer that polls in vain is noted as seen once in this time. */
+enum { CONSUMER_SEEN_MS = 1000 };
 
 /* ── the request ─────────────────────────────────────────────────────────────────────────────── */
 
@@ -591,4 +595,34 @@ void xreadgroup_command(struct command_ctx *ctx)
     } else if (!deliver(&delivery, ctx->reply)) {
         reply_null_array(ctx->reply);
     }
+}
+
+static bool has_just_been_seen(const struct delivery *delivery, const struct items_large *stream)
+{
+    const struct command_ctx *ctx = delivery->ctx;
+    struct stream_consumer consumer;
+    return stream_consumer_find(stream, &delivery->group, ctx->argv[delivery->request->group + 1],
+                                &consumer) &&
+           consumer.seen_ms > (int64_t)ctx->now_ms - CONSUMER_SEEN_MS;
+}
+
+/* To find nothing changes only the time at which the consumer was seen, and that may lag a bit. */
+bool xreadgroup_is_noop(struct command_ctx *ctx)
+{
+    struct read_request request;
+    struct delivery delivery;
+    if (!read_request_read(ctx, &request) || request.claims) {
+        return false;
+    }
+    for (uint32_t i = 0; i < request.streams; i++) {
+        if (!delivery_begin(ctx, &request, i, &delivery) || delivery.is_history) {
+            return false;
+        }
+        const struct items_large *stream = kv_entry_large(db_look(ctx, delivery.key));
+        if (part_after(stream, delivery.group.last, request.limit).count > 0 ||
+            !has_just_been_seen(&delivery, stream)) {
+            return false;
+        }
+    }
+    return true;
 }

@@ -19,6 +19,7 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "db/notify/notify.h"
+#include "types/common/noop.h"
 #include "types/common/text_reply.h"
 #include "types/string/commands.h"
 #include "types/string/condition.h"
@@ -248,6 +249,14 @@ void set_command(struct command_ctx *ctx)
     reply_version(ctx->reply, db_logged_version(ctx));
 }
 
+/* Not with GET: the old value may be long, and counts as a hit. */
+bool set_is_noop(struct command_ctx *ctx)
+{
+    struct set_options options;
+    return options_parse(ctx, 3, &options) && options.answer == SET_ANSWERS_OK &&
+           options.condition.kind == CONDITION_NX && setnx_is_noop(ctx);
+}
+
 /* From the log alone: setv_prepare wrote the arguments. */
 void setv_command(struct command_ctx *ctx)
 {
@@ -273,6 +282,11 @@ void setnx_command(struct command_ctx *ctx)
         notify(ctx, NOTIFY_SET, ctx->argv[1]);
     }
     reply_integer(ctx->reply, is_new);
+}
+
+bool setnx_is_noop(struct command_ctx *ctx)
+{
+    return db_look(ctx, ctx->argv[1]) != NULL;
 }
 
 void getset_command(struct command_ctx *ctx)

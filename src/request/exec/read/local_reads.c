@@ -10,6 +10,7 @@
 #include "io/io.h"
 #include "partition/locks.h"
 #include "partition/memory/evict.h"
+#include "partition/noop_writes.h"
 #include "partition/settled.h"
 #include "request/common/common.h"
 #include "request/common/seen.h"
@@ -29,7 +30,8 @@ struct local_read {
     struct key_place place;
     uint64_t read_id, until_ms;
     uint32_t scope;
-    bool follows_others, precedes_overlay;
+    uint32_t wire_bytes;
+    bool is_write, follows_others, precedes_overlay;
 };
 
 void local_reads_free(struct local_reads *reads)
@@ -52,10 +54,12 @@ static void pass_on(struct dispatch *dispatch, struct local_read *read)
         .command = late->command,
         .argc = late->argc,
         .argv = late->argv,
+        .wire_bytes = read->wire_bytes,
         .place = read->place,
         .has_asker = true,
         .asker = late->asker,
         .scope = read->scope,
+        .is_write = read->is_write,
         .follows_writes = read->follows_others,
         .precedes_overlay = read->precedes_overlay,
     };
@@ -166,6 +170,8 @@ enum outcome local_reads_take(struct dispatch *dispatch, struct replica *replica
         .read_id = replica->next_read_id,
         .until_ms = until_ms > before_ms ? until_ms : before_ms, /* none is late out of turn */
         .scope = request->scope,
+        .wire_bytes = (uint32_t)request->wire_bytes,
+        .is_write = request->is_write,
         .follows_others = request->follows_writes,
         .precedes_overlay = request->precedes_overlay,
     };
@@ -174,14 +180,19 @@ enum outcome local_reads_take(struct dispatch *dispatch, struct replica *replica
     return OUTCOME_WAITING;
 }
 
+bool local_reads_have_room(const struct dispatch *dispatch, struct replica *replica)
+{
+    return needs_index(dispatch, replica) && is_fit(dispatch, replica) &&
+           dispatch->local_reads.count < LOCAL_READS_MAX;
+}
+
 bool local_reads_fit(const struct dispatch *dispatch, struct replica *replica,
                      const struct request *request)
 {
     return is_plain(request) &&
            (follows_none(request->conn, conn_seen_of(request->conn, replica->first)) ||
             MUTANT(MUT_LOCAL_READ_OVERTAKES)) &&
-           needs_index(dispatch, replica) && is_fit(dispatch, replica) &&
-           dispatch->local_reads.count < LOCAL_READS_MAX;
+           local_reads_have_room(dispatch, replica);
 }
 
 bool local_reads_precede(const struct replica *replica, const struct request *request)
@@ -237,6 +248,31 @@ static bool answer(struct dispatch *dispatch, struct local_read *read, bool is_t
     return true;
 }
 
+/* The same for a write. */
+static bool answer_noop(struct dispatch *dispatch, struct local_read *read)
+{
+    struct shard *shard = dispatch->shard;
+    struct late_request *late = read->late;
+    struct noop_write write = {
+        .call = { .command = late->command, .argc = late->argc, .argv = late->argv },
+        .place = read->place,
+        .now_ms = time_of(shard, read->replica),
+    };
+    if ((locks_hide(shard, read->scope, late->command, late->argc, late->argv) &&
+         !MUTANT(MUT_WAITING_NOOP_IGNORES_LOCKS)) ||
+        (!noop_write_holds(shard, read->replica, &write) && !MUTANT(MUT_NOOP_TESTED_ONCE))) {
+        return false;
+    }
+    read->seen->local--; /* first: the connection may go with its answer */
+    if (!noop_write_answer(shard, &write, &late->asker)) {
+        read->seen->local++;
+        return false;
+    }
+    read->late = NULL;
+    late_spares_give(&dispatch->local_reads.spares, late);
+    return true;
+}
+
 /* Their keys wait for memory together, and they share the time that they take. */
 static void answer_batch(struct dispatch *dispatch, struct local_read **batch, uint32_t count)
 {
@@ -260,8 +296,9 @@ static void answer_batch(struct dispatch *dispatch, struct local_read **batch, u
     uint32_t sharing_count = 0;
     for (uint32_t i = 0; i < count; i++) {
         const struct command *command = batch[i]->late->command;
-        bool is_timed = meter_times_alone(shard->meter, command);
-        if (!answer(dispatch, batch[i], is_timed)) {
+        bool is_write = UNLIKELY(batch[i]->is_write);
+        bool is_timed = is_write || meter_times_alone(shard->meter, command);
+        if (is_write ? !answer_noop(dispatch, batch[i]) : !answer(dispatch, batch[i], is_timed)) {
             pass_on(dispatch, batch[i]);
         } else if (!is_timed) {
             sharing[sharing_count++] = command;

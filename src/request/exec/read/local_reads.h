@@ -15,6 +15,8 @@
  * Whatever follows it and is not taken as well sends it to the leader first.  Behind one that goes
  * there, those of its connection follow.
  *
+ * A write that seems to change nothing waits here, too (route/noop.c).
+ *
  * Read next: route/plan.h, seen.h.
  */
 #pragma once
@@ -24,6 +26,8 @@
 
 void local_reads_free(struct local_reads *reads); /* the askers get no answer */
 
+/* Whether the replica can answer after a read index, and only then. */
+bool local_reads_have_room(const struct dispatch *dispatch, struct replica *replica);
 /* Whether a client's read can be taken.  Then it is answered later: always OUTCOME_WAITING. */
 bool local_reads_fit(const struct dispatch *dispatch, struct replica *replica,
                      const struct request *request);

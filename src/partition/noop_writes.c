@@ -1,0 +1,82 @@
+/*
+ * noop_writes.c — see noop_writes.h.
+ */
+#include "partition/noop_writes.h"
+
+#include "base/arena.h"
+#include "base/mutant.h"
+#include "base/seal.h"
+#include "db/effect.h"
+#include "io/io.h"
+#include "partition/settled.h"
+#include "replication/consensus.h"
+
+static struct command_ctx ctx_of(struct shard *shard, const struct noop_write *write,
+                                 struct reply *reply)
+{
+    return (struct command_ctx){
+        .command = write->call.command,
+        .argc = write->call.argc,
+        .argv = write->call.argv,
+        .reply = reply,
+        .keyspace = &shard->keyspace,
+        .now_ms = write->now_ms,
+        .first_key_hash = write->place.hash,
+        .first_key_partition = write->place.partition,
+        .has_first_key_hash = write->place.is_known,
+    };
+}
+
+static bool may_overtake(const struct shard *shard, const struct replica *replica,
+                         const struct call *call)
+{
+    bool is_deletion = (call->command->flags & (COMMAND_FREES | COMMAND_POPS)) == COMMAND_FREES;
+    if (!is_deletion || replica_is_drained(replica) || MUTANT(MUT_DELETION_OVERTAKES)) {
+        return true;
+    }
+    return replica->has_others && /* else it may keep no entries to look at */
+           shard_is_settled(shard, replica, call->command, call->argc, call->argv);
+}
+
+bool noop_write_holds(struct shard *shard, const struct replica *replica,
+                      const struct noop_write *write)
+{
+    const struct call *call = &write->call;
+    uint64_t broken = seals_broken;
+    struct reply sink;
+    reply_begin_sink(&sink);
+    struct command_ctx ctx = ctx_of(shard, write, &sink);
+    return call->command->is_noop(&ctx) &&
+           (!shard_meets_due(shard, call->command, call->argc, call->argv, write->place,
+                             write->now_ms) ||
+            MUTANT(MUT_NOOP_MEETS_DUE)) &&
+           !kv_is_standby(shard->keyspace.partitions[replica->first]) &&
+           may_overtake(shard, replica, call) && seals_broken == broken;
+}
+
+bool noop_write_answer(struct shard *shard, const struct noop_write *write,
+                       const struct asker *client)
+{
+    const struct call *call = &write->call;
+    uint64_t broken = seals_broken;
+    uint64_t start_ns = io_clock_ns(shard->io);
+    struct effects dropped = { .keyspace = &shard->keyspace };
+    struct arena arena = { 0 };
+    struct command_ctx ctx = ctx_of(shard, write, answer_begin(&shard->answers, client));
+    ctx.arena = &arena;
+    if (command_prepare(&ctx) == 0) {
+        ctx.effects = &dropped;
+        ctx.command->run(&ctx);
+    }
+    effects_deinit(&dropped);
+    arena_free(&arena);
+    if (UNLIKELY(seals_broken != broken)) {
+        answer_cancel(&shard->answers, client);
+        return false;
+    }
+    shard->noop_writes++;
+    meter_one(shard->meter, call->command, call->argv, call->argc, client->client.conn,
+              shard->now_ms, io_clock_ns(shard->io) - start_ns);
+    answer_end(&shard->answers, client, call->command);
+    return true;
+}

@@ -1,0 +1,64 @@
+/*
+ * noop.c — a write that changes nothing on its client's node is tried as a read there
+ * (partition/noop_writes.h).
+ *
+ * A leader with a lease answers at once.  Any other replica may be behind, so the write waits for a
+ * read index, and is tested again; if it would change something by then, it goes on as a write.
+ * Nothing of its connection starts meanwhile: in RPOP q, LPUSH q x the pop must stay in front.
+ *
+ * It is never forwarded as a read.  An attempt that was repeated could arrive late and take effect,
+ * and only the log would tell that it has been answered.
+ */
+#include "request/route/route.h"
+
+#include "base/mutant.h"
+#include "partition/locks.h"
+#include "partition/noop_writes.h"
+#include "request/common/seen.h"
+#include "request/exec/read/local_reads.h"
+
+static bool may_answer_now(const struct shard *shard, struct replica *replica,
+                           const struct request *request)
+{
+    return (replica_may_read(replica, shard->consensus->now_ms) || MUTANT(MUT_NOOP_UNCONFIRMED)) &&
+           shard->disputed_count + shard->damaged_count == 0 &&
+           (!locks_hide(shard, request->scope, request->command, request->argc, request->argv) ||
+            MUTANT(MUT_NOOP_IGNORES_LOCKS));
+}
+
+/* A follower is as a rule one commit behind its client, who may have just freed the lock that it
+ * asks for.  To wait for an index would then only add a round trip.  But a client that repeats a
+ * command without a pause would never let the follower catch up. */
+static bool is_worth_an_index(const struct replica *replica, const struct request *request)
+{
+    return !request->is_followed && !conn_has_input(request->conn) &&
+           (seen_is_applied(replica, request->conn) || request->is_repeat);
+}
+
+bool route_as_read(struct dispatch *dispatch, struct request *request)
+{
+    struct shard *shard = dispatch->shard;
+    struct replica *replica = consensus_replica(shard->consensus, request->scope);
+    struct noop_write write = {
+        .call = { .command = request->command, .argc = request->argc, .argv = request->argv },
+        .place = request->place,
+        .now_ms = shard->now_ms,
+    };
+    /* The answer to a request that its client numbers is kept, under that number. */
+    if (request->asker.kind != ASKER_CLIENT || request->origin.node != 0 || replica->is_vacant ||
+        request->wire_bytes > LOCAL_READ_BYTES_MAX || !noop_write_holds(shard, replica, &write) ||
+        write_refusal_here(dispatch, request) != NULL) {
+        return false;
+    }
+    if (may_answer_now(shard, replica, request)) {
+        return noop_write_answer(shard, &write, &request->asker);
+    }
+    if (!is_worth_an_index(replica, request) || !local_reads_have_room(dispatch, replica)) {
+        return false;
+    }
+    (void)local_reads_take(dispatch, replica, request);
+    if (!MUTANT(MUT_NOOP_OVERTAKEN)) {
+        conn_await_answers(request->conn);
+    }
+    return true;
+}
