@@ -347,10 +347,13 @@ static bool is_own_value(const struct sim *sim, const struct sim_op *op)
 }
 
 /* A transaction goes to the leader, and so is never excused. */
-static bool is_excused(const struct sim_connected *client, const struct sim_op *op)
+static bool is_excused(const struct sim_connected *client, const struct sim_op *op,
+                       const struct sim_reply *reply)
 {
+    bool is_noop = op->kind == LIN_DEL && !client->has_session && reply->kind == REPLY_NUMBER &&
+                   reply->number == 0;
     const struct sim_key *key = &client->sim->history.keys[op->key];
-    return (key->lost_on >> client->to->number & 1) != 0 && !sim_op_is_write(op) &&
+    return (key->lost_on >> client->to->number & 1) != 0 && (!sim_op_is_write(op) || is_noop) &&
            (!key->is_pair || op->is_one_command);
 }
 
@@ -368,7 +371,7 @@ static void take_answer(struct sim_connected *client, const struct sim_reply *re
         take_error(client, op, reply->text);
         return;
     }
-    if (is_excused(client, op)) {
+    if (is_excused(client, op, reply)) {
         op->is_excused = true;
         sim_op_end(sim, op, OP_ANSWERED);
         return;
@@ -409,7 +412,7 @@ static void take_answers(struct sim_connected *client)
             sim_fail(client->sim, "I14 replies", "client %u: %s: '%.*s'", client->number,
                      reply.kind == REPLY_BAD ? "malformed" : "a reply to nothing", (int)in.size,
                      in.data);
-        } else if (reply.kind == REPLY_TORN && !is_excused(client, oldest(client))) {
+        } else if (reply.kind == REPLY_TORN && !is_excused(client, oldest(client), &reply)) {
             sim_fail(client->sim, "I35 transactions are whole", "client %u, #%08u: '%.*s'",
                      client->number, oldest(client)->number, (int)size, in.data);
         } else if (client->is_level_owed) {

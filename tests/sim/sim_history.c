@@ -171,8 +171,8 @@ static bool belongs(const struct sim_op *op)
     if (op->fate == OP_REFUSED || op->fate == OP_PENDING) {
         return op->fate == OP_PENDING && sim_op_is_write(op);
     }
-    return sim_op_is_write(op) ||
-           (op->fate == OP_ANSWERED && op->level != CONSISTENCY_ANY && !op->is_excused);
+    return !op->is_excused &&
+           (sim_op_is_write(op) || (op->fate == OP_ANSWERED && op->level != CONSISTENCY_ANY));
 }
 
 static void print_op(const struct sim *sim, const struct sim_op *op)
