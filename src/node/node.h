@@ -139,9 +139,8 @@ void node_tell(struct node *node, const char *state);
 /* Tells the service manager when the node's readiness has changed. */
 void node_tell_readiness(struct node *node);
 void node_sample_memory(struct node *node);
-/* How often and how fast files are read again. */
-void node_tell_files(struct node *node); /* snapshots and the scrub */
-/* What OBJECT answers depends on. */
+/* The options of snapshots and of the scrub have changed. */
+void node_tell_files(struct node *node);
 /* host_notify.c: after the option or the cluster's settings have changed. */
 void host_notify_follow(struct node *node);
 /* Likewise for `redeliver`: once the cluster has that setting, it takes the option's place. */

@@ -177,4 +177,25 @@ TEST(a_long_log_goes_when_data_comes_that_it_does_not_hold)
     scene_free(&scene);
 }
 
+TEST(a_round_that_fails_is_tried_again_without_further_writes)
+{
+    struct scene scene = scene_new(0, "100", PLENTY);
+    struct snapshots *snapshots = &scene.machine->minidb->snapshots;
+    for (uint32_t i = 0; !snapshots->is_running; i++) {
+        ASSERT(i < 100000);
+        if (i % 100 == 0) {
+            send_text(
+                scene.machine,
+                "EVAL \"redis.call('SET', 'k', string.rep(redis.call('TIME')[2], 5000))\" 0\r\n");
+        }
+        pass(scene.machine, SECOND / 10000, /* until_answer= */ false);
+    }
+    snapshots->has_failed = true;
+    pass(scene.machine, SECOND, /* until_answer= */ false);
+    CHECK(!snapshots->last_ok);
+    pass(scene.machine, 20 * SECOND, /* until_answer= */ false);
+    CHECK(snapshots->last_ok);
+    scene_free(&scene);
+}
+
 TEST_MAIN

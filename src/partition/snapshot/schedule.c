@@ -179,8 +179,14 @@ void schedule_tick(struct schedule *schedule, bool is_in_round)
 
 void schedule_round_begins(struct schedule *schedule)
 {
+    schedule->appended_before = schedule->appended;
     schedule->appended = 0;
-    schedule->rounds_to_shorten -= schedule->rounds_to_shorten > 0;
+}
+
+/* The log is as long as it was. */
+void schedule_round_fails(struct schedule *schedule)
+{
+    schedule->appended += MUTANT(MUT_FAILED_ROUND_COUNTS) ? 0 : schedule->appended_before;
 }
 
 void schedule_file_done(struct schedule *schedule, uint32_t partition, uint64_t bytes)
@@ -197,5 +203,6 @@ void schedule_round_done(struct schedule *schedule, uint64_t bytes)
     schedule->appended = 0;
     schedule->round_bytes = bytes;
     schedule->rounds_to_free -= schedule->rounds_to_free > 0;
+    schedule->rounds_to_shorten -= schedule->rounds_to_shorten > 0;
     data_measure(schedule);
 }

@@ -31,6 +31,7 @@ struct schedule {
     /* The log. */
     uint64_t log_bytes_seen;
     uint64_t appended;          /* since the last round began, or ended well */
+    uint64_t appended_before;   /* the one that runs */
     uint64_t appended_in_round; /* while the last good one ran */
     uint32_t rounds_to_shorten; /* until it is no longer than `snapshot-log-size` makes it */
     /* The data, as of the last tick. */
@@ -58,6 +59,7 @@ bool schedule_is_due(struct schedule *schedule);
 void schedule_round_begins(struct schedule *schedule);
 /* The partition has a new newest file. */
 void schedule_file_done(struct schedule *schedule, uint32_t partition, uint64_t bytes);
+void schedule_round_fails(struct schedule *schedule);
 void schedule_round_done(struct schedule *schedule, uint64_t bytes);
 
 /* What a snapshot of the partition would take on the disk, about. */

@@ -461,6 +461,7 @@ static void round_finish(struct snapshots *snapshots)
         (io_clock_ns(snapshots->io) - snapshots->round_started_ns) / 1000000;
     if (snapshots->has_failed) {
         snapshots->retry_at_ms = snapshots->shard->timer_ms + SNAPSHOT_RETRY_MS;
+        schedule_round_fails(&snapshots->schedule);
         return;
     }
     schedule_round_done(&snapshots->schedule, snapshots->bytes);
