@@ -30,11 +30,12 @@ static struct command_ctx ctx_of(struct shard *shard, const struct noop_write *w
 static bool may_overtake(const struct shard *shard, const struct replica *replica,
                          const struct call *call)
 {
-    bool is_deletion = (call->command->flags & (COMMAND_FREES | COMMAND_POPS)) == COMMAND_FREES;
-    if (!is_deletion || replica_is_drained(replica) || MUTANT(MUT_DELETION_OVERTAKES)) {
+    if (!command_is_deletion(call->command) || replica_is_drained(replica) ||
+        MUTANT(MUT_DELETION_OVERTAKES)) {
         return true;
     }
     return replica->has_others && /* else it may keep no entries to look at */
+           (!replica_has_queued(replica) || MUTANT(MUT_DELETION_PASSES_QUEUED)) &&
            shard_is_settled(shard, replica, call->command, call->argc, call->argv);
 }
 
@@ -50,7 +51,8 @@ bool noop_write_holds(struct shard *shard, const struct replica *replica,
            (!shard_meets_due(shard, call->command, call->argc, call->argv, write->place,
                              write->now_ms) ||
             MUTANT(MUT_NOOP_MEETS_DUE)) &&
-           !kv_is_standby(shard->keyspace.partitions[replica->first]) &&
+           (!kv_is_standby(shard->keyspace.partitions[replica->first]) ||
+            MUTANT(MUT_STANDBY_ANSWERS_NOOP)) &&
            may_overtake(shard, replica, call) && seals_broken == broken;
 }
 

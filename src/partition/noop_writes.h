@@ -7,8 +7,8 @@
  * its errors are its own.
  *
  *   an expired key    counts as a change: removing it is one, and has an event
- *   a deletion        is logged behind any write of its keys that is under way.  A client that has
- *                     given up on a write deletes the key to be rid of it
+ *   a deletion        is logged behind a write of its keys that this node knows to be under way.
+ *                     A client that has given up on a write deletes the key to be rid of it
  *   a standby         refuses the write as ever
  *
  * Read next: request/route/noop.c.
@@ -23,6 +23,11 @@ struct noop_write {
     struct key_place place;
     uint64_t now_ms;
 };
+
+static inline bool command_is_deletion(const struct command *command)
+{
+    return (command->flags & (COMMAND_FREES | COMMAND_POPS)) == COMMAND_FREES;
+}
 
 /* Whether it changes nothing on what the replica has applied. */
 bool noop_write_holds(struct shard *shard, const struct replica *replica,

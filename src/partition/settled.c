@@ -9,18 +9,32 @@
 #include "replication/consensus.h"
 #include "services/table.h"
 
-enum { LOOKED_AT_MAX = 64 }; /* entries: more are on their way only for a moment */
+enum {
+    LOOKED_AT_MAX = 64,  /* entries: more are on their way only for a moment */
+    COMPARED_MAX = 4096, /* keys of the read, times those of the writes */
+};
 
 struct read {
     const struct shard *shard;
     const struct command *command;
     uint32_t argc;
     const struct slice *argv;
+    uint64_t compared;
 };
 
-/* In whichever database: MOVE and COPY name their destination without it. */
-static bool reads_key(const struct read *read, struct slice key)
+/* Counts one more pass over the read's keys. */
+static bool is_too_much(struct read *read)
 {
+    read->compared += read->argc - 1;
+    return read->compared > COMPARED_MAX;
+}
+
+/* In whichever database: MOVE and COPY name their destination without it. */
+static bool reads_key(struct read *read, struct slice key)
+{
+    if (is_too_much(read)) {
+        return true;
+    }
     for (struct key_walk walk = { 0 };
          command_key_next(read->command, read->argc, read->argv, &walk);) {
         struct slice own = read->argv[walk.at];
@@ -32,8 +46,11 @@ static bool reads_key(const struct read *read, struct slice key)
     return false;
 }
 
-static bool reads_hash(const struct read *read, uint64_t hash)
+static bool reads_hash(struct read *read, uint64_t hash)
 {
+    if (is_too_much(read)) {
+        return true;
+    }
     for (struct key_walk walk = { 0 };
          command_key_next(read->command, read->argc, read->argv, &walk);) {
         if (keyspace_hash(&read->shard->keyspace, read->argv[walk.at]) == hash) {
@@ -43,8 +60,11 @@ static bool reads_hash(const struct read *read, uint64_t hash)
     return false;
 }
 
-static bool reads_partition(const struct read *read, uint32_t partition)
+static bool reads_partition(struct read *read, uint32_t partition)
 {
+    if (is_too_much(read)) {
+        return true;
+    }
     for (struct key_walk walk = { 0 };
          command_key_next(read->command, read->argc, read->argv, &walk);) {
         if (keyspace_partition(&read->shard->keyspace, read->argv[walk.at]) == partition) {
@@ -54,7 +74,7 @@ static bool reads_partition(const struct read *read, uint32_t partition)
     return false;
 }
 
-static bool batch_concerns(const struct read *read, struct slice left)
+static bool batch_concerns(struct read *read, struct slice left)
 {
     struct slice bytes;
     struct entry part;
@@ -66,7 +86,7 @@ static bool batch_concerns(const struct read *read, struct slice left)
     return false;
 }
 
-static bool command_concerns(const struct read *read, const struct command_decoded *write)
+static bool command_concerns(struct read *read, const struct command_decoded *write)
 {
     uint32_t unclear = COMMAND_TRANSACTION | COMMAND_KEYSPACE | COMMAND_MOVABLE_KEYS;
     if ((write->command->flags & unclear) != 0 || write->command->first_key == 0) {
@@ -81,7 +101,7 @@ static bool command_concerns(const struct read *read, const struct command_decod
     return false;
 }
 
-static bool commands_concern(const struct read *read, struct entry left, struct command_args *args)
+static bool commands_concern(struct read *read, struct entry left, struct command_args *args)
 {
     struct command_decoded write;
     for (struct entry command; entry_next_command(&left, &command);) {
@@ -94,7 +114,7 @@ static bool commands_concern(const struct read *read, struct entry left, struct 
     return false;
 }
 
-static bool expiry_concerns(const struct read *read, struct slice body)
+static bool expiry_concerns(struct read *read, struct slice body)
 {
     const char *end = body.data + body.size;
     uint64_t count = 0;
@@ -109,7 +129,7 @@ static bool expiry_concerns(const struct read *read, struct slice body)
     return at == NULL;
 }
 
-static bool entry_concerns(const struct read *read, struct slice bytes, struct command_args *args)
+static bool entry_concerns(struct read *read, struct slice bytes, struct command_args *args)
 {
     struct entry entry;
     struct command_decoded write;
@@ -148,7 +168,7 @@ bool shard_is_settled(const struct shard *shard, const struct replica *replica,
     if (LIKELY(replica->applied >= last)) {
         return true;
     }
-    struct read read = { shard, command, argc, argv };
+    struct read read = { .shard = shard, .command = command, .argc = argc, .argv = argv };
     if (replica_log_exceeds(replica, replica->applied, LOOKED_AT_MAX) ||
         replica->applied + 1 < replica->window_first ||
         (command->flags & COMMAND_OTHER_KEYS) != 0 || /* such as those of the catalog */

@@ -99,6 +99,12 @@ TEST(polling_logs_nothing_and_gets_the_replies_of_the_log)
         for (uint32_t at = 0; i >= 2 && at < nodes.count; at++) {
             CHECK(says(nodes.machines[at], "HELLO 3", "%"));
         }
+        for (uint32_t at = 0; i == 3 && at < nodes.count; at++) {
+            CHECK(says(nodes.machines[at], "SELECT 3", "+OK"));
+        }
+        for (uint32_t at = 0; i == 3 && at < ARRAY_COUNT(fixtures); at++) {
+            CHECK(say(nodes.leader, fixtures[at], 5000)[0] != '-');
+        }
         if (i == 1 || i == 2) {
             CHECK(says(nodes.leader, "CONFIG SET CLUSTER redeliver q", "+OK"));
             wait_ms(&nodes, 1000);
@@ -296,10 +302,72 @@ TEST(a_deletion_stays_behind_a_write_that_is_under_way)
         CHECK_EQ(sim_client_send(gone, slice_from("SET k v\r\n")), 9);
         wait_ms(&nodes, 100);
         sim_client_close(gone);
-        CHECK(says(asked, "DEL another", ":0") && noops_of(asked) == 1);
+        CHECK(asked != nodes.leader || (says(asked, "DEL another", ":0") && noops_of(asked) == 1));
         CHECK(says(asked, "DEL k", ":1"));
         several_free(&nodes);
     }
+}
+
+TEST(also_behind_one_that_is_not_in_the_log_yet)
+{
+    for (uint32_t i = 0; i < 8; i++) {
+        struct several nodes = four(i, "lease");
+        struct machine *asked = i % 4 != 0 ? nodes.leader : nodes.first;
+        struct sim_client *gone = sim_client_connect(nodes.world, asked->node, PORT, NULL);
+        sim_world_options(nodes.world)->segment_bytes_max = UINT32_MAX;
+        wait_ms(&nodes, 5000);
+        /* The leader reads both in one turn, or has not got the first. */
+        sim_node_pause(nodes.leader->node, 20 * (uint64_t)MS);
+        CHECK_EQ(sim_client_send(gone, slice_from("SET k v\r\n")), 9);
+        wait_ms(&nodes, 5);
+        CHECK_EQ(say(asked, "DEL k", 5)[0], '\0');
+        CHECK_EQ(asked->minidb->dispatch.local_reads.count, 0);
+        bool is_behind = heard(asked, 200)[1] == '1'; /* the order of one turn is drawn */
+        CHECK(is_behind || noops_of(asked) == 1);
+        CHECK(!is_behind || says(asked, "EXISTS k", ":0"));
+        sim_client_close(gone);
+        several_free(&nodes);
+    }
+}
+
+TEST(a_deletion_of_many_keys_is_not_compared_with_a_write_of_many)
+{
+    struct several nodes = four(10, "lease");
+    struct sim_client *writer = sim_client_connect(nodes.world, nodes.leader->node, PORT, NULL);
+    struct buffer set = { 0 }, del = { 0 };
+    for (uint32_t i = 0; i < 100; i++) {
+        buffer_printf(&set, "%s {k}%u v%s", i == 0 ? "MSET" : "", i, i == 99 ? "\r\n" : "");
+        buffer_printf(&del, "%s {k}-%u", i == 0 ? "DEL" : "", i);
+    }
+    buffer_append_byte(&del, '\0');
+    wait_ms(&nodes, 5000);
+    CHECK(says(nodes.first, "FAULT DISK DELAY 300", "+OK"));
+    CHECK(says(nodes.second, "FAULT DISK DELAY 300", "+OK"));
+    CHECK_EQ(sim_client_send(writer, buffer_slice(&set)), set.size);
+    wait_ms(&nodes, 20);
+    CHECK(says(nodes.leader, "DEL {k}none", ":0") && says(nodes.leader, del.data, ":0"));
+    CHECK_EQ(noops_of(nodes.leader), 1);
+    buffer_free(&set);
+    buffer_free(&del);
+    sim_client_close(writer);
+    several_free(&nodes);
+}
+
+TEST(a_split_sends_it_on_as_a_write)
+{
+    struct several nodes = four(11, "readindex");
+    forbid_relays(&nodes);
+    CHECK(says(nodes.leader, "RPUSH r job", ":1"));
+    for (uint32_t ms = 0; nodes.first->minidb->shard.consensus->count == 2; ms++) {
+        ASSERT(ms < 10000);
+        if (ms == 0) {
+            send_text(nodes.leader, "CONFIG SET CLUSTER groups 4\r\n");
+        }
+        CHECK(says(nodes.first, "LMOVE q r LEFT LEFT", "$-1"));
+    }
+    CHECK(noops_of(nodes.first) > 0 && nodes.first->minidb->dispatch.local_reads.to_leader > 0);
+    CHECK(says(nodes.first, "LMOVE r q LEFT LEFT", "$3\r\njob"));
+    several_free(&nodes);
 }
 
 /* ── refusals ────────────────────────────────────────────────────────────────────────────────── */
@@ -312,6 +380,15 @@ TEST(bad_memory_of_a_follower_is_not_believed)
     flip(&nodes, nodes.first, "k");
     CHECK(says(nodes.first, "HSETNX k field 2", ":0"));
     CHECK_EQ(noops_of(nodes.first), 0);
+    several_free(&nodes);
+}
+
+TEST(a_standby_refuses_it)
+{
+    struct several nodes = several_new(12, 3);
+    CHECK(says(nodes.leader, "STANDBY BEGIN 7", "*"));
+    wait_ms(&nodes, 1000);
+    CHECK(says(nodes.leader, "RPOP q", "-READONLY") && says(nodes.first, "DEL q", "-READONLY"));
     several_free(&nodes);
 }
 

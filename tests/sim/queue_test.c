@@ -7,6 +7,9 @@
  *
  * On three nodes most workers move their jobs within the group, so these pops follow their pushes.
  * A job that was moved and not handed out needs a worker who was told that he cannot know.
+ *
+ * In other lives the workers poll.  Who finds the list empty says that all jobs that were
+ * acknowledged before he asked are taken: no pop that is sent after his answer may get one.
  */
 #include "several.h"
 
@@ -18,6 +21,7 @@ struct client {
     bool is_waiting;
     uint32_t seq; /* of the request that is numbered next */
     uint32_t jobs;
+    uint32_t pushed_before, gone_before; /* the queue's counts when it sent its request */
 };
 
 struct queue {
@@ -26,6 +30,8 @@ struct queue {
     struct client workers[WORKERS]; /* the first half numbers its pops */
     struct client producer;
     uint32_t pushed; /* all of them acknowledged: a push is repeated under its number */
+    uint32_t gone;   /* so many of them a poll has found to be taken */
+    bool polls;
     uint32_t unknown_pops, unknown_moves;
     uint8_t handed_out[JOBS_MAX];
     bool is_moved[JOBS_MAX];
@@ -93,6 +99,27 @@ static void worker_step(struct queue *queue, uint32_t nth)
     }
 }
 
+static void poller_step(struct queue *queue, uint32_t nth)
+{
+    struct client *worker = &queue->workers[nth];
+    const char *answer = client_answer(worker);
+    const char *popped = answer != NULL ? strstr(answer, "$4\r\n") : NULL;
+    if (answer != NULL && answer[0] == '-') {
+        queue->unknown_pops += strncmp(answer, "-UNKNOWN", 8) == 0;
+    } else if (popped != NULL) {
+        size_t job = strtoul(popped + 4, NULL, 10) % JOBS_MAX;
+        queue->handed_out[job]++;
+        CHECK(job >= worker->gone_before);
+    } else if (answer != NULL && worker->pushed_before > queue->gone) {
+        queue->gone = worker->pushed_before;
+    }
+    if (!worker->is_waiting && prng_chance(&queue->prng, 1, 8)) {
+        worker->pushed_before = queue->pushed;
+        worker->gone_before = queue->gone;
+        client_send(queue, worker, nth, nth < WORKERS / 2 ? "LPOP k\r\n" : "LMPOP 1 k LEFT\r\n");
+    }
+}
+
 static void producer_step(struct queue *queue, bool has_more)
 {
     struct client *producer = &queue->producer;
@@ -115,7 +142,7 @@ static void run_ms(struct queue *queue, uint32_t ms, bool has_more)
             producer_step(queue, has_more);
         }
         for (uint32_t i = 0; i < WORKERS; i++) {
-            worker_step(queue, i);
+            (queue->polls ? poller_step : worker_step)(queue, i);
         }
         wait_ms(&queue->nodes, STEP_MS);
     }
@@ -189,12 +216,15 @@ static void check_moved(struct queue *queue)
     CHECK(memchr(queue->is_moved, true, JOBS_MAX) == NULL);
 }
 
-static void live(uint64_t seed, uint32_t nodes)
+static void live(uint64_t seed, uint32_t nodes, bool polls)
 {
     struct queue *queue = mem_zalloc(sizeof(*queue));
     queue->nodes = several_new(seed, nodes);
+    queue->polls = polls;
     prng_init(&queue->prng, seed);
-    check_turns(queue);
+    if (!polls) {
+        check_turns(queue);
+    }
     for (uint32_t i = 0; i < FAULTS; i++) {
         suffer(queue);
     }
@@ -208,7 +238,11 @@ static void live(uint64_t seed, uint32_t nodes)
     CHECK(queue->pushed > 300);
     CHECK(missing <= queue->unknown_pops);
     CHECK_EQ(number_of(ASK(queue->nodes.machines[0], "LLEN", "k")), 0);
-    check_turns(queue);
+    if (polls) {
+        CHECK(queue->gone == queue->pushed && queue->nodes.first->minidb->shard.noop_writes > 100);
+    } else {
+        check_turns(queue);
+    }
     for (uint32_t i = 0; i < WORKERS; i++) {
         client_free(&queue->workers[i]);
     }
@@ -220,8 +254,15 @@ static void live(uint64_t seed, uint32_t nodes)
 TEST(no_job_is_lost_or_handed_out_twice)
 {
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
-        live(seed, SEVERAL_MAX);
-        live(seed, SEVERAL_MAX - 1);
+        live(seed, SEVERAL_MAX, /* polls= */ false);
+        live(seed, SEVERAL_MAX - 1, /* polls= */ false);
+    }
+}
+
+TEST(a_worker_that_polls_misses_no_job)
+{
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        live(seed, seed % 2 == 0 ? SEVERAL_MAX : SEVERAL_MAX - 1, /* polls= */ true);
     }
 }
 

@@ -15,6 +15,7 @@
 #include "partition/locks.h"
 #include "partition/noop_writes.h"
 #include "request/common/seen.h"
+#include "request/exec/forward/forward.h"
 #include "request/exec/read/local_reads.h"
 
 static bool may_answer_now(const struct shard *shard, struct replica *replica,
@@ -35,6 +36,14 @@ static bool is_worth_an_index(const struct replica *replica, const struct reques
            (seen_is_applied(replica, request->conn) || request->is_repeat);
 }
 
+/* Requests that this node has taken, and that may not be in its replica's log yet. */
+static bool has_unlogged_writes(const struct dispatch *dispatch, const struct replica *replica)
+{
+    return (dispatch->queues.count > 0 ||
+            (dispatch->forward != NULL && forward_holds(dispatch->forward, replica->group))) &&
+           !MUTANT(MUT_DELETION_PASSES_FORWARDED);
+}
+
 bool route_as_read(struct dispatch *dispatch, struct request *request)
 {
     struct shard *shard = dispatch->shard;
@@ -45,16 +54,20 @@ bool route_as_read(struct dispatch *dispatch, struct request *request)
         .now_ms = shard->now_ms,
     };
     /* The answer to a request that its client numbers is kept, under that number. */
-    if (request->asker.kind != ASKER_CLIENT || request->origin.node != 0 || replica->is_vacant ||
-        request->wire_bytes > LOCAL_READ_BYTES_MAX || !noop_write_holds(shard, replica, &write) ||
+    if (request->asker.kind != ASKER_CLIENT || request->origin.node != 0 ||
+        request->wire_bytes > LOCAL_READ_BYTES_MAX) {
+        return false;
+    }
+    bool is_now = may_answer_now(shard, replica, request);
+    if ((!is_now &&
+         !(is_worth_an_index(replica, request) && local_reads_have_room(dispatch, replica))) ||
+        (command_is_deletion(request->command) && has_unlogged_writes(dispatch, replica)) ||
+        !noop_write_holds(shard, replica, &write) ||
         write_refusal_here(dispatch, request) != NULL) {
         return false;
     }
-    if (may_answer_now(shard, replica, request)) {
+    if (is_now) {
         return noop_write_answer(shard, &write, &request->asker);
-    }
-    if (!is_worth_an_index(replica, request) || !local_reads_have_room(dispatch, replica)) {
-        return false;
     }
     (void)local_reads_take(dispatch, replica, request);
     if (!MUTANT(MUT_NOOP_OVERTAKEN)) {

@@ -269,6 +269,7 @@ static bool answer_noop(struct dispatch *dispatch, struct local_read *read)
         return false;
     }
     read->late = NULL;
+    dispatch->local_reads.answered++;
     late_spares_give(&dispatch->local_reads.spares, late);
     return true;
 }
