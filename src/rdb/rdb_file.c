@@ -13,6 +13,7 @@
 #include <stdio.h>
 
 enum opcode {
+    OPCODE_TEMPLATE = 0xf2,
     OPCODE_SLOT_IMPORT = 0xf3, /* Valkey's; to Redis it is RDB_KEY_METADATA */
     OPCODE_SLOT_INFO = 0xf4,
     OPCODE_FUNCTION = 0xf5,
@@ -58,18 +59,15 @@ bool rdb_file_begin(struct rdb_file *file, struct slice bytes)
         (void)snprintf(file->wrong, sizeof(file->wrong), "this is no RDB file");
         return false;
     }
-    if (file->version > newest) {
-        (void)snprintf(file->wrong, sizeof(file->wrong),
-                       "its RDB version, %u, is newer than what this program reads (%u)",
-                       file->version, newest);
-        file->is_unknown = true;
-    }
-    return !file->is_unknown;
+    file->is_newer = file->version > newest;
+    return true;
 }
 
 void rdb_file_free(struct rdb_file *file)
 {
+    rdb_templates_free(&file->templates);
     buffer_free(&file->room);
+    buffer_free(&file->expanded);
     buffer_free(&file->libraries);
     buffer_free(&file->scripts);
     buffer_free(&file->indexes);
@@ -178,6 +176,11 @@ static bool take_slot_import(struct rdb_file *file, struct slice *rest)
     return is_good;
 }
 
+static bool has_templates(const struct rdb_file *file)
+{
+    return !file->is_valkey && rdb_version_has_templates(file->version);
+}
+
 /* What is no key, but for expiry and the end. */
 static bool take_opcode(struct rdb_file *file, struct slice *rest, unsigned opcode)
 {
@@ -200,6 +203,9 @@ static bool take_opcode(struct rdb_file *file, struct slice *rest, unsigned opco
     case OPCODE_MODULE:
         file->modules += 1;
         return rdb_skip(rest, "lllm");
+    case OPCODE_TEMPLATE:
+        file->is_unknown = !has_templates(file);
+        return !file->is_unknown && rdb_templates_take(&file->templates, rest);
     case OPCODE_SLOT_IMPORT:
         if (file->is_valkey) {
             return take_slot_import(file, rest);
@@ -238,15 +244,20 @@ static bool take_record(struct rdb_file *file, struct slice *rest, unsigned form
 {
     struct rdb_reader reader = { .rest = *rest, .bytes_left = UINT32_MAX };
     const char *shape = shape_of(file, form);
-    file->is_unknown = shape == NULL;
-    if (shape == NULL || !rdb_take_string(&reader, &file->room, &record->key)) {
+    bool has_template = has_templates(file) && rdb_form_has_template(form);
+    file->is_unknown = shape == NULL && !has_template;
+    if (file->is_unknown || !rdb_take_string(&reader, &file->room, &record->key)) {
         return false;
     }
+    const char *value = reader.rest.data;
+    file->expanded.size = 0;
+    bool is_good = has_template
+                       ? rdb_template_expand(&file->templates, form, &reader, &file->expanded)
+                       : rdb_skip(&reader.rest, shape);
     *rest = reader.rest;
-    record->form = (unsigned char)form;
-    record->value.data = rest->data;
-    bool is_good = rdb_skip(rest, shape);
-    record->value.size = (size_t)(rest->data - record->value.data);
+    record->form = has_template ? RDB_FORM_HASH : (unsigned char)form;
+    record->value = has_template ? buffer_slice(&file->expanded)
+                                 : slice_make(value, (size_t)(rest->data - value));
     record->database = file->database;
     record->unfit = unfit(file, record);
     return is_good;
@@ -265,7 +276,7 @@ enum rdb_file_result rdb_file_next(struct rdb_file *file, struct rdb_record *out
             file->rest = rest;
             return RDB_FILE_END;
         }
-        if (opcode < OPCODE_SLOT_IMPORT) {
+        if (opcode < OPCODE_TEMPLATE) {
             if (!take_record(file, &rest, opcode, out)) {
                 break;
             }
@@ -277,7 +288,11 @@ enum rdb_file_result rdb_file_next(struct rdb_file *file, struct rdb_record *out
                       ? take_expiry(&rest, opcode, &out->expire_ms)
                       : take_opcode(file, &rest, opcode);
     }
-    if (file->is_unknown) {
+    if (file->is_unknown && file->is_newer) {
+        (void)snprintf(file->wrong, sizeof(file->wrong),
+                       "its RDB version, %u, is newer, and it has a record of the unknown type %u",
+                       file->version, opcode);
+    } else if (file->is_unknown) {
         (void)snprintf(file->wrong, sizeof(file->wrong),
                        "it is damaged, or has a record of the unknown type %u", opcode);
     } else {

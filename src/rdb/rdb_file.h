@@ -1,16 +1,18 @@
 /*
- * rdb_file.h — the records of an RDB file (Redis's versions 1 to 14, Valkey's 80), one key after
+ * rdb_file.h — the records of an RDB file (Redis's versions 1 to 15, Valkey's 80), one key after
  * the other, and what it takes to write one.
  *
  *   "REDIS0011" or "VALKEY080", then opcodes, some with values:
  *      fe   the keys that follow are of this database        fc fd   the next key expires then
  *      fa   a name and a text about the file                 f5 f7   functions, data of modules
  *      f3   Redis: what modules keep about the next key; Valkey: slots that are arriving
+ *      f2   names that hashes share (rdb_template.h)
  *      ff   the end; since version 5 a CRC-64 follows (0: there is none)
  *   anything below: the form of a value (rdb_value.h), its key, the value
  *
  * Values are passed over by their shape, whatever is in them: so those that nobody here understands
- * (modules, arrays) do not end the reading.  Nobody has to vouch for the bytes.
+ * (modules, arrays) do not end the reading.  A later version is read if its records are known.
+ * Nobody has to vouch for the bytes.
  *
  * Read next: rdb_value.h, cli/migrate/cli_import.c.
  */
@@ -19,17 +21,19 @@
 #include "base/limits.h"
 #include "rdb/rdb_dialect.h"
 #include "rdb/rdb_string.h"
+#include "rdb/rdb_template.h"
 
 #include <stdint.h>
 
-enum { RDB_FILE_VERSION_MAX = 14, RDB_FILE_VALKEY_VERSION = 80 };
+enum { RDB_FILE_VERSION_MAX = 15, RDB_FILE_VALKEY_VERSION = 80 };
 
 struct rdb_record {
     uint32_t database;
     uint64_t expire_ms; /* 0: none */
     struct slice key;   /* valid until the next call */
     unsigned char form; /* the value's first byte in a payload of RESTORE ... */
-    struct slice value; /* ... and the others; borrowed from the file */
+    struct slice
+        value; /* ... and the others; borrowed from the file, but with a template as the key */
     struct slice bytes; /* all of the record */
     const char *unfit;  /* why it must not be taken for what its form says; NULL: it may */
 };
@@ -40,6 +44,8 @@ struct rdb_file {
     uint32_t version;
     uint32_t database;
     bool is_valkey;
+    bool is_newer; /* than the versions that are known */
+    struct rdb_templates templates;
     struct buffer libraries, scripts; /* their code so far (rdb_texts_next); owned */
     struct buffer indexes;            /* likewise, their definitions */
     /* Seen, and there is no place for them: */
@@ -47,7 +53,7 @@ struct rdb_file {
     uint64_t keys_with_metadata;
     bool has_arriving;
     uint8_t arriving[SLOTS_COUNT / 8]; /* slots of which the node had only a part */
-    struct buffer room;                /* owned */
+    struct buffer room, expanded;      /* owned */
     char wrong[96];                    /* after RDB_FILE_DAMAGED */
     bool is_unknown;                   /* likewise: it may be whole, and of a later server */
 };

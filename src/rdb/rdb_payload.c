@@ -6,6 +6,8 @@
 #include "base/assert.h"
 #include "base/crc64.h"
 #include "base/endian.h"
+#include "rdb/rdb_template.h"
+#include "rdb/rdb_value.h"
 
 enum { VERSION_BYTES = 2, CRC_BYTES = 8 };
 
@@ -30,10 +32,35 @@ void rdb_payload_end(struct buffer *out, size_t start)
     rdb_payload_footer(out, crc64(0, out->data + start, out->size - start));
 }
 
+bool rdb_payload_has_template(struct slice payload)
+{
+    return payload.size > RDB_FOOTER_BYTES &&
+           rdb_form_has_template((unsigned char)payload.data[0]) &&
+           rdb_version_has_templates(load_u16(payload.data + payload.size - RDB_FOOTER_BYTES));
+}
+
+/* Redis logs HIMPORT as a RESTORE without a checksum. */
 bool rdb_payload_is_whole(struct slice payload)
 {
-    return payload.size >= RDB_FOOTER_BYTES && load_u64(payload.data + payload.size - CRC_BYTES) ==
-                                                   crc64(0, payload.data, payload.size - CRC_BYTES);
+    if (payload.size < RDB_FOOTER_BYTES) {
+        return false;
+    }
+    uint64_t crc = load_u64(payload.data + payload.size - CRC_BYTES);
+    return (crc == 0 && rdb_payload_has_template(payload)) ||
+           crc == crc64(0, payload.data, payload.size - CRC_BYTES);
+}
+
+bool rdb_payload_expand(struct slice payload, uint64_t bytes, struct buffer *out)
+{
+    struct slice value = rdb_payload_value(payload);
+    struct rdb_reader reader = { .rest = slice_make(value.data + 1, value.size - 1),
+                                 .bytes_left = bytes };
+    size_t start = out->size;
+    buffer_append_byte(out, RDB_FORM_HASH);
+    bool is_good =
+        rdb_template_expand(/* templates= */ NULL, (unsigned char)value.data[0], &reader, out);
+    rdb_payload_end(out, start);
+    return is_good && reader.rest.size == 0;
 }
 
 struct slice rdb_payload_value(struct slice payload)

@@ -39,6 +39,13 @@ def text(data):
     return b"\x80" + struct.pack(">I", len(data)) + data
 
 
+def listpack(words):
+    """Of short words.  Small numbers are integers in it."""
+    entries = b"".join(bytes([int(word), 1]) if word.isdigit() else
+                       bytes([0x80 | len(word)]) + word + bytes([len(word) + 1]) for word in words)
+    return struct.pack("<IH", len(entries) + 7, len(words)) + entries + b"\xff"
+
+
 def libraries(server):
     with wire.Client(server.port) as client:
         return client.call("FUNCTION", "LIST", "WITHCODE")
@@ -212,12 +219,53 @@ class Files(Case):
 
     def test_what_is_unknown_is_named(self):
         key = b"\x00" + text(b"k") + text(b"v")
-        self.fails("version, 15, is newer.*running server", "import", self.rdb(b"REDIS0015", key))
-        self.fails("version, 81, is newer", "import", self.rdb(b"VALKEY081", key))
+        self.fails("version, 17, is newer.*unknown type 34 at.*running server", "import",
+                   self.rdb(b"REDIS0017", key, b"\x22" + key[1:], b"\x23" + key[1:]))
+        self.fails("version, 81, is newer.*unknown type 242", "import",
+                   self.rdb(b"VALKEY081", key, b"\xf2\x00\x01\x01a"))
         self.fails("unknown type 29 at byte 22.*running server", "import",
                    self.rdb(b"REDIS0014", key, b"\x1d" + key[1:]))
         self.fails("unknown type 24", "import", self.rdb(b"VALKEY080", b"\x18" + key[1:]))
         self.assertEqual(NODE.command("DBSIZE"), 0)
+
+    def test_a_newer_version_is_read_with_a_warning(self):
+        for head, warns in (b"REDIS0015", False), (b"REDIS0017", True), (b"VALKEY081", True):
+            path = self.rdb(head, b"\x00" + text(b"k") + text(head))
+            _, err = self.begin("import", path).communicate(timeout=harness.WAIT_S)
+            self.assertEqual("is newer than this program" in err, warns)
+            self.assertEqual(NODE.command("GETDEL", "k"), head)
+
+    def test_hashes_with_templates(self):
+        """Redis 8.10 is not at hand, so the bytes are made here, after its description."""
+        names, values = [b"a", b"17", b"city"], [b"", b"5", b"Oslo"]
+        wanted = [word for pair in zip(names, values) for word in pair]
+        counted = bytes([len(names)]) + b"".join(map(text, names))
+        plain = b"".join(map(text, values))
+        packed = text(listpack([b"9", *values]))
+        payloads = [form + own + rest + struct.pack("<H", 15)
+                    for form, rest in ((b"\x1d", packed), (b"\x1f", plain))
+                    for own in (b"\x00" + text(listpack(names)), b"\x01" + counted)]
+        templates = b"\xf2\x0b\x01" + text(b"other") + b"\xf2\x09" + counted
+        records = b"\x1e" + text(b"h0") + packed, b"\x20" + text(b"h1") + b"\x09" + plain
+        self.cli("import", self.rdb(b"REDIS0015", templates, *records))
+        for i, payload in enumerate(payloads):
+            self.assertEqual(NODE.command("RESTORE", f"h{2 + i}", 0, payload + bytes(8)), b"OK")
+        log = b"".join(wire.encode(b"RESTORE", b"h%d" % (6 + i), b"0", payload + bytes(8))
+                       for i, payload in enumerate(payloads))
+        self.cli("import", "--replace", self.path("appendonly.aof", log))
+        with wire.Client(NODE.port) as client:
+            for i in range(10):
+                self.assertEqual(client.call("HGETALL", f"h{i}"), wanted)
+        for wrong in (b"\x20" + text(b"h") + b"\x0a" + plain,
+                      b"\x1e" + text(b"h") + text(listpack([b"9", *values, b"more"])),
+                      b"\x1e" + text(b"h") + text(listpack([b"9", b"few"])), templates):
+            self.fails("damaged", "import", self.rdb(b"REDIS0015", templates, wrong))
+        for wrong in (b"\x1e" + packed, b"\x1f\x01\x00", b"\x1f\x02" + counted + plain,
+                      b"\x1f\x01" + counted + plain + b"\x00"):
+            self.assertEqual(NODE.command("RESTORE", "h", 0, wrong + b"\x0f" + bytes(9)),
+                             b"-ERR Bad data format")
+        self.assertIn(b"checksum",
+                      NODE.command("RESTORE", "h", 0, payloads[0] + b"\x01" + bytes(7)))
 
     def test_what_stands_beside_keys(self):
         key = b"\x00" + text(b"k") + text(b"v")

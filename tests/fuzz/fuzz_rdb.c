@@ -5,6 +5,7 @@
  */
 #include "base/assert.h"
 #include "base/endian.h"
+#include "rdb/rdb_template.h"
 #include "storage/values/items_large.h"
 #include "types/generic/values.h"
 
@@ -82,6 +83,17 @@ static void take_text(struct slice value)
     buffer_free(&room);
 }
 
+static struct slice without_template(struct slice value, struct buffer *plain)
+{
+    struct rdb_reader reader = { .rest = value, .bytes_left = 1 << 20 };
+    struct slice form;
+    buffer_append_byte(plain, RDB_FORM_HASH);
+    bool is_expanded = rdb_take(&reader.rest, 1, &form) &&
+                       rdb_form_has_template((unsigned char)form.data[0]) &&
+                       rdb_template_expand(NULL, (unsigned char)form.data[0], &reader, plain);
+    return is_expanded ? buffer_slice(plain) : value;
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -89,8 +101,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     uint64_t memory_bytes = 0;
     struct tree_heap heap = { .memory_bytes = &memory_bytes };
     struct items items;
-    take_text(slice_make(data, size));
-    if (take(slice_make(data, size), &heap, &items) == RDB_OK) {
+    CLEANUP(buffer_free) struct buffer plain = { 0 };
+    struct slice value = without_template(slice_make(data, size), &plain);
+    take_text(value);
+    if (take(value, &heap, &items) == RDB_OK) {
         ASSERT(items_count(&items) > 0);
         dump_again(&items, &heap);
     }

@@ -11,8 +11,10 @@ static void check_record(const struct rdb_file *file, const struct rdb_record *r
     const char *begin = file->bytes.data;
     const char *end = begin + file->bytes.size;
     ASSERT(record->bytes.data >= begin && record->bytes.data + record->bytes.size <= end);
-    ASSERT(record->value.data >= record->bytes.data);
-    ASSERT(record->value.data + record->value.size == record->bytes.data + record->bytes.size);
+    if (record->value.data != file->expanded.data) {
+        ASSERT(record->value.data >= record->bytes.data);
+        ASSERT(record->value.data + record->value.size == record->bytes.data + record->bytes.size);
+    }
     ASSERT(record->key.size == 0 || record->key.data != NULL);
     char shown[LOAD_SAMPLE_BYTES * 4];
     load_show_key(record->key, shown);

@@ -117,6 +117,13 @@ bool mapped_check(const struct mapped *file, uint32_t databases, struct rdb_file
         }
         return false;
     }
+    if (out->is_newer) {
+        (void)fprintf(
+            stderr,
+            "minidb-cli: warning: %s: its RDB version, %u, is newer than this program; all of its "
+            "records are of known types\n",
+            file->path, out->version);
+    }
     return rdb_file_is_whole(out) ||
            cli_fail(error,
                     "%s: its checksum is wrong: something in it is damaged (nothing was written)",

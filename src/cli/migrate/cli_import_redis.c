@@ -135,7 +135,8 @@ static bool value_take(struct redis *redis, struct rdb_record *record, enum cli_
     if (kind == CLI_NULL || expiry == -2) {
         return absence_take(redis, record, pass);
     }
-    if (kind != CLI_BULK || expiry < -1 || !load_take_payload(payload, record)) {
+    if (kind != CLI_BULK || expiry < -1 ||
+        !load_take_payload(payload, record, &redis->import.load.expanded)) {
         return source_fail(source,
                            slice_from("it sent a damaged value; import an RDB file instead"));
     }

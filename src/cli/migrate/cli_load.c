@@ -91,6 +91,7 @@ void cli_load_free(struct cli_load *load)
     buffer_free(&load->room);
     buffer_free(&load->payload);
     buffer_free(&load->converted);
+    buffer_free(&load->expanded);
 }
 
 uint64_t cli_load_position(const struct cli_load *load)
@@ -221,18 +222,26 @@ bool load_expiry_is(uint64_t expected_ms, uint64_t found_ms)
     return llabs((int64_t)found_ms - (int64_t)expected_ms) <= LOAD_SLACK_MS;
 }
 
+static bool has_items(const struct sent *sent, struct slice payload)
+{
+    struct rdb_digest digest;
+    struct rdb_record found = { 0 };
+    struct buffer room = { 0 };
+    bool has = load_take_payload(payload, &found, &room) &&
+               load_digest(&found, sent->after_ms, &digest) && digest.sum == sent->expected;
+    buffer_free(&room);
+    return has;
+}
+
 static bool is_as_expected(const struct sent *sent, const struct cli_reply *reply)
 {
     const struct cli_node *node = &reply->nodes[0];
     struct slice text = cli_text(reply, 0);
-    struct rdb_digest digest;
-    struct rdb_record found = { 0 };
     switch (sent->kind) {
     case SENT_CHECK_TEXT:
         return node->kind == CLI_BULK && hash_key(text, 0) == sent->expected;
     case SENT_CHECK_ITEMS:
-        return node->kind == CLI_BULK && load_take_payload(text, &found) &&
-               load_digest(&found, sent->after_ms, &digest) && digest.sum == sent->expected;
+        return node->kind == CLI_BULK && has_items(sent, text);
     case SENT_CHECK_EXPIRY: /* a key that is missing was counted */
         return node->kind == CLI_INTEGER &&
                (node->integer == -2 ||
@@ -487,7 +496,7 @@ bool cli_load_finish(struct cli_load *load)
 
 /* ── records ─────────────────────────────────────────────────────────────────────────────────── */
 
-bool load_take_payload(struct slice payload, struct rdb_record *record)
+bool load_take_payload(struct slice payload, struct rdb_record *record, struct buffer *room)
 {
     if (!rdb_payload_is_whole(payload)) {
         return false;
@@ -500,6 +509,15 @@ bool load_take_payload(struct slice payload, struct rdb_record *record)
     }
     record->form = is_good ? (unsigned char)form.data[0] : 0;
     record->value = rest;
+    if (is_good && rdb_form_has_template(record->form) &&
+        rdb_version_has_templates(load_u16(payload.data + payload.size - RDB_FOOTER_BYTES))) {
+        struct rdb_reader reader = { .rest = rest, .bytes_left = UINT32_MAX };
+        room->size = 0;
+        is_good = rdb_template_expand(/* templates= */ NULL, record->form, &reader, room) &&
+                  reader.rest.size == 0;
+        record->form = RDB_FORM_HASH;
+        record->value = buffer_slice(room);
+    }
     return is_good;
 }
 

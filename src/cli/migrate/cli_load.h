@@ -60,7 +60,7 @@ struct cli_load {
     struct rdb_tally module_keys; /* left behind, too, which --skip-module-data allows */
     bool knows_dialect;
     const struct rdb_dialect *dialect; /* of the target; NULL: it is a minidb, or does not say */
-    struct buffer converted;           /* scratch */
+    struct buffer converted, expanded; /* scratch */
     struct rdb_tally lost_expiries;    /* hashes whose fields cannot expire there */
     struct buffer *error;              /* borrowed; empty: it goes on */
 };
@@ -93,8 +93,9 @@ void load_differs(struct cli_load *load, uint64_t *counter, uint32_t database, s
 
 /* Why it cannot be taken, whatever is in its value; NULL: it may be. */
 const char *load_unfit(const struct rdb_record *record);
-/* Form and value out of what DUMP answers; false: it is damaged. */
-MUST_USE bool load_take_payload(struct slice payload, struct rdb_record *record);
+/* Form and value out of what DUMP answers; they may lie in `room`.  False: it is damaged. */
+MUST_USE bool load_take_payload(struct slice payload, struct rdb_record *record,
+                                struct buffer *room);
 /* The reverse, in `room`. */
 struct slice load_payload(const struct rdb_record *record, struct buffer *room);
 /* Whether what expires then may be gone, here or in the source.  0: never. */

@@ -358,7 +358,7 @@ static bool places_module_key(struct replay *replay, const struct command *comma
     struct rdb_record record = { .database = replay->database, .key = argv[is_restore ? 1 : 2] };
     bool is_skipped =
         is_restore
-            ? load_take_payload(argv[3], &record) && skips_module_key(replay, &record)
+            ? load_take_payload(argv[3], &record, &replay->out) && skips_module_key(replay, &record)
             : replay->lacks_keys &&
                   !key_set_has(&replay->refused, replay->places[replay->database], argv[1]) &&
                   db_look(&ctx, placed(replay, replay->database, argv[1])) == NULL;

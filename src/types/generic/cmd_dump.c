@@ -176,6 +176,22 @@ static bool payload_check(struct command_ctx *ctx, struct slice payload)
     UNREACHABLE();
 }
 
+/* One that is wrong stays as it is, for payload_check to refuse. */
+static struct slice without_template(struct command_ctx *ctx, struct slice payload)
+{
+    if (LIKELY(!rdb_payload_has_template(payload)) || !rdb_payload_is_whole(payload)) {
+        return payload;
+    }
+    struct buffer plain = { 0 };
+    if (rdb_payload_expand(payload, ROOM_UNASKED_BYTES, &plain) &&
+        (plain.size <= VALUE_BYTES_MAX || payload.size > VALUE_BYTES_MAX)) { /* it stays an entry */
+        payload = slice_make(memcpy(arena_alloc(ctx->arena, plain.size), plain.data, plain.size),
+                             plain.size);
+    }
+    buffer_free(&plain);
+    return payload;
+}
+
 int restore_prepare(struct command_ctx *ctx)
 {
     struct restore_options options;
@@ -184,7 +200,7 @@ int restore_prepare(struct command_ctx *ctx)
         return 1;
     }
     struct slice key = ctx->argv[1];
-    struct slice payload = ctx->argv[3];
+    struct slice payload = without_template(ctx, ctx->argv[3]);
     if (!payload_check(ctx, payload)) {
         return 1;
     }

@@ -112,7 +112,7 @@ TEST(what_is_no_file)
     CHECK(!rdb_file_begin(&file, slice_from("REDIS000")));
     CHECK(!rdb_file_begin(&file, slice_from("REDIS00x1")));
     CHECK(!rdb_file_begin(&file, slice_from("REDIS0000")));
-    CHECK(!rdb_file_begin(&file, slice_from("REDIS0099")));
+    CHECK(!rdb_file_begin(&file, slice_from("VALKEY079")));
     CHECK(!rdb_file_begin(&file, slice_from("*3\r\n$3\r\nSET")));
 }
 
