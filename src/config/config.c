@@ -12,6 +12,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/text.h"
+#include "base/version.h"
 #include "config/config_tls.h"
 #include "tls/tls_context.h"
 
@@ -815,6 +816,22 @@ static bool seconds_ok(const struct config *config, struct buffer *error)
     return true;
 }
 
+/* Scripts get each of the three numbers as one byte. */
+static bool version_ok(const char *version, struct buffer *error)
+{
+    const char *at = version;
+    for (uint32_t i = 0; i < 3; i++) {
+        size_t digits = strspn(at, "0123456789");
+        uint64_t number = 0;
+        if (!text_to_u64(slice_make(at, digits), &number) || number > UINT8_MAX ||
+            at[digits] != (i < 2 ? '.' : '\0')) {
+            return fail(error, "redis-version: must be three numbers up to 255, such as 7.2.4");
+        }
+        at += digits + 1;
+    }
+    return true;
+}
+
 bool config_check(const struct config *config, struct buffer *error)
 {
     for (uint32_t i = 0; i < config->host.count; i++) {
@@ -830,8 +847,8 @@ bool config_check(const struct config *config, struct buffer *error)
             return false;
         }
     }
-    return seconds_ok(config, error) && config_cluster_ok(config, error) &&
-           config_tls_ok(config, error);
+    return seconds_ok(config, error) && version_ok(config->redis_version, error) &&
+           config_cluster_ok(config, error) && config_tls_ok(config, error);
 }
 
 /* ── CONFIG SET ──────────────────────────────────────────────────────────────────────────────── */

@@ -114,9 +114,10 @@ struct config {
     bool ordered_pipelines;
     /* cluster */
     char *seed;
-    uint16_t cluster_port;      /* as given; see config_cluster_port */
-    char *announce_host;        /* as given; see config_announce_host */
-    uint16_t slot_port;         /* for cluster-aware clients; 0: none */
+    uint16_t cluster_port; /* as given; see config_cluster_port */
+    char *announce_host;   /* as given; see config_announce_host */
+    uint16_t slot_port;    /* for cluster-aware clients; 0: none */
+    char *redis_version;
     char *announce_client_host; /* "": announce_host */
     uint16_t announce_port, announce_tls_port, announce_slot_port, announce_sentinel_port,
         announce_replica_port; /* see config_announce_port */

@@ -454,6 +454,7 @@ void host_init(struct node *node)
     node->host = (struct host){
         .node = node,
         .version = MINIDB_VERSION,
+        .redis_version = node->config->redis_version,
         .keyspace = &node->shard.keyspace,
         .server = node->server,
         .meter = &node->meter,

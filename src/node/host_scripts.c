@@ -91,6 +91,7 @@ void host_scripts_init(struct node *node)
     struct script_node services = {
         .node = node,
         .host = &node->host,
+        .redis_version = node->config->redis_version,
         .clock_ns = scripts_clock_ns,
         .iteration = scripts_iteration,
         .is_full = scripts_is_full,

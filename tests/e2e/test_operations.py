@@ -10,6 +10,7 @@ import json
 import os
 import re
 import select
+import subprocess
 import threading
 import time
 
@@ -55,7 +56,7 @@ class Info(OperationsCase):
     # What real software reads, with what it must look like to be understood.
     fields = {
         # every client library and monitor
-        "redis_version": r"7\.[2-9]\.\d+", "redis_mode": "standalone", "os": "Linux .+",
+        "redis_version": r"8\.2\.0", "redis_mode": "standalone", "os": "Linux .+",
         "arch_bits": "64", "process_id": NUMBER, "run_id": "[0-9a-f]{40}", "tcp_port": NUMBER,
         "uptime_in_seconds": NUMBER, "uptime_in_days": NUMBER, "hz": NUMBER,
         "config_file": ".*", "executable": ".+",
@@ -148,6 +149,23 @@ class Info(OperationsCase):
 
 
 # -- slow moments ------------------------------------------------------------------------------
+
+
+class ReportedVersion(harness.TestCase):
+    def test_an_option_names_another(self):
+        with harness.Server("--redis-version", "7.4.11") as server, \
+                wire.Client(server.port) as client:
+            self.assertIn(b"\r\nredis_version:7.4.11\r\n", client.call("INFO", "server"))
+            self.assertEqual(client.call("HELLO")[2:4], [b"version", b"7.4.11"])
+            self.assertEqual(
+                client.call("EVAL", "return {redis.REDIS_VERSION, redis.REDIS_VERSION_NUM}", 0),
+                [b"7.4.11", 0x07040b])
+
+    def test_what_is_no_version_is_refused(self):
+        for version in "7.4.x", "7.4.0.1", "7.400.0", "10.10", "7..40":
+            done = subprocess.run([harness.MINIDB, "--check-config", "--redis-version", version],
+                                  capture_output=True, text=True, check=False)
+            self.assertIn("three numbers", done.stderr)
 
 
 class SlowLog(OperationsCase):

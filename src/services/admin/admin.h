@@ -12,9 +12,6 @@
 #include "services/admin/host.h"
 #include "services/table.h"
 
-/* The version of Redis whose replies minidb copies: libraries refuse servers they think too old. */
-#define REDIS_VERSION "7.2.4"
-
 /* A timeout in milliseconds, with the error texts of Redis. */
 MUST_USE bool admin_timeout(struct command_ctx *ctx, uint32_t at, uint64_t *out_ms);
 /* False when there are so many arguments that the reply had no bound; an error has been written. */

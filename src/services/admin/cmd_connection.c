@@ -216,7 +216,7 @@ static void hello_reply(struct command_ctx *ctx)
     bool has_role = info->port_kind != PORT_SENTINEL;
     reply_map(ctx->reply, has_role ? 8 : 7);
     reply_field_text(ctx->reply, "server", "redis");
-    reply_field_text(ctx->reply, "version", REDIS_VERSION);
+    reply_field_text(ctx->reply, "version", ctx->host->redis_version);
     reply_field_integer(ctx->reply, "proto", info->protocol == PROTOCOL_RESP3 ? 3 : 2);
     reply_field_integer(ctx->reply, "id", info->id);
     reply_field_text(ctx->reply, "mode", roles_mode(ctx->conn));

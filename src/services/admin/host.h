@@ -95,6 +95,7 @@ struct host {
     struct audit *audit; /* NULL: nothing is audited */
     struct samples *samples;
     const char *version;             /* of minidb: HELLO shows it without asking for all facts */
+    const char *redis_version;       /* that clients are told */
     bool *is_expiry_active;          /* DEBUG SET-ACTIVE-EXPIRE */
     struct faults *faults;           /* NULL: the node was not started with `chaos yes` */
     uint64_t evicted_scripts_before; /* the cluster's count at the last RESETSTAT */

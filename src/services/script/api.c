@@ -182,9 +182,11 @@ static void open_common(lua_State *lua, const char *name)
     for (int level = 0; level <= LEVEL_WARNING; level++) {
         set_number(lua, levels[level], level);
     }
-    lua_pushliteral(lua, REDIS_COMPAT_VERSION);
+    const char *version = engine_of(lua)->node.redis_version;
+    version = version != NULL ? version : REDIS_COMPAT_VERSION;
+    lua_pushstring(lua, version);
     lua_setfield(lua, -2, "REDIS_VERSION");
-    set_number(lua, "REDIS_VERSION_NUM", version_number(REDIS_COMPAT_VERSION));
+    set_number(lua, "REDIS_VERSION_NUM", version_number(version));
 }
 
 void api_open(lua_State *lua, const char *name)

@@ -28,7 +28,8 @@ struct script_engine; /* keyspace->scripts */
 /* What a script needs of its node.  Each function may be NULL. */
 struct script_node {
     void *node;
-    struct host *host; /* for users, statistics and commands like INFO; may be NULL */
+    struct host *host;         /* for users, statistics and commands like INFO; may be NULL */
+    const char *redis_version; /* borrowed; NULL: the default */
     uint64_t (*clock_ns)(void *node);
     uint32_t (*iteration)(void *node); /* counts those of its loop */
     /* A replica of the partition is over maxmemory: commands that need more are refused. */

@@ -285,7 +285,7 @@ static void info_server(struct info *info)
 {
     const struct host_facts *facts = &info->facts;
     uint64_t uptime_s = since(facts->now_ms, facts->started_ms) / 1000;
-    line_text(info, "redis_version", REDIS_VERSION);
+    line_text(info, "redis_version", info->ctx->host->redis_version);
     line_text(info, "redis_git_sha1", facts->git_revision);
     line_number(info, "redis_git_dirty", 0);
     line_text(info, "redis_build_id", facts->git_revision);

@@ -60,7 +60,7 @@ async function admin(client, resp) {
     const own = rows.find((row) => row.includes(" name=ioredis "));
     assert.ok(own.includes(` resp=${resp} `) && own.includes(" lib-name=ioredis"), own);
     assert.deepEqual(await client.config("GET", "maxmemory"), ["maxmemory", "0"]);
-    assert.match(await client.info("server"), /redis_version:7/);
+    assert.match(await client.info("server"), /redis_version:[78]/);
     assert.equal((await client.command("INFO", "set"))[0][1], -3);
 }
 

@@ -56,7 +56,7 @@ async function batch(client, p) {
 }
 
 async function admin(client, resp) {
-    assert.match(await client.info(), /redis_version:7/);
+    assert.match(await client.info(), /redis_version:[78]/);
     assert.equal((await client.configGet("maxmemory")).maxmemory, "0");
     assert.equal(await client.clientGetName(), "node-redis");
     const own = (await client.clientList()).find((row) => row.name === "node-redis");

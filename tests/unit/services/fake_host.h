@@ -499,6 +499,7 @@ static inline void fake_host_init(struct fake_host *fake, uint64_t now_ms)
         .acl = acl_new(),
         .samples = &fake->samples,
         .version = "0.1.0",
+        .redis_version = "7.2.4",
         .options.sentinel_master_name = "mymaster",
         .options.consistency_default = CONSISTENCY_STRONG,
         .options.debug = HOST_DEBUG_YES,
