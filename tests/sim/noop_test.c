@@ -194,7 +194,7 @@ TEST(a_client_that_takes_and_frees_a_lock_waits_for_no_read_index)
 /* The first follower has not heard of this write for a moment. */
 static void write_unheard(struct several *nodes, const char *line, const char *wanted)
 {
-    wait_ms(nodes, 1000);
+    wait_ms(nodes, 5000); /* replicas pause while they compare what was written */
     sim_net_clog(nodes->world, nodes->leader->node, nodes->first->node, 30 * (uint64_t)MS);
     CHECK(says(nodes->leader, line, wanted));
 }
@@ -202,6 +202,7 @@ static void write_unheard(struct several *nodes, const char *line, const char *w
 TEST(a_follower_that_is_behind_misses_no_job)
 {
     struct several nodes = four(4, "lease");
+    nodes.first->minidb->shard.consensus->options.heartbeat_ms = 600; /* it waits so long */
     write_unheard(&nodes, "RPUSH q job", ":1");
     CHECK(says(nodes.first, "RPOP q", "$3\r\njob"));
     CHECK(says(nodes.second, "EXISTS q", ":0"));
@@ -275,6 +276,7 @@ TEST(and_in_front_of_the_requests_that_follow_it)
     for (uint32_t i = 0; i < 2 * ARRAY_COUNT(pushes); i++) {
         struct scene scene = scene_new(21);
         struct machine *asked = scene.witness;
+        asked->minidb->shard.consensus->options.heartbeat_ms = 600;
         CHECK(begins(request(&scene, asked, "EVAL \"return 1\" 1 %h", 1000), ":1"));
         delay(&scene, scene.part, asked);
         if (i % 2 == 0) {
@@ -310,6 +312,7 @@ TEST(a_deletion_stays_behind_a_write_that_is_under_way)
 
 TEST(also_behind_one_that_is_not_in_the_log_yet)
 {
+    uint32_t behind_at_leader = 0;
     for (uint32_t i = 0; i < 8; i++) {
         struct several nodes = four(i, "lease");
         struct machine *asked = i % 4 != 0 ? nodes.leader : nodes.first;
@@ -325,9 +328,11 @@ TEST(also_behind_one_that_is_not_in_the_log_yet)
         bool is_behind = heard(asked, 200)[1] == '1'; /* the order of one turn is drawn */
         CHECK(is_behind || noops_of(asked) == 1);
         CHECK(!is_behind || says(asked, "EXISTS k", ":0"));
+        behind_at_leader += is_behind && asked == nodes.leader;
         sim_client_close(gone);
         several_free(&nodes);
     }
+    CHECK(behind_at_leader > 0);
 }
 
 TEST(a_deletion_of_many_keys_is_not_compared_with_a_write_of_many)

@@ -4,7 +4,7 @@
  *
  * A leader with a lease answers at once.  Any other replica may be behind, so the write waits for a
  * read index, and is tested again; if it would change something by then, it goes on as a write.
- * Nothing of its connection starts meanwhile: in RPOP q, LPUSH q x the pop must stay in front.
+ * So it does when a write of its connection follows: in RPOP q, LPUSH q x the pop stays in front.
  *
  * It is never forwarded as a read.  An attempt that was repeated could arrive late and take effect,
  * and only the log would tell that it has been answered.
@@ -69,9 +69,5 @@ bool route_as_read(struct dispatch *dispatch, struct request *request)
     if (is_now) {
         return noop_write_answer(shard, &write, &request->asker);
     }
-    (void)local_reads_take(dispatch, replica, request);
-    if (!MUTANT(MUT_NOOP_OVERTAKEN)) {
-        conn_await_answers(request->conn);
-    }
-    return true;
+    return local_reads_take(dispatch, replica, request) == OUTCOME_WAITING;
 }
