@@ -3,7 +3,11 @@
  */
 #include "wire/query_wire.h"
 
+#include "base/features.h"
 #include "base/wire.h"
+
+enum { ROUND_BITS = 4 }; /* the version stands above them */
+_Static_assert(ROUND_KINDS <= 1 << ROUND_BITS, "a round leaves room for the version");
 
 /* The bits that the range has in each of its words. */
 static uint64_t mask_of(uint32_t first, uint32_t width)
@@ -50,7 +54,8 @@ bool query_partitions_read(struct slice bytes, uint32_t count, struct index_part
 
 void query_call_write(const struct query_call *call, uint32_t count, struct buffer *out)
 {
-    buffer_append_varint(out, call->kind);
+    uint32_t version = feature_is_on(call->version, FEATURE_ESCAPED_PARAMS) ? call->version : 0;
+    buffer_append_varint(out, version << ROUND_BITS | call->kind);
     buffer_append_varint(out, call->definition.id);
     buffer_append_sized(out, call->definition.packed);
     buffer_append_sized(out, call->statistics);
@@ -65,7 +70,13 @@ bool query_call_read(struct slice bytes, uint32_t count, struct command_args *ar
                      struct query_call *out)
 {
     struct wire wire = wire_of(bytes);
-    out->kind = (enum round_kind)wire_below(&wire, ROUND_KINDS);
+    uint32_t head = wire_below(&wire, (VERSION_NEWEST + 1) << ROUND_BITS);
+    uint32_t kind = head % (1 << ROUND_BITS);
+    if (kind >= ROUND_KINDS) {
+        return false;
+    }
+    out->kind = (enum round_kind)kind;
+    out->version = head >> ROUND_BITS != 0 ? (uint8_t)(head >> ROUND_BITS) : VERSION_0_5;
     out->definition.id = wire_number(&wire);
     out->definition.packed = wire_text(&wire);
     out->statistics = wire_text(&wire);

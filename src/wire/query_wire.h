@@ -48,6 +48,9 @@ struct query_call {
     uint32_t argc;
     const struct slice *argv; /* the client's command; the index is argv[1] */
     struct index_partitions partitions;
+    /* The cluster version by which all parts read the command.  Nodes learn of an upgrade at
+     * different times, so it is the coordinator's. */
+    uint8_t version;
 };
 
 /* `count` is the number of the cluster's partitions.  The readers take untrusted bytes. */

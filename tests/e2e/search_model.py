@@ -13,7 +13,7 @@ FAMILIES = [("run", "runs", "running"), ("cook", "cooked", "cooking"), ("pony", 
             ("book", "books"), ("runner",), ("über",), ("чай",), ("x_ray",), ("2024",), ("e-mail",)]
 STEMS = {word: family[0] for family in FAMILIES for word in family}
 TAGS = ["red", "Red", "reddish", "dark red", "a-b", "a,b", "a;b", "Öl", "öl", "the", "007", "true",
-        "{x}|*"]
+        "{x}|*", "a\\-b", "c:\\d"]
 NUMBERS = [-1e18, -2.5, -1, 0, 1e-7, 1, 2, 3, 10, 2 ** 53]
 METERS = {"m": 1, "km": 1000, "mi": 1609.34, "ft": 0.3048}
 EARTH_RADIUS_M = 6372797.560856
@@ -25,6 +25,10 @@ class Unfit(Exception):
 
 def escaped(text):
     return re.sub(r"\W", r"\\\g<0>", text)
+
+
+def spellings(param):
+    return {param, re.sub(r"\\(\W)", r"\1", param)}
 
 
 @functools.cache
@@ -193,7 +197,18 @@ class Query:
     def literal(self, value):
         if self.dialect == 2 and self.rng.random() < 0.3:
             return self.param(value)
-        return escaped(value) if isinstance(value, str) else str(value)
+        return str(value)
+
+    def term(self, value):
+        """A word or tag, and the texts that it stands for."""
+        if self.dialect > 1 and self.rng.random() < 0.3:
+            param = self.rng.choice([value, escaped(value)])
+            return self.param(param), spellings(param)
+        return escaped(value), {value}
+
+    def whole_tag(self, field, tag):
+        text, tags = self.term(tag)
+        return text, set(map(field.folded, tags)).__contains__
 
     def tree(self, depth):
         way = self.rng.choice(["leaf", "leaf", "leaf", "-", " ", "|"]) if depth else "leaf"
@@ -231,7 +246,7 @@ class Query:
     def tag(self, field):
         choices = ["cat", "Dog", "eel"] if field.member == "kind" else [*TAGS, "b", "false"]
         parts = [self.affix(field.folded(tag)) if len(tag) > 1 and self.rng.random() < 0.2
-                 else (self.literal(tag), field.folded(tag).__eq__)
+                 else self.whole_tag(field, tag)
                  for tag in self.rng.sample(choices, self.rng.randint(1, 3))]
         return ("{%s}" % self.rng.choice(["|", " | "]).join(text for text, _ in parts),
                 lambda tags: any(holds(tag) for _, holds in parts for tag in tags))
@@ -267,7 +282,7 @@ class Query:
                     self.bm25(scope, lambda _, one: edits(word, one) <= most, 1))
         if way == 2:
             return self.phrase(scope, [word, self.rng.choice(known)])
-        return (self.literal(self.rng.choice([word, word.upper()])),
+        return (self.term(self.rng.choice([word, word.upper()]))[0],
                 self.word(scope, word, self.is_verbatim))
 
     def phrase(self, scope, pair):

@@ -131,6 +131,23 @@ TEST(a_search_waits_for_a_build_and_num_docs_is_right_meanwhile)
     machine_free(machine);
 }
 
+TEST(all_parts_read_a_parameter_by_the_version_of_their_coordinator)
+{
+    struct several nodes = several_with(
+        31, 4, (const char *const[]){ "initial-cluster-version", "0.5", "groups", "1", NULL });
+    const char *escaped = COUNT("@t:{$p} DIALECT 2 PARAMS 2 p a\\-b");
+    CHECK(begins(say(nodes.leader, CREATE), "+OK"));
+    CHECK(begins(say(nodes.leader, "HSET plain t a-b"), ":1"));
+    CHECK(begins(say(nodes.leader, "HSET escaped t a\\-b"), ":1"));
+    CHECK(begins(say(nodes.leader, escaped), FOUND(1)));
+    CHECK(begins(say(nodes.outsider, escaped), FOUND(1)));
+    CHECK(begins(say(nodes.leader, "CLUSTER UPGRADE"), "+OK"));
+    wait_ms(&nodes, 1000);
+    CHECK(begins(say(nodes.leader, escaped), FOUND(2)));
+    CHECK(begins(say(nodes.outsider, escaped), FOUND(2)));
+    several_free(&nodes);
+}
+
 TEST(a_node_without_the_catalog_uses_the_current_definition)
 {
     struct several nodes = warmed(6, 4, "1");

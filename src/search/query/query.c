@@ -67,6 +67,34 @@ static void list_scope(struct query_parser *parser, struct scope *scope)
     }
 }
 
+/* Libraries for Redis escape a parameter as they would the query; others pass it as it is.  So it
+ * is sought in both spellings. */
+static struct slice take_spellings(struct query_parser *parser, struct slice *out_unescaped)
+{
+    bool may_be_escaped = parser->token.kind == TOKEN_PARAM && parser->options->unescapes_params;
+    struct slice text = query_take_value(parser);
+    *out_unescaped = may_be_escaped ? query_unescape(parser->arena, text) : text;
+    return text;
+}
+
+static struct query_node *add_spelling(struct query_parser *parser, struct query_node *node,
+                                       struct slice unescaped)
+{
+    if (node->kind == QUERY_NONE || unescaped.size == node->term.text.size) {
+        return node;
+    }
+    struct query_node *other = query_node_new(parser, node->kind);
+    *other = *node;
+    other->term.text = unescaped;
+    if (node->kind == QUERY_WORD && node->term.match != QUERY_WHOLE) {
+        node->weight = 0; /* both patterns may fit one word, which must not score twice */
+    }
+    struct operands both = { 0 };
+    add(&both, node);
+    add(&both, other);
+    return join(parser, QUERY_OR, &both);
+}
+
 /* ── words ───────────────────────────────────────────────────────────────────────────────────── */
 
 static void check_empty(struct query_parser *parser, const struct query_token *token,
@@ -104,14 +132,15 @@ static struct query_node *parse_word(struct query_parser *parser, const struct s
     if (term.edits > 0 && token.match != QUERY_WHOLE) {
         query_fail(parser, &token, "a fuzzy word cannot have a *");
     }
-    term.text = query_take_value(parser);
+    struct slice unescaped;
+    term.text = take_spellings(parser, &unescaped);
     for (uint8_t i = 0; i < term.edits; i++) {
         query_expect(parser, '%');
     }
     bool has_one_field = scope != NULL && scope->list.count == 1;
     check_empty(parser, &token, term,
                 !has_one_field || parser->schema->fields[scope->list.fields[0]].indexes_empty);
-    return new_word(parser, scope, term);
+    return add_spelling(parser, new_word(parser, scope, term), unescaped);
 }
 
 static struct query_node *parse_phrase(struct query_parser *parser, const struct scope *scope)
@@ -158,23 +187,33 @@ static struct query_node *parse_text(struct query_parser *parser, const struct s
 
 /* ── fields ──────────────────────────────────────────────────────────────────────────────────── */
 
+static struct slice keep(struct query_parser *parser, const struct buffer *text)
+{
+    char *copy = arena_alloc(parser->arena, text->size + 1);
+    slice_copy(copy, buffer_slice(text));
+    return slice_make(copy, text->size);
+}
+
 /* Several words are one tag, with single spaces between them. */
-static struct query_term take_tag(struct query_parser *parser)
+static struct query_term take_tag(struct query_parser *parser, struct slice *out_unescaped)
 {
     struct query_term term = { .match = parser->token.match };
-    term.text = query_take_value(parser);
+    term.text = take_spellings(parser, out_unescaped);
     if (term.match != QUERY_WHOLE || !query_is_value(&parser->token)) {
         return term;
     }
     CLEANUP(buffer_free) struct buffer joined = { 0 };
+    CLEANUP(buffer_free) struct buffer unescaped = { 0 };
     buffer_append_slice(&joined, term.text);
+    buffer_append_slice(&unescaped, *out_unescaped);
     while (query_is_value(&parser->token) && parser->token.match == QUERY_WHOLE) {
         buffer_append_byte(&joined, ' ');
-        buffer_append_slice(&joined, query_take_value(parser));
+        buffer_append_byte(&unescaped, ' ');
+        buffer_append_slice(&joined, take_spellings(parser, out_unescaped));
+        buffer_append_slice(&unescaped, *out_unescaped);
     }
-    char *text = arena_alloc(parser->arena, joined.size + 1);
-    slice_copy(text, buffer_slice(&joined));
-    term.text = slice_make(text, joined.size);
+    term.text = keep(parser, &joined);
+    *out_unescaped = unescaped.size < joined.size ? keep(parser, &unescaped) : term.text;
     return term;
 }
 
@@ -185,10 +224,11 @@ static struct query_node *parse_tags(struct query_parser *parser, const struct q
     do {
         struct query_node *node = query_node_new(parser, QUERY_TAG);
         node->field = field;
-        node->term = take_tag(parser);
+        struct slice unescaped;
+        node->term = take_tag(parser, &unescaped);
         if (field != NULL) {
             check_empty(parser, name, node->term, field->indexes_empty);
-            add(&tags, node);
+            add(&tags, add_spelling(parser, node, unescaped));
         }
     } while (query_take(parser, '|'));
     if (!query_take(parser, '}')) {

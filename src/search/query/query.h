@@ -103,6 +103,7 @@ struct query_options {
     uint32_t dialect;                 /* 1 or 2 */
     const struct query_param *params; /* sorted by name */
     uint32_t param_count;
+    bool unescapes_params; /* as a word or tag, one also stands for its text without escapes */
     bool is_verbatim;
     struct query_scope scope; /* INFIELDS */
     const char *language;     /* NULL: the schema's */

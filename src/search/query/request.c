@@ -334,7 +334,8 @@ static bool check_scorer(const struct reader *reader)
            search_fail(reader->args.error, "ERR SCORER TFIDF is not supported; use BM25STD");
 }
 
-static bool parse_request(struct search_request *request, struct search_args args)
+static bool parse_request(struct search_request *request, uint8_t cluster_version,
+                          struct search_args args)
 {
     if (args.left == 0 || args.left > SEARCH_ARGUMENTS_MAX) {
         return search_fail(args.error, "ERR expected a query and fewer than %d further arguments",
@@ -343,6 +344,7 @@ static bool parse_request(struct search_request *request, struct search_args arg
     struct slice text = search_args_next(&args);
     struct reader reader = { args, request,
                              .options = { .query.dialect = 1, .limit = DEFAULT_LIMIT } };
+    reader.options.query.unescapes_params = feature_is_on(cluster_version, FEATURE_ESCAPED_PARAMS);
     bool is_ok = true;
     while (is_ok && reader.args.left > 0) {
         is_ok = request->command == SEARCH_COMMAND_SEARCH ? parse_search_option(&reader)
@@ -356,14 +358,15 @@ static bool parse_request(struct search_request *request, struct search_args arg
 }
 
 struct search_request *search_request_parse(const struct search_schema *schema,
-                                            enum search_command command, const struct slice *words,
-                                            uint32_t count, struct search_error *error)
+                                            uint8_t cluster_version, enum search_command command,
+                                            const struct slice *words, uint32_t count,
+                                            struct search_error *error)
 {
     struct allocation *allocation = mem_alloc(sizeof(*allocation));
     struct search_request *request = &allocation->request;
     *request = (struct search_request){ command, schema,
                                         .arena = { .at = allocation->room, .left = ROOM_BYTES } };
-    if (!parse_request(request, (struct search_args){ words, count, error })) {
+    if (!parse_request(request, cluster_version, (struct search_args){ words, count, error })) {
         search_request_free(request);
         return NULL;
     }

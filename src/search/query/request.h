@@ -1,11 +1,12 @@
 /*
  * request.h — FT.SEARCH or FT.AGGREGATE, parsed against a schema.
  *
- * A request crosses the wire as its words, and every node parses them alike.  It never changes, so
- * several runs may share it.
+ * A request crosses the wire as its words, and every node parses them alike, by the cluster version
+ * that comes with them.  It never changes, so several runs may share it.
  */
 #pragma once
 
+#include "base/features.h"
 #include "search/query/query.h"
 
 enum search_command { SEARCH_COMMAND_SEARCH, SEARCH_COMMAND_AGGREGATE };
@@ -25,6 +26,7 @@ struct search_request {
 /* `words` follow the name of the index, so the query is the first.  They are untrusted.  The
  * request borrows their bytes and the schema.  NULL: see the error. */
 MUST_USE struct search_request *search_request_parse(const struct search_schema *schema,
+                                                     uint8_t cluster_version,
                                                      enum search_command command,
                                                      const struct slice *words, uint32_t count,
                                                      struct search_error *error);

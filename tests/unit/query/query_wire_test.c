@@ -3,6 +3,7 @@
  */
 #include "test.h"
 
+#include "base/features.h"
 #include "base/mem.h"
 #include "wire/query_wire.h"
 
@@ -25,11 +26,27 @@ TEST(the_range_of_any_group_means_its_partitions)
     }
 }
 
+TEST(a_call_names_its_version_only_to_nodes_that_expect_one)
+{
+    const struct slice argv[] = { slice_from("ft.search"), slice_from("i"), slice_from("*") };
+    for (uint8_t version = VERSION_0_5; version <= VERSION_NEWEST; version++) {
+        struct query_call call = { ROUND_HITS, .argc = 3, argv, { { 5 } }, version }, read;
+        struct command_args args = { 0 };
+        CLEANUP(buffer_free) struct buffer bytes = { 0 };
+        query_call_write(&call, 16, &bytes);
+        CHECK_EQ(bytes.data[0] == ROUND_HITS, version == VERSION_0_5);
+        CHECK(query_call_read(buffer_slice(&bytes), 16, &args, &read));
+        CHECK(read.kind == ROUND_HITS && read.version == version);
+        mem_free(args.argv);
+    }
+}
+
 TEST(a_call_is_read_whole_or_not_at_all)
 {
     const struct slice argv[] = { slice_from("ft.search"), slice_from("i"), slice_from("*") };
     struct query_call call = {
-        ROUND_HITS, { 300, slice_from("words") }, slice_from("12345678"), 3, argv, { { 5 } }
+        ROUND_HITS,    { 300, slice_from("words") }, slice_from("12345678"), 3, argv, { { 5 } },
+        VERSION_NEWEST
     };
     struct query_call read;
     struct command_args args = { 0 };

@@ -213,7 +213,10 @@ TEST(terms_and_clauses)
     query(2, "@n:[5] @n>$k @n <= -$k @n!=.5",
           "and(n:[5 5] n:(3 inf] n:[-inf -3] not(n:[0.5 0.5]))");
     query(2, "-ismissing(@n) (aa|bb)=>{$weight: 2;}", "and(not(n:missing) or(aa bb)^2)");
-    query(2, "@g:{$text} $text \"$k\"", "and(g:x}|-\\* $k x}|-\\* $k =k)");
+    query(2, "@g:{$text} $text \"$k\"",
+          "and(or(g:x}|-\\* $k g:x}|-* $k) or(x}|-\\* $k x}|-* $k) =k)");
+    search("`@g:{$a a\\\\\\-b $b} $a* $b` DIALECT 2 PARAMS 4 a x\\.y b c:\\d",
+           "and(or(g:x\\.y a\\-b c:\\d g:x.y a\\-b c:\\d) or(x\\.y*^0 x.y*) c:\\d)");
     query(2, "*=>[KNN $k @v $v]", "all knn 3 10 __v_score");
     query(2, "aa @g:{x} => [knn 4 @v $v EF_RUNTIME 7 AS d]", "and(aa g:x) knn 4 7 d");
     query(2, "(*)=>[KNN 0 @v $v]=>{$yield_distance_as: d}", "all knn 0 10 d");

@@ -37,5 +37,6 @@ void query_part_step(struct query_part *part);
 void query_part_free(struct query_part *part);
 
 /* Of a whole FT.SEARCH or FT.AGGREGATE. */
-struct search_request *query_part_parse(const struct search_schema *schema, uint32_t argc,
-                                        const struct slice *argv, struct search_error *error);
+struct search_request *query_part_parse(const struct search_schema *schema, uint8_t version,
+                                        uint32_t argc, const struct slice *argv,
+                                        struct search_error *error);

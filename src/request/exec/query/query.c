@@ -28,6 +28,7 @@ struct query {
     struct local_index *index;     /* pinned; NULL: no definition is known */
     struct search_request *parsed; /* owned; of FT.SEARCH and FT.AGGREGATE */
     struct search_error error;     /* of the parser */
+    uint8_t version;               /* of the cluster, when it was parsed */
     bool is_denied;
     struct buffer statistics;
     struct scatter scatter;
@@ -207,7 +208,8 @@ static void begin_round(struct query *query, enum round_kind kind)
         .call = { .kind = kind,
                   .statistics = buffer_slice(&query->statistics),
                   .argc = query->parsed != NULL ? query->request->argc : 2,
-                  .argv = query->request->argv },
+                  .argv = query->request->argv,
+                  .version = query->version },
         .took_ns = scatter->took_ns,
     };
     if (index != NULL) {
@@ -246,6 +248,7 @@ static void start_over(struct query *query, struct local_index *index)
     forget_definition(query);
     charge(query, sizeof(*query) + request->wire_bytes + request->argc * sizeof(struct slice));
     query->index = index;
+    query->version = query->queries->shard->keyspace.cluster_version;
     if (index == NULL) {
         begin_round(query, ROUND_CHECK);
         return;
@@ -254,8 +257,8 @@ static void start_over(struct query *query, struct local_index *index)
     bool deletes = index_drop_deletes(request->command, request->argc, request->argv);
     query->is_denied = !is_allowed(query, deletes);
     if (!query->is_denied && wants_hits(request)) {
-        query->parsed =
-            query_part_parse(index->schema, request->argc, request->argv, &query->error);
+        query->parsed = query_part_parse(index->schema, query->version, request->argc,
+                                         request->argv, &query->error);
         charge(query, query->parsed != NULL ? arena_bytes(&query->parsed->arena) : 0);
     }
     begin_round(query, query->is_denied                             ? ROUND_CHECK
