@@ -187,7 +187,8 @@ class Query:
                        if (score := meaning(document)) is not None}
 
     def options(self):
-        return [*["VERBATIM"] * self.is_verbatim, "DIALECT", self.dialect,
+        is_implied = self.dialect == (2 if "=>[KNN" in self.text else 1) and self.rng.random() < 0.5
+        return [*["VERBATIM"] * self.is_verbatim, *["DIALECT", self.dialect] * (not is_implied),
                 *(["PARAMS", len(self.params), *self.params] if self.params else [])]
 
     def param(self, value):

@@ -209,6 +209,21 @@ void query_expect(struct query_parser *parser, char kind)
     }
 }
 
+bool query_has_knn(const struct search_schema *schema, struct slice text)
+{
+    if (text.size == 0 || text.size > SEARCH_QUERY_BYTES_MAX ||
+        memmem(text.data, text.size, "=>", 2) == NULL) {
+        return false;
+    }
+    const struct query_options options = { .dialect = 1 };
+    struct search_error error;
+    struct query_parser parser = { schema, &options, .error = &error, text, .token.text = text };
+    do {
+        (void)query_advance(&parser);
+    } while (parser.token.kind != TOKEN_END && parser.token.kind != TOKEN_KNN);
+    return parser.token.kind == TOKEN_KNN;
+}
+
 static void stop(struct query_parser *parser)
 {
     parser->has_failed = true;

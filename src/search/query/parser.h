@@ -72,6 +72,9 @@ int query_param_compare(const void *a, const void *b);
 /* NULL: none has that name. */
 const struct query_param *query_param_find(const struct query_options *options, struct slice name);
 
+/* Whether dialect 1 would meet a KNN clause in the text, and so refuse it. */
+bool query_has_knn(const struct search_schema *schema, struct slice text);
+
 /* ── clauses.c ───────────────────────────────────────────────────────────────────────────────── */
 
 /* These begin behind the opening bracket or brace. */

@@ -342,13 +342,18 @@ static bool parse_request(struct search_request *request, uint8_t cluster_versio
                            SEARCH_ARGUMENTS_MAX);
     }
     struct slice text = search_args_next(&args);
-    struct reader reader = { args, request,
-                             .options = { .query.dialect = 1, .limit = DEFAULT_LIMIT } };
+    struct reader reader = { args, request, .options = { .limit = DEFAULT_LIMIT } };
     reader.options.query.unescapes_params = feature_is_on(cluster_version, FEATURE_ESCAPED_PARAMS);
     bool is_ok = true;
     while (is_ok && reader.args.left > 0) {
         is_ok = request->command == SEARCH_COMMAND_SEARCH ? parse_search_option(&reader)
                                                           : parse_aggregate_option(&reader);
+    }
+    if (reader.options.query.dialect == 0) {
+        /* valkey-search has only the second, so its libraries name none. */
+        bool has_knn = query_has_knn(request->schema, text);
+        reader.options.query.dialect = has_knn ? 2 : 1;
+        request->has_new_options |= has_knn;
     }
     return is_ok &&
            search_query_parse(request->schema, text, &reader.options.query, &request->arena,

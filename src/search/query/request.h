@@ -19,6 +19,7 @@ struct search_request {
     /* The scores of words show in the answer or order it, so that several nodes have to sum their
      * word statistics first. */
     bool needs_statistics;
+    bool has_new_options;     /* nodes may be asked for it only with FEATURE_QUERY_OPTIONS */
     struct search_plan *plan; /* what becomes of the matches (plan.h) */
     struct arena arena;
 };

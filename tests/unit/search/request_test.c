@@ -221,6 +221,8 @@ TEST(terms_and_clauses)
     query(2, "aa @g:{x} => [knn 4 @v $v EF_RUNTIME 7 AS d]", "and(aa g:x) knn 4 7 d");
     query(2, "(*)=>[KNN 0 @v $v]=>{$yield_distance_as: d}", "all knn 0 10 d");
     query(2, "@v:[VECTOR_RANGE $k $v]=>{$EPSILON:0.5; $YIELD_DISTANCE_AS:d}", "v:3,0.5,d");
+    search("`-aa bb=>[KNN 2 @v $v]` PARAMS 2 v aaaabbbb", "and(not(aa) bb) knn 2 10 __v_score");
+    search("`-aa bb \"=>[\"` PARAMS 2 v aaaabbbb", "and(not(and(aa bb)) none)");
     search("`aa @u:bb` INFIELDS 1 t VERBATIM PARAMS 0", "and(t:=aa none)");
     search("aa FILTER n (1 +inf GEOFILTER p 1 2 3 m", "and(aa p:1,2,3 n:(1 inf])");
 }

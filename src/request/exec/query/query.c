@@ -241,6 +241,24 @@ static void charge(struct query *query, size_t bytes)
     query->queries->request_bytes += bytes;
 }
 
+/* A node of an earlier release would refuse its part, and another might answer it. */
+static void refuse_if_too_new(struct query *query)
+{
+    if (query->parsed == NULL || !query->parsed->has_new_options ||
+        feature_is_on(query->version, FEATURE_QUERY_OPTIONS)) {
+        return;
+    }
+    CLEANUP(buffer_free) struct buffer said = { 0 };
+    struct reply reply;
+    reply_begin_kept(&reply, &said);
+    struct command_ctx ctx = { .reply = &reply, .keyspace = &query->queries->shard->keyspace };
+    bool lacks = command_lacks(&ctx, FEATURE_QUERY_OPTIONS);
+    ASSERT(lacks);
+    search_error_set(&query->error, "%.*s", (int)(said.size - strlen("-\r\n")), said.data + 1);
+    search_request_free(query->parsed);
+    query->parsed = NULL;
+}
+
 /* `index` may be NULL. */
 static void start_over(struct query *query, struct local_index *index)
 {
@@ -259,6 +277,7 @@ static void start_over(struct query *query, struct local_index *index)
     if (!query->is_denied && wants_hits(request)) {
         query->parsed = query_part_parse(index->schema, query->version, request->argc,
                                          request->argv, &query->error);
+        refuse_if_too_new(query);
         charge(query, query->parsed != NULL ? arena_bytes(&query->parsed->arena) : 0);
     }
     begin_round(query, query->is_denied                             ? ROUND_CHECK
