@@ -162,8 +162,9 @@ enum {
     SEARCH_DEFINITION_BYTES_MAX = 256 << 10,
     SEARCH_CATALOG_BYTES_MAX = 4 << 20, /* the definitions of all indexes */
     SEARCH_DIMENSIONS_MAX = 32768,
-    SEARCH_QUERY_BYTES_MAX = 1 << 20,    /* without PARAMS */
-    SEARCH_QUERY_DEPTH_MAX = 64,         /* also of an expression */
+    SEARCH_QUERY_BYTES_MAX = 1 << 20, /* without PARAMS */
+    SEARCH_QUERY_DEPTH_MAX = 1024,    /* a level takes under a kilobyte of stack */
+    SEARCH_EXPRESSION_DEPTH_MAX = 64,
     SEARCH_RESULTS_MAX = 1000000,        /* offset + limit, and the k of KNN */
     SEARCH_NAME_BYTES_MAX = 1024,        /* of an index, a field, a path or a prefix */
     SEARCH_STOP_WORDS_MAX = 1024,        /* of an index */

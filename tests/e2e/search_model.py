@@ -182,7 +182,8 @@ class Query:
         self.dialect, self.params = rng.choice([1, 2, 2]), []
         self.is_verbatim = rng.random() < 0.1
         self.texts = schema.of_kind("TEXT")
-        self.text, meaning = ("*", lambda _: 0) if rng.random() < 0.1 else self.tree(3)
+        self.text, meaning = (("*", lambda _: 0) if rng.random() < 0.1
+                              else self.chain() if rng.random() < 0.03 else self.tree(3))
         self.scores = {key: score for key, document in documents.items()
                        if (score := meaning(document)) is not None}
 
@@ -218,8 +219,19 @@ class Query:
         if way == "-":
             text, meaning = self.tree(depth - 1)
             return f"-({text})", lambda document: 0 if meaning(document) is None else None
-        parts = [self.tree(depth - 1) for _ in range(self.rng.choice([2, 2, 3]))]
+        return self.join(way, [self.tree(depth - 1) for _ in range(self.rng.choice([2, 2, 3]))])
 
+    def chain(self):
+        """Filters that are joined in pairs.  Few leaves, since a query has at most 8 vectors."""
+        leaves = [leaf for _ in range(6) if "VECTOR_RANGE" not in (leaf := self.leaf())[0]]
+        chain = self.leaf()
+        for _ in range(self.rng.randint(65, 150) if leaves else 0):
+            pair = self.rng.sample([chain, self.rng.choice(leaves)], 2)
+            chain = self.join(self.rng.choice("||| "), pair)
+        return chain
+
+    @staticmethod
+    def join(way, parts):
         def joined(document):
             scores = [score for _, part in parts if (score := part(document)) is not None]
             return sum(scores) if len(scores) >= (1 if way == "|" else len(parts)) else None

@@ -285,16 +285,28 @@ struct matcher *compile_stem(struct compiled *compiled, const struct index_view 
 
 static struct matcher *compile(struct compiler *compiler, const struct query_node *clause);
 
+/* Libraries join filters in pairs, as ((a|b)|c).  Such a chain becomes one matcher. */
+static void adopt_operands(struct compiler *compiler, const struct query_node *clause,
+                           struct matcher *parent)
+{
+    bool is_associative = clause->kind == QUERY_AND || clause->kind == QUERY_OR;
+    for (const struct query_node *at = clause->children; at != NULL; at = at->next) {
+        if (is_associative && at->kind == clause->kind && at->weight == 1) {
+            adopt_operands(compiler, at, parent);
+            continue;
+        }
+        struct matcher *child = compile(compiler, at);
+        if (child != NULL) {
+            adopt(compiler, parent, child);
+        }
+    }
+}
+
 static struct matcher *compile_operator(struct compiler *compiler, const struct query_node *clause,
                                         enum matcher_kind kind)
 {
     struct matcher *matcher = new_matcher(compiler, kind);
-    for (const struct query_node *at = clause->children; at != NULL; at = at->next) {
-        struct matcher *child = compile(compiler, at);
-        if (child != NULL) {
-            adopt(compiler, matcher, child);
-        }
-    }
+    adopt_operands(compiler, clause, matcher);
     matcher->needs_test = kind == MATCHER_NOT;
     return matcher->child_count > 0 ? matcher : NULL;
 }

@@ -240,7 +240,7 @@ static struct expression *parse_comparison(struct reader *reader)
 
 static struct expression *parse_operand(struct reader *reader)
 {
-    if (reader->depth++ > SEARCH_QUERY_DEPTH_MAX) {
+    if (reader->depth++ > SEARCH_EXPRESSION_DEPTH_MAX) {
         fail(reader, reader->at, "nested too deep");
     }
     struct expression *node = NULL;

@@ -13,6 +13,8 @@
  */
 #include "search/query/parser.h"
 
+#include "base/order.h"
+
 /* The TEXT fields that the surrounding @field: prefixes leave.  A NULL scope leaves all. */
 struct scope {
     struct query_scope list;
@@ -377,6 +379,7 @@ static struct query_node *parse_prefixed(struct query_parser *parser, const stru
 static struct query_node *parse_operand(struct query_parser *parser, const struct scope *scope)
 {
     const struct query_token *token = &parser->token;
+    parser->query->depth = (uint32_t)max_u64(parser->query->depth, parser->depth);
     if (parser->depth++ > SEARCH_QUERY_DEPTH_MAX) {
         query_fail(parser, token, "nested more than %d deep", SEARCH_QUERY_DEPTH_MAX);
     }

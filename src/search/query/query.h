@@ -91,6 +91,7 @@ struct search_query {
     struct query_vector *vectors[SEARCH_QUERY_VECTORS_MAX]; /* the ranges, then `knn` */
     uint32_t vector_count;
     uint32_t node_count;  /* an upper bound */
+    uint32_t depth;       /* of its innermost operand */
     bool has_words;       /* there is a QUERY_WORD */
     const char *language; /* for stemming its words; by default the schema's */
 };

@@ -12,6 +12,7 @@
 #include <stdlib.h>
 
 enum { DEFAULT_LIMIT = 10, ROOM_BYTES = 7 << 10 };
+enum { FORMER_DEPTH_MAX = 64 }; /* of a query, before FEATURE_QUERY_OPTIONS */
 
 /* The arena begins in `room`, so that most requests need none of its large chunks. */
 struct allocation {
@@ -355,10 +356,12 @@ static bool parse_request(struct search_request *request, uint8_t cluster_versio
         reader.options.query.dialect = has_knn ? 2 : 1;
         request->has_new_options |= has_knn;
     }
-    return is_ok &&
-           search_query_parse(request->schema, text, &reader.options.query, &request->arena,
-                              &request->query, args.error) &&
-           apply_filters(&reader) && search_plan_build(request, &reader.options, args.error) &&
+    if (!is_ok || !search_query_parse(request->schema, text, &reader.options.query, &request->arena,
+                                      &request->query, args.error)) {
+        return false;
+    }
+    request->has_new_options |= request->query.depth > FORMER_DEPTH_MAX;
+    return apply_filters(&reader) && search_plan_build(request, &reader.options, args.error) &&
            check_scorer(&reader);
 }
 
