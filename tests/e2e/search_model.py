@@ -4,6 +4,7 @@ A value is a dict.  A query is drawn together with its meaning: a function that 
 and gives its score, or None if it does not match.  So nothing here parses a query.
 """
 
+import collections
 import functools
 import math
 import re
@@ -181,6 +182,7 @@ class Query:
         self.rng, self.schema, self.documents = rng, schema, documents
         self.dialect, self.params = rng.choice([1, 2, 2]), []
         self.is_verbatim = rng.random() < 0.1
+        self.is_tfidf = rng.random() < 0.3
         self.texts = schema.of_kind("TEXT")
         self.text, meaning = (("*", lambda _: 0) if rng.random() < 0.1
                               else self.chain() if rng.random() < 0.03 else self.tree(3))
@@ -190,6 +192,7 @@ class Query:
     def options(self):
         is_implied = self.dialect == (2 if "=>[KNN" in self.text else 1) and self.rng.random() < 0.5
         return [*["VERBATIM"] * self.is_verbatim, *["DIALECT", self.dialect] * (not is_implied),
+                *["SCORER", "TFIDF"] * self.is_tfidf,
                 *(["PARAMS", len(self.params), *self.params] if self.params else [])]
 
     def param(self, value):
@@ -288,11 +291,11 @@ class Query:
         word, way = self.rng.choice(known), self.rng.randrange(6)
         if way == 0:
             text, holds = self.affix(word)
-            return text, self.bm25(scope, lambda _, one: holds(one), 1)
+            return text, self.scored(scope, lambda _, one: holds(one), 1)
         if way == 1:
             most = self.rng.randint(1, 3)
             return ("%" * most + escaped(word) + "%" * most,
-                    self.bm25(scope, lambda _, one: edits(word, one) <= most, 1))
+                    self.scored(scope, lambda _, one: edits(word, one) <= most, 1))
         if way == 2:
             return self.phrase(scope, [word, self.rng.choice(known)])
         return (self.term(self.rng.choice([word, word.upper()]))[0],
@@ -311,22 +314,28 @@ class Query:
         family = next((family for family in FAMILIES if word in family), [word])
         count = sum(any(one in family for _, one in occurrences(document, self.texts))
                     for document in self.documents.values())
-        return self.bm25(
+        return self.scored(
             scope, lambda field, one: one == word or (
                 one in family and not is_verbatim and "NOSTEM" not in field.words),
-            math.log(1 + (len(self.documents) - count + 0.5) / (count + 0.5)))
+            math.floor(math.log2(1 + (len(self.documents) + 1) / max(count, 1))) if self.is_tfidf
+            else math.log(1 + (len(self.documents) - count + 0.5) / (count + 0.5)))
 
     @functools.cached_property
     def mean_length(self):
         return sum(len(occurrences(document, self.texts))
                    for document in self.documents.values()) / len(self.documents)
 
-    def bm25(self, scope, counts, idf):
+    def scored(self, scope, counts, idf):
         def meaning(document):
             often = sum(field.weight for field, word in occurrences(document, scope)
                         if counts(field, word))
             if not often:
                 return None
+            if self.is_tfidf:
+                stems = collections.Counter()
+                for field, word in occurrences(document, self.texts):
+                    stems[STEMS.get(word, word)] += field.weight
+                return idf * often / max(stems.values())
             length = len(occurrences(document, self.texts)) / self.mean_length
             return idf * often * 2.2 / (often + 1.2 * (0.25 + 0.75 * length))
         return meaning

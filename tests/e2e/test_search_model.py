@@ -291,7 +291,7 @@ class Model(harness.TestCase):
 
 @unittest.skipUnless(os.path.exists(REDISEARCH), "not installed: redis-redisearch")
 class RediSearch(harness.TestCase):
-    """Version 1.2 knows only dialect 1, and has other scores.  The test avoids its faults: a phrase
+    """Version 1.2 knows only dialect 1, and has another BM25.  The test avoids its faults: a phrase
     runs on into the next field, and beside another word it can match scattered words.  A fuzzy word
     matches the marked stems in its dictionary.  A negation of words stems nothing and loses keys,
     so the test subtracts the keys itself."""
@@ -305,13 +305,34 @@ class RediSearch(harness.TestCase):
     def keys(client, text, options):
         return set(client.call("FT.SEARCH", "i", text, "NOCONTENT", "LIMIT", 0, 150, *options)[1:])
 
+    def clients(self):
+        servers = harness.Server(*OPTIONS), harness.Server("--loadmodule", REDISEARCH, kind="redis")
+        return [self.enterContext(wire.Client(self.enterContext(server).port))
+                for server in servers]
+
+    def test_same_tfidf_of_one_word(self):
+        """With several words, RediSearch divides by their distance."""
+        rng, words = random.Random(FIRST), ["cook", "run", "book", "tea", "milk", "salt", "egg"]
+        ours, theirs = self.clients()
+        for client in ours, theirs:
+            client.call(*"FT.CREATE i SCHEMA t TEXT WEIGHT 3 u TEXT".split())
+        for n in range(60):
+            fields = [part for name in "tu" for part in (name, " ".join(
+                rng.choices(words, [64, 32, 16, 8, 4, 2, 2], k=rng.randint(1, 6))))]
+            ours.call("HSET", n, *fields)
+            theirs.call("FT.ADD", "i", n, 1, "FIELDS", *fields)
+        for word in words:
+            search = f"FT.SEARCH i {word} SCORER TFIDF WITHSCORES NOCONTENT LIMIT 0 60".split()
+            got, wanted = (as_dict(client.call(*search)[1:]) for client in (ours, theirs))
+            self.assertEqual(set(got), set(wanted))
+            self.assertTrue(all(is_close(got[key], float(wanted[key])) for key in got),
+                            (word, got, wanted))
+
     def test_same_keys(self):
         rng = random.Random(FIRST)
         words = [word for word in STEMS if word.isascii() and word.isalpha()] + [
             "x_ray", "general", "generally", "generous", "connect", "connection", "skies", "sky"]
-        servers = harness.Server(*OPTIONS), harness.Server("--loadmodule", REDISEARCH, kind="redis")
-        ours, theirs = (self.enterContext(wire.Client(self.enterContext(server).port))
-                        for server in servers)
+        ours, theirs = self.clients()
         for client in ours, theirs:
             client.call(*"FT.CREATE i SCHEMA t TEXT u TEXT g TAG n NUMERIC".split())
         for n in range(150):

@@ -30,6 +30,7 @@ struct compiler {
     uint32_t words;      /* so far */
     uint32_t expansions; /* likewise */
     uint32_t negations;  /* around the matcher that is being planned */
+    bool is_tfidf;
     bool is_too_long;
     struct buffer folded;
 };
@@ -191,10 +192,13 @@ static void add_other_forms(struct compiler *compiler, struct matcher *any,
     (void)goes_on(compiler, cost);
 }
 
-static double idf_of(const uint64_t *statistics, uint32_t word)
+static double idf_of(const struct compiler *compiler, uint32_t word)
 {
-    uint64_t all = statistics[STATISTIC_DOCUMENTS];
-    uint64_t with = min_u64(statistics[STATISTIC_STEMS + word], all);
+    uint64_t all = compiler->statistics[STATISTIC_DOCUMENTS];
+    uint64_t with = min_u64(compiler->statistics[STATISTIC_STEMS + word], all);
+    if (compiler->is_tfidf) { /* Redis rounds the logarithm down */
+        return floor(log2(1 + ((double)all + 1) / (double)max_u64(with, 1)));
+    }
     return log1p(((double)(all - with) + 0.5) / ((double)with + 0.5));
 }
 
@@ -220,7 +224,7 @@ static struct matcher *compile_word(struct compiler *compiler, const struct quer
     }
     any = simplify(any);
     if (compiler->statistics != NULL) { /* each node expands a pattern to other words */
-        any->idf = is_whole ? idf_of(compiler->statistics, number) : 1;
+        any->idf = is_whole ? idf_of(compiler, number) : 1;
     }
     return any;
 }
@@ -417,7 +421,8 @@ struct matcher *compile_query(struct compiled *compiled, const struct index_view
                               const struct search_query *query, const uint64_t *statistics,
                               struct search_error *error)
 {
-    struct compiler compiler = { compiled, view, query->language, .statistics = statistics };
+    struct compiler compiler = { compiled, view, query->language, .statistics = statistics,
+                                 .is_tfidf = query->is_tfidf };
     struct matcher *root = compile(&compiler, query->root);
     buffer_free(&compiler.folded);
     if (compiler.is_too_long) {

@@ -38,6 +38,7 @@ struct index_document {
     uint64_t ended;                        /* the first generation without it */
     uint64_t digest;                       /* of its indexed values */
     uint64_t version, expire_ms, stale_ms; /* updated in place if the digest is unchanged */
+    float top_frequency;                   /* of its stems, for TFIDF */
     uint32_t ends[DOCUMENT_PARTS];
     char bytes[];
 };
@@ -76,6 +77,7 @@ struct index_draft {
     struct buffer parts[DOCUMENT_PARTS];
     uint64_t digest;
     uint32_t length;
+    float top_frequency;
 };
 
 struct search_index {

@@ -110,6 +110,7 @@ static void clear_draft(struct index_draft *draft, size_t kept_bytes)
         clear_buffer(&draft->parts[i], kept_bytes);
     }
     draft->length = 0;
+    draft->top_frequency = 0;
 }
 
 static void free_document(struct search_index *index, struct index_document *document)
@@ -271,6 +272,7 @@ static struct index_document *assemble(struct search_index *index, struct slice 
         .link = { .hash = hash_of(index, key), .id = id },
         .ended = GENERATION_NEVER,
         .digest = draft->digest,
+        .top_frequency = draft->top_frequency,
     };
     buffer_append_slice(&draft->parts[DOCUMENT_KEY], key);
     uint32_t size = 0;

@@ -220,6 +220,9 @@ static void post_terms(struct inversion *job)
             room_append(frequent, slice_make(&pair, sizeof(pair)), job->pace);
         }
         terms_post(terms, term, job->id);
+        if (term->stem != NULL && term->stem->frequency > job->index->draft.top_frequency) {
+            job->index->draft.top_frequency = term->stem->frequency;
+        }
         if (term->stem != NULL && term->stem->by_partition == NULL &&
             term->stem->documents >= terms_common_documents(terms)) {
             count_by_partition(job, term->stem);

@@ -273,7 +273,13 @@ bool matcher_probe(const struct matcher *root, const struct index_view *view, ui
 
 /* ── scoring ─────────────────────────────────────────────────────────────────────────────────── */
 
-static double score(struct matcher *matcher, const struct index_view *view, double saturation);
+/* What the frequency of a word is measured against in one document. */
+struct norm {
+    bool is_tfidf;
+    double frequency; /* TFIDF: the highest; BM25: that at which a word has half its score */
+};
+
+static double score(struct matcher *matcher, const struct index_view *view, struct norm norm);
 
 static uint32_t high_frequency(const struct matcher *matcher, const struct index_view *view)
 {
@@ -295,22 +301,22 @@ static inline double summand(double value)
 }
 
 static double score_child(struct matcher *child, const struct index_view *view, uint32_t id,
-                          double saturation)
+                          struct norm norm)
 {
-    return child->has_score && matches(child, view, id) ? score(child, view, saturation) : 0;
+    return child->has_score && matches(child, view, id) ? score(child, view, norm) : 0;
 }
 
-static double score_any(struct matcher *matcher, const struct index_view *view, double saturation,
+static double score_any(struct matcher *matcher, const struct index_view *view, struct norm norm,
                         uint32_t at)
 {
-    double sum = score_child(matcher->children[at], view, matcher->id, saturation);
+    double sum = score_child(matcher->children[at], view, matcher->id, norm);
     for (uint32_t below = 2 * at + 1; below <= 2 * at + 2; below++) {
-        sum += is_on_top(matcher, below) ? score_any(matcher, view, saturation, below) : 0;
+        sum += is_on_top(matcher, below) ? score_any(matcher, view, norm, below) : 0;
     }
     return sum;
 }
 
-static double score(struct matcher *matcher, const struct index_view *view, double saturation)
+static double score(struct matcher *matcher, const struct index_view *view, struct norm norm)
 {
     double sum = 0;
     if (matcher->kind == MATCHER_TERM) {
@@ -318,28 +324,34 @@ static double score(struct matcher *matcher, const struct index_view *view, doub
         frequency = frequency < POSTING_FREQUENT ? frequency : high_frequency(matcher, view);
         sum = summand(matcher->term.weight * frequency);
     } else if (matcher->kind == MATCHER_OR) {
-        sum = score_any(matcher, view, saturation, 0);
+        sum = score_any(matcher, view, norm, 0);
     } else if (matcher->kind == MATCHER_ALL) {
-        sum = score_child(matcher->children[0], view, matcher->id, saturation);
+        sum = score_child(matcher->children[0], view, matcher->id, norm);
     } else {
         for (uint32_t i = 0; i < matcher->child_count; i++) {
             struct matcher *child = matcher->children[i];
-            sum += child->has_score ? score(child, view, saturation) : 0;
+            sum += child->has_score ? score(child, view, norm) : 0;
         }
     }
     if (matcher->idf != 0) {
-        sum = matcher->idf * (BM25_K1 + 1) * sum / (sum + saturation);
+        sum = norm.is_tfidf ? matcher->idf * sum / norm.frequency
+                            : matcher->idf * (BM25_K1 + 1) * sum / (sum + norm.frequency);
     }
     return summand(matcher->weight * sum);
 }
 
-double matcher_score(struct matcher *root, const struct index_view *view, double average_length)
+double matcher_score(struct matcher *root, const struct index_view *view, bool is_tfidf,
+                     double average_length)
 {
     if (!root->has_score) {
         return 0;
     }
-    double length = index_slot(view->index, root->id)->length;
-    double saturation = BM25_K1 * (1 - BM25_B + BM25_B * length / average_length);
-    double sum = view->index->schema->score * score(root, view, saturation);
-    return sum > 0 ? sum : 0; /* huge weights can give NaN */
+    const struct index_slot *slot = index_slot(view->index, root->id);
+    struct norm norm = {
+        is_tfidf,
+        is_tfidf ? slot->document->top_frequency
+                 : BM25_K1 * (1 - BM25_B + BM25_B * slot->length / average_length),
+    };
+    double sum = view->index->schema->score * score(root, view, norm);
+    return sum > 0 ? sum : 0; /* weights that are huge or 0 can give NaN */
 }

@@ -61,8 +61,9 @@ struct matcher {
 uint32_t matcher_next(struct matcher *root, const struct index_view *view);
 /* Moves on to a document that the view sees, and returns whether it matches. */
 bool matcher_visit(struct matcher *root, const struct index_view *view, uint32_t id);
-/* BM25 of the current match. */
-double matcher_score(struct matcher *root, const struct index_view *view, double average_length);
+/* BM25 or TFIDF of the current match. */
+double matcher_score(struct matcher *root, const struct index_view *view, bool is_tfidf,
+                     double average_length);
 void matcher_rewind(struct matcher *root);
 
 /* A *probe* tests a document that the view sees, in any order and without a pause.  Its cost for

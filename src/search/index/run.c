@@ -115,12 +115,17 @@ static inline bool is_new(const struct index_run *run, const struct ranked *matc
     return run->last.id == 0 || is_before(run, &run->last, match);
 }
 
+static inline double score_match(struct index_run *run)
+{
+    return matcher_score(run->root, &run->view, run->search.query->is_tfidf, run->average_length);
+}
+
 /* Ranks the current match. */
 static inline struct ranked rank_match(struct index_run *run)
 {
     struct ranked match = { .id = run->root->id };
     if (run->root->has_score) {
-        match.score = matcher_score(run->root, &run->view, run->average_length);
+        match.score = score_match(run);
     }
     if (run->search.order == INDEX_BY_FIELD) {
         match.rank = rank_by_field(run, match.id);
@@ -291,7 +296,7 @@ static void score_batch(struct index_run *run)
     for (uint32_t i = 0; i < run->count && pace_spend(run->view.pace, DOCUMENT_COST); i++) {
         struct ranked *hit = &run->batch[(uint32_t)places[i]];
         if (matcher_visit(run->root, &run->view, hit->id)) {
-            hit->score = matcher_score(run->root, &run->view, run->average_length);
+            hit->score = score_match(run);
         }
     }
     mem_free(places);

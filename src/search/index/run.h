@@ -45,7 +45,7 @@ struct index_hit {
     struct slice key;
     uint32_t partition;
     uint64_t version; /* of a value of the key that matches */
-    double score;     /* BM25 of the words; other clauses add nothing */
+    double score;     /* of the words; other clauses add nothing */
     /* By query_vector.number.  NaN: the document has no such vector, or is out of that range. */
     double distances[SEARCH_QUERY_VECTORS_MAX];
     bool has_sort_value; /* INDEX_BY_FIELD */
@@ -71,7 +71,7 @@ MUST_USE bool index_run_test(struct index_run *run, struct search_record *record
 /* It may pause, too.  NULL is allowed. */
 void index_run_end(struct index_run *run);
 
-/* What BM25 needs to know of the documents in some partitions, as numbers that add up across nodes.
+/* What scores need of the documents in some partitions, as numbers that add up across nodes.
  * Their count depends only on the query.  Any values are safe to pass to a run. */
 uint32_t index_statistics_count(const struct search_query *query);
 /* False: it was cancelled. */

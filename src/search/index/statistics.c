@@ -1,5 +1,5 @@
 /*
- * statistics.c — the numbers behind BM25; see run.h.
+ * statistics.c — the numbers behind BM25 and TFIDF; see run.h.
  *
  * They include expired documents until these are removed.  The counts that a stem keeps also
  * include those that only a paused run still sees.

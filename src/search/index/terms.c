@@ -202,9 +202,15 @@ static void count_posting(struct terms *terms, struct stem *stem, int change)
 
 void terms_post(struct terms *terms, struct term *term, uint32_t document)
 {
+    struct stem *stem = term->stem;
+    if (stem != NULL) {
+        double frequency = term->occurrences * terms->schema->fields[term->field].weight;
+        stem->frequency =
+            (stem->counted_in == terms->batch ? stem->frequency : 0) + (float)frequency;
+    }
     postings_add(terms->heap->memory_bytes, &term->postings, document, term->occurrences);
     term->occurrences = 0;
-    count_posting(terms, term->stem, 1);
+    count_posting(terms, stem, 1);
 }
 
 void terms_unpost(struct terms *terms, struct term *term, uint32_t document)

@@ -35,6 +35,7 @@ struct stem {
     uint32_t *by_partition; /* `documents` of each; NULL: they are few enough to count */
     uint64_t counted_in;    /* the batch that last changed `documents` */
     uint32_t documents;     /* that have any of its terms */
+    float frequency;        /* in the document that was posted last, by the weights of fields */
     uint32_t size;
     char text[];
 };

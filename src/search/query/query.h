@@ -93,6 +93,7 @@ struct search_query {
     uint32_t node_count;  /* an upper bound */
     uint32_t depth;       /* of its innermost operand */
     bool has_words;       /* there is a QUERY_WORD */
+    bool is_tfidf;        /* how they score; else BM25 */
     const char *language; /* for stemming its words; by default the schema's */
 };
 

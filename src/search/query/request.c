@@ -115,7 +115,7 @@ static bool parse_common_option(struct reader *reader)
     if (search_args_take(args, "SCORER")) {
         reader->wants_tfidf = search_args_take(args, "TFIDF");
         return reader->wants_tfidf || search_args_take(args, "BM25STD") ||
-               search_args_take(args, "BM25") || refuse_value(args, "SCORER", "BM25STD");
+               search_args_take(args, "BM25") || refuse_value(args, "SCORER", "BM25STD or TFIDF");
     }
     if (search_args_take(args, "FORMAT")) {
         return search_args_take(args, "STRING") || refuse_value(args, "FORMAT", "STRING");
@@ -328,13 +328,6 @@ static bool parse_aggregate_option(struct reader *reader)
     return parse_common_option(reader);
 }
 
-/* redis-py names TFIDF in every aggregate, so it is refused only where scores matter. */
-static bool check_scorer(const struct reader *reader)
-{
-    return !reader->wants_tfidf || !reader->request->plan->uses_scores ||
-           search_fail(reader->args.error, "ERR SCORER TFIDF is not supported; use BM25STD");
-}
-
 static bool parse_request(struct search_request *request, uint8_t cluster_version,
                           struct search_args args)
 {
@@ -360,9 +353,14 @@ static bool parse_request(struct search_request *request, uint8_t cluster_versio
                                       &request->query, args.error)) {
         return false;
     }
-    request->has_new_options |= request->query.depth > FORMER_DEPTH_MAX;
-    return apply_filters(&reader) && search_plan_build(request, &reader.options, args.error) &&
-           check_scorer(&reader);
+    request->query.is_tfidf = reader.wants_tfidf;
+    if (!apply_filters(&reader) || !search_plan_build(request, &reader.options, args.error)) {
+        return false;
+    }
+    /* redis-py names TFIDF in every aggregate, and all versions take it where no score is used. */
+    request->has_new_options |= request->query.depth > FORMER_DEPTH_MAX ||
+                                (reader.wants_tfidf && request->plan->uses_scores);
+    return true;
 }
 
 struct search_request *search_request_parse(const struct search_schema *schema,
