@@ -167,6 +167,11 @@ class Life:
     def search(self):
         rng, test = self.rng, self.test
         query = Query(rng, self.schema, self.documents)
+        among = []
+        if rng.random() < 0.2:
+            chosen = rng.choices(KEYS, k=rng.choice([0, 3, 60]))
+            among = ["INKEYS", len(chosen), *chosen]
+            query.scores = {key: score for key, score in query.scores.items() if key in chosen}
         vector = rng.choice([None, *self.schema.of_kind("VECTOR")]) if query.dialect == 2 else None
         k, ranks = (self.nearest(query, vector) if vector
                     else (None, {key: -score for key, score in query.scores.items()}))
@@ -179,7 +184,7 @@ class Life:
         content = rng.choice([[], ["NOCONTENT"], ["RETURN", 5, rank, "AS", "r", kind, "far"]])
         has_scores = not vector and rng.random() < 0.5
         reply = self.send([["FT.SEARCH", "i", query.text, *content, *["WITHSCORES"] * has_scores,
-                            *order, "LIMIT", offset, count, *query.options()]])
+                            *among, *order, "LIMIT", offset, count, *query.options()]])
         total, hits = self.client.results(reply, [
             "id", *["score"] * has_scores, *["extra_attributes"] * (content != ["NOCONTENT"])])
         found, page = [hit["id"].decode() for hit in hits], keys[offset:offset + count]

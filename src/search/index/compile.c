@@ -438,6 +438,37 @@ struct matcher *compile_query(struct compiled *compiled, const struct index_view
     return root != NULL ? root : new_matcher(&compiler, MATCHER_OR);
 }
 
+struct matcher *compile_keys(struct compiled *compiled, const struct index_view *view,
+                             const struct search_query *query)
+{
+    ASSERT(view->generation == view->index->generation);
+    struct compiler compiler = { .compiled = compiled, .view = view };
+    struct matcher *matcher = new_matcher(&compiler, MATCHER_KEYS);
+    struct id_set *ids = &matcher->range.ids;
+    matcher->most = query->key_count;
+    *ids = id_set_of(compiled_alloc(compiled, id_set_bytes(matcher->most, view->id_end)),
+                     matcher->most, view->id_end);
+    for (uint32_t i = 0; i < query->key_count; i++) {
+        const struct index_document *document = index_find(view->index, query->keys[i]);
+        if (document != NULL) {
+            id_set_add(ids, document->link.id);
+        }
+    }
+    (void)goes_on(&compiler, (size_t)query->key_count * TERM_COST);
+    id_set_sort(ids, view->pace);
+    return matcher;
+}
+
+struct matcher *compile_both(struct compiled *compiled, const struct index_view *view,
+                             struct matcher *one, struct matcher *other)
+{
+    struct compiler compiler = { .compiled = compiled, .view = view };
+    struct matcher *both = new_matcher(&compiler, MATCHER_AND);
+    adopt(&compiler, both, one);
+    adopt(&compiler, both, other);
+    return both;
+}
+
 void compile_plan(struct compiled *compiled, const struct index_view *view, struct matcher *root,
                   uint64_t candidates)
 {

@@ -24,6 +24,12 @@ void *compiled_alloc(struct compiled *compiled, size_t size);
 struct matcher *compile_query(struct compiled *compiled, const struct index_view *view,
                               const struct search_query *query, const uint64_t *statistics,
                               struct search_error *error);
+/* Matches the documents of the query's keys.  Only current documents are found by key, so there
+ * must have been no pause since the view was opened. */
+struct matcher *compile_keys(struct compiled *compiled, const struct index_view *view,
+                             const struct search_query *query);
+struct matcher *compile_both(struct compiled *compiled, const struct index_view *view,
+                             struct matcher *one, struct matcher *other);
 /* Orders intersections, and gathers the ids of a range if that is cheaper than testing `candidates`
  * documents.  Only matcher_probe works without this call. */
 void compile_plan(struct compiled *compiled, const struct index_view *view, struct matcher *root,

@@ -110,6 +110,8 @@ static inline struct index_slot *index_slot(const struct search_index *index, ui
     return room_at(&index->slots, id, sizeof(struct index_slot));
 }
 
+/* The key's current document, which may be unfit.  NULL: it has none. */
+struct index_document *index_find(const struct search_index *index, struct slice key);
 struct index_counts index_counts(const struct search_index *index,
                                  const struct index_partitions *partitions);
 

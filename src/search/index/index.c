@@ -172,7 +172,7 @@ static uint32_t hash_of(const struct search_index *index, struct slice key)
     return (uint32_t)hash_key(key, index->terms.seed);
 }
 
-static struct index_document *find_document(const struct search_index *index, struct slice key)
+struct index_document *index_find(const struct search_index *index, struct slice key)
 {
     uint32_t hash = hash_of(index, key);
     for (struct chain_link *at = chains_find(&index->keys, hash); at != NULL; at = at->next) {
@@ -341,7 +341,7 @@ void index_put(struct search_index *index, struct slice key, uint32_t partition,
     ASSERT(partition < index->partition_count && key.size >= skipped);
     begin_write(index);
     const struct search_field *unfit = invert_read(index, record, pace);
-    struct index_document *old = find_document(index, key);
+    struct index_document *old = index_find(index, key);
     if (unfit == NULL && old != NULL && is_fit(index, old) && old->digest == index->draft.digest) {
         follow_record(index, old, record);
         end_write(index, pace);
@@ -379,7 +379,7 @@ void index_put(struct search_index *index, struct slice key, uint32_t partition,
 void index_remove(struct search_index *index, struct slice key, struct pace *pace)
 {
     begin_write(index);
-    struct index_document *document = find_document(index, key);
+    struct index_document *document = index_find(index, key);
     if (document != NULL) {
         index->generation += 1;
         end_document(index, document, pace);

@@ -122,7 +122,8 @@ static uint32_t advance(struct matcher *matcher, const struct index_view *view, 
     if (matcher->kind == MATCHER_OR) {
         return advance_any(matcher, view, id);
     }
-    bool has_ids = matcher->kind == MATCHER_RANGE && matcher->range.ids.words != NULL;
+    bool has_ids = matcher->kind == MATCHER_KEYS ||
+                   (matcher->kind == MATCHER_RANGE && matcher->range.ids.words != NULL);
     return has_ids ? advance_range(matcher, view, id) : id;
 }
 
@@ -211,6 +212,7 @@ static bool test(struct matcher *matcher, const struct index_view *view, uint32_
         return ranges_test(view, matcher->range.clause, id);
     case MATCHER_TERM:
     case MATCHER_ALL:
+    case MATCHER_KEYS:
         break;
     }
     UNREACHABLE();
@@ -253,6 +255,9 @@ bool matcher_probe(const struct matcher *root, const struct index_view *view, ui
         struct postings_cursor cursor = { 0 };
         return term != NULL &&
                postings_seek(&term->postings, &cursor, id) >> POSTING_ID_SHIFT == id;
+    }
+    if (root->kind == MATCHER_KEYS) {
+        return id_set_has(&root->range.ids, id);
     }
     if (root->kind == MATCHER_RANGE) {
         if (view->pace != NULL) { /* a document may have many numbers; the caller pauses later */

@@ -20,6 +20,7 @@ enum matcher_kind {
     MATCHER_NOT,
     MATCHER_ALL,   /* a child only adds its score */
     MATCHER_RANGE, /* of numbers, positions or vectors */
+    MATCHER_KEYS,  /* the documents in `range.ids` */
 };
 
 /* A phrase in one field, as it would stand in DOCUMENT_TERMS. */

@@ -219,9 +219,14 @@ static bool offer_extremes(struct index_run *run)
     return run->count == run->wanted;
 }
 
+static bool matches_all(const struct search_query *query)
+{
+    return query->root->kind == QUERY_ALL && query->keys == NULL;
+}
+
 static void find_best(struct index_run *run)
 {
-    if (run->search.query->root->kind != QUERY_ALL || (run->wanted > 0 && !offer_extremes(run))) {
+    if (!matches_all(run->search.query) || (run->wanted > 0 && !offer_extremes(run))) {
         offer_matches(run);
     }
     for (uint32_t count = run->count; count > 1 && pace_spend(run->view.pace, 0); count--) {
@@ -380,14 +385,20 @@ static bool start(struct index_run *run, struct search_error *error)
     const struct index_search *search = &run->search;
     const struct search_query *query = search->query;
     bool is_ordered = search->order != INDEX_UNORDERED;
-    if (is_ordered && query->knn == NULL && query->root->kind == QUERY_ALL) {
-        /* There has been no pause yet, so this is of the view's generation. */
+    /* There has been no pause yet, so either of these is of the view's generation. */
+    struct matcher *keys = NULL;
+    if (query->keys != NULL) {
+        keys = compile_keys(&run->compiled, &run->view, query);
+    } else if (is_ordered && query->knn == NULL && matches_all(query)) {
         run->total = index_count(run->view.index, search->partitions, search->now_ms, search->pace);
     }
     prepare_scores(run);
     run->root = compile_query(&run->compiled, &run->view, query, search->statistics, error);
     if (run->root == NULL) {
         return false;
+    }
+    if (keys != NULL) {
+        run->root = compile_both(&run->compiled, &run->view, run->root, keys);
     }
     bool probes = query->knn != NULL && has_broad_filter(run);
     compile_plan(&run->compiled, &run->view, run->root, probes ? query->knn->k : run->view.id_end);
@@ -492,6 +503,9 @@ bool index_run_test(struct index_run *run, struct search_record *record, struct 
         run->trial = index_new(run->view.index->schema, 1, run->view.index->terms.seed);
     }
     index_put(run->trial, run->trial->schema->prefixes[0], 0, record, search.pace);
+    struct search_query query = *search.query;
+    query.keys = NULL; /* the hit's key is among them */
+    search.query = &query;
     search.partitions = NULL;
     search.expected = 1;
     struct search_error error;

@@ -90,6 +90,8 @@ struct search_query {
     struct query_vector *knn;                               /* NULL: there is none */
     struct query_vector *vectors[SEARCH_QUERY_VECTORS_MAX]; /* the ranges, then `knn` */
     uint32_t vector_count;
+    const struct slice *keys; /* INKEYS, in their stored form; NULL: any key may match */
+    uint32_t key_count;
     uint32_t node_count;  /* an upper bound */
     uint32_t depth;       /* of its innermost operand */
     bool has_words;       /* there is a QUERY_WORD */

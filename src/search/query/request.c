@@ -3,6 +3,7 @@
  */
 #include "search/query/request.h"
 
+#include "base/database.h"
 #include "base/mem.h"
 #include "base/text.h"
 #include "search/query/parser.h"
@@ -28,6 +29,8 @@ struct reader {
     uint32_t step_count;
     struct query_node *filters; /* FILTER and GEOFILTER of FT.SEARCH */
     uint32_t filter_count;
+    struct slice *keys; /* INKEYS */
+    uint32_t key_count;
     bool wants_tfidf;
 };
 
@@ -158,6 +161,24 @@ static bool parse_infields(struct reader *reader)
     return true;
 }
 
+static bool parse_inkeys(struct reader *reader)
+{
+    struct search_args list;
+    if (!search_args_list(&reader->args, "INKEYS", SEARCH_ARGUMENTS_MAX, &list)) {
+        return false;
+    }
+    reader->request->has_new_options = true;
+    reader->keys = allocate(reader, (list.left + 1) * sizeof(*reader->keys));
+    for (reader->key_count = 0; list.left > 0;) {
+        struct slice key = search_args_next(&list);
+        if (database_must_mark(0, key)) {
+            key = database_key(allocate(reader, DATABASE_MARK_BYTES + key.size), 0, key);
+        }
+        reader->keys[reader->key_count++] = key;
+    }
+    return true;
+}
+
 static struct query_node *add_filter(struct reader *reader, enum query_kind kind)
 {
     struct query_node *node = allocate(reader, sizeof(*node));
@@ -243,6 +264,8 @@ static bool parse_search_option(struct reader *reader)
         options->shows_sort_keys = true;
     } else if (search_args_take(args, "INFIELDS")) {
         is_ok = parse_infields(reader);
+    } else if (search_args_take(args, "INKEYS")) {
+        is_ok = parse_inkeys(reader);
     } else if (search_args_take(args, "FILTER")) {
         is_ok = parse_numeric_filter(reader);
     } else if (search_args_take(args, "GEOFILTER")) {
@@ -354,6 +377,8 @@ static bool parse_request(struct search_request *request, uint8_t cluster_versio
         return false;
     }
     request->query.is_tfidf = reader.wants_tfidf;
+    request->query.keys = reader.keys;
+    request->query.key_count = reader.key_count;
     if (!apply_filters(&reader) || !search_plan_build(request, &reader.options, args.error)) {
         return false;
     }

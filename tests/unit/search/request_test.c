@@ -298,6 +298,7 @@ TEST(only_what_earlier_releases_refuse_waits_for_the_cluster_version)
     CHECK(!is_new(SEARCH_COMMAND_SEARCH, "aa SCORER TFIDF SORTBY n"));
     CHECK(is_new(SEARCH_COMMAND_SEARCH, "aa SCORER TFIDF SORTBY n WITHSCORES"));
     CHECK(is_new(SEARCH_COMMAND_SEARCH, "aa SCORER TFIDF"));
+    CHECK(is_new(SEARCH_COMMAND_SEARCH, "aa INKEYS 0"));
 }
 
 TEST(limits)
