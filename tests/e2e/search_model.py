@@ -180,7 +180,7 @@ class Schema:
 class Query:
     def __init__(self, rng, schema, documents):
         self.rng, self.schema, self.documents = rng, schema, documents
-        self.dialect, self.params = rng.choice([1, 2, 2]), []
+        self.dialect, self.params = rng.choice([1, 1, 2, 2, 2, 3]), []
         self.is_verbatim = rng.random() < 0.1
         self.is_tfidf = rng.random() < 0.3
         self.texts = schema.of_kind("TEXT")
@@ -200,7 +200,7 @@ class Query:
         return "$" + self.params[-2]
 
     def literal(self, value):
-        if self.dialect == 2 and self.rng.random() < 0.3:
+        if self.dialect > 1 and self.rng.random() < 0.3:
             return self.param(value)
         return str(value)
 
@@ -242,7 +242,7 @@ class Query:
 
     def leaf(self):
         field = self.rng.choice(self.schema.fields)
-        if self.dialect == 2 and "INDEXMISSING" in field.words and self.rng.random() < 0.2:
+        if self.dialect > 1 and "INDEXMISSING" in field.words and self.rng.random() < 0.2:
             return f"ismissing(@{field.name})", lambda document: None if field in document else 0
         if field.kind == "TEXT" or (field.kind == "VECTOR" and self.dialect == 1):
             scope = self.rng.sample(self.texts, self.rng.randint(0, len(self.texts)))

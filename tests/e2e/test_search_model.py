@@ -172,7 +172,7 @@ class Life:
             chosen = rng.choices(KEYS, k=rng.choice([0, 3, 60]))
             among = ["INKEYS", len(chosen), *chosen]
             query.scores = {key: score for key, score in query.scores.items() if key in chosen}
-        vector = rng.choice([None, *self.schema.of_kind("VECTOR")]) if query.dialect == 2 else None
+        vector = rng.choice([None, *self.schema.of_kind("VECTOR")]) if query.dialect > 1 else None
         k, ranks = (self.nearest(query, vector) if vector
                     else (None, {key: -score for key, score in query.scores.items()}))
         order, keys = [], sorted(ranks, key=lambda key: (ranks[key], key))[:k]
@@ -202,7 +202,17 @@ class Life:
                 test.assertTrue(not vector or is_close(fields.pop("far"), ranks[key]))
                 if order and order[1].endswith("_as") and not content:
                     fields.pop(order[1], None)      # Redis adds the value that it sorts by, too
-                self.check_content(fields, self.values[key], bool(content))
+                self.check_content(self.unwrapped(query, fields, ["$", "r", kind]),
+                                   self.values[key], bool(content))
+
+    def unwrapped(self, query, fields, names):
+        """Dialect 3 shows the one match of these paths in an array."""
+        def match(text):
+            [value] = json.loads(text)
+            return as_bytes(json.dumps(value) if isinstance(value, dict) else value)
+        is_wrapped = query.dialect == 3 and self.schema.is_json
+        return {name: match(text) if is_wrapped and name in names else text
+                for name, text in fields.items()}
 
     def check_content(self, fields, value, is_chosen):
         if is_chosen:
@@ -265,7 +275,8 @@ class Life:
                           "LIMIT", offset, count]
                 rows = rows[offset:offset + count]
         reply = self.send([["FT.AGGREGATE", "i", query.text, *query.options(), *words]])
-        got = [one["extra_attributes"]
+        got = [self.unwrapped(query, one["extra_attributes"],
+                              [] if "GROUPBY" in steps else [rank, kind])
                for one in self.client.results(reply, ["extra_attributes"])[1]]
         self.test.assertEqual(list(map(set, got)), list(map(set, rows)))
         for one, row in zip(got, rows):

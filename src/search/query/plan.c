@@ -18,6 +18,7 @@ struct builder {
     uint32_t first;      /* of the current range of columns */
     size_t loaded_bytes;
     bool loads_all;
+    enum plan_source path_source;
     struct plan_step *steps;   /* of the stage that has not ended yet */
     struct plan_stage *last;   /* that has ended */
     struct plan_sort *limited; /* what a LIMIT would apply to */
@@ -106,9 +107,9 @@ static bool load(struct builder *builder, struct slice what, struct slice name)
         column.source = PLAN_HASH_FIELD;
         column.identifier = column.field != NULL ? column.field->identifier : what;
     } else if (column.field != NULL) {
-        column.source = PLAN_PATH;
+        column.source = builder->path_source;
     } else if (slice_begins(what, "$")) {
-        column.source = PLAN_PATH;
+        column.source = builder->path_source;
         column.path = allocate(builder, sizeof(*column.path));
         is_ok = doc_path_compile(what, column.path) ||
                 search_fail(builder->error, "Invalid JSONPath `%.*s` at offset %zu: %s",
@@ -160,6 +161,23 @@ static bool sorts_folded(const struct search_field *field)
            (field->type == SEARCH_TAG || field->type == SEARCH_TEXT);
 }
 
+/* The column that holds the value of this one for computing. */
+static uint32_t operand_of(struct builder *builder, uint32_t number)
+{
+    struct plan_column column = builder->plan->columns[number];
+    if (column.source != PLAN_MATCHES) {
+        return number;
+    }
+    if (column.twin == 0) {
+        column.source = PLAN_FIRST_VALUE;
+        column.is_shown = false;
+        column.is_twin = true;
+        column.twin = add_column(builder, column);
+        builder->plan->columns[number].twin = column.twin;
+    }
+    return column.twin;
+}
+
 /* A field of the schema needs no LOAD.  Redis then shows a hash's value as it sorts it. */
 static bool find_operand(void *owner, struct slice name, uint32_t *out)
 {
@@ -179,6 +197,7 @@ static bool find_operand(void *owner, struct slice name, uint32_t *out)
                                                  !field->is_case_sensitive && !schema->is_json &&
                                                  !builder->loads_all;
     }
+    *out = operand_of(builder, *out);
     builder->plan->columns[*out].is_operand = true;
     return true;
 }
@@ -335,7 +354,11 @@ static bool add_step(struct builder *builder, const struct plan_clause *clause)
     }
     struct plan_column column = { .name = clause->alias.size > 0 ? clause->alias : clause->text,
                                   .is_shown = true };
-    return (find_column(builder, column.name) != 0 || define_column(builder, column)) &&
+    uint32_t known = find_column(builder, column.name);
+    if (builder->plan->columns[known].source == PLAN_MATCHES) {
+        builder->plan->columns[known].source = PLAN_FIRST_VALUE; /* the result replaces them */
+    }
+    return (known != 0 || define_column(builder, column)) &&
            find_operand(builder, column.name, &step->column);
 }
 
@@ -521,6 +544,7 @@ bool search_plan_build(struct search_request *request, const struct plan_options
     struct builder builder = {
         .request = request,
         .error = error,
+        .path_source = options->query.dialect == 3 ? PLAN_MATCHES : PLAN_PATH,
         .expressions = { &request->arena, &options->query, error, find_operand, .owner = &builder },
     };
     builder.plan = request->plan = allocate(&builder, sizeof(*request->plan));
@@ -538,7 +562,7 @@ void search_plan_free(struct search_plan *plan)
         return;
     }
     for (uint32_t i = 0; i < plan->column_count; i++) {
-        if (plan->columns[i].path != NULL) {
+        if (plan->columns[i].path != NULL && !plan->columns[i].is_twin) {
             doc_path_free(plan->columns[i].path);
         }
     }

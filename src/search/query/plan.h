@@ -25,6 +25,9 @@ enum plan_source {
     PLAN_HASH_FIELD,
     PLAN_HASH, /* a list of the names and values that no other column shows */
     PLAN_PATH, /* its first match */
+    /* Dialect 3 shows the one of a path, and computes with the other. */
+    PLAN_MATCHES,     /* all of them, as the text of a JSON array */
+    PLAN_FIRST_VALUE, /* the first, or its first element if it is an array */
 };
 
 struct plan_column {
@@ -36,7 +39,9 @@ struct plan_column {
     uint32_t vector;                  /* PLAN_DISTANCE */
     const struct search_field *field; /* NULL: it is not in the schema */
     struct slice identifier;          /* PLAN_HASH_FIELD */
-    struct doc_path *path;            /* PLAN_PATH without a field; owned */
+    struct doc_path *path;            /* of a document, without a field; owned unless `is_twin` */
+    uint32_t twin;                    /* PLAN_MATCHES: its PLAN_FIRST_VALUE; 0: none is needed */
+    bool is_twin;
 };
 
 /* APPLY or FILTER. */

@@ -104,7 +104,7 @@ struct query_param {
 };
 
 struct query_options {
-    uint32_t dialect;                 /* 1 or 2 */
+    uint32_t dialect;                 /* 1 to 3; the last two have the same syntax */
     const struct query_param *params; /* sorted by name */
     uint32_t param_count;
     bool unescapes_params; /* as a word or tag, one also stands for its text without escapes */

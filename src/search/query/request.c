@@ -98,9 +98,10 @@ static bool parse_common_option(struct reader *reader)
         return parse_params(reader);
     }
     if (search_args_take(args, "DIALECT")) {
-        options->dialect = search_args_take(args, "2") ? 2 : 1;
-        return options->dialect == 2 || search_args_take(args, "1") ||
-               refuse_value(args, "DIALECT", "1 or 2");
+        options->dialect = search_args_take(args, "3") ? 3 : search_args_take(args, "2") ? 2 : 1;
+        reader->request->has_new_options |= options->dialect == 3;
+        return options->dialect > 1 || search_args_take(args, "1") ||
+               refuse_value(args, "DIALECT", "1, 2 or 3");
     }
     if (search_args_take(args, "VERBATIM")) {
         options->is_verbatim = true;

@@ -125,19 +125,59 @@ static struct cell cell_of_match(struct search_loader *loader, const struct doc_
     return cell_text(print_match(loader->work, &loader->record->doc, match));
 }
 
+static void select_path(struct search_loader *loader, const struct plan_column *column,
+                        doc_match_fn *report, void *context)
+{
+    struct doc *doc = &loader->record->doc;
+    doc->steps_left = DOCUMENT_STEPS_MAX;
+    doc->pace = loader->work->budget->pace;
+    doc_select(doc, column->field != NULL ? &column->field->path : column->path, report, context);
+    (void)search_spend(loader->work,
+                       (size_t)(DOCUMENT_STEPS_MAX - doc->steps_left) * DOC_STEP_BYTES);
+    doc->steps_left = INT64_MAX;
+}
+
+/* Appends it to the array in the work's temporary buffer, whose bytes are held. */
+static bool append_match(void *context, const struct doc_value *match)
+{
+    struct search_loader *loader = context;
+    struct search_work *work = loader->work;
+    struct doc *doc = &loader->record->doc;
+    int64_t steps_left = doc->steps_left; /* they limit the path, and memory the printing */
+    doc->steps_left = INT64_MAX;
+    CLEANUP(doc_printer_free) struct doc_printer printer = doc_printer_of(doc, match->text);
+    struct slice piece = slice_from(work->temporary.size == 0 ? "[" : ",");
+    do {
+        search_hold(work, piece.size);
+        search_append(work, &work->temporary, piece);
+    } while (search_spend(work, piece.size) && doc_printer_next(&printer, &piece));
+    doc->steps_left = steps_left;
+    return !work->has_failed;
+}
+
+static struct cell load_matches(struct search_loader *loader, const struct plan_column *column)
+{
+    struct buffer *array = search_temporary(loader->work);
+    select_path(loader, column, append_match, loader);
+    search_release(loader->work, array->size);
+    search_append(loader->work, array, slice_from("]"));
+    return cell_text(search_keep(loader->work, buffer_slice(array)));
+}
+
 static struct cell load_path(struct search_loader *loader, const struct plan_column *column)
 {
     struct doc *doc = &loader->record->doc;
     struct doc_value match = { 0 };
-    doc->steps_left = DOCUMENT_STEPS_MAX;
-    doc->pace = loader->work->budget->pace;
-    doc_select(doc, column->field != NULL ? &column->field->path : column->path, take_first_match,
-               &match);
-    (void)search_spend(loader->work,
-                       (size_t)(DOCUMENT_STEPS_MAX - doc->steps_left) * DOC_STEP_BYTES);
-    doc->steps_left = INT64_MAX;
-    struct cell cell = match.text.size > 0 && doc->error == NULL ? cell_of_match(loader, &match)
-                                                                 : (struct cell){ 0 };
+    select_path(loader, column, take_first_match, &match);
+    bool has_value = match.text.size > 0 && doc->error == NULL;
+    if (has_value && column->source != PLAN_PATH && doc_type_of(&match) == DOC_ARRAY) {
+        /* Redis shows no matches either if the first is an empty array. */
+        struct doc_value array = match;
+        has_value = doc_element(doc, &array, 0, &match);
+    }
+    struct cell cell = !has_value                       ? (struct cell){ 0 }
+                       : column->source == PLAN_MATCHES ? load_matches(loader, column)
+                                                        : cell_of_match(loader, &match);
     if (doc->error != NULL) {
         search_work_fail(loader->work, "ERR %s", doc->error);
     }
@@ -200,6 +240,8 @@ static struct cell load_column(struct search_loader *loader, const struct plan_c
     case PLAN_HASH:
         return load_hash(loader);
     case PLAN_PATH:
+    case PLAN_MATCHES:
+    case PLAN_FIRST_VALUE:
         return load_path(loader, column);
     }
     return (struct cell){ 0 };

@@ -256,7 +256,7 @@ TEST(bad_queries)
 TEST(bad_options)
 {
     search("* HIGHLIGHT", "ERR HIGHLIGHT is not supported");
-    search("* DIALECT 3", "ERR DIALECT 3 is not supported; use 1 or 2");
+    search("* DIALECT 4", "ERR DIALECT 4 is not supported; use 1, 2 or 3");
     search("* GROUPBY 0", "Unknown argument `GROUPBY`");
     search("* LIMIT 999999 2", "!LIMIT: expected an integer from 0 to 1");
     search("* PARAMS 4 a 1 a 2", "Duplicate parameter `a`");
@@ -299,6 +299,7 @@ TEST(only_what_earlier_releases_refuse_waits_for_the_cluster_version)
     CHECK(is_new(SEARCH_COMMAND_SEARCH, "aa SCORER TFIDF SORTBY n WITHSCORES"));
     CHECK(is_new(SEARCH_COMMAND_SEARCH, "aa SCORER TFIDF"));
     CHECK(is_new(SEARCH_COMMAND_SEARCH, "aa INKEYS 0"));
+    CHECK(is_new(SEARCH_COMMAND_AGGREGATE, "aa DIALECT 3"));
 }
 
 TEST(limits)
