@@ -21,8 +21,8 @@ static const char reads_of_keys[] =
     " zrangebylex zrangebyscore zrank zrevrange zrevrangebylex zrevrangebyscore zrevrank zscan"
     " zscore zunion ";
 static const char reads_of_any[] = " dbsize eval_ro evalsha_ro fcall_ro ft._dump ft._list"
-                                   " ft.aggregate ft.info ft.search keys randomkey readout scan"
-                                   " sort_ro ";
+                                   " ft.aggregate ft.info ft.search ft.tagvals keys randomkey"
+                                   " readout scan sort_ro ";
 static const char reads_unless_stored[] = " georadius georadiusbymember sort ";
 static const char no_writes[] = " echo info ping publish spublish time watch ";
 static const char writes_of_any[] =

@@ -45,11 +45,13 @@ class Client(wire.Client):
 
     def reply(self):
         kind = self.file.peek(1)[:1]
-        if self.protocol == 2 or kind not in (b"%", b",", b"_"):
+        if self.protocol == 2 or kind not in (b"%", b"~", b",", b"_"):
             return super().reply()
         rest = self.file.readline()[1:]
         if kind == b"%":
             return as_dict([self.reply() for _ in range(2 * int(rest))])
+        if kind == b"~":
+            return [self.reply() for _ in range(int(rest))]
         return float(rest) if kind == b"," else None
 
     def results(self, reply, parts):
@@ -84,7 +86,8 @@ class Life:
             if rng.random() < 0.7:
                 self.send([])
             self.documents = self.schema.documents(self.values)
-            for ask in rng.choices([self.search, self.aggregate, self.info], [8, 3, 1], k=8):
+            for ask in rng.choices([self.search, self.aggregate, self.info, self.tags],
+                                   [8, 3, 1, 1], k=8):
                 try:
                     ask()
                 except Exception as failure:
@@ -146,6 +149,12 @@ class Life:
             return
         self.test.assertEqual((info["num_docs"], info["hash_indexing_failures"]),
                               (len(self.documents), covered - len(self.documents)))
+
+    def tags(self):
+        field = self.rng.choice(self.schema.of_kind("TAG"))
+        self.test.assertEqual(self.send([["FT.TAGVALS", "i", field.name]]), sorted({
+            tag.encode() for document in self.documents.values()
+            for tags in document.get(field, []) for tag in tags}))
 
     def nearest(self, query, field):
         """Makes it a query for the k nearest.  Returns k and all distances."""

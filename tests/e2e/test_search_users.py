@@ -5,10 +5,11 @@ import cluster
 import harness
 import wire
 
-QUERIES = ["FT.SEARCH i *", "FT.SEARCH i * LIMIT 0 0", "FT.AGGREGATE i * LOAD *", "FT.INFO i"]
+QUERIES = ["FT.SEARCH i *", "FT.SEARCH i * LIMIT 0 0", "FT.AGGREGATE i * LOAD *", "FT.INFO i",
+           "FT.TAGVALS i g"]
 CHANGES = ["FT.ALTER i SCHEMA ADD m TAG", "FT.DROPINDEX i", "FT.DROP i KEEPDOCS"]
 DELETES = ["FT.DROPINDEX i DD", "FT.DROP i"]
-CREATE = "FT.CREATE i PREFIX 2 a: b: SCHEMA n NUMERIC"
+CREATE = "FT.CREATE i PREFIX 2 a: b: SCHEMA n NUMERIC g TAG"
 
 
 class OneNode(harness.TestCase):

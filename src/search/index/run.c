@@ -539,3 +539,24 @@ void index_run_end(struct index_run *run)
     compiled_free(&run->compiled);
     mem_free(run);
 }
+
+/* ── tags ────────────────────────────────────────────────────────────────────────────────────── */
+
+/* A term outlives its documents while a run sees them, and other partitions may have it alone. */
+void index_tags(struct search_index *index, const struct index_search *search,
+                const struct search_field *field, index_tag_fn *report, void *context)
+{
+    struct slice empty = slice_from("");
+    CLEANUP(index_view_close) struct index_view view;
+    index_view_open(&view, index, search->partitions, search->now_ms, search->pace);
+    CLEANUP(index_walk_end) struct index_walk walk;
+    index_walk_begin(&walk, index, &index->terms.sorted, terms_order(field->number, empty), empty);
+    struct tree_item item;
+    while (tree_next(&walk.walk, &item) && item.order < terms_order(field->number + 1, empty) &&
+           pace_spend(search->pace, DOCUMENT_COST)) {
+        struct matcher term = { .kind = MATCHER_TERM, .term.id = load_u32(item.value.data) };
+        if (matcher_next(&term, &view) != POSTING_END && !report(context, item.key)) {
+            break;
+        }
+    }
+}

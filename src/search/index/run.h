@@ -71,6 +71,13 @@ MUST_USE bool index_run_test(struct index_run *run, struct search_record *record
 /* It may pause, too.  NULL is allowed. */
 void index_run_end(struct index_run *run);
 
+/* Returns whether more are wanted.  It may pause. */
+typedef bool index_tag_fn(void *context, struct slice tag);
+/* Reports the tags that the field has in the documents which a run would see, in ascending order.
+ * Of `search` it reads the partitions, the time and the pace. */
+void index_tags(struct search_index *index, const struct index_search *search,
+                const struct search_field *field, index_tag_fn *report, void *context);
+
 /* What scores need of the documents in some partitions, as numbers that add up across nodes.
  * Their count depends only on the query.  Any values are safe to pass to a run. */
 uint32_t index_statistics_count(const struct search_query *query);

@@ -352,6 +352,21 @@ static bool parse_aggregate_option(struct reader *reader)
     return parse_common_option(reader);
 }
 
+/* ── requests ────────────────────────────────────────────────────────────────────────────────── */
+
+static bool parse_tagvals(struct reader *reader, struct slice name)
+{
+    struct search_request *request = reader->request;
+    const struct search_field *field = search_schema_field(request->schema, name);
+    if (field == NULL || field->type != SEARCH_TAG) {
+        return search_fail(reader->args.error, field == NULL ? "No such field" : "Not a tag field");
+    }
+    request->query.root = allocate(reader, sizeof(*request->query.root));
+    *request->query.root = (struct query_node){ .kind = QUERY_ALL, .field = field };
+    request->plan = allocate(reader, sizeof(*request->plan)); /* it has no rows */
+    return true;
+}
+
 static bool parse_request(struct search_request *request, uint8_t cluster_version,
                           struct search_args args)
 {
@@ -361,6 +376,9 @@ static bool parse_request(struct search_request *request, uint8_t cluster_versio
     }
     struct slice text = search_args_next(&args);
     struct reader reader = { args, request, .options = { .limit = DEFAULT_LIMIT } };
+    if (request->command == SEARCH_COMMAND_TAGVALS) {
+        return parse_tagvals(&reader, text);
+    }
     reader.options.query.unescapes_params = feature_is_on(cluster_version, FEATURE_ESCAPED_PARAMS);
     bool is_ok = true;
     while (is_ok && reader.args.left > 0) {

@@ -1,5 +1,5 @@
 /*
- * request.h — FT.SEARCH or FT.AGGREGATE, parsed against a schema.
+ * request.h — FT.SEARCH, FT.AGGREGATE or FT.TAGVALS, parsed against a schema.
  *
  * A request crosses the wire as its words, and every node parses them alike, by the cluster version
  * that comes with them.  It never changes, so several runs may share it.
@@ -9,13 +9,13 @@
 #include "base/features.h"
 #include "search/query/query.h"
 
-enum search_command { SEARCH_COMMAND_SEARCH, SEARCH_COMMAND_AGGREGATE };
+enum search_command { SEARCH_COMMAND_SEARCH, SEARCH_COMMAND_AGGREGATE, SEARCH_COMMAND_TAGVALS };
 
 struct search_request {
     enum search_command command;
     const struct search_schema *schema;
-    struct search_query query;
-    uint64_t timeout_ms; /* TIMEOUT; 0: none was given */
+    struct search_query query; /* FT.TAGVALS: its root names the field */
+    uint64_t timeout_ms;       /* TIMEOUT; 0: none was given */
     /* The scores of words show in the answer or order it, so that several nodes have to sum their
      * word statistics first. */
     bool needs_statistics;

@@ -8,6 +8,7 @@
 #include "search/result/evaluate.h"
 #include "search/result/grouper.h"
 #include "search/result/page.h"
+#include "search/result/tags.h"
 
 /* The rows that have reached the end of a stage.  One of sorter and grouper stays empty. */
 struct gathered {
@@ -113,6 +114,9 @@ static void run_next_stage(struct gathered *gathered, struct cell *row)
 bool search_merge(const struct search_request *request, const struct slice *partials,
                   uint32_t count, struct search_budget *budget, struct reply *reply)
 {
+    if (request->command == SEARCH_COMMAND_TAGVALS) {
+        return search_tags_merge(partials, count, budget, reply);
+    }
     struct search_work work = search_work_begin(budget);
     struct gathered gathered = gathered_of(&work, request->plan->stages);
     struct cell *row = mem_zalloc(request->plan->column_count * sizeof(*row));

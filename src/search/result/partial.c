@@ -11,6 +11,7 @@
 #include "search/result/grouper.h"
 #include "search/result/load.h"
 #include "search/result/sorter.h"
+#include "search/result/tags.h"
 
 enum { RECORD_COST_BYTES = 512 }; /* of finding a key and opening its value */
 
@@ -147,6 +148,9 @@ static uint64_t scan_all(struct scan *scan)
 bool search_partial(const struct search_request *request, const struct search_source *source,
                     struct search_budget *budget, struct buffer *out)
 {
+    if (request->command == SEARCH_COMMAND_TAGVALS) {
+        return search_tags_partial(request, source, budget, out);
+    }
     struct search_work work = search_work_begin(budget);
     struct index_search search = {
         .query = &request->query,

@@ -1,5 +1,5 @@
 /*
- * result.h — from the hits of an index to the reply of FT.SEARCH or FT.AGGREGATE.
+ * result.h — from the hits of an index to the reply of a request.
  *
  * A *partial* is one node's answer for a set of partitions, as bytes.  Partials that cover every
  * partition once are merged into the reply, in any order.

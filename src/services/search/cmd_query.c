@@ -1,5 +1,5 @@
 /*
- * cmd_query.c — FT.SEARCH, FT.AGGREGATE and FT.INFO where they cannot wait for an index.
+ * cmd_query.c — the commands that read an index, where they cannot wait for it.
  */
 #include "services/table.h"
 

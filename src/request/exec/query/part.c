@@ -28,10 +28,11 @@ struct search_request *query_part_parse(const struct search_schema *schema, uint
                                         uint32_t argc, const struct slice *argv,
                                         struct search_error *error)
 {
-    bool is_search = slice_equal_nocase(argv[0], "ft.search");
-    return search_request_parse(schema, version,
-                                is_search ? SEARCH_COMMAND_SEARCH : SEARCH_COMMAND_AGGREGATE,
-                                argv + 2, argc - 2, error);
+    enum search_command command = slice_equal_nocase(argv[0], "ft.search") ? SEARCH_COMMAND_SEARCH
+                                  : slice_equal_nocase(argv[0], "ft.tagvals")
+                                      ? SEARCH_COMMAND_TAGVALS
+                                      : SEARCH_COMMAND_AGGREGATE;
+    return search_request_parse(schema, version, command, argv + 2, argc - 2, error);
 }
 
 /* ── the index ───────────────────────────────────────────────────────────────────────────────── */

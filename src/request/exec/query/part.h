@@ -36,7 +36,7 @@ struct query_part {
 void query_part_step(struct query_part *part);
 void query_part_free(struct query_part *part);
 
-/* Of a whole FT.SEARCH or FT.AGGREGATE. */
+/* Of a whole FT.SEARCH, FT.AGGREGATE or FT.TAGVALS. */
 struct search_request *query_part_parse(const struct search_schema *schema, uint8_t version,
                                         uint32_t argc, const struct slice *argv,
                                         struct search_error *error);

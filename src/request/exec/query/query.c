@@ -26,7 +26,7 @@ struct query {
     struct queries *queries;
     struct request *request;       /* owned */
     struct local_index *index;     /* pinned; NULL: no definition is known */
-    struct search_request *parsed; /* owned; of FT.SEARCH and FT.AGGREGATE */
+    struct search_request *parsed; /* owned; if it wants hits */
     struct search_error error;     /* of the parser */
     uint8_t version;               /* of the cluster, when it was parsed */
     bool is_denied;
@@ -299,7 +299,7 @@ static bool take_definition(struct query *query, struct slice stored)
     struct shard *shard = query->queries->shard;
     struct slice name = query->request->argv[1];
     if (stored.size == 0) {
-        return wants_hits(query->request)
+        return wants_hits(query->request) && query->request->command->id != COMMAND_ID_ft_tagvals
                    ? fail(query, "%.*s: no such index", (int)min_u64(name.size, 256), name.data)
                    : fail(query, "Unknown index name");
     }

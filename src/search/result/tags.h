@@ -1,0 +1,14 @@
+/*
+ * tags.h — search_partial and search_merge for FT.TAGVALS.
+ *
+ * A partial is the tags in ascending order, each with its size before it.
+ */
+#pragma once
+
+#include "search/result/result.h"
+
+MUST_USE bool search_tags_partial(const struct search_request *request,
+                                  const struct search_source *source, struct search_budget *budget,
+                                  struct buffer *out);
+MUST_USE bool search_tags_merge(const struct slice *partials, uint32_t count,
+                                struct search_budget *budget, struct reply *reply);
