@@ -8,6 +8,7 @@
 #include "base/order.h"
 #include "base/seal.h"
 #include "search/index/index.h"
+#include "search/result/filter.h"
 #include "storage/kv/keyspace.h"
 
 enum { FREED_MARKS = 8192 };
@@ -137,6 +138,7 @@ static void key_index(struct upkeep *upkeep, const struct mark *mark)
         if (record.expire_ms != KV_NO_EXPIRY && record.stale_ms >= record.expire_ms) {
             record.stale_ms = KV_NO_EXPIRY; /* the key goes first */
         }
+        search_filter_apply(index->schema, key, &record, &upkeep->pace);
         index_put(index->contents, key, mark->partition, &record, &upkeep->pace);
         record_close(&record);
     } else {

@@ -149,8 +149,15 @@ class Schema:
         kinds = ["TEXT", *rng.choices(["TEXT", "TAG", "TAG", "NUMERIC", "GEO", "VECTOR"], k=5)]
         self.fields = [Field(rng, self, "rank", "NUMERIC"), Field(rng, self, "kind", "TAG"),
                        *(Field(rng, self, f"f{at}", kind) for at, kind in enumerate(kinds))]
+        rank, kind = (field.name for field in self.fields[:2])
+        self.filter, self.takes = rng.choice([(None, lambda *_: True)] * 5 + [
+            (f"@{rank} % 4 != 1", lambda _, value: value["rank"] % 4 != 1),
+            (f"@{kind} != 'eel' || contains(@__key, '2')",
+             lambda key, value: value["kind"] != "eel" or "2" in key),
+            *[("!exists(@more0)", lambda _, value: "more0" not in value)] * (not is_json)])
         self.words = ["ON", "JSON" if is_json else "HASH", "PREFIX", len(self.prefixes),
                       *self.prefixes, *([] if own is None else ["STOPWORDS", len(own), *own]),
+                      *["FILTER", self.filter] * bool(self.filter),
                       "SCHEMA", *(word for field in self.fields for word in field.words)]
 
     def of_kind(self, *kinds):
@@ -168,7 +175,7 @@ class Schema:
         documents = {}
         for key, value in values.items():
             try:
-                if key.startswith(self.prefixes):
+                if key.startswith(self.prefixes) and self.takes(key, value):
                     documents[key] = {
                         field: list(map(field.parse, member if field.is_multiple else [member]))
                         for field in self.fields if (member := value.get(field.member)) is not None}

@@ -147,8 +147,10 @@ class Life:
         if info["indexing"]:    # a build has yet to find out which keys are unfit
             self.test.assertTrue(len(self.documents) <= info["num_docs"] <= covered, info)
             return
+        taken = sum(key.startswith(self.schema.prefixes) and self.schema.takes(key, value)
+                    for key, value in self.values.items())
         self.test.assertEqual((info["num_docs"], info["hash_indexing_failures"]),
-                              (len(self.documents), covered - len(self.documents)))
+                              (len(self.documents), taken - len(self.documents)))
 
     def tags(self):
         field = self.rng.choice(self.schema.of_kind("TAG"))

@@ -148,6 +148,41 @@ TEST(all_parts_read_a_parameter_by_the_version_of_their_coordinator)
     several_free(&nodes);
 }
 
+TEST(a_filter_takes_a_hash_as_soon_as_the_field_that_excluded_it_has_expired)
+{
+    struct machine *machine = lone_new();
+    machine->minidb->is_expiry_active = false;
+    CHECK(begins(say(machine, "FT.CREATE i FILTER !exists(@lock) SCHEMA t TAG"), "+OK"));
+    CHECK(begins(say(machine, "HSET k t a lock 1"), ":2"));
+    CHECK(begins(say(machine, "HPEXPIRE k 1000 FIELDS 1 lock"), "*1\r\n:1"));
+    CHECK(begins(say(machine, COUNT("*")), FOUND(0)));
+    CHECK(strstr(say(machine, "FT.INFO i"), "hash_indexing_failures\r\n:0\r\n") != NULL);
+    pass(machine, 1000 * MS, /* until_answer= */ false);
+    CHECK(begins(say(machine, COUNT("@t:{a}")), FOUND(1)));
+    machine_free(machine);
+}
+
+TEST(what_an_earlier_release_would_refuse_waits_for_the_upgrade)
+{
+    static const char *const requests[] = {
+        "FT.SEARCH i * INKEYS 1 k",
+        "FT.TAGVALS i t",
+        "FT.CREATE j FILTER @t==1 SCHEMA t TAG",
+    };
+    struct several nodes = several_with(
+        32, 4, (const char *const[]){ "initial-cluster-version", "0.5", "groups", "1", NULL });
+    CHECK(begins(say(nodes.leader, CREATE), "+OK"));
+    for (size_t i = 0; i < ARRAY_COUNT(requests); i++) {
+        CHECK(strstr(say(nodes.outsider, requests[i]), "needs cluster version 0.6") != NULL);
+    }
+    CHECK(begins(say(nodes.leader, "CLUSTER UPGRADE"), "+OK"));
+    wait_ms(&nodes, 1000);
+    for (size_t i = 0; i < ARRAY_COUNT(requests); i++) {
+        CHECK(begins(say(nodes.outsider, requests[i]), i == 0 ? FOUND(0) : i == 1 ? "*0" : "+OK"));
+    }
+    several_free(&nodes);
+}
+
 TEST(a_node_without_the_catalog_uses_the_current_definition)
 {
     struct several nodes = warmed(6, 4, "1");

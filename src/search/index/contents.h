@@ -54,6 +54,7 @@ struct index_slot {
     };
     uint16_t partition;
     bool has_ended;
+    bool is_excluded; /* no failure: it is kept only because it will go stale */
 };
 
 struct index_counts {

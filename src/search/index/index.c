@@ -218,7 +218,7 @@ static void count_document(struct search_index *index, const struct index_slot *
 {
     struct index_counts *counts = &index->partitions[slot->partition].counts;
     if (slot->born == GENERATION_NEVER) {
-        counts->failures += (uint64_t)change;
+        counts->failures += slot->is_excluded ? 0 : (uint64_t)change;
         return;
     }
     index->documents += (uint64_t)change;
@@ -339,20 +339,26 @@ void index_put(struct search_index *index, struct slice key, uint32_t partition,
 {
     size_t skipped = index->common_prefix_bytes;
     ASSERT(partition < index->partition_count && key.size >= skipped);
+    if (record->is_excluded && record->stale_ms == KV_NO_EXPIRY) {
+        index_remove(index, key, pace);
+        return;
+    }
     begin_write(index);
-    const struct search_field *unfit = invert_read(index, record, pace);
+    const struct search_field *unfit =
+        record->is_excluded ? NULL : invert_read(index, record, pace);
+    bool is_wanted = unfit == NULL && !record->is_excluded;
     struct index_document *old = index_find(index, key);
-    if (unfit == NULL && old != NULL && is_fit(index, old) && old->digest == index->draft.digest) {
+    if (is_wanted && old != NULL && is_fit(index, old) && old->digest == index->draft.digest) {
         follow_record(index, old, record);
         end_write(index, pace);
         return;
     }
     uint32_t id = take_id(index);
-    bool fits = unfit == NULL && id <= SEARCH_DOCUMENTS_MAX;
+    bool fits = is_wanted && id <= SEARCH_DOCUMENTS_MAX;
     if (fits) {
         index_slot(index, id)->partition = (uint16_t)partition;
         invert_add(index, id, pace);
-    } else {
+    } else if (!record->is_excluded) {
         note_failure(index, key, unfit);
     }
     struct index_document *document = assemble(index, key, id, pace);
@@ -365,6 +371,7 @@ void index_put(struct search_index *index, struct slice key, uint32_t partition,
         .key_order = terms_abbreviate(slice_make(document->bytes + skipped, key.size - skipped)),
         .length = index->draft.length,
         .partition = (uint16_t)partition,
+        .is_excluded = record->is_excluded,
     };
     count_document(index, index_slot(index, id), 1);
     follow_record(index, document, record);

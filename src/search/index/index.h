@@ -41,7 +41,8 @@ bool index_free_step(struct search_index *index);
 /* ── writes ──────────────────────────────────────────────────────────────────────────────────── */
 
 /* The schema covers the key, whose bytes have to outlast pauses.  An unfit record is counted as a
- * failure, and matches no query.  It is cheap if no indexed value has changed. */
+ * failure, and matches no query.  An excluded one matches none either, but may go stale.  It is
+ * cheap if no indexed value has changed. */
 void index_put(struct search_index *index, struct slice key, uint32_t partition,
                struct search_record *record, struct pace *pace);
 /* The key need not be there. */

@@ -37,6 +37,7 @@ bool record_open(struct search_record *record, const struct search_schema *schem
     record->version = kv_entry_version(entry);
     record->expire_ms = items->expire_ms;
     record->stale_ms = KV_NO_EXPIRY;
+    record->is_excluded = false;
     if (items->large == NULL) {
         items_take_text(items, items->text);
         record->doc = doc_of_text(items->text);

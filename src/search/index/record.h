@@ -15,6 +15,7 @@ struct search_record {
     uint64_t version;
     uint64_t expire_ms; /* of the key; KV_NO_EXPIRY: never */
     uint64_t stale_ms;  /* when the next field of a hash expires; likewise */
+    bool is_excluded;   /* by the index's FILTER (result/filter.h) */
     struct doc doc;     /* of a JSON document */
     struct items items; /* of a hash, without its expired fields */
 };

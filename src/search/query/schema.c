@@ -10,6 +10,7 @@
 #include "base/text.h"
 #include "base/wire.h"
 #include "search/query/args.h"
+#include "search/query/request.h"
 
 #include <stdlib.h>
 
@@ -334,8 +335,8 @@ static bool parse_language(struct search_args *args, struct search_schema *schem
 static bool parse_index_option(struct search_args *args, struct search_schema *schema)
 {
     static const char *const left_out[] = {
-        "FILTER",   "LANGUAGE_FIELD", "SCORE_FIELD",     "PAYLOAD_FIELD", "TEMPORARY", "NOOFFSETS",
-        "NOFIELDS", "NOFREQS",        "SKIPINITIALSCAN", "INDEXALL",      NULL,
+        "LANGUAGE_FIELD", "SCORE_FIELD", "PAYLOAD_FIELD",   "TEMPORARY", "NOOFFSETS",
+        "NOFIELDS",       "NOFREQS",     "SKIPINITIALSCAN", "INDEXALL",  NULL,
     };
     if (search_args_take(args, "ON")) {
         schema->is_json = search_args_take(args, "JSON");
@@ -344,6 +345,9 @@ static bool parse_index_option(struct search_args *args, struct search_schema *s
     }
     if (search_args_take(args, "PREFIX")) {
         return parse_prefixes(args, schema);
+    }
+    if (search_args_take(args, "FILTER")) {
+        return search_args_text(args, "FILTER", &schema->filter_text);
     }
     if (search_args_take(args, "STOPWORDS")) {
         return parse_stop_words(args, schema);
@@ -357,6 +361,19 @@ static bool parse_index_option(struct search_args *args, struct search_schema *s
     /* Every index is as these two ask: open to more text fields, and without highlighting. */
     return search_args_take(args, "MAXTEXTFIELDS") || search_args_take(args, "NOHL") ||
            search_args_refuse(args, left_out);
+}
+
+/* After LOAD *, an expression may also name the fields of a hash that the schema lacks. */
+static bool parse_filter(struct search_schema *schema, struct search_error *error)
+{
+    if (schema->filter_text.data == NULL) {
+        return true;
+    }
+    const struct slice words[] = { slice_from("*"), slice_from("LOAD"), slice_from("*"),
+                                   slice_from("FILTER"), schema->filter_text };
+    schema->filter = search_request_parse(schema, VERSION_0_6, SEARCH_COMMAND_AGGREGATE, words,
+                                          ARRAY_COUNT(words), error);
+    return schema->filter != NULL;
 }
 
 static bool parse_index(struct search_schema *schema, struct search_error *error)
@@ -377,7 +394,7 @@ static bool parse_index(struct search_schema *schema, struct search_error *error
         is_ok = args.left > 0 ? parse_index_option(&args, schema)
                               : search_fail(error, "No schema found");
     }
-    return is_ok && parse_fields(&args, schema);
+    return is_ok && parse_fields(&args, schema) && parse_filter(schema, error);
 }
 
 /* ── packed words ────────────────────────────────────────────────────────────────────────────── */
@@ -467,6 +484,7 @@ void search_schema_free(struct search_schema *schema)
     for (uint32_t i = 0; i < schema->field_count; i++) {
         doc_path_free(&schema->fields[i].path);
     }
+    search_request_free(schema->filter);
     mem_free(schema->missing_language);
     mem_free(schema->fields);
     mem_free(schema->by_name);

@@ -49,6 +49,9 @@ struct search_schema {
     bool is_json;
     const struct slice *prefixes; /* at least one; by default the empty one */
     uint32_t prefix_count;
+    struct slice filter_text; /* FILTER; NULL data: there is none */
+    /* Owned: the same as the one step of an aggregate, for result/filter.h.  NULL likewise. */
+    struct search_request *filter;
     struct slice *stop_words; /* sorted, not folded; by default Redis's 33 */
     uint32_t stop_word_count;
     bool has_own_stop_words;

@@ -93,12 +93,16 @@ void search_schema_describe(const struct search_schema *schema, bool is_resp3, s
 
     bool has_language = strcmp(schema->language, "english") != 0;
     reply_text(reply, "index_definition");
-    reply_map(reply, has_language ? 4 : 3);
+    reply_map(reply, 3U + has_language + (schema->filter != NULL));
     reply_field_text(reply, "key_type", schema->is_json ? "JSON" : "HASH");
     reply_text(reply, "prefixes");
     reply_array(reply, schema->prefix_count);
     for (uint32_t i = 0; i < schema->prefix_count; i++) {
         reply_bulk(reply, schema->prefixes[i]);
+    }
+    if (schema->filter != NULL) {
+        reply_text(reply, "filter");
+        reply_bulk(reply, schema->filter_text);
     }
     if (has_language) {
         reply_field_text(reply, "default_language", schema->language);

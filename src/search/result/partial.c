@@ -8,6 +8,7 @@
 
 #include "base/mem.h"
 #include "search/result/evaluate.h"
+#include "search/result/filter.h"
 #include "search/result/grouper.h"
 #include "search/result/load.h"
 #include "search/result/sorter.h"
@@ -73,6 +74,7 @@ static bool open_record(struct scan *scan)
     if (record->version == hit->version) {
         return true;
     }
+    search_filter_apply(scan->loader.request->schema, hit->key, record, scan->work->budget->pace);
     if (index_run_test(scan->run, record, hit)) {
         scan->spares += scan->spares < scan->stage->sort.limit;
         return true;

@@ -19,7 +19,8 @@ static void store(struct command_ctx *ctx, struct search_schema *schema,
 {
     if (schema == NULL) {
         reply_error(ctx->reply, error->text);
-    } else if (index_catalog_admits(ctx, schema->packed.size, altered.packed.size)) {
+    } else if ((schema->filter == NULL || !command_lacks(ctx, FEATURE_INDEX_FILTER)) &&
+               index_catalog_admits(ctx, schema->packed.size, altered.packed.size)) {
         catalog_revise(ctx);
         bool keeps_id = altered.id != 0 && command_has(ctx, FEATURE_ALTER_IN_PLACE);
         index_catalog_set(ctx, (struct index_definition){

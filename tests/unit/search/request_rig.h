@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "document/cut.h"
 #include "search/index/run.h"
+#include "search/result/filter.h"
 #include "search/result/result.h"
 #include "storage/values/items_large.h"
 
@@ -111,6 +112,7 @@ static inline void rig_put_bytes(struct rig *rig, const char *name, struct slice
     struct search_record record;
     bool is_open = record_open(&record, rig->schema, kv_peek(rig->kv, key, hash), RIG_NOW_MS);
     ASSERT(is_open);
+    search_filter_apply(rig->schema, key, &record, NULL);
     index_put(rig->index, key, (uint8_t)name[key.size - 1] % RIG_PARTITIONS, &record, NULL);
     record_close(&record);
 }

@@ -62,6 +62,8 @@ TEST(schemas)
            " ip",
            "!HNSW data_type FLOAT64 dim 3 distance_metric IP M 4 ef_construction 200 "
            "ef_runtime 10]");
+    create("i FILTER @n>1 LANGUAGE dutch SCHEMA n NUMERIC",
+           "![key_type HASH prefixes [] filter @n>1 default_language dutch default_score 1]");
     alter("SCHEMA ADD b GEO NOINDEX",
           "!SEPARATOR , flags []} {identifier b attribute b type GEO flags [NOINDEX]}]");
     alter("SCHEMA ADD SORTABLE b TAG", "!expected SCHEMA ADD and a field");
@@ -74,6 +76,10 @@ TEST(bad_schemas)
     create("i ON HASH", "No schema found");
     create("i SCHEMA", "!SCHEMA: an argument is missing");
     create("i PREFIX 9 a SCHEMA a TAG", "!the count is 9, but 4 follow");
+    create("i FILTER @n> SCHEMA n NUMERIC", "!Syntax error at offset 3");
+    create("i FILTER `` SCHEMA n NUMERIC", "!Syntax error at offset 0");
+    create("i FILTER @n>$p SCHEMA n NUMERIC", "!no such parameter");
+    create("i ON JSON FILTER @m>1 SCHEMA $.m AS n NUMERIC", "!`m` not loaded nor in schema");
     create("i TEMPORARY 5 SCHEMA a TAG", "ERR TEMPORARY is not supported");
     create("i LANGUAGE chinese SCHEMA a TAG", "ERR LANGUAGE chinese is not supported");
     create("i SCHEMA a TEXT PHONETIC dm:en", "ERR PHONETIC is not supported");
