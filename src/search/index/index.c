@@ -221,6 +221,8 @@ static void count_document(struct search_index *index, const struct index_slot *
         counts->failures += slot->is_excluded ? 0 : (uint64_t)change;
         return;
     }
+    ASSERT(!slot->is_excluded);
+    ASSERT(change > 0 || (counts->documents > 0 && counts->words >= slot->length));
     index->documents += (uint64_t)change;
     counts->documents += (uint64_t)change;
     counts->words += (uint64_t)change * slot->length;

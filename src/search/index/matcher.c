@@ -294,6 +294,7 @@ static uint32_t high_frequency(const struct matcher *matcher, const struct index
     for (size_t count = pairs.size / 8; count > 1; count -= count / 2) {
         low += load_u64(low + (count / 2 - 1) * 8) >> 32 < matcher->term.id ? count / 2 * 8 : 0;
     }
+    ASSERT(pairs.size > 0 && load_u64(low) >> 32 == matcher->term.id);
     (void)pace_spend(view->pace, DOCUMENT_COST);
     return (uint32_t)load_u64(low);
 }

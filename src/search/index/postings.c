@@ -17,6 +17,21 @@ struct postings_block {
     uint32_t last;  /* a copy, so that a search touches only one block */
 };
 
+static uint32_t id_of(uint32_t posting)
+{
+    return posting >> POSTING_ID_SHIFT;
+}
+
+/* It touches no items of other blocks. */
+static void check_block(const struct postings *postings, uint32_t at)
+{
+    const struct postings_block *block = &postings->blocks[at];
+    ASSERT(block->count > 0 && block->count <= BLOCK_POSTINGS_MAX);
+    ASSERT(block->count <= postings->count && block->last == block->items[block->count - 1]);
+    ASSERT(at == 0 || id_of(block[-1].last) < id_of(block->items[0]));
+    ASSERT(at + 1 == postings->block_count || id_of(block->last) < id_of(block[1].last));
+}
+
 /* How many items are below `least`.  It has no branch to mispredict. */
 static uint32_t rank_in(const uint32_t *items, uint32_t count, uint32_t least)
 {
@@ -40,6 +55,8 @@ static void insert_item(uint32_t *items, uint32_t count, uint32_t posting)
 {
     bool is_last = count == 0 || items[count - 1] < posting;
     uint32_t at = is_last ? count : rank_in(items, count, posting);
+    ASSERT(at == 0 || id_of(items[at - 1]) < id_of(posting));
+    ASSERT(at == count || id_of(posting) < id_of(items[at]));
     memmove(items + at + 1, items + at, (count - at) * sizeof(*items));
     items[at] = posting;
 }
@@ -47,7 +64,7 @@ static void insert_item(uint32_t *items, uint32_t count, uint32_t posting)
 static bool remove_item(uint32_t *items, uint32_t count, uint32_t id)
 {
     uint32_t at = rank_in(items, count, id << POSTING_ID_SHIFT);
-    if (at == count || items[at] >> POSTING_ID_SHIFT != id) {
+    if (at == count || id_of(items[at]) != id) {
         return false;
     }
     memmove(items + at, items + at + 1, (count - at - 1) * sizeof(*items));
@@ -99,7 +116,7 @@ static void remove_block(uint64_t *bytes, struct postings *postings, uint32_t at
 
 void postings_add(uint64_t *bytes, struct postings *postings, uint32_t id, uint32_t frequency)
 {
-    ASSERT(id < POSTING_END);
+    ASSERT(id < POSTING_END && frequency > 0);
     uint32_t posting =
         id << POSTING_ID_SHIFT | (frequency < POSTING_FREQUENT ? frequency : POSTING_FREQUENT);
     uint32_t count = postings->count++;
@@ -116,6 +133,7 @@ void postings_add(uint64_t *bytes, struct postings *postings, uint32_t id, uint3
     if (postings->blocks[at].count == BLOCK_POSTINGS_MAX) {
         if (is_last) { /* a build leaves full blocks */
             insert_block(bytes, postings, at + 1, &posting, 1);
+            check_block(postings, at + 1);
             return;
         }
         uint32_t half = BLOCK_POSTINGS_MAX / 2;
@@ -127,6 +145,7 @@ void postings_add(uint64_t *bytes, struct postings *postings, uint32_t id, uint3
     resize_block(bytes, block, block->count + 1);
     insert_item(block->items, block->count - 1, posting);
     block->last = block->items[block->count - 1];
+    check_block(postings, at);
 }
 
 static void merge_with_previous(uint64_t *bytes, struct postings *postings, uint32_t at)
@@ -138,6 +157,7 @@ static void merge_with_previous(uint64_t *bytes, struct postings *postings, uint
     if (block[-1].count + block->count <= BLOCK_POSTINGS_MAX / 2) {
         extend_block(bytes, block - 1, block->items, block->count);
         remove_block(bytes, postings, at);
+        check_block(postings, at - 1);
     }
 }
 
@@ -150,6 +170,7 @@ bool postings_remove(uint64_t *bytes, struct postings *postings, uint32_t id)
     }
     uint32_t at = find_block(postings, 0, id << POSTING_ID_SHIFT);
     struct postings_block *block = &postings->blocks[at];
+    check_block(postings, at);
     if (!remove_item(block->items, block->count, id)) {
         return false;
     }
@@ -161,6 +182,8 @@ bool postings_remove(uint64_t *bytes, struct postings *postings, uint32_t id)
         merge_with_previous(bytes, postings, at + 1);
     }
     merge_with_previous(bytes, postings, at);
+    ASSERT(postings->block_count <= postings->count);
+    ASSERT(postings->block_count > 0 || postings->count == 0);
     return true;
 }
 

@@ -3,6 +3,7 @@
  */
 #include "search/index/terms.h"
 
+#include "base/assert.h"
 #include "base/hash.h"
 #include "base/text.h"
 #include "search/index/words.h"
@@ -177,6 +178,7 @@ struct term *terms_intern(struct terms *terms, uint32_t field, struct slice text
 
 static void free_term(struct terms *terms, struct term *term)
 {
+    ASSERT(terms_at(terms, term->link.id) == term && term->postings.block_count == 0);
     if (term->stem != NULL) {
         leave_stem(terms, term);
     }
@@ -187,9 +189,11 @@ static void free_term(struct terms *terms, struct term *term)
 
 static void count_posting(struct terms *terms, struct stem *stem, int change)
 {
+    ASSERT(change > 0 || terms->postings > 0);
     terms->edits += 1;
     terms->postings += (uint64_t)change;
     if (stem != NULL && stem->counted_in != terms->batch) {
+        ASSERT(change > 0 || stem->documents > 0);
         stem->counted_in = terms->batch;
         stem->documents += (uint32_t)change;
         if (stem->documents < terms_common_documents(terms) / 2) {
