@@ -2,8 +2,9 @@
  * fuzz_search_index.c — requests on an index whose schema and documents are fuzzed, too.
  *
  * The first line is the definition.  Each further line begins with a byte that says what it is:
- * `?` FT.SEARCH, `!` FT.AGGREGATE, `.` background work; any other is a key, followed by its value.
- * A malformed value deletes the key.  At the end, removing all keys must leave the index empty.
+ * `?` FT.SEARCH, `!` FT.AGGREGATE, `#` FT.TAGVALS, `.` background work; any other is a key,
+ * followed by its value.  A malformed value deletes the key.  At the end, removing all keys must
+ * leave the index empty.
  */
 #include "unit/search/request_rig.h"
 
@@ -39,7 +40,7 @@ static void ask(struct rig *rig, enum search_command command, struct slice line)
 {
     struct search_request *request = rig_parse(rig, command, line);
     struct buffer answers[2] = { 0 };
-    bool is_exact = request != NULL && command == SEARCH_COMMAND_SEARCH;
+    bool is_exact = request != NULL && command != SEARCH_COMMAND_AGGREGATE;
     for (uint32_t i = 0; is_exact && i < request->query.vector_count; i++) {
         is_exact = !request->query.vectors[i]->field->vector.is_hnsw;
     }
@@ -60,6 +61,8 @@ static void run_line(struct rig *rig, char kind, struct slice text)
 {
     if (kind == '?' || kind == '!') {
         ask(rig, kind == '?' ? SEARCH_COMMAND_SEARCH : SEARCH_COMMAND_AGGREGATE, text);
+    } else if (kind == '#') {
+        ask(rig, SEARCH_COMMAND_TAGVALS, text);
     } else if (kind == '.') {
         while (index_has_work(rig->index)) {
             index_work(rig->index, NULL);

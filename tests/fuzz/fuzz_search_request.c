@@ -2,8 +2,8 @@
  * fuzz_search_request.c — queries, options, expressions and partials, on a small index.
  *
  * The first byte chooses the command and the type of keys, and the rest of the line is the request.
- * FT.SEARCH has to answer the same from one partial as from three.  The bytes after the line damage
- * a partial, in pairs of an offset and a mask; merging it may give any well-formed reply.
+ * All but aggregates answer the same from one partial as from three.  The bytes after the line
+ * damage a partial, in pairs of an offset and a mask; merging it may give any well-formed reply.
  */
 #include "unit/search/request_rig.h"
 
@@ -31,7 +31,7 @@ static void merge_damaged(struct rig *rig, const struct search_request *request,
 {
     CLEANUP(buffer_free) struct buffer partial = { 0 };
     CLEANUP(buffer_free) struct buffer out = { 0 };
-    if (!rig_partial(rig, request, 0, 1, &partial)) {
+    if (!rig_partial(rig, request, 0, 1, &partial) || partial.size == 0) {
         return;
     }
     for (size_t i = 0, at = 0; i + 1 < size; i += 2) {
@@ -52,9 +52,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct rig *rig = rig_of_fruit((data[0] & 2) != 0);
     const uint8_t *newline = memchr(data + 2, '\n', size - 2);
     size_t end = newline != NULL ? (size_t)(newline - data) : size;
-    struct search_request *request =
-        rig_parse(rig, data[0] % 2 == 0 ? SEARCH_COMMAND_SEARCH : SEARCH_COMMAND_AGGREGATE,
-                  slice_make(data + 2, end - 2));
+    enum search_command command = data[0] == 't'     ? SEARCH_COMMAND_TAGVALS
+                                  : data[0] % 2 == 0 ? SEARCH_COMMAND_SEARCH
+                                                     : SEARCH_COMMAND_AGGREGATE;
+    struct search_request *request = rig_parse(rig, command, slice_make(data + 2, end - 2));
     ASSERT((request == NULL) == (rig->budget.error.text[0] != '\0'));
     if (request != NULL) {
         compare_answers(rig, request);

@@ -371,6 +371,7 @@ def make_searches():
           b"SCHEMA t AS u TEXT WEIGHT 2 NOSTEM SORTABLE UNF g TAG SEPARATOR | INDEXEMPTY p GEO")
     write("search_schema", "json", b"i ON JSON SCHEMA $.a[*] AS n NUMERIC NOINDEX $..v VECTOR HNSW "
           b"10 TYPE FLOAT64 DIM 3 DISTANCE_METRIC IP M 4 EPSILON 0.1 INDEXMISSING")
+    write("search_schema", "filter", b"i FILTER @n>1||lower(@x)==@__key SCHEMA m AS n NUMERIC")
     vector = "PARAMS 4 v aaa?bbb? k 3 DIALECT 2"
     requests = [
         r'0 `@t|u:red ap*|-"green pear" ~%plum% @g:{a\-b|*c}` WITHSCORES FILTER n (1 inf',
@@ -382,7 +383,12 @@ def make_searches():
         "STDDEV 1 @n SORTBY 2 @c DESC MAX 2 GROUPBY 0 REDUCE AVG 1 @c",
         "1 * LOAD * FILTER exists(@n)&&!(@n%2^-1>=3||@t=='a') APPLY geodistance(@p,1,2) LIMIT 1 3",
         "3 red ADDSCORES APPLY format('%s%%%s',substr(upper(@t),-2,1),contains(@t,'e')) APPLY "
-        "case(log(@n),parsetime(timefmt(month(@n),'%F'),'%F'),null) AS w SORTBY 1 @w"]
+        "case(log(@n),parsetime(timefmt(month(@n),'%F'),'%F'),null) AS w SORTBY 1 @w",
+        r"0 `((($w*|red) @g:{$g $w|x})|%$w%)` SCORER TFIDF WITHSCORES INKEYS 3 a c z "
+        r"PARAMS 4 w r\-d g x\ y DIALECT 3",
+        "2 `~red=>[KNN 2 @v $v]` RETURN 3 $..* g $.a INKEYS 2 a b PARAMS 2 v aaa?bbb?",
+        "3 * LOAD 4 $.a[*] AS a g APPLY @n+@a AS n FILTER exists(@g) SORTBY 1 @t DIALECT 3",
+        "t g"]
     for number, request in enumerate(requests):
         write("search_request", f"request-{number}", f"{request}\n\x0b\x01".encode())
     indexes = {
@@ -390,6 +396,12 @@ def make_searches():
         "at `ΟΔΟΣ red pear` g x,Ⱥ\nbt ``\nct red g y\nat `red pear`\n"
         '?`"red pear"|%rad% -@g:{*y}` WITHSCORES\n?ismissing(@g)|re* SORTBY t DESC DIALECT 2\n'
         "!* LOAD * GROUPBY 1 @g REDUCE TOLIST 1 @t",
+        "filter": "i FILTER `@n%2==1&&(!exists(@x)||startswith(@__key,'kb'))` SCHEMA n NUMERIC "
+        "g TAG t TEXT WEIGHT 0.5\nan 1 g x,Y t `run runs`\nbn 3 x 1 g y t run\ncn 2 g z\n#g\n"
+        "?run SCORER TFIDF WITHSCORES\nan 1 x 1\n#g",
+        "matches": "i ON JSON FILTER @n>0 SCHEMA $..n AS n NUMERIC $.g[*] AS g TAG\n"
+        'a{"n":1,"g":["x",true],"o":{"n":[2]}}\nb{"n":0,"g":[]}\n#g\n'
+        "?* RETURN 3 n g $..* DIALECT 3\n!* GROUPBY 1 @g REDUCE SUM 1 @n DIALECT 3",
         "numbers": "i SCHEMA n NUMERIC m NUMERIC NOINDEX p GEO\nan inf p 180,85\nbn -0 m 1 p 0,0\n"
         "?* SORTBY m DESC\n?`@p:[1 90 1e300 km] -@n:[(0 inf]` SORTBY n\n"
         "!* APPLY timefmt(@n) GROUPBY 0 REDUCE QUANTILE 2 @n 1",

@@ -11,19 +11,19 @@ static inline const char *show_resp(const char *at, struct buffer *out)
 {
     const char *end = rawmemchr(at, '\r');
     const char *next = end + 2;
-    long count = strchr("*%$", *at) != NULL ? strtol(at + 1, NULL, 10) : 0;
+    long count = strchr("*~%$", *at) != NULL ? strtol(at + 1, NULL, 10) : 0;
     if (*at == '_' || count < 0) {
         buffer_append_text(out, "nil");
     } else if (*at == '$') {
         buffer_append(out, next, (size_t)count);
         next += count + 2;
-    } else if (*at == '*' || *at == '%') {
-        buffer_append_text(out, *at == '*' ? "[" : "{");
-        for (long i = 0; i < (*at == '*' ? count : 2 * count); i++) {
+    } else if (*at == '*' || *at == '~' || *at == '%') {
+        buffer_append_text(out, *at != '%' ? "[" : "{");
+        for (long i = 0; i < (*at != '%' ? count : 2 * count); i++) {
             buffer_append_text(out, i > 0 ? " " : "");
             next = show_resp(next, out);
         }
-        buffer_append_text(out, *at == '*' ? "]" : "}");
+        buffer_append_text(out, *at != '%' ? "]" : "}");
     } else {
         buffer_append(out, at + 1, (size_t)(end - at - 1));
     }

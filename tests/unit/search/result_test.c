@@ -292,6 +292,46 @@ TEST(keys_change_during_a_run)
                  "[1 b [u C]]");
     search_while(move_c, "red SORTBY u RETURN 1 u", "[1 a [u b]]");
     search_while(move_a, "* SORTBY n RETURN 1 n LIMIT 1 1", "[4 b [n 10.0]]");
+    search_while(move_c, "* INKEYS 2 a c RETURN 1 n", "[2 a [n 3] c [n 50]]");
+}
+
+TEST(a_key_that_changes_during_a_run_is_filtered_again)
+{
+    struct rig *rig = rig_new("i FILTER @n<10 SCHEMA g TAG");
+    rig_put(rig, "a", "n 1");
+    rig_put(rig, "c", "n 2");
+    rig->before_find = move_c;
+    search(rig, "*", "[1 a [n 1]]");
+    rig_free(rig);
+}
+
+TEST(the_deepest_query_is_answered)
+{
+    CLEANUP(buffer_free) struct buffer line = { 0 };
+    struct rig *rig = rig_of_fruit(false);
+    for (uint32_t dialect = 1; dialect <= 2; dialect++) {
+        repeated(&line, "`", "(", SEARCH_QUERY_DEPTH_MAX, "plum");
+        line.size--;
+        for (uint32_t i = 0; i < SEARCH_QUERY_DEPTH_MAX; i++) {
+            buffer_append_text(&line, i % 2 == 0 ? " @g:{x})" : "|@n:[10 10])");
+        }
+        buffer_printf(&line, "` NOCONTENT DIALECT %u%c", dialect, '\0');
+        search(rig, line.data, "[2 d b]");
+    }
+    rig_free(rig);
+}
+
+TEST(all_matches_in_a_paged_document)
+{
+    CLEANUP(buffer_free) struct buffer text = { 0 };
+    CLEANUP(buffer_free) struct buffer expected = { 0 };
+    struct rig *rig = rig_new(RIG_DOCUMENTS);
+    rig_put(rig, "a", repeated(&text, "{\"a\":[", "{\"b\":[1,\"x\"]},", 3000, "7]}"));
+    search(rig, "* RETURN 1 $.a[*].b DIALECT 3",
+           repeated(&expected, "[1 a [$.a[*].b [", "[1,\"x\"],", 2999, "[1,\"x\"]]]]"));
+    search(rig, "* DIALECT 3",
+           repeated(&expected, "[1 a [$ [{\"a\":[", "{\"b\":[1,\"x\"]},", 3000, "7]}]]]"));
+    rig_free(rig);
 }
 
 static void cancel(struct pace *pace)
@@ -300,10 +340,11 @@ static void cancel(struct pace *pace)
 }
 
 /* Raises the budget until the request succeeds.  Until then each reply is nothing but the error. */
-static void check_starved(const char *line, bool lacks_time, const char *expected)
+static void check_starved(enum search_command command, const char *line, bool lacks_time,
+                          const char *expected)
 {
-    struct rig *rig = rig_of_fruit(false);
-    struct search_request *request = rig_parse(rig, SEARCH_COMMAND_AGGREGATE, slice_from(line));
+    struct rig *rig = rig_of_fruit(strstr(line, "DIALECT 3") != NULL);
+    struct search_request *request = rig_parse(rig, command, slice_from(line));
     struct reply reply = { .is_error = true };
     for (size_t allowed = 0; reply.is_error; allowed += 16) {
         CLEANUP(buffer_free) struct buffer out = { 0 };
@@ -323,9 +364,13 @@ static void check_starved(const char *line, bool lacks_time, const char *expecte
 TEST(an_answer_is_whole_or_an_error)
 {
     for (int lacks_time = 0; lacks_time < 2; lacks_time++) {
-        check_starved("* LOAD * SORTBY 1 @t LIMIT 2 1", lacks_time,
+        check_starved(SEARCH_COMMAND_TAGVALS, "g", lacks_time, "[x y]");
+        check_starved(SEARCH_COMMAND_SEARCH, "red RETURN 1 $.a[*] DIALECT 3", lacks_time,
+                      "!{$.a[*] [true,null]}");
+        check_starved(SEARCH_COMMAND_AGGREGATE, "* LOAD * SORTBY 1 @t LIMIT 2 1", lacks_time,
                       "!4 results [{extra_attributes {g x other 7 t plum} values []}]");
-        check_starved("* APPLY split(@g) AS s GROUPBY 1 @s REDUCE TOLIST 1 @s AS l "
+        check_starved(SEARCH_COMMAND_AGGREGATE,
+                      "* APPLY split(@g) AS s GROUPBY 1 @s REDUCE TOLIST 1 @s AS l "
                       "REDUCE QUANTILE 2 @n 1 AS q REDUCE FIRST_VALUE 1 @s AS f",
                       lacks_time, "!q 3 f [x y]} values []}] warning []}");
     }
