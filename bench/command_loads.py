@@ -169,7 +169,7 @@ RANDOMKEY <- ?MSETNX $many-pairs
 DBSIZE <- SET key:# 1
 MSET $ten-pairs; FLUSHDB
 MSET $ten-pairs; FLUSHALL
-SWAPDB 0 1
+SWAPDB 0 1 <- ?MSETNX $many-pairs
 """
 
 LISTS = """
