@@ -207,6 +207,17 @@ def compare(pair: list[servers.Server], load: Load, size: int, slices: int) -> t
             statistics.median(costs[0]) / batches / DEPTH / 1000)
 
 
+def report(pair: list[servers.Server], title: str, load: Load, slices: int) -> list[float]:
+    """Prints the load's line, and returns its ratios."""
+    try:
+        figures = [compare(pair, load, size, slices) for size in (SMALL, LARGE)]
+    except Failure as failure:
+        sys.exit(f"{title}: {failure}")
+    print(f"{title.replace('`', ''):60}"
+          + "".join(f"{ratio:7.2f}{us:9.1f}" for ratio, us in figures), flush=True)
+    return [ratio for ratio, _ in figures]
+
+
 @contextlib.contextmanager
 def both(module: str) -> Iterator[list[servers.Server]]:
     cores = os.sched_getaffinity(0)
@@ -265,16 +276,16 @@ def measure(options: argparse.Namespace, slices: int) -> None:
         if not loads:
             sys.exit("no load has such a command")
         print(f"{'load':60}{'small':>7}{'µs':>9}{'large':>7}{'µs':>9}")
-        ratios = {}
-        for load in loads:
-            title = load.title(table)
-            try:
-                figures = [compare(pair, load, size, slices) for size in (SMALL, LARGE)]
-            except Failure as failure:
-                sys.exit(f"{title}: {failure}")
-            ratios[title] = [ratio for ratio, _ in figures]
-            print(f"{title.replace('`', ''):60}"
-                  + "".join(f"{ratio:7.2f}{us:9.1f}" for ratio, us in figures), flush=True)
+        titled = {load.title(table): load for load in loads}
+        ratios = {title: report(pair, title, load, slices) for title, load in titled.items()}
+        # What an earlier load has left to do, or a stall of the machine, may last for a whole load.
+        high = [title for title in titled if max(ratios[title]) > MARKS[0]]
+        print(f"\nTwice more, those above {MARKS[0]}; the median counts.")
+        again = [{title: report(pair, title, titled[title], slices) for title in high}
+                 for _ in range(2)]
+        for title in high:
+            rounds = [one[title] for one in (ratios, *again)]
+            ratios[title] = [statistics.median(column) for column in zip(*rounds)]
     for reason, names in skipped.items():
         if names := list(filter(wanted.match, names)):
             print(f"\n{len(names)} skipped, since {reason}: {' '.join(names)}")
