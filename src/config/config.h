@@ -162,6 +162,7 @@ struct config {
     uint32_t initial_cluster_version;
     bool data_moved;
     bool skip_indexing;
+    uint32_t search_timeout; /* milliseconds */
     bool rejoin;
     /* TLS: see config_tls.h */
     uint16_t tls_port;

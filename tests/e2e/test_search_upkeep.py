@@ -166,6 +166,21 @@ class Standalone(Case):
         harness.await_true("its memory is freed",
                            lambda: info(node, "search")["search_used_memory_indexes"] == "0")
 
+    def test_a_build_that_has_stopped_is_dropped_with_its_memory(self):
+        for option, left in ([], 1501), (["DD"], 1):
+            node = self.server("--maxmemory", "1gb")
+            write(node, range(1500), words=100)
+            ask(node.port, "HSET", "doc:unfit", "n", "seven")
+            used = int(info(node, "memory")["maxmemory_used"])
+            self.do(node, "CONFIG", "SET", "maxmemory", used + (2 << 20))
+            self.do(node, "FT.CREATE", "i", *SCHEMA)
+            harness.await_true("the build stops", lambda: "index_build_stopped" in node.log())
+            self.do(node, "FT.DROPINDEX", "i", *option)
+            self.assertEqual(ask(node.port, "DBSIZE"), left)
+            harness.await_true("its memory is freed",
+                               lambda: info(node, "search")["search_used_memory_indexes"] == "0")
+            harness.await_true("writes go on", lambda: ask(node.port, "SET", "k", "v") == b"OK")
+
     def test_a_cache_evicts_documents_with_their_share_of_the_index(self):
         node = self.server("--maxmemory-policy", "allkeys-lru", "--maxmemory", "1gb")
         self.do(node, "FT.CREATE", "i", *SCHEMA)

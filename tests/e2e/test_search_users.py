@@ -67,6 +67,18 @@ class OneNode(harness.TestCase):
         self.assertEqual(self.user.call("FT.DROPINDEX", "i", "DD"), b"OK")
         self.assertEqual(self.admin.call("KEYS", "*"), [b"secret"])
 
+    def test_a_dump_has_only_the_indexes_that_the_user_may_query(self):
+        self.order("FT.CREATE own PREFIX 1 a: SCHEMA n NUMERIC", "FT.ALIASADD mine own",
+                   "FT.ALIASADD live i")
+        revision, *whole = self.admin.call("FT._DUMP")
+        for keys, names in (("", []), ("~a:*", [b"mine", b"own"]), ("%W~*", []),
+                            ("~a:* ~b:*", [b"i", b"live", b"mine", b"own"])):
+            self.become(f"+@all {keys}")
+            dump = self.user.call("FT._DUMP")
+            self.assertEqual(dump[0], revision)
+            self.assertCountEqual(dump[1:], [one for one in whole if one[9:9 + one[8]] in names])
+            self.assertRegex(str(self.user.call("EXEC", 1, "FT._DUMP")), "^-NOPERM")
+
     def test_the_current_definition_counts(self):
         self.become("+@all ~a:* ~b:*")
         for _ in range(5):

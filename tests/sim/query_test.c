@@ -687,6 +687,54 @@ TEST(a_drop_that_has_waited_spares_the_next_index_of_that_name)
     several_free(&nodes);
 }
 
+TEST(an_alter_that_has_waited_spares_the_next_index_of_that_name)
+{
+    struct several nodes = warmed(23, 3, "1");
+    struct machine *here = nodes.first;
+    CHECK(begins(say(here, "ACL SETUSER u on nopass +@all ~a*"), "+OK"));
+    CHECK(begins(say(here, "AUTH u any"), "+OK"));
+    CHECK(begins(say(here, "FT.CREATE j PREFIX 1 a SCHEMA t TAG"), "+OK"));
+    CHECK(begins(say(here, "ONCE c 1 FT.ALTER j SCHEMA ADD own TAG"), "+OK"));
+    CHECK(begins(say(here, "ONCE c 1 FT.ALTER j SCHEMA ADD own TAG"), "+OK"));
+    begin_saying(here, "FT.ALTER j SCHEMA ADD foreign TAG");
+    for (uint32_t i = 0; i < 10000 && queries_on(here)->count == 0; i++) {
+        turn(nodes.world);
+    }
+    front_pause(&here->minidb->dispatch, here->minidb->shard.timer_ms + 1000, false);
+    wait_ms(&nodes, 100);
+    CHECK(begins(say(nodes.leader, "FT.DROPINDEX j"), "+OK"));
+    CHECK(begins(say(nodes.leader, "FT.CREATE j SCHEMA t TAG"), "+OK"));
+    CHECK(begins(heard(here, 2000), "-ERR the index was"));
+    CHECK(strstr(say(nodes.leader, "FT.INFO j"), "foreign") == NULL);
+    several_free(&nodes);
+}
+
+TEST(a_drop_finds_the_documents_before_they_are_indexed)
+{
+    struct machine *machine = lone_new();
+    CHECK(begins(say(machine, FILL("d", 400, LONG_TEXT)), ":1"));
+    begin_saying(machine,
+                 "SET d:text 1\r\nHSET d:unfit n 1 m x\r\nHSET other n 1\r\n"
+                 "FT.CREATE i PREFIX 1 d FILTER @n!=7 SCHEMA m NUMERIC n NUMERIC w TEXT\r\n"
+                 "FT.DROPINDEX i DD\r\nDBSIZE\r\nEXISTS d:text d:unfit other d7");
+    CHECK(begins(heard(machine, 2000), "+OK\r\n:2\r\n:1\r\n+OK\r\n+OK\r\n:4\r\n:4\r\n"));
+    machine_free(machine);
+}
+
+TEST(the_option_limits_the_searches_that_name_no_timeout)
+{
+    struct several nodes = warmed(24, 3, "1");
+    cut_off(&nodes, nodes.first);
+    CHECK(begins(say(nodes.first, "CONFIG SET search-timeout 50"), "+OK"));
+    CHECK(begins(say(nodes.first, COUNT("*")), "-Timeout"));
+    CHECK(begins(say(nodes.first, "FT.AGGREGATE i *"), "-Timeout"));
+    CHECK(begins(say(nodes.first, COUNT("*") " TIMEOUT 0"), "-NOQUORUM"));
+    CHECK(begins(say(nodes.first, "FT.INFO i"), "-NOQUORUM"));
+    CHECK(*request(NULL, nodes.first, COUNT("*") " TIMEOUT 500", 400) == '\0');
+    CHECK(begins(heard(nodes.first, 200), "-Timeout"));
+    several_free(&nodes);
+}
+
 TEST(a_user_that_is_deleted_while_its_search_waits_gains_no_rights)
 {
     for (uint32_t is_killed = 0; is_killed < 2; is_killed++) {

@@ -91,21 +91,27 @@ static uint64_t line_take(struct wire *wire, char type)
     return number;
 }
 
+bool index_dump_read(struct slice resp, struct index_dump *out)
+{
+    struct wire wire = wire_of(resp);
+    uint64_t count = line_take(&wire, '*') - 1;
+    out->revision = line_take(&wire, ':');
+    for (out->count = 0;
+         out->count < count && out->count < ARRAY_COUNT(out->all) && !wire.has_failed;) {
+        out->all[out->count++] = index_definition_of(wire_bytes(&wire, line_take(&wire, '$')));
+        (void)wire_bytes(&wire, 2);
+    }
+    return !wire.has_failed && out->count == count;
+}
+
 static void dump_take(struct answer_taker *taker, struct slice resp)
 {
     struct index_sync *sync = OWNER_OF(taker, struct index_sync, taker);
-    struct index_definition all[SEARCH_INDEXES_MAX + SEARCH_ALIASES_MAX];
-    struct wire wire = wire_of(resp);
-    uint64_t count = line_take(&wire, '*') - 1;
-    uint64_t revision = line_take(&wire, ':');
-    for (uint32_t i = 0; i < count && i < ARRAY_COUNT(all) && !wire.has_failed; i++) {
-        all[i] = index_definition_of(wire_bytes(&wire, line_take(&wire, '$')));
-        (void)wire_bytes(&wire, 2);
-    }
+    struct index_dump dump;
     sync->is_fetching = false;
-    sync->has_failed = wire.has_failed || count > ARRAY_COUNT(all);
+    sync->has_failed = !index_dump_read(resp, &dump);
     if (!sync->has_failed) {
-        indexes_define(sync->indexes, all, (uint32_t)count, revision);
+        indexes_define(sync->indexes, dump.all, dump.count, dump.revision);
         sync->has_read = true;
     }
 }

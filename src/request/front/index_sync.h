@@ -10,10 +10,19 @@
 #pragma once
 
 #include "request/request.h"
+#include "search/definitions.h"
 
 struct dispatch;
 struct index_sync;
 struct log;
+
+/* The reply of FT._DUMP, whose bytes it borrows. */
+struct index_dump {
+    uint64_t revision;
+    uint32_t count;
+    struct index_definition all[SEARCH_INDEXES_MAX + SEARCH_ALIASES_MAX];
+};
+MUST_USE bool index_dump_read(struct slice resp, struct index_dump *out);
 
 /* Gives the keyspace its indexes. */
 struct index_sync *index_sync_new(struct dispatch *dispatch, struct log *log);

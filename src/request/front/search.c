@@ -8,10 +8,11 @@
  *                     So after an error the command can be sent again.
  *   a drop, FT.ALTER  of a user with limited keys: the index's prefixes are checked.
  *   FT.ALIAS*         likewise, for the index that loses the alias and the one that gets it.
+ *   FT._DUMP          likewise, and it shows only the indexes that pass, with their aliases.
  *   FT.CREATE         of a known name is refused after a read.  LangGraph sends three
  *                     for each checkpoint, and the refusal of a forwarded write is logged.
  *
- * All steps of a drop are for one id of the index.  A numbered drop (ONCE) spends its number on
+ * All steps of a change are for one id of the index.  A numbered drop (ONCE) spends its number on
  * asking for that id, so a repetition gets the same one.
  */
 #include "request/front/front_internal.h"
@@ -21,6 +22,7 @@
 #include "base/text.h"
 #include "base/wire.h"
 #include "request/exec/query/queries.h"
+#include "request/front/index_sync.h"
 #include "search/indexes.h"
 #include "search/query/schema.h"
 #include "services/acl/acl.h"
@@ -202,6 +204,21 @@ static void drop_by_id(struct search_task *task)
     task_end(task, ARRAY_COUNT(argv), argv);
 }
 
+static void alter_by_id(struct search_task *task)
+{
+    const struct request *request = task->request;
+    words_begin(&task->calls, &task->arena, request->command->name);
+    words_add(&task->calls, request->argv[1]);
+    if (feature_is_on(task->dispatch->shard->keyspace.cluster_version, FEATURE_ALTER_BY_ID)) {
+        words_add(&task->calls, slice_from("id"));
+        words_add_number(&task->calls, task->id);
+    }
+    for (uint32_t i = 2; i < request->argc; i++) {
+        words_add(&task->calls, request->argv[i]);
+    }
+    task_end(task, task->calls.argc, task->calls.argv);
+}
+
 /* False: the request is answered. */
 static bool take_answer(struct search_task *task)
 {
@@ -243,7 +260,7 @@ static void change_step(struct search_task *task)
     } else if (is_drop) {
         drop_by_id(task);
     } else {
-        task_end(task, request->argc, request->argv);
+        alter_by_id(task);
     }
 }
 
@@ -290,13 +307,82 @@ static void alias_step(struct search_task *task)
     }
 }
 
+/* ── FT._DUMP ────────────────────────────────────────────────────────────────────────────────── */
+
+static bool is_shown(const struct search_task *task, struct index_definition index)
+{
+    struct search_error error;
+    struct search_schema *schema = search_schema_unpack(index.packed, &error);
+    bool is_allowed =
+        schema != NULL && queries_allow(task->dispatch->front->queries, task->request, schema);
+    search_schema_free(schema);
+    return is_allowed;
+}
+
+static bool has_target(const struct index_dump *dump, struct index_definition alias)
+{
+    struct slice target = index_alias_target(alias.packed);
+    for (uint32_t i = 0; i < dump->count; i++) {
+        if (dump->all[i].id != 0 &&
+            slice_equal(index_definition_name(dump->all[i].packed), target)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void reply_dump(const struct search_task *task, const struct index_dump *whole)
+{
+    struct index_dump shown = { .count = 0 };
+    for (uint32_t i = 0; i < whole->count; i++) {
+        if (whole->all[i].id != 0 && is_shown(task, whole->all[i])) {
+            shown.all[shown.count++] = whole->all[i];
+        }
+    }
+    for (uint32_t i = 0; i < whole->count; i++) {
+        if (whole->all[i].id == 0 && has_target(&shown, whole->all[i])) {
+            shown.all[shown.count++] = whole->all[i];
+        }
+    }
+    CLEANUP(buffer_free) struct buffer value = { 0 };
+    struct reply *reply = request_reply_begin(task->dispatch, task->request);
+    reply_array(reply, 1 + shown.count);
+    reply_integer(reply, (int64_t)whole->revision);
+    for (uint32_t i = 0; i < shown.count; i++) {
+        value.size = 0;
+        index_definition_write(shown.all[i], &value);
+        reply_bulk(reply, buffer_slice(&value));
+    }
+    request_reply_end(task->dispatch, task->request, reply);
+}
+
+static void dump_step(struct search_task *task)
+{
+    struct slice answer = buffer_slice(&task->answer);
+    struct index_dump dump;
+    if (answer.size == 0) {
+        struct request whole = step_of(task, task->request->argc, task->request->argv);
+        dispatch_run(task->dispatch, &whole);
+        return;
+    }
+    if (answer.data[0] == '-') {
+        request_replay(task->dispatch, task->request, answer);
+    } else if (index_dump_read(answer, &dump)) {
+        reply_dump(task, &dump);
+    } else {
+        request_fail(task->dispatch, task->request,
+                     "ERR another node has sent a malformed list of indexes");
+    }
+    task_free(task);
+}
+
 /* ── a request comes ─────────────────────────────────────────────────────────────────────────── */
 
 static bool needs_check(const struct dispatch *dispatch, struct conn *conn, const struct call *call)
 {
     struct slice all = slice_from("");
     return (call->command->run == ft_dropindex_command || call->command->run == ft_alter_command ||
-            is_of_alias(call->command)) &&
+            call->command->run == ft_dump_command || is_of_alias(call->command)) &&
            conn_is_checked(conn) &&
            !acl_allows_prefixes(acl_user_of(dispatch->host->acl, conn_info(conn)), call, &all, 1,
                                 ACL_KEY_READ);
@@ -342,14 +428,15 @@ static bool creates_known_index(const struct dispatch *dispatch, const struct re
 /* Why a request that needs searches cannot run, or NULL. */
 static const char *trouble_of(const struct request *request, bool has_checks)
 {
-    if (!is_in_database_0(request)) {
+    if (!is_in_database_0(request) && request->command->run != ft_dump_command) {
         return "ERR search indexes exist only in database 0";
     }
     if (request->command->id != COMMAND_ID_exec) {
         return NULL;
     }
     if (has_checks) {
-        return "NOPERM only a user who may read all keys can change an index in a transaction";
+        return "NOPERM only a user who may read all keys can change an index in a transaction, "
+               "or dump one there";
     }
     return (command_effect(request->command, request->argc, request->argv) & COMMAND_WRITE) != 0
                ? EXEC_DISCARDED
@@ -410,6 +497,8 @@ static __attribute__((noinline)) void resume_all(struct dispatch *dispatch)
             exec_step(task);
         } else if (task->request->command->id == COMMAND_ID_ft_create) {
             create_step(task);
+        } else if (task->request->command->run == ft_dump_command) {
+            dump_step(task);
         } else if (is_of_alias(task->request->command)) {
             alias_step(task);
         } else {

@@ -45,6 +45,8 @@ bool index_free_step(struct search_index *index);
  * cheap if no indexed value has changed. */
 void index_put(struct search_index *index, struct slice key, uint32_t partition,
                struct search_record *record, struct pace *pace);
+/* Whether index_put would make a document of it.  It changes nothing, so it may run at any time. */
+bool index_accepts(struct search_index *index, struct search_record *record, struct pace *pace);
 /* The key need not be there. */
 void index_remove(struct search_index *index, struct slice key, struct pace *pace);
 /* Removes one document of the partition.  False: it has none. */

@@ -21,6 +21,8 @@ struct inversion {
     struct search_index *index;
     struct pace *pace;
     const struct search_field *field;
+    struct buffer *input; /* NULL: the record is only checked */
+    size_t input_bytes;
     uint32_t id;
     uint32_t vector_count;
     uint64_t term_count;
@@ -32,6 +34,15 @@ static void append_u32(struct buffer *buffer, uint32_t number, struct pace *pace
 {
     store_u32(room_reserve(buffer, sizeof(number), pace), number);
     buffer->size += sizeof(number);
+}
+
+static void append_input(struct inversion *job, uint32_t head, struct slice value)
+{
+    job->input_bytes += sizeof(head) + value.size;
+    if (job->input != NULL) {
+        append_u32(job->input, head, job->pace);
+        room_append(job->input, value, job->pace);
+    }
 }
 
 /* No fewer than it will have: stop words and escaped separators count too. */
@@ -58,25 +69,23 @@ static uint64_t count_terms(const struct inversion *job, struct slice value)
 static bool read_value(void *context, struct slice value)
 {
     struct inversion *job = context;
-    struct buffer *input = &job->index->draft.input;
     const struct vectors *vectors = job->index->fields[job->field->number].vectors;
     job->term_count += count_terms(job, value);
-    if (input->size + value.size > SEARCH_RECORD_BYTES_MAX ||
+    if (job->input_bytes + value.size > SEARCH_RECORD_BYTES_MAX ||
         job->term_count > SEARCH_RECORD_TERMS_MAX ||
         (vectors != NULL &&
          (++job->vector_count > SEARCH_RECORD_VECTORS_MAX || !vectors_is_valid(vectors, value)))) {
         return false;
     }
-    append_u32(input, (uint32_t)value.size, job->pace);
-    room_append(input, value, job->pace);
+    append_input(job, (uint32_t)value.size, value);
     return true;
 }
 
-const struct search_field *invert_read(struct search_index *index, struct search_record *record,
-                                       struct pace *pace)
+static const struct search_field *read_fields(struct search_index *index,
+                                              struct search_record *record, struct buffer *input,
+                                              struct pace *pace)
 {
-    struct index_draft *draft = &index->draft;
-    struct inversion job = { .index = index, .pace = pace };
+    struct inversion job = { .index = index, .pace = pace, .input = input };
     for (uint32_t i = 0; i < index->schema->field_count; i++) {
         job.field = &index->schema->fields[i];
         enum record_result result = RECORD_MISSING;
@@ -87,7 +96,24 @@ const struct search_field *invert_read(struct search_index *index, struct search
         if (is_needed && (result == RECORD_UNFIT || result == RECORD_STOPPED)) {
             return job.field;
         }
-        append_u32(&draft->input, result == RECORD_MISSING ? INPUT_MISSING : INPUT_PRESENT, pace);
+        append_input(&job, result == RECORD_MISSING ? INPUT_MISSING : INPUT_PRESENT,
+                     slice_from(""));
+    }
+    return NULL;
+}
+
+bool index_accepts(struct search_index *index, struct search_record *record, struct pace *pace)
+{
+    return !record->is_excluded && read_fields(index, record, NULL, pace) == NULL;
+}
+
+const struct search_field *invert_read(struct search_index *index, struct search_record *record,
+                                       struct pace *pace)
+{
+    struct index_draft *draft = &index->draft;
+    const struct search_field *unfit = read_fields(index, record, &draft->input, pace);
+    if (unfit != NULL) {
+        return unfit;
     }
     draft->digest = index->terms.seed;
     for (struct slice rest = buffer_slice(&draft->input); rest.size > 0;) {

@@ -113,6 +113,7 @@ static bool parse_common_option(struct reader *reader)
     if (search_args_take(args, "TIMEOUT")) {
         uint32_t timeout_ms = 0;
         bool is_ok = search_args_integer(args, "TIMEOUT", 0, UINT32_MAX, &timeout_ms);
+        reader->request->names_timeout = true;
         reader->request->timeout_ms = timeout_ms;
         return is_ok;
     }

@@ -15,7 +15,8 @@ struct search_request {
     enum search_command command;
     const struct search_schema *schema;
     struct search_query query; /* FT.TAGVALS: its root names the field */
-    uint64_t timeout_ms;       /* TIMEOUT; 0: none was given */
+    bool names_timeout;
+    uint64_t timeout_ms; /* TIMEOUT; 0: no limit */
     /* The scores of words show in the answer or order it, so that several nodes have to sum their
      * word statistics first. */
     bool needs_statistics;

@@ -44,16 +44,30 @@ void ft_create_command(struct command_ctx *ctx)
     }
 }
 
+static bool has_id(struct command_ctx *ctx, uint64_t *out_id)
+{
+    return ctx->argc >= 4 && args_is(ctx, 2, "id") && text_to_u64(ctx->argv[3], out_id);
+}
+
 void ft_alter_command(struct command_ctx *ctx)
 {
     struct search_error error;
     struct index_definition found;
+    uint64_t id = 0;
+    bool is_by_id = command_has(ctx, FEATURE_ALTER_BY_ID) && has_id(ctx, &id);
+    uint32_t first = is_by_id ? 4 : 2;
     if (!index_catalog_find(ctx, ctx->argv[1], &found)) {
         reply_error(ctx->reply, error_unknown);
         return;
     }
+    if (is_by_id && id != found.id) {
+        reply_error(ctx->reply, index_replaced);
+        return;
+    }
     struct search_schema *old = search_schema_unpack(found.packed, &error);
-    store(ctx, old != NULL ? search_schema_alter(old, ctx->argv + 2, ctx->argc - 2, &error) : NULL,
+    store(ctx,
+          old != NULL ? search_schema_alter(old, ctx->argv + first, ctx->argc - first, &error)
+                      : NULL,
           found, &error);
     search_schema_free(old);
 }
@@ -75,7 +89,7 @@ bool index_drop_is_public(const struct command *command, uint32_t argc, const st
 
 static bool names_id(struct command_ctx *ctx, uint64_t *out_id)
 {
-    return ctx->argc == 4 && args_is(ctx, 2, "id") && text_to_u64(ctx->argv[3], out_id);
+    return ctx->argc == 4 && has_id(ctx, out_id);
 }
 
 int ft_drop_prepare(struct command_ctx *ctx)
@@ -90,12 +104,12 @@ void ft_dropindex_command(struct command_ctx *ctx)
 {
     struct index_definition found;
     uint64_t id = 0;
-    bool has_id = names_id(ctx, &id);
+    bool is_by_id = names_id(ctx, &id);
     if (!index_catalog_find(ctx, ctx->argv[1], &found)) {
         reply_error(ctx->reply, error_unknown);
-    } else if (has_id && id == 0) {
+    } else if (is_by_id && id == 0) {
         reply_integer(ctx->reply, (int64_t)found.id);
-    } else if (has_id && id != found.id) {
+    } else if (is_by_id && id != found.id) {
         reply_error(ctx->reply, index_replaced);
     } else if (index_drop_deletes(ctx->command, ctx->argc, ctx->argv)) {
         reply_error(ctx->reply, "ERR a transaction cannot drop an index with its documents");

@@ -28,7 +28,8 @@ void index_catalog_set(struct command_ctx *ctx, struct index_definition definiti
 void index_catalog_drop(struct command_ctx *ctx, struct index_definition index);
 
 /* A drop that takes several steps must not hit a later index of the same name.  So nodes send
- * `FT.DROPINDEX name ID id`, which refuses any other id with this error.  Id 0 only asks for it. */
+ * `FT.DROPINDEX name ID id`, which refuses any other id with this error.  Id 0 only asks for it.
+ * Likewise `FT.ALTER name ID id SCHEMA ...`, once the user's rights are checked. */
 extern const char index_replaced[];
 /* Whether FT.DROPINDEX or FT.DROP has one of the forms that are meant for clients. */
 bool index_drop_is_public(const struct command *command, uint32_t argc, const struct slice *argv);

@@ -25,7 +25,7 @@ enum figure {
     FIGURES,
 };
 
-enum { WHOLE = 1000, SCAN_KEYS = 128, KEY_WORK_BYTES = 64 };
+enum { WHOLE = 1000 };
 
 struct totals {
     uint64_t of[FIGURES];
@@ -34,53 +34,12 @@ struct totals {
 
 /* ── a part ──────────────────────────────────────────────────────────────────────────────────── */
 
-static bool is_document(const struct query_part *part, const struct kv_entry *entry)
-{
-    const struct search_schema *schema = part->index->schema;
-    struct slice key = kv_entry_key(entry);
-    struct search_record record;
-    if (database_of(key) != 0 || !search_schema_covers(schema, database_bare(key)) ||
-        !record_open(&record, schema, entry, part->barrier.now_ms)) {
-        return false;
-    }
-    record_close(&record);
-    return true;
-}
-
-static uint64_t count_keys(struct query_part *part, uint32_t partition)
-{
-    const struct kv_entry *entries[SCAN_KEYS + KV_SCAN_SLACK];
-    uint64_t keys = 0, position = 0;
-    uint32_t count = 0;
-    do {
-        count = kv_scan(part->queries->shard->keyspace.partitions[partition], &position, SCAN_KEYS,
-                        entries, ARRAY_COUNT(entries));
-        for (uint32_t i = 0; i < count; i++) {
-            keys += is_document(part, entries[i]);
-        }
-    } while (pace_spend(&part->job.pace,
-                        (size_t)count * (KEY_WORK_BYTES + part->index->schema->prefix_count)) &&
-             position != 0);
-    return keys;
-}
-
-static uint64_t count_documents(struct query_part *part, const struct index_partitions *unbuilt)
-{
-    struct index_partitions built = part->call->partitions;
-    for (size_t i = 0; i < ARRAY_COUNT(built.bits); i++) {
-        built.bits[i] &= ~unbuilt->bits[i];
-    }
-    struct pace *pace = &part->job.pace;
-    uint64_t documents = index_count(part->index->contents, &built, part->barrier.now_ms, pace);
-    for (uint32_t p = 0; p < part->queries->shard->keyspace.count && !pace->is_cancelled; p++) {
-        documents += index_partitions_has(unbuilt, p) ? count_keys(part, p) : 0;
-    }
-    return documents;
-}
-
 void query_info_write(struct query_part *part, const struct index_partitions *unbuilt)
 {
-    uint64_t documents = count_documents(part, unbuilt);
+    struct index_partitions built = unbuilt_others(part, unbuilt);
+    uint64_t documents =
+        index_count(part->index->contents, &built, part->barrier.now_ms, &part->job.pace);
+    documents += unbuilt_count(part, unbuilt);
     struct index_info info = index_info(part->index->contents, &part->call->partitions);
     struct index_progress progress = local_index_progress(part->index);
     uint64_t all = index_info(part->index->contents, NULL).documents;

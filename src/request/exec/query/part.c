@@ -38,10 +38,12 @@ struct search_request *query_part_parse(const struct search_schema *schema, uint
 /* ── the index ───────────────────────────────────────────────────────────────────────────────── */
 
 /* The worst state of the part's groups.  Those that waiting does not help are added to `unbuilt`.
- * FT.INFO does without their build. */
+ * FT.INFO and a drop do without their build. */
 static enum index_state state_of(const struct query_part *part, struct index_partitions *unbuilt)
 {
     enum index_state worst = INDEX_READY;
+    bool needs_build = part->call->kind != ROUND_INFO && part->call->kind != ROUND_KEYS &&
+                       !MUTANT(MUT_QUERY_PASSES_BUILD);
     const struct replica *replica = NULL;
     for (uint32_t slot = 0; (replica = next_replica(part, &slot)) != NULL;) {
         enum index_state state = local_index_state(part->index, part->ticket, replica->first,
@@ -49,10 +51,8 @@ static enum index_state state_of(const struct query_part *part, struct index_par
         if (state > INDEX_BEHIND) {
             query_partitions_add(unbuilt, &part->call->partitions, replica->first, replica->width);
         }
-        bool is_excused = state == INDEX_BEHIND
-                              ? MUTANT(MUT_QUERY_PASSES_MARKS)
-                              : state <= INDEX_NO_ROOM && (part->call->kind == ROUND_INFO ||
-                                                           MUTANT(MUT_QUERY_PASSES_BUILD));
+        bool is_excused = state == INDEX_BEHIND ? MUTANT(MUT_QUERY_PASSES_MARKS)
+                                                : state <= INDEX_NO_ROOM && !needs_build;
         worst = state > worst && !is_excused ? state : worst;
     }
     return worst;
@@ -126,11 +126,13 @@ static bool write_hits(struct query_part *part, struct search_budget *budget)
     return is_done;
 }
 
-static bool write_keys(struct query_part *part, struct search_budget *budget)
+static bool write_keys(struct query_part *part, const struct index_partitions *unbuilt,
+                       struct search_budget *budget)
 {
+    struct index_partitions built = unbuilt_others(part, unbuilt);
     struct index_search search = {
         .query = &part->request->query,
-        .partitions = partitions_of(part),
+        .partitions = &built,
         .now_ms = part->barrier.now_ms,
         .pace = budget->pace,
     };
@@ -142,10 +144,12 @@ static bool write_keys(struct query_part *part, struct search_budget *budget)
         buffer_append_sized(&part->answer, hit.key);
     }
     index_run_end(run);
+    unbuilt_list(part, unbuilt);
     return true;
 }
 
-static bool write_answer(struct query_part *part, struct search_budget *budget)
+static bool write_answer(struct query_part *part, const struct index_partitions *unbuilt,
+                         struct search_budget *budget)
 {
     const struct query_call *call = part->call;
     if (part->request == NULL) {
@@ -168,7 +172,7 @@ static bool write_answer(struct query_part *part, struct search_budget *budget)
         write_statistics(part);
         return true;
     }
-    return call->kind == ROUND_KEYS ? write_keys(part, budget) : write_hits(part, budget);
+    return call->kind == ROUND_KEYS ? write_keys(part, unbuilt, budget) : write_hits(part, budget);
 }
 
 static void run_part(struct query_job *job)
@@ -184,7 +188,7 @@ static void run_part(struct query_job *job)
         part->outcome = PART_WORKING;
     } else if (part->call->kind == ROUND_INFO) {
         query_info_write(part, &unbuilt);
-    } else if (!write_answer(part, budget)) {
+    } else if (!write_answer(part, &unbuilt, budget)) {
         buffer_free(&part->answer);
         buffer_append_text(&part->answer, budget->error.text);
         part->outcome = PART_FAILED;

@@ -14,6 +14,7 @@
  *   query.c      the coordinator's rounds              barrier.c   its wait for writes
  *   scatter.c    one round: replicas and retries       jobs.c      slices and fairness
  *   serve.c      parts that other nodes ask for        info.c      FT.INFO
+ *   unbuilt.c    keys that an index lacks
  *
  * Read next: request/front/search.c (transactions, DD), wire/query_wire.h, search/indexes.h.
  */
@@ -23,6 +24,7 @@
 
 struct peer_event;
 struct queries;
+struct search_schema;
 
 struct queries *queries_new(struct dispatch *dispatch);
 void queries_free(struct queries *queries); /* the askers get no answer */
@@ -40,6 +42,9 @@ static inline bool queries_are_for(const struct command *command)
 void queries_add(struct queries *queries, const struct request *request);
 /* A list of this size may be incomplete. */
 enum { QUERY_KEYS_BYTES = 1 << 20 };
+/* Whether the request's user has the rights that its command needs on this index. */
+bool queries_allow(const struct queries *queries, const struct request *request,
+                   const struct search_schema *schema);
 /* Whether a connection that has only queries under way may start another. */
 bool queries_have_room(const struct queries *queries, const struct conn *conn);
 

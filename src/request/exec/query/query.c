@@ -219,10 +219,10 @@ static void begin_round(struct query *query, enum round_kind kind)
                          kind == ROUND_CHECK ? 1 : query->queries->shard->keyspace.count);
 }
 
-static bool is_allowed(const struct query *query, bool deletes)
+bool queries_allow(const struct queries *queries, const struct request *request,
+                   const struct search_schema *schema)
 {
-    const struct request *request = query->request;
-    const struct search_schema *schema = query->index->schema;
+    bool deletes = index_drop_deletes(request->command, request->argc, request->argv);
     struct call call = { request->command, .argc = request->argc, .argv = request->argv };
     /* The request may have waited.  A connection whose user was deleted has the default user by
      * now, and a closed one may point to a user that is freed (acl_adopt). */
@@ -230,9 +230,9 @@ static bool is_allowed(const struct query *query, bool deletes)
         return false;
     }
     return !conn_is_checked(request->conn) ||
-           acl_allows_prefixes(
-               acl_user_of(query->queries->dispatch->host->acl, conn_info(request->conn)), &call,
-               schema->prefixes, schema->prefix_count, deletes ? ACL_KEY_BOTH : ACL_KEY_READ);
+           acl_allows_prefixes(acl_user_of(queries->dispatch->host->acl, conn_info(request->conn)),
+                               &call, schema->prefixes, schema->prefix_count,
+                               deletes ? ACL_KEY_BOTH : ACL_KEY_READ);
 }
 
 static void charge(struct query *query, size_t bytes)
@@ -273,7 +273,7 @@ static void start_over(struct query *query, struct local_index *index)
     }
     local_index_pin(index);
     bool deletes = index_drop_deletes(request->command, request->argc, request->argv);
-    query->is_denied = !is_allowed(query, deletes);
+    query->is_denied = !queries_allow(query->queries, request, index->schema);
     if (!query->is_denied && wants_hits(request)) {
         query->parsed = query_part_parse(index->schema, query->version, request->argc,
                                          request->argv, &query->error);
@@ -358,6 +358,15 @@ static bool end_round(struct query *query)
 
 /* ── the steps ───────────────────────────────────────────────────────────────────────────────── */
 
+static bool is_overdue(const struct query *query, uint64_t now_ms)
+{
+    const struct search_request *parsed = query->parsed;
+    uint64_t limit_ms = parsed == NULL          ? 0
+                        : parsed->names_timeout ? parsed->timeout_ms
+                                                : query->queries->dispatch->config->search_timeout;
+    return limit_ms != 0 && now_ms - query->began_ms > limit_ms;
+}
+
 static bool query_step(struct query *query)
 {
     uint64_t now_ms = query->queries->shard->timer_ms;
@@ -368,7 +377,7 @@ static bool query_step(struct query *query)
     if (conn_has_left(query->request->conn, now_ms - query->began_ms)) {
         return fail(query, "%s", error_client_gone);
     }
-    if (timeout_ms != 0 && now_ms - query->began_ms > timeout_ms) {
+    if (is_overdue(query, now_ms)) {
         return fail(query, "Timeout limit was reached");
     }
     if (query->merge.state != JOB_IDLE) {

@@ -87,6 +87,16 @@ void serve_cancel(struct queries *queries, uint64_t link, uint64_t id);
 void serve_step_all(struct queries *queries);
 void serve_drop_all(struct queries *queries);
 
+/* ── unbuilt.c ───────────────────────────────────────────────────────────────────────────────── */
+
+/* The part's partitions without these. */
+struct index_partitions unbuilt_others(const struct query_part *part,
+                                       const struct index_partitions *unbuilt);
+/* Within the part's job.  The count includes unfit and filtered keys; the list, which
+ * is added to the answer, does not. */
+uint64_t unbuilt_count(struct query_part *part, const struct index_partitions *unbuilt);
+void unbuilt_list(struct query_part *part, const struct index_partitions *unbuilt);
+
 /* ── info.c ──────────────────────────────────────────────────────────────────────────────────── */
 
 /* Within the part's job.  `unbuilt`: those of its partitions that the index lacks. */

@@ -1,0 +1,103 @@
+/*
+ * unbuilt.c — finds the documents of partitions that an index lacks, by walking their keys.
+ *
+ * So FT.INFO and a drop with DD need no build, which may have stopped for lack of memory.
+ */
+#include "request/exec/query/query_internal.h"
+
+#include "base/wire.h"
+#include "search/result/filter.h"
+
+enum { SCAN_KEYS = 128, KEY_WORK_BYTES = 64 };
+
+struct walk {
+    struct query_part *part;
+    uint32_t partition;
+    uint64_t position;
+    struct buffer keys; /* of the last step, each after its size: a pause may free their entries */
+};
+
+static const struct kv *keys_of(const struct walk *walk)
+{
+    return walk->part->queries->shard->keyspace.partitions[walk->partition];
+}
+
+/* Finds the next keys that the prefixes cover.  False: there are no more. */
+static bool walk_next(struct walk *walk, const struct index_partitions *unbuilt)
+{
+    const struct search_schema *schema = walk->part->index->schema;
+    uint32_t end = walk->part->queries->shard->keyspace.count;
+    while (walk->position == 0 && ++walk->partition < end &&
+           !index_partitions_has(unbuilt, walk->partition)) {
+    }
+    if (walk->partition == end) {
+        return false;
+    }
+    const struct kv_entry *entries[SCAN_KEYS + KV_SCAN_SLACK];
+    uint32_t count =
+        kv_scan(keys_of(walk), &walk->position, SCAN_KEYS, entries, ARRAY_COUNT(entries));
+    walk->keys.size = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        struct slice key = kv_entry_key(entries[i]);
+        if (database_of(key) == 0 && search_schema_covers(schema, database_bare(key))) {
+            buffer_append_sized(&walk->keys, key);
+        }
+    }
+    return pace_spend(&walk->part->job.pace,
+                      (size_t)count * (KEY_WORK_BYTES + schema->prefix_count));
+}
+
+static bool is_document(const struct walk *walk, struct slice key, bool must_fit)
+{
+    struct query_part *part = walk->part;
+    const struct kv *kv = keys_of(walk);
+    uint64_t now_ms = part->barrier.now_ms;
+    struct search_record record;
+    if (!record_open(&record, part->index->schema, kv_find(kv, key, kv_hash(kv, key), now_ms),
+                     now_ms)) {
+        return false;
+    }
+    if (must_fit) {
+        search_filter_apply(part->index->schema, key, &record, &part->job.pace);
+    }
+    bool is_one = !must_fit || index_accepts(part->index->contents, &record, &part->job.pace);
+    record_close(&record);
+    return is_one;
+}
+
+struct index_partitions unbuilt_others(const struct query_part *part,
+                                       const struct index_partitions *unbuilt)
+{
+    struct index_partitions built = part->call->partitions;
+    for (size_t i = 0; i < ARRAY_COUNT(built.bits); i++) {
+        built.bits[i] &= ~unbuilt->bits[i];
+    }
+    return built;
+}
+
+uint64_t unbuilt_count(struct query_part *part, const struct index_partitions *unbuilt)
+{
+    struct walk walk = { part, .partition = UINT32_MAX };
+    uint64_t documents = 0;
+    while (walk_next(&walk, unbuilt)) {
+        for (struct wire keys = wire_of(buffer_slice(&walk.keys)); keys.left.size > 0;) {
+            documents += is_document(&walk, wire_text(&keys), /* must_fit= */ false);
+        }
+    }
+    buffer_free(&walk.keys);
+    return documents;
+}
+
+void unbuilt_list(struct query_part *part, const struct index_partitions *unbuilt)
+{
+    struct walk walk = { part, .partition = UINT32_MAX };
+    while (part->answer.size < QUERY_KEYS_BYTES && walk_next(&walk, unbuilt)) {
+        for (struct wire keys = wire_of(buffer_slice(&walk.keys)); keys.left.size > 0;) {
+            struct slice key = wire_text(&keys);
+            if (is_document(&walk, key, /* must_fit= */ true)) {
+                buffer_append_sized(&part->answer, key);
+            }
+        }
+    }
+    buffer_free(&walk.keys);
+}
