@@ -200,6 +200,9 @@ enum {
     SEARCH_PIPELINED_MAX = 16,          /* queries of a connection that run together ... */
     SEARCH_CROWD = 256,                 /* ... while their node has fewer than this */
     SEARCH_PARTS_MAX = 16384,           /* that a node holds for other nodes */
+    SEARCH_CURSORS_MAX = 1024,          /* on a node */
+    SEARCH_CURSORS_BYTES_MAX = 1 << 30, /* of all of them, however much clients may hold */
+    SEARCH_CURSOR_IDLE_MS_MAX = 300000, /* as in Redis */
 
     /* The audit trail: refused logins that a node logs in one period. */
     AUDIT_PERIOD_MS = 60000,

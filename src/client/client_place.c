@@ -21,8 +21,8 @@ static const char reads_of_keys[] =
     " zrangebylex zrangebyscore zrank zrevrange zrevrangebylex zrevrangebyscore zrevrank zscan"
     " zscore zunion ";
 static const char reads_of_any[] = " dbsize eval_ro evalsha_ro fcall_ro ft._dump ft._list"
-                                   " ft.aggregate ft.info ft.search ft.tagvals keys randomkey"
-                                   " readout scan sort_ro ";
+                                   " ft.aggregate ft.cursor ft.info ft.search ft.tagvals keys"
+                                   " randomkey readout scan sort_ro ";
 static const char reads_unless_stored[] = " georadius georadiusbymember sort ";
 static const char no_writes[] = " echo info ping publish spublish time watch ";
 static const char writes_of_any[] =
@@ -66,7 +66,7 @@ static bool word_next(struct slice *wire, struct slice *out)
 }
 
 struct effect {
-    bool writes, is_of_any_key;
+    bool writes, is_of_any_key, moves_cursor;
 };
 
 static void call_add(struct effect *effect, struct slice name, struct slice *wire, uint64_t words)
@@ -78,6 +78,7 @@ static void call_add(struct effect *effect, struct slice name, struct slice *wir
     }
     effect->writes |= (!client_may_be_read(name) && !is_listed(no_writes, name)) ||
                       (stores && is_listed(reads_unless_stored, name));
+    effect->moves_cursor |= slice_equal_nocase(name, "ft.cursor");
     effect->is_of_any_key |= is_listed(reads_of_any, name) || is_listed(writes_of_any, name) ||
                              slice_equal_nocase(name, "sort");
 }
@@ -144,6 +145,7 @@ void client_places_review(struct client_sent *requests, size_t count)
     for (struct argument at = { 0 }; at.request < count; at.request++) {
         struct effect effect = effect_of(&requests[at.request]);
         struct slice wire = arguments_of(&requests[at.request]);
+        requests[at.request].has_lost_place = effect.moves_cursor;
         writes_end = effect.writes ? at.request + 1 : writes_end;
         writes_of_any_end =
             effect.writes && effect.is_of_any_key ? at.request + 1 : writes_of_any_end;
@@ -162,7 +164,7 @@ void client_places_review(struct client_sent *requests, size_t count)
         while (!effect.writes && !is_lost && words > 0 && word_next(&wire, &at.word)) {
             is_lost = bsearch(&at, written.data, words, sizeof(at), later_compare) != NULL;
         }
-        requests[at.request].has_lost_place = !effect.writes && is_lost;
+        requests[at.request].has_lost_place |= !effect.writes && is_lost;
     }
     buffer_free(&written);
 }

@@ -4,6 +4,7 @@
  * A write that is sent again finds its first answer, but a read would run anew, behind the later
  * writes of its pipeline.  The library does not know which arguments are keys.  So a read has lost
  * its place if it has an argument in common with a later write, or if either may use any key.
+ * FT.CURSOR always has, since it would skip a page.
  */
 #pragma once
 

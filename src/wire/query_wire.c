@@ -63,6 +63,12 @@ void query_call_write(const struct query_call *call, uint32_t count, struct buff
     for (uint32_t i = 0; i < call->argc; i++) {
         buffer_append_sized(out, call->argv[i]);
     }
+    if (call->kind == ROUND_CURSOR) {
+        buffer_append_varint(out, call->cursor.id);
+        buffer_append_varint(out, call->cursor.rows);
+        buffer_append_varint(out, call->cursor.deletes);
+        buffer_append_sized(out, call->cursor.user);
+    }
     query_partitions_write(&call->partitions, count, out);
 }
 
@@ -90,5 +96,11 @@ bool query_call_read(struct slice bytes, uint32_t count, struct command_args *ar
         args->argv[i] = wire_text(&wire);
     }
     out->argv = args->argv;
+    if (out->kind == ROUND_CURSOR) {
+        out->cursor.id = wire_number(&wire);
+        out->cursor.rows = wire_below(&wire, SEARCH_RESULTS_MAX + 1);
+        out->cursor.deletes = wire_below(&wire, 2) != 0;
+        out->cursor.user = wire_text(&wire);
+    }
     return query_partitions_read(wire.left, count, &out->partitions);
 }

@@ -11,7 +11,12 @@
 #include "search/definitions.h"
 #include "search/index/index.h"
 
-enum { PEER_FRAME_QUERY = 150, PEER_FRAME_QUERY_ANSWER = 151, PEER_FRAME_QUERY_CANCEL = 152 };
+enum {
+    PEER_FRAME_QUERY = 150,
+    PEER_FRAME_QUERY_ANSWER = 151,
+    PEER_FRAME_QUERY_CANCEL = 152,
+    PEER_FRAME_QUERY_TAKEN = 153
+};
 
 /* Both enums go to other nodes: never renumber. */
 enum round_kind {
@@ -20,6 +25,7 @@ enum round_kind {
     ROUND_HITS,
     ROUND_INFO,
     ROUND_KEYS,
+    ROUND_CURSOR, /* sent only with FEATURE_CURSORS */
     ROUND_KINDS,
 };
 
@@ -40,6 +46,14 @@ enum part_status {
     PART_STATUSES,
 };
 
+/* FT.CURSOR */
+struct cursor_call {
+    uint64_t id;
+    uint32_t rows; /* of this page and later ones; 0: as before */
+    bool deletes;
+    struct slice user;
+};
+
 /* It borrows all that it points to. */
 struct query_call {
     enum round_kind kind;
@@ -51,6 +65,7 @@ struct query_call {
     /* The cluster version by which all parts read the command.  Nodes learn of an upgrade at
      * different times, so it is the coordinator's. */
     uint8_t version;
+    struct cursor_call cursor; /* of ROUND_CURSOR */
 };
 
 /* `count` is the number of the cluster's partitions.  The readers take untrusted bytes. */

@@ -253,6 +253,23 @@ class Life:
                             **{name.lower(): REDUCERS[name](numbers) for name in chosen})
                        for group, numbers in groups.items()]
 
+    def rows(self, reply):
+        return [one["extra_attributes"]
+                for one in self.client.results(reply, ["extra_attributes"])[1]]
+
+    def read_pages(self, request):
+        """Each page through any node, in any protocol."""
+        count = self.rng.choice([1, 2, 5])
+        page, cursor = self.send([[*request, "WITHCURSOR", "COUNT", count]])
+        rows = self.rows(page)
+        while cursor != 0:
+            self.test.assertEqual(len(self.rows(page)), count)
+            option = self.rng.choice([[], ["COUNT", self.rng.randint(1, 9)]])
+            count = option[1] if option else count
+            page, cursor = self.send([["FT.CURSOR", "READ", "i", cursor, *option]])
+            rows += self.rows(page)
+        return rows
+
     def aggregate(self):
         rng, query = self.rng, Query(self.rng, self.schema, self.documents)
         rank, kind = (field.name for field in self.schema.fields[:2])
@@ -285,10 +302,10 @@ class Life:
                           *(word for name in by for word in (f"@{name}", by[name])),
                           "LIMIT", offset, count]
                 rows = rows[offset:offset + count]
-        reply = self.send([["FT.AGGREGATE", "i", query.text, *query.options(), *words]])
-        got = [self.unwrapped(query, one["extra_attributes"],
-                              [] if "GROUPBY" in steps else [rank, kind])
-               for one in self.client.results(reply, ["extra_attributes"])[1]]
+        request = ["FT.AGGREGATE", "i", query.text, *query.options(), *words]
+        got = self.read_pages(request) if rng.random() < 0.5 else self.rows(self.send([request]))
+        got = [self.unwrapped(query, one, [] if "GROUPBY" in steps else [rank, kind])
+               for one in got]
         self.test.assertEqual(list(map(set, got)), list(map(set, rows)))
         for one, row in zip(got, rows):
             self.test.assertTrue(all(one[name] == value.encode() if isinstance(value, str)

@@ -4,6 +4,7 @@
  * The first byte chooses the command and the type of keys, and the rest of the line is the request.
  * All but aggregates answer the same from one partial as from three.  The bytes after the line
  * damage a partial, in pairs of an offset and a mask; merging it may give any well-formed reply.
+ * The same holds for the pages of a cursor, which have to add up to the aggregate's answer.
  */
 #include "unit/search/request_rig.h"
 
@@ -44,6 +45,49 @@ static void merge_damaged(struct rig *rig, const struct search_request *request,
     rig_merge(rig, request, partials, size % 2 == 0 ? 1 : 2, &reply);
 }
 
+/* A reply in RESP2 without its first lines, and perhaps its last. */
+static struct slice rows_of(const struct buffer *reply, uint32_t head_lines, bool has_cursor)
+{
+    const char *first = reply->data, *end = reply->data + reply->size;
+    for (; head_lines > 0; head_lines--) {
+        first = (const char *)memchr(first, '\n', (size_t)(end - first)) + 1;
+    }
+    end = has_cursor ? memrchr(first, ':', (size_t)(end - first)) : end;
+    return slice_make(first, (size_t)(end - first));
+}
+
+static void read_pages(struct rig *rig, const struct search_request *request, const uint8_t *damage,
+                       size_t size)
+{
+    CLEANUP(buffer_free) struct buffer partial = { 0 }, page = { 0 }, out = { 0 };
+    CLEANUP(buffer_free) struct buffer paged = { 0 };
+    struct search_rows rows = { 0 };
+    struct reply reply;
+    bool is_whole = rig_partial(rig, request, 0, 1, &partial);
+    struct slice only = buffer_slice(&partial);
+    is_whole = is_whole && search_merge_rows(request, &only, 1, &rig->budget, &rows);
+    for (size_t at = 0; is_whole && at < rows.bytes.size;) {
+        page.size = out.size = 0;
+        search_rows_page(&rows, 7, request->cursor_rows, &at, &page);
+        reply_begin_bare(&reply, PROTOCOL_RESP2, &out);
+        is_whole = search_rows_reply(buffer_slice(&page), &rig->budget, &reply);
+        buffer_append_slice(&paged, is_whole ? rows_of(&out, 3, true) : slice_from(""));
+        for (size_t i = 0; i + 1 < size; i += 2) {
+            page.data[damage[i] % page.size] ^= (char)damage[i + 1];
+        }
+        reply_begin(&reply, PROTOCOL_JSON, &out, slice_from("1"));
+        if (search_rows_reply(buffer_slice(&page), &rig->budget, &reply)) {
+            reply_end(&reply);
+        }
+    }
+    buffer_free(&rows.bytes);
+    out.size = 0;
+    reply_begin_bare(&reply, PROTOCOL_RESP2, &out);
+    if (is_whole && search_merge(request, &only, 1, &rig->budget, &reply)) {
+        ASSERT(slice_equal(rows_of(&out, 2, false), buffer_slice(&paged)));
+    }
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (size < 3 || size > 2048) {
@@ -59,6 +103,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     ASSERT((request == NULL) == (rig->budget.error.text[0] != '\0'));
     if (request != NULL) {
         compare_answers(rig, request);
+        if (request->cursor_rows != 0) {
+            read_pages(rig, request, data + end, size - end);
+        }
         if (newline != NULL) {
             merge_damaged(rig, request, newline + 1, size - end - 1);
         }

@@ -391,6 +391,8 @@ def make_searches():
         "t g"]
     for number, request in enumerate(requests):
         write("search_request", f"request-{number}", f"{request}\n\x0b\x01".encode())
+    write("search_request", "cursor", b"1 * WITHCURSOR COUNT 2 MAXIDLE 9.5 LOAD * LOAD 1 @g "
+          b"APPLY split(@g) AS s APPLY 1/3 AS x\n\x0b\x01")
     indexes = {
         "text": "i LANGUAGE greek SCHEMA t TEXT SORTABLE INDEXEMPTY g TAG INDEXMISSING\n"
         "at `ΟΔΟΣ red pear` g x,Ⱥ\nbt ``\nct red g y\nat `red pear`\n"

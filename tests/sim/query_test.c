@@ -11,27 +11,6 @@
     "GROUPBY 0 REDUCE COUNT 0 AS c"
 #define LONG_ANSWER "*2\r\n:1\r\n*2\r\n$1\r\nc\r\n$3\r\n400\r\n"
 
-/* The machine speaks through another connection, or a new one.  Returns the one that it had. */
-static struct sim_client *switch_to(struct machine *machine, struct sim_client *client)
-{
-    struct sim_client *before = machine->client;
-    machine->client =
-        client != NULL ? client : sim_client_connect(machine->world, machine->node, PORT, NULL);
-    machine->answer.size = 0;
-    pass(machine, client != NULL ? 0 : 5 * MS, /* until_answer= */ false);
-    return before;
-}
-
-/* One turn of the world. */
-static void turn(struct sim_world *world)
-{
-    struct sim_turn next;
-    CHECK(sim_world_step(world, UINT64_MAX, &next));
-    if (next.node != NULL) {
-        CHECK(node_run_once(((struct machine *)sim_node_owner(next.node))->minidb) > 0);
-    }
-}
-
 static void await_paused(const struct machine *machine, uint32_t count)
 {
     for (uint32_t i = 0; queries_on(machine)->jobs.paused_count < count; i++) {

@@ -54,3 +54,24 @@ static inline struct machine *lone_new(void)
     start(machine);
     return machine;
 }
+
+/* The machine speaks through another connection, or a new one.  Returns the one that it had. */
+static inline struct sim_client *switch_to(struct machine *machine, struct sim_client *client)
+{
+    struct sim_client *before = machine->client;
+    machine->client =
+        client != NULL ? client : sim_client_connect(machine->world, machine->node, PORT, NULL);
+    machine->answer.size = 0;
+    pass(machine, client != NULL ? 0 : 5 * MS, /* until_answer= */ false);
+    return before;
+}
+
+/* One turn of the world. */
+static inline void turn(struct sim_world *world)
+{
+    struct sim_turn next;
+    CHECK(sim_world_step(world, UINT64_MAX, &next));
+    if (next.node != NULL) {
+        CHECK(node_run_once(((struct machine *)sim_node_owner(next.node))->minidb) > 0);
+    }
+}

@@ -182,10 +182,12 @@ static bool surely_follows(const struct dispatch *dispatch, const struct request
            !must_be_alone(dispatch, request);
 }
 
-/* A search may be repeated at any time, so nothing but searches starts before it is answered. */
+/* A search may be repeated at any time, so nothing but searches starts before it is answered.
+ * The pages of a cursor have an order. */
 static bool may_join_queries(const struct dispatch *dispatch, const struct request *request)
 {
     return request->command != NULL && queries_are_for(request->command) &&
+           request->command->id != COMMAND_ID_ft_cursor &&
            queries_have_room(dispatch->front->queries, request->conn);
 }
 

@@ -12,7 +12,7 @@
 #include <math.h>
 #include <stdlib.h>
 
-enum { DEFAULT_LIMIT = 10, ROOM_BYTES = 7 << 10 };
+enum { DEFAULT_LIMIT = 10, DEFAULT_CURSOR_ROWS = 1000, ROOM_BYTES = 7 << 10 };
 enum { FORMER_DEPTH_MAX = 64 }; /* of a query, before FEATURE_QUERY_OPTIONS */
 
 /* The arena begins in `room`, so that most requests need none of its large chunks. */
@@ -331,6 +331,25 @@ static bool add_clause(struct reader *reader, enum plan_clause_kind kind)
     return parse_clause(&reader->args, previous, clause);
 }
 
+/* redis-py multiplies seconds, so MAXIDLE may have a fraction. */
+static bool parse_cursor(struct search_args *args, struct search_request *request)
+{
+    double idle_ms = SEARCH_CURSOR_IDLE_MS_MAX;
+    bool is_ok = true;
+    request->cursor_rows = DEFAULT_CURSOR_ROWS;
+    while (is_ok) {
+        if (search_args_take(args, "COUNT")) {
+            is_ok = search_args_integer(args, "COUNT", 1, UINT32_MAX, &request->cursor_rows);
+        } else if (search_args_take(args, "MAXIDLE")) {
+            is_ok = search_args_double(args, "MAXIDLE", 1, INFINITY, &idle_ms);
+        } else {
+            request->cursor_idle_ms = (uint32_t)fmin(idle_ms, SEARCH_CURSOR_IDLE_MS_MAX);
+            break;
+        }
+    }
+    return is_ok;
+}
+
 static bool parse_aggregate_option(struct reader *reader)
 {
     static const struct {
@@ -345,6 +364,9 @@ static bool parse_aggregate_option(struct reader *reader)
         if (search_args_take(&reader->args, clauses[i].keyword)) {
             return add_clause(reader, clauses[i].kind);
         }
+    }
+    if (search_args_take(&reader->args, "WITHCURSOR")) {
+        return parse_cursor(&reader->args, reader->request);
     }
     if (search_args_take(&reader->args, "ADDSCORES")) {
         reader->options.shows_scores = true;

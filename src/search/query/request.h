@@ -17,6 +17,8 @@ struct search_request {
     struct search_query query; /* FT.TAGVALS: its root names the field */
     bool names_timeout;
     uint64_t timeout_ms; /* TIMEOUT; 0: no limit */
+    /* WITHCURSOR: the rows of a page, and MAXIDLE.  0 rows: there is no cursor. */
+    uint32_t cursor_rows, cursor_idle_ms;
     /* The scores of words show in the answer or order it, so that several nodes have to sum their
      * word statistics first. */
     bool needs_statistics;

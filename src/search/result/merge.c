@@ -3,6 +3,7 @@
  */
 #include "search/result/result.h"
 
+#include "base/assert.h"
 #include "base/mem.h"
 #include "base/order.h"
 #include "search/result/evaluate.h"
@@ -111,8 +112,10 @@ static void run_next_stage(struct gathered *gathered, struct cell *row)
     *gathered = next;
 }
 
-bool search_merge(const struct search_request *request, const struct slice *partials,
-                  uint32_t count, struct search_budget *budget, struct reply *reply)
+/* Into the reply, or else into `rows`. */
+static bool merge(const struct search_request *request, const struct slice *partials,
+                  uint32_t count, struct search_budget *budget, struct reply *reply,
+                  struct search_rows *rows)
 {
     if (request->command == SEARCH_COMMAND_TAGVALS) {
         return search_tags_merge(partials, count, budget, reply);
@@ -132,13 +135,34 @@ bool search_merge(const struct search_request *request, const struct slice *part
             request, &gathered.sorter, (uint32_t)min_u64(gathered.offset, end),
             end,     gathered.total,   row
         };
-        search_page_write(&page, reply);
+        if (reply != NULL) {
+            search_page_write(&page, reply);
+        } else {
+            search_page_keep(&page, rows);
+        }
     }
     gathered_free(&gathered);
     mem_free(row);
-    if (!search_work_end(&work)) {
+    return search_work_end(&work);
+}
+
+bool search_merge(const struct search_request *request, const struct slice *partials,
+                  uint32_t count, struct search_budget *budget, struct reply *reply)
+{
+    bool is_done = merge(request, partials, count, budget, reply, NULL);
+    if (!is_done) {
         reply_retract(reply);
-        return false;
     }
-    return true;
+    return is_done;
+}
+
+bool search_merge_rows(const struct search_request *request, const struct slice *partials,
+                       uint32_t count, struct search_budget *budget, struct search_rows *out)
+{
+    ASSERT(request->command == SEARCH_COMMAND_AGGREGATE && out->bytes.size == 0);
+    bool is_done = merge(request, partials, count, budget, NULL, out);
+    if (!is_done) {
+        buffer_free(&out->bytes);
+    }
+    return is_done;
 }

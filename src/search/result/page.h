@@ -15,3 +15,5 @@ struct search_page {
 
 /* The reply is incomplete if the work fails. */
 void search_page_write(const struct search_page *page, struct reply *reply);
+/* Likewise, for a cursor. */
+void search_page_keep(const struct search_page *page, struct search_rows *out);

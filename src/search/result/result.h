@@ -43,3 +43,25 @@ MUST_USE bool search_partial(const struct search_request *request,
  * pauses in it; after false, nothing.  A kept reply holds the answer twice (reply_either). */
 MUST_USE bool search_merge(const struct search_request *request, const struct slice *partials,
                            uint32_t count, struct search_budget *budget, struct reply *reply);
+
+/* ── for cursors ─────────────────────────────────────────────────────────────────────────────── */
+
+/* The result of an aggregate, which needs neither request nor schema any more.  A row is its u32
+ * size, the number of its properties, and a cell for the name and the value of each. */
+struct search_rows {
+    uint64_t total; /* as the reply names it */
+    uint32_t count;
+    struct buffer bytes;
+};
+
+/* As search_merge.  `out` is empty before, and after false. */
+MUST_USE bool search_merge_rows(const struct search_request *request, const struct slice *partials,
+                                uint32_t count, struct search_budget *budget,
+                                struct search_rows *out);
+/* Appends a *page* with up to `count` rows from byte *at on, and moves *at behind them.  A page is
+ * the varints of the cursor and the total, and its rows.  The last page has cursor 0. */
+void search_rows_page(const struct search_rows *rows, uint64_t cursor, uint32_t count, size_t *at,
+                      struct buffer *out);
+/* Writes an untrusted page as the reply of FT.CURSOR READ, like search_merge. */
+MUST_USE bool search_rows_reply(struct slice page, struct search_budget *budget,
+                                struct reply *reply);

@@ -41,13 +41,17 @@ TEST(a_call_names_its_version_only_to_nodes_that_expect_one)
     }
 }
 
-TEST(a_call_is_read_whole_or_not_at_all)
+static void check_call(enum round_kind kind)
 {
     const struct slice argv[] = { slice_from("ft.search"), slice_from("i"), slice_from("*") };
-    struct query_call call = {
-        ROUND_HITS,    { 300, slice_from("words") }, slice_from("12345678"), 3, argv, { { 5 } },
-        VERSION_NEWEST
-    };
+    struct query_call call = { kind,
+                               { 300, slice_from("words") },
+                               slice_from("12345678"),
+                               3,
+                               argv,
+                               { { 5 } },
+                               VERSION_NEWEST,
+                               { UINT64_C(1) << 52, 1000, true, slice_from("user") } };
     struct query_call read;
     struct command_args args = { 0 };
     struct buffer bytes = { 0 }, again = { 0 };
@@ -68,6 +72,12 @@ TEST(a_call_is_read_whole_or_not_at_all)
     mem_free(args.argv);
     buffer_free(&bytes);
     buffer_free(&again);
+}
+
+TEST(a_call_is_read_whole_or_not_at_all)
+{
+    check_call(ROUND_HITS);
+    check_call(ROUND_CURSOR);
 }
 
 TEST_MAIN

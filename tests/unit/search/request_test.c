@@ -269,7 +269,7 @@ TEST(bad_options)
     search("* SORTBY zz", "Property `zz` not loaded nor in schema");
     search("* RETURN a", "!RETURN: expected the count of its arguments");
     search("* RETURN 2 a AS", "!AS: an argument is missing");
-    aggregate("* WITHCURSOR", "ERR WITHCURSOR is not supported");
+    aggregate("* WITHCURSOR MAXIDLE 0", "!Bad arguments for MAXIDLE");
     aggregate("* REDUCE COUNT 0", "!has to follow GROUPBY");
     aggregate("* GROUPBY 0 REDUCE MODE 1 @n", "No such reducer: MODE");
     aggregate("* GROUPBY 1 @g REDUCE COUNT 0 AS g", "Property `g` specified more than once");

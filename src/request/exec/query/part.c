@@ -335,9 +335,29 @@ static enum part_status work(struct query_part *part, struct index_partitions *r
                                                               : fail(part, queries_too_large);
 }
 
+static enum part_status read_cursor(struct query_part *part)
+{
+    struct queries *queries = part->queries;
+    const struct query_call *call = part->call;
+    enum cursor_outcome outcome =
+        cursors_read(&queries->cursors, &call->cursor, call->definition.id,
+                     queries->shard->timer_ms, &part->answer);
+    part->has_lent_page = outcome == CURSOR_LENT;
+    if (outcome == CURSOR_MISSING) {
+        return fail(part, call->cursor.deletes ? "Cursor does not exist" : queries_no_cursor);
+    }
+    return outcome == CURSOR_BUSY                         ? PART_WAITING
+           : queries_may_hold(queries, part->answer.size) ? PART_DONE
+                                                          : fail(part, queries_too_large);
+}
+
 void query_part_step(struct query_part *part)
 {
     ASSERT(part->status < PART_DONE);
+    if (part->call->kind == ROUND_CURSOR) {
+        part->status = read_cursor(part);
+        return;
+    }
     struct index_partitions refused = { 0 };
     uint64_t broken = seals_broken;
     part->status = check_replicas(part, &refused);
@@ -357,8 +377,23 @@ void query_part_step(struct query_part *part)
     }
 }
 
+static void settle_page(struct query_part *part, bool has_arrived)
+{
+    if (part->has_lent_page) {
+        cursors_settle(&part->queries->cursors, part->call->cursor.id, has_arrived);
+        part->has_lent_page = false;
+        part->queries->is_due = true; /* the next read may be waiting */
+    }
+}
+
+void query_part_take_page(struct query_part *part)
+{
+    settle_page(part, /* has_arrived= */ true);
+}
+
 void query_part_free(struct query_part *part)
 {
+    settle_page(part, /* has_arrived= */ false);
     query_job_cancel(&part->job);
     if (part->index != NULL) {
         local_index_unpin(part->defined);

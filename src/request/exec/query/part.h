@@ -5,6 +5,8 @@
  * were marked by then are indexed, and runs as a job.  It never waits for a build: it refuses, so
  * that another replica can be asked.  During the build after FT.ALTER it searches the former index,
  * unless the request needs a new field.
+ *
+ * The part of a cursor has none of these steps.  It only borrows a page (cursors.h).
  */
 #pragma once
 
@@ -30,10 +32,13 @@ struct query_part {
     struct search_request *own_request; /* while the job runs */
     struct query_job job;
     enum part_status outcome; /* of the job; PART_WORKING: the index has fallen behind again */
+    bool has_lent_page;       /* if it is freed like this, the cursor ends */
 };
 
 /* Once per turn before query_jobs_step, and at will, until the status is PART_DONE or later. */
 void query_part_step(struct query_part *part);
+/* Its page, if it has one, has arrived. */
+void query_part_take_page(struct query_part *part);
 void query_part_free(struct query_part *part);
 
 /* Of a whole FT.SEARCH, FT.AGGREGATE or FT.TAGVALS. */

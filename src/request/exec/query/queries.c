@@ -19,6 +19,8 @@ enum {
 const char queries_too_large[] =
     "OOM the results of searches exceed 'maxmemory-clients'; ask for fewer, or retry later";
 const char queries_malformed[] = "ERR another node has sent a malformed part of this search";
+const char queries_no_cursor[] =
+    "Cursor not found: it has ended, expired or been lost; run the aggregate again";
 
 struct queries *queries_new(struct dispatch *dispatch)
 {
@@ -29,6 +31,7 @@ struct queries *queries_new(struct dispatch *dispatch)
         .last_id = UINT64_C(1) << 62, /* poison frames name forwarded requests, too */
     };
     query_jobs_init(&queries->jobs, dispatch->shard);
+    cursors_init(&queries->cursors);
     list_init(&queries->all);
     list_init(&queries->sent);
     list_init(&queries->served);
@@ -40,6 +43,7 @@ void queries_free(struct queries *queries)
     query_drop_all(queries);
     serve_drop_all(queries);
     ASSERT(queries->held_bytes == 0 && queries->request_bytes == 0);
+    cursors_deinit(&queries->cursors);
     query_jobs_deinit(&queries->jobs);
     mem_free(queries);
 }
@@ -56,6 +60,12 @@ size_t queries_bytes_max(const struct queries *queries)
 {
     return min_u64(max_u64(clients_bytes_max(queries) / SEARCH_PAUSED_MAX, RUN_BYTES_MIN),
                    REPLY_VALUES_BYTES_MAX);
+}
+
+uint64_t queries_cursor_room(const struct queries *queries)
+{
+    return min_u64(2 * max_u64(clients_bytes_max(queries) / SEARCH_PAUSED_MAX, RUN_BYTES_MIN),
+                   SEARCH_CURSORS_BYTES_MAX);
 }
 
 /* For all answers, and again for all requests. */
@@ -76,9 +86,9 @@ bool queries_may_hold(const struct queries *queries, size_t size)
 
 uint64_t queries_held_bytes(const struct queries *queries)
 {
-    return queries != NULL
-               ? queries->held_bytes + queries->request_bytes + query_jobs_bytes(&queries->jobs)
-               : 0;
+    return queries != NULL ? queries->held_bytes + queries->request_bytes + queries->cursors.bytes +
+                                 query_jobs_bytes(&queries->jobs)
+                           : 0;
 }
 
 bool queries_have_room(const struct queries *queries, const struct conn *conn)
@@ -103,7 +113,7 @@ static bool take_frame(struct queries *queries, const struct peer_event *event)
         return serve_begin(queries, event->link, id, wire.left);
     }
     if (!is_answer) {
-        serve_cancel(queries, event->link, id);
+        serve_end(queries, event->link, id, event->frame_kind == PEER_FRAME_QUERY_TAKEN);
     } else if (!scatter_on_answer(queries, event->link, id, status, wire.left) &&
                status < PART_DONE) {
         (void)peers_frame_send(queries->shard->consensus->peers, event->link,
@@ -122,7 +132,7 @@ bool queries_on_peer_event(struct queries *queries, const struct peer_event *eve
         (void)scatter_on_answer(queries, event->link, load_u64(event->body.data), PART_FAILED,
                                 slice_from(poison_error));
     }
-    if (event->frame_kind < PEER_FRAME_QUERY || event->frame_kind > PEER_FRAME_QUERY_CANCEL) {
+    if (event->frame_kind < PEER_FRAME_QUERY || event->frame_kind > PEER_FRAME_QUERY_TAKEN) {
         return false;
     }
     const struct consensus *consensus = queries->shard->consensus;
@@ -141,6 +151,7 @@ static __attribute__((noinline)) void step_all(struct queries *queries)
 {
     queries->is_due = false;
     queries->entries_applied = queries->shard->entries_applied;
+    cursors_expire(&queries->cursors, queries->shard->timer_ms);
     serve_step_all(queries);
     query_step_all(queries);
     bool had_jobs = query_jobs_have_work(&queries->jobs);
@@ -153,7 +164,7 @@ static __attribute__((noinline)) void step_all(struct queries *queries)
 
 void queries_step(struct queries *queries)
 {
-    if (LIKELY(queries->count + queries->served_count == 0)) {
+    if (LIKELY(queries->count + queries->served_count + queries->cursors.count == 0)) {
         queries->jobs.spent_bytes = 0;
     } else {
         step_all(queries);
@@ -163,7 +174,7 @@ void queries_step(struct queries *queries)
 uint64_t queries_deadline_ms(const struct queries *queries)
 {
     if (LIKELY(queries->count + queries->served_count == 0)) {
-        return UINT64_MAX;
+        return queries->cursors.due_ms;
     }
     bool is_due = queries->is_due || query_jobs_have_work(&queries->jobs) ||
                   queries->entries_applied != queries->shard->entries_applied;

@@ -14,7 +14,7 @@
  *   query.c      the coordinator's rounds              barrier.c   its wait for writes
  *   scatter.c    one round: replicas and retries       jobs.c      slices and fairness
  *   serve.c      parts that other nodes ask for        info.c      FT.INFO
- *   unbuilt.c    keys that an index lacks
+ *   unbuilt.c    keys that an index lacks              cursors.c   results that are read in pages
  *
  * Read next: request/front/search.c (transactions, DD), wire/query_wire.h, search/indexes.h.
  */

@@ -4,6 +4,7 @@
  *   CHECK                if no definition is known, or the known one refuses the request
  *   STATISTICS           if several nodes score words
  *   HITS, INFO or KEYS
+ *   CURSOR               after HITS with WITHCURSOR, and after the CHECK of FT.CURSOR
  *
  * It may wait for `request-timeout` in all.  Time in which all of its parts work does not count.
  */
@@ -11,6 +12,7 @@
 
 #include "base/mem.h"
 #include "base/order.h"
+#include "base/text.h"
 #include "config/config.h"
 #include "search/index/run.h"
 #include "search/result/result.h"
@@ -33,14 +35,35 @@ struct query {
     struct buffer statistics;
     struct scatter scatter;
     struct query_job merge;
-    struct buffer merged; /* the reply */
+    struct buffer merged;    /* the reply */
+    struct search_rows rows; /* instead of that, for a cursor */
+    bool has_rows;
+    struct cursor_call cursor; /* of FT.CURSOR, or for the first page */
+    struct buffer user;        /* its name, if a cursor is involved */
     size_t request_bytes;
     uint64_t began_ms, stepped_ms, waited_ms;
 };
 
+static bool is_of_cursor(const struct request *request)
+{
+    return request->command->id == COMMAND_ID_ft_cursor;
+}
+
 static bool wants_hits(const struct request *request)
 {
-    return queries_are_for(request->command) && request->command->id != COMMAND_ID_ft_info;
+    return queries_are_for(request->command) && request->command->id != COMMAND_ID_ft_info &&
+           !is_of_cursor(request);
+}
+
+static bool opens_cursor(const struct query *query)
+{
+    return query->parsed != NULL && query->parsed->cursor_rows != 0;
+}
+
+/* Its words from the one before the index on. */
+static const struct slice *words_of(const struct request *request)
+{
+    return request->argv + is_of_cursor(request);
 }
 
 static void forget_definition(struct query *query)
@@ -63,6 +86,8 @@ static void query_free(struct query *query)
     query_job_cancel(&query->merge);
     forget_definition(query);
     buffer_free(&query->merged);
+    buffer_free(&query->rows.bytes);
+    buffer_free(&query->user);
     request_free(query->request);
     mem_free(query);
 }
@@ -105,6 +130,9 @@ static enum part_status refusal_of(const struct scatter *scatter)
 static bool give_up(struct query *query)
 {
     enum part_status refusal = refusal_of(&query->scatter);
+    if (query->scatter.call.kind == ROUND_CURSOR) {
+        return fail(query, "NOQUORUM the cursor could not be read from its node in time; retry");
+    }
     if (refusal == PART_NO_STEMMER && query->index != NULL) {
         const struct consensus *consensus = query->queries->shard->consensus;
         uint64_t node = query->scatter.refuser;
@@ -131,20 +159,46 @@ static bool is_verbatim(const struct request *request)
     return request->asker.kind == ASKER_CLIENT && request_is_resp(request);
 }
 
-static void merge_hits(struct query *query, struct reply *reply)
+/* Appends a struct slice for each, and returns their number. */
+static uint32_t list_partials(const struct query *query, struct buffer *out)
 {
-    struct buffer partials = { 0 };
     uint32_t count = 0;
     for (const struct subquery *at = query->scatter.subqueries; at != NULL;
          at = at->next, count++) {
         struct slice partial = buffer_slice(&at->answer);
-        buffer_append(&partials, &partial, sizeof(partial));
+        buffer_append(out, &partial, sizeof(partial));
     }
+    return count;
+}
+
+static void merge_hits(struct query *query, struct reply *reply)
+{
+    CLEANUP(buffer_free) struct buffer partials = { 0 };
+    uint32_t count = list_partials(query, &partials);
     struct search_budget *budget = &query->merge.budget;
     if (!search_merge(query->parsed, (const void *)partials.data, count, budget, reply)) {
         reply_error(reply, budget->error.text);
     }
-    buffer_free(&partials);
+}
+
+static void run_merge_rows(struct query_job *job)
+{
+    struct query *query = OWNER_OF(job, struct query, merge);
+    CLEANUP(buffer_free) struct buffer partials = { 0 };
+    uint32_t count = list_partials(query, &partials);
+    query->has_rows = search_merge_rows(query->parsed, (const void *)partials.data, count,
+                                        &job->budget, &query->rows);
+}
+
+static void merge_page(struct query *query, struct reply *reply)
+{
+    struct search_budget *budget = &query->merge.budget;
+    if (query->cursor.deletes) {
+        reply_ok(reply);
+    } else if (!search_rows_reply(buffer_slice(&query->scatter.subqueries->answer), budget,
+                                  reply)) {
+        reply_error(reply, budget->error.text);
+    }
 }
 
 static void merge_keys(const struct query *query, struct reply *reply)
@@ -171,6 +225,8 @@ static void run_merge(struct query_job *job)
     }
     if (query->scatter.call.kind == ROUND_HITS) {
         merge_hits(query, &reply);
+    } else if (query->scatter.call.kind == ROUND_CURSOR) {
+        merge_page(query, &reply);
     } else if (query->scatter.call.kind == ROUND_INFO) {
         query_info_reply(query->index->schema, query->scatter.subqueries, &reply);
     } else {
@@ -184,6 +240,10 @@ static void run_merge(struct query_job *job)
 
 static bool answer(struct query *query)
 {
+    if (query->scatter.call.kind == ROUND_CURSOR && query->merged.data[0] != '-' &&
+        !conn_has_left(query->request->conn, 0)) {
+        scatter_take_page(&query->scatter);
+    }
     struct reply *reply = request_reply_begin(finish(query), query->request);
     if (is_verbatim(query->request) && query->merged.data[0] != '-') {
         buffer_append_slice(reply->out, buffer_slice(&query->merged));
@@ -208,15 +268,16 @@ static void begin_round(struct query *query, enum round_kind kind)
         .call = { .kind = kind,
                   .statistics = buffer_slice(&query->statistics),
                   .argc = query->parsed != NULL ? query->request->argc : 2,
-                  .argv = query->request->argv,
+                  .argv = words_of(query->request),
                   .version = query->version },
         .took_ns = scatter->took_ns,
     };
     if (index != NULL) {
         scatter->call.definition = local_index_definition(index);
     }
-    query_partitions_add(&scatter->call.partitions, NULL, 0,
-                         kind == ROUND_CHECK ? 1 : query->queries->shard->keyspace.count);
+    query_partitions_add(
+        &scatter->call.partitions, NULL, 0,
+        kind == ROUND_CHECK || kind == ROUND_CURSOR ? 1 : query->queries->shard->keyspace.count);
 }
 
 bool queries_allow(const struct queries *queries, const struct request *request,
@@ -244,15 +305,16 @@ static void charge(struct query *query, size_t bytes)
 /* A node of an earlier release would refuse its part, and another might answer it. */
 static void refuse_if_too_new(struct query *query)
 {
-    if (query->parsed == NULL || !query->parsed->has_new_options ||
-        feature_is_on(query->version, FEATURE_QUERY_OPTIONS)) {
+    enum feature feature = opens_cursor(query) ? FEATURE_CURSORS : FEATURE_QUERY_OPTIONS;
+    if (query->parsed == NULL || !(query->parsed->has_new_options || opens_cursor(query)) ||
+        feature_is_on(query->version, feature)) {
         return;
     }
     CLEANUP(buffer_free) struct buffer said = { 0 };
     struct reply reply;
     reply_begin_kept(&reply, &said);
     struct command_ctx ctx = { .reply = &reply, .keyspace = &query->queries->shard->keyspace };
-    bool lacks = command_lacks(&ctx, FEATURE_QUERY_OPTIONS);
+    bool lacks = command_lacks(&ctx, feature);
     ASSERT(lacks);
     search_error_set(&query->error, "%.*s", (int)(said.size - strlen("-\r\n")), said.data + 1);
     search_request_free(query->parsed);
@@ -280,6 +342,11 @@ static void start_over(struct query *query, struct local_index *index)
         refuse_if_too_new(query);
         charge(query, query->parsed != NULL ? arena_bytes(&query->parsed->arena) : 0);
     }
+    if (!query->is_denied && (is_of_cursor(request) || opens_cursor(query))) {
+        const struct acl *acl = query->queries->dispatch->host->acl;
+        query->user.size = 0;
+        buffer_append_text(&query->user, acl_user_of(acl, conn_info(request->conn))->name);
+    }
     begin_round(query, query->is_denied                             ? ROUND_CHECK
                        : query->parsed != NULL                      ? ROUND_HITS
                        : request->command->id == COMMAND_ID_ft_info ? ROUND_INFO
@@ -297,9 +364,11 @@ static bool fails_for_room(struct query *query)
 static bool take_definition(struct query *query, struct slice stored)
 {
     struct shard *shard = query->queries->shard;
-    struct slice name = query->request->argv[1];
+    struct slice name = words_of(query->request)[1];
     if (stored.size == 0) {
-        return wants_hits(query->request) && query->request->command->id != COMMAND_ID_ft_tagvals
+        return is_of_cursor(query->request) ||
+                       (wants_hits(query->request) &&
+                        query->request->command->id != COMMAND_ID_ft_tagvals)
                    ? fail(query, "%.*s: no such index", (int)min_u64(name.size, 256), name.data)
                    : fail(query, "Unknown index name");
     }
@@ -330,18 +399,116 @@ static bool sum_statistics(struct query *query)
     return false;
 }
 
+/* ── cursors ─────────────────────────────────────────────────────────────────────────────────── */
+
+/* Why the words of FT.CURSOR are wrong, or NULL. */
+static const char *parse_cursor_call(const struct request *request, struct cursor_call *out)
+{
+    const struct slice *argv = request->argv;
+    uint64_t rows = 0;
+    out->deletes = slice_equal_nocase(argv[1], "del");
+    if (!out->deletes && !slice_equal_nocase(argv[1], "read")) {
+        return "ERR FT.CURSOR takes READ or DEL";
+    }
+    if (!text_to_u64(argv[3], &out->id)) {
+        return "Bad cursor ID";
+    }
+    if (request->argc != 4 &&
+        (out->deletes || request->argc != 6 || !slice_equal_nocase(argv[4], "count") ||
+         !text_to_u64(argv[5], &rows))) {
+        return "ERR syntax error";
+    }
+    out->rows = (uint32_t)min_u64(rows, SEARCH_RESULTS_MAX);
+    return NULL;
+}
+
+/* The other member that the id names, or else this node. */
+static uint64_t node_of_cursor(const struct consensus *consensus, uint64_t id)
+{
+    const struct members *members = consensus->members;
+    for (uint32_t i = 0; members != NULL && i < members->count; i++) {
+        uint64_t node = members->items[i].number;
+        if (node != consensus->options.node && cursor_id_names(id, node)) {
+            return node;
+        }
+    }
+    return consensus->options.node;
+}
+
+static void ask_for_page(struct query *query)
+{
+    struct scatter *scatter = &query->scatter;
+    struct slice ignored;
+    begin_round(query, ROUND_CURSOR);
+    scatter->node = node_of_cursor(query->queries->shard->consensus, query->cursor.id);
+    scatter->call.argc = 2;
+    scatter->call.definition.packed = slice_from("");
+    scatter->call.cursor = query->cursor;
+    scatter->call.cursor.user = buffer_slice(&query->user);
+    /* At once, so that a new cursor ends with this query if that fails. */
+    (void)scatter_step(scatter, &ignored);
+    query->queries->is_due = true;
+}
+
+static bool open_cursor(struct query *query)
+{
+    struct queries *queries = query->queries;
+    struct shard *shard = queries->shard;
+    uint64_t self = shard->consensus->options.node;
+    if (!query->has_rows) {
+        return fail(query, "%s", query->merge.budget.error.text);
+    }
+    do {
+        query->cursor.id = cursor_id_make(self, prng_next(&shard->prng));
+    } while (node_of_cursor(shard->consensus, query->cursor.id) != self ||
+             cursors_have(&queries->cursors, query->cursor.id));
+    struct cursor_opening opening = {
+        .id = query->cursor.id,
+        .index_id = query->index->id,
+        .conn_id = conn_id(query->request->conn),
+        .user = buffer_slice(&query->user),
+        .page_rows = query->parsed->cursor_rows,
+        .idle_ms = query->parsed->cursor_idle_ms,
+    };
+    if (!cursors_open(&queries->cursors, &opening, &query->rows, queries_cursor_room(queries),
+                      shard->timer_ms)) {
+        return fail(query, "OOM this node has no room for another cursor; read cursors to their "
+                           "end, or end them with FT.CURSOR DEL");
+    }
+    query_job_cancel(&query->merge);
+    ask_for_page(query);
+    return false;
+}
+
+/* ── the steps ───────────────────────────────────────────────────────────────────────────────── */
+
+static bool merges_rows(const struct query *query)
+{
+    return query->scatter.call.kind == ROUND_HITS && opens_cursor(query);
+}
+
+static bool end_merge(struct query *query)
+{
+    return merges_rows(query) ? open_cursor(query) : answer(query);
+}
+
 static bool end_round(struct query *query)
 {
     if (query->index == NULL) {
         return fail(query, "%s", queries_malformed);
     }
     if (query->is_denied) {
-        struct acl_denial denial = { .reason = ACL_DENIED_KEY, .object = query->request->argv[1] };
+        struct acl_denial denial = { .reason = ACL_DENIED_KEY,
+                                     .object = words_of(query->request)[1] };
         request_deny(finish(query), query->request, &denial);
         return true;
     }
     if (wants_hits(query->request) && query->parsed == NULL) {
         return fail(query, "%s", query->error.text);
+    }
+    if (query->scatter.call.kind == ROUND_CHECK && is_of_cursor(query->request)) {
+        ask_for_page(query);
+        return false;
     }
     if (query->scatter.call.kind == ROUND_STATISTICS) {
         return sum_statistics(query);
@@ -352,11 +519,9 @@ static bool end_round(struct query *query)
     }
     query->merge.looks_short = bytes <= SHORT_MERGE_BYTES;
     query_job_start(&query->queries->jobs, &query->merge, queries_bytes_max(query->queries),
-                    run_merge);
-    return query->merge.state == JOB_DONE && answer(query);
+                    merges_rows(query) ? run_merge_rows : run_merge);
+    return query->merge.state == JOB_DONE && end_merge(query);
 }
-
-/* ── the steps ───────────────────────────────────────────────────────────────────────────────── */
 
 static bool is_overdue(const struct query *query, uint64_t now_ms)
 {
@@ -372,7 +537,7 @@ static bool query_step(struct query *query)
     uint64_t now_ms = query->queries->shard->timer_ms;
     uint64_t timeout_ms = query->parsed != NULL ? query->parsed->timeout_ms : 0;
     if (query->merge.state == JOB_DONE) {
-        return answer(query);
+        return end_merge(query);
     }
     if (conn_has_left(query->request->conn, now_ms - query->began_ms)) {
         return fail(query, "%s", error_client_gone);
@@ -410,18 +575,24 @@ static bool query_step(struct query *query)
 void queries_add(struct queries *queries, const struct request *request)
 {
     const struct shard *shard = queries->shard;
-    if (request->wire_bytes > SEARCH_REQUEST_BYTES_MAX) {
-        request_fail(queries->dispatch, request, "ERR a search with its PARAMS exceeds 4 MiB");
+    struct cursor_call cursor = { 0 };
+    const char *trouble = request->wire_bytes > SEARCH_REQUEST_BYTES_MAX
+                              ? "ERR a search with its PARAMS exceeds 4 MiB"
+                          : is_of_cursor(request) ? parse_cursor_call(request, &cursor)
+                                                  : NULL;
+    if (trouble != NULL) {
+        request_fail(queries->dispatch, request, trouble);
         return;
     }
     struct query *query = mem_zalloc(sizeof(*query));
     query->queries = queries;
     query->request = request_copy(request);
+    query->cursor = cursor;
     query->began_ms = query->stepped_ms = shard->timer_ms;
     list_push(&queries->all, &query->in_all);
     queries->count++;
     conn_info(request->conn)->order.queries++;
-    start_over(query, indexes_find(shard->keyspace.indexes, request->argv[1]));
+    start_over(query, indexes_find(shard->keyspace.indexes, words_of(request)[1]));
     if (fails_for_room(query) || query_step(query)) {
         query_free(query);
     }

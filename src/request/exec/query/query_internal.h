@@ -4,6 +4,7 @@
 #pragma once
 
 #include "network/peer/peers.h"
+#include "request/exec/query/cursors.h"
 #include "request/exec/query/part.h"
 #include "request/exec/query/queries.h"
 
@@ -16,8 +17,9 @@ struct queries {
     struct dispatch *dispatch;
     struct shard *shard;
     struct query_jobs jobs;
+    struct cursors cursors;
     struct list all;    /* struct query */
-    struct list sent;   /* struct subquery, while another node owes its answer */
+    struct list sent;   /* struct subquery, while another node owes an answer or lends a page */
     struct list served; /* serve.c */
     uint32_t count, served_count;
     uint64_t last_id;
@@ -29,11 +31,13 @@ struct queries {
 
 /* The most that one run or merge may hold. */
 size_t queries_bytes_max(const struct queries *queries);
+/* The most that all cursors may hold. */
+uint64_t queries_cursor_room(const struct queries *queries);
 /* Whether an answer of this size may be held beside the others. */
 bool queries_may_hold(const struct queries *queries, size_t size);
 /* Whether a request of this size, which request_bytes includes, may wait beside the others. */
 bool queries_may_wait(const struct queries *queries, size_t size);
-extern const char queries_too_large[], queries_malformed[];
+extern const char queries_too_large[], queries_malformed[], queries_no_cursor[];
 
 /* ── scatter.c ───────────────────────────────────────────────────────────────────────────────── */
 
@@ -49,11 +53,12 @@ struct subquery {
     struct query_part part;
 };
 
-/* One round.  It begins with zeros and the first three fields. */
+/* One round.  It begins with zeros and the first four fields. */
 struct scatter {
     struct queries *queries;
     const struct search_request *request;
     struct query_call call; /* its partitions are those that no subquery has */
+    uint64_t node;          /* the only one to ask; 0: any replica */
 
     struct subquery *subqueries; /* owned */
     uint8_t *attempts;           /* owned, by partition; NULL: none has failed */
@@ -69,6 +74,8 @@ struct scatter {
  * and PART_OUTDATED it sets *out_answer.  A round for hits that takes several nodes becomes one of
  * ROUND_STATISTICS if it lacks them. */
 enum part_status scatter_step(struct scatter *scatter, struct slice *out_answer);
+/* The page of a cursor has reached the client's connection. */
+void scatter_take_page(struct scatter *scatter);
 void scatter_free(struct scatter *scatter);
 /* False: no such answer is awaited. */
 bool scatter_on_answer(struct queries *queries, uint64_t link, uint64_t id, enum part_status status,
@@ -83,7 +90,8 @@ void query_drop_all(struct queries *queries);
 
 /* False: malformed. */
 MUST_USE bool serve_begin(struct queries *queries, uint64_t link, uint64_t id, struct slice bytes);
-void serve_cancel(struct queries *queries, uint64_t link, uint64_t id);
+/* `is_taken`: the page that it has sent has arrived. */
+void serve_end(struct queries *queries, uint64_t link, uint64_t id, bool is_taken);
 void serve_step_all(struct queries *queries);
 void serve_drop_all(struct queries *queries);
 

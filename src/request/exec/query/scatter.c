@@ -61,7 +61,7 @@ static void subquery_take(struct queries *queries, struct subquery *subquery,
         buffer_append_slice(&subquery->answer, bytes);
         queries->held_bytes += bytes.size;
     }
-    if (status >= PART_DONE) {
+    if (status > PART_DONE || (status == PART_DONE && subquery->call.kind != ROUND_CURSOR)) {
         list_remove(&subquery->in_sent);
     }
     subquery->status = status == PART_CHUNK ? PART_WORKING : status;
@@ -74,7 +74,9 @@ bool scatter_on_answer(struct queries *queries, uint64_t link, uint64_t id, enum
     for (struct list *at = queries->sent.next; at != &queries->sent; at = at->next) {
         struct subquery *subquery = OWNER_OF(at, struct subquery, in_sent);
         if (subquery->id == id && subquery->link == link) {
-            subquery_take(queries, subquery, status, bytes);
+            if (subquery->status < PART_DONE) {
+                subquery_take(queries, subquery, status, bytes);
+            }
             return true;
         }
     }
@@ -116,6 +118,11 @@ static uint64_t choose_node(const struct scatter *scatter, const struct replica 
 {
     const struct consensus *consensus = scatter->queries->shard->consensus;
     uint64_t self = consensus->options.node, since = 0;
+    if (scatter->node != 0) {
+        bool is_linked =
+            scatter->node == self || peers_link(consensus->peers, scatter->node, PEER_CLIENT) != 0;
+        return is_linked ? scatter->node : 0;
+    }
     uint32_t attempts = scatter->attempts != NULL ? scatter->attempts[replica->first] : 0;
     bool is_here = replica_is_leader(replica) ||
                    (barrier_has_keys(replica) && consensus->now_ms >= replica->reads_rest_ms);
@@ -163,7 +170,8 @@ static struct subquery *subquery_for(struct scatter *scatter, uint64_t node,
                   .statistics = scatter->call.statistics,
                   .argc = scatter->call.argc,
                   .argv = scatter->call.argv,
-                  .version = scatter->call.version },
+                  .version = scatter->call.version,
+                  .cursor = scatter->call.cursor },
         .part = { .queries = scatter->queries,
                   .call = &subquery->call,
                   .request = scatter->request },
@@ -282,6 +290,20 @@ enum part_status scatter_step(struct scatter *scatter, struct slice *out_answer)
         }
     }
     return verdict(scatter, out_answer);
+}
+
+void scatter_take_page(struct scatter *scatter)
+{
+    struct subquery *subquery = scatter->subqueries;
+    char id[QUERY_ID_BYTES];
+    ASSERT(subquery->status == PART_DONE && subquery->next == NULL);
+    store_u64(id, subquery->id);
+    if (subquery->link == 0) {
+        query_part_take_page(&subquery->part);
+    } else {
+        (void)peers_frame_send(scatter->queries->shard->consensus->peers, subquery->link,
+                               PEER_FRAME_QUERY_TAKEN, slice_make(id, sizeof(id)));
+    }
 }
 
 void scatter_free(struct scatter *scatter)

@@ -2,7 +2,8 @@
  * serve.c — parts that other nodes ask for.
  *
  * A part tells its status while it lasts.  Its coordinator cancels it in reply, if it has given up.
- * A long answer leaves in chunks while the link's queue is short, so other requests pass it.
+ * A long answer leaves in chunks while the link's queue is short, so other requests pass it.  A
+ * part that has sent the page of a cursor lasts until that is taken.
  */
 #include "request/exec/query/query_internal.h"
 
@@ -18,6 +19,7 @@ struct served {
     uint64_t told_ms;
     size_t request_bytes;
     size_t held_bytes, sent_bytes; /* of its answer */
+    bool is_sent;
     struct command_args args;
     struct query_call call;
     struct query_part part;
@@ -78,7 +80,10 @@ static void served_step(struct queries *queries, struct served *served)
         served->held_bytes = part->status >= PART_DONE ? part->answer.size : 0;
         queries->held_bytes += served->held_bytes;
     }
-    if ((part->status >= PART_DONE && send_answer(queries, served)) ||
+    if (part->status >= PART_DONE && !served->is_sent) {
+        served->is_sent = send_answer(queries, served);
+    }
+    if ((served->is_sent && !(part->has_lent_page && part->status == PART_DONE)) ||
         peers_hello(queries->shard->consensus->peers, served->link) == NULL) {
         served_free(queries, served);
     } else if (queries->shard->timer_ms >= served->told_ms + QUERY_PULSE_MS) {
@@ -120,11 +125,14 @@ bool serve_begin(struct queries *queries, uint64_t link, uint64_t id, struct sli
     return true;
 }
 
-void serve_cancel(struct queries *queries, uint64_t link, uint64_t id)
+void serve_end(struct queries *queries, uint64_t link, uint64_t id, bool is_taken)
 {
     for (struct list *at = queries->served.next; at != &queries->served; at = at->next) {
         struct served *served = OWNER_OF(at, struct served, in_served);
         if (served->link == link && served->id == id) {
+            if (is_taken) {
+                query_part_take_page(&served->part);
+            }
             served_free(queries, served);
             return;
         }
