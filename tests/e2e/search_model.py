@@ -57,6 +57,11 @@ def draw_text(rng, words):
                    for word in rng.choices([*words, "the", "and"], k=rng.randint(1, 9)))
 
 
+# By their codes in `struct`, which has none for the upper half of a float.
+VECTOR_TYPES = {"f": "FLOAT32", "d": "FLOAT64", "e": "FLOAT16", "brain": "BFLOAT16", "b": "INT8",
+                "B": "UINT8"}
+
+
 class Field:
     def __init__(self, rng, schema, member, kind):
         self.rng, self.schema, self.member, self.kind = rng, schema, member, kind
@@ -66,11 +71,11 @@ class Field:
         self.words = [path % member if schema.is_json else member, "AS", self.name, kind]
         self.weight, self.separator = 1, None if schema.is_json else ","
         if kind == "VECTOR":
-            self.size, self.code = rng.choice([2, 9, 35]), rng.choice("fd")
+            self.size, self.code = rng.choice([2, 9, 35]), rng.choice(list(VECTOR_TYPES))
             self.metric = rng.choice(["L2", "IP", "COSINE"])
             # With more candidates than documents a graph has to find the nearest.
             self.words += rng.choice([["FLAT", 6], ["HNSW", 10, "EF_RUNTIME", 500, "EPSILON", 99]])
-            self.words += ["TYPE", "FLOAT32" if self.code == "f" else "FLOAT64", "DIM", self.size,
+            self.words += ["TYPE", VECTOR_TYPES[self.code], "DIM", self.size,
                            "DISTANCE_METRIC", self.metric]
         elif kind == "TEXT":
             self.weight = rng.choice([1, 1, 0.5, 3])
@@ -87,9 +92,12 @@ class Field:
 
     def draw_vector(self):
         """Small integers, so that products and sums are exact."""
-        return [self.rng.randint(1, 5), *self.rng.choices(range(-5, 6), k=self.size - 1)]
+        numbers = range(0, 200, 19) if self.code == "B" else range(-5, 6)
+        return [self.rng.randint(1, 5), *self.rng.choices(numbers, k=self.size - 1)]
 
     def blob(self, vector):
+        if self.code == "brain":
+            return b"".join(struct.pack("<f", number)[2:] for number in vector)
         return struct.pack(f"<{len(vector)}{self.code}", *vector)
 
     def draw_one(self):

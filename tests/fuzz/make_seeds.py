@@ -422,6 +422,16 @@ def make_searches():
             + "zv \0\0\0\0\0\0\0\0\n.\na\nb\n.\n?`*=>[KNN 1 @v $b]` PARAMS 2 b aaa?aaa~ DIALECT 2\n"
             "?`@v:[VECTOR_RANGE 1 $b]` PARAMS 2 b aaa?aaa? DIALECT 2"
         )
+    for kind, dimensions in ("FLOAT16", 2), ("BFLOAT16", 2), ("INT8", 4), ("UINT8", 4):
+        vector = f"VECTOR HNSW 8 TYPE {kind} DIM {dimensions} M 2 DISTANCE_METRIC COSINE\n"
+        asked = "?`*=>[KNN 2 @v $b]` PARAMS 2 b a?a1 DIALECT 2"
+        indexes[kind.lower()] = ("i SCHEMA v " + vector
+                                 + "".join(f"{key}v a?a{key}\n" for key in "019=Aa~")
+                                 + ".\na\n.\n" + asked)
+        indexes[kind.lower() + "-json"] = (
+            "i ON JSON SCHEMA $.v AS v " + vector
+            + "".join(f'{key}{{"v":{[number, 1, 0, 7][:dimensions]}}}\n'
+                      for key, number in zip("abcde", (127, 256, -1, 1e-7, 65519))) + asked)
     for name, lines in indexes.items():
         write("search_index", name, lines.encode())
 

@@ -413,4 +413,16 @@ TEST(a_search_waits_for_replicas_that_build_although_one_lacks_the_stemmer)
     several_free(&nodes);
 }
 
+TEST(small_vectors_wait_for_the_cluster_version)
+{
+#define BYTES "v VECTOR FLAT 6 TYPE INT8 DIM 2 DISTANCE_METRIC L2"
+    const char *refusal = "-ERR a vector of 16 or 8 bits needs cluster version 0.6";
+    struct several nodes =
+        several_with(9, 3, (const char *const[]){ "initial-cluster-version", "0.5", NULL });
+    CHECK(begins(say(nodes.first, "FT.CREATE i SCHEMA " BYTES), refusal));
+    CHECK(begins(say(nodes.first, CREATE), "+OK"));
+    CHECK(begins(say(nodes.first, "FT.ALTER i SCHEMA ADD " BYTES), refusal));
+    several_free(&nodes);
+}
+
 TEST_MAIN

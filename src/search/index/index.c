@@ -36,7 +36,7 @@ static struct vectors *new_vectors(const struct search_vector_options *options, 
         [SEARCH_COSINE] = VECTORS_COSINE,
     };
     return vectors_new(&(struct vectors_options){
-        .type = options->is_float64 ? VECTORS_FLOAT64 : VECTORS_FLOAT32,
+        .type = options->type,
         .metric = metrics[options->metric],
         .dimensions = options->dimensions,
         .has_graph = options->is_hnsw,

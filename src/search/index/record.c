@@ -190,12 +190,11 @@ static bool read_json_vector(struct reading *reading, const struct doc_value *ar
         if (doc_type_of(&element) != DOC_NUMBER || vector->size == search_vector_bytes(options)) {
             return stop(reading, RECORD_UNFIT);
         }
-        double number = doc_number_value(element.text);
-        if (options->is_float64) {
-            buffer_append(vector, &number, sizeof(number));
-        } else {
-            buffer_append(vector, &(float){ (float)number }, sizeof(float));
+        if (!element_write(options->type, doc_number_value(element.text),
+                           buffer_reserve(vector, element_bytes(options->type)))) {
+            return stop(reading, RECORD_UNFIT);
         }
+        vector->size += element_bytes(options->type);
         if (!spend(reading, VALUE_COST)) {
             return false;
         }

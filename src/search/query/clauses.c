@@ -45,16 +45,6 @@ static struct query_node *new_clause(struct query_parser *parser, enum query_kin
 
 /* ── vectors ─────────────────────────────────────────────────────────────────────────────────── */
 
-static bool is_finite(const void *elements, const struct search_vector_options *options)
-{
-    bool is_all_finite = true;
-    for (uint32_t i = 0; i < options->dimensions; i++) {
-        is_all_finite &= options->is_float64 ? isfinite(((const double *)elements)[i]) != 0
-                                             : isfinite(((const float *)elements)[i]) != 0;
-    }
-    return is_all_finite;
-}
-
 /* At the parameter that holds it. */
 static struct query_vector *take_vector(struct query_parser *parser, const struct query_token *name)
 {
@@ -76,7 +66,7 @@ static struct query_vector *take_vector(struct query_parser *parser, const struc
     } else {
         void *aligned = arena_alloc(parser->arena, blob.size);
         slice_copy(aligned, blob);
-        if (!is_finite(aligned, options)) {
+        if (!elements_are_finite(options->type, blob)) {
             query_fail(parser, &token, "the vector holds infinity or NaN");
         }
         vector->blob = slice_make(aligned, blob.size);

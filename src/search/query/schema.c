@@ -40,10 +40,16 @@ static bool parse_element_type(struct search_args *args, struct search_vector_op
     if (!search_args_text(args, "TYPE", &type)) {
         return false;
     }
-    vector->is_float64 = slice_equal_nocase(type, "FLOAT64");
-    return vector->is_float64 || slice_equal_nocase(type, "FLOAT32") ||
-           search_fail(args->error, "ERR TYPE %.*s is not supported; use FLOAT32 or FLOAT64",
-                       SEARCH_QUOTE(type));
+    for (enum vectors_type known = 0; known < VECTORS_TYPES; known++) {
+        if (slice_equal_nocase(type, element_type_name(known))) {
+            vector->type = known;
+            return true;
+        }
+    }
+    return search_fail(
+        args->error,
+        "ERR TYPE %.*s is not supported; use FLOAT64, FLOAT32, FLOAT16, BFLOAT16, INT8 or UINT8",
+        SEARCH_QUOTE(type));
 }
 
 static bool parse_metric(struct search_args *args, struct search_vector_options *vector)

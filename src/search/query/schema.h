@@ -9,13 +9,14 @@
 #include "base/limits.h"
 #include "document/path.h"
 #include "search/query/error.h"
+#include "search/vector/element.h"
 
 enum search_type { SEARCH_TAG, SEARCH_TEXT, SEARCH_NUMERIC, SEARCH_GEO, SEARCH_VECTOR };
 enum search_metric { SEARCH_L2, SEARCH_IP, SEARCH_COSINE };
 
 struct search_vector_options {
-    bool is_hnsw;    /* else FLAT */
-    bool is_float64; /* else FLOAT32 */
+    bool is_hnsw; /* else FLAT */
+    enum vectors_type type;
     enum search_metric metric;
     uint32_t dimensions;
     uint32_t m, ef_construction, ef_runtime; /* of HNSW; by default 16, 200 and 10 */
@@ -93,5 +94,5 @@ void search_schema_describe(const struct search_schema *schema, bool is_resp3, s
 
 static inline size_t search_vector_bytes(const struct search_vector_options *vector)
 {
-    return (size_t)vector->dimensions * (vector->is_float64 ? sizeof(double) : sizeof(float));
+    return (size_t)vector->dimensions * element_bytes(vector->type);
 }

@@ -48,7 +48,7 @@ static void describe_options(const struct search_field *field, struct reply *rep
         reply_field_text(reply, "SEPARATOR", (char[]){ field->separator, '\0' });
     } else if (field->type == SEARCH_VECTOR) {
         reply_field_text(reply, "algorithm", vector->is_hnsw ? "HNSW" : "FLAT");
-        reply_field_text(reply, "data_type", vector->is_float64 ? "FLOAT64" : "FLOAT32");
+        reply_field_text(reply, "data_type", element_type_name(vector->type));
         reply_field_integer(reply, "dim", vector->dimensions);
         reply_field_text(reply, "distance_metric", search_metric_name(vector->metric));
         if (vector->is_hnsw) {

@@ -58,6 +58,17 @@ static bool has_link(const uint32_t *links, uint32_t to)
     return false;
 }
 
+/* Of links that have just been chosen: they lead to other vertices that have this level. */
+static void assert_chosen(const struct vectors *vectors, uint32_t from, uint32_t level,
+                          const uint32_t *links)
+{
+    ASSERT(links[0] <= vertex_links_max(vectors, level));
+    for (uint32_t i = 1; i <= links[0]; i++) {
+        const struct vertex *to = vertex_at(vectors, links[i]);
+        ASSERT(links[i] != from && to->links != NULL && to->level >= level);
+    }
+}
+
 static void add_uncovered(const struct vectors *vectors, uint32_t *links, uint32_t first,
                           uint32_t limit, const struct ranking *sorted, struct pace *pace)
 {
@@ -101,6 +112,8 @@ static void add_link(struct vectors *vectors, uint32_t from, uint32_t to, uint32
 {
     uint32_t *links = links_of(vectors, from, level);
     uint32_t limit = vertex_links_max(vectors, level);
+    ASSERT(from != to && !vertex_at(vectors, from)->is_marked &&
+           !vertex_at(vectors, to)->is_marked);
     if (has_link(links, to)) {
         return;
     }
@@ -117,6 +130,7 @@ static void add_link(struct vectors *vectors, uint32_t from, uint32_t to, uint32
     uint32_t chosen[1 + 2 * VECTORS_M_MAX]; /* searches see the old links during a pause */
     chosen[0] = 0;
     if (choose(vectors, chosen, limit, &candidates, pace)) {
+        assert_chosen(vectors, from, level, chosen);
         memcpy(links, chosen, (1 + chosen[0]) * sizeof(*links));
     }
 }
@@ -148,12 +162,15 @@ static bool find_links(struct vectors *vectors, uint32_t number, uint32_t top, s
             !choose(vectors, links, vectors->options.m, &beam.nearest, pace)) {
             return false;
         }
+        assert_chosen(vectors, number, level, links);
     }
     return true;
 }
 
 static void link_one(struct vectors *vectors, struct pace *pace)
 {
+    ASSERT(vectors->sweep == VECTORS_SWEEP_NONE);
+    ASSERT((vectors->entry == 0) == (vectors->linked.count == 0));
     /* In random order, since sorted input makes a worse graph. */
     uint32_t position = (uint32_t)prng_below(&vectors->prng, vectors->unlinked.count);
     uint32_t number = vertex_list_at(&vectors->unlinked, position);
@@ -223,6 +240,7 @@ static bool repair(struct vectors *vectors, uint32_t number, uint32_t level, str
         if (!choose(vectors, chosen, limit, &candidates, pace)) {
             return false;
         }
+        assert_chosen(vectors, number, level, chosen);
         memcpy(links, chosen, (1 + chosen[0]) * sizeof(*links));
         link_back(vectors, number, level, kept + 1, pace);
     }
@@ -242,6 +260,7 @@ static bool sweep_vertex(struct vectors *vectors, uint32_t number, struct pace *
         }
         vectors->sweep_entry = higher_of(vectors, vectors->sweep_entry, number);
     } else if (vectors->sweep == VECTORS_SWEEP_FREE && vertex->is_marked) {
+        ASSERT(number != vectors->entry);
         vertex_free(vectors, number);
     }
     return true;

@@ -3,6 +3,8 @@
  *
  * Every width adds the same terms in the same order, and none fuses a multiplication with an
  * addition.  So nodes with different processors agree on every bit, and on which hits are ties.
+ * Floats of 16 bits give the sums of the FLOAT32 vectors that they stand for.  Those of bytes are
+ * exact.
  */
 #pragma once
 
@@ -17,5 +19,5 @@ struct kernel {
 
 /* NEON or SSE2, which every arm64 or x86-64 has. */
 struct kernel kernel_baseline(enum vectors_type type);
-/* AVX2 if this processor has it, otherwise the baseline. */
+/* AVX2 and F16C if this processor has them, otherwise the baseline. */
 struct kernel kernel_best(enum vectors_type type);

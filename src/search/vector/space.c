@@ -3,40 +3,27 @@
  */
 #include "search/vector/space.h"
 
+#include "base/order.h"
+
 #include <math.h>
 
 struct space space_make(const struct vectors_options *options)
 {
     struct kernel kernel = kernel_best(options->type);
-    size_t number_bytes = options->type == VECTORS_FLOAT32 ? sizeof(float) : sizeof(double);
-    size_t size_bytes = options->dimensions * number_bytes;
+    size_t size_bytes = options->dimensions * element_bytes(options->type);
     return (struct space){
         .type = options->type,
         .metric = options->metric,
         .dimensions = options->dimensions,
         .size_bytes = size_bytes,
-        .work_bytes = 8 + size_bytes / 64,
+        .work_bytes = 8 + max_u64(size_bytes, options->dimensions * sizeof(float)) / 64,
         .kernel = options->metric == VECTORS_L2 ? kernel.squared_distance : kernel.product,
     };
 }
 
-static inline double number_at(const struct space *space, const char *numbers, size_t at)
-{
-    if (space->type == VECTORS_FLOAT32) {
-        float number;
-        memcpy(&number, numbers + at * sizeof(number), sizeof(number));
-        return number;
-    }
-    double number;
-    memcpy(&number, numbers + at * sizeof(number), sizeof(number));
-    return number;
-}
-
 bool space_contains(const struct space *space, struct slice vector)
 {
-    /* x - x is 0 only for a finite x. */
-    kernel_function *distance = kernel_best(space->type).squared_distance;
-    return vector.size == space->size_bytes && distance(vector.data, vector.data, vector.size) == 0;
+    return vector.size == space->size_bytes && elements_are_finite(space->type, vector);
 }
 
 struct space_point space_point(const struct space *space, const void *numbers)
@@ -53,7 +40,7 @@ static double largest_magnitude(const struct space *space, const void *numbers)
 {
     double largest = 0;
     for (size_t i = 0; i < space->dimensions; i++) {
-        double magnitude = fabs(number_at(space, numbers, i));
+        double magnitude = fabs(element_read(space->type, numbers, i));
         largest = magnitude > largest ? magnitude : largest;
     }
     return largest;
@@ -70,8 +57,8 @@ COLD static double rescaled_cosine(const struct space *space, const void *a, con
     double a_square = 0;
     double b_square = 0;
     for (size_t i = 0; i < space->dimensions; i++) {
-        double x = number_at(space, a, i) / a_unit;
-        double y = number_at(space, b, i) / b_unit;
+        double x = element_read(space->type, a, i) / a_unit;
+        double y = element_read(space->type, b, i) / b_unit;
         product += x * y;
         a_square += x * x;
         b_square += y * y;
@@ -93,5 +80,6 @@ double space_distance(const struct space *space, struct space_point a, struct sp
     } else if (UNLIKELY(isnan(sum))) {
         return INFINITY; /* the product overflowed in both directions */
     }
-    return space->type == VECTORS_FLOAT32 ? 1 - (float)sum : 1 - sum;
+    bool is_of_floats = space->type != VECTORS_FLOAT64 && element_bytes(space->type) > 1;
+    return is_of_floats ? 1 - (float)sum : 1 - sum;
 }

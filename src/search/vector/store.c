@@ -50,6 +50,8 @@ static void list_enter(struct vectors *vectors, uint32_t number)
 static void list_leave(struct vectors *vectors, const struct vertex *vertex)
 {
     struct vertex_list *list = vertex->is_linked ? &vectors->linked : &vectors->unlinked;
+    ASSERT(vertex->position < list->count &&
+           vertex_at(vectors, vertex_list_at(list, vertex->position)) == vertex);
     uint32_t last = vertex_list_at(list, --list->count);
     *room_u32(&list->items, vertex->position) = last;
     vertex_at(vectors, last)->position = vertex->position;
@@ -143,6 +145,7 @@ void vertex_cancel_links(struct vectors *vectors, uint32_t number)
 void vertex_set_linked(struct vectors *vectors, uint32_t number)
 {
     struct vertex *vertex = vertex_at(vectors, number);
+    ASSERT(vertex->links != NULL && !vertex->is_linked);
     list_leave(vectors, vertex);
     vertex->is_linked = true;
     list_enter(vectors, number);
@@ -151,7 +154,7 @@ void vertex_set_linked(struct vectors *vectors, uint32_t number)
 void vertex_free(struct vectors *vectors, uint32_t number)
 {
     struct vertex *vertex = vertex_at(vectors, number);
-    ASSERT(vertex->owner_count == 0 && vertex->owner_shift == 0);
+    ASSERT(vertex->owner_count == 0 && vertex->owner_shift == 0 && vectors->tombstones > 0);
     uint32_t *chain = bucket_of(vectors, vertex->hash);
     while (*chain != number) {
         chain = &vertex_at(vectors, *chain)->next;
@@ -203,6 +206,7 @@ void vectors_add(struct vectors *vectors, uint32_t id, const void *vector)
 static void disown(struct vectors *vectors, const struct reference *reference)
 {
     struct vertex *vertex = vertex_at(vectors, reference->vertex);
+    ASSERT(reference->position < vertex->owner_count && !vertex->is_marked);
     struct vertex_owner last = vertex_owners(vertex)[--vertex->owner_count];
     vertex_owners(vertex)[reference->position] = last;
     reference_at(vectors, last.reference)->position = reference->position;

@@ -13,10 +13,9 @@
 
 #include "base/pace.h"
 #include "base/slice.h"
+#include "search/vector/element.h"
 
 #include <stdint.h>
-
-enum vectors_type { VECTORS_FLOAT32, VECTORS_FLOAT64 };
 
 enum vectors_metric {
     VECTORS_L2,     /* the squared distance */
@@ -57,8 +56,8 @@ bool vectors_has_work(const struct vectors *vectors);
  * call at a time.  False: cancelled, and the work remains. */
 bool vectors_work(struct vectors *vectors, struct pace *pace);
 
-/* Distances are the same on every machine and from every call, and never NaN.  Those of FLOAT32 are
- * values of a float. */
+/* Distances are the same on every machine and from every call, and never NaN.  Those of floats
+ * narrower than FLOAT64 are values of a float. */
 double vectors_distance_between(const struct vectors *vectors, const void *a, const void *b);
 /* The distance to the id's nearest vector.  Returns how many vectors it has, perhaps 0. */
 uint32_t vectors_distance(const struct vectors *vectors, uint32_t id, const void *vector,

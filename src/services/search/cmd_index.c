@@ -13,6 +13,18 @@
 static const char error_unknown[] = "Unknown index name";
 const char index_replaced[] = "ERR the index was altered or created again meanwhile, and is kept";
 
+/* True: the error is the reply. */
+static bool lacks_vectors(struct command_ctx *ctx, const struct search_schema *schema)
+{
+    for (uint32_t i = 0; i < schema->field_count; i++) {
+        const struct search_field *field = &schema->fields[i];
+        if (field->type == SEARCH_VECTOR && element_bytes(field->vector.type) < sizeof(float)) {
+            return command_lacks(ctx, FEATURE_SMALL_VECTORS);
+        }
+    }
+    return false;
+}
+
 /* Frees the schema.  NULL: the error is the reply.  `altered` has id 0 for a new index. */
 static void store(struct command_ctx *ctx, struct search_schema *schema,
                   struct index_definition altered, const struct search_error *error)
@@ -20,6 +32,7 @@ static void store(struct command_ctx *ctx, struct search_schema *schema,
     if (schema == NULL) {
         reply_error(ctx->reply, error->text);
     } else if ((schema->filter == NULL || !command_lacks(ctx, FEATURE_INDEX_FILTER)) &&
+               !lacks_vectors(ctx, schema) &&
                index_catalog_admits(ctx, schema->packed.size, altered.packed.size)) {
         catalog_revise(ctx);
         bool keeps_id = altered.id != 0 && command_has(ctx, FEATURE_ALTER_IN_PLACE);

@@ -87,7 +87,7 @@ TEST(bad_schemas)
     create("i SCHEMA a BLOB", "Invalid field type for field `a`");
     create("i SCHEMA a TAG SEPARATOR ab", "!expected one byte");
     create("i ON JSON SCHEMA $.a[ TAG", "!Invalid JSONPath `$.a[` at offset 4");
-    create("i SCHEMA v VECTOR FLAT 2 TYPE FLOAT16", "!TYPE FLOAT16 is not supported");
+    create("i SCHEMA v VECTOR FLAT 2 TYPE INT32", "!TYPE INT32 is not supported");
     create("i SCHEMA v VECTOR FLAT 4 TYPE FLOAT32 DIM 2", "!are required");
     create("i SCHEMA v VECTOR FLAT 2 DIM 32769", "!from 1 to 32768");
     create(repeated(&line, "i SCHEMA", " a TAG", SEARCH_FIELDS_MAX + 1, ""), "!most 1024 fields");

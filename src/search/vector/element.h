@@ -1,0 +1,54 @@
+/*
+ * element.h — the types of a vector's numbers, in the machine's byte order and at any alignment.
+ */
+#pragma once
+
+#include "base/compiler.h"
+#include "base/slice.h"
+
+#include <stdint.h>
+
+enum vectors_type {
+    VECTORS_FLOAT32,
+    VECTORS_FLOAT64,
+    VECTORS_FLOAT16,  /* IEEE 754's binary16 */
+    VECTORS_BFLOAT16, /* the upper half of a float */
+    VECTORS_INT8,
+    VECTORS_UINT8,
+    VECTORS_TYPES,
+};
+
+const char *element_type_name(enum vectors_type type);
+
+static inline size_t element_bytes(enum vectors_type type)
+{
+    static const uint8_t bytes[VECTORS_TYPES] = { 4, 8, 2, 2, 1, 1 };
+    return bytes[type];
+}
+
+/* The element must be finite. */
+double element_read(enum vectors_type type, const void *vector, size_t at);
+/* Rounds to the nearest float, ties to even; too large a number becomes infinite.  False: an
+ * integer type does not have exactly this number. */
+MUST_USE bool element_write(enum vectors_type type, double number, void *out);
+bool elements_are_finite(enum vectors_type type, struct slice vector);
+
+/* Of a finite number.  No step has a subnormal float, which would be slow. */
+static inline float element_widen_float16(uint16_t half)
+{
+    uint32_t bits = ((half & 0x7FFFU) << 13) + ((127U - 15) << 23);
+    bool is_subnormal = (half & 0x7C00) == 0;
+    float number;
+    bits += is_subnormal ? 1U << 23 : 0;
+    memcpy(&number, &bits, sizeof(number));
+    number -= is_subnormal ? 0x1p-14F : 0;
+    return (half & 0x8000) != 0 ? -number : number;
+}
+
+static inline float element_widen_bfloat16(uint16_t half)
+{
+    uint32_t bits = (uint32_t)half << 16;
+    float number;
+    memcpy(&number, &bits, sizeof(number));
+    return number;
+}
