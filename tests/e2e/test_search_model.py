@@ -81,9 +81,9 @@ class Life:
         self.send([["FT.CREATE", "i", *self.schema.words]])
         for _ in range(8):
             self.unsent = [command for _ in range(rng.randint(1, 25)) for command in self.write()]
-            if rng.random() < 0.3:
+            if rng.random() < 0.4:
                 self.unsent = [["MULTI"], *self.unsent, ["EXEC"]]
-            if rng.random() < 0.7:
+            if rng.random() < 0.5:
                 self.send([])
             self.documents = self.schema.documents(self.values)
             for ask in rng.choices([self.search, self.aggregate, self.info, self.tags],
@@ -98,7 +98,10 @@ class Life:
 
     def send(self, commands):
         self.client, self.last = self.rng.choice(self.clients), commands
-        replies = self.client.pipeline(self.unsent + commands)
+        is_inside = commands and self.unsent[-1:] == [["EXEC"]] and self.rng.random() < 0.7
+        replies = self.client.pipeline([*self.unsent[:-1], *commands, ["EXEC"]] if is_inside
+                                       else self.unsent + commands)
+        replies += replies[-1] if is_inside and type(replies[-1]) is list else []
         self.unsent = []
         self.test.assertEqual([reply for reply in replies if isinstance(reply, wire.Error)], [])
         return replies[-1]

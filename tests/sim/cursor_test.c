@@ -170,6 +170,19 @@ TEST(a_cursor_belongs_to_its_user_and_index)
     several_free(&nodes);
 }
 
+TEST(a_transaction_that_does_not_run_takes_no_page)
+{
+    struct machine *machine = lone_filled();
+    uint64_t cursor = cursor_in(say(machine, OPEN));
+    struct line read = line_of("READ i", cursor);
+    begin_saying(machine, "WATCH k\r\nSET k 1\r\nMULTI");
+    begin_saying(machine, read.text);
+    begin_saying(machine, "EXEC");
+    CHECK(strstr(heard(machine, 100), "+QUEUED\r\n*-1\r\n") != NULL);
+    CHECK_EQ(row_in(next(machine, cursor)), 2);
+    machine_free(machine);
+}
+
 TEST(an_idle_cursor_ends)
 {
     struct machine *machine = lone_filled();
@@ -236,6 +249,7 @@ TEST(cursors_wait_for_the_cluster_version)
     CHECK(begins(say(nodes.first, CREATE), "+OK"));
     CHECK(begins(say(nodes.first, OPEN), "-ERR a cursor needs cluster version 0.6"));
     CHECK(begins(next(nodes.first, 1), "-ERR a cursor needs cluster version 0.6"));
+    CHECK(begins(say(nodes.first, "EXEC 2 DEL k 6 " COUNT("*")), "-ERR a search after a write"));
     several_free(&nodes);
 }
 

@@ -554,13 +554,13 @@ TEST(results_count_as_clients_memory)
 
 /* ── requests that need searches ─────────────────────────────────────────────────────────────── */
 
-TEST(a_transaction_may_search_but_not_write_too)
+TEST(a_transaction_may_search_but_not_write_afterwards)
 {
     struct several nodes = warmed(13, 4, "4");
     struct machine *here = nodes.outsider;
     CHECK(begins(say(here, "EXEC 6 " COUNT("*") " 3 HGET k t 2 FT.INFO j 1 PING"),
                  "*4\r\n" FOUND(1) "$3\r\nold\r\n-Unknown index name\r\n+PONG\r\n"));
-    CHECK(begins(say(here, "EXEC 2 DEL k 6 " COUNT("*")), "-EXECABORT"));
+    CHECK(begins(say(here, "EXEC 6 " COUNT("*") " 2 DEL k"), "-EXECABORT"));
     CHECK(begins(say(here, "EXEC 1 FT.SEARCH 1 FT.CREATE"), "-"));
     CHECK(begins(say(here, "WATCH k"), "+OK") && begins(say(nodes.first, "HSET k t new"), ":0"));
     begin_saying(here, "MULTI\r\n" COUNT("*") "\r\nEXEC");
@@ -582,6 +582,52 @@ TEST(a_drop_deletes_the_documents_and_no_other_keys)
     CHECK(begins(heard(nodes.outsider, 2000),
                  "+OK\r\n:1\r\n:1\r\n+OK\r\n:1\r\n:3\r\n-Unknown index name\r\n"));
     several_free(&nodes);
+}
+
+TEST(searches_at_the_end_of_a_transaction_see_its_writes)
+{
+    struct scene scene = scene_of_groups(25, "8", "lease");
+    struct machine *here = scene.coordinator;
+    CHECK(begins(request(&scene, here, "DEL %h %p", 1000), ":2"));
+    CHECK(begins(request(&scene, here,
+                         "EXEC 9 " CREATE " 4 HSET %h t a 4 HSET %p t a 6 " COUNT(
+                             "@t:{a}") " 3 HGET %p t 3 FT.SEARCH none * 1 PING 6 " COUNT("@t:{b}"),
+                         2000),
+                 "*8\r\n+OK\r\n:1\r\n:1\r\n" FOUND(
+                     2) "$1\r\na\r\n-none: no such index\r\n+PONG\r\n" FOUND(0)));
+    for (uint32_t i = 0; i < 2; i++) {
+        CHECK(begins(request(&scene, here,
+                             "ONCE c 1 EXEC 4 HINCRBY %h n 1 4 HINCRBY %p n 1 6 " COUNT("@n:[1,1]"),
+                             2000),
+                     "*3\r\n:1\r\n:1\r\n" FOUND(2)));
+    }
+    CHECK(begins(request(&scene, here, "EXEC 2 DEL %h 6 " COUNT("*") " 2 DEL %p", 2000),
+                 "-EXECABORT"));
+
+    (void)request(&scene, here,
+                  "WATCH %p\r\nHSET %p t b\r\nMULTI\r\nDEL %h\r\n" COUNT("*") "\r\nEXEC", 0);
+    CHECK(strstr(heard(here, 2000), "+QUEUED\r\n*-1\r\n") != NULL);
+    (void)request(&scene, here,
+                  "WATCH %p\r\nMULTI\r\nEVAL \"return redis.call('DEL', KEYS[1])\" 1 %h\r\n" COUNT(
+                      "*") "\r\nEXEC\r\nDEL %p",
+                  0);
+    CHECK(strstr(heard(here, 2000), "+QUEUED\r\n*2\r\n:1\r\n" FOUND(1) ":1\r\n") != NULL);
+    several_free(&scene.nodes);
+}
+
+TEST(searches_that_return_too_much_undo_no_write)
+{
+    struct machine *machine = lone_new();
+    CHECK(begins(say(machine, "FT.CREATE i SCHEMA t TAG"), "+OK"));
+    CHECK(begins(say(machine, FILL("d", 5, "'w', string.rep('x', 500000)")), ":1"));
+    begin_saying(machine, "EXEC 2 INCR c 3 FT.SEARCH i * 3 FT.SEARCH i * 3 FT.SEARCH i * 2 GET c");
+    for (uint32_t i = 0; i < 200; i++) {
+        (void)heard(machine, 5);
+    }
+    const char *all = heard(machine, 0);
+    CHECK(begins(all, "*5\r\n:1\r\n*11\r\n:5\r\n"));
+    CHECK(strstr(all, "without MULTI\r\n$1\r\n1\r\n") != NULL);
+    machine_free(machine);
 }
 
 TEST(a_user_needs_all_of_an_indexs_prefixes)

@@ -2,8 +2,9 @@
  * search.c — hands searches to their executor (exec/query/queries.h), and runs the requests that
  * need searches first.  Nothing else of such a request's connection runs meanwhile.
  *
- *   EXEC              Its searches run one by one, and become known replies.  They are not atomic
- *                     with its other calls, so it may not write.
+ *   EXEC              Its searches run one by one, and are not atomic with its other calls.  If it
+ *                     only reads, they run first and become known replies.  Otherwise they follow
+ *                     its commit, so no call after a search may write.
  *   FT.DROPINDEX DD   The documents are listed and deleted in batches, and the index goes last.
  *                     So after an error the command can be sent again.
  *   a drop, FT.ALTER  of a user with limited keys: the index's prefixes are checked.
@@ -21,6 +22,7 @@
 #include "base/order.h"
 #include "base/text.h"
 #include "base/wire.h"
+#include "network/protocol/reply_check.h"
 #include "request/exec/query/queries.h"
 #include "request/front/index_sync.h"
 #include "search/indexes.h"
@@ -38,11 +40,18 @@ struct search_task {
     struct dispatch *dispatch;
     struct request *request; /* owned */
     struct buffer answer;    /* to the last step; empty: it has been used */
+    uint64_t version;        /* the latest of all answers, for JSON */
     bool is_held;            /* it may not go on yet */
 
     struct arena arena; /* of an EXEC: its calls so far, and where the next one is */
     struct words calls;
     uint32_t at; /* also of FT.ALIAS*: the next name to check */
+
+    bool commits_first;      /* of an EXEC: its searches come last */
+    struct buffer committed; /* its replies with a stand-in for each search; empty: not yet known */
+    struct slice unused;     /* the rest of them */
+    struct buffer replies;   /* the true ones so far */
+    size_t searched_bytes;   /* among them */
 
     struct buffer list; /* of a drop: the keys, and those that are left */
     struct wire keys;
@@ -55,6 +64,8 @@ static void task_free(struct search_task *task)
     request_free(task->request);
     buffer_free(&task->answer);
     buffer_free(&task->list);
+    buffer_free(&task->committed);
+    buffer_free(&task->replies);
     arena_free(&task->arena);
     mem_free(task);
 }
@@ -75,10 +86,11 @@ static void on_answer(struct answer_taker *taker, struct slice resp)
         return;
     }
     buffer_append_slice(&task->answer, resp);
+    task->version = max_u64(task->version, task->dispatch->shard->answers.capture.version);
     task_list(task, /* is_held= */ false);
 }
 
-static void task_begin(struct dispatch *dispatch, struct request *request)
+static void task_begin(struct dispatch *dispatch, struct request *request, bool commits_first)
 {
     struct search_task *task = mem_alloc(sizeof(*task));
     (void)request_asker(request);
@@ -87,6 +99,7 @@ static void task_begin(struct dispatch *dispatch, struct request *request)
         .dispatch = dispatch,
         .request = request_copy(request),
         .at = 1,
+        .commits_first = commits_first,
     };
     words_begin(&task->calls, &task->arena, "exec");
     conn_await_answers(request->conn);
@@ -107,9 +120,11 @@ static struct request step_of(struct search_task *task, uint32_t argc, const str
 }
 
 /* The request itself runs, with these arguments. */
-static void task_end(struct search_task *task, uint32_t argc, const struct slice *argv)
+static void task_run(struct search_task *task, uint32_t argc, const struct slice *argv,
+                     struct asker asker)
 {
     struct request request = *task->request;
+    request.asker = asker;
     request.command = command_resolve(argc, argv);
     request.argc = argc;
     request.argv = argv;
@@ -117,10 +132,33 @@ static void task_end(struct search_task *task, uint32_t argc, const struct slice
     if (!catalog_runs(task->dispatch, &request)) {
         dispatch_run(task->dispatch, &request);
     }
+}
+
+static void task_end(struct search_task *task, uint32_t argc, const struct slice *argv)
+{
+    task_run(task, argc, argv, task->request->asker);
     task_free(task);
 }
 
 /* ── EXEC ────────────────────────────────────────────────────────────────────────────────────── */
+
+static bool is_search(const struct call *call)
+{
+    return call->command != NULL && queries_are_for(call->command);
+}
+
+static bool is_condition(const struct call *call)
+{
+    return call->command != NULL && call->command->id == COMMAND_ID_watch;
+}
+
+static void add_call(struct search_task *task, const struct call *call)
+{
+    words_add_number(&task->calls, call->argc);
+    for (uint32_t i = 0; i < call->argc; i++) {
+        words_add(&task->calls, call->argv[i]);
+    }
+}
 
 static void exec_step(struct search_task *task)
 {
@@ -131,15 +169,12 @@ static void exec_step(struct search_task *task)
     }
     for (struct call call; task->calls.bytes <= VALUE_BYTES_MAX &&
                            calls_next(exec->argc, exec->argv, &task->at, &call);) {
-        if (call.command != NULL && queries_are_for(call.command)) {
+        if (is_search(&call)) {
             struct request search = step_of(task, call.argc, call.argv);
             queries_add(task->dispatch->front->queries, &search);
             return;
         }
-        words_add_number(&task->calls, call.argc);
-        for (uint32_t i = 0; i < call.argc; i++) {
-            words_add(&task->calls, call.argv[i]);
-        }
+        add_call(task, &call);
     }
     if (task->calls.bytes > VALUE_BYTES_MAX) {
         request_fail(task->dispatch, exec,
@@ -147,6 +182,80 @@ static void exec_step(struct search_task *task)
         task_free(task);
     } else {
         task_end(task, task->calls.argc, task->calls.argv);
+    }
+}
+
+static void commit(struct search_task *task)
+{
+    const struct request *exec = task->request;
+    struct call call;
+    for (uint32_t at = 1; calls_next(exec->argc, exec->argv, &at, &call);) {
+        if (is_search(&call)) {
+            words_add_reply(&task->calls, slice_from("_\r\n"));
+        } else {
+            add_call(task, &call);
+        }
+    }
+    task_run(task, task->calls.argc, task->calls.argv,
+             (struct asker){ .kind = ASKER_TAKER, .taker = &task->taker });
+}
+
+static struct slice take_bytes(struct slice *rest, size_t size)
+{
+    *rest = slice_make(rest->data + size, rest->size - size);
+    return slice_make(rest->data - size, size);
+}
+
+/* An error or a broken condition is the whole reply, and no search runs. */
+static void take_committed(struct search_task *task)
+{
+    task->committed = task->answer;
+    task->answer = (struct buffer){ 0 };
+    struct slice all = task->unused = buffer_slice(&task->committed);
+    bool has_run = slice_begins(all, "*") && !slice_begins(all, "*-");
+    size_t head = (size_t)((const char *)memchr(all.data, '\n', all.size) + 1 - all.data);
+    buffer_append_slice(&task->replies, take_bytes(&task->unused, has_run ? head : all.size));
+}
+
+/* The writes have happened, so whatever goes wrong is the error of one search. */
+static void search_after_commit(struct search_task *task)
+{
+    const struct request *exec = task->request;
+    task->searched_bytes += task->answer.size;
+    buffer_append_slice(&task->replies, buffer_slice(&task->answer));
+    task->answer.size = 0;
+    for (struct call call;
+         task->unused.size > 0 && calls_next(exec->argc, exec->argv, &task->at, &call);) {
+        struct slice reply =
+            take_bytes(&task->unused, is_condition(&call) ? 0 : reply_value_size(task->unused));
+        if (is_search(&call) && task->searched_bytes <= VALUE_BYTES_MAX) {
+            struct request search = step_of(task, call.argc, call.argv);
+            queries_add(task->dispatch->front->queries, &search);
+            return;
+        }
+        buffer_append_slice(&task->replies,
+                            is_search(&call)
+                                ? slice_from("-ERR the transaction's searches return too much; "
+                                             "send this one without MULTI\r\n")
+                                : reply);
+    }
+    buffer_append_slice(&task->replies, task->unused);
+    answer_replay(&task->dispatch->shard->answers, &exec->asker, exec->command,
+                  buffer_slice(&task->replies), task->version);
+    task_free(task);
+}
+
+static void commit_step(struct search_task *task)
+{
+    if (task->committed.size > 0) {
+        search_after_commit(task);
+    } else if (task->answer.size > 0) {
+        take_committed(task);
+        search_after_commit(task);
+    } else if (request_may_begin(task->dispatch, task->request)) {
+        commit(task);
+    } else {
+        task_list(task, /* is_held= */ true);
     }
 }
 
@@ -425,8 +534,24 @@ static bool creates_known_index(const struct dispatch *dispatch, const struct re
            indexes_find(dispatch->shard->keyspace.indexes, request->argv[1]) != NULL;
 }
 
+/* What the calls of a request do. */
+struct needs {
+    bool searches, checks;
+    bool changes; /* keys or a cursor */
+    bool writes_after_search;
+};
+
+static void needs_add(struct needs *needs, const struct call *call)
+{
+    bool writes = !is_condition(call) &&
+                  (command_effect(call->command, call->argc, call->argv) & COMMAND_WRITE) != 0;
+    needs->changes |= writes || call->command->id == COMMAND_ID_ft_cursor;
+    needs->writes_after_search |= writes && needs->searches;
+    needs->searches |= is_search(call);
+}
+
 /* Why a request that needs searches cannot run, or NULL. */
-static const char *trouble_of(const struct request *request, bool has_checks)
+static const char *trouble_of(const struct request *request, struct needs needs)
 {
     if (!is_in_database_0(request) && request->command->run != ft_dump_command) {
         return "ERR search indexes exist only in database 0";
@@ -434,14 +559,27 @@ static const char *trouble_of(const struct request *request, bool has_checks)
     if (request->command->id != COMMAND_ID_exec) {
         return NULL;
     }
-    if (has_checks) {
+    if (needs.checks) {
         return "NOPERM only a user who may read all keys can change an index in a transaction, "
                "or dump one there";
     }
-    return (command_effect(request->command, request->argc, request->argv) & COMMAND_WRITE) != 0
-               ? EXEC_DISCARDED
-               "a transaction that searches cannot write; send the search outside MULTI"
-               : NULL;
+    return needs.writes_after_search ? EXEC_DISCARDED
+               "a transaction cannot write after a search; send the search last, or outside MULTI"
+                                     : NULL;
+}
+
+/* True: the request is answered. */
+static bool refuses_as_new(struct dispatch *dispatch, struct request *request)
+{
+    struct reply capture;
+    capture_begin(dispatch, &capture);
+    struct command_ctx ctx = { .reply = &capture, .keyspace = &dispatch->shard->keyspace };
+    if (!command_lacks(&ctx, FEATURE_SEARCH_AFTER_WRITE)) {
+        return false;
+    }
+    request_note_rejected(dispatch, request);
+    request_replay(dispatch, request, buffer_slice(&dispatch->captured));
+    return true;
 }
 
 bool search_takes_any(struct dispatch *dispatch, struct request *request)
@@ -451,30 +589,34 @@ bool search_takes_any(struct dispatch *dispatch, struct request *request)
         request_reject(dispatch, request, "ERR syntax error");
         return true;
     }
-    bool has_searches = index_drop_deletes(request->command, request->argc, request->argv) ||
-                        creates_known_index(dispatch, request);
-    bool has_checks = false;
+    struct needs needs = {
+        .searches = index_drop_deletes(request->command, request->argc, request->argv) ||
+                    creates_known_index(dispatch, request),
+    };
     struct call call;
     for (uint32_t at = 0; request->conn != NULL && request_call_next(request, &at, &call);) {
         if (call.command != NULL && call.command->id == COMMAND_ID_ft_create &&
             refuses_create(dispatch, request, &call)) {
             return true;
         }
-        has_searches |= call.command != NULL && queries_are_for(call.command);
-        has_checks |= call.command != NULL && needs_check(dispatch, request->conn, &call);
+        if (call.command != NULL) {
+            needs_add(&needs, &call);
+            needs.checks |= needs_check(dispatch, request->conn, &call);
+        }
     }
-    if (request->conn == NULL || (!has_searches && !has_checks)) {
+    if (request->conn == NULL || (!needs.searches && !needs.checks)) {
         return false;
     }
-    const char *trouble = trouble_of(request, has_checks);
+    const char *trouble = trouble_of(request, needs);
+    bool commits_first = request->command->id == COMMAND_ID_exec && needs.changes;
     if (trouble != NULL) {
         request_reject(dispatch, request, trouble);
     } else if (queries_are_for(request->command)) {
         (void)request_asker(request);
         conn_reserve(request->conn, 0, /* is_guess= */ true);
         queries_add(dispatch->front->queries, request);
-    } else {
-        task_begin(dispatch, request);
+    } else if (!commits_first || !refuses_as_new(dispatch, request)) {
+        task_begin(dispatch, request, commits_first);
     }
     return true;
 }
@@ -493,6 +635,8 @@ static __attribute__((noinline)) void resume_all(struct dispatch *dispatch)
         } else if (conn_has_left(task->request->conn, 0)) {
             request_fail(dispatch, task->request, error_client_gone);
             task_free(task);
+        } else if (task->commits_first) {
+            commit_step(task);
         } else if (task->request->command->id == COMMAND_ID_exec) {
             exec_step(task);
         } else if (task->request->command->id == COMMAND_ID_ft_create) {
