@@ -7,7 +7,6 @@
 #include "base/crc64.h"
 #include "base/endian.h"
 #include "rdb/rdb_template.h"
-#include "rdb/rdb_value.h"
 
 enum { VERSION_BYTES = 2, CRC_BYTES = 8 };
 
@@ -50,7 +49,7 @@ bool rdb_payload_is_whole(struct slice payload)
            crc == crc64(0, payload.data, payload.size - CRC_BYTES);
 }
 
-bool rdb_payload_expand(struct slice payload, uint64_t bytes, struct buffer *out)
+enum rdb_result rdb_payload_expand(struct slice payload, uint64_t bytes, struct buffer *out)
 {
     struct slice value = rdb_payload_value(payload);
     struct rdb_reader reader = { .rest = slice_make(value.data + 1, value.size - 1),
@@ -60,7 +59,7 @@ bool rdb_payload_expand(struct slice payload, uint64_t bytes, struct buffer *out
     bool is_good =
         rdb_template_expand(/* templates= */ NULL, (unsigned char)value.data[0], &reader, out);
     rdb_payload_end(out, start);
-    return is_good && reader.rest.size == 0;
+    return rdb_result_of(&reader, is_good && reader.rest.size == 0);
 }
 
 struct slice rdb_payload_value(struct slice payload)

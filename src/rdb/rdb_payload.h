@@ -12,6 +12,7 @@
 
 #include "base/buffer.h"
 #include "base/compiler.h"
+#include "rdb/rdb_value.h"
 
 enum { RDB_VERSION = 6 }; /* of the first servers with DUMP and RESTORE */
 
@@ -25,9 +26,9 @@ void rdb_payload_end(struct buffer *out, size_t start);
 MUST_USE bool rdb_payload_is_whole(struct slice payload);
 /* A payload of any size: it holds a hash with a template. */
 bool rdb_payload_has_template(struct slice payload);
-/* Such a one that is whole: appends it as that of a plain hash.  Up to `bytes` may be unpacked.
- * False: it is malformed, or needs more. */
-MUST_USE bool rdb_payload_expand(struct slice payload, uint64_t bytes, struct buffer *out);
+/* Such a one that is whole: appends it as that of a plain hash.  Up to `bytes` may be unpacked. */
+MUST_USE enum rdb_result rdb_payload_expand(struct slice payload, uint64_t bytes,
+                                            struct buffer *out);
 /* The value, and nothing else, of a payload that is whole. */
 struct slice rdb_payload_value(struct slice payload);
 /* A payload that is whole gets the version that we write. */

@@ -9,6 +9,8 @@
 #include "rdb/rdb_packed.h"
 #include "rdb/rdb_skip.h"
 
+#include <stdlib.h>
+
 enum { FORM_PACKED = 29, FORM_PACKED_BY_ID, FORM_PLAIN, FORM_PLAIN_BY_ID };
 enum { NAMES_PACKED, NAMES_PLAIN };
 enum { VERSION_MIN = 15, FIRST_CAPACITY = 16 };
@@ -25,33 +27,35 @@ bool rdb_form_has_template(unsigned form)
 
 /* ── the templates of a file ─────────────────────────────────────────────────────────────────── */
 
-/* Of the first one whose id is not lower. */
-static uint32_t place_of(const struct rdb_templates *templates, uint64_t id)
+static int compare_ids(const void *one, const void *other)
 {
-    uint32_t low = 0, high = templates->count;
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        if (templates->all[middle].id < id) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low;
+    const struct rdb_template *a = one, *b = other;
+    return (a->id > b->id) - (a->id < b->id);
 }
 
-static const struct rdb_template *template_find(const struct rdb_templates *templates, uint64_t id)
+/* NULL also if any id comes twice. */
+static const struct rdb_template *template_find(struct rdb_templates *templates, uint64_t id)
 {
-    uint32_t at = templates != NULL ? place_of(templates, id) : 0;
-    return templates != NULL && at < templates->count && templates->all[at].id == id
-               ? &templates->all[at]
-               : NULL;
+    if (templates == NULL || templates->count == 0) {
+        return NULL;
+    }
+    if (templates->sorted < templates->count) {
+        qsort(templates->all, templates->count, sizeof(*templates->all), compare_ids);
+        for (uint32_t i = 1; i < templates->count; i++) {
+            if (templates->all[i - 1].id == templates->all[i].id) {
+                return NULL;
+            }
+        }
+        templates->sorted = templates->count;
+    }
+    return bsearch(&(struct rdb_template){ .id = id }, templates->all, templates->count,
+                   sizeof(*templates->all), compare_ids);
 }
 
 bool rdb_templates_take(struct rdb_templates *templates, struct slice *rest)
 {
     struct rdb_template new = { 0 };
-    if (!rdb_take_length(rest, &new.id) || template_find(templates, new.id) != NULL) {
+    if (!rdb_take_length(rest, &new.id)) {
         return false;
     }
     new.names.data = rest->data;
@@ -59,10 +63,8 @@ bool rdb_templates_take(struct rdb_templates *templates, struct slice *rest)
         return false;
     }
     new.names.size = (size_t)(rest->data - new.names.data);
-    uint32_t at = place_of(templates, new.id);
     ARRAY_RESERVE(templates->all, templates->count, templates->capacity, FIRST_CAPACITY);
-    memmove(templates->all + at + 1, templates->all + at, (templates->count++ - at) * sizeof(new));
-    templates->all[at] = new;
+    templates->all[templates->count++] = new;
     return true;
 }
 
@@ -138,8 +140,8 @@ static bool own_names_take(struct strings *names, struct rdb_reader *reader)
 }
 
 /* Leaves both before their first string. */
-static bool hash_begin(const struct rdb_templates *templates, unsigned form,
-                       struct rdb_reader *reader, struct strings *names, struct strings *values)
+static bool hash_begin(struct rdb_templates *templates, unsigned form, struct rdb_reader *reader,
+                       struct strings *names, struct strings *values)
 {
     bool is_by_id = form == FORM_PACKED_BY_ID || form == FORM_PLAIN_BY_ID;
     uint64_t id = 0;
@@ -163,8 +165,8 @@ static bool hash_begin(const struct rdb_templates *templates, unsigned form,
     return rdb_take_length(&names->rest, &names->count);
 }
 
-bool rdb_template_expand(const struct rdb_templates *templates, unsigned form,
-                         struct rdb_reader *reader, struct buffer *out)
+bool rdb_template_expand(struct rdb_templates *templates, unsigned form, struct rdb_reader *reader,
+                         struct buffer *out)
 {
     struct strings names = { 0 }, values = { 0 };
     bool is_good = hash_begin(templates, form, reader, &names, &values) && names.count > 0;

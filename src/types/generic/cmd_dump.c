@@ -21,6 +21,8 @@
 #include "types/generic/commands.h"
 #include "types/generic/values.h"
 
+static const char too_large[] = "ERR the value exceeds the maximum allowed size";
+
 static uint64_t dump_bytes(const struct kv_entry *entry, uint64_t now_ms)
 {
     const struct type_ops *ops = type_ops_of(kv_entry_type(entry));
@@ -167,8 +169,7 @@ static bool payload_check(struct command_ctx *ctx, struct slice payload)
         }
         return false;
     case RDB_TOO_LARGE:
-        return args_refuse(ctx, bytes < most ? room_lacking
-                                             : "ERR the value exceeds the maximum allowed size");
+        return args_refuse(ctx, bytes < most ? room_lacking : too_large);
     case RDB_UNSUPPORTED:
         reply_errorf(ctx->reply, "ERR %s", rdb_form_lack((unsigned char)value.data[0]));
         return false;
@@ -176,20 +177,23 @@ static bool payload_check(struct command_ctx *ctx, struct slice payload)
     UNREACHABLE();
 }
 
-/* One that is wrong stays as it is, for payload_check to refuse. */
-static struct slice without_template(struct command_ctx *ctx, struct slice payload)
+/* One that is wrong stays as it is, for payload_check.  False: the error was answered. */
+static bool template_expand(struct command_ctx *ctx, struct slice *payload)
 {
-    if (LIKELY(!rdb_payload_has_template(payload)) || !rdb_payload_is_whole(payload)) {
-        return payload;
+    if (LIKELY(!rdb_payload_has_template(*payload)) || !rdb_payload_is_whole(*payload)) {
+        return true;
     }
-    struct buffer plain = { 0 };
-    if (rdb_payload_expand(payload, ROOM_UNASKED_BYTES, &plain) &&
-        (plain.size <= VALUE_BYTES_MAX || payload.size > VALUE_BYTES_MAX)) { /* it stays an entry */
-        payload = slice_make(memcpy(arena_alloc(ctx->arena, plain.size), plain.data, plain.size),
-                             plain.size);
+    CLEANUP(buffer_free) struct buffer plain = { 0 };
+    enum rdb_result result = rdb_payload_expand(*payload, ROOM_UNASKED_BYTES, &plain);
+    bool outgrows_entry = plain.size > VALUE_BYTES_MAX && payload->size <= VALUE_BYTES_MAX;
+    if (result == RDB_TOO_LARGE || (result == RDB_OK && outgrows_entry)) {
+        return args_refuse(ctx, too_large);
     }
-    buffer_free(&plain);
-    return payload;
+    if (result == RDB_OK) {
+        *payload = slice_make(memcpy(arena_alloc(ctx->arena, plain.size), plain.data, plain.size),
+                              plain.size);
+    }
+    return true;
 }
 
 int restore_prepare(struct command_ctx *ctx)
@@ -200,8 +204,8 @@ int restore_prepare(struct command_ctx *ctx)
         return 1;
     }
     struct slice key = ctx->argv[1];
-    struct slice payload = without_template(ctx, ctx->argv[3]);
-    if (!payload_check(ctx, payload)) {
+    struct slice payload = ctx->argv[3];
+    if (!template_expand(ctx, &payload) || !payload_check(ctx, payload)) {
         return 1;
     }
     if (payload.size <= VALUE_BYTES_MAX) { /* else only its effects are logged */
