@@ -10,6 +10,7 @@
 #include "base/text.h"
 #include "base/wire.h"
 #include "search/query/args.h"
+#include "search/query/plan.h"
 #include "search/query/request.h"
 
 #include <stdlib.h>
@@ -461,6 +462,26 @@ struct search_schema *search_schema_parse(const struct slice *words, uint32_t co
     return parse_appended(slice_from(""), words, count, error);
 }
 
+/* Frees `altered` if a name of the filter has come to mean another field of the hashes. */
+static struct search_schema *with_same_filter(const struct search_schema *schema,
+                                              struct search_schema *altered,
+                                              struct search_error *error)
+{
+    const struct search_plan *plan = schema->filter != NULL ? schema->filter->plan : NULL;
+    for (uint32_t i = 0; altered != NULL && plan != NULL && i < plan->column_count; i++) {
+        const struct plan_column *column = &plan->columns[i];
+        const struct search_field *field = search_schema_field(altered, column->name);
+        if (column->source == PLAN_HASH_FIELD && column->field == NULL && field != NULL &&
+            !slice_equal(field->identifier, column->identifier)) {
+            search_error_set(error,
+                             "ERR the index's FILTER already uses the name of the new field");
+            search_schema_free(altered);
+            return NULL;
+        }
+    }
+    return altered;
+}
+
 struct search_schema *search_schema_alter(const struct search_schema *schema,
                                           const struct slice *words, uint32_t count,
                                           struct search_error *error)
@@ -475,7 +496,8 @@ struct search_schema *search_schema_alter(const struct search_schema *schema,
         struct search_field last = schema->fields[schema->field_count - 1];
         struct search_args rest = args;
         if (parse_field_options(&rest, &last) && rest.left == args.left) {
-            return parse_appended(schema->packed, args.at, args.left, error);
+            return with_same_filter(
+                schema, parse_appended(schema->packed, args.at, args.left, error), error);
         }
     }
     search_error_set(error, "Bad arguments for FT.ALTER: expected SCHEMA ADD and a field");
