@@ -13,9 +13,14 @@ const char room_lacking[] = "OOM the node has no room for what this request need
 struct room room_measure(const struct keyspace *keyspace, uint32_t partition)
 {
     if (keyspace->room.measure == NULL) {
-        return (struct room){ ROOM_UNLIMITED, ROOM_UNLIMITED, ROOM_UNLIMITED, ROOM_UNLIMITED };
+        return (struct room){ ROOM_UNLIMITED, ROOM_UNLIMITED, ROOM_UNLIMITED };
     }
     return keyspace->room.measure(keyspace->room.context, partition);
+}
+
+uint64_t room_addresses(const struct keyspace *keyspace)
+{
+    return keyspace->room.measure == NULL ? ROOM_UNLIMITED : keyspace->room.measure_addresses();
 }
 
 bool room_has(const struct keyspace *keyspace, uint64_t bytes, uint64_t *assured)

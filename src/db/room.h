@@ -33,6 +33,8 @@ enum {
 extern const char room_lacking[];
 
 struct room room_measure(const struct keyspace *keyspace, uint32_t partition);
+/* How many bytes can be allocated if their pages stay untouched.  That is quick to tell. */
+uint64_t room_addresses(const struct keyspace *keyspace);
 
 /* Whether so many bytes more can be allocated and used.  `assured` is for a caller who asks again
  * and again as its need grows, and begins at 0; it may be NULL. */

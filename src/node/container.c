@@ -88,14 +88,19 @@ static struct room room_of(void *context, uint32_t partition)
     return (struct room){
         .data_bytes = evict_room(&node->evict, partition),
         .memory_bytes = min_u64(memory, minus(address, kept)),
-        .address_bytes = minus(address, RESERVE_BYTES),
         .small_bytes = min_u64(memory, minus(address + (idle + mem_retained_bytes()) / 2, kept)),
     };
+}
+
+static uint64_t addresses_left(void)
+{
+    return minus(min_u64(io_addresses_left(), ROOM_UNLIMITED), RESERVE_BYTES);
 }
 
 void container_lend_room(struct node *node)
 {
     node->shard.keyspace.room.measure = room_of;
+    node->shard.keyspace.room.measure_addresses = addresses_left;
     node->shard.keyspace.room.context = node;
     node->shard.promises.evict = &node->evict;
 }
@@ -106,8 +111,7 @@ void container_start(struct node *node)
     struct config *config = node->config;
     struct io_usage usage;
     io_usage_read(&usage);
-    node->container.machine_bytes =
-        min_u64(usage.system_memory_bytes, io_headroom_read().address_bytes);
+    node->container.machine_bytes = min_u64(usage.system_memory_bytes, io_addresses_left());
     container_sample(node);
     uint64_t mebibytes = (node->container.quota.memory_bytes / SEGMENT_SHARE) >> 20;
     if (mebibytes != 0 && config->source[CONFIG_ID_aof_segment_size] == SOURCE_DEFAULT) {

@@ -181,6 +181,11 @@ void io_usage_read(struct io_usage *out_usage)
                                     .system_memory_bytes = MACHINE_BYTES };
 }
 
+uint64_t io_addresses_left(void)
+{
+    return UINT64_MAX;
+}
+
 struct io_headroom io_headroom_read(void)
 {
     return (struct io_headroom){ MACHINE_BYTES - mem_allocated_bytes(), UINT64_MAX };

@@ -508,7 +508,7 @@ static bool may_write_part(struct effects *effects, struct effects_key key,
         kv_peek(own, key.name, key.hash) == from) {
         return true;
     }
-    if (kv_block_memory(size) > room_measure(effects->keyspace, ROOM_NO_PARTITION).address_bytes) {
+    if (kv_block_memory(size) > room_addresses(effects->keyspace)) {
         refuse_for_room(effects);
     }
     /* When the write is applied, a string that outgrows its block is copied. */

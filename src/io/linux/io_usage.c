@@ -42,22 +42,27 @@ static uint64_t left_under(struct rlimit limit, enum statm_column column)
     return limit.rlim_cur > used ? limit.rlim_cur - used : 0;
 }
 
-struct io_headroom io_headroom_read(void)
+uint64_t io_addresses_left(void)
 {
-    static const char name[] = "MemAvailable:";
-    char text[256]; /* it is the third line */
     struct rlimit mapped = { .rlim_cur = RLIM_INFINITY };
     struct rlimit data = mapped;
     (void)getrlimit(RLIMIT_AS, &mapped);
     (void)getrlimit(RLIMIT_DATA, &data);
     uint64_t mapped_left = left_under(mapped, STATM_MAPPED);
     uint64_t data_left = left_under(data, STATM_DATA);
+    return mapped_left < data_left ? mapped_left : data_left;
+}
+
+struct io_headroom io_headroom_read(void)
+{
+    static const char name[] = "MemAvailable:";
+    char text[256]; /* it is the third line */
     io_machine_read_head("/proc/meminfo", text, sizeof(text));
     const char *line = strstr(text, name);
     return (struct io_headroom){
         .available_bytes =
             line != NULL ? strtoull(line + strlen(name), NULL, 10) * 1024 : UINT64_MAX,
-        .address_bytes = mapped_left < data_left ? mapped_left : data_left,
+        .address_bytes = io_addresses_left(),
     };
 }
 

@@ -27,5 +27,6 @@ void io_huge_pages_allow(bool allow);
 /* Costs some microseconds. */
 void io_usage_read(struct io_usage *out_usage);
 struct io_headroom io_headroom_read(void);
+uint64_t io_addresses_left(void); /* its address_bytes alone */
 /* "Linux 6.1.0 x86_64", NUL-terminated, cut to size. */
 void io_os_name(char *out, size_t size);

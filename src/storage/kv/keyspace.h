@@ -24,10 +24,9 @@ struct keyspace_encodings {
 
 /* What a node has left (db/room.h). */
 struct room {
-    uint64_t data_bytes;    /* by which the data may grow under maxmemory, here and on replicas */
-    uint64_t memory_bytes;  /* that can be allocated and used */
-    uint64_t address_bytes; /* that can be allocated, if their pages stay untouched */
-    uint64_t small_bytes;   /* memory_bytes for small allocations, which fit into freed addresses */
+    uint64_t data_bytes;   /* by which the data may grow under maxmemory, here and on replicas */
+    uint64_t memory_bytes; /* that can be allocated and used */
+    uint64_t small_bytes;  /* memory_bytes for small allocations, which fit into freed addresses */
 };
 #define ROOM_UNLIMITED (UINT64_C(1) << 62)
 enum { ROOM_NO_PARTITION = PARTITIONS_MAX }; /* the data may lie on any node */
@@ -63,6 +62,7 @@ struct keyspace {
     } groups;
     struct { /* the node measures its room for writes to a partition; NULL: there is no limit */
         struct room (*measure)(void *context, uint32_t partition);
+        uint64_t (*measure_addresses)(void); /* room_addresses */
         void *context;
     } room;
     struct push *push;             /* borrowed: services/push/push.h; NULL: there are no clients */

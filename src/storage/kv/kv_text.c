@@ -8,6 +8,7 @@
  * Read next: kv_block.h.
  */
 #include "base/assert.h"
+#include "base/endian.h"
 #include "storage/kv/kv_block.h"
 #include "storage/kv/kv_internal.h"
 
@@ -128,6 +129,9 @@ static void page_differences(const char *was, struct slice page, size_t offset, 
         return;
     }
     for (size_t at = 0; at < page.size; at++) {
+        while (at + 8 < page.size && load_u64(was + at) == load_u64(page.data + at)) {
+            at += 8;
+        }
         if (was[at] == page.data[at]) {
             continue;
         }
