@@ -13,25 +13,58 @@
 /* ── counting ────────────────────────────────────────────────────────────────────────────────── */
 
 #if defined(__x86_64__)
-enum { BLOCK_BYTES = 16 * sizeof(__m256i) }; /* few enough for sums in bytes */
+#define AVX2 __attribute__((target("avx2")))
 
-/* Each half of a byte is looked up in a table (Mula, Kurz and Lemire, 2018). */
-__attribute__((target("avx2"))) static uint64_t blocks_count(const char *bytes, size_t size)
+enum { BLOCK_BYTES = 16 * sizeof(__m256i) };
+
+/* Of each word.  Each half of a byte is looked up in a table. */
+AVX2 static ALWAYS_INLINE __m256i words_count(__m256i bits)
 {
     const __m256i table =
         _mm256_broadcastsi128_si256(_mm_setr_epi8(0, 1, 1, 2, 1, 2, 2, 3, 1, 2, 2, 3, 2, 3, 3, 4));
     const __m256i half = _mm256_set1_epi8(15);
+    __m256i sums = _mm256_shuffle_epi8(table, bits & half) +
+                   _mm256_shuffle_epi8(table, _mm256_srli_epi16(bits, 4) & half);
+    return _mm256_sad_epu8(sums, _mm256_setzero_si256());
+}
+
+/* Adds two bits in each place to a digit, and returns the carries. */
+AVX2 static ALWAYS_INLINE __m256i digit_add(__m256i *digit, __m256i a, __m256i b)
+{
+    __m256i odd = a ^ b;
+    __m256i carries = (a & b) | (odd & *digit);
+    *digit ^= odd;
+    return carries;
+}
+
+/* Adds four vectors to the two lowest digits, and returns the carries. */
+AVX2 static ALWAYS_INLINE __m256i four_add(__m256i *digits, const char *bytes)
+{
+    const __m256i_u *at = (const void *)bytes;
+    __m256i twos = digit_add(&digits[0], at[0], at[1]);
+    return digit_add(&digits[1], twos, digit_add(&digits[0], at[2], at[3]));
+}
+
+AVX2 static ALWAYS_INLINE __m256i eight_add(__m256i *digits, const char *bytes)
+{
+    __m256i fours = four_add(digits, bytes);
+    return digit_add(&digits[2], fours, four_add(digits, bytes + 4 * sizeof(__m256i)));
+}
+
+/* Each place of a vector has a counter of four binary digits, and only what overflows is counted
+ * (Harley and Seal's method, after Mula, Kurz and Lemire, 2018). */
+AVX2 static uint64_t blocks_count(const char *bytes, size_t size)
+{
+    __m256i digits[4] = { 0 };
     __m256i ones = { 0 };
-    for (size_t block = 0; block < size; block += BLOCK_BYTES) {
-        __m256i sums = { 0 };
+    for (size_t at = 0; at < size; at += BLOCK_BYTES) {
+        __m256i eights = eight_add(digits, bytes + at);
+        __m256i more = eight_add(digits, bytes + at + BLOCK_BYTES / 2);
+        ones += words_count(digit_add(&digits[3], eights, more));
+    }
 #pragma GCC unroll 4
-        for (size_t at = block; at < block + BLOCK_BYTES; at += sizeof(__m256i)) {
-            __m256i read;
-            memcpy(&read, bytes + at, sizeof(read));
-            sums += _mm256_shuffle_epi8(table, read & half) +
-                    _mm256_shuffle_epi8(table, _mm256_srli_epi16(read, 4) & half);
-        }
-        ones += _mm256_sad_epu8(sums, _mm256_setzero_si256());
+    for (int digit = 3; digit >= 0; digit--) {
+        ones += ones + words_count(digits[digit]);
     }
     return (uint64_t)(ones[0] + ones[1] + ones[2] + ones[3]);
 }
@@ -106,9 +139,8 @@ static ALWAYS_INLINE void chunks_combine(enum bits_operation operation, char *to
 }
 
 #if defined(__x86_64__)
-__attribute__((target("avx2"))) static void chunks_combine_avx2(enum bits_operation operation,
-                                                                char *to, char *seen,
-                                                                const char *from, size_t size)
+AVX2 static void chunks_combine_avx2(enum bits_operation operation, char *to, char *seen,
+                                     const char *from, size_t size)
 {
     chunks_combine(operation, to, seen, from, size);
 }

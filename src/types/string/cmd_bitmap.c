@@ -164,6 +164,21 @@ static uint64_t ones_between(struct slice text, uint64_t first, uint64_t last)
            (uint64_t)__builtin_popcount(before) - (uint64_t)__builtin_popcount(behind);
 }
 
+/* The same some pages at a time, which are still in the cache from their check. */
+static uint64_t ones_checked(const struct kv_entry *entry, struct slice text, uint64_t first,
+                             uint64_t last)
+{
+    enum { STEP_BITS = 8 * (16 << 10) };
+    uint64_t ones = 0;
+    while (first <= last) {
+        uint64_t end = (first | (STEP_BITS - 1)) < last ? first | (STEP_BITS - 1) : last;
+        kv_entry_check_part(entry, first / 8, end / 8 - first / 8 + 1);
+        ones += ones_between(text, first, end);
+        first = end + 1;
+    }
+    return ones;
+}
+
 int bitcount_prepare(struct command_ctx *ctx)
 {
     return ctx->argc == 3 && command_lacks(ctx, FEATURE_BITCOUNT_START) ? 1 : 0;
@@ -189,8 +204,7 @@ void bitcount_command(struct command_ctx *ctx)
     uint64_t last = 0;
     bool is_backwards = range.start < 0 && range.end < 0 && range.start > range.end;
     bool is_some = !is_backwards && range_bits(&range, text.size, &first, &last);
-    kv_entry_check_part(entry, first / 8, last / 8 - first / 8 + 1);
-    reply_integer(ctx->reply, is_some ? (int64_t)ones_between(text, first, last) : 0);
+    reply_integer(ctx->reply, is_some ? (int64_t)ones_checked(entry, text, first, last) : 0);
 }
 
 /* The first bit that is set, or is not; -1: there is none. */

@@ -86,6 +86,22 @@ static bool add_to_dense(struct command_ctx *ctx, const struct kv_entry *entry, 
     return true;
 }
 
+/* False: nothing was done. */
+static bool add_to_sparse(struct command_ctx *ctx, const struct kv_entry *entry, struct slice value)
+{
+    char bytes[HLL_BYTES_MAX];
+    size_t size = 0;
+    kv_entry_check_part(entry, 0, HLL_SPARSE_BYTES_MAX);
+    if (!hll_sparse_add(value, ctx->argv[2], bytes, &size)) {
+        return false;
+    }
+    if (size > 0) {
+        put_bytes(ctx, entry, slice_make(bytes, size));
+    }
+    reply_integer(ctx->reply, size > 0);
+    return true;
+}
+
 static void add_to_registers(struct command_ctx *ctx, const struct kv_entry *entry)
 {
     struct hll hll = { 0 };
@@ -113,7 +129,7 @@ void pfadd_command(struct command_ctx *ctx)
     kv_entry_check_part(entry, 0, HLL_HEAD_BYTES);
     if (hll_is_dense(value)) {
         reply_integer(ctx->reply, add_to_dense(ctx, entry, value));
-    } else {
+    } else if (ctx->argc != 3 || !add_to_sparse(ctx, entry, value)) {
         add_to_registers(ctx, entry);
     }
 }

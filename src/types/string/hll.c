@@ -8,6 +8,10 @@
 
 #include <math.h>
 
+#if defined(__x86_64__)
+#include <immintrin.h>
+#endif
+
 enum {
     HEAD_BYTES = HLL_HEAD_BYTES,
     INDEX_BITS = 14, /* of an element's hash: its register */
@@ -90,10 +94,55 @@ static void raise_to(struct hll *hll, uint32_t at, unsigned value)
     }
 }
 
+#if defined(__x86_64__)
+/* The wide loops touch four bytes too many, so they leave the last registers to the others. */
+enum { WIDE_REGISTERS = HLL_REGISTERS - sizeof(__m256i) };
+
+__attribute__((target("avx2"))) static void merge_wide(struct hll *hll, const char *bytes)
+{
+    typedef uint32_t fours __attribute__((vector_size(32)));
+    const __m256i spread =
+        _mm256_setr_epi8(4, 5, 6, -1, 7, 8, 9, -1, 10, 11, 12, -1, 13, 14, 15, -1, 0, 1, 2, -1, 3,
+                         4, 5, -1, 6, 7, 8, -1, 9, 10, 11, -1);
+    for (size_t i = 0; i < WIDE_REGISTERS; i += sizeof(__m256i), bytes += 24) {
+        __m256i read, held;
+        memcpy(&read, bytes - 4, sizeof(read));
+        memcpy(&held, &hll->registers[i], sizeof(held));
+        fours x = (fours)_mm256_shuffle_epi8(read, spread);
+        x = (x & 0x00000fff) | (x << 4 & 0x0fff0000);
+        x = (x & 0x003f003f) | (x << 2 & 0x3f003f00);
+        held = _mm256_max_epu8(held, (__m256i)x);
+        memcpy(&hll->registers[i], &held, sizeof(held));
+    }
+}
+
+__attribute__((target("avx2"))) static void write_wide(const struct hll *hll, char *to)
+{
+    const __m256i gather = _mm256_broadcastsi128_si256(
+        _mm_setr_epi8(0, 1, 2, 4, 5, 6, 8, 9, 10, 12, 13, 14, -1, -1, -1, -1));
+    for (size_t i = 0; i < WIDE_REGISTERS; i += sizeof(__m256i), to += 24) {
+        __m256i x;
+        memcpy(&x, &hll->registers[i], sizeof(x));
+        x = _mm256_maddubs_epi16(x, _mm256_set1_epi16(1 << 6 << 8 | 1));
+        x = _mm256_madd_epi16(x, _mm256_set1_epi32(1 << 12 << 16 | 1));
+        x = _mm256_shuffle_epi8(x, gather);
+        _mm_storeu_si128((void *)to, _mm256_castsi256_si128(x));
+        _mm_storeu_si128((void *)(to + 12), _mm256_extracti128_si256(x, 1));
+    }
+}
+#endif
+
 /* Sixteen registers at a time: in each word, eight of six bits are spread to a byte each. */
 static void merge_dense(struct hll *hll, const char *bytes)
 {
-    for (size_t i = 0; i < HLL_REGISTERS; i += sizeof(words), bytes += 12) {
+    size_t i = 0;
+#if defined(__x86_64__)
+    if (__builtin_cpu_supports("avx2")) {
+        merge_wide(hll, bytes);
+        i = WIDE_REGISTERS;
+    }
+#endif
+    for (bytes += i * 6 / 8; i < HLL_REGISTERS; i += sizeof(words), bytes += 12) {
         words x = (words){ load_u64(bytes - 2), load_u64(bytes + 4) } >> 16;
         x = (x & 0xffffff) | (x >> 24) << 32;
         x = (x & 0x00000fff00000fff) | (x & 0x00fff00000fff000) << 4;
@@ -107,31 +156,41 @@ static void merge_dense(struct hll *hll, const char *bytes)
     }
 }
 
-static bool merge_sparse(struct hll *hll, struct slice runs)
+/* So many registers of a sparse value have this number. */
+struct run {
+    unsigned value;
+    uint32_t count;
+    size_t size; /* of its bytes */
+};
+
+/* One that is cut off has too many registers. */
+static inline struct run run_at(struct slice runs, size_t at)
+{
+    unsigned byte = (unsigned char)runs.data[at];
+    if (byte >> 6 == 1) {
+        uint32_t low = at + 1 < runs.size ? (unsigned char)runs.data[at + 1] : HLL_REGISTERS;
+        return (struct run){ 0, ((byte & 63) << 8) + low + 1, 2 };
+    }
+    unsigned is_value = byte >> 7;
+    return (struct run){ ((byte >> 2 & 31) + 1) * is_value, (byte & 63u >> 4 * is_value) + 1, 1 };
+}
+
+/* False: the runs are not of so many registers. */
+static bool merge_sparse(struct hll *hll, struct slice runs, uint32_t registers)
 {
     uint32_t at = 0;
-    for (size_t i = 0; i < runs.size; i++) {
-        unsigned byte = (unsigned char)runs.data[i];
-        unsigned value = 0;
-        uint32_t count = (byte & 63) + 1;
-        if (byte >= 128) {
-            value = (byte >> 2 & 31) + 1;
-            count = (byte & 3) + 1;
-        } else if (byte >= 64) {
-            if (++i == runs.size) {
-                return false;
-            }
-            count = ((byte & 63) << 8 | (unsigned char)runs.data[i]) + 1;
-        }
-        if (count > HLL_REGISTERS - at) {
+    for (size_t i = 0; i < runs.size;) {
+        struct run run = run_at(runs, i);
+        if (run.count > registers - at) {
             return false;
         }
-        for (uint32_t end = at + count; value > 0 && at < end; at++) {
-            raise_to(hll, at, value);
+        for (uint32_t r = 0; run.value > 0 && r < run.count; r++) {
+            raise_to(hll, at + r, run.value);
         }
-        at += value > 0 ? 0 : count;
+        at += run.count;
+        i += run.size;
     }
-    return at == HLL_REGISTERS;
+    return at == registers;
 }
 
 enum hll_result hll_merge(struct hll *hll, struct slice value)
@@ -148,14 +207,21 @@ enum hll_result hll_merge(struct hll *hll, struct slice value)
         return HLL_NOT_ONE;
     }
     struct slice runs = { value.data + HEAD_BYTES, value.size - HEAD_BYTES };
-    return merge_sparse(hll, runs) ? HLL_OK : HLL_CORRUPT;
+    return merge_sparse(hll, runs, HLL_REGISTERS) ? HLL_OK : HLL_CORRUPT;
 }
 
 /* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
 
 static size_t write_dense(const struct hll *hll, char *to)
 {
-    for (size_t i = 0; i < HLL_REGISTERS; i += sizeof(words), to += 12) {
+    size_t i = 0;
+#if defined(__x86_64__)
+    if (__builtin_cpu_supports("avx2")) {
+        write_wide(hll, to);
+        i = WIDE_REGISTERS;
+    }
+#endif
+    for (to += i * 6 / 8; i < HLL_REGISTERS; i += sizeof(words), to += 12) {
         words x;
         memcpy(&x, &hll->registers[i], sizeof(x));
         x = (x & 0x003f003f003f003f) | (x & 0x3f003f003f003f00) >> 2;
@@ -168,23 +234,23 @@ static size_t write_dense(const struct hll *hll, char *to)
 }
 
 /* Passes whole words of zeros. */
-static uint32_t zeros_skip(const struct hll *hll, uint32_t at)
+static uint32_t zeros_skip(const struct hll *hll, uint32_t at, uint32_t end)
 {
-    while (at + 8 <= HLL_REGISTERS && load_u64((const char *)&hll->registers[at]) == 0) {
+    while (at + 8 <= end && load_u64((const char *)&hll->registers[at]) == 0) {
         at += 8;
     }
     return at;
 }
 
-/* 0: it cannot be, or would be too long. */
-static size_t write_sparse(const struct hll *hll, char *to)
+/* The registers before `end`; returns the size with a head.  0: it cannot be, or is too long. */
+static size_t write_sparse(const struct hll *hll, uint32_t end, char *to)
 {
     char *begin = to;
-    for (uint32_t at = 0, next = 0; at < HLL_REGISTERS; at = next) {
+    for (uint32_t at = 0, next = 0; at < end; at = next) {
         unsigned value = hll->registers[at];
         uint32_t most = value == 0 ? HLL_REGISTERS : SPARSE_REPEAT_MAX;
-        next = value == 0 ? zeros_skip(hll, at) : at;
-        while (next < HLL_REGISTERS && hll->registers[next] == value && next - at < most) {
+        next = value == 0 ? zeros_skip(hll, at, end) : at;
+        while (next < end && hll->registers[next] == value && next - at < most) {
             next++;
         }
         uint32_t count = next - at;
@@ -206,9 +272,139 @@ static size_t write_sparse(const struct hll *hll, char *to)
 
 size_t hll_write(const struct hll *hll, char to[HLL_BYTES_MAX])
 {
-    size_t size = hll->is_dense ? 0 : write_sparse(hll, to + HEAD_BYTES);
+    size_t size = hll->is_dense ? 0 : write_sparse(hll, HLL_REGISTERS, to + HEAD_BYTES);
     head_write(to, size > 0 ? SPARSE : DENSE);
     return size > 0 ? size : write_dense(hll, to + HEAD_BYTES);
+}
+
+/* ── one element into a sparse value ─────────────────────────────────────────────────────────── */
+
+/* In runs as write_sparse writes them, a byte's meaning follows from the two bytes before it.  So
+ * blocks of bytes are read side by side, without branches. */
+enum { BLOCK_BYTES = 32, PADDING = 255 /* a full run of values, beside which any run is right */ };
+
+static inline bool may_begin_long(unsigned char byte)
+{
+    return (unsigned char)(byte - 64) < 64;
+}
+
+static inline bool is_second(const unsigned char *at)
+{
+    return may_begin_long(at[-1]) & !may_begin_long(at[-2]);
+}
+
+/* Whether write_sparse would have written another byte here. */
+static inline bool is_odd(const unsigned char *at)
+{
+    bool follows_value = (at[-1] >= 128) & !is_second(at - 1);
+    bool could_join = ((unsigned char)(at[0] ^ at[-1]) < 4) & ((at[-1] & 3) != 3);
+    return (is_second(at) & (at[-1] == 64) & (at[0] < SPARSE_SHORT_ZEROS)) |
+           (!is_second(at) & (at[0] < 128) & !follows_value) | (follows_value & could_join);
+}
+
+/* How many registers a block stands for; more than there are, if a byte is odd. */
+static uint32_t block_registers(const unsigned char *block)
+{
+    uint16_t low = 0;
+    uint16_t high = 0;
+    unsigned char odd = 0;
+    for (size_t i = 0; i < BLOCK_BYTES; i++) {
+        const unsigned char *at = block + i;
+        unsigned char second = (unsigned char)-is_second(at);
+        unsigned char first = (unsigned char)(-may_begin_long(*at) & ~second);
+        unsigned char bits = (unsigned char)(*at & (*at >= 128 ? 3 : 63) & ~first);
+        low = (uint16_t)(low + (unsigned char)((*at & second) | ((bits + 1) & ~second)));
+        high = (uint16_t)(high + (unsigned char)(*at & 63 & first));
+        odd |= is_odd(at);
+    }
+    return odd != 0 ? HLL_REGISTERS * 2 : low + ((uint32_t)high << 8);
+}
+
+/* Where a run begins. */
+struct place {
+    size_t byte;
+    uint32_t first; /* of its registers */
+};
+
+/* Finds a run that stands a little before that of a register, or is the first.  False: the runs are
+ * corrupt or odd, and the bytes of a value must not depend on how an element got into it. */
+static bool runs_survey(struct slice runs, uint32_t wanted, struct place *out)
+{
+    unsigned char padded[BLOCK_BYTES + HLL_SPARSE_BYTES_MAX + BLOCK_BYTES];
+    unsigned char *bytes = padded + BLOCK_BYTES;
+    memset(padded, PADDING, BLOCK_BYTES);
+    memcpy(bytes, runs.data, runs.size);
+    memset(bytes + runs.size, PADDING, BLOCK_BYTES);
+    struct place at = { 0 };
+    struct place before = at;
+    for (; at.byte < runs.size; at.byte += BLOCK_BYTES) {
+        *out = at.first <= wanted ? before : *out;
+        before = at;
+        at.first += block_registers(bytes + at.byte);
+    }
+    if (is_second(bytes + out->byte)) {
+        out->first += bytes[out->byte++];
+    }
+    return !is_second(bytes + runs.size) &&
+           at.first == HLL_REGISTERS + (at.byte - runs.size) * SPARSE_REPEAT_MAX;
+}
+
+/* The runs that change with a register: the one before its own, and up to the next zeros. */
+struct window {
+    struct place begin, end;
+    unsigned value; /* of that register */
+};
+
+static struct window window_from(struct slice runs, uint32_t wanted, struct place at)
+{
+    struct window window = { .begin = at };
+    while (at.byte < runs.size) {
+        struct run run = run_at(runs, at.byte);
+        if (at.first + run.count <= wanted) {
+            window.begin = at;
+        } else if (at.first <= wanted) {
+            window.value = run.value;
+        } else if (run.value == 0) {
+            break;
+        }
+        at = (struct place){ at.byte + run.size, at.first + run.count };
+    }
+    window.end = at;
+    return window;
+}
+
+bool hll_sparse_add(struct slice value, struct slice element, char to[HLL_BYTES_MAX],
+                    size_t *out_size)
+{
+    if (value.size < HEAD_BYTES || value.size > HLL_SPARSE_BYTES_MAX ||
+        memcmp(value.data, "HYLL", 4) != 0 || value.data[4] != SPARSE) {
+        return false;
+    }
+    struct slice runs = { value.data + HEAD_BYTES, value.size - HEAD_BYTES };
+    struct place near = { 0 };
+    uint32_t at = 0;
+    unsigned char number = number_of(element, &at);
+    *out_size = 0;
+    if (!runs_survey(runs, at, &near)) {
+        return false;
+    }
+    struct window window = window_from(runs, at, near);
+    if (number <= window.value) {
+        return true;
+    }
+    struct hll part;
+    size_t begin = window.begin.byte;
+    size_t end = window.end.byte;
+    uint32_t count = window.end.first - window.begin.first;
+    memset(part.registers, 0, count);
+    (void)merge_sparse(&part, slice_make(runs.data + begin, end - begin), count);
+    part.registers[at - window.begin.first] = number;
+    size_t size = write_sparse(&part, count, to + HEAD_BYTES + begin);
+    *out_size = begin + size + runs.size - end;
+    head_write(to, SPARSE);
+    memcpy(to + HEAD_BYTES, runs.data, begin);
+    memcpy(to + begin + size, runs.data + end, runs.size - end);
+    return size > 0 && *out_size <= HLL_SPARSE_BYTES_MAX;
 }
 
 /* ── counting ────────────────────────────────────────────────────────────────────────────────── */
@@ -253,7 +449,7 @@ static void registers_tally(const struct hll *hll, uint32_t seen[64])
 {
     uint16_t tallies[8][64] = { 0 };
     for (uint32_t i = 0; i < HLL_REGISTERS; i += 8) {
-        uint32_t next = hll->is_dense ? i : zeros_skip(hll, i);
+        uint32_t next = hll->is_dense ? i : zeros_skip(hll, i, HLL_REGISTERS);
         seen[0] += next - i;
         i = next;
 #pragma GCC unroll 8

@@ -58,3 +58,8 @@ bool hll_is_dense(struct slice value);
 struct hll_update hll_update_of(struct slice element);
 bool hll_update_changes(struct hll_update update, const char *value);
 void hll_update_apply(struct hll_update update, char *value);
+
+/* The same for a sparse value: the new one is written to `to`, or *out_size is 0 and nothing
+ * changes.  False: it has to be unpacked, which also tells what is wrong with it. */
+MUST_USE bool hll_sparse_add(struct slice value, struct slice element, char to[HLL_BYTES_MAX],
+                             size_t *out_size);

@@ -103,6 +103,78 @@ TEST(a_dense_value_is_changed_as_if_it_were_unpacked)
     }
 }
 
+/* Returns whether the value was changed as it is.  It becomes the new one, if that is sparse. */
+static bool check_sparse_add(char *value, size_t *size, uint64_t number)
+{
+    char text[TEXT_I64_BYTES_MAX], bytes[HLL_BYTES_MAX], expected[HLL_BYTES_MAX];
+    struct slice element = slice_make(text, text_from_u64(number, text));
+    struct hll hll = { 0 };
+    size_t new_size = 0;
+    bool is_done = hll_sparse_add(slice_make(value, *size), element, bytes, &new_size);
+    if (hll_merge(&hll, slice_make(value, *size)) != HLL_OK) {
+        CHECK(!is_done);
+        return false;
+    }
+    size_t expected_size = hll_add(&hll, element) ? hll_write(&hll, expected) : 0;
+    CHECK(!is_done ||
+          slice_equal(slice_make(bytes, new_size), slice_make(expected, expected_size)));
+    if (expected_size > 0 && expected_size < HLL_BYTES_MAX) {
+        memcpy(value, expected, expected_size);
+        *size = expected_size;
+    }
+    return is_done;
+}
+
+TEST(a_sparse_value_is_changed_as_if_it_were_unpacked)
+{
+    struct prng prng;
+    prng_init(&prng, 4);
+    for (uint32_t round = 0; round < 8; round++) {
+        struct hll hll = { 0 };
+        char value[HLL_BYTES_MAX];
+        for (uint32_t i = 0; i < round * 20; i++) { /* long runs, which split and join */
+            uint64_t count = prng_below(&prng, 30);
+            memset(&hll.registers[prng_below(&prng, HLL_REGISTERS - count)], i % 2 == 0 ? 1 : 2,
+                   count);
+        }
+        size_t size = hll_write(&hll, value);
+        for (uint32_t i = 0; i < 2000; i++) {
+            bool is_far_from_full = size < HLL_SPARSE_BYTES_MAX - 8;
+            CHECK(check_sparse_add(value, &size, prng_next(&prng)) || !is_far_from_full);
+        }
+        CHECK(size >= HLL_SPARSE_BYTES_MAX - 8);
+    }
+}
+
+/* Redis joins runs only here and there, and a client may write anything. */
+TEST(a_sparse_value_of_other_runs_is_written_anew)
+{
+    struct prng prng;
+    prng_init(&prng, 5);
+    uint32_t done = 0;
+    for (uint32_t round = 0; round < 5000; round++) {
+        char value[HLL_BYTES_MAX] = "HYLL\1";
+        size_t size = HLL_HEAD_BYTES;
+        uint32_t left = HLL_REGISTERS - 1;
+        left += prng_chance(&prng, 1, 10);
+        left -= prng_chance(&prng, 1, 10);
+        for (uint64_t runs = prng_below(&prng, 5); runs > 0; runs--) {
+            uint8_t count = (uint8_t)prng_below(&prng, 4);
+            const uint8_t kinds[] = { 0, 64, 128, 132 };
+            uint8_t kind = kinds[prng_below(&prng, ARRAY_COUNT(kinds))];
+            value[size++] = (char)(kind == 64 ? kind : kind | count);
+            value[size] = (char)count;
+            size += kind == 64;
+            left -= count + 1u;
+        }
+        value[size++] = (char)(64 | left >> 8);
+        value[size] = (char)left;
+        size += !prng_chance(&prng, 1, 20);
+        done += check_sparse_add(value, &size, round);
+    }
+    CHECK(done > 500 && done < 4000);
+}
+
 /* Whatever a client wrote: no register outside, no byte behind the end (asan). */
 TEST(any_bytes_are_read)
 {
