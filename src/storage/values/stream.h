@@ -170,6 +170,16 @@ bool stream_pending_find(const struct items_large *stream, const struct stream_g
 /* The first one whose id is not lower; false: there is none. */
 bool stream_pending_from(const struct items_large *stream, const struct stream_group *group,
                          uint64_t owner, struct stream_id id, struct stream_pending *out);
+/* The same one after the other, without a search for each; the stream must not change. */
+struct stream_pendings {
+    const struct stream_group *group;
+    uint64_t owner;
+    struct stream_names all, owned; /* the group's rows, and the owner's */
+    uint64_t all_end;               /* the rank behind the group's */
+};
+void stream_pendings(const struct items_large *stream, const struct stream_group *group,
+                     uint64_t owner, struct stream_id from, struct stream_pendings *out);
+bool stream_pendings_next(struct stream_pendings *pendings, struct stream_pending *out);
 /* The last one of all; there is one. */
 void stream_pending_last(const struct items_large *stream, const struct stream_group *group,
                          struct stream_pending *out);

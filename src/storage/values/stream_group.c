@@ -358,6 +358,62 @@ bool stream_pending_from(const struct items_large *stream, const struct stream_g
            stream_pending_find(stream, group, out->id, out);
 }
 
+/* Returns the rank behind them. */
+static uint64_t pending_rows(const struct items_large *stream, const struct stream_group *group,
+                             uint64_t owner, struct stream_id from, struct stream_names *out)
+{
+    struct place place;
+    (void)place_of(&place, group, owner, from);
+    uint64_t rank = rank_of(stream, place.order, place.key);
+    out->stream = stream;
+    out->left = rank_of(stream, end_of(&place), nothing) - rank;
+    tree_walk_begin(&out->tree, &stream->members, rank);
+    return rank + out->left;
+}
+
+void stream_pendings(const struct items_large *stream, const struct stream_group *group,
+                     uint64_t owner, struct stream_id from, struct stream_pendings *out)
+{
+    *out = (struct stream_pendings){ .group = group, .owner = owner };
+    out->all_end = pending_rows(stream, group, 0, from, &out->all);
+    if (owner != 0) {
+        (void)pending_rows(stream, group, owner, from, &out->owned);
+    }
+}
+
+/* An owner's rows have only ids.  The rest stands in the group's row, which is mostly among the
+ * next few, since entries are delivered in batches. */
+bool stream_pendings_next(struct stream_pendings *pendings, struct stream_pending *out)
+{
+    enum { NEAR_ROWS = 4 };
+    struct tree_item owned;
+    struct tree_item row;
+    if (pendings->owner != 0 && !names_next(&pendings->owned, &owned)) {
+        return false;
+    }
+    for (uint32_t i = 0; i < NEAR_ROWS && names_next(&pendings->all, &row); i++) {
+        if (pendings->owner == 0 || slice_equal(row.key, owned.key)) {
+            pending_read(&row, out);
+            return true;
+        }
+    }
+    if (pendings->owner == 0 ||
+        stream_id_read(owned.key.data, owned.key.data + owned.key.size, &out->id) == NULL) {
+        return false;
+    }
+    struct place place;
+    const struct items_large *stream = pendings->all.stream;
+    (void)place_of(&place, pendings->group, 0, out->id);
+    uint64_t rank = rank_of(stream, place.order, place.key);
+    pendings->all.left = pendings->all_end - rank;
+    tree_walk_begin(&pendings->all.tree, &stream->members, rank);
+    if (!names_next(&pendings->all, &row) || !slice_equal(row.key, place.key)) {
+        return false; /* only where rows do not fit together */
+    }
+    pending_read(&row, out);
+    return true;
+}
+
 void stream_pending_last(const struct items_large *stream, const struct stream_group *group,
                          struct stream_pending *out)
 {

@@ -290,18 +290,10 @@ static bool pending_read(struct command_ctx *ctx, struct pending_request *out)
 }
 
 /* Goes on to the next one in the range that is idle for long enough. */
-static bool pending_next(const struct command_ctx *ctx, const struct items_large *stream,
-                         const struct stream_group *group, uint64_t owner,
-                         struct pending_request *request, struct stream_pending *out)
+static bool pending_next(const struct command_ctx *ctx, struct stream_pendings *pendings,
+                         const struct pending_request *request, struct stream_pending *out)
 {
-    while (stream_id_compare(request->first, request->last) <= 0 &&
-           stream_pending_from(stream, group, owner, request->first, out) &&
-           stream_id_compare(out->id, request->last) <= 0) {
-        request->first = out->id;
-        if (!stream_id_next(&request->first)) {
-            request->last = (struct stream_id){ 0 }; /* that was the very last one */
-            request->first = STREAM_ID_MAX;
-        }
+    while (stream_pendings_next(pendings, out) && stream_id_compare(out->id, request->last) <= 0) {
         if (request->min_idle_ms == 0 || out->owner == request->nobody ||
             (int64_t)ctx->now_ms - out->delivered_ms >= request->min_idle_ms) {
             return true;
@@ -320,20 +312,20 @@ static void pending_list(struct command_ctx *ctx, const struct items_large *stre
         reply_array(ctx->reply, 0);
         return;
     }
-    struct pending_request rest = *request;
+    struct stream_pendings pendings;
+    stream_pendings(stream, group, consumer.number, request->first, &pendings);
+    struct stream_pendings again = pendings;
     uint32_t count = 0;
     uint64_t bytes = 0;
-    while (count < request->count &&
-           pending_next(ctx, stream, group, consumer.number, &rest, &pending)) {
+    while (count < request->count && pending_next(ctx, &pendings, request, &pending)) {
         count += 1;
         bytes += stream_consumer_name(stream, group, pending.owner).size;
     }
     if (!items_reply_fits(ctx, 4 * (uint64_t)count, bytes)) {
         return;
     }
-    rest = *request;
     reply_array(ctx->reply, count);
-    while (count-- > 0 && pending_next(ctx, stream, group, consumer.number, &rest, &pending)) {
+    while (count-- > 0 && pending_next(ctx, &again, request, &pending)) {
         int64_t idle_ms = (int64_t)ctx->now_ms - pending.delivered_ms;
         reply_array(ctx->reply, 4);
         reply_stream_id(ctx->reply, pending.id);

@@ -154,8 +154,10 @@ static void field_pending(struct reply *reply, const struct items_large *stream,
     count = most != 0 && count > most ? most : count;
     reply_text(reply, "pending");
     reply_array(reply, (uint32_t)count);
+    struct stream_pendings pendings;
+    stream_pendings(stream, group, owner, pending.id, &pendings);
     for (uint64_t i = 0; i < count; i++) {
-        if (!stream_pending_from(stream, group, owner, pending.id, &pending)) {
+        if (!stream_pendings_next(&pendings, &pending)) {
             reply_null(reply); /* only where rows do not fit together */
             continue;
         }
@@ -166,7 +168,6 @@ static void field_pending(struct reply *reply, const struct items_large *stream,
         }
         reply_integer(reply, pending.delivered_ms);
         reply_integer(reply, (int64_t)pending.times);
-        (void)stream_id_next(&pending.id);
     }
 }
 

@@ -530,10 +530,11 @@ static void put_consumers(struct buffer *out, const struct items_large *stream,
         rdb_put_string(out, name);
         buffer_append(out, &consumer.seen_ms, dialect->omits_times ? 0 : sizeof(consumer.seen_ms));
         rdb_put_length(out, count);
+        struct stream_pendings pendings;
+        stream_pendings(stream, group, consumer.number, pending.id, &pendings);
         for (; count > 0; count--) {
-            (void)stream_pending_from(stream, group, consumer.number, pending.id, &pending);
+            (void)stream_pendings_next(&pendings, &pending);
             put_id_bytes(out, pending.id);
-            (void)stream_id_next(&pending.id);
         }
     }
 }
@@ -549,13 +550,13 @@ static void put_group(struct buffer *out, const struct items_large *stream, stru
         rdb_put_length(out, (uint64_t)group->read);
     }
     rdb_put_length(out, count);
-    for (; count > 0; count--) {
-        (void)stream_pending_from(stream, group, 0, pending.id, &pending);
+    struct stream_pendings pendings;
+    stream_pendings(stream, group, 0, pending.id, &pendings);
+    while (stream_pendings_next(&pendings, &pending)) {
         put_id_bytes(out, pending.id);
         buffer_append(out, &pending.delivered_ms,
                       dialect->omits_times ? 0 : sizeof(pending.delivered_ms));
         rdb_put_length(out, pending.times);
-        (void)stream_id_next(&pending.id);
     }
     put_consumers(out, stream, group, dialect);
 }

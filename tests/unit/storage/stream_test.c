@@ -137,6 +137,33 @@ static void check_owner(const struct group *group, const struct items_large *str
     }
 }
 
+/* From the middle on.  Owner 0: all. */
+static void check_walk(const struct group *group, const struct items_large *stream,
+                       const struct stream_group *found, uint32_t owner)
+{
+    char room[TEXT_MAX];
+    struct stream_consumer consumer = { 0 };
+    struct stream_pendings pendings;
+    struct stream_pending pending;
+    uint32_t first = group->count / 2;
+    if (owner != 0 &&
+        !stream_consumer_find(stream, found, text_of(room, "consumer", owner), &consumer)) {
+        return;
+    }
+    struct stream_id from = first > 0 ? group->pending[first].id : (struct stream_id){ 0 };
+    stream_pendings(stream, found, consumer.number, from, &pendings);
+    for (uint32_t i = first; i < group->count; i++) {
+        const struct stream_pending *expected = &group->pending[i];
+        if (owner == 0 || expected->owner == owner) {
+            CHECK(stream_pendings_next(&pendings, &pending));
+            CHECK_EQ(stream_id_compare(pending.id, expected->id), 0);
+            CHECK(pending.times == expected->times &&
+                  pending.delivered_ms == expected->delivered_ms);
+        }
+    }
+    CHECK(!stream_pendings_next(&pendings, &pending));
+}
+
 static void check_groups(const struct model *model, const struct items_large *stream)
 {
     for (uint32_t i = 0; i < GROUPS; i++) {
@@ -149,7 +176,9 @@ static void check_groups(const struct model *model, const struct items_large *st
                      group->count);
             for (uint32_t owner = 1; owner <= CONSUMERS; owner++) {
                 check_owner(group, stream, &found, owner);
+                check_walk(group, stream, &found, owner);
             }
+            check_walk(group, stream, &found, 0);
         }
     }
 }
