@@ -51,26 +51,72 @@ static uint32_t equal_size(struct spot a, struct spot b, uint32_t count)
     return memcmp(one, other, size) == 0 ? size : 0;
 }
 
-/* A changed leaf has hundreds of items that are as they were: they are passed by bisection, without
- * being read.  The last item of a leaf is left to tree_next, and with it every long one. */
-static void skip_equal(struct tree_walk *a, struct tree_walk *b)
+/* The items of its leaf that a walk would return next, but for the last one. */
+static uint32_t items_ahead(const struct tree_walk *walk, bool is_forward)
 {
-    if (a->depth == 0 || b->depth == 0) {
-        return;
+    if (walk->depth == 0) {
+        return 0;
     }
-    uint32_t left_a = spot_of(a).leaf->node.count - spot_of(a).at - 1;
-    uint32_t left_b = spot_of(b).leaf->node.count - spot_of(b).at - 1;
-    uint32_t most = left_a < left_b ? left_a : left_b;
+    struct spot spot = spot_of(walk);
+    return is_forward ? spot.leaf->node.count - spot.at - 1 : spot.at;
+}
+
+/* The first in its leaf of the next `count` items. */
+static struct spot run_of(const struct tree_walk *walk, uint32_t count, bool is_forward)
+{
+    struct spot spot = spot_of(walk);
+    if (!is_forward) {
+        spot.at -= count - 1;
+        spot.offset = tree_leaf_offset(spot.leaf, spot.at);
+    }
+    return spot;
+}
+
+static void run_pass(struct tree_walk *walk, uint32_t count, uint32_t size, bool is_forward)
+{
+    uint32_t *at = &walk->at[walk->depth - 1];
+    *at = is_forward ? *at + count : *at - count;
+    walk->offset = is_forward ? walk->offset + size : tree_leaf_offset(spot_of(walk).leaf, *at);
+}
+
+/* A changed leaf has hundreds of items that are as they were: they are passed by bisection, without
+ * being read.  The last item of a leaf is left to the walk, and with it every long one.  Returns
+ * how many were passed, at most `limit`. */
+static uint32_t skip_equal(struct tree_walk *a, struct tree_walk *b, uint64_t limit,
+                           bool is_forward)
+{
+    uint32_t passed = 0;
+    uint32_t most =
+        (uint32_t)min_u64(limit, min_u64(items_ahead(a, is_forward), items_ahead(b, is_forward)));
     for (uint32_t count = most; most > 0; count = (most + 1) / 2) {
-        uint32_t size = equal_size(spot_of(a), spot_of(b), count);
+        uint32_t size =
+            equal_size(run_of(a, count, is_forward), run_of(b, count, is_forward), count);
         most = size > 0 ? most - count : count - 1;
         if (size > 0) {
-            a->at[a->depth - 1] += count;
-            b->at[b->depth - 1] += count;
-            a->offset += size;
-            b->offset += size;
+            run_pass(a, count, size, is_forward);
+            run_pass(b, count, size, is_forward);
+            passed += count;
         }
     }
+    return passed;
+}
+
+uint64_t tree_count_same(const struct tree *a, uint64_t a_rank, const struct tree *b,
+                         uint64_t b_rank, uint64_t most, bool is_forward)
+{
+    bool (*step)(struct tree_walk *, struct tree_item *) = is_forward ? tree_next : tree_previous;
+    struct tree_walk walks[2];
+    struct tree_item items[2];
+    uint64_t same = 0;
+    tree_walk_begin(&walks[0], a, a_rank - !is_forward);
+    tree_walk_begin(&walks[1], b, b_rank - !is_forward);
+    walks[0].is_lazy = walks[1].is_lazy = true;
+    while (same < most && step(&walks[0], &items[0]) && step(&walks[1], &items[1]) &&
+           tree_text_is_same(items[0].key, items[1].key)) {
+        same += 1;
+        same += skip_equal(&walks[0], &walks[1], most - same, is_forward);
+    }
+    return same;
 }
 
 /* ── item by item ────────────────────────────────────────────────────────────────────────────── */
@@ -129,7 +175,7 @@ bool tree_diff_next(struct tree_diff *diff, struct tree_difference *out)
             return true;
         }
         if (a->walk.offset > 0 || b->walk.offset > 0) { /* else the next leaves may be shared */
-            skip_equal(&a->walk, &b->walk);
+            (void)skip_equal(&a->walk, &b->walk, UINT64_MAX, /* is_forward= */ true);
         }
     }
 }

@@ -1,5 +1,5 @@
 /*
- * tree_diff.h — the items in which two sorted trees differ, in order.
+ * tree_diff.h — the items in which two trees differ, in order.
  *
  * Nodes that the trees share are skipped, so comparing a tree with its changed copy costs as much
  * as was changed.  Items are read lazily (tree.h).
@@ -7,6 +7,11 @@
 #pragma once
 
 #include "storage/btree/tree.h"
+
+/* TREE_LIST: how many elements are the same in both from these ranks on, or before them; no more
+ * than `most`, and so many are there.  Long ones count as different unless they are one block. */
+uint64_t tree_count_same(const struct tree *a, uint64_t a_rank, const struct tree *b,
+                         uint64_t b_rank, uint64_t most, bool is_forward);
 
 struct tree_diff_side {
     struct tree_walk walk;

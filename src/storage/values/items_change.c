@@ -18,12 +18,6 @@ static const uint64_t LENT_FIRST = UINT64_C(1) << 32;
 
 /* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
 
-static void walk_begin(struct tree_walk *walk, const struct tree *tree, uint64_t rank)
-{
-    tree_walk_begin(walk, tree, rank);
-    walk->is_lazy = true;
-}
-
 struct writing {
     enum kv_type type;
     struct buffer *out;
@@ -88,28 +82,6 @@ static void write_sorted(const struct writing *writing, unsigned flags, const st
     }
 }
 
-/* How many elements from these ranks on are the same, or before them. */
-static uint64_t count_same(const struct tree *from, uint64_t old_rank, const struct tree *to,
-                           uint64_t new_rank, uint64_t most, bool is_forward)
-{
-    struct tree_walk old;
-    struct tree_walk new;
-    struct tree_item items[2];
-    uint64_t same = 0;
-    walk_begin(&old, from, old_rank - !is_forward);
-    walk_begin(&new, to, new_rank - !is_forward);
-    while (same < most) {
-        bool are_there = is_forward
-                             ? tree_next(&old, &items[0]) && tree_next(&new, &items[1])
-                             : tree_previous(&old, &items[0]) && tree_previous(&new, &items[1]);
-        if (!are_there || !tree_text_is_same(items[0].key, items[1].key)) {
-            break;
-        }
-        same += 1;
-    }
-    return same;
-}
-
 /* Elements that go, and those that come in their place. */
 struct hunk {
     uint64_t old_rank, new_rank;
@@ -124,15 +96,16 @@ static void write_hunk(const struct writing *writing, const struct tree *from,
     uint64_t least = hunk->gone < hunk->come ? hunk->gone : hunk->come;
     uint64_t old_end = hunk->old_rank + hunk->gone;
     uint64_t new_end = hunk->new_rank + hunk->come;
-    uint64_t before = count_same(from, hunk->old_rank, to, hunk->new_rank, least, true);
-    uint64_t behind = count_same(from, old_end, to, new_end, least - before, false);
+    uint64_t before = tree_count_same(from, hunk->old_rank, to, hunk->new_rank, least, true);
+    uint64_t behind = tree_count_same(from, old_end, to, new_end, least - before, false);
     uint64_t come = hunk->come - before - behind;
     struct tree_walk walk;
     struct tree_item item;
     buffer_append_varint(writing->out, hunk->kept + before);
     buffer_append_varint(writing->out, hunk->gone - before - behind);
     buffer_append_varint(writing->out, come);
-    walk_begin(&walk, to, hunk->new_rank + before);
+    tree_walk_begin(&walk, to, hunk->new_rank + before);
+    walk.is_lazy = true;
     while (come-- > 0 && writing->out->size <= writing->size_max && tree_next(&walk, &item)) {
         put_text(writing, item.key);
     }

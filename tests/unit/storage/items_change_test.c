@@ -6,6 +6,7 @@
 
 #include "base/endian.h"
 #include "base/prng.h"
+#include "storage/btree/tree_diff.h"
 #include "storage/values/stream.h"
 #include "test.h"
 
@@ -162,6 +163,50 @@ TEST(sorted_sets)
 TEST(streams)
 {
     check_changes(KV_STREAM);
+}
+
+static bool are_same_at(const struct tree *a, uint64_t a_rank, const struct tree *b,
+                        uint64_t b_rank)
+{
+    struct tree_item one;
+    struct tree_item other;
+    return tree_at(a, a_rank, &one) && tree_at(b, b_rank, &other) &&
+           slice_equal(one.key, other.key);
+}
+
+/* Two lists whose leaves begin at other elements, and that differ in a few. */
+TEST(equal_elements_are_counted_as_one_by_one)
+{
+    enum { LENGTH = 3000, AHEAD = 77 };
+    uint64_t memory_bytes = 0;
+    struct tree_heap heap = { .memory_bytes = &memory_bytes };
+    struct tree a = { .kind = TREE_LIST };
+    struct tree b = a;
+    struct prng prng;
+    char room[TEXT_MAX];
+    prng_init(&prng, 5);
+    for (uint64_t i = 0; i < AHEAD + LENGTH; i++) {
+        uint64_t number = i < LENGTH / 2 ? i : 40 * i + 8; /* of many sizes, then of one */
+        tree_insert(&heap, &b, i,
+                    member_of(prng_chance(&prng, 1, 300) ? number + 40 : number, room));
+        if (i >= AHEAD) {
+            tree_insert(&heap, &a, i - AHEAD, member_of(number, room));
+        }
+    }
+    for (uint32_t round = 0; round < 600; round++) {
+        bool is_forward = round % 2 == 0;
+        uint64_t rank = prng_below(&prng, LENGTH + 1);
+        uint64_t most = prng_below(&prng, (is_forward ? LENGTH - rank : rank) + 1);
+        uint64_t same = 0;
+        for (uint64_t at = rank - !is_forward; same < most && are_same_at(&a, at, &b, at + AHEAD);
+             at = is_forward ? at + 1 : at - 1) {
+            same += 1;
+        }
+        CHECK_EQ(tree_count_same(&a, rank, &b, rank + AHEAD, most, is_forward), same);
+    }
+    tree_free(&heap, &a);
+    tree_free(&heap, &b);
+    CHECK(!tree_reclaim(&heap, UINT32_MAX));
 }
 
 /* What comes or goes at the ends of a long list is told in a few bytes, also when all of its
