@@ -76,23 +76,29 @@ static bool small_next(const struct items *items, struct spot *spot)
     return true;
 }
 
+/* Behind the last one. */
+static struct spot small_end(const struct items *items)
+{
+    const char *end = items->text.size == 0 ? NULL : items->text.data + items->text.size;
+    return (struct spot){ .at = end, .end = end, .rank = packed_count(items->text) };
+}
+
 static bool small_find(const struct items *items, struct slice member, struct spot *out_spot)
 {
-    *out_spot = small_begin(items);
-    while (small_next(items, out_spot)) {
-        if (slice_equal(out_spot->item.member, member)) {
-            return true;
-        }
+    *out_spot = small_end(items);
+    const char *at = packed_find(items->type, items->text, member, &out_spot->rank);
+    if (at != NULL) {
+        out_spot->at = at;
+        out_spot->end = packed_read(items->type, at, &out_spot->item);
     }
-    return false;
+    return at != NULL;
 }
 
 /* rank <= count. */
 static struct spot small_at(const struct items *items, uint64_t rank)
 {
-    if (rank > 0 && rank == packed_count(items->text)) {
-        const char *end = items->text.data + items->text.size;
-        return (struct spot){ .at = end, .end = end, .rank = (uint32_t)rank };
+    if (rank == packed_count(items->text)) {
+        return small_end(items);
     }
     struct spot spot = small_begin(items);
     while (small_next(items, &spot) && spot.rank < rank) {
@@ -309,7 +315,7 @@ bool items_next(struct items_walk *walk, struct item *out_item)
 
 uint32_t items_next_elements(struct items_walk *walk, uint32_t max, struct slice *out)
 {
-    ASSERT(walk->items->type == KV_LIST);
+    ASSERT(walk->items->type == KV_LIST || walk->items->type == KV_SET);
     uint32_t count = 0;
     if (walk->items->large != NULL) {
         large_turn(walk, 1, walk->rank);
@@ -422,6 +428,25 @@ bool items_set(struct items *items, struct slice member, struct slice value)
         put_at(items, &spot, &item);
     }
     return is_new;
+}
+
+void items_append(struct items *items, const struct item *item)
+{
+    begin_change(items);
+    if (items->large != NULL) {
+        (void)items_large_put(items->large, item);
+    } else {
+        struct spot spot = small_end(items);
+        put_at(items, &spot, item);
+    }
+}
+
+void items_expect(struct items *items, uint64_t count)
+{
+    if (items->large == NULL && count > ITEMS_SMALL_MAX) {
+        begin_change(items);
+        grow(items);
+    }
 }
 
 void items_set_kept(struct items *items, struct slice field, struct slice value)

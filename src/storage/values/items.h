@@ -103,7 +103,7 @@ struct items_walk {
 void items_walk_begin(struct items_walk *walk, const struct items *items, uint64_t rank);
 MUST_USE bool items_next(struct items_walk *walk, struct item *out_item);
 MUST_USE bool items_previous(struct items_walk *walk, struct item *out_item);
-/* Lists: up to `max` elements at once, forward; returns how many: 0 at the end. */
+/* Lists, sets: up to `max` elements at once, forward; returns how many: 0 at the end. */
 uint32_t items_next_elements(struct items_walk *walk, uint32_t max, struct slice *out);
 
 /* HSCAN, SSCAN, ZSCAN: hands items to `fn` from the cursor on (0: from the beginning), about
@@ -132,6 +132,11 @@ void items_remove_range(struct items *items, uint64_t rank, uint64_t count);
 void items_insert(struct items *items, uint64_t rank, struct slice element);
 /* Lists: rank < count. */
 void items_replace(struct items *items, uint64_t rank, struct slice element);
+/* Any: puts an item that is not there yet, without a search.  In a small sorted set it belongs
+ * behind all others. */
+void items_append(struct items *items, const struct item *item);
+/* It is going to have so many: if that makes it a large one, it is one from now on. */
+void items_expect(struct items *items, uint64_t count);
 /* Removes everything. */
 void items_clear(struct items *items);
 

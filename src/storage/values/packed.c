@@ -56,6 +56,25 @@ const char *packed_read(enum kv_type type, const char *from, struct item *out_it
     return from;
 }
 
+/* Members often have one size and a common prefix, so the last byte is compared first. */
+const char *packed_find(enum kv_type type, struct slice text, struct slice member,
+                        uint32_t *out_rank)
+{
+    size_t last = member.size - 1;
+    const char *at = text.size == 0 ? NULL : text.data + 1;
+    for (uint32_t rank = 0, count = packed_count(text); rank < count; rank++) {
+        struct slice one;
+        const char *next = read_slice(at, &one);
+        if (one.size == member.size &&
+            (one.size == 0 || (one.data[last] == member.data[last] && slice_equal(one, member)))) {
+            *out_rank = rank;
+            return at;
+        }
+        at = type == KV_HASH ? read_slice(next, &one) : next + (type == KV_ZSET) * sizeof(double);
+    }
+    return NULL;
+}
+
 /* The byte after an item of untrusted bytes, or NULL. */
 static const char *check_item(enum kv_type type, const char *from, const char *end)
 {

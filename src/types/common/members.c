@@ -4,30 +4,21 @@
 #include "types/common/members.h"
 
 #include "base/mem.h"
+#include "base/order.h"
+#include "base/sort.h"
 #include "base/text.h"
-
-#include <stdlib.h>
 
 enum { MUCH_SMALLER = 4 };
 
-static bool is_integer(struct slice text)
-{
-    int64_t number = 0;
-    return text_to_i64(text, &number);
-}
+static const uint64_t SIGN = UINT64_C(1) << 63; /* with it flipped, numbers sort as unsigned */
 
-/* An integer has only one text: the longer one is further from zero. */
-static int compare_integers(const void *a, const void *b)
+void members_add_all(struct slices *members, const struct items *set)
 {
-    const struct slice *x = a;
-    const struct slice *y = b;
-    bool is_negative = x->data[0] == '-';
-    if (is_negative != (y->data[0] == '-')) {
-        return is_negative ? -1 : 1;
+    struct items_walk walk;
+    items_walk_begin(&walk, set, 0);
+    for (uint32_t count = 1; count > 0; members->count += count) {
+        count = items_next_elements(&walk, UINT32_MAX, members->at + members->count);
     }
-    int further =
-        x->size != y->size ? (int)x->size - (int)y->size : memcmp(x->data, y->data, x->size);
-    return is_negative ? -further : further;
 }
 
 static bool may_be_ordered(const struct command_ctx *ctx, uint64_t count)
@@ -35,36 +26,69 @@ static bool may_be_ordered(const struct command_ctx *ctx, uint64_t count)
     return count > 1 && count <= INTEGER_SET_MAX && command_has(ctx, FEATURE_INTEGER_ORDER);
 }
 
+/* Where a number stands among sorted ones. */
+static size_t place_of(const uint64_t *sorted, size_t count, uint64_t number)
+{
+    size_t at = 0;
+    for (; count > 1; count -= count / 2) {
+        at += sorted[at + count / 2] <= number ? count / 2 : 0;
+    }
+    return at;
+}
+
+/* Of at least two, which differ.  False: one is no integer, and nothing was done. */
+static bool integers_sort(struct slices *members)
+{
+    uint64_t numbers[INTEGER_SET_MAX];
+    uint64_t sorted[INTEGER_SET_MAX];
+    struct slice texts[INTEGER_SET_MAX];
+    uint64_t least = UINT64_MAX;
+    uint64_t most = 0;
+    size_t count = members->count;
+    for (size_t i = 0; i < count; i++) {
+        int64_t number = 0;
+        texts[i] = members->at[i];
+        if (!text_to_i64(texts[i], &number)) {
+            return false;
+        }
+        numbers[i] = (uint64_t)number ^ SIGN;
+        least = min_u64(least, numbers[i]);
+        most = max_u64(most, numbers[i]);
+    }
+    int shift = __builtin_clzll((most - least) | 1); /* the sort begins with the highest bits */
+    for (size_t i = 0; i < count; i++) {
+        sorted[i] = numbers[i] = (numbers[i] - least) << shift;
+    }
+    sort_numbers(sorted, count, /* pace= */ NULL);
+    for (size_t i = 0; i < count; i++) {
+        members->at[place_of(sorted, count, numbers[i])] = texts[i];
+    }
+    return true;
+}
+
 void members_order(const struct command_ctx *ctx, struct slices *members)
 {
-    bool are_integers = may_be_ordered(ctx, members->count);
-    for (uint64_t i = 0; are_integers && i < members->count; i++) {
-        are_integers = is_integer(members->at[i]);
-    }
-    if (are_integers) {
-        qsort(members->at, members->count, sizeof(members->at[0]), compare_integers);
+    if (may_be_ordered(ctx, members->count)) {
+        (void)integers_sort(members);
     }
 }
 
 bool members_in_order(const struct command_ctx *ctx, const struct items *set, struct slices *out)
 {
-    struct items_walk walk;
-    struct item item;
+    struct item first;
+    int64_t number = 0;
     uint64_t count = items_count(set);
-    if (set->type != KV_SET || !may_be_ordered(ctx, count) || !items_at(set, 0, &item) ||
-        !is_integer(item.member)) {
+    if (set->type != KV_SET || !may_be_ordered(ctx, count) ||
+        items_bytes(set) > count * TEXT_I64_BYTES_MAX + 1 || !items_at(set, 0, &first) ||
+        !text_to_i64(first.member, &number)) {
         return false;
     }
     *out = (struct slices){ mem_alloc(count * sizeof(out->at[0])), 0 };
-    items_walk_begin(&walk, set, 0);
-    while (items_next(&walk, &item) && is_integer(item.member)) {
-        out->at[out->count++] = item.member;
-    }
-    if (out->count < count) {
+    members_add_all(out, set);
+    if (!integers_sort(out)) {
         mem_free(out->at);
         return false;
     }
-    qsort(out->at, count, sizeof(out->at[0]), compare_integers);
     return true;
 }
 

@@ -12,6 +12,9 @@
 
 enum { INTEGER_SET_MAX = 512 }; /* Redis's default; no option, since all replicas answer alike */
 
+/* Appends the members of a set; there is room for them. */
+void members_add_all(struct slices *members, const struct items *set);
+
 /* Puts them in ascending order, if they are such a set. */
 void members_order(const struct command_ctx *ctx, struct slices *members);
 /* True when it is such a set; then out->at is the caller's to free. */

@@ -12,8 +12,8 @@
 #include "command/args.h"
 #include "db/notify/key_messages.h"
 #include "db/overlay/remote.h"
-#include "db/room.h"
 #include "types/common/items_commands.h"
+#include "types/common/items_fill.h"
 #include "types/common/items_range.h"
 #include "types/common/items_reply.h"
 #include "types/common/members.h"
@@ -203,26 +203,33 @@ static bool sources_measure(struct command_ctx *ctx, enum operation operation,
     return true;
 }
 
-static void add_all(struct slices *members, const struct items *set)
+/* Whether reading a set into a table takes less than `count` searches in it. */
+static bool is_worth_indexing(const struct items *set, uint64_t count)
 {
-    struct items_walk walk;
-    struct item item;
-    items_walk_begin(&walk, set, 0);
-    while (items_next(&walk, &item)) {
-        members->at[members->count++] = item.member;
-    }
+    enum { SEARCHES_MIN = 16, INDEXED_BYTES_MAX = 128 << 10 };
+    return count >= SEARCHES_MIN && !items_is_empty(set) && items_bytes(set) <= INDEXED_BYTES_MAX &&
+           (set->large == NULL || items_count(set) <= 2 * count);
 }
 
 /* Keeps those that the set has, or those that it has not. */
-static void keep_if(struct slices *members, const struct items *set, bool has)
+static void keep_if(struct slices *members, const struct items *set, bool has, uint64_t seed)
 {
+    struct slices_index index = { 0 };
+    bool is_indexed = is_worth_indexing(set, members->count);
+    if (is_indexed) {
+        index.words.at = mem_alloc(items_count(set) * sizeof(index.words.at[0]));
+        members_add_all(&index.words, set);
+        slices_index_build(&index, seed);
+    }
     uint64_t kept = 0;
     for (uint64_t i = 0; i < members->count; i++) {
-        if (is_member(set, members->at[i]) == has) {
-            members->at[kept++] = members->at[i];
+        struct slice member = members->at[i];
+        if ((is_indexed ? slices_index_has(&index, member) : is_member(set, member)) == has) {
+            members->at[kept++] = member;
         }
     }
     members->count = kept;
+    slices_index_free(&index);
 }
 
 static void drop_indexed(struct slices *members, struct slices_index *index, uint64_t seed)
@@ -255,9 +262,9 @@ static bool combine(struct command_ctx *ctx, enum operation operation, const str
         bool is_set = db_items(ctx, sources.at[i], KV_SET, &set);
         ASSERT(is_set);
         if (i == 0 || operation == UNION) {
-            add_all(out, &set);
+            members_add_all(out, &set);
         } else if (operation == INTER || !members_index_small(&dropped, &set, out->count)) {
-            keep_if(out, &set, operation == INTER);
+            keep_if(out, &set, operation == INTER, ctx->seed);
         }
     }
     if (dropped.words.count > 0) {
@@ -299,10 +306,13 @@ static void store_combined(struct command_ctx *ctx, enum operation operation)
         return;
     }
     struct items set;
-    db_items_new(ctx, ctx->argv[1], KV_SET, &set);
-    for (uint64_t i = 0; i < members.count && room_for_item(ctx, &set); i++) {
-        (void)items_set(&set, members.at[i], no_value);
+    struct items_fill fill = items_fill_begin(ctx, ctx->argv[1], KV_SET, members.count, &set);
+    for (uint64_t i = 0; i < members.count; i++) {
+        if (!items_fill_add(&fill, (struct item){ .member = members.at[i] })) {
+            break;
+        }
     }
+    items_fill_end(&fill);
     static const enum key_event events[] = {
         [INTER] = NOTIFY_SINTERSTORE, [UNION] = NOTIFY_SUNIONSTORE, [DIFF] = NOTIFY_SDIFFSTORE
     };
@@ -396,7 +406,7 @@ static uint64_t count_common(struct command_ctx *ctx, const struct slices *sourc
         for (uint64_t i = 1; i < sources->count && some.count > 0; i++) {
             is_set = db_items(ctx, sources->at[i], KV_SET, &other);
             ASSERT(is_set);
-            keep_if(&some, &other, /* has= */ true);
+            keep_if(&some, &other, /* has= */ true, ctx->seed);
         }
         count += some.count;
     }

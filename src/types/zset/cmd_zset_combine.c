@@ -16,7 +16,7 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "db/notify/notify.h"
-#include "db/room.h"
+#include "types/common/items_fill.h"
 #include "types/common/items_reply.h"
 #include "types/common/members.h"
 #include "types/zset/commands.h"
@@ -432,10 +432,16 @@ static bool combine_run(struct combine *combine)
 static void combine_store(const struct combine *combine)
 {
     struct items items;
-    db_items_new(combine->ctx, combine->ctx->argv[1], KV_ZSET, &items);
-    for (uint32_t i = 0; i < combine->count && room_for_item(combine->ctx, &items); i++) {
-        (void)items_set_score(&items, combine->members[i].name, combine->members[i].score + 0.0);
+    struct items_fill fill =
+        items_fill_begin(combine->ctx, combine->ctx->argv[1], KV_ZSET, combine->count, &items);
+    for (uint32_t i = 0; i < combine->count; i++) {
+        const struct member *member = &combine->members[i];
+        if (!items_fill_add(&fill,
+                            (struct item){ .member = member->name, .score = member->score })) {
+            break;
+        }
     }
+    items_fill_end(&fill);
     enum key_event event = combine->op == COMBINE_INTER  ? NOTIFY_ZINTERSTORE
                            : combine->op == COMBINE_DIFF ? NOTIFY_ZDIFFSTORE
                                                          : NOTIFY_ZUNIONSTORE;

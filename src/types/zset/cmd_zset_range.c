@@ -8,8 +8,8 @@
  * Read next: zset_range.h.
  */
 #include "command/args.h"
-#include "db/room.h"
 #include "types/common/items_commands.h"
+#include "types/common/items_fill.h"
 #include "types/zset/commands.h"
 #include "types/zset/zset_range.h"
 
@@ -156,12 +156,13 @@ void zrangestore_command(struct command_ctx *ctx)
         return;
     }
     struct zset_span span = range_request_find(&request, &from);
-    db_items_new(ctx, ctx->argv[1], KV_ZSET, &to);
+    uint64_t left = zset_span_count(span);
+    struct items_fill fill = items_fill_begin(ctx, ctx->argv[1], KV_ZSET, left, &to);
     items_walk_begin(&walk, &from, span.begin);
-    for (uint64_t left = zset_span_count(span);
-         left > 0 && room_for_item(ctx, &to) && items_next(&walk, &item); left--) {
-        (void)items_set_score(&to, item.member, item.score);
+    while (left > 0 && items_next(&walk, &item) && items_fill_add(&fill, item)) {
+        left--;
     }
+    items_fill_end(&fill);
     notify_store(ctx, NOTIFY_ZRANGESTORE, ctx->argv[1], &to);
     reply_integer(ctx->reply, (int64_t)zset_span_count(span));
 }

@@ -1,0 +1,40 @@
+/*
+ * items_fill.c — see items_fill.h.
+ */
+#include "types/common/items_fill.h"
+
+#include "db/room.h"
+
+/* A bulk copies what it collects, which no estimate has counted (db/room.h). */
+enum { BULK_BYTES_MAX = ROOM_UNASKED_BYTES };
+
+struct items_fill items_fill_begin(struct command_ctx *ctx, struct slice key, enum kv_type type,
+                                   uint64_t count, struct items *items)
+{
+    db_items_new(ctx, key, type, items);
+    items_expect(items, count);
+    return (struct items_fill){ .ctx = ctx, .items = items };
+}
+
+bool items_fill_add(struct items_fill *fill, struct item item)
+{
+    struct items *items = fill->items;
+    if (!room_for_item(fill->ctx, items)) {
+        return false;
+    }
+    item.score += 0.0; /* there is one zero */
+    fill->is_bulk_over |=
+        fill->bulk.texts.size + fill->bulk.rows.size + item.member.size > BULK_BYTES_MAX;
+    if (items->large != NULL && !fill->is_bulk_over) {
+        items_bulk_add(&fill->bulk, items->large, &item);
+    } else {
+        items_bulk_end(&fill->bulk);
+        items_append(items, &item);
+    }
+    return true;
+}
+
+void items_fill_end(struct items_fill *fill)
+{
+    items_bulk_end(&fill->bulk);
+}
