@@ -16,10 +16,15 @@
 
 enum { CONFIG_NONE = UINT32_MAX };
 
+/* An option, and the first argument that asks for it. */
+struct config_match {
+    uint32_t option, arg;
+};
+
 /* In the place of an option: how a member passes the new hashes of `default` on to the leader. */
 static const char default_hashes[] = "default-hashes";
 
-static uint32_t config_match(const struct command_ctx *ctx, const char *name);
+static void config_matches(const struct command_ctx *ctx, struct buffer *out);
 static bool is_pattern(struct slice text);
 static uint32_t config_find(const char *(*name_at)(uint32_t), struct slice name);
 static bool config_set_check(struct command_ctx *ctx);
@@ -44,28 +49,27 @@ void config_get_command(struct command_ctx *ctx)
         admin_settings_get(ctx);
         return;
     }
-    uint32_t matches = 0;
-    for (uint32_t i = 0; host->options.name(i) != NULL; i++) {
-        matches += config_match(ctx, host->options.name(i)) != CONFIG_NONE;
-    }
-    reply_map(ctx->reply, matches);
+    struct buffer matches = { 0 };
     struct buffer value = { 0 };
-    for (uint32_t i = 0; host->options.name(i) != NULL; i++) {
-        const char *name = host->options.name(i);
-        uint32_t arg = config_match(ctx, name);
-        if (arg != CONFIG_NONE) {
-            value.size = 0;
-            if (is_writable_replica(ctx, name)) {
-                buffer_append_text(&value, "no");
-            } else {
-                host->options.get(host->options.config, i, &value);
-            }
-            /* A name that was given in full comes back as it was written (Redis). */
-            reply_bulk(ctx->reply, is_pattern(ctx->argv[arg]) ? slice_from(name) : ctx->argv[arg]);
-            reply_bulk(ctx->reply, buffer_slice(&value));
+    struct config_match match;
+    config_matches(ctx, &matches);
+    reply_map(ctx->reply, (uint32_t)(matches.size / sizeof(match)));
+    for (size_t at = 0; at < matches.size; at += sizeof(match)) {
+        memcpy(&match, matches.data + at, sizeof(match));
+        const char *name = host->options.name(match.option);
+        value.size = 0;
+        if (is_writable_replica(ctx, name)) {
+            buffer_append_text(&value, "no");
+        } else {
+            host->options.get(host->options.config, match.option, &value);
         }
+        /* A name that was given in full comes back as it was written (Redis). */
+        struct slice asked = ctx->argv[match.arg];
+        reply_bulk(ctx->reply, is_pattern(asked) ? slice_from(name) : asked);
+        reply_bulk(ctx->reply, buffer_slice(&value));
     }
     buffer_free(&value);
+    buffer_free(&matches);
 }
 
 /* False: it was answered. */
@@ -135,7 +139,7 @@ static void hashes_set(struct command_ctx *ctx, struct slice hashes)
 /* The options first, on this node; then the passwords of `default`, for the cluster. */
 static void passwords_set(struct command_ctx *ctx, struct slice hashes, bool sets_events)
 {
-    struct host_facts facts = host_facts(ctx->host);
+    struct host_facts facts = host_facts(ctx->host, FACTS_AT_HAND);
     if (facts.loading) {
         reply_error(ctx->reply, "LOADING minidb is loading the dataset in memory");
     } else if (sets_events) {
@@ -211,15 +215,27 @@ void config_rewrite_command(struct command_ctx *ctx)
     buffer_free(&error);
 }
 
-/* The first argument that asks for this option. */
-static uint32_t config_match(const struct command_ctx *ctx, const char *name)
+/* Most names differ in their first letter. */
+static bool is_asked(struct slice pattern, const char *name)
 {
-    for (uint32_t i = 2; i < ctx->argc; i++) {
-        if (text_glob(ctx->argv[i], slice_from(name), /* ignore_case= */ true)) {
-            return i;
+    char first = pattern.size > 0 ? text_lower(pattern.data[0]) : '\0';
+    return (first == name[0] || first < 'a' || first > 'z') &&
+           text_glob(pattern, slice_from(name), /* ignore_case= */ true);
+}
+
+/* Appends a struct config_match for each option that is asked for. */
+static void config_matches(const struct command_ctx *ctx, struct buffer *out)
+{
+    const char *name = NULL;
+    for (uint32_t option = 0; (name = ctx->host->options.name(option)) != NULL; option++) {
+        struct config_match match = { option, 2 };
+        while (match.arg < ctx->argc && !is_asked(ctx->argv[match.arg], name)) {
+            match.arg++;
+        }
+        if (match.arg < ctx->argc) {
+            buffer_append(out, &match, sizeof(match));
         }
     }
-    return CONFIG_NONE;
 }
 
 static bool is_pattern(struct slice text)
