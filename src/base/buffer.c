@@ -42,11 +42,14 @@ void buffer_printf(struct buffer *buffer, const char *format, ...)
     va_start(args, format);
     va_list again;
     va_copy(again, args);
-    int size = vsnprintf(NULL, 0, format, args);
+    char *to = buffer_reserve(buffer, 1);
+    size_t room = buffer->capacity - buffer->size;
+    int size = vsnprintf(to, room, format, args);
     va_end(args);
     ASSERT(size >= 0);
-    char *to = buffer_reserve(buffer, (size_t)size + 1);
-    (void)vsnprintf(to, (size_t)size + 1, format, again);
+    if ((size_t)size >= room) {
+        (void)vsnprintf(buffer_reserve(buffer, (size_t)size + 1), (size_t)size + 1, format, again);
+    }
     va_end(again);
     buffer->size += (size_t)size;
 }

@@ -37,21 +37,26 @@ void census_free(struct census *census)
     mem_free(census);
 }
 
-struct kv_database census_count(const struct cluster *cluster, uint32_t partition,
-                                uint32_t database)
+void census_add(const struct cluster *cluster, uint32_t partition, struct kv_database *sums)
 {
     const struct census *census = cluster->census;
     const struct replica *replica =
         census != NULL ? consensus_replica(cluster->consensus, partition) : NULL;
     if (replica == NULL || replica_is_leader(replica) ||
         (census->counts[partition].round < census->ended && !replica_is_empty(replica))) {
-        return kv_database(cluster->shard->keyspace.partitions[partition], database);
+        kv_databases_add(cluster->shard->keyspace.partitions[partition], sums);
+        return;
     }
     const struct count *count = &census->counts[partition];
-    uint64_t volatile_keys = count->databases[database].volatile_keys;
-    return (struct kv_database){ count->databases[database].keys, volatile_keys,
-                                 (unsigned __int128)count->databases[database].expire_ms *
-                                     volatile_keys };
+    for (uint32_t i = 0; i < DATABASES; i++) {
+        if (count->databases[i].keys > 0) {
+            uint64_t volatile_keys = count->databases[i].volatile_keys;
+            sums[i].keys += count->databases[i].keys;
+            sums[i].volatile_keys += volatile_keys;
+            sums[i].expire_ms_sum +=
+                (unsigned __int128)count->databases[i].expire_ms * volatile_keys;
+        }
+    }
 }
 
 /* ── rounds ──────────────────────────────────────────────────────────────────────────────────── */
@@ -149,8 +154,10 @@ static void partition_write(const struct keyspace *keyspace, uint32_t partition,
     char bytes[PARTITION_BYTES + DATABASES * DATABASE_BYTES];
     size_t size = PARTITION_BYTES;
     uint32_t used = 0;
+    struct kv_database all[DATABASES] = { 0 };
+    kv_databases_add(keyspace->partitions[partition], all);
     for (uint32_t i = 0; i < DATABASES; i++) {
-        struct kv_database one = kv_database(keyspace->partitions[partition], i);
+        struct kv_database one = all[i];
         if (one.keys > 0) {
             store_u64(bytes + size, one.keys);
             store_u64(bytes + size + 8, one.volatile_keys);

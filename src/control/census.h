@@ -25,8 +25,8 @@ enum { PEER_FRAME_CENSUS_ASK = 155, PEER_FRAME_CENSUS_TELL = 156 }; /* CLIENT ch
 void census_free(struct census *census); /* NULL is allowed */
 /* True: the connection is suspended until its round has ended, and then has to call this again. */
 bool census_awaits(struct cluster *cluster, struct conn *conn);
-struct kv_database census_count(const struct cluster *cluster, uint32_t partition,
-                                uint32_t database);
+/* Adds the keys of a partition to the sums of the DATABASES. */
+void census_add(const struct cluster *cluster, uint32_t partition, struct kv_database *sums);
 
 /* Once per iteration of a member's loop. */
 void census_step(struct cluster *cluster);

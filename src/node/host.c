@@ -65,22 +65,33 @@ static void facts_of_changes(const struct node *node, struct host_facts *out)
     out->backlog.kept_s = shard->now_ms > since_ms ? (shard->now_ms - since_ms) / 1000 : 0;
 }
 
-static void facts_of_process(const struct node *node, struct host_facts *out)
+static void facts_of_usage(const struct node *node, struct host_facts *out)
 {
     struct io_usage usage;
+    uint64_t quota = node->container.quota.memory_bytes;
     io_usage_read(&usage);
-    out->process_id = usage.process_id;
-    out->os = node->os;
-    out->is_by_systemd = node->is_supervised;
     out->cpu_user_us = usage.cpu_user_us;
     out->cpu_system_us = usage.cpu_system_us;
     out->cpu_user_children_us = usage.cpu_user_children_us;
     out->cpu_system_children_us = usage.cpu_system_children_us;
     out->memory_resident = usage.resident_bytes;
-    out->system_memory = container_memory(node);
-    out->millicores = node->container.quota.millicores;
+    out->system_memory = quota != 0 ? quota : usage.system_memory_bytes;
     out->memory_used = mem_allocated_bytes();
     out->memory_active = mem_active_bytes();
+    out->memory_peak = node->memory_peak > out->memory_used ? node->memory_peak : out->memory_used;
+    out->memory_counted =
+        node->evict.budget.overhead + keyspace_stats(&node->shard.keyspace).data_bytes;
+    out->memory_in_transit = node->container.transit_bytes;
+    out->memory_limit = node->config->maxmemory;
+    out->memory_limit_effective = container_maxmemory(node);
+}
+
+static void facts_of_process(const struct node *node, struct host_facts *out)
+{
+    out->process_id = node->process_id;
+    out->os = node->os;
+    out->is_by_systemd = node->is_supervised;
+    out->millicores = node->container.quota.millicores;
     out->evicted = node->evict.evicted;
     out->redelivered = node->dispatch.redelivery.returned;
     out->redeliver_dropped = node->dispatch.redelivery.dropped;
@@ -89,13 +100,7 @@ static void facts_of_process(const struct node *node, struct host_facts *out)
     out->maxmemory_policy = config_word(node->config, CONFIG_ID_maxmemory_policy);
     out->defrag_moved = node->defrag.moved;
     out->is_defragmenting = node->defrag.is_running;
-    out->memory_peak = node->memory_peak > out->memory_used ? node->memory_peak : out->memory_used;
-    out->memory_counted =
-        node->evict.budget.overhead + keyspace_stats(&node->shard.keyspace).data_bytes;
     facts_of_changes(node, out);
-    out->memory_in_transit = node->container.transit_bytes;
-    out->memory_limit = node->config->maxmemory;
-    out->memory_limit_effective = container_maxmemory(node);
 }
 
 static void facts_of_log(const struct node *node, struct host_facts *out)
@@ -180,7 +185,7 @@ static void facts_of_loading(const struct node *node, struct host_facts *out)
     }
 }
 
-static void facts_of_node(struct host *host, struct host_facts *out)
+static void facts_of_node(struct host *host, enum facts_wanted wanted, struct host_facts *out)
 {
     const struct node *node = node_of(host);
     const struct node_rates *rates = &node->rates;
@@ -206,12 +211,17 @@ static void facts_of_node(struct host *host, struct host_facts *out)
     facts_of_process(node, out);
     facts_of_log(node, out);
     facts_of_snapshots(node, out);
-    facts_of_sessions(&node->shard, out);
     facts_of_verify(node, out);
     facts_of_scrub(&node->scrub, out);
     facts_of_loading(node, out);
     node_tls_facts(node, out);
-    host_cluster_facts(node, out);
+    host_cluster_facts(node, wanted, out);
+    if ((wanted & FACTS_USAGE) != 0) {
+        facts_of_usage(node, out);
+    }
+    if ((wanted & FACTS_SESSIONS) != 0) {
+        facts_of_sessions(&node->shard, out);
+    }
 }
 
 static void host_stats_reset(struct host *host)
@@ -450,6 +460,9 @@ static uint64_t host_time_us(struct host *host)
 void host_init(struct node *node)
 {
     struct changes *changes = node->dispatch.changes;
+    struct io_usage usage;
+    io_usage_read(&usage);
+    node->process_id = usage.process_id;
     io_os_name(node->os, sizeof(node->os));
     node->host = (struct host){
         .node = node,

@@ -44,13 +44,14 @@ static int32_t position_of(const struct cluster *cluster, uint64_t number)
     return -1;
 }
 
-static uint32_t groups_led_by(const struct cluster *cluster, uint64_t number)
+static uint32_t partitions_led_by(const struct cluster *cluster, uint64_t number)
 {
+    const struct consensus *consensus = cluster->consensus;
     uint32_t led = 0;
-    for (uint32_t i = 0; i < cluster->shard->keyspace.count; i++) {
-        led += consensus_replica(cluster->consensus, i)->leader == number;
+    for (uint32_t slot = 0; slot + 1 < consensus->count; slot++) { /* not the meta group */
+        led += consensus->replicas[slot]->leader == number;
     }
-    return led;
+    return led << consensus->shift;
 }
 
 /* [fd00::1]:7001, 10.0.0.1:7001. */
@@ -81,16 +82,17 @@ static void member_self(const struct node *node, struct host_member *out)
     out->slot_port = self.slot_port;
 }
 
-static uint32_t groups_held_by(const struct cluster *cluster, uint64_t number)
+static uint32_t partitions_held_by(const struct cluster *cluster, uint64_t number)
 {
+    const struct consensus *consensus = cluster->consensus;
     uint32_t held = 0;
-    if (number != cluster->consensus->options.node) {
+    if (number != consensus->options.node) {
         return leader_hints_held(cluster->hints, number).partitions;
     }
-    for (uint32_t i = 0; i < cluster->shard->keyspace.count; i++) {
-        held += !replica_is_empty(consensus_replica(cluster->consensus, i));
+    for (uint32_t slot = 0; slot + 1 < consensus->count; slot++) {
+        held += !replica_is_empty(consensus->replicas[slot]);
     }
-    return held;
+    return held << consensus->shift;
 }
 
 /* The time since when a group has had no majority; "": all have one. */
@@ -129,7 +131,7 @@ static void view_member(struct cluster *cluster, uint32_t at, struct host_member
     enum node_state state = coordinator_state(cluster, member->number);
     /* A group without a majority has no later leader to take the place of a dead one. */
     uint32_t led =
-        state == NODE_DEAD || state == NODE_LEFT ? 0 : groups_led_by(cluster, member->number);
+        state == NODE_DEAD || state == NODE_LEFT ? 0 : partitions_led_by(cluster, member->number);
     *out = (struct host_member){
         .role = led > 0 ? "leader" : "follower",
         .will_lead = led == 0 && coordinator_will_lead(cluster, member->number),
@@ -147,7 +149,7 @@ static void view_member(struct cluster *cluster, uint32_t at, struct host_member
         .replica_port = ports.replica,
         .cluster_port = member->cluster_port,
         .partitions_led = led,
-        .partitions_held = groups_held_by(cluster, member->number),
+        .partitions_held = partitions_held_by(cluster, member->number),
         .memory_percent = leader_hints_held(cluster->hints, member->number).memory_percent,
         .virtual_nodes = cluster_targets(cluster)->virtual_nodes[at],
         .uptime_s = coordinator_uptime_ms(cluster, member->number) / 1000,
@@ -285,7 +287,6 @@ static void facts_of_groups(const struct cluster *cluster, struct host_facts *ou
     const struct consensus *consensus = cluster->consensus;
     struct trouble_quorum quorum = trouble_quorum(cluster, /* node= */ 0);
     out->raft_no_majority = quorum.groups;
-    out->groups = consensus->count - 1;
     struct demand_figures demand = demand_figures(cluster);
     out->split_data_percent = demand.data_percent;
     out->split_spanning_percent = demand.spanning_percent;
@@ -334,10 +335,12 @@ static void facts_of_gossip(const struct cluster *cluster, struct host_facts *ou
     out->gossip_dropped[HOST_GOSSIP_REPLAYED] = stats->drops[MEMBERSHIP_DROP_REPLAYED];
 }
 
-void host_cluster_facts(const struct node *node, struct host_facts *out)
+void host_cluster_facts(const struct node *node, enum facts_wanted wanted, struct host_facts *out)
 {
     _Static_assert(sizeof(out->not_ready_reason) == READINESS_REASON_BYTES, "a reason fits");
-    out->is_ready = readiness_check(&node->cluster, out->not_ready_reason);
+    bool wants_groups = (wanted & FACTS_GROUPS) != 0;
+    out->is_ready = wants_groups && readiness_check(&node->cluster, out->not_ready_reason);
+    out->groups = node->cluster.consensus->count - 1;
     if (node->cluster.peers != NULL) {
         const struct peers_stats *stats = peers_stats(node->cluster.peers);
         out->cluster_links = stats->links_up;
@@ -349,11 +352,13 @@ void host_cluster_facts(const struct node *node, struct host_facts *out)
         }
     }
     if (node->cluster.consensus->is_lone) {
-        out->groups = out->raft_groups = out->raft_groups_led = 1;
+        out->raft_groups = out->raft_groups_led = 1;
         out->term = 1;
         return;
     }
-    facts_of_groups(&node->cluster, out);
+    if (wants_groups) {
+        facts_of_groups(&node->cluster, out);
+    }
     facts_of_gossip(&node->cluster, out);
     out->txn = *txns_stats(node->cluster.txns);
     out->metrics_name_keys = node->config->metrics_name_keys;
@@ -387,7 +392,7 @@ const struct host_view host_view = {
     .member = view_member,
     .partition = view_partition,
     .census_awaits = census_awaits,
-    .census_count = census_count,
+    .census_add = census_add,
     .report = self_report_write,
     .ring_count = view_ring_count,
     .ring_point = view_ring_point,

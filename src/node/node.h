@@ -112,6 +112,7 @@ struct node {
     char error[512];    /* why it could not go on after node_start */
     char run_id[41];
     char os[128];
+    uint32_t process_id;
 };
 
 /* Opens the data directory, listens, and begins to load (node_load.h) or to join.  < 0: `error`
@@ -167,7 +168,7 @@ void host_init(struct node *node);
 extern const struct host_view host_view;
 extern const struct host_control host_control;
 extern const struct host_users host_users;
-void host_cluster_facts(const struct node *node, struct host_facts *out);
+void host_cluster_facts(const struct node *node, enum facts_wanted wanted, struct host_facts *out);
 
 /* host_scripts.c: gives the keyspace its engine of scripts, with the limits of the options. */
 void host_scripts_init(struct node *node);

@@ -59,6 +59,19 @@ class OnNodes(harness.TestCase):
             for reply in replies.values():
                 self.assertNotIsInstance(reply, cluster.Error, line)
 
+    def test_a_section_of_info_is_whole_when_it_is_asked_for_alone(self):
+        def stated(text):
+            return set(re.findall(r"^(\w+):(?!0\r|\r)", text, re.M))
+
+        def is_whole(name):
+            among_all = client.command("INFO", "everything").split(f"# {name}\r")[1].split("\n#")[0]
+            return stated(among_all) == stated(client.command("INFO", name))
+
+        client = self.connect(0)
+        client.command("SET", "stated", "v")
+        for name in re.findall(r"^# (\w+)", client.command("INFO", "everything"), re.M):
+            await_true(f"{name} states the same", lambda: is_whole(name))
+
     def test_no_command_of_the_server_ignores_it(self):
         client = self.connect(0)
         docs = client.command("COMMAND", "DOCS")

@@ -167,6 +167,7 @@ struct peers {
     struct hmac *key_also; /* of those whom we dial; NULL: that one only */
     struct io_socket *listeners[PEER_LISTENERS_MAX];
     uint32_t listeners_count;
+    uint16_t port; /* of the first one */
 
     struct peer_link *links[PEER_LINKS_MAX]; /* NULL: the place is free */
     uint32_t places_used;                    /* places at and behind this one were never used */

@@ -89,12 +89,13 @@ int peers_listen(struct peers *peers, const char *host, uint16_t port)
     }
     io_socket_role(peers->io, listener, IO_ROLE_NODE);
     peers->listeners[peers->listeners_count++] = listener;
+    peers->port = io_socket_port(peers->io, peers->listeners[0]);
     return 0;
 }
 
 uint16_t peers_port(const struct peers *peers)
 {
-    return peers->listeners_count == 0 ? 0 : io_socket_port(peers->io, peers->listeners[0]);
+    return peers->port;
 }
 
 void peers_now_update(struct peers *peers)

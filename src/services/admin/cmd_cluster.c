@@ -111,7 +111,7 @@ void replicas_command(struct command_ctx *ctx)
 void shards_command(struct command_ctx *ctx)
 {
     struct host *host = ctx->host;
-    struct host_facts facts = host_facts(host);
+    struct host_facts facts = host_facts(host, FACTS_GROUPS);
     reply_array(ctx->reply, host->keyspace->count);
     for (uint32_t at = 0; at < host->keyspace->count; at++) {
         shard_reply(ctx->reply, host, at, facts.split);

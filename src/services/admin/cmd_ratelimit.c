@@ -32,7 +32,7 @@ static uint64_t option_of(struct host *host, const char *option)
 
 static void show(struct command_ctx *ctx)
 {
-    struct host_facts facts = host_facts(ctx->host);
+    struct host_facts facts = host_facts(ctx->host, FACTS_AT_HAND);
     reply_map(ctx->reply, ARRAY_COUNT(limits) + 1);
     for (uint32_t i = 0; i < ARRAY_COUNT(limits); i++) {
         reply_field_integer(ctx->reply, limits[i].word, option_of(ctx->host, limits[i].option));

@@ -32,7 +32,7 @@ void time_command(struct command_ctx *ctx)
 
 void lastsave_command(struct command_ctx *ctx)
 {
-    struct host_facts facts = host_facts(ctx->host);
+    struct host_facts facts = host_facts(ctx->host, FACTS_AT_HAND);
     reply_integer(ctx->reply, (int64_t)(facts.snapshot_last_ms / 1000));
 }
 
@@ -48,7 +48,7 @@ void save_command(struct command_ctx *ctx)
 void bgsave_command(struct command_ctx *ctx)
 {
     if (ctx->argc == 2 && args_is(ctx, 1, "cancel")) {
-        struct host_facts facts = host_facts(ctx->host);
+        struct host_facts facts = host_facts(ctx->host, FACTS_AT_HAND);
         reply_error(ctx->reply,
                     facts.snapshot_running
                         ? "ERR a snapshot cannot be cancelled: log compaction needs it"
@@ -162,7 +162,7 @@ void waitaof_command(struct command_ctx *ctx)
                                 "disabled.");
         return;
     }
-    struct host_facts facts = host_facts(ctx->host);
+    struct host_facts facts = host_facts(ctx->host, FACTS_AT_HAND);
     bool is_synced = has_log && admin_synced_sequence(&facts) == facts.aof_sequence;
     bool has_replicas = has_log && host_member_count(ctx->host) > 1;
     ctx->wait_replicas = has_replicas ? replicas_of(replicas) : 0;
@@ -229,7 +229,7 @@ void lolwut_command(struct command_ctx *ctx)
         }
         buffer_append_byte(&text, '\n');
     }
-    struct host_facts facts = host_facts(ctx->host);
+    struct host_facts facts = host_facts(ctx->host, FACTS_AT_HAND);
     buffer_printf(&text, "\nThe lights of a small city. minidb ver. %s\n", facts.version);
     reply_verbatim_buffer(ctx->reply, &text);
 }

@@ -106,7 +106,7 @@ struct host {
     const struct host_view *view;
     const struct host_control *control;
 
-    void (*facts)(struct host *host, struct host_facts *out);
+    void (*facts)(struct host *host, enum facts_wanted wanted, struct host_facts *out);
     /* CONFIG RESETSTAT: the node's own counters (those in this struct are reset by the command). */
     void (*stats_reset)(struct host *host);
 
@@ -126,10 +126,10 @@ struct host {
     void (*sleep)(struct host *host, uint64_t ms);
 };
 
-static inline struct host_facts host_facts(struct host *host)
+static inline struct host_facts host_facts(struct host *host, enum facts_wanted wanted)
 {
     struct host_facts facts;
-    host->facts(host, &facts);
+    host->facts(host, wanted, &facts);
     return facts;
 }
 static inline uint32_t host_member_count(const struct host *host)

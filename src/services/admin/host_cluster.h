@@ -112,8 +112,7 @@ struct host_view {
     void (*partition)(struct cluster *cluster, uint32_t partition, struct host_partition *out);
     /* The keys of any partition, held here or not: see control/census.h. */
     bool (*census_awaits)(struct cluster *cluster, struct conn *conn);
-    struct kv_database (*census_count)(const struct cluster *cluster, uint32_t partition,
-                                       uint32_t database);
+    void (*census_add)(const struct cluster *cluster, uint32_t partition, struct kv_database *sums);
     /* Appends this node's report (stop_rule.h). */
     void (*report)(const struct cluster *cluster, struct buffer *out);
     /* Points in order of position.  A lone node may answer 0. */

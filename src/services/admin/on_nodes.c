@@ -74,7 +74,7 @@ static void clause_remove(struct command_ctx *ctx, uint32_t at)
 
 static bool is_loading(struct host *host)
 {
-    struct host_facts facts = host_facts(host);
+    struct host_facts facts = host_facts(host, FACTS_AT_HAND);
     return facts.loading;
 }
 

@@ -46,7 +46,7 @@ void role_command(struct command_ctx *ctx)
     struct reply *reply = ctx->reply;
     enum port_kind kind = conn_port_kind(ctx->conn);
     struct master_address master;
-    struct host_facts facts = host_facts(ctx->host);
+    struct host_facts facts = host_facts(ctx->host, FACTS_AT_HAND);
     if (kind == PORT_SENTINEL) {
         reply_array(reply, 2);
         reply_text(reply, "sentinel");

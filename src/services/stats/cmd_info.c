@@ -26,13 +26,15 @@
 struct info {
     struct command_ctx *ctx;
     struct host_facts facts;
-    struct host_member self;
-    int32_t self_at; /* its position among the members */
-    struct kv_stats kv;
     struct buffer text;
 };
 
-enum info_when { INFO_DEFAULT = 1 << 0, INFO_ALL = 1 << 1, INFO_EVERYTHING = 1 << 2 };
+enum info_when {
+    INFO_DEFAULT = 1 << 0,
+    INFO_ALL = 1 << 1,
+    INFO_EVERYTHING = 1 << 2,
+    INFO_ALWAYS = INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING,
+};
 
 /* What goes wrong on purpose, where that is allowed. */
 static void info_faults(struct info *info)
@@ -104,66 +106,58 @@ static const struct {
     const char *name, *title;
     void (*write)(struct info *info);
     uint32_t when; /* enum info_when */
+    enum facts_wanted facts;
 } info_sections[] = {
-    { "server", "Server", info_server, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
-    { "clients", "Clients", info_clients, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
-    { "memory", "Memory", info_memory, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
-    { "persistence", "Persistence", info_persistence, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
-    { "stats", "Stats", info_stats, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
-    { "replication", "Replication", info_replication, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
-    { "cpu", "CPU", info_cpu, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
-    { "modules", "Modules", info_modules, INFO_DEFAULT | INFO_EVERYTHING },
-    { "commandstats", "Commandstats", info_commandstats, INFO_ALL | INFO_EVERYTHING },
-    { "errorstats", "Errorstats", info_errorstats, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
-    { "latencystats", "Latencystats", info_latencystats, INFO_ALL | INFO_EVERYTHING },
-    { "cluster", "Cluster", info_cluster, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
-    { "raft", "Raft", info_raft, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
-    { "transactions", "Transactions", info_transactions,
-      INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
-    { "changes", "Changes", info_changes, INFO_ALL | INFO_EVERYTHING },
-    { "search", "Search", info_search, INFO_ALL | INFO_EVERYTHING },
-    { "gossip", "Gossip", info_gossip, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
-    { "tls", "TLS", info_tls, INFO_ALL | INFO_EVERYTHING },
-    { "standby", "Standby", info_standby, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
-    { "partitions", "Partitions", info_partitions, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
-    { "sentinel", "Sentinel", info_sentinel, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
-    { "keyspace", "Keyspace", info_keyspace, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
+    { "server", "Server", info_server, INFO_ALWAYS, FACTS_AT_HAND },
+    { "clients", "Clients", info_clients, INFO_ALWAYS, FACTS_AT_HAND },
+    { "memory", "Memory", info_memory, INFO_ALWAYS, FACTS_USAGE },
+    { "persistence", "Persistence", info_persistence, INFO_ALWAYS, FACTS_AT_HAND },
+    { "stats", "Stats", info_stats, INFO_ALWAYS, FACTS_AT_HAND },
+    { "replication", "Replication", info_replication, INFO_ALWAYS, FACTS_AT_HAND },
+    { "cpu", "CPU", info_cpu, INFO_ALWAYS, FACTS_USAGE },
+    { "modules", "Modules", info_modules, INFO_DEFAULT | INFO_EVERYTHING, FACTS_AT_HAND },
+    { "commandstats", "Commandstats", info_commandstats, INFO_ALL | INFO_EVERYTHING,
+      FACTS_AT_HAND },
+    { "errorstats", "Errorstats", info_errorstats, INFO_ALWAYS, FACTS_AT_HAND },
+    { "latencystats", "Latencystats", info_latencystats, INFO_ALL | INFO_EVERYTHING,
+      FACTS_AT_HAND },
+    { "cluster", "Cluster", info_cluster, INFO_ALWAYS, FACTS_AT_HAND },
+    { "raft", "Raft", info_raft, INFO_ALWAYS, FACTS_GROUPS },
+    { "transactions", "Transactions", info_transactions, INFO_ALWAYS, FACTS_AT_HAND },
+    { "changes", "Changes", info_changes, INFO_ALL | INFO_EVERYTHING, FACTS_AT_HAND },
+    { "search", "Search", info_search, INFO_ALL | INFO_EVERYTHING, FACTS_AT_HAND },
+    { "gossip", "Gossip", info_gossip, INFO_ALWAYS, FACTS_AT_HAND },
+    { "tls", "TLS", info_tls, INFO_ALL | INFO_EVERYTHING, FACTS_AT_HAND },
+    { "standby", "Standby", info_standby, INFO_ALWAYS, FACTS_AT_HAND },
+    { "partitions", "Partitions", info_partitions, INFO_ALWAYS, FACTS_SESSIONS | FACTS_GROUPS },
+    { "sentinel", "Sentinel", info_sentinel, INFO_ALWAYS, FACTS_AT_HAND },
+    { "keyspace", "Keyspace", info_keyspace, INFO_ALWAYS, FACTS_AT_HAND },
 };
 
 static bool section_wanted(const struct command_ctx *ctx, uint32_t section);
-static void info_begin(struct info *info, struct command_ctx *ctx);
 
 /* INFO [section ...] */
 void info_command(struct command_ctx *ctx)
 {
-    struct info info;
+    bool is_wanted[ARRAY_COUNT(info_sections)];
+    enum facts_wanted facts = FACTS_AT_HAND;
     if (ctx->caller != NULL) {
         ctx->conn = NULL; /* with ON, the caller's own node answers like the others */
     }
-    info_begin(&info, ctx);
     for (uint32_t i = 0; i < ARRAY_COUNT(info_sections); i++) {
-        if (section_wanted(ctx, i)) {
-            buffer_printf(&info.text, "%s# %s\r\n", info.text.size > 0 ? "\r\n" : "",
-                          info_sections[i].title);
+        is_wanted[i] = section_wanted(ctx, i);
+        facts |= is_wanted[i] ? info_sections[i].facts : FACTS_AT_HAND;
+    }
+    struct info info = { .ctx = ctx, .facts = host_facts(ctx->host, facts) };
+    for (uint32_t i = 0; i < ARRAY_COUNT(info_sections); i++) {
+        if (is_wanted[i]) {
+            buffer_append_text(&info.text, info.text.size > 0 ? "\r\n# " : "# ");
+            buffer_append_text(&info.text, info_sections[i].title);
+            buffer_append_text(&info.text, "\r\n");
             info_sections[i].write(&info);
         }
     }
     reply_verbatim_buffer(ctx->reply, &info.text);
-}
-
-static void info_begin(struct info *info, struct command_ctx *ctx)
-{
-    struct host *host = ctx->host;
-    *info = (struct info){ .ctx = ctx };
-    info->facts = host_facts(host);
-    info->kv = keyspace_stats(host->keyspace);
-    for (uint32_t i = 0; i < host_member_count(host); i++) {
-        struct host_member member = host_member(host, i);
-        if (member.is_self) {
-            info->self = member;
-            info->self_at = (int32_t)i;
-        }
-    }
 }
 
 bool info_waits(struct host *host, struct conn *conn, uint32_t argc, const struct slice *argv)
@@ -205,10 +199,14 @@ static bool section_wanted(const struct command_ctx *ctx, uint32_t section)
 
 static void line_write(struct info *info, struct slice name, struct slice value)
 {
-    buffer_append_slice(&info->text, name);
-    buffer_append_byte(&info->text, ':');
-    buffer_append_slice(&info->text, value);
-    buffer_append(&info->text, "\r\n", 2);
+    size_t size = name.size + value.size + 3;
+    char *to = buffer_reserve(&info->text, size);
+    slice_copy(to, name);
+    to[name.size] = ':';
+    slice_copy(to + name.size + 1, value);
+    to[size - 2] = '\r';
+    to[size - 1] = '\n';
+    info->text.size += size;
 }
 
 static void line_text(struct info *info, const char *name, const char *value)
@@ -236,7 +234,9 @@ static void line_bytes(struct info *info, const char *name, uint64_t bytes)
 {
     char human[32];
     admin_human_bytes(bytes, human);
-    buffer_printf(&info->text, "%s:%" PRIu64 "\r\n%s_human:%s\r\n", name, bytes, name, human);
+    line_number(info, name, bytes);
+    buffer_append_text(&info->text, name);
+    line_text(info, "_human", human);
 }
 
 static void line_ratio(struct info *info, const char *name, uint64_t part, uint64_t whole)
@@ -418,7 +418,7 @@ static void info_memory(struct info *info)
 {
     const struct host_facts *facts = &info->facts;
     const struct server_stats *stats = server_stats(info->ctx->host->server);
-    uint64_t dataset = info->kv.memory_bytes;
+    uint64_t dataset = keyspace_stats(info->ctx->host->keyspace).memory_bytes;
     line_bytes(info, "used_memory", facts->memory_used);
     line_bytes(info, "used_memory_rss", facts->memory_resident);
     line_bytes(info, "used_memory_peak", facts->memory_peak);
@@ -545,7 +545,7 @@ static void info_stats(struct info *info)
     line_number(info, "sync_full", 0);
     line_number(info, "sync_partial_ok", 0);
     line_number(info, "sync_partial_err", 0);
-    line_number(info, "expired_keys", info->kv.expired);
+    line_number(info, "expired_keys", keyspace_stats(host->keyspace).expired);
     line_ratio(info, "expired_keys_per_sec", facts->expired_per_second_x100, 100);
     line_number(info, "evicted_keys", facts->evicted);
     line_number(info, "redelivered_jobs", facts->redelivered);
@@ -842,26 +842,41 @@ static void info_gossip(struct info *info)
     info_gossip_packets(info);
 }
 
-/* This node's share of the keys, in all databases. */
+static uint64_t keys_in(const struct kv_database *databases)
+{
+    uint64_t keys = 0;
+    for (uint32_t i = 0; i < DATABASES; i++) {
+        keys += databases[i].keys;
+    }
+    return keys;
+}
+
+/* This node's share of the partitions, and of the keys in all databases. */
 static void lines_of_share(struct info *info)
 {
     struct host *host = info->ctx->host;
-    uint32_t width = host->keyspace->count / (info->facts.groups > 0 ? info->facts.groups : 1);
-    uint64_t held = 0;
-    uint64_t led = 0;
-    struct host_partition group = { .leader = -1 };
-    for (uint32_t at = 0; at < host->keyspace->count; at++) {
-        if (at % width == 0) {
-            group = host_partition(host, at);
-        }
-        for (uint32_t i = 0; i < DATABASES; i++) {
-            uint64_t keys = kv_database(host->keyspace->partitions[at], i).keys;
-            held += keys;
-            led += group.leader == info->self_at ? keys : 0;
+    struct host_member self = { 0 };
+    int32_t self_at = 0;
+    for (uint32_t i = 0; i < host_member_count(host) && !self.is_self; i++) {
+        struct host_member member = host_member(host, i);
+        if (member.is_self) {
+            self = member;
+            self_at = (int32_t)i;
         }
     }
-    line_number(info, "keys_held", held);
-    line_number(info, "keys_led", led);
+    uint32_t width = host->keyspace->count / (info->facts.groups > 0 ? info->facts.groups : 1);
+    struct kv_database led[DATABASES] = { 0 };
+    struct kv_database followed[DATABASES] = { 0 };
+    for (uint32_t first = 0; first < host->keyspace->count; first += width) {
+        bool is_led = host_partition(host, first).leader == self_at;
+        for (uint32_t at = first; at < first + width; at++) {
+            kv_databases_add(host->keyspace->partitions[at], is_led ? led : followed);
+        }
+    }
+    line_number(info, "partitions_held", self.partitions_held);
+    line_number(info, "partitions_led", self.partitions_led);
+    line_number(info, "keys_held", keys_in(led) + keys_in(followed));
+    line_number(info, "keys_led", keys_in(led));
 }
 
 static void info_partitions(struct info *info)
@@ -870,8 +885,6 @@ static void info_partitions(struct info *info)
     line_number(info, "groups", info->facts.groups);
     line_number(info, "split_data_percent", info->facts.split_data_percent);
     line_number(info, "split_spanning_percent", info->facts.split_spanning_percent);
-    line_number(info, "partitions_held", info->self.partitions_held);
-    line_number(info, "partitions_led", info->self.partitions_led);
     lines_of_share(info);
     line_number(info, "partitions_damaged", info->facts.damaged_partitions);
     line_number(info, "partitions_disputed", info->facts.disputed_partitions);
@@ -885,33 +898,27 @@ static void info_partitions(struct info *info)
     line_number(info, "session_refused_writes", info->facts.sessions_refused);
 }
 
-static struct kv_database database_count(struct host *host, const bool *counted, uint32_t database)
-{
-    struct kv_database sum = { 0 };
-    for (uint32_t i = 0; i < host->keyspace->count; i++) {
-        if (counted[i]) {
-            struct kv_database one = host->view->census_count(host->cluster, i, database);
-            sum.keys += one.keys;
-            sum.volatile_keys += one.volatile_keys;
-            sum.expire_ms_sum += one.expire_ms_sum;
-        }
-    }
-    return sum;
-}
-
 /* What DBSIZE counts on this port.  A script or another node has not waited for a census, and gets
  * what this node holds. */
 static void info_keyspace(struct info *info)
 {
     struct command_ctx *ctx = info->ctx;
+    const struct host *host = ctx->host;
+    struct kv_database sums[DATABASES] = { 0 };
     bool counted[PARTITIONS_MAX];
     memset(counted, true, sizeof(counted));
     if (conn_port_kind(ctx->conn) == PORT_SLOTS) {
         slots_counted(ctx, counted);
     }
+    for (uint32_t i = 0; i < host->keyspace->count; i++) {
+        if (ctx->conn == NULL) {
+            kv_databases_add(host->keyspace->partitions[i], sums);
+        } else if (counted[i]) {
+            host->view->census_add(host->cluster, i, sums);
+        }
+    }
     for (uint32_t i = 0; i < DATABASES; i++) {
-        struct kv_database one = ctx->conn != NULL ? database_count(ctx->host, counted, i)
-                                                   : keyspace_database(ctx->host->keyspace, i);
+        struct kv_database one = sums[i];
         if (one.keys == 0) {
             continue;
         }

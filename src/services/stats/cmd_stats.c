@@ -21,7 +21,7 @@ void stats_command(struct command_ctx *ctx)
 {
     struct reply *reply = ctx->reply;
     struct host *host = ctx->host;
-    struct host_facts facts = host_facts(host);
+    struct host_facts facts = host_facts(host, FACTS_ALL);
     struct kv_stats kv = keyspace_stats(host->keyspace);
     uint64_t lookups = facts.hits + facts.misses;
     uint64_t uptime_ms = facts.now_ms > facts.started_ms ? facts.now_ms - facts.started_ms : 0;

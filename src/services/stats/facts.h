@@ -33,6 +33,15 @@ struct host_tls {
     bool has_reload_failed;
 };
 
+/* Most facts are counters at hand.  These are gathered only for who asks, and are else 0. */
+enum facts_wanted {
+    FACTS_AT_HAND = 0,
+    FACTS_USAGE = 1 << 0, /* memory_*, system_memory and cpu_*: the kernel and the allocator say */
+    FACTS_SESSIONS = 1 << 1, /* session_clients and sessions_*: of each partition */
+    FACTS_GROUPS = 1 << 2,   /* readiness, split*, raft_*, forks_aside and term: of each group */
+    FACTS_ALL = FACTS_USAGE | FACTS_SESSIONS | FACTS_GROUPS,
+};
+
 struct host_facts {
     uint64_t now_ms, started_ms; /* wall clock */
     uint64_t clock_steps;        /* times that it was set since the start */

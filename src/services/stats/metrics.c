@@ -432,7 +432,7 @@ static void slow(struct buffer *out, const struct host *host)
 
 void metrics_write(struct host *host, struct buffer *out)
 {
-    struct host_facts facts = host_facts(host);
+    struct host_facts facts = host_facts(host, FACTS_ALL);
     struct kv_stats keys = keyspace_stats(host->keyspace);
     const void *sources[SOURCES] = {
         [FACTS] = &facts, [SERVER] = server_stats(host->server), [KEYS] = &keys

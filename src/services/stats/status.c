@@ -196,7 +196,7 @@ static void figures_write(struct reply *reply, struct host *host, const struct h
 
 void status_write(struct host *host, const char *trouble, struct buffer *out)
 {
-    struct host_facts facts = host_facts(host);
+    struct host_facts facts = host_facts(host, FACTS_ALL);
     struct reply reply;
     reply_begin(&reply, PROTOCOL_JSON, out, slice_make(NULL, 0));
     reply_map(&reply, 17);

@@ -55,6 +55,16 @@ struct kv_database kv_database(const struct kv *kv, uint32_t database)
     return rest;
 }
 
+void kv_databases_add(const struct kv *kv, struct kv_database *sums)
+{
+    for (uint32_t i = 0; i < (kv->databases == NULL ? 1 : DATABASES); i++) {
+        struct kv_database one = kv_database(kv, i);
+        sums[i].keys += one.keys;
+        sums[i].volatile_keys += one.volatile_keys;
+        sums[i].expire_ms_sum += one.expire_ms_sum;
+    }
+}
+
 bool kv_is_standby(const struct kv *kv)
 {
     return kv->standby_keys > 0;

@@ -70,6 +70,8 @@ const struct kv_stats *kv_stats(const struct kv *kv);
  * only views and replies hold. */
 uint64_t kv_allocated_data_bytes(const struct kv *kv);
 struct kv_database kv_database(const struct kv *kv, uint32_t database);
+/* Adds each of the DATABASES to its sum. */
+void kv_databases_add(const struct kv *kv, struct kv_database *sums);
 /* Whether it has the record of a standby (base/database.h), and that entry or NULL. */
 bool kv_is_standby(const struct kv *kv);
 const struct kv_entry *kv_standby_record(const struct kv *kv);

@@ -112,6 +112,19 @@ TEST(buffer_equals_array)
     CHECK(buffer.data == NULL && buffer.size == 0 && buffer.capacity == 0);
 }
 
+TEST(buffer_prints_up_to_its_capacity_and_beyond)
+{
+    for (int width = 1; width < 200; width++) {
+        char expected[256];
+        struct buffer buffer = { 0 };
+        buffer_append_byte(&buffer, '<');
+        buffer_printf(&buffer, "%*d", width, 7);
+        CHECK_EQ(buffer.size, (size_t)sprintf(expected, "<%*d", width, 7));
+        CHECK(strcmp(buffer.data, expected) == 0);
+        buffer_free(&buffer);
+    }
+}
+
 TEST(slices)
 {
     CHECK(slice_equal(slice_from("abc"), slice_make("abcd", 3)));

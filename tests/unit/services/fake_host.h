@@ -164,8 +164,9 @@ static struct fake_host *fake_of(struct host *host)
     return host->node;
 }
 
-static void fake_facts(struct host *host, struct host_facts *out)
+static void fake_facts(struct host *host, enum facts_wanted wanted, struct host_facts *out)
 {
+    (void)wanted;
     *out = fake_of(host)->facts;
 }
 
@@ -263,10 +264,10 @@ static void fake_partition(struct cluster *cluster, uint32_t partition, struct h
     *out = cluster->fake->partition;
 }
 
-static struct kv_database fake_census_count(const struct cluster *cluster, uint32_t partition,
-                                            uint32_t database)
+static void fake_census_add(const struct cluster *cluster, uint32_t partition,
+                            struct kv_database *sums)
 {
-    return kv_database(cluster->fake->keyspace.partitions[partition], database);
+    kv_databases_add(cluster->fake->keyspace.partitions[partition], sums);
 }
 
 static enum host_failover fake_failover(struct cluster *cluster, uint32_t partition, int32_t member)
@@ -399,7 +400,7 @@ static inline void fake_host_functions(struct fake_host *fake)
     fake->view.member_count = fake_member_count;
     fake->view.member = fake_member;
     fake->view.partition = fake_partition;
-    fake->view.census_count = fake_census_count;
+    fake->view.census_add = fake_census_add;
     fake->control.failover = fake_failover;
     fake->control.leads_cluster = fake_leads_cluster;
     fake->control.forget = fake_forget;

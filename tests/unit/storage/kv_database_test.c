@@ -37,6 +37,9 @@ static bool is_in_part(const struct model *model, uint32_t database, uint32_t na
 static void check(const struct model *model)
 {
     uint64_t total = 0;
+    struct kv_database twice[DATABASES] = { 0 };
+    kv_databases_add(model->kv, twice);
+    kv_databases_add(model->kv, twice);
     for (uint32_t d = 0; d < USED; d++) {
         struct kv_database want = { 0 };
         for (uint32_t i = 0; i < NAMES; i++) {
@@ -52,6 +55,8 @@ static void check(const struct model *model)
         CHECK_EQ(have.keys, want.keys);
         CHECK_EQ(have.volatile_keys, want.volatile_keys);
         CHECK(have.expire_ms_sum == want.expire_ms_sum);
+        CHECK(twice[d].keys == 2 * want.keys && twice[d].volatile_keys == 2 * want.volatile_keys &&
+              twice[d].expire_ms_sum == 2 * want.expire_ms_sum);
         total += want.keys;
     }
     CHECK_EQ(kv_stats(model->kv)->keys, total);
