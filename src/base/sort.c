@@ -3,6 +3,8 @@
  */
 #include "base/sort.h"
 
+#include "base/endian.h"
+
 #include <stdbool.h>
 #include <stdlib.h>
 
@@ -26,7 +28,13 @@ static bool put_in_order(const struct heap *heap, size_t low, size_t high)
     if (heap->compare(a, b, heap->context) <= 0) {
         return false;
     }
-    for (size_t i = 0; i < heap->size; i++) {
+    size_t i = 0;
+    for (; i + sizeof(uint64_t) <= heap->size; i += sizeof(uint64_t)) {
+        uint64_t word = load_u64(a + i);
+        store_u64(a + i, load_u64(b + i));
+        store_u64(b + i, word);
+    }
+    for (; i < heap->size; i++) {
         char byte = a[i];
         a[i] = b[i];
         b[i] = byte;
@@ -63,8 +71,10 @@ void sort_first(void *items, size_t count, size_t size, size_t wanted, sort_comp
     for (size_t at = wanted / 2; at > 0; at--) {
         sift_down(&heap, at - 1);
     }
-    for (size_t at = wanted; at < count; at++) {
-        if (put_in_order(&heap, 0, at)) {
+    /* Of items that descend, each would pass through the heap: those are taken from the end. */
+    bool is_back = compare(item_at(&heap, wanted), item_at(&heap, count - 1), context) > 0;
+    for (size_t i = wanted; i < count; i++) {
+        if (put_in_order(&heap, 0, is_back ? count - 1 - (i - wanted) : i)) {
             sift_down(&heap, 0);
         }
     }

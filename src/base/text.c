@@ -188,7 +188,7 @@ bool text_to_double(struct slice text, double *out)
 
 bool text_to_double_loose(struct slice text, double *out)
 {
-    return read_double(text, out);
+    return read_digits(text, out) || read_double(text, out);
 }
 
 /* Both functions give the nearest 15 digits if those read back to `value`, else 16, else 17:

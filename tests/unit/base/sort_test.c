@@ -49,6 +49,28 @@ TEST(a_few_of_many_take_about_one_comparison_an_item)
     }
     sort_first(items, COUNT_MAX, sizeof(int), 10, compare, &comparisons);
     CHECK(comparisons < COUNT_MAX * 3 / 2);
+    for (int step = -1; step <= 1; step += 2) {
+        for (int i = 0; i < COUNT_MAX; i++) {
+            items[i] = step * i;
+        }
+        comparisons = 0;
+        sort_first(items, COUNT_MAX, sizeof(int), 10, compare, &comparisons);
+        CHECK(comparisons < COUNT_MAX * 3 / 2);
+    }
+}
+
+TEST(wide_items_move_whole)
+{
+    enum { WIDTH = 5 }; /* two words and a half */
+    static int items[COUNT_MAX][WIDTH];
+    static int sorted[COUNT_MAX][WIDTH];
+    uint64_t comparisons = 0;
+    for (int i = 0; i < COUNT_MAX * WIDTH; i++) {
+        items[i / WIDTH][i % WIDTH] = sorted[i / WIDTH][i % WIDTH] = i * 7919 % 10007;
+    }
+    qsort_r(sorted, COUNT_MAX, sizeof(items[0]), compare, &comparisons);
+    sort_first(items, COUNT_MAX, sizeof(items[0]), 50, compare, &comparisons);
+    CHECK(memcmp(items, sorted, 50 * sizeof(items[0])) == 0);
 }
 
 TEST_MAIN

@@ -127,6 +127,27 @@ TEST(double_reading)
     CHECK(!text_to_double(slice_make(digits, sizeof(digits)), &value));
 }
 
+TEST(loose_reading_is_that_of_strtod)
+{
+    static const char *const texts[] = { "",
+                                         "0",
+                                         "007",
+                                         " 12",
+                                         "-3",
+                                         "1e3",
+                                         "0x10",
+                                         "12.5",
+                                         "999999999999999",
+                                         "9007199254740993",
+                                         "1e9999" };
+    double value = 0;
+    for (size_t i = 0; i < ARRAY_COUNT(texts); i++) {
+        CHECK(text_to_double_loose(slice_from(texts[i]), &value));
+        CHECK(value == strtod(texts[i], NULL));
+    }
+    CHECK(!text_to_double_loose(slice_from("12x"), &value));
+}
+
 TEST(double_layout)
 {
     static const struct {
