@@ -367,7 +367,7 @@ void geo_shape_squares(const struct geo_shape *shape, struct geo_squares *out)
     uint32_t row = part_of(centre.latitude, GEO_LATITUDE_MAX, steps);
     column = column > last ? last : column;
     row = row > last ? last : row;
-    out->count = 0;
+    *out = (struct geo_squares){ .middle = centre, .reach = { reach.longitude, reach.latitude } };
     for (uint32_t i = 0; i < ARRAY_COUNT(sides); i++) {
         int east = sides[i].east;
         int north = sides[i].north;
@@ -378,4 +378,12 @@ void geo_shape_squares(const struct geo_shape *shape, struct geo_squares *out)
             add_with_edges(out, steps, (column + (uint32_t)east) & last, row + (uint32_t)north);
         }
     }
+}
+
+bool geo_is_near(const struct geo_squares *squares, struct geo_point point)
+{
+    const double margin = 1e-4; /* degrees; rounding moves a shape's edge by less than 1e-5 */
+    double east = fabs(point.longitude - squares->middle.longitude);
+    return fabs(point.latitude - squares->middle.latitude) <= squares->reach.latitude + margin &&
+           (east <= 180 ? east : 360 - east) <= squares->reach.longitude + margin;
 }

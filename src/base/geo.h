@@ -60,5 +60,8 @@ struct geo_squares {
     struct geo_square {
         uint64_t min, max;
     } squares[GEO_SQUARES_MAX];
+    struct geo_point middle, reach; /* of a box of degrees around the shape */
 };
 void geo_shape_squares(const struct geo_shape *shape, struct geo_squares *out);
+/* False for most points of the squares that the shape does not hold, and takes no sines. */
+bool geo_is_near(const struct geo_squares *squares, struct geo_point point);

@@ -152,11 +152,44 @@ static size_t print_fixed(fixed value, char *out)
 
 /* ── doubles ─────────────────────────────────────────────────────────────────────────────────── */
 
+/* |value| * unit to the nearest integer, and to the even one of two.  Exact for |value| in
+ * [2^-64, 2^52) and unit < 2^57. */
+static unsigned __int128 units_of(double value, uint64_t unit)
+{
+    int exponent = 0;
+    uint64_t mantissa = (uint64_t)(frexp(fabs(value), &exponent) * 0x1p53);
+    int shift = 53 - exponent;
+    unsigned __int128 product = (unsigned __int128)mantissa * unit;
+    unsigned __int128 half = (unsigned __int128)1 << (shift - 1);
+    return (product + half - 1 + (product >> shift & 1)) >> shift;
+}
+
+size_t decimal_with_places(double value, int places, char out[DECIMAL_BYTES_MAX])
+{
+    ASSERT(places >= 1 && places <= DECIMAL_PLACES);
+    if (!(fabs(value) >= 0x1p-64 && fabs(value) < 0x1p52)) {
+        int wrote = snprintf(out, DECIMAL_BYTES_MAX, "%.*f", places, value);
+        ASSERT(wrote > 0 && wrote < DECIMAL_BYTES_MAX);
+        return (size_t)wrote;
+    }
+    uint64_t unit = 1;
+    for (int i = 0; i < places; i++) {
+        unit *= 10;
+    }
+    unsigned __int128 units = units_of(value, unit);
+    size_t size = value < 0;
+    out[0] = '-';
+    size += text_from_u64((uint64_t)(units / unit), out + size);
+    /* The leading 1 keeps the zeros behind it, and the point takes its place. */
+    size_t point = size;
+    size += text_from_u64(unit + (uint64_t)(units % unit), out + size);
+    out[point] = '.';
+    return size;
+}
+
 size_t decimal_from_double(double value, char out[DECIMAL_BYTES_MAX])
 {
-    int wrote = snprintf(out, DECIMAL_BYTES_MAX, "%.*f", DECIMAL_PLACES, value);
-    ASSERT(wrote > 0 && wrote < DECIMAL_BYTES_MAX);
-    size_t size = (size_t)wrote;
+    size_t size = decimal_with_places(value, DECIMAL_PLACES, out);
     while (out[size - 1] == '0') {
         size--;
     }

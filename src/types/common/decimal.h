@@ -19,6 +19,8 @@ enum decimal_result {
     DECIMAL_NOT_FINITE,   /* the sum is infinite or undefined */
 };
 
+/* What printf's %.*f writes, for 1 to 17 places (no NUL). */
+size_t decimal_with_places(double value, int places, char out[DECIMAL_BYTES_MAX]);
 /* A double's text as Redis prints it for people: 17 decimals, no zeros at the end (no NUL). */
 size_t decimal_from_double(double value, char out[DECIMAL_BYTES_MAX]);
 /* Writes the text of a + b (no NUL) and its size, on DECIMAL_OK only. */

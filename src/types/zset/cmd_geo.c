@@ -7,14 +7,11 @@
  *
  * Read next: geo.h (scores), cmd_geo_search.c.
  */
-#include "base/assert.h"
 #include "base/text.h"
 #include "command/calls.h"
 #include "types/common/decimal.h"
 #include "types/zset/commands.h"
 #include "types/zset/geo_args.h"
-
-#include <stdio.h>
 
 /* ── arguments ───────────────────────────────────────────────────────────────────────────────── */
 
@@ -61,9 +58,7 @@ void geo_reply_point(struct reply *reply, struct geo_point point)
 void geo_reply_distance(struct reply *reply, double distance)
 {
     char text[DECIMAL_BYTES_MAX];
-    int size = snprintf(text, sizeof(text), "%.4f", distance);
-    ASSERT(size > 0);
-    reply_bulk(reply, slice_make(text, (size_t)size));
+    reply_bulk(reply, slice_make(text, decimal_with_places(distance, 4, text)));
 }
 
 /* ── GEOADD ──────────────────────────────────────────────────────────────────────────────────── */

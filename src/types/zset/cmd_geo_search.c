@@ -317,9 +317,10 @@ static void keep(struct places *found, const struct place *place)
 }
 
 /* Up to `most` places in all. */
-static void search_square(const struct geo_request *request, const struct geo_square *square,
-                          uint64_t most, struct places *found)
+static void search_square(const struct geo_request *request, const struct geo_squares *squares,
+                          uint32_t nth, uint64_t most, struct places *found)
 {
+    const struct geo_square *square = &squares->squares[nth];
     struct item item;
     struct items_walk walk;
     const struct slice none = { "", 0 };
@@ -330,7 +331,8 @@ static void search_square(const struct geo_request *request, const struct geo_sq
         struct place place = { .member = item.member,
                                .point = geo_point_of(item.score),
                                .score = item.score };
-        if (geo_shape_holds(&request->shape, place.point, &place.distance)) {
+        if (geo_is_near(squares, place.point) &&
+            geo_shape_holds(&request->shape, place.point, &place.distance)) {
             keep(found, &place);
         }
     }
@@ -353,7 +355,7 @@ static void search(const struct geo_request *request, struct places *found)
     uint64_t most = is_any ? (uint64_t)request->count : COMBINED_ITEMS_MAX + 1ull;
     geo_shape_squares(&request->shape, &squares);
     for (uint32_t i = 0; i < squares.count; i++) {
-        search_square(request, &squares.squares[i], most, found);
+        search_square(request, &squares, i, most, found);
     }
     bool is_down = (request->said & GEO_DESCENDING) != 0;
     /* Whoever wants some wants the closest. */

@@ -131,9 +131,48 @@ TEST(squares_hold_the_shape)
             double distance = 0;
             if (geo_shape_holds(&shape, geo_point_of(scores[k]), &distance)) {
                 CHECK_EQ(squares_with(&squares, scores[k]), 1);
+                CHECK(geo_is_near(&squares, geo_point_of(scores[k])));
             }
         }
     }
+}
+
+/* Each shape is the smallest around its centre that holds the point. */
+TEST(points_on_the_edge_are_near)
+{
+    struct prng prng;
+    uint32_t far = 0;
+    prng_init(&prng, 5);
+    for (int i = 0; i < 200000; i++) {
+        struct geo_point centre = anywhere(&prng);
+        struct geo_point point = anywhere(&prng);
+        double share = i % 3 == 0 ? 1 : pow(10, between(&prng, -9, 0));
+        centre.latitude = i % 5 == 0 ? 0 : centre.latitude;
+        double east = i % 7 == 0 ? 0 : i % 11 == 0 ? 180 : share * point.longitude;
+        double north = i % 4 < 2 ? 0 : share * (point.latitude - centre.latitude);
+        point =
+            (struct geo_point){ remainder(centre.longitude + east, 360), centre.latitude + north };
+        struct geo_point corners[] = { centre, point, anywhere(&prng) };
+        struct geo_shape shape = {
+            .centre = centre,
+            .is_box = i % 2 == 0,
+            .radius = geo_distance(centre, point),
+            .width =
+                2 * geo_distance(point, (struct geo_point){ centre.longitude, point.latitude }),
+            .height =
+                2 * geo_distance(point, (struct geo_point){ point.longitude, centre.latitude }),
+        };
+        struct geo_squares squares;
+        double distance = 0;
+        CHECK(geo_shape_holds(&shape, point, &distance));
+        geo_shape_squares(&shape, &squares);
+        CHECK(geo_is_near(&squares, point));
+        far += !geo_is_near(&squares, corners[2]);
+        shape = (struct geo_shape){ .vertices = corners, .vertex_count = 3 };
+        geo_shape_squares(&shape, &squares);
+        CHECK(geo_is_near(&squares, point));
+    }
+    CHECK(far > 100000);
 }
 
 TEST_MAIN

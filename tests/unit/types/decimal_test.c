@@ -9,6 +9,8 @@
 #include "base/prng.h"
 #include "types/common/decimal.h"
 
+#include <math.h>
+
 /* The sum as text, or "nan" / "inf" for the errors. */
 static const char *add(const char *a, const char *b, char out[DECIMAL_BYTES_MAX + 1])
 {
@@ -124,6 +126,24 @@ TEST(random_text_is_bounded)
         }
     }
     CHECK(sums > 10000);
+}
+
+TEST(places_are_those_of_printf)
+{
+    struct prng prng;
+    prng_init(&prng, 3);
+    for (int round = 0; round < 300000; round++) {
+        char out[DECIMAL_BYTES_MAX], expected[DECIMAL_BYTES_MAX];
+        int places = 1 + (int)prng_below(&prng, 17);
+        /* Few bits make ties, and all ones make carries. */
+        int bits = 1 + (int)prng_below(&prng, 53);
+        uint64_t mantissa = (round % 7 == 0 ? UINT64_MAX : prng_next(&prng)) >> (64 - bits);
+        int exponent = round % 3 == 0 ? -places - 1 : (int)prng_below(&prng, 140) - 75 - bits;
+        double value = ldexp((double)mantissa, exponent) * (round % 2 == 0 ? 1 : -1);
+        int size = snprintf(expected, sizeof(expected), "%.*f", places, value);
+        CHECK_EQ(decimal_with_places(value, places, out), size);
+        CHECK(memcmp(out, expected, (size_t)size) == 0);
+    }
 }
 
 TEST_MAIN
