@@ -165,3 +165,34 @@ void bits_combine(enum bits_operation operation, char *to, size_t size, struct s
         memset(to + text.size, 0, size - text.size);
     }
 }
+
+/* ── finding ─────────────────────────────────────────────────────────────────────────────────── */
+
+/* Behind the whole words from the bit `at` on that equal `word`, four at a time. */
+static uint64_t skip_words(struct slice text, uint64_t at, uint64_t last, uint64_t word)
+{
+    enum { STEP_BITS = 4 * 64 };
+    for (; at + STEP_BITS <= last + 1; at += STEP_BITS) {
+        const char *from = text.data + at / 8;
+        if (((load_u64(from) ^ word) | (load_u64(from + 8) ^ word) | (load_u64(from + 16) ^ word) |
+             (load_u64(from + 24) ^ word)) != 0) {
+            break;
+        }
+    }
+    return at;
+}
+
+int64_t bits_find(struct slice text, uint64_t first, uint64_t last, bool is_set)
+{
+    uint64_t others = is_set ? 0 : UINT64_MAX;
+    for (uint64_t at = first; at <= last;) {
+        if (at % 8 == 0 && last - at >= 63 && load_u64(text.data + at / 8) == others) {
+            at = skip_words(text, at + 64, last, others);
+        } else if (((unsigned char)text.data[at / 8] >> (7 - at % 8) & 1) == is_set) {
+            return (int64_t)at;
+        } else {
+            at++;
+        }
+    }
+    return -1;
+}

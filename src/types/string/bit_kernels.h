@@ -1,5 +1,5 @@
 /*
- * bit_kernels.h — the loops of BITCOUNT and BITOP, in wide instructions where there are any.
+ * bit_kernels.h — the loops of BITCOUNT, BITPOS and BITOP, in wide instructions if there are any.
  */
 #pragma once
 
@@ -20,6 +20,8 @@ enum bits_operation {
 
 /* Those that are set. */
 uint64_t bits_count(struct slice text);
+/* The first bit of [first, last] that is set, or is not; -1: there is none. */
+int64_t bits_find(struct slice text, uint64_t first, uint64_t last, bool is_set);
 /* Takes a source into the `size` bytes of a result; a shorter source ends with zeros.  ONE keeps in
  * as many bytes behind the result which bits any source had. */
 void bits_combine(enum bits_operation operation, char *to, size_t size, struct slice text);

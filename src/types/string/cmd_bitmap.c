@@ -6,7 +6,6 @@
  * Read next: cmd_bitfield.c.
  */
 #include "base/assert.h"
-#include "base/endian.h"
 #include "base/mem.h"
 #include "base/text.h"
 #include "command/args.h"
@@ -207,23 +206,7 @@ void bitcount_command(struct command_ctx *ctx)
     reply_integer(ctx->reply, is_some ? (int64_t)ones_checked(entry, text, first, last) : 0);
 }
 
-/* The first bit that is set, or is not; -1: there is none. */
-static int64_t find_between(struct slice text, uint64_t first, uint64_t last, bool is_set)
-{
-    uint64_t others = is_set ? 0 : UINT64_MAX;
-    for (uint64_t at = first; at <= last;) {
-        if (at % 8 == 0 && last - at >= 63 && load_u64(text.data + at / 8) == others) {
-            at += 64;
-        } else if (bits_get(text, at) == is_set) {
-            return (int64_t)at;
-        } else {
-            at++;
-        }
-    }
-    return -1;
-}
-
-/* The same a page at a time, so that little more is checked than is looked at. */
+/* bits_find a page at a time, so that little more is checked than is looked at. */
 static int64_t find_checked(const struct kv_entry *entry, struct slice text, uint64_t first,
                             uint64_t last, bool is_set)
 {
@@ -232,7 +215,7 @@ static int64_t find_checked(const struct kv_entry *entry, struct slice text, uin
     while (found < 0 && first <= last) {
         uint64_t end = (first | (STEP_BITS - 1)) < last ? first | (STEP_BITS - 1) : last;
         kv_entry_check_part(entry, first / 8, end / 8 - first / 8 + 1);
-        found = find_between(text, first, end, is_set);
+        found = bits_find(text, first, end, is_set);
         first = end + 1;
     }
     return found;

@@ -67,13 +67,17 @@ static size_t cell_at(const struct lcs *lcs, size_t i, size_t j)
 static void lcs_fill(struct lcs *lcs)
 {
     uint32_t *cells = lcs->cells;
+    struct slice b = lcs->b;
     for (size_t i = 1; i <= lcs->a.size; i++) {
-        for (size_t j = 1; j <= lcs->b.size; j++) {
-            uint32_t up = cells[cell_at(lcs, i - 1, j)];
-            uint32_t left = cells[cell_at(lcs, i, j - 1)];
-            bool is_match = lcs->a.data[i - 1] == lcs->b.data[j - 1];
-            cells[cell_at(lcs, i, j)] =
-                is_match ? cells[cell_at(lcs, i - 1, j - 1)] + 1 : (up > left ? up : left);
+        const uint32_t *above = cells + cell_at(lcs, i - 1, 0);
+        uint32_t *row = cells + cell_at(lcs, i, 0);
+        char byte = lcs->a.data[i - 1];
+        uint32_t left = 0;
+        for (size_t j = 1; j <= b.size; j++) {
+            /* Neighbours differ by at most one, so a match is never less than the others. */
+            uint32_t diagonal = above[j - 1] + (byte == b.data[j - 1]);
+            uint32_t most = diagonal > above[j] ? diagonal : above[j];
+            row[j] = left = most > left ? most : left;
         }
     }
     lcs->size = cells[cell_at(lcs, lcs->a.size, lcs->b.size)];

@@ -59,4 +59,22 @@ TEST(sources_are_combined)
     }
 }
 
+TEST(a_lone_bit_is_found_in_the_ranges_that_hold_it)
+{
+    enum { BYTES = 200, BITS = 8 * BYTES };
+    struct prng prng;
+    prng_init(&prng, 3);
+    for (uint64_t round = 0; round < 100 * BITS; round++) {
+        char text[BYTES];
+        bool is_set = prng_chance(&prng, 1, 2);
+        uint64_t bit = round % BITS;
+        uint64_t first = prng_below(&prng, BITS);
+        uint64_t last = first + prng_below(&prng, BITS - first);
+        memset(text, is_set ? 0 : 255, sizeof(text));
+        text[bit / 8] = (char)(text[bit / 8] ^ 128 >> bit % 8);
+        CHECK_EQ(bits_find(slice_make(text, sizeof(text)), first, last, is_set),
+                 first <= bit && bit <= last ? (int64_t)bit : -1);
+    }
+}
+
 TEST_MAIN
