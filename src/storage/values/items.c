@@ -474,16 +474,22 @@ void items_set_expiry(struct items *items, struct slice field, uint64_t expire_m
 
 bool items_set_score(struct items *items, struct slice member, double score)
 {
-    ASSERT(items->type == KV_ZSET);
     struct item old;
     bool is_new = !items_find(items, member, &old);
-    if (!is_new && old.score == score) {
-        return false;
+    if (is_new || old.score != score) {
+        items_put_score(items, member, score, is_new);
     }
+    return is_new;
+}
+
+void items_put_score(struct items *items, struct slice member, double score, bool is_new)
+{
+    ASSERT(items->type == KV_ZSET);
     begin_change(items);
     struct item item = { .member = member, .score = score == 0 ? 0 : score }; /* one zero */
     if (items->large != NULL) {
-        return items_large_put(items->large, &item);
+        (void)items_large_put(items->large, &item);
+        return;
     }
     struct spot spot;
     if (!is_new && small_find(items, member, &spot)) {
@@ -491,7 +497,6 @@ bool items_set_score(struct items *items, struct slice member, double score)
     }
     spot = small_lower_bound(items, &item);
     put_at(items, &spot, &item);
-    return is_new;
 }
 
 bool items_remove(struct items *items, struct slice member)

@@ -124,6 +124,8 @@ void items_set_kept(struct items *items, struct slice field, struct slice value)
 void items_set_expiry(struct items *items, struct slice field, uint64_t expire_ms);
 /* Sorted sets.  True when the member is new; else it has this score now. */
 bool items_set_score(struct items *items, struct slice member, double score);
+/* The same after items_find has shown that the member is new, or has another score. */
+void items_put_score(struct items *items, struct slice member, double score, bool is_new);
 /* Hashes, sets, sorted sets.  False when there was none. */
 bool items_remove(struct items *items, struct slice member);
 /* Any: removes `count` items from this rank on; there are so many.  Quick, however many. */

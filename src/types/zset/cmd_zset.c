@@ -92,7 +92,11 @@ static enum added add_member(const struct add_request *request, struct items *it
 {
     struct item old;
     if (!items_find(items, member, &old)) {
-        return !request->xx && items_set_score(items, member, *score) ? ADD_NEW : ADD_NOTHING;
+        if (request->xx) {
+            return ADD_NOTHING;
+        }
+        items_put_score(items, member, *score, /* is_new= */ true);
+        return ADD_NEW;
     }
     double wanted = request->increments ? old.score + *score : *score;
     if (request->nx) {
@@ -108,7 +112,7 @@ static enum added add_member(const struct add_request *request, struct items *it
     if (wanted == old.score) {
         return ADD_SAME;
     }
-    (void)items_set_score(items, member, *score);
+    items_put_score(items, member, *score, /* is_new= */ false);
     return ADD_CHANGED;
 }
 
