@@ -12,22 +12,29 @@
 
 enum { CLEAR_STEP = 256, COUNTED = DATABASE_CATALOG + 1 };
 
-/* [0] counts keys with a mark that are database 0's all the same. */
+static void counts_add(struct kv_database *counts, uint64_t expire_ms, int add)
+{
+    ASSERT(add > 0 || counts->keys > 0);
+    counts->keys += (uint64_t)(int64_t)add;
+    if (expire_ms != KV_NO_EXPIRY) {
+        counts->volatile_keys += (uint64_t)(int64_t)add;
+        counts->expire_ms_sum += add > 0 ? expire_ms : -(unsigned __int128)expire_ms;
+    }
+}
+
+/* [0] is the sum of the others.  A key with a mark may be database 0's all the same. */
 void kv_database_count(struct kv *kv, struct slice key, uint64_t expire_ms, int add)
 {
     if (kv->databases == NULL) {
         kv->databases = mem_zalloc(COUNTED * sizeof(*kv->databases));
     }
-    struct kv_database *counts = &kv->databases[database_of(key)];
-    ASSERT(add > 0 || counts->keys > 0);
-    counts->keys += (uint64_t)(int64_t)add;
+    if (database_of(key) != 0) {
+        counts_add(&kv->databases[database_of(key)], expire_ms, add);
+        counts_add(&kv->databases[0], expire_ms, add);
+    }
     if (UNLIKELY(database_is_standby(key))) {
         kv->standby_keys = (uint8_t)(kv->standby_keys + add);
         memcpy(kv->standby_key, key.data, STANDBY_KEY_BYTES);
-    }
-    if (expire_ms != KV_NO_EXPIRY) {
-        counts->volatile_keys += (uint64_t)(int64_t)add;
-        counts->expire_ms_sum += add > 0 ? expire_ms : -(unsigned __int128)expire_ms;
     }
 }
 
@@ -47,10 +54,10 @@ struct kv_database kv_database(const struct kv *kv, uint32_t database)
         return kv->databases == NULL ? (struct kv_database){ 0 } : kv->databases[database];
     }
     struct kv_database rest = { kv->stats.keys, kv->stats.volatile_keys, kv->stats.expire_ms_sum };
-    for (uint32_t i = 1; kv->databases != NULL && i < COUNTED; i++) {
-        rest.keys -= kv->databases[i].keys;
-        rest.volatile_keys -= kv->databases[i].volatile_keys;
-        rest.expire_ms_sum -= kv->databases[i].expire_ms_sum;
+    if (kv->databases != NULL) {
+        rest.keys -= kv->databases[0].keys;
+        rest.volatile_keys -= kv->databases[0].volatile_keys;
+        rest.expire_ms_sum -= kv->databases[0].expire_ms_sum;
     }
     return rest;
 }
