@@ -34,11 +34,6 @@ bool args_signed(struct command_ctx *ctx, uint32_t at, int64_t *out)
     return true;
 }
 
-bool args_is(const struct command_ctx *ctx, uint32_t at, const char *word)
-{
-    return at < ctx->argc && slice_equal_nocase(ctx->argv[at], word);
-}
-
 void args_expiry_error(struct command_ctx *ctx)
 {
     reply_errorf(ctx->reply, "ERR invalid expire time in '%s' command", ctx->command->name);

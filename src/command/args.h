@@ -24,7 +24,13 @@ int args_syntax_error(struct command_ctx *ctx);
 MUST_USE bool args_i64(struct command_ctx *ctx, uint32_t at, int64_t *out);
 /* The same, and -value is one, too: counts whose sign says something else. */
 MUST_USE bool args_signed(struct command_ctx *ctx, uint32_t at, int64_t *out);
-bool args_is(const struct command_ctx *ctx, uint32_t at, const char *word);
+static inline bool args_is(const struct command_ctx *ctx, uint32_t at, const char *word)
+{
+    /* Most words are constants, and most options differ in size. */
+    return at < ctx->argc &&
+           (!__builtin_constant_p(strlen(word)) || ctx->argv[at].size == strlen(word)) &&
+           slice_equal_nocase(ctx->argv[at], word);
+}
 
 enum args_time_unit { ARGS_SECONDS, ARGS_MILLISECONDS };
 /* A time to live or a point in time (is_relative: from now) as SET and GETEX take it: positive,

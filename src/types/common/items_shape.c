@@ -18,8 +18,8 @@ struct items_shape items_shape(const struct kv_entry *entry, uint64_t count_max)
         size_t longer = item.member.size > item.value.size ? item.member.size : item.value.size;
         shape.longest = longer > shape.longest ? longer : shape.longest;
         shape.bytes += item.member.size;
-        shape.is_all_integers &=
-            item.member.size < TEXT_I64_BYTES_MAX && text_to_i64(item.member, &number);
+        shape.is_all_integers = shape.is_all_integers && item.member.size < TEXT_I64_BYTES_MAX &&
+                                text_to_i64(item.member, &number);
     }
     return shape;
 }
