@@ -100,6 +100,24 @@ def connect(node):
 
 
 class Collections(harness.TestCase):
+    def test_stored_places_are_those_that_zadd_stores(self):
+        """Small results and large ones, in which places share a score."""
+        connection = connect(self.enterContext(harness.Server()))
+        self.addCleanup(connection.close)
+
+        def call(line):
+            return connection.call(line.encode().split())
+        call("GEOADD places " + " ".join(f"{13 + n % 19 / 20} {52 + n % 13 / 20} p{n}"
+                                         for n in range(600)))
+        for km in (8, 25, 100):
+            area = f"places FROMLONLAT 13.5 52.3 BYRADIUS {km} km"
+            found = call(f"GEOSEARCH {area} WITHHASH")
+            call(f"ZADD added:{km} " + " ".join(f"{score} {name.decode()}"
+                                                for name, score in found))
+            self.assertEqual(call(f"GEOSEARCHSTORE stored {area}"), len(found))
+            for read in ("ZRANGE {} 0 -1 WITHSCORES", "ZSCAN {} 0 COUNT 1000"):
+                self.assertEqual(call(read.format("stored")), call(read.format(f"added:{km}")))
+
     def test_a_restart_keeps_them(self):
         """From the log alone, then from a snapshot with a log behind it."""
         generator = differential.Generator(1, random_newer.Everything())

@@ -10,10 +10,11 @@
  */
 #include "base/array.h"
 #include "base/assert.h"
+#include "base/order.h"
 #include "base/sort.h"
 #include "base/text.h"
 #include "db/notify/notify.h"
-#include "db/room.h"
+#include "types/common/items_fill.h"
 #include "types/common/items_reply.h"
 #include "types/zset/commands.h"
 #include "types/zset/geo_args.h"
@@ -405,18 +406,33 @@ static void reply_places(struct command_ctx *ctx, const struct geo_request *requ
     }
 }
 
+static int compare_scored(const void *a, const void *b, void *unused)
+{
+    const struct place *x = a;
+    const struct place *y = b;
+    (void)unused;
+    return x->score != y->score ? (x->score < y->score ? -1 : 1)
+                                : slice_compare(x->member, y->member);
+}
+
 static void store_places(struct command_ctx *ctx, const struct geo_request *request,
-                         const struct places *found, uint32_t count)
+                         struct place *places, uint32_t count)
 {
     struct items items;
     struct slice key = ctx->argv[request->store];
     bool by_distance = (request->said & GEO_STORE_DISTANCES) != 0;
-    db_items_new(ctx, key, KV_ZSET, &items);
-    for (uint32_t i = 0; i < count && room_for_item(ctx, &items); i++) {
-        const struct place *place = &found->places[i];
-        double score = by_distance ? place->distance / request->unit : place->score;
-        (void)items_set_score(&items, place->member, score);
+    for (uint32_t i = 0; by_distance && i < count; i++) {
+        places[i].score = places[i].distance / request->unit;
     }
+    sort_first(places, count, sizeof(places[0]), count, compare_scored, NULL);
+    struct items_fill fill = items_fill_begin(ctx, key, KV_ZSET, count, &items);
+    for (uint32_t i = 0; i < count; i++) {
+        if (!items_fill_add(
+                &fill, (struct item){ .member = places[i].member, .score = places[i].score })) {
+            break;
+        }
+    }
+    items_fill_end(&fill);
     bool is_search = ctx->command->opcode == OPCODE_geosearchstore;
     notify_store(ctx, is_search ? NOTIFY_GEOSEARCHSTORE : NOTIFY_GEORADIUSSTORE, key, &items);
     reply_integer(ctx->reply, count);
@@ -442,7 +458,7 @@ static void run(struct command_ctx *ctx, uint32_t key)
                          ? "are in the area; search a smaller one, or pass COUNT with ANY"
                          : "lie there");
     } else if (request.store != 0) {
-        store_places(ctx, &request, &found, count);
+        store_places(ctx, &request, found.places, count);
     } else {
         reply_places(ctx, &request, &found, count);
     }
