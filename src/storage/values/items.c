@@ -100,10 +100,10 @@ static struct spot small_at(const struct items *items, uint64_t rank)
     if (rank == packed_count(items->text)) {
         return small_end(items);
     }
-    struct spot spot = small_begin(items);
-    while (small_next(items, &spot) && spot.rank < rank) {
-    }
-    ASSERT(spot.rank == rank);
+    ASSERT(rank < packed_count(items->text));
+    struct spot spot = { .rank = (uint32_t)rank };
+    spot.at = packed_skip(items->type, items->text.data + 1, spot.rank);
+    spot.end = packed_read(items->type, spot.at, &spot.item);
     return spot;
 }
 
@@ -528,7 +528,7 @@ void items_remove_range(struct items *items, uint64_t rank, uint64_t count)
         return;
     }
     struct spot spot = small_at(items, rank);
-    spot.end = small_at(items, rank + count).at;
+    spot.end = packed_skip(items->type, spot.at, (uint32_t)count);
     (void)small_splice(items, &spot, (uint32_t)count, NULL);
 }
 

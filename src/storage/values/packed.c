@@ -56,6 +56,16 @@ const char *packed_read(enum kv_type type, const char *from, struct item *out_it
     return from;
 }
 
+const char *packed_skip(enum kv_type type, const char *from, uint32_t count)
+{
+    size_t score_bytes = type == KV_ZSET ? sizeof(double) : 0;
+    struct slice text;
+    for (uint32_t left = type == KV_HASH ? 2 * count : count; left > 0; left--) {
+        from = read_slice(from, &text) + score_bytes;
+    }
+    return from;
+}
+
 /* Members often have one size and a common prefix, so the last byte is compared first. */
 const char *packed_find(enum kv_type type, struct slice text, struct slice member,
                         uint32_t *out_rank)

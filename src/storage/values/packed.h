@@ -34,6 +34,8 @@ size_t packed_size(enum kv_type type, const struct item *item);
 char *packed_write(enum kv_type type, const struct item *item, char *to);
 /* Reads an item of checked text; returns the byte after it.  The first one is at text.data + 1. */
 const char *packed_read(enum kv_type type, const char *from, struct item *out_item);
+/* The byte after so many items of checked text. */
+const char *packed_skip(enum kv_type type, const char *from, uint32_t count);
 /* Where the item of this member stands in checked text, and its rank; NULL: it is not there. */
 const char *packed_find(enum kv_type type, struct slice text, struct slice member,
                         uint32_t *out_rank);
