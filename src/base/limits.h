@@ -148,7 +148,7 @@ enum {
     DOCUMENT_BYTES_MAX = 64 << 20,      /* of its text without whitespace */
     DOCUMENT_DEPTH_MAX = 128,           /* as in Redis */
     DOCUMENT_NAME_BYTES_MAX = 1 << 20,  /* of a member: a name is never cut into pages */
-    DOCUMENT_STEPS_MAX = 8 << 20,       /* of one command: about a tenth of a second */
+    DOCUMENT_STEPS_MAX = 8 << 20,       /* that paths may multiply: a tenth of a second */
     DOCUMENT_PATH_BYTES_MAX = 64 << 10, /* also of a regular expression */
     DOCUMENT_PATH_DEPTH_MAX = 32,       /* nested filters, calls and parentheses */
     DOCUMENT_REGEX_STATES_MAX = 4096,

@@ -87,7 +87,7 @@ typedef int command_prepare_fn(struct command_ctx *ctx);
  * say false.  Its reply goes nowhere (partition/noop_writes.h). */
 typedef bool command_noop_fn(struct command_ctx *ctx);
 /* Parses argv[at], which is long, ahead of the command (db/preparsed.h). */
-typedef struct preparsed *command_preparse_fn(const struct command *command,
+typedef struct preparsed *command_preparse_fn(const struct command *command, uint32_t argc,
                                               const struct slice *argv, uint32_t at,
                                               struct pace *pace);
 

@@ -29,6 +29,11 @@ struct head {
     uint64_t argument;
 };
 
+struct options {
+    size_t size_max;
+    bool is_0_5;
+};
+
 static bool take_bytes(struct slice *rest, uint64_t size, struct slice *out)
 {
     if (size > rest->size) {
@@ -69,7 +74,7 @@ static void write_integer(uint64_t argument, bool is_negative, struct buffer *ou
     out->size += text_from_u64(argument, to);
 }
 
-static bool write_float(uint64_t bits, size_t size, struct buffer *out)
+static bool write_float(uint64_t bits, size_t size, enum doc_width width, struct buffer *out)
 {
     double value = 0;
     float single = 0;
@@ -87,14 +92,14 @@ static bool write_float(uint64_t bits, size_t size, struct buffer *out)
             return false;
         }
     }
-    if (!doc_number_of_double(value, &number)) {
+    if (!doc_number_narrow(value, width, &number)) {
         return false;
     }
     buffer_append_slice(out, doc_number_text(&number));
     return true;
 }
 
-static bool convert_typed_array(struct slice *rest, uint64_t tag, size_t size_max,
+static bool convert_typed_array(struct slice *rest, uint64_t tag, const struct options *options,
                                 struct buffer *out)
 {
     bool is_float = (tag & 16) != 0;
@@ -107,6 +112,10 @@ static bool convert_typed_array(struct slice *rest, uint64_t tag, size_t size_ma
         !take_bytes(rest, head.argument, &bytes) || bytes.size % size != 0) {
         return false;
     }
+    enum doc_width width = options->is_0_5 || size == sizeof(double) ? DOC_FP64
+                           : tag == TAG_BFLOAT16                     ? DOC_BF16
+                           : size == sizeof(float)                   ? DOC_FP32
+                                                                     : DOC_FP16;
     buffer_append_byte(out, '[');
     for (size_t at = 0; is_good && at < bytes.size; at += size) {
         bool is_negative = (tag & 8) != 0 && (bytes.data[at + size - 1] & 0x80) != 0;
@@ -114,19 +123,20 @@ static bool convert_typed_array(struct slice *rest, uint64_t tag, size_t size_ma
         memcpy(&bits, bytes.data + at, size);
         buffer_append(out, ",", at > 0);
         if (tag == TAG_BFLOAT16) {
-            is_good = write_float(bits << 16, sizeof(float), out);
+            is_good = write_float(bits << 16, sizeof(float), width, out);
         } else if (is_float) {
-            is_good = write_float(bits, size, out);
+            is_good = write_float(bits, size, width, out);
         } else {
             write_integer(is_negative ? ~bits : bits, is_negative, out);
         }
-        is_good &= out->size <= size_max;
+        is_good &= out->size <= options->size_max;
     }
     buffer_append_byte(out, ']');
     return is_good;
 }
 
-static bool convert(struct slice *rest, uint32_t depth, size_t size_max, struct buffer *out);
+static bool convert(struct slice *rest, uint32_t depth, const struct options *options,
+                    struct buffer *out);
 
 static bool take_break(struct slice *rest)
 {
@@ -134,30 +144,31 @@ static bool take_break(struct slice *rest)
     return rest->size > 0 && (unsigned char)*rest->data == BREAK && take_bytes(rest, 1, &byte);
 }
 
-static bool convert_container(struct slice *rest, struct head head, uint32_t depth, size_t size_max,
-                              struct buffer *out)
+static bool convert_container(struct slice *rest, struct head head, uint32_t depth,
+                              const struct options *options, struct buffer *out)
 {
     bool is_good = depth < DOCUMENT_DEPTH_MAX;
     buffer_append_byte(out, head.major == MAP ? '{' : '[');
     for (uint64_t i = 0;
          is_good && (head.info == INFO_INDEFINITE ? !take_break(rest) : i < head.argument); i++) {
         buffer_append(out, ",", i > 0);
-        is_good = convert(rest, depth + 1, size_max, out);
+        is_good = convert(rest, depth + 1, options, out);
         if (is_good && head.major == MAP) {
             buffer_append_byte(out, ':');
-            is_good = convert(rest, depth + 1, size_max, out);
+            is_good = convert(rest, depth + 1, options, out);
         }
     }
     buffer_append_byte(out, head.major == MAP ? '}' : ']');
     return is_good;
 }
 
-static bool convert(struct slice *rest, uint32_t depth, size_t size_max, struct buffer *out)
+static bool convert(struct slice *rest, uint32_t depth, const struct options *options,
+                    struct buffer *out)
 {
     static const char *const words[] = { "false", "true", "null" };
     struct head head;
     struct slice text;
-    if (out->size > size_max || !take_head(rest, &head)) {
+    if (out->size > options->size_max || !take_head(rest, &head)) {
         return false;
     }
     switch (head.major) {
@@ -170,19 +181,20 @@ static bool convert(struct slice *rest, uint32_t depth, size_t size_max, struct 
             return false;
         }
         buffer_append_byte(out, '"');
-        for (size_t i = 0; i < text.size && out->size <= size_max; i++) {
+        for (size_t i = 0; i < text.size && out->size <= options->size_max; i++) {
             doc_escape(out, slice_make(text.data + i, 1));
         }
         buffer_append_byte(out, '"');
-        return out->size <= size_max;
+        return out->size <= options->size_max;
     case ARRAY:
     case MAP:
-        return convert_container(rest, head, depth, size_max, out);
+        return convert_container(rest, head, depth, options, out);
     case TAG:
-        return convert_typed_array(rest, head.argument, size_max, out);
+        return convert_typed_array(rest, head.argument, options, out);
     case SIMPLE:
         if (head.info < INFO_FALSE || head.info > INFO_NULL) {
-            return write_float(head.argument, head.size, out);
+            /* A double that loses nothing by it is written in fewer bytes. */
+            return write_float(head.argument, head.size, DOC_FP64, out);
         }
         buffer_append_text(out, words[head.info - INFO_FALSE]);
         return true;
@@ -192,7 +204,7 @@ static bool convert(struct slice *rest, uint32_t depth, size_t size_max, struct 
     return false;
 }
 
-bool doc_cbor_to_json(struct slice cbor, size_t size_max, struct buffer *out)
+bool doc_cbor_to_json(struct slice cbor, size_t size_max, bool is_0_5, struct buffer *out)
 {
-    return convert(&cbor, 0, size_max, out) && cbor.size == 0;
+    return convert(&cbor, 0, &(struct options){ size_max, is_0_5 }, out) && cbor.size == 0;
 }

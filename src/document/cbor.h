@@ -10,5 +10,6 @@
 #include "base/compiler.h"
 
 /* Appends text that doc_parse has yet to check.  False: the untrusted bytes are not one such item,
- * it is too deep for a document, or `out` has outgrown size_max. */
-MUST_USE bool doc_cbor_to_json(struct slice cbor, size_t size_max, struct buffer *out);
+ * it is too deep for a document, or `out` has outgrown size_max.  The floats of a typed array get
+ * the digits of their width (number.h), or with is_0_5 those of a double. */
+MUST_USE bool doc_cbor_to_json(struct slice cbor, size_t size_max, bool is_0_5, struct buffer *out);

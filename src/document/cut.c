@@ -6,6 +6,7 @@
  */
 #include "document/cut.h"
 
+#include "base/assert.h"
 #include "base/sort.h"
 #include "document/copier.h"
 #include "document/names.h"
@@ -46,6 +47,7 @@ static void run_add(struct doc_writer *writer, struct run *run, struct slice bod
     run->parent = run->parent != 0 ? run->parent : writer->header.next_id++;
     struct doc_link link = { run->reused != 0 ? run->reused : writer->header.next_id++, count };
     run->reused = 0;
+    ASSERT(run->form != DOC_ROOT_FORM || writer->doc->error != NULL); /* it has no branch */
     page_put(writer, (struct doc_row){ link.id, run->parent, run->form, .body = body });
     buffer_append(&run->links, &link, sizeof(link));
     if (run->form == '{') {
@@ -145,6 +147,7 @@ static void cut_root(struct doc_writer *writer, struct slice text)
                                        .form = DOC_ROOT_FORM,
                                        .body = copier_since(&cutter.copier, 0, end) });
     buffer_free(&cutter.copier.out);
+    ASSERT(cutter.depth == 0);
 }
 
 static void set_paged(struct doc *doc, struct slice canonical, uint32_t first_id)
@@ -153,6 +156,7 @@ static void set_paged(struct doc *doc, struct slice canonical, uint32_t first_id
     doc->steps_left = INT64_MAX; /* the size of the text bounds the work */
     doc->packed = (struct slice){ 0 };
     doc_free(doc);
+    ASSERT(first_id > DOC_ROOT_PAGE);
     struct doc_writer writer = doc_writer_begin(doc);
     writer.header = (struct doc_header){ first_id, (uint32_t)canonical.size };
     cut_root(&writer, canonical);
@@ -185,6 +189,8 @@ struct slice doc_graft_attach(struct doc_writer *writer, const struct doc_graft 
     enum { OWN_ROWS = 2 }; /* the header and the root page */
     struct doc *doc = writer->doc;
     struct doc from = graft->doc;
+    ASSERT(writer->header.next_id <=
+           graft->first_id); /* the trees are joined in the order of ids */
     struct slice root = doc_root(&from).text;
     struct tree pages =
         tree_share_range(doc->heap, &from.pages, OWN_ROWS, tree_count(&from.pages) - OWN_ROWS);

@@ -8,6 +8,7 @@
  */
 #include "document/diff.h"
 
+#include "base/assert.h"
 #include "base/sort.h"
 #include "base/text.h"
 #include "document/pages.h"
@@ -24,11 +25,12 @@ enum {
 
 struct differ {
     struct doc *before, *after;
-    struct buffer dirty;   /* u64: ids, sorted */
-    struct buffer path;    /* of the values that are being compared */
-    struct slice parent;   /* the text of the new one of those */
+    struct buffer dirty;               /* u64: ids, sorted */
+    struct buffer path;                /* of the values that are being compared */
+    const struct doc_value *old, *new; /* those values */
     struct buffer changes; /* each a struct doc_change, its path, and the text of an EXTEND */
     uint64_t cost, cost_max;
+    bool is_0_5;
 };
 
 /* Children of the old container, and those that stand in their place in the new one. */
@@ -160,11 +162,16 @@ static void note(struct differ *differ, struct doc_change change)
 static void compare(struct differ *differ, const struct doc_value *old,
                     const struct doc_value *new);
 
+static bool is_set_cheaply(const struct differ *differ)
+{
+    return doc_print_size(differ->after, differ->new->text, UNESCAPED_BYTES_MAX) <=
+           UNESCAPED_BYTES_MAX;
+}
+
 /* Not every version of Redis reads escapes in paths, so they are used only where they save much. */
 static bool may_name(const struct differ *differ, struct slice selector)
 {
-    return memchr(selector.data, '\\', selector.size) == NULL ||
-           doc_print_size(differ->after, differ->parent, UNESCAPED_BYTES_MAX) > UNESCAPED_BYTES_MAX;
+    return memchr(selector.data, '\\', selector.size) == NULL || !is_set_cheaply(differ);
 }
 
 /* A child has come (old is NULL), gone (new is NULL) or changed.  False: no path can name it. */
@@ -187,6 +194,41 @@ static bool compare_child(struct differ *differ, struct slice selector, const st
     }
     differ->path.size = size;
     return differ->cost <= differ->cost_max;
+}
+
+/* The name as a JSON pointer (RFC 6901) spells it. */
+static struct slice as_pointer(struct slice name, struct buffer *out)
+{
+    const char *begin = buffer_reserve(out, 2 * name.size);
+    ASSERT(begin != NULL && out->size == 0);
+    for (const char *at = name.data; at < name.data + name.size; at++) {
+        if (*at == '~' || *at == '/') {
+            buffer_append_text(out, *at == '~' ? "~0" : "~1");
+        } else {
+            buffer_append_byte(out, *at);
+        }
+    }
+    return slice_make(begin, out->size);
+}
+
+/* Valkey's module reads the name of a member that it lacks as a JSON pointer, and no other name.
+ * So in a large object the member is first set as a pointer spells it.  That makes the member
+ * there, and in any other copy a stand-in, which is deleted afterwards. */
+static bool add_member(struct differ *differ, const struct doc_value *member)
+{
+    struct slice name = doc_name_of(member);
+    if (differ->is_0_5 ||
+        (memchr(name.data, '/', name.size) == NULL && memchr(name.data, '~', name.size) == NULL)) {
+        return compare_child(differ, name, NULL, member);
+    }
+    CLEANUP(buffer_free) struct buffer pointer = { 0 };
+    struct slice stand_in = as_pointer(name, &pointer);
+    struct doc_value null = doc_literal(slice_from("null"));
+    struct doc_value found;
+    return !is_set_cheaply(differ) && !doc_member(differ->before, differ->old, stand_in, &found) &&
+           !doc_member(differ->after, differ->new, stand_in, &found) &&
+           compare_child(differ, stand_in, NULL, &null) &&
+           compare_child(differ, name, NULL, member) && compare_child(differ, stand_in, NULL, NULL);
 }
 
 static void advance(struct side *side)
@@ -219,8 +261,7 @@ static bool compare_members(struct differ *differ, struct side *old, struct side
     }
     bool keeps_any = hunk->new_first + hunk->following > 0 || new->left < hunk->new_count;
     for (; is_good && new->left > 0; advance(new)) {
-        is_good = hunk->following == 0 &&
-                  compare_child(differ, doc_name_of(&new->child), NULL, &new->child);
+        is_good = hunk->following == 0 && add_member(differ, &new->child);
     }
     return is_good && keeps_any;
 }
@@ -361,8 +402,10 @@ static void compare(struct differ *differ, const struct doc_value *old, const st
     size_t noted = differ->changes.size;
     uint64_t cost = differ->cost;
     uint64_t cost_max = differ->cost_max;
-    struct slice parent = differ->parent;
-    differ->parent = new->text;
+    const struct doc_value *old_parent = differ->old;
+    const struct doc_value *new_parent = differ->new;
+    differ->old = old;
+    differ->new = new;
     uint32_t old_head = doc_head_of(old->text);
     /* A paged value keeps its head for life, so with another head it has been replaced. */
     bool is_comparable =
@@ -377,7 +420,8 @@ static void compare(struct differ *differ, const struct doc_value *old, const st
         note(differ, (struct doc_change){ DOC_CHANGE_SET, .value = *new });
     }
     differ->cost_max = cost_max;
-    differ->parent = parent;
+    differ->old = old_parent;
+    differ->new = new_parent;
 }
 
 static void report_all(struct slice changes, doc_change_fn *report, void *context)
@@ -426,13 +470,15 @@ static bool stays_in_bounds(const struct differ *differ)
     return peak.bytes <= DOCUMENT_BYTES_MAX;
 }
 
-void doc_diff(struct doc *before, struct doc *after, doc_change_fn *report, void *context)
+void doc_diff(struct doc *before, struct doc *after, bool is_0_5, doc_change_fn *report,
+              void *context)
 {
     struct doc_value old = doc_root(before);
     struct doc_value new = doc_root(after);
     struct doc copies[] = { *before, *after }; /* running out of steps is no failure of theirs */
     struct differ differ = { &copies[0], &copies[1],
-                             .cost_max = CHANGES_BYTES_MIN + tree_bytes(&after->pages) };
+                             .cost_max = CHANGES_BYTES_MIN + tree_bytes(&after->pages),
+                             .is_0_5 = is_0_5 };
     bool is_found = after->packed.size > 0 || find_dirty(&differ);
     if (is_found && !is_same(&differ, old.text, new.text)) {
         buffer_append_byte(&differ.path, '$');

@@ -20,11 +20,13 @@ enum doc_change_kind {
 struct doc_change {
     enum doc_change_kind kind;
     struct slice path;      /* like $["a"][3] */
-    struct doc_value value; /* of the new document */
+    struct doc_value value; /* of the new document, or a literal */
     uint32_t first, end;
 };
 
 typedef void doc_change_fn(void *context, const struct doc_change *change);
 
-/* Reports the changes in the order in which they apply.  Many become one SET further up. */
-void doc_diff(struct doc *before, struct doc *after, doc_change_fn *report, void *context);
+/* Reports the changes in the order in which they apply.  Many become one SET further up.
+ * is_0_5: as that release, which adds members with `/` or `~` in their names like any other. */
+void doc_diff(struct doc *before, struct doc *after, bool is_0_5, doc_change_fn *report,
+              void *context);

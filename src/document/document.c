@@ -49,6 +49,19 @@ bool doc_take_steps(struct doc *doc)
            doc_fail(doc, doc_too_costly);
 }
 
+int64_t doc_allowance_begin(struct doc *doc, uint64_t steps)
+{
+    int64_t before = doc->steps_left + doc->steps_later;
+    doc->steps_left += doc->values_max > 0 && doc->error == NULL ? (int64_t)steps : 0;
+    return before;
+}
+
+void doc_allowance_end(struct doc *doc, int64_t steps_before)
+{
+    int64_t unused = doc->steps_left + doc->steps_later - steps_before;
+    doc->steps_left -= unused > 0 && doc->error == NULL ? unused : 0;
+}
+
 struct doc_value doc_root(struct doc *doc)
 {
     struct doc_row row = { .body = doc->packed };

@@ -24,7 +24,10 @@ struct doc {
     struct pace *pace;        /* may be NULL */
     int64_t steps_left;
     int64_t steps_later; /* more, which come in portions, each after a pause of the pace */
-    const char *error;   /* the first failure; NULL: none */
+    /* The most values that a path can match without repeating one.  Up to so many, matches and
+     * edits cost no steps.  0: everything is counted, as in release 0.5. */
+    uint32_t values_max;
+    const char *error; /* the first failure; NULL: none */
 };
 
 enum doc_type { DOC_NULL, DOC_BOOLEAN, DOC_NUMBER, DOC_STRING, DOC_ARRAY, DOC_OBJECT };
@@ -58,6 +61,17 @@ static inline bool doc_spend(struct doc *doc, uint64_t steps)
     doc->steps_left -= (int64_t)steps;
     return LIKELY(doc->steps_left >= 0) || doc_take_steps(doc);
 }
+
+/* For a match or an edit, of which there are `count` by now. */
+static inline bool doc_spend_on_value(struct doc *doc, uint64_t count, uint64_t steps)
+{
+    return doc_spend(doc, count <= doc->values_max ? 0 : steps);
+}
+
+/* Adds steps for work that an argument pays for, unless everything is counted.  What that work
+ * leaves of them is taken back by doc_allowance_end, which gets the result. */
+int64_t doc_allowance_begin(struct doc *doc, uint64_t steps);
+void doc_allowance_end(struct doc *doc, int64_t steps_before);
 
 /* ── values ──────────────────────────────────────────────────────────────────────────────────── */
 

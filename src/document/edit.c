@@ -15,10 +15,11 @@
 
 enum {
     EDIT_STEPS = 24,
-    REWRITE_STEPS = 250,   /* for each changed page ... */
-    RELINK_STEPS = 500,    /* ... and more if children may come or go */
-    NAME_STEPS = 150,      /* to take a member out of the index */
-    RENUMBER_ID = 1 << 30, /* no edit needs as many ids again */
+    REWRITE_STEPS = 250,    /* for each changed page ... */
+    RELINK_STEPS = 500,     /* ... and more if children may come or go */
+    NAME_STEPS = 150,       /* to take a member out of the index */
+    PATCH_BYTE_STEPS = 256, /* enough to look up each member of a patch in a full page */
+    RENUMBER_ID = 1 << 30,  /* no edit needs as many ids again */
 };
 
 /* In the order in which they apply at the same offset. */
@@ -54,6 +55,10 @@ struct slice doc_edits_keep(struct doc_edits *edits, struct slice text)
     if (text.size == 0) {
         return no_text;
     }
+    edits->kept_bytes += text.size;
+    if (edits->kept_bytes > 2 * (uint64_t)DOCUMENT_BYTES_MAX) { /* a path repeats large values */
+        (void)doc_fail(edits->doc, doc_too_costly);
+    }
     struct kept_text *kept = mem_alloc(sizeof(*kept) + text.size);
     kept->next = edits->kept;
     edits->kept = kept;
@@ -68,20 +73,29 @@ static uint64_t order_of(uint32_t level, bool is_page, uint32_t id)
     return (uint64_t)(2 * level + is_page) << 32 | id;
 }
 
+bool doc_edits_spend(struct doc_edits *edits, uint64_t steps)
+{
+    return doc_spend_on_value(edits->doc, edits->list.size / sizeof(struct edit) + 1, steps);
+}
+
 static void push(struct doc_edits *edits, struct edit edit, uint32_t depth)
 {
     /* A request pays for one copy of a text with its own size, and for further ones with steps. */
-    uint64_t steps = EDIT_STEPS;
+    uint64_t steps = 0;
     if (edits->list.size > 0 && !edits->is_first_merge) {
         /* A long one has to be cut, and its names indexed. */
-        steps +=
+        edits->copied_bytes += edit.text.size;
+        steps =
             edit.text.size > thresholds.document_bytes / 2 ? 2 * edit.text.size : edit.text.size;
     }
     edits->added_bytes += edit.name.size + edit.text.size + strlen(":,");
     if (depth > DOCUMENT_DEPTH_MAX) {
         (void)doc_fail(edits->doc, doc_too_deep);
-    } else if (doc_spend(edits->doc, steps)) {
+    } else if (doc_edits_spend(edits, EDIT_STEPS) && doc_spend(edits->doc, steps)) {
         buffer_append(&edits->list, &edit, sizeof(edit));
+    }
+    if (edits->copied_bytes > DOCUMENT_BYTES_MAX) {
+        (void)doc_fail(edits->doc, doc_too_large);
     }
 }
 
@@ -168,7 +182,7 @@ void doc_remove(struct doc_edits *edits, const struct doc_value *child)
     struct doc_value named = *child;
     named.offset -= child->name_bytes;
     named.text.size += child->name_bytes;
-    (void)doc_spend(edits->doc, child->name_bytes > 0 && child->level > 0 ? NAME_STEPS : 0);
+    (void)doc_edits_spend(edits, child->name_bytes > 0 && child->level > 0 ? NAME_STEPS : 0);
     add(edits, EDIT_REMOVE, named, no_text, 0);
 }
 
@@ -283,7 +297,11 @@ void doc_merge(struct doc_edits *edits, const struct doc_value *target, struct s
         (void)doc_fail(edits->doc, doc_too_deep);
     } else if (edits->doc->error == NULL) {
         edits->is_first_merge = edits->list.size == 0;
+        int64_t steps =
+            doc_allowance_begin(edits->doc, edits->has_merged ? 0 : PATCH_BYTE_STEPS * patch.size);
         merge(edits, target, &value);
+        doc_allowance_end(edits->doc, steps);
+        edits->has_merged = true;
         edits->is_first_merge = false;
     }
 }
@@ -308,7 +326,7 @@ static size_t put_in_order(struct doc *doc, struct edit *list, size_t count)
     while (sorted < count && compare_edits(&list[sorted - 1], &list[sorted], NULL) <= 0) {
         sorted++;
     }
-    if (sorted < count && doc_spend(doc, count * EDIT_STEPS)) {
+    if (sorted < count && doc_spend_on_value(doc, count, count * EDIT_STEPS)) {
         sort_first(list, count, sizeof(*list), count, compare_edits, NULL);
     }
     size_t kept = 1;
@@ -334,7 +352,7 @@ static bool pay_for_pages(struct doc *doc, const struct edit *list, size_t count
             steps += RELINK_STEPS;
         }
     }
-    return doc_spend(doc, steps);
+    return doc_spend_on_value(doc, count, steps);
 }
 
 /* Writes the edited body to edits->text, and the references that it has lost to `dropped`. */
@@ -346,6 +364,7 @@ static void splice(struct doc_edits *edits, struct slice body, const struct edit
     out->size = 0;
     (void)buffer_reserve(out, body.size + list->text.size + 1);
     for (const struct edit *edit = list; edit < list + count; edit++) {
+        ASSERT(edit == list || (edit->page == list->page && edit->offset >= edit[-1].offset));
         if (edit->offset < at || (size_t)edit->offset + edit->size > body.size) {
             continue;
         }

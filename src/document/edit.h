@@ -18,14 +18,18 @@ struct doc_edits {
     struct buffer list;
     struct kept_text *kept;
     struct buffer text; /* of the page that is rewritten; a packed document borrows it afterwards */
-    uint64_t added_bytes;
+    uint64_t added_bytes, copied_bytes, kept_bytes;
     uint32_t applied;    /* the edits that were not dropped */
     bool is_first_merge; /* all its edits together are one copy of the patch */
+    bool has_merged;
 };
 
 void doc_edits_free(struct doc_edits *edits);
 /* A copy that lives as long as the edits. */
 struct slice doc_edits_keep(struct doc_edits *edits, struct slice text);
+
+/* Pays for work that belongs to the next edit.  False: the document has failed. */
+bool doc_edits_spend(struct doc_edits *edits, uint64_t steps);
 
 /* `depth` is that of the new values (parse.h). */
 void doc_replace(struct doc_edits *edits, const struct doc_value *value, struct slice text,

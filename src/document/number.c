@@ -6,6 +6,7 @@
  */
 #include "document/number.h"
 
+#include "base/endian.h"
 #include "base/text.h"
 
 #include <float.h>
@@ -213,6 +214,91 @@ const char *doc_number_take(const char **at, const char *end, struct doc_number 
         return "number out of range";
     }
     return NULL;
+}
+
+/* ── narrow floats ───────────────────────────────────────────────────────────────────────────── */
+
+static double power_of_two(int exponent)
+{
+    uint64_t bits = (uint64_t)(exponent + DBL_MAX_EXP - 1) << (DBL_MANT_DIG - 1);
+    double value = 0;
+    memcpy(&value, &bits, sizeof(value));
+    return value;
+}
+
+/* For a magnitude: to the nearest, ties to even, and infinite beyond the range. */
+static double round_to_width(double value, enum doc_width width)
+{
+    int fraction_bits = width == DOC_FP32 ? 23 : width == DOC_FP16 ? 10 : 7;
+    int exponent_max = width == DOC_FP16 ? 15 : 127;
+    int exponent = (int)(load_u64(&value) >> (DBL_MANT_DIG - 1)) - (DBL_MAX_EXP - 1);
+    if (exponent > exponent_max) {
+        return (double)INFINITY;
+    }
+    exponent = exponent > 1 - exponent_max ? exponent : 1 - exponent_max;
+    /* The last bit of this double is the float's, so the addition does the rounding. */
+    double shift = power_of_two(exponent - fraction_bits + DBL_MANT_DIG - 1);
+    double rounded = value + shift - shift;
+    return rounded < power_of_two(exponent_max + 1) ? rounded : (double)INFINITY;
+}
+
+/* For digits that a double holds exactly. */
+static double double_of(struct decimal decimal)
+{
+    enum { EXACT_TENS_MAX = 22 };
+    int64_t tens = decimal.exponent < 0 ? -decimal.exponent : decimal.exponent;
+    if (tens > EXACT_TENS_MAX) {
+        struct doc_number number;
+        lay_out(decimal, &number);
+        return doc_number_value(doc_number_text(&number));
+    }
+    double scale = 1;
+    while (tens-- > 0) {
+        scale *= 10;
+    }
+    return decimal.exponent < 0 ? (double)decimal.digits / scale : (double)decimal.digits * scale;
+}
+
+/* Tries the first digit of a positive float, then the first two, and so on.  Nine always do. */
+static struct decimal fewest_digits(struct decimal all, double value, enum doc_width width)
+{
+    uint64_t unit = 1;
+    int64_t dropped = 0;
+    for (; all.digits / unit >= 10; unit *= 10) {
+        dropped++;
+    }
+    for (; unit > 1; unit /= 10, dropped--) {
+        struct decimal few = { .digits = width == DOC_FP32 ? divide_rounded(all.digits, unit)
+                                                           : (all.digits + unit / 2) / unit,
+                               .exponent = all.exponent + dropped };
+        double rounded = round_to_width(double_of(few), width);
+        if (rounded < value && width == DOC_FP32) { /* a power of two has more room above it */
+            few.digits++;
+            rounded = round_to_width(double_of(few), width);
+        }
+        if (rounded == value) {
+            return few;
+        }
+    }
+    return all;
+}
+
+bool doc_number_narrow(double value, enum doc_width width, struct doc_number *out)
+{
+    if (width == DOC_ANY_WIDTH || width == DOC_FP64 || value == 0 || !isfinite(value)) {
+        return doc_number_of_double(value, out);
+    }
+    double size = round_to_width(value < 0 ? -value : value, width);
+    if (!isfinite(size)) {
+        return false;
+    }
+    char text[TEXT_DOUBLE_BYTES_MAX];
+    struct decimal decimal = decimal_of(slice_make(text, text_from_double(size, text)));
+    bool is_whole = size >= 0x1p52 || size == (double)(uint64_t)size;
+    decimal = is_whole && width != DOC_FP32 ? decimal : fewest_digits(decimal, size, width);
+    decimal.is_negative = value < 0;
+    lay_out(decimal, out);
+    return true;
 }
 
 /* ── comparing ───────────────────────────────────────────────────────────────────────────────── */

@@ -30,6 +30,12 @@ MUST_USE const char *doc_number_take(const char **at, const char *end, struct do
 /* False: it is infinite, or NaN. */
 MUST_USE bool doc_number_of_double(double value, struct doc_number *out);
 
+/* The floats of Redis's typed arrays. */
+enum doc_width { DOC_ANY_WIDTH, DOC_FP16, DOC_BF16, DOC_FP32, DOC_FP64 };
+/* The nearest float of that width, as the double with the fewest digits that rounds to it.  As in
+ * Redis, a whole number of 16 bits keeps all its digits.  False: it is beyond the width's range. */
+MUST_USE bool doc_number_narrow(double value, enum doc_width width, struct doc_number *out);
+
 /* The following take canonical texts. */
 bool doc_is_integer(struct slice number);
 double doc_number_value(struct slice number);

@@ -3,6 +3,7 @@
  */
 #include "document/pages.h"
 
+#include "base/assert.h"
 #include "base/seal.h"
 
 enum { HEADER_ORDER = 0, ROW_HEAD_BYTES = 6, HEAD_FLAG = 0x80 };
@@ -107,6 +108,7 @@ uint32_t doc_take_reference(struct slice *text)
 
 void doc_append_reference(struct buffer *out, uint32_t head)
 {
+    ASSERT(head != 0); /* doc_take_reference would take it for text */
     buffer_append_byte(out, DOC_REFERENCE);
     for (int i = 1; i < DOC_REFERENCE_BYTES; i++, head >>= 7) {
         buffer_append_byte(out, (char)(head | 0x80));
@@ -159,6 +161,8 @@ void doc_writer_end(struct doc_writer *writer)
 
 void doc_row_put(struct doc_writer *writer, const struct doc_row *row)
 {
+    ASSERT(row->id != HEADER_ORDER || writer->doc->error != NULL);
+    ASSERT(row->height < HEAD_FLAG);
     writer->row.size = 0;
     char *head = buffer_reserve(&writer->row, ROW_HEAD_BYTES + row->body.size);
     head[0] = row->form;
@@ -192,6 +196,7 @@ static void spread(struct doc_writer *writer, const struct doc_row *branch, stru
     for (size_t i = 0; i < parts; i++) {
         size_t begin = count * i / parts * sizeof(struct doc_link);
         size_t end = count * (i + 1) / parts * sizeof(struct doc_link);
+        ASSERT(begin < end && end - begin <= doc_fanout() * sizeof(struct doc_link));
         struct doc_row part = {
             .id = i > 0 || branch->is_head ? writer->header.next_id++ : branch->id,
             .parent = branch->is_head ? branch->id : branch->parent,
@@ -210,6 +215,7 @@ static void spread(struct doc_writer *writer, const struct doc_row *branch, stru
 
 void doc_branch_put(struct doc_writer *writer, struct doc_row branch)
 {
+    ASSERT(branch.height > 0 && branch.body.size % sizeof(struct doc_link) == 0);
     if (branch.is_head && branch.body.size <= doc_fanout() * sizeof(struct doc_link)) {
         doc_row_put(writer, &branch);
         return;

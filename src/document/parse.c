@@ -12,7 +12,6 @@
 #include "base/text.h"
 #include "document/copier.h"
 #include "document/document.h"
-#include "document/number.h"
 #include "document/scan.h"
 
 enum {
@@ -32,6 +31,7 @@ struct parser {
     struct buffer hashes; /* u64: of the names in all open objects */
     size_t reread_bytes_left;
     uint32_t depth, deepest;
+    enum doc_width width;
     const char *error, *error_at;
 };
 
@@ -145,8 +145,14 @@ static inline const char *skip_plain_number(const struct parser *parser, const c
     return ends_well && (*digits != '0' || (point == digits + 1 && point[1] != '0')) ? end : NULL;
 }
 
-static const char *parse_any_number(struct parser *parser, const char *begin)
+static const char *parse_any_number(struct parser *parser, const char *begin, enum doc_width width)
 {
+    static const char *const out_of_range[] = {
+        [DOC_FP16] = "value out of range for F16",
+        [DOC_BF16] = "value out of range for BF16",
+        [DOC_FP32] = "value out of range for F32",
+        [DOC_FP64] = "value out of range for F64",
+    };
     const char *at = begin;
     struct doc_number number;
     const char *error = doc_number_take(&at, parser->end, &number);
@@ -154,11 +160,27 @@ static const char *parse_any_number(struct parser *parser, const char *begin)
     if (error != NULL) {
         return fail(parser, at, error);
     }
+    if (width != DOC_ANY_WIDTH &&
+        !doc_number_narrow(doc_number_value(doc_number_text(&number)), width, &number)) {
+        return fail(parser, at - 1, out_of_range[width]);
+    }
     if (!slice_equal(doc_number_text(&number), slice_make(begin, (size_t)(at - begin)))) {
         copier_flush(&parser->copier, begin, at);
         buffer_append_slice(&parser->copier.out, doc_number_text(&number));
     }
     return at;
+}
+
+/* Whether an array, from its first element on, has nothing that could be another value. */
+static bool has_only_numbers(const struct parser *parser, const char *at)
+{
+    static const char others[] = "-+.,eE \t\n\r";
+    while (at < parser->end &&
+           ((*at >= '0' && *at <= '9') || memchr(others, *at, sizeof(others) - 1) != NULL) &&
+           pace_spend(parser->pace, 1)) {
+        at++;
+    }
+    return peek(parser, at) == ']';
 }
 
 static inline const char *parse_word(struct parser *parser, const char *at, const char *word)
@@ -283,7 +305,7 @@ static ALWAYS_INLINE const char *parse_value(struct parser *parser, const char *
     }
     if ((byte >= '0' && byte <= '9') || byte == '-') {
         const char *end = skip_plain_number(parser, at);
-        return end != NULL ? end : parse_any_number(parser, at);
+        return end != NULL ? end : parse_any_number(parser, at, DOC_ANY_WIDTH);
     }
     if (byte == '{' || byte == '[') {
         return parse_container(parser, at);
@@ -322,9 +344,13 @@ static const char *parse_container(struct parser *parser, const char *at)
     }
     parser->deepest = parser->depth > parser->deepest ? parser->depth : parser->deepest;
     at = skip_space(parser, at + 1);
+    bool is_narrow = parser->width != DOC_ANY_WIDTH && !is_object && has_only_numbers(parser, at);
     while (peek(parser, at) != closing) {
         at = is_object ? parse_name(parser, at) : at;
-        at = at != NULL ? keep_pace(parser, parse_value(parser, at)) : NULL;
+        if (at != NULL) {
+            at = keep_pace(parser, is_narrow ? parse_any_number(parser, at, parser->width)
+                                             : parse_value(parser, at));
+        }
         if (at == NULL) {
             return NULL;
         }
@@ -360,11 +386,18 @@ static void locate_error(const struct parser *parser, const char *begin, struct 
 
 bool doc_parse(struct slice input, struct pace *pace, struct doc_parsed *out)
 {
+    return doc_parse_narrow(input, DOC_ANY_WIDTH, pace, out);
+}
+
+bool doc_parse_narrow(struct slice input, enum doc_width width, struct pace *pace,
+                      struct doc_parsed *out)
+{
     const char *begin = input.size > 0 ? input.data : "";
     struct parser parser = {
         .end = begin + input.size,
         .paced = begin,
         .pace = pace,
+        .width = width,
         .copier.from = begin,
         .reread_bytes_left = REREADS_MAX * input.size + REREAD_BYTES_MIN,
     };

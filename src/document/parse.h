@@ -7,6 +7,7 @@
 
 #include "base/buffer.h"
 #include "base/pace.h"
+#include "document/number.h"
 
 struct doc_parsed {
     struct slice text;       /* the input itself if that was canonical, or else `rewritten` */
@@ -18,4 +19,7 @@ struct doc_parsed {
 
 /* doc_parsed_free must follow, also after false.  `pace` may be NULL. */
 MUST_USE bool doc_parse(struct slice input, struct pace *pace, struct doc_parsed *out);
+/* The same, but arrays that hold only numbers get floats of this width (doc_number_narrow). */
+MUST_USE bool doc_parse_narrow(struct slice input, enum doc_width width, struct pace *pace,
+                               struct doc_parsed *out);
 void doc_parsed_free(struct doc_parsed *parsed);

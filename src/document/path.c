@@ -114,14 +114,15 @@ static void parse_string(struct parser *parser)
     char quote = *parser->at++;
     buffer_append_byte(out, '"');
     while (parser->at < parser->end && *parser->at != quote) {
-        const char *next = (unsigned char)*parser->at >= ' ' ? parser->at + 1 : NULL;
+        const char *next = parser->at + 1;
+        parser->path->has_controls |= (unsigned char)*parser->at < ' ';
         if (*parser->at == '\\') {
             next = doc_take_escape(parser->at, parser->end, quote, out);
         } else {
             doc_escape(out, slice_make(parser->at, 1));
         }
         if (next == NULL) {
-            fail(parser, "invalid escape or control character");
+            fail(parser, "invalid escape");
             return;
         }
         parser->at = next;
@@ -249,24 +250,26 @@ static uint32_t parse_comparison(struct parser *parser)
     static const struct {
         const char *sign;
         enum path_kind kind;
-        unsigned relations;
+        uint8_t relations;
+        bool is_opposite;
     } operators[] = {
-        { "==", PATH_COMPARE, PATH_EQUAL },
-        { "!=", PATH_COMPARE, PATH_LESS | PATH_GREATER | PATH_UNORDERED },
-        { "<=", PATH_COMPARE, PATH_LESS | PATH_EQUAL },
-        { ">=", PATH_COMPARE, PATH_GREATER | PATH_EQUAL },
-        { "<", PATH_COMPARE, PATH_LESS },
-        { ">", PATH_COMPARE, PATH_GREATER },
-        { "=~", PATH_SEARCH, 0 },
-        { "in", PATH_IN, 0 },
-        { "nin", PATH_NOT_IN, 0 },
+        { "==", PATH_COMPARE, PATH_EQUAL | PATH_ALIKE, false },
+        { "!=", PATH_COMPARE, PATH_EQUAL | PATH_ALIKE, true },
+        { "<=", PATH_COMPARE, PATH_LESS | PATH_EQUAL, false },
+        { ">=", PATH_COMPARE, PATH_GREATER | PATH_EQUAL, false },
+        { "<", PATH_COMPARE, PATH_LESS, false },
+        { ">", PATH_COMPARE, PATH_GREATER, false },
+        { "=~", PATH_SEARCH, 0, false },
+        { "in", PATH_IN, 0, false },
+        { "nin", PATH_IN, 0, true },
     };
     uint32_t left = parse_term(parser);
     for (size_t i = 0; i < ARRAY_COUNT(operators); i++) {
         if (take_token(parser, operators[i].sign)) {
             parse_second_operand(parser, as_value(parser, left));
             return add(parser, (struct path_node){ operators[i].kind, left,
-                                                   .relations = operators[i].relations });
+                                                   .relations = operators[i].relations,
+                                                   .is_opposite = operators[i].is_opposite });
         }
     }
     return as_test(parser, left);
@@ -430,7 +433,8 @@ bool doc_path_is_simple(struct slice text)
 {
     enum { SIMPLE_BYTES_MAX = 1024 };
     CLEANUP(doc_path_free) struct doc_path path = { 0 };
-    return text.size <= SIMPLE_BYTES_MAX && doc_path_compile(text, &path) && path.is_singular;
+    return text.size <= SIMPLE_BYTES_MAX && doc_path_compile(text, &path) && path.is_singular &&
+           !path.has_controls;
 }
 
 void doc_path_free(struct doc_path *path)

@@ -5,7 +5,13 @@
  *   - A dot may precede a bracket.  A name after a dot may begin with a digit, and hold -`~+#%$^/:
  *   - `a =~ b` is search(a, b).  `in` and `nin` look for a value in an array.
  *   - Arrays and objects are literals, too.
- *   - Any query may be compared: it has a value if it has exactly one match.
+ *   - A string may hold control characters as they are.
+ *   - Any query may be compared.  The test holds if it does for one of the matches, so never
+ *     without one.  `!=` and `nin` are the opposites of `==` and `in`.
+ *
+ * In filters, against the RFC and as in Redis: false is less than true, `<=` holds for no arrays or
+ * objects, an index before the start names the first element, and within a query `@...`, `$` is
+ * that query's `@`.
  *
  * A compiled path does not depend on a document, and borrows nothing.
  */
@@ -18,6 +24,9 @@ struct doc_path {
     uint32_t first, last;       /* of its segments; 0: it is the root */
     bool is_legacy;
     bool is_singular;  /* each segment is one name or one index */
+    bool has_controls; /* control characters, which release 0.5 refuses */
+    /* Set by the caller: filters follow the RFC, and a query of several matches has no value. */
+    bool is_0_5;
     const char *error; /* NULL: there is none */
     size_t error_at;
 };
@@ -28,7 +37,7 @@ static inline bool doc_path_is_root(struct slice text)
 }
 
 bool doc_path_is_legacy(struct slice text);
-/* Whether it is short, valid and singular. */
+/* Whether it is short, singular, and valid in every release. */
 bool doc_path_is_simple(struct slice text);
 /* Of untrusted text.  doc_path_free must follow, also after false. */
 MUST_USE bool doc_path_compile(struct slice text, struct doc_path *out);

@@ -33,19 +33,19 @@ enum path_kind {
     PATH_MATCH,
     PATH_SEARCH,
     PATH_IN,
-    PATH_NOT_IN,
     PATH_COMPARE,
 };
 
-/* How two values can relate. */
-enum { PATH_LESS = 1, PATH_EQUAL = 2, PATH_GREATER = 4, PATH_UNORDERED = 8 };
+/* How two values can relate.  PATH_ALIKE: they are equal, but of a type without order. */
+enum { PATH_UNRELATED = 0, PATH_LESS = 1, PATH_EQUAL = 2, PATH_GREATER = 4, PATH_ALIKE = 8 };
 
 #define PATH_OMITTED INT64_MIN /* a bound of a slice */
 
 struct path_node {
     enum path_kind kind;
     uint32_t child, next;
-    unsigned relations;          /* for which a comparison holds */
+    uint8_t relations;           /* for which a comparison holds */
+    bool is_opposite;            /* of a test of two values */
     uint32_t text_at, text_size; /* in `texts`: a canonical name or literal */
     int64_t start, end, step;    /* of a slice; an index is `start` */
 };

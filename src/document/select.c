@@ -29,7 +29,7 @@ struct pattern {
 struct evaluation {
     struct doc *doc;
     const struct doc_path *path;
-    struct doc_value root;
+    const struct doc_value *root; /* what `$` stands for */
     uint32_t frames;
     int64_t paced; /* doc->steps_left when the pace was last told */
     struct buffer strings[2];
@@ -41,17 +41,28 @@ struct query {
     doc_match_fn *report;
     void *context;
     uint32_t end; /* the segment before which it ends; 0: none */
+    bool clamps;  /* an index before the start names the first element */
 };
 
 /* A value in a filter.  Its text is empty if there is none. */
 struct operand {
     struct doc_value value;
+    const struct path_node *several; /* or else a query that has more than one */
     char digits[TEXT_I64_BYTES_MAX];
 };
 
 struct tally {
     uint32_t count, count_max;
     struct doc_value last;
+};
+
+/* A test of two operands, which holds if it does for any pair of their values. */
+struct pairing {
+    struct evaluation *evaluation;
+    const struct path_node *test;
+    const struct doc_value *current, *root;
+    struct operand left, right;
+    bool holds;
 };
 
 static bool follow(const struct query *query, uint32_t segment, const struct doc_value *value);
@@ -65,12 +76,23 @@ static bool tally_add(void *context, const struct doc_value *match)
     return ++tally->count < tally->count_max;
 }
 
-static struct tally run_query(struct evaluation *evaluation, const struct path_node *node,
-                              const struct doc_value *current, uint32_t count_max)
+static void run_query(struct evaluation *evaluation, const struct path_node *node,
+                      const struct doc_value *current, doc_match_fn *report, void *context)
+{
+    const struct doc_value *root = evaluation->root;
+    const struct doc_value *start = node->kind == PATH_ABSOLUTE ? root : current;
+    bool is_0_5 = evaluation->path->is_0_5;
+    evaluation->root = is_0_5 ? root : start;
+    (void)follow(&(struct query){ evaluation, report, context, .clamps = !is_0_5 }, node->child,
+                 start);
+    evaluation->root = root;
+}
+
+static struct tally tally_of(struct evaluation *evaluation, const struct path_node *node,
+                             const struct doc_value *current, uint32_t count_max)
 {
     struct tally tally = { .count_max = count_max };
-    (void)follow(&(struct query){ evaluation, tally_add, &tally, 0 }, node->child,
-                 node->kind == PATH_ABSOLUTE ? &evaluation->root : current);
+    run_query(evaluation, node, current, tally_add, &tally);
     return tally;
 }
 
@@ -108,11 +130,12 @@ static void evaluate(struct evaluation *evaluation, uint32_t term, const struct 
 {
     const struct doc_path *path = evaluation->path;
     const struct path_node *node = path_node(path, term);
+    const struct path_node *several = NULL;
     if (node->kind == PATH_LITERAL) {
         out->value = doc_literal(path_text(path, node));
     } else if (node->kind == PATH_COUNT) {
         set_number(out,
-                   run_query(evaluation, path_node(path, node->child), current, UINT32_MAX).count);
+                   tally_of(evaluation, path_node(path, node->child), current, UINT32_MAX).count);
     } else if (node->kind == PATH_VALUE) {
         evaluate(evaluation, node->child, current, out);
     } else if (node->kind == PATH_LENGTH) {
@@ -120,16 +143,22 @@ static void evaluate(struct evaluation *evaluation, uint32_t term, const struct 
         replace_by_length(evaluation, out);
         (void)doc_spend(evaluation->doc, 1);
     } else {
-        struct tally tally = run_query(evaluation, node, current, 2);
+        struct tally tally = tally_of(evaluation, node, current, 2);
         out->value = tally.count == 1 ? tally.last : (struct doc_value){ 0 };
+        several = tally.count > 1 && !path->is_0_5 ? node : NULL;
     }
+    out->several = several;
 }
 
 static unsigned relation_of(struct evaluation *evaluation, const struct doc_value *left,
                             const struct doc_value *right)
 {
     struct doc *doc = evaluation->doc;
+    bool is_0_5 = evaluation->path->is_0_5;
     int order = 0;
+    if (left->text.size == 0 || right->text.size == 0) {
+        return is_0_5 && left->text.size == right->text.size ? PATH_EQUAL : PATH_UNRELATED;
+    }
     if (has_type(left, DOC_NUMBER) && has_type(right, DOC_NUMBER)) {
         (void)doc_spend(doc, doc_number_compare_steps(left->text, right->text));
         order = doc_number_compare(left->text, right->text);
@@ -138,10 +167,12 @@ static unsigned relation_of(struct evaluation *evaluation, const struct doc_valu
         struct slice b = doc_string(doc, right, &evaluation->strings[1]);
         order = memcmp(a.data, b.data, a.size < b.size ? a.size : b.size);
         order = order != 0 ? order : (a.size > b.size) - (a.size < b.size);
-    } else if (left->text.size == 0 || right->text.size == 0
-                   ? left->text.size != right->text.size
-                   : !doc_equal(doc, left, right, /* is_strict= */ false)) {
-        return PATH_UNORDERED;
+    } else if (!is_0_5 && has_type(left, DOC_BOOLEAN) && has_type(right, DOC_BOOLEAN)) {
+        order = (left->text.data[0] == 't') - (right->text.data[0] == 't');
+    } else if (!doc_equal(doc, left, right, /* is_strict= */ false)) {
+        return PATH_UNRELATED;
+    } else if (!is_0_5 && doc_is_container(left)) {
+        return PATH_ALIKE;
     }
     return order < 0 ? PATH_LESS : order > 0 ? PATH_GREATER : PATH_EQUAL;
 }
@@ -185,26 +216,66 @@ static bool is_in(struct doc *doc, const struct doc_value *value, const struct d
     return false;
 }
 
+static bool holds_for(const struct pairing *pairing, const struct doc_value *left,
+                      const struct doc_value *right)
+{
+    struct evaluation *evaluation = pairing->evaluation;
+    const struct path_node *test = pairing->test;
+    struct doc *doc = evaluation->doc;
+    if (test->kind == PATH_COMPARE) {
+        return (relation_of(evaluation, left, right) & test->relations) != 0;
+    }
+    if (test->kind == PATH_IN) { /* several values are the list themselves */
+        return pairing->right.several == NULL
+                   ? is_in(doc, left, right)
+                   : (relation_of(evaluation, left, right) & (PATH_EQUAL | PATH_ALIKE)) != 0;
+    }
+    if (!has_type(left, DOC_STRING) || !has_type(right, DOC_STRING)) {
+        return false;
+    }
+    struct doc_regex *regex = regex_of(evaluation, right);
+    return doc_regex_match(doc, regex, doc_string(doc, left, &evaluation->strings[0]),
+                           /* is_whole= */ test->kind == PATH_MATCH);
+}
+
+/* Reports the values of an operand, perhaps from within the query of the other one. */
+static inline void each_value(struct pairing *pairing, const struct operand *operand,
+                              doc_match_fn *report)
+{
+    struct evaluation *evaluation = pairing->evaluation;
+    if (operand->several == NULL) {
+        (void)report(pairing, &operand->value);
+        return;
+    }
+    const struct doc_value *root = evaluation->root;
+    evaluation->root = pairing->root;
+    run_query(evaluation, operand->several, pairing->current, report, pairing);
+    evaluation->root = root;
+}
+
+static bool try_right(void *context, const struct doc_value *right)
+{
+    struct pairing *pairing = context;
+    pairing->holds = holds_for(pairing, &pairing->left.value, right);
+    return !pairing->holds;
+}
+
+static bool try_left(void *context, const struct doc_value *left)
+{
+    struct pairing *pairing = context;
+    pairing->left.value = *left;
+    each_value(pairing, &pairing->right, try_right);
+    return !pairing->holds;
+}
+
 static bool test_values(struct evaluation *evaluation, const struct path_node *node,
                         const struct doc_value *current)
 {
-    struct doc *doc = evaluation->doc;
-    struct operand left;
-    struct operand right;
-    evaluate(evaluation, node->child, current, &left);
-    evaluate(evaluation, path_node(evaluation->path, node->child)->next, current, &right);
-    if (node->kind == PATH_COMPARE) {
-        return (relation_of(evaluation, &left.value, &right.value) & node->relations) != 0;
-    }
-    if (node->kind == PATH_IN || node->kind == PATH_NOT_IN) {
-        return is_in(doc, &left.value, &right.value) == (node->kind == PATH_IN);
-    }
-    if (!has_type(&left.value, DOC_STRING) || !has_type(&right.value, DOC_STRING)) {
-        return false;
-    }
-    struct doc_regex *regex = regex_of(evaluation, &right.value);
-    return doc_regex_match(doc, regex, doc_string(doc, &left.value, &evaluation->strings[0]),
-                           /* is_whole= */ node->kind == PATH_MATCH);
+    struct pairing pairing = { evaluation, node, current, .root = evaluation->root };
+    evaluate(evaluation, node->child, current, &pairing.left);
+    evaluate(evaluation, path_node(evaluation->path, node->child)->next, current, &pairing.right);
+    each_value(&pairing, &pairing.left, try_left);
+    return pairing.holds != node->is_opposite;
 }
 
 static bool holds(struct evaluation *evaluation, uint32_t test, const struct doc_value *current)
@@ -214,7 +285,7 @@ static bool holds(struct evaluation *evaluation, uint32_t test, const struct doc
         return false;
     }
     if (node->kind == PATH_RELATIVE || node->kind == PATH_ABSOLUTE) {
-        return run_query(evaluation, node, current, 1).count > 0;
+        return tally_of(evaluation, node, current, 1).count > 0;
     }
     if (node->kind == PATH_NOT) {
         return !holds(evaluation, node->child, current);
@@ -344,6 +415,7 @@ static bool select_by(const struct query *query, const struct path_node *selecto
                                                                          container);
     }
     int64_t index = selector->start + (selector->start < 0 ? doc_length(doc, container) : 0);
+    index = index < 0 && query->clamps ? 0 : index;
     return index < 0 || index > UINT32_MAX ||
            !doc_element(doc, container, (uint32_t)index, &child) || follow(query, next, &child);
 }
@@ -394,9 +466,10 @@ static bool follow(const struct query *query, uint32_t segment, const struct doc
 
 void doc_select(struct doc *doc, const struct doc_path *path, doc_match_fn *report, void *context)
 {
-    struct evaluation evaluation = { doc, path, .root = doc_root(doc) };
-    evaluation.paced = doc->steps_left + doc->steps_later;
-    (void)follow(&(struct query){ &evaluation, report, context, 0 }, path->first, &evaluation.root);
+    struct doc_value root = doc_root(doc);
+    struct evaluation evaluation = { doc, path, &root,
+                                     .paced = doc->steps_left + doc->steps_later };
+    (void)follow(&(struct query){ &evaluation, report, context, .end = 0 }, path->first, &root);
     if (!path->is_singular) {
         patterns_trim(&evaluation.patterns, 0);
         buffer_free(&evaluation.patterns);
@@ -407,11 +480,12 @@ void doc_select(struct doc *doc, const struct doc_path *path, doc_match_fn *repo
 
 bool doc_select_parent(struct doc *doc, const struct doc_path *path, struct doc_value *out)
 {
-    struct evaluation evaluation = { doc, path, .root = doc_root(doc) };
-    evaluation.paced = doc->steps_left + doc->steps_later;
+    struct doc_value root = doc_root(doc);
+    struct evaluation evaluation = { doc, path, &root,
+                                     .paced = doc->steps_left + doc->steps_later };
     struct tally tally = { .count_max = 1 };
-    (void)follow(&(struct query){ &evaluation, tally_add, &tally, path->last }, path->first,
-                 &evaluation.root);
+    (void)follow(&(struct query){ &evaluation, tally_add, &tally, .end = path->last }, path->first,
+                 &root);
     *out = tally.last;
     return tally.count > 0;
 }

@@ -331,3 +331,18 @@ class Model:
             array[:] = array[max(int(start), clamp(start, array)):clamp(stop, array) + 1]
             return len(array)
         return self.change(key, path, [list], trim)
+
+
+class ValkeyCopy(Model):
+    """Valkey's module reads the name of a member that it lacks as a part of a JSON pointer."""
+
+    def replay(self, name, key, *words):
+        is_missing = name in ("JSON.SET", "JSON.DEL") and words[0] != "$" and not self.find(
+            key, concrete(words[0]))
+        if is_missing and name == "JSON.SET":
+            *parents, [last] = concrete(words[0]).segments
+            assert not re.search("/|~(?![01])", last), f"it would misread {words[0]}"
+            steps = [*parents, [last.replace("~1", "/").replace("~0", "~")]]
+            words = "$" + "".join(map(dumps, steps)), *words[1:]
+        if not is_missing or name == "JSON.SET":
+            super().replay(name, key, *words)

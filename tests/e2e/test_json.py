@@ -22,7 +22,7 @@ import redis
 import cluster
 import harness
 import wire
-from json_model import dumps
+from json_model import Model, ValkeyCopy, dumps
 from sources import FAR_MS, fields_of
 
 NODE = Path(harness.ROOT, "build/node")
@@ -35,14 +35,28 @@ LARGE = {"rows": [{"id": n, "name": f"row {n}"} for n in range(2000)], "text": "
 # Invalid by the RFC, but part of Redis's grammar.
 ACCEPTED = {
     "basic, name shorthand, number", "functions, length, non-singular query arg",
+    *(f"name selector, {quotes} quotes, embedded U+{code:04X}" for quotes in ("single", "double")
+      for code in range(32)),
     *(f"filter, non-singular query in comparison, {query}"
       for query in ("slice", "all children", "descendants", "combined")),
     *(f"filter, {start} non-singular query, {query}, {sign}" for start in ("relative", "absolute")
       for query in ("index", "name", "combined", "wildcard", "slice")
       for sign in ("equal", "not equal", "less-or-equal"))}
+# They compare two missing values, which are unequal in Redis.
+EMPTY = {f"filter, equals, {what}" for what in (
+    "absent from index selector equals absent from name selector", "special nothing",
+    "empty node list and empty node list", "empty node list and special nothing")}
 # Valid, but minidb has no tables of Unicode's categories.
 REFUSED = {f"functions, {name}, filter, {name} function, unicode char class{negated}, uppercase"
            for name in ("match", "search") for negated in ("", " negated")}
+
+
+def changes(feed):
+    """The commands of the next commit."""
+    while (count := int(feed.reply().split()[2])) == 0:
+        pass
+    commands = [[word.decode() for word in feed.reply()] for _ in range(count)]
+    return [words for words in commands if words[0].startswith("JSON.")]
 
 
 def setUpModule():
@@ -50,8 +64,10 @@ def setUpModule():
 
 
 class Case(harness.TestCase):
+    server = SERVER
+
     def setUp(self):
-        self.client = self.enterContext(wire.Client(SERVER.port))
+        self.client = self.enterContext(wire.Client(self.server.port))
         self.call = self.client.call
         self.call("FLUSHALL")
 
@@ -77,6 +93,8 @@ class Standards(Case):
             reply = self.call("JSON.GET", "k", case["selector"].encode(errors="surrogatepass"))
             if case["name"] in REFUSED:
                 self.assertIn("not supported", str(reply))
+            elif case["name"] in EMPTY:
+                self.assertEqual(reply, b"[]", case["name"])
             elif not case.get("invalid_selector"):
                 with self.subTest(case["name"], path=case["selector"]):
                     self.assertIn(reply, [dumps(one).encode()
@@ -109,6 +127,37 @@ class Standards(Case):
             one = rng.choice(["", "^", "(?i)^"]) + pattern(1) + rng.choice(["", "$"])
             self.assertEqual(self.call("JSON.GET", "k", f"$[?(@ =~ {dumps(one)})]").decode(),
                              dumps([text for text in texts if re.search(one, text)]), one)
+
+    def test_narrow_floats_have_the_fewest_digits_that_give_their_bits(self):
+        """Samples of the positive floats, with all powers of two, as dumps and with FPHA."""
+        def pack_bf16(number):
+            fraction, exponent = math.frexp(number)
+            bits = min(8, exponent + 133)
+            return struct.pack("<f", math.ldexp(round(fraction * 2 ** bits), exponent - bits))[2:]
+        rng = random.Random(1)
+        singles = [*(rng.randrange(0x7f000000) for _ in range(3000)), *range(0, 255 << 23, 1 << 23)]
+        for name, tag, form, patterns, pack in (
+                ("FP16", 84, "e", [*range(0, 0x7c00, 64), *range(1, 0x7c00, 7)],
+                 struct.Struct("<e").pack),
+                ("BF16", 65536, "f", [*range(0, 0x7f80, 64), *range(1, 0x7f80, 7)], pack_bf16),
+                ("FP32", 85, "f", singles, struct.Struct("<f").pack)):
+            floats = [one.to_bytes(int(name[2:]) // 8, "little") for one in patterns]
+            exact = [struct.unpack("<" + form, one.rjust(struct.calcsize(form), b"\0"))[0]
+                     for one in floats]
+            array = typed_array(tag, b"".join(floats))
+            payload = wire.dump_payload(b"\x07" + module_value(4, array))
+            self.assertEqual(self.call("RESTORE", "k", 0, payload, "REPLACE"), b"OK")
+            text = self.call("JSON.GET", "k")
+            for got, bits, number in zip(json.loads(text), floats, exact, strict=True):
+                self.assertEqual(pack(got), bits, name)
+                digits = len(f"{got:.12e}".partition("e")[0].rstrip("0")) - 1
+                if name != "FP32" and number.is_integer():
+                    self.assertEqual(got, number, name)
+                elif digits > 1:
+                    self.assertNotEqual(pack(float(f"{number:.{digits - 2}e}")), bits, (name, got))
+            near = json.dumps([one * rng.uniform(1 - 1e-8, 1 + 1e-8) for one in exact])
+            self.assertEqual(self.call("JSON.SET", "k", "$", near, "FPHA", name), b"OK")
+            self.assertTrue(self.call("JSON.GET", "k") == text, name)
 
 
 class Libraries(Case):
@@ -181,9 +230,26 @@ class Libraries(Case):
             with wire.Client(SERVER.port) as feed:
                 feed.call("CHANGES")
                 self.call("JSON.NUMINCRBY", "k", "$..*", 1)
-                while (count := int(feed.reply().split()[2])) == 0:
-                    pass
-                self.assertEqual([feed.reply() for _ in range(count)][-1][2], path)
+                self.assertEqual(changes(feed)[-1][2], path.decode())
+
+    def test_new_names_reach_valkey_and_every_other_copy(self):
+        """A name that is spelled like a pointer to an earlier one, or the reverse, costs most."""
+        small = "a/b", "~", "c~1d", "/~/"
+        for size in 100, 9000:
+            self.store({"x/y": {"s": "s" * size}})
+            copies = [Model(), ValkeyCopy()]
+            for copy in copies:
+                copy.keys["k"] = {"x/y": {"s": "s" * size}}
+            with wire.Client(SERVER.port) as feed:
+                feed.call("CHANGES")
+                for name in *small, "c/d", "a~1b":
+                    self.call("JSON.SET", "k", f'$["x/y"]{dumps([name])}', dumps([name]))
+                    commands = changes(feed)
+                    self.assertTrue(name not in small or len(str(commands)) < 400, name)
+                    for copy in copies:
+                        for words in commands:
+                            copy.replay(*words)
+                        self.assertEqual(dumps(copy.keys["k"]), self.call("JSON.GET", "k").decode())
 
 
 class BadInput(Case):
@@ -247,24 +313,7 @@ class BadInput(Case):
         name = "z" * 1000000
         self.call("JSON.SET", "k", "$", '{"a":0,"%s":0%s}' % (name, ',"a":1' * 200000))
         self.assertEqual(self.call("JSON.GET", "k", "$.*"), b"[1,0]")
-        self.assert_refused(TOO_MUCH, "JSON.MSET", *["k", "$.a", 2] * 300)
-
-    def test_what_the_steps_are_enough_for(self):
-        """Replicas have to agree on these, so a release must not change them."""
-        self.store({"rows": [{"id": n, "text": "t" * 80} for n in range(100000)], "x": 1})
-        self.assertEqual(self.call("JSON.NUMINCRBY", "k", "$..x", 1), b"[2]")
-        self.assertEqual(self.call("JSON.NUMINCRBY", "k", "$.rows[?@.id==7].id", 1), b"[8]")
-        self.assert_refused(TOO_MUCH, "JSON.SET", "k", "$.rows[*].id", 1)
-        self.assert_refused(TOO_MUCH, "JSON.DEL", "k", "$.rows[::6]")
-        self.assertEqual(self.call("JSON.ARRTRIM", "k", "rows", 50000, 50001), 2)
-        self.assertEqual(self.call("JSON.GET", "k", "$..id"), b"[50000,50001]")
-
-    def test_a_patch_pays_for_one_copy_of_all_its_members(self):
-        self.store([{"n": 0}, {"n": 0}])
-        patch = dumps({"n": 1, "text": "t" * 5000000})
-        self.assert_refused(TOO_MUCH, "JSON.MERGE", "k", "$[*]", patch)
-        self.assertEqual(self.call("JSON.MERGE", "k", "$[0]", patch), b"OK")
-        self.assertTrue(self.call("JSON.GET", "k", "[0]").decode() == patch)
+        self.assert_refused(TOO_MUCH, "JSON.MSET", *["k", "$.a", 2] * 3000)
 
     def test_a_small_document_allows_little_work(self):
         self.store([[["x" * 2000]]])
@@ -286,16 +335,92 @@ class BadInput(Case):
         self.assert_refused(TOO_MUCH, "JSON.GET", "k", '$[?(@ =~ "(a?){200}b")]')
 
 
+class Steps(Case):
+    """Replicas have to agree on these, so a release must not change them."""
+
+    def assert_done(self, *words):
+        reply = self.call(*words)
+        replies = reply if type(reply) is list else [reply]
+        self.assertNotIn(wire.Error, map(type, replies), f"{words!r:.80}: {replies[-1]!r:.80}")
+        return reply
+
+    def test_many_arguments(self):
+        names = [f"m{n}" for n in range(40000)]
+        self.store({})
+        self.assert_done("JSON.MSET", *(word for name in names for word in ("k", name, 1)))
+        self.assert_done("JSON.MERGE", "k", "$", dumps(dict.fromkeys(reversed(names), 2)))
+        script = "return redis.call('JSON.GET', 'k', unpack(ARGV))"     # without slices
+        self.assertEqual(len(json.loads(self.assert_done("EVAL", script, 0, *names[:7000]))), 7000)
+        self.assertEqual(json.loads(self.assert_done("JSON.GET", "k", *names)),
+                         dict.fromkeys(names, 2))
+        self.assertEqual(self.assert_done("JSON.MGET", *["k"] * 60000, "m7"), [b"2"] * 60000)
+        self.assert_done("JSON.MERGE", "k", "$", dumps(dict.fromkeys(names)))
+        self.assertEqual(self.call("JSON.GET", "k"), b"{}")
+
+    def test_many_documents(self):
+        keys, cart = range(12000), dumps([{"name": "n" * 40, "price": n} for n in range(14)])
+        self.assert_done("JSON.MSET", *(word for key in keys for word in (key, "$", cart)))
+        self.assert_done("JSON.MSET", *(word for key in keys for word in (key, "$..price", 1)))
+        self.assertEqual({*self.assert_done("JSON.MGET", *keys, "$..price")},
+                         {dumps([1] * 14).encode()})
+
+    def test_every_value_of_a_dense_document(self):
+        count = 500000
+        self.store([1] * count)
+        self.assertEqual(self.assert_done("JSON.NUMMULTBY", "k", "$[?@>0]", 1.5).count(b"1.5"),
+                         count)
+        self.assert_done("JSON.SET", "k", "$..*", "[]")
+        self.assertEqual(self.call("JSON.CLEAR", "k", "$[*]"), 0)
+        self.assert_done("JSON.MERGE", "k", "$[*]", '{"a":true}')
+        self.assertEqual(self.call("JSON.DEL", "k", "$[1:].a"), count - 1)
+        self.assertEqual(self.call("JSON.DEL", "k", "$[1:]"), count - 1)
+        self.assertEqual(self.call("JSON.GET", "k"), b'[{"a":true}]')
+
+    def test_what_multiplies_is_refused(self):
+        self.store([[0] * 100000, ["s" * 1000000]])
+        for words in (("DEL", "k", "$[0][?$[0][?@==1]]"), ("DEL", "k", "$[0][?@==$[0][*].a]"),
+                      ("TYPE", "k", f"$[0][{','.join('*' * 50)}]"),
+                      ("RESP", "k", f"${dumps([1] * 100)}"),
+                      ("ARRPOP", "k", f"${dumps([1] * 200)}"),
+                      ("MSET", *["k", "$[0][0,?@==1]", 0] * 200)):
+            self.assert_refused(TOO_MUCH, f"JSON.{words[0]}", *words[1:])
+        self.assertIn("steps", str(self.call("JSON.MGET", *["k"] * 200, "$[0][?@==1]")[-1]))
+
+
+class StepsAt05(Case):
+    server = harness.Server("--initial-cluster-version", "0.5", "--appendfsync", "no")
+
+    @classmethod
+    def setUpClass(cls):
+        cls.enterClassContext(cls.server)
+
+    def test_what_the_steps_are_enough_for(self):
+        self.store({"rows": [{"id": n, "text": "t" * 80} for n in range(100000)], "x": 1})
+        self.assertEqual(self.call("JSON.NUMINCRBY", "k", "$..x", 1), b"[2]")
+        self.assertEqual(self.call("JSON.NUMINCRBY", "k", "$.rows[?@.id==7].id", 1), b"[8]")
+        self.assert_refused(TOO_MUCH, "JSON.SET", "k", "$.rows[*].id", 1)
+        self.assert_refused(TOO_MUCH, "JSON.DEL", "k", "$.rows[::6]")
+        self.assertEqual(self.call("JSON.ARRTRIM", "k", "rows", 50000, 50001), 2)
+        self.assertEqual(self.call("JSON.GET", "k", "$..id"), b"[50000,50001]")
+
+    def test_a_patch_pays_for_one_copy_of_all_its_members(self):
+        self.store([{"n": 0}, {"n": 0}])
+        patch = dumps({"n": 1, "text": "t" * 5000000})
+        self.assert_refused(TOO_MUCH, "JSON.MERGE", "k", "$[*]", patch)
+        self.assertEqual(self.call("JSON.MERGE", "k", "$[0]", patch), b"OK")
+        self.assertTrue(self.call("JSON.GET", "k", "[0]").decode() == patch)
+
+
 def rdb_string(data):
     size = len(data)
     return (bytes([size]) if size < 64 else struct.pack(">H", 0x4000 | size) if size < 16384
             else struct.pack(">BI", 0x80, size)) + data
 
 
-def module_value(version, data):
+def module_value(version, data, fields=b""):
     letters = string.ascii_uppercase + string.ascii_lowercase + string.digits + "-_"
     name = sum(letters.index(letter) << 58 - 6 * at for at, letter in enumerate("ReJSON-RL"))
-    return struct.pack(">BQB", 0x81, name + version, 5) + rdb_string(data) + b"\0"
+    return struct.pack(">BQB", 0x81, name + version, 5) + rdb_string(data) + fields + b"\0"
 
 
 def cbor_head(major, number):
@@ -352,8 +477,21 @@ class Dumps(Case):
                 self.assertEqual(self.call("JSON.GET", key), dumps(value).encode(), magic)
                 self.assertEqual(self.call("PEXPIRETIME", key), FAR_MS)
 
+    def test_encoding_2_with_and_without_an_index(self):
+        value, path = dumps(SMALL).encode(), self.directory / "old.rdb"
+        fields = {b"plain": b"\2\0", b"indexed": b"\2\1\5\5index\5\5field"}
+        path.write_bytes(b"".join([b"REDIS0009", *(
+            b"\x07" + rdb_string(key) + module_value(2, value, fields[key]) for key in fields),
+            b"\xff", bytes(8)]))
+        self.cli("import", path)
+        self.assertEqual(self.call("JSON.MGET", *fields, "."), [value] * 2)
+        for damaged in b"", b"\2\1", b"\2\1\5\1i", b"\2\0\5\1i":
+            self.assert_refused("Bad data", "RESTORE", "k", 0,
+                                wire.dump_payload(b"\x07" + module_value(2, value, damaged)))
+
     def test_the_typed_arrays_of_rfc_8746(self):
-        cases = [(typed_array(65536, b"\xc0\x3f\x00\xc0"), [1.5, -2.0]),
+        cases = [(b"\xfa" + struct.pack(">f", 0.1), 0.10000000149011612),     # no typed array
+                 (typed_array(65536, b"\xc0\x3f\x00\xc0"), [1.5, -2.0]),
                  (b"\x82\xf9\x3e\x00\xfa\xc0\x00\x00\x00", [1.5, -2.0])]
         for tags, forms, values in (((64, 69, 70, 71), "BHIQ", [1, 255]),
                                     ((72, 77, 78, 79), "bhiq", [-128, 127]),
@@ -516,6 +654,49 @@ class Versions(harness.TestCase):
             self.assertEqual((client.call("DBSIZE"), client.call("MODULE", "LIST")), (0, []))
             self.assertEqual(client.call("CLUSTER", "UPGRADE"), b"OK")
             self.assertEqual(client.pipeline(writes), [b"OK"] * len(writes))
+
+    def test_logged_commands_keep_their_meaning(self):
+        floats = module_value(4, typed_array(85, struct.pack("<f", 0.1)))
+        old_dump = module_value(2, b"1", b"\2\0")
+        cases = [   # a document, a write, and what that makes of it at 0.5 and at 0.6
+            ([[1], [1, 2], [3]], ("JSON.DEL", "$[?@[*]!=1]"), [[1]], [[1], [1, 2]]),
+            ([1, {"a": 1}], ("JSON.DEL", "$[?@.a==@.b]"), [{"a": 1}], [1, {"a": 1}]),
+            ([[1], 2], ("JSON.DEL", "$[?@[-2]]"), [[1], 2], [2]),
+            ([False, True], ("JSON.DEL", "$[?@<true]"), [False, True], [True]),
+            ([[], 1], ("JSON.DEL", "$[?@<=$[0]]"), [1], [[], 1]),
+            ([1, [2, 2]], ("JSON.DEL", "$[?@[?@==$[0]]]"), [1, [2, 2]], [1]),
+            ({}, ("JSON.SET", '$["\t"]', 1), {}, {"\t": 1}),
+            (0, ("JSON.SET", "$", "[1]", "FPHA", "FP32"), 0, [1.0]),
+            (0, ("RESTORE", 0, wire.dump_payload(b"\7" + floats), "REPLACE"),
+             [0.10000000149011612], [0.1]),
+            (0, ("RESTORE", 0, wire.dump_payload(b"\7" + old_dump), "REPLACE"), 0, 1),
+            ([1] * 30000, ("JSON.NUMMULTBY", "$.*", 0.5), [1] * 30000, [0.5] * 30000)]
+
+        def write(client, version):
+            for number, (document, (name, *words), *_) in enumerate(cases):
+                client.call("JSON.SET", f"{version}:{number}", "$", dumps(document))
+                client.call(name, f"{version}:{number}", *words)
+
+        def check(client):
+            for number, (_, words, *results) in enumerate(cases):
+                got = client.call("JSON.MGET", f"5:{number}", f"6:{number}", ".")
+                self.assertTrue(got == [dumps(one).encode() for one in results],
+                                f"{words!r:.80} leaves {got!r:.200}")
+        with harness.Server("--initial-cluster-version", "0.5") as server:
+            with wire.Client(server.port) as client, wire.Client(server.port) as feed:
+                write(client, 5)
+                self.assertIn("needs cluster version 0.6", str(client.call(
+                    "FT.CREATE", "i", "ON", "JSON", "SCHEMA", '$["\t"]', "AS", "t", "TAG")))
+                client.call("JSON.SET", "names", "$", '{"a":1}')
+                feed.call("CHANGES")
+                client.call("JSON.SET", "names", '$["/"]', 1)
+                self.assertEqual(changes(feed), [["JSON.SET", "names", '$["/"]', "1"]])
+                self.assertEqual(client.call("CLUSTER", "UPGRADE"), b"OK")
+                write(client, 6)
+                check(client)
+            server.kill()
+            with wire.Client(server.start().port) as client:
+                check(client)
 
 
 if __name__ == "__main__":

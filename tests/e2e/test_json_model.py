@@ -10,12 +10,12 @@ import random
 import cluster
 import harness
 import wire
-from json_model import Model, Path, Refused, Undefined, concrete, dumps, steps_into
+from json_model import Model, Path, Refused, Undefined, ValkeyCopy, concrete, dumps, steps_into
 
 SEED = int(os.environ.get("JSON_SEED", "1"))
 ROUNDS = int(os.environ.get("JSON_ROUNDS", "3000" if os.environ.get("SOAK") else "360"))
 KEYS = ["k0", "k1", "k2", "k3"]
-NAMES = ["a", "b", "c", "d", "", "x y", "é", "q\"'\\", "0", "n" * 300]
+NAMES = ["a", "b", "c", "d", "", "x y", "é", "q\"'\\", "0", "n" * 300, "a/b", "a~1b"]
 NUMBERS = [0, 1, -1, 2, 7, 127, -129, 70000, 2 ** 53 + 1, -2 ** 63, 2 ** 64 - 1, 1.0, 0.1, -2.5]
 STRINGS = ["", "a", "ab", "Zoë 🛒", "\0\n\"\\", "s" * 70]
 # Around the size at which a document, or a part of one, is no longer packed.
@@ -66,9 +66,14 @@ class Generator(random.Random):
 
         def has(value):
             return type(value) is dict and name in value
+
+        def children(value):
+            return [value[step] for step in steps_into(value)]
         return self.choice([
             (f"@{sign}{bound}", compares), (f"@.{name}", has),
             (f"@.{name} {sign} {bound}", lambda value: has(value) and compares(value[name])),
+            (f"@.*{sign}{bound}", lambda value: any(map(compares, children(value)))),
+            ('"a" != @[*]', lambda value: "a" not in children(value)),
             (f'@.{name} || @ == "a"', lambda value: has(value) or value == "a"),
             ("@ != null && @ != true", lambda value: value is not None and value is not True),
             ('@ =~ "^a|ë"', lambda value: type(value) is str and (value[:1] == "a" or "ë" in value))
@@ -200,7 +205,7 @@ class Commands(harness.TestCase):
         self.documents = model.json_mget(*KEYS, ROOT)
         self.assert_holds(client, f"after {where}: {[words[:3] for words in commands]}")
 
-    def catch_up(self, client, feed, copy, number):
+    def catch_up(self, client, feed, copies, number):
         self.assertEqual(client.call("SET", "mark", number), b"OK")
         is_marked = False
         while not is_marked:
@@ -210,18 +215,21 @@ class Commands(harness.TestCase):
                 if words[1] == "mark":
                     is_marked = True
                 else:
-                    copy.replay(*words)
-        self.assert_same(copy.json_mget(*KEYS, ROOT), self.documents, f"changes of round {number}")
+                    for copy in copies:
+                        copy.replay(*words)
+        for copy in copies:
+            self.assert_same(copy.json_mget(*KEYS, ROOT), self.documents,
+                             f"changes of round {number} in a {type(copy).__name__}")
 
     def compare(self, ports, seed, rounds):
-        generator, model, copy = Generator(seed), Model(), Model()
+        generator, model, copies = Generator(seed), Model(), [Model(), ValkeyCopy()]
         clients = [self.enterContext(wire.Client(port)) for port in ports]
         with wire.Client(ports[0]) as feed:
             self.assertIsInstance(feed.call("CHANGES"), bytes)
             for number in range(rounds):
                 self.run_round(generator.choice(clients), generator, model, number)
                 if number % 5 == 0:
-                    self.catch_up(clients[0], feed, copy, number)
+                    self.catch_up(clients[0], feed, copies, number)
                 if number == rounds - 10:
                     self.assertEqual(clients[0].call("SAVE"), b"OK")
 

@@ -55,8 +55,13 @@ class Ways(harness.TestCase):
         harness.await_true("the replicas are equal", lambda: len(
             {node.command("DEBUG", "DIGEST") for node in self.nodes}) == 1)
 
+    def test_a_long_text_is_narrowed_too(self):
+        text = compact([[0.123456789] * 500] * 800)
+        self.assertEqual(self.clients[1].call("JSON.SET", "v", "$", text, "FPHA", "FP16"), b"OK")
+        self.assertTrue(self.clients[1].call("JSON.GET", "v") == compact([[0.1235] * 500] * 800))
+
     def test_a_read_in_slices_answers_for_its_moment(self):
-        path = '$[?@.s=~"(a?){20}b"].n'
+        path = '$[?@.s=~"(a?){30}b"].n'
         rows = [{"n": n, "s": "a" * 1000 + "bc"[n % 2]} for n in range(250)]
         for client, node in zip(self.clients[:2], self.nodes):
             client.call("JSON.SET", "slow", "$", compact(rows))

@@ -2,7 +2,8 @@
  * fuzz_document.c — any bytes as the text of a JSON document, and as its CBOR.
  *
  * The parser has to accept what jansson accepts, and keep its value.  Canonical text has to stay as
- * it is when it is parsed again, and when it is indented first.
+ * it is when it is parsed again, and when it is indented first.  Narrow floats have to stay as
+ * they are when they are narrowed again.
  */
 #include "base/assert.h"
 #include "document/cbor.h"
@@ -45,12 +46,27 @@ static void check(struct slice text)
     check_against_jansson(text, &parsed);
 }
 
+static void check_narrow(struct slice text, enum doc_width width)
+{
+    CLEANUP(doc_parsed_free) struct doc_parsed parsed;
+    if (doc_parse_narrow(text, width, NULL, &parsed)) {
+        CLEANUP(doc_parsed_free) struct doc_parsed again;
+        CLEANUP(doc_parsed_free) struct doc_parsed plain;
+        ASSERT(doc_parse(text, NULL, &plain));
+        ASSERT(doc_parse_narrow(parsed.text, width, NULL, &again));
+        ASSERT(slice_equal(again.text, parsed.text));
+        check(parsed.text);
+    }
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     CLEANUP(buffer_free) struct buffer converted = { 0 };
     if (size <= 2048) {
         check(slice_make(data, size));
-        if (doc_cbor_to_json(slice_make(data, size), 8192, &converted)) {
+        check_narrow(slice_make(data, size), DOC_FP16 + size % 4);
+        if (doc_cbor_to_json(slice_make(data, size), 8192, /* is_0_5= */ size % 4 == 0,
+                             &converted)) {
             check(buffer_slice(&converted));
         }
     }

@@ -30,7 +30,7 @@ static bool edit_match(void *context, const struct doc_value *match)
     } else if (doc_type_of(match) == DOC_ARRAY) {
         doc_append(&outcome->edits, match, slice_from("1,\"a rather long string\""), 0);
     } else {
-        doc_merge(&outcome->edits, match, slice_from("{\"a\":null,\"b\":{\"c\":1}}"), 2);
+        doc_merge(&outcome->edits, match, slice_from("{\"a\":null,\"b\":{\"c\":1},\"/~\":2}"), 2);
     }
     return outcome->count < 200;
 }
@@ -49,6 +49,7 @@ static bool run(struct slice text, bool is_json, const struct doc_path *path, st
     struct doc doc = doc_of_text(text);
     doc.heap = &heap;
     doc.steps_left = 100000;
+    doc.values_max = path->is_0_5 ? 0 : (uint32_t)text.size / 2 + 1;
     doc_set(&doc, text);
     struct doc before = doc;
     before.pages = tree_share(&doc.pages);
@@ -58,7 +59,7 @@ static bool run(struct slice text, bool is_json, const struct doc_path *path, st
     if (doc_edits_apply(&out->edits)) {
         doc_print(&doc, doc_root(&doc).text, &out->text);
         ASSERT(doc_size(&doc) == out->text.size || doc.error != NULL || !is_json);
-        doc_diff(&before, &doc, check_change, &is_json);
+        doc_diff(&before, &doc, path->is_0_5, check_change, &is_json);
     }
     ASSERT(doc.error != doc_damaged || !is_json);
     doc_edits_free(&out->edits);
@@ -98,6 +99,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     size_t path_size = newline != NULL ? (size_t)(newline - data) : size;
     CLEANUP(doc_path_free) struct doc_path path;
     if (doc_path_compile(slice_make(data, path_size), &path) && newline != NULL) {
+        path.is_0_5 = size % 4 == 0;
         compare_forms(slice_make(newline + 1, size - path_size - 1), &path);
     }
     ASSERT(path.error_at <= path_size);

@@ -358,10 +358,14 @@ def make_documents():
     write("document", "text", text.encode())
     write("document", "duplicates", rb'{"a":true,"\ud83d\uded2":{"b":1,"b":2},"a":false}')
     write("document", "cbor", bytes.fromhex("a2616e9f21f6f93e00ff6176d855480000003f40008047"))
+    write("document", "floats", b"[[0.1, -65504,6e-8,3.14159],[1e38,1],[1,null]]")
+    write("document", "halves", bytes.fromhex("82d85444662e0100da0001000044cd3d7f7f"))
+    write("rdb", "json-2", bytes.fromhex("078145e25238df912c02") + b"\5\3[1]\2\1\5\1i\5\1f\0")
     paths = ["$..*", "a[-1]", "$.a[::-2,1:3]", "$..['a',\"b\",0]",
              "$..[?@>=1 && !(@.c||@==$.a[0])]",
              "$[?length(@.a)>count(@.*) || value(@..c) in [null,{'a':1}]]",
-             r'$..[?@=~"(?i)^(A|[^x-z\\d]){1,3}.*\\b$" || match(@,$.b.a)]']
+             r'$..[?@=~"(?i)^(A|[^x-z\\d]){1,3}.*\\b$" || match(@,$.b.a)]',
+             "$..[?@.*>$..a[*] || @[?@!=$[0]] nin $.b.* || @..a=~$.*.a]", "$['a\tb',?@=='\r']"]
     for number, path in enumerate(paths):
         write("document_path", f"path-{number}", f"{path}\n{text}".encode())
 

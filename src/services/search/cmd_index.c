@@ -25,6 +25,16 @@ static bool lacks_vectors(struct command_ctx *ctx, const struct search_schema *s
     return false;
 }
 
+static bool lacks_paths(struct command_ctx *ctx, const struct search_schema *schema)
+{
+    for (uint32_t i = 0; i < schema->field_count; i++) {
+        if (schema->fields[i].path.has_controls) {
+            return command_lacks(ctx, FEATURE_JSON_PATHS);
+        }
+    }
+    return false;
+}
+
 /* Frees the schema.  NULL: the error is the reply.  `altered` has id 0 for a new index. */
 static void store(struct command_ctx *ctx, struct search_schema *schema,
                   struct index_definition altered, const struct search_error *error)
@@ -32,7 +42,7 @@ static void store(struct command_ctx *ctx, struct search_schema *schema,
     if (schema == NULL) {
         reply_error(ctx->reply, error->text);
     } else if ((schema->filter == NULL || !command_lacks(ctx, FEATURE_INDEX_FILTER)) &&
-               !lacks_vectors(ctx, schema) &&
+               !lacks_vectors(ctx, schema) && !lacks_paths(ctx, schema) &&
                index_catalog_admits(ctx, schema->packed.size, altered.packed.size)) {
         catalog_revise(ctx);
         bool keeps_id = altered.id != 0 && command_has(ctx, FEATURE_ALTER_IN_PLACE);

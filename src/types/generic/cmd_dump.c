@@ -129,6 +129,7 @@ static enum rdb_result check_value(const struct command_ctx *ctx, struct slice v
 {
     struct rdb_reader reader = { .rest = value,
                                  .bytes_left = bytes,
+                                 .is_0_5 = !command_has(ctx, FEATURE_JSON_DUMPS),
                                  .is_0_3 = !command_has(ctx, FEATURE_LONG_ELEMENTS),
                                  .is_0_2 = is_0_2 };
     uint64_t text_bytes = 0;
@@ -146,7 +147,9 @@ static bool payload_check(struct command_ctx *ctx, struct slice payload)
     struct slice value = rdb_payload_value(payload);
     struct rdb_form form;
     if (rdb_take_form(&(struct rdb_reader){ .rest = value }, &form) == RDB_OK &&
-        form.number == RDB_FORM_MODULE && command_lacks(ctx, type_rows[form.type].feature)) {
+        form.number == RDB_FORM_MODULE &&
+        (command_lacks(ctx, type_rows[form.type].feature) ||
+         (form.module == RDB_MODULE_JSON_INDEXED && command_lacks(ctx, FEATURE_JSON_DUMPS)))) {
         return false;
     }
     bool is_0_2 = !command_has(ctx, FEATURE_RESTORE_8_8);
@@ -234,6 +237,7 @@ static enum kv_type restore_put(struct command_ctx *ctx, struct slice value, uin
 {
     struct rdb_reader reader = { .rest = value,
                                  .bytes_left = UINT64_MAX,
+                                 .is_0_5 = !command_has(ctx, FEATURE_JSON_DUMPS),
                                  .is_0_2 = !command_has(ctx, FEATURE_RESTORE_8_8) };
     struct rdb_form form;
     bool is_put = rdb_take_form(&reader, &form) == RDB_OK &&

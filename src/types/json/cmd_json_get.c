@@ -6,6 +6,7 @@
  */
 #include "types/json/commands.h"
 
+#include "base/mem.h"
 #include "command/args.h"
 #include "document/print.h"
 #include "document/scan.h"
@@ -55,7 +56,9 @@ static bool add_path(struct selection *selection, const struct doc_path *path)
 {
     selection->count = 0;
     buffer_append(&selection->text, "[", !selection->is_legacy);
+    int64_t steps = doc_allowance_begin(&selection->doc, JSON_LOOKUP_STEPS);
     doc_select(&selection->doc, path, add_match, selection);
+    doc_allowance_end(&selection->doc, steps);
     buffer_append(&selection->text, "]", !selection->is_legacy);
     return !selection->is_legacy || selection->count > 0 || selection->doc.error != NULL;
 }
@@ -153,6 +156,17 @@ static void get_again(struct command_ctx *ctx, const struct items *value, const 
     }
 }
 
+/* A read in slices cannot refuse a path as too new. */
+static bool are_valid(struct command_ctx *ctx, const struct buffer *listed)
+{
+    bool is_valid = true;
+    for (size_t i = 0; is_valid && i < listed->size / sizeof(struct slice); i++) {
+        CLEANUP(doc_path_free) struct doc_path path;
+        is_valid = json_compile(ctx, ((const struct slice *)listed->data)[i], &path);
+    }
+    return is_valid;
+}
+
 void json_get_command(struct command_ctx *ctx)
 {
     CLEANUP(buffer_free) struct buffer listed = { 0 };
@@ -171,16 +185,16 @@ void json_get_command(struct command_ctx *ctx)
     }
     struct doc doc = json_doc_of(&value);
     struct json_budget budget = json_budget_of(ctx);
-    json_budget_lend(&budget, &doc);
-    bool may_slice = budget.left == DOCUMENT_STEPS_MAX && json_may_slice(ctx, &value);
+    json_budget_lend(&budget, &doc, /* is_repeated= */ false);
+    bool may_slice = budget.granted == DOCUMENT_STEPS_MAX && json_may_slice(ctx, &value);
     doc.steps_left = may_slice ? JSON_UNSLICED_STEPS : doc.steps_left;
     if (get(ctx, &value, &doc, &listed, &format)) {
         return;
     }
-    if (may_slice) {
-        json_reply_sliced(ctx, &value, get_again);
-    } else {
+    if (!may_slice) {
         reply_errorf(ctx->reply, "ERR %s", doc_too_costly);
+    } else if (are_valid(ctx, &listed)) {
+        json_reply_sliced(ctx, &value, get_again);
     }
 }
 
@@ -192,6 +206,7 @@ void json_mget_command(struct command_ctx *ctx)
         return;
     }
     struct json_budget budget = json_budget_of(ctx);
+    uint32_t *firsts = json_first_keys(ctx, ctx->argc - 2, 1);
     reply_array(ctx->reply, ctx->argc - 2);
     for (uint32_t at = 1; at + 1 < ctx->argc; at++) {
         const struct kv_entry *entry = db_read(ctx, ctx->argv[at]);
@@ -203,7 +218,7 @@ void json_mget_command(struct command_ctx *ctx)
         items_of(&value, entry);
         CLEANUP(selection_free)
         struct selection selection = { json_doc_of(&value), .is_legacy = path.is_legacy };
-        json_budget_lend(&budget, &selection.doc);
+        json_budget_lend(&budget, &selection.doc, /* is_repeated= */ firsts[at - 1] != at - 1);
         if (add_path(&selection, &path)) {
             reply_selection(ctx, &value, &selection, &(struct doc_indenter){ 0 });
         } else {
@@ -211,4 +226,5 @@ void json_mget_command(struct command_ctx *ctx)
         }
         budget.left = selection.doc.steps_left;
     }
+    mem_free(firsts);
 }

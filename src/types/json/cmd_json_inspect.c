@@ -12,6 +12,7 @@
 enum { RESP_DEPTH_MAX = REPLY_DEPTH_MAX - 8 };
 
 enum { VALUE_STEPS = 10 }; /* to write one into a reply */
+enum { VALUE_BYTES = 32 }; /* that it takes there at most, beside its text */
 
 /* What a command answers instead of a value.  Redis differs from command to command. */
 enum fallback { AS_NULL, AS_NO_KEY, AS_NO_MATCH, AS_NOT_THE_TYPE, AS_WRONG_TYPE };
@@ -70,6 +71,9 @@ static void describe_all(struct json_call *call, const struct inspection *inspec
             inspection->describe(&call->doc, inspection, json_match(call, i), &reply);
         } else {
             reply_null(&reply);
+        }
+        if (kept.size > DOCUMENT_BYTES_MAX + (uint64_t)VALUE_BYTES * call->doc.values_max) {
+            (void)doc_fail(&call->doc, doc_too_costly);
         }
     }
     if (reply.owed > 0) {

@@ -4,7 +4,6 @@
 #include "types/json/commands.h"
 
 #include "base/mem.h"
-#include "base/sort.h"
 #include "command/args.h"
 #include "types/json/json_argument.h"
 #include "types/json/json_call.h"
@@ -105,14 +104,14 @@ static void set(struct command_ctx *ctx, struct setting setting, enum key_event 
 
 void json_set_command(struct command_ctx *ctx)
 {
-    struct setting setting = {
-        .only_new = ctx->argc == 5 && args_is(ctx, 4, "nx"),
-        .only_existing = ctx->argc == 5 && args_is(ctx, 4, "xx"),
-    };
-    if (ctx->argc > 4 && !setting.only_new && !setting.only_existing) {
-        (void)args_syntax_error(ctx);
-    } else {
-        set(ctx, setting, NOTIFY_JSON_SET);
+    struct json_set_options options = json_set_options_of(ctx->argc, ctx->argv);
+    if (options.error != NULL) {
+        reply_error(ctx->reply, options.error);
+    } else if (options.width == DOC_ANY_WIDTH || !command_lacks(ctx, FEATURE_JSON_FPHA)) {
+        set(ctx,
+            (struct setting){ .only_new = options.only_new,
+                              .only_existing = options.only_existing },
+            NOTIFY_JSON_SET);
     }
 }
 
@@ -127,8 +126,8 @@ void json_merge_command(struct command_ctx *ctx)
 
 /* ── JSON.MSET: it changes copies, and stores them when all triples have succeeded ───────────── */
 
+/* Only the first triple of each key uses it. */
 struct triple {
-    struct triple *first; /* with the same key; only that one has the rest */
     struct doc copy;
     struct buffer packed; /* the copy's text */
     bool existed, is_changed, is_replaced;
@@ -137,34 +136,6 @@ struct triple {
 static uint32_t key_at(uint32_t triple)
 {
     return 1 + 3 * triple;
-}
-
-static int compare_keys(const void *one, const void *other, void *context)
-{
-    const struct command_ctx *ctx = context;
-    const struct slice *a = &ctx->argv[key_at(load_u32(one))];
-    const struct slice *b = &ctx->argv[key_at(load_u32(other))];
-    if (a->size != b->size) {
-        return a->size < b->size ? -1 : 1;
-    }
-    return slice_equal(*a, *b) ? (a > b) - (a < b) : memcmp(a->data, b->data, a->size);
-}
-
-static struct triple *triples_new(struct command_ctx *ctx, uint32_t count)
-{
-    struct triple *triples = mem_zalloc(count * sizeof(*triples));
-    uint32_t *order = mem_alloc(count * sizeof(*order));
-    for (uint32_t i = 0; i < count; i++) {
-        order[i] = i;
-    }
-    sort_first(order, count, sizeof(*order), count, compare_keys, ctx);
-    for (uint32_t i = 0; i < count; i++) {
-        bool repeats =
-            i > 0 && slice_equal(ctx->argv[key_at(order[i])], ctx->argv[key_at(order[i - 1])]);
-        triples[order[i]].first = repeats ? triples[order[i - 1]].first : &triples[order[i]];
-    }
-    mem_free(order);
-    return triples;
 }
 
 static void keep_text(struct triple *triple)
@@ -193,7 +164,7 @@ static bool copy_take(struct command_ctx *ctx, struct slice key, struct triple *
 
 /* `at`: of the triple's key. */
 static bool copy_change(struct command_ctx *ctx, uint32_t at, struct triple *triple,
-                        struct json_budget *budget)
+                        bool is_repeated, struct json_budget *budget)
 {
     CLEANUP(doc_path_free) struct doc_path path;
     CLEANUP(doc_parsed_free) struct doc_parsed parsed = { 0 };
@@ -201,7 +172,8 @@ static bool copy_change(struct command_ctx *ctx, uint32_t at, struct triple *tri
     if (!json_compile(ctx, ctx->argv[at + 1], &path) || !json_argument(ctx, at + 2, &parsed)) {
         return false;
     }
-    json_budget_lend(budget, &triple->copy);
+    json_budget_lend(budget, &triple->copy, is_repeated);
+    int64_t steps = doc_allowance_begin(&triple->copy, JSON_LOOKUP_STEPS);
     if (doc_path_is_root(ctx->argv[at + 1])) {
         json_argument_set(ctx, at + 2, &parsed, &triple->copy);
         triple->is_changed = triple->is_replaced = true;
@@ -214,6 +186,7 @@ static bool copy_change(struct command_ctx *ctx, uint32_t at, struct triple *tri
         reply_error(ctx->reply, not_at_root);
         return false;
     }
+    doc_allowance_end(&triple->copy, steps);
     budget->left = triple->copy.steps_left;
     keep_text(triple);
     return json_is_sound(ctx, &triple->copy);
@@ -243,16 +216,18 @@ void json_mset_command(struct command_ctx *ctx)
         command_reply_arity(ctx->reply, ctx->command);
         return;
     }
-    struct triple *triples = triples_new(ctx, count);
+    struct triple *triples = mem_zalloc(count * sizeof(*triples));
+    uint32_t *firsts = json_first_keys(ctx, count, 3);
     struct json_budget budget = json_budget_of(ctx);
     bool is_good = true;
     for (uint32_t i = 0; i < count; i++) {
         (void)db_look(ctx, ctx->argv[key_at(i)]); /* across groups, one round fetches them all */
     }
     for (uint32_t i = 0; is_good && i < count; i++) {
-        struct triple *first = triples[i].first;
-        is_good = (first != &triples[i] || copy_take(ctx, ctx->argv[key_at(i)], first)) &&
-                  copy_change(ctx, key_at(i), first, &budget);
+        struct triple *first = &triples[firsts[i]];
+        bool is_repeated = firsts[i] != i;
+        is_good = (is_repeated || copy_take(ctx, ctx->argv[key_at(i)], first)) &&
+                  copy_change(ctx, key_at(i), first, is_repeated, &budget);
     }
     for (uint32_t i = 0; i < count; i++) {
         is_good = is_good &&
@@ -260,6 +235,7 @@ void json_mset_command(struct command_ctx *ctx)
         doc_free(&triples[i].copy);
         buffer_free(&triples[i].packed);
     }
+    mem_free(firsts);
     mem_free(triples);
     if (is_good) {
         reply_ok(ctx->reply);

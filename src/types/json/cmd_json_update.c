@@ -233,9 +233,9 @@ static struct result compute(struct json_call *call, const struct update *update
         return (struct result){ 0 };
     }
     struct slice text = doc_edits_keep(&call->edits, doc_number_text(&number));
-    (void)doc_spend(&call->doc, doc_is_integer(text)             ? INTEGER_STEPS
-                                : update->operation == DOC_POWER ? POWER_STEPS
-                                                                 : DOUBLE_STEPS);
+    (void)doc_edits_spend(&call->edits, doc_is_integer(text)             ? INTEGER_STEPS
+                                        : update->operation == DOC_POWER ? POWER_STEPS
+                                                                         : DOUBLE_STEPS);
     doc_replace(&call->edits, old, text, 0);
     return (struct result){ RESULT_TEXT, .text = text };
 }

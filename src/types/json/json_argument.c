@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "command/calls.h"
 #include "db/preparsed.h"
 #include "document/cut.h"
 #include "document/path.h"
@@ -23,6 +24,46 @@ struct preparsed_json {
     struct tree_heap heap;
     uint64_t heap_bytes;
 };
+
+static enum doc_width width_named(struct slice name)
+{
+    static const char *const names[] = {
+        [DOC_FP16] = "fp16", [DOC_BF16] = "bf16", [DOC_FP32] = "fp32", [DOC_FP64] = "fp64"
+    };
+    unsigned width = DOC_FP64;
+    while (width != DOC_ANY_WIDTH && !slice_equal_nocase(name, names[width])) {
+        width--;
+    }
+    return width;
+}
+
+struct json_set_options json_set_options_of(uint32_t argc, const struct slice *argv)
+{
+    struct json_set_options options = { 0 };
+    for (uint32_t at = 4; at < argc && options.error == NULL; at++) {
+        bool has_condition = options.only_new || options.only_existing;
+        if (!has_condition && slice_equal_nocase(argv[at], "nx")) {
+            options.only_new = true;
+        } else if (!has_condition && slice_equal_nocase(argv[at], "xx")) {
+            options.only_existing = true;
+        } else if (options.width == DOC_ANY_WIDTH && at + 1 < argc &&
+                   slice_equal_nocase(argv[at], "fpha")) {
+            options.width = width_named(argv[++at]);
+            options.error = options.width == DOC_ANY_WIDTH ? "ERR invalid FPHA type" : NULL;
+        } else {
+            options.error = "ERR syntax error";
+        }
+    }
+    return options;
+}
+
+static bool parse(const struct call *call, uint32_t at, struct pace *pace, struct doc_parsed *out)
+{
+    enum doc_width width = call->command->opcode == OPCODE_json_set
+                               ? json_set_options_of(call->argc, call->argv).width
+                               : DOC_ANY_WIDTH;
+    return doc_parse_narrow(call->argv[at], width, pace, out);
+}
 
 static void release(struct preparsed *preparsed)
 {
@@ -59,8 +100,8 @@ static void cut(struct preparsed *preparsed, const struct keyspace *keyspace)
     doc_graft_cut(&json->graft);
 }
 
-struct preparsed *json_preparse(const struct command *command, const struct slice *argv,
-                                uint32_t at, struct pace *pace)
+struct preparsed *json_preparse(const struct command *command, uint32_t argc,
+                                const struct slice *argv, uint32_t at, struct pace *pace)
 {
     struct preparsed_json *json = mem_zalloc(sizeof(*json));
     json->preparsed.release = release;
@@ -71,7 +112,8 @@ struct preparsed *json_preparse(const struct command *command, const struct slic
     bool is_mset = command->opcode == OPCODE_json_mset;
     bool is_value =
         is_mset ? at % 3 == 0 : at == (command->opcode == OPCODE_json_arrinsert ? 4 : 3);
-    if (doc_parse(argv[at], pace, &json->parsed) && is_value &&
+    struct call call = { .command = command, .argc = argc, .argv = argv };
+    if (parse(&call, at, pace, &json->parsed) && is_value &&
         command->opcode != OPCODE_json_strappend &&
         json->parsed.text.size > thresholds.document_bytes) {
         bool is_document =
@@ -89,7 +131,8 @@ bool json_argument(struct command_ctx *ctx, uint32_t at, struct doc_parsed *out)
         *out = json->parsed;
         out->rewritten = (struct buffer){ 0 };
     }
-    if (json != NULL ? out->error == NULL : doc_parse(ctx->argv[at], /* pace= */ NULL, out)) {
+    struct call call = { .command = ctx->command, .argc = ctx->argc, .argv = ctx->argv };
+    if (json != NULL ? out->error == NULL : parse(&call, at, /* pace= */ NULL, out)) {
         return true;
     }
     reply_errorf(ctx->reply, "ERR %s at line %u column %u", out->error, out->line, out->column);

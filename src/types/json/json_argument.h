@@ -10,6 +10,14 @@
 #include "document/document.h"
 #include "document/parse.h"
 
+/* What follows the value of JSON.SET. */
+struct json_set_options {
+    bool only_new, only_existing;
+    enum doc_width width;
+    const char *error; /* NULL: there is none */
+};
+struct json_set_options json_set_options_of(uint32_t argc, const struct slice *argv);
+
 /* doc_parsed_free must follow.  False: the error was answered. */
 MUST_USE bool json_argument(struct command_ctx *ctx, uint32_t at, struct doc_parsed *out);
 /* For doc_edits.graft. */

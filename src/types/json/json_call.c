@@ -3,6 +3,8 @@
  */
 #include "types/json/json_call.h"
 
+#include "base/mem.h"
+#include "base/sort.h"
 #include "base/text.h"
 #include "document/number.h"
 
@@ -12,28 +14,64 @@ enum { MATCH_STEPS = 20 }; /* to keep a match, and to answer for it */
 
 const char json_no_key[] = "ERR could not perform this operation on a key that doesn't exist";
 
-static void grant(struct json_budget *budget, uint64_t bytes)
+static void grant(struct json_budget *budget, uint64_t bytes, bool is_repeated)
 {
     int64_t most = DOCUMENT_STEPS_MAX - budget->granted;
     int64_t steps = (int64_t)bytes * STEPS_PER_BYTE;
     steps = steps < most ? steps : most;
     budget->granted += steps;
-    budget->left += steps;
+    budget->left += steps + (budget->is_0_5 || is_repeated ? 0 : (int64_t)bytes * JSON_PASS_STEPS);
 }
 
 struct json_budget json_budget_of(const struct command_ctx *ctx)
 {
-    struct json_budget budget = { STEPS_MIN, STEPS_MIN };
+    struct json_budget budget = { STEPS_MIN, STEPS_MIN, !command_has(ctx, FEATURE_JSON_BATCHES) };
     for (uint32_t at = 2; at < ctx->argc; at++) {
-        grant(&budget, ctx->argv[at].size);
+        grant(&budget, ctx->argv[at].size, /* is_repeated= */ false);
     }
     return budget;
 }
 
-void json_budget_lend(struct json_budget *budget, struct doc *doc)
+void json_budget_lend(struct json_budget *budget, struct doc *doc, bool is_repeated)
 {
-    grant(budget, doc->packed.size + tree_bytes(&doc->pages));
+    uint64_t bytes = doc->packed.size + tree_bytes(&doc->pages);
+    grant(budget, bytes, is_repeated);
     doc->steps_left = budget->left;
+    doc->values_max = budget->is_0_5 ? 0 : (uint32_t)(bytes / strlen("0,") + 1);
+}
+
+struct keys {
+    const struct slice *first;
+    size_t stride;
+};
+
+/* Equal keys stay in their order. */
+static int compare_keys(const void *one, const void *other, void *context)
+{
+    const struct keys *keys = context;
+    const struct slice *a = &keys->first[load_u32(one) * keys->stride];
+    const struct slice *b = &keys->first[load_u32(other) * keys->stride];
+    if (a->size != b->size) {
+        return a->size < b->size ? -1 : 1;
+    }
+    return slice_equal(*a, *b) ? (a > b) - (a < b) : memcmp(a->data, b->data, a->size);
+}
+
+uint32_t *json_first_keys(const struct command_ctx *ctx, uint32_t count, uint32_t stride)
+{
+    struct keys keys = { &ctx->argv[1], stride };
+    uint32_t *firsts = mem_alloc(2 * (size_t)count * sizeof(*firsts));
+    uint32_t *order = firsts + count;
+    for (uint32_t i = 0; i < count; i++) {
+        order[i] = i;
+    }
+    sort_first(order, count, sizeof(*order), count, compare_keys, &keys);
+    for (uint32_t i = 0; i < count; i++) {
+        bool repeats = i > 0 && slice_equal(keys.first[order[i] * keys.stride],
+                                            keys.first[order[i - 1] * keys.stride]);
+        firsts[order[i]] = repeats ? firsts[order[i - 1]] : order[i];
+    }
+    return firsts;
 }
 
 bool json_has_at_most(struct command_ctx *ctx, uint32_t argc)
@@ -47,7 +85,8 @@ bool json_has_at_most(struct command_ctx *ctx, uint32_t argc)
 bool json_compile(struct command_ctx *ctx, struct slice text, struct doc_path *out)
 {
     if (doc_path_compile(text, out)) {
-        return true;
+        out->is_0_5 = !command_has(ctx, FEATURE_JSON_PATHS);
+        return !out->has_controls || !command_lacks(ctx, FEATURE_JSON_PATHS);
     }
     reply_errorf(ctx->reply, "ERR invalid path at position %zu: %s", out->error_at, out->error);
     return false;
@@ -119,7 +158,7 @@ bool json_call_begin(struct json_call *call, struct command_ctx *ctx, struct sli
     call->exists = !items_is_empty(&call->value);
     call->doc = json_doc_of(&call->value);
     struct json_budget budget = json_budget_of(ctx);
-    json_budget_lend(&budget, &call->doc);
+    json_budget_lend(&budget, &call->doc, /* is_repeated= */ false);
     return true;
 }
 
@@ -127,7 +166,8 @@ static bool add_match(void *context, const struct doc_value *match)
 {
     struct json_call *call = context;
     buffer_append(&call->matches, match, sizeof(*match));
-    return doc_spend(&call->doc, MATCH_STEPS) && (!call->path.is_legacy || is_write(call));
+    return doc_spend_on_value(&call->doc, json_match_count(call), MATCH_STEPS) &&
+           (!call->path.is_legacy || is_write(call));
 }
 
 bool json_call_select(struct json_call *call)

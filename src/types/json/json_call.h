@@ -29,14 +29,25 @@ struct json_call {
 
 extern const char json_no_key[];
 
-/* A command's steps grow with its arguments and documents, up to DOCUMENT_STEPS_MAX.  So a
- * transaction of short commands on small documents is short, too. */
+/* A command's steps grow with its arguments and documents: quickly up to DOCUMENT_STEPS_MAX, and
+ * without an end by JSON_PASS_STEPS for each byte, which pay for a few passes over them.  So only a
+ * path that multiplies its work runs out, and short commands on small documents are short. */
+enum {
+    JSON_PASS_STEPS = 16,
+    JSON_LOOKUP_STEPS = 8192, /* the allowance of each of many paths or keys */
+};
 struct json_budget {
-    int64_t granted, left;
+    int64_t granted; /* of DOCUMENT_STEPS_MAX */
+    int64_t left;
+    bool is_0_5; /* DOCUMENT_STEPS_MAX is all that it gets */
 };
 struct json_budget json_budget_of(const struct command_ctx *ctx);
-/* Adds the document's share, and gives it all that is left. */
-void json_budget_lend(struct json_budget *budget, struct doc *doc);
+/* Adds the document's share, and gives it all that is left.  is_repeated: it has had its share. */
+void json_budget_lend(struct json_budget *budget, struct doc *doc, bool is_repeated);
+
+/* Of `count` keys that stand `stride` apart from argv[1] on: for each, the number of the first one
+ * that is equal to it.  The caller frees the result. */
+uint32_t *json_first_keys(const struct command_ctx *ctx, uint32_t count, uint32_t stride);
 
 /* What compiling costs, in a command with any number of paths. */
 static inline uint64_t json_path_steps(struct slice path)

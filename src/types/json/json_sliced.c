@@ -7,6 +7,7 @@
 #include "base/seal.h"
 #include "io/linux/io_fiber.h"
 #include "storage/kv/kv_seal.h"
+#include "types/json/json_call.h"
 
 struct sliced {
     struct gap gap;
@@ -30,10 +31,12 @@ static void run_read(void *context)
 {
     struct sliced *sliced = context;
     struct doc doc = json_doc_of(&sliced->value);
+    struct json_budget budget = json_budget_of(&sliced->ctx);
+    json_budget_lend(&budget, &doc, /* is_repeated= */ false);
     if (sliced->fiber != NULL) {
         doc.pace = &sliced->pace;
+        doc.steps_later = doc.steps_left - DOCUMENT_STEPS_MAX + JSON_SLICED_STEPS;
         doc.steps_left = 0;
-        doc.steps_later = JSON_SLICED_STEPS;
     }
     reply_begin_bare(&sliced->reply, sliced->gap.protocol, &sliced->said);
     sliced->reply.gaps_left = 1;
@@ -117,6 +120,9 @@ void json_reply_sliced(struct command_ctx *ctx, const struct items *value, json_
                                         .argc = ctx->argc,
                                         .argv = sliced->argv,
                                         .seed = ctx->seed,
+                                        .logged_under = ctx->logged_under != 0
+                                                            ? ctx->logged_under
+                                                            : ctx->keyspace->cluster_version,
                                         .reply = &sliced->reply };
     reply_gap(ctx->reply, &sliced->gap);
 }

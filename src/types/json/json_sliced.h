@@ -10,11 +10,11 @@
 
 enum {
     JSON_UNSLICED_STEPS = DOCUMENT_STEPS_MAX / 8, /* a read that can be sliced gets so many first */
-    JSON_SLICED_STEPS = DOCUMENT_STEPS_MAX * 8,
+    JSON_SLICED_STEPS = DOCUMENT_STEPS_MAX * 8,   /* in the place of DOCUMENT_STEPS_MAX */
 };
 
-/* Answers for `doc`, which is that of `value`.  Of the context it may use the arguments, the seed
- * and the reply. */
+/* Answers for `doc`, which is that of `value`.  Of the context it may use the arguments, the seed,
+ * the version and the reply. */
 typedef void json_read_fn(struct command_ctx *ctx, const struct items *value,
                           const struct doc *doc);
 

@@ -14,6 +14,7 @@
 #include "document/path.h"
 #include "document/print.h"
 #include "types/json/commands.h"
+#include "types/json/json_call.h"
 
 void json_doc_store(struct items *value, const struct doc *doc)
 {
@@ -42,19 +43,33 @@ static struct doc unmetered(const struct items *value)
 
 /* ── RDB ─────────────────────────────────────────────────────────────────────────────────────── */
 
+/* Encoding 2 may go on with the names of a search index and of its field. */
+static bool skip_index(struct rdb_reader *reader)
+{
+    CLEANUP(buffer_free) struct buffer room = { 0 };
+    struct slice name;
+    uint64_t has_index = 0;
+    bool is_good = rdb_take_unsigned(reader, &has_index);
+    for (int left = has_index > 0 ? 2 : 0; is_good && left > 0; left--) {
+        is_good = rdb_take_bytes(reader, &room, &name);
+    }
+    return is_good;
+}
+
 static bool rdb_read(struct rdb_reader *reader, struct rdb_form form, struct items *value)
 {
     CLEANUP(buffer_free) struct buffer room = { 0 };
     CLEANUP(buffer_free) struct buffer converted = { 0 };
     struct slice text;
-    if (!rdb_take_bytes(reader, &room, &text)) {
+    if (!rdb_take_bytes(reader, &room, &text) ||
+        (form.module == RDB_MODULE_JSON_INDEXED && !skip_index(reader))) {
         return false;
     }
     size_t paid_bytes = text.data == room.data ? text.size : 0; /* for being decompressed */
     if (form.module == RDB_MODULE_JSON_CBOR) {
         uint64_t most = reader->bytes_left < DOCUMENT_BYTES_MAX ? reader->bytes_left + paid_bytes
                                                                 : DOCUMENT_BYTES_MAX;
-        if (!doc_cbor_to_json(text, most, &converted)) {
+        if (!doc_cbor_to_json(text, most, reader->is_0_5, &converted)) {
             reader->is_too_large |= converted.size > most;
             return false;
         }
@@ -160,7 +175,8 @@ static bool emit(const struct items *before, const struct items *after, struct e
     if (before != NULL && (before->large == NULL || out->is_edit)) {
         struct doc old = json_doc_of(before);
         struct doc new = json_doc_of(after);
-        doc_diff(&old, &new, emit_change, &emission);
+        bool is_0_5 = !feature_is_on(out->cluster_version, FEATURE_JSON_NAMES);
+        doc_diff(&old, &new, is_0_5, emit_change, &emission);
         out->is_lost |= new.error != NULL;
     } else {
         emit_change(&emission, &(struct doc_change){ DOC_CHANGE_SET, slice_from("$"),
@@ -174,8 +190,7 @@ static bool emit(const struct items *before, const struct items *after, struct e
 
 enum {
     SPELLED_TIMES = 4, /* 1e15 is stored with all its zeros */
-    COPIES_BYTES_MAX =
-        3 * DOCUMENT_STEPS_MAX, /* with their index; more would take too many steps */
+    INDEXED_TIMES = 3, /* a text with the index of its names */
 };
 
 static enum repetition repetition(const struct call *call)
@@ -208,10 +223,14 @@ static uint64_t growth(const struct kv_entry *entry, const struct call *call, ui
     if (repetition(call) == REPEATS_NOTHING) {
         return bytes > SPELLED_TIMES * ITEMS_SMALL_BYTES_MAX ? bytes : 0;
     }
-    uint64_t matches = (fresh_bytes + (entry != NULL ? kv_entry_data_bytes(entry) : 0)) / 2;
-    bool has_other_keys = is_mset && call->argc > 4;
-    return bytes + (!has_other_keys && matches < COPIES_BYTES_MAX / bytes ? matches * bytes
-                                                                          : COPIES_BYTES_MAX);
+    if (is_mset && call->argc > 4) { /* the other keys may be as large as any */
+        return bytes + (uint64_t)(call->argc / 3) * INDEXED_TIMES * DOCUMENT_BYTES_MAX;
+    }
+    uint64_t stored = fresh_bytes + (entry != NULL ? kv_entry_data_bytes(entry) : 0);
+    uint64_t steps =
+        DOCUMENT_STEPS_MAX + JSON_PASS_STEPS * (stored + bytes); /* one copies a byte */
+    uint64_t most = INDEXED_TIMES * (steps < DOCUMENT_BYTES_MAX ? steps : DOCUMENT_BYTES_MAX);
+    return bytes + (stored / 2 < most / bytes ? stored / 2 * bytes : most);
 }
 
 const struct type_ops json_type_ops = {

@@ -253,7 +253,7 @@ static void world_check(struct world *world, struct doc before)
     CHECK(slice_equal(buffer_slice(&printed), expected));
     CHECK_EQ(doc_size(&world->doc), expected.size);
     world->diff_bytes = 0;
-    doc_diff(&before, &world->doc, follow_change, world);
+    doc_diff(&before, &world->doc, /* is_0_5= */ false, follow_change, world);
     CHECK(slice_equal(text_of(&texts, json_array_get(world->copy, 0)), expected));
     doc_free(&before);
 }
@@ -429,7 +429,7 @@ TEST(no_change_on_the_way_makes_a_copy_too_large)
     }
     CHECK(doc_edits_apply(&edits));
     world.diff_bytes = 0;
-    doc_diff(&before, &world.doc, follow_change, &world);
+    doc_diff(&before, &world.doc, /* is_0_5= */ false, follow_change, &world);
     CHECK_EQ(world.diff_bytes, strlen("$[10,10,\"and this one stays as it is\"]"));
     doc_free(&before);
     world_end(&world);

@@ -138,7 +138,7 @@ TEST(cbor_becomes_json)
         { "83 18 64 39 01 00 1b ff ff ff ff ff ff ff ff", "[100,-257,18446744073709551615]" },
         { "83 f9 c1 00 fa 3e 80 00 00 fb 3f b9 99 99 99 99 99 9a", "[-2.5,0.25,0.1]" },
         { "82 d8 40 41 ff d8 4d 44 fe ff 00 01", "[[255],[-2,256]]" },
-        { "82 d8 54 42 00 02 da 00 01 00 00 42 c0 bf", "[[0.000030517578125],[-1.5]]" },
+        { "82 d8 54 42 00 02 da 00 01 00 00 42 c0 bf", "[[0.0000305],[-1.5]]" },
         { "f9 7c 00", NULL },       /* infinity */
         { "d8 41 42 00 01", NULL }, /* big-endian */
         { "d8 45 41 00", NULL },    /* half an element */
@@ -150,12 +150,13 @@ TEST(cbor_becomes_json)
         for (size_t at = 0; at < strlen(cases[i][0]); at += 3) {
             buffer_append_byte(&cbor, (char)strtol(cases[i][0] + at, NULL, 16));
         }
-        CHECK_EQ(doc_cbor_to_json(buffer_slice(&cbor), SIZE_MAX, &json), cases[i][1] != NULL);
+        CHECK_EQ(doc_cbor_to_json(buffer_slice(&cbor), SIZE_MAX, false, &json),
+                 cases[i][1] != NULL);
         CHECK(cases[i][1] == NULL || slice_equal(buffer_slice(&json), slice_from(cases[i][1])));
         json.size = 0;
-        CHECK(!doc_cbor_to_json(buffer_slice(&cbor), 2, &json));
+        CHECK(!doc_cbor_to_json(buffer_slice(&cbor), 2, false, &json));
         while (cases[i][1] != NULL && cbor.size-- > 0) {
-            CHECK(!doc_cbor_to_json(buffer_slice(&cbor), SIZE_MAX, &json));
+            CHECK(!doc_cbor_to_json(buffer_slice(&cbor), SIZE_MAX, false, &json));
         }
     }
 }

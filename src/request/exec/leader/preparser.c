@@ -66,8 +66,8 @@ static void parse_all(void *context)
     size_t count = preparser->arguments.size / sizeof(*list);
     for (size_t i = 0; i < count && !preparser->pace.is_cancelled; i++) {
         const struct call *call = &list[i].call;
-        struct preparsed *result =
-            call->command->preparse(call->command, call->argv, list[i].at, &preparser->pace);
+        struct preparsed *result = call->command->preparse(call->command, call->argc, call->argv,
+                                                           list[i].at, &preparser->pace);
         if (result->finish != NULL && !preparser->pace.is_cancelled) {
             result->finish(result, preparser->keyspace);
         }
