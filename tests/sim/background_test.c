@@ -63,7 +63,7 @@ static void write_until(struct machine *machine, uint32_t hashes, uint64_t left)
     uint64_t most = 0;
     for (uint32_t i = 0; i < WRITES_MAX && stored(machine, hashes) > left; i++) {
         uint64_t before = stored(machine, hashes);
-        CHECK(begins(ASK(machine, "DEL", "other"), ":0"));
+        CHECK(begins(ASK(machine, "PERSIST", "other"), ":0"));
         uint64_t gone = before - stored(machine, hashes);
         most = gone > most ? gone : most;
     }

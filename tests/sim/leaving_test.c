@@ -110,7 +110,7 @@ TEST(a_pop_that_is_dropped_at_the_leader_takes_those_behind_it_along)
     struct several nodes = far_apart(3, 0);
     CHECK_EQ(number_of(ASK(nodes.leader, "RPUSH", "q", "job")), 1);
     cut_off(&nodes, nodes.leader);
-    send_text(nodes.leader, "DEL none\r\n"); /* the pop waits until this is applied */
+    send_text(nodes.leader, "PERSIST none\r\n"); /* the pop waits until this is applied */
     wait_ms(&nodes, 2);
     send_and_close(&nodes, nodes.leader, "INCR k\r\nLMPOP 2 none q LEFT\r\nINCRBY k 10\r\n", 1);
     wait_ms(&nodes, 400);

@@ -230,7 +230,7 @@ TEST(nothing_is_left_of_a_key_that_expires_under_its_lock)
     struct replica *replica = replica_of(scene.part, scene.p);
     CHECK(begins(request(&scene, scene.witness, "SET %p secret PX 60", 50), "+OK"));
     replica->halt_index = replica->applied; /* the lock is taken now, and the key read later */
-    (void)request(&scene, scene.home, "DEL {%p}x", 5);
+    (void)request(&scene, scene.home, "PERSIST {%p}x", 5);
     (void)request(&scene, scene.coordinator, "EXEC 2 INCR %h 4 SETRANGE %p 100000 x", 100);
     halt_followers(&scene.nodes, false);
     CHECK(begins(heard(scene.coordinator, 100), "*2\r\n:1\r\n:100001\r\n"));
