@@ -14,12 +14,6 @@ void client_node_name(const char *host, uint16_t port, char *out, size_t size)
     (void)snprintf(out, size, is_v6 ? "[%s]:%u" : "%s:%u", host, (unsigned)port);
 }
 
-struct slice client_host_bare(struct slice host)
-{
-    bool has_brackets = host.size > 2 && host.data[0] == '[' && host.data[host.size - 1] == ']';
-    return has_brackets ? slice_make(host.data + 1, host.size - 2) : host;
-}
-
 bool client_node_parse(struct slice text, uint16_t port, struct client_node *out)
 {
     const char *colon = text.size > 0 ? memrchr(text.data, ':', text.size) : NULL;

@@ -39,8 +39,13 @@ MUST_USE bool client_node_parse(struct slice text, uint16_t port, struct client_
 /* "127.0.0.1:7001" or "[::1]:7001". */
 void client_node_name(const char *host, uint16_t port, char *out, size_t size);
 
-/* "::1" for "[::1]"; any other host as it is. */
-struct slice client_host_bare(struct slice host);
+/* "::1" for "[::1]"; any other host as it is.  Inline, because the TLS part of libminidb.a is
+ * linked apart from the rest. */
+static inline struct slice client_host_bare(struct slice host)
+{
+    bool has_brackets = host.size > 2 && host.data[0] == '[' && host.data[host.size - 1] == ']';
+    return has_brackets ? slice_make(host.data + 1, host.size - 2) : host;
+}
 
 /* "host:port", "host", "[::1]:7001"; several with spaces or commas.  False: it is none. */
 MUST_USE bool client_nodes_give(struct client_nodes *nodes, struct slice text);
