@@ -267,6 +267,15 @@ class Copies(Case):
                 self.assertEqual(ours[field], theirs[field])
         self.assertEqual(ours[b"stopwords_list"], [b"der"])
 
+    def test_an_import_names_the_indexes_that_its_user_may_not_read(self):
+        self.do(self.source, "FT.CREATE", "everything", "SCHEMA", "x", "TAG")
+        self.do(self.source, "ACL", "SETUSER", "u", "on", ">p", "+@all", "~doc:*")
+        result = run(self.target.port, "import", f"127.0.0.1:{self.source.port}",
+                     "--source-user", "u", "--source-pass", "p")
+        self.assertEqual(result[0], 1, result)
+        self.assertRegex(result[1] + result[2], "everything.*does not show its schema")
+        self.holds(self.target, i=30)
+
     def test_a_replica_without_search_gets_only_the_keys(self):
         replica = self.enterContext(harness.Server(
             "--replicaof", "127.0.0.1", str(self.source.port), kind="redis"))

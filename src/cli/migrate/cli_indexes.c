@@ -212,6 +212,18 @@ static bool info_read(struct source *source, struct slice name)
     return true;
 }
 
+static void name_forget(struct buffer *names, struct slice name)
+{
+    struct buffer others = { 0 };
+    for (struct slice rest = buffer_slice(names), other; rdb_texts_next(&rest, &other);) {
+        if (!slice_equal(other, name)) {
+            rdb_texts_add(&others, other);
+        }
+    }
+    buffer_free(names);
+    *names = others;
+}
+
 enum { DUMP_FIRST_NODE = 2 }; /* after the array and the revision */
 
 bool cli_indexes_read(struct source *source)
@@ -222,13 +234,13 @@ bool cli_indexes_read(struct source *source)
         rdb_texts_add(&names, cli_text(reply, at));
     }
     reply = names.size > 0 ? source_try(source, "FT._DUMP") : reply;
-    if (reply != NULL && reply->nodes[0].kind == CLI_ARRAY) {
-        for (uint32_t at = DUMP_FIRST_NODE; at < reply->count; at++) {
-            index_note(&source->import->catalog.indexes,
-                       index_definition_of(cli_text(reply, at)).packed);
-        }
-        return true;
+    for (uint32_t at = DUMP_FIRST_NODE;
+         reply != NULL && reply->nodes[0].kind == CLI_ARRAY && at < reply->count; at++) {
+        struct slice packed = index_definition_of(cli_text(reply, at)).packed;
+        index_note(&source->import->catalog.indexes, packed);
+        name_forget(&names, index_definition_name(packed));
     }
+    /* What remains are all indexes of another server, or those that the user may not query. */
     bool is_good = reply != NULL;
     struct slice name;
     for (struct slice rest = buffer_slice(&names); is_good && rdb_texts_next(&rest, &name);) {
