@@ -117,6 +117,11 @@ bool mapped_check(const struct mapped *file, uint32_t databases, struct rdb_file
         }
         return false;
     }
+    if (!rdb_file_is_whole(out)) {
+        return cli_fail(
+            error, "%s: its checksum is wrong: something in it is damaged (nothing was written)",
+            file->path);
+    }
     if (out->is_newer) {
         (void)fprintf(
             stderr,
@@ -124,10 +129,7 @@ bool mapped_check(const struct mapped *file, uint32_t databases, struct rdb_file
             "records are of known types\n",
             file->path, out->version);
     }
-    return rdb_file_is_whole(out) ||
-           cli_fail(error,
-                    "%s: its checksum is wrong: something in it is damaged (nothing was written)",
-                    file->path);
+    return true;
 }
 
 bool mapped_goes_on(const struct rdb_file *checked)
