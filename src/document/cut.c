@@ -189,8 +189,8 @@ struct slice doc_graft_attach(struct doc_writer *writer, const struct doc_graft 
     enum { OWN_ROWS = 2 }; /* the header and the root page */
     struct doc *doc = writer->doc;
     struct doc from = graft->doc;
-    ASSERT(writer->header.next_id <=
-           graft->first_id); /* the trees are joined in the order of ids */
+    /* The trees are joined in the order of ids. */
+    ASSERT(writer->header.next_id <= graft->first_id);
     struct slice root = doc_root(&from).text;
     struct tree pages =
         tree_share_range(doc->heap, &from.pages, OWN_ROWS, tree_count(&from.pages) - OWN_ROWS);

@@ -385,6 +385,9 @@ class Steps(Case):
                       ("MSET", *["k", "$[0][0,?@==1]", 0] * 200)):
             self.assert_refused(TOO_MUCH, f"JSON.{words[0]}", *words[1:])
         self.assertIn("steps", str(self.call("JSON.MGET", *["k"] * 200, "$[0][?@==1]")[-1]))
+        self.store([{"a": n} for n in range(300)])      # each pass is short, but they add up
+        self.assertIn("steps", str(self.call("JSON.MGET", *["k"] * 50000, "$..z")[-1]))
+        self.assert_refused(TOO_MUCH, "JSON.MSET", *["k", "$..[?@.a==299].a", 299] * 20000)
 
 
 class StepsAt05(Case):

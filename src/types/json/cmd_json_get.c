@@ -56,7 +56,7 @@ static bool add_path(struct selection *selection, const struct doc_path *path)
 {
     selection->count = 0;
     buffer_append(&selection->text, "[", !selection->is_legacy);
-    int64_t steps = doc_allowance_begin(&selection->doc, JSON_LOOKUP_STEPS);
+    int64_t steps = doc_allowance_begin(&selection->doc, json_lookup_steps(path));
     doc_select(&selection->doc, path, add_match, selection);
     doc_allowance_end(&selection->doc, steps);
     buffer_append(&selection->text, "]", !selection->is_legacy);

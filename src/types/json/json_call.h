@@ -32,10 +32,7 @@ extern const char json_no_key[];
 /* A command's steps grow with its arguments and documents: quickly up to DOCUMENT_STEPS_MAX, and
  * without an end by JSON_PASS_STEPS for each byte, which pay for a few passes over them.  So only a
  * path that multiplies its work runs out, and short commands on small documents are short. */
-enum {
-    JSON_PASS_STEPS = 16,
-    JSON_LOOKUP_STEPS = 8192, /* the allowance of each of many paths or keys */
-};
+enum { JSON_PASS_STEPS = 16 };
 struct json_budget {
     int64_t granted; /* of DOCUMENT_STEPS_MAX */
     int64_t left;
@@ -53,6 +50,12 @@ uint32_t *json_first_keys(const struct command_ctx *ctx, uint32_t count, uint32_
 static inline uint64_t json_path_steps(struct slice path)
 {
     return 32 + 4 * path.size;
+}
+
+/* The allowance of each of many paths or keys: enough to find one value by names and indexes. */
+static inline uint64_t json_lookup_steps(const struct doc_path *path)
+{
+    return path->is_singular ? 8192 : 0;
 }
 
 /* The path at argv[at], or the root if there is none. */
