@@ -137,7 +137,12 @@ class Field:
             return [self.folded(tag.strip()) for tag in text.split(self.separator or "\0")]
         if self.kind == "GEO":
             return [float(part) for part in value.split(",")]
-        return struct.unpack(f"<{self.size}{self.code}", value) if type(value) is bytes else value
+        if type(value) is not bytes:
+            return value
+        if self.code == "brain":
+            return [struct.unpack("<f", bytes(2) + value[at:at + 2])[0]
+                    for at in range(0, len(value), 2)]
+        return struct.unpack(f"<{self.size}{self.code}", value)
 
     def distance(self, one, other):
         if self.metric == "L2":

@@ -186,8 +186,8 @@ class Examples(harness.TestCase):
         self.assertGreaterEqual(len(files), 2)
         for path in files:
             with open(path, encoding="utf-8") as file:
-                # test_archive.py looks for those of the continuous backup.
-                used = set(re.findall(r"\bminidb_(?!backup_)[a-z0-9_]+", file.read()))
+                # test_archive.py and test_offsite.py look for those of their programs.
+                used = set(re.findall(r"\bminidb_(?!backup_|offsite_)[a-z0-9_]+", file.read()))
             for name in used:
                 base = re.sub("_(bucket|sum|count)$", "", name)
                 self.assertTrue(name in types or types.get(base) == "histogram", (path, name))

@@ -22,7 +22,7 @@ INSIDE = ("inside", "on", ">word", "~in:*", "+@all", "-@dangerous", "+sort", "+s
           "+readout", "+sync", "+info")
 FREE = {"AUTH", "HELLO", "QUIT", "RESET"}       # anybody may send these
 LINES_OF_A_KIND = 3
-GOOD_ROW = re.compile(r"^(?:\[.*?\] +)?([A-Z][^|\\\n]*?) +\| (?!\(error)", re.M)
+GOOD_ROW = re.compile(r"^(?:\[[^]]*\] +)?([A-Z][^|\\\n]*?) +\| (?!\(error)", re.M)
 
 
 def is_error(reply):
