@@ -9,8 +9,6 @@
 #include "rdb/rdb_packed.h"
 #include "rdb/rdb_skip.h"
 
-#include <stdlib.h>
-
 enum { FORM_PACKED = 29, FORM_PACKED_BY_ID, FORM_PLAIN, FORM_PLAIN_BY_ID };
 enum { NAMES_PACKED, NAMES_PLAIN };
 enum { VERSION_MIN = 15, FIRST_CAPACITY = 16 };
@@ -27,35 +25,33 @@ bool rdb_form_has_template(unsigned form)
 
 /* ── the templates of a file ─────────────────────────────────────────────────────────────────── */
 
-static int compare_ids(const void *one, const void *other)
+/* Of the first one whose id is not lower. */
+static uint32_t place_of(const struct rdb_templates *templates, uint64_t id)
 {
-    const struct rdb_template *a = one, *b = other;
-    return (a->id > b->id) - (a->id < b->id);
+    uint32_t low = 0, high = templates->count;
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        if (templates->all[middle].id < id) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
 }
 
-/* NULL also if any id comes twice. */
-static const struct rdb_template *template_find(struct rdb_templates *templates, uint64_t id)
+static const struct rdb_template *template_find(const struct rdb_templates *templates, uint64_t id)
 {
-    if (templates == NULL || templates->count == 0) {
-        return NULL;
-    }
-    if (templates->sorted < templates->count) {
-        qsort(templates->all, templates->count, sizeof(*templates->all), compare_ids);
-        for (uint32_t i = 1; i < templates->count; i++) {
-            if (templates->all[i - 1].id == templates->all[i].id) {
-                return NULL;
-            }
-        }
-        templates->sorted = templates->count;
-    }
-    return bsearch(&(struct rdb_template){ .id = id }, templates->all, templates->count,
-                   sizeof(*templates->all), compare_ids);
+    uint32_t at = templates != NULL ? place_of(templates, id) : 0;
+    return templates != NULL && at < templates->count && templates->all[at].id == id
+               ? &templates->all[at]
+               : NULL;
 }
 
 bool rdb_templates_take(struct rdb_templates *templates, struct slice *rest)
 {
     struct rdb_template new = { 0 };
-    if (!rdb_take_length(rest, &new.id)) {
+    if (!rdb_take_length(rest, &new.id) || template_find(templates, new.id) != NULL) {
         return false;
     }
     new.names.data = rest->data;
@@ -63,8 +59,10 @@ bool rdb_templates_take(struct rdb_templates *templates, struct slice *rest)
         return false;
     }
     new.names.size = (size_t)(rest->data - new.names.data);
+    uint32_t at = place_of(templates, new.id);
     ARRAY_RESERVE(templates->all, templates->count, templates->capacity, FIRST_CAPACITY);
-    templates->all[templates->count++] = new;
+    memmove(templates->all + at + 1, templates->all + at, (templates->count++ - at) * sizeof(new));
+    templates->all[at] = new;
     return true;
 }
 
@@ -140,8 +138,8 @@ static bool own_names_take(struct strings *names, struct rdb_reader *reader)
 }
 
 /* Leaves both before their first string. */
-static bool hash_begin(struct rdb_templates *templates, unsigned form, struct rdb_reader *reader,
-                       struct strings *names, struct strings *values)
+static bool hash_begin(const struct rdb_templates *templates, unsigned form,
+                       struct rdb_reader *reader, struct strings *names, struct strings *values)
 {
     bool is_by_id = form == FORM_PACKED_BY_ID || form == FORM_PLAIN_BY_ID;
     uint64_t id = 0;
@@ -165,8 +163,8 @@ static bool hash_begin(struct rdb_templates *templates, unsigned form, struct rd
     return rdb_take_length(&names->rest, &names->count);
 }
 
-bool rdb_template_expand(struct rdb_templates *templates, unsigned form, struct rdb_reader *reader,
-                         struct buffer *out)
+bool rdb_template_expand(const struct rdb_templates *templates, unsigned form,
+                         struct rdb_reader *reader, struct buffer *out)
 {
     struct strings names = { 0 }, values = { 0 };
     bool is_good = hash_begin(templates, form, reader, &names, &values) && names.count > 0;

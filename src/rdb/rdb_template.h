@@ -25,16 +25,15 @@ struct rdb_templates {
     struct rdb_template {
         uint64_t id;
         struct slice names; /* with their count */
-    } * all;                /* owned */
+    } * all;                /* owned, by id */
     uint32_t count, capacity;
-    uint32_t sorted; /* the count when they were last sorted by id */
 };
 
-/* What follows the opcode.  False: it is malformed. */
+/* What follows the opcode.  False: it is malformed, or its id is taken. */
 MUST_USE bool rdb_templates_take(struct rdb_templates *templates, struct slice *rest);
 void rdb_templates_free(struct rdb_templates *templates);
 
 /* Takes a value of such a form, and appends what follows the first byte of a plain hash.
  * `templates`: NULL for a payload.  False: it is malformed, or reader->is_too_large. */
-MUST_USE bool rdb_template_expand(struct rdb_templates *templates, unsigned form,
+MUST_USE bool rdb_template_expand(const struct rdb_templates *templates, unsigned form,
                                   struct rdb_reader *reader, struct buffer *out);

@@ -258,8 +258,7 @@ class Files(Case):
                 self.assertEqual(client.call("HGETALL", f"h{i}"), wanted)
         for wrong in (b"\x20" + text(b"h") + b"\x0a" + plain,
                       b"\x1e" + text(b"h") + text(listpack([b"9", *values, b"more"])),
-                      b"\x1e" + text(b"h") + text(listpack([b"9", b"few"])),
-                      templates + records[0]):
+                      b"\x1e" + text(b"h") + text(listpack([b"9", b"few"])), templates):
             self.fails("damaged", "import", self.rdb(b"REDIS0015", templates, wrong))
         for wrong in (b"\x1e" + packed, b"\x1f\x01\x00", b"\x1f\x02" + counted + plain,
                       b"\x1f\x01" + counted + plain + b"\x00"):
