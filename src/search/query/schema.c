@@ -462,7 +462,7 @@ struct search_schema *search_schema_parse(const struct slice *words, uint32_t co
     return parse_appended(slice_from(""), words, count, error);
 }
 
-/* Frees `altered` if a name of the filter has come to mean another field of the hashes. */
+/* Frees `altered` if a name of the filter has come to mean something else. */
 static struct search_schema *with_same_filter(const struct search_schema *schema,
                                               struct search_schema *altered,
                                               struct search_error *error)
@@ -471,8 +471,9 @@ static struct search_schema *with_same_filter(const struct search_schema *schema
     for (uint32_t i = 0; altered != NULL && plan != NULL && i < plan->column_count; i++) {
         const struct plan_column *column = &plan->columns[i];
         const struct search_field *field = search_schema_field(altered, column->name);
-        if (column->source == PLAN_HASH_FIELD && column->field == NULL && field != NULL &&
-            !slice_equal(field->identifier, column->identifier)) {
+        if (column->field == NULL && field != NULL &&
+            (column->source != PLAN_HASH_FIELD ||
+             !slice_equal(field->identifier, column->identifier))) {
             search_error_set(error,
                              "ERR the index's FILTER already uses the name of the new field");
             search_schema_free(altered);
