@@ -636,7 +636,8 @@ class Memory(harness.TestCase):
                                pause_s=0.2)
 
     def test_large_documents_fill_maxmemory_as_strings_do(self):
-        with (cluster.Cluster(3, "--partitions", "16", "--appendfsync", "no", "--maxmemory", "30mb",
+        """They take 22 MB and a node 7 for itself.  The rest is for entries under way."""
+        with (cluster.Cluster(3, "--partitions", "16", "--appendfsync", "no", "--maxmemory", "36mb",
                               groups=4) as nodes, wire.Client(nodes[0].port) as client):
             text = dumps(["t" * 600] * 1600)
             for n in range(20):
