@@ -70,8 +70,11 @@ const char *packed_skip(enum kv_type type, const char *from, uint32_t count)
 const char *packed_find(enum kv_type type, struct slice text, struct slice member,
                         uint32_t *out_rank)
 {
+    if (text.size == 0) {
+        return NULL;
+    }
     size_t last = member.size - 1;
-    const char *at = text.size == 0 ? NULL : text.data + 1;
+    const char *at = text.data + 1;
     for (uint32_t rank = 0, count = packed_count(text); rank < count; rank++) {
         struct slice one;
         const char *next = read_slice(at, &one);

@@ -386,7 +386,7 @@ void stream_pendings(const struct items_large *stream, const struct stream_group
 bool stream_pendings_next(struct stream_pendings *pendings, struct stream_pending *out)
 {
     enum { NEAR_ROWS = 4 };
-    struct tree_item owned;
+    struct tree_item owned = { 0 };
     struct tree_item row;
     if (pendings->owner != 0 && !names_next(&pendings->owned, &owned)) {
         return false;
