@@ -13,11 +13,11 @@
 #include "cli/changes/cli_changes.h"
 #include "cli/cli_certificates.h"
 #include "cli/cli_login.h"
+#include "cli/cli_move.h"
 #include "cli/cli_nodes.h"
 #include "cli/cli_secret.h"
 #include "cli/cli_stop.h"
 #include "cli/cli_tls.h"
-#include "cli/migrate/cli_move.h"
 #include "cli/verify/verify.h"
 
 #include "base/database.h"

@@ -4,7 +4,7 @@
  * No file suits them all: each of the two has its own form for fields that expire, and a listpack
  * that one version needs crashes another (rdb_packed.h).
  *
- * Read next: rdb_value.h, cli/migrate/cli_export.c.
+ * Read next: rdb_value.h, cli/backup/cli_export.c.
  */
 #pragma once
 

@@ -14,7 +14,7 @@
  * (modules, arrays) do not end the reading.  A later version is read if its records are known.
  * Nobody has to vouch for the bytes.
  *
- * Read next: rdb_value.h, cli/migrate/cli_import.c.
+ * Read next: rdb_value.h, cli/import/cli_import.c.
  */
 #pragma once
 

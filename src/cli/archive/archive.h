@@ -13,8 +13,8 @@
 #pragma once
 
 #include "cli/archive/increment.h"
-#include "cli/migrate/cli_files.h"
-#include "cli/migrate/cli_move.h"
+#include "cli/backup/cli_files.h"
+#include "cli/cli_move.h"
 
 #define ARCHIVE_BASE ".base"
 #define ARCHIVE_FINISHED ".aof"

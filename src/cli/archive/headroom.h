@@ -9,7 +9,7 @@
  */
 #pragma once
 
-#include "cli/migrate/cli_load.h"
+#include "cli/load/cli_load.h"
 
 struct headroom {
     bool may_fill;         /* no reserve is kept, and a key that might fit is written */

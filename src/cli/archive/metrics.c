@@ -4,7 +4,7 @@
 #include "cli/archive/metrics.h"
 
 #include "base/limits.h"
-#include "cli/migrate/cli_move.h"
+#include "cli/cli_move.h"
 #include "network/http/http_request.h"
 
 #include <errno.h>

@@ -10,8 +10,8 @@
 #include "cli/archive/cli_time.h"
 #include "cli/archive/dating.h"
 #include "cli/archive/sidecar_watch.h"
-#include "cli/migrate/cli_key_set.h"
-#include "cli/migrate/cli_replay.h"
+#include "cli/import/cli_key_set.h"
+#include "cli/import/cli_replay.h"
 #include "io/linux/io_machine.h"
 #include "services/table.h"
 

@@ -11,9 +11,9 @@
 #pragma once
 
 #include "cli/archive/sidecar.h"
-#include "cli/migrate/cli_catalog.h"
-#include "cli/migrate/cli_files.h"
-#include "cli/migrate/cli_origin.h"
+#include "cli/backup/cli_files.h"
+#include "cli/backup/cli_origin.h"
+#include "cli/import/cli_catalog.h"
 
 struct moment;
 

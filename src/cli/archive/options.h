@@ -3,7 +3,7 @@
  */
 #pragma once
 
-#include "cli/migrate/cli_move.h"
+#include "cli/cli_move.h"
 
 /* False: it is none of them. */
 bool archive_flag(struct cli_move_options *options, const char *name);

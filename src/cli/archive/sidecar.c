@@ -5,7 +5,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "cli/migrate/cli_files.h"
+#include "cli/backup/cli_files.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -8,8 +8,8 @@
 #pragma once
 
 #include "base/position.h"
-#include "cli/migrate/cli_load.h"
-#include "cli/migrate/cli_origin.h"
+#include "cli/backup/cli_origin.h"
+#include "cli/load/cli_load.h"
 
 MUST_USE bool sidecar_write_position(const char *dir, struct position position,
                                      struct buffer *error);

@@ -4,7 +4,7 @@
 #include "cli/changes/cli_guard.h"
 
 #include "base/database.h"
-#include "cli/migrate/cli_move.h"
+#include "cli/cli_move.h"
 
 #include <stdio.h>
 

@@ -4,8 +4,8 @@
 #include "cli/standby/cli_apply.h"
 
 #include "base/text.h"
-#include "cli/migrate/cli_load.h"
-#include "cli/migrate/cli_origin.h"
+#include "cli/backup/cli_origin.h"
+#include "cli/load/cli_load.h"
 
 #include <errno.h>
 #include <inttypes.h>

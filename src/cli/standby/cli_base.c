@@ -8,7 +8,7 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "cli/changes/cli_guard.h"
-#include "cli/migrate/cli_redis.h"
+#include "cli/import/cli_redis.h"
 
 #include <inttypes.h>
 

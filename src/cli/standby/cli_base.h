@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "cli/migrate/cli_import.h"
+#include "cli/import/cli_import.h"
 #include "cli/standby/cli_apply.h"
 
 /* Whether the standby may take a base from the source of this position.  False: import->error. */

@@ -3,7 +3,7 @@
  */
 #include "cli/standby/cli_peer.h"
 
-#include "cli/migrate/cli_load.h"
+#include "cli/load/cli_load.h"
 
 #include <errno.h>
 #include <poll.h>

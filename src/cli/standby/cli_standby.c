@@ -6,7 +6,7 @@
 #include "cli/changes/cli_changes.h"
 #include "cli/changes/cli_guard.h"
 #include "cli/cli_trouble.h"
-#include "cli/migrate/cli_redis.h"
+#include "cli/import/cli_redis.h"
 #include "cli/standby/cli_base.h"
 
 #include <inttypes.h>

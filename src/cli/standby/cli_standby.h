@@ -8,7 +8,7 @@
  */
 #pragma once
 
-#include "cli/migrate/cli_source.h"
+#include "cli/import/cli_source.h"
 
 enum cli_standby_end {
     CLI_STANDBY_UNFIT,   /* nothing was done: the import has to follow key by key */

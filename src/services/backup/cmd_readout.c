@@ -6,7 +6,7 @@
  *   READOUT key ticket 0 TWICE    after its last piece the partition begins again at piece 0
  *   READOUT key GROUP             begins to read all partitions of that one's group
  *   READOUT key ALL               begins to read all partitions, of whichever groups
- *   READOUT key ORIGIN            tells of that one's group (cli/migrate/cli_origin.h)
+ *   READOUT key ORIGIN            tells of that one's group (cli/backup/cli_origin.h)
  *
  * The answer is a map: `partition` and how many `partitions` there are, the `ticket`, 0 with the
  * last piece, how many `keys` begin in the piece, and the piece as `data`.  The pieces of a

@@ -1,0 +1,178 @@
+/*
+ * cli_feed_events.c — see cli_feed.h: keyspace events.
+ *
+ * The server has to be told to send them (notify-keyspace-events), and sends none for FLUSHDB,
+ * SWAPDB, and what consumers do to a stream.  That these were called shows in its statistics.  So
+ * does any other command that may have changed a key without an event, or may have turned them off.
+ * That holds only where one process runs all commands, and counts them.
+ */
+#include "base/hash.h"
+#include "base/text.h"
+#include "cli/import/cli_feed.h"
+#include "services/table.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+static const char setting[] = "notify-keyspace-events";
+static const char pattern[] = "__keyevent@*__:*";
+
+/* ── the setting ─────────────────────────────────────────────────────────────────────────────── */
+
+static bool flags_set(struct feed *feed, const char *flags)
+{
+    const struct slice args[4] = { slice_from("CONFIG"), slice_from("SET"), slice_from(setting),
+                                   slice_from(flags) };
+    return source_ask(feed->source, args, 4) != NULL;
+}
+
+static bool flags_widen(struct feed *feed)
+{
+    struct events_feed *events = &feed->events;
+    const struct slice args[3] = { slice_from("CONFIG"), slice_from("GET"), slice_from(setting) };
+    const struct cli_reply *reply = source_ask(feed->source, args, 3);
+    if (reply == NULL) {
+        return false;
+    }
+    char flags[EVENTS_FLAGS_BYTES];
+    char wanted[EVENTS_FLAGS_BYTES + 2];
+    struct slice text = reply->count == 3 ? cli_text(reply, 2) : slice_from("");
+    (void)snprintf(flags, sizeof(flags), "%.*s", (int)text.size, text.data);
+    if (strchr(flags, 'E') != NULL && strchr(flags, 'A') != NULL) {
+        return true;
+    }
+    (void)snprintf(wanted, sizeof(wanted), "%sEA", flags);
+    if (!flags_set(feed, wanted)) {
+        return false;
+    }
+    memcpy(events->flags, flags, sizeof(flags));
+    events->is_changed = true;
+    printf("%s: %s is \"%s\" until the import ends; it was \"%s\"\n", feed->source->name, setting,
+           wanted, flags);
+    return true;
+}
+
+bool events_close(struct feed *feed)
+{
+    if (!feed->events.is_changed || flags_set(feed, feed->events.flags)) {
+        return true;
+    }
+    buffer_printf(&feed->source->import->error, "; %s of %s has to be set back by hand to \"%s\"",
+                  setting, feed->source->name, feed->events.flags);
+    return false;
+}
+
+/* ── what has no events ──────────────────────────────────────────────────────────────────────── */
+
+/* Modules need not send events.  PFCOUNT keeps its result in the value.  Before 7.0 CONFIG has one
+ * count for all its subcommands. */
+static bool is_unknown(struct slice name)
+{
+    const char *bar = memchr(name.data, '|', name.size);
+    const struct command *command =
+        command_lookup(bar != NULL ? slice_make(name.data, (size_t)(bar - name.data)) : name);
+    return command == NULL ||
+           (memchr(name.data, '.', name.size) != NULL && (command->flags & COMMAND_WRITE) != 0) ||
+           cli_word_is_one_of(name, "config config|set config|resetstat debug pfcount pfdebug "
+                                    "xcfgset replicaof slaveof failover cluster|flushslot");
+}
+
+/* "cmdstat_flushdb:calls=3,..." */
+static void line_count(struct events_feed *events, struct slice line)
+{
+    const char *colon = memmem(line.data, line.size, ":calls=", strlen(":calls="));
+    if (!slice_begins(line, "cmdstat_") || colon == NULL) {
+        return;
+    }
+    const char *begin = line.data + strlen("cmdstat_");
+    struct slice name = slice_make(begin, (size_t)(colon - begin));
+    uint64_t calls = strtoull(colon + strlen(":calls="), NULL, 10); /* a line end follows */
+    if (cli_word_is_one_of(name, "flushdb flushall swapdb")) {
+        events->flushes += calls;
+    } else if (cli_word_is_one_of(name, "xreadgroup xack xclaim xautoclaim xackdel xnack")) {
+        events->reads += calls;
+    } else if (slice_equal_nocase(name, "info")) {
+        events->infos = calls;
+    } else if (calls > 0 && is_unknown(name)) {
+        events->others += hash_key(name, 0) * (2 * calls + 1);
+    }
+}
+
+bool events_tick(struct feed *feed)
+{
+    struct events_feed *events = &feed->events;
+    const struct events_feed before = *events;
+    const struct cli_reply *reply = source_try(feed->source, "INFO commandstats");
+    if (reply == NULL) {
+        return false;
+    }
+    events->flushes = events->reads = events->others = events->infos = 0;
+    for (struct slice rest = cli_text(reply, 0), line; cli_line_next(&rest, &line);) {
+        line_count(events, line);
+    }
+    feed->stale |= events->flushes != before.flushes ? UINT32_MAX : 0;
+    feed->are_streams_stale = feed->are_streams_stale || events->reads != before.reads;
+    if (events->infos <= before.infos) {
+        feed_distrust(feed, "its statistics of commands are missing, or were reset");
+    } else if (before.infos > 0 && events->others != before.others) {
+        feed_distrust(feed, "it has run a command that may change keys without an event");
+    }
+    return true;
+}
+
+/* ── events ──────────────────────────────────────────────────────────────────────────────────── */
+
+bool events_open(struct feed *feed)
+{
+    const struct slice args[2] = { slice_from("PSUBSCRIBE"), slice_from(pattern) };
+    const struct cli_reply *reply = &feed->conn.link.parser.reply;
+    if (cli_conn_open(&feed->conn) < 0 || cli_conn_command(&feed->conn, args, 2) < 0) {
+        return cli_fail(&feed->source->import->error, "%s", feed->conn.error);
+    }
+    if (reply->nodes[0].kind == CLI_ERROR) {
+        return source_fail(feed->source, cli_text(reply, 0));
+    }
+    if (slice_equal(source_field(feed->source, "role"), slice_from("slave"))) {
+        feed_distrust(feed, "it is a replica, whose master may replace all keys");
+    }
+    if (source_field(feed->source, "minidb_version").size > 0) {
+        feed_distrust(feed, "its statistics of commands are those of one node");
+    }
+    feed->events.is_awaited = false;
+    feed->events.infos = 0; /* all keys are copied from here on */
+    return flags_widen(feed) && events_tick(feed);
+}
+
+/* The answer comes behind all earlier events, and needs no further right. */
+void events_mark(struct feed *feed)
+{
+    const struct slice args[2] = { slice_from("PSUBSCRIBE"), slice_from(pattern) };
+    cli_request(&feed->conn.output, args, 2);
+    feed->events.is_awaited = true;
+}
+
+/* "pmessage", the pattern, "__keyevent@3__:set", the key. */
+static void event_take(struct feed *feed, const struct cli_reply *reply)
+{
+    if (reply->count == 4 && slice_equal(cli_text(reply, 1), slice_from("psubscribe"))) {
+        feed->events.is_awaited = false;
+    }
+    if (reply->count != 5 || !slice_equal(cli_text(reply, 1), slice_from("pmessage"))) {
+        return;
+    }
+    struct slice channel = cli_text(reply, 3);
+    const char *at = memchr(channel.data, '@', channel.size);
+    const char *end =
+        at == NULL ? NULL : memchr(at, '_', channel.size - (size_t)(at - channel.data));
+    uint64_t database = 0;
+    if (end != NULL && text_to_u64(slice_make(at + 1, (size_t)(end - at) - 1), &database)) {
+        feed_note(feed, (uint32_t)database, cli_text(reply, 4));
+    }
+}
+
+void events_take(struct feed *feed)
+{
+    while (feed->conn.link.fd >= 0 && cli_conn_next(&feed->conn) == CLI_PARSE_DONE) {
+        event_take(feed, &feed->conn.link.parser.reply);
+    }
+}

@@ -1,0 +1,283 @@
+/*
+ * cli_import_file.c — keys from files into a cluster: those of Redis, and those of a backup.
+ *
+ * All is read three times: to see that it is whole, before anything is written; to write the keys;
+ * and to compare them with what the cluster has then.  Of an append-only file the first reading
+ * leaves the keys in memory, where the other two find them.
+ *
+ * Read next: cli_import.h, cli_files.h, cli_aof.h.
+ */
+#include "base/hash.h"
+#include "cli/archive/archive.h"
+#include "cli/archive/moment.h"
+#include "cli/import/cli_aof.h"
+#include "cli/import/cli_import.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+enum { LOOK_KEYS = 1024 }; /* between two looks at the clock */
+
+struct reading {
+    struct import import;
+    struct files files;
+    struct replay *replay; /* owned: what an append-only file came to; NULL: it is none */
+    struct moment *moment; /* owned: of a continuous backup, in place of files */
+    uint64_t stamp;        /* other files have another */
+    uint32_t at;           /* the file that is being read */
+    uint64_t first;        /* the position in it before which an earlier run has written all */
+    uint64_t position;
+    bool is_restore, keeps_headroom;
+    uint64_t soonest_ms; /* the first deadline that was still ahead when its key came; 0: none */
+    uint64_t expired;    /* keys whose time was over at the last reading */
+};
+
+/* Everything before this place, or before the first key without an answer, is written. */
+static void save(struct reading *reading)
+{
+    uint64_t first = cli_load_position(&reading->import.load);
+    import_save(&reading->import, reading->at,
+                first < reading->position ? first : reading->position);
+}
+
+static bool is_wanted(const struct import *import, const struct rdb_record *record)
+{
+    return import_wants(import, record->database) && cli_move_matches(import->options, record->key);
+}
+
+static uint32_t parts_of(const struct reading *reading)
+{
+    return reading->moment != NULL ? moment_facts(reading->moment)->parts : reading->files.count;
+}
+
+static bool write_one(void *context, const struct rdb_record *record, uint64_t position)
+{
+    struct reading *reading = context;
+    struct import *import = &reading->import;
+    if (!is_wanted(import, record)) {
+        return true;
+    }
+    if (record->expire_ms != 0 &&
+        (reading->soonest_ms == 0 || record->expire_ms < reading->soonest_ms) &&
+        record->expire_ms > cli_wall_ms()) {
+        reading->soonest_ms = record->expire_ms;
+    }
+    if (position < reading->first) {
+        import->keys += 1;
+        return true;
+    }
+    reading->position = position;
+    if (import->keys % LOOK_KEYS == 0 && import_is_due(import)) {
+        save(reading);
+    }
+    return (!reading->keeps_headroom || headroom_take(&import->headroom, &import->load, record)) &&
+           import_write(import, record, position);
+}
+
+static bool compare_one(void *context, const struct rdb_record *record, uint64_t position)
+{
+    struct reading *reading = context;
+    struct import *import = &reading->import;
+    (void)position;
+    if (!is_wanted(import, record)) {
+        return true;
+    }
+    reading->expired += record->expire_ms != 0 && record->expire_ms <= cli_wall_ms();
+    return import->options->skips_compare || import_compare(import, record);
+}
+
+static bool walk(struct reading *reading, record_fn *fn)
+{
+    struct files *files = &reading->files;
+    struct buffer *error = &reading->import.error;
+    bool is_good = reading->moment != NULL ? moment_walk(reading->moment, reading->at, fn, reading)
+                   : reading->replay != NULL ? replay_walk(reading->replay, fn, reading)
+                                             : files_open(files, reading->at, error) &&
+                                                   mapped_walk(&files->file, fn, reading, error);
+    return is_good && cli_load_finish(&reading->import.load);
+}
+
+static bool write_all(struct reading *reading)
+{
+    struct import *import = &reading->import;
+    uint64_t before = import->load.written;
+    cli_progress_begin(&import->progress, import->what, 0);
+    reading->first = import->resume.position;
+    for (uint64_t i = import->resume.part; i < parts_of(reading); i++) {
+        reading->at = (uint32_t)i;
+        reading->position = reading->first;
+        if (!walk(reading, write_one)) {
+            save(reading);
+            return false;
+        }
+        reading->first = 0;
+    }
+    import_say_written(import, before);
+    if (import->options->match != NULL && import->keys == 0 && import->resume.part == 0) {
+        (void)fprintf(stderr, "minidb-cli: no key matches '%s'\n", import->options->match);
+    }
+    return true;
+}
+
+static bool compare_all(struct reading *reading)
+{
+    bool is_good = true;
+    reading->import.keys = 0;
+    cli_progress_begin(&reading->import.progress, "compare", 0);
+    for (reading->at = 0; is_good && reading->at < parts_of(reading); reading->at++) {
+        is_good = walk(reading, compare_one);
+    }
+    return is_good;
+}
+
+/* *out_goes_on: commands follow, so it is an append-only file. */
+static bool check_all(struct reading *reading, bool *out_goes_on)
+{
+    struct import *import = &reading->import;
+    bool is_good = true;
+    for (uint32_t i = 0; is_good && i < reading->files.count; i++) {
+        struct rdb_file file;
+        is_good = files_check(&reading->files, i, import->options->databases, &file, &import->total,
+                              &import->error);
+        *out_goes_on = is_good && mapped_goes_on(&file);
+        if (!*out_goes_on) {
+            import_note_file(import, &file);
+        }
+        rdb_file_free(&file);
+        reading->stamp = hash_bytes(&reading->files.file.stamp, sizeof(uint64_t), reading->stamp);
+    }
+    return is_good;
+}
+
+static bool import_all(struct reading *reading)
+{
+    return write_all(reading) && (reading->import.options->skips_compare || compare_all(reading));
+}
+
+/* Whatever leaves the cluster meanwhile is reported, also without a comparison. */
+static bool restore_all(struct reading *reading)
+{
+    struct import *import = &reading->import;
+    if (!headroom_begin(&import->headroom, &import->load) || !write_all(reading)) {
+        return false;
+    }
+    bool is_any_due = reading->soonest_ms != 0 && reading->soonest_ms <= cli_wall_ms();
+    if ((is_any_due || !import->options->skips_compare) && !compare_all(reading)) {
+        return false;
+    }
+    cli_progress_clear(&import->progress);
+    if (reading->expired > import->load.expired) {
+        printf("expired during the restore: %" PRIu64 " keys\n",
+               reading->expired - import->load.expired);
+    }
+    return headroom_report(&import->headroom, &import->load);
+}
+
+static int run(struct reading *reading, bool is_good)
+{
+    struct import *import = &reading->import;
+    is_good = is_good && import_begin(import, reading->stamp) &&
+              (reading->is_restore ? restore_all(reading) : import_all(reading));
+    moment_free(reading->moment);
+    replay_free(reading->replay);
+    files_free(&reading->files);
+    return import_end(import, is_good);
+}
+
+static bool backup_read(struct reading *reading)
+{
+    struct import *import = &reading->import;
+    bool goes_on = false;
+    import->origin = sidecar_read_origin(import->from);
+    return moment_is_not_asked(import->from, import->options, &import->error) &&
+           files_of_backup(&reading->files, import->from, &import->error) &&
+           sidecars_read(&import->sidecars, import->from, NULL, import->options, &import->error) &&
+           check_all(reading, &goes_on);
+}
+
+static bool moment_read(struct reading *reading)
+{
+    struct import *import = &reading->import;
+    reading->moment = moment_open(import->from, import->options, &import->error);
+    if (reading->moment == NULL) {
+        return false;
+    }
+    const struct moment_facts *facts = moment_facts(reading->moment);
+    reading->stamp = facts->fingerprint;
+    import->total = facts->keys;
+    import->origin = facts->origin;
+    cli_catalog_add_all(&import->catalog, buffer_slice(&facts->catalog.libraries));
+    buffer_append_slice(&import->catalog.scripts, buffer_slice(&facts->catalog.scripts));
+    cli_indexes_add_all(&import->catalog.indexes, buffer_slice(&facts->catalog.indexes));
+    return sidecars_read(&import->sidecars, facts->base, &facts->sidecars, import->options,
+                         &import->error);
+}
+
+int cli_restore_run(struct cli *cli, const struct cli_move_options *options, const char *dir)
+{
+    struct reading reading = { .is_restore = true };
+    import_init(&reading.import, cli, options, "restore", dir);
+    bool is_good = archive_is_one(dir) ? moment_read(&reading) : backup_read(&reading);
+    bool is_short = reading.moment != NULL && moment_facts(reading.moment)->is_short;
+    reading.import.headroom.may_fill = reading.moment == NULL && options->match == NULL;
+    /* These options let a whole ordinary backup warm a cache that is full, or too small for it. */
+    bool warms = reading.import.headroom.may_fill &&
+                 (options->existing != CLI_EXISTING_NONE || options->skips_compare);
+    reading.keeps_headroom = !options->allows_eviction && !warms;
+    if (options->match != NULL) { /* only keys match */
+        cli_catalog_free(&reading.import.catalog);
+        reading.stamp = hash_key(slice_from(options->match), reading.stamp);
+    }
+    int status = run(&reading, is_good);
+    return is_short ? EXIT_FAILURE : status;
+}
+
+/* An RDB file or an append-only one, whatever its name. */
+static bool file_read(struct reading *reading)
+{
+    struct import *import = &reading->import;
+    bool is_aof = aof_has_manifest(import->from);
+    if (!is_aof) {
+        if (!aof_is_alone(import) || !files_open(&reading->files, 0, &import->error)) {
+            return false;
+        }
+        is_aof = aof_begins_with_commands(reading->files.file.bytes);
+    }
+    if (!is_aof && !check_all(reading, &is_aof)) {
+        return false;
+    }
+    if (is_aof) {
+        reading->replay = aof_read(import, &reading->stamp);
+    }
+    return import->error.size == 0;
+}
+
+int cli_import_run(struct cli *cli, const struct cli_move_options *options, const char *from)
+{
+    struct client_node source;
+    struct stat about;
+    bool is_file = stat(from, &about) == 0;
+    if (!is_file && strstr(from, "://") != NULL) { /* not quoted: it may hold a password */
+        (void)fprintf(stderr,
+                      "minidb-cli: import takes HOST:PORT, not a URL; pass the rest as "
+                      "--source-user, MINIDB_SOURCE_PASSWORD, --source-tls and --databases\n");
+        return EXIT_FAILURE;
+    }
+    if (!is_file && client_node_parse(slice_from(from), 0, &source)) {
+        return import_redis_run(cli, options, from);
+    }
+    if (options->with_users || options->with_settings) {
+        (void)fprintf(stderr, "minidb-cli: a file holds no users or settings; import HOST:PORT, or "
+                              "give the nodes the old redis.conf\n");
+        return EXIT_FAILURE;
+    }
+    struct reading reading = { 0 };
+    import_init(&reading.import, cli, options, "import", from);
+    files_of_one(&reading.files, from);
+    return run(&reading,
+               options->follows
+                   ? cli_fail(&reading.import.error,
+                              "%s: only a running Redis can be followed (HOST:PORT)", from)
+                   : file_read(&reading));
+}

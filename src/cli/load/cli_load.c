@@ -1,0 +1,697 @@
+/*
+ * cli_load.c — see cli_load.h: the requests on their way, and their answers.
+ */
+#include "cli/load/cli_load.h"
+
+#include "base/assert.h"
+#include "base/database.h"
+#include "base/hash.h"
+#include "base/limits.h"
+#include "base/mem.h"
+#include "base/text.h"
+#include "db/room.h"
+#include "rdb/rdb_payload.h"
+#include "rdb/rdb_skip.h"
+#include "rdb/rdb_value.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <time.h>
+
+enum {
+    LANE_REQUESTS = 2048,
+    LANE_BYTES = 4 << 20, /* or one larger request */
+    BATCH_REQUESTS = 512, /* until it is the next lane's turn */
+    PAUSE_MS = 200,       /* before what failed for a moment is asked again */
+};
+
+enum sent_kind {
+    SENT_SELECT,
+    SENT_WRITE,
+    SENT_CHECK_TEXT,   /* GET */
+    SENT_CHECK_ITEMS,  /* DUMP */
+    SENT_CHECK_EXPIRY, /* PEXPIRETIME */
+    SENT_CHECK_ABSENT, /* PTTL */
+};
+
+/* A request without an answer. */
+struct sent {
+    enum sent_kind kind;
+    uint32_t size;
+    uint32_t database; /* in which it runs; SELECT: the one before */
+    uint64_t position;
+    uint64_t expected;  /* a digest, a time */
+    uint64_t after_ms;  /* fields that expire before are not in the digest */
+    uint64_t expire_ms; /* when the key, or the digest, is out of date; 0: never */
+};
+
+struct load_lane {
+    struct cli_conn conn;
+    struct sent ring[LANE_REQUESTS];
+    uint64_t begun, ended;
+    struct buffer bytes; /* of the requests: from ended_at on without an answer ... */
+    size_t ended_at;
+    size_t sent_at;    /* ... and from here on not sent */
+    uint32_t database; /* behind all of them */
+    uint32_t in_batch;
+    uint64_t pause_until_ms;
+    uint64_t trouble_ms; /* since when nothing but errors that pass was answered; 0: no */
+};
+
+uint64_t cli_wall_ms(void)
+{
+    struct timespec now;
+    (void)clock_gettime(CLOCK_REALTIME, &now);
+    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+}
+
+/* ── life ────────────────────────────────────────────────────────────────────────────────────── */
+
+void cli_load_init(struct cli_load *load, struct cli_nodes *nodes, enum cli_existing existing,
+                   struct buffer *error)
+{
+    *load = (struct cli_load){ .nodes = nodes, .existing = existing, .error = error };
+    load->lanes = mem_zalloc(LOAD_LANES * sizeof(*load->lanes));
+    for (uint32_t i = 0; i < LOAD_LANES; i++) {
+        cli_conn_init_like(&load->lanes[i].conn, nodes->like);
+    }
+    cli_conn_init_like(&load->large, nodes->like);
+}
+
+void cli_load_free(struct cli_load *load)
+{
+    for (uint32_t i = 0; i < LOAD_LANES; i++) {
+        cli_conn_deinit(&load->lanes[i].conn);
+        buffer_free(&load->lanes[i].bytes);
+    }
+    mem_free(load->lanes);
+    cli_conn_deinit(&load->large);
+    buffer_free(&load->room);
+    buffer_free(&load->payload);
+    buffer_free(&load->converted);
+    buffer_free(&load->expanded);
+}
+
+uint64_t cli_load_position(const struct cli_load *load)
+{
+    uint64_t first = UINT64_MAX;
+    for (uint32_t i = 0; i < LOAD_LANES; i++) {
+        const struct load_lane *lane = &load->lanes[i];
+        for (uint64_t at = lane->ended; at < lane->begun; at++) {
+            const struct sent *sent = &lane->ring[at % LANE_REQUESTS];
+            first = sent->kind == SENT_WRITE && sent->position < first ? sent->position : first;
+        }
+    }
+    return first;
+}
+
+uint64_t cli_load_refused(const struct cli_load *load)
+{
+    uint64_t keys = 0;
+    for (uint32_t i = 0; i < load->refusals_count; i++) {
+        keys += load->refusals[i].keys;
+    }
+    return keys;
+}
+
+void cli_load_refuse(struct cli_load *load, struct slice why, struct slice key)
+{
+    char text[sizeof(load->refusals[0].why)];
+    (void)snprintf(text, sizeof(text), "%.*s", (int)(why.size < 150 ? why.size : 150), why.data);
+    uint32_t at = 0;
+    while (at < load->refusals_count && strcmp(load->refusals[at].why, text) != 0) {
+        at++;
+    }
+    if (at == LOAD_REFUSALS_MAX) {
+        load->refusals[--at].keys += 1; /* among the last of them */
+        return;
+    }
+    struct load_refusal *refusal = &load->refusals[at];
+    if (at == load->refusals_count) {
+        load->refusals_count += 1;
+        memcpy(refusal->why, text, sizeof(text));
+        load_show_key(key, refusal->key);
+    }
+    refusal->keys += 1;
+}
+
+void cli_load_refuse_earlier(struct cli_load *load, uint64_t keys)
+{
+    ASSERT(keys > 0);
+    if (load->refusals_count == 0) { /* else they were found again */
+        load->refusals[load->refusals_count++] =
+            (struct load_refusal){ .why = "by the run that was interrupted", .keys = keys };
+    }
+}
+
+const char *load_unfit(const struct rdb_record *record)
+{
+    struct rdb_form form;
+    enum rdb_result result = load_form(record, &form);
+    return record->unfit != NULL              ? record->unfit
+           : record->database >= DATABASES    ? "minidb has only databases 0 to 15"
+           : record->key.size > KEY_BYTES_MAX ? "a key of more than 64 KiB"
+           : result == RDB_UNSUPPORTED        ? rdb_form_lack(record->form)
+           : result != RDB_OK ? "its type is unknown here; copy it with the commands of that type"
+                              : NULL;
+}
+
+/* ── requests ────────────────────────────────────────────────────────────────────────────────── */
+
+static void lane_add(struct load_lane *lane, const struct sent *about, const struct slice *args,
+                     uint32_t count)
+{
+    size_t before = lane->bytes.size;
+    ASSERT(lane->begun - lane->ended < LANE_REQUESTS);
+    cli_request(&lane->bytes, args, count);
+    struct sent *sent = &lane->ring[lane->begun++ % LANE_REQUESTS];
+    *sent = *about;
+    sent->size = (uint32_t)(lane->bytes.size - before);
+    lane->in_batch += 1;
+}
+
+static void lane_select(struct load_lane *lane, uint32_t database)
+{
+    if (lane->database == database) {
+        return;
+    }
+    char number[TEXT_I64_BYTES_MAX];
+    struct slice args[2] = { slice_from("SELECT") };
+    args[1] = slice_make(number, text_from_u64(database, number));
+    struct sent sent = { .kind = SENT_SELECT, .database = lane->database };
+    lane_add(lane, &sent, args, 2);
+    lane->database = database;
+}
+
+/* The n-th argument of a request that we wrote. */
+static struct slice request_arg(struct slice request, uint32_t at)
+{
+    const char *from = memchr(request.data, '\n', request.size);
+    for (;; at--) {
+        uint64_t size = 0;
+        const char *end = memchr(from + 1, '\r', request.size);
+        (void)text_to_u64(slice_make(from + 2, (size_t)(end - from) - 2), &size);
+        if (at == 0) {
+            return slice_make(end + 2, size);
+        }
+        from = end + 2 + size + 1;
+    }
+}
+
+/* ── answers ─────────────────────────────────────────────────────────────────────────────────── */
+
+void load_differs(struct cli_load *load, uint64_t *counter, uint32_t database, struct slice key,
+                  bool is_due)
+{
+    if ((load->on_mismatch != NULL &&
+         load->on_mismatch(load->context, database, key, counter == &load->surplus)) ||
+        is_due) {
+        return;
+    }
+    if (load->missing + load->different + load->changed_expiry + load->surplus == 0) {
+        load_show_key(key, load->example);
+    }
+    *counter += 1;
+}
+
+bool load_expiry_is(uint64_t expected_ms, uint64_t found_ms)
+{
+    expected_ms = expected_ms < EXPIRE_MS_MAX ? expected_ms : EXPIRE_MS_MAX;
+    return llabs((int64_t)found_ms - (int64_t)expected_ms) <= LOAD_SLACK_MS;
+}
+
+static bool has_items(const struct sent *sent, struct slice payload)
+{
+    struct rdb_digest digest;
+    struct rdb_record found = { 0 };
+    struct buffer room = { 0 };
+    bool has = load_take_payload(payload, &found, &room) &&
+               load_digest(&found, sent->after_ms, &digest) && digest.sum == sent->expected;
+    buffer_free(&room);
+    return has;
+}
+
+static bool is_as_expected(const struct sent *sent, const struct cli_reply *reply)
+{
+    const struct cli_node *node = &reply->nodes[0];
+    struct slice text = cli_text(reply, 0);
+    switch (sent->kind) {
+    case SENT_CHECK_TEXT:
+        return node->kind == CLI_BULK && hash_key(text, 0) == sent->expected;
+    case SENT_CHECK_ITEMS:
+        return node->kind == CLI_BULK && has_items(sent, text);
+    case SENT_CHECK_EXPIRY: /* a key that is missing was counted */
+        return node->kind == CLI_INTEGER &&
+               (node->integer == -2 ||
+                load_expiry_is(sent->expected, node->integer < 0 ? 0 : (uint64_t)node->integer));
+    case SENT_CHECK_ABSENT: /* or about to expire */
+        return node->kind == CLI_INTEGER && node->integer != -1 && node->integer <= LOAD_SLACK_MS;
+    case SENT_SELECT:
+    case SENT_WRITE:
+        break;
+    }
+    UNREACHABLE();
+}
+
+static void check_take(struct cli_load *load, const struct sent *sent, struct slice request,
+                       const struct cli_reply *reply)
+{
+    struct slice key = request_arg(request, 1);
+    if (is_as_expected(sent, reply)) {
+        load->equal += sent->kind == SENT_CHECK_TEXT || sent->kind == SENT_CHECK_ITEMS;
+    } else {
+        load_differs(load,
+                     sent->kind == SENT_CHECK_EXPIRY    ? &load->changed_expiry
+                     : sent->kind == SENT_CHECK_ABSENT  ? &load->surplus
+                     : reply->nodes[0].kind == CLI_NULL ? &load->missing
+                                                        : &load->different,
+                     sent->database, key, load_is_due(sent->expire_ms));
+    }
+}
+
+bool load_error_ends_all(struct slice error)
+{
+    static const char *const words[] = { "OOM ",    "MISCONF ",  "NOAUTH ",
+                                         "NOPERM ", "READONLY ", "ERR DB index" };
+    for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++) {
+        if (slice_begins(error, words[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The same request once more, behind the others. */
+static void lane_repeat(struct load_lane *lane, const struct sent *sent, struct slice request)
+{
+    struct buffer copy = { 0 };
+    buffer_append_slice(&copy, request);
+    lane_select(lane, sent->database);
+    struct sent *again = &lane->ring[lane->begun++ % LANE_REQUESTS];
+    *again = *sent;
+    buffer_append_slice(&lane->bytes, buffer_slice(&copy));
+    buffer_free(&copy);
+    uint64_t now = client_now_ms();
+    lane->pause_until_ms = now + PAUSE_MS;
+    lane->trouble_ms = lane->trouble_ms == 0 ? now : lane->trouble_ms;
+}
+
+static void error_take(struct cli_load *load, struct load_lane *lane, const struct sent *sent,
+                       struct slice request, struct slice error)
+{
+    bool lacks_room = slice_begins(error, room_lacking);
+    bool passes = lacks_room || cli_error_passes(error);
+    uint64_t patience_ms = lacks_room ? LOAD_ROOM_MS : CLI_PATIENCE_MS;
+    bool is_patient = lane->trouble_ms == 0 || client_now_ms() - lane->trouble_ms < patience_ms;
+    if (passes && is_patient && sent->kind != SENT_SELECT) {
+        lane_repeat(lane, sent, request);
+    } else if (passes || load_error_ends_all(error) || sent->kind == SENT_SELECT) {
+        (void)cli_fail_text(load->error, error);
+        lane->ended -= 1; /* it is still to be done: cli_load_position stays before it */
+        lane->ended_at -= sent->size;
+    } else if (sent->kind != SENT_WRITE) { /* WRONGTYPE */
+        load_differs(load, &load->different, sent->database, request_arg(request, 1),
+                     /* is_due= */ false);
+    } else if (slice_begins(error, "BUSYKEY ")) {
+        load->kept += 1;
+    } else {
+        cli_load_refuse(load, error, request_arg(request, 1));
+    }
+}
+
+static void answer_take(struct cli_load *load, struct load_lane *lane)
+{
+    const struct cli_reply *reply = &lane->conn.link.parser.reply;
+    struct sent sent = lane->ring[lane->ended % LANE_REQUESTS];
+    struct slice request = slice_make(lane->bytes.data + lane->ended_at, sent.size);
+    lane->ended += 1;
+    lane->ended_at += sent.size;
+    if (reply->nodes[0].kind == CLI_ERROR) {
+        error_take(load, lane, &sent, request, cli_text(reply, 0));
+        return;
+    }
+    lane->trouble_ms = 0;
+    if (sent.kind == SENT_WRITE) {
+        bool is_kept = reply->nodes[0].kind == CLI_NULL; /* SET NX */
+        load->kept += is_kept;
+        load->written += !is_kept;
+    } else if (sent.kind != SENT_SELECT) {
+        check_take(load, &sent, request, reply);
+    }
+}
+
+/* Most answers are an OK: these are not parsed. */
+static void take_oks(struct cli_load *load, struct load_lane *lane)
+{
+    struct cli_conn *conn = &lane->conn;
+    while (lane->ended < lane->begun && conn->link.input.size - conn->link.input_at >= 5 &&
+           memcmp(conn->link.input.data + conn->link.input_at, "+OK\r\n", 5) == 0) {
+        const struct sent *sent = &lane->ring[lane->ended++ % LANE_REQUESTS];
+        load->written += sent->kind == SENT_WRITE;
+        lane->ended_at += sent->size;
+        lane->trouble_ms = 0;
+        conn->link.input_at += 5;
+    }
+}
+
+static void answers_take(struct cli_load *load, struct load_lane *lane)
+{
+    const struct cli_parser *parser = &lane->conn.link.parser;
+    bool is_between =
+        lane->conn.link.has_reply || (parser->reply.count == 0 && parser->line.size == 0);
+    while (lane->ended < lane->begun && load->error->size == 0) {
+        if (is_between) {
+            take_oks(load, lane);
+        }
+        if (lane->ended == lane->begun || cli_conn_next(&lane->conn) != CLI_PARSE_DONE) {
+            break;
+        }
+        is_between = true;
+        answer_take(load, lane);
+    }
+    if (lane->ended_at > LANE_BYTES / 4 || lane->ended == lane->begun) {
+        buffer_consume(&lane->bytes, lane->ended_at);
+        lane->sent_at -= lane->ended_at;
+        lane->ended_at = 0;
+    }
+}
+
+/* ── the connections ─────────────────────────────────────────────────────────────────────────── */
+
+/* What has no answer is sent again, wherever that is now. */
+static bool lane_reopen(struct cli_load *load, struct load_lane *lane)
+{
+    bool is_idle = lane->ended == lane->begun;
+    lane->conn.database =
+        is_idle ? lane->database : lane->ring[lane->ended % LANE_REQUESTS].database;
+    if (cli_nodes_open(load->nodes, &lane->conn) < 0) {
+        return cli_fail(load->error, "%s", lane->conn.error);
+    }
+    lane->sent_at = lane->ended_at;
+    return true;
+}
+
+static bool lane_send(struct load_lane *lane)
+{
+    size_t size = lane->bytes.size - lane->sent_at;
+    if (size == 0 || (lane->pause_until_ms != 0 && client_now_ms() < lane->pause_until_ms)) {
+        return true;
+    }
+    lane->pause_until_ms = 0;
+    int64_t sent =
+        client_link_send(&lane->conn.link, slice_make(lane->bytes.data + lane->sent_at, size));
+    lane->sent_at += sent > 0 ? (size_t)sent : 0;
+    return sent >= 0;
+}
+
+static bool lane_step(struct cli_load *load, struct load_lane *lane)
+{
+    if (lane->conn.link.fd < 0 && !lane_reopen(load, lane)) {
+        return false;
+    }
+    if (!lane_send(lane) || cli_conn_receive(&lane->conn) < 0) {
+        cli_conn_close(&lane->conn);
+        return true; /* it is opened with the next step */
+    }
+    answers_take(load, lane);
+    return load->error->size == 0;
+}
+
+static bool has_room(const struct load_lane *lane)
+{
+    /* A record may take three requests; all of them repeated, each with a SELECT, twice that. */
+    return lane->begun - lane->ended < LANE_REQUESTS / 2 - 4 &&
+           lane->bytes.size - lane->ended_at < LANE_BYTES;
+}
+
+/* Sends and receives what can be; waits for the first of it. */
+static bool step(struct cli_load *load)
+{
+    struct pollfd fds[LOAD_LANES];
+    for (uint32_t i = 0; i < LOAD_LANES; i++) {
+        struct load_lane *lane = &load->lanes[i];
+        bool wants_out = lane->bytes.size > lane->sent_at && lane->pause_until_ms == 0;
+        fds[i] = (struct pollfd){ .fd = lane->ended < lane->begun ? lane->conn.link.fd : -1,
+                                  .events = (short)(POLLIN | (wants_out ? POLLOUT : 0)) };
+    }
+    if (poll(fds, LOAD_LANES, PAUSE_MS) < 0 && errno != EINTR) {
+        return cli_fail(load->error, "poll: %s", strerror(errno));
+    }
+    for (uint32_t i = 0; i < LOAD_LANES; i++) {
+        struct load_lane *lane = &load->lanes[i];
+        bool is_due = fds[i].revents != 0 || lane->pause_until_ms != 0 || lane->conn.link.fd < 0;
+        if (lane->ended < lane->begun && is_due && !lane_step(load, lane)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* A lane that takes another record; NULL: load->error. */
+static struct load_lane *lane_next(struct cli_load *load)
+{
+    struct load_lane *lane = &load->lanes[load->at];
+    if (load->error->size > 0) {
+        return NULL;
+    }
+    if (lane->in_batch < BATCH_REQUESTS && has_room(lane)) {
+        return lane;
+    }
+    lane->in_batch = 0;
+    if (!lane_step(load, lane)) {
+        return NULL;
+    }
+    for (;;) {
+        for (uint32_t i = 1; i <= LOAD_LANES; i++) {
+            uint32_t at = (load->at + i) % LOAD_LANES;
+            if (has_room(&load->lanes[at])) {
+                load->at = at;
+                load->lanes[at].in_batch = 0;
+                return &load->lanes[at];
+            }
+        }
+        if (!step(load)) {
+            return NULL;
+        }
+    }
+}
+
+bool cli_load_finish(struct cli_load *load)
+{
+    for (uint32_t i = 0; i < LOAD_LANES; i++) {
+        struct load_lane *lane = &load->lanes[i];
+        while (load->error->size == 0 && lane->ended < lane->begun) {
+            if (lane->conn.link.fd < 0 || lane->sent_at < lane->bytes.size) {
+                (void)lane_step(load, lane);
+            }
+            if (load->error->size == 0 && lane->ended < lane->begun) {
+                (void)step(load);
+            }
+        }
+    }
+    return load->error->size == 0;
+}
+
+/* ── records ─────────────────────────────────────────────────────────────────────────────────── */
+
+bool load_take_payload(struct slice payload, struct rdb_record *record, struct buffer *room)
+{
+    if (!rdb_payload_is_whole(payload)) {
+        return false;
+    }
+    struct slice rest = rdb_payload_value(payload);
+    struct slice form;
+    bool is_good = rdb_take(&rest, 1, &form);
+    if (is_good && (unsigned char)form.data[0] == RDB_KEY_METADATA) {
+        is_good = rdb_skip(&rest, RDB_SHAPE_KEY_METADATA) && rdb_take(&rest, 1, &form);
+    }
+    record->form = is_good ? (unsigned char)form.data[0] : 0;
+    record->value = rest;
+    if (is_good && rdb_form_has_template(record->form) &&
+        rdb_version_has_templates(load_u16(payload.data + payload.size - RDB_FOOTER_BYTES))) {
+        struct rdb_reader reader = { .rest = rest, .bytes_left = UINT32_MAX };
+        room->size = 0;
+        is_good = rdb_template_expand(/* templates= */ NULL, record->form, &reader, room) &&
+                  reader.rest.size == 0;
+        record->form = RDB_FORM_HASH;
+        record->value = buffer_slice(room);
+    }
+    return is_good;
+}
+
+struct slice load_payload(const struct rdb_record *record, struct buffer *room)
+{
+    room->size = 0;
+    buffer_append_byte(room, (char)record->form);
+    buffer_append_slice(room, record->value);
+    rdb_payload_end(room, 0);
+    return buffer_slice(room);
+}
+
+/* False: it is larger than a value may be, or malformed. */
+static bool text_of(struct cli_load *load, const struct rdb_record *record, struct slice *out)
+{
+    struct rdb_reader reader = { .rest = record->value, .bytes_left = UINT32_MAX };
+    return rdb_take_text(&reader, &load->room, out) == RDB_OK;
+}
+
+static void write_text(const struct cli_load *load, struct load_lane *lane,
+                       const struct rdb_record *record, const struct sent *sent, struct slice text)
+{
+    char time[TEXT_I64_BYTES_MAX];
+    struct slice args[6] = { slice_from("SET"), record->key, text };
+    uint32_t count = 3;
+    if (record->expire_ms != 0) {
+        args[count++] = slice_from("PXAT");
+        args[count++] = slice_make(time, text_from_u64(record->expire_ms, time));
+    }
+    if (load->existing == CLI_EXISTING_KEEP) {
+        args[count++] = slice_from("NX");
+    }
+    lane_add(lane, sent, args, count);
+}
+
+static void write_payload(struct cli_load *load, struct load_lane *lane,
+                          const struct rdb_record *record, const struct sent *sent)
+{
+    char time[TEXT_I64_BYTES_MAX];
+    struct slice args[6] = { slice_from("RESTORE"), record->key };
+    args[2] = slice_make(time, text_from_u64(record->expire_ms, time));
+    args[3] = load_payload(record, &load->payload);
+    args[4] = slice_from("ABSTTL");
+    args[5] = slice_from("REPLACE");
+    lane_add(lane, sent, args, load->existing == CLI_EXISTING_KEEP ? 5 : 6);
+}
+
+bool cli_load_write(struct cli_load *load, const struct rdb_record *record, uint64_t position)
+{
+    struct slice text = { NULL, 0 };
+    bool is_text = record->form == RDB_FORM_STRING;
+    struct rdb_record converted = *record;
+    enum load_conversion conversion = load_convert_for_target(load, &converted);
+    record = &converted;
+    if (conversion == LOAD_EXPIRED ||
+        (record->expire_ms != 0 && record->expire_ms <= cli_wall_ms())) {
+        load->expired += 1;
+        return !load->is_mirror || cli_load_delete(load, record);
+    }
+    if (rdb_is_of_unknown_module(record->form,
+                                 record->value)) { /* it may have replaced a key that was taken */
+        rdb_tally_add(&load->module_keys, record->key);
+        return !load->is_mirror || record->database >= DATABASES ||
+               record->key.size > KEY_BYTES_MAX || cli_load_delete(load, record);
+    }
+    if (load_unfit(record) != NULL) {
+        cli_load_refuse(load, slice_from(load_unfit(record)), record->key);
+        return true;
+    }
+    if (is_text && !text_of(load, record, &text)) {
+        cli_load_refuse(load, slice_from("a string of more than 512 MiB, or malformed"),
+                        record->key);
+        return true;
+    }
+    if (conversion == LOAD_WITHOUT_EXPIRIES) {
+        rdb_tally_add(&load->lost_expiries, record->key);
+    }
+    if (is_text ? text.size > VALUE_BYTES_MAX : load_is_large(record)) {
+        return load_large(load, record);
+    }
+    struct load_lane *lane = lane_next(load);
+    if (lane == NULL) {
+        return false;
+    }
+    struct sent sent = { .kind = SENT_WRITE, .database = record->database, .position = position };
+    lane_select(lane, record->database);
+    if (is_text) {
+        write_text(load, lane, record, &sent, text);
+    } else {
+        write_payload(load, lane, record, &sent);
+    }
+    return true;
+}
+
+bool cli_load_delete(struct cli_load *load, const struct rdb_record *record)
+{
+    struct sent sent = { .kind = SENT_WRITE, .database = record->database };
+    struct slice args[2] = { slice_from("DEL"), record->key };
+    struct load_lane *lane = record->database < DATABASES ? lane_next(load) : NULL;
+    if (lane == NULL) {
+        return load->error->size == 0;
+    }
+    lane_select(lane, record->database);
+    lane_add(lane, &sent, args, 2);
+    return true;
+}
+
+/* What the answer to GET or DUMP is to be; false: the value was refused, and counted then. */
+static bool check_of(struct cli_load *load, const struct rdb_record *record, struct sent *sent,
+                     struct rdb_digest *digest)
+{
+    struct slice text;
+    if (load_unfit(record) != NULL) {
+        return false;
+    }
+    if (record->form == RDB_FORM_STRING) {
+        bool is_read = text_of(load, record, &text);
+        sent->kind = SENT_CHECK_TEXT;
+        sent->expected = is_read ? hash_key(text, 0) : 0;
+        return is_read;
+    }
+    sent->kind = SENT_CHECK_ITEMS;
+    sent->after_ms = cli_wall_ms() + 2 * LOAD_SLACK_MS;
+    bool is_read = load_digest(record, sent->after_ms, digest);
+    sent->expected = digest->sum;
+    if (digest->until_ms != 0 && (sent->expire_ms == 0 || digest->until_ms < sent->expire_ms)) {
+        sent->expire_ms = digest->until_ms;
+    }
+    return is_read;
+}
+
+bool cli_load_compare(struct cli_load *load, const struct rdb_record *record)
+{
+    struct rdb_digest digest = { 0 };
+    struct sent sent = {
+        .database = record->database,
+        .expire_ms = record->expire_ms,
+        .position = UINT64_MAX,
+    };
+    struct rdb_record converted = *record;
+    if (load_convert_for_target(load, &converted) == LOAD_WITHOUT_EXPIRIES) {
+        record = &converted;
+    }
+    if (!check_of(load, record, &sent, &digest)) {
+        return true;
+    }
+    if (digest.bytes > LOAD_DUMP_BYTES_MAX) {
+        return load_compare_large(load, record);
+    }
+    struct load_lane *lane = lane_next(load);
+    if (lane == NULL) {
+        return false;
+    }
+    struct slice args[2] = { slice_from(record->form == RDB_FORM_STRING ? "GET" : "DUMP"),
+                             record->key };
+    lane_select(lane, record->database);
+    lane_add(lane, &sent, args, 2);
+    if (record->expire_ms != 0 || load->is_live) {
+        sent.kind = SENT_CHECK_EXPIRY;
+        sent.expected = record->expire_ms;
+        args[0] = slice_from("PEXPIRETIME");
+        lane_add(lane, &sent, args, 2);
+    }
+    return true;
+}
+
+bool cli_load_compare_absent(struct cli_load *load, uint32_t database, struct slice key)
+{
+    const struct sent sent = { .kind = SENT_CHECK_ABSENT, .database = database };
+    const struct slice args[2] = { slice_from("PTTL"), key };
+    struct load_lane *lane = key.size <= KEY_BYTES_MAX ? lane_next(load) : NULL;
+    if (lane != NULL) {
+        lane_select(lane, database);
+        lane_add(lane, &sent, args, 2);
+    }
+    return load->error->size == 0;
+}

@@ -1,0 +1,126 @@
+/*
+ * cli_load_compare.c — what values are compared by, and the comparison of very large ones.
+ *
+ * Those are read like a backup, piece by piece with all of their partition.
+ */
+#include "base/hash.h"
+#include "base/order.h"
+#include "base/text.h"
+#include "cli/load/cli_load.h"
+
+enum { PART_BYTES = 256 << 10, TRIES_MAX = 10 };
+
+/* A collection is summed as it is read.  Any other value is built, and written in one form. */
+bool load_digest(const struct rdb_record *record, uint64_t after_ms, struct rdb_digest *out)
+{
+    struct rdb_reader reader = { .rest = record->value, .bytes_left = UINT64_MAX };
+    struct rdb_form form;
+    if (load_form(record, &form) != RDB_OK || form.number == RDB_FORM_STRING) {
+        return false;
+    }
+    *out = (struct rdb_digest){ .after_ms = after_ms, .sum = form.type };
+    if (type_is_collection(form.type)) {
+        return items_rdb_digest(&reader, form, out);
+    }
+    struct rdb_dialect dialect = rdb_own_dialect;
+    struct rdb_loaded loaded;
+    struct buffer part = { 0 };
+    uint64_t cursor = 0;
+    bool is_read = rdb_load(&loaded, &reader, form) == RDB_OK;
+    dialect.omits_times = true;
+    for (bool has_more = is_read; has_more; has_more = cursor != 0) {
+        part.size = 0;
+        cursor = rdb_put_part(&part, &loaded.items, cursor, PART_BYTES, &dialect);
+        out->sum = hash_key(buffer_slice(&part), out->sum);
+        out->bytes += part.size;
+    }
+    const struct type_ops *ops = type_ops_of(form.type);
+    if (is_read && loaded.items.large != NULL && ops->rdb_bytes != NULL) {
+        /* DUMP refuses by this estimate, which counts texts twice and a frame for each entry. */
+        out->bytes = max_u64(out->bytes, ops->rdb_bytes(&loaded.items) / 2);
+    }
+    buffer_free(&part);
+    rdb_unload(&loaded);
+    return is_read;
+}
+
+/* ── very large values ───────────────────────────────────────────────────────────────────────── */
+
+/* The key's partition as an RDB file without a checksum.  False: load->error, or else it has to be
+ * begun anew. */
+static bool partition_read(struct cli_load *load, struct slice key, struct buffer *out)
+{
+    char numbers[2][TEXT_I64_BYTES_MAX];
+    struct slice args[4] = { slice_from("READOUT"), key };
+    out->size = 0;
+    rdb_put_head(out, &rdb_own_dialect);
+    for (uint64_t piece = 0;; piece++) {
+        args[3] = slice_make(numbers[1], text_from_u64(piece, numbers[1]));
+        const struct cli_reply *reply = load_ask(load, 0, args, piece == 0 ? 2 : 4);
+        if (reply == NULL) {
+            return false;
+        }
+        if (reply->nodes[0].kind == CLI_ERROR) {
+            return !slice_begins(cli_text(reply, 0), "NOREADOUT ") &&
+                   cli_fail_text(load->error, cli_text(reply, 0));
+        }
+        uint32_t data = cli_map_find(reply, 0, "data");
+        uint32_t ticket = cli_map_find(reply, 0, "ticket");
+        if (data == 0 || ticket == 0) {
+            return cli_fail(load->error, "the server's reply is not a piece of the partition; use "
+                                         "the minidb-cli of its release");
+        }
+        buffer_append_slice(out, cli_text(reply, data));
+        if (reply->nodes[ticket].integer == 0) {
+            rdb_put_end(out, 0);
+            return true;
+        }
+        args[2] = slice_make(numbers[0], text_from_i64(reply->nodes[ticket].integer, numbers[0]));
+    }
+}
+
+/* The counter of the way in which they differ; NULL: they do not. */
+static uint64_t *difference(struct cli_load *load, const struct rdb_record *record,
+                            struct slice partition, uint64_t *out_until_ms)
+{
+    struct rdb_file file;
+    struct rdb_record found;
+    struct rdb_digest digests[2] = { 0 };
+    uint64_t after_ms = cli_wall_ms() + LOAD_SLACK_MS;
+    uint64_t *counter = &load->missing;
+    bool is_read = rdb_file_begin(&file, partition) && load_digest(record, after_ms, &digests[0]);
+    while (is_read && rdb_file_next(&file, &found) == RDB_FILE_RECORD) {
+        if (found.database == record->database && slice_equal(found.key, record->key)) {
+            bool is_equal =
+                load_digest(&found, after_ms, &digests[1]) && digests[0].sum == digests[1].sum;
+            counter = !is_equal                                             ? &load->different
+                      : !load_expiry_is(record->expire_ms, found.expire_ms) ? &load->changed_expiry
+                                                                            : NULL;
+        }
+    }
+    *out_until_ms = counter == &load->missing ? digests[0].until_ms : 0;
+    rdb_file_free(&file);
+    return counter;
+}
+
+bool load_compare_large(struct cli_load *load, const struct rdb_record *record)
+{
+    struct buffer partition = { 0 };
+    bool is_read = false;
+    for (uint32_t i = 0; i < TRIES_MAX && !is_read && load->error->size == 0; i++) {
+        is_read = partition_read(load, record->key, &partition);
+    }
+    if (is_read) {
+        uint64_t until_ms = 0;
+        uint64_t *counter = difference(load, record, buffer_slice(&partition), &until_ms);
+        load->equal += counter == NULL;
+        if (counter != NULL) {
+            load_differs(load, counter, record->database, record->key,
+                         load_is_due(record->expire_ms) || load_is_due(until_ms));
+        }
+    }
+    buffer_free(&partition);
+    return is_read ||
+           cli_fail(load->error,
+                    "a partition cannot be read for the comparison; check the cluster with NODES");
+}
