@@ -12,7 +12,7 @@
 #include "base/buffer.h"
 #include "base/compiler.h"
 #include "network/server/server.h"
-#include "services/stats/meter.h"
+#include "services/meter/meter.h"
 
 struct command;
 struct gather;

@@ -5,8 +5,8 @@
 
 #include "answer/gather.h"
 #include "base/assert.h"
-#include "services/admin/host.h"
 #include "services/admin/stop_rule.h"
+#include "services/host/host.h"
 #include "services/table.h"
 
 _Static_assert((int)GATHER_NAME_BYTES == (int)HOST_ID_MAX, "a node's name fits");

@@ -1,6 +1,6 @@
 /*
  * trace.h — follows sampled requests from their arrival to their reply, and notes what they wait
- * for on the way (services/stats/samples.h).
+ * for on the way (services/meter/samples.h).
  *
  * Every request is traced while there are fewer than TRACES_PER_SECOND; beyond that one in so many,
  * at random.  A trace is found by its request's asker.  All other requests pay for a test of one
@@ -17,7 +17,7 @@
 #pragma once
 
 #include "answer/answers.h"
-#include "services/stats/samples.h"
+#include "services/meter/samples.h"
 
 struct io;
 

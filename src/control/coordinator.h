@@ -22,7 +22,7 @@
 #include "base/compiler.h"
 #include "meta/members.h"
 #include "network/peer/protocol_peer.h"
-#include "services/admin/host_cluster.h"
+#include "services/host/host_cluster.h"
 
 struct coordinator;
 struct cluster;

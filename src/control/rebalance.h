@@ -11,7 +11,7 @@
 #pragma once
 
 #include "meta/members.h"
-#include "services/admin/host_cluster.h"
+#include "services/host/host_cluster.h"
 #include "sharding/migration.h"
 
 struct rebalance;

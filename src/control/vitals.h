@@ -12,7 +12,7 @@
 #pragma once
 
 #include "meta/members.h"
-#include "services/stats/samples.h"
+#include "services/meter/samples.h"
 
 struct cluster;
 struct peer_event;

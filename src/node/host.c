@@ -1,5 +1,5 @@
 /*
- * host.c — the node as admin commands see it (services/admin/host.h).
+ * host.c — the node as admin commands see it (services/host/host.h).
  */
 #include "answer/trace.h"
 #include "base/mem.h"

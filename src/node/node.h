@@ -29,9 +29,9 @@
 #include "partition/snapshot/snapshots.h"
 #include "repair/scrub/scrub.h"
 #include "request/front/front.h"
-#include "services/admin/host.h"
 #include "services/audit/audit.h"
-#include "services/stats/meter.h"
+#include "services/host/host.h"
+#include "services/meter/meter.h"
 
 struct http;
 struct survey;

@@ -40,7 +40,7 @@
 #include "partition/memory/promises.h"
 #include "partition/speculation.h"
 #include "replication/group.h"
-#include "services/stats/meter.h"
+#include "services/meter/meter.h"
 #include "storage/kv/keyspace.h"
 #include "storage/sessions/sessions.h"
 #include "storage/wal/aof.h"

@@ -5,7 +5,7 @@
 
 #include "base/array.h"
 #include "base/text.h"
-#include "services/acl/secrets.h"
+#include "services/common/secrets.h"
 
 static bool is_space(char c)
 {

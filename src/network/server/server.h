@@ -384,7 +384,7 @@ struct conn_info {
     struct conn_login login;
     struct conn_order order;
     struct transaction *transaction; /* owned; NULL: nothing queued, nothing watched */
-    struct subscriber *subscriber;   /* services/push/topics.h; NULL: it is told nothing */
+    struct subscriber *subscriber;   /* services/common/topics.h; NULL: it is told nothing */
     struct conn_waiter *waiter;      /* borrowed; NULL: none */
     struct conn_seen *seen;          /* owned; CONN_SEEN of them, or NULL: nothing yet */
     struct rate_limiter *rate;       /* owned (request/front/rates.h); NULL: no limit so far */

@@ -9,7 +9,7 @@
 #include "io/io.h"
 #include "partition/settled.h"
 #include "services/acl/acl.h"
-#include "services/admin/host.h"
+#include "services/host/host.h"
 
 /* ── replying ────────────────────────────────────────────────────────────────────────────────── */
 

@@ -10,7 +10,7 @@
 #include "base/text.h"
 #include "network/server/transaction.h"
 #include "services/acl/acl.h"
-#include "services/admin/host.h"
+#include "services/host/host.h"
 
 /* Each user numbers its clients' writes for itself: nobody gets another's answer, or uses up its
  * numbers. */

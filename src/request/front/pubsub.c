@@ -8,7 +8,7 @@
 #include "network/server/transaction.h"
 #include "pubsub/relay.h"
 #include "request/exec/txn/txn.h"
-#include "services/admin/host.h"
+#include "services/host/host.h"
 #include "services/push/monitor.h"
 #include "services/push/tentative.h"
 #include "services/push/tracking.h"

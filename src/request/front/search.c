@@ -28,7 +28,7 @@
 #include "search/indexes.h"
 #include "search/query/schema.h"
 #include "services/acl/acl.h"
-#include "services/admin/host.h"
+#include "services/host/host.h"
 #include "services/search/index_catalog.h"
 
 enum { BATCH_KEYS = 1024, BATCH_BYTES = 256 << 10, HELD_MS = 10 };

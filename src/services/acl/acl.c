@@ -9,7 +9,7 @@
 #include "services/acl/check.h"
 #include "services/admin/admin.h"
 #include "services/audit/audit.h"
-#include "services/push/topics.h"
+#include "services/common/topics.h"
 
 struct acl_reading acl_reading_of(const struct acl *acl, bool is_stored)
 {

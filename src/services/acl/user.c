@@ -7,7 +7,7 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "services/acl/categories.h"
-#include "services/admin/command_specs.h"
+#include "services/acl/command_specs.h"
 
 #include <ctype.h>
 #include <stdio.h>

@@ -9,7 +9,7 @@
 #include "base/compiler.h"
 #include "command/args.h"
 #include "network/server/server.h"
-#include "services/admin/host.h"
+#include "services/host/host.h"
 #include "services/table.h"
 
 /* A timeout in milliseconds, with the error texts of Redis. */

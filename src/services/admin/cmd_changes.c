@@ -6,7 +6,7 @@
 #include "base/position.h"
 #include "command/args.h"
 #include "network/server/server.h"
-#include "services/admin/host.h"
+#include "services/host/host.h"
 #include "services/table.h"
 
 void changes_command(struct command_ctx *ctx)

@@ -12,9 +12,9 @@
 #include "command/command_store.h"
 #include "command/stream_keys.h"
 #include "services/acl/categories.h"
+#include "services/acl/command_specs.h"
 #include "services/admin/admin.h"
 #include "services/admin/command_docs.h"
-#include "services/admin/command_specs.h"
 
 static const struct command *named_find(struct slice name);
 static void info_reply(struct reply *reply, const struct command_view *view, uint32_t subcommands);

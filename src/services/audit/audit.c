@@ -7,8 +7,8 @@
 #include "io/log.h"
 #include "network/server/server.h"
 #include "services/acl/acl.h"
-#include "services/admin/host.h"
 #include "services/audit/redact.h"
+#include "services/host/host.h"
 #include "services/search/index_catalog.h"
 #include "services/table.h"
 

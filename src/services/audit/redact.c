@@ -3,8 +3,8 @@
  */
 #include "services/audit/redact.h"
 
-#include "services/acl/secrets.h"
-#include "services/admin/host.h"
+#include "services/common/secrets.h"
+#include "services/host/host.h"
 #include "services/table.h"
 
 const char redacted[] = "(redacted)";

@@ -4,8 +4,8 @@
 #include "services/push/monitor.h"
 
 #include "base/assert.h"
-#include "services/acl/secrets.h"
 #include "services/admin/admin.h"
+#include "services/common/secrets.h"
 
 #include <inttypes.h>
 

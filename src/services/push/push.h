@@ -22,7 +22,7 @@
 #include "base/node_set.h"
 #include "command/command.h"
 #include "db/notify/postbox.h"
-#include "services/push/topics.h"
+#include "services/common/topics.h"
 
 struct acl;
 struct entry;

@@ -9,7 +9,7 @@
  */
 #pragma once
 
-#include "services/push/topics.h"
+#include "services/common/topics.h"
 
 struct tentative {
     struct buffer if_run, if_not; /* pushes */

@@ -6,7 +6,7 @@
 #include "base/arena.h"
 #include "network/server/transaction.h"
 #include "services/acl/acl.h"
-#include "services/admin/host.h"
+#include "services/host/host.h"
 #include "services/push/tracking.h"
 
 struct script_caller script_caller_of(uint32_t argc, const struct slice *argv)

@@ -13,7 +13,7 @@
 #include "db/overlay/remote.h"
 #include "db/room.h"
 #include "services/acl/acl.h"
-#include "services/admin/host.h"
+#include "services/host/host.h"
 #include "services/script/overrides.h"
 
 /* EVP takes longer to find SHA-1 than a short script takes to run. */

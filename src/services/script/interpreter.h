@@ -21,9 +21,9 @@
 
 #include "base/arena.h"
 #include "command/command.h"
+#include "services/meter/stats.h"
 #include "services/script/engine.h"
 #include "services/script/json.h"
-#include "services/stats/stats.h"
 
 #include <lauxlib.h>
 #include <lua.h>

@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "services/stats/stats.h"
+#include "services/meter/stats.h"
 
 enum { FAMILIES_MAX = 24 }; /* Redis has fifteen groups */
 

@@ -11,7 +11,7 @@
 #include "command/command.h"
 #include "network/server/server.h"
 #include "services/acl/acl.h"
-#include "services/admin/host.h"
+#include "services/host/host.h"
 #include "services/push/push.h"
 
 #include <stdio.h>

@@ -7,9 +7,9 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/prng.h"
-#include "services/stats/latency.h"
-#include "services/stats/slowlog.h"
-#include "services/stats/stats.h"
+#include "services/meter/latency.h"
+#include "services/meter/slowlog.h"
+#include "services/meter/stats.h"
 
 /* ── histograms ──────────────────────────────────────────────────────────────────────────────── */
 

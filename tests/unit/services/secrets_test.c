@@ -1,7 +1,7 @@
 /*
  * secrets_test.c — which words of a request are hidden.
  */
-#include "services/acl/secrets.h"
+#include "services/common/secrets.h"
 
 #include "base/compiler.h"
 #include "test.h"

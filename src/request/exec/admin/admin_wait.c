@@ -11,7 +11,7 @@
 #include "repair/scrub/scrub.h"
 #include "replication/leader_hints.h"
 #include "replication/wait_replicas.h"
-#include "services/admin/host.h"
+#include "services/host/host.h"
 
 /* SAVE, WAITAOF, WAIT, CLUSTER DRAIN ...: an answer that waits for the disk, or for other nodes. */
 struct waiting_answer {

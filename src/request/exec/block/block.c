@@ -12,7 +12,7 @@
 #include "request/common/deliveries.h"
 #include "request/exec/block/block_internal.h"
 #include "services/acl/acl.h"
-#include "services/admin/host.h"
+#include "services/host/host.h"
 
 enum {
     ID_TEXT_BYTES = 2 * TEXT_I64_BYTES_MAX,

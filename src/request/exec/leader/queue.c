@@ -40,7 +40,7 @@
 #include "config/config.h"
 #include "partition/overlay.h"
 #include "request/exec/forward/forward.h"
-#include "services/stats/txn_stats.h"
+#include "services/meter/txn_stats.h"
 
 static void review(struct dispatch *dispatch, uint32_t slot);
 

@@ -17,7 +17,7 @@
 #include "search/index/run.h"
 #include "search/result/result.h"
 #include "services/acl/acl.h"
-#include "services/admin/host.h"
+#include "services/host/host.h"
 #include "services/search/index_catalog.h"
 
 enum { LASTING_REFUSALS = 16 };        /* every replica has had its turn by then */

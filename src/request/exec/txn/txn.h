@@ -55,7 +55,7 @@
 #pragma once
 
 #include "request/exec/forward/forward.h"
-#include "services/stats/txn_stats.h"
+#include "services/meter/txn_stats.h"
 
 struct conn;
 struct request;

@@ -28,9 +28,9 @@
 
 #include "base/assert.h"
 #include "base/position.h"
-#include "services/admin/host_cluster.h"
-#include "services/stats/facts.h"
-#include "services/stats/meter.h"
+#include "services/host/facts.h"
+#include "services/host/host_cluster.h"
+#include "services/meter/meter.h"
 
 struct acl_users;
 

@@ -3,7 +3,7 @@
  */
 #pragma once
 
-#include "services/stats/txn_stats.h"
+#include "services/meter/txn_stats.h"
 
 /* Why packets of gossip were dropped. */
 enum host_gossip_drop {

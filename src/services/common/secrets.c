@@ -1,7 +1,7 @@
 /*
  * secrets.c — see secrets.h.
  */
-#include "services/acl/secrets.h"
+#include "services/common/secrets.h"
 
 #include "base/compiler.h"
 #include "base/text.h"

@@ -6,13 +6,13 @@
  *
  * Read next: cmd_slowlog.c.
  */
-#include "services/stats/slowlog.h"
+#include "services/meter/slowlog.h"
 
 #include "base/assert.h"
 #include "base/database.h"
 #include "base/limits.h"
 #include "base/mem.h"
-#include "services/acl/secrets.h"
+#include "services/common/secrets.h"
 #include "services/table.h"
 
 #include <stdio.h>

@@ -6,7 +6,7 @@
  *
  * Read next: cmd_command.c.
  */
-#include "services/admin/command_specs.h"
+#include "services/acl/command_specs.h"
 
 #include "base/compiler.h"
 #include "services/acl/user.h"

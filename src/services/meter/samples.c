@@ -1,7 +1,7 @@
 /*
  * samples.c — see samples.h; and TOPKEYS, which shows its keys.
  */
-#include "services/stats/samples.h"
+#include "services/meter/samples.h"
 
 #include "base/database.h"
 #include "base/hash.h"

@@ -1,7 +1,7 @@
 /*
  * meter.c — see meter.h.
  */
-#include "services/stats/meter.h"
+#include "services/meter/meter.h"
 
 #include "base/mem.h"
 #include "network/server/server.h"

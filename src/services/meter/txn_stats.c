@@ -1,7 +1,7 @@
 /*
  * txn_stats.c — see txn_stats.h.
  */
-#include "services/stats/txn_stats.h"
+#include "services/meter/txn_stats.h"
 
 #include "base/database.h"
 

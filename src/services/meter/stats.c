@@ -3,7 +3,7 @@
  *
  * Read next: cmd_info.c, cmd_stats.c.
  */
-#include "services/stats/stats.h"
+#include "services/meter/stats.h"
 
 #include "base/assert.h"
 

@@ -5,7 +5,7 @@
  *
  * Read next: cmd_latency.c.
  */
-#include "services/stats/latency.h"
+#include "services/meter/latency.h"
 
 #include "base/assert.h"
 

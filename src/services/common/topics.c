@@ -1,7 +1,7 @@
 /*
  * topics.c — see topics.h.  Order: the index, topics, subscriptions, other nodes.
  */
-#include "services/push/topics.h"
+#include "services/common/topics.h"
 
 #include "base/assert.h"
 #include "base/hash.h"

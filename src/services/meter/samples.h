@@ -7,7 +7,7 @@
  */
 #pragma once
 
-#include "services/stats/stats.h"
+#include "services/meter/stats.h"
 
 /* What a request waits for. */
 enum request_part {

@@ -10,9 +10,9 @@
 
 #include "base/slice.h"
 #include "command/command.h"
-#include "services/stats/latency.h"
-#include "services/stats/slowlog.h"
-#include "services/stats/stats.h"
+#include "services/meter/latency.h"
+#include "services/meter/slowlog.h"
+#include "services/meter/stats.h"
 
 struct conn;
 

@@ -7,7 +7,7 @@
 #pragma once
 
 #include "base/slice.h"
-#include "services/stats/samples.h"
+#include "services/meter/samples.h"
 
 #include <stdbool.h>
 #include <stdint.h>
