@@ -46,7 +46,8 @@ TEST(sources_are_combined)
         memcpy(result, before, sizeof(before));
         bits_combine(operation, result, size, slice_make(source, source_size));
         for (size_t i = 0; i < size; i++) {
-            int held = before[i], seen = before[size + i], taken = i < source_size ? source[i] : 0;
+            int held = (uint8_t)before[i], seen = (uint8_t)before[size + i];
+            int taken = i < source_size ? (uint8_t)source[i] : 0;
             const int expected[] = {
                 [BITS_AND] = held & taken,   [BITS_OR] = held | taken,
                 [BITS_XOR] = held ^ taken,   [BITS_NOT] = ~taken,
