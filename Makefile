@@ -52,6 +52,8 @@ deps_node        := control $(deps_control) tls
 deps_client      := tls base
 deps_judge       := base
 deps_cli         := client judge $(COMMANDS) rdb storage network io tls base
+# The folders of the layer `services`: each may use those to its right, and the table of commands.
+SERVICES  := stats transaction script admin audit push acl backup standby search propagate catalog host meter common
 EXECUTORS := txn leader block read admin query forward
 LAYERS := cli node control front remote route $(EXECUTORS) common \
           wire changes pubsub repair partition replication answer \

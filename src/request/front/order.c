@@ -16,6 +16,7 @@
 #include "request/front/front_internal.h"
 #include "request/front/index_sync.h"
 #include "services/admin/admin.h"
+#include "services/stats/info.h"
 
 static const uint32_t waits_for[ORDER_CLASSES] = {
 #define CLASS(name, text, after) [ORDER_##name] = (after),

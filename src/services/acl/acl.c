@@ -6,10 +6,12 @@
 #include "base/assert.h"
 #include "base/hmac.h"
 #include "base/mem.h"
+#include "network/server/server.h"
+#include "services/acl/audit_log.h"
 #include "services/acl/check.h"
-#include "services/admin/admin.h"
-#include "services/audit/audit.h"
 #include "services/common/topics.h"
+#include "services/host/host.h"
+#include "services/table.h"
 
 struct acl_reading acl_reading_of(const struct acl *acl, bool is_stored)
 {

@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "services/admin/admin.h"
+#include "command/command.h"
 
 /* A row as COMMAND shows it. */
 struct command_view {

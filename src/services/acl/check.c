@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "command/command_store.h"
 #include "services/acl/command_specs.h"
+#include "services/common/admin_args.h"
 #include "services/table.h"
 
 /* SORT without STORE runs as SORT_RO, but rules go by the name that was sent. */

@@ -2,8 +2,11 @@
  * cmd_acl.c — the subcommands of ACL that change no user.
  */
 #include "base/arena.h"
+#include "network/server/server.h"
 #include "services/acl/acl.h"
 #include "services/acl/categories.h"
+#include "services/common/admin_args.h"
+#include "services/host/host.h"
 
 enum { LOG_SHOWN = 10, GENPASS_BITS = 256, GENPASS_BITS_MAX = 4096 };
 

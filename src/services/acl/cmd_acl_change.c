@@ -7,7 +7,9 @@
  */
 #include "base/arena.h"
 #include "services/acl/acl.h"
-#include "services/admin/admin.h"
+#include "services/common/admin_args.h"
+#include "services/host/host.h"
+#include "services/table.h"
 #include "storage/values/value_ops.h"
 
 static void error_reply(struct command_ctx *ctx, struct buffer *error)

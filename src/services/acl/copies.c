@@ -5,8 +5,9 @@
 
 #include "base/arena.h"
 #include "base/text.h"
+#include "network/server/server.h"
 #include "services/acl/acl.h"
-#include "services/admin/admin.h"
+#include "services/host/host.h"
 
 #include <stdio.h>
 

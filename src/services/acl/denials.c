@@ -4,7 +4,7 @@
 #include "services/acl/denials.h"
 
 #include "base/mem.h"
-#include "services/admin/admin.h"
+#include "services/acl/client_line.h"
 
 enum {
     SAME_WITHIN_MS = 60000,

@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "services/acl/categories.h"
 #include "services/acl/command_specs.h"
+#include "services/common/admin_args.h"
 
 #include <ctype.h>
 #include <stdio.h>

@@ -5,7 +5,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
-#include "services/admin/admin.h"
+#include "services/common/admin_args.h"
 
 /* Where the name stands, or would.  One with a zero in it is found nowhere. */
 static uint32_t place_of(const struct acl_users *users, struct slice name)

@@ -10,64 +10,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-bool admin_timeout(struct command_ctx *ctx, uint32_t at, uint64_t *out_ms)
-{
-    ASSERT(at < ctx->argc);
-    int64_t timeout_ms = 0;
-    if (!text_to_i64(ctx->argv[at], &timeout_ms)) {
-        return args_refuse(ctx, "ERR timeout is not an integer or out of range");
-    }
-    if (timeout_ms < 0) {
-        return args_refuse(ctx, "ERR timeout is negative");
-    }
-    int64_t end_ms = 0;
-    if (__builtin_add_overflow(timeout_ms, (int64_t)ctx->now_ms, &end_ms)) {
-        return args_refuse(ctx, "ERR timeout is out of range");
-    }
-    *out_ms = (uint64_t)timeout_ms;
-    return true;
-}
-
-bool admin_args_bounded(struct command_ctx *ctx)
-{
-    if (ctx->argc > ADMIN_ARGS_MAX) {
-        reply_errorf(ctx->reply, "ERR too many arguments, at most %d are allowed",
-                     (int)ADMIN_ARGS_MAX);
-        return false;
-    }
-    return true;
-}
-
-bool admin_client_text_ok(struct slice text)
-{
-    for (size_t i = 0; i < text.size; i++) {
-        if (text.data[i] < '!' || text.data[i] > '~') {
-            return false;
-        }
-    }
-    return true;
-}
-
-bool admin_client_name_check(struct command_ctx *ctx, struct slice name)
-{
-    if (!admin_client_text_ok(name)) {
-        return args_refuse(
-            ctx, "ERR Client names cannot contain spaces, newlines or special characters.");
-    }
-    if (name.size > CLIENT_NAME_BYTES_MAX) {
-        reply_errorf(ctx->reply, "ERR Client names cannot be longer than %d bytes.",
-                     (int)CLIENT_NAME_BYTES_MAX);
-        return false;
-    }
-    return true;
-}
-
-void admin_client_name_set(struct conn_info *info, struct slice name)
-{
-    info->settings.name.size = 0;
-    buffer_append_slice(&info->settings.name, name);
-}
-
 enum reserve_claim admin_reserve_claim(const struct command *command)
 {
     /* A pool or a load balancer that gets PONG would take the connection for usable. */

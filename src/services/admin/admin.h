@@ -6,31 +6,11 @@
  */
 #pragma once
 
-#include "base/compiler.h"
-#include "command/args.h"
-#include "network/server/server.h"
+#include "services/acl/client_line.h"
+#include "services/common/admin_args.h"
 #include "services/host/host.h"
 #include "services/table.h"
 
-/* A timeout in milliseconds, with the error texts of Redis. */
-MUST_USE bool admin_timeout(struct command_ctx *ctx, uint32_t at, uint64_t *out_ms);
-/* False when there are so many arguments that the reply had no bound; an error has been written. */
-MUST_USE bool admin_args_bounded(struct command_ctx *ctx);
-/* An argument as it may be quoted in an error text: cut, for reply_errorf's "%.*s". */
-#define ADMIN_QUOTED(arg) (int)((arg).size > 128 ? 128 : (arg).size), (arg).data
-
-/* What a client says of itself must fit into a line of CLIENT LIST: printable and no spaces. */
-bool admin_client_text_ok(struct slice text);
-/* The same for its name; false when an error has been written. */
-MUST_USE bool admin_client_name_check(struct command_ctx *ctx, struct slice name);
-/* The letters that CLIENT LIST shows as `flags`. */
-void admin_client_flags(struct buffer *out, const struct conn_info *info);
-bool admin_client_uses(const struct conn_info *info, const char *library);
-void admin_client_name_set(struct conn_info *info, struct slice name);
-/* One line of CLIENT LIST, with Redis's names in Redis's order (tools parse it). */
-void admin_client_describe(struct buffer *out, struct conn *conn, uint64_t now_ms);
-/* True: this INFO needs counts from other nodes first, and the connection is suspended. */
-bool info_waits(struct host *host, struct conn *conn, uint32_t argc, const struct slice *argv);
 /* Whether a connection beyond maxclients may run the command. */
 enum reserve_claim admin_reserve_claim(const struct command *command);
 /* False with appendonly no: nothing is kept on disk. */

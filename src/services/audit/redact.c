@@ -3,11 +3,10 @@
  */
 #include "services/audit/redact.h"
 
+#include "services/acl/audit_log.h"
 #include "services/common/secrets.h"
 #include "services/host/host.h"
 #include "services/table.h"
-
-const char redacted[] = "(redacted)";
 
 static bool begins_with_any(struct slice word, const char *marks)
 {

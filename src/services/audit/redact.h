@@ -8,8 +8,6 @@
 
 #include "command/calls.h"
 
-extern const char redacted[]; /* stands in the place of a secret */
-
 /* Appends the arguments with spaces between them, and stops once `out` exceeds bytes_max. */
 void redact_arguments(struct host *host, const struct call *call, size_t bytes_max,
                       struct buffer *out);

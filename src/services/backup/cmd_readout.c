@@ -35,7 +35,6 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "rdb/rdb_file.h"
-#include "services/admin/admin.h"
 #include "services/catalog/catalog.h"
 #include "services/host/host.h"
 #include "services/table.h"

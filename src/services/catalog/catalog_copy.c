@@ -10,7 +10,7 @@
 #include "base/list.h"
 #include "base/mem.h"
 #include "base/text.h"
-#include "services/script/engine.h"
+#include "services/common/script_sha.h"
 
 enum { BUCKETS = 1024, ROOM_BYTES = 1 + FUNCTION_NAME_BYTES_MAX };
 enum { OF_SCRIPT = 's', OF_FUNCTION = 'f', OF_LIBRARY = 'l' };

@@ -154,6 +154,18 @@ struct subscription *subscriber_next(const struct subscriber *subscriber, enum t
 /* To channels and patterns of any kind.  NULL is allowed. */
 bool subscriber_has_channels(const struct subscriber *subscriber);
 
+/* NULL is allowed. */
+static inline bool tracking_is_on(const struct subscriber *subscriber)
+{
+    return subscriber != NULL && subscriber->counts[TOPIC_TRACKING] > 0;
+}
+
+/* As CLIENT GETREDIR tells it.  NULL is allowed. */
+static inline int64_t tracking_redirect_id(const struct subscriber *subscriber)
+{
+    return tracking_is_on(subscriber) ? (int64_t)subscriber->redirect_id : -1;
+}
+
 /* Another node has so many subscribers. */
 void topics_set_count(struct topics *topics, uint32_t node, enum topic_kind kind, struct slice name,
                       uint32_t count);

@@ -8,9 +8,11 @@
  * Read next: push.h.
  */
 #include "base/text.h"
-#include "services/admin/admin.h"
+#include "network/server/server.h"
+#include "services/common/admin_args.h"
 #include "services/push/push.h"
 #include "services/push/tentative.h"
+#include "services/table.h"
 
 /* ── subscribing ─────────────────────────────────────────────────────────────────────────────── */
 

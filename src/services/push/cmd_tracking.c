@@ -3,9 +3,12 @@
  *
  * Read next: tracking.h.
  */
-#include "services/admin/admin.h"
+#include "network/server/server.h"
+#include "services/common/admin_args.h"
+#include "services/host/host.h"
 #include "services/push/tentative.h"
 #include "services/push/tracking.h"
+#include "services/table.h"
 
 struct tracking_options {
     uint32_t flags;

@@ -4,8 +4,8 @@
 #include "services/push/monitor.h"
 
 #include "base/assert.h"
-#include "services/admin/admin.h"
 #include "services/common/secrets.h"
+#include "services/table.h"
 
 #include <inttypes.h>
 

@@ -7,7 +7,7 @@
 #include "base/mem.h"
 #include "network/server/server.h"
 #include "services/acl/acl.h"
-#include "services/script/caller.h"
+#include "services/common/script_caller.h"
 
 enum { EVICTIONS_PER_TURN = 4096 }; /* after tracking-table-max-keys was lowered */
 

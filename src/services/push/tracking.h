@@ -18,18 +18,6 @@
 
 enum { TRACKER_BYTES = ADDRESSED_BYTES };
 
-/* NULL is allowed. */
-static inline bool tracking_is_on(const struct subscriber *subscriber)
-{
-    return subscriber != NULL && subscriber->counts[TOPIC_TRACKING] > 0;
-}
-
-/* As CLIENT GETREDIR tells it.  NULL is allowed. */
-static inline int64_t tracking_redirect_id(const struct subscriber *subscriber)
-{
-    return tracking_is_on(subscriber) ? (int64_t)subscriber->redirect_id : -1;
-}
-
 /* Its invalidations go to another connection, or with NULL to itself. */
 void tracking_redirect(struct subscriber *subscriber, struct subscriber *to);
 /* Other nodes find it by its id from now on. */

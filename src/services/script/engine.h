@@ -16,6 +16,7 @@
 #include "base/buffer.h"
 #include "base/compiler.h"
 #include "base/slice.h"
+#include "services/common/script_sha.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -59,8 +60,6 @@ struct script_engine *script_engine_new(const struct script_node *node);
 void script_engine_free(struct script_engine *engine); /* NULL is allowed */
 void script_engine_limit(struct script_engine *engine, struct script_limits limits);
 
-enum { SCRIPT_SHA_DIGITS = 40 };
-
 /* Of a shebang line or a function.  FUNCTION LIST names them in this order. */
 enum script_flag {
     SCRIPT_NO_WRITES = 1 << 0,
@@ -72,9 +71,6 @@ enum script_flag {
 };
 /* Of the flag 1 << bit: "no-writes". */
 const char *script_flag_name(uint32_t bit);
-
-/* The SHA-1 of a body in lower case, without a zero at the end. */
-void script_sha(struct slice body, char out[SCRIPT_SHA_DIGITS]);
 
 /* Whether a body compiles, and its shebang line is good. */
 MUST_USE bool script_check(struct script_engine *engine, struct slice body, struct buffer *error);

@@ -16,9 +16,6 @@
 #include "services/host/host.h"
 #include "services/script/overrides.h"
 
-/* EVP takes longer to find SHA-1 than a short script takes to run. */
-#define OPENSSL_SUPPRESS_DEPRECATED
-#include <openssl/sha.h>
 #include <stdio.h>
 
 enum {
@@ -545,20 +542,6 @@ bool script_compile(lua_State *lua, struct slice code, const char *chunk_name)
     }
     lua_remove(lua, -2);
     return status == 0;
-}
-
-void script_sha(struct slice body, char out[SCRIPT_SHA_DIGITS])
-{
-    static const char digits[] = "0123456789abcdef";
-    unsigned char hash[SHA_DIGEST_LENGTH];
-    SHA_CTX context;
-    bool is_done = SHA1_Init(&context) == 1 && SHA1_Update(&context, body.data, body.size) == 1 &&
-                   SHA1_Final(hash, &context) == 1;
-    ASSERT(is_done);
-    for (size_t i = 0; i < sizeof(hash); i++) {
-        out[2 * i] = digits[hash[i] >> 4];
-        out[2 * i + 1] = digits[hash[i] & 15];
-    }
 }
 
 /* ── who looks on ────────────────────────────────────────────────────────────────────────────── */

@@ -4,9 +4,9 @@
 #include "services/search/index_stats.h"
 
 #include "base/mem.h"
+#include "network/protocol/reply.h"
 #include "search/index/index.h"
 #include "search/indexes.h"
-#include "services/admin/admin.h"
 
 #include <inttypes.h>
 

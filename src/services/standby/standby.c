@@ -5,7 +5,6 @@
 
 #include "base/assert.h"
 #include "command/calls.h"
-#include "services/admin/admin.h"
 #include "services/table.h"
 #include "storage/kv/kv_entry.h"
 #include "storage/kv/kv_seal.h"

@@ -20,6 +20,7 @@
 #include "services/script/engine.h"
 #include "services/search/index_stats.h"
 #include "services/standby/standby.h"
+#include "services/stats/info.h"
 
 #include <inttypes.h>
 
