@@ -246,10 +246,11 @@ class Manual(harness.TestCase):
         section = read("docs/operations/DISK.md").split("| of | commands |")[1].split("\n\n")[0]
         self.assertEqual(set(re.findall(r"`(.*?)`", section)), names)
 
-    def test_only_the_upgrade_page_and_the_formats_name_old_versions(self):
+    def test_only_the_upgrade_pages_and_the_formats_name_old_versions(self):
         pages = {page.name for page in ROOT.glob("docs/*/*.md")
                  if re.search(r"[Vv]ersion\s0\.\d|(?<![\d.])0\.[1-9]\.0\b", read(page))}
-        self.assertEqual(pages, {"UPGRADE.md", "FORMAT-DISK.md", "FORMAT-WIRE.md"})
+        self.assertEqual(pages, {"UPGRADE.md", "OLD-RELEASES.md", "FORMAT-DISK.md",
+                                 "FORMAT-WIRE.md"})
 
     def test_the_links_of_released_files_lead_to_troubleshooting(self):
         for page in RELEASED_LINKS:
