@@ -14,6 +14,7 @@ struct parser {
     struct doc_path *path;
     const char *begin, *at, *end;
     uint32_t depth;
+    bool descends; /* a `..` has come */
 };
 
 struct list {
@@ -27,6 +28,18 @@ static void fail(struct parser *parser, const char *error)
         parser->path->error_at = (size_t)(parser->at - parser->begin);
     }
     parser->at = parser->end;
+}
+
+/* Of the segments from this one on. */
+static bool are_singular(const struct doc_path *path, uint32_t first)
+{
+    bool is_singular = true;
+    for (uint32_t at = first; at != 0; at = path_node(path, at)->next) {
+        const struct path_node *selector = path_node(path, path_node(path, at)->child);
+        is_singular &= path_node(path, at)->kind == PATH_CHILDREN && selector->next == 0 &&
+                       (selector->kind == PATH_NAME || selector->kind == PATH_INDEX);
+    }
+    return is_singular;
 }
 
 static inline bool is_next(const struct parser *parser, const char *any)
@@ -235,6 +248,8 @@ static uint32_t parse_term(struct parser *parser)
         enum path_kind kind = *parser->at++ == '@' ? PATH_RELATIVE : PATH_ABSOLUTE;
         struct list segments = { 0 };
         parse_segments(parser, &segments);
+        parser->path->multiplies |= kind == PATH_ABSOLUTE && parser->path->error == NULL &&
+                                    !are_singular(parser->path, segments.first);
         return add_over(parser, kind, segments.first);
     }
     for (size_t i = 0; i < ARRAY_COUNT(functions); i++) {
@@ -369,6 +384,9 @@ static uint32_t parse_segment(struct parser *parser)
     enum path_kind kind = take(parser, "..") ? PATH_DESCENDANTS : PATH_CHILDREN;
     if (kind == PATH_CHILDREN) {
         (void)take(parser, ".");
+    } else {
+        parser->path->multiplies |= parser->descends;
+        parser->descends = true;
     }
     if (!take(parser, "[")) {
         return add_over(parser, kind, parse_shorthand(parser));
@@ -403,7 +421,7 @@ bool doc_path_compile(struct slice text, struct doc_path *out)
     if (doc_path_is_root(text)) {
         return true;
     }
-    struct parser parser = { out, text.data, text.data, text.data + text.size, 0 };
+    struct parser parser = { out, text.data, text.data, text.data + text.size, 0, false };
     struct list segments = { 0 };
     (void)buffer_reserve(&out->nodes, 8 * sizeof(struct path_node));
     if (text.size > DOCUMENT_PATH_BYTES_MAX) {
@@ -421,11 +439,7 @@ bool doc_path_compile(struct slice text, struct doc_path *out)
     }
     out->first = segments.first;
     out->last = segments.last;
-    for (uint32_t at = out->first; at != 0; at = path_node(out, at)->next) {
-        const struct path_node *selector = path_node(out, path_node(out, at)->child);
-        out->is_singular &= path_node(out, at)->kind == PATH_CHILDREN && selector->next == 0 &&
-                            (selector->kind == PATH_NAME || selector->kind == PATH_INDEX);
-    }
+    out->is_singular = are_singular(out, out->first);
     return out->error == NULL;
 }
 

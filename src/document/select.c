@@ -466,10 +466,16 @@ static bool follow(const struct query *query, uint32_t segment, const struct doc
 
 void doc_select(struct doc *doc, const struct doc_path *path, doc_match_fn *report, void *context)
 {
+    /* What a large document adds to the steps is for passes over it. */
+    int64_t withheld = path->multiplies && doc->steps_left > DOCUMENT_STEPS_MAX
+                           ? doc->steps_left - DOCUMENT_STEPS_MAX
+                           : 0;
+    doc->steps_left -= withheld;
     struct doc_value root = doc_root(doc);
     struct evaluation evaluation = { doc, path, &root,
                                      .paced = doc->steps_left + doc->steps_later };
     (void)follow(&(struct query){ &evaluation, report, context, .end = 0 }, path->first, &root);
+    doc->steps_left += doc->error == NULL ? withheld : 0;
     if (!path->is_singular) {
         patterns_trim(&evaluation.patterns, 0);
         buffer_free(&evaluation.patterns);

@@ -376,6 +376,15 @@ class Steps(Case):
         self.assertEqual(self.call("JSON.DEL", "k", "$[1:]"), count - 1)
         self.assertEqual(self.call("JSON.GET", "k"), b'[{"a":true}]')
 
+    def test_other_members_buy_no_steps_for_what_multiplies(self):
+        nested = 0
+        for _ in range(100):
+            nested = [nested]
+        self.store({"a": [0] * 2500, "b": [1] * 2500, "c": [nested] * 100, "pad": "x" * 8000000})
+        for path in "$.a[?@==$.b[*]]", "$.c..*..*..z":
+            self.assert_refused(TOO_MUCH, "JSON.DEL", "k", path)
+        self.assertEqual(self.call("JSON.DEL", "k", "$.a[?@<$.b[0]]"), 2500)
+
     def test_what_multiplies_is_refused(self):
         self.store([[0] * 100000, ["s" * 1000000]])
         for words in (("DEL", "k", "$[0][?$[0][?@==1]]"), ("DEL", "k", "$[0][?@==$[0][*].a]"),
