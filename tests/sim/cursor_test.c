@@ -230,6 +230,21 @@ TEST(whoever_holds_most_gives_way)
     machine_free(machine);
 }
 
+TEST(closed_connections_give_way_together)
+{
+    struct machine *machine = lone_filled();
+    uint64_t kept[] = { cursor_in(say(machine, OPEN)), cursor_in(say(machine, OPEN)) };
+    struct sim_client *first = switch_to(machine, NULL);
+    for (uint32_t i = 0; i < SEARCH_CURSORS_MAX + 10; i++) {
+        CHECK(cursor_in(say(machine, OPEN)) != 0);
+        sim_client_close(switch_to(machine, NULL));
+    }
+    sim_client_close(switch_to(machine, first));
+    CHECK_EQ(cursors_on(machine), SEARCH_CURSORS_MAX);
+    CHECK(row_in(next(machine, kept[0])) == 2 && row_in(next(machine, kept[1])) == 2);
+    machine_free(machine);
+}
+
 TEST(large_cursors_stay_within_their_room)
 {
     struct machine *machine = lone_filled();

@@ -9,7 +9,10 @@
 #include "base/mutant.h"
 #include "base/order.h"
 
+#include <stdlib.h>
+
 enum { ID_BITS = 53, TAG_BITS = 20 };
+enum { CLOSED_CONN = 0 }; /* no connection has this id */
 
 struct cursor {
     struct list in_all;
@@ -169,6 +172,31 @@ static bool make_room(struct cursors *cursors, struct cursor *new, uint64_t room
         }
     }
     return true;
+}
+
+bool cursors_are_full(const struct cursors *cursors, const struct search_rows *rows,
+                      uint64_t room_bytes)
+{
+    return cursors->count >= SEARCH_CURSORS_MAX ||
+           cursors->bytes + sizeof(struct cursor) + rows->bytes.size > room_bytes;
+}
+
+void cursors_note_conns(struct cursors *cursors, const uint64_t *ids, size_t count)
+{
+    uint64_t weight = 0;
+    for (struct list *at = cursors->all.next; at != &cursors->all; at = at->next) {
+        struct cursor *cursor = cursor_of(at);
+        if (count == 0 ||
+            bsearch(&cursor->conn_id, ids, count, sizeof(*ids), compare_u64) == NULL) {
+            cursor->conn_id = CLOSED_CONN;
+            weight += cursor->weight;
+        }
+    }
+    for (struct list *at = cursors->all.next; at != &cursors->all; at = at->next) {
+        if (cursor_of(at)->conn_id == CLOSED_CONN) {
+            cursor_of(at)->conn_weight = weight;
+        }
+    }
 }
 
 bool cursors_open(struct cursors *cursors, const struct cursor_opening *opening,

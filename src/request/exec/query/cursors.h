@@ -8,7 +8,7 @@
  * read waits for that, and without it the cursor ends.  So no error lets a retry skip a page.
  *
  * When a node is full, a user's cursors give way to those of a user who holds less.  So do a
- * connection's among the connections of one user.
+ * connection's among the connections of one user, where all that have closed count as one.
  *
  * It knows no clock and no sockets.
  */
@@ -39,6 +39,11 @@ struct cursor_opening {
     uint32_t page_rows, idle_ms;
 };
 
+/* Whether one more with these rows may displace others.  Then cursors_note_conns should come first:
+ * it gets the ids of the open connections, in ascending order. */
+bool cursors_are_full(const struct cursors *cursors, const struct search_rows *rows,
+                      uint64_t room_bytes);
+void cursors_note_conns(struct cursors *cursors, const uint64_t *ids, size_t count);
 /* Takes the rows.  False: they do not fit into `room_bytes`.  A cursor of one page is always
  * opened, and has to be read at once. */
 MUST_USE bool cursors_open(struct cursors *cursors, const struct cursor_opening *opening,

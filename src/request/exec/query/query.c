@@ -131,7 +131,8 @@ static bool give_up(struct query *query)
 {
     enum part_status refusal = refusal_of(&query->scatter);
     if (query->scatter.call.kind == ROUND_CURSOR) {
-        return fail(query, "NOQUORUM the cursor could not be read from its node in time; retry");
+        return fail(query, "NOQUORUM the cursor's node did not answer in time; if it is down, run "
+                           "the aggregate again");
     }
     if (refusal == PART_NO_STEMMER && query->index != NULL) {
         const struct consensus *consensus = query->queries->shard->consensus;
@@ -450,6 +451,16 @@ static void ask_for_page(struct query *query)
     query->queries->is_due = true;
 }
 
+static void note_open_conns(struct queries *queries)
+{
+    struct server *server = queries->dispatch->host->server;
+    CLEANUP(buffer_free) struct buffer ids = { 0 };
+    for (struct conn *conn = NULL; (conn = server_next_conn(server, conn)) != NULL;) {
+        buffer_append(&ids, &(uint64_t){ conn_id(conn) }, sizeof(uint64_t));
+    }
+    cursors_note_conns(&queries->cursors, (const void *)ids.data, ids.size / sizeof(uint64_t));
+}
+
 static bool open_cursor(struct query *query)
 {
     struct queries *queries = query->queries;
@@ -470,8 +481,11 @@ static bool open_cursor(struct query *query)
         .page_rows = query->parsed->cursor_rows,
         .idle_ms = query->parsed->cursor_idle_ms,
     };
-    if (!cursors_open(&queries->cursors, &opening, &query->rows, queries_cursor_room(queries),
-                      shard->timer_ms)) {
+    uint64_t room = queries_cursor_room(queries);
+    if (cursors_are_full(&queries->cursors, &query->rows, room)) {
+        note_open_conns(queries);
+    }
+    if (!cursors_open(&queries->cursors, &opening, &query->rows, room, shard->timer_ms)) {
         return fail(query, "OOM this node has no room for another cursor; read cursors to their "
                            "end, or end them with FT.CURSOR DEL");
     }
