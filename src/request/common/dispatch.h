@@ -3,7 +3,7 @@
  *
  * An admin command is answered on this node. A read runs against the store, now or after the writes
  * that its connection has under way. A write is prepared and proposed. A script, or a transaction
- * over several partitions, waits until its group's log has drained.
+ * over several partitions, runs once at the leader, and its effects are proposed.
  *
  * Read next: request.h, front/front.h (how requests come in), route/route.h.
  */
