@@ -62,15 +62,15 @@ bool noop_write_answer(struct shard *shard, const struct noop_write *write,
     const struct call *call = &write->call;
     uint64_t broken = seals_broken;
     uint64_t start_ns = io_clock_ns(shard->io);
-    struct effects dropped = { .keyspace = &shard->keyspace };
     struct arena arena = { 0 };
     struct command_ctx ctx = ctx_of(shard, write, answer_begin(&shard->answers, client));
     ctx.arena = &arena;
     if (command_prepare(&ctx) == 0) {
-        ctx.effects = &dropped;
+        effects_reset(&shard->dropped, &shard->keyspace);
+        ctx.effects = &shard->dropped;
         ctx.command->run(&ctx);
+        effects_reset(&shard->dropped, &shard->keyspace); /* it points to no entry afterwards */
     }
-    effects_deinit(&dropped);
     arena_free(&arena);
     if (UNLIKELY(seals_broken != broken)) {
         answer_cancel(&shard->answers, client);

@@ -108,6 +108,7 @@ void shard_deinit(struct shard *shard)
     mem_free(shard->locks);
     mem_free(shard->promises.groups);
     effects_deinit(&shard->effects);
+    effects_deinit(&shard->dropped);
     buffer_free(&shard->captured);
     answers_deinit(&shard->answers);
     discards_free(&shard->discards);

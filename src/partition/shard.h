@@ -100,6 +100,7 @@ struct shard {
     struct speculations speculations;
 
     struct effects effects; /* scratch of effects mode */
+    struct effects dropped; /* likewise, of writes that change nothing (noop_writes.h) */
     struct buffer captured; /* scratch: a reply in RESP3 that is given later or elsewhere */
     struct key_parts parts; /* scratch */
     struct meter *meter;    /* borrowed */
