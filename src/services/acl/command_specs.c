@@ -19,9 +19,13 @@ enum { WORDS_MAX = 4 };
 /* True when the name stands in a list like " get set ". */
 static bool is_listed(const char *names, const char *name)
 {
-    char padded[48];
-    (void)snprintf(padded, sizeof(padded), " %s ", name);
-    return strstr(names, padded) != NULL;
+    size_t size = strlen(name);
+    for (const char *at = names; (at = strstr(at + 1, name)) != NULL;) {
+        if (at[-1] == ' ' && at[size] == ' ') {
+            return true;
+        }
+    }
+    return false;
 }
 
 static void words_reply(struct reply *reply, const char *const words[WORDS_MAX])
