@@ -43,8 +43,9 @@ deps_read        := forward $(deps_forward)
 deps_query       := forward $(deps_forward)
 deps_block       := forward $(deps_forward)
 deps_leader      := block $(deps_block)
-deps_txn         := leader $(deps_leader)
-deps_route       := txn read admin query $(deps_txn)
+deps_participant := leader $(deps_leader)
+deps_coordinator := participant $(deps_participant)
+deps_route       := coordinator read admin query $(deps_coordinator)
 deps_remote      := route $(deps_route)
 deps_front       := route $(deps_route)
 deps_control     := front remote $(deps_front)
@@ -54,7 +55,7 @@ deps_judge       := base
 deps_cli         := client judge $(COMMANDS) rdb storage network io tls base
 # The folders of the layer `services`: each may use those to its right, and the table of commands.
 SERVICES  := stats transaction script admin audit push acl backup standby search propagate catalog host meter common
-EXECUTORS := txn leader block read admin query forward
+EXECUTORS := coordinator participant leader block read admin query forward
 LAYERS := cli node control front remote route $(EXECUTORS) common \
           wire changes pubsub repair partition replication answer \
           config meta $(COMMANDS) rdb merkle sharding cluster network storage io chaos client judge tls base
@@ -65,6 +66,8 @@ dir_merkle       := repair/merkle
 dir_repair       := repair/anti_entropy repair/scrub
 dir_common       := request/request.h request/common
 $(foreach l,$(EXECUTORS),$(eval dir_$l := request/exec/$l))
+dir_coordinator  := $(addprefix request/exec/txn/,txn.h span.h coordinator)
+dir_participant  := request/exec/txn/participant
 $(foreach l,front remote route,$(eval dir_$l := request/$l))
 api_client       := -Iinclude
 api_cli          := -Iinclude

@@ -4,7 +4,7 @@
  */
 #include "several.h"
 
-#include "request/exec/txn/coordinator.h"
+#include "request/exec/txn/coordinator/coordinator.h"
 #include "services/script/interpreter.h"
 #include "services/table.h"
 

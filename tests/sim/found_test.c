@@ -1,6 +1,6 @@
 /*
  * found_test.c — scripts across groups that find their keys by running: how often they run, and
- * what may happen while they pause (request/exec/txn/runs.c).
+ * what may happen while they pause (request/exec/txn/coordinator/run/runs.c).
  */
 #include "scene.h"
 
@@ -153,7 +153,7 @@ TEST(a_move_leaves_large_values_where_they_lie)
             const struct list *batches = &txns_of(&scene)->batches;
             const struct batch *batch =
                 list_is_empty(batches) ? NULL : OWNER_OF(batches->next, struct batch, in_list);
-            workspace = batch != NULL && batch->phase == PHASE_PREPARE ? batch->workspace : NULL;
+            workspace = batch != NULL && batch->state == BATCH_PREPARING ? batch->workspace : NULL;
         }
         CHECK(workspace->remote.held_bytes < 2000);
         CHECK(begins(heard(scene.coordinator, 200), moves[i][1]));

@@ -8,7 +8,7 @@
 
 #include "several.h"
 
-#include "request/exec/txn/coordinator.h"
+#include "request/exec/txn/coordinator/coordinator.h"
 
 enum { MS = 1000 * 1000, SETTLED_MS = 1200 }; /* an election, a patience and a round */
 

@@ -1,6 +1,6 @@
 /*
  * survey_test.c — KEYS and DBSIZE over several groups, while keys move between them
- * (request/exec/txn/survey.c).
+ * (request/exec/txn/coordinator/commit/survey.c).
  */
 #include "scene.h"
 

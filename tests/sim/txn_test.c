@@ -213,7 +213,7 @@ TEST(a_locked_key_does_not_expire_under_its_renewal)
     await_holder(&scene, scene.part, HOLDER_ACTIVE);
     while (!list_is_empty(&scene.coordinator->minidb->cluster.txns->batches) &&
            OWNER_OF(scene.coordinator->minidb->cluster.txns->batches.next, struct batch, in_list)
-                   ->phase == PHASE_RUN) {
+                   ->state == BATCH_RUNNING) {
         sim_net_clog(scene.nodes.world, scene.coordinator->node, scene.part->node,
                      150 * (uint64_t)MS);
         pass(scene.coordinator, MS / 200, /* until_answer= */ false);

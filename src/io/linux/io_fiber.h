@@ -4,7 +4,7 @@
  * It runs in the thread of its caller, and only inside io_fiber_call and io_fiber_resume.  So it
  * needs no locks, and a simulation stays deterministic.
  *
- * Read next: request/exec/txn/runs.c.
+ * Read next: request/exec/txn/coordinator/run/runs.c.
  */
 #pragma once
 

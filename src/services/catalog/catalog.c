@@ -454,7 +454,7 @@ bool catalog_find_function(const struct command_ctx *ctx, struct slice name,
 }
 
 /* Whether a library may have changed since the call got its code.  A coordinator looks once more
- * when the call has all its keys (request/exec/txn/runs.c). */
+ * when the call has all its keys (request/exec/txn/coordinator/run/runs.c). */
 static bool is_outdated(const struct command_ctx *ctx, struct slice argument)
 {
     struct remote *remote = remote_of(ctx);

@@ -28,29 +28,11 @@
  *     want the same keys, follow each other on a connection, or come at the same time.  Nodes
  *     that keep wanting the same keys leave those requests to one of them.
  *
- *   the coordinator's side                         a leader's side
- *   batching.c     who runs next, and with whom    participant.c   steps that wait, and replies
- *   coordinator.c  the phases                      holders.c       locks: waiting and wounding
- *   workspace.c    copies of keys                  operations.c    reading, and calls
- *   shipping.c     calls on keys that stay         two_phase.c     prepare, decide, finish
- *   by_key.c       MGET and its like, both sides   resolver.c      what the coordinator has left
- *   splitting.c    commands in parts               names.c         keys that disturb a KEYS
- *   read_locks.c   keys that readers share
- *   lanes.c        requests, by connection
- *   plain.c        commands that leaders run
- *   skipping.c     those whose keys are locked
- *   home.c         where the decision is logged
- *   sending.c      the steps
- *   runs.c         running, guessing and pausing
- *   stranding.c    leaders that cannot be reached
- *   survey.c       KEYS and DBSIZE: when they lock
- *   listing.c      their steps and answers
- *   bundle.c       requests that another node runs
- *   contention.c   keys that nodes take turns for
- *   delegate.c     the node that runs their requests
- *   clock.c        the time by which a request runs
+ * The coordinator and the participant are a layer each, with a state machine in its header.  The
+ * participant does not know the coordinator.
  *
- * Read next: step.h (the messages), partition/locks.h, db/prepared.h.
+ * Read next: coordinator/coordinator.h, participant/participant.h, wire/step.h (the messages),
+ * partition/locks.h, db/prepared.h.
  */
 #pragma once
 

@@ -1,0 +1,52 @@
+/*
+ * home.c — which part logs a batch's decision (commit.h).
+ */
+#include "request/exec/txn/coordinator/commit/commit.h"
+
+#include "base/assert.h"
+
+void home_for_delegated(struct batch *batch)
+{
+    batch->has_delegated = false;
+    for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
+        batch->has_delegated |= request_at(at)->is_delegated && !request_is_stopped(request_at(at));
+    }
+    if (batch->has_delegated) {
+        ASSERT(batch->has_locks && batch_first(batch)->record->origin.node == 0);
+        batch->home = workspace_part(batch->workspace, DELEGATE_PARTITION);
+        batch->home->is_wanted = batch->home->is_used = batch->home->is_written = true;
+    }
+}
+
+/* No cut link can leave a decision in doubt that this node's own group takes. */
+static bool is_better_home(const struct part *part, const struct part *best)
+{
+    const struct consensus *consensus = part->batch->txns->shard->consensus;
+    return best == NULL || (part->batch->is_shared &&
+                            replica_is_leader(consensus_replica(consensus, part->partition)));
+}
+
+struct part *home_of(struct batch *batch)
+{
+    struct workspace *workspace = batch->workspace;
+    struct part *used = NULL, *written = NULL;
+    if (batch->home != NULL) { /* its client's number is used up, unless it has failed */
+        const struct buffer *answer = &batch_first(batch)->answer;
+        if (batch->home->is_written || answer->data[0] != '-') {
+            return batch->home;
+        }
+    }
+    for (uint32_t i = 0; i < workspace->parts_count; i++) {
+        if (workspace->parts[i]->is_written && is_better_home(workspace->parts[i], written)) {
+            written = workspace->parts[i];
+        }
+        used = used == NULL && workspace->parts[i]->is_used ? workspace->parts[i] : used;
+    }
+    if (written != NULL) {
+        return batch->home != NULL ? batch->home : written;
+    }
+    if (workspace->messages.size == 0) {
+        return NULL;
+    }
+    return batch->home != NULL ? batch->home : used != NULL ? used : workspace_part(workspace, 0);
+}

@@ -1,0 +1,496 @@
+/*
+ * phases.c — an attempt from its beginning to its decision (commit.h).
+ *
+ * Order: touches, phases.
+ */
+#include "request/exec/txn/coordinator/commit/commit.h"
+
+#include "base/assert.h"
+#include "base/mutant.h"
+#include "base/thresholds.h"
+#include "command/calls.h"
+#include "db/effect_internal.h"
+#include "io/io.h"
+#include "partition/catalog_peers.h"
+#include "pubsub/relay.h"
+#include "request/exec/forward/poison.h"
+
+enum {
+    TOUCHES_IN_PATIENCE = 3,
+    ATTEMPTS_AGELESS = 8,   /* see batch_attempt */
+    ATTEMPTS_BY_KEY = 2,    /* the first may only have lacked the newest indexes */
+    FETCHES_IN_TURN = 64,   /* of keys that this node leads; then a step lets other clients in */
+    ATTEMPT_MS_MAX = 60000, /* of fetching and running */
+};
+
+const char txn_locked[] = "TRYAGAIN its keys stayed locked by other transactions, or their "
+                          "leaders kept changing; nothing was written";
+static const char too_slow[] = "ERR the request needs too many rounds between groups; nothing was "
+                               "written. Declare its keys, or give them one {tag}";
+
+/* ── touches ─────────────────────────────────────────────────────────────────────────────────── */
+
+static uint32_t touch_interval_ms(const struct shard *shard)
+{
+    return lock_patience_ms(shard) / TOUCHES_IN_PATIENCE;
+}
+
+/* A survey's locks have an end of their own. */
+static uint64_t locks_end_ms(const struct batch *batch)
+{
+    return UNLIKELY(batch_surveys_locked(batch)) && batch->state == BATCH_RUNNING
+               ? batch->attempt_ms + survey_lock_ms(batch)
+               : UINT64_MAX;
+}
+
+static uint64_t next_touch_ms(const struct batch *batch)
+{
+    uint64_t touch_ms = batch->txns->shard->timer_ms + touch_interval_ms(batch->txns->shard);
+    return locks_end_ms(batch) < touch_ms ? locks_end_ms(batch) : touch_ms;
+}
+
+void batch_touch(struct batch *batch)
+{
+    const struct shard *shard = batch->txns->shard;
+    if (UNLIKELY(batch->rests)) {
+        batch->rests = false;
+        if (--batch->awaited == 0) {
+            batch_retry_or_fail(batch);
+            return;
+        }
+    }
+    if (shard->timer_ms >= locks_end_ms(batch)) {
+        batch->outlasted_ms = survey_lock_ms(batch);
+        batch_abort(batch);
+        return;
+    }
+    catalog_peers_keep_lease(shard->catalog); /* for the code of its calls (runs.c) */
+    pool_leave_if_late(batch);
+    strand_if_unheard(batch, touch_interval_ms(shard));
+    /* The decision of a pop may stay in doubt for long.  The prepared parts then ask the home, and
+     * requests that wait for the batch's keys time out. */
+    uint64_t timeout_ms = shard->consensus->options.request_timeout_ms;
+    bool is_overdue =
+        batch_is_deciding(batch) && shard->timer_ms - batch->round_ms > timeout_ms;
+    if (UNLIKELY(is_overdue)) {
+        lanes_expire(batch->txns, txn_locked);
+    }
+    /* Each touch would add to a backlog.  Without it the locks may lapse, which is safe. */
+    bool touches = !batch_is_aborted(batch) && !is_overdue &&
+                   !forward_is_crowded(batch->txns->dispatch->forward);
+    for (uint32_t i = 0; touches && i < batch->workspace->parts_count; i++) {
+        const struct part *part = batch->workspace->parts[i];
+        if (part->is_asked && part->grant != 0) {
+            part_tell(part, STEP_TOUCH);
+        }
+    }
+    batch->touch_ms = next_touch_ms(batch);
+}
+
+static void round_begin(struct batch *batch)
+{
+    batch->round_ms = batch->txns->shard->timer_ms;
+    batch->txns->stats.rounds++;
+}
+
+/* ── phases ──────────────────────────────────────────────────────────────────────────────────── */
+
+static void drop_late_requests(struct batch *batch)
+{
+    const struct shard *shard = batch->txns->shard;
+    bool is_patient = batch->attempts > 0 && batch->attempts < ATTEMPTS_LEAST;
+    for (struct list *at = batch->requests.next, *next = NULL; at != &batch->requests; at = next) {
+        struct txn_request *request = request_at(at);
+        request->stalled_ms +=
+            request->stranded_ms != 0 ? shard->timer_ms - request->stranded_ms : 0;
+        request->stranded_ms = 0;
+        struct conn_wait wait = {
+            .is_pop = request_is_pop(request->record),
+            .ms = shard->timer_ms - request->record->since_ms,
+            .stalled_ms = request->stalled_ms,
+        };
+        bool has_left = asker_drops(&request->record->asker, wait);
+        next = at->next;
+        if (has_left || (request->is_delegated && request->delegated == NULL) ||
+            (!is_patient && shard->timer_ms >= request_deadline_ms(shard, request->record) +
+                                                   batch->longest_run_ms)) {
+            struct buffer error = { 0 };
+            buffer_printf(&error, "-%s\r\n",
+                          has_left
+                              ? "NOQUORUM the client disconnected; the request was not carried out"
+                              : txn_locked);
+            request_fail_with(batch->txns, request, buffer_slice(&error));
+            buffer_free(&error);
+        }
+    }
+}
+
+static void ask_by_key(struct batch *batch)
+{
+    by_key_plan(batch->workspace);
+    round_begin(batch);
+    for (uint32_t i = 0; i < batch->workspace->parts_count; i++) {
+        struct part *part = batch->workspace->parts[i];
+        part_send(part, STEP_BY_KEY, buffer_slice(&part->operations), NULL);
+    }
+}
+
+void batch_attempt(struct batch *batch)
+{
+    struct txns *txns = batch->txns;
+    drop_late_requests(batch);
+    if (list_is_empty(&batch->requests)) {
+        batch_free(batch);
+        return;
+    }
+    /* A large batch that kept its age would wound those that have queued behind it, and they
+     * others in turn.  So it goes to the end of the queue, at first. */
+    if ((batch->is_shared || batch->is_plain) && batch->attempts < ATTEMPTS_AGELESS) {
+        batch->stamp = lock_stamp(txns->dispatch);
+    }
+    batch->attempts++;
+    batch->has_locks = batch->plan.needs_locks;
+    batch->is_confirmed = !batch->has_locks;
+    batch->fetches = 0;
+    batch->skipping = skipping_suits(batch) ? SKIPPING_ASKS : SKIPPING_NONE;
+    batch->skipped.hashes.size = 0;
+    batch->id = (struct txn_id){ txns->shard->consensus->options.start, ++txns->numbers };
+    bool is_by_key = !batch->has_locks && !batch->is_plain && batch->attempts <= ATTEMPTS_BY_KEY &&
+                           by_key_fits(batch);
+    batch_move(batch, is_by_key ? BATCH_BY_KEY : BATCH_RUNNING);
+    batch->running = batch_first(batch);
+    batch->round_ms = txns->shard->timer_ms;
+    pool_leave_if_late(batch);
+    batch->attempt_ms = txns->shard->timer_ms;
+    batch->touch_ms = next_touch_ms(batch);
+    txns->touch_ms = batch->touch_ms < txns->touch_ms ? batch->touch_ms : txns->touch_ms;
+    batch->workspace = workspace_new(batch);
+    home_for_delegated(batch);
+    for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
+        struct txn_request *request = request_at(at);
+        request->groups = 0;
+        if (!is_by_key && !batch->is_plain && batch->lane != LANE_SURVEYS) {
+            workspace_want_declared(batch->workspace, request);
+        }
+    }
+    if (batch->is_plain || batch->lane == LANE_SURVEYS) {
+        batch->running = NULL;
+        (batch->is_plain ? plain_plan : listing_plan)(batch->workspace);
+    }
+    (is_by_key ? ask_by_key : batch_run_on)(batch);
+}
+
+void part_note_reply(struct part *part, const struct step_reply *reply)
+{
+    struct batch *batch = part->batch;
+    struct workspace *workspace = batch->workspace;
+    struct txns *txns = batch->txns;
+    struct participant *participant = &txns->participant;
+    participant->dispatch->lock_clock = reply->stamp > participant->dispatch->lock_clock
+                                            ? reply->stamp
+                                            : participant->dispatch->lock_clock;
+    part->applied = reply->applied > part->applied ? reply->applied : part->applied;
+    batch->is_confirmed &= (reply->flags & STEP_IS_CONFIRMED) != 0;
+    known_note(txns, part->partition, reply->applied);
+    if (UNLIKELY(reply->awaited != 0)) {
+        contention_note(txns, reply->awaited);
+    }
+    if (reply->status == STEP_DONE && reply->logged != 0 &&
+        (part->step == STEP_DECIDE || part->step == STEP_COMMIT)) {
+        part->version = reply->logged;
+    }
+    if (reply->status == STEP_DONE || reply->status == STEP_GO_ON) {
+        bool is_oldest = part->count++ == 0 || reply->applied < part->read_index ||
+                         MUTANT(MUT_CHECKED_FROM_LAST);
+        part->read_index = is_oldest ? reply->applied : part->read_index;
+        part->version_offset = reply->version_offset;
+        part->grant = reply->grant != 0 ? reply->grant : part->grant;
+        workspace->remote.is_full |= (reply->flags & STEP_IS_FULL) != 0;
+        workspace->remote.is_standby |= (reply->flags & STEP_IS_STANDBY) != 0;
+        workspace->remote.is_torn |= (reply->flags & STEP_IS_TORN) != 0;
+        workspace->newest_ms =
+            reply->now_ms > workspace->newest_ms ? reply->now_ms : workspace->newest_ms;
+    }
+}
+
+static bool read_here(struct part *part)
+{
+    struct batch *batch = part->batch;
+    struct step step = part_step(part, STEP_READ, buffer_slice(&part->operations));
+    struct step_reply reply;
+    if (!participant_read(&batch->txns->participant, part->partition, &step, &reply)) {
+        return false;
+    }
+    part_note_reply(part, &reply);
+    bool is_good = workspace_take(batch->workspace, part, reply.body);
+    ASSERT(is_good);
+    return true;
+}
+
+/* Asks the parts that are wanted.  False: none has to be waited for.
+ *
+ * The first round without locks names, for each partition, an index that was committed when the
+ * round began.  If each leader confirms that its keys have not changed since that index, all had
+ * these values at that moment. */
+static bool fetch(struct batch *batch)
+{
+    if ((batch->has_locks || batch->is_shared) && strand_if_unrouted(batch)) {
+        return true;
+    }
+    bool is_first = batch->fetches++ == 0;
+    for (uint32_t i = 0; i < batch->workspace->parts_count; i++) {
+        struct part *part = batch->workspace->parts[i];
+        if (!part->is_wanted) {
+            continue;
+        }
+        part->is_wanted = false;
+        batch->is_confirmed &= is_first || MUTANT(MUT_LATER_CONFIRMED);
+        if (batch->is_confirmed) {
+            part->read_index = known_index(batch->txns, part->partition);
+        }
+        if (batch->has_locks || batch->fetches % FETCHES_IN_TURN == 0 || !read_here(part)) {
+            part_send(part, batch->has_locks ? STEP_LOCK : STEP_READ,
+                      buffer_slice(&part->operations), NULL);
+        }
+    }
+    if (batch->awaited > 0) {
+        round_begin(batch);
+    }
+    return batch->awaited > 0;
+}
+
+static void check_all(struct batch *batch)
+{
+    struct workspace *workspace = batch->workspace;
+    if (batch->lane == LANE_SURVEYS) { /* they have had no run that took a time */
+        workspace->now_ms = workspace->newest_ms;
+    }
+    if (batch->is_confirmed &&
+        (!workspace_has_expired(workspace) || MUTANT(MUT_EXPIRED_CONFIRMED))) {
+        batch_succeed(batch);
+        return;
+    }
+    if (!batch->has_locks && workspace->names_due_ms != 0 &&
+        workspace->names_due_ms <= workspace->newest_ms) {
+        batch_lose(batch); /* the key may have been renewed in time */
+        return;
+    }
+    batch_move(batch, BATCH_VALIDATING);
+    if (batch->home != NULL) { /* it may have failed only because it was carried out before */
+        struct request_origin origin = batch_origin(batch);
+        const uint64_t numbers[] = { origin.node, origin.boot, origin.seq, origin.floor,
+                                     origin.digest };
+        for (size_t i = 0; i < ARRAY_COUNT(numbers); i++) {
+            buffer_append_varint(&batch->home->operations, numbers[i]);
+        }
+    }
+    for (uint32_t i = 0; !batch->has_locks && i < workspace->copies_capacity; i++) {
+        const struct copy *copy = workspace->copies[i];
+        if (copy != NULL) {
+            buffer_append_sized(&copy->part->operations, copy->key);
+            buffer_append_varint(&copy->part->operations, copy->was_there);
+        }
+    }
+    for (uint32_t i = 0; i < workspace->parts_count; i++) {
+        buffer_append_slice(&workspace->parts[i]->operations,
+                            buffer_slice(&workspace->parts[i]->checks));
+        if (workspace->parts[i]->operations.size > 2 * (size_t)TXN_STEP_BYTES) {
+            batch_lose(batch);
+            return;
+        }
+    }
+    round_begin(batch);
+    for (uint32_t i = 0; i < workspace->parts_count; i++) {
+        if (workspace->parts[i]->is_used) {
+            part_send(workspace->parts[i], STEP_CHECK,
+                      buffer_slice(&workspace->parts[i]->operations), NULL);
+        }
+    }
+    if (batch->awaited == 0) {
+        batch_succeed(batch);
+    }
+}
+
+static bool are_others_prepared(const struct batch *batch)
+{
+    bool are = batch->awaited == 0;
+    for (uint32_t i = 0; i < batch->workspace->parts_count; i++) {
+        const struct part *part = batch->workspace->parts[i];
+        are &= !part->is_used || part == batch->home ||
+               (part->step == STEP_PREPARE && part->sent == part->effects.size);
+    }
+    return are;
+}
+
+void batch_decide(struct batch *batch)
+{
+    ASSERT(batch->state == BATCH_PREPARING && are_others_prepared(batch));
+    if (strand_if_home_unrouted(batch)) { /* once the decision is sent, the locks have to stay */
+        return;
+    }
+    if (batch->has_delegated && !delegate_may_decide(batch)) {
+        batch_lose(batch);
+        return;
+    }
+    TXN_NOTE(batch->txns->shard, "txn_all_prepared", batch->home->partition);
+    batch_move(batch, BATCH_DECIDING);
+    round_begin(batch);
+    part_send_effects(batch->home);
+}
+
+void batch_tell_others(struct batch *batch)
+{
+    const struct workspace *workspace = batch->workspace;
+    ASSERT(batch->state == BATCH_COMMITTED);
+    round_begin(batch);
+    for (uint32_t i = 0; i < workspace->parts_count; i++) {
+        if (workspace->parts[i]->is_used && workspace->parts[i] != batch->home) {
+            part_send(workspace->parts[i], STEP_COMMIT, slice_from(""), NULL);
+        }
+    }
+    if (batch->awaited == 0) {
+        batch_succeed(batch);
+    }
+}
+
+static void commit(struct batch *batch)
+{
+    struct workspace *workspace = batch->workspace;
+    for (uint32_t i = 0; i < workspace->parts_count; i++) {
+        if (UNLIKELY(workspace->parts[i]->shares.size > thresholds.txn_shares_bytes)) {
+            batch_abort_and_divide(batch);
+            return;
+        }
+    }
+    struct part *home = home_of(batch);
+    if (home != NULL) { /* a run that has only published has not used it */
+        home->is_used = true;
+    }
+    if (home != NULL && home->grant == 0) {
+        home->is_wanted = true;
+        (void)fetch(batch);
+        return;
+    }
+    for (uint32_t i = 0; batch->has_locks && i < workspace->parts_count; i++) {
+        if (!workspace->parts[i]->is_used && workspace->parts[i]->is_asked) {
+            workspace->parts[i]->is_asked = false;
+            part_tell(workspace->parts[i], STEP_ABORT);
+        }
+    }
+    if (home == NULL) {
+        check_all(batch);
+        return;
+    }
+    if (workspace->messages.size > 0) {
+        relay_name_reporters(batch->txns->shard, &workspace->messages);
+        effect_append_messages(&home->effects, buffer_slice(&workspace->messages));
+    }
+    batch->home = home;
+    TXN_NOTE(batch->txns->shard, "txn_has_run", home->partition);
+    batch_move(batch, BATCH_PREPARING);
+    for (uint32_t i = 0; i < workspace->parts_count; i++) {
+        workspace->parts[i]->version = workspace->parts[i]->applied + 1;
+        if (workspace->parts[i]->is_used && workspace->parts[i] != home) {
+            part_send_effects(workspace->parts[i]);
+        }
+    }
+    if (batch->awaited == 0) {
+        batch_decide(batch);
+    } else {
+        round_begin(batch);
+    }
+}
+
+/* True: the attempt is over. */
+static bool gives_up(struct batch *batch)
+{
+    const struct workspace *workspace = batch->workspace;
+    bool is_slow = batch->txns->shard->timer_ms - batch->attempt_ms > ATTEMPT_MS_MAX;
+    bool needs_locks = !batch->has_locks && workspace->messages.size > 0;
+    /* Requests that make much data from few bytes meet maxmemory one at a time. */
+    bool is_crowded = workspace->growth_bytes > 2 * batch->bytes + TXN_STEP_BYTES ||
+                      workspace->remote.is_full ||
+                      workspace->messages.size > KEY_MESSAGES_BYTES_MAX;
+    batch->breakup.into_requests = is_crowded && (batch->count > 1 || batch->is_plain);
+    batch->breakup.for_room = !batch_grow(batch);
+    if (workspace->error == NULL && !is_slow && !needs_locks && !batch->breakup.into_requests &&
+        !batch->breakup.for_room && !workspace->must_widen && !workspace->must_fetch &&
+        !workspace->must_repeat && !batch->breakup.into_smaller) {
+        return false;
+    }
+    if (workspace->must_widen) {
+        batch->running->lane = LANE_WIDE;
+        batch->running->is_alone = true;
+    }
+    batch->plan.fetches_all |= workspace->must_fetch;
+    batch->plan.needs_locks |= needs_locks;
+    bool may_fit_divided =
+        batch_has_strangers(batch) || (workspace->shift > 0 && workspace->error == calls_too_large);
+    if (workspace->error != NULL && may_fit_divided) {
+        batch_abort_and_divide(batch);
+    } else if (workspace->error != NULL || is_slow) {
+        batch_abort_with(batch, NULL, workspace->error != NULL ? workspace->error : too_slow);
+    } else {
+        batch_abort(batch);
+    }
+    return true;
+}
+
+/* False: it has to run again.  A poison request fails without running, and the home then says
+ * whether its number was used before. */
+static bool run_unless_poison(struct batch *batch, struct txn_request *request)
+{
+    struct current_request *current = &batch->txns->shard->current;
+    const struct request *record = request->record;
+    if (poison_has(&batch->txns->dispatch->poison, &record->origin)) {
+        run_drop(batch->workspace);
+        request->answer.size = 0;
+        buffer_printf(&request->answer, "-%s\r\n", poison_error);
+        return true;
+    }
+    current_begin(current, &record->asker, &record->origin, record->argc, record->argv);
+    bool has_run = run_request(batch->workspace, request);
+    current_end(current);
+    return has_run;
+}
+
+static void run_next(struct batch *batch)
+{
+    struct txn_request *request = batch->running;
+    struct io *io = batch->txns->shard->io;
+    uint64_t began_ns = io_clock_ns(io);
+    bool was_exclusive = batch->plan.is_exclusive;
+    bool has_run = request_is_stopped(request) || run_unless_poison(batch, request);
+    if (has_run) {
+        struct list *next = request->in_list.next;
+        batch->running = next != &batch->requests ? request_at(next) : NULL;
+    }
+    if (!has_run && batch->plan.is_exclusive == was_exclusive) { /* it needs further rounds */
+        request_keep_apart(batch->txns, request);
+        batch->breakup.into_smaller |= batch->is_shared;
+    }
+    if (!has_run || batch->running == NULL) {
+        shipping_send_deferred(batch->workspace);
+    }
+    uint32_t took_ms = (uint32_t)((io_clock_ns(io) - began_ns) / 1000000);
+    batch->longest_run_ms = took_ms > batch->longest_run_ms ? took_ms : batch->longest_run_ms;
+}
+
+void batch_run_on(struct batch *batch)
+{
+    while (!gives_up(batch) && !fetch(batch)) {
+        if (batch->running != NULL) {
+            run_next(batch);
+        } else if (batch->workspace->error != NULL) { /* a read at this node has failed */
+            continue;
+        } else if (batch->skipping == SKIPPING_ASKS) {
+            skipping_end(batch);
+            plain_plan(batch->workspace);
+        } else if (batch->workspace->calls != NULL) {
+            plain_end(batch->workspace);
+        } else {
+            commit(batch);
+            return;
+        }
+    }
+}

@@ -1,0 +1,275 @@
+/*
+ * replies.c — what a batch does with a participant's reply (commit.h).
+ */
+#include "request/exec/txn/coordinator/commit/commit.h"
+
+#include "base/mutant.h"
+#include "network/protocol/reply_check.h"
+#include "request/exec/forward/poison.h"
+
+static bool says(struct slice resp, const char *error)
+{
+    return resp.size == strlen(error) + 3 && resp.data[0] == '-' &&
+           memcmp(resp.data + 1, error, resp.size - 3) == 0;
+}
+
+/* An error that concerns a whole group. */
+static bool is_of_group(struct slice resp)
+{
+    return reply_begins(resp, "-NOQUORUM");
+}
+
+/* When several groups have no majority, they all say so at about the same time. */
+static void on_late_reply(struct part *part)
+{
+    struct batch *batch = part->batch;
+    struct slice resp = buffer_slice(&part->resp);
+    if (resp.size > 0 && resp.data[0] == '-' && !says(resp, consensus_not_done) &&
+        !says(resp, error_disk_full) && batch->failure.size == 0 &&
+        (is_of_group(resp) || !part_is_divisible(part))) {
+        (void)batch_stop_users(batch, part, resp);
+    }
+    if (batch->awaited == 0) {
+        batch_retry_or_fail(batch);
+    }
+}
+
+static void on_stuck(struct part *part)
+{
+    struct batch *batch = part->batch;
+    const struct shard *shard = batch->txns->shard;
+    if (shard->timer_ms >= request_deadline_ms(shard, batch_first(batch)->record)) {
+        batch->attempts = 1; /* the others of the batch have not had their turn */
+        batch_abort_with(batch, part, txn_locked);
+    } else {
+        strand_at_stuck(part);
+    }
+}
+
+static void on_error(struct part *part)
+{
+    struct batch *batch = part->batch;
+    struct slice resp = buffer_slice(&part->resp);
+    bool is_error = resp.size > 0 && resp.data[0] == '-';
+    bool is_doubt = reply_begins(resp, "-UNKNOWN");
+    if (batch->state == BATCH_IN_DOUBT && is_error && !is_doubt) {
+        batch_move(batch, BATCH_DECIDING);
+    }
+    batch->breakup.into_requests = says(resp, error_disk_full) && batch->count > 1;
+    if (says(resp, consensus_not_done) || batch->breakup.into_requests) {
+        batch_lose(batch);
+        return;
+    }
+    if (is_error && !is_doubt && !is_of_group(resp) && part_is_divisible(part)) {
+        /* Their replies may be too long only together, and would be so again. */
+        for (struct list *at = batch->requests.next;
+             says(resp, txn_too_large) && at != &batch->requests; at = at->next) {
+            if (request_is_known_to_use(request_at(at), part)) {
+                request_keep_apart(batch->txns, request_at(at));
+            }
+        }
+        batch_abort_and_divide(batch);
+        return;
+    }
+    if (batch->workspace->deferred > 0 && part->shipped.size > 0) { /* to learn whose call it is */
+        batch->plan.defers_nothing = true;
+        batch_lose(batch);
+        return;
+    }
+    if (is_error) {
+        buffer_append_slice(&batch->failure, resp);
+    }
+    if (part->step == STEP_DECIDE && (is_doubt || !is_error) && !MUTANT(MUT_DOUBT_ABORTS)) {
+        buffer_append_text(&batch->failure,
+                           is_error ? "" : "-UNKNOWN the commit's reply is malformed\r\n");
+        batch_retry_or_fail(batch); /* the others ask the home */
+    } else if (is_error) {
+        batch_abort_some(batch, part);
+    } else {
+        batch_abort_with(batch, part, step_malformed);
+    }
+}
+
+/* The step has ended its leader.  If it carried calls, they were those of the request that runs,
+ * unless some were deferred.  Otherwise any request of the batch may be the cause. */
+static void stop_poison(struct part *part)
+{
+    struct batch *batch = part->batch;
+    const struct txn_request *cause =
+        part->shipped.size > 0 && batch->workspace->deferred == 0 ? batch->running : NULL;
+    bool are_all_stopped = true;
+    for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
+        struct txn_request *request = request_at(at);
+        bool is_elsewhere =
+            batch->is_plain && part->step != STEP_DECIDE && !request_is_known_to_use(request, part);
+        if ((cause == NULL || cause == request) && !is_elsewhere) {
+            request_stop_with(request, buffer_slice(&part->resp));
+        }
+        are_all_stopped &= request_is_stopped(request);
+    }
+    if (batch_first(batch)->record->origin.node != 0) { /* it is alone in its batch */
+        poison_add(batch->txns->dispatch, &batch_first(batch)->record->origin);
+    }
+    if (are_all_stopped && batch->failure.size == 0) {
+        buffer_append_slice(&batch->failure, buffer_slice(&part->resp));
+    }
+}
+
+static void on_poison(struct part *part)
+{
+    struct batch *batch = part->batch;
+    stop_poison(part);
+    if (!batch_is_aborted(batch) && part->step != STEP_DECIDE) {
+        batch_abort(batch);
+    } else if (batch->awaited == 0) {
+        batch_retry_or_fail(batch); /* after a DECIDE the others ask the home */
+    }
+}
+
+/* False: the attempt is over. */
+static bool on_results(struct part *part, const struct step_reply *reply)
+{
+    if (reply->status == STEP_GO_ON || part->results.size > 0) {
+        buffer_append_slice(&part->results, reply->body);
+    }
+    if (reply->status == STEP_GO_ON) {
+        part_send(part, STEP_MORE, slice_from(""), NULL);
+        return true;
+    }
+    bool is_good =
+        workspace_take(part->batch->workspace, part,
+                       part->results.size > 0 ? buffer_slice(&part->results) : reply->body);
+    buffer_free(&part->results);
+    if (!is_good) {
+        batch_abort_with(part->batch, part, step_malformed);
+    }
+    return is_good;
+}
+
+static void on_again(struct part *part, const struct step_reply *reply)
+{
+    struct batch *batch = part->batch;
+    const struct shard *shard = batch->txns->shard;
+    uint64_t waited_ms = shard->timer_ms - batch->round_ms;
+    bool is_queued = (reply->flags & STEP_IS_QUEUED) != 0;
+    batch->moved_ms = is_queued ? shard->timer_ms : batch->moved_ms;
+    if (batch->is_shared && !is_queued &&
+        (part->step != STEP_LOCK ||
+         waited_ms >= SHARED_PATIENCES * (uint64_t)lock_patience_ms(shard))) {
+        batch_abort_and_divide(batch);
+    } else if (waited_ms >= shard->consensus->options.request_timeout_ms) {
+        batch_abort_with(batch, part, txn_locked);
+    } else if (part->step == STEP_LOCK) {
+        part_send(part, STEP_LOCK, buffer_slice(&part->operations), NULL);
+    } else if (part->step == STEP_PREPARE || part->step == STEP_WRITE) {
+        part_send_effects(part);
+    } else {
+        batch_lose(batch);
+    }
+}
+
+/* The answer that its client's number got before counts. */
+static void on_repeated(struct part *part, const struct step_reply *reply)
+{
+    struct batch *batch = part->batch;
+    if (reply->body.size == 0 || reply_value_size(reply->body) != reply->body.size) {
+        batch_lose(batch);
+        return;
+    }
+    buffer_append_slice(&batch->failure, reply->body);
+    if (reply->status == STEP_REPEATED || part->step == STEP_CHECK) {
+        batch_abort(batch);
+    } else {
+        batch_note_seen(batch, batch_first(batch));
+        batch_retry_or_fail(batch);
+    }
+}
+
+static void on_done(struct part *part, const struct step_reply *reply)
+{
+    struct batch *batch = part->batch;
+    if (batch->state == BATCH_RUNNING && !on_results(part, reply)) {
+        return;
+    }
+    if (batch->state == BATCH_PREPARING || batch->state == BATCH_DECIDING) {
+        part->sent += part->sending;
+        batch->round_ms = batch->txns->shard->timer_ms;
+        if (part->step == STEP_WRITE || reply->status == STEP_GO_ON) {
+            part_send_effects(part);
+        }
+    }
+    part->said = wire_of(reply->body);
+    if (batch->awaited > 0) {
+        return;
+    }
+    if (batch->state == BATCH_BY_KEY && !by_key_answer(batch)) {
+        batch_abort(batch);
+    } else if (batch->state == BATCH_RUNNING) {
+        batch_run_on(batch);
+    } else if (batch->state == BATCH_PREPARING) {
+        batch_decide(batch);
+    } else if (batch->state == BATCH_COMMITTED && workspace_awaits_commits(batch->workspace)) {
+        batch_tell_others(batch);
+    } else {
+        batch_succeed(batch);
+    }
+}
+
+/* Whatever it says, the transaction is decided; the home sees to one that has not heard. */
+static void on_committed(struct part *part)
+{
+    struct step_reply reply;
+    if (step_reply_of(buffer_slice(&part->resp), &reply) && reply.status == STEP_DONE) {
+        part_note_reply(part, &reply);
+    }
+    if (part->batch->awaited == 0) {
+        batch_succeed(part->batch);
+    }
+}
+
+void part_on_reply(struct part *part)
+{
+    struct batch *batch = part->batch;
+    struct step_reply reply;
+    batch->awaited--;
+    part->is_awaited = false;
+    if (UNLIKELY(says(buffer_slice(&part->resp), poison_error)) && batch->state != BATCH_COMMITTED) {
+        on_poison(part);
+        return;
+    }
+    if (UNLIKELY(batch->lane == LANE_SURVEYS)) {
+        survey_note_reply(part);
+    }
+    if (batch_is_aborted(batch)) {
+        on_late_reply(part);
+        return;
+    }
+    if (batch->state == BATCH_COMMITTED) {
+        on_committed(part);
+        return;
+    }
+    if (!step_reply_of(buffer_slice(&part->resp), &reply)) {
+        on_error(part);
+        return;
+    }
+    part_note_reply(part, &reply);
+    if (batch->state == BATCH_IN_DOUBT) { /* a body is the answer of an earlier transaction */
+        bool is_taken = reply.status == STEP_DONE && reply.body.size == 0;
+        batch_move(batch, is_taken ? BATCH_COMMITTED : BATCH_DECIDING);
+    }
+    if ((part->step == STEP_DECIDE || part->step == STEP_CHECK) &&
+        (reply.status == STEP_REPEATED || reply.body.size > 0)) {
+        on_repeated(part, &reply);
+    } else if (reply.status == STEP_DONE || reply.status == STEP_GO_ON) {
+        on_done(part, &reply);
+    } else if (reply.status == STEP_STUCK && part->step == STEP_LOCK &&
+               reply.body.size == sizeof(uint64_t)) {
+        part->stuck_hash = load_u64(reply.body.data);
+        on_stuck(part);
+    } else if (reply.status == STEP_AGAIN) {
+        on_again(part, &reply);
+    } else {
+        batch->plan.is_exclusive |= reply.status == STEP_EXCLUSIVE;
+        batch_lose(batch);
+    }
+}

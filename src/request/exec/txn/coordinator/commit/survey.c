@@ -1,0 +1,121 @@
+/*
+ * survey.c — KEYS and DBSIZE see one point in time over all groups (commit.h).
+ *
+ * Such a request, a *survey*, first reads every partition without locks.  In a second round each
+ * leader confirms that no key which matches has come or gone since (names.c).  Both rounds wait for
+ * prepared writes of such keys.  Only if some have come or gone does it lock all that match.
+ *
+ * That stops their writes until the names have come (listing.c), as the command does on one Redis.
+ * So the locks are released when they last longer than the keys can explain, and a node rests many
+ * times as long afterwards.
+ */
+#include "request/exec/txn/coordinator/commit/commit.h"
+
+#include "base/endian.h"
+#include "network/protocol/reply_check.h"
+
+enum {
+    REST_FACTOR = 16, /* times the members, since clients may poll at all of them */
+    WAIT_MS_MAX = 500,
+    NS_PER_MS = 1000000,
+    KEYS_IN_MS = 500,  /* that are listed and brought together, at the least */
+    PATIENCE_RISE = 4, /* after locks that were released too early */
+    LISTS_MAX = 16, /* a batch of so many requests takes no further KEYS, whose replies are long */
+};
+
+bool survey_may_join(const struct batch *batch, const struct txn_request *request)
+{
+    bool is_list = request->record->command->id == COMMAND_ID_keys;
+    return batch != NULL && request->lane == LANE_SURVEYS && !request->is_divided &&
+           !batch_first(batch)->is_divided &&
+           batch->count < (is_list ? LISTS_MAX : TXN_BATCH_REQUESTS_MAX);
+}
+
+/* Those that wait behind the batch would each find that out in their turn. */
+static void stop_waiting(struct txns *txns, struct slice error)
+{
+    for (struct list *at = txns->waiting.next; at != &txns->waiting; at = at->next) {
+        struct txn_request *request = request_at(at);
+        if (request->lane == LANE_SURVEYS && request->awaits_room && !request_is_stopped(request)) {
+            request_stop(request, REQUEST_FAILED);
+            request->answer.size = 0;
+            buffer_append_slice(&request->answer, error);
+        }
+    }
+}
+
+static void note_keys(struct batch *batch, uint64_t keys)
+{
+    batch->listed_keys = keys > batch->listed_keys ? keys : batch->listed_keys;
+}
+
+/* A leader that cannot list its names without locks says how many keys its node has. */
+void survey_note_reply(const struct part *part)
+{
+    struct slice resp = buffer_slice(&part->resp);
+    struct step_reply reply;
+    if (reply_begins(resp, "-NOQUORUM")) {
+        stop_waiting(part->batch->txns, resp);
+    } else if (part->step == STEP_READ && step_reply_of(resp, &reply) &&
+               reply.status == STEP_LOST && reply.body.size == sizeof(uint32_t)) {
+        note_keys(part->batch,
+                  (uint64_t)load_u32(reply.body.data) * part->batch->workspace->lists_count);
+    }
+}
+
+/* Beyond a patience it is a slow group, and not the keys, that others would wait for. */
+uint64_t survey_lock_ms(const struct batch *batch)
+{
+    const struct shard *shard = batch->txns->shard;
+    uint64_t least_ms =
+        SURVEY_LOCK_MS + shard->consensus->timing.slack_ms + batch->listed_keys / KEYS_IN_MS;
+    uint64_t most_ms = least_ms + lock_patience_ms(shard);
+    uint64_t risen_ms = batch->outlasted_ms * PATIENCE_RISE;
+    return risen_ms < least_ms ? least_ms : risen_ms < most_ms ? risen_ms : most_ms;
+}
+
+static uint64_t keys_listed(const struct workspace *workspace)
+{
+    uint64_t keys = 0;
+    for (uint32_t i = 0; workspace->lists_count > 0 && i < workspace->parts_count; i++) {
+        const struct part *part = workspace->parts[i];
+        for (uint32_t database = 0; part->has_counts && database < DATABASES; database++) {
+            keys += part->counts[database];
+        }
+    }
+    return keys * workspace->lists_count;
+}
+
+void survey_end_attempt(struct batch *batch)
+{
+    const struct shard *shard = batch->txns->shard;
+    if (batch_surveys_unlocked(batch)) {
+        note_keys(batch, keys_listed(batch->workspace));
+    } else if (batch_surveys_locked(batch)) {
+        uint64_t held_ms = shard->timer_ms - batch->attempt_ms + 1;
+        batch->txns->survey_rest_ms =
+            shard->timer_ms + held_ms * REST_FACTOR * shard->consensus->members->count;
+        batch->plan.needs_locks = false; /* a further attempt has to rest as well */
+    }
+}
+
+/* A first rest ends when the oldest request has waited long enough, or their queue would grow. */
+void survey_rest(struct batch *batch)
+{
+    struct txns *txns = batch->txns;
+    const struct shard *shard = txns->shard;
+    if (!batch_surveys_unlocked(batch)) {
+        return;
+    }
+    uint64_t wait_ms = shard->consensus->options.request_timeout_ms / 4;
+    uint64_t arrived_ms = shard->timer_start_ms + batch_first(batch)->arrived_ns / NS_PER_MS;
+    uint64_t end_ms = (batch->outlasted_ms == 0 ? arrived_ms : shard->timer_ms) +
+                      (wait_ms < WAIT_MS_MAX ? wait_ms : WAIT_MS_MAX);
+    end_ms = txns->survey_rest_ms < end_ms ? txns->survey_rest_ms : end_ms;
+    if (shard->timer_ms < end_ms) {
+        batch->rests = true;
+        batch->awaited++;
+        batch->touch_ms = end_ms;
+        txns->touch_ms = end_ms < txns->touch_ms ? end_ms : txns->touch_ms;
+    }
+}

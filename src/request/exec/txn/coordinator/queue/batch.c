@@ -1,0 +1,164 @@
+/*
+ * batch.c — a batch's requests, its room and its states (queue.h).
+ *
+ * A batch sends a step to each of its parts in every round, so the parts of all running batches
+ * are bounded (TXN_PARTS_MAX).  Batches that lock every partition exclude each other, and run one
+ * at a time.  Requests wait for room in the order in which they came, and do not time out while
+ * others of their lane succeed.  A batch that runs never waits for room to send a step.
+ */
+#include "request/exec/txn/coordinator/queue/queue.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+
+enum {
+    BATCH_BYTES_MAX = 4 << 20,
+    DIVISOR = 8, /* of the size of a connection's plain batch that has failed */
+};
+
+void batch_move(struct batch *batch, enum batch_state state)
+{
+    enum { ENDS = 1 << BATCH_IDLE, ABORTS = 1 << BATCH_ABORTING };
+    static const uint32_t successors[] = {
+        [BATCH_IDLE] = 1 << BATCH_BY_KEY | 1 << BATCH_RUNNING,
+        [BATCH_BY_KEY] = ENDS | ABORTS,
+        [BATCH_RUNNING] = 1 << BATCH_VALIDATING | 1 << BATCH_PREPARING | ENDS | ABORTS,
+        [BATCH_VALIDATING] = ENDS | ABORTS,
+        [BATCH_PREPARING] = 1 << BATCH_DECIDING | ABORTS,
+        [BATCH_DECIDING] = 1 << BATCH_IN_DOUBT | ENDS | ABORTS,
+        [BATCH_IN_DOUBT] = 1 << BATCH_COMMITTED | 1 << BATCH_DECIDING | ENDS,
+        [BATCH_COMMITTED] = ENDS,
+        [BATCH_ABORTING] = 1 << BATCH_STRANDED | ENDS,
+        [BATCH_STRANDED] = 1 << BATCH_STRANDED | ENDS,
+    };
+    ASSERT((successors[batch->state] >> state & 1) != 0);
+    batch->state = state;
+}
+
+/* ── room ────────────────────────────────────────────────────────────────────────────────────── */
+
+/* Counts the batch for so many parts, unless the keyspace has fewer. */
+static void room_take(struct batch *batch, uint32_t room)
+{
+    uint32_t most = batch->txns->shard->keyspace.count;
+    room = room < most ? room : most;
+    ASSERT(room >= batch->room);
+    batch->txns->lanes[batch->lane].room_used += room - batch->room;
+    batch->room = room;
+}
+
+static uint32_t room_wanted(const struct txn_request *request)
+{
+    return request->lane != LANE_KEYS || request->takes_all_room ? PARTITIONS_MAX
+                                                                 : request->record->argc;
+}
+
+bool lane_has_room(struct txns *txns, struct txn_request *request)
+{
+    struct lane *lane = &txns->lanes[request->lane];
+    if (request->awaits_room) {
+        request_note_moved(request->record, lane->moved_ms);
+    }
+    request->awaits_room = lane->pass == txns->passes ||
+                           lane->room_used >= (request->lane != LANE_KEYS ? 1 : TXN_PARTS_MAX);
+    lane->pass = request->awaits_room ? txns->passes : lane->pass;
+    return !request->awaits_room;
+}
+
+/* Running batches may take twice the room, so that few of them have to begin again. */
+bool batch_grow(struct batch *batch)
+{
+    uint32_t parts = batch->workspace->parts_count;
+    if (LIKELY(parts <= batch->room)) {
+        return true;
+    }
+    if (batch->txns->lanes[batch->lane].room_used >= 2 * TXN_PARTS_MAX) {
+        struct txn_request *first = batch_first(batch);
+        (batch->running != NULL ? batch->running : first)->takes_all_room = true;
+        return false;
+    }
+    room_take(batch, parts);
+    return true;
+}
+
+/* ── requests ────────────────────────────────────────────────────────────────────────────────── */
+
+bool batch_is_full(const struct batch *batch)
+{
+    uint32_t most = batch_first(batch)->batch_max;
+    return (most != 0 && batch->count >= most) ||
+           (batch->is_plain
+                ? batch->count >= TXN_PLAIN_REQUESTS_MAX || batch->bytes >= TXN_PLAIN_BYTES_MAX
+                : batch->count >= TXN_BATCH_REQUESTS_MAX || batch->bytes >= BATCH_BYTES_MAX);
+}
+
+struct batch *batch_new(struct txns *txns, struct list *list)
+{
+    struct batch *batch = mem_zalloc(sizeof(*batch));
+    batch->txns = txns;
+    batch->pass = txns->passes;
+    batch->stamp = lock_stamp(txns->dispatch);
+    batch->moved_ms = txns->shard->timer_ms;
+    list_init(&batch->requests);
+    list_push(list, &batch->in_list);
+    return batch;
+}
+
+void batch_add(struct batch *batch, struct txn_request *request)
+{
+    list_remove(&request->in_list);
+    list_push(&batch->requests, &request->in_list);
+    request->batch = batch;
+    batch->count++;
+    if (batch->pool != NULL) {
+        batch->pool->requests++;
+    }
+    room_take(batch, batch->room + room_wanted(request));
+    batch->bytes += command_encode_max(request->record->argc, request->record->argv);
+}
+
+void batch_put_back(struct batch *batch, struct txn_request *request)
+{
+    claims_set(batch->txns, request, NULL);
+    request->batch = NULL;
+    request_note_moved(request->record, batch->txns->shard->timer_ms);
+    batch->count--;
+    if (batch->pool != NULL) {
+        batch->pool->requests--;
+    }
+    list_remove(&request->in_list);
+    list_push(batch->txns->waiting.next, &request->in_list);
+    batch->txns->may_launch = true;
+}
+
+void batch_dissolve(struct batch *batch)
+{
+    struct txns *txns = batch->txns;
+    uint32_t count = batch->count;
+    while (!list_is_empty(&batch->requests)) {
+        struct txn_request *request = request_at(batch->requests.previous);
+        batch_put_back(batch, request);
+        request->is_alone |= batch->breakup.into_requests;
+        request->is_apart |= batch->breakup.into_smaller;
+        request->is_divided |= batch->breakup.into_smaller;
+        if (batch->breakup.into_smaller && !batch->is_shared) {
+            request->batch_max = count / DIVISOR;
+            request->is_alone |= request->batch_max <= 1;
+            request_keep_apart(txns, request);
+        }
+        if (request->is_alone) { /* only its own node can take a bundle apart */
+            delegate_hand_back(txns, request);
+        }
+    }
+    batch_free(batch);
+}
+
+void batch_free(struct batch *batch)
+{
+    batch->txns->lanes[batch->lane].room_used -= batch->room;
+    pool_leave(batch);
+    list_remove(&batch->in_list);
+    buffer_free(&batch->failure);
+    buffer_free(&batch->skipped.hashes);
+    mem_free(batch);
+}

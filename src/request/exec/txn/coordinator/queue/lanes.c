@@ -1,0 +1,276 @@
+/*
+ * lanes.c — the requests that the coordinator holds, each after the earlier ones of its connection
+ * (queue.h).  batching.c decides when they run.
+ */
+#include "request/exec/txn/coordinator/queue/queue.h"
+
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "command/calls.h"
+
+enum { REQUEST_COUNTED_BYTES_MAX = 64 << 10 };
+
+static bool has_call(const struct request *record, uint32_t id)
+{
+    struct call call;
+    for (uint32_t at = 1; record->command->id == COMMAND_ID_exec &&
+                          calls_next(record->argc, record->argv, &at, &call);) {
+        if (call.command != NULL && call.command->id == id) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_wide(const struct request *record)
+{
+    return record->command->id == COMMAND_ID_readout ||
+           (command_effect(record->command, record->argc, record->argv) & COMMAND_KEYSPACE) != 0;
+}
+
+bool txns_may_survey(const struct txns *txns, const struct request *record)
+{
+    return (record->command->id == COMMAND_ID_keys || record->command->id == COMMAND_ID_dbsize) &&
+           (!record->has_asker || record->asker.kind == ASKER_CLIENT) && !record->by_slots &&
+           txns != NULL && feature_is_on(txns->shard->keyspace.cluster_version, FEATURE_SURVEYS);
+}
+
+/* The bytes of large requests are bounded for each connection (CONN_OWED_BYTES_MAX). */
+static size_t request_bytes(const struct txn_request *request)
+{
+    size_t bytes = request->record->wire_bytes;
+    return sizeof(*request) + sizeof(*request->record) +
+           (bytes < REQUEST_COUNTED_BYTES_MAX ? bytes : REQUEST_COUNTED_BYTES_MAX);
+}
+
+/* Takes the record. */
+static struct txn_request *txn_request_new(struct txns *txns, struct request *record, bool spans)
+{
+    struct txn_request *request = mem_alloc(sizeof(*request));
+    bool reads_versions = has_call(record, COMMAND_ID_getv);
+    bool answers_versions =
+        record->is_write && (reads_versions || has_call(record, COMMAND_ID_setv));
+    bool promotes = record->command->run == standby_promote_command ||
+                    record->command->run == standby_raise_command ||
+                    record->command->run == standby_room_command;
+    *request = (struct txn_request){
+        .record = record,
+        .arrived_ns = txns->shard->now_sampled_ns,
+        .spans = spans,
+        .is_alone = record->origin.node != 0 || answers_versions || promotes || is_wide(record),
+        .lane = !is_wide(record)                ? LANE_KEYS
+                : txns_may_survey(txns, record) ? LANE_SURVEYS
+                                                : LANE_WIDE,
+        .answers_versions = answers_versions,
+        .promotes = promotes,
+        .is_first = reads_versions || has_call(record, COMMAND_ID_watch),
+        .seed = prng_next(&txns->shard->prng),
+    };
+    request->record->level = record->is_write ? record->level : CONSISTENCY_STRONG;
+    request->has_waited = record->since_ms != 0;
+    request_note_waiting(record, txns->shard->timer_ms);
+    request->record->follows_writes = true;
+    list_push(&txns->waiting, &request->in_list);
+    txns->may_launch = true;
+    txns->arrivals++;
+    txns->stats.running++;
+    txns->request_bytes += request_bytes(request);
+    return request;
+}
+
+void txns_add(struct txns *txns, const struct request *record, uint32_t flags)
+{
+    struct txn_request *request =
+        txn_request_new(txns, request_copy(record), (flags & TXN_SPANS) != 0);
+    request->keeps_order = (flags & TXN_KEEPS_ORDER) != 0 && !MUTANT(MUT_PIPELINE_UNORDERED);
+    request->is_alone |= (flags & TXN_IS_ALONE) != 0;
+    request->is_plain = request->keeps_order && !request->spans && plain_fits(txns->shard, record);
+    /* It costs more than a round of its own. */
+    request->is_alone |= request->is_plain && record->wire_bytes > TXN_PLAIN_BYTES_MAX / 4;
+    if (record->conn != NULL) {
+        struct conn_info *info = conn_info(record->conn);
+        /* A pop's decision may stay in doubt long after `request-timeout`. */
+        request->is_apart =
+            txns->shard->timer_ms < info->spanning.apart_until_ms || request_is_pop(record);
+        request->previous = info->spanning.last;
+        info->spanning.last = request;
+    }
+    if (request->previous != NULL) {
+        request->previous->next = request;
+    }
+}
+
+bool txns_keep_order(struct conn *conn)
+{
+    const struct txn_request *last = conn_info(conn)->spanning.last;
+    return last != NULL && last->keeps_order;
+}
+
+/* Those of its connection that wait here are later ones, and wait for its answer. */
+void txns_add_strayed(struct txns *txns, const struct request *record)
+{
+    struct txn_request *request = txn_request_new(txns, request_copy(record), /* spans= */ true);
+    request->is_apart = true; /* it is going to need further rounds */
+    if (record->conn != NULL && conn_info(record->conn)->spanning.last == NULL) {
+        conn_info(record->conn)->spanning.last = request;
+    }
+}
+
+struct txn_request *lanes_add_delegated(struct txns *txns, struct request *record)
+{
+    enum bundle_kind kind = request_bundle_kind(record);
+    struct txn_request *request = txn_request_new(txns, record, /* spans= */ true);
+    request->is_delegated = true;
+    request->is_plain = kind == BUNDLE_PLAIN && plain_fits(txns->shard, record);
+    request->is_apart =
+        !request->is_plain &&
+        (kind == BUNDLE_APART || txns->shard->timer_ms < *delegate_apart_until_ms(txns, record));
+    return request;
+}
+
+/* Before its answer: the connection may go with that. */
+static void request_leave(struct txns *txns, struct txn_request *request)
+{
+    struct conn *conn = request->record->conn;
+    if (request->previous != NULL) {
+        request->previous->next = request->next;
+    }
+    if (request->next != NULL) {
+        request->next->previous = request->previous;
+    }
+    if (conn != NULL && conn_info(conn)->spanning.last == request) {
+        conn_info(conn)->spanning.last = request->previous;
+    }
+    if (request->batch != NULL) {
+        claims_set(txns, request, NULL);
+    }
+    list_remove(&request->in_list);
+    txns->may_launch = true;
+    txns->stats.running--;
+    txns->request_bytes -= request_bytes(request);
+}
+
+/* Frees all else. */
+static struct request *record_take(struct txn_request *request)
+{
+    struct request *record = request->record;
+    buffer_free(&request->answer);
+    buffer_free(&request->found);
+    mem_free(request);
+    return record;
+}
+
+static void count_done(struct txns *txns, const struct txn_request *request)
+{
+    struct shard *shard = txns->shard;
+    const struct request *record = request->record;
+    uint64_t took_ns = shard->now_sampled_ns - request->arrived_ns;
+    uint32_t groups = shard->consensus->count - 1;
+    groups = request->groups < groups ? request->groups : groups;
+    if (request->spans || !request->keeps_order) {
+        *(request->record->is_write ? &txns->stats.writes : &txns->stats.reads) += 1;
+        txns->stats.groups += groups;
+        txns->stats.time_us += took_ns / 1000;
+    }
+    shard->delta.hits += request->delta.hits;
+    shard->delta.misses += request->delta.misses;
+    meter_spanning(shard->meter, record->command, record->argv, record->argc, record->conn,
+                   shard->now_ms, took_ns, groups);
+}
+
+static void lane_moves(const struct txns *txns, const struct txn_request *request)
+{
+    if (request->next != NULL) {
+        request_note_moved(request->next->record, txns->shard->timer_ms);
+    }
+}
+
+void request_end(struct txns *txns, struct txn_request *request, bool is_done)
+{
+    const struct request *record = request->record;
+    const struct batch *done_in = is_done ? request->batch : NULL; /* a bundle's have none */
+    if (done_in != NULL) {
+        txns->lanes[done_in->lane].moved_ms = txns->shard->timer_ms;
+    }
+    if (done_in != NULL && !done_in->is_plain) { /* else its leader has counted it */
+        count_done(txns, request);
+    }
+    if (UNLIKELY(request->is_delegated)) {
+        delegate_end(txns, request, is_done);
+        request_leave(txns, request);
+        request_free(record_take(request));
+        return;
+    }
+    if (is_done) {
+        lane_moves(txns, request);
+    } else {
+        request_keep_apart(txns, request);
+    }
+    txns->stats.failures += !is_done && request->answer.data[0] == '-';
+    request_leave(txns, request);
+    answer_replay(&txns->shard->answers, &record->asker, record->command,
+                  done_in != NULL && done_in->is_plain && !request_is_stopped(request)
+                      ? plain_reply(request)
+                      : buffer_slice(&request->answer),
+                  0);
+    request_free(record_take(request));
+}
+
+struct request *request_release(struct txns *txns, struct txn_request *request)
+{
+    lane_moves(txns, request);
+    request_leave(txns, request);
+    span_note_direct(txns->dispatch, request->record);
+    if (!request->has_waited) {
+        request->record->since_ms = 0; /* its turn has come */
+    }
+    return record_take(request);
+}
+
+void requests_drop(struct list *requests)
+{
+    while (!list_is_empty(requests)) {
+        struct txn_request *request = request_at(requests->next);
+        list_remove(&request->in_list);
+        answer_drop(&request->record->asker);
+        request_free(record_take(request));
+    }
+}
+
+void lanes_deinit(struct txns *txns)
+{
+    while (!list_is_empty(&txns->batches)) {
+        struct batch *batch = OWNER_OF(txns->batches.next, struct batch, in_list);
+        workspace_free(batch->workspace);
+        requests_drop(&batch->requests);
+        batch_free(batch);
+    }
+    requests_drop(&txns->waiting);
+    mem_free(txns->claims);
+}
+
+bool txns_are_full(const struct txns *txns)
+{
+    return txns->request_bytes >= TXN_REQUESTS_BYTES_MAX;
+}
+
+bool txns_are_filling(const struct txns *txns)
+{
+    return txns->request_bytes >= TXN_REQUESTS_BYTES_MAX / 4;
+}
+
+void lanes_expire(struct txns *txns, const char *error)
+{
+    for (struct list *at = txns->waiting.next, *next = NULL; at != &txns->waiting; at = next) {
+        struct txn_request *request = request_at(at);
+        bool awaits_keys = request->previous == NULL && !request->awaits_answers &&
+                           !request->awaits_room && !txns->awaits_forward;
+        next = at->next;
+        if (awaits_keys &&
+            txns->shard->timer_ms >= request_deadline_ms(txns->shard, request->record)) {
+            request->answer.size = 0;
+            buffer_printf(&request->answer, "-%s\r\n", error);
+            request_end(txns, request, /* is_done= */ false);
+        }
+    }
+}

@@ -1,0 +1,299 @@
+/*
+ * shipping.c — calls on large values run where those lie (run.h).
+ *
+ * A script pauses for the reply.  Any other run ends at such a call, or goes on without the reply,
+ * and is repeated.  Then the same calls come in the same order, and get the replies that were kept.
+ *
+ * A write whose reply a script does not take is *deferred*: the script goes on, and the call goes
+ * with the next round.  If it fails there, the attempt begins again and defers nothing.
+ *
+ * A command over a large key and others is split, if it can be (splitting.c).  Otherwise the value
+ * is fetched whole; so it is once the calls on it have cost as much as that would.
+ *
+ * Order: one call, the way in.
+ */
+#include "request/exec/txn/coordinator/run/run.h"
+
+#include "base/mem.h"
+#include "db/notify/key_messages.h"
+#include "request/exec/txn/participant/expired.h"
+#include "wire/forward_wire.h"
+
+enum {
+    CALL_BYTES_MAX = 1 << 20,
+    ROUND_COST = 24 << 10, /* of a call, as struct copy has that of a value ... */
+    REPLAY_COST = 512,     /* ... and of each one before it, which is repeated */
+};
+
+void shipping_halt(struct workspace *workspace, struct reply *reply)
+{
+    workspace->remote.is_guessing = workspace->remote.is_halted = true;
+    reply_error(reply, "ERR its keys are being fetched");
+}
+
+/* ── one call ────────────────────────────────────────────────────────────────────────────────── */
+
+static void fetch_all(struct workspace *workspace, struct command_ctx *ctx)
+{
+    uint64_t asks = workspace->asks;
+    for (struct key_walk walk = { 0 };
+         command_key_next(ctx->command, ctx->argc, ctx->argv, &walk);) {
+        struct copy *copy = workspace_need(workspace, ctx->argv[walk.at]);
+        if (copy != NULL && copy_is_there(workspace, copy)) {
+            workspace_fetch_whole(workspace, copy);
+        }
+    }
+    if (workspace->asks > asks && !workspace->must_fetch && run_await(workspace)) {
+        shipping_run(&workspace->remote, ctx);
+    } else {
+        shipping_halt(workspace, ctx->reply);
+    }
+}
+
+static void replay(struct workspace *workspace, struct command_ctx *ctx, struct slice call)
+{
+    const struct shipment *shipment = &workspace->shipments[workspace->next_shipment++];
+    if (!slice_equal(shipment->call, call)) {
+        workspace->must_fetch = true;
+        shipping_halt(workspace, ctx->reply);
+        return;
+    }
+    reply_replay(ctx->reply, shipment->reply);
+    effects_add_messages(ctx->effects, shipment->messages);
+}
+
+/* Keyspace events would have to stand between those of the script's other calls. */
+static bool may_defer(const struct workspace *workspace, const struct command_ctx *ctx)
+{
+    return ctx->is_scripted && workspace->remote.is_reply_unused && !workspace->is_splitting &&
+           (ctx->command->flags & COMMAND_WRITE) != 0 && !workspace->batch->plan.defers_nothing &&
+           ctx->keyspace->event_classes == 0;
+}
+
+void shipping_send_deferred(struct workspace *workspace)
+{
+    for (uint32_t i = 0; workspace->deferred > 0 && i < workspace->parts_count; i++) {
+        workspace->parts[i]->is_wanted |= workspace->parts[i]->shipped.size > 0;
+    }
+}
+
+/* NULL: there is no room for it in this round. */
+static struct shipment *shipment_add(struct workspace *workspace, const struct command_ctx *ctx,
+                                     struct part *part, struct slice call)
+{
+    if (!part_ask(part, &(struct operation){ OPERATION_CALL, call, ctx->seed,
+                                             .flag = ctx->is_scripted })) {
+        return NULL;
+    }
+    if (workspace->shipments_count == workspace->shipments_capacity) {
+        workspace->shipments_capacity = 2 * workspace->shipments_capacity + 8;
+        workspace->shipments = mem_realloc(workspace->shipments,
+                                           workspace->shipments_capacity * sizeof(struct shipment));
+    }
+    call.data = memcpy(arena_alloc(&workspace->arena, call.size), call.data, call.size);
+    store_u32(buffer_reserve(&part->shipped, sizeof(uint32_t)), workspace->shipments_count);
+    part->shipped.size += sizeof(uint32_t);
+    workspace->shipments[workspace->shipments_count] = (struct shipment){ .call = call };
+    return &workspace->shipments[workspace->shipments_count++];
+}
+
+struct slice shipping_encode(struct txns *txns, const struct command *command, uint32_t argc,
+                             const struct slice *argv, struct writer writer)
+{
+    struct buffer *call = &txns->scratch;
+    size_t size = forward_wire_call_size(command, argc, argv);
+    call->size = 0;
+    forward_wire_call_write(command, argc, argv, buffer_reserve(call, size));
+    call->size = size;
+    if (UNLIKELY(writer.origin != 0)) {
+        event_append_writer(call, writer);
+    }
+    return buffer_slice(call);
+}
+
+static void ship(struct workspace *workspace, struct command_ctx *ctx, struct copy *copy)
+{
+    struct slice call =
+        shipping_encode(workspace->txns, ctx->command, ctx->argc, ctx->argv, ctx->effects->writer);
+    if (workspace->next_shipment < workspace->shipments_count) {
+        replay(workspace, ctx, call);
+        return;
+    }
+    if (copy->rent >= copy->cost) {
+        fetch_all(workspace, ctx);
+        return;
+    }
+    bool was_wanted = copy->part->is_wanted;
+    struct shipment *shipment = shipment_add(workspace, ctx, copy->part, call);
+    if (shipment == NULL) {
+        shipping_halt(workspace, ctx->reply);
+        return;
+    }
+    if (may_defer(workspace, ctx)) {
+        shipment->is_deferred = workspace->has_shipped_write = true;
+        shipment->reply = slice_from("_\r\n");
+        workspace->deferred++;
+        copy->part->is_wanted = was_wanted || copy->part->operations.size > TXN_STEP_BYTES / 2;
+        copy->rent += REPLAY_COST;
+        replay(workspace, ctx, shipment->call);
+        return;
+    }
+    if (!workspace->is_splitting ? run_await(workspace) : run_await_or_guess(workspace)) {
+        copy->rent += ROUND_COST;
+        replay(workspace, ctx, shipment->call);
+        return;
+    }
+    workspace->next_shipment++;
+    copy->rent +=
+        workspace->is_incomplete ? REPLAY_COST : ROUND_COST + REPLAY_COST * workspace->remote.calls;
+    workspace->is_incomplete = true;
+    if (ctx->is_scripted && !workspace->is_splitting) {
+        shipping_halt(workspace, ctx->reply);
+    } else { /* what follows may go in the same round, unless it looks at this */
+        workspace->unanswered++;
+        reply_null(ctx->reply);
+    }
+}
+
+/* ── the way in ──────────────────────────────────────────────────────────────────────────────── */
+
+/* READOUT key ALL: while all partitions are locked, each opens its view. */
+static void run_readout(struct workspace *workspace, struct command_ctx *ctx)
+{
+    struct remote *remote = &workspace->remote;
+    if (!readout_is_of_all(ctx->argc, ctx->argv) || !batch_is_wide(workspace->batch)) {
+        reply_error(ctx->reply, "ERR READOUT cannot be a part of a transaction across groups");
+        return;
+    }
+    uint64_t ticket = (workspace->batch->id.process ^ workspace->batch->id.number << 20) >> 1 | 1;
+    for (uint32_t p = 0; p < ctx->keyspace->count; p++) {
+        (void)remote->need_partition(remote, p, /* database= */ 0, /* needs_names= */ false);
+    }
+    for (uint32_t p = 0; p < ctx->keyspace->count && !remote->is_guessing; p++) {
+        struct part *part = workspace_part(workspace, p);
+        if (!part->has_readout) {
+            (void)part_ask(part,
+                           &(struct operation){ .kind = OPERATION_READOUT, .number = ticket });
+            workspace->is_incomplete = true;
+        }
+    }
+    /* The clock has heard of all that the views show.  What this node has applied may be less,
+     * also when the groups have meanwhile merged into one. */
+    const struct shard *shard = workspace->batch->txns->shard;
+    bool is_on = feature_is_on(shard->keyspace.cluster_version, FEATURE_CHANGES);
+    struct position position = { shard_history(shard), is_on ? shard->clock.last : 0 };
+    readout_reply_begun(ctx, 0, ctx->keyspace->count, ticket, position);
+}
+
+static bool may_go_whole(const struct command_ctx *ctx)
+{
+    bool answers_version = db_knows_new_version(ctx) && (ctx->command->id == COMMAND_ID_setv ||
+                                                         ctx->command->id == COMMAND_ID_getv);
+    return !answers_version && ctx->command->id != COMMAND_ID_move &&
+           ctx->command->id != COMMAND_ID_copy &&
+           command_names_its_keys(ctx->command, ctx->argc, ctx->argv) &&
+           command_encode_max(ctx->argc, ctx->argv) <= CALL_BYTES_MAX;
+}
+
+/* Only the names that match have to come. */
+static void run_keys(struct workspace *workspace, struct command_ctx *ctx)
+{
+    if (!workspace_need_matches(workspace, ctx->argv[1])) {
+        shipping_halt(workspace, ctx->reply);
+        return;
+    }
+    workspace->has_matches = true;
+    ctx->command->run(ctx);
+    workspace->has_matches = false;
+}
+
+/* All keys of a script's call are asked for before it pauses. */
+static void await_keys(struct workspace *workspace, const struct command_ctx *ctx)
+{
+    bool are_here = true;
+    for (struct key_walk walk = { 0 };
+         command_key_next(ctx->command, ctx->argc, ctx->argv, &walk);) {
+        are_here &= workspace_want(workspace, ctx->argv[walk.at]);
+    }
+    if (!are_here) {
+        (void)run_await_or_guess(workspace);
+    }
+}
+
+/* A guess sends no call.  A preview shows what the calls are going to cost. */
+static void guess_at(struct workspace *workspace, struct command_ctx *ctx, struct copy *there)
+{
+    if (ctx->is_scripted && workspace->remote.is_reply_unused && !workspace->is_splitting) {
+        reply_null(ctx->reply);
+        return;
+    }
+    if (workspace->is_preview && there->state == COPY_THERE) {
+        there->rent += ROUND_COST;
+        if (there->rent >= there->cost) {
+            workspace_fetch_whole(workspace, there);
+        }
+    }
+    shipping_halt(workspace, ctx->reply);
+}
+
+/* The calls of an EXEC share one reply. */
+static void run_here(struct command_ctx *ctx)
+{
+    const struct reply *reply = ctx->reply;
+    size_t before = reply_size(reply);
+    ctx->command->run(ctx);
+    expired_remove(ctx, reply->is_error ||
+                            (reply->error_size > 0 && reply->error_at > reply->start + before));
+}
+
+static void run_by_its_keys(struct workspace *workspace, struct command_ctx *ctx)
+{
+    struct copy *there = NULL;
+    uint32_t keys = 0, together = 0;
+    if (ctx->is_scripted) {
+        await_keys(workspace, ctx);
+    }
+    for (struct key_walk walk = { 0 }; command_key_next(ctx->command, ctx->argc, ctx->argv, &walk);
+         keys++) {
+        struct copy *copy = workspace_need(workspace, ctx->argv[walk.at]);
+        if (copy != NULL && (ctx->command->flags & COMMAND_WRITE) != 0 &&
+            !workspace->remote.is_guessing && !read_lock_admits_write(workspace, copy)) {
+            workspace->remote.is_halted = true;
+        }
+        if (copy != NULL && copy_is_there(workspace, copy)) {
+            there = there != NULL ? there : copy;
+            together += copy->part == there->part;
+        }
+    }
+    if (UNLIKELY(workspace->remote.is_halted)) {
+        shipping_halt(workspace, ctx->reply);
+    } else if (LIKELY(there == NULL)) {
+        run_here(ctx);
+    } else if (workspace->remote.is_guessing) {
+        guess_at(workspace, ctx, there);
+    } else if (together == keys && may_go_whole(ctx)) {
+        ship(workspace, ctx, there);
+    } else if (together == keys || !splitting_run(workspace, ctx)) {
+        fetch_all(workspace, ctx);
+    }
+}
+
+void shipping_run(struct remote *remote, struct command_ctx *ctx)
+{
+    struct workspace *workspace = (struct workspace *)remote;
+    bool was_in_script = workspace->is_in_script;
+    workspace->is_in_script = ctx->is_scripted;
+    if (remote->is_halted) {
+        shipping_halt(workspace, ctx->reply);
+    } else if ((ctx->command->flags & (COMMAND_SCRIPT | COMMAND_TRANSACTION)) != 0 ||
+               ctx->command->keys == KEYS_WRAPPED) {
+        ctx->command->run(ctx);
+    } else if (UNLIKELY(ctx->command->id == COMMAND_ID_readout)) {
+        run_readout(workspace, ctx);
+    } else if (UNLIKELY(ctx->command->id == COMMAND_ID_keys) && batch_is_wide(workspace->batch)) {
+        run_keys(workspace, ctx);
+    } else {
+        run_by_its_keys(workspace, ctx);
+    }
+    workspace->is_in_script = was_in_script;
+}

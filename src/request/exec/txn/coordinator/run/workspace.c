@@ -1,0 +1,770 @@
+/*
+ * workspace.c — what an attempt knows of its keys (run.h).
+ *
+ * Order: life, keys, partitions as a whole, results.
+ */
+#include "request/exec/txn/coordinator/run/run.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "base/text.h"
+#include "base/thresholds.h"
+#include "command/calls.h"
+#include "db/room.h"
+#include "network/protocol/reply_check.h"
+#include "partition/overlay.h"
+#include "storage/values/items_large.h"
+
+enum {
+    SPARE_MAX = 64,
+    COPIES_FIRST = 32,
+    COPIES_KEPT = 1024, /* a workspace that has had more is not kept for the next use */
+    PARTS_KEPT = 32,
+    BUFFER_KEPT_BYTES = 4 << 10,
+    PATTERNS_BYTES_MAX = 16 << 10, /* of KEYS; then all names are fetched */
+    KV_USES_MAX = 256,             /* deleted keys stay in its wheel of expiries */
+};
+
+static bool need_key(struct remote *remote, struct effects_key key);
+static uint64_t need_partition(struct remote *remote, uint32_t partition, uint32_t database,
+                               bool needs_names);
+
+static uint64_t version_offset(const struct remote *remote, uint32_t partition)
+{
+    const struct workspace *workspace = (const struct workspace *)remote;
+    uint16_t place = workspace->part_of[partition >> workspace->shift];
+    return place != 0 ? workspace->parts[place - 1]->version_offset : 0;
+}
+
+/* ── life ────────────────────────────────────────────────────────────────────────────────────── */
+
+/* Steps go by partition where a batch needs something of each: all its keys, the index of its
+ * entry, or several entries for its effects. */
+static uint32_t shift_of(const struct batch *batch)
+{
+    const struct shard *shard = batch->txns->shard;
+    if (batch->plan.is_by_partition || batch_is_wide(batch) || batch_first(batch)->answers_versions ||
+        batch_first(batch)->promotes || batch->bytes > TXN_STEP_BYTES ||
+        !feature_is_on(shard->keyspace.cluster_version, FEATURE_GROUP_STEPS)) {
+        return 0;
+    }
+    return shard->consensus->shift < STEP_SHIFT_MAX ? shard->consensus->shift : STEP_SHIFT_MAX;
+}
+
+struct workspace *workspace_new(struct batch *batch)
+{
+    struct txns *txns = batch->txns;
+    const struct keyspace *keyspace = &txns->shard->keyspace;
+    struct workspace *workspace = txns->spare;
+    if (workspace != NULL) {
+        txns->spare = workspace->next_spare;
+        txns->spare_count--;
+    } else {
+        workspace = mem_zalloc(sizeof(*workspace));
+        workspace->kv = kv_new(keyspace->hash_seed);
+        workspace->parts = mem_alloc(keyspace->count * sizeof(struct part *));
+        workspace->part_of = mem_zalloc(keyspace->count * sizeof(uint16_t));
+        workspace->copies = mem_zalloc(COPIES_FIRST * sizeof(struct copy *));
+        workspace->copies_capacity = COPIES_FIRST;
+    }
+    workspace->remote =
+        (struct remote){ need_key,        need_partition, shipping_run,
+                         splitting_steps, version_offset, .shares_table = !batch_is_wide(batch) };
+    workspace->txns = txns;
+    workspace->batch = batch;
+    workspace->promotes = batch_first(batch)->promotes;
+    workspace->shift = shift_of(batch);
+    workspace->names_allowed = 1;
+    workspace->kvs =
+        batch->lane == LANE_WIDE ? mem_alloc(keyspace->count * sizeof(struct kv *)) : NULL;
+    for (uint32_t p = 0; workspace->kvs != NULL && p < keyspace->count; p++) {
+        workspace->kvs[p] = kv_new(keyspace->hash_seed);
+    }
+    return workspace;
+}
+
+static void buffer_empty(struct buffer *buffer, bool is_kept)
+{
+    buffer->size = 0;
+    if (!is_kept || buffer->capacity > BUFFER_KEPT_BYTES) {
+        buffer_free(buffer);
+    }
+}
+
+static void part_empty(struct part *part, bool is_kept)
+{
+    list_remove(&part->in_replied);
+    buffer_empty(&part->operations, is_kept);
+    buffer_empty(&part->shipped, is_kept);
+    buffer_empty(&part->resp, is_kept);
+    buffer_empty(&part->results, is_kept);
+    buffer_empty(&part->checks, is_kept);
+    buffer_empty(&part->shares, is_kept);
+    buffer_empty(&part->effects, is_kept);
+}
+
+static void workspace_destroy(struct workspace *workspace)
+{
+    for (uint32_t i = 0; i < workspace->parts_made; i++) {
+        part_empty(workspace->parts[i], /* is_kept= */ false);
+        mem_free(workspace->parts[i]);
+    }
+    for (uint32_t p = 0; workspace->kvs != NULL && p < workspace->txns->shard->keyspace.count;
+         p++) {
+        kv_free(workspace->kvs[p]);
+    }
+    kv_free(workspace->kv);
+    mem_free(workspace->kvs);
+    mem_free(workspace->parts);
+    mem_free(workspace->part_of);
+    mem_free(workspace->copies);
+    mem_free(workspace->shipments);
+    buffer_free(&workspace->patterns);
+    buffer_free(&workspace->messages);
+    buffer_free(&workspace->versions);
+    arena_free(&workspace->arena);
+    mem_free(workspace);
+}
+
+static void copies_delete(struct workspace *workspace)
+{
+    for (uint32_t i = 0; i < workspace->copies_capacity; i++) {
+        if (workspace->copies[i] != NULL) {
+            (void)kv_delete(workspace->kv, workspace->copies[i]->key, workspace->copies[i]->hash);
+            workspace->copies[i] = NULL;
+        }
+    }
+    while (kv_reclaim(workspace->kv, UINT32_MAX)) {
+    }
+    ASSERT(kv_stats(workspace->kv)->keys == 0);
+    workspace->uses++;
+}
+
+void workspace_free(struct workspace *workspace)
+{
+    struct txns *txns = workspace->txns;
+    run_drop(workspace);
+    if (workspace->kvs != NULL || workspace->copies_capacity > COPIES_KEPT ||
+        workspace->lists_count > 0 || workspace->parts_made > PARTS_KEPT ||
+        workspace->uses == KV_USES_MAX || workspace->shipments_capacity > COPIES_KEPT ||
+        txns->spare_count == SPARE_MAX) {
+        workspace_destroy(workspace);
+        return;
+    }
+    if (workspace->copies_count > 0) {
+        copies_delete(workspace);
+    }
+    for (uint32_t i = 0; i < workspace->parts_count; i++) {
+        part_empty(workspace->parts[i], /* is_kept= */ true);
+        workspace->part_of[workspace->parts[i]->partition >> workspace->shift] = 0;
+    }
+    buffer_free(&workspace->messages);
+    buffer_free(&workspace->versions);
+    arena_reset(&workspace->arena);
+    *workspace = (struct workspace){
+        .txns = txns,
+        .next_spare = txns->spare,
+        .kv = workspace->kv,
+        .uses = workspace->uses,
+        .arena = workspace->arena,
+        .parts = workspace->parts,
+        .parts_made = workspace->parts_made,
+        .part_of = workspace->part_of,
+        .copies = workspace->copies,
+        .copies_capacity = workspace->copies_capacity,
+        .shipments = workspace->shipments,
+        .shipments_capacity = workspace->shipments_capacity,
+    };
+    txns->spare = workspace;
+    txns->spare_count++;
+}
+
+void workspaces_deinit(struct txns *txns)
+{
+    while (txns->spare != NULL) {
+        struct workspace *workspace = txns->spare;
+        txns->spare = workspace->next_spare;
+        workspace_destroy(workspace);
+    }
+    runners_deinit(txns);
+}
+
+/* The loop acts on it later (part_on_reply). */
+static void part_take(struct answer_taker *taker, struct slice resp)
+{
+    struct part *part = (struct part *)taker;
+    part->resp.size = 0;
+    buffer_append_slice(&part->resp, resp);
+    list_push(&part->batch->txns->replied, &part->in_replied);
+}
+
+struct part *workspace_part(struct workspace *workspace, uint32_t partition)
+{
+    uint16_t *place = &workspace->part_of[partition >> workspace->shift];
+    if (*place != 0) {
+        struct part *part = workspace->parts[*place - 1];
+        while ((partition ^ part->partition) >> part->shift != 0) {
+            part->shift++;
+        }
+        return part;
+    }
+    if (workspace->parts_count == workspace->parts_made) {
+        workspace->parts[workspace->parts_made++] = mem_zalloc(sizeof(struct part));
+    }
+    struct part *part = workspace->parts[workspace->parts_count++];
+    *place = (uint16_t)workspace->parts_count;
+    *part = (struct part){
+        .taker = { .take = part_take },
+        .batch = workspace->batch,
+        .partition = partition,
+        .operations = part->operations,
+        .shipped = part->shipped,
+        .resp = part->resp,
+        .results = part->results,
+        .checks = part->checks,
+        .shares = part->shares,
+        .effects = part->effects,
+    };
+    list_init(&part->in_replied);
+    return part;
+}
+
+void part_add_effects(struct part *part, uint32_t partition, struct slice effects)
+{
+    if (partition == part->partition) {
+        buffer_append_slice(&part->effects, effects);
+    } else {
+        buffer_append_varint(&part->shares, partition);
+        buffer_append_sized(&part->shares, effects);
+    }
+    part->is_written |= effects.size > 0;
+}
+
+/* The attempt is about to hold so many bytes more.  It goes on only while the node has as much
+ * again to spare: for buffers that double, and for what is on its way.  False: it has to end. */
+static bool workspace_hold(struct workspace *workspace, uint64_t bytes)
+{
+    struct remote *remote = &workspace->remote;
+    remote->held_bytes += bytes;
+    if (workspace->error == NULL &&
+        !room_has(&workspace->txns->shard->keyspace, remote->held_bytes, &remote->assured_bytes)) {
+        workspace->error = room_lacking;
+    }
+    remote->is_halted |= workspace->error == room_lacking;
+    return workspace->error != room_lacking;
+}
+
+/* The name or the call is kept in the workspace, in the step, and in its message. */
+bool part_ask(struct part *part, const struct operation *operation)
+{
+    if (part->operations.size > TXN_STEP_BYTES ||
+        !workspace_hold(part->batch->workspace, sizeof(struct copy) + 3 * operation->text.size)) {
+        return false;
+    }
+    operation_write(&part->operations, operation);
+    part->is_wanted = true;
+    part->batch->workspace->asks++;
+    part->finder = part->batch->workspace->runner != NULL ? part->batch->running : NULL;
+    return true;
+}
+
+struct txn_request *part_suspect(const struct part *part)
+{
+    const struct batch *batch = part->batch;
+    return batch->state == BATCH_RUNNING && part->finder != NULL ? part->finder
+           : batch->running != NULL                          ? batch->running
+                                                             : part->user;
+}
+
+struct slice workspace_keep(struct workspace *workspace, struct slice bytes)
+{
+    char *to = arena_alloc(&workspace->arena, bytes.size + 1);
+    slice_copy(to, bytes);
+    return slice_make(to, bytes.size);
+}
+
+/* ── keys ────────────────────────────────────────────────────────────────────────────────────── */
+
+struct kv *workspace_kv(const struct workspace *workspace, uint32_t partition)
+{
+    return workspace->kvs != NULL ? workspace->kvs[partition] : workspace->kv;
+}
+
+static struct copy **copy_place(const struct workspace *workspace, struct slice key, uint64_t hash)
+{
+    uint32_t mask = workspace->copies_capacity - 1;
+    for (uint32_t at = (uint32_t)hash & mask;; at = (at + 1) & mask) {
+        const struct copy *copy = workspace->copies[at];
+        if (copy == NULL || (copy->hash == hash && slice_equal(copy->key, key))) {
+            return &workspace->copies[at];
+        }
+    }
+}
+
+struct copy *workspace_copy(const struct workspace *workspace, struct slice key)
+{
+    return *copy_place(workspace, key, keyspace_hash(&workspace->txns->shard->keyspace, key));
+}
+
+const struct kv_entry *workspace_entry(const struct workspace *workspace, const struct copy *copy)
+{
+    return kv_peek(workspace_kv(workspace, copy->part->partition), copy->key, copy->hash);
+}
+
+static void copies_grow(struct workspace *workspace)
+{
+    struct copy **before = workspace->copies;
+    uint32_t count = workspace->copies_capacity;
+    workspace->copies_capacity *= 2;
+    workspace->copies = mem_zalloc(workspace->copies_capacity * sizeof(struct copy *));
+    for (uint32_t i = 0; i < count; i++) {
+        if (before[i] != NULL) {
+            *copy_place(workspace, before[i]->key, before[i]->hash) = before[i];
+        }
+    }
+    mem_free(before);
+}
+
+static struct copy *copy_want(struct workspace *workspace, struct slice key, uint64_t hash,
+                              enum key_use use)
+{
+    struct copy **place = copy_place(workspace, key, hash);
+    if (*place != NULL) {
+        return *place;
+    }
+    struct part *part =
+        workspace_part(workspace, keyspace_partition(&workspace->txns->shard->keyspace, key));
+    struct operation operation = {
+        .kind = OPERATION_KEY,
+        .text = key,
+        .number = workspace->batch->plan.fetches_all ? UINT64_MAX : thresholds.travel_cost,
+        .only_reads = read_lock_is_taken(workspace->batch, use, hash),
+    };
+    if (!part_ask(part, &operation)) {
+        return NULL;
+    }
+    if (workspace->now_ms != 0 &&
+        feature_is_on(workspace->txns->shard->keyspace.cluster_version, FEATURE_CHANGED_KEYS)) {
+        operation_write(&part->operations,
+                        &(struct operation){ OPERATION_CHANGED, key, .number = workspace->now_ms });
+    }
+    struct copy *copy = *place = arena_alloc(&workspace->arena, sizeof(*copy));
+    *copy = (struct copy){ .key = workspace_keep(workspace, key),
+                           .hash = hash,
+                           .part = part,
+                           .only_reads = operation.only_reads,
+                           .is_of_script = use == KEY_SCRIPTED };
+    if (++workspace->copies_count > workspace->copies_capacity / 2) {
+        copies_grow(workspace);
+    }
+    return copy;
+}
+
+/* Before the first round.  The key gets the strongest lock that any request needs. */
+static void copy_declare(struct workspace *workspace, struct slice key, enum key_use use)
+{
+    uint64_t hash = keyspace_hash(&workspace->txns->shard->keyspace, key);
+    struct copy *copy = copy_want(workspace, key, hash, use);
+    if (copy == NULL) {
+        return;
+    }
+    copy->is_of_script |= use == KEY_SCRIPTED;
+    if (copy->only_reads && !read_lock_is_taken(workspace->batch, use, hash)) {
+        copy->only_reads = !part_ask(copy->part, &(struct operation){ OPERATION_USE, .text = key });
+    }
+}
+
+static bool has_used_group(const struct workspace *workspace, uint32_t partition)
+{
+    uint32_t shift = workspace->txns->shard->consensus->shift;
+    uint32_t width = shift > workspace->shift ? 1u << (shift - workspace->shift) : 1;
+    const uint16_t *places = &workspace->part_of[(partition >> workspace->shift) & ~(width - 1)];
+    for (uint32_t i = 0; i < width; i++) {
+        if (places[i] != 0 && workspace->parts[places[i] - 1]->user == workspace->batch->running) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void part_use(struct workspace *workspace, struct part *part)
+{
+    struct txn_request *request = workspace->batch->running;
+    request->groups += part->user != request && !has_used_group(workspace, part->partition);
+    part->user = request;
+    part->is_used = true;
+}
+
+static struct copy *copy_find(struct workspace *workspace, struct slice key, uint64_t hash,
+                              enum key_use use)
+{
+    uint32_t count = workspace->copies_count;
+    struct copy *copy = copy_want(workspace, key, hash,
+                                  workspace->batch->running->record->is_write ? use : KEY_READ);
+    if (copy != NULL && workspace->copies_count > count) {
+        copy->finder = workspace->batch->running;
+    }
+    return copy;
+}
+
+bool workspace_want(struct workspace *workspace, struct slice key)
+{
+    const struct copy *copy = copy_find(
+        workspace, key, keyspace_hash(&workspace->txns->shard->keyspace, key), KEY_SCRIPTED);
+    return copy != NULL && copy->state != COPY_WANTED;
+}
+
+static struct copy *copy_use(struct workspace *workspace, struct copy *copy)
+{
+    if (copy == NULL || copy->state == COPY_WANTED) {
+        workspace->remote.is_guessing = true;
+    } else if (!workspace->remote.is_guessing) {
+        part_use(workspace, copy->part);
+        workspace->has_seen_later |=
+            copy->changed_after_ms != 0 && copy->changed_after_ms == workspace->now_ms;
+    }
+    return copy;
+}
+
+struct copy *workspace_need(struct workspace *workspace, struct slice key)
+{
+    uint64_t hash = keyspace_hash(&workspace->txns->shard->keyspace, key);
+    return copy_use(workspace, copy_find(workspace, key, hash, KEY_WRITTEN));
+}
+
+void workspace_fetch_whole(struct workspace *workspace, struct copy *copy)
+{
+    struct operation operation = { OPERATION_KEY, copy->key, UINT64_MAX, .flag = true };
+    if (copy->state != COPY_THERE) { /* an earlier run has sent a call there in this one's place */
+        workspace->must_fetch = true;
+    } else if (!copy->is_asked_for) {
+        copy->is_asked_for = part_ask(copy->part, &operation);
+    }
+}
+
+bool workspace_has_expired(const struct workspace *workspace)
+{
+    for (uint32_t i = 0; kv_has_expiries(workspace->kv) && i < workspace->copies_capacity; i++) {
+        const struct copy *copy = workspace->copies[i];
+        if (copy != NULL && kv_is_due(workspace->kv, copy->key, copy->hash, workspace->now_ms)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A command may look at keys that it does not name, as MOVE and SORT do.  In a wide batch it may
+ * then hold the entry of a name, which the key would replace, and so it cannot pause. */
+static bool need_key(struct remote *remote, struct effects_key key)
+{
+    struct workspace *workspace = (struct workspace *)remote;
+    struct copy *copy = copy_find(workspace, key.name, key.hash, KEY_WRITTEN);
+    if (UNLIKELY(copy != NULL && copy->state == COPY_WANTED) && workspace->kvs == NULL) {
+        (void)run_await_or_guess(workspace);
+    }
+    if (UNLIKELY(copy_use(workspace, copy) != NULL && copy_is_there(workspace, copy))) {
+        if (!remote->is_guessing || copy->state == COPY_THERE) {
+            workspace_fetch_whole(workspace, copy);
+        }
+        remote->is_guessing = true;
+    }
+    return copy != NULL && copy->state == COPY_HERE;
+}
+
+static void want_conditions(struct workspace *workspace, const struct request *record)
+{
+    const struct keyspace *keyspace = &workspace->txns->shard->keyspace;
+    struct call call;
+    for (uint32_t at = 1; calls_next(record->argc, record->argv, &at, &call);) {
+        bool is_condition = call.command != NULL && call.command->id == COMMAND_ID_watch;
+        for (uint32_t i = 1; is_condition && i + 1 < call.argc; i += 2) {
+            struct operation operation = { .kind = OPERATION_WATCH, .text = call.argv[i] };
+            struct copy *copy =
+                copy_want(workspace, call.argv[i], keyspace_hash(keyspace, call.argv[i]), KEY_READ);
+            if (copy == NULL || !text_to_u64(call.argv[i + 1], &operation.number) ||
+                !part_ask(copy->part, &operation)) {
+                workspace->error = workspace->error != NULL ? workspace->error : calls_too_large;
+                return;
+            }
+            copy->part->is_used = !MUTANT(MUT_WATCHED_UNLOCKED);
+        }
+    }
+}
+
+void workspace_want_declared(struct workspace *workspace, const struct txn_request *request)
+{
+    const struct shard *shard = workspace->txns->shard;
+    const struct request *record = request->record;
+    if (request_is_stopped(request)) {
+        return;
+    }
+    if (request->record->origin.node != 0) { /* first, so that the steps go to this partition */
+        struct part *home = workspace_part(
+            workspace, overlay_home(shard, record->command, record->argc, record->argv));
+        home->is_wanted = home->is_used = true;
+        workspace->batch->home = home;
+    }
+    if (record->command->id == COMMAND_ID_exec) {
+        want_conditions(workspace, record);
+    }
+    for (struct key_walk walk = { 0 };
+         command_key_next(record->command, record->argc, record->argv, &walk);) {
+        copy_declare(workspace, record->argv[walk.at],
+                     record->is_write
+                         ? key_use_at(record->command, record->argc, record->argv, &walk)
+                         : KEY_READ);
+    }
+    for (struct wire found = wire_of(buffer_slice(&request->found)); found.left.size > 0;) {
+        copy_declare(workspace, wire_text(&found), record->is_write ? KEY_SCRIPTED : KEY_READ);
+    }
+}
+
+static bool is_of_part(const struct part *part, struct slice key)
+{
+    const struct keyspace *keyspace = &part->batch->txns->shard->keyspace;
+    return part->stuck_hash != 0 ? keyspace_hash(keyspace, key) == part->stuck_hash
+                                 : group_owns(step_range(part->partition, part->shift),
+                                              keyspace_partition(keyspace, key));
+}
+
+bool request_is_known_to_use(const struct txn_request *request, const struct part *part)
+{
+    if (part == NULL) {
+        return false;
+    }
+    const struct request *record = request->record;
+    uint32_t range = step_range(part->partition, part->shift);
+    bool uses = request->lane == LANE_SURVEYS ||
+                (request->stranded_at != 0 && group_owns(range, request->stranded_at - 1));
+    for (struct key_walk walk = { 0 };
+         !uses && command_key_next(record->command, record->argc, record->argv, &walk);) {
+        uses = is_of_part(part, record->argv[walk.at]);
+    }
+    for (struct wire found = wire_of(buffer_slice(&request->found));
+         !uses && found.left.size > 0;) {
+        uses = is_of_part(part, wire_text(&found));
+    }
+    return uses;
+}
+
+/* ── partitions as a whole ───────────────────────────────────────────────────────────────────── */
+
+static void counts_want(struct part *part)
+{
+    if (!part->wants_counts) {
+        part->wants_counts = part_ask(part, &(struct operation){ .kind = OPERATION_PARTITION });
+    }
+}
+
+static bool has_pattern(const struct workspace *workspace, struct slice pattern)
+{
+    for (struct wire all = wire_of(buffer_slice(&workspace->patterns)); all.left.size > 0;) {
+        if (slice_equal(wire_text(&all), pattern)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool workspace_need_matches(struct workspace *workspace, struct slice pattern)
+{
+    const struct keyspace *keyspace = &workspace->txns->shard->keyspace;
+    if (pattern.size > TXN_PATTERN_BYTES_MAX || workspace->patterns.size > PATTERNS_BYTES_MAX ||
+        !feature_is_on(keyspace->cluster_version, FEATURE_MATCHED_NAMES)) {
+        pattern = slice_from("");
+    }
+    if (has_pattern(workspace, pattern) || has_pattern(workspace, slice_from(""))) {
+        return !workspace->remote.is_guessing; /* else this run may have asked for them */
+    }
+    bool are_asked = true;
+    for (uint32_t p = 0; p < keyspace->count; p++) {
+        struct part *part = workspace_part(workspace, p);
+        counts_want(part);
+        if (!part->wants_names) {
+            are_asked &= part->wants_counts &&
+                         part_ask(part, &(struct operation){ OPERATION_NAMES, .text = pattern });
+        }
+    }
+    if (are_asked) {
+        buffer_append_sized(&workspace->patterns, pattern);
+    }
+    return are_asked && run_await(workspace);
+}
+
+/* A guess would ask for the names of all partitions where SCAN needs those of one.  So each run
+ * asks for twice as many as the last. */
+static uint64_t need_partition(struct remote *remote, uint32_t partition, uint32_t database,
+                               bool needs_names)
+{
+    struct workspace *workspace = (struct workspace *)remote;
+    if (workspace->kvs == NULL) {
+        workspace->must_widen = remote->is_guessing = remote->is_halted = true;
+        return 0;
+    }
+    struct part *part = workspace_part(workspace, partition);
+    part_use(workspace, part);
+    counts_want(part);
+    needs_names &= !workspace->has_matches && !part->has_names;
+    if (needs_names && part->wants_counts && !part->wants_names &&
+        workspace->names_wanted < workspace->names_allowed) {
+        workspace->names_wanted++;
+        part->wants_names = part_ask(part, &(struct operation){ .kind = OPERATION_NAMES });
+    }
+    remote->is_guessing |= !part->has_counts || needs_names;
+    uint64_t here = kv_database(workspace->kvs[partition], database).keys;
+    return part->has_counts && part->counts[database] > here ? part->counts[database] - here : 0;
+}
+
+/* ── results ─────────────────────────────────────────────────────────────────────────────────── */
+
+static bool are_of_key(struct slice effects, struct slice key)
+{
+    struct slice named;
+    while (effects.size > 0) {
+        if (effects_take_first(&effects, &named) != REACH_KEY || !slice_equal(named, key)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void take_key(struct workspace *workspace, const struct operation *operation,
+                     struct wire *results)
+{
+    uint64_t hash = keyspace_hash(&workspace->txns->shard->keyspace, operation->text);
+    struct copy *copy = *copy_place(workspace, operation->text, hash);
+    struct kv *kv = workspace_kv(workspace, copy->part->partition);
+    uint64_t presence = wire_number(results);
+    bool is_there = presence != 0;
+    uint64_t version = wire_number(results);
+    copy->cost = wire_number(results);
+    struct slice effects = wire_text(results);
+    if (!operation->flag) {
+        copy->was_there = is_there;
+        copy->due_ms = presence > 1 ? presence : 0;
+        workspace->fetched_ms = workspace->newest_ms;
+    }
+    copy->here_from = operation->flag ? workspace->shipments_count : 0;
+    copy->state = is_there && effects.size == 0 ? COPY_THERE : COPY_HERE;
+    (void)kv_delete(kv, copy->key, hash); /* its name alone */
+    if (effects.size > 0 &&
+        (!are_of_key(effects, copy->key) || !effects_apply(kv, effects, version))) {
+        wire_fail(results);
+    }
+}
+
+static void take_call(struct workspace *workspace, struct part *part, size_t nth,
+                      struct wire *results)
+{
+    struct shipment *shipment =
+        &workspace->shipments[load_u32(part->shipped.data + nth * sizeof(uint32_t))];
+    bool has_written = wire_number(results) != 0;
+    shipment->reply = workspace_keep(workspace, wire_text(results));
+    shipment->messages = workspace_keep(workspace, wire_text(results));
+    part->is_written |= has_written;
+    if (shipment->reply.size == 0 || reply_value_size(shipment->reply) != shipment->reply.size) {
+        wire_fail(results);
+    } else if (!shipment->is_deferred) {
+        workspace->has_shipped_write |= has_written;
+    } else if (shipment->reply.data[0] == '-' || reply_begins(shipment->reply, REPLY_EITHER "-") ||
+               shipment->messages.size > 0) {
+        workspace->must_repeat = workspace->batch->plan.defers_nothing = !MUTANT(MUT_DEFERRED_UNCHECKED);
+    }
+    workspace->deferred -= shipment->is_deferred;
+    shipment->is_deferred = false;
+}
+
+/* Each stands there with its type and expiry, and no value, until it is fetched. */
+static void take_names(struct workspace *workspace, struct part *part, struct wire *results)
+{
+    if (part->batch->lane == LANE_SURVEYS) {
+        listing_take(part, results);
+        return;
+    }
+    struct kv *kv = workspace->kvs[part->partition];
+    struct wire names = wire_of(wire_text(results));
+    while (names.left.size > 0) {
+        struct slice key = wire_text(&names);
+        enum kv_type type = wire_below(&names, KV_TYPES);
+        uint64_t expire_ms = wire_number(&names);
+        uint64_t hash = kv_hash(kv, key);
+        const struct copy *copy = *copy_place(workspace, key, hash);
+        if (names.has_failed || key.size > KEY_FORM_BYTES_MAX) {
+            wire_fail(results);
+        } else if (copy != NULL && copy->state != COPY_WANTED) {
+            continue;
+        } else if (type == KV_STRING) {
+            kv_put(kv, key, hash, slice_from(""), expire_ms, 0);
+        } else {
+            kv_put_large(kv, key, hash, items_large_new(type, kv_heap(kv)), expire_ms, 0);
+        }
+    }
+}
+
+static void take_counts(struct workspace *workspace, struct part *part, struct slice patterns,
+                        struct wire *results)
+{
+    part->counts = arena_alloc(&workspace->arena, DATABASES * sizeof(uint64_t));
+    part->has_counts = true;
+    uint64_t keys = 0;
+    for (uint32_t database = 0; database < DATABASES; database++) {
+        part->counts[database] = wire_number(results);
+        keys += part->counts[database];
+    }
+    if (batch_surveys_unlocked(part->batch)) {
+        buffer_append_varint(&part->checks, keys);
+        buffer_append_slice(&part->checks, patterns);
+    }
+}
+
+bool workspace_take(struct workspace *workspace, struct part *part, struct slice bytes)
+{
+    struct operation operation;
+    size_t calls = 0;
+    if (!workspace_hold(workspace, bytes.size)) {
+        part->operations.size = part->shipped.size = 0;
+        return true; /* the attempt ends with the workspace's error before anything runs */
+    }
+    struct wire results =
+        wire_of(workspace->batch->is_plain ? workspace_keep(workspace, bytes) : bytes);
+    for (struct wire operations = wire_of(buffer_slice(&part->operations));
+         !results.has_failed && operation_next(&operations, &operation);) {
+        switch (operation.kind) {
+        case OPERATION_KEY:
+            take_key(workspace, &operation, &results);
+            break;
+        case OPERATION_WATCH:
+            workspace->remote.is_watch_broken |= wire_number(&results) == 0;
+            break;
+        case OPERATION_CHANGED:
+            workspace_copy(workspace, operation.text)->changed_after_ms =
+                wire_number(&results) != 0 ? operation.number : 0;
+            break;
+        case OPERATION_CALL:
+            take_call(workspace, part, calls++, &results);
+            break;
+        case OPERATION_PARTITION:
+            take_counts(workspace, part, operation.text, &results);
+            workspace->listed_ms = workspace->newest_ms;
+            break;
+        case OPERATION_NAMES:
+            take_names(workspace, part, &results);
+            workspace->listed_ms = workspace->newest_ms;
+            part->has_names |= operation.text.size == 0;
+            break;
+        case OPERATION_READOUT:
+            part->has_readout = wire_number(&results) != 0;
+            workspace->error = part->has_readout ? workspace->error : readout_busy;
+            break;
+        case OPERATION_USE:
+        case OPERATION_RUN:
+            plain_take(part, &operation, &results);
+            break;
+        case OPERATION_KINDS:
+            UNREACHABLE();
+        }
+    }
+    part->operations.size = part->shipped.size = 0;
+    return !results.has_failed && results.left.size == 0;
+}

@@ -1,0 +1,211 @@
+/*
+ * expired.c — see expired.h.
+ */
+#include "request/exec/txn/participant/expired.h"
+
+#include "base/mutant.h"
+#include "base/text.h"
+#include "command/args.h"
+#include "command/command.h"
+#include "db/notify/notify.h"
+#include "services/table.h"
+#include "storage/kv/kv_entry.h"
+
+/* For it nothing has expired. */
+static struct command_ctx timeless_of(const struct command_ctx *ctx)
+{
+    struct command_ctx timeless = *ctx;
+    timeless.keeps_expired = true;
+    return timeless;
+}
+
+static bool is_past(const struct command_ctx *ctx, uint32_t at)
+{
+    int64_t time_ms = 0;
+    return text_to_i64(ctx->argv[at], &time_ms) && time_ms <= (int64_t)db_expired_ms(ctx);
+}
+
+/* ── keys ────────────────────────────────────────────────────────────────────────────────────── */
+
+/* With the events that its expiry would have had. */
+static void key_remove(struct command_ctx *ctx, struct slice key)
+{
+    struct command_ctx timeless = timeless_of(ctx);
+    const struct kv_entry *entry = db_look(&timeless, key);
+    if (LIKELY(entry == NULL || !kv_entry_is_gone(entry, db_expired_ms(ctx)))) {
+        return;
+    }
+    bool is_by_fields = !kv_entry_is_expired(entry, db_expired_ms(ctx));
+    (void)db_delete(&timeless, key);
+    if (is_by_fields) {
+        notify(ctx, NOTIFY_HEXPIRED, key);
+    }
+    notify(ctx, is_by_fields ? NOTIFY_DEL : NOTIFY_EXPIRED, key);
+}
+
+static void keys_remove(struct command_ctx *ctx)
+{
+    for (struct key_walk walk = { 0 };
+         command_key_next(ctx->command, ctx->argc, ctx->argv, &walk);) {
+        key_remove(ctx, ctx->argv[walk.at]);
+    }
+}
+
+static uint32_t last_key_at(const struct command_ctx *ctx)
+{
+    uint32_t at = 0;
+    for (struct key_walk walk = { 0 };
+         command_key_next(ctx->command, ctx->argc, ctx->argv, &walk);) {
+        at = walk.at;
+    }
+    return at;
+}
+
+/* Whether the options, from argv[at] on, give an expiry that is past, and no condition. */
+static bool expires_at_once(const struct command_ctx *ctx, uint32_t at)
+{
+    static const char *const conditions[] = { "nx",    "xx",   "fnx",   "fxx",      "ifeq",
+                                              "ifdeq", "ifne", "ifdne", "ifversion" };
+    bool expires = false;
+    for (; at < ctx->argc; at++) {
+        uint64_t pairs = 0;
+        if (args_is(ctx, at, "fields") && at + 1 < ctx->argc &&
+            text_to_u64(ctx->argv[at + 1], &pairs)) { /* of HSETEX: they may look like options */
+            at += 1 + 2 * (uint32_t)pairs;
+            continue;
+        }
+        for (size_t i = 0; i < ARRAY_COUNT(conditions); i++) {
+            if (args_is(ctx, at, conditions[i])) {
+                return false;
+            }
+        }
+        expires |= args_is(ctx, at, "pxat") && at + 1 < ctx->argc && is_past(ctx, at + 1);
+    }
+    return expires;
+}
+
+/* Whether all keys that it names are to go, or parts of them. */
+static bool removes_from_all(const struct command_ctx *ctx)
+{
+    switch (ctx->command->id) {
+    case COMMAND_ID_getdel:
+        return true;
+    case COMMAND_ID_delex:
+        return ctx->argc == 2;
+    case COMMAND_ID_delifeq:
+        return false;
+    case COMMAND_ID_pexpireat:
+        return ctx->argc == 3 && is_past(ctx, 2);
+    case COMMAND_ID_getex:
+        return ctx->argc == 4 && is_past(ctx, 3);
+    /* These have put a new value in its place, unless that would expire at once. */
+    case COMMAND_ID_set:
+    case COMMAND_ID_setv:
+    case COMMAND_ID_msetex:
+        return expires_at_once(ctx, last_key_at(ctx) + 2);
+    case COMMAND_ID_hsetex:
+    case COMMAND_ID_increx:
+        return expires_at_once(ctx, 2);
+    case COMMAND_ID_restore:
+        return true;
+    default:
+        return (ctx->command->flags & (COMMAND_FREES | COMMAND_POPS)) == COMMAND_FREES;
+    }
+}
+
+/* Where the key stands that an empty result removes; 0: there is none. */
+static uint32_t destination_at(const struct command_ctx *ctx)
+{
+    switch (ctx->command->id) {
+    case COMMAND_ID_sdiffstore:
+    case COMMAND_ID_sinterstore:
+    case COMMAND_ID_sunionstore:
+    case COMMAND_ID_zdiffstore:
+    case COMMAND_ID_zinterstore:
+    case COMMAND_ID_zunionstore:
+    case COMMAND_ID_zrangestore:
+    case COMMAND_ID_geosearchstore:
+        return 1;
+    case COMMAND_ID_bitop:
+        return 2;
+    default:
+        return ctx->command->reader != 0 ? last_key_at(ctx) : 0;
+    }
+}
+
+/* ── fields ──────────────────────────────────────────────────────────────────────────────────── */
+
+struct fields {
+    uint32_t at, count; /* count 0: the command removes none */
+};
+
+/* HDEL is not among these: it removes an expired field anyway. */
+static struct fields fields_removed(const struct command_ctx *ctx)
+{
+    uint32_t id = ctx->command->id;
+    if (id == COMMAND_ID_hgetdel) { /* key FIELDS count ... */
+        return (struct fields){ 4, ctx->argc - 4 };
+    }
+    if (id != COMMAND_ID_hpexpireat && id != COMMAND_ID_hgetex) {
+        return (struct fields){ 0 };
+    }
+    /* key ms FIELDS count ..., or key PXAT ms FIELDS count ... in either order */
+    uint32_t words = id == COMMAND_ID_hgetex ? 2 : 1;
+    bool is_time_last = args_is(ctx, 2, "fields");
+    uint32_t at = is_time_last ? 4 : 4 + words;
+    uint64_t count = 0;
+    bool removes = at < ctx->argc && args_is(ctx, at - 2, "fields") &&
+                   text_to_u64(ctx->argv[at - 1], &count) && 4 + words + count == ctx->argc &&
+                   is_past(ctx, is_time_last ? ctx->argc - 1 : 1 + words);
+    return (struct fields){ at, removes ? (uint32_t)count : 0 };
+}
+
+/* Only a hash is due and still there. */
+static void fields_remove(struct command_ctx *ctx, struct slice key, struct fields fields)
+{
+    struct command_ctx timeless = timeless_of(ctx);
+    const struct kv_entry *entry = db_look(ctx, key);
+    struct items hash;
+    if (entry == NULL || kv_entry_due_ms(entry) == KV_NO_EXPIRY ||
+        kv_entry_due_ms(entry) > db_expired_ms(ctx) ||
+        !db_items_edit(&timeless, key, kv_entry_type(entry), &hash)) {
+        return;
+    }
+    for (uint32_t at = fields.at; at < fields.at + fields.count; at++) {
+        struct item item;
+        if (items_find_lazily(&hash, ctx->argv[at], &item) && item.expire_ms != KV_NO_EXPIRY &&
+            item.expire_ms <= db_expired_ms(ctx)) {
+            (void)items_remove(&hash, ctx->argv[at]);
+        }
+    }
+    db_items_end(&timeless, key, &hash);
+    if (hash.is_changed) {
+        notify(ctx, NOTIFY_HEXPIRED, key);
+    }
+}
+
+/* ── the way in ──────────────────────────────────────────────────────────────────────────────── */
+
+void expired_remove(struct command_ctx *ctx, bool has_failed)
+{
+    if ((ctx->command->flags & COMMAND_WRITE) == 0 || MUTANT(MUT_EXPIRED_NOT_REMOVED)) {
+        return;
+    }
+    if (ctx->command->id == COMMAND_ID_rename) { /* its error says that the source is gone */
+        key_remove(ctx, ctx->argv[1]);
+        return;
+    }
+    if (has_failed) {
+        return;
+    }
+    struct fields fields = fields_removed(ctx);
+    uint32_t destination = destination_at(ctx);
+    if (fields.count > 0) {
+        key_remove(ctx, ctx->argv[1]);
+        fields_remove(ctx, ctx->argv[1], fields);
+    } else if (destination != 0) {
+        key_remove(ctx, ctx->argv[destination]);
+    } else if (removes_from_all(ctx)) {
+        keys_remove(ctx);
+    }
+}

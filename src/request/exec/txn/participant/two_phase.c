@@ -1,0 +1,576 @@
+/*
+ * two_phase.c — the steps that go into the log, and the question about their outcome
+ * (participant.h).  Order: preparing, deciding, finishing, asking.
+ */
+#include "request/exec/txn/participant/participant.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "base/thresholds.h"
+#include "io/linux/io_standby.h"
+#include "network/protocol/reply_check.h"
+#include "partition/spoiled.h"
+
+static const char needs_write_lock[] = "ERR a read lock is not enough"; /* STEP_EXCLUSIVE */
+
+/* ── preparing ───────────────────────────────────────────────────────────────────────────────── */
+
+static const char *judge_key(const struct keyspace *keyspace, const struct share *share,
+                             struct slice key)
+{
+    uint64_t hash = keyspace_hash(keyspace, key);
+    return keyspace_partition(keyspace, key) != share->partition ? step_malformed
+           : hash_set_has(&share->lock.keys.writes, hash)        ? NULL
+           : hash_set_has(&share->lock.keys.reads, hash)         ? needs_write_lock
+                                                                 : step_malformed;
+}
+
+/* They have to stay within its write locks, and every replica would stop at a malformed one.
+ * Returns the error, or NULL. */
+static const char *judge_effects(struct participant *participant, const struct share *share,
+                                 struct slice effects)
+{
+    const char *error = NULL;
+    io_standby_lend(&participant->shard->standby);
+    while (error == NULL && effects.size > 0) {
+        struct slice key;
+        enum effect_reach reach = effects_take_first(&effects, &key);
+        if (reach == REACH_KEY) {
+            error = judge_key(&participant->shard->keyspace, share, key);
+        } else if (reach != REACH_NOTHING &&
+                   !(reach == REACH_PARTITION && share->lock.keys.writes.is_whole)) {
+            error = step_malformed;
+        }
+    }
+    io_standby_take_back(&participant->shard->standby);
+    return MUTANT(MUT_EFFECTS_TRUSTED) ? NULL : error;
+}
+
+/* Whether another transaction has a lock that excludes one of this share. */
+static bool has_rival(struct participant *participant, const struct share *share)
+{
+    struct list *locks = locks_of(participant->shard, share->partition);
+    uint64_t hash = 0;
+    for (struct list *at = locks->next; at != locks; at = at->next) {
+        const struct share *other = share_at(at);
+        if (!txn_id_equal(other->holder->id, share->holder->id) &&
+            other->holder->state != HOLDER_FINISHING && other->lock.patterns.size == 0 &&
+            share->lock.patterns.size == 0 &&
+            lock_sets_conflict(&other->lock.keys, &share->lock.keys, &hash)) {
+            return !MUTANT(MUT_WRITER_PASSES_READERS); /* that is for the checkers to find */
+        }
+    }
+    return false;
+}
+
+/* Whether its coordinator can still have it prepared or decided.  holder may be NULL. */
+static bool is_open(const struct holder *holder)
+{
+    return holder != NULL && holder->grant != 0 && holder->state <= HOLDER_PREPARED;
+}
+
+static bool is_fenced(struct participant *participant, const struct job *job)
+{
+    return !is_open(holder_find(participant, job->partition, job->step.id));
+}
+
+/* From now on it cannot be decided.  What it has prepared here is undone like anywhere else. */
+static void fence(struct participant *participant, struct holder *holder)
+{
+    if (holder == NULL || MUTANT(MUT_LATE_DECISION)) {
+        return;
+    }
+    if (holder->state == HOLDER_ACTIVE) {
+        holder_free(participant, holder);
+    } else if (holder->state == HOLDER_PREPARED) {
+        holder->grant = 0;
+        holder->due_ms = 0;
+    }
+}
+
+/* Another sending of the step must not be taken later. */
+static enum job_outcome refuse(struct participant *participant, struct job *job,
+                               struct holder *holder, const char *error)
+{
+    fence(participant, holder);
+    ASSERT(is_fenced(participant, job));
+    return error == needs_write_lock ? job_say(participant, job, STEP_EXCLUSIVE)
+                                     : job_fail(participant, job, error);
+}
+
+/* The others abort on this answer, so no decision may follow it. */
+static enum job_outcome say_never(struct participant *participant, struct job *job,
+                                  struct holder *holder)
+{
+    fence(participant, holder);
+    ASSERT(is_fenced(participant, job));
+    return job_confirm(participant, job, STEP_LOST, slice_from(""));
+}
+
+/* The functions that take effects return the error, or NULL.  Calls have used only locked keys. */
+static const char *add_effects(struct participant *participant, struct holder *holder,
+                               uint32_t partition, struct slice effects, bool are_of_calls)
+{
+    ASSERT(holder->state == HOLDER_ACTIVE);
+    struct share *share = share_find(participant, partition, holder->id);
+    if (share == NULL || share->holder != holder) {
+        return step_malformed;
+    }
+    buffer_append_slice(share_effects(share), effects);
+    return are_of_calls && share->lock.keys.reads.hashes.size == 0
+               ? NULL
+               : judge_effects(participant, share, effects);
+}
+
+static const char *take_effects_of_calls(struct participant *participant, struct holder *holder)
+{
+    uint64_t broken = seals_broken;
+    io_standby_lend(&participant->shard->standby);
+    bool is_whole = effects_finish(holder->effects);
+    io_standby_take_back(&participant->shard->standby);
+    if (!is_whole || seals_broken != broken) {
+        return is_whole ? spoiled_try_again : txn_too_large;
+    }
+    const char *error = NULL;
+    for (uint32_t i = 0; error == NULL && i < holder->effects->count; i++) {
+        const struct effects_part *part = &holder->effects->parts[i];
+        error = add_effects(participant, holder, part->partition, buffer_slice(&part->body),
+                            /* are_of_calls= */ true);
+    }
+    holder_drop_effects(participant, holder);
+    return error;
+}
+
+bool holder_end_calls(struct participant *participant, struct job *job, struct holder *holder)
+{
+    const char *error = take_effects_of_calls(participant, holder);
+    if (error != NULL) {
+        (void)refuse(participant, job, holder, error);
+    }
+    return error == NULL;
+}
+
+static const char *take_shares(struct participant *participant, struct holder *holder,
+                               struct wire shares)
+{
+    while (shares.left.size > 0) {
+        uint32_t partition = wire_below(&shares, participant->shard->keyspace.count);
+        struct slice effects = wire_text(&shares);
+        const char *error = shares.has_failed ? step_malformed
+                                              : add_effects(participant, holder, partition, effects,
+                                                            /* are_of_calls= */ false);
+        if (error != NULL) {
+            return error;
+        }
+    }
+    size_t bytes = 0;
+    for (const struct share *share = holder->own.next; share != NULL; share = share->next) {
+        bytes += share->effects.size + lock_set_bytes(&share->lock.keys);
+    }
+    return bytes <= thresholds.txn_shares_bytes ? NULL : txn_too_large;
+}
+
+/* What its calls have done here comes before the coordinator's effects. */
+static const char *take_effects(struct participant *participant, struct job *job,
+                                struct holder *holder, struct wire body)
+{
+    ASSERT(is_open(holder));
+    bool is_last = job->step.kind != STEP_WRITE;
+    struct slice shares = is_last && job->step.shift > 0 ? wire_text(&body) : slice_from("");
+    for (const struct share *share = holder->own.next; share != NULL; share = share->next) {
+        if (UNLIKELY(group_is_damaged(&participant->shard->groups[share->partition]))) {
+            return spoiled_try_again;
+        }
+    }
+    if (holder->taken > job->step.count) { /* the step has had to wait, or was sent again */
+        return NULL;
+    }
+    holder->taken = job->step.count + 1;
+    holder_hear(participant, holder, &job->step);
+    if (body.has_failed || holder->state != HOLDER_ACTIVE) { /* its next chunk is due */
+        return !body.has_failed && body.left.size == 0 ? NULL : step_malformed;
+    }
+    if (holder_has_read_expired(participant, holder, &job->step)) {
+        return needs_write_lock;
+    }
+    const char *error = holder->effects != NULL ? take_effects_of_calls(participant, holder) : NULL;
+    error = error != NULL ? error : take_shares(participant, holder, wire_of(shares));
+    if (error != NULL) {
+        return error;
+    }
+    buffer_append_slice(&holder->body, body.left);
+    if (holder->body.size > EFFECTS_BYTES_MAX ||
+        lock_set_bytes(&holder->own.lock.keys) > TXN_STEP_BYTES) {
+        return txn_too_large;
+    }
+    return is_last ? judge_effects(participant, &holder->own, buffer_slice(&holder->body)) : NULL;
+}
+
+enum job_outcome write_begin(struct participant *participant, struct job *job)
+{
+    struct holder *holder = holder_of(participant, job);
+    if (holder == NULL || holder->state != HOLDER_ACTIVE) {
+        return job_say(participant, job, STEP_LOST);
+    }
+    const char *error = take_effects(participant, job, holder, wire_of(job->step.body));
+    holder->count++;
+    return error != NULL ? refuse(participant, job, holder, error)
+                         : job_reply(participant, job, holder, STEP_DONE, slice_from(""));
+}
+
+/* As prepared_stage. */
+static size_t prepare_share(struct participant *participant, struct records *records,
+                            const struct share *share, const struct buffer *effects, size_t done)
+{
+    struct prepared record = {
+        .id = share->holder->id,
+        .flags = share->lock.keys.writes.is_whole ? PREPARED_WHOLE : 0,
+        .home = share->holder->home,
+        .list = buffer_slice(&share->lock.keys.writes.hashes),
+        .reads = MUTANT(MUT_READ_LOCKS_UNLOGGED) ? slice_from("")
+                                                 : buffer_slice(&share->lock.keys.reads.hashes),
+        .effects = buffer_slice(effects),
+    };
+    done = prepared_stage(&records->bodies, record, done, share->holder->cluster_version);
+    ASSERT(done <= effects->size);
+    records_add(participant, records, share->partition, NULL);
+    return done;
+}
+
+/* The holder's first entry prepares its other partitions as well.  That holds for a decision too:
+ * the home's session may still refuse it when it is applied, which no other partition can know. */
+static void records_begin_with_shares(struct participant *participant, struct records *records,
+                                      const struct holder *holder)
+{
+    ASSERT(!has_rival(participant, &holder->own));
+    records_begin(records);
+    for (const struct share *share = holder->own.next;
+         holder->state == HOLDER_ACTIVE && share != NULL; share = share->next) {
+        ASSERT(!has_rival(participant, share));
+        size_t done = prepare_share(participant, records, share, &share->effects, /* done= */ 0);
+        ASSERT(done == share->effects.size); /* take_shares */
+    }
+}
+
+static enum job_outcome log_with_shares(struct participant *participant, struct job *job,
+                                        struct holder *holder, struct records *records)
+{
+    enum job_outcome outcome = records_log_job(participant, job, records);
+    if (outcome != JOB_BEGUN) { /* the holder is as it was */
+        return outcome;
+    }
+    holder->since_ms = participant->shard->timer_ms;
+    for (struct share *share = holder->own.next; share != NULL; share = share->next) {
+        share->lock.hides |= share->effects.size > 0;
+    }
+    return outcome;
+}
+
+static enum job_outcome log_chunk(struct participant *participant, struct job *job,
+                                  struct holder *holder)
+{
+    ASSERT(is_open(holder));
+    struct records records;
+    records_begin_with_shares(participant, &records, holder);
+    size_t done = prepare_share(participant, &records, &holder->own, &holder->body, holder->done);
+    enum job_outcome outcome = log_with_shares(participant, job, holder, &records);
+    if (outcome == JOB_BEGUN) {
+        TXN_NOTE(participant->shard, "txn_preparing", job->partition);
+        holder_move(holder, HOLDER_PREPARED);
+        holder->own.lock.hides = holder->body.size > 0;
+        holder->done = done;
+        holder->count++;
+    }
+    return outcome;
+}
+
+enum job_outcome prepare_begin(struct participant *participant, struct job *job)
+{
+    struct holder *holder = holder_of(participant, job);
+    struct wire wire = wire_of(job->step.body);
+    uint32_t home = wire_below(&wire, participant->shard->keyspace.count);
+    if (holder == NULL || holder->state > HOLDER_PREPARED) {
+        return job_say(participant, job, STEP_LOST);
+    }
+    const char *error = take_effects(participant, job, holder, wire);
+    holder->home = home;
+    if (holder->state == HOLDER_PREPARED &&
+        holder->done == holder->body.size) { /* no chunk is left */
+        error = step_malformed;
+    }
+    if (MUTANT(MUT_READS_UNPREPARED) && holder->body.size == 0) {
+        holder_free(participant, holder);
+        return job_say(participant, job, STEP_DONE);
+    }
+    return error != NULL ? refuse(participant, job, holder, error)
+                         : log_chunk(participant, job, holder);
+}
+
+void prepare_end(struct participant *participant, struct job *job)
+{
+    struct holder *holder = holder_find(participant, job->partition, job->step.id);
+    if (holder == NULL || holder->state != HOLDER_PREPARED) {
+        (void)job_say(participant, job, STEP_LOST);
+        return;
+    }
+    TXN_NOTE(participant->shard, "txn_prepared", job->partition);
+    bool is_all = holder->done == holder->body.size && job->step.kind == STEP_PREPARE;
+    (void)job_reply(participant, job, holder, is_all ? STEP_DONE : STEP_GO_ON, slice_from(""));
+}
+
+/* ── deciding ────────────────────────────────────────────────────────────────────────────────── */
+
+static bool is_numbered_by_client(const struct job *job)
+{
+    return job->origin.digest != 0;
+}
+
+/* A holder that is still there was not what used the origin. */
+bool job_answer_again(struct participant *participant, struct job *job, struct holder *holder)
+{
+    struct shard *shard = participant->shard;
+    struct entry entry = shard_entry_of_origin(shard, job->partition, &job->origin);
+    struct slice answer = { 0 };
+    enum session_answer known =
+        sessions_look_entry(&shard->sessions[job->partition], &entry, &answer);
+    if (known == SESSION_NEW || MUTANT(MUT_DECIDED_TWICE)) {
+        return false;
+    }
+    bool is_other = holder != NULL && holder->state <= HOLDER_PREPARED;
+    if (known == SESSION_DONE) {
+        (void)job_reply(participant, job, NULL, is_other ? STEP_REPEATED : STEP_DONE,
+                        is_numbered_by_client(job) ? answer : slice_from(""));
+    } else {
+        (void)shard_answer_again(shard, &entry, &job->asker, NULL);
+    }
+    fence(participant, holder);
+    return true;
+}
+
+static enum job_outcome log_decision(struct participant *participant, struct job *job,
+                                     struct holder *holder, struct slice ranges,
+                                     struct slice answer)
+{
+    /* The home decides only under the locks that it gave, and with all of its own effects. */
+    ASSERT(is_open(holder));
+    ASSERT(holder->state == HOLDER_ACTIVE || holder->done == holder->body.size);
+    struct records records;
+    records_begin_with_shares(participant, &records, holder);
+    /* The sessions must not refuse the decision and take those answers, so its number stands in a
+     * record of its own.  The stream of changes then knows it only by its decided record. */
+    if (holder->answers.origins.size > 0) {
+        records.answers = &holder->answers;
+        records.list[records.count++] =
+            (struct effect_record){ job->partition, &job->origin, { NULL, 0 } };
+    }
+    if (answer.size > 0) {
+        effect_append_answer(&records.bodies, answer);
+    }
+    if (holder->state == HOLDER_PREPARED) {
+        prepared_append_finish(&records.bodies, holder->id, /* is_committed= */ true);
+    } else {
+        buffer_append_slice(&records.bodies, buffer_slice(&holder->body));
+    }
+    if (ranges.size > 0 || is_numbered_by_client(job) || records.answers != NULL) {
+        prepared_append_decide(&records.bodies, holder->id, ranges);
+    }
+    records_add(participant, &records, job->partition,
+                records.answers == NULL ? &job->origin : NULL);
+    enum job_outcome outcome = log_with_shares(participant, job, holder, &records);
+    if (outcome == JOB_BEGUN) {
+        TXN_NOTE(participant->shard, "txn_deciding", job->partition);
+        holder_move(holder, HOLDER_DECIDING);
+    } else if (outcome == JOB_ANSWERED && !MUTANT(MUT_REFUSED_DECIDES)) { /* as in refuse() */
+        fence(participant, holder);
+    }
+    ASSERT(outcome == JOB_WAITS || is_fenced(participant, job)); /* it is decided once at most */
+    return outcome;
+}
+
+enum job_outcome decide_begin(struct participant *participant, struct job *job)
+{
+    struct wire wire = wire_of(job->step.body);
+    job->origin.digest = wire_number(&wire);
+    struct slice ranges = wire_text(&wire);
+    struct slice answer = wire_text(&wire);
+    struct holder *holder = holder_find(participant, job->partition, job->step.id);
+    if (wire.has_failed || job->origin.node == 0 || reply_value_size(answer) != answer.size ||
+        answer.size > TXN_ANSWER_BYTES_MAX) {
+        return job_fail(participant, job, step_malformed);
+    }
+    if (holder != NULL && holder->state == HOLDER_DECIDING) {
+        return JOB_WAITS; /* for an earlier sending of itself */
+    }
+    if (job_answer_again(participant, job, holder)) {
+        return JOB_ANSWERED;
+    }
+    if (holder == NULL || holder != holder_of(participant, job) ||
+        holder->state > HOLDER_PREPARED) {
+        return say_never(participant, job, holder);
+    }
+    const char *error = take_effects(participant, job, holder, wire);
+    holder->home = job->partition;
+    if (error != NULL) {
+        return refuse(participant, job, holder, error);
+    }
+    return holder->body.size > thresholds.txn_step_bytes && holder->done < holder->body.size
+               ? log_chunk(participant, job, holder)
+               : log_decision(participant, job, holder, ranges, answer);
+}
+
+void decide_end(struct participant *participant, struct job *job)
+{
+    struct holder *holder = holder_find(participant, job->partition, job->step.id);
+    struct prepared record;
+    if (holder == NULL || holder->state != HOLDER_DECIDING) {
+        prepare_end(participant, job);
+        return;
+    }
+    const struct kv *kv = participant->shard->keyspace.partitions[job->partition];
+    bool has_record = prepared_find(kv, holder->id, /* is_decided= */ true, &record);
+    bool is_damaged = group_is_damaged(&participant->shard->groups[job->partition]) ||
+                      prepared_all(kv).has_failed;
+    if (is_damaged && is_numbered_by_client(job)) { /* its record gets a holder when it is mended */
+        holder_free(participant, holder);
+        (void)job_fail(participant, job, txn_home_damaged);
+        return;
+    }
+    if (!has_record && is_numbered_by_client(job)) { /* apply has found its number used */
+        holder_move(holder,
+                    holder->done > 0 || holder->own.next != NULL ? HOLDER_PREPARED : HOLDER_ACTIVE);
+        if (!job_answer_again(participant, job, holder)) {
+            fence(participant, holder);
+            (void)job_say(participant, job, STEP_LOST);
+        }
+        return;
+    }
+    ASSERT(job->replica->applied >= job->index); /* nobody hears of a decision that may be lost */
+    TXN_NOTE(participant->shard, "txn_decided", job->partition);
+    (void)job_say(participant, job, STEP_DONE);
+    holder_free(participant, holder);
+    holder = has_record ? resolver_adopt(participant, job->partition, &record) : NULL;
+    if (holder != NULL && (job->step.flags & STEP_TELLS_OTHERS) != 0) {
+        holder_hear(participant, holder, &job->step); /* in case it does not */
+    } else if (holder != NULL) {
+        resolver_tell(participant, holder);
+    }
+}
+
+/* ── finishing ───────────────────────────────────────────────────────────────────────────────── */
+
+static void cancel_waiting(struct participant *participant, const struct job *job)
+{
+    const struct list *jobs = &participant->jobs_of[job->replica->first];
+    for (struct list *at = jobs->next; at != jobs; at = at->next) {
+        struct job *other = OWNER_OF(at, struct job, in_group);
+        if (other->step.kind <= STEP_PREPARE && other->partition == job->partition &&
+            !other->is_cancelled && txn_id_equal(other->step.id, job->step.id)) {
+            other->is_cancelled = participant->has_news = true;
+        }
+    }
+}
+
+/* Finds or makes the prepared holders of the job's range, and drops those that have only locks. */
+static enum job_outcome gather_prepared(struct participant *participant, struct job *job,
+                                        struct holder **holders, uint32_t *out_count)
+{
+    for (uint32_t p = group_first(job->range); group_owns(job->range, p); p++) {
+        const struct kv *kv = participant->shard->keyspace.partitions[p];
+        struct holder *holder = holder_find(participant, p, job->step.id);
+        struct prepared record;
+        if (holder == NULL && prepared_find(kv, job->step.id, /* is_decided= */ false, &record)) {
+            holder = resolver_adopt(participant, p, &record);
+        }
+        if (holder != NULL && holder->state == HOLDER_FINISHING) {
+            return JOB_WAITS;
+        }
+        if (holder == NULL || holder->state != HOLDER_PREPARED) {
+            fence(participant, holder);
+            if (prepared_all(kv).has_failed) {
+                return job_fail(participant, job, spoiled_try_again);
+            }
+            continue;
+        }
+        uint32_t at = 0;
+        while (at < *out_count && holders[at] != holder) {
+            at++;
+        }
+        holders[at] = holder;
+        *out_count += at == *out_count;
+    }
+    return JOB_BEGUN;
+}
+
+/* A holder is finished in all its partitions, also those outside of the step's range.  A damaged
+ * one is left out, and asks the home when it is repaired. */
+enum job_outcome finish_begin(struct participant *participant, struct job *job)
+{
+    struct holder *holders[1 << STEP_SHIFT_MAX];
+    uint32_t count = 0;
+    bool is_committed = job->step.kind == STEP_COMMIT;
+    if (!is_committed) {
+        cancel_waiting(participant, job);
+    }
+    enum job_outcome outcome = gather_prepared(participant, job, holders, &count);
+    if (outcome != JOB_BEGUN) {
+        return outcome;
+    }
+    if (count == 0) { /* a leader of an earlier term would not know of its PREPARE */
+        return is_committed ? job_confirm(participant, job, STEP_DONE, slice_from(""))
+                            : job_say(participant, job, STEP_DONE);
+    }
+    struct records records;
+    records_begin(&records);
+    for (uint32_t i = 0; i < count; i++) {
+        for (const struct share *share = &holders[i]->own; share != NULL; share = share->next) {
+            if (LIKELY(!group_is_damaged(&participant->shard->groups[share->partition]))) {
+                prepared_append_finish(&records.bodies, job->step.id, is_committed);
+                records_add(participant, &records, share->partition, NULL);
+            }
+        }
+    }
+    job->step.flags |= STEP_ONLY_FREES;
+    outcome = records_log_job(participant, job, &records);
+    for (uint32_t i = 0; outcome == JOB_BEGUN && i < count; i++) {
+        TXN_NOTE(participant->shard, "txn_finishing", holders[i]->own.partition);
+        holder_move(holders[i], HOLDER_FINISHING);
+        holders[i]->finished_at = job->index;
+        participant->has_news = true;
+    }
+    return outcome;
+}
+
+void finish_end(struct participant *participant, struct job *job)
+{
+    for (uint32_t p = group_first(job->range); group_owns(job->range, p); p++) {
+        struct holder *holder = holder_find(participant, p, job->step.id);
+        if (holder != NULL && holder->state == HOLDER_FINISHING &&
+            holder->finished_at == job->index) {
+            ASSERT(job->replica->applied >= holder->finished_at); /* it hides its keys until then */
+            holder_free(participant, holder);
+        }
+    }
+    (void)job_say(participant, job, STEP_DONE);
+}
+
+/* ── asking ──────────────────────────────────────────────────────────────────────────────────── */
+
+enum job_outcome ask_begin(struct participant *participant, struct job *job)
+{
+    const struct kv *kv = participant->shard->keyspace.partitions[job->partition];
+    struct holder *holder = holder_find(participant, job->partition, job->step.id);
+    struct prepared record;
+    if (prepared_find(kv, job->step.id, /* is_decided= */ true, &record) &&
+        !MUTANT(MUT_DECISION_FORGOTTEN)) {
+        return job_say(participant, job, STEP_DONE);
+    }
+    bool is_alive = holder != NULL && holder->grant != 0 &&
+                    participant->shard->timer_ms < holder->due_ms && !MUTANT(MUT_LATE_DECISION);
+    if (is_alive || (holder != NULL && holder->state == HOLDER_DECIDING) ||
+        prepared_all(kv).has_failed) {
+        return job_say(participant, job, STEP_AGAIN);
+    }
+    ASSERT(!prepared_find(kv, job->step.id, /* is_decided= */ true, &record));
+    return say_never(participant, job, holder);
+}
