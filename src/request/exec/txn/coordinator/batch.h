@@ -6,7 +6,7 @@
 #include "partition/locks.h"
 #include "request/exec/txn/coordinator/workspace.h"
 
-/* Batches of these kinds take the requests of any connection (batching.c). */
+/* Batches of these kinds take the requests of any connection (pools.c). */
 enum pool_kind { POOL_PLAIN_READS, POOL_PLAIN_WRITES, POOL_WRITES, POOL_KINDS };
 
 struct pool {

@@ -4,10 +4,11 @@
  * A transaction is a *batch* of requests.  Each *attempt* at it has an id of its own, and goes
  * through these states:
  *
- *   IDLE --> RUNNING --> PREPARING --> DECIDING <--> IN_DOUBT --> COMMITTED --> IDLE
- *    |        |  +--> VALIDATING --> IDLE
- *    |        +--> IDLE                  any state before IN_DOUBT --> ABORTING --> IDLE
- *    +--> BY_KEY --> IDLE                                              ABORTING --> STRANDED --> IDLE
+ *   IDLE --> RUNNING --> PREPARING --> DECIDING <--> IN_DOUBT --> COMMITTED
+ *    |          +------> VALIDATING
+ *    +-----> BY_KEY                    any state before IN_DOUBT --> ABORTING --> STRANDED
+ *
+ * An attempt can end in any of them but PREPARING, and the batch is then IDLE again.
  *
  *   RUNNING      Rounds of LOCK bring the keys, and the requests run over the copies.  What only
  *                reads sends READ instead, and takes no locks at first.

@@ -1,5 +1,5 @@
 /*
- * txn.c — see txn.h: life, and both sides' share of the node's loop.
+ * txns.c — see txn.h: life, and both sides' share of the node's loop.
  */
 #include "request/exec/txn/coordinator/launch/launch.h"
 

@@ -29,7 +29,8 @@ void batch_note_seen(const struct batch *batch, const struct txn_request *reques
 
 void batch_succeed(struct batch *batch)
 {
-    ASSERT(batch->state == BATCH_BY_KEY || batch->state == BATCH_RUNNING || batch->state == BATCH_VALIDATING || batch->state == BATCH_COMMITTED);
+    ASSERT(batch->state == BATCH_BY_KEY || batch->state == BATCH_RUNNING ||
+           batch->state == BATCH_VALIDATING || batch->state == BATCH_COMMITTED);
     read_locks_learn(batch->workspace);
     pool_linger(batch);
     workspace_fill_versions(batch->workspace, &batch_first(batch)->answer);
@@ -60,9 +61,10 @@ void request_fail_with(struct txns *txns, struct txn_request *request, struct sl
 
 void batch_retry_or_fail(struct batch *batch)
 {
-    ASSERT(!batch_may_be_committed(batch) || batch->failure.size > 0); /* or it might be done twice */
-    bool must_dissolve =
-        batch->workspace->must_widen || batch->breakup.into_requests || batch->breakup.for_room || batch->breakup.into_smaller;
+    /* Or it might be done twice. */
+    ASSERT(!batch_may_be_committed(batch) || batch->failure.size > 0);
+    bool must_dissolve = batch->workspace->must_widen || batch->breakup.into_requests ||
+                         batch->breakup.for_room || batch->breakup.into_smaller;
     attempt_end(batch);
     if (batch->failure.size == 0) {
         batch->txns->stats.repeats++;
@@ -77,13 +79,13 @@ void batch_retry_or_fail(struct batch *batch)
 
 void batch_abort(struct batch *batch)
 {
+    batch_move(batch, BATCH_ABORTING);
     run_drop(batch->workspace);
     for (uint32_t i = 0; batch->has_locks && i < batch->workspace->parts_count; i++) {
         if (batch->workspace->parts[i]->is_asked) {
             part_tell(batch->workspace->parts[i], STEP_ABORT);
         }
     }
-    batch_move(batch, BATCH_ABORTING);
     if (batch->awaited == 0) {
         batch_retry_or_fail(batch);
     }

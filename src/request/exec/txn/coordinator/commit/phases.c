@@ -70,8 +70,7 @@ void batch_touch(struct batch *batch)
     /* The decision of a pop may stay in doubt for long.  The prepared parts then ask the home, and
      * requests that wait for the batch's keys time out. */
     uint64_t timeout_ms = shard->consensus->options.request_timeout_ms;
-    bool is_overdue =
-        batch_is_deciding(batch) && shard->timer_ms - batch->round_ms > timeout_ms;
+    bool is_overdue = batch_is_deciding(batch) && shard->timer_ms - batch->round_ms > timeout_ms;
     if (UNLIKELY(is_overdue)) {
         lanes_expire(batch->txns, txn_locked);
     }
@@ -156,7 +155,7 @@ void batch_attempt(struct batch *batch)
     batch->skipped.hashes.size = 0;
     batch->id = (struct txn_id){ txns->shard->consensus->options.start, ++txns->numbers };
     bool is_by_key = !batch->has_locks && !batch->is_plain && batch->attempts <= ATTEMPTS_BY_KEY &&
-                           by_key_fits(batch);
+                     by_key_fits(batch);
     batch_move(batch, is_by_key ? BATCH_BY_KEY : BATCH_RUNNING);
     batch->running = batch_first(batch);
     batch->round_ms = txns->shard->timer_ms;

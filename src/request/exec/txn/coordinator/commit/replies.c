@@ -233,7 +233,8 @@ void part_on_reply(struct part *part)
     struct step_reply reply;
     batch->awaited--;
     part->is_awaited = false;
-    if (UNLIKELY(says(buffer_slice(&part->resp), poison_error)) && batch->state != BATCH_COMMITTED) {
+    if (UNLIKELY(says(buffer_slice(&part->resp), poison_error)) &&
+        batch->state != BATCH_COMMITTED) {
         on_poison(part);
         return;
     }

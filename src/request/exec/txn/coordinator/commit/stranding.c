@@ -187,13 +187,14 @@ static void release_answered(struct batch *batch)
 
 void strand_if_unheard(struct batch *batch, uint64_t interval_ms)
 {
-    if (batch->state == BATCH_STRANDED && batch->failure.size == 0 && !MUTANT(MUT_STRANDED_TOGETHER)) {
+    if (batch->state == BATCH_STRANDED && batch->failure.size == 0 &&
+        !MUTANT(MUT_STRANDED_TOGETHER)) {
         release_answered(batch);
     }
-    bool may_abort = batch->state == BATCH_RUNNING || batch->state == BATCH_PREPARING ||
-                     (batch->state == BATCH_VALIDATING && batch->is_shared) ||
-                     (batch->state == BATCH_ABORTING && batch->failure.size == 0 &&
-                      batch->count > 1);
+    bool may_abort =
+        batch->state == BATCH_RUNNING || batch->state == BATCH_PREPARING ||
+        (batch->state == BATCH_VALIDATING && batch->is_shared) ||
+        (batch->state == BATCH_ABORTING && batch->failure.size == 0 && batch->count > 1);
     bool is_unheard = false;
     if (!(batch->has_locks || batch->is_shared) || !may_abort || MUTANT(MUT_LOCKS_KEPT_UNROUTED)) {
         return;
