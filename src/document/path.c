@@ -247,7 +247,9 @@ static uint32_t parse_term(struct parser *parser)
     if (is_next(parser, "@$")) {
         enum path_kind kind = *parser->at++ == '@' ? PATH_RELATIVE : PATH_ABSOLUTE;
         struct list segments = { 0 };
+        bool descends = parser->descends; /* queries side by side only add up */
         parse_segments(parser, &segments);
+        parser->descends = descends;
         parser->path->multiplies |= kind == PATH_ABSOLUTE && parser->path->error == NULL &&
                                     !are_singular(parser->path, segments.first);
         return add_over(parser, kind, segments.first);
@@ -281,6 +283,8 @@ static uint32_t parse_comparison(struct parser *parser)
     uint32_t left = parse_term(parser);
     for (size_t i = 0; i < ARRAY_COUNT(operators); i++) {
         if (take_token(parser, operators[i].sign)) {
+            skip_space(parser);
+            parser->path->multiplies |= operators[i].kind == PATH_IN && is_next(parser, "$");
             parse_second_operand(parser, as_value(parser, left));
             return add(parser, (struct path_node){ operators[i].kind, left,
                                                    .relations = operators[i].relations,

@@ -24,7 +24,7 @@ struct doc_path {
     uint32_t first, last;       /* of its segments; 0: it is the root */
     bool is_legacy;
     bool is_singular;  /* each segment is one name or one index */
-    bool multiplies;   /* it has `..` twice, or a filter walks from `$` for each value */
+    bool multiplies;   /* it has `..` within `..`, or a filter walks from `$` for each value */
     bool has_controls; /* control characters, which release 0.5 refuses */
     /* Set by the caller: filters follow the RFC, and a query of several matches has no value. */
     bool is_0_5;

@@ -371,6 +371,7 @@ class Steps(Case):
                          count)
         self.assert_done("JSON.SET", "k", "$..*", "[]")
         self.assertEqual(self.call("JSON.CLEAR", "k", "$[*]"), 0)
+        self.assertEqual(self.call("JSON.DEL", "k", "$[?@..a || @..b || @..c]"), 0)
         self.assert_done("JSON.MERGE", "k", "$[*]", '{"a":true}')
         self.assertEqual(self.call("JSON.DEL", "k", "$[1:].a"), count - 1)
         self.assertEqual(self.call("JSON.DEL", "k", "$[1:]"), count - 1)
@@ -381,7 +382,7 @@ class Steps(Case):
         for _ in range(100):
             nested = [nested]
         self.store({"a": [0] * 2500, "b": [1] * 2500, "c": [nested] * 100, "pad": "x" * 8000000})
-        for path in "$.a[?@==$.b[*]]", "$.c..*..*..z":
+        for path in "$.a[?@==$.b[*]]", "$.a[?@ in $.b]", "$.c..*..*..z":
             self.assert_refused(TOO_MUCH, "JSON.DEL", "k", path)
         self.assertEqual(self.call("JSON.DEL", "k", "$.a[?@<$.b[0]]"), 2500)
 
