@@ -38,7 +38,7 @@ static bool sample_read(struct command_ctx *ctx, const char *with, struct sample
     if (!args_signed(ctx, 2, &out->count)) {
         return false;
     }
-    out->has_values = ctx->argc == 4 && args_is(ctx, 3, with);
+    out->has_values = with != NULL && ctx->argc == 4 && args_is(ctx, 3, with);
     if (ctx->argc > 3 && !out->has_values) {
         return args_syntax_error(ctx) == 0;
     }

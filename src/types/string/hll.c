@@ -290,7 +290,7 @@ static inline bool may_begin_long(unsigned char byte)
 
 static inline bool is_second(const unsigned char *at)
 {
-    return may_begin_long(at[-1]) & !may_begin_long(at[-2]);
+    return (int)may_begin_long(at[-1]) & !may_begin_long(at[-2]);
 }
 
 /* Whether write_sparse would have written another byte here. */
@@ -298,7 +298,7 @@ static inline bool is_odd(const unsigned char *at)
 {
     bool follows_value = (at[-1] >= 128) & !is_second(at - 1);
     bool could_join = ((unsigned char)(at[0] ^ at[-1]) < 4) & ((at[-1] & 3) != 3);
-    return (is_second(at) & (at[-1] == 64) & (at[0] < SPARSE_SHORT_ZEROS)) |
+    return (int)(is_second(at) & (at[-1] == 64) & (at[0] < SPARSE_SHORT_ZEROS)) |
            (!is_second(at) & (at[0] < 128) & !follows_value) | (follows_value & could_join);
 }
 
