@@ -20,7 +20,7 @@
  * whose key a client waits.  It answers with the replies up to there, and is never logged as it is.
  *
  * An EXEC that begins with the *mark* \0 \0, a kind and an empty word is a *bundle*: requests of
- * one pipeline (request/exec/txn/coordinator/launch/bundle.c).  It is never logged as it is either.  If a script is
+ * one pipeline (see bundle.c in txn/).  It is never logged as it is either.  If a script is
  * stopped or the bundle gets too long, nothing is done; the error has that call's number, or 0.
  *
  * Read next: cmd_transaction.c (running them), request/front/multi.c (MULTI ... EXEC).

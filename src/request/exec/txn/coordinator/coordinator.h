@@ -1,12 +1,14 @@
 /*
  * coordinator.h — the coordinator of two-phase commit: the node that has the client.
  *
+ * The coordinator has no log.  One participant, the *home*, logs the decision in its place.
+ *
  * A transaction is a *batch* of requests.  Each *attempt* at it has an id of its own, and goes
  * through these states:
  *
  *   IDLE --> RUNNING --> PREPARING --> DECIDING <--> IN_DOUBT --> COMMITTED
  *    |          +------> VALIDATING
- *    +-----> BY_KEY                    any state before IN_DOUBT --> ABORTING --> STRANDED
+ *    +-----> BY_KEY                    from BY_KEY to DECIDING: --> ABORTING --> STRANDED
  *
  * An attempt can end in any of them but PREPARING, and the batch is then IDLE again.
  *
@@ -16,17 +18,17 @@
  *                was read still holds.  It is left out if they have said so already.
  *   BY_KEY       MGET and its like: each leader runs them for its keys, in one round.
  *   PREPARING    The first phase.  Each participant but the home logs its effects, and votes.
- *   DECIDING     All have voted to commit.  The home is being sent its effects, or has said that it
- *                has not taken the decision.
- *   IN_DOUBT     The home has been sent DECIDE, which logs the decision.  The coordinator has no log
- *                of its own, so it may not abort now.  If no answer comes, the client gets UNKNOWN.
+ *   DECIDING     All have voted to commit.  The home is being sent its effects, or has answered
+ *                DECIDE with a refusal, or with the answer that it has for the client's number.
+ *   IN_DOUBT     The home has been sent DECIDE, so the coordinator may not abort.  If no answer
+ *                comes, the client gets UNKNOWN.
  *   COMMITTED    The client is answered, and the home runs the second phase.  Only if the answer
- *                names versions, or a standby is promoted, does the coordinator tell the others and
- *                wait for them.
- *   ABORTING     The participants have been told.  When the replies that are due have come, the next
- *                attempt begins with the same age, or the requests fail.
- *   STRANDED     Likewise, but some leader cannot be reached, and the requests that do not need it
- *                have gone on as a batch of their own.
+ *                names versions, or a standby is promoted, does the coordinator tell the others
+ *                and wait for them.
+ *   ABORTING     The participants have been told.  When the replies that are due have come, the
+ *                next attempt begins, or the requests go back to the queue, or they fail.
+ *   STRANDED     Likewise, but a leader cannot be reached or a lock is stuck.  The requests that
+ *                do not need it have gone on as a batch of their own.
  *
  * Each folder calls only later ones:
  *

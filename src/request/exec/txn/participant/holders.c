@@ -18,8 +18,7 @@ struct share *share_find(struct participant *participant, uint32_t partition, st
     return NULL;
 }
 
-struct share *share_add(struct participant *participant, struct holder *holder,
-                               uint32_t partition)
+struct share *share_add(struct participant *participant, struct holder *holder, uint32_t partition)
 {
     ASSERT(holder->state == HOLDER_ACTIVE); /* no lock is taken after the first is logged */
     struct share *share = mem_alloc(sizeof(*share));

@@ -65,7 +65,7 @@ bool step_reply_of(struct slice resp, struct step_reply *out)
 /* ── replies ─────────────────────────────────────────────────────────────────────────────────── */
 
 struct step_reply step_reply_begin(const struct participant *participant, uint32_t partition,
-                                  enum step_status status, struct slice body)
+                                   enum step_status status, struct slice body)
 {
     const struct shard *shard = participant->shard;
     const struct kv *kv = shard->keyspace.partitions[partition];

@@ -3,42 +3,42 @@
  *
  * The coordinator sends *steps* (wire/step.h).  What one transaction has here is a *holder*:
  *
- *             LOCK          PREPARE               COMMIT, ABORT
- *   (none) ---------> ACTIVE -------> PREPARED ---------------> FINISHING --> (none)
- *                       |                |
- *                       +--- DECIDE -----+--> DECIDING --> (none); apply makes a record, which is
- *                                                          DECIDED --> TOLD --> (none)
+ *           LOCK          PREPARE               COMMIT, ABORT
+ *   (none) ------> ACTIVE -------> PREPARED ------------------> FINISHING
+ *                    ^                ^
+ *                    +---- DECIDE ----+---> DECIDING            DECIDED --> TOLD
  *
  *   ACTIVE      It has locks, in this leader's memory only.  It may lose them at any time: to an
  *               older transaction, by its coordinator's silence, or with the leader's term.
- *   PREPARED    Its locks and effects are in the log.  The reply is the vote to commit, and is
- *               given when that entry is committed.  From then on only the decision ends it, also
- *               at a later leader.  If the coordinator is silent, the home is asked (resolver.c).
+ *   PREPARED    Its locks are in the log, and some or all of its effects; large ones take several
+ *               entries.  The vote to commit is given when all are committed.  Only the decision
+ *               ends it.  If the coordinator is silent, the home is asked (resolver.c).
  *   FINISHING   Its COMMIT or ABORT is in the log.
  *
- * One participant, the *home*, does not vote.  It logs its effects and the decision in one entry,
- * and so stands in for the coordinator's log:
+ * One participant, the *home*, does not vote.  It logs the decision, with its effects unless those
+ * are so large that it has prepared them, and so stands in for the coordinator's log:
  *
  *   DECIDING    That entry is in the log.  The home writes it only while it has the locks that it
- *               gave, so once it has let go of them, "not decided" means "aborted".
- *   DECIDED     The entry is applied, and the keys are free.  The home sends COMMIT to the others
- *               until all have answered.
+ *               gave, so once it has let go of them, "not decided" means "aborted".  If apply finds
+ *               that the client's number was used before, the holder goes back.
+ *   DECIDED     A new holder, for the record that the entry leaves.  The keys are free, and the
+ *               home sends COMMIT to the others until all have answered.
  *   TOLD        They have, so nobody is going to ask.  The record is forgotten with a later entry.
  *
  * Each step becomes a *job*, which has two halves: `begin` acts, or says that it has to wait, and
- * `end` replies once the log is applied up to the job's index.  All that is here belongs to one
- * term of its group, and goes with it.
+ * `end` replies once the log is applied up to the job's index.  Jobs and holders end with their
+ * term.  The next leader makes a PREPARED or DECIDED holder for each record that it finds.
  *
- * Each file calls only later ones: participant.c, by_key.c, locking.c, operations.c, two_phase.c,
- * resolver.c, records.c, names.c, holders.c, messages.c.
+ * Each file calls only later ones: participant.c, by_key.c, locking.c, operations.c, expired.c,
+ * two_phase.c, resolver.c, records.c, names.c, holders.c, messages.c.
  */
 #pragma once
 
 #include "io/log.h"
 #include "partition/locks.h"
+#include "request/exec/forward/forward.h"
 #include "request/exec/leader/leader.h"
 #include "request/exec/leader/lock_wait.h"
-#include "request/exec/forward/forward.h"
 #include "services/meter/txn_stats.h"
 #include "wire/step.h"
 
@@ -285,7 +285,7 @@ void holder_free(struct participant *participant, struct holder *holder);
 struct holder *holder_find(struct participant *participant, uint32_t partition, struct txn_id id);
 /* The one whose next step this is; NULL: there is none. */
 struct holder *holder_of(struct participant *participant, const struct job *job);
-/* Asserts that the diagram above allows it. */
+/* Asserts that its table of transitions allows it. */
 void holder_move(struct holder *holder, enum holder_state state);
 /* Expiry changes a key, so those who share it might disagree about it.  True: it may have seen
  * a key expired that it has only a read lock for, and must not succeed. */

@@ -18,8 +18,8 @@ void records_begin(struct records *records)
 }
 
 /* It takes along what can be forgotten in its partition. */
-void records_add(struct participant *participant, struct records *records,
-                        uint32_t partition, const struct request_origin *origin)
+void records_add(struct participant *participant, struct records *records, uint32_t partition,
+                 const struct request_origin *origin)
 {
     struct list *locks = locks_of(participant->shard, partition);
     for (struct list *at = locks->next; at != locks; at = at->next) {
@@ -127,7 +127,7 @@ bool answer_records_log(struct participant *participant, uint32_t partition,
 }
 
 enum job_outcome records_log_job(struct participant *participant, struct job *job,
-                                struct records *records)
+                                 struct records *records)
 {
     struct aof *aof = participant->shard->aof;
     size_t bytes = records->bodies.size + ENTRY_EXTRA_BYTES;

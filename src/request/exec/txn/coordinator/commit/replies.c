@@ -254,7 +254,7 @@ void part_on_reply(struct part *part)
         return;
     }
     part_note_reply(part, &reply);
-    if (batch->state == BATCH_IN_DOUBT) { /* a body is the answer of an earlier transaction */
+    if (batch->state == BATCH_IN_DOUBT) { /* a body is the answer of a used number */
         bool is_taken = reply.status == STEP_DONE && reply.body.size == 0;
         batch_move(batch, is_taken ? BATCH_COMMITTED : BATCH_DECIDING);
     }

@@ -1,5 +1,5 @@
 /*
- * launch.h — where the requests that wait go next: into a batch, to their group, or to another node.
+ * launch.h — where waiting requests go next: into a batch, to their group, or to another node.
  */
 #pragma once
 

@@ -65,8 +65,7 @@ void claims_reserve(struct txns *txns, const struct txn_request *request)
     }
 }
 
-bool claims_are_free(struct txns *txns, const struct txn_request *request,
-                          struct batch **batch)
+bool claims_are_free(struct txns *txns, const struct txn_request *request, struct batch **batch)
 {
     struct claim *claim = NULL;
     bool are_free = true;

@@ -175,7 +175,8 @@ void txns_take_bundle(struct txns *txns, const struct request *request)
 static void log_undone(struct txns *txns, struct delegated *delegated, struct slice answer)
 {
     struct answer_records records = { 0 };
-    ASSERT(delegated->request->batch == NULL || !batch_may_be_committed(delegated->request->batch) ||
+    ASSERT(delegated->request->batch == NULL ||
+           !batch_may_be_committed(delegated->request->batch) ||
            request_is_stopped(delegated->request));
     withdraw(txns, delegated);
     answer_records_add(txns->shard, &records, &delegated->origin, answer);

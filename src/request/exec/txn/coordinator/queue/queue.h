@@ -24,7 +24,7 @@ void lanes_deinit(struct txns *txns);
 struct batch *batch_new(struct txns *txns, struct list *list);
 /* When it has no requests left. */
 void batch_free(struct batch *batch);
-/* Asserts that the diagram in coordinator.h allows it. */
+/* Asserts that its table of transitions allows it. */
 void batch_move(struct batch *batch, enum batch_state state);
 bool batch_is_full(const struct batch *batch);
 void batch_add(struct batch *batch, struct txn_request *request);
