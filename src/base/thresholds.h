@@ -7,6 +7,7 @@
  */
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct thresholds {
@@ -29,6 +30,8 @@ struct thresholds {
     uint32_t atomic_flush_keys; /* that FLUSHDB deletes as one batch beside other databases */
     uint32_t contended_waits;   /* after which a key is contended; 0: every key is */
     uint32_t skipping_requests; /* of a batch that may skip locked keys; 0: every batch does */
+    bool lacks_bundles;         /* for one group; these two show what such shortcuts gain */
+    bool lacks_read_locks;
 };
 
 extern struct thresholds thresholds;

@@ -113,7 +113,7 @@ FIRST_SPECS = ("run_spec", "command_table")
 # With asan these take up to a minute each, for code that `sim asan` runs as well.
 SIMULATED = names("""transfer consensus raft_random placement many zone pieces txn replies messages
                      ahead batch consumer subscription background waits doubt catalog
-                     redeliver_life""",
+                     redeliver_life shortcuts""",
                   suffix="_test")
 # Not with asan.  Long, and about time and other people's clients rather than about memory:
 LONG = names("elastic elastic_clients gossip hosts install verify moving client_modes linking",

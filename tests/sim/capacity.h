@@ -40,6 +40,7 @@ enum key_order { KEYS_UNIFORM, KEYS_ZIPF, KEYS_IN_TURN };
 struct load {
     bool is_read;  /* of keys that have been written */
     bool is_aware; /* a pipeline has keys of one leader, and goes to its slot port if it has one */
+    const char *before, *behind; /* an inline request around the key, in place of GET or SET */
     enum key_order order;
     uint32_t keys, pipeline;
     uint32_t clients;  /* for each node */
@@ -176,7 +177,9 @@ static inline struct station *trial_gather(struct trial *trial, struct station *
         char key[24];
         (void)snprintf(key, sizeof(key), "key:%012u", trial_key(trial));
         to = trial->load.is_aware ? trial_leader(trial, home, key) : home;
-        if (trial->load.is_read) {
+        if (trial->load.before != NULL) {
+            buffer_printf(&to->gathered, "%s%s%s\r\n", trial->load.before, key, trial->load.behind);
+        } else if (trial->load.is_read) {
             buffer_printf(&to->gathered, "*2\r\n$3\r\nGET\r\n$16\r\n%s\r\n", key);
         } else {
             buffer_printf(&to->gathered, "*3\r\n$3\r\nSET\r\n$16\r\n%s\r\n$%d\r\n%0*" PRIu64 "\r\n",

@@ -3,8 +3,6 @@
  */
 #include "capacity.h"
 
-#include "base/thresholds.h"
-
 static const struct load one_client_each = {
     .is_aware = true, .keys = 1000, .pipeline = 1, .clients = 1, .requests = 300
 };
@@ -67,31 +65,6 @@ TEST(four_leaders_serve_four_times_as_much_unless_they_share_a_core_or_a_key)
     slow.shares_core = false;
     load.keys = 1;
     check_rate(capacity_of(many, slow, load), 1 / 200e-6);
-    many_free(many);
-}
-
-/* Each node has 128 of 20,000 keys under way, so most of its batches meet another one. */
-TEST(pipelines_that_meet_by_chance_do_not_take_turns)
-{
-    struct many *many = cluster_at_rest(
-        6, (const char *const[]){ "partitions", "16", "groups", "4", "zone", "", NULL });
-    struct hardware waits = { .sync_ns = MS, .trip_ns = MS };
-    struct load load = { .keys = 20000, .pipeline = 4, .clients = 32, .requests = 8000 };
-    struct capacity skipping = capacity_of(many, waits, load);
-    uint32_t usual = thresholds.skipping_requests;
-    thresholds.skipping_requests = UINT32_MAX;
-    struct capacity waiting = capacity_of(many, waits, load);
-    load.keys = UINT32_MAX;
-    struct capacity apart = capacity_of(many, waits, load);
-    CHECK(skipping.per_second > 0.7 * apart.per_second);
-    CHECK(waiting.per_second < 0.5 * apart.per_second);
-    CHECK_EQ(skipping.errors, 0);
-
-    /* Among few keys there is nothing to skip to, and one node runs all. */
-    thresholds.skipping_requests = usual;
-    thresholds.contended_waits = UINT32_MAX;
-    load.keys = 100;
-    CHECK(capacity_of(many, waits, load).per_second > 0.5 * apart.per_second);
     many_free(many);
 }
 

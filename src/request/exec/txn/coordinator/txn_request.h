@@ -36,13 +36,13 @@ struct txn_request {
     enum request_state state;
 
     /* What it is. */
-    bool spans, keeps_order; /* enum txn_flag */
-    bool is_first;           /* of its batch: it needs the versions that keys have in the log */
-    bool answers_versions;   /* perhaps, of keys that it writes: it is alone */
-    bool promotes;           /* a standby, or changes the import record: it is alone */
-    bool is_plain;           /* its leader can run it as it is (plain.c) */
-    bool has_waited;         /* elsewhere, and brings its deadline along */
-    bool is_delegated;       /* it is another node's bundle ... */
+    bool spans, keeps_order;     /* enum txn_flag */
+    bool is_first;               /* of its batch: it needs the versions that keys have in the log */
+    bool answers_versions;       /* perhaps, of keys that it writes: it is alone */
+    bool promotes;               /* a standby, or changes the import record: it is alone */
+    bool is_plain;               /* its leader can run it as it is (plain.c) */
+    bool has_waited;             /* elsewhere, and brings its deadline along */
+    bool is_delegated;           /* it is another node's bundle ... */
     struct delegated *delegated; /* ... which must not be carried out once this is NULL */
 
     /* Which batch it may be in.  Failures only ever narrow that. */

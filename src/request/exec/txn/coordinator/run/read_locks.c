@@ -11,6 +11,7 @@
 #include "request/exec/txn/coordinator/run/run.h"
 
 #include "base/mem.h"
+#include "base/thresholds.h"
 
 enum { HABITS = 1 << 12, READS_AT_FIRST = 4, READS_AFTER_WRITE = 64 };
 
@@ -27,7 +28,7 @@ static uint32_t tag_of(uint64_t hash)
 
 bool read_lock_suits(const struct txns *txns, enum key_use use, uint64_t hash)
 {
-    if (use == KEY_WRITTEN ||
+    if (use == KEY_WRITTEN || thresholds.lacks_read_locks ||
         !feature_is_on(txns->shard->keyspace.cluster_version, FEATURE_READ_LOCKS)) {
         return false;
     }

@@ -44,8 +44,9 @@ static uint64_t version_offset(const struct remote *remote, uint32_t partition)
 static uint32_t shift_of(const struct batch *batch)
 {
     const struct shard *shard = batch->txns->shard;
-    if (batch->plan.is_by_partition || batch_is_wide(batch) || batch_first(batch)->answers_versions ||
-        batch_first(batch)->promotes || batch->bytes > TXN_STEP_BYTES ||
+    if (batch->plan.is_by_partition || batch_is_wide(batch) ||
+        batch_first(batch)->answers_versions || batch_first(batch)->promotes ||
+        batch->bytes > TXN_STEP_BYTES ||
         !feature_is_on(shard->keyspace.cluster_version, FEATURE_GROUP_STEPS)) {
         return 0;
     }
@@ -273,8 +274,8 @@ struct txn_request *part_suspect(const struct part *part)
 {
     const struct batch *batch = part->batch;
     return batch->state == BATCH_RUNNING && part->finder != NULL ? part->finder
-           : batch->running != NULL                          ? batch->running
-                                                             : part->user;
+           : batch->running != NULL                              ? batch->running
+                                                                 : part->user;
 }
 
 struct slice workspace_keep(struct workspace *workspace, struct slice bytes)
@@ -669,7 +670,8 @@ static void take_call(struct workspace *workspace, struct part *part, size_t nth
         workspace->has_shipped_write |= has_written;
     } else if (shipment->reply.data[0] == '-' || reply_begins(shipment->reply, REPLY_EITHER "-") ||
                shipment->messages.size > 0) {
-        workspace->must_repeat = workspace->batch->plan.defers_nothing = !MUTANT(MUT_DEFERRED_UNCHECKED);
+        workspace->must_repeat = workspace->batch->plan.defers_nothing =
+            !MUTANT(MUT_DEFERRED_UNCHECKED);
     }
     workspace->deferred -= shipment->is_deferred;
     shipment->is_deferred = false;
