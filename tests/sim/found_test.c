@@ -4,6 +4,7 @@
  */
 #include "scene.h"
 
+#include "request/exec/txn/coordinator/run/run.h"
 #include "services/script/engine.h"
 
 /* After this a guess would repeat too much, so the script pauses for the next key that it lacks. */
