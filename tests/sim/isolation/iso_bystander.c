@@ -11,7 +11,10 @@
 
 enum {
     PIPELINE_STEPS_MAX = 6,
+    /* Sets of keys have a bit for each tag's counter, and then one for its stored keys. */
     BOTH_COUNTERS = 3,
+    STORED_SHIFT = 2,
+    ALL_KEYS = BOTH_COUNTERS | BOTH_COUNTERS << STORED_SHIFT,
     PAUSE_MS_MAX = 200,
     FAILOVER_MS = 1500, /* more, for a group whose leader has the fault */
     LAST_BATCH_WITHIN_MS = 30000,
@@ -132,6 +135,7 @@ static void one_key_add(struct iso *iso, struct iso_bystander *bystander, enum i
     if (step == ISO_GET_STORED) {
         iso_encode(out, name, NULL, "GET @1stored%u", iso_draw(iso, ISO_STORED_KEYS));
         stored_reply(expect(bystander));
+        bystander->reads[bystander->replies_due - 1] = 1u << which << STORED_SHIFT;
     } else if (step == ISO_SHARED_KEY) {
         iso_encode(out, name, NULL, "INCRBY @1shared 0");
         buffer_append_text(expect(bystander), ":0\r\n");
@@ -152,7 +156,7 @@ static void one_key_add(struct iso *iso, struct iso_bystander *bystander, enum i
                                                   : "FCALL increment 1";
             iso_encode(out, name, NULL, "%s %s", call, key);
         }
-        note_write(bystander, step == ISO_INCR ? 1u << which : BOTH_COUNTERS); /* as a script may */
+        note_write(bystander, step == ISO_INCR ? 1u << which : ALL_KEYS); /* as a script may */
         *counter += 1;
         buffer_printf(expect(bystander), ":%" PRIu64 "\r\n", *counter);
     }
@@ -272,8 +276,8 @@ static bool has_lost_its_place(const struct iso *iso, const struct iso_bystander
     uint32_t read = bystander->reads[bystander->replies_seen - 1];
     bool meets_fault = false;
     for (uint32_t i = 0; i < 2; i++) {
-        meets_fault |=
-            iso_has(read, i) && iso_has(iso->faulty, iso->tags[bystander->tags[i]].leader);
+        meets_fault |= iso_has(read | read >> STORED_SHIFT, i) &&
+                       iso_has(iso->faulty, iso->tags[bystander->tags[i]].leader);
     }
     return meets_fault && (read & bystander->overwritten[bystander->replies_seen - 1]) != 0 &&
            begins(reply, "-UNKNOWN the answer to the read was lost");
