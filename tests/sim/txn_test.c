@@ -748,10 +748,15 @@ TEST(a_new_script_behind_a_transaction_is_cached_outside_of_transactions)
 TEST(a_script_that_is_loaded_behind_a_transaction_is_found_by_the_next_request)
 {
     struct scene scene = scene_new(54);
+    struct replica *replica = replica_of(scene.part, scene.p);
+    replica->halt_index = replica->applied; /* the MSET outlasts the search among the members */
+    (void)request(&scene, scene.witness, "PERSIST {%p}x", 5);
     (void)request(&scene, scene.coordinator,
                   "MSET %h 1 %p 1\r\nEXEC 3 SCRIPT LOAD \"return 1\" 2 INCR %h 2 INCR %p\r\n"
                   "EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 1 %h",
                   0);
+    wait_ms(&scene.nodes, 100);
+    halt_followers(&scene.nodes, false);
     CHECK(strstr(heard(scene.coordinator, 1000), ":2\r\n:2\r\n:1\r\n") != NULL);
     several_free(&scene.nodes);
 }
