@@ -41,6 +41,7 @@ OWN_COMMANDS = [
      "script cache, script touch, script revision, script suspend, script resume, function show"),
     ("Inject faults", "FAULTS.md", "fault"),
 ]
+ON = "[ON <node-id | ALL>]"       # The page says once which commands take it.
 TEXT = r'"(?:[^"\\]|\\.)*"'
 
 
@@ -107,7 +108,7 @@ def commands() -> str:
                               and not one.endswith(" help")] or [wanted]]
         sections.append(f"## {title}\n\nSee {link(page.partition('#')[0], page)}.\n\n" + table(
             ["command", "what it does"],
-            [[f"`{name.upper()} {known[name][0]}".strip() + "`", known[name][1]]
+            [[f"`{name.upper()} {known[name][0].removesuffix(ON)}".strip() + "`", known[name][1]]
              for name in names]))
     return "\n".join(sections)
 
