@@ -157,16 +157,38 @@ TEST(what_changes_something_is_logged)
     several_free(&nodes);
 }
 
-TEST(a_consumer_that_polls_in_vain_is_seen_once_a_second)
+/* Polls 50 times at a follower, while another one watches.  Returns how many polls were logged. */
+static uint64_t poll_in_vain(struct several *nodes, uint64_t pause_ms, uint64_t idle_max_ms)
+{
+    uint64_t before = noops_of(nodes->first);
+    for (uint32_t i = 0; i < 50; i++) {
+        CHECK(says(nodes->first, "XREADGROUP GROUP g c STREAMS stream >", "*-1"));
+        const char *idle = strstr(ASK(nodes->second, "XINFO", "CONSUMERS", "stream", "g"), "idle");
+        CHECK(idle != NULL && (uint64_t)number_of(idle + 6) < idle_max_ms + 10);
+        wait_ms(nodes, pause_ms);
+    }
+    return 50 - (noops_of(nodes->first) - before);
+}
+
+TEST(a_consumer_that_polls_in_vain_is_seen_every_twenty_seconds)
 {
     struct several nodes = four(2, "readindex");
-    for (uint32_t i = 0; i < 50; i++) {
-        CHECK(says(nodes.first, "XREADGROUP GROUP g c STREAMS stream >", "*-1"));
-        const char *idle = strstr(ASK(nodes.second, "XINFO", "CONSUMERS", "stream", "g"), "idle");
-        CHECK(idle != NULL && number_of(idle + 6) < 1010);
-        wait_ms(&nodes, 100);
-    }
-    CHECK(noops_of(nodes.first) >= 44);
+    CHECK(says(nodes.leader, "XADD stream 2-1 a b", "$3"));
+    CHECK(says(nodes.leader, "XREADGROUP GROUP g worker STREAMS stream >", "*1"));
+    CHECK_EQ(poll_in_vain(&nodes, 300, 20000), 1); /* it creates the consumer */
+    CHECK_EQ(poll_in_vain(&nodes, 600, 20000), 2);
+    several_free(&nodes);
+}
+
+TEST(and_every_second_while_it_has_pending_entries)
+{
+    struct several nodes = four(2, "readindex");
+    CHECK(says(nodes.leader, "XADD stream 2-1 a b", "$3"));
+    CHECK(says(nodes.leader, "XREADGROUP GROUP g c STREAMS stream >", "*1"));
+    CHECK(poll_in_vain(&nodes, 100, 1000) <= 6);
+    CHECK(says(nodes.leader, "XACK stream g 2-1", ":1"));
+    wait_ms(&nodes, 500); /* until the follower knows */
+    CHECK_EQ(poll_in_vain(&nodes, 100, 20000), 0);
     several_free(&nodes);
 }
 

@@ -12,6 +12,7 @@
 #include "base/array.h"
 #include "base/assert.h"
 #include "base/limits.h"
+#include "base/mutant.h"
 #include "base/text.h"
 #include "command/args.h"
 #include "command/stream_keys.h"
@@ -22,8 +23,10 @@
 #include "types/stream/commands.h"
 #include "types/stream/stream_request.h"
 
-/* A consumer that polls in vain is noted as seen once in this time. */
-enum { CONSUMER_SEEN_MS = 1000 };
+/* A consumer that polls in vain is logged as seen once in this time.  Applications delete consumers
+ * that look idle, often after half a minute.  That loses pending entries, and else nothing, since
+ * the next poll creates the consumer again. */
+enum { SEEN_LAG_MS = 20000, SEEN_LAG_PENDING_MS = 1000 };
 
 /* ── the request ─────────────────────────────────────────────────────────────────────────────── */
 
@@ -601,9 +604,18 @@ static bool has_just_been_seen(const struct delivery *delivery, const struct ite
 {
     const struct command_ctx *ctx = delivery->ctx;
     struct stream_consumer consumer;
-    return stream_consumer_find(stream, &delivery->group, ctx->argv[delivery->request->group + 1],
-                                &consumer) &&
-           consumer.seen_ms > (int64_t)ctx->now_ms - CONSUMER_SEEN_MS;
+    if (!stream_consumer_find(stream, &delivery->group, ctx->argv[delivery->request->group + 1],
+                              &consumer)) {
+        return false;
+    }
+    int64_t now_ms = (int64_t)ctx->now_ms;
+    if (consumer.seen_ms > now_ms - SEEN_LAG_PENDING_MS) {
+        return true;
+    }
+    return (consumer.seen_ms > now_ms - SEEN_LAG_MS || MUTANT(MUT_POLLER_NEVER_SEEN)) &&
+           (stream_pending_count(stream, &delivery->group, consumer.number,
+                                 (struct stream_id){ 0 }) == 0 ||
+            MUTANT(MUT_OWNER_LOOKS_IDLE));
 }
 
 /* To find nothing changes only the time at which the consumer was seen, and that may lag a bit. */
