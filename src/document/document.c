@@ -79,7 +79,7 @@ uint64_t doc_size(struct doc *doc)
 
 /* ── children ────────────────────────────────────────────────────────────────────────────────── */
 
-static struct doc_cursor cursor_of(struct doc *doc, const struct doc_value *container)
+static ALWAYS_INLINE struct doc_cursor cursor_of(struct doc *doc, const struct doc_value *container)
 {
     uint32_t head = doc_head_of(container->text);
     struct doc_cursor cursor = { doc, *container, 0, head,
@@ -197,6 +197,19 @@ bool doc_element(struct doc *doc, const struct doc_value *array, uint32_t index,
     return next_in_page(&cursor, out);
 }
 
+/* As find_name, within one page.  The cursor is a copy, so that it can stay in registers. */
+static ALWAYS_INLINE bool find_in_page(struct doc_cursor cursor, struct slice name,
+                                       struct doc_value *out)
+{
+    for (struct doc_value member; next_in_page(&cursor, &member);) {
+        if (slice_equal(doc_name_of(&member), name)) {
+            *out = member;
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool find_name(struct doc_cursor *cursor, struct slice name, struct doc_value *out)
 {
     while (doc_next(cursor, out)) {
@@ -212,7 +225,7 @@ bool doc_member(struct doc *doc, const struct doc_value *object, struct slice na
 {
     struct doc_cursor cursor = cursor_of(doc, object);
     if (cursor.head == 0) {
-        return find_name(&cursor, name, out);
+        return find_in_page(cursor, name, out);
     }
     struct slice candidates = doc_names_find(doc, cursor.head, name);
     struct doc_row page;

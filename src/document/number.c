@@ -319,9 +319,42 @@ static int sign_of(const struct decimal *decimal)
     return decimal->digits == 0 ? 0 : decimal->is_negative ? -1 : 1;
 }
 
+/* The digits before the point; 0: it has a sign or an exponent. */
+static inline size_t plain_width(struct slice number)
+{
+    size_t width = number.size;
+    for (size_t i = 0; i < number.size; i++) {
+        if (number.data[i] == '.') {
+            width = i;
+        } else if (number.data[i] < '0' || number.data[i] > '9') {
+            return 0;
+        }
+    }
+    return width;
+}
+
+/* Of two numbers with that many digits before the point. */
+static int compare_aligned(struct slice one, struct slice other, size_t width)
+{
+    for (size_t i = 0; i < one.size || i < other.size; i++) {
+        int order = (i < one.size ? one.data[i] : '0') - (i < other.size ? other.data[i] : '0');
+        if (order != 0 && i != width) {
+            return order > 0 ? 1 : -1;
+        }
+    }
+    return 0;
+}
+
 /* Shortest digits are in the order of their doubles, so the texts are compared as decimals. */
 int doc_number_compare(struct slice one, struct slice other)
 {
+    size_t width = plain_width(one);
+    size_t other_width = plain_width(other);
+    if (width > 0 && other_width > 0) {
+        return width == other_width  ? compare_aligned(one, other, width)
+               : width > other_width ? 1
+                                     : -1;
+    }
     struct decimal a = decimal_of(one);
     struct decimal b = decimal_of(other);
     int sign = sign_of(&a);

@@ -20,9 +20,11 @@ static bool is_closing(char byte)
     return (byte | 0x20) == '}';
 }
 
-/* ── eight bytes at a time, without branches, so that all texts take about the same time ─────── */
+/* ── sixteen bytes at a time, with few branches, so that no text takes much longer ───────────── */
 
-static const uint64_t ONES = DOC_EACH_BYTE(1);
+enum { BLOCK_BYTES = 16 };
+typedef char block __attribute__((vector_size(BLOCK_BYTES)));
+typedef uint64_t words __attribute__((vector_size(BLOCK_BYTES)));
 
 /* With zeros beyond the end. */
 static inline uint64_t word_at(const char *at, const char *end)
@@ -37,56 +39,77 @@ static inline uint64_t word_at(const char *at, const char *end)
     return word;
 }
 
-/* 1 in each byte that is equal, and 0 in the others. */
-static inline uint64_t marks_of(uint64_t word, char byte)
+static inline block block_at(const char *at, const char *end)
 {
-    word ^= DOC_EACH_BYTE((unsigned char)byte);
-    return ~(((word & DOC_EACH_BYTE(0x7f)) + DOC_EACH_BYTE(0x7f)) | word) >> 7 & ONES;
+    if (LIKELY(end - at >= BLOCK_BYTES)) {
+        return (block)(words){ load_u64(at), load_u64(at + 8) };
+    }
+    return (block)(words){ word_at(at, end), end - at > 8 ? word_at(at + 8, end) : 0 };
 }
 
-/* Marks the quotes that are not escaped.  *carry is 1 if the last word ended within an escape.
- * Every other backslash of a run begins an escape, and adding 1 to a run's first byte clears it. */
-static inline uint64_t quotes_of(uint64_t word, uint64_t *carry)
+/* A bit for each byte that is equal. */
+static inline uint32_t marks_of(block bytes, char byte)
 {
-    const uint64_t even = UINT64_C(0x0001000100010001);
-    uint64_t runs = (marks_of(word, '\\') & ~*carry) * 0xff;
-    uint64_t odd_runs = runs + (runs & ~(runs << 8) & even);
-    uint64_t escapes = runs & (odd_runs ^ even) & ONES;
-    uint64_t escaped = escapes << 8 | *carry;
-    *carry = escapes >> 56;
-    return marks_of(word, '"') & ~escaped;
+#if defined(__SSE2__)
+    return (uint32_t)__builtin_ia32_pmovmskb128((block)(bytes == byte));
+#else
+    words bits = (words)(bytes == byte) & UINT64_C(0x8040201008040201);
+    return (uint32_t)(bits[0] * DOC_EACH_BYTE(1) >> 56 | bits[1] * DOC_EACH_BYTE(1) >> 56 << 8);
+#endif
+}
+
+/* Marks the quotes that are not escaped.  *carry is 1 if the last block ended within an escape.
+ * Every other backslash of a run begins an escape, and adding 1 to a run's first bit clears it. */
+static inline uint32_t quotes_of(block bytes, uint32_t *carry)
+{
+    const uint32_t even = 0x5555;
+    uint32_t runs = marks_of(bytes, '\\') & ~*carry;
+    uint32_t odd_runs = runs + (runs & ~(runs << 1) & even);
+    uint32_t escaped = (runs & (odd_runs ^ even)) << 1 | *carry;
+    *carry = escaped >> BLOCK_BYTES;
+    return marks_of(bytes, '"') & ~escaped;
 }
 
 const char *doc_skip_string_rest(const char *at, const char *end)
 {
-    uint64_t carry = 0;
-    for (ptrdiff_t i = 0; i < end - at; i += 8) {
-        uint64_t quotes = quotes_of(word_at(at + i, end), &carry);
+    uint32_t carry = 0;
+    for (ptrdiff_t i = 0; i < end - at; i += BLOCK_BYTES) {
+        uint32_t quotes = quotes_of(block_at(at + i, end), &carry);
         if (quotes != 0) {
-            return at + i + __builtin_ctzll(quotes) / 8 + 1;
+            return at + i + __builtin_ctz(quotes) + 1;
         }
     }
     return end;
 }
 
-/* From after an opening bracket to after its closing one.  Multiplying marks by ONES gives each
- * byte the number of marks up to it. */
-static const char *skip_body(const char *at, const char *end)
+/* Marks the bytes of a block that have an odd number of marks up to them. */
+static inline uint32_t parities_of(uint32_t marks)
 {
-    uint64_t depth = 1;
-    uint64_t carry = 0;
-    uint64_t in_strings = 0;
-    for (ptrdiff_t i = 0; i < end - at; i += 8) {
-        uint64_t word = word_at(at + i, end);
-        in_strings = (quotes_of(word, &carry) + (in_strings >> 56)) * ONES & ONES;
-        word |= DOC_EACH_BYTE(0x20) | in_strings << 7;
-        uint64_t opened = marks_of(word, '{') * ONES;
-        uint64_t closed = marks_of(word, '}') * ONES;
-        uint64_t found = doc_bytes_below((opened + (depth < 9 ? depth : 9) * ONES) ^ closed, 1);
-        if (found != 0) {
-            return at + i + __builtin_ctzll(found) / 8 + 1;
+    marks ^= marks << 1;
+    marks ^= marks << 2;
+    marks ^= marks << 4;
+    return marks ^ marks << 8;
+}
+
+/* From after an opening bracket to after its closing one.  Inlined, it would slow down the
+ * skipping of numbers and strings. */
+__attribute__((noinline)) static const char *skip_body(const char *at, const char *end)
+{
+    int64_t depth = 1;
+    uint32_t carry = 0;
+    uint32_t in_strings = 0;
+    for (ptrdiff_t i = 0; i < end - at; i += BLOCK_BYTES) {
+        block bytes = block_at(at + i, end);
+        in_strings = parities_of(quotes_of(bytes, &carry) ^ (in_strings >> (BLOCK_BYTES - 1) & 1));
+        uint32_t opening = marks_of(bytes | 0x20, '{');
+        uint32_t brackets = (opening | marks_of(bytes | 0x20, '}')) & ~in_strings;
+        for (; brackets != 0; brackets &= brackets - 1) {
+            int place = __builtin_ctz(brackets);
+            depth += 2 * (int64_t)(opening >> place & 1) - 1;
+            if (depth == 0) {
+                return at + i + place + 1;
+            }
         }
-        depth += (opened >> 56) - (closed >> 56);
     }
     return end;
 }

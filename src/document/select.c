@@ -274,6 +274,9 @@ static bool test_values(struct evaluation *evaluation, const struct path_node *n
     struct pairing pairing = { evaluation, node, current, .root = evaluation->root };
     evaluate(evaluation, node->child, current, &pairing.left);
     evaluate(evaluation, path_node(evaluation->path, node->child)->next, current, &pairing.right);
+    if (pairing.left.several == NULL && pairing.right.several == NULL) {
+        return holds_for(&pairing, &pairing.left.value, &pairing.right.value) != node->is_opposite;
+    }
     each_value(&pairing, &pairing.left, try_left);
     return pairing.holds != node->is_opposite;
 }

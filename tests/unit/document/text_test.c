@@ -9,6 +9,7 @@
 #include "document/number.h"
 #include "document/parse.h"
 #include "document/regex.h"
+#include "document/scan.h"
 
 #include <jansson.h>
 #include <math.h>
@@ -108,6 +109,83 @@ TEST(doubles_get_the_digits_that_the_c_library_finds)
         CHECK_EQ(doc_number_compare(doc_number_text(&expected), doc_number_text(&last)) < 0,
                  value < other);
         last = expected;
+    }
+}
+
+TEST(numbers_compare_by_value_in_any_layout)
+{
+    static const struct {
+        const char *text;
+        int rank;
+    } numbers[] = {
+        { "-10", 0 },
+        { "-9.5", 1 },
+        { "-0.0", 2 },
+        { "0", 2 },
+        { "0.0", 2 },
+        { "1e-6", 3 },
+        { "0.05", 4 },
+        { "0.5", 5 },
+        { "5", 6 },
+        { "5.0", 6 },
+        { "5.01", 7 },
+        { "5.1", 8 },
+        { "9.99", 9 },
+        { "10", 10 },
+        { "50", 11 },
+        { "9007199254740992.0", 12 },
+        { "9007199254740993", 13 },
+        { "15000000000000000", 14 },
+        { "1.5e16", 14 },
+        { "9999999999999999999", 15 },
+        { "18446744073709551614", 16 },
+        { "18446744073709551615", 17 },
+        { "1e20", 18 },
+    };
+    for (size_t a = 0; a < ARRAY_COUNT(numbers); a++) {
+        for (size_t b = 0; b < ARRAY_COUNT(numbers); b++) {
+            int order =
+                doc_number_compare(slice_from(numbers[a].text), slice_from(numbers[b].text));
+            CHECK_EQ(order < 0, numbers[a].rank < numbers[b].rank);
+            CHECK_EQ(order > 0, numbers[a].rank > numbers[b].rank);
+        }
+    }
+}
+
+/* The size of the string or container that begins the text. */
+static size_t skip_bytewise(const char *text, size_t size)
+{
+    bool is_in_string = false;
+    bool is_escaped = false;
+    int depth = 0;
+    for (size_t i = 0; i < size; i++) {
+        is_in_string ^= text[i] == '"' && !is_escaped;
+        is_escaped = text[i] == '\\' && !is_escaped;
+        depth +=
+            is_in_string ? 0 : (strchr("[{", text[i]) != NULL) - (strchr("]}", text[i]) != NULL);
+        if (depth == 0 && !is_in_string) {
+            return i + 1;
+        }
+    }
+    return size;
+}
+
+TEST(values_end_where_a_reader_of_single_bytes_finds_it)
+{
+    static const char *const alphabets[] = { "\"\\[]{}a", "\"\\\\\\\\\\\\\\\\]", "[[{]}",
+                                             "\"]{aaaaaaaaa;\xfb\xdd" };
+    struct prng prng;
+    prng_init(&prng, 4);
+    for (unsigned round = 0; round < test_rounds(40000); round++) {
+        const char *alphabet = PICK(&prng, alphabets);
+        size_t size = 1 + prng_below(&prng, 80);
+        char *text = malloc(size); /* exact, so that a sanitizer sees a read past the end */
+        text[0] = "\"[{"[round % 3];
+        for (size_t i = 1; i < size; i++) {
+            text[i] = alphabet[prng_below(&prng, strlen(alphabet))];
+        }
+        CHECK_EQ((size_t)(doc_skip_value(text, text + size) - text), skip_bytewise(text, size));
+        free(text);
     }
 }
 
