@@ -214,6 +214,18 @@ def stream_of(value):
     return b"pattern " + value[1] if value[0] == b"pmessage" else b"push"
 
 
+def await_applied(nodes):
+    """A replica that applies a write late invalidates what has been read since."""
+    def is_applied():
+        shards = {f"n{node.number}": node.asked("SHARDS") for node in nodes}
+        last = [max(row["last_index"] for row in rows) for rows in zip(*shards.values())]
+        return all(one["applied_index"] >= index
+                   for name, rows in shards.items() for row, index in zip(rows, last)
+                   for one in row["replicas"] if one["id"] == name)
+    if len(nodes) > 1:
+        harness.await_true("all replicas have applied their logs", is_applied)
+
+
 class Case(harness.TestCase):
     def connect(self, node, resp=2):
         return self.enterContext(Client(node.port, resp))
@@ -230,6 +242,7 @@ class Case(harness.TestCase):
         steps = [line.split() for line in script.strip().splitlines()]
         names = sorted({step[0] for step in steps})
         self.assertEqual(self.connect(nodes[0]).call("FLUSHALL"), b"OK")
+        await_applied(nodes)
         with harness.Server(kind="redis") as redis, contextlib.ExitStack() as stack:
             theirs, ours = {}, {}
             for number, name in enumerate(names):
@@ -252,11 +265,8 @@ class Case(harness.TestCase):
                             got.append(ours[name].reply())
                     self.assertEqual(sorted(got, key=stream_of), sorted(wanted, key=stream_of),
                                      f"what {name} gets after {sender}: {words}")
-                if words[0] == "MSET" and sender not in queueing and len(nodes) > 1:
-                    for node in nodes:      # or a late replica invalidates what is read next
-                        for key in words[1::2]:
-                            self.assertEqual(node.command("GET", key, "ALL"),
-                                             words[words.index(key) + 1])
+                if sender not in queueing and (words[0] == "MSET" or sender.islower()):
+                    await_applied(nodes)
             for name in names:
                 self.assertEqual(ours[name].until_pong(), [], name)
                 self.assertEqual(ours[name].call("RESET"), b"RESET")
