@@ -210,8 +210,20 @@ enum {
     AUDIT_ADDRESS_REFUSALS_MAX = 10, /* from one address */
     AUDIT_SCRIPT_CALLS_MAX = 64,     /* flushes that one run of a script logs */
 
+    /* Values on disk (partition/tier/tier.h). */
+    COLD_VALUE_BYTES_MAX = 1 << 20, /* larger values stay in memory ... */
+    COLD_VALUE_ITEMS_MAX = 4096,    /* ... and so do those with more items */
+    COLD_READS_MAX = 64,            /* of single values, under way */
+    COLD_READ_BYTES_MAX = 8 << 20,  /* in their buffers: no further one begins */
+    COLD_AHEAD_BYTES = 256 << 10,   /* that a view reads at a time */
+    COLD_LOG_KEYS_MAX = 1024,       /* asked for by entries that are not applied yet */
+    COLD_RUNS_MAX = 3,              /* a script is put back so often; then its reads block */
+    COLD_PAGE_KEYS_MAX = 1024,      /* of a search, an index or a script, asked for together ... */
+    COLD_PAGE_BYTES = 256 << 10,    /* ... and of the first two no further one beyond so much */
+
     /* Snapshot. */
     SNAPSHOT_BLOCK_BYTES = 128 << 10,
+    SNAPSHOT_PAGE_BYTES = 4 << 10, /* of a file, for one place in its index (snapshot_index.h) */
     SNAPSHOT_GENERATIONS = 2,
     SNAPSHOT_AUX_BYTES_MAX = 9 << 20, /* beside the keys: a configuration, and sessions */
     SCRUB_PIECE_BYTES = 128 << 10,    /* of a file, read and checked at a time */

@@ -8,6 +8,7 @@
 struct thresholds thresholds = {
     .packed_items = UINT32_MAX, /* as many as the packed form takes */
     .document_bytes = 2048,
+    .cold_bytes = 128,
     .range_items = RANGE_AT_ONCE_MAX,
     .gap_items = GAP_ITEMS_MIN,
     .gap_slice_items = GAP_SLICE_ITEMS,

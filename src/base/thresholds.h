@@ -1,9 +1,9 @@
 /*
  * thresholds.h — the sizes from which a value or a request takes the path of large ones.
  *
- * The server never changes them.  They are variables so that a simulation can lower them before it
- * starts its nodes: its small values then reach the code that otherwise needs megabytes.  Bounds
- * that a client or another node can meet are constants, in limits.h.
+ * They are variables so that a simulation can lower them before it starts its nodes: its small
+ * values then reach the code that otherwise needs megabytes.  The server sets only `cold_bytes`, at
+ * its start.  Bounds that a client or another node can meet are constants, in limits.h.
  */
 #pragma once
 
@@ -13,6 +13,7 @@
 struct thresholds {
     uint32_t packed_items;      /* of a collection; with more it is kept in trees */
     uint32_t document_bytes;    /* of a JSON document; a longer one is cut into pages */
+    uint32_t cold_bytes;        /* of a value that may leave memory: `cold-value-size` */
     uint32_t range_items;       /* removed from a sorted set at once; more are swept later */
     uint32_t gap_items;         /* of a reply that is written while the client reads */
     uint32_t gap_slice_items;   /* that such a reply grows by at a time */

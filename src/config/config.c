@@ -847,6 +847,9 @@ bool config_check(const struct config *config, struct buffer *error)
             return false;
         }
     }
+    if (config->max_data != 0 && !config->appendonly) {
+        return fail(error, "max-data: values that leave memory need a disk: set appendonly yes");
+    }
     return seconds_ok(config, error) && version_ok(config->redis_version, error) &&
            config_cluster_ok(config, error) && config_tls_ok(config, error);
 }

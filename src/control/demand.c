@@ -260,9 +260,9 @@ static void follow_overhead(struct cluster *cluster)
     const struct budget *budget = &cluster->dispatch->evict->budget;
     struct demand *demand = &cluster->demand;
     uint64_t now_ms = cluster->consensus->now_ms;
-    uint64_t smoothed = demand_overhead(demand->overhead, budget->overhead, budget->limit,
+    uint64_t smoothed = demand_overhead(demand->overhead, budget_overhead(budget), budget->limit,
                                         now_ms - demand->stepped_ms);
-    demand->overhead = has_spare_nodes(cluster) ? smoothed : budget->overhead;
+    demand->overhead = has_spare_nodes(cluster) ? smoothed : budget_overhead(budget);
     demand->stepped_ms = now_ms;
 }
 
@@ -278,7 +278,8 @@ static uint32_t own_percent(const struct cluster *cluster, uint64_t machine_byte
                              ? demand_threshold(budget->limit, cluster->demand.overhead)
                              : demand_threshold(machine_bytes, /* overhead= */ 0);
     threshold = cluster->demand.test_bytes != 0 ? cluster->demand.test_bytes : threshold;
-    uint64_t percent = budget->held.data_bytes * 100 / threshold;
+    uint64_t data = budget->is_tiered ? budget_used(budget) : budget->held.data_bytes;
+    uint64_t percent = data * 100 / threshold;
     return percent < PERCENT_MAX ? (uint32_t)percent : PERCENT_MAX;
 }
 

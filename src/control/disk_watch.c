@@ -10,6 +10,7 @@
 #include "control/trouble.h"
 #include "io/log.h"
 #include "partition/shard.h"
+#include "partition/tier/tier.h"
 #include "replication/consensus.h"
 
 enum {
@@ -84,7 +85,7 @@ void disk_watch_step(struct cluster *cluster)
     if (for_ms >= stall_ms(cluster)) {
         disk->state = DISK_STALLED;
         disk->well_ms = now_ms + WELL_STALLED_MS;
-    } else if (aof_is_full(cluster->shard->aof)) {
+    } else if (aof_is_full(cluster->shard->aof) || tier_refuses_writes(cluster->shard->tier)) {
         disk->state = DISK_FULL;
         disk->well_ms = now_ms + WELL_FULL_MS;
     } else if (now_ms >= disk->well_ms) {

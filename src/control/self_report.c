@@ -68,7 +68,9 @@ static void options_write(const struct cluster *cluster, struct buffer *out)
         has_equal_weights &= cluster->members.items[i].weight == cluster->members.items[0].weight;
     }
     for (uint32_t i = 0; i < ARRAY_COUNT(alike); i++) {
-        if (alike[i] == CONFIG_ID_maxmemory && !has_equal_weights) {
+        /* With `max-data` a small machine is a whole replica. */
+        if (alike[i] == CONFIG_ID_maxmemory &&
+            (!has_equal_weights || cluster->config->max_data != 0)) {
             continue;
         }
         buffer_printf(out, "option %s ", self_report_option_name(i));

@@ -23,34 +23,59 @@ static inline const struct kv_entry *look(const struct command_ctx *ctx, struct 
                : kv_find(place.kv, key, place.hash, db_expired_ms(ctx));
 }
 
+static inline const struct kv_entry *look_head(const struct command_ctx *ctx, struct slice key,
+                                               struct db_place place)
+{
+    return UNLIKELY(ctx->effects != NULL)
+               ? effects_find_head(ctx->effects, db_key(key, place), db_expired_ms(ctx))
+               : kv_find_head(place.kv, key, place.hash, db_expired_ms(ctx));
+}
+
 const struct kv_entry *db_look(const struct command_ctx *ctx, struct slice key)
 {
     return look(ctx, key, db_place_of(ctx, key));
 }
 
+const struct kv_entry *db_look_head(const struct command_ctx *ctx, struct slice key)
+{
+    return look_head(ctx, key, db_place_of(ctx, key));
+}
+
 /* For eviction. An overlay may have a copy of the key, but the use counts for the stored one. */
 static void note_stored_use(const struct command_ctx *ctx, struct slice key, struct db_place place)
 {
-    const struct kv_entry *entry = kv_peek(place.kv, key, place.hash);
+    const struct kv_entry *entry = kv_peek_head(place.kv, key, place.hash);
     if (entry != NULL && kv_entry_flaw(entry) == 0) { /* damage is left to who reads the key */
         kv_note_use(entry, ctx->keyspace->is_lfu);
     }
 }
 
-const struct kv_entry *db_find(const struct command_ctx *ctx, struct slice key,
-                               const struct db_place *place)
+static ALWAYS_INLINE const struct kv_entry *used(const struct command_ctx *ctx, struct slice key,
+                                                 const struct db_place *place,
+                                                 const struct kv_entry *entry)
 {
-    const struct kv_entry *entry = look(ctx, key, *place);
     if (entry == NULL) {
         return NULL;
     }
-    kv_entry_stamp(entry, ctx->now_ms / 1000);
+    kv_entry_use(entry, ctx->now_ms / 1000);
     if (UNLIKELY(ctx->keyspace->counts_uses) && ctx->effects == NULL) {
         kv_note_use(entry, ctx->keyspace->is_lfu);
     } else if (UNLIKELY(ctx->keyspace->counts_uses)) {
         note_stored_use(ctx, key, *place);
     }
     return entry;
+}
+
+const struct kv_entry *db_find(const struct command_ctx *ctx, struct slice key,
+                               const struct db_place *place)
+{
+    return used(ctx, key, place, look(ctx, key, *place));
+}
+
+const struct kv_entry *db_peek_head(struct command_ctx *ctx, struct slice key)
+{
+    struct db_place place = db_place_of(ctx, key);
+    return used(ctx, key, &place, look_head(ctx, key, place));
 }
 
 const struct kv_entry *db_peek(struct command_ctx *ctx, struct slice key)
@@ -79,13 +104,14 @@ const struct kv_entry *db_read(struct command_ctx *ctx, struct slice key)
 
 const struct kv_entry *db_ask(struct command_ctx *ctx, struct slice key)
 {
-    return counted(ctx, key, db_look(ctx, key));
+    return counted(ctx, key, db_look_head(ctx, key));
 }
 
 uint64_t db_idle_s(const struct command_ctx *ctx, struct slice key, const struct kv_entry *entry)
 {
     struct db_place place = db_place_of(ctx, key);
-    bool is_stored = entry == kv_find(place.kv, key, place.hash, ctx->now_ms); /* or an effect */
+    bool is_stored =
+        entry == kv_find_head(place.kv, key, place.hash, ctx->now_ms); /* or an effect */
     return is_stored ? kv_idle_s(place.kv, entry, ctx->now_ms) : 0;
 }
 
@@ -204,7 +230,7 @@ bool db_delete(struct command_ctx *ctx, struct slice key)
 {
     ASSERT(db_may_write(ctx));
     struct db_place place = db_place_of(ctx, key);
-    bool is_live = db_find(ctx, key, &place) != NULL;
+    bool is_live = used(ctx, key, &place, look_head(ctx, key, place)) != NULL;
     if (ctx->effects == NULL) {
         (void)kv_remove(place.kv, key, place.hash, is_live ? CHANGE_DELETED : CHANGE_EXPIRED);
     } else if (is_live) {

@@ -27,7 +27,11 @@ const struct kv_entry *db_read(struct command_ctx *ctx, struct slice key);
 const struct kv_entry *db_peek(struct command_ctx *ctx, struct slice key);
 /* The same, and a cache does not count it as a use (OBJECT). */
 const struct kv_entry *db_look(const struct command_ctx *ctx, struct slice key);
-/* As db_look, but it counts a hit or a miss (EXISTS, TTL). */
+/* As db_peek and db_look, for who needs no value: the entry may be a stub (storage/kv/kv_store.h),
+ * and no disk is read.  partition/tier/wants.c lists the commands that ask for no more. */
+const struct kv_entry *db_peek_head(struct command_ctx *ctx, struct slice key);
+const struct kv_entry *db_look_head(const struct command_ctx *ctx, struct slice key);
+/* As db_look_head, but it counts a hit or a miss (EXISTS, TTL). */
 const struct kv_entry *db_ask(struct command_ctx *ctx, struct slice key);
 /* Seconds since the key's entry was used on this node. */
 uint64_t db_idle_s(const struct command_ctx *ctx, struct slice key, const struct kv_entry *entry);

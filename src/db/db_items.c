@@ -31,7 +31,7 @@ static int type_of(struct command_ctx *ctx, struct slice key)
     if (there != NULL) {
         return there->type(ctx, key);
     }
-    const struct kv_entry *entry = db_look(ctx, key);
+    const struct kv_entry *entry = db_look_head(ctx, key);
     return entry != NULL ? (int)kv_entry_type(entry) : REMOTE_NO_KEY;
 }
 

@@ -586,7 +586,7 @@ static bool run_adopt_items(struct kv *kv, const struct effect *effect, uint64_t
 
 static void run_evict_volatile(struct kv *kv, const struct effect *effect, uint64_t hash)
 {
-    const struct kv_entry *entry = kv_peek(kv, effect->key, hash);
+    const struct kv_entry *entry = kv_peek_head(kv, effect->key, hash);
     if (entry != NULL && kv_entry_expire_ms(entry) != KV_NO_EXPIRY) {
         (void)kv_remove(kv, effect->key, hash, CHANGE_EVICTED);
     }
@@ -685,6 +685,44 @@ enum effect_reach effects_take_first(struct slice *body, struct slice *out_key)
     bool is_of_all = effect.kind == EFFECT_CLEAR || effect.kind == EFFECT_CLEAR_DATABASE ||
                      is_mark_of_0(&effect);
     return effect.kind == EFFECT_MESSAGES ? REACH_NOTHING : is_of_all ? REACH_PARTITION : REACH_KEY;
+}
+
+static bool needs_value(const struct effect *effect, bool is_compared)
+{
+    return effect->kind == EFFECT_EXPIRY || effect->kind == EFFECT_CHANGE_ITEMS ||
+           effect->kind == EFFECT_CHANGE_GROUPS || effect->kind == EFFECT_RANGES ||
+           effect->kind == EFFECT_TAKE || (effect->kind == EFFECT_ADOPT_ITEMS && !effect->is_new) ||
+           (effect->kind == EFFECT_ITEMS && is_compared);
+}
+
+static void each_needed(struct slice body, bool is_compared, effects_key_fn *fn, void *context)
+{
+    struct effect effect;
+    const char *end = body.data + body.size;
+    for (const char *at = body.data; at < end && (at = effect_read(at, end, &effect)) != NULL;) {
+        if (needs_value(&effect, is_compared)) {
+            fn(context, effect.key);
+        }
+    }
+}
+
+/* Prepared effects stand in their record, or in drafts, of which the first begins with whole ones. */
+void effects_each_needed(struct slice body, bool is_compared, effects_key_fn *fn, void *context)
+{
+    struct effect effect;
+    const char *end = body.data + body.size;
+    bool is_drafted = false;
+    each_needed(body, is_compared, fn, context);
+    for (const char *at = body.data; at < end && (at = effect_read(at, end, &effect)) != NULL;) {
+        if (effect.kind == EFFECT_TRANSACTION) {
+            struct slice chunk = prepared_chunk(effect.value);
+            each_needed(chunk, is_compared, fn, context);
+            is_drafted = chunk.size == 0;
+        } else if (is_drafted && effect.kind == EFFECT_DRAFT_TEXT && effect.offset == 0) {
+            each_needed(effect.value, is_compared, fn, context);
+            is_drafted = false;
+        }
+    }
 }
 
 bool effects_read_transaction(struct slice body, struct slice *out_id, struct slice *out_change)

@@ -86,6 +86,10 @@ struct effects {
     struct effects_guard *guard; /* borrowed; NULL: no key is locked */
     /* Borrowed: what lies between the overlay and the keyspace (overlay/unapplied.h); or NULL. */
     const struct unapplied *unapplied;
+    /* Borrowed; NULL: cold values are read on the spot.  Else a struct cold_key is added for
+     * each one that is asked for, it counts as missing, and is_outside is set. */
+    struct buffer *cold;
+    uint64_t loaded_bytes; /* of the cold values that were read on the spot */
     bool needs_drain;  /* is_outside is set because `unapplied` cannot tell what was asked for */
     bool is_outside;   /* another partition or a locked key was asked for: nothing may be logged */
     bool is_abandoned; /* set by the command: its reply counts, what it did is to be dropped */
@@ -198,6 +202,9 @@ bool effects_reach(struct effects *effects, uint32_t partition, const struct eff
 /* The key as it is by now; NULL: missing, or expired at now_ms. */
 const struct kv_entry *effects_find(struct effects *effects, struct effects_key key,
                                     uint64_t now_ms);
+/* The same, and it may be a stub. */
+const struct kv_entry *effects_find_head(struct effects *effects, struct effects_key key,
+                                         uint64_t now_ms);
 /* Above every index of a log: that of a key in the overlay. */
 #define EFFECTS_VERSION_LEAST (UINT64_C(1) << 47)
 /* It was changed in a way that WATCH sees. */
@@ -270,6 +277,10 @@ enum effect_reach {
 };
 /* Takes the first effect off `body`, which is not empty. */
 enum effect_reach effects_take_first(struct slice *body, struct slice *out_key);
+/* Calls `fn` for the keys whose stored values the effects of a body are going to need, also those
+ * that it prepares for a transaction.  is_compared: as well for those that a collection replaces. */
+typedef void effects_key_fn(void *context, struct slice key);
+void effects_each_needed(struct slice body, bool is_compared, effects_key_fn *fn, void *context);
 /* The answer in an ENTRY_EFFECT body; size 0: there is none. */
 struct slice effects_read_answer(struct slice body);
 /* Applies an ENTRY_EFFECT body to its partition; false when malformed (nothing more is applied

@@ -41,6 +41,8 @@ typedef bool emit_fn(const struct items *before, const struct items *after, stru
 emit_fn string_emit, list_emit, members_emit, stream_emit;
 /* Writes emitter->change, which is CHANGE_BY_PART. */
 void string_emit_part(struct emitter *emitter);
+/* False: string_emit writes the same for this value, whatever was there before. */
+bool string_may_be_patched(struct slice value);
 
 /* Whether two collections that share nothing are small enough to be compared. */
 static inline bool emit_may_compare(const struct items *before, const struct items *after)

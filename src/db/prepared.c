@@ -249,14 +249,29 @@ static void set_decided(struct kv *kv, struct txn_id id, const struct prepared *
     edit_end(kv, &edit, record, version);
 }
 
+/* Of a PREPARE; returns its chunk. */
+static struct slice prepare_read(struct wire *value, struct prepared *out_record)
+{
+    out_record->flags = wire_below(value, FLAGS_END);
+    out_record->home = wire_below(value, PARTITIONS_MAX);
+    lists_read(value, out_record);
+    out_record->chunks = wire_below(value, UINT16_MAX);
+    return wire_text(value);
+}
+
+struct slice prepared_chunk(struct slice value)
+{
+    struct wire wire = wire_of(value);
+    struct prepared record = { 0 };
+    bool is_prepare = wire_number(&wire) == PREPARE;
+    struct slice chunk = prepare_read(&wire, &record);
+    return is_prepare && !wire.has_failed ? chunk : slice_from("");
+}
+
 static bool prepare(struct kv *kv, struct txn_id id, struct wire *value, uint64_t version)
 {
     struct prepared record = { .id = id };
-    record.flags = wire_below(value, FLAGS_END);
-    record.home = wire_below(value, PARTITIONS_MAX);
-    lists_read(value, &record);
-    record.chunks = wire_below(value, UINT16_MAX);
-    struct slice chunk = wire_text(value);
+    struct slice chunk = prepare_read(value, &record);
     size_t bytes = record.list.size + ((record.flags & PREPARED_INLINE) != 0 ? chunk.size : 0);
     struct edit edit = edit_begin(kv, id, /* is_decided= */ false, bytes);
     uint32_t chunks = edit.taken.chunks;

@@ -87,6 +87,8 @@ void prepared_append_forget(struct buffer *body, struct txn_id id);
 /* The hashes of the keys that a body is going to write, if it begins with a COMMIT. */
 struct slice prepared_keys_committed(const struct kv *kv, struct slice body);
 
+/* For effect.c.  The effects that the value of a TRANSACTION brings; perhaps none. */
+struct slice prepared_chunk(struct slice value);
 /* For effect.c.  Effects that are to be applied now are put into `due`.  False, or a broken seal
  * was counted: it is not applied. */
 MUST_USE bool prepared_apply(struct kv *kv, struct slice id, struct slice value, uint64_t version,

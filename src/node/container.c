@@ -32,7 +32,7 @@ enum {
 
 static const uint64_t READ_EVERY_NS = 1000000000;
 
-static uint64_t limit_of(const struct node *node, bool takes_copy);
+static uint64_t limit_of(const struct node *node, const struct config *config, bool takes_copy);
 
 static uint64_t ceiling_of(const struct container *container)
 {
@@ -63,7 +63,8 @@ static uint64_t minus(uint64_t a, uint64_t b)
 static uint64_t shared_bytes(struct node *node)
 {
     budget_update(&node->evict.budget);
-    return minus(node->evict.budget.held.data_bytes, mem_active_bytes());
+    const struct budget *budget = &node->evict.budget;
+    return minus(budget->held.data_bytes, mem_active_bytes() + budget->away_bytes);
 }
 
 /* The kernel counts the pages that the allocator keeps for later as used, but a request can have
@@ -113,7 +114,9 @@ void container_start(struct node *node)
     io_usage_read(&usage);
     node->container.machine_bytes = min_u64(usage.system_memory_bytes, io_addresses_left());
     container_sample(node);
-    uint64_t mebibytes = (node->container.quota.memory_bytes / SEGMENT_SHARE) >> 20;
+    uint64_t memory =
+        config->max_data != 0 ? limit_of(node, config, false) : node->container.quota.memory_bytes;
+    uint64_t mebibytes = (memory / SEGMENT_SHARE) >> 20;
     if (mebibytes != 0 && config->source[CONFIG_ID_aof_segment_size] == SOURCE_DEFAULT) {
         config->aof_segment_size = min_u64(config->aof_segment_size, mebibytes << 20);
     }
@@ -147,7 +150,9 @@ void container_sample(struct node *node)
         container->next_read_ns = now_ns + READ_EVERY_NS;
         quota_read(node);
     }
-    node->shard.keyspace.maxmemory = limit_of(node, /* takes_copy= */ false);
+    node->shard.keyspace.maxmemory = node->config->max_data != 0
+                                         ? node->config->max_data
+                                         : limit_of(node, node->config, /* takes_copy= */ false);
     if (node->server != NULL) {
         container_limit_clients(node);
     }
@@ -159,7 +164,7 @@ void container_sample(struct node *node)
     uint64_t resident = mem_resident_bytes();
     /* Clients give way to the data (clients_most), so their buffers hold no write back. */
     container->uncounted_bytes =
-        minus(active, budget_used(&node->evict.budget) + container->client_bytes);
+        minus(active, budget_memory(&node->evict.budget) + container->client_bytes);
     /* The allocator keeps freed pages for some seconds, and the kernel counts them. */
     if (resident > ceiling_of(container) &&
         resident > active + container->quota.memory_bytes / LAST_SHARE / 2) {
@@ -183,25 +188,31 @@ uint64_t container_memory(const struct node *node)
     return usage.system_memory_bytes;
 }
 
+static uint64_t with_copy(uint64_t limit, bool takes_copy)
+{
+    return UNLIKELY(takes_copy) && limit != 0 && limit < ROOM_UNLIMITED
+               ? limit + max_u64(limit / COPY_SHARE, COPY_BYTES_MIN)
+               : limit;
+}
+
 /* What maxmemory leaves out, the kernel counts, so it holds writes back for as long as it is there.
  * To evict for it would only make more of it: a cache keeps a fixed distance instead. */
-static uint64_t limit_of(const struct node *node, bool takes_copy)
+static uint64_t limit_of(const struct node *node, const struct config *config, bool takes_copy)
 {
     const struct container *container = &node->container;
     uint64_t memory = container->quota.memory_bytes;
-    uint64_t wanted = node->config->maxmemory;
-    if (wanted == 0 && memory != 0) {
-        uint64_t spare = memory / SPARE_SHARE;
-        wanted = memory - (spare > SPARE_BYTES_MIN ? spare : min_u64(SPARE_BYTES_MIN, memory / 2));
+    uint64_t wanted = config->maxmemory;
+    if (wanted == 0 && (memory != 0 || config->max_data != 0)) {
+        uint64_t all = memory != 0 ? memory : container->machine_bytes;
+        uint64_t spare = all / SPARE_SHARE;
+        wanted = all - (spare > SPARE_BYTES_MIN ? spare : min_u64(SPARE_BYTES_MIN, all / 2));
     }
-    if (UNLIKELY(takes_copy) && wanted != 0 && wanted < ROOM_UNLIMITED) {
-        wanted += max_u64(wanted / COPY_SHARE, COPY_BYTES_MIN);
-    }
+    wanted = with_copy(wanted, takes_copy);
     if (memory == 0) {
         return wanted;
     }
     uint64_t highest = ceiling_of(container);
-    if (node->config->maxmemory_policy == MAXMEMORY_NOEVICTION) {
+    if (config->maxmemory_policy == MAXMEMORY_NOEVICTION && config->max_data == 0) {
         highest -= min_u64(container->uncounted_bytes, highest / 2);
     } else {
         highest -= memory / LAST_SHARE;
@@ -210,9 +221,26 @@ static uint64_t limit_of(const struct node *node, bool takes_copy)
 }
 
 /* A full source is somewhat above its limit, and the same keys never take quite the same memory. */
+static bool takes_copy(const struct node *node)
+{
+    return node->evict.budget.room_until_ms > node->shard.now_ms;
+}
+
 uint64_t container_maxmemory(const struct node *node)
 {
-    return limit_of(node, node->evict.budget.room_until_ms > node->shard.now_ms);
+    return limit_of(node, node->config, node->config->max_data == 0 && takes_copy(node));
+}
+
+uint64_t container_max_data(const struct node *node)
+{
+    return UNLIKELY(node->config->max_data != 0)
+               ? with_copy(node->config->max_data, takes_copy(node))
+               : container_maxmemory(node);
+}
+
+uint64_t container_maxmemory_with(const struct node *node, const struct config *config)
+{
+    return limit_of(node, config, /* takes_copy= */ false);
 }
 
 /* The size of all clients' buffers at which the largest is closed at once. */
@@ -228,7 +256,7 @@ static uint64_t clients_most(const struct node *node)
     if (memory == 0) {
         return wanted;
     }
-    uint64_t left = minus(ceiling_of(container), budget_used(&node->evict.budget));
+    uint64_t left = minus(ceiling_of(container), budget_memory(&node->evict.budget));
     return min_u64(wanted, max_u64(left, memory / CLIENTS_SHARE_LAST));
 }
 

@@ -12,6 +12,7 @@
 
 #include "io/io.h"
 
+struct config;
 struct node;
 
 struct container {
@@ -40,5 +41,9 @@ bool container_wants_sample(const struct container *container);
 uint64_t container_memory(const struct node *node);
 /* What counts as maxmemory; 0: no limit. */
 uint64_t container_maxmemory(const struct node *node);
+/* What it would be with these options. */
+uint64_t container_maxmemory_with(const struct node *node, const struct config *config);
+/* At which writes are refused or keys evicted: max-data, or else the same. */
+uint64_t container_max_data(const struct node *node);
 /* Gives the server the limits of its clients, from the options and the node's memory. */
 void container_limit_clients(struct node *node);

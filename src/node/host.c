@@ -16,6 +16,7 @@
 #include "io/threads/io_threads.h"
 #include "node/node.h"
 #include "node/node_load.h"
+#include "node/node_tier.h"
 #include "node/node_tls.h"
 #include "partition/backlog.h"
 #include "partition/snapshot/snapshot_transfer.h"
@@ -79,8 +80,10 @@ static void facts_of_usage(const struct node *node, struct host_facts *out)
     out->memory_used = mem_allocated_bytes();
     out->memory_active = mem_active_bytes();
     out->memory_peak = node->memory_peak > out->memory_used ? node->memory_peak : out->memory_used;
-    out->memory_counted =
-        node->evict.budget.overhead + keyspace_stats(&node->shard.keyspace).data_bytes;
+    struct budget budget = node->evict.budget;
+    budget.held = keyspace_stats(&node->shard.keyspace);
+    out->memory_counted = budget_memory(&budget);
+    node_tier_facts(node, &budget, &out->tier);
     out->memory_in_transit = node->container.transit_bytes;
     out->memory_limit = node->config->maxmemory;
     out->memory_limit_effective = container_maxmemory(node);
@@ -340,7 +343,7 @@ static bool maxclients_ok(const struct node *node, const struct slice *pairs, ui
             !text_to_i64(pairs[i + 1], &wanted) || wanted < 1 || wanted > UINT32_MAX) {
             continue; /* what is wrong in other ways is said by config_set */
         }
-        uint32_t limit = io_connections_limit(node->io, (uint32_t)wanted);
+        uint32_t limit = node_clients_limit(node, node->config, (uint32_t)wanted);
         if (limit < wanted) {
             buffer_printf(error,
                           "ERR CONFIG SET failed (possibly related to argument 'maxclients') - The "
@@ -364,7 +367,10 @@ static void follow_changes(struct node *node, const struct config_changes *chang
         changes->changed[CONFIG_ID_cluster_secret_also]) {
         cluster_change_secret(&node->cluster);
     }
-    if (changes->changed[CONFIG_ID_maxmemory] && config->maxmemory != 0 &&
+    if (changes->changed[CONFIG_ID_maxmemory] || changes->changed[CONFIG_ID_max_data]) {
+        node_tier_follow(node);
+    }
+    if (changes->changed[CONFIG_ID_maxmemory] && config->maxmemory != 0 && config->max_data == 0 &&
         budget_used(&node->evict.budget) > config->maxmemory) {
         log_event(node->log, LOG_WARN, "maxmemory_exceeded",
                   LOG_U64("used", budget_used(&node->evict.budget)),
@@ -445,6 +451,12 @@ static void host_sleep(struct host *host, uint64_t ms)
     }
 }
 
+static uint64_t host_unload(struct host *host)
+{
+    struct node *node = node_of(host);
+    return node->shard.tier != NULL ? tier_unload_all(&node->tier) : 0;
+}
+
 /* Two calls get two times, unless the clock was set back. */
 static uint64_t host_time_us(struct host *host)
 {
@@ -495,6 +507,7 @@ void host_init(struct node *node)
         .pause = host_pause,
         .pause_left_ms = host_pause_left_ms,
         .sleep = host_sleep,
+        .unload = host_unload,
     };
     node->shard.current.faults = node->host.faults;
     tell_services(node);

@@ -6,6 +6,7 @@
  */
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/thresholds.h"
 #include "base/version.h"
 #include "config/config_tls.h"
 #include "io/io.h"
@@ -147,6 +148,7 @@ int main(int argc, char **argv)
     switch (outcome) {
     case CONFIG_SERVE:
         passwords_hide(argc, argv);
+        thresholds.cold_bytes = (uint32_t)config.cold_value_size;
         print(stderr, &config.warnings);
         status = lua_is_sound() ? serve(&config) : EXIT_FAILURE;
         break;

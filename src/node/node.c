@@ -24,6 +24,7 @@
 #include "node/monitor.h"
 #include "node/moving.h"
 #include "node/node_load.h"
+#include "node/node_tier.h"
 #include "node/node_tls.h"
 #include "partition/recovery/recovery.h"
 #include "partition/snapshot/snapshot_transfer.h"
@@ -143,6 +144,9 @@ int node_run_once(struct node *node)
     shard_tick(shard);
     users_file_step(node);
     uint32_t events = handle_events(node);
+    if (UNLIKELY(shard->tier != NULL) && tier_take_reads(&node->tier)) {
+        front_on_cold_reads(&node->dispatch);
+    }
     shard_apply_durable(shard);
     member_step(&node->cluster);
     if (UNLIKELY(node->cluster.has_left)) {
@@ -163,12 +167,18 @@ int node_run_once(struct node *node)
     relief_step(&node->relief);
     defrag_step(&node->defrag);
     evict(node, now_ns);
+    if (UNLIKELY(shard->tier != NULL) && tier_step(&node->tier)) {
+        server_wake_all(node->server);
+    }
     scrub_step(&node->scrub, now_ns);
     if (may_snapshot(node)) {
         snapshots_step(&node->snapshots);
     }
     verify_step(node->cluster.verify);
     node->cluster.role->flush(&node->cluster);
+    if (UNLIKELY(shard->tier != NULL) && !shard->consensus->is_lone) {
+        log_ahead_look(shard);
+    }
     bool is_lingering = must_linger(node, events);
     if (!is_lingering) {
         aof_flush(shard->aof, now_ns);
@@ -230,6 +240,8 @@ static uint32_t handle_events(struct node *node)
             shard_apply_durable(&node->shard);
         } else if (event.kind == IO_EVENT_FILE && event.owner == &node->relief) {
             relief_on_event(&node->relief);
+        } else if (event.kind == IO_EVENT_FILE && event.owner == &node->tier.files) {
+            cold_files_on_event(&node->tier.files, &event);
         } else if (event.kind != IO_EVENT_WAKE && event.owner == node->snapshots.writer) {
             snapshot_writer_on_event(node->snapshots.writer, &event);
         } else if (event.kind != IO_EVENT_WAKE && node->cluster.peers != NULL &&
@@ -261,7 +273,7 @@ static uint64_t next_deadline_ns(const struct node *node)
 {
     bool has_work = server_has_work(node->server) ||
                     (may_expire(node) && expiry_has_work(&node->expiry, &node->shard)) ||
-                    relief_has_work(&node->relief) ||
+                    relief_has_work(&node->relief) || tier_has_work(node->shard.tier) ||
                     (may_snapshot(node) && snapshots_has_work(&node->snapshots)) ||
                     verify_has_work(node->cluster.verify) ||
                     indexes_have_work(node->shard.keyspace.indexes);
@@ -347,7 +359,8 @@ static void free_in_step(struct node *node)
 {
     const struct budget *budget = &node->evict.budget;
     uint64_t bytes = budget->held.memory_bytes;
-    if (bytes > node->keys_bytes && budget->overhead + bytes > budget->limit) {
+    if (bytes > node->keys_bytes &&
+        (budget->is_tiered || budget->overhead + bytes > budget->limit)) {
         relief_free(&node->relief, bytes - node->keys_bytes);
     }
     node->keys_bytes = bytes;
@@ -356,7 +369,7 @@ static void free_in_step(struct node *node)
 static bool configure_eviction(struct node *node)
 {
     const struct config *config = node->config;
-    return evict_configure(&node->evict, container_maxmemory(node),
+    return evict_configure(&node->evict, container_max_data(node),
                            config->maxmemory_policy != MAXMEMORY_NOEVICTION,
                            eviction_of(config->maxmemory_policy));
 }
@@ -395,7 +408,7 @@ static uint8_t memory_percent(struct node *node)
 {
     const struct budget *budget = &node->evict.budget;
     uint8_t percent = leader_hints_percent(budget_used(budget), budget->limit);
-    if (node->config->maxmemory == 0 && percent < MEMORY_AT_LIMIT) {
+    if (node->config->maxmemory == 0 && !budget->is_tiered && percent < MEMORY_AT_LIMIT) {
         return 0; /* a container's limit is news to others only when it is reached */
     }
     return percent > MEMORY_AT_LIMIT && !evict_is_full(&node->evict) ? MEMORY_AT_LIMIT : percent;
@@ -421,6 +434,7 @@ void node_sample_memory(struct node *node)
         node->memory_peak = node->memory_used;
     }
     (void)configure_eviction(node);
+    node_tier_sample(node);
     container_sample_budget(node);
     promises_sample(&node->shard);
     container_sample(node);
@@ -708,13 +722,14 @@ static bool stop_is_complete(struct node *node)
     return true;
 }
 
-/* Waits until no operation of the snapshot writer, of relief, of the scrub or of a copy is under
- * way: their memory must outlive them. */
+/* Waits until no operation of the snapshot writer, of relief, of the scrub, of a copy or of the
+ * tier is under way: their memory must outlive them. */
 static void drain_files(struct node *node)
 {
     struct snapshot_writer *writer = node->snapshots.writer;
     while ((writer != NULL && snapshot_writer_is_busy(writer)) || relief_is_busy(&node->relief) ||
-           scrub_is_busy(&node->scrub) || data_copy_is_busy(node->cluster.forks.copy)) {
+           scrub_is_busy(&node->scrub) || data_copy_is_busy(node->cluster.forks.copy) ||
+           node->tier.files.busy > 0) {
         io_wait(node->io, io_clock_ns(node->io) + NS_PER_S);
         struct io_event event;
         while (io_next(node->io, &event)) {
@@ -726,6 +741,8 @@ static void drain_files(struct node *node)
                 removal_on_event(&node->cluster, &event);
             } else if (event.kind == IO_EVENT_FILE && event.owner == &node->relief) {
                 relief_on_event(&node->relief);
+            } else if (event.kind == IO_EVENT_FILE && event.owner == &node->tier.files) {
+                cold_files_on_event(&node->tier.files, &event);
             } else if (event.kind == IO_EVENT_FILE && event.owner == writer) {
                 snapshot_writer_on_event(writer, &event);
             } else if (event.kind == IO_EVENT_FILE && event.owner == node->shard.aof) {
@@ -751,6 +768,7 @@ static bool close_log(struct node *node)
 
 void node_deinit(struct node *node)
 {
+    tier_stop(&node->tier);
     if (node->is_serving) {
         drain_files(node); /* first: who waits after it drops their events */
     }
@@ -780,6 +798,7 @@ void node_deinit(struct node *node)
         index_sync_free(node->front.index_sync);
         push_free(node->dispatch.push);
         script_engine_free(node->shard.keyspace.scripts);
+        tier_deinit(&node->tier);
         shard_deinit(&node->shard);
         meter_deinit(&node->meter);
     }

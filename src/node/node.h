@@ -27,6 +27,7 @@
 #include "partition/memory/relief.h"
 #include "partition/shard.h"
 #include "partition/snapshot/snapshots.h"
+#include "partition/tier/tier.h"
 #include "repair/scrub/scrub.h"
 #include "request/front/front.h"
 #include "services/audit/audit.h"
@@ -81,6 +82,7 @@ struct node {
     struct defrag defrag;
     struct evict evict;
     struct expiry expiry;
+    struct tier tier; /* with the shard */
     struct container container;
     struct node_rates rates;
     char told_reason[READINESS_REASON_BYTES]; /* why it is not ready, as the manager knows */
@@ -150,7 +152,7 @@ void host_redeliver_follow(struct node *node);
 void host_notify_report(struct node *node);
 void node_tell_keyspace(const struct config *config, struct keyspace *keyspace);
 /* node_start.c: the start in parts, for node_load.c.  What a recovery is to do: */
-struct recovery_options node_recovery_options(const struct node *node);
+struct recovery_options node_recovery_options(struct node *node);
 /* A log that is kept nowhere. */
 MUST_USE int node_open_memory(struct node *node);
 MUST_USE int node_listen(struct node *node, char *error, size_t error_size);

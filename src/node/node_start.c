@@ -23,6 +23,7 @@
 #include "meta/user_list.h"
 #include "node/monitor.h"
 #include "node/node_load.h"
+#include "node/node_tier.h"
 #include "partition/recovery/recovery.h"
 #include "repair/anti_entropy/verify.h"
 #include "request/exec/block/block.h"
@@ -149,7 +150,7 @@ static int note_start(struct node *node, const struct recovery_result *result)
     return data_dir_write(node->cluster.data_dir, meta);
 }
 
-struct recovery_options node_recovery_options(const struct node *node)
+struct recovery_options node_recovery_options(struct node *node)
 {
     return (struct recovery_options){
         .dir = node->config->data_dir,
@@ -160,6 +161,7 @@ struct recovery_options node_recovery_options(const struct node *node)
         .users = buffer_slice(&node->cluster.users),
         .refounds = node->cluster.refounds,
         .threads = io_processors(node->io),
+        .tier = tier_for_start(&node->tier),
     };
 }
 
@@ -440,6 +442,7 @@ int node_loaded(struct node *node, int status, struct recovery_result *result, c
     snapshots_members_written(&node->snapshots, node->cluster.members.index);
     upgrade_start(&node->cluster);
     node_open_pipeline(node);
+    node_tier_start(node);
     start_changes(node, result);
     node_sample_memory(node);
     node->is_serving = true;
@@ -454,11 +457,36 @@ int node_loaded(struct node *node, int status, struct recovery_result *result, c
     return 0;
 }
 
+/* What the options say of clients is what the machine allows from here on. */
+static int fit_maxclients(struct node *node, char *error, size_t error_size)
+{
+    uint32_t wanted = node->config->maxclients;
+    uint32_t limit = node_clients_limit(node, node->config, wanted);
+    if (limit == 0) {
+        (void)snprintf(error, error_size,
+                       "the limit on open files is too low to serve clients: raise 'ulimit -n' "
+                       "(systemd: LimitNOFILE) to more than %d",
+                       IO_DESCRIPTORS_RESERVED + (int)node_tier_descriptors(node, node->config));
+        return -EMFILE;
+    }
+    if (limit < wanted) {
+        node->config->maxclients = limit;
+        log_event(node->log, LOG_WARN, "maxclients_reduced", LOG_U64("wanted", wanted),
+                  LOG_U64("maxclients", limit), LOG_STR("reason", "descriptor limit (ulimit -n)"));
+    }
+    return 0;
+}
+
 /* Recovers, starts what a member needs, and listens for clients. */
 static int node_serve(struct node *node, char *error, size_t error_size)
 {
     const struct config *config = node->config;
     struct recovery_result result = { .records = 0 };
+    /* Now that the number of partitions is known. */
+    int status = config->max_data != 0 ? fit_maxclients(node, error, error_size) : 0;
+    if (status < 0) {
+        return status;
+    }
     meter_init(&node->meter, config->slowlog_log_slower_than, config->slowlog_max_len,
                config->latency_monitor_threshold);
     shard_init(&node->shard, node->io, members_number(node->cluster.meta.node_id),
@@ -470,6 +498,7 @@ static int node_serve(struct node *node, char *error, size_t error_size)
     node_tell_keyspace(config, &node->shard.keyspace);
     node->shard.keyspace.cluster_version = node->cluster.meta.cluster_version;
     node->has_shard = true;
+    node_tier_init(node);
     node->cluster.vitals = vitals_new();
     node_tell(node, "STATUS=loading the data");
     if (node->cluster.meta.is_clustered) {
@@ -480,7 +509,6 @@ static int node_serve(struct node *node, char *error, size_t error_size)
     if (has_data && !is_new && io_processors(node->io) > 0) {
         return node_load_begin(node, error, error_size);
     }
-    int status = 0;
     if (has_data) {
         struct recovery_options options = node_recovery_options(node);
         status =
@@ -489,26 +517,6 @@ static int node_serve(struct node *node, char *error, size_t error_size)
         status = node_open_memory(node);
     }
     return node_loaded(node, status, &result, error, error_size);
-}
-
-/* What the options say of clients is what the machine allows from here on. */
-static int fit_maxclients(struct node *node, char *error, size_t error_size)
-{
-    uint32_t wanted = node->config->maxclients;
-    uint32_t limit = io_connections_limit(node->io, wanted);
-    if (limit == 0) {
-        (void)snprintf(error, error_size,
-                       "the limit on open files is too low to serve clients: raise 'ulimit -n' "
-                       "(systemd: LimitNOFILE) to more than %d",
-                       (int)IO_DESCRIPTORS_RESERVED);
-        return -EMFILE;
-    }
-    if (limit < wanted) {
-        node->config->maxclients = limit;
-        log_event(node->log, LOG_WARN, "maxclients_reduced", LOG_U64("wanted", wanted),
-                  LOG_U64("maxclients", limit), LOG_STR("reason", "descriptor limit (ulimit -n)"));
-    }
-    return 0;
 }
 
 int node_joined(struct node *node, const struct join_welcome *welcome)

@@ -7,6 +7,7 @@
 #include "io/log.h"
 #include "network/peer/peers.h"
 #include "node/node.h"
+#include "node/node_tier.h"
 #include "services/acl/acl.h"
 #include "tls/tls_context.h"
 
@@ -82,7 +83,8 @@ static bool plain_link_next(const struct node *node, uint32_t *at, struct peer_l
 static bool change_is_guarded(void *owner, const struct config *config, struct buffer *error)
 {
     const struct node *node = owner;
-    return node_is_guarded(node, config, &node->acl->users, error);
+    return node_is_guarded(node, config, &node->acl->users, error) &&
+           node_tier_allows(node, config, error);
 }
 
 /* The last check of a CONFIG SET: what passes it is in force. */

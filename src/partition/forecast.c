@@ -7,6 +7,7 @@
 #include "command/wrapped_pop.h"
 #include "replication/consensus.h"
 #include "storage/kv/kv_seal.h"
+#include "storage/kv/kv_stub.h"
 #include "storage/values/items_large.h"
 
 enum { ITEM_FRAMING_BYTES = 8 }; /* that a protocol puts around an item, about */
@@ -77,9 +78,20 @@ static bool is_held(const struct shard *shard, uint32_t partition)
     return !consensus_replica(shard->consensus, partition)->is_vacant;
 }
 
+static struct extent extent_of_stub(const struct kv_entry *stub)
+{
+    struct kv_stub was = kv_stub_of(stub);
+    uint64_t bytes = was.was_shared ? kv_entry_value_size(stub) : 0;
+    return was.items > 0 ? (struct extent){ was.items, bytes / was.items + ITEM_FRAMING_BYTES }
+                         : (struct extent){ bytes, 1 };
+}
+
 static struct extent extent_of(const struct kv *kv, struct slice key)
 {
-    const struct kv_entry *entry = kv_peek(kv, key, kv_hash(kv, key));
+    const struct kv_entry *entry = kv_peek_head(kv, key, kv_hash(kv, key));
+    if (entry != NULL && kv_entry_is_stub(entry)) {
+        return extent_of_stub(entry);
+    }
     /* The pointers of a damaged entry must not be followed. */
     if (entry == NULL || (kv_entry_flags(entry) & KV_ENTRY_SHARED) == 0 ||
         kv_entry_flaw(entry) != 0) {

@@ -14,6 +14,7 @@
 #include "partition/logged_reads.h"
 #include "partition/speculation.h"
 #include "partition/spoiled.h"
+#include "partition/tier/tier.h"
 #include "replication/consensus.h"
 #include "services/push/push.h"
 #include "services/table.h"
@@ -107,7 +108,13 @@ static void run_guarded(struct shard *shard, struct overlay_request *request,
     struct lock_guard guard = lock_guard_of(shard, request->is_write);
     shard->effects.guard = locks_may_be(shard) ? &guard.guard : NULL;
     shard->effects.preparsed = request->preparsed;
+    struct buffer cold = { 0 };
+    shard->effects.cold = request->may_wait_for_disk && shard->tier != NULL ? &cold : NULL;
     run_sealed(&shard->standby, ctx);
+    shard->effects.cold = NULL;
+    request->cold_ticket = UNLIKELY(cold.size > 0)
+                               ? cold_reads_ask(&shard->tier->reads, &cold, /* is_urgent= */ false)
+                               : 0;
     shard->effects.preparsed = NULL;
     shard->effects.guard = NULL;
     request->met = guard.met;
@@ -116,7 +123,8 @@ static void run_guarded(struct shard *shard, struct overlay_request *request,
 
 static bool is_put_back(const struct overlay_request *request)
 {
-    return UNLIKELY(request->met.kind != LOCKED_NOTHING || request->needs_drain);
+    return UNLIKELY(request->met.kind != LOCKED_NOTHING || request->needs_drain ||
+                    request->cold_ticket != 0);
 }
 
 /* The slow log passes over a transaction, but a bundle's scripts are to show. */

@@ -13,8 +13,8 @@
  * nothing behind.  The overlay is then dropped and the requests before it run again: nobody has
  * heard of their first run.
  *
- * A request that comes upon a locked key (locks.h), or turns out to need a drained log, is dropped
- * in the same way.  It is not answered, and the run ends before it.
+ * A request that comes upon a locked key (locks.h), or turns out to need a drained log or a cold
+ * value, is dropped in the same way.  It is not answered, and the run ends before it.
  *
  * Effects that no entry takes go ahead in pieces (pieces.h).  Such a request runs alone.  It then
  * stays unanswered, and nothing of it is done, until overlay_go_on has come to the end.
@@ -41,6 +41,7 @@ struct overlay_request {
     uint32_t voided;                   /* how often its pieces have been void */
     bool is_write, is_logged_read;
     bool is_guest; /* it could run without an overlay, and is postponed if it cannot be logged */
+    bool may_wait_for_disk;
     bool is_beside_pieces; /* another request's are under way in the group */
 
     struct buffer answer;  /* RESP3 */
@@ -51,6 +52,8 @@ struct overlay_request {
     bool is_postponed;     /* nothing was done: it is a guest, or needs pieces beside others */
     bool needs_drain;      /* likewise: it cannot run over unapplied entries */
     struct locked_key met; /* likewise, if it has come upon one */
+    uint32_t
+        cold_ticket; /* likewise, unless 0: values are being read for it (storage/snapshot/cold_reads.h) */
 };
 
 /* The answer of one that has reached for a key of another group.  Nothing was done. */
@@ -63,7 +66,7 @@ uint32_t overlay_home(const struct shard *shard, const struct command *command, 
                       const struct slice *argv);
 
 /* Runs the first of these requests, logs what they did and sees to their answers.  Returns how
- * many: 0 only if the first has met a lock or needs the drain.  Of the others some may be
+ * many: 0 only if the first was put back.  Of the others some may be
  * `is_answered` all the same, and their `answer` is the caller's to free.  The group takes entries,
  * and is drained unless speculation admits the requests; no two of them have the same origin.
  * *out_rest: NULL, or what remains to be done for the one that has run. */

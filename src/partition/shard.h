@@ -51,6 +51,7 @@ struct consensus;
 struct replica;
 struct request_origin;
 struct snapshot_meta;
+struct tier;
 
 /* How the wall clock was set since the start; < 0: back. */
 struct clock_steps {
@@ -84,6 +85,7 @@ struct shard {
     struct backlog *backlog; /* borrowed; NULL: nobody wants the changes */
     uint64_t run; /* random: a standalone node logs no stamps, so a crash ends its history */
 
+    struct tier *tier;             /* borrowed; NULL: no value is cold (tier/tier.h) */
     struct consensus *consensus;   /* `first`, or a member's, which is borrowed */
     struct consensus *first;       /* owned: the group of one that every node begins as */
     struct io_standby standby;     /* a member's */

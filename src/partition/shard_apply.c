@@ -15,6 +15,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "base/order.h"
 #include "base/varint.h"
 #include "cluster/raft/confchange.h"
 #include "command/fetch.h"
@@ -28,6 +29,7 @@
 #include "partition/logged_reads.h"
 #include "partition/settled.h"
 #include "partition/spoiled.h"
+#include "partition/tier/tier.h"
 #include "replication/consensus.h"
 #include "services/push/push.h"
 #include "storage/sessions/spill.h"
@@ -182,6 +184,9 @@ static uint32_t stage_replica(struct shard *shard, struct replica *replica, uint
     if (UNLIKELY(replica->halt_index != 0) && end > replica->halt_index) {
         end = replica->halt_index;
     }
+    if (UNLIKELY(shard->tier != NULL)) {
+        end = min_u64(end, log_ahead_bound(shard, replica));
+    }
     for (uint64_t index = replica->applied + 1;
          index <= end && weight < APPLY_ROUND_MAX && !is_repairing(replica); index++) {
         struct slice bytes = replica_bytes(replica, index);
@@ -244,8 +249,10 @@ void shard_apply_committed(struct shard *shard)
     for (uint32_t i = 0; i < taken_count; i++) {
         struct replica *replica = consensus->replicas[taken[i]];
         run_waiting_reads(shard, replica);
-        bool may_apply = replica->commit_index > replica->applied &&
-                         replica->applied != replica->halt_index && !is_repairing(replica);
+        bool may_apply =
+            replica->commit_index > replica->applied && replica->applied != replica->halt_index &&
+            !is_repairing(replica) &&
+            (shard->tier == NULL || log_ahead_bound(shard, replica) > replica->applied);
         if (may_apply || replica_has_queued(replica) ||
             replica->next_read_id > replica->sent_read_id) {
             consensus_touch(consensus, replica);
@@ -314,7 +321,13 @@ static bool run_write(struct shard *shard, const struct shard_stage *stage, stru
     bool is_good = effects_apply(kv, stage->entry.body, stage->entry.index);
     io_standby_take_back(&shard->standby);
     keyspace_note_prepared(&shard->keyspace, stage->entry.group);
-    if (UNLIKELY(!is_good) && seals_broken != broken && stage->replica != NULL) {
+    /* To effects a value that cannot be read is a missing key, which may be no fault. */
+    bool lacks_value = UNLIKELY(seals_broken != broken) && kv_tier_stats(kv) != NULL &&
+                       kv_tier_stats(kv)->is_unreadable;
+    if (lacks_value && stage->replica == NULL) {
+        return true; /* tier_started sees to it */
+    }
+    if (lacks_value || (UNLIKELY(!is_good) && seals_broken != broken && stage->replica != NULL)) {
         spoiled_partition(shard, stage->entry.group, stage->entry.index);
         return true;
     }

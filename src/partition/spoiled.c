@@ -13,6 +13,7 @@
 #include "services/table.h"
 #include "storage/kv/keyspace.h"
 #include "storage/kv/kv_seal.h"
+#include "storage/kv/kv_tier.h"
 
 typedef bool choice_fn(const struct kv_entry *entry);
 
@@ -37,7 +38,7 @@ static bool spoil_key(const struct command_ctx *ctx, struct slice key, choice_fn
 {
     struct kv *kv = ctx->keyspace->partitions[keyspace_partition(ctx->keyspace, key)];
     uint64_t hash = kv_hash(kv, key);
-    const struct kv_entry *entry = kv_peek(kv, key, hash);
+    const struct kv_entry *entry = kv_peek_head(kv, key, hash);
     if (!is_chosen(entry)) {
         return false;
     }
@@ -88,6 +89,20 @@ static void spoil_destinations(const struct command_ctx *ctx)
 const char spoiled_try_again[] = "TRYAGAIN a key is damaged in the memory of this node; other "
                                  "replicas mend it, or a restart does. Nothing was done";
 
+/* One of its keys is cold, in a file that has failed. */
+static bool lacks_value(const struct command_ctx *ctx)
+{
+    for (struct key_walk walk = { 0 };
+         command_key_next(ctx->command, ctx->argc, ctx->argv, &walk);) {
+        struct slice key = ctx->argv[walk.at];
+        const struct kv *kv = ctx->keyspace->partitions[keyspace_partition(ctx->keyspace, key)];
+        if (kv_is_cold(kv, key, kv_hash(kv, key)) && kv_tier_stats(kv)->is_unreadable) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void spoiled_command(const struct command_ctx *ctx)
 {
     if (MUTANT(MUT_DAMAGE_SERVED)) {
@@ -101,7 +116,13 @@ void spoiled_command(const struct command_ctx *ctx)
                                 "key is damaged in the memory of this node");
         return;
     }
-    if (!spoil(ctx, is_broken)) {
+    bool is_found = spoil(ctx, is_broken);
+    if (!is_found && lacks_value(ctx)) {
+        reply_error(ctx->reply, "TRYAGAIN a value cannot be read from the disk of this node; other "
+                                "replicas mend it, or a restart does. Nothing was done");
+        return;
+    }
+    if (!is_found) {
         (void)spoil(ctx, has_more_seals);
     }
     reply_error(ctx->reply, spoiled_try_again);

@@ -660,6 +660,13 @@ static void prefetch_dirty(const struct consensus *consensus, uint32_t i)
     }
 }
 
+/* To the leader it is a message that was lost. */
+static bool is_too_much(const struct consensus *consensus, const struct replica *replica)
+{
+    return UNLIKELY(consensus->takes_no_entries) && replica->group != GROUP_META &&
+           consensus->message->message.entries_count > 0;
+}
+
 bool consensus_on_frame(struct consensus *consensus, uint64_t link, struct slice body)
 {
     const struct raft_source *source = consensus_source(consensus, link);
@@ -683,7 +690,7 @@ bool consensus_on_frame(struct consensus *consensus, uint64_t link, struct slice
         consensus->message->message.pledge = source->word;
         prefetch_group(consensus, raft_wire_group(body));
         struct replica *replica = consensus_group(consensus, consensus->message->message.group);
-        if (replica != NULL && takes_in(consensus, replica) &&
+        if (replica != NULL && takes_in(consensus, replica) && !is_too_much(consensus, replica) &&
             (consensus_is_its_term(consensus, replica, consensus->message->message.term) ||
              MUTANT(MUT_OLD_GROUP_HEARD))) {
             consensus_step(consensus, replica,

@@ -100,6 +100,7 @@ struct consensus {
     struct buffer *users;
     struct log *log;
     struct consensus_options options;
+    bool takes_no_entries;  /* of other leaders: memory is full (partition/tier/tier.h) */
     bool is_lone;           /* only the seam asks (docs/internals/ARCHITECTURE.md) */
     size_t batch_bytes_max; /* of a command that is logged in parts, all or nothing */
 

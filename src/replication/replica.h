@@ -93,6 +93,7 @@ struct replica {
 
     struct raft_persist persisted; /* scratch: the last output of a durable batch; id 0: none */
     uint64_t queued_bytes;         /* of the queued entries */
+    uint64_t looked_index;         /* for cold values (partition/tier/log_ahead.h) */
     uint64_t counted_bytes;        /* of the window, as counted in consensus->window_bytes */
     uint64_t unhinted_bytes;       /* of entries appended since the last commit hint */
     uint64_t unhinted_joined;      /* the commands that have joined those */

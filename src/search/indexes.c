@@ -313,6 +313,15 @@ bool indexes_have_work(const struct indexes *indexes)
     return !list_is_empty(&indexes->busy);
 }
 
+void indexes_on_cold_reads(struct indexes *indexes)
+{
+    for (uint32_t i = 0; i < indexes->count; i++) {
+        if (indexes->all[i]->upkeep.found.count > 0) {
+            wake(indexes->all[i]);
+        }
+    }
+}
+
 void indexes_retry(struct indexes *indexes)
 {
     for (uint32_t i = 0; i < indexes->count; i++) {

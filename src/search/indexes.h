@@ -104,6 +104,8 @@ struct index_progress local_index_progress(const struct local_index *index);
  * marked keys are still indexed.  True: writers that indexes_delay has held back may try again. */
 bool indexes_step(struct indexes *indexes, bool has_room);
 bool indexes_have_work(const struct indexes *indexes);
+/* Cold values were read: builds go on. */
+void indexes_on_cold_reads(struct indexes *indexes);
 /* Now and then: builds the partitions again in which a key was damaged. */
 void indexes_retry(struct indexes *indexes);
 /* The node has applied the writes that it had missed. */

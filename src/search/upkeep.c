@@ -9,7 +9,7 @@
 #include "base/seal.h"
 #include "search/index/index.h"
 #include "search/result/filter.h"
-#include "storage/kv/keyspace.h"
+#include "storage/snapshot/cold_reads.h"
 
 enum { FREED_MARKS = 8192 };
 enum { JOB_COST = 128 }; /* in the bytes of pace_spend */
@@ -193,8 +193,26 @@ static void clear_run(struct upkeep *upkeep)
     }
 }
 
+/* The next keys that the walk has found are read from the disk together. */
+static void found_ask(struct upkeep *upkeep)
+{
+    const struct keyspace *keyspace = upkeep->shared->keyspace;
+    struct cold_page page = { 0 };
+    for (const struct mark *mark = upkeep->found.first; mark != NULL && !cold_page_is_full(&page);
+         mark = mark->next) {
+        cold_page_add(&page, keyspace, mark->partition, mark_key(mark));
+    }
+    upkeep->cold_asked = page.count;
+    upkeep->cold_ticket = cold_reads_ask(keyspace->cold_reads, &page.keys, /* is_urgent= */ false);
+}
+
 static void found_run(struct upkeep *upkeep)
 {
+    if (UNLIKELY(upkeep->shared->keyspace->cold_reads != NULL) && upkeep->cold_asked == 0) {
+        found_ask(upkeep);
+        return;
+    }
+    upkeep->cold_asked -= upkeep->cold_asked > 0;
     struct mark *mark = marks_take(&upkeep->found);
     upkeep->shared->found--;
     key_index(upkeep, mark);
@@ -209,7 +227,9 @@ bool upkeep_has_job(const struct upkeep *upkeep, enum upkeep_job job)
         return upkeep->marks.count > 0 || has_stale(upkeep, upkeep->now_ms);
     }
     return job == JOB_BUILD ? upkeep->in_phase[BUILD_PENDING] > 0 ||
-                                  (upkeep->found.count > 0 && upkeep->shared->has_room)
+                                  (upkeep->found.count > 0 && upkeep->shared->has_room &&
+                                   cold_reads_are_done(upkeep->shared->keyspace->cold_reads,
+                                                       upkeep->cold_ticket))
                             : index_has_work(upkeep->index.contents);
 }
 

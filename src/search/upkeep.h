@@ -56,8 +56,10 @@ struct upkeep {
     uint32_t in_phase[BUILD_PHASES]; /* partitions */
     uint32_t clearing;               /* the partition that was cleared last */
     struct list in_builders;
-    struct marks found; /* by the walk */
-    uint32_t *unread;   /* owned: how many of those each partition has, with the one being read */
+    struct marks found;   /* by the walk */
+    uint32_t *unread;     /* owned: how many of those each partition has, with the one being read */
+    uint32_t cold_ticket; /* for the values of ... */
+    uint32_t cold_asked;  /* ... so many of the first of those */
 };
 
 static inline enum kv_type upkeep_type(const struct upkeep *upkeep)

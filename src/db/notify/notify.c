@@ -74,7 +74,7 @@ void notify_send(const struct command_ctx *ctx, enum key_event event, struct sli
 
 void notify_send_if_gone(const struct command_ctx *ctx, struct slice key)
 {
-    if (db_look(ctx, key) == NULL) {
+    if (db_look_head(ctx, key) == NULL) {
         notify_send(ctx, NOTIFY_DEL, key);
     }
 }
@@ -106,12 +106,12 @@ void notify_store(struct command_ctx *ctx, enum key_event event, struct slice ke
  * its place comes before that entry, which then finds nothing to report. */
 void notify_send_put(const struct command_ctx *ctx, struct slice key)
 {
-    if (db_look(ctx, key) != NULL) {
+    if (db_look_head(ctx, key) != NULL) {
         return;
     }
     struct command_ctx timeless = *ctx;
     timeless.now_ms = 0;
-    const struct kv_entry *stored = db_look(&timeless, key);
+    const struct kv_entry *stored = db_look_head(&timeless, key);
     if (stored != NULL && kv_entry_is_expired(stored, db_expired_ms(ctx))) {
         notify_send(ctx, NOTIFY_EXPIRED, key);
     } else if (stored != NULL) {

@@ -62,7 +62,7 @@ static inline bool notify_delete(struct command_ctx *ctx, struct slice key)
 /* What the key holds before it is replaced, if anybody may want to know. */
 static inline int notify_type(const struct command_ctx *ctx, struct slice key)
 {
-    const struct kv_entry *entry = notify_is_on(ctx) ? db_look(ctx, key) : NULL;
+    const struct kv_entry *entry = notify_is_on(ctx) ? db_look_head(ctx, key) : NULL;
     return entry != NULL ? (int)kv_entry_type(entry) : NOTIFY_NO_KEY;
 }
 

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/mutant.h"
 #include "base/prefetch.h"
 #include "db/notify/key_messages.h"
 #include "db/overlay/drafts.h"
@@ -301,19 +302,21 @@ static struct note *note_new(struct effects *effects, struct layer *layer, struc
     slice_copy(name, key.name);
     const struct kv_entry *stored = NULL;
     if (!find_unapplied(effects, key, &stored)) {
-        stored = kv_peek(effects->keyspace->partitions[key.partition], key.name, key.hash);
+        stored = kv_peek_head(effects->keyspace->partitions[key.partition], key.name, key.hash);
     }
     uint32_t database = database_of(key.name);
     note_seen(effects, key, /* stored= */ NULL);
     effects->has_seen_all |= database == DATABASE_CATALOG; /* its changes are not reported */
     bool is_origin =
         stored != NULL && !layer_is_cleared(layer, database) && kv_entry_flaw(stored) == 0;
+    /* A stub goes when its value is loaded.  Who has not read that has nothing to differ from. */
+    bool is_cold = stored != NULL && kv_entry_is_stub(stored) && !MUTANT(MUT_OVERLAY_KEEPS_STUB);
     *index_place(overlay, key.name, key.hash) = overlay->count + 1;
     overlay->notes[overlay->count++] = (struct note){
         .key = slice_make(name, key.name.size),
         .hash = key.hash,
-        .stored = stored,
-        .origin = is_origin ? stored : NULL,
+        .stored = is_cold ? NULL : stored,
+        .origin = is_origin && !is_cold ? stored : NULL,
         .writer = effects->writer,
         .partition = key.partition,
     };
@@ -421,8 +424,8 @@ bool effects_reach(struct effects *effects, uint32_t partition, const struct eff
     return is_inside;
 }
 
-const struct kv_entry *effects_find(struct effects *effects, struct effects_key key,
-                                    uint64_t now_ms)
+const struct kv_entry *effects_find_head(struct effects *effects, struct effects_key key,
+                                         uint64_t now_ms)
 {
     if (!effects_reach(effects, key.partition, &key, /* may_change= */ false)) {
         return NULL;
@@ -437,12 +440,41 @@ const struct kv_entry *effects_find(struct effects *effects, struct effects_key 
     }
     const struct kv_entry *stored = NULL;
     if (!find_unapplied(effects, key, &stored)) {
-        stored = kv_find(effects->keyspace->partitions[key.partition], key.name, key.hash, now_ms);
+        stored =
+            kv_find_head(effects->keyspace->partitions[key.partition], key.name, key.hash, now_ms);
     } else if (stored != NULL && (!kv_entry_check(stored) || kv_entry_is_gone(stored, now_ms))) {
         stored = NULL;
     }
     note_seen(effects, key, stored);
     return stored;
+}
+
+/* Nothing leaves memory during a run, so what one reads on the spot has to fit. */
+COLD static const struct kv_entry *find_cold(struct effects *effects, struct effects_key key,
+                                             const struct kv_entry *stub)
+{
+    if (effects->cold != NULL) {
+        if (effects->cold->size < COLD_PAGE_KEYS_MAX * sizeof(struct cold_key)) {
+            cold_keys_add(effects->cold, key.partition, key.hash);
+        }
+        effects->is_outside = true;
+        return NULL;
+    }
+    effects->loaded_bytes += kv_entry_data_bytes(stub);
+    if (!effects_have_room(effects, effects->loaded_bytes)) {
+        return NULL;
+    }
+    const struct kv_entry *entry =
+        kv_peek(effects->keyspace->partitions[key.partition], key.name, key.hash);
+    note_seen(effects, key, entry);
+    return entry;
+}
+
+const struct kv_entry *effects_find(struct effects *effects, struct effects_key key,
+                                    uint64_t now_ms)
+{
+    const struct kv_entry *entry = effects_find_head(effects, key, now_ms);
+    return entry != NULL && kv_entry_is_stub(entry) ? find_cold(effects, key, entry) : entry;
 }
 
 bool effects_have_touched(struct effects *effects, struct effects_key key)

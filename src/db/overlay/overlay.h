@@ -30,7 +30,8 @@
 struct note {
     struct slice key; /* in the arena */
     uint64_t hash;
-    const struct kv_entry *stored; /* the keyspace's, whatever its expiry and seal; or NULL */
+    const struct kv_entry
+        *stored; /* the keyspace's, whatever its expiry and seal; NULL: none, or cold */
     const struct kv_entry *origin; /* the partition's entry that its value is most like; or NULL */
     const struct kv_entry *entry;  /* its own, after effects_finish; NULL: it is deleted */
     uint64_t bytes;                /* that it takes and does not share, trees aside */

@@ -198,7 +198,10 @@ static bool swap_take(void *context, const struct kv_entry *entry)
     struct slice key = kv_entry_key(entry);
     struct effects_key place = { key, keyspace_hash(swapping->effects->keyspace, key),
                                  swapping->partition };
-    if (remote_need_key(swapping->effects, place) && kv_entry_check(entry)) {
+    if (kv_entry_is_stub(entry)) {
+        entry = effects_find(swapping->effects, place, /* now_ms= */ 0);
+    }
+    if (entry != NULL && remote_need_key(swapping->effects, place) && kv_entry_check(entry)) {
         bool is_shared = (kv_entry_flags(entry) & KV_ENTRY_SHARED) != 0;
         swapping->bytes += sizeof(struct swapped) + (is_shared ? key.size : kv_entry_memory(entry));
         swapping->keys[swapping->count++] = (struct swapped){

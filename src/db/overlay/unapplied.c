@@ -138,7 +138,7 @@ enum unapplied_state unapplied_find(const struct unapplied *table, struct slice 
     if (entry == NULL || !kv_entry_has_key(entry, key)) {
         return UNAPPLIED_UNKNOWN;
     }
-    *out_entry = (kv_entry_flags(entry) & KV_ENTRY_TOMBSTONE) != 0 ? NULL : entry;
+    *out_entry = kv_entry_is_tombstone(entry) ? NULL : entry;
     return UNAPPLIED_KNOWN;
 }
 

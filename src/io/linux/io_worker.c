@@ -1,9 +1,10 @@
 /*
- * io_worker.c — two lanes of worker threads and one list of what has ended.
+ * io_worker.c — three lanes of worker threads and one list of what has ended.
  *
  * Idea: the log lane carries the writes that acknowledgements wait for; the bulk lane carries
  * snapshots, one at a time and at a lower priority, so that a gigabyte of them never stands before
- * a log write.  Threads start when there is work and nobody idle to do it, up to the lane's limit.
+ * a log write.  The read lane carries values that clients wait for, as many at once as a disk needs
+ * to be busy.  Threads start when there is work and nobody idle to do it, up to the lane's limit.
  *
  * The cost of a trip matters (every acknowledged write pays it): submitting takes one lock that is
  * hardly ever contended and at most one futex wake; ending takes one compare-and-swap, and the
@@ -15,6 +16,7 @@
 #include "io/linux/io_worker.h"
 
 #include "base/assert.h"
+#include "base/limits.h"
 #include "base/mem.h"
 #include "io/linux/io_file.h"
 
@@ -27,6 +29,7 @@
 enum {
     LOG_THREADS_MAX = 4, /* a write, a sync, a segment being zeroed and one to spare */
     BULK_THREADS_MAX = 1,
+    READ_THREADS_MAX = COLD_READS_MAX,
     /* A tenth of a busy CPU.  Not the lowest: a bulk write may hold a lock of the file system that
      * the log's sync needs, and must be able to get to where it lets go of it. */
     BULK_NICE = 10,
@@ -42,20 +45,22 @@ struct lane {
     uint32_t threads_max;
     int nice;
     pthread_cond_t work;
-    pthread_t threads[LOG_THREADS_MAX];
+    pthread_t threads[READ_THREADS_MAX];
 };
 
 struct io_workers {
     pthread_mutex_t mutex;
     struct lane log;
     struct lane bulk;
+    struct lane read;
     bool stopping;
     _Atomic(struct io_file_op *) done;
     void (*notify)(void *context);
     void *context;
 };
 
-_Static_assert(BULK_THREADS_MAX <= LOG_THREADS_MAX, "struct lane has room for LOG_THREADS_MAX");
+_Static_assert(BULK_THREADS_MAX <= READ_THREADS_MAX && LOG_THREADS_MAX <= READ_THREADS_MAX,
+               "struct lane has room for READ_THREADS_MAX");
 
 static void lane_start_thread(struct lane *lane);
 static void lane_join(struct lane *lane);
@@ -79,6 +84,7 @@ struct io_workers *io_workers_new(void (*notify)(void *context), void *context)
     ASSERT(failed == 0);
     lane_init(&workers->log, workers, LOG_THREADS_MAX, 0);
     lane_init(&workers->bulk, workers, BULK_THREADS_MAX, BULK_NICE);
+    lane_init(&workers->read, workers, READ_THREADS_MAX, 0);
     workers->notify = notify;
     workers->context = context;
     return workers;
@@ -91,13 +97,16 @@ void io_workers_free(struct io_workers *workers)
     (void)pthread_mutex_unlock(&workers->mutex);
     lane_join(&workers->log);
     lane_join(&workers->bulk);
+    lane_join(&workers->read);
     (void)pthread_mutex_destroy(&workers->mutex);
     mem_free(workers);
 }
 
 void io_workers_submit(struct io_workers *workers, struct io_file_op *op)
 {
-    struct lane *lane = (op->flags & IO_FILE_BULK) != 0 ? &workers->bulk : &workers->log;
+    struct lane *lane = (op->flags & IO_FILE_BULK) != 0      ? &workers->bulk
+                        : (op->flags & IO_FILE_AWAITED) != 0 ? &workers->read
+                                                             : &workers->log;
     op->next = NULL;
     (void)pthread_mutex_lock(&workers->mutex);
     if (lane->first == NULL) {

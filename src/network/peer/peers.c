@@ -583,6 +583,14 @@ void peers_frame_end(struct peers *peers, uint64_t id, size_t body_size)
     link_frame_end(peers->framing, body_size);
 }
 
+void peers_pause(struct peers *peers, uint64_t id, bool pauses)
+{
+    struct peer_link *link = link_find(peers, id);
+    if (link != NULL && link->socket != NULL) {
+        (pauses ? io_recv_pause : io_recv_resume)(peers->io, link->socket);
+    }
+}
+
 void peers_close(struct peers *peers, uint64_t id)
 {
     struct peer_link *link = link_find(peers, id);

@@ -199,6 +199,8 @@ bool peers_has_work(const struct peers *peers);
  * follows; or 0 when there are too many links. */
 uint64_t peers_dial(struct peers *peers, const char *host, uint16_t port, enum peer_channel channel,
                     uint64_t number);
+/* Stops reading from a link, or goes on.  Frames that have arrived are still handed out. */
+void peers_pause(struct peers *peers, uint64_t link, bool pauses);
 /* Ends a link.  What was queued and not flushed is lost.  DOWN follows. */
 void peers_close(struct peers *peers, uint64_t link);
 /* Ends all links that are not encrypted. */

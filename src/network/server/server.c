@@ -200,6 +200,17 @@ void server_wake_all(struct server *server)
     }
 }
 
+void server_wake_if(struct server *server, bool (*is_due)(struct conn *conn, void *context),
+                    void *context)
+{
+    for (struct conn *conn = server->suspended.first, *next = NULL; conn != NULL; conn = next) {
+        next = conn->links[CONN_LIST_SUSPENDED].next;
+        if (is_due(conn, context)) {
+            conn_wake(conn);
+        }
+    }
+}
+
 void server_flush(struct server *server)
 {
     ASSERT(server->passes == 0);

@@ -116,6 +116,8 @@ struct conn *server_next_resumable(struct server *server);
 void server_hold(struct server *server, bool hold);
 /* Wakes the suspended connections, in the order in which they were suspended. */
 void server_wake_all(struct server *server);
+void server_wake_if(struct server *server, bool (*is_due)(struct conn *conn, void *context),
+                    void *context);
 /* While throttled, a connection may have only a few dozen deferred requests: the place where they
  * wait is filling up, and what is left of it is for everybody. */
 void server_throttle(struct server *server, bool is_on);
@@ -341,6 +343,8 @@ struct conn_order {
     uint32_t selecting;   /* open EXECs that change the connection */
     uint32_t lookups;     /* requests that wait for the code of a script */
     uint32_t publishing;  /* of `owed`: PUBLISHes that wait for other nodes */
+    uint32_t cold_ticket; /* for the cold values (request/front/cold.c) ... */
+    uint8_t cold_read;    /* ... of so many of its next requests */
     uint8_t queries;      /* searches under way (request/exec/query/queries.h) */
     uint8_t parking;      /* enum conn_parking */
     bool has_met_pause;   /* since stopped_ms */

@@ -5,6 +5,7 @@
 
 #include "base/endian.h"
 #include "base/features.h"
+#include "base/order.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
 #include "search/indexes.h"
@@ -59,6 +60,32 @@ static uint64_t scale(uint64_t bytes, uint64_t part, uint64_t whole)
     return (uint64_t)((unsigned __int128)bytes * part / whole);
 }
 
+static uint64_t staying_bytes(const struct budget *budget)
+{
+    return budget->overhead + budget->staying_bytes;
+}
+
+/* Keys that go take their share of what stays in memory along. */
+static uint64_t tiered_used(const struct budget *budget)
+{
+    uint64_t data = budget->held.data_bytes, staying = staying_bytes(budget);
+    if (budget->staying_max == 0) {
+        return data;
+    }
+    if (staying <= budget->staying_max) {
+        return max_u64(data, scale(budget->limit, staying, budget->staying_max));
+    }
+    uint64_t of_keys = budget->staying_bytes + budget->index_bytes + 1;
+    uint64_t excess = scale(data, min_u64(staying - budget->staying_max, of_keys), of_keys);
+    return max_u64(data, budget->limit + excess + 1);
+}
+
+uint64_t budget_used(const struct budget *budget)
+{
+    return UNLIKELY(budget->is_tiered) ? tiered_used(budget)
+                                       : budget->overhead + budget->held.data_bytes;
+}
+
 /* A key that goes takes its share of the indexes along. */
 uint64_t budget_excess(const struct budget *budget)
 {
@@ -67,6 +94,9 @@ uint64_t budget_excess(const struct budget *budget)
         return 0;
     }
     uint64_t excess = used - budget->limit;
+    if (budget->is_tiered) {
+        return excess;
+    }
     return excess -
            scale(excess, budget->index_bytes, budget->index_bytes + budget->held.data_bytes + 1);
 }
@@ -265,7 +295,12 @@ uint64_t budget_room(const struct budget *budget, uint32_t partition, bool may_e
 {
     uint64_t room = ROOM_UNLIMITED;
     if (budget->limit != 0) {
-        room = lower_room(room, budget->limit, may_evict ? budget->overhead : budget_used(budget));
+        room = lower_room(room, budget->limit,
+                          may_evict ? budget_overhead(budget) : budget_used(budget));
+    }
+    if (budget->is_tiered && budget->staying_max != 0) {
+        room = lower_room(room, budget->staying_max,
+                          may_evict ? budget->overhead : staying_bytes(budget));
     }
     for (uint32_t i = 0; i < budget->quotas_count; i++) {
         const struct quota *quota = &budget->quotas[i];

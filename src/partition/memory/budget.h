@@ -6,6 +6,9 @@
  * process has allocated is overhead, which is sampled a few times a second.  Requests and replies
  * on their way are left out, so that one client's traffic costs nobody a key or a write.
  *
+ * With `max-data` (tier/tier.h) the limit is of the data alone, in memory or not.  The node is also
+ * full when the overhead and the data that cannot leave memory come near `maxmemory`.
+ *
  * Only leaders can keep data away from a member or take it from there.  So a member with a limit
  * gives each other one a quota for the partitions that both hold.  A quota is a level, not an
  * amount to be removed: it stays right while deletions are on their way, and when the member stands
@@ -30,8 +33,12 @@ struct quota {
 };
 
 struct budget {
-    struct shard *shard; /* borrowed */
-    uint64_t limit;      /* maxmemory; 0: none */
+    struct shard *shard;    /* borrowed */
+    uint64_t limit;         /* maxmemory, or max-data; 0: none */
+    bool is_tiered;         /* it is the latter; then ... */
+    uint64_t staying_bytes; /* ... so much data cannot leave memory, ... */
+    uint64_t staying_max;   /* ... and with the overhead it may come to this; 0: to anything */
+    uint64_t away_bytes;    /* of the data: not in memory */
     uint64_t overhead;
     uint64_t index_bytes;     /* the part of that which search indexes take */
     uint64_t room_until_ms;   /* so long the node takes a copy; a standby: UINT64_MAX */
@@ -53,9 +60,18 @@ void budget_sample(struct budget *budget, uint64_t allocated, uint64_t request_b
 void budget_note_indexes(struct budget *budget, uint64_t bytes);
 /* Brings `held` up to date; cheap when nothing was written. */
 void budget_update(struct budget *budget);
-static inline uint64_t budget_used(const struct budget *budget)
+/* Of the limit.  With a tier: the data, or more if memory is the fuller of the two. */
+uint64_t budget_used(const struct budget *budget);
+/* Of maxmemory. */
+static inline uint64_t budget_memory(const struct budget *budget)
 {
-    return budget->overhead + budget->held.data_bytes;
+    uint64_t data = budget->held.data_bytes;
+    return budget->overhead + (data > budget->away_bytes ? data - budget->away_bytes : 0);
+}
+/* The part of budget_used which is no data. */
+static inline uint64_t budget_overhead(const struct budget *budget)
+{
+    return budget->is_tiered ? 0 : budget->overhead;
 }
 /* Bytes of data that this node has too many. */
 uint64_t budget_excess(const struct budget *budget);

@@ -200,9 +200,9 @@ static bool load_candidate(struct recovery *recovery, const struct snapshot_file
     struct keyspace *keyspace = &recovery->shard->keyspace;
     struct snapshot_meta meta;
     struct snapshot_report report;
-    enum snapshot_check check =
-        snapshot_load(recovery->io, recovery->options->dir, file, recovery->options->meta->identity,
-                      keyspace->partitions[file->group], &recovery->aux, &meta, &report);
+    enum snapshot_check check = snapshot_load_tiered(
+        recovery->io, recovery->options->dir, file, recovery->options->meta->identity,
+        keyspace->partitions[file->group], recovery->options->tier, &recovery->aux, &meta, &report);
     if (check == SNAPSHOT_GOOD) {
         recovery->file_bytes = report.offset;
         return take_candidate(recovery, file, &meta);

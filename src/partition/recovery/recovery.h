@@ -16,6 +16,7 @@
 #include "partition/shard.h"
 #include "replication/consensus.h"
 #include "storage/data_dir.h"
+#include "storage/snapshot/snapshot.h"
 
 #include <stdbool.h>
 
@@ -33,6 +34,7 @@ struct recovery_options {
     bool refounds;                      /* a member begins a new cluster with what it has */
     uint32_t threads;                   /* that share the work; 0 and 1: only the caller's */
     struct recovery_progress *progress; /* NULL: nobody looks */
+    struct snapshot_tier tier;
 };
 
 /* How far a recovery is; any thread may look. */

@@ -17,6 +17,7 @@
 #include "io/log.h"
 #include "partition/snapshot/group_aux.h"
 #include "partition/snapshot/snapshot_transfer_internal.h"
+#include "partition/tier/tier.h"
 #include "replication/consensus.h"
 #include "replication/raft_wire.h"
 #include "storage/snapshot/snapshot_block.h"
@@ -44,6 +45,14 @@ struct snapshot_transfers *snapshot_transfers_new(struct shard *shard, struct pe
     transfers->dir = dir;
     transfers->identity = identity;
     return transfers;
+}
+
+static void view_end(struct fetch *fetch)
+{
+    if (fetch->view != NULL) {
+        kv_view_end(fetch->view);
+        fetch->view = NULL;
+    }
 }
 
 /* Waits until no operation of the writer is under way: its memory must outlive them. */
@@ -74,9 +83,7 @@ void snapshot_transfers_free(struct snapshot_transfers *transfers)
             drain_writer(transfers, fetch->writer);
             snapshot_writer_free(fetch->writer);
         }
-        if (fetch->view != NULL) {
-            kv_view_end(fetch->view);
-        }
+        view_end(fetch);
         delta_taker_free(fetch->taker);
         if (fetch->kv != NULL) {
             kv_free(fetch->kv);
@@ -99,9 +106,22 @@ static void fetch_progress(struct snapshot_transfers *transfers, struct fetch *f
     fetch->deadline_ns = stall_ns(transfers);
 }
 
-static struct fetch *fetch_free_place(struct snapshot_transfers *transfers)
+/* A file that was given up is being removed.  The next fetch might have the same name for its own. */
+static bool is_tidying(const struct snapshot_transfers *transfers)
 {
     for (uint32_t i = 0; i < TRANSFERS_MAX; i++) {
+        const struct fetch *fetch = &transfers->fetches[i];
+        if (fetch->state == FETCH_FREE && fetch->writer != NULL &&
+            snapshot_writer_state(fetch->writer) != SNAPSHOT_IDLE) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static struct fetch *fetch_free_place(struct snapshot_transfers *transfers)
+{
+    for (uint32_t i = 0; i < TRANSFERS_MAX && !is_tidying(transfers); i++) {
         if (transfers->fetches[i].state == FETCH_FREE) {
             return &transfers->fetches[i];
         }
@@ -142,7 +162,7 @@ static bool may_take_delta(const struct snapshot_transfers *transfers, const str
 {
     uint32_t group = fetch->partition;
     uint64_t keys = kv_stats(transfers->shard->keyspace.partitions[group])->keys;
-    return keys > 0 && keys <= DELTA_KEYS_MAX &&
+    return keys > 0 && keys <= DELTA_KEYS_MAX && transfers->shard->tier == NULL &&
            shard_applied(transfers->shard, group) <
                fetch->wanted_index + (fetch->replica->width > 1) &&
            !transfers->shard->groups[group].is_damaged && !transfers->wants_whole[group] &&
@@ -170,6 +190,40 @@ static void fetch_ask(struct snapshot_transfers *transfers, struct fetch *fetch)
     fetch->state = FETCH_RECEIVING;
     fetch_progress(transfers, fetch);
     log_event(transfers->log, LOG_DEBUG, "snapshot_asked", LOG_U64("group", fetch->partition));
+}
+
+static struct snapshot_writer *writer_of(struct snapshot_transfers *transfers, struct fetch *fetch)
+{
+    if (fetch->writer == NULL) {
+        fetch->writer = snapshot_writer_new(transfers->shard->io, transfers->dir);
+    }
+    fetch->meta.aux = buffer_slice(&fetch->aux);
+    fetch->meta.sequence = aof_recorded(transfers->shard->aof);
+    return fetch->writer;
+}
+
+static bool is_fed(const struct fetch *fetch)
+{
+    return fetch->cold.kv != NULL;
+}
+
+static void feed_begin(struct snapshot_transfers *transfers, struct fetch *fetch)
+{
+    struct tier *tier = transfers->shard->tier;
+    fetch->allowance = (int64_t)tier_spare_bytes(tier);
+    fetch->cold = cold_load_begin(fetch->kv, &fetch->allowance);
+    snapshot_writer_keep_open(writer_of(transfers, fetch), &tier->files);
+    snapshot_writer_begin(fetch->writer, &fetch->meta, /* view= */ NULL);
+}
+
+static void feed(struct snapshot_transfers *transfers, struct fetch *fetch, struct slice block,
+                 uint32_t entries)
+{
+    cold_load_block(&fetch->cold, block);
+    if (snapshot_writer_feed(fetch->writer, block, entries) > LINK_QUEUE_BYTES) {
+        fetch->is_paused = true;
+        peers_pause(transfers->peers, fetch->link, true);
+    }
 }
 
 static bool fetch_on_begin(struct snapshot_transfers *transfers, struct fetch *fetch,
@@ -229,7 +283,8 @@ static bool fetch_on_piece(struct fetch *fetch, struct slice piece)
     return true;
 }
 
-static bool fetch_on_block(struct fetch *fetch, struct slice body)
+static bool fetch_on_block(struct snapshot_transfers *transfers, struct fetch *fetch,
+                           struct slice body)
 {
     if (!fetch->has_begun || fetch->kv == NULL || body.size < BLOCK_HEADER_BYTES) {
         return false;
@@ -245,6 +300,9 @@ static bool fetch_on_block(struct fetch *fetch, struct slice body)
     fetch->entries += entries;
     fetch->digest = digest_add(fetch->digest, crc32c(0, block.data, block.size));
     bool is_good = snapshot_block_load(fetch->kv, block, entries);
+    if (is_good && is_fed(fetch)) {
+        feed(transfers, fetch, block, entries);
+    }
     buffer_free(&fetch->pieces);
     return is_good;
 }
@@ -256,13 +314,12 @@ static void fetch_keep(struct snapshot_transfers *transfers, struct fetch *fetch
         fetch->state = FETCH_ENDING; /* the members stand in the meta file; or nothing is kept */
         return;
     }
-    if (fetch->writer == NULL) {
-        fetch->writer = snapshot_writer_new(transfers->shard->io, transfers->dir);
+    if (is_fed(fetch)) {
+        snapshot_writer_feed_end(writer_of(transfers, fetch), &fetch->meta);
+    } else {
+        fetch->view = kv_view_begin(fetch->kv);
+        snapshot_writer_begin(writer_of(transfers, fetch), &fetch->meta, fetch->view);
     }
-    fetch->meta.aux = buffer_slice(&fetch->aux);
-    fetch->meta.sequence = aof_recorded(transfers->shard->aof);
-    fetch->view = kv_view_begin(fetch->kv);
-    snapshot_writer_begin(fetch->writer, &fetch->meta, fetch->view);
     fetch->state = FETCH_WRITING;
     log_event(transfers->log, LOG_DEBUG, "snapshot_writing", LOG_U64("group", fetch->partition));
 }
@@ -302,9 +359,13 @@ static void fetch_on_frame(struct snapshot_transfers *transfers, struct fetch *f
             fetch_end(transfers, fetch, jobs_keep_own(transfers, fetch) ? FETCHED : FETCH_REFUSED);
             return;
         }
+        if (is_good && fetch->kv != NULL && !fetch->is_delta &&
+            tier_is_on(transfers->shard->tier)) {
+            feed_begin(transfers, fetch);
+        }
         break;
     case PEER_FRAME_SNAPSHOT_BLOCK:
-        is_good = fetch_on_block(fetch, event->body);
+        is_good = fetch_on_block(transfers, fetch, event->body);
         break;
     case PEER_FRAME_SNAPSHOT_PIECE:
         is_good = fetch_on_piece(fetch, event->body);
@@ -403,19 +464,30 @@ static void deltas_log(struct snapshot_transfers *transfers)
 
 /* ── writing and handing over ────────────────────────────────────────────────────────────────── */
 
+static bool is_writing(const struct fetch *fetch)
+{
+    return fetch->state == FETCH_WRITING || (fetch->state == FETCH_RECEIVING && is_fed(fetch));
+}
+
 static void fetch_write(struct snapshot_transfers *transfers, struct fetch *fetch)
 {
     switch (snapshot_writer_state(fetch->writer)) {
     case SNAPSHOT_READY:
         snapshot_writer_step(fetch->writer, WRITE_STEP_ENTRIES);
         fetch_progress(transfers, fetch);
+        if (fetch->is_paused) {
+            fetch->is_paused = false;
+            peers_pause(transfers->peers, fetch->link, false);
+        }
         break;
     case SNAPSHOT_WAITING:
         break;
     case SNAPSHOT_DONE:
+        if (is_fed(fetch)) {
+            cold_load_end(&fetch->cold, snapshot_writer_take_file(fetch->writer));
+        }
         fetch->meta = snapshot_writer_take(fetch->writer);
-        kv_view_end(fetch->view);
-        fetch->view = NULL;
+        view_end(fetch);
         fetch->state = FETCH_ENDING;
         log_event(transfers->log, LOG_DEBUG, "snapshot_written",
                   LOG_U64("group", fetch->partition));
@@ -423,8 +495,7 @@ static void fetch_write(struct snapshot_transfers *transfers, struct fetch *fetc
     case SNAPSHOT_FAILED:
     case SNAPSHOT_IDLE:
         (void)snapshot_writer_take(fetch->writer);
-        kv_view_end(fetch->view);
-        fetch->view = NULL;
+        view_end(fetch);
         fetch_fail(transfers, fetch, "the snapshot file cannot be written");
         break;
     }
@@ -449,6 +520,9 @@ static void fetch_end(struct snapshot_transfers *transfers, struct fetch *fetch,
     bool is_good = result == FETCHED;
     if (fetch->link != 0) {
         peers_close(transfers->peers, fetch->link);
+    }
+    if (fetch->state == FETCH_RECEIVING && is_fed(fetch)) {
+        snapshot_writer_cancel(fetch->writer);
     }
     delta_taker_free(fetch->taker);
     if (fetch->kv != NULL) {
@@ -477,13 +551,7 @@ static void fetch_fail(struct snapshot_transfers *transfers, struct fetch *fetch
               LOG_U64("group", fetch->partition),
               LOG_STR("from", members_id(transfers->members, fetch->from)),
               LOG_STR("reason", reason));
-    if (fetch->state == FETCH_WRITING && fetch->view != NULL) {
-        drain_writer(transfers, fetch->writer);
-        snapshot_writer_free(fetch->writer);
-        fetch->writer = NULL;
-        kv_view_end(fetch->view);
-        fetch->view = NULL;
-    }
+    ASSERT(fetch->view == NULL); /* while it writes that, only the writer can fail */
     fetch_end(transfers, fetch, FETCH_FAILED);
 }
 
@@ -545,6 +613,12 @@ void snapshot_transfers_on_event(struct snapshot_transfers *transfers, const str
     snapshot_writer_on_event(event->owner, event);
 }
 
+static bool has_tidied(const struct fetch *fetch)
+{
+    return fetch->state == FETCH_FREE && fetch->writer != NULL &&
+           snapshot_writer_state(fetch->writer) == SNAPSHOT_FAILED;
+}
+
 void snapshot_transfers_step(struct snapshot_transfers *transfers)
 {
     uint64_t now_ns = io_clock_ns(transfers->shard->io);
@@ -554,8 +628,10 @@ void snapshot_transfers_step(struct snapshot_transfers *transfers)
             fetch_copy(transfers, fetch);
         } else if (fetch->state == FETCH_CHECKING) {
             fetch_check(transfers, fetch);
-        } else if (fetch->state == FETCH_WRITING) {
+        } else if (is_writing(fetch)) {
             fetch_write(transfers, fetch);
+        } else if (has_tidied(fetch)) {
+            (void)snapshot_writer_take(fetch->writer);
         }
         if (fetch->state == FETCH_ENDING) {
             fetch_hand_over(transfers, fetch);
@@ -597,13 +673,14 @@ void snapshot_transfers_go_on(struct snapshot_transfers *transfers)
 
 bool snapshot_transfers_has_work(const struct snapshot_transfers *transfers)
 {
-    bool has_jobs = jobs_have_work(transfers);
+    bool has_jobs = jobs_have_work(transfers) && !is_tidying(transfers);
     bool is_limited = rate_limiter_deadline_ns(&transfers->limiter) != UINT64_MAX;
     for (uint32_t i = 0; i < TRANSFERS_MAX; i++) {
         const struct fetch *fetch = &transfers->fetches[i];
         const struct sending *sending = &transfers->sendings[i];
-        bool may_write = fetch->state == FETCH_WRITING &&
-                         snapshot_writer_state(fetch->writer) != SNAPSHOT_WAITING;
+        bool may_write =
+            has_tidied(fetch) ||
+            (is_writing(fetch) && snapshot_writer_state(fetch->writer) != SNAPSHOT_WAITING);
         bool may_read = fetch_may_copy(transfers, fetch) || fetch->state == FETCH_CHECKING;
         bool may_send = !is_limited && sending_is_ready(transfers, sending);
         bool may_begin = fetch->state == FETCH_FREE && has_jobs;
@@ -616,8 +693,9 @@ bool snapshot_transfers_has_work(const struct snapshot_transfers *transfers)
 
 uint64_t snapshot_transfers_deadline_ns(const struct snapshot_transfers *transfers)
 {
-    uint64_t deadline_ns =
-        transfers->stats.fetching < TRANSFERS_MAX ? jobs_deadline_ns(transfers) : UINT64_MAX;
+    uint64_t deadline_ns = transfers->stats.fetching < TRANSFERS_MAX && !is_tidying(transfers)
+                               ? jobs_deadline_ns(transfers)
+                               : UINT64_MAX;
     uint64_t next_ns = rate_limiter_deadline_ns(&transfers->limiter);
     for (uint32_t i = 0; i < TRANSFERS_MAX; i++) {
         const struct fetch *fetch = &transfers->fetches[i];

@@ -29,6 +29,7 @@
 #include "meta/user_list.h"
 #include "partition/shard.h"
 #include "partition/snapshot/snapshot_transfer.h"
+#include "storage/snapshot/cold_load.h"
 #include "storage/snapshot/snapshot.h"
 #include "storage/snapshot/snapshot_delta.h"
 
@@ -98,6 +99,10 @@ struct fetch {
     struct kv_view *view;
     uint64_t deadline_ns;
     uint64_t bytes; /* both ways */
+
+    struct cold_load cold;      /* with a kv: the writer is fed as blocks come */
+    _Atomic(int64_t) allowance; /* of that */
+    bool is_paused;             /* its link */
 
     struct delta_taker *taker; /* owned; from the offer until it is declined, or checked */
     bool is_delta;             /* the sender has agreed */

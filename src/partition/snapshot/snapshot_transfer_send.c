@@ -282,7 +282,8 @@ static bool block_fill(struct snapshot_transfers *transfers, struct sending *sen
 bool sending_is_ready(const struct snapshot_transfers *transfers, const struct sending *sending)
 {
     return sending->link != 0 && !sending->is_ended && !sending->awaits_outline &&
-           peers_queued_bytes(transfers->peers, sending->link) <= LINK_QUEUE_BYTES;
+           peers_queued_bytes(transfers->peers, sending->link) <= LINK_QUEUE_BYTES &&
+           (sending->view == NULL || sending->block_at > 0 || kv_view_is_ready(sending->view));
 }
 
 /* Reads some more, and sends a block when it is full; or the end. */

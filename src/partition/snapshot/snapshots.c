@@ -8,6 +8,7 @@
 #include "io/log.h"
 #include "partition/recovery/recovery.h"
 #include "partition/snapshot/group_aux.h"
+#include "partition/tier/tier.h"
 #include "replication/consensus.h"
 
 #include <errno.h>
@@ -23,7 +24,8 @@ struct log_rules {
     /* Both generations of files are needed, since no peer could make up for the newest.  So a new
      * file has to have a new index. */
     bool needs_older;
-    bool (*needs_file)(const struct shard *shard, uint32_t partition);
+    bool (*needs_file)(const struct shard *shard, uint32_t partition); /* in a round */
+    bool (*may_have_file)(const struct shard *shard, uint32_t partition);
     /* Notes where in the log the view stands, and among which members. */
     void (*place)(struct snapshots *snapshots, struct raft_config *out_config);
     void (*release)(struct snapshots *snapshots);
@@ -34,6 +36,7 @@ static bool awaits_index(const struct snapshots *snapshots);
 static void round_finish(struct snapshots *snapshots);
 static void release_step(struct snapshots *snapshots);
 static void group_begin_next(struct snapshots *snapshots);
+static void single_begin(struct snapshots *snapshots);
 static void group_write(struct snapshots *snapshots);
 static void view_begin(struct snapshots *snapshots, const struct group *group);
 static uint64_t first_unapplied(const struct shard *shard, uint32_t number);
@@ -122,17 +125,27 @@ void snapshots_step(struct snapshots *snapshots)
         release_step(snapshots);
     }
     schedule_count_log(&snapshots->schedule);
-    if (!snapshots->is_running) {
-        if (snapshots->shard->timer_ms < snapshots->retry_at_ms ||
-            !schedule_is_due(&snapshots->schedule)) {
-            return;
-        }
+    if (!snapshots->is_running && snapshots->shard->timer_ms >= snapshots->retry_at_ms &&
+        schedule_is_due(&snapshots->schedule)) {
         int started = snapshots_start(snapshots);
         ASSERT(started == 0);
     }
+    struct tier *tier = snapshots->shard->tier;
+    if (LIKELY(!snapshots->is_running && snapshots->view == NULL && tier == NULL)) {
+        return;
+    }
+    if (tier != NULL && snapshots->view != NULL) {
+        uint64_t done = snapshot_writer_progress(snapshots->writer);
+        tier_note_saving(tier, snapshots->group,
+                         (uint32_t)(50 * done / (snapshots->view_bytes + 1)));
+    }
     switch (snapshot_writer_state(snapshots->writer)) {
-    case SNAPSHOT_IDLE:
-        if (snapshots->view == NULL) {
+    case SNAPSHOT_IDLE: /* a round and single files take turns */
+        if (snapshots->view == NULL && tier != NULL && tier->wants_file &&
+            !(snapshots->is_running && snapshots->is_single)) {
+            single_begin(snapshots);
+        }
+        if (snapshots->view == NULL && snapshots->is_running) {
             group_begin_next(snapshots);
         }
         if (snapshots->view != NULL) {
@@ -153,7 +166,7 @@ void snapshots_step(struct snapshots *snapshots)
 
 bool snapshots_has_work(const struct snapshots *snapshots)
 {
-    if (!snapshots->is_running) {
+    if (!snapshots->is_running && snapshots->view == NULL) {
         return false;
     }
     switch (snapshot_writer_state(snapshots->writer)) {
@@ -180,18 +193,37 @@ static bool is_stale(const struct group *group, uint64_t applied)
 static bool lone_needs_file(const struct shard *shard, uint32_t partition)
 {
     const struct group *group = &shard->groups[partition];
-    return group->last_index + group->applied > 0 &&
-           (is_stale(group, group->applied) || group->needed_sequence != UINT64_MAX);
+    return is_stale(group, group->applied) || group->needed_sequence != UINT64_MAX;
+}
+
+static bool lone_may_have_file(const struct shard *shard, uint32_t partition)
+{
+    return shard->groups[partition].last_index + shard->groups[partition].applied > 0;
 }
 
 /* A file that is wanted anew takes the place of that with the same index. */
 static bool raft_needs_file(const struct shard *shard, uint32_t partition)
 {
-    const struct group *group = &shard->groups[partition];
+    return is_stale(&shard->groups[partition], shard_applied(shard, partition));
+}
+
+static bool raft_may_have_file(const struct shard *shard, uint32_t partition)
+{
     const struct replica *replica = consensus_replica(shard->consensus, partition);
     uint64_t applied = shard_applied(shard, partition);
-    return group->last_index + applied > 0 && is_stale(group, applied) && !replica->is_purging &&
+    return shard->groups[partition].last_index + applied > 0 && !replica->is_purging &&
            applied == replica->applied;
+}
+
+/* Also where only the tier lacks a file: `max-data` was set later, or repair has changed a value. */
+static bool needs_file(const struct snapshots *snapshots, uint32_t partition)
+{
+    const struct shard *shard = snapshots->shard;
+    const struct kv_tier_stats *tier = kv_tier_stats(shard->keyspace.partitions[partition]);
+    return !shard->groups[partition].is_damaged &&
+           rules_of(snapshots)->may_have_file(shard, partition) &&
+           (rules_of(snapshots)->needs_file(shard, partition) ||
+            (tier != NULL && tier->unsaved_bytes > 0 && tier_is_on(shard->tier)));
 }
 
 /* The next partition has nothing applied that its newest file lacks, but will have. */
@@ -205,28 +237,50 @@ static bool awaits_index(const struct snapshots *snapshots)
     return group->applied == group->snapshot_index && group->last_index > group->applied;
 }
 
+/* Opens its view.  False: not before an empty entry has been applied, which gives it a new index. */
+static bool group_begin(struct snapshots *snapshots, uint32_t partition, bool is_single)
+{
+    struct group *group = &snapshots->shard->groups[partition];
+    if (group->applied == group->snapshot_index && snapshots_need_older(snapshots)) {
+        if (group->last_index == group->applied) {
+            shard_propose_entry(snapshots->shard, partition, ENTRY_NOOP, (struct slice){ 0 });
+        }
+        return false;
+    }
+    snapshots->group = partition;
+    snapshots->is_single = is_single;
+    view_begin(snapshots, group);
+    return true;
+}
+
 /* Opens the view of the next group, or ends the round. */
 static void group_begin_next(struct snapshots *snapshots)
 {
-    struct shard *shard = snapshots->shard;
-    while (snapshots->next_group < shard->keyspace.count &&
-           (shard->groups[snapshots->next_group].is_damaged ||
-            !rules_of(snapshots)->needs_file(shard, snapshots->next_group))) {
+    uint32_t count = snapshots->shard->keyspace.count;
+    while (snapshots->next_group < count && !needs_file(snapshots, snapshots->next_group)) {
         snapshots->next_group++;
     }
-    if (snapshots->next_group == shard->keyspace.count) {
+    if (snapshots->next_group == count) {
         round_finish(snapshots);
-        return;
+    } else if (group_begin(snapshots, snapshots->next_group, /* is_single= */ false)) {
+        snapshots->next_group++;
     }
-    struct group *group = &shard->groups[snapshots->next_group];
-    if (group->applied == group->snapshot_index && snapshots_need_older(snapshots)) {
-        if (group->last_index == group->applied) {
-            shard_propose_entry(shard, snapshots->next_group, ENTRY_NOOP, (struct slice){ 0 });
+}
+
+static void single_begin(struct snapshots *snapshots)
+{
+    uint32_t best = 0;
+    double most = 0;
+    for (uint32_t i = 0; i < snapshots->shard->keyspace.count; i++) {
+        double worth = tier_file_worth(snapshots->shard->tier, i);
+        if (worth > most && needs_file(snapshots, i)) {
+            best = i;
+            most = worth;
         }
-        return; /* begun when the empty entry has been applied */
     }
-    snapshots->group = snapshots->next_group++;
-    view_begin(snapshots, shard->groups + snapshots->group);
+    if (most > 0) {
+        (void)group_begin(snapshots, best, /* is_single= */ true);
+    }
 }
 
 static void lone_place(struct snapshots *snapshots, struct raft_config *out_config)
@@ -268,7 +322,12 @@ static void view_begin(struct snapshots *snapshots, const struct group *group)
     rules_of(snapshots)->place(snapshots, &config);
     group_aux_encode(&config, &shard->sessions[snapshots->group], &snapshots->aux);
     snapshots->view_bytes = schedule_file_bytes(shard, snapshots->group);
-    snapshots->view = kv_view_begin(shard->keyspace.partitions[snapshots->group]);
+    snapshots->kv = shard->keyspace.partitions[snapshots->group];
+    snapshots->view = kv_view_begin(snapshots->kv);
+    if (tier_is_on(shard->tier) && kv_tier_stats(snapshots->kv) != NULL) {
+        kv_save_begin(snapshots->kv);
+        snapshot_writer_keep_open(snapshots->writer, &shard->tier->files);
+    }
 }
 
 /* The first record that holds, or will hold, what a partition's group has not applied yet, or the
@@ -300,24 +359,44 @@ static void group_write(struct snapshots *snapshots)
     snapshot_writer_begin(snapshots->writer, &snapshots->meta, snapshots->view);
 }
 
+/* The view keeps its kv alive, also one that is no longer the partition. */
+static void view_end(struct snapshots *snapshots, bool is_good)
+{
+    struct kv_file *file = is_good ? snapshot_writer_take_file(snapshots->writer) : NULL;
+    if (file != NULL && kv_tier_stats(snapshots->kv) != NULL) {
+        kv_save_end(snapshots->kv, file);
+    } else {
+        kv_file_unref(file);
+    }
+    kv_view_end(snapshots->view);
+    snapshots->view = NULL;
+    if (snapshots->shard->tier != NULL) {
+        tier_note_saved(snapshots->shard->tier, snapshots->group, is_good);
+    }
+}
+
 static void group_end(struct snapshots *snapshots)
 {
     struct group *group = &snapshots->shard->groups[snapshots->group];
-    kv_view_end(snapshots->view);
-    snapshots->view = NULL;
-    if (snapshot_writer_state(snapshots->writer) == SNAPSHOT_FAILED) {
+    bool is_good = snapshot_writer_state(snapshots->writer) == SNAPSHOT_DONE;
+    view_end(snapshots, is_good);
+    if (!is_good) {
         int error = snapshot_writer_error(snapshots->writer);
         (void)snapshot_writer_take(snapshots->writer);
         log_event(snapshots->log, LOG_ERROR, "snapshot_failed", LOG_SELDOM,
                   LOG_U64("group", snapshots->group), LOG_STR("error", strerror(-error)), LOG_END);
-        snapshots->has_failed = true;
-        round_finish(snapshots);
+        if (!snapshots->is_single) {
+            snapshots->has_failed = true;
+            round_finish(snapshots);
+        }
         return;
     }
     struct snapshot_meta meta = snapshot_writer_take(snapshots->writer);
-    snapshots->files++;
-    snapshots->keys += meta.keys;
-    snapshots->bytes += meta.bytes;
+    if (!snapshots->is_single) {
+        snapshots->files++;
+        snapshots->keys += meta.keys;
+        snapshots->bytes += meta.bytes;
+    }
     log_event(snapshots->log, LOG_DEBUG, "snapshot_file_done", LOG_U64("group", snapshots->group),
               LOG_U64("index", meta.index));
     if (meta.index < group->snapshot_index) {
@@ -365,8 +444,10 @@ static void raft_release(struct snapshots *snapshots)
 
 static const struct log_rules *rules_of(const struct snapshots *snapshots)
 {
-    static const struct log_rules lone = { true, lone_needs_file, lone_place, lone_release };
-    static const struct log_rules raft = { false, raft_needs_file, raft_place, raft_release };
+    static const struct log_rules lone = { true, lone_needs_file, lone_may_have_file, lone_place,
+                                           lone_release };
+    static const struct log_rules raft = { false, raft_needs_file, raft_may_have_file, raft_place,
+                                           raft_release };
     return snapshots->shard->consensus->is_lone ? &lone : &raft;
 }
 

@@ -6,6 +6,9 @@
  * After each round the log is released up to where the older of the two generations of every
  * partition still needs it.
  *
+ * A node with `max-data` also writes single files, between rounds and within them, so that values
+ * can leave its memory (tier/tier.h).
+ *
  * A member's log holds more than entries, so it is released in steps:
  *
  *   members      the meta file must hold the list as of the last entry applied (it is the meta
@@ -37,6 +40,8 @@ struct snapshots {
     bool is_running;
     uint32_t next_group;       /* of the running round */
     uint32_t group;            /* being written */
+    bool is_single;            /* the last file that was begun belongs to no round */
+    struct kv *kv;             /* of the view */
     struct kv_view *view;      /* of `group`; NULL between groups */
     struct snapshot_meta meta; /* of the view */
     struct buffer aux;         /* of the view: configuration and sessions */

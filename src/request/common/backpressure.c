@@ -5,6 +5,7 @@
 #include "request/common/common.h"
 
 #include "partition/memory/evict.h"
+#include "partition/tier/tier.h"
 
 /* What an argument may take in the log beyond its bytes.  The records' own headers, at most one a
  * partition, are within what the log keeps in reserve. */
@@ -12,6 +13,9 @@ enum { WRITE_ARG_BYTES = 32 };
 
 const char error_disk_full[] =
     "MISCONF the disk is full: writes are refused until there is space again (nothing was written)";
+static const char error_unsaved[] =
+    "MISCONF snapshots fail, so new values cannot leave memory: writes are refused until one "
+    "succeeds; see the log (nothing was written)";
 const char error_client_gone[] = "ERR the client disconnected; the write was not carried out";
 const char error_out_of_memory[] = "OOM command not allowed when used memory > 'maxmemory'.";
 
@@ -55,6 +59,10 @@ const char *write_refusal_here(const struct dispatch *dispatch, const struct req
     if (UNLIKELY(evict_is_full(dispatch->evict)) && request_needs_memory(request)) {
         return error_out_of_memory;
     }
+    if (tier_refuses_writes(dispatch->shard->tier) &&
+        (request->command->flags & COMMAND_FREES) == 0) {
+        return aof_is_full(dispatch->shard->aof) ? error_disk_full : error_unsaved;
+    }
     return NULL;
 }
 
@@ -74,6 +82,11 @@ COLD static bool logs_writes(const struct shard *shard)
 static ALWAYS_INLINE bool must_await_room(const struct dispatch *dispatch, struct log_need need)
 {
     return UNLIKELY(room_for(dispatch, need) == AOF_ROOM_SOON) && logs_writes(dispatch->shard);
+}
+
+bool backpressure_awaits_snapshots(const struct dispatch *dispatch)
+{
+    return tier_holds_writes(dispatch->shard->tier) && logs_writes(dispatch->shard);
 }
 
 bool request_has_log(const struct dispatch *dispatch, const struct request *write)

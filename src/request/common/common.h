@@ -184,6 +184,8 @@ bool backpressure_awaits_room(struct dispatch *dispatch, const struct request *r
                               uint64_t queued_bytes);
 void backpressure_hold(struct dispatch *dispatch, enum dispatch_hold reason, bool on);
 
+/* Clients' writes are to wait until tier_step says so. */
+bool backpressure_awaits_snapshots(const struct dispatch *dispatch);
 /* The cause of HOLD_LOG is over. */
 bool backpressure_has_log(const struct dispatch *dispatch);
 

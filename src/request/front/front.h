@@ -55,6 +55,8 @@ void front_run_reads(struct dispatch *dispatch);
 void front_serve_busy(struct dispatch *dispatch);
 /* CLIENT PAUSE, or UNPAUSE if until_ms is 0. */
 void front_pause(struct dispatch *dispatch, uint64_t until_ms, bool writes_only);
+/* Cold values were read: whoever has waited for them goes on. */
+void front_on_cold_reads(struct dispatch *dispatch);
 /* Once per iteration, after apply: lifts holds that are over, and runs what has waited. */
 void front_resume(struct dispatch *dispatch);
 /* When front_resume is due, in the store's timer_ms; UINT64_MAX: never. */

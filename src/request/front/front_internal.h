@@ -170,3 +170,8 @@ bool version_refuses(struct dispatch *dispatch, struct request *request);
 
 /* moved.c: true when the request is to be given back; its connection is suspended then. */
 bool moved_holds(const struct request *request);
+
+/* ── cold.c ──────────────────────────────────────────────────────────────────────────────────── */
+
+/* Needs shard->tier.  True: the caller gives the whole batch back; the connection wakes by itself. */
+bool cold_holds(struct dispatch *dispatch, const struct request *batch, uint32_t count);

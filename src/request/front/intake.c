@@ -205,6 +205,11 @@ static uint32_t batch_run(struct dispatch *dispatch, struct request *batch, uint
 {
     struct conn *conn = batch[0].conn;
     struct tracer *tracer = dispatch->shard->answers.tracer;
+    bool has_tier = UNLIKELY(dispatch->shard->tier != NULL);
+    if (has_tier && cold_holds(dispatch, batch, count)) {
+        conn_untake(conn, count);
+        return 0;
+    }
     uint32_t traced = trace_pick(tracer, &tracer->clients, count);
     for (uint32_t i = 0; i < count; i++) {
         if (UNLIKELY(conn_info(conn)->moving >= CONN_MOVING_DUE) && moved_holds(&batch[i])) {
@@ -233,6 +238,10 @@ static uint32_t batch_run(struct dispatch *dispatch, struct request *batch, uint
         }
     }
     tracer->clients.requests += count;
+    if (has_tier) {
+        uint8_t *read = &conn_info(conn)->order.cold_read;
+        *read = *read > count ? (uint8_t)(*read - count) : 0;
+    }
     return count;
 }
 

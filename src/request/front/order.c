@@ -220,8 +220,9 @@ static bool write_waits(struct dispatch *dispatch, const struct request *request
         conn_suspend(request->conn);
         return true;
     }
-    if (UNLIKELY(dispatch->front->are_indexes_congested) &&
-        index_sync_delays(dispatch->front->index_sync, request)) {
+    if ((UNLIKELY(dispatch->front->are_indexes_congested) &&
+         index_sync_delays(dispatch->front->index_sync, request)) ||
+        (UNLIKELY(dispatch->shard->tier != NULL) && backpressure_awaits_snapshots(dispatch))) {
         conn_suspend(request->conn);
         return true;
     }

@@ -5,7 +5,8 @@
  * connection wakes. So a waiting request costs no copy, and holds up no other connection. It waits
  *
  *   for its own connection   earlier requests, by the table in order.def; replies that are unread
- *   for the node             CLIENT PAUSE, room in the log, the links of pub/sub, a login's delay
+ *   for the node             CLIENT PAUSE, room in the log, snapshots that are behind, the links of
+ *                            pub/sub, a login's delay
  *
  * Some requests are barriers, after which nothing starts before they are answered: a blocking
  * command, a stepped FLUSHDB, an EXEC that changes the connection, a script that may leave its

@@ -13,6 +13,7 @@
 #include "search/result/load.h"
 #include "search/result/sorter.h"
 #include "search/result/tags.h"
+#include "storage/snapshot/cold_reads.h"
 
 enum { RECORD_COST_BYTES = 512 }; /* of finding a key and opening its value */
 
@@ -24,6 +25,10 @@ struct scan {
     uint64_t run_bytes;
     uint64_t lost;   /* hits whose keys have stopped matching */
     uint32_t spares; /* further hits to take, since a changed key may have dropped off the page */
+    /* From the first cold value on, a second run goes ahead and has the next ones read. */
+    const struct index_search *search;
+    struct index_run *ahead;
+    uint64_t hits, hits_ahead; /* that the two have taken */
     struct search_loader loader;
     struct cell *row;
     struct buffer *out;
@@ -55,7 +60,33 @@ static bool next_hit(struct scan *scan)
     search_release(scan->work, scan->run_bytes);
     scan->run_bytes = index_run_bytes(scan->run);
     search_hold(scan->work, scan->run_bytes);
+    scan->hits++;
     return search_spend(scan->work, 0) && index_run_next(scan->run, &scan->loader.hit);
+}
+
+/* If the index changes meanwhile, the two runs differ, and some value is read on the spot. */
+static void read_ahead(struct scan *scan)
+{
+    const struct search_source *source = scan->source;
+    const struct plan_sort *sort = &scan->stage->sort;
+    struct cold_page page = { 0 };
+    cold_page_add(&page, source->cold_keyspace, scan->loader.hit.partition, scan->loader.hit.key);
+    if (page.keys.size == 0) {
+        return;
+    }
+    uint64_t last =
+        scan->search->order == INDEX_UNORDERED ? UINT64_MAX : (uint64_t)sort->offset + sort->limit;
+    if (scan->ahead == NULL && scan->hits < last) {
+        scan->ahead = index_run_begin(source->index, scan->search, &(struct search_error){ 0 });
+    }
+    struct index_hit hit;
+    while (scan->ahead != NULL && scan->hits_ahead < last && !cold_page_is_full(&page) &&
+           search_spend(scan->work, 0) && index_run_next(scan->ahead, &hit)) {
+        if (++scan->hits_ahead > scan->hits) {
+            cold_page_add(&page, source->cold_keyspace, hit.partition, hit.key);
+        }
+    }
+    source->await_page(source->context, &page);
 }
 
 /* False: the hit's key no longer matches. */
@@ -66,6 +97,9 @@ static bool open_record(struct scan *scan)
     struct search_record *record = scan->loader.record;
     if (!search_spend(scan->work, RECORD_COST_BYTES)) {
         return false;
+    }
+    if (UNLIKELY(source->cold_keyspace != NULL)) {
+        read_ahead(scan);
     }
     const struct kv_entry *entry = source->find(source->context, hit->key, hit->partition);
     if (!record_open(record, scan->loader.request->schema, entry, source->now_ms)) {
@@ -168,6 +202,7 @@ bool search_partial(const struct search_request *request, const struct search_so
         .source = source,
         .stage = request->plan->stages,
         .run = index_run_begin(source->index, &search, &budget->error),
+        .search = &search,
         .loader = { &work, request, .hits_have_sort_values = search.order == INDEX_BY_FIELD },
         .out = out,
     };
@@ -187,6 +222,9 @@ bool search_partial(const struct search_request *request, const struct search_so
     mem_free(scan.row);
     buffer_free(&scan.loader.hash);
     index_run_end(scan.run);
+    if (scan.ahead != NULL) {
+        index_run_end(scan.ahead);
+    }
     search_release(&work, scan.run_bytes);
     if (!search_work_end(&work)) {
         out->size = start;

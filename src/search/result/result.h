@@ -24,6 +24,9 @@ struct search_budget {
     struct search_error error; /* why the call returned false, also if it was cancelled */
 };
 
+struct cold_page;
+struct keyspace;
+
 struct search_source {
     struct search_index *index;
     const struct index_partitions *partitions;
@@ -32,6 +35,9 @@ struct search_source {
     bool is_whole; /* no other partial will be merged with it, so LIMIT's offset needs no content */
     /* The key's current entry, or NULL.  It is used at once. */
     const struct kv_entry *(*find)(void *context, struct slice key, uint32_t partition);
+    /* NULL: no value is cold.  Else await_page pauses until those of a page are read, and frees it. */
+    const struct keyspace *cold_keyspace;
+    void (*await_page)(void *context, struct cold_page *page);
     void *context;
 };
 

@@ -8,6 +8,7 @@
 #include "services/admin/admin.h"
 #include "storage/kv/kv_digest.h"
 #include "storage/kv/kv_entry.h"
+#include "storage/kv/kv_tier.h"
 #include "storage/values/items.h"
 #include "types/generic/values.h"
 
@@ -75,6 +76,11 @@ void debug_sleep_command(struct command_ctx *ctx)
     double ms = seconds * 1000;
     ctx->host->sleep(ctx->host, ms > DEBUG_SLEEP_MS_MAX ? DEBUG_SLEEP_MS_MAX : (uint64_t)ms);
     reply_ok(ctx->reply);
+}
+
+void debug_unload_command(struct command_ctx *ctx)
+{
+    reply_integer(ctx->reply, (int64_t)ctx->host->unload(ctx->host));
 }
 
 /* The second half of a string is cut off, or the key is gone.  As with bad memory, neither its
@@ -191,10 +197,13 @@ static void digest_add_partition(struct digest *sum, const struct kv *kv, uint64
         uint32_t count =
             kv_scan(kv, &position, DIGEST_SCAN_COUNT, entries, (uint32_t)ARRAY_COUNT(entries));
         for (uint32_t i = 0; i < count; i++) {
-            if (!kv_entry_is_gone(entries[i], now_ms)) {
-                struct digest digest = entry_digest(entries[i], kv_entry_key(entries[i]), now_ms);
+            struct kv_entry *copy =
+                kv_entry_is_gone(entries[i], now_ms) ? NULL : kv_read_copy(kv, entries[i]);
+            if (copy != NULL) {
+                struct digest digest = entry_digest(copy, kv_entry_key(copy), now_ms);
                 sum->low ^= digest.low;
                 sum->high ^= digest.high;
+                kv_entry_free(copy);
             }
         }
     } while (position != 0);

@@ -191,6 +191,9 @@ static bool put_piece(struct readout_part *part, struct buffer *out, uint32_t *k
         if (put_part(part->view, out)) {
             continue;
         }
+        if (UNLIKELY(!kv_view_is_ready(part->view))) {
+            break; /* the piece may be empty: its client asks for the next one */
+        }
         const struct kv_entry *entry = kv_view_next(part->view);
         if (entry == NULL || !kv_entry_check(entry)) {
             return false;

@@ -42,6 +42,20 @@ enum facts_wanted {
     FACTS_ALL = FACTS_USAGE | FACTS_SESSIONS | FACTS_GROUPS,
 };
 
+/* Values on disk (partition/tier/tier.h). */
+struct host_tier {
+    uint64_t max_data;   /* 0: it is off */
+    uint64_t used;       /* of that: the data, or more if what cannot leave memory fills it */
+    uint64_t data_bytes; /* in memory or not */
+    uint64_t cold_keys, cold_bytes;
+    uint64_t unsaved_bytes;   /* cannot leave before the next snapshot */
+    uint64_t lookups, misses; /* keys that requests have named; those whose value was on disk */
+    uint64_t loads;           /* values that have come back into memory ... */
+    uint64_t reloads;         /* ... and those of them that had only just left it */
+    uint64_t reads, read_bytes, read_us, blocking_reads, failed_reads;
+    bool writes_wait;
+};
+
 struct host_facts {
     uint64_t now_ms, started_ms; /* wall clock */
     uint64_t clock_steps;        /* times that it was set since the start */
@@ -53,6 +67,7 @@ struct host_facts {
     bool is_by_systemd; /* it is told how the node is */
     uint32_t port, process_id, hz;
     struct host_tls tls;
+    struct host_tier tier;
     uint64_t rate_refused; /* requests over a limit (RATELIMIT) */
     uint64_t commands_processed, ops_per_second, bytes_in_per_second, bytes_out_per_second;
     uint64_t noop_writes;

@@ -124,6 +124,7 @@ struct host {
     uint64_t (*pause_left_ms)(struct host *host, bool *out_writes_only);
     /* DEBUG SLEEP: blocks the data thread.  Bounded by the caller. */
     void (*sleep)(struct host *host, uint64_t ms);
+    uint64_t (*unload)(struct host *host); /* all saved values leave memory; returns how many */
 };
 
 static inline struct host_facts host_facts(struct host *host, enum facts_wanted wanted)

@@ -86,11 +86,28 @@ static bool write_difference(struct propagator *propagator, const struct items *
     struct emitter *emitter = &propagator->emitter;
     const uint64_t unique[] = { propagator->entry->stamp, propagator->entry->index };
     struct items before;
+    struct key_change loaded;
+    const struct key_change *change = emitter->change;
+    if (kv_entry_is_stub(change->entry)) { /* every replica has to write the same commands */
+        if (kv_entry_type(change->entry) != after->type ||
+            (after->type == KV_STRING && !string_may_be_patched(after->text))) {
+            return false;
+        }
+        loaded = *change;
+        loaded.entry = stored(propagator, change->key);
+        if (loaded.entry == NULL) {
+            return false;
+        }
+        emitter->change = &loaded;
+    }
     change_before(emitter->change, &before);
     emitter->nonce = kv_hash(propagator->kv, slice_make(unique, sizeof(unique)));
     emitter->now_ms = propagator->entry->time_ms;
     emitter->cluster_version = propagator->entry->cluster_version;
-    return before.type == after->type && type_ops_of(after->type)->emit(&before, after, emitter);
+    bool is_written =
+        before.type == after->type && type_ops_of(after->type)->emit(&before, after, emitter);
+    emitter->change = change;
+    return is_written;
 }
 
 static void write_value(struct propagator *propagator, const struct key_change *change)

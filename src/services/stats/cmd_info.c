@@ -83,6 +83,7 @@ static uint64_t blocking_keys(const struct host *host, bool only_needed)
 
 static void info_clients(struct info *info);
 static void info_memory(struct info *info);
+static void info_tier(struct info *info);
 static void info_persistence(struct info *info);
 static void info_stats(struct info *info);
 static void info_replication(struct info *info);
@@ -129,6 +130,7 @@ static const struct {
     { "search", "Search", info_search, INFO_ALL | INFO_EVERYTHING, FACTS_AT_HAND },
     { "gossip", "Gossip", info_gossip, INFO_ALWAYS, FACTS_AT_HAND },
     { "tls", "TLS", info_tls, INFO_ALL | INFO_EVERYTHING, FACTS_AT_HAND },
+    { "tier", "Tier", info_tier, INFO_ALL | INFO_EVERYTHING, FACTS_USAGE },
     { "standby", "Standby", info_standby, INFO_ALWAYS, FACTS_AT_HAND },
     { "partitions", "Partitions", info_partitions, INFO_ALWAYS, FACTS_SESSIONS | FACTS_GROUPS },
     { "sentinel", "Sentinel", info_sentinel, INFO_ALWAYS, FACTS_AT_HAND },
@@ -459,6 +461,29 @@ static void info_memory(struct info *info)
     line_number(info, "active_defrag_hits", facts->defrag_moved);
     line_number(info, "active_defrag_key_hits", facts->defrag_moved);
     line_number(info, "lazyfree_pending_objects", 0);
+}
+
+static void info_tier(struct info *info)
+{
+    const struct host_tier *tier = &info->facts.tier;
+    line_bytes(info, "max_data", tier->max_data);
+    line_number(info, "max_data_used", tier->used);
+    line_bytes(info, "data_in_memory", since(tier->data_bytes, tier->cold_bytes));
+    line_bytes(info, "data_on_disk_only", tier->cold_bytes);
+    line_number(info, "cold_keys", tier->cold_keys);
+    line_number(info, "unsaved_bytes", tier->unsaved_bytes);
+    line_number(info, "writes_wait_for_snapshots", tier->writes_wait);
+    line_number(info, "tier_lookups", tier->lookups);
+    line_number(info, "tier_misses", tier->misses);
+    line_percent(info, "tier_hit_rate", tier->lookups + 1 - tier->misses, tier->lookups + 1);
+    line_number(info, "cold_loads", tier->loads);
+    line_number(info, "cold_reloads", tier->reloads);
+    line_number(info, "cold_reads", tier->reads);
+    line_number(info, "cold_read_bytes", tier->read_bytes);
+    line_number(info, "cold_read_usec", tier->read_us);
+    line_ratio(info, "cold_read_usec_per_read", tier->read_us, tier->reads);
+    line_number(info, "cold_reads_blocking", tier->blocking_reads);
+    line_number(info, "cold_reads_failed", tier->failed_reads);
 }
 
 static void info_loading(struct info *info)

@@ -81,9 +81,12 @@ void memory_doctor_command(struct command_ctx *ctx)
             buffer_append_text(&text, "Big peak: 1.5 times the memory used now was in use once; "
                                       "the allocator may still hold some of it.\n");
         }
-        if (facts.memory_limit_effective > 0 && used > facts.memory_limit_effective / 10 * 9) {
-            buffer_append_text(&text, "Nearly full: more than 90 % of maxmemory is in use; writes "
-                                      "will be refused.\n");
+        bool has_tier = facts.tier.max_data != 0;
+        uint64_t limit = has_tier ? facts.tier.max_data : facts.memory_limit_effective;
+        if (limit > 0 && (has_tier ? facts.tier.used : used) > limit / 10 * 9) {
+            buffer_printf(&text,
+                          "Nearly full: more than 90 %% of %s is in use; writes will be refused.\n",
+                          has_tier ? "max-data" : "maxmemory");
         }
         if (text.size == 0) {
             buffer_append_text(&text, "No memory problem found.\n");

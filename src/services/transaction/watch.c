@@ -11,7 +11,7 @@
 
 static uint64_t token_of(struct command_ctx *ctx, struct slice key)
 {
-    const struct kv_entry *entry = db_peek(ctx, key);
+    const struct kv_entry *entry = db_peek_head(ctx, key);
     bool is_exact = command_has(ctx, FEATURE_EXACT_WATCH);
     if (entry != NULL) {
         bool is_quiet = is_exact && value_ops_of(kv_entry_type(entry))->has_quiet_edits;
@@ -35,7 +35,7 @@ void watch_command(struct command_ctx *ctx)
 
 bool watch_holds(struct command_ctx *ctx, struct slice key, uint64_t token)
 {
-    const struct kv_entry *entry = db_peek(ctx, key);
+    const struct kv_entry *entry = db_peek_head(ctx, key);
     if (!watch_needs_history(token) || !command_has(ctx, FEATURE_EXACT_WATCH)) {
         return db_version(ctx, key, entry) == token;
     }
@@ -46,7 +46,8 @@ bool watch_holds(struct command_ctx *ctx, struct slice key, uint64_t token)
         (ctx->effects != NULL && effects_have_touched(ctx->effects, db_key(key, place)))) {
         return false;
     }
-    const struct kv_entry *stored = kv_peek(place.kv, key, place.hash); /* it may have expired */
+    const struct kv_entry *stored =
+        kv_peek_head(place.kv, key, place.hash); /* it may have expired */
     if (stored != NULL && kv_entry_touched(stored) > index) {
         return false;
     }

@@ -69,7 +69,19 @@ struct keyspace {
     struct postbox *postbox;       /* the part of that which commands fill */
     struct script_engine *scripts; /* borrowed: services/script/engine.h; NULL: none run here */
     struct indexes *indexes;       /* borrowed: search/indexes.h; NULL: there are no clients */
+    struct cold_reads *cold_reads; /* borrowed: snapshot/cold_reads.h; NULL: no value is cold */
 };
+
+/* A key whose value is wanted from disk (kv_tier.h). */
+struct cold_key {
+    uint64_t hash;
+    uint32_t partition;
+};
+
+static inline void cold_keys_add(struct buffer *keys, uint32_t partition, uint64_t hash)
+{
+    buffer_append(keys, &(struct cold_key){ hash, partition }, sizeof(struct cold_key));
+}
 
 void keyspace_init(struct keyspace *keyspace, uint32_t count, uint64_t hash_seed);
 void keyspace_deinit(struct keyspace *keyspace);

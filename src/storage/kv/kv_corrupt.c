@@ -7,6 +7,9 @@
 /* Bytes of the value that can be any; size 0: it has none. */
 static struct slice loose_bytes(const struct kv_entry *entry, struct kv_scratch *scratch)
 {
+    if (kv_entry_is_stub(entry)) {
+        return slice_make(NULL, 0);
+    }
     if (kv_entry_type(entry) == KV_STRING) {
         struct slice text = kv_entry_value_unchecked(entry, scratch);
         bool is_integer = text.data == scratch->bytes;

@@ -10,13 +10,12 @@
 #include "base/hash.h"
 #include "base/prefetch.h"
 #include "storage/kv/kv_internal.h"
+#include "storage/kv/kv_stub.h"
 #include "storage/values/items.h"
 #include "storage/values/items_large.h"
 
 enum {
-    WINDOW_BYTES = 1 << 20, /* of a long text, read at a time: some hundred microseconds */
-    WINDOW_ITEMS = 4096,    /* of a large collection, likewise */
-    LONG_ITEM_WINDOW_BYTES = 128 << 10, /* of each long text among them */
+    LONG_ITEM_WINDOW_BYTES = 128 << 10, /* of each long text among the items that are read */
     BYTES_AS_ENTRY = 1024,              /* take as long to read as an entry does */
     ITEMS_AS_ENTRY = 4,
 };
@@ -42,21 +41,36 @@ static inline uint64_t fold(uint64_t a, uint64_t b)
 }
 
 /* Of what stands outside the entry: its size, and how many items it has. */
-static uint64_t shared_digest(const struct kv_entry *entry)
+static uint64_t shared_digest(const struct kv_entry *entry, uint64_t count)
 {
+    return fold(kv_entry_value_size(entry) + 1, count ^ UINT64_C(0xa0761d6478bd642f));
+}
+
+static inline uint64_t own_digest(const struct kv_entry *entry, uint16_t seal)
+{
+    return (kv_word_version(entry->word) << 16 | seal) * UINT64_C(0x9e3779b97f4a7c15);
+}
+
+/* Of a word or a stub. */
+static uint64_t digest_without_text(const struct kv_entry *entry)
+{
+    if (kv_entry_is_stub(entry)) {
+        struct kv_stub was = kv_stub_of(entry);
+        return own_digest(entry, was.seal) + (was.was_shared ? shared_digest(entry, was.items) : 0);
+    }
+    if ((kv_entry_flags(entry) & KV_ENTRY_SHARED) == 0) {
+        return own_digest(entry, entry->seal);
+    }
     const struct items_large *large = kv_entry_large(entry);
-    uint64_t count = large != NULL ? items_large_count(large) : 0;
-    uint64_t size = large != NULL ? items_large_bytes(large) : kv_entry_value_size(entry);
-    return fold(size + 1, count ^ UINT64_C(0xa0761d6478bd642f));
+    return own_digest(entry, entry->seal) +
+           shared_digest(entry, large != NULL ? items_large_count(large) : 0);
 }
 
 uint64_t(kv_entry_digest)(const struct kv_entry *entry, uint64_t hash)
 {
-    uint64_t sum =
-        (kv_word_version(entry->word) << 16 | entry->seal) * UINT64_C(0x9e3779b97f4a7c15);
-    if (UNLIKELY((kv_entry_flags(entry) & KV_ENTRY_SHARED) != 0)) {
-        sum += shared_digest(entry);
-    }
+    uint64_t sum = LIKELY((kv_entry_flags(entry) & KV_ENTRY_STUB) == 0)
+                       ? own_digest(entry, entry->seal)
+                       : digest_without_text(entry);
     return fold(sum, hash ^ UINT64_C(0x8ebc6af09c88c6e3));
 }
 
@@ -64,7 +78,7 @@ static uint64_t text_contents(const struct kv_entry *entry, uint64_t salt, uint3
 {
     struct kv_scratch scratch;
     struct slice text = kv_entry_value_unchecked(entry, &scratch);
-    size_t size = text.size < WINDOW_BYTES ? text.size : WINDOW_BYTES;
+    size_t size = text.size < KV_CONTENTS_BYTES ? text.size : KV_CONTENTS_BYTES;
     size_t offset = salt % (text.size - size + 1);
     kv_entry_check_part(entry, offset, size);
     *cost += (uint32_t)(size / BYTES_AS_ENTRY);
@@ -89,14 +103,14 @@ static uint64_t items_contents(const struct kv_entry *entry, uint64_t salt, bool
     struct items items;
     items_of(&items, entry);
     uint64_t count = items_count(&items);
-    uint64_t rank = count > WINDOW_ITEMS ? salt % (count - WINDOW_ITEMS + 1) : 0;
+    uint64_t rank = count > KV_CONTENTS_ITEMS ? salt % (count - KV_CONTENTS_ITEMS + 1) : 0;
     uint64_t sum = 0;
     uint32_t seen = 0;
     struct items_walk walk;
     struct item item;
     items_walk_begin(&walk, &items, rank);
     walk.is_lazy = true;
-    for (; seen < WINDOW_ITEMS && items_next(&walk, &item); seen++) {
+    for (; seen < KV_CONTENTS_ITEMS && items_next(&walk, &item); seen++) {
         uint64_t score = 0;
         memcpy(&score, &item.score, sizeof(score));
         sum = fold(sum ^ item_text_contents(item.member, salt, cuts, cost),
@@ -117,6 +131,9 @@ uint64_t kv_entry_contents(const struct kv_entry *entry, uint64_t salt, bool cut
     }
     if (LIKELY((kv_entry_flags(entry) & KV_ENTRY_VALUE_FORM) == 0)) {
         return sum;
+    }
+    if (kv_entry_is_stub(entry)) {
+        return kv_stub_of(entry).contents;
     }
     uint64_t broken = seals_broken;
     uint64_t more = 0;

@@ -28,8 +28,12 @@ uint64_t kv_entry_digest(const struct kv_entry *entry, uint64_t hash);
 #ifdef MINIDB_NO_DIGESTS /* only to measure what they cost (bench/replica_bench.py) */
 #define kv_entry_digest(entry, hash) ((void)(entry), (void)(hash), UINT64_C(0))
 #endif
-/* Of what the entry holds now; its seals are checked.  Of a very large value a part, chosen by
- * `salt`: the same on every replica.  Adds to *cost how many usual entries took as long.
+enum {
+    KV_CONTENTS_BYTES = 1 << 20, /* of a long text, read at a time: some hundred microseconds */
+    KV_CONTENTS_ITEMS = 4096,    /* of a large collection, likewise */
+};
+/* Of what the entry holds now; its seals are checked.  Of a larger value than that a part, chosen
+ * by `salt`: the same on every replica.  Adds to *cost how many usual entries took as long.
  * cuts_items: also of a long item a part (FEATURE_LONG_ELEMENTS). */
 uint64_t kv_entry_contents(const struct kv_entry *entry, uint64_t salt, bool cuts_items,
                            uint32_t *cost);

@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "storage/kv/kv_block.h"
 #include "storage/kv/kv_seal.h"
+#include "storage/kv/kv_stub.h"
 #include "storage/values/items_large.h"
 
 enum { MOVED_BYTES_MAX = 14336 }; /* larger ones have pages of their own */
@@ -86,7 +87,7 @@ void kv_entry_plan_block(struct kv_entry_plan *plan, struct slice key, struct kv
 void kv_entry_plan_from(struct kv_entry_plan *plan, const struct kv_entry *entry,
                         uint64_t expire_ms, uint64_t version)
 {
-    ASSERT(version <= KV_U48_MAX);
+    ASSERT(version <= KV_U48_MAX && !kv_entry_is_stub(entry));
     unsigned keep = ~(unsigned)(KV_ENTRY_KEY_WIDTH | KV_ENTRY_EXPIRES | KV_ENTRY_STAMPED);
     *plan = (struct kv_entry_plan){
         .key = kv_entry_key_slice(entry),
@@ -155,6 +156,9 @@ struct kv_entry *kv_entry_new(const struct kv_entry_plan *plan)
 
 struct kv_entry *kv_entry_share(const struct kv_entry *entry)
 {
+    if (kv_entry_is_stub(entry)) {
+        return memcpy(mem_alloc(kv_size_class(entry_size(entry))), entry, entry_size(entry));
+    }
     struct kv_entry_plan plan;
     kv_entry_plan_from(&plan, entry, kv_entry_expiry(entry), kv_entry_version(entry));
     return kv_entry_new(&plan);
@@ -406,8 +410,11 @@ static size_t inline_size(const struct kv_entry *entry, unsigned form)
 static size_t entry_size(const struct kv_entry *entry)
 {
     unsigned form = (kv_entry_flags(entry) & KV_ENTRY_VALUE_FORM) >> 2;
-    size_t value_size = form == 3 ? sizeof(uint64_t) : inline_size(entry, form);
-    return (size_t)(entry_value_at(entry) - (const char *)entry) + value_size;
+    const char *at = entry_value_at(entry);
+    size_t value_size = form < 2    ? inline_size(entry, form)
+                        : form == 3 ? sizeof(uint64_t)
+                                    : kv_stub_size(at);
+    return (size_t)(at - (const char *)entry) + value_size;
 }
 
 size_t kv_entry_value_size(const struct kv_entry *entry)
@@ -455,9 +462,10 @@ struct slice kv_entry_value_unchecked(const struct kv_entry *entry, struct kv_sc
     unsigned flags = kv_entry_flags(entry);
     unsigned form = (flags & KV_ENTRY_VALUE_FORM) >> 2;
     const char *at = entry_value_at(entry);
-    if (form != 3) {
+    if (form < 2) {
         return slice_make(at, inline_size(entry, form));
     }
+    ASSERT(!kv_entry_is_stub(entry));
     if ((flags & KV_ENTRY_SHARED) != 0) {
         const struct kv_block *block = entry_block(entry);
         return slice_make(block->bytes, block->size);
@@ -473,6 +481,9 @@ uint64_t kv_entry_version(const struct kv_entry *entry)
 
 uint64_t kv_entry_touched(const struct kv_entry *entry)
 {
+    if (kv_entry_is_stub(entry)) {
+        return kv_stub_of(entry).touched;
+    }
     const struct items_large *large = kv_entry_large(entry);
     return large != NULL && large->touched != 0 ? large->touched : kv_entry_version(entry);
 }
@@ -521,6 +532,9 @@ size_t kv_entry_memory_with_trees(const struct kv_entry *entry)
 
 size_t kv_entry_data_bytes(const struct kv_entry *entry)
 {
+    if (kv_entry_is_stub(entry)) {
+        return kv_stub_of(entry).data_bytes;
+    }
     const struct items_large *large = kv_entry_large(entry);
     return kv_entry_memory(entry) + (large == NULL ? 0 : large->trees_bytes);
 }

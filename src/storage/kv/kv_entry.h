@@ -5,9 +5,9 @@
  *    8  u16  seal (kv_seal.h)
  *   10  u48  expiry in milliseconds          only with KV_ENTRY_EXPIRES
  *       u8 | u16 | u32  key size             width by KV_ENTRY_KEY_WIDTH
- *       u8 | u16        value size           only when the value is inline text
+ *       u8 | u16 | u32  value size           only of inline text, and of a stub
  *       key
- *       value: inline text, or a 64-bit integer, or a pointer to a kv_shared
+ *       value: inline text, a 64-bit integer, a pointer to a kv_shared, or a stub's (kv_stub.h)
  *
  * The second of its last use stands in the bits that the version does not need (KV_ENTRY_STAMPED):
  *
@@ -46,11 +46,12 @@ enum {
 enum {
     KV_ENTRY_KEY_WIDTH = 3 << 0,  /* log2 of the bytes of the key size */
     KV_ENTRY_VALUE_FORM = 3 << 2, /* 0, 1: inline text, log2 of the bytes of its size; 3: a word */
+    KV_ENTRY_STUB = 2 << 2,       /* the value is on disk; the bit is set in a word, too */
     KV_ENTRY_WORD = 3 << 2,       /* the value is 8 bytes: an integer, or a pointer to a block */
     KV_ENTRY_EXPIRES = 1 << 4,    /* has an expiry */
     KV_ENTRY_RAW = 1 << 5,        /* modified in place: OBJECT ENCODING says raw */
     KV_ENTRY_SHARED = 1 << 6,     /* the word is a pointer to what entries share */
-    KV_ENTRY_TOMBSTONE = 1 << 7,  /* in a view only: the key did not exist */
+    KV_ENTRY_REFERENCED = 1 << 7, /* it was used since the hand of kv_tier.c has passed */
     KV_ENTRY_TYPE_SHIFT = 8,      /* 3 bits (kv_type_flags) */
     KV_ENTRY_TYPE = 7 << KV_ENTRY_TYPE_SHIFT,
     KV_ENTRY_STAMPED = 1 << 11,    /* the version shares its bits with a time */
@@ -58,11 +59,13 @@ enum {
     KV_ENTRY_COLLECTED = 1 << 13,  /* kv_expiry.c: handed out, a retry item is in the wheel */
     KV_ENTRY_USES_SHIFT = 14,      /* 2 bits: its uses, or its age (kv_evict.c) */
     KV_ENTRY_USES = 3 << KV_ENTRY_USES_SHIFT,
+    /* The last code of a type.  Never in a partition's table: the key does not exist. */
+    KV_ENTRY_TOMBSTONE = KV_ENTRY_TYPE | KV_ENTRY_RAW,
     KV_ENTRY_MARKS = KV_ENTRY_GENERATION | KV_ENTRY_COLLECTED,
     KV_ENTRY_LAYOUT = KV_ENTRY_KEY_WIDTH | KV_ENTRY_VALUE_FORM | KV_ENTRY_EXPIRES | KV_ENTRY_SHARED,
 };
 
-_Static_assert(KV_TYPES <= 15, "entries and snapshots have room for codes up to 14");
+_Static_assert(KV_TYPES <= 14, "entries have room for codes up to 13");
 
 enum {
     KV_STAMP_SHIFT = 22,
@@ -99,6 +102,16 @@ static inline size_t kv_size_class(size_t size)
 static inline unsigned kv_entry_flags(const struct kv_entry *entry)
 {
     return (unsigned)(entry->word >> 48);
+}
+
+static inline bool kv_entry_is_stub(const struct kv_entry *entry)
+{
+    return UNLIKELY((kv_entry_flags(entry) & KV_ENTRY_VALUE_FORM) == KV_ENTRY_STUB);
+}
+
+static inline bool kv_entry_is_tombstone(const struct kv_entry *entry)
+{
+    return (kv_entry_flags(entry) & KV_ENTRY_TOMBSTONE) == KV_ENTRY_TOMBSTONE;
 }
 
 /* Only strings are raw, so beside another type that flag adds 7 to the code. */
@@ -165,6 +178,13 @@ static inline void kv_entry_stamp(const struct kv_entry *entry, uint64_t now_s)
     }
     uint64_t mask = ((UINT64_C(1) << KV_STAMP_SCALE_SHIFT) - 1) & ~kv_word_version_mask(word);
     ((struct kv_entry *)(uintptr_t)entry)->word = (word & ~mask) | (now_s << KV_STAMP_SHIFT & mask);
+}
+
+/* A command has found it. */
+static inline void kv_entry_use(const struct kv_entry *entry, uint64_t now_s)
+{
+    ((struct kv_entry *)(uintptr_t)entry)->word |= (uint64_t)KV_ENTRY_REFERENCED << 48;
+    kv_entry_stamp(entry, now_s);
 }
 
 static inline uint64_t kv_load_u48(const char *at)
@@ -246,7 +266,8 @@ void kv_entry_plan_block(struct kv_entry_plan *plan, struct slice key, struct kv
                          uint64_t expire_ms, uint64_t version, unsigned flags);
 /* The block of a long text; NULL: it is none. */
 struct kv_block *kv_entry_block(const struct kv_entry *entry);
-/* An entry of no table that has the same value, and keeps it as it is; for kv_entry_free. */
+/* An entry of no table that has the same value, and keeps it as it is; for kv_entry_free.  Of a
+ * stub another stub. */
 struct kv_entry *kv_entry_share(const struct kv_entry *entry);
 struct kv_entry *kv_entry_new(const struct kv_entry_plan *plan);
 /* Frees the entry and its share of what it points to. */

@@ -202,7 +202,7 @@ bool kv_is_due(const struct kv *kv, struct slice key, uint64_t hash, uint64_t no
     if (LIKELY(!kv_has_expiries(kv))) {
         return false;
     }
-    const struct kv_entry *entry = kv_peek(kv, key, hash);
+    const struct kv_entry *entry = kv_peek_head(kv, key, hash);
     uint64_t due_ms =
         entry != NULL && kv_entry_check(entry) ? kv_entry_due_ms(entry) : KV_NO_EXPIRY;
     return due_ms != KV_NO_EXPIRY && due_ms <= now_ms;

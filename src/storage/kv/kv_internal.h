@@ -13,11 +13,12 @@
  *   kv_view.c     views: what they keep, how they walk
  *   kv_expiry.c   which keys are due
  *   kv_fields.c   hashes whose fields expire
+ *   kv_tier.c     values that leave memory
  *
  * Whoever changes an entry calls, in this order: kv_views_keep (while the old entry is still
  * there), then makes the change, then kv_expiry_entry_set or kv_expiry_entry_gone.  And it takes
- * the old entry's digest out of the sums, and puts the new one's in (kv_digest_add).  Before
- * all that it tells the listeners (changes.h).
+ * the old entry's digest out of the sums, and puts the new one's in (kv_digest_add), and does
+ * the same with the tier's counts.  Before all that it tells the listeners (changes.h).
  */
 #pragma once
 
@@ -26,6 +27,7 @@
 #include "storage/btree/tree.h"
 #include "storage/kv/changes.h"
 #include "storage/kv/kv_digest.h"
+#include "storage/kv/kv_tier.h"
 #include "storage/kv/kv_walk.h"
 #include "storage/kv/kv_wheel.h"
 #include "storage/values/hunks.h"
@@ -36,6 +38,18 @@ struct change_edit {
     struct buffer journal;
 };
 
+struct kv_tier {
+    struct kv_tier_stats stats;
+    struct kv_file *file;   /* a reference; NULL: none yet */
+    uint64_t saved_below;   /* movable values of a lower version are in `file` ... */
+    uint64_t saving_below;  /* ... and in the one that was begun last */
+    uint64_t newest;        /* the highest version that a movable value has had */
+    uint64_t counted_below; /* hashes, until stats.is_counted */
+    /* Owned: stubs whose values were loaded.  Who has found one may hold it until kv_reclaim. */
+    struct kv_entry **retired;
+    size_t retired_count, retired_capacity;
+};
+
 struct kv {
     uint64_t expiring_hashes; /* with fields that have a deadline; each lookup reads it */
     struct kv_table table;
@@ -43,6 +57,7 @@ struct kv {
     struct kv_import_record import;      /* as under `import_key` */
     uint64_t now_s, first_s;             /* of kv_set_time: the latest and the first; 0: none */
     const struct key_changes *report_to; /* while an entry is applied and somebody listens */
+    struct kv_tier *tier;                /* owned; NULL: all values stay in memory */
     bool is_lru;                         /* kv_set_lru */
     uint8_t standby_keys;                /* entries under `standby_key` */
     uint16_t generation; /* KV_ENTRY_GENERATION or 0: entries whose item is in `wheel` */
@@ -110,6 +125,35 @@ void kv_remove_place(struct kv *kv, struct kv_place place, uint64_t hash, enum c
 /* kv_clear without its report, and the records of pops stay. */
 void kv_remove_all(struct kv *kv);
 
+/* Puts a stub in the place of its entry, or the other way round.  `old` is the caller's then. */
+void kv_exchange(struct kv *kv, const struct kv_entry *old, uint64_t hash, struct kv_entry *entry);
+
+/* ── kv_tier.c ───────────────────────────────────────────────────────────────────────────────── */
+
+enum kv_tier_change {
+    TIER_GONE,    /* the entry leaves the table, or is about to change */
+    TIER_WRITTEN, /* it has come, or has changed */
+    TIER_BACK,    /* it has come, and holds what was there before */
+};
+void kv_tier_note(struct kv *kv, const struct kv_entry *entry, uint64_t hash,
+                  enum kv_tier_change change);
+static inline void kv_count_tier(struct kv *kv, const struct kv_entry *entry, uint64_t hash,
+                                 enum kv_tier_change change)
+{
+    if (UNLIKELY(kv->tier != NULL)) {
+        kv_tier_note(kv, entry, hash, change);
+    }
+}
+/* All entries were taken away. */
+void kv_tier_clear(struct kv *kv);
+void kv_tier_reclaim(struct kv *kv);
+/* The entry that the stub stands for, of no table.  NULL: a broken seal was counted. */
+struct kv_entry *kv_tier_read(struct kv *kv, struct kv_file *file, const struct kv_cursor *cursor,
+                              const struct kv_entry *stub, uint64_t hash);
+/* The same, and it takes the stub's place. */
+COLD const struct kv_entry *kv_tier_load(struct kv *kv, const struct kv_entry *stub, uint64_t hash,
+                                         const struct kv_cursor *cursor);
+
 /* ── kv_unsettled.c ──────────────────────────────────────────────────────────────────────────── */
 
 /* The record of a pop comes or goes. */
@@ -146,6 +190,8 @@ void kv_databases_clear(struct kv *kv);
 /* To be called before the key's entry changes; old == NULL: the key does not exist yet.  True when
  * a view has taken `old` over: then it must be neither changed nor freed. */
 MUST_USE bool kv_views_keep(struct kv *kv, struct slice key, uint64_t hash, struct kv_entry *old);
+/* Each view that has yet to show this saved entry could read it from its file. */
+bool kv_views_can_read(const struct kv *kv, const struct kv_entry *entry, uint64_t hash);
 /* All views that read the live table go on with `table`, which has taken over its contents;
  * returns how many. */
 uint32_t kv_views_move(struct kv *kv, struct kv_table *table);

@@ -71,6 +71,7 @@ struct items_large *kv_edit_found(struct kv *kv, struct slice key, uint64_t hash
     struct kv_entry *entry = LIKELY(kv->views_count == 0) ? (struct kv_entry *)(uintptr_t)found
                                                           : kv_entry_to_change(kv, key, hash);
     kv_digest_add(kv, hash, -kv_entry_digest(entry, hash));
+    kv_count_tier(kv, entry, hash, TIER_GONE);
     struct items_large *large = kv_entry_large(entry);
     ASSERT(large != NULL);
     kv->stats.data_bytes -= large->trees_bytes;
@@ -106,6 +107,7 @@ void kv_edit_end(struct kv *kv, struct slice key, uint64_t hash, uint64_t versio
     kv->stats.data_bytes += large->trees_bytes;
     kv->stats.value_bytes += items_large_bytes(large);
     kv_digest_add(kv, hash, kv_entry_digest(entry, hash));
+    kv_count_tier(kv, entry, hash, version != 0 ? TIER_WRITTEN : TIER_BACK);
     kv_count_fields(kv, entry, 1);
     uint64_t due_ms = kv_entry_due_ms(entry);
     if (LIKELY(due_ms == kv->edited_due_ms)) {

@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "storage/kv/kv_internal.h"
+#include "storage/kv/kv_stub.h"
 #include "storage/values/items_large.h"
 
 #include <stddef.h>
@@ -37,8 +38,11 @@ uint32_t kv_entry_sum(const struct kv_entry *entry)
         number ^= (uint64_t)(flags & KV_ENTRY_RAW) << 48;
     }
     struct slice bytes = kv_entry_key_slice(entry);
-    if ((flags & KV_ENTRY_VALUE_FORM) != KV_ENTRY_WORD) {
+    if ((flags & KV_ENTRY_STUB) == 0) {
         bytes.size += kv_entry_value_size(entry);
+    } else if (kv_entry_is_stub(entry)) { /* the size of its value stands before the key */
+        bytes = slice_make(bytes.data - sizeof(uint32_t),
+                           sizeof(uint32_t) + bytes.size + kv_stub_size(bytes.data + bytes.size));
     } else if ((flags & KV_ENTRY_SHARED) == 0) {
         return integer_sum(number, bytes);
     }

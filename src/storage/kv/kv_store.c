@@ -16,6 +16,7 @@
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "storage/kv/kv_internal.h"
+#include "storage/kv/kv_stub.h"
 #include "storage/values/items_large.h"
 #include "storage/values/items_long.h"
 #include "storage/values/stale.h"
@@ -72,6 +73,9 @@ void kv_free(struct kv *kv)
     table_give_up(kv);
     while (kv_reclaim(kv, UINT32_MAX)) {
     }
+    if (kv->tier != NULL) {
+        kv_tier_end(kv);
+    }
     items_long_forget(&kv->heap);
     kv_expiry_deinit(kv);
     mem_free(kv->databases);
@@ -109,14 +113,28 @@ void kv_reserve(struct kv *kv, uint64_t keys)
 
 /* ── finding ─────────────────────────────────────────────────────────────────────────────────── */
 
-const struct kv_entry *kv_peek(const struct kv *kv, struct slice key, uint64_t hash)
+const struct kv_entry *kv_peek_head(const struct kv *kv, struct slice key, uint64_t hash)
 {
     struct kv_place place = kv_table_find(&kv->table, key, hash);
     return place.bucket == NULL ? NULL : kv_place_entry(place);
 }
 
-const struct kv_entry *kv_find(const struct kv *kv, struct slice key, uint64_t hash,
-                               uint64_t now_ms)
+/* To load a value changes nothing that the kv's users can see. */
+static inline const struct kv_entry *loaded(const struct kv *kv, const struct kv_entry *entry,
+                                            uint64_t hash)
+{
+    return entry != NULL && kv_entry_is_stub(entry)
+               ? kv_tier_load((struct kv *)(uintptr_t)kv, entry, hash, /* cursor= */ NULL)
+               : entry;
+}
+
+const struct kv_entry *kv_peek(const struct kv *kv, struct slice key, uint64_t hash)
+{
+    return loaded(kv, kv_peek_head(kv, key, hash), hash);
+}
+
+static ALWAYS_INLINE const struct kv_entry *find(const struct kv *kv, struct slice key,
+                                                 uint64_t hash, uint64_t now_ms)
 {
     struct kv_place place = kv_table_find(&kv->table, key, hash);
     if (place.bucket == NULL || !kv_entry_check(kv_place_entry(place))) {
@@ -127,6 +145,18 @@ const struct kv_entry *kv_find(const struct kv *kv, struct slice key, uint64_t h
         return NULL;
     }
     return kv_entry_is_expired(entry, now_ms) ? NULL : entry;
+}
+
+const struct kv_entry *kv_find_head(const struct kv *kv, struct slice key, uint64_t hash,
+                                    uint64_t now_ms)
+{
+    return find(kv, key, hash, now_ms);
+}
+
+const struct kv_entry *kv_find(const struct kv *kv, struct slice key, uint64_t hash,
+                               uint64_t now_ms)
+{
+    return loaded(kv, find(kv, key, hash, now_ms), hash);
 }
 
 /* ── putting ─────────────────────────────────────────────────────────────────────────────────── */
@@ -174,7 +204,8 @@ void kv_put_plan(struct kv *kv, struct kv_entry_plan *plan, uint64_t hash)
         kv_report_put(kv, place.bucket != NULL ? kv_place_entry(place) : NULL, plan, hash);
     }
     if (place.bucket != NULL) {
-        plan->flags |= kv_entry_flags(kv_place_entry(place)) & KV_ENTRY_USES;
+        plan->flags |=
+            kv_entry_flags(kv_place_entry(place)) & (KV_ENTRY_USES | KV_ENTRY_REFERENCED);
         kv_replace(kv, place, plan, hash);
     } else {
         kv_insert(kv, plan, hash);
@@ -189,6 +220,7 @@ static void kv_insert(struct kv *kv, const struct kv_entry_plan *plan, uint64_t 
     kv_table_insert(&kv->table, hash, entry);
     stats_add(kv, entry);
     kv_digest_add(kv, hash, kv_entry_digest(entry, hash));
+    kv_count_tier(kv, entry, hash, TIER_WRITTEN);
     kv_note_write(kv, entry);
     if (kv_entry_due_ms(entry) != KV_NO_EXPIRY) {
         kv_expiry_entry_set(kv, hash, entry, KV_NO_EXPIRY, /* old_marks= */ 0);
@@ -203,8 +235,10 @@ static void kv_replace(struct kv *kv, struct kv_place place, const struct kv_ent
     unsigned old_marks = kv_entry_flags(old) & KV_ENTRY_MARKS;
     uint64_t old_digest = kv_entry_digest(old, hash);
     struct kv_entry *entry = old;
+    kv_count_tier(kv, old, hash, TIER_GONE);
     if (LIKELY(kv->views_count == 0) && kv_entry_patch(old, plan, &kv->stats.value_bytes)) {
         kv_digest_add(kv, hash, kv_entry_digest(entry, hash) - old_digest);
+        kv_count_tier(kv, entry, hash, TIER_WRITTEN);
         kv_note_write(kv, entry);
         if (plan->expire_ms != KV_NO_EXPIRY) {
             kv->stats.expire_ms_sum += plan->expire_ms;
@@ -231,6 +265,7 @@ static void kv_replace(struct kv *kv, struct kv_place place, const struct kv_ent
     }
     stats_add(kv, entry);
     kv_digest_add(kv, hash, kv_entry_digest(entry, hash) - old_digest);
+    kv_count_tier(kv, entry, hash, TIER_WRITTEN);
     kv_note_write(kv, entry);
     if (kv_entry_due_ms(entry) != KV_NO_EXPIRY) {
         kv_expiry_entry_set(kv, hash, entry, old_due_ms, old_marks);
@@ -243,7 +278,7 @@ bool kv_set_expiry(struct kv *kv, struct slice key, uint64_t hash, uint64_t expi
                    uint64_t version)
 {
     struct kv_place place = kv_table_find(&kv->table, key, hash);
-    if (place.bucket == NULL) {
+    if (place.bucket == NULL || loaded(kv, kv_place_entry(place), hash) == NULL) {
         return false;
     }
     kv->changes += 1;
@@ -261,6 +296,18 @@ bool kv_set_expiry(struct kv *kv, struct slice key, uint64_t hash, uint64_t expi
     kv_entry_plan_from(&plan, kv_place_entry(place), clamp_expiry(expire_ms), version);
     kv_replace(kv, place, &plan, hash);
     return true;
+}
+
+void kv_exchange(struct kv *kv, const struct kv_entry *old, uint64_t hash, struct kv_entry *entry)
+{
+    struct kv_place place = kv_table_find(&kv->table, kv_entry_key_slice(old), hash);
+    ASSERT(place.bucket != NULL && kv_place_entry(place) == old && kv->edited != old);
+    kv->changes += 1;
+    stats_drop(kv, old);
+    kv_tier_note(kv, old, hash, TIER_GONE);
+    kv_table_replace(&kv->table, place, hash, entry);
+    stats_add(kv, entry);
+    kv_tier_note(kv, entry, hash, TIER_BACK);
 }
 
 /* Expiries have 48 bits; what lies beyond the year 10889 is as good as that. */
@@ -306,6 +353,7 @@ void kv_remove_place(struct kv *kv, struct kv_place place, uint64_t hash, enum c
     kv->changes += 1;
     stats_drop(kv, entry);
     kv_digest_add(kv, hash, -kv_entry_digest(entry, hash));
+    kv_count_tier(kv, entry, hash, TIER_GONE);
     bool is_taken = kv_views_keep(kv, kv_entry_key_slice(entry), hash, entry);
     kv_table_remove(&kv->table, place, hash);
     if (!is_taken) {
@@ -386,6 +434,9 @@ static void table_give_up(struct kv *kv)
     kv->stats.large_collections = 0;
     memset(kv->digests, 0, sizeof(kv->digests));
     kv_databases_clear(kv);
+    if (kv->tier != NULL) {
+        kv_tier_clear(kv);
+    }
 }
 
 void kv_table_detach(struct kv *kv, struct kv_table *table)
@@ -414,6 +465,9 @@ bool kv_reclaim(struct kv *kv, uint32_t budget)
             mem_free_sized(table, sizeof(*table));
             kv->stats.memory_bytes -= sizeof(*table);
         }
+    }
+    if (UNLIKELY(kv->tier != NULL)) {
+        kv_tier_reclaim(kv);
     }
     bool has_items = kv_expiry_reclaim(kv, budget);
     bool has_stale = stale_sweep_any(&kv->heap, budget);
@@ -520,13 +574,16 @@ const struct kv_entry *kv_successor(const struct kv *kv, uint64_t hash, uint32_t
 static inline void stats_count_value(struct kv *kv, const struct kv_entry *entry,
                                      uint64_t own_bytes, uint64_t sign)
 {
-    if (LIKELY((kv_entry_flags(entry) & KV_ENTRY_SHARED) == 0)) {
+    unsigned flags = kv_entry_flags(entry);
+    if (LIKELY((flags & KV_ENTRY_STUB) == 0)) {
         kv->stats.data_bytes += sign * own_bytes;
         return;
     }
     kv->stats.data_bytes += sign * kv_entry_data_bytes(entry);
-    bool is_string = kv_entry_type(entry) == KV_STRING;
-    *(is_string ? &kv->stats.long_strings : &kv->stats.large_collections) += sign;
+    if (kv_entry_is_stub(entry) ? kv_stub_of(entry).was_shared : (flags & KV_ENTRY_SHARED) != 0) {
+        bool is_string = kv_entry_type(entry) == KV_STRING;
+        *(is_string ? &kv->stats.long_strings : &kv->stats.large_collections) += sign;
+    }
 }
 
 static void stats_add(struct kv *kv, const struct kv_entry *entry)

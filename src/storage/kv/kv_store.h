@@ -1,9 +1,9 @@
 /*
  * kv_store.h — the keyspace of one partition: key -> (value, version, expiry).
  *
- * A deterministic data structure: no clock, no randomness, no I/O.  The same operations in the
- * same order give the same contents and the same answers on every replica; what a command answers
- * never depends on table layout.  Time comes in as now_ms; a key whose expiry is <= now_ms does
+ * A deterministic data structure: no clock, no randomness, no I/O of its own.  The same operations
+ * in the same order give the same contents and the same answers on every replica; what a command
+ * answers never depends on table layout, or on which values are in memory (kv_tier.h).  Time comes in as now_ms; a key whose expiry is <= now_ms does
  * not exist for the caller, whether or not it has been removed yet.
  *
  * Layout: one allocation per entry; an extendible hash table of 4 KiB segments in the order of the
@@ -111,6 +111,11 @@ const struct kv_entry *kv_peek(const struct kv *kv, struct slice key, uint64_t h
 /* The entry, or NULL when missing, expired at now_ms, or damaged (kv_seal.h). */
 const struct kv_entry *kv_find(const struct kv *kv, struct slice key, uint64_t hash,
                                uint64_t now_ms);
+/* Those two load a cold value, and return NULL if that fails.  These, like all walks, may show a
+ * stub instead: it tells key, type, version, expiry and sizes, but has no value. */
+const struct kv_entry *kv_peek_head(const struct kv *kv, struct slice key, uint64_t hash);
+const struct kv_entry *kv_find_head(const struct kv *kv, struct slice key, uint64_t hash,
+                                    uint64_t now_ms);
 /* Inserts or replaces.  `value` may point into the entry being replaced.  expire_ms: absolute
  * milliseconds since 1970 or KV_NO_EXPIRY; 48 bits (more is cut to the greatest).  version: 48
  * bits. */
@@ -291,8 +296,11 @@ enum { KV_VIEWS_MAX = 4 + READOUTS_SHARING_MAX };
 struct kv_view;
 struct kv_view *kv_view_begin(struct kv *kv);
 /* The next entry in order of hash, or NULL at the end.  Valid until the next call on this kv.
- * Includes expired entries that had not been removed. */
+ * Includes expired entries that had not been removed.  It is never a stub: a cold value is read for
+ * the view alone.  If that fails the view ends, and a broken seal is counted. */
 const struct kv_entry *kv_view_next(struct kv_view *view);
+/* False: kv_view_next would wait for the disk.  A read is under way then, whose end is an event. */
+bool kv_view_is_ready(struct kv_view *view);
 /* Before the first kv_view_next: the view keeps also what it has passed, until it is rewound. */
 void kv_view_hold(struct kv_view *view);
 /* At its end: a view that was held shows the same entries once more.  False: it was not held. */

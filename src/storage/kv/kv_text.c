@@ -65,10 +65,12 @@ bool kv_overwrite(struct kv *kv, struct slice key, uint64_t hash, size_t offset,
     kv->changes += 1;
     struct kv_entry *entry = kv_entry_to_change(kv, key, hash);
     uint64_t old_digest = kv_entry_digest(entry, hash);
+    kv_count_tier(kv, entry, hash, TIER_GONE);
     kv->stats.value_bytes += kv_entry_write(entry, offset, part);
     kv_entry_set_version(entry, version);
     kv_note_write(kv, entry);
     kv_digest_add(kv, hash, kv_entry_digest(entry, hash) - old_digest);
+    kv_count_tier(kv, entry, hash, TIER_WRITTEN);
     return true;
 }
 
@@ -110,7 +112,7 @@ void kv_write(struct kv *kv, struct slice key, uint64_t hash, const struct kv_en
     const struct key_changes *report_to = kv->report_to;
     if (UNLIKELY(report_to != NULL)) {
         struct key_change change = { .way = CHANGE_BY_PART, .key = key, .hash = hash };
-        change.entry = from != NULL ? from : kv_peek(kv, key, hash);
+        change.entry = from != NULL ? from : kv_peek_head(kv, key, hash);
         change.part = &(struct change_part){ offset, part, .is_anew = from == NULL };
         kv_report(kv, &change);
     }

@@ -10,15 +10,21 @@
  * not kept that key already.  The old entry itself moves into the first view that needs it; other
  * views get copies (which share big values).  What the view has passed is given back.
  *
+ * With a tier (kv_tier.h) a view holds the file that the kv had when it began, and reads its stubs
+ * from there in sequence.  Of a value that this file has it keeps only a stub.
+ *
  * At its end a view must have shown what the sums of digests (kv_digest.h) say was written.  If
  * not, that counts as a broken seal: so a snapshot fails rather than lack a key.
  */
 #include "base/assert.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/mutant.h"
 #include "storage/kv/kv_internal.h"
+#include "storage/kv/kv_stub.h"
 
-enum { TRIM_INTERVAL = 64 }; /* entries between two rounds of giving back */
+enum { TRIM_INTERVAL = 64 };                        /* entries between two rounds of giving back */
+enum { READ_NODES_MAX = 4 * COLD_VALUE_ITEMS_MAX }; /* of a value that was read for a view */
 
 struct kv_view {
     struct kv *kv;
@@ -39,6 +45,12 @@ struct kv_view {
     uint64_t part_rank;    /* of the item that comes next */
     uint64_t unseen[KV_DIGESTS]; /* the sums at the beginning, less what was shown */
     uint64_t *held; /* owned: the sums at the beginning; NULL: it is not to be rewound */
+
+    struct kv_file *file;     /* a reference; NULL: it shows no stubs */
+    uint64_t saved_below;     /* as the tier's, at the beginning */
+    uint64_t unsaved_bytes;   /* likewise */
+    struct kv_cursor *cursor; /* owned; NULL until a stub comes */
+    struct kv_entry *read;    /* owned: the value of the last stub; or NULL */
 };
 
 static bool view_needs(const struct kv_view *view, struct slice key, uint64_t hash);
@@ -46,6 +58,7 @@ static void view_keep(struct kv_view *view, uint64_t hash, struct kv_entry *entr
 static struct kv_entry *tombstone_new(struct slice key);
 
 static void view_seat(struct kv_view *view);
+static int view_compare(const struct kv_walk_item *base, const struct kv_walk_item *kept);
 static bool view_merge(struct kv_view *view, struct kv_walk_item *out_item);
 static void view_trim(struct kv_view *view);
 
@@ -63,7 +76,43 @@ struct kv_view *kv_view_begin(struct kv *kv)
     kv->views = view;
     kv->views_count += 1;
     kv->stats.memory_bytes += sizeof(*view);
+    if (kv->tier != NULL) {
+        view->file = kv->tier->file;
+        view->saved_below = kv->tier->saved_below;
+        view->unsaved_bytes = kv->tier->stats.unsaved_bytes;
+    }
+    if (view->file != NULL) {
+        view->file->refs += 1;
+    }
     return view;
+}
+
+static void view_forget_read(struct kv_view *view)
+{
+    if (UNLIKELY(view->read != NULL)) {
+        kv_entry_free(view->read);
+        view->read = NULL;
+        (void)tree_reclaim(&view->kv->heap, READ_NODES_MAX);
+    }
+}
+
+bool kv_view_is_ready(struct kv_view *view)
+{
+    if (LIKELY(view->file == NULL) || view->is_done || view->part != NULL) {
+        return true;
+    }
+    if (!view->is_seated || view->changes != view->kv->changes) {
+        view_seat(view);
+    }
+    for (struct kv_walk_item passed;; (void)view_merge(view, &passed)) {
+        const struct kv_walk_item *base = kv_walk_peek(&view->base_walk);
+        const struct kv_walk_item *kept = kv_walk_peek(&view->kept_walk);
+        const struct kv_walk_item *next = view_compare(base, kept) < 0 ? base : kept;
+        if (next == NULL || !kv_entry_is_tombstone(next->entry)) {
+            return next == NULL || !kv_entry_is_stub(next->entry) ||
+                   view->file->ops->read_ahead(view->file, &view->cursor, next->hash);
+        }
+    }
 }
 
 static void view_check_sums(const struct kv_view *view)
@@ -84,11 +133,20 @@ const struct kv_entry *kv_view_next(struct kv_view *view)
     if (!view->is_seated || view->changes != view->kv->changes) {
         view_seat(view);
     }
+    view_forget_read(view);
     struct kv_walk_item item;
     bool is_hit;
     do {
         is_hit = view_merge(view, &item);
-    } while (is_hit && (kv_entry_flags(item.entry) & KV_ENTRY_TOMBSTONE) != 0);
+    } while (is_hit && kv_entry_is_tombstone(item.entry));
+    if (is_hit && kv_entry_is_stub(item.entry)) {
+        item.entry = view->read =
+            kv_tier_read(view->kv, view->file, view->cursor, item.entry, item.hash);
+        view->is_done = view->read == NULL;
+        if (view->is_done) {
+            return NULL;
+        }
+    }
     if (is_hit) {
         view->unseen[item.hash >> (64 - KV_DIGEST_BITS)] -= kv_entry_digest(item.entry, item.hash);
     } else {
@@ -152,6 +210,11 @@ void kv_view_end(struct kv_view *view)
     struct kv *kv = view->kv;
     struct kv_view **link = &kv->views;
     kv_view_part_end(view);
+    view_forget_read(view);
+    if (view->cursor != NULL) {
+        view->file->ops->cursor_free(view->cursor);
+    }
+    kv_file_unref(view->file);
     while (*link != view) {
         ASSERT(*link != NULL);
         link = &(*link)->next;
@@ -191,6 +254,14 @@ void kv_view_spoil(struct kv_view *view, struct slice key)
 
 /* ── keeping ─────────────────────────────────────────────────────────────────────────────────── */
 
+/* NULL: the view needs the entry itself. */
+static struct kv_entry *stub_for(const struct kv_view *view, const struct kv_entry *entry)
+{
+    bool is_in_file = UNLIKELY(kv_entry_version(entry) < view->saved_below) &&
+                      kv_entry_flaw(entry) == 0 && kv_entry_is_movable(entry);
+    return is_in_file ? kv_stub_new(entry) : NULL;
+}
+
 bool kv_views_keep(struct kv *kv, struct slice key, uint64_t hash, struct kv_entry *old)
 {
     bool is_taken = false;
@@ -198,17 +269,40 @@ bool kv_views_keep(struct kv *kv, struct slice key, uint64_t hash, struct kv_ent
         if (!view_needs(view, key, hash)) {
             continue;
         }
-        struct kv_entry *entry = old;
-        if (old == NULL) {
-            entry = tombstone_new(key);
-        } else if (is_taken) {
-            entry = kv_entry_share(old);
-        } else {
+        struct kv_entry *entry = old == NULL ? tombstone_new(key) : stub_for(view, old);
+        if (entry == NULL) {
+            entry = is_taken ? kv_entry_share(old) : old;
             is_taken = true;
         }
         view_keep(view, hash, entry);
     }
     return is_taken;
+}
+
+bool kv_views_can_read(const struct kv *kv, const struct kv_entry *entry, uint64_t hash)
+{
+    for (const struct kv_view *view = kv->views; view != NULL; view = view->next) {
+        if (kv_entry_version(entry) >= view->saved_below &&
+            view_needs(view, kv_entry_key_slice(entry), hash) && !MUTANT(MUT_VIEW_LACKS_VALUE)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Keys are spread evenly over the hashes.  What a view keeps is counted by itself. */
+uint64_t kv_tier_held_bytes(const struct kv *kv)
+{
+    uint64_t most = 0;
+    for (const struct kv_view *view = kv->views; view != NULL; view = view->next) {
+        uint64_t ahead = view->held != NULL ? UINT64_MAX : view->is_done ? 0 : ~view->hash;
+        uint64_t bytes = (uint64_t)((unsigned __int128)view->unsaved_bytes * ahead >> 64);
+        if (view->file != kv->tier->file && view->base == &kv->table &&
+            bytes > most + view->kept_bytes) {
+            most = bytes - view->kept_bytes;
+        }
+    }
+    return most;
 }
 
 static bool view_needs(const struct kv_view *view, struct slice key, uint64_t hash)
@@ -272,6 +366,16 @@ static void view_seat(struct kv_view *view)
     }
 }
 
+/* < 0: the base comes first.  Either may be NULL, and is last then. */
+static int view_compare(const struct kv_walk_item *base, const struct kv_walk_item *kept)
+{
+    if (base == NULL || kept == NULL) {
+        return base == NULL ? 1 : -1;
+    }
+    int order = (base->hash > kept->hash) - (base->hash < kept->hash);
+    return order != 0 ? order : kv_entry_key_compare(base->entry, kept->entry);
+}
+
 /* The next entry of the two walks, tombstones included; moves the view behind it. */
 static bool view_merge(struct kv_view *view, struct kv_walk_item *out_item)
 {
@@ -280,13 +384,7 @@ static bool view_merge(struct kv_view *view, struct kv_walk_item *out_item)
     if (base == NULL && kept == NULL) {
         return false;
     }
-    int order = base == NULL ? 1 : -1;
-    if (base != NULL && kept != NULL) {
-        order = (base->hash > kept->hash) - (base->hash < kept->hash);
-        if (order == 0) {
-            order = kv_entry_key_compare(base->entry, kept->entry);
-        }
-    }
+    int order = view_compare(base, kept);
     *out_item = order < 0 ? *base : *kept;
     if (order <= 0) {
         kv_walk_advance(&view->base_walk);
@@ -298,7 +396,7 @@ static bool view_merge(struct kv_view *view, struct kv_walk_item *out_item)
         view->hash = out_item->hash;
         view->at = 0;
     }
-    view->at += (kv_entry_flags(out_item->entry) & KV_ENTRY_TOMBSTONE) == 0;
+    view->at += !kv_entry_is_tombstone(out_item->entry);
     return true;
 }
 

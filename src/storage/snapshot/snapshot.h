@@ -19,9 +19,11 @@
 #include <stdint.h>
 
 struct buffer;
+struct cold_files;
 struct io;
 struct io_event;
 struct kv;
+struct kv_file;
 struct kv_view;
 struct snapshot_writer;
 
@@ -61,15 +63,27 @@ struct snapshot_writer *snapshot_writer_new(struct io *io, const char *dir);
 bool snapshot_writer_is_busy(const struct snapshot_writer *writer);
 /* Not while busy.  An unfinished file is removed at the next start. */
 void snapshot_writer_free(struct snapshot_writer *writer);
+/* Before begin: the next file is to serve cold values (cold_file.h). */
+void snapshot_writer_keep_open(struct snapshot_writer *writer, struct cold_files *files);
 /* Begins a file for the view's partition.  The view stays the caller's; it must live until the
- * state is DONE or FAILED (or the writer is freed). */
+ * state is DONE or FAILED (or the writer is freed).  NULL: the caller feeds the blocks. */
 void snapshot_writer_begin(struct snapshot_writer *writer, const struct snapshot_meta *meta,
                            struct kv_view *view);
+/* The next block (snapshot_block.h), which is copied.  Returns how many bytes wait for the disk. */
+size_t snapshot_writer_feed(struct snapshot_writer *writer, struct slice body, uint32_t entries);
+/* That was the last.  `meta` is that of begin, perhaps with a later `sequence`. */
+void snapshot_writer_feed_end(struct snapshot_writer *writer, const struct snapshot_meta *meta);
+/* Before that: it comes to FAILED by itself. */
+void snapshot_writer_cancel(struct snapshot_writer *writer);
+/* Bytes that it has written, and those that it has verified: twice the file's size in the end. */
+uint64_t snapshot_writer_progress(const struct snapshot_writer *writer);
 /* Encodes up to `budget` entries.  Call while the state is READY. */
 void snapshot_writer_step(struct snapshot_writer *writer, uint32_t budget);
 /* For events whose owner is the writer. */
 void snapshot_writer_on_event(struct snapshot_writer *writer, const struct io_event *event);
 enum snapshot_state snapshot_writer_state(const struct snapshot_writer *writer);
+/* After DONE: the file, with a reference for the caller; NULL: it was not to be kept open. */
+struct kv_file *snapshot_writer_take_file(struct snapshot_writer *writer);
 /* After DONE: the file's meta.  Then, or after FAILED, the writer is IDLE again. */
 struct snapshot_meta snapshot_writer_take(struct snapshot_writer *writer);
 int snapshot_writer_error(const struct snapshot_writer *writer);
@@ -108,3 +122,15 @@ enum snapshot_check snapshot_load(struct io *io, const char *dir, const struct s
                                   uint64_t identity, struct kv *kv, struct buffer *out_aux,
                                   struct snapshot_meta *out_meta,
                                   struct snapshot_report *out_report);
+
+/* How a partition is loaded that may be larger than memory (cold_load.h). */
+struct snapshot_tier {
+    struct cold_files *files; /* NULL: all values are loaded */
+    _Atomic(int64_t) *allowance;
+};
+/* As snapshot_load, and the kv gets a tier with this file. */
+enum snapshot_check snapshot_load_tiered(struct io *io, const char *dir,
+                                         const struct snapshot_file *file, uint64_t identity,
+                                         struct kv *kv, struct snapshot_tier tier,
+                                         struct buffer *out_aux, struct snapshot_meta *out_meta,
+                                         struct snapshot_report *out_report);

@@ -9,6 +9,7 @@
 #include "base/assert.h"
 #include "storage/kv/kv_digest.h"
 #include "storage/kv/kv_seal.h"
+#include "storage/kv/kv_tier.h"
 #include "storage/snapshot/snapshot_format.h"
 #include "storage/values/items_large.h"
 #include "storage/values/items_long.h"
@@ -116,6 +117,9 @@ bool snapshot_block_fill(struct kv_view *view, uint32_t budget_entries, size_t b
             *out_entries += 1;
             continue;
         }
+        if (UNLIKELY(!kv_view_is_ready(view))) {
+            break;
+        }
         const struct kv_entry *entry = kv_view_next(view);
         if (entry == NULL) {
             return false;
@@ -142,8 +146,10 @@ bool snapshot_block_fill(struct kv_view *view, uint32_t budget_entries, size_t b
 struct snapshot_pick {
     struct kv_entry **entries; /* owned copies, which share what is large */
     uint32_t count, capacity;
-    uint32_t at;   /* the next to be written ... */
-    uint64_t rank; /* ... of a large collection, from this item on */
+    bool lacks_value;    /* a cold one could not be read */
+    const struct kv *kv; /* while entries are added */
+    uint32_t at;         /* the next to be written ... */
+    uint64_t rank;       /* ... of a large collection, from this item on */
 };
 
 struct snapshot_pick *snapshot_pick_new(void)
@@ -167,12 +173,15 @@ static void pick_entry(void *context, uint64_t hash, const struct kv_entry *entr
     struct snapshot_pick *pick = context;
     (void)hash;
     ARRAY_RESERVE(pick->entries, pick->count, pick->capacity, 16);
-    pick->entries[pick->count++] = kv_entry_share(entry);
+    struct kv_entry *copy = pick->entries[pick->count] = kv_read_copy(pick->kv, entry);
+    pick->count += copy != NULL;
+    pick->lacks_value |= copy == NULL;
 }
 
 void snapshot_pick_add(struct snapshot_pick *pick, const struct kv *kv, uint64_t hash)
 {
     uint64_t from = hash;
+    pick->kv = kv;
     bool has_more = kv_range(kv, &from, hash, UINT32_MAX, pick_entry, pick);
     ASSERT(!has_more);
 }
@@ -181,6 +190,7 @@ bool snapshot_pick_fill(struct snapshot_pick *pick, size_t bytes_target, struct 
                         uint32_t *out_entries)
 {
     size_t before = out->size;
+    seals_broken += pick->lacks_value;
     while (pick->at < pick->count && out->size - before < bytes_target) {
         const struct kv_entry *entry = pick->entries[pick->at];
         if (!has_parts(entry)) {

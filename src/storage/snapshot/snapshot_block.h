@@ -15,8 +15,8 @@
 #include "storage/snapshot/snapshot.h"
 
 /* Appends the view's next entries to *out: at most budget_entries, and none once bytes_target bytes
- * have been added (the last one may go beyond).  Adds how many to *out_entries.  False: the view is
- * at its end, and what this call appended was the last of it. */
+ * have been added (the last one may go beyond) or the view is not ready.  Adds how many to
+ * *out_entries.  False: the view is at its end, and what this call appended was the last of it. */
 MUST_USE bool snapshot_block_fill(struct kv_view *view, uint32_t budget_entries,
                                   size_t bytes_target, struct buffer *out, uint32_t *out_entries);
 

@@ -13,6 +13,8 @@
 #include "base/buffer.h"
 #include "base/mem.h"
 #include "io/io.h"
+#include "storage/snapshot/cold_file.h"
+#include "storage/snapshot/cold_load.h"
 #include "storage/snapshot/snapshot_block.h"
 
 #include <errno.h>
@@ -30,6 +32,15 @@ struct window { /* bytes of the file from `offset` on */
     int file;
     uint64_t offset;
     struct buffer bytes;
+};
+
+/* Where the keys of a file go. */
+struct target {
+    struct kv *kv;  /* NULL: they are only checked */
+    uint64_t parts; /* entries that were no keys of their own */
+    struct snapshot_tier tier;
+    struct cold_load cold; /* with a tier, as the next */
+    struct snapshot_index index;
 };
 
 /* ── listing ─────────────────────────────────────────────────────────────────────────────────── */
@@ -128,9 +139,25 @@ static enum snapshot_check check_of(enum snapshot_item item)
     return item == SNAPSHOT_ITEM_TOO_NEW ? SNAPSHOT_TOO_NEW : SNAPSHOT_DAMAGED;
 }
 
+static enum snapshot_check block_load(struct target *target, struct snapshot_decoder *decoder,
+                                      struct slice body, uint32_t entries)
+{
+    enum snapshot_check check =
+        snapshot_block_check_load(target->kv, body, entries, &target->parts, &decoder->detail);
+    if (check != SNAPSHOT_GOOD || target->tier.files == NULL) {
+        return check;
+    }
+    if (!snapshot_index_add(&target->index, body, decoder->offset - body.size)) {
+        decoder->detail = "its keys are out of order";
+        return SNAPSHOT_DAMAGED;
+    }
+    cold_load_block(&target->cold, body);
+    return SNAPSHOT_GOOD;
+}
+
 /* Reads to the end of the file, or to what is wrong with it. */
 static enum snapshot_check file_load(struct window *window, struct snapshot_decoder *decoder,
-                                     struct kv *kv, struct buffer *out_aux, uint64_t *parts,
+                                     struct target *target, struct buffer *out_aux,
                                      struct snapshot_report *report)
 {
     for (;;) {
@@ -148,9 +175,7 @@ static enum snapshot_check file_load(struct window *window, struct snapshot_deco
             }
             break;
         case SNAPSHOT_ITEM_BLOCK:
-            if (kv != NULL) {
-                check = snapshot_block_check_load(kv, body, entries, parts, &decoder->detail);
-            }
+            check = target->kv != NULL ? block_load(target, decoder, body, entries) : check;
             break;
         case SNAPSHOT_ITEM_MORE: {
             int64_t result = window_fill(window, decoder->offset, decoder->wanted);
@@ -213,16 +238,52 @@ static void room_make(struct io *io, int file, uint64_t size, struct kv *kv)
     }
 }
 
+/* The file is good.  < 0: -errno. */
+static int tier_attach(struct target *target, struct io *io, const char *path, uint32_t partition)
+{
+    struct io_file_op op = { .kind = IO_FILE_OPEN, .path = path, .flags = COLD_FILE_FLAGS };
+    int descriptor = (int)io_file_run(io, &op);
+    if (descriptor >= 0) {
+        cold_load_end(&target->cold,
+                      cold_file_new(target->tier.files, partition, descriptor, &target->index));
+    }
+    return descriptor < 0 ? descriptor : 0;
+}
+
+static void report_finish(struct snapshot_report *report, const struct snapshot_decoder *decoder)
+{
+    const char *detail =
+        report->check == SNAPSHOT_UNREADABLE ? strerror(-report->error) : decoder->detail;
+    report->offset = decoder->offset;
+    if (report->check != SNAPSHOT_GOOD && detail != NULL) {
+        (void)snprintf(report->detail, sizeof(report->detail), "%s", detail);
+    }
+}
+
 enum snapshot_check snapshot_load(struct io *io, const char *dir, const struct snapshot_file *file,
                                   uint64_t identity, struct kv *kv, struct buffer *out_aux,
                                   struct snapshot_meta *out_meta,
                                   struct snapshot_report *out_report)
 {
+    return snapshot_load_tiered(io, dir, file, identity, kv, (struct snapshot_tier){ 0 }, out_aux,
+                                out_meta, out_report);
+}
+
+enum snapshot_check snapshot_load_tiered(struct io *io, const char *dir,
+                                         const struct snapshot_file *file, uint64_t identity,
+                                         struct kv *kv, struct snapshot_tier tier,
+                                         struct buffer *out_aux, struct snapshot_meta *out_meta,
+                                         struct snapshot_report *out_report)
+{
     char path[PATH_BYTES_MAX];
     struct snapshot_report report = { .check = SNAPSHOT_UNREADABLE };
     struct snapshot_decoder decoder = { 0 };
     struct window window = { .io = io, .file = -1 };
-    uint64_t parts = 0;
+    struct target target = { .kv = kv, .tier = tier };
+    if (tier.files != NULL) {
+        target.cold = cold_load_begin(kv, tier.allowance);
+        target.index.hash_seed = tier.files->hash_seed;
+    }
     if (out_aux != NULL) {
         out_aux->size = 0;
     }
@@ -234,27 +295,28 @@ enum snapshot_check snapshot_load(struct io *io, const char *dir, const struct s
     }
     if (size >= 0) {
         snapshot_decoder_init(&decoder, file, identity, (uint64_t)size);
-        report.check = file_load(&window, &decoder, kv, out_aux, &parts, &report);
+        report.check = file_load(&window, &decoder, &target, out_aux, &report);
     } else {
         report.error = (int)size;
     }
-    decoder.meta.keys -= parts;
+    decoder.meta.keys -= target.parts;
     if (report.check == SNAPSHOT_GOOD && kv != NULL && kv_stats(kv)->keys != decoder.meta.keys) {
         report.check = SNAPSHOT_DAMAGED;
         decoder.detail = "a key is in it twice";
     }
+    if (report.check == SNAPSHOT_GOOD && tier.files != NULL) {
+        report.error = tier_attach(&target, io, path, file->group);
+        report.check = report.error < 0 ? SNAPSHOT_UNREADABLE : SNAPSHOT_GOOD;
+    }
     if (window.file >= 0) {
-        struct io_file_op close = { .kind = IO_FILE_CLOSE, .file = window.file };
+        struct io_file_op close = { .kind = IO_FILE_CLOSE,
+                                    .flags = tier.files != NULL ? IO_FILE_UNREAD : 0,
+                                    .file = window.file };
         (void)io_file_run(io, &close); /* it was only read */
     }
     buffer_free(&window.bytes);
-    report.offset = decoder.offset;
-    if (report.check == SNAPSHOT_UNREADABLE) {
-        decoder.detail = strerror(-report.error);
-    }
-    if (report.check != SNAPSHOT_GOOD && decoder.detail != NULL) {
-        (void)snprintf(report.detail, sizeof(report.detail), "%s", decoder.detail);
-    }
+    snapshot_index_free(&target.index);
+    report_finish(&report, &decoder);
     *out_meta = decoder.meta;
     *out_report = report;
     return report.check;

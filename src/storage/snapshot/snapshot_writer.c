@@ -8,6 +8,9 @@
  *         ->  VERIFY ... (read back, decode)  ->  CLOSE  ->  RENAME  ->  SYNC_DIR
  *         ->  LIST  ->  PRUNE ... (old generations)  ->  DONE
  *
+ * A file that is fed gets its HEADER once more before the SYNC.  One that is kept open is indexed
+ * while it is verified, and has a REOPEN before the RENAME.
+ *
  * Anything that goes wrong before the rename leads to ABANDON: close, delete, FAILED.  Failing to
  * delete an old generation is not a failure: it is tried again by the next snapshot.
  *
@@ -23,6 +26,7 @@
 #include "base/mutant.h"
 #include "base/seal.h"
 #include "io/io.h"
+#include "storage/snapshot/cold_file.h"
 #include "storage/snapshot/snapshot_block.h"
 
 #include <errno.h>
@@ -38,9 +42,11 @@ enum phase {
     PHASE_IDLE,
     PHASE_OPEN,
     PHASE_WRITE,
+    PHASE_HEADER,
     PHASE_SYNC,
     PHASE_VERIFY,
     PHASE_CLOSE,
+    PHASE_REOPEN,
     PHASE_RENAME,
     PHASE_SYNC_DIR,
     PHASE_LIST,
@@ -63,6 +69,16 @@ struct snapshot_writer {
     struct snapshot_meta meta;
     struct kv_view *view; /* the caller's */
     struct snapshot_totals totals;
+
+    /* Without a view. */
+    struct buffer fed; /* entries that are in no block yet */
+    uint32_t fed_entries;
+    bool is_fed_up;                     /* no more are coming */
+    char header[SNAPSHOT_HEADER_BYTES]; /* as it is to be in the end */
+
+    struct cold_files *cold_files; /* NULL: the file is not kept open */
+    struct snapshot_index index;
+    struct kv_file *kept; /* a reference; NULL before REOPEN */
 
     struct buffer buffers[2];
     unsigned filling;       /* buffers[filling] is encoded into; the other one is being written */
@@ -116,6 +132,9 @@ void snapshot_writer_free(struct snapshot_writer *writer)
         buffer_free(&writer->buffers[0]);
         buffer_free(&writer->buffers[1]);
         buffer_free(&writer->names);
+        buffer_free(&writer->fed);
+        snapshot_index_free(&writer->index);
+        kv_file_unref(writer->kept);
         mem_free(writer);
     }
 }
@@ -150,6 +169,13 @@ static void begin_encode(struct snapshot_writer *writer, const struct snapshot_m
     block_begin(writer);
 }
 
+void snapshot_writer_keep_open(struct snapshot_writer *writer, struct cold_files *files)
+{
+    ASSERT(writer->phase == PHASE_IDLE);
+    writer->cold_files = files;
+    writer->index.hash_seed = files->hash_seed;
+}
+
 void snapshot_writer_begin(struct snapshot_writer *writer, const struct snapshot_meta *meta,
                            struct kv_view *view)
 {
@@ -166,6 +192,9 @@ void snapshot_writer_begin(struct snapshot_writer *writer, const struct snapshot
     writer->is_last = false;
     writer->last_is_written = false;
     writer->written_bytes = 0;
+    writer->decoder.offset = 0;
+    writer->fed_entries = 0;
+    writer->is_fed_up = false;
     if (strlen(writer->dir) + SNAPSHOT_NAME_BYTES_MAX >= PATH_BYTES_MAX) {
         finish(writer, PHASE_FAILED);
         writer->error = -ENAMETOOLONG;
@@ -176,6 +205,46 @@ void snapshot_writer_begin(struct snapshot_writer *writer, const struct snapshot
     writer->op.path = path_of_file(writer, writer->path, /* temporary= */ true);
     writer->op.flags = IO_FILE_RDWR | IO_FILE_CREATE | IO_FILE_TRUNC;
     submit(writer, IO_FILE_OPEN);
+}
+
+size_t snapshot_writer_feed(struct snapshot_writer *writer, struct slice body, uint32_t entries)
+{
+    ASSERT(writer->view == NULL && !writer->is_fed_up);
+    if (writer->error == 0) {
+        buffer_append_slice(&writer->fed, body);
+        writer->fed_entries += entries;
+    }
+    return writer->fed.size;
+}
+
+void snapshot_writer_feed_end(struct snapshot_writer *writer, const struct snapshot_meta *meta)
+{
+    struct snapshot_totals unused;
+    snapshot_header_write(meta, writer->header, &unused);
+    writer->is_fed_up = true;
+}
+
+void snapshot_writer_cancel(struct snapshot_writer *writer)
+{
+    if (writer->error == 0) {
+        ASSERT(!writer->is_fed_up && (writer->phase == PHASE_OPEN || writer->phase == PHASE_WRITE));
+        writer->error = -ECANCELED;
+        writer->is_full = true;
+        if (!writer->busy) {
+            write_start(writer);
+        }
+    }
+}
+
+uint64_t snapshot_writer_progress(const struct snapshot_writer *writer)
+{
+    return writer->written_bytes + writer->decoder.offset;
+}
+
+static bool has_input(const struct snapshot_writer *writer)
+{
+    return writer->view != NULL ? kv_view_is_ready(writer->view)
+                                : writer->fed.size > 0 || writer->is_fed_up;
 }
 
 enum snapshot_state snapshot_writer_state(const struct snapshot_writer *writer)
@@ -189,11 +258,13 @@ enum snapshot_state snapshot_writer_state(const struct snapshot_writer *writer)
         return SNAPSHOT_FAILED;
     case PHASE_OPEN:
     case PHASE_WRITE:
-        return writer->is_full ? SNAPSHOT_WAITING : SNAPSHOT_READY;
+        return writer->is_full || !has_input(writer) ? SNAPSHOT_WAITING : SNAPSHOT_READY;
     case PHASE_VERIFY:
         return writer->busy ? SNAPSHOT_WAITING : SNAPSHOT_READY;
+    case PHASE_HEADER:
     case PHASE_SYNC:
     case PHASE_CLOSE:
+    case PHASE_REOPEN:
     case PHASE_RENAME:
     case PHASE_SYNC_DIR:
     case PHASE_LIST:
@@ -205,9 +276,19 @@ enum snapshot_state snapshot_writer_state(const struct snapshot_writer *writer)
     UNREACHABLE();
 }
 
+struct kv_file *snapshot_writer_take_file(struct snapshot_writer *writer)
+{
+    ASSERT(writer->phase == PHASE_DONE);
+    struct kv_file *file = writer->kept;
+    writer->kept = NULL;
+    return file;
+}
+
 struct snapshot_meta snapshot_writer_take(struct snapshot_writer *writer)
 {
     ASSERT(writer->phase == PHASE_DONE || writer->phase == PHASE_FAILED);
+    kv_file_unref(writer->kept);
+    writer->kept = NULL;
     writer->phase = PHASE_IDLE;
     return writer->meta;
 }
@@ -237,6 +318,9 @@ static void finish(struct snapshot_writer *writer, enum phase phase)
             buffer_free(&writer->buffers[i]);
         }
     }
+    buffer_free(&writer->fed);
+    snapshot_index_free(&writer->index);
+    writer->cold_files = NULL;
     writer->view = NULL;
     writer->phase = phase;
 }
@@ -258,6 +342,7 @@ static void close_start(struct snapshot_writer *writer, enum phase phase)
 {
     writer->phase = phase;
     writer->op.file = writer->file;
+    writer->op.flags = writer->cold_files != NULL ? IO_FILE_UNREAD : 0;
     writer->file = -1;
     submit(writer, IO_FILE_CLOSE);
 }
@@ -271,18 +356,37 @@ static void on_open(struct snapshot_writer *writer, int64_t result)
     }
 }
 
+static void sync_start(struct snapshot_writer *writer)
+{
+    writer->phase = PHASE_SYNC;
+    writer->op.file = writer->file;
+    submit(writer, MUTANT(MUT_SNAPSHOT_NOT_SYNCED) ? IO_FILE_SIZE : IO_FILE_SYNC);
+}
+
 static void on_write(struct snapshot_writer *writer)
 {
-    if (writer->last_is_written) {
-        writer->phase = PHASE_SYNC;
+    if (writer->last_is_written && writer->is_fed_up) {
+        writer->phase = PHASE_HEADER;
         writer->op.file = writer->file;
-        submit(writer, MUTANT(MUT_SNAPSHOT_NOT_SYNCED) ? IO_FILE_SIZE : IO_FILE_SYNC);
+        writer->op.data = writer->header;
+        writer->op.size = sizeof(writer->header);
+        submit(writer, IO_FILE_WRITE);
+    } else if (writer->last_is_written) {
+        sync_start(writer);
     } else if (writer->is_full) {
         write_start(writer);
     }
 }
 
-static void on_close(struct snapshot_writer *writer)
+static void reopen_start(struct snapshot_writer *writer)
+{
+    writer->phase = PHASE_REOPEN;
+    writer->op.path = path_of_file(writer, writer->path, /* temporary= */ true);
+    writer->op.flags = COLD_FILE_FLAGS;
+    submit(writer, IO_FILE_OPEN);
+}
+
+static void rename_start(struct snapshot_writer *writer)
 {
     writer->phase = PHASE_RENAME;
     writer->op.path = path_of_file(writer, writer->path, /* temporary= */ true);
@@ -356,6 +460,9 @@ void snapshot_writer_on_event(struct snapshot_writer *writer, const struct io_ev
     case PHASE_WRITE:
         on_write(writer);
         break;
+    case PHASE_HEADER:
+        sync_start(writer);
+        break;
     case PHASE_SYNC:
         verify_start(writer);
         break;
@@ -363,7 +470,12 @@ void snapshot_writer_on_event(struct snapshot_writer *writer, const struct io_ev
         on_read(writer, result);
         break;
     case PHASE_CLOSE:
-        on_close(writer);
+        (writer->cold_files != NULL ? reopen_start : rename_start)(writer);
+        break;
+    case PHASE_REOPEN:
+        writer->kept =
+            cold_file_new(writer->cold_files, writer->meta.group, (int)result, &writer->index);
+        rename_start(writer);
         break;
     case PHASE_RENAME:
         sync_dir_start(writer);
@@ -415,6 +527,15 @@ static void block_end(struct snapshot_writer *writer)
                          &writer->totals);
 }
 
+/* As snapshot_block_fill. */
+static bool fed_take(struct snapshot_writer *writer, struct buffer *out, uint32_t *out_entries)
+{
+    buffer_append_slice(out, buffer_slice(&writer->fed));
+    *out_entries = writer->fed_entries;
+    writer->fed.size = writer->fed_entries = 0;
+    return !writer->is_fed_up;
+}
+
 static void encode(struct snapshot_writer *writer, uint32_t budget)
 {
     if (writer->is_full) {
@@ -425,8 +546,10 @@ static void encode(struct snapshot_writer *writer, uint32_t budget)
     ASSERT(open_bytes < SNAPSHOT_BLOCK_BYTES);
     uint32_t entries = 0;
     uint64_t broken = seals_broken;
-    bool has_more = snapshot_block_fill(writer->view, budget, SNAPSHOT_BLOCK_BYTES - open_bytes,
-                                        buffer, &entries);
+    bool has_more = writer->view == NULL
+                        ? fed_take(writer, buffer, &entries)
+                        : snapshot_block_fill(writer->view, budget,
+                                              SNAPSHOT_BLOCK_BYTES - open_bytes, buffer, &entries);
     writer->block_entries += entries;
     if (UNLIKELY(seals_broken != broken)) { /* the files that there are hold it right */
         writer->error = -EHWPOISON;
@@ -512,6 +635,10 @@ static void verify_step(struct snapshot_writer *writer)
         struct slice bytes = slice_make(buffer->data + used, buffer->size - used);
         item = snapshot_decode(decoder, bytes, &body, &entries);
         used += (size_t)(decoder->offset - before);
+        if (item == SNAPSHOT_ITEM_BLOCK && writer->cold_files != NULL &&
+            !snapshot_index_add(&writer->index, body, decoder->offset - body.size)) {
+            item = SNAPSHOT_ITEM_DAMAGED;
+        }
     }
     buffer_consume(buffer, used);
     if (item == SNAPSHOT_ITEM_MORE) {

@@ -253,4 +253,5 @@ const struct value_ops bloom_value_ops = {
     .release = release,
     .memory = memory,
     .digest = digest,
+    .digest_units = DIGEST_PAGES,
 };

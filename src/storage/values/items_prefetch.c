@@ -14,7 +14,8 @@ void items_prefetch(const struct items_wanted *wanted, uint32_t count)
     const struct items_large *large = NULL;
     for (uint32_t i = 0; i < count; i++) {
         if (i == 0 || wanted[i].hash != wanted[i - 1].hash) {
-            const struct kv_entry *entry = kv_peek(wanted[i].kv, wanted[i].key, wanted[i].hash);
+            const struct kv_entry *entry =
+                kv_peek_head(wanted[i].kv, wanted[i].key, wanted[i].hash);
             large = entry == NULL ? NULL : kv_entry_large(entry);
         }
         if (large != NULL && large->type != KV_LIST && type_is_collection(large->type)) {

@@ -53,6 +53,7 @@ struct value_ops {
     uint64_t (*memory)(const struct items_large *large);
     /* Of at most about 1 MiB, which `salt` picks.  Adds the KiB that it has read to *cost. */
     uint64_t (*digest)(const struct items_large *large, uint64_t salt, uint32_t *cost);
+    uint32_t digest_units; /* up to so many it reads all, whatever the salt */
 };
 
 #define TYPE(ID, id, ...) extern const struct value_ops id##_value_ops;

@@ -7,7 +7,7 @@ bool noop_without_keys(struct command_ctx *ctx)
 {
     for (struct key_walk walk = { 0 };
          command_key_next(ctx->command, ctx->argc, ctx->argv, &walk);) {
-        if (db_look(ctx, ctx->argv[walk.at]) != NULL) {
+        if (db_look_head(ctx, ctx->argv[walk.at]) != NULL) {
             return false;
         }
     }
@@ -16,5 +16,5 @@ bool noop_without_keys(struct command_ctx *ctx)
 
 bool noop_without_source(struct command_ctx *ctx)
 {
-    return db_look(ctx, ctx->argv[1]) == NULL;
+    return db_look_head(ctx, ctx->argv[1]) == NULL;
 }

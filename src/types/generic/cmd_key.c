@@ -33,7 +33,7 @@ void exists_command(struct command_ctx *ctx)
 
 void type_command(struct command_ctx *ctx)
 {
-    const struct kv_entry *entry = db_look(ctx, ctx->argv[1]);
+    const struct kv_entry *entry = db_look_head(ctx, ctx->argv[1]);
     if (entry == NULL) {
         notify_miss(ctx, ctx->argv[1]);
     }

@@ -32,8 +32,8 @@ static const struct kv_entry *stored(const struct kv *kv, struct slice key)
 
 static uint64_t stored_bytes(const struct kv *kv, struct slice key)
 {
-    const struct kv_entry *entry = stored(kv, key);
-    return entry != NULL ? kv_entry_data_bytes(entry) : 0;
+    const struct kv_entry *entry = kv_peek_head(kv, key, kv_hash(kv, key));
+    return entry != NULL && kv_entry_flaw(entry) == 0 ? kv_entry_data_bytes(entry) : 0;
 }
 
 static uint64_t own_bytes(const struct call *call)

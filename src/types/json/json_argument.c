@@ -80,7 +80,7 @@ static void release(struct preparsed *preparsed)
 static uint32_t first_id_for(const struct keyspace *keyspace, struct slice key)
 {
     const struct kv *kv = keyspace->partitions[keyspace_partition(keyspace, key)];
-    const struct kv_entry *entry = kv != NULL ? kv_peek(kv, key, kv_hash(kv, key)) : NULL;
+    const struct kv_entry *entry = kv != NULL ? kv_peek_head(kv, key, kv_hash(kv, key)) : NULL;
     if (entry == NULL || kv_entry_flaw(entry) != 0 || kv_entry_type(entry) != KV_JSON ||
         kv_entry_large(entry) == NULL) {
         return SPARE_IDS;

@@ -215,8 +215,10 @@ static void set_if(struct command_ctx *ctx, const struct set_options *options)
     }
     struct slice key = ctx->argv[1];
     bool is_read = options->answer == SET_ANSWERS_OLD;
-    const struct kv_entry *old = is_read ? db_read(ctx, key) : db_peek(ctx, key);
     bool is_compared = is_read || condition_compares(&options->condition);
+    const struct kv_entry *old = (is_read       ? db_read
+                                  : is_compared ? db_peek
+                                                : db_peek_head)(ctx, key);
     if ((is_compared && !db_has_type(ctx, old, KV_STRING)) ||
         (is_read && !text_reply_fits(ctx, old))) {
         return;
@@ -276,7 +278,7 @@ void setv_command(struct command_ctx *ctx)
 
 void setnx_command(struct command_ctx *ctx)
 {
-    bool is_new = db_peek(ctx, ctx->argv[1]) == NULL;
+    bool is_new = db_peek_head(ctx, ctx->argv[1]) == NULL;
     if (is_new) {
         db_put(ctx, ctx->argv[1], ctx->argv[2], KV_NO_EXPIRY);
         notify(ctx, NOTIFY_SET, ctx->argv[1]);
@@ -286,7 +288,7 @@ void setnx_command(struct command_ctx *ctx)
 
 bool setnx_is_noop(struct command_ctx *ctx)
 {
-    return db_look(ctx, ctx->argv[1]) != NULL;
+    return db_look_head(ctx, ctx->argv[1]) != NULL;
 }
 
 void getset_command(struct command_ctx *ctx)
@@ -351,14 +353,15 @@ void msetex_command(struct command_ctx *ctx)
         return;
     }
     for (uint32_t i = 2; i < end; i += 2) {
-        if (!condition_holds(ctx, &options.condition, ctx->argv[i], db_peek(ctx, ctx->argv[i]))) {
+        if (!condition_holds(ctx, &options.condition, ctx->argv[i],
+                             db_peek_head(ctx, ctx->argv[i]))) {
             reply_integer(ctx->reply, 0);
             return;
         }
     }
     for (uint32_t i = 2; i < end; i += 2) {
         const struct kv_entry *kept =
-            options.expiry == EXPIRY_KEEPTTL ? db_look(ctx, ctx->argv[i]) : NULL;
+            options.expiry == EXPIRY_KEEPTTL ? db_look_head(ctx, ctx->argv[i]) : NULL;
         put_until(ctx, ctx->argv[i], ctx->argv[i + 1],
                   kept != NULL ? kv_entry_expire_ms(kept) : expire_ms, kept != NULL);
     }

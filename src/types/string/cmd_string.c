@@ -66,7 +66,7 @@ void mset_command(struct command_ctx *ctx)
 void msetnx_command(struct command_ctx *ctx)
 {
     for (uint32_t i = 1; i < ctx->argc; i += 2) {
-        if (db_peek(ctx, ctx->argv[i]) != NULL) {
+        if (db_peek_head(ctx, ctx->argv[i]) != NULL) {
             reply_integer(ctx->reply, 0);
             return;
         }

@@ -24,6 +24,11 @@ static bool is_hll(struct slice value)
     return value.size >= HLL_HEADER_BYTES && memcmp(value.data, "HYLL", 4) == 0;
 }
 
+bool string_may_be_patched(struct slice value)
+{
+    return is_hll(value);
+}
+
 /* PFCOUNT writes its result into the value, even on a Redis replica.  Unless that is undone, the
  * replica goes on answering it after the registers have changed. */
 static void reset_hll_cache(struct emitter *emitter, struct slice hll)

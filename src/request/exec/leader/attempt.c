@@ -12,6 +12,7 @@
 #include "partition/memory/evict.h"
 #include "partition/overlay.h"
 #include "partition/spoiled.h"
+#include "partition/tier/tier.h"
 #include "replication/leader_hints.h"
 #include "request/exec/forward/forward.h"
 #include "request/exec/forward/poison.h"
@@ -194,6 +195,11 @@ static ALWAYS_INLINE enum admission admits(struct dispatch *dispatch, const stru
         }
         request_reject(dispatch, request, refused);
         return ADMISSION_ANSWERED;
+    }
+    if (tier_holds_writes(dispatch->shard->tier) && request->is_write &&
+        dispatch->forward != NULL &&
+        !request->is_logged_read) { /* those of a standalone node have waited at the gate */
+        return ADMISSION_WAITS;
     }
     bool is_sound = dispatch->shard->damaged_count + dispatch->shard->disputed_count == 0;
     return LIKELY(is_sound) || leader_serves(dispatch, request) ? ADMISSION_RUNS

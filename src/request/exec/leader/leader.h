@@ -46,6 +46,9 @@ bool queue_goes_first(struct dispatch *dispatch, const struct replica *replica, 
 /* Locks of the partition were released. */
 void queue_unblock(struct dispatch *dispatch, uint32_t partition);
 
+/* Cold values were read. */
+void queues_retry(struct dispatch *dispatch);
+
 /* Gives back what waits for a term that is over, so that nothing overtakes it. */
 void queues_give_back(struct dispatch *dispatch);
 

@@ -45,7 +45,7 @@ enum outcome leader_try(struct dispatch *dispatch, struct replica *replica,
 enum admission {
     ADMISSION_RUNS,
     ADMISSION_ANSWERED, /* memory, the disks or a partition that it needs do not let it run */
-    ADMISSION_WAITS,    /* for the next leader, because this one's disk is full */
+    ADMISSION_WAITS,    /* for snapshots; or for the next leader, since this one's disk is full */
 };
 enum admission leader_admits(struct dispatch *dispatch, const struct replica *replica,
                              struct request *request);
@@ -85,6 +85,8 @@ struct queued {
     bool is_blocked;    /* at the last review */
     bool is_done;
     bool is_given_up;            /* it is done, but has not run */
+    uint8_t cold_runs;           /* that have ended at a cold value */
+    uint32_t cold_ticket;        /* it waits for that (storage/snapshot/cold_reads.h) */
     uint32_t voided;             /* how often its pieces were */
     struct lock_wait *wait;      /* owned; NULL: it has met no lock */
     struct preparser *preparser; /* owned; NULL: it needs none */
@@ -148,9 +150,13 @@ static inline bool queued_is_locked(const struct dispatch *dispatch, const struc
            (item->wait != NULL && locks_still_hold(dispatch->shard, &item->wait->met));
 }
 
-/* Keeps a copy. */
-void queue_add(struct dispatch *dispatch, const struct replica *replica,
-               const struct request *request, bool needs_overlay);
+/* Keeps a copy, and returns its place. */
+struct queued *queue_add(struct dispatch *dispatch, const struct replica *replica,
+                         const struct request *request, bool needs_overlay);
+/* True: it has come from another node, needs cold values here before it can be logged or answered,
+ * and is queued until they are read. */
+bool queue_takes_cold(struct dispatch *dispatch, const struct replica *replica,
+                      const struct request *request);
 /* The one that has run is done, or else is to run again. */
 void queue_rest_end(struct request_queue *queue, bool is_done);
 /* Frees what is done; a queue that is empty then leaves its place in `busy` to the last one. */
@@ -166,6 +172,9 @@ bool queue_drains_slowly(const struct dispatch *dispatch, const struct replica *
 static ALWAYS_INLINE bool queue_takes(struct dispatch *dispatch, struct replica *replica,
                                       struct request *request, bool may_pass)
 {
+    if (UNLIKELY(dispatch->shard->tier != NULL) && queue_takes_cold(dispatch, replica, request)) {
+        return true;
+    }
     bool is_overlaid = leader_needs_overlay(dispatch->shard, request);
     bool waits =
         UNLIKELY(is_overlaid) ||
@@ -180,7 +189,7 @@ static ALWAYS_INLINE bool queue_takes(struct dispatch *dispatch, struct replica 
         if (!is_overlaid) { /* those that need an overlay share one */
             leader_estimate(dispatch, replica, request);
         }
-        queue_add(dispatch, replica, request, is_overlaid || request->may_not_fit);
+        (void)queue_add(dispatch, replica, request, is_overlaid || request->may_not_fit);
     }
     return waits;
 }
@@ -193,6 +202,6 @@ static inline enum outcome queue_if_growing(struct dispatch *dispatch,
     if (LIKELY(tried != OUTCOME_REPLAN) || !request->may_not_fit) {
         return tried;
     }
-    queue_add(dispatch, replica, request, /* needs_overlay= */ true);
+    (void)queue_add(dispatch, replica, request, /* needs_overlay= */ true);
     return OUTCOME_WAITING;
 }

@@ -31,7 +31,10 @@
  * keys that it claims (lock_wait.h), and for all requests that are not blocked: those need only a
  * log that drains.
  *
- * Order: life, locks.  Read next: queue_run.c.
+ * So does a request whose cold values are being read (partition/tier/tier.h), and what follows it
+ * on its connection.
+ *
+ * Order: life, cold values, locks.  Read next: queue_run.c.
  */
 #include "request/exec/leader/leader_internal.h"
 
@@ -39,8 +42,11 @@
 #include "base/mutant.h"
 #include "config/config.h"
 #include "partition/overlay.h"
+#include "partition/tier/tier.h"
+#include "partition/tier/wants.h"
 #include "request/exec/forward/forward.h"
 #include "services/meter/txn_stats.h"
+#include "types/generic/growth.h"
 
 static void review(struct dispatch *dispatch, uint32_t slot);
 
@@ -76,8 +82,8 @@ bool queue_drains_slowly(const struct dispatch *dispatch, const struct replica *
     return replica->has_others || dispatch->config->appendfsync == AOF_SYNC_ALWAYS;
 }
 
-void queue_add(struct dispatch *dispatch, const struct replica *replica,
-               const struct request *request, bool needs_overlay)
+struct queued *queue_add(struct dispatch *dispatch, const struct replica *replica,
+                         const struct request *request, bool needs_overlay)
 {
     struct request_queues *queues = &dispatch->queues;
     uint32_t slot = replica->slot;
@@ -120,6 +126,7 @@ void queue_add(struct dispatch *dispatch, const struct replica *replica,
         queue->has_preparsing |= item->is_preparsing;
         queue_set_large(queue, item, item->is_preparsing);
     }
+    return item;
 }
 
 void queue_rest_end(struct request_queue *queue, bool is_done)
@@ -245,6 +252,36 @@ void queues_leave_groups(struct dispatch *dispatch)
 {
     for (uint32_t i = dispatch->queues.count; i-- > 0;) {
         queue_give_back(dispatch, i);
+    }
+}
+
+/* ── cold values ─────────────────────────────────────────────────────────────────────────────── */
+
+/* A plain write is logged at once, unless its growth is estimated from its key. */
+bool queue_takes_cold(struct dispatch *dispatch, const struct replica *replica,
+                      const struct request *request)
+{
+    struct shard *shard = dispatch->shard;
+    bool is_overlaid = leader_needs_overlay(shard, request);
+    if (!request->has_asker || request->asker.kind != ASKER_REMOTE ||
+        (request->is_write && !is_overlaid &&
+         !growth_is_possible(request->command, request->argc, request->argv))) {
+        return false;
+    }
+    struct buffer keys = { 0 };
+    wants_add(&shard->keyspace, request->command, request->argc, request->argv, &keys);
+    uint32_t ticket = cold_reads_ask(&shard->tier->reads, &keys, /* is_urgent= */ false);
+    if (ticket != 0) {
+        queue_add(dispatch, replica, request, is_overlaid)->cold_ticket = ticket;
+    }
+    return ticket != 0;
+}
+
+void queues_retry(struct dispatch *dispatch)
+{
+    for (uint32_t i = 0; i < dispatch->queues.count; i++) {
+        struct request_queue *queue = &dispatch->queues.of[dispatch->queues.busy[i]];
+        queue->retry_ms = queue->has_locked ? 0 : queue->retry_ms;
     }
 }
 

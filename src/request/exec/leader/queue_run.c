@@ -11,6 +11,7 @@
 #include "partition/forecast.h"
 #include "partition/overlay.h"
 #include "partition/speculation.h"
+#include "partition/tier/tier.h"
 #include "request/exec/forward/forward.h"
 #include "request/exec/leader/handoff.h"
 #include "types/generic/growth.h"
@@ -86,14 +87,14 @@ static bool takes_turn(struct sources *waiting, const struct queued *item, bool 
 }
 
 /* Of one whose turn it is.  True: it goes on waiting, and so do those behind it. */
-static bool stays_locked(struct dispatch *dispatch, const struct replica *replica,
-                         struct sources *waiting, struct queued *item)
+static bool goes_on_waiting(struct dispatch *dispatch, const struct replica *replica,
+                            struct sources *waiting, struct queued *item)
 {
     item->is_locked = queued_is_locked(dispatch, replica, item);
-    if (LIKELY(!item->is_locked)) {
+    if (LIKELY(!item->is_locked) && tier_is_read(dispatch->shard->tier, item->cold_ticket)) {
         return false;
     }
-    if (locks_are_known(dispatch->shard, replica)) {
+    if (item->is_locked && locks_are_known(dispatch->shard, replica)) {
         queue_wait_begin(dispatch, replica, item);
     }
     sources_add(waiting, item->source);
@@ -151,6 +152,8 @@ static bool request_make(struct dispatch *dispatch, struct queued *item,
         .preparsed = preparser_results(item->preparser),
         .is_write = request->is_write,
         .is_logged_read = request->is_logged_read,
+        .may_wait_for_disk =
+            item->cold_runs < COLD_RUNS_MAX && !MUTANT(MUT_SCRIPT_READS_ON_THE_SPOT),
         .voided = item->voided
     };
     shard_seal_origin(&out->origin, request->command, request->argc, request->argv);
@@ -218,7 +221,7 @@ static uint32_t choose(struct dispatch *dispatch, const struct replica *replica,
             (item->needs_overlay || (item->is_guest && may_be_guest(dispatch->shard, item))) &&
             !(UNLIKELY(queue->spares_costly) && sources_have(queue->costly, item->source));
         if (!takes_turn(&waiting, item, is_its_kind) ||
-            stays_locked(dispatch, replica, &waiting, item)) {
+            goes_on_waiting(dispatch, replica, &waiting, item)) {
             continue;
         }
         queue->must_drain = speculates && !may_speculate(dispatch->shard, replica, item->request);
@@ -288,6 +291,10 @@ static void run_overlaid(struct dispatch *dispatch, struct replica *replica,
         if (UNLIKELY(requests[i].needs_drain)) {
             speculation_rest(dispatch->shard, replica);
         }
+        if (UNLIKELY(requests[i].cold_ticket != 0)) {
+            items[i]->cold_ticket = requests[i].cold_ticket;
+            items[i]->cold_runs++;
+        }
         if (UNLIKELY(requests[i].met.kind != LOCKED_NOTHING)) {
             queue_wait_begin(dispatch, replica, items[i]);
             lock_wait_meet(dispatch, &queue->waits, items[i]->wait, requests[i].met);
@@ -352,7 +359,7 @@ static void run_plain(struct dispatch *dispatch, struct replica *replica,
     struct sources waiting = { 0 };
     for (struct queued *item = queue->first; item != NULL; item = item->next) {
         if (item->is_done || !takes_turn(&waiting, item, !item->needs_overlay) ||
-            stays_locked(dispatch, replica, &waiting, item)) {
+            goes_on_waiting(dispatch, replica, &waiting, item)) {
             continue;
         }
         item->is_done = has_left(dispatch, item) ||

@@ -9,6 +9,7 @@
 #include "io/io.h"
 #include "io/linux/io_fiber.h"
 #include "partition/shard.h"
+#include "storage/snapshot/cold_reads.h"
 
 enum { JOB_BYTES = 1024 }; /* the work of a job that reports none */
 enum { FAR_LONGER_TIMES = 4, FAR_LONGER_SLICES = 16 };
@@ -23,13 +24,39 @@ void query_jobs_init(struct query_jobs *jobs, struct shard *shard)
 
 void query_jobs_deinit(struct query_jobs *jobs)
 {
-    ASSERT(!query_jobs_have_work(jobs));
+    ASSERT(!query_jobs_have_work(jobs) && jobs->paused_count == 0);
     io_fiber_free(jobs->spare);
 }
 
 static void pause_job(struct pace *pace)
 {
     io_fiber_pause(OWNER_OF(pace, struct query_job, pace)->fiber);
+}
+
+void query_job_await(struct query_job *job, struct cold_page *page)
+{
+    struct cold_reads *reads = job->jobs->shard->keyspace.cold_reads;
+    if (reads == NULL || job->pace.is_cancelled) {
+        buffer_free(&page->keys);
+        return;
+    }
+    job->cold_ticket = cold_reads_ask(reads, &page->keys, /* is_urgent= */ false);
+    if (!cold_reads_are_done(reads, job->cold_ticket)) {
+        job->pace.pause(&job->pace);
+    }
+    job->cold_ticket = 0;
+}
+
+/* The first paused job that waits for no disk, or NULL. */
+static struct query_job *next_paused(const struct query_jobs *jobs)
+{
+    for (struct list *at = jobs->paused.next; at != &jobs->paused; at = at->next) {
+        struct query_job *job = OWNER_OF(at, struct query_job, in_jobs);
+        if (cold_reads_are_done(jobs->shard->keyspace.cold_reads, job->cold_ticket)) {
+            return job;
+        }
+    }
+    return NULL;
 }
 
 static void run_job(void *context)
@@ -183,8 +210,10 @@ void query_jobs_step(struct query_jobs *jobs)
     } else if (!list_is_empty(&jobs->postponed)) {
         make_way(jobs);
     }
-    if (!list_is_empty(&jobs->paused)) {
-        run_slice(dequeue(&jobs->paused));
+    struct query_job *paused = next_paused(jobs);
+    if (paused != NULL) {
+        list_remove(&paused->in_jobs);
+        run_slice(paused);
     }
     jobs->spent_bytes = 0;
     while (jobs->spent_bytes < PACE_SLICE_BYTES && !list_is_empty(&jobs->fresh)) {
@@ -194,8 +223,8 @@ void query_jobs_step(struct query_jobs *jobs)
 
 bool query_jobs_have_work(const struct query_jobs *jobs)
 {
-    return jobs->paused_count > 0 || !list_is_empty(&jobs->fresh) ||
-           !list_is_empty(&jobs->postponed);
+    return next_paused(jobs) != NULL || !list_is_empty(&jobs->fresh) ||
+           (!list_is_empty(&jobs->postponed) && jobs->paused_count < SEARCH_PAUSED_MAX);
 }
 
 uint64_t query_jobs_bytes(const struct query_jobs *jobs)

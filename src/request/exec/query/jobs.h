@@ -15,6 +15,7 @@
 #include "base/pace.h"
 #include "search/result/result.h"
 
+struct cold_page;
 struct shard;
 
 enum job_state { JOB_IDLE, JOB_QUEUED, JOB_PAUSED, JOB_DONE };
@@ -31,6 +32,7 @@ struct query_job {
 
     void (*run)(struct query_job *job);
     uint64_t slices, most_slices; /* of this attempt, and of its longest one */
+    uint32_t cold_ticket;         /* it gets no slice until that is done */
     struct query_jobs *jobs;
     struct list in_jobs;
     struct io_fiber *fiber; /* owned while it runs or is paused */
@@ -49,6 +51,8 @@ void query_jobs_deinit(struct query_jobs *jobs); /* no job is left */
 /* It may be done on return.  `run` is called again if the job has to start over. */
 void query_job_start(struct query_jobs *jobs, struct query_job *job, size_t bytes_max,
                      void (*run)(struct query_job *job));
+/* For `run`: pauses until the page's values are read from the disk.  Frees the page. */
+void query_job_await(struct query_job *job, struct cold_page *page);
 /* In any state; it is idle afterwards. */
 void query_job_cancel(struct query_job *job);
 

@@ -87,6 +87,12 @@ static const struct kv_entry *find_entry(void *context, struct slice key, uint32
     return kv_find(kv, key, kv_hash(kv, key), part->barrier.now_ms);
 }
 
+static void await_page(void *context, struct cold_page *page)
+{
+    struct query_part *part = context;
+    query_job_await(&part->job, page);
+}
+
 static void write_statistics(struct query_part *part)
 {
     const struct search_query *query = &part->request->query;
@@ -112,12 +118,15 @@ static bool write_hits(struct query_part *part, struct search_budget *budget)
     for (uint32_t i = 0; i < count; i++) {
         statistics[i] = load_u64(sums.data + i * sizeof(uint64_t));
     }
+    const struct keyspace *keyspace = &part->queries->shard->keyspace;
     struct search_source source = {
         .index = part->index->contents,
         .partitions = partitions_of(part),
         .now_ms = part->barrier.now_ms,
         .statistics = statistics,
         .find = find_entry,
+        .cold_keyspace = keyspace->cold_reads != NULL ? keyspace : NULL,
+        .await_page = await_page,
         .context = part,
     };
     source.is_whole = source.partitions == NULL;

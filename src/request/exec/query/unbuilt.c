@@ -7,6 +7,8 @@
 
 #include "base/wire.h"
 #include "search/result/filter.h"
+#include "storage/kv/kv_entry.h"
+#include "storage/snapshot/cold_reads.h"
 
 enum { SCAN_KEYS = 128, KEY_WORK_BYTES = 64 };
 
@@ -53,6 +55,10 @@ static bool is_document(const struct walk *walk, struct slice key, bool must_fit
     const struct kv *kv = keys_of(walk);
     uint64_t now_ms = part->barrier.now_ms;
     struct search_record record;
+    const struct kv_entry *head = kv_find_head(kv, key, kv_hash(kv, key), now_ms);
+    if (head != NULL && kv_entry_is_stub(head) && !must_fit) {
+        return kv_entry_type(head) == (part->index->schema->is_json ? KV_JSON : KV_HASH);
+    }
     if (!record_open(&record, part->index->schema, kv_find(kv, key, kv_hash(kv, key), now_ms),
                      now_ms)) {
         return false;
@@ -88,10 +94,24 @@ uint64_t unbuilt_count(struct query_part *part, const struct index_partitions *u
     return documents;
 }
 
+static void read_ahead(const struct walk *walk)
+{
+    struct cold_page page = { 0 };
+    for (struct wire keys = wire_of(buffer_slice(&walk->keys));
+         keys.left.size > 0 && !cold_page_is_full(&page);) {
+        cold_page_add(&page, &walk->part->queries->shard->keyspace, walk->partition,
+                      wire_text(&keys));
+    }
+    query_job_await(&walk->part->job, &page);
+}
+
 void unbuilt_list(struct query_part *part, const struct index_partitions *unbuilt)
 {
     struct walk walk = { part, .partition = UINT32_MAX };
     while (part->answer.size < QUERY_KEYS_BYTES && walk_next(&walk, unbuilt)) {
+        if (UNLIKELY(part->queries->shard->keyspace.cold_reads != NULL)) {
+            read_ahead(&walk);
+        }
         for (struct wire keys = wire_of(buffer_slice(&walk.keys)); keys.left.size > 0;) {
             struct slice key = wire_text(&keys);
             if (is_document(&walk, key, /* must_fit= */ true)) {

@@ -83,6 +83,9 @@ void quorum_free(struct quorum *quorum)
     for (uint32_t i = 0; i < quorum->peers_count; i++) {
         buffer_free(&quorum->peers[i].out);
     }
+    for (uint32_t i = 0; i < quorum->cold_count; i++) {
+        buffer_free(&quorum->cold[i].body);
+    }
     buffer_free(&quorum->captured);
     buffer_free(&quorum->answers);
     mem_free(quorum->args.argv);
@@ -603,6 +606,10 @@ bool quorum_on_frame(struct quorum *quorum, const struct peer_event *event, bool
     }
     quorum->may_count = may_count;
     consensus_hurry(quorum->ground.consensus); /* the reader waits until replicas have applied */
+    if (UNLIKELY(quorum->ground.shard->tier != NULL) && is_question &&
+        quorum_keeps_cold(quorum, event->link, event->body)) {
+        return true;
+    }
     bool is_good = is_question
                        ? quorum_answer(quorum, event->link, event->body)
                        : words_take(quorum, quorum_peer(quorum, event->number), event->body);
@@ -821,11 +828,14 @@ static void touch_all(struct quorum *quorum)
 
 void quorum_flush(struct quorum *quorum, bool may_count)
 {
+    quorum->may_count = may_count;
+    if (UNLIKELY(quorum->cold_count > 0)) {
+        quorum_answer_cold(quorum);
+    }
     if (LIKELY(handles_in_use(&quorum->slots) == 0)) {
         return;
     }
     uint64_t now_ms = quorum->ground.consensus->now_ms;
-    quorum->may_count = may_count;
     quorum_peers_refresh(quorum);
     if (quorum->is_waiting) {
         touch_all(quorum);

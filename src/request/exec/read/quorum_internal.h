@@ -120,6 +120,13 @@ struct quorum {
     uint64_t logged_ms;
     uint64_t *doubted; /* owned, by partition: node + 1; 0: none */
     uint32_t doubts;
+
+    struct cold_frame {
+        uint64_t link;
+        uint32_t ticket;
+        struct buffer body; /* owned */
+    } cold[COLD_READS_MAX];
+    uint32_t cold_count;
 };
 
 static inline struct asked_group *asked_group_of(struct quorum *quorum, uint32_t number,
@@ -177,6 +184,12 @@ bool quorum_withholds(const struct quorum *quorum, uint32_t group, const struct 
                       const struct forward_wire_call *call, uint64_t now_ms);
 /* Answers the questions in a frame; false: malformed. */
 MUST_USE bool quorum_answer(struct quorum *quorum, uint64_t link, struct slice body);
+
+/* ── quorum_cold.c ───────────────────────────────────────────────────────────────────────────── */
+
+/* Needs shard->tier.  True: quorum_answer_cold is going to answer this frame of questions. */
+bool quorum_keeps_cold(struct quorum *quorum, uint64_t link, struct slice body);
+void quorum_answer_cold(struct quorum *quorum);
 
 /* ── quorum_fetch.c ──────────────────────────────────────────────────────────────────────────── */
 

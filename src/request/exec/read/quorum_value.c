@@ -28,7 +28,7 @@ static bool may_differ(const struct command *command)
 static uint64_t version_of(const struct keyspace *keyspace, struct slice key)
 {
     const struct kv *kv = keyspace->partitions[keyspace_partition(keyspace, key)];
-    const struct kv_entry *entry = kv_peek(kv, key, kv_hash(kv, key));
+    const struct kv_entry *entry = kv_peek_head(kv, key, kv_hash(kv, key));
     return entry == NULL ? 0 : kv_entry_version(entry);
 }
 

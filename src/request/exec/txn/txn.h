@@ -51,6 +51,8 @@ void txns_free(struct txns *txns);
 /* Once per iteration, after apply; then the second function until it returns NULL.  It hands back
  * the requests that need no transaction after all: the caller routes and frees each. */
 void txns_step(struct txns *txns);
+/* Cold values were read. */
+void txns_on_cold_reads(struct txns *txns);
 struct request *txns_next_direct(struct txns *txns);
 uint64_t txns_deadline_ms(const struct txns *txns); /* in the shard's timer_ms */
 struct txn_stats *txns_stats(struct txns *txns);    /* NULL of NULL */

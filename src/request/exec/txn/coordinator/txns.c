@@ -147,6 +147,11 @@ void txns_take_step(struct txns *txns, const struct request *request)
                      &request->origin);
 }
 
+void txns_on_cold_reads(struct txns *txns)
+{
+    txns->participant.has_news = true;
+}
+
 void txns_follow_leaders(struct txns *txns)
 {
     participant_follow(&txns->participant, /* is_leaving= */ false);

@@ -57,7 +57,7 @@ static bool is_unchanged(struct participant *participant, const struct command *
     struct shard *shard = participant->shard;
     struct key_place place = asked->place;
     const struct kv *kv = shard->keyspace.partitions[place.partition];
-    const struct kv_entry *entry = kv_peek(kv, asked->key, place.hash);
+    const struct kv_entry *entry = kv_peek_head(kv, asked->key, place.hash);
     bool is_long = (command->flags & COMMAND_BY_KEY) != 0 && entry != NULL &&
                    kv_entry_type(entry) == KV_STRING &&
                    participant->results.size + kv_entry_value_size(entry) > TXN_STEP_BYTES;

@@ -31,7 +31,7 @@ static bool is_past(const struct command_ctx *ctx, uint32_t at)
 static void key_remove(struct command_ctx *ctx, struct slice key)
 {
     struct command_ctx timeless = timeless_of(ctx);
-    const struct kv_entry *entry = db_look(&timeless, key);
+    const struct kv_entry *entry = db_look_head(&timeless, key);
     if (LIKELY(entry == NULL || !kv_entry_is_gone(entry, db_expired_ms(ctx)))) {
         return;
     }
@@ -164,7 +164,7 @@ static struct fields fields_removed(const struct command_ctx *ctx)
 static void fields_remove(struct command_ctx *ctx, struct slice key, struct fields fields)
 {
     struct command_ctx timeless = timeless_of(ctx);
-    const struct kv_entry *entry = db_look(ctx, key);
+    const struct kv_entry *entry = db_look_head(ctx, key);
     struct items hash;
     if (entry == NULL || kv_entry_due_ms(entry) == KV_NO_EXPIRY ||
         kv_entry_due_ms(entry) > db_expired_ms(ctx) ||

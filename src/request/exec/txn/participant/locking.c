@@ -367,7 +367,7 @@ static void note_expiries(const struct keyspace *keyspace, const struct job *job
         const struct kv_entry *entry = kv_has_expiries(kv) &&
                                                hash_set_has(&job->wanted.reads, place.hash) &&
                                                !hash_set_has(&job->wanted.writes, place.hash)
-                                           ? kv_peek(kv, operation.text, place.hash)
+                                           ? kv_peek_head(kv, operation.text, place.hash)
                                            : NULL;
         uint64_t due_ms =
             entry != NULL && kv_entry_check(entry) ? kv_entry_due_ms(entry) : KV_NO_EXPIRY;

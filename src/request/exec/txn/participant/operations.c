@@ -179,8 +179,8 @@ static void run_key(struct running *running, const struct operation *operation)
     const struct kv_entry *dead = NULL;
     if (entry == NULL) { /* it may have to be removed (expired.h), unless a call has done so */
         ctx.keeps_expired = true;
-        dead =
-            operation->flag ? db_look(&ctx, operation->text) : kv_peek(kv, operation->text, hash);
+        dead = operation->flag ? db_look_head(&ctx, operation->text)
+                               : kv_peek_head(kv, operation->text, hash);
     }
     uint64_t cost = entry != NULL ? cost_of(entry) : 0;
     value->size = 0;
@@ -216,7 +216,7 @@ static bool has_changed_after(struct shard *shard, struct slice key, uint64_t ti
         return false;
     }
     const struct kv_entry *entry =
-        kv_peek(shard->keyspace.partitions[place.partition], key, place.hash);
+        kv_peek_head(shard->keyspace.partitions[place.partition], key, place.hash);
     return entry != NULL ? kv_entry_version(entry) > index
                          : removals_of_after(&shard->keyspace, place.partition, place.hash, index);
 }
@@ -227,7 +227,7 @@ static bool run_use(struct running *running, struct slice key)
     struct shard *shard = running->participant->shard;
     struct key_place place = place_ahead(running, key);
     const struct kv *kv = shard->keyspace.partitions[place.partition];
-    const struct kv_entry *entry = kv_peek(kv, key, place.hash);
+    const struct kv_entry *entry = kv_peek_head(kv, key, place.hash);
     running->participant->are_results_newer |=
         key_is_newer(shard, place.partition, entry, running->index);
     buffer_append_varint(running->results, entry != NULL);
@@ -600,7 +600,7 @@ static bool key_holds(struct participant *participant, const struct job *job, st
         locks_hold_key(shard, partition, hash, /* is_write= */ is_due)) {
         return false;
     }
-    const struct kv_entry *entry = kv_peek(kv, key, hash);
+    const struct kv_entry *entry = kv_peek_head(kv, key, hash);
     if (entry != NULL || was_there) {
         return entry != NULL && was_there && kv_entry_version(entry) <= index;
     }

@@ -102,9 +102,10 @@ static enum job_outcome job_begin(struct participant *participant, struct job *j
         answer_end(&shard->answers, &job->asker, NULL);
         return JOB_ANSWERED;
     }
-    enum job_outcome outcome = replica_takes_steps(shard, job->replica)
-                                   ? halves[job->step.kind].begin(participant, job)
-                                   : JOB_WAITS;
+    bool may_begin = replica_takes_steps(shard, job->replica) &&
+                     (LIKELY(shard->tier == NULL) || !job_awaits_disk(participant, job));
+    enum job_outcome outcome =
+        may_begin ? halves[job->step.kind].begin(participant, job) : JOB_WAITS;
     /* A LOCK that is sent again has lost its place, and would wound those that have taken it. */
     uint64_t patience_ms =
         lock_patience_ms(shard) * (uint64_t)(job->is_behind_shared ? QUEUED_PATIENCES : 1);
@@ -228,6 +229,7 @@ bool participant_read(struct participant *participant, uint32_t partition, const
         range_unfit_partition(shard, step_range(partition, step->shift), STEP_READ) != UINT32_MAX ||
         (confirms && !participant_has_lease(participant, replica)) ||
         operations_are_hidden(participant, partition, step) ||
+        (UNLIKELY(shard->tier != NULL) && step_read_cold(participant, step) != 0) ||
         operations_run(participant, partition, step, NULL) != NULL) {
         return false;
     }

@@ -116,6 +116,8 @@ struct job {
     uint32_t held_at;    /* the partition in which it has last found a key locked */
     uint64_t stuck_hash; /* see STEP_STUCK */
     uint64_t awaited;    /* see step_reply; 0: none */
+    uint32_t cold_ticket;
+    bool has_asked_disk; /* for its cold values (cold.c) */
     bool has_waited;
     bool is_behind_shared;  /* when it last had to wait */
     bool meets_stuck;       /* a holder in its way has been there for long */
@@ -189,6 +191,11 @@ const char *operations_run(struct participant *participant, uint32_t partition,
 /* A prepared write stands in the way of reading them. */
 bool operations_are_hidden(struct participant *participant, uint32_t partition,
                            const struct step *step);
+
+/* cold.c; both need shard->tier.  Asks for the step's cold values, and returns the ticket. */
+uint32_t step_read_cold(struct participant *participant, const struct step *step);
+/* For those, or for snapshots that are behind. */
+bool job_awaits_disk(struct participant *participant, struct job *job);
 
 /* It may have been written or removed behind the index.  entry NULL: it is not there. */
 bool key_is_newer(struct shard *shard, uint32_t partition, const struct kv_entry *entry,

@@ -1,0 +1,155 @@
+/*
+ * node_tier.c — see node_tier.h.
+ */
+#include "node/node_tier.h"
+
+#include "base/order.h"
+#include "io/io.h"
+#include "io/log.h"
+#include "node/node.h"
+
+#include <inttypes.h>
+
+enum {
+    MOVING_SHARE = 8, /* of the memory is left to values that come and go */
+    DISK_TIMES = 3,   /* of the data: two generations of files, and the one that is written */
+};
+
+static void configure(struct node *node)
+{
+    tier_configure(&node->tier, node->config->max_data != 0, container_maxmemory(node));
+}
+
+void node_tier_init(struct node *node)
+{
+    tier_init(&node->tier, &node->shard, node->log);
+    configure(node);
+}
+
+/* The files that it has count as room. */
+static void look_at_disk(const struct node *node)
+{
+    struct io_file_op op = { .kind = IO_FILE_FREE_SPACE, .path = node->config->data_dir };
+    uint64_t data = keyspace_stats(&node->shard.keyspace).data_bytes;
+    uint64_t most = min_u64(node->config->max_data, ROOM_UNLIMITED / DISK_TIMES);
+    uint64_t needed = DISK_TIMES * most - SNAPSHOT_GENERATIONS * min_u64(data, most);
+    int64_t free_bytes = needed > 0 ? io_file_run(node->io, &op) : 0;
+    if (free_bytes >= 0 && (uint64_t)free_bytes < needed) {
+        log_event(node->log, LOG_WARN, "disk_too_small", LOG_I64("free_bytes", free_bytes),
+                  LOG_U64("free_bytes_needed", needed),
+                  LOG_STR("meaning", "writes may stop before the data has reached max-data"));
+    }
+}
+
+void node_tier_start(struct node *node)
+{
+    tier_started(&node->tier);
+    look_at_disk(node);
+}
+
+void node_tier_sample(struct node *node)
+{
+    const struct tier *tier = &node->tier;
+    struct budget *budget = &node->evict.budget;
+    configure(node);
+    tier_sample(&node->tier, node->memory_used);
+    const struct kv_tier_stats *values = &tier->counts.values;
+    budget->is_tiered = tier->is_on;
+    budget->away_bytes = values->cold_bytes - min_u64(values->cold_bytes, values->stub_bytes);
+    budget->staying_bytes = tier->counts.staying_bytes;
+    budget->staying_max =
+        values->is_counted ? tier->memory_limit - tier->memory_limit / MOVING_SHARE : 0;
+}
+
+/* ── options ─────────────────────────────────────────────────────────────────────────────────── */
+
+/* A partition has one file, and a backup may hold on to another. */
+uint32_t node_tier_descriptors(const struct node *node, const struct config *config)
+{
+    return config->max_data != 0 ? 2 * node->cluster.meta.partitions : 0;
+}
+
+uint32_t node_clients_limit(const struct node *node, const struct config *config, uint32_t wanted)
+{
+    uint32_t files = node_tier_descriptors(node, config);
+    uint32_t limit = io_connections_limit(node->io, wanted + files);
+    return limit > files ? limit - files : 0;
+}
+
+static bool has_descriptors(const struct node *node, const struct config *config,
+                            struct buffer *error)
+{
+    uint32_t limit = node_clients_limit(node, config, config->maxclients);
+    if (limit < config->maxclients) {
+        buffer_printf(error,
+                      "max-data keeps files open, and 'ulimit -n' then allows only %u clients: "
+                      "raise it, or lower maxclients",
+                      limit);
+    }
+    return limit >= config->maxclients;
+}
+
+static bool fits_into_memory(const struct node *node, const struct config *config,
+                             struct buffer *error)
+{
+    uint64_t limit = container_maxmemory_with(node, config);
+    uint64_t needed =
+        node->evict.budget.overhead + keyspace_stats(&node->shard.keyspace).data_bytes;
+    limit = min_u64(limit != 0 ? limit : UINT64_MAX, node->container.machine_bytes);
+    if (needed > limit) {
+        buffer_printf(error,
+                      "without max-data this node needs %" PRIu64
+                      " bytes of memory, and has %" PRIu64 ": raise maxmemory, or delete keys",
+                      needed, limit);
+    }
+    return needed <= limit;
+}
+
+bool node_tier_allows(const struct node *node, const struct config *config, struct buffer *error)
+{
+    if ((config->max_data != 0) == (node->config->max_data != 0)) {
+        return true;
+    }
+    if (node->loading != NULL) {
+        buffer_append_text(error, "max-data cannot be switched on or off while the data is loaded");
+        return false;
+    }
+    return (config->max_data != 0 ? has_descriptors : fits_into_memory)(node, config, error);
+}
+
+void node_tier_follow(struct node *node)
+{
+    if (node->loading == NULL) {
+        node_sample_memory(node);
+        look_at_disk(node);
+    }
+}
+
+void node_tier_facts(const struct node *node, const struct budget *budget, struct host_tier *out)
+{
+    const struct tier *tier = &node->tier;
+    const struct cold_stats *stats = &tier->files.stats;
+    *out = (struct host_tier){
+        .max_data = node->config->max_data,
+        .used = budget->is_tiered ? budget_used(budget) : 0,
+        .data_bytes = budget->held.data_bytes,
+        .lookups = tier->reads.lookups,
+        .misses = tier->reads.misses,
+        .loads = tier->loads,
+        .reloads = tier->unloader.returns,
+        .reads = stats->reads,
+        .read_bytes = stats->read_bytes,
+        .read_us = stats->read_ns / 1000,
+        .blocking_reads = stats->blocking_reads,
+        .failed_reads = stats->failed_reads,
+        .writes_wait = tier_holds_writes(node->shard.tier),
+    };
+    for (uint32_t i = 0; node->shard.tier != NULL && i < node->shard.keyspace.count; i++) {
+        const struct kv_tier_stats *own = kv_tier_stats(node->shard.keyspace.partitions[i]);
+        if (own != NULL) {
+            out->cold_keys += own->cold_keys;
+            out->cold_bytes += own->cold_bytes;
+            out->unsaved_bytes += own->unsaved_bytes;
+        }
+    }
+}

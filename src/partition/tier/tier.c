@@ -1,0 +1,372 @@
+/*
+ * tier.c — see tier.h.  Order: life, counting, the room, switching off, the loop, snapshots.
+ */
+#include "partition/tier/tier.h"
+
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "base/order.h"
+#include "io/log.h"
+#include "partition/shard.h"
+#include "partition/spoiled.h"
+#include "replication/consensus.h"
+#include "storage/kv/kv_digest.h"
+#include "storage/kv/kv_entry.h"
+
+enum {
+    ROOM_SHARE_MIN = 16, /* of the memory: so that writes go on, whatever else takes it */
+    START_SHARE = 4,     /* of the memory, for values from files; the log brings more */
+    UNSAVED_BYTES_MIN = 1 << 20,
+    COUNT_ENTRIES = 2048,      /* in one turn */
+    DRAIN_ENTRIES = 256,       /* likewise */
+    RETRY_MS = 2000,           /* after a snapshot that has failed */
+    FILE_COST_BYTES = 1 << 20, /* to sync a file takes as long as to write so much */
+};
+
+static const uint64_t ROOM_ANY = UINT64_C(1) << 60;
+
+static uint64_t minus(uint64_t a, uint64_t b)
+{
+    return a - min_u64(a, b);
+}
+
+/* ── life ────────────────────────────────────────────────────────────────────────────────────── */
+
+static void on_load(struct cold_files *files, uint32_t partition, uint64_t hash, uint64_t bytes)
+{
+    struct tier *tier = OWNER_OF(files, struct tier, files);
+    tier->counts.values.movable_bytes += bytes;
+    tier->counts.memory_bytes += bytes;
+    tier->loads++;
+    unloader_note_load(&tier->unloader, (struct cold_key){ hash, partition }, bytes);
+}
+
+void tier_init(struct tier *tier, struct shard *shard, struct log *log)
+{
+    *tier = (struct tier){
+        .shard = shard,
+        .log = log,
+        .files = { .io = shard->io, .hash_seed = shard->keyspace.hash_seed },
+        .unloader.shard = shard,
+        .room_max = ROOM_ANY,
+        .unsaved_min = UNSAVED_BYTES_MIN,
+        .retry_ms = mem_zalloc(shard->keyspace.count * sizeof(*tier->retry_ms)),
+    };
+    cold_reads_init(&tier->reads, &shard->keyspace);
+}
+
+void tier_stop(struct tier *tier)
+{
+    tier->files.is_stopping = true;
+}
+
+void tier_deinit(struct tier *tier)
+{
+    ASSERT(tier->files.busy == 0);
+    tier_stop(tier);
+    tier->files.on_load = NULL;
+    tier->shard->tier = NULL;
+    tier->shard->keyspace.cold_reads = NULL;
+    cold_reads_deinit(&tier->reads);
+    log_ahead_deinit(&tier->ahead);
+    unloader_deinit(&tier->unloader);
+    mem_free(tier->retry_ms);
+}
+
+/* While the node loads, its keyspace is not the one that is going to be served. */
+static void show(struct tier *tier)
+{
+    bool is_in_use = tier->files.on_load != NULL &&
+                     (tier->is_on || tier->files.count > 0 || tier->reads.jobs_count > 0 ||
+                      tier->reads.has_news || tier->is_count_due);
+    tier->shard->tier = is_in_use ? tier : NULL;
+    tier->shard->keyspace.cold_reads = is_in_use ? &tier->reads : NULL;
+}
+
+void tier_configure(struct tier *tier, bool is_on, uint64_t memory_limit)
+{
+    tier->is_count_due |= is_on != tier->is_on;
+    tier->is_on = is_on;
+    tier->memory_limit = memory_limit;
+    show(tier);
+}
+
+struct snapshot_tier tier_for_start(struct tier *tier)
+{
+    uint64_t bytes = tier->memory_limit != 0 ? tier->memory_limit / START_SHARE : ROOM_ANY;
+    tier->allowance = (int64_t)min_u64(bytes, tier->room_max);
+    return (struct snapshot_tier){ tier->is_on ? &tier->files : NULL, &tier->allowance };
+}
+
+static void spoil(struct tier *tier, uint32_t partition)
+{
+    struct shard *shard = tier->shard;
+    if (!shard->groups[partition].is_damaged) {
+        spoiled_partition(shard, partition, shard->groups[partition].applied);
+        keyspace_report_replaced(&shard->keyspace, partition);
+    }
+}
+
+/* The log may have been applied to a value that was not there. */
+void tier_started(struct tier *tier)
+{
+    for (uint32_t i = 0; i < tier->shard->keyspace.count; i++) {
+        const struct kv_tier_stats *stats = kv_tier_stats(tier->shard->keyspace.partitions[i]);
+        if (stats != NULL && stats->is_unreadable) {
+            spoil(tier, i);
+        }
+    }
+    tier->files.on_load = on_load;
+    show(tier);
+}
+
+uint64_t tier_spare_bytes(const struct tier *tier)
+{
+    return minus(tier->room_bytes, tier->counts.values.movable_bytes) / TRANSFERS_MAX;
+}
+
+/* ── counting ────────────────────────────────────────────────────────────────────────────────── */
+
+static void count_partition(struct tier *tier, uint32_t partition, struct tier_counts *sum)
+{
+    const struct kv *kv = tier->shard->keyspace.partitions[partition];
+    const struct kv_tier_stats *own = kv_tier_stats(kv);
+    bool is_damaged = tier->shard->groups[partition].is_damaged;
+    sum->values.movable_bytes += own->movable_bytes;
+    sum->values.unsaved_bytes += is_damaged ? 0 : own->unsaved_bytes;
+    sum->values.cold_keys += own->cold_keys;
+    sum->values.cold_bytes += own->cold_bytes;
+    sum->values.stub_bytes += own->stub_bytes;
+    sum->values.is_counted &= own->is_counted;
+    sum->staying_bytes += own->stub_bytes - own->cold_bytes - own->movable_bytes;
+    sum->held_bytes += is_damaged ? own->unsaved_bytes : kv_tier_held_bytes(kv);
+    sum->failing_bytes += tier->retry_ms[partition] != 0 && !is_damaged ? own->unsaved_bytes : 0;
+}
+
+/* Partitions get a tier here, and lose it. */
+static void count(struct tier *tier)
+{
+    const struct keyspace *keyspace = &tier->shard->keyspace;
+    struct tier_counts sum = { .values.is_counted = true };
+    for (uint32_t i = 0; i < keyspace->count; i++) {
+        struct kv *kv = keyspace->partitions[i];
+        const struct kv_tier_stats *own = kv_tier_stats(kv);
+        if (own == NULL && tier->is_on) {
+            kv_tier_begin(kv);
+        } else if (own != NULL && !tier->is_on && own->cold_keys == 0) {
+            kv_tier_end(kv);
+        }
+        sum.memory_bytes += kv_stats(kv)->memory_bytes;
+        sum.staying_bytes += kv_stats(kv)->data_bytes;
+        if (kv_tier_stats(kv) != NULL) {
+            count_partition(tier, i, &sum);
+        }
+    }
+    tier->counts = sum;
+    tier->entries_applied = tier->shard->entries_applied;
+    tier->replacements = keyspace->replacements;
+    tier->is_count_due = false;
+}
+
+/* After `max-data` was set on a node that has keys. */
+static void count_keys(struct tier *tier)
+{
+    const struct keyspace *keyspace = &tier->shard->keyspace;
+    uint64_t left = COUNT_ENTRIES;
+    for (uint32_t i = 0; i < keyspace->count && left > 0; i++) {
+        struct kv *kv = keyspace->partitions[i];
+        if (kv_tier_stats(kv) != NULL && !kv_tier_stats(kv)->is_counted) {
+            kv_tier_count(kv, (uint32_t)left);
+            left = minus(left, kv_stats(kv)->keys);
+        }
+    }
+    tier->is_count_due = true;
+}
+
+static void note_failed_reads(struct tier *tier)
+{
+    struct shard *shard = tier->shard;
+    tier->failed_reads = tier->files.stats.failed_reads;
+    for (uint32_t i = 0; i < shard->keyspace.count; i++) {
+        const struct kv_tier_stats *stats = kv_tier_stats(shard->keyspace.partitions[i]);
+        if (stats == NULL || !stats->is_unreadable || shard->groups[i].is_damaged) {
+            continue;
+        }
+        bool has_peers = consensus_replica(shard->consensus, i)->has_others;
+        log_event(tier->log, LOG_ERROR, "value_unreadable", LOG_SELDOM, LOG_U64("partition", i),
+                  LOG_STR("meaning", has_peers ? "the partition is fetched from another replica"
+                                               : "its key answers an error; a restart gets it back "
+                                                 "from the older snapshot and the log"));
+        if (has_peers && !MUTANT(MUT_UNREADABLE_STAYS)) {
+            spoil(tier, i);
+        }
+    }
+}
+
+/* ── the room ────────────────────────────────────────────────────────────────────────────────── */
+
+static uint64_t room_of(const struct tier *tier)
+{
+    const struct tier_counts *counts = &tier->counts;
+    if (tier->memory_limit == 0) {
+        return tier->room_max;
+    }
+    uint64_t taken = tier->other_bytes + counts->held_bytes +
+                     minus(counts->memory_bytes, counts->values.movable_bytes);
+    uint64_t room = max_u64(minus(tier->memory_limit, taken), tier->memory_limit / ROOM_SHARE_MIN);
+    return min_u64(room, tier->room_max);
+}
+
+/* True: writes have waited, and need not any more. */
+static bool judge(struct tier *tier)
+{
+    uint64_t unsaved = tier->is_on ? tier->counts.values.unsaved_bytes : 0;
+    uint64_t eighth = max_u64(tier->room_bytes, tier->unsaved_min) / 8;
+    uint64_t ahead = min_u64(tier->saving_bytes, eighth / 4 * 3) / 100;
+    uint64_t failing = aof_is_full(tier->shard->aof) ? unsaved : tier->counts.failing_bytes;
+    bool has_held = tier_holds_writes(tier);
+    tier->wants_file = unsaved > tier->room_bytes / 4 * 3;
+    tier->is_behind = unsaved + ahead * (100 - tier->saving_percent) > 7 * eighth &&
+                      !MUTANT(MUT_WRITES_OUTRUN_SNAPSHOTS);
+    tier->is_stuck = tier->is_on && failing > 6 * eighth;
+    tier->shard->consensus->takes_no_entries =
+        unsaved > 9 * eighth && !MUTANT(MUT_FOLLOWER_OUTRUNS_SNAPSHOTS);
+    return has_held && !tier_holds_writes(tier);
+}
+
+static uint64_t excess_of(const struct tier *tier)
+{
+    return minus(tier->counts.values.movable_bytes, tier->room_bytes + tier->counts.held_bytes);
+}
+
+void tier_sample(struct tier *tier, uint64_t allocated)
+{
+    if (tier->shard->tier != NULL) {
+        count(tier);
+        tier->other_bytes = minus(allocated, tier->counts.memory_bytes);
+        tier->drain.partition %= tier->shard->keyspace.count;
+        unloader_wake(&tier->unloader);
+    }
+}
+
+uint64_t tier_unload_all(struct tier *tier)
+{
+    count(tier);
+    uint64_t before = tier->counts.values.cold_keys;
+    if (tier->is_on) {
+        unloader_take_all(&tier->unloader);
+    }
+    count(tier);
+    return tier->counts.values.cold_keys - before;
+}
+
+/* ── switching off ───────────────────────────────────────────────────────────────────────────── */
+
+struct draining {
+    struct buffer keys;
+    uint32_t partition;
+};
+
+static void want_if_cold(void *context, uint64_t hash, const struct kv_entry *entry)
+{
+    struct draining *draining = context;
+    if (kv_entry_is_stub(entry)) {
+        cold_keys_add(&draining->keys, draining->partition, hash);
+    }
+}
+
+/* One pass for each sample, since a value that cannot be read stays cold. */
+static bool may_drain(const struct tier *tier)
+{
+    return !tier->is_on && tier->counts.values.cold_keys > 0 &&
+           tier->drain.partition < tier->shard->keyspace.count &&
+           cold_reads_are_done(&tier->reads, tier->drain.ticket);
+}
+
+static void drain(struct tier *tier)
+{
+    struct draining draining = { .partition = tier->drain.partition };
+    const struct kv *kv = tier->shard->keyspace.partitions[draining.partition];
+    if (kv_tier_stats(kv) == NULL ||
+        !kv_range(kv, &tier->drain.position, UINT64_MAX, DRAIN_ENTRIES, want_if_cold, &draining)) {
+        tier->drain.partition++;
+        tier->drain.position = 0;
+    }
+    tier->drain.ticket = cold_reads_ask(&tier->reads, &draining.keys, /* is_urgent= */ false);
+}
+
+/* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
+
+bool tier_take_reads(struct tier *tier)
+{
+    if (LIKELY(tier->reads.count == 0) && !tier->reads.has_news) {
+        return false;
+    }
+    bool has_news = cold_reads_step(&tier->reads);
+    if (has_news) {
+        log_ahead_sweep(&tier->ahead, tier->shard, &tier->reads);
+    }
+    return has_news;
+}
+
+bool tier_step(struct tier *tier)
+{
+    struct shard *shard = tier->shard;
+    if (UNLIKELY(tier->failed_reads != tier->files.stats.failed_reads)) {
+        note_failed_reads(tier);
+    }
+    if (UNLIKELY(!tier->counts.values.is_counted)) {
+        count_keys(tier);
+    }
+    if (tier->is_count_due || tier->entries_applied != shard->entries_applied ||
+        tier->replacements != shard->keyspace.replacements) {
+        count(tier);
+    }
+    tier->room_bytes = tier->is_on ? room_of(tier) : ROOM_ANY;
+    uint64_t freed = unloader_step(&tier->unloader, tier->room_bytes, excess_of(tier));
+    tier->counts.values.movable_bytes = minus(tier->counts.values.movable_bytes, freed);
+    tier->counts.memory_bytes = minus(tier->counts.memory_bytes, freed);
+    if (UNLIKELY(may_drain(tier))) {
+        drain(tier);
+    }
+    show(tier);
+    return judge(tier);
+}
+
+bool tier_has_work(const struct tier *tier)
+{
+    return UNLIKELY(tier != NULL) &&
+           (tier->reads.has_news || tier->is_count_due || !tier->counts.values.is_counted ||
+            may_drain(tier) || (excess_of(tier) > 0 && unloader_may_find(&tier->unloader)));
+}
+
+/* ── snapshots ───────────────────────────────────────────────────────────────────────────────── */
+
+/* What is left on a full disk is for the rounds that give space back (snapshot/schedule.h). */
+double tier_file_worth(const struct tier *tier, uint32_t partition)
+{
+    const struct shard *shard = tier->shard;
+    const struct kv *kv = shard->keyspace.partitions[partition];
+    const struct kv_tier_stats *own = kv_tier_stats(kv);
+    if (own == NULL || !own->is_counted || shard->groups[partition].is_damaged ||
+        shard->timer_ms < tier->retry_ms[partition] || aof_is_full(shard->aof)) {
+        return 0;
+    }
+    return (double)own->unsaved_bytes / (double)(kv_stats(kv)->data_bytes + FILE_COST_BYTES);
+}
+
+void tier_note_saving(struct tier *tier, uint32_t partition, uint32_t percent)
+{
+    const struct kv_tier_stats *own = kv_tier_stats(tier->shard->keyspace.partitions[partition]);
+    tier->saving_bytes = own != NULL ? own->unsaved_bytes - own->fresh_bytes : 0;
+    tier->saving_percent = percent < 100 ? percent : 100;
+}
+
+void tier_note_saved(struct tier *tier, uint32_t partition, bool is_good)
+{
+    tier->retry_ms[partition] = is_good ? 0 : tier->shard->timer_ms + RETRY_MS;
+    tier->saving_bytes = 0;
+    tier->is_count_due = true;
+    tier->wants_file = false; /* until it is counted */
+    unloader_wake(&tier->unloader);
+}

@@ -1,0 +1,127 @@
+/*
+ * tier.h — a node holds more data than fits into its memory (`max-data`).
+ *
+ * The snapshot files are the tier.  Every key stays in memory, and a value that its partition's
+ * newest file has may leave (storage/kv/kv_tier.h).  Nothing of that is logged: each node decides
+ * for itself, and a value that is needed and cold is read on the spot.  The files beside this one
+ * see to it that this hardly ever happens:
+ *
+ *   wants.h       which values a request needs
+ *                 (it waits while storage/snapshot/cold_reads.h reads them, and the loop goes on)
+ *   log_ahead.h   the same for the entries of a member's log
+ *   unload.h      which values leave
+ *
+ * The *room* is what `maxmemory` leaves for values that can move.  As unsaved ones fill it:
+ *
+ *   at 3/4   the partition that has most of them for its size gets a snapshot
+ *   at 7/8   writes wait; a little earlier while a large file is far from done, so that they go on
+ *            at the pace of the disk instead of standing still until it is
+ *   at 9/8   the node takes no more entries from other leaders
+ *
+ * Where snapshots fail, writes are refused as on a full disk instead.
+ *
+ * A member that cannot read a value fetches the whole partition from its peers.  Without peers the
+ * key answers an error, and the next start takes the older file and the log.
+ */
+#pragma once
+
+#include "partition/tier/log_ahead.h"
+#include "partition/tier/unload.h"
+#include "storage/snapshot/cold_reads.h"
+#include "storage/snapshot/snapshot.h"
+
+struct log;
+struct shard;
+
+/* Of all partitions. */
+struct tier_counts {
+    struct kv_tier_stats values;
+    uint64_t memory_bytes;  /* that the partitions take */
+    uint64_t staying_bytes; /* of their data: stubs, and what cannot move */
+    uint64_t held_bytes;    /* movable, but a view needs them, or their partition is damaged */
+    uint64_t failing_bytes; /* unsaved, in partitions whose last snapshot has failed */
+};
+
+struct tier {
+    struct shard *shard; /* borrowed; shard->tier points back while any value may be cold */
+    struct log *log;
+    struct cold_files files;
+    struct cold_reads reads;
+    struct log_ahead ahead;
+    struct unloader unloader;
+
+    bool is_on;            /* else what is cold comes back */
+    uint64_t memory_limit; /* 0: none */
+    uint64_t room_max;     /* only tests lower these two */
+    uint64_t unsaved_min;  /* no write waits below it */
+
+    struct tier_counts counts;
+    uint64_t entries_applied, replacements, failed_reads; /* when those were taken */
+    bool is_count_due;
+    uint64_t other_bytes; /* that the process had allocated beside them at the last sample */
+    uint64_t room_bytes;
+    uint64_t loads;
+    uint64_t *retry_ms;      /* owned, by partition: no snapshot before; 0: the last one was good */
+    uint64_t saving_bytes;   /* unsaved ones that the file under way has ... */
+    uint32_t saving_percent; /* ... and how far that is */
+    bool wants_file, is_behind, is_stuck;
+
+    struct {
+        uint32_t partition, ticket;
+        uint64_t position;
+    } drain;
+    _Atomic(int64_t) allowance; /* of the start */
+};
+
+void tier_init(struct tier *tier, struct shard *shard, struct log *log);
+/* Nothing more is submitted.  `files.busy` has to come to 0 before tier_deinit. */
+void tier_stop(struct tier *tier);
+/* Before shard_deinit; the struct has to outlive that. */
+void tier_deinit(struct tier *tier);
+void tier_configure(struct tier *tier, bool is_on, uint64_t memory_limit);
+
+/* How the start loads its files. */
+struct snapshot_tier tier_for_start(struct tier *tier);
+/* When it is over, before any request. */
+void tier_started(struct tier *tier);
+/* What a partition that arrives may keep in memory. */
+uint64_t tier_spare_bytes(const struct tier *tier);
+
+/* A few times a second, with the allocator's count. */
+void tier_sample(struct tier *tier, uint64_t allocated);
+/* These two need shard->tier.  Each turn, behind its events.  True: some ticket of cold_reads.h is done. */
+bool tier_take_reads(struct tier *tier);
+/* Each turn, where nobody points to an entry without a lock.  True: writes may go on again. */
+bool tier_step(struct tier *tier);
+/* All saved values leave now; returns how many have. */
+uint64_t tier_unload_all(struct tier *tier);
+
+/* These take shard->tier, which may be NULL. */
+bool tier_has_work(const struct tier *tier);
+
+static inline bool tier_holds_writes(const struct tier *tier)
+{
+    return UNLIKELY(tier != NULL) && tier->is_behind && !tier->is_stuck;
+}
+
+static inline bool tier_refuses_writes(const struct tier *tier)
+{
+    return UNLIKELY(tier != NULL) && tier->is_stuck;
+}
+
+static inline bool tier_is_on(const struct tier *tier)
+{
+    return UNLIKELY(tier != NULL) && tier->is_on;
+}
+
+static inline bool tier_is_read(const struct tier *tier, uint32_t ticket)
+{
+    return LIKELY(ticket == 0) || tier == NULL || cold_reads_are_done(&tier->reads, ticket);
+}
+
+/* ── for who writes snapshots ────────────────────────────────────────────────────────────────── */
+
+/* By how much a snapshot of the partition is worth its while now; 0: not at all. */
+double tier_file_worth(const struct tier *tier, uint32_t partition);
+void tier_note_saving(struct tier *tier, uint32_t partition, uint32_t percent);
+void tier_note_saved(struct tier *tier, uint32_t partition, bool is_good);

@@ -1,0 +1,192 @@
+/*
+ * unload.c — see unload.h.
+ */
+#include "partition/tier/unload.h"
+
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "partition/locks.h"
+#include "partition/shard.h"
+#include "storage/kv/kv_tier.h"
+
+enum {
+    QUEUE_FIRST = 64,
+    QUEUE_SHARE = 8,      /* of the room: beyond it the oldest are let off ... */
+    QUEUE_SHARE_MIN = 16, /* ... and below it the hand has to find what leaves */
+    GHOST_BYTES = 1024,   /* of room, for each key that is remembered */
+    GHOSTS_MIN = 64,
+    STEP_ENTRIES = 4096, /* that the hand passes in one turn: some hundred microseconds */
+    QUEUE_ENTRY_COST = 8,
+    REVOLUTIONS = 3, /* the first may begin anywhere, and the second only finds values used */
+};
+
+struct guard {
+    struct kv_guard shared;
+    const struct shard *shard;
+    uint32_t partition;
+};
+
+static bool is_locked(const struct kv_guard *shared, uint64_t hash)
+{
+    const struct guard *guard = (const struct guard *)shared;
+    return locks_hold_key(guard->shard, guard->partition, hash, /* is_write= */ true) &&
+           !MUTANT(MUT_LOCKED_VALUE_LEAVES);
+}
+
+static struct guard guard_of(const struct unloader *unloader, uint32_t partition)
+{
+    return (struct guard){ { is_locked }, unloader->shard, partition };
+}
+
+/* NULL: it has no saved value in memory, or may never get back one that leaves. */
+static struct kv *kv_with_saved(const struct unloader *unloader, uint32_t partition)
+{
+    struct kv *kv = unloader->shard->keyspace.partitions[partition];
+    const struct kv_tier_stats *stats = kv_tier_stats(kv);
+    return stats != NULL && stats->movable_bytes > stats->unsaved_bytes && !stats->is_unreadable
+               ? kv
+               : NULL;
+}
+
+void unloader_deinit(struct unloader *unloader)
+{
+    mem_free(unloader->queue);
+    mem_free(unloader->ghosts);
+}
+
+/* ── probation ───────────────────────────────────────────────────────────────────────────────── */
+
+static uint32_t *ghost_of(const struct unloader *unloader, uint64_t hash)
+{
+    return &unloader->ghosts[hash & (unloader->ghosts_count - 1)];
+}
+
+static void ghosts_fit(struct unloader *unloader, uint64_t room)
+{
+    size_t count = GHOSTS_MIN;
+    while (count < room / GHOST_BYTES) {
+        count *= 2;
+    }
+    if (count > 2 * unloader->ghosts_count || 2 * count < unloader->ghosts_count) {
+        mem_free(unloader->ghosts);
+        unloader->ghosts = mem_zalloc(count * sizeof(*unloader->ghosts));
+        unloader->ghosts_count = count;
+    }
+}
+
+static void queue_grow(struct unloader *unloader)
+{
+    size_t capacity = unloader->capacity == 0 ? QUEUE_FIRST : 2 * unloader->capacity;
+    struct on_probation *queue = mem_alloc(capacity * sizeof(*queue));
+    for (size_t at = unloader->head; at != unloader->tail; at++) {
+        queue[at & (capacity - 1)] = unloader->queue[at & (unloader->capacity - 1)];
+    }
+    mem_free(unloader->queue);
+    unloader->queue = queue;
+    unloader->capacity = capacity;
+}
+
+void unloader_note_load(struct unloader *unloader, struct cold_key key, uint64_t bytes)
+{
+    unloader->passed_in_vain = 0;
+    if (unloader->ghosts != NULL && *ghost_of(unloader, key.hash) == (uint32_t)(key.hash >> 32)) {
+        unloader->returns++;
+        return;
+    }
+    if (MUTANT(MUT_SCAN_DISPLACES)) {
+        return;
+    }
+    if (unloader->tail - unloader->head == unloader->capacity) {
+        queue_grow(unloader);
+    }
+    unloader->queue[unloader->tail++ & (unloader->capacity - 1)] =
+        (struct on_probation){ key.hash, key.partition, (uint32_t)bytes };
+    unloader->queue_bytes += bytes;
+}
+
+static struct on_probation queue_take(struct unloader *unloader)
+{
+    struct on_probation first = unloader->queue[unloader->head++ & (unloader->capacity - 1)];
+    unloader->queue_bytes -= first.bytes;
+    return first;
+}
+
+static uint64_t unload_first(struct unloader *unloader)
+{
+    struct on_probation first = queue_take(unloader);
+    struct kv *kv = kv_with_saved(unloader, first.partition);
+    struct guard guard = guard_of(unloader, first.partition);
+    uint64_t freed = kv != NULL ? kv_unload(kv, first.hash, &guard.shared) : 0;
+    if (freed > 0) {
+        *ghost_of(unloader, first.hash) = (uint32_t)(first.hash >> 32);
+    }
+    return freed;
+}
+
+/* ── the hand ────────────────────────────────────────────────────────────────────────────────── */
+
+bool unloader_may_find(const struct unloader *unloader)
+{
+    return unloader->passed_in_vain < REVOLUTIONS * unloader->shard->keyspace.count;
+}
+
+void unloader_wake(struct unloader *unloader)
+{
+    unloader->passed_in_vain = 0;
+}
+
+static uint64_t hand_move(struct unloader *unloader, uint32_t *looked)
+{
+    struct kv *kv = kv_with_saved(unloader, unloader->partition);
+    struct guard guard = guard_of(unloader, unloader->partition);
+    uint64_t freed = 0;
+    *looked += 1;
+    if (kv != NULL) {
+        freed =
+            kv_unload_idle(kv, &unloader->position, /* spares_used= */ true, &guard.shared, looked);
+    }
+    if (kv == NULL || unloader->position == 0) {
+        unloader->partition = (unloader->partition + 1) % unloader->shard->keyspace.count;
+        unloader->position = 0;
+        unloader->passed_in_vain++;
+    }
+    unloader->passed_in_vain = freed > 0 ? 0 : unloader->passed_in_vain;
+    return freed;
+}
+
+uint64_t unloader_step(struct unloader *unloader, uint64_t room, uint64_t excess)
+{
+    uint64_t freed = 0;
+    uint32_t looked = 0;
+    if (excess > 0) {
+        ghosts_fit(unloader, room);
+    }
+    while (freed < excess && looked < STEP_ENTRIES) {
+        if (unloader->queue_bytes > room / QUEUE_SHARE_MIN) {
+            freed += unload_first(unloader);
+            looked += QUEUE_ENTRY_COST;
+        } else if (unloader_may_find(unloader)) {
+            freed += hand_move(unloader, &looked);
+        } else {
+            break;
+        }
+    }
+    uint64_t most = room >> 56 == 0 ? room / QUEUE_SHARE : 0; /* without a limit nothing leaves */
+    while (freed >= excess && unloader->queue_bytes > most) {
+        (void)queue_take(unloader);
+    }
+    return freed;
+}
+
+void unloader_take_all(struct unloader *unloader)
+{
+    for (uint32_t i = 0; i < unloader->shard->keyspace.count; i++) {
+        struct kv *kv = kv_with_saved(unloader, i);
+        struct guard guard = guard_of(unloader, i);
+        uint64_t position = 0;
+        for (bool has_more = kv != NULL; has_more; has_more = position != 0) {
+            (void)kv_unload_idle(kv, &position, /* spares_used= */ false, &guard.shared,
+                                 &(uint32_t){ 0 });
+        }
+    }
+}

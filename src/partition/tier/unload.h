@@ -1,0 +1,45 @@
+/*
+ * unload.h — which saved values leave memory when it is full.
+ *
+ * A value that comes from disk is on *probation*, in a queue that takes up to an eighth of the room.
+ * When it leaves from there its key is remembered for a while, and if it comes again within that it
+ * skips the queue.  So a scan passes through the queue, and displaces nothing else (as in S3-FIFO).
+ *
+ * Only when the queue is short does the hand of a clock go over all keys, and take the values that
+ * nobody has used since it last came by.
+ *
+ * Values of locked keys stay, since an overlay may point to them.
+ */
+#pragma once
+
+#include "storage/kv/keyspace.h"
+
+struct shard;
+
+/* Begins with `shard` alone. */
+struct unloader {
+    struct shard *shard; /* borrowed */
+    struct on_probation {
+        uint64_t hash;
+        uint32_t partition, bytes;
+    } * queue; /* owned ring */
+    size_t head, tail, capacity;
+    uint64_t queue_bytes;
+    uint32_t *ghosts; /* owned: bits of the hashes that have left the queue, by other bits */
+    size_t ghosts_count;
+    uint64_t returns; /* values that came again while they were remembered */
+
+    uint32_t partition; /* of the hand */
+    uint64_t position;
+    uint32_t passed_in_vain; /* partitions, since it last took something */
+};
+
+void unloader_deinit(struct unloader *unloader);
+void unloader_note_load(struct unloader *unloader, struct cold_key key, uint64_t bytes);
+/* Frees about `excess` bytes, in a bounded time; returns how many. */
+uint64_t unloader_step(struct unloader *unloader, uint64_t room, uint64_t excess);
+/* False: the hand has found nothing, and rests until unloader_wake. */
+bool unloader_may_find(const struct unloader *unloader);
+void unloader_wake(struct unloader *unloader);
+/* All that can leave, however long that takes. */
+void unloader_take_all(struct unloader *unloader);

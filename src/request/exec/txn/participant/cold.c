@@ -1,0 +1,61 @@
+/*
+ * cold.c — a step waits for its cold values before it begins (partition/tier/tier.h).
+ *
+ * It has no place among the locks yet, so it holds up no other step.
+ */
+#include "request/exec/txn/participant/participant.h"
+
+#include "partition/tier/tier.h"
+#include "partition/tier/wants.h"
+#include "wire/forward_wire.h"
+
+static void want_by_key(const struct keyspace *keyspace, struct wire body, struct buffer *keys)
+{
+    const struct command *command = command_by_opcode(wire_number(&body));
+    while (command_goes_by_key(command) && command->id != COMMAND_ID_exists && body.left.size > 0) {
+        wants_add_key(keyspace, wire_text(&body), keys);
+        (void)wire_number(&body);
+    }
+}
+
+static void want_operations(struct participant *participant, struct wire body, struct buffer *keys)
+{
+    const struct keyspace *keyspace = &participant->shard->keyspace;
+    struct operation operation;
+    struct forward_wire_call call;
+    while (operation_next(&body, &operation)) {
+        if (operation.kind == OPERATION_KEY) {
+            wants_add_key(keyspace, operation.text, keys);
+        } else if ((operation.kind == OPERATION_CALL || operation.kind == OPERATION_RUN) &&
+                   forward_wire_call_read(&operation.text, &participant->args, &call)) {
+            wants_add(keyspace, command_resolve(call.argc, call.argv), call.argc, call.argv, keys);
+        }
+    }
+}
+
+uint32_t step_read_cold(struct participant *participant, const struct step *step)
+{
+    struct shard *shard = participant->shard;
+    struct buffer keys = { 0 };
+    if (step->kind == STEP_BY_KEY) {
+        want_by_key(&shard->keyspace, wire_of(step->body), &keys);
+    } else if (step->kind == STEP_READ || step->kind == STEP_LOCK) {
+        want_operations(participant, wire_of(step->body), &keys);
+    }
+    return cold_reads_ask(&shard->tier->reads, &keys, /* is_urgent= */ false);
+}
+
+/* A transaction that has locks here goes on, so that it releases them. */
+bool job_awaits_disk(struct participant *participant, struct job *job)
+{
+    const struct tier *tier = participant->shard->tier;
+    if (job->step.kind == STEP_LOCK && tier_holds_writes(tier) &&
+        holder_find(participant, job->partition, job->step.id) == NULL) {
+        return true;
+    }
+    if (!job->has_asked_disk) {
+        job->has_asked_disk = true;
+        job->cold_ticket = step_read_cold(participant, &job->step);
+    }
+    return !tier_is_read(tier, job->cold_ticket);
+}

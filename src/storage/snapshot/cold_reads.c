@@ -1,0 +1,190 @@
+/*
+ * cold_reads.c — see cold_reads.h.
+ */
+#include "storage/snapshot/cold_reads.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "storage/kv/kv_entry.h"
+
+enum { JOBS_FIRST = 64, JOB_READS_MAX = COLD_READS_MAX / 2 };
+
+struct cold_job {
+    struct list in_turns;
+    struct buffer keys; /* owned */
+    size_t next;        /* in bytes: the first key that was not asked for */
+    uint32_t ticket;
+    uint32_t open; /* reads under way */
+    bool is_urgent;
+};
+
+/* ── tickets ─────────────────────────────────────────────────────────────────────────────────── */
+
+void cold_reads_init(struct cold_reads *reads, const struct keyspace *keyspace)
+{
+    *reads = (struct cold_reads){ .keyspace = keyspace };
+    list_init(&reads->turns);
+}
+
+static struct cold_job **place_of(const struct cold_reads *reads, uint32_t ticket)
+{
+    return &reads->jobs[ticket & (reads->jobs_capacity - 1)];
+}
+
+static void job_free(struct cold_reads *reads, struct cold_job *job)
+{
+    *place_of(reads, job->ticket) = NULL;
+    reads->jobs_count--;
+    reads->has_news = true;
+    list_remove(&job->in_turns);
+    buffer_free(&job->keys);
+    mem_free(job);
+}
+
+void cold_reads_deinit(struct cold_reads *reads)
+{
+    while (reads->count > 0) {
+        cold_read_free(reads->slots[--reads->count].read);
+    }
+    for (uint32_t i = 0; i < reads->jobs_capacity; i++) {
+        if (reads->jobs[i] != NULL) {
+            job_free(reads, reads->jobs[i]);
+        }
+    }
+    mem_free(reads->jobs);
+}
+
+/* Tickets that have places of their own keep them in a table of twice the size. */
+static void jobs_grow(struct cold_reads *reads)
+{
+    struct cold_job **old = reads->jobs;
+    uint32_t old_capacity = reads->jobs_capacity;
+    reads->jobs_capacity = old_capacity == 0 ? JOBS_FIRST : 2 * old_capacity;
+    reads->jobs = mem_zalloc(reads->jobs_capacity * sizeof(struct cold_job *));
+    for (uint32_t i = 0; i < old_capacity; i++) {
+        if (old[i] != NULL) {
+            *place_of(reads, old[i]->ticket) = old[i];
+        }
+    }
+    mem_free(old);
+}
+
+bool cold_reads_are_done(const struct cold_reads *reads, uint32_t ticket)
+{
+    const struct cold_job *job =
+        reads != NULL && reads->jobs_count > 0 ? *place_of(reads, ticket) : NULL;
+    return job == NULL || job->ticket != ticket;
+}
+
+/* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
+
+/* The job goes to the end of the line, waits for its reads, or is done. */
+static void job_place(struct cold_reads *reads, struct cold_job *job)
+{
+    bool has_keys = job->next < job->keys.size;
+    list_remove(&job->in_turns);
+    list_init(&job->in_turns);
+    if (has_keys && (job->open < JOB_READS_MAX || MUTANT(MUT_SCAN_TAKES_ALL_READS))) {
+        bool is_first = job->is_urgent || MUTANT(MUT_SCAN_TAKES_ALL_READS);
+        list_push(is_first ? reads->turns.next : &reads->turns, &job->in_turns);
+    } else if (job->open == 0) {
+        job_free(reads, job);
+    }
+}
+
+/* Nothing, if the value has come meanwhile, or its key has gone. */
+static void read_begin(struct cold_reads *reads, struct cold_job *job, struct cold_key key)
+{
+    const struct kv *kv = reads->keyspace->partitions[key.partition];
+    if (kv_tier_file(kv) != NULL && kv_has_cold_hash(kv, key.hash)) {
+        ASSERT(reads->count < COLD_READS_MAX);
+        struct cold_read *read = cold_read_begin(kv_tier_file(kv), key.hash);
+        reads->slots[reads->count++] = (struct cold_slot){ read, job, key };
+        reads->bytes += cold_read_bytes(read);
+        job->open++;
+    }
+}
+
+static void reads_begin(struct cold_reads *reads)
+{
+    while (!list_is_empty(&reads->turns) && reads->count < COLD_READS_MAX &&
+           reads->bytes < COLD_READ_BYTES_MAX) {
+        struct cold_job *job = OWNER_OF(reads->turns.next, struct cold_job, in_turns);
+        struct cold_key key;
+        memcpy(&key, job->keys.data + job->next, sizeof(key));
+        job->next += sizeof(key);
+        read_begin(reads, job, key);
+        job_place(reads, job);
+    }
+}
+
+uint32_t cold_reads_ask(struct cold_reads *reads, struct buffer *keys, bool is_urgent)
+{
+    if (keys->size == 0) {
+        buffer_free(keys);
+        return 0;
+    }
+    if (reads->jobs_count >= reads->jobs_capacity / 2) {
+        jobs_grow(reads);
+    }
+    while (++reads->last_ticket == 0 || *place_of(reads, reads->last_ticket) != NULL) {
+    }
+    struct cold_job *job = *place_of(reads, reads->last_ticket) = mem_alloc(sizeof(*job));
+    *job = (struct cold_job){ .keys = *keys, .ticket = reads->last_ticket, .is_urgent = is_urgent };
+    *keys = (struct buffer){ 0 };
+    reads->jobs_count++;
+    list_init(&job->in_turns);
+    job_place(reads, job);
+    reads_begin(reads);
+    return reads->last_ticket;
+}
+
+/* The partition may have got another file meanwhile, which has other versions. */
+static void read_end(struct cold_reads *reads, struct cold_slot slot)
+{
+    struct kv *kv = reads->keyspace->partitions[slot.key.partition];
+    if (cold_read_is_of(slot.read, kv_tier_file(kv))) {
+        kv_load(kv, slot.key.hash, &(struct kv_cursor){ .now = slot.read });
+    } else {
+        read_begin(reads, slot.job, slot.key);
+    }
+    reads->bytes -= cold_read_bytes(slot.read);
+    cold_read_free(slot.read);
+    slot.job->open--;
+    job_place(reads, slot.job);
+}
+
+bool cold_reads_step(struct cold_reads *reads)
+{
+    for (uint32_t i = reads->count; i-- > 0;) {
+        struct cold_slot slot = reads->slots[i];
+        if (cold_read_is_done(slot.read)) {
+            reads->slots[i] = reads->slots[--reads->count];
+            read_end(reads, slot);
+        }
+    }
+    reads_begin(reads);
+    bool has_news = reads->has_news;
+    reads->has_news = false;
+    return has_news;
+}
+
+/* ── pages ───────────────────────────────────────────────────────────────────────────────────── */
+
+void cold_page_add(struct cold_page *page, const struct keyspace *keyspace, uint32_t partition,
+                   struct slice key)
+{
+    uint64_t hash = keyspace_hash(keyspace, key);
+    const struct kv_entry *entry = kv_peek_head(keyspace->partitions[partition], key, hash);
+    page->count++;
+    if (entry != NULL && kv_entry_is_stub(entry)) {
+        cold_keys_add(&page->keys, partition, hash);
+        page->bytes += kv_entry_data_bytes(entry);
+    }
+}
+
+bool cold_page_is_full(const struct cold_page *page)
+{
+    return page->count >= COLD_PAGE_KEYS_MAX || page->bytes >= COLD_PAGE_BYTES;
+}

@@ -1,0 +1,55 @@
+/*
+ * cold_reads.h — cold values are brought into memory while the loop goes on.
+ *
+ * Who needs some asks for them together, gets a ticket, and looks at it when told that there is
+ * news.  A ticket that is done promises nothing: a value may have left again, or be unreadable.
+ * Its holder goes on all the same, and then reads on the spot.  So nobody waits twice for the same
+ * thing, and nobody has to give a ticket back.
+ *
+ * Tickets take turns, and one has at most half of the reads that may be under way.
+ */
+#pragma once
+
+#include "base/list.h"
+#include "storage/kv/keyspace.h"
+#include "storage/snapshot/cold_file.h"
+
+struct cold_reads {
+    const struct keyspace *keyspace; /* borrowed */
+    struct cold_job **jobs;          /* owned, and each of them; by the low bits of its ticket */
+    uint32_t jobs_count, jobs_capacity;
+    uint32_t last_ticket;
+    struct list turns; /* the jobs that may begin another read */
+    struct cold_slot {
+        struct cold_read *read; /* owned */
+        struct cold_job *job;
+        struct cold_key key;
+    } slots[COLD_READS_MAX];
+    uint32_t count; /* of those */
+    uint64_t bytes; /* of their buffers */
+    bool has_news;
+    uint64_t lookups, misses; /* for its users to count: keys of requests, and the cold ones */
+};
+
+void cold_reads_init(struct cold_reads *reads, const struct keyspace *keyspace);
+void cold_reads_deinit(struct cold_reads *reads);
+
+/* Frees `keys`, which are struct cold_key.  Ticket 0, if there are none, is always done.
+ * is_urgent: a whole group waits. */
+uint32_t cold_reads_ask(struct cold_reads *reads, struct buffer *keys, bool is_urgent);
+/* `reads` may be NULL: all are done then. */
+bool cold_reads_are_done(const struct cold_reads *reads, uint32_t ticket);
+/* Loads what has come.  True: a ticket has become done since the last call. */
+bool cold_reads_step(struct cold_reads *reads);
+
+/* The next keys of somebody who goes through many.  Begins with zeros. */
+struct cold_page {
+    struct buffer keys; /* the cold ones, for cold_reads_ask */
+    uint32_t count;     /* of all that were added */
+    uint64_t bytes;
+};
+
+void cold_page_add(struct cold_page *page, const struct keyspace *keyspace, uint32_t partition,
+                   struct slice key);
+/* More values might leave memory again before they are used. */
+bool cold_page_is_full(const struct cold_page *page);
