@@ -147,6 +147,18 @@ bool io_poll(struct io *io, struct io_socket *socket, struct buffer *room,
     return false;
 }
 
+int64_t io_file_run(struct io *io, struct io_file_op *op)
+{
+    (void)io;
+    (void)op;
+    UNREACHABLE();
+}
+
+void io_file_submit(struct io *io, struct io_file_op *op)
+{
+    (void)io_file_run(io, op);
+}
+
 uint64_t io_clock_ns(struct io *io)
 {
     (void)io;

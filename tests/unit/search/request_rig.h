@@ -173,8 +173,8 @@ static inline bool rig_partial(struct rig *rig, const struct search_request *req
         sums = mem_zalloc(index_statistics_count(&request->query) * sizeof(*sums));
         (void)index_statistics(rig->index, &request->query, NULL, NULL, sums);
     }
-    struct search_source source = { rig->index, &partitions, RIG_NOW_MS, sums,
-                                    nodes == 1, rig_find,    rig };
+    struct search_source source = { rig->index, &partitions, RIG_NOW_MS,    sums,
+                                    nodes == 1, rig_find,    .context = rig };
     bool is_done = search_partial(request, &source, &rig->budget, out);
     ASSERT(is_done ? rig->budget.bytes <= out->size : out->size == 0);
     mem_free(sums);
