@@ -149,9 +149,8 @@ bool io_poll(struct io *io, struct io_socket *socket, struct buffer *room,
 
 int64_t io_file_run(struct io *io, struct io_file_op *op)
 {
-    (void)io;
-    (void)op;
-    UNREACHABLE();
+    (void)io, (void)op;
+    abort();
 }
 
 void io_file_submit(struct io *io, struct io_file_op *op)
