@@ -24,6 +24,7 @@ slices.
   bloom     Bloom filters: CPU time beside SADD, bytes logged, accuracy, memory, and pauses
   json      JSON documents beside strings: CPU time, memory, bytes of a change, and pauses
   search    search beside hnswlib, faiss and RediSearch; search_bench.py runs single rows
+  tier      five times more data than memory; tier_bench.py runs single parts
   capacity  five and nine nodes beside three; it has options of its own
   commands  only if named: every command on one node, beside Valkey; it has options of its own
   summary   only if named: three, scripts and mixed with clients at the leader, and three
@@ -54,6 +55,7 @@ import json_bench
 import plot
 import search_bench
 import servers
+import tier_bench
 import zones_bench
 from servers import Server
 
@@ -405,6 +407,10 @@ def search(run: Run) -> None:
     search_bench.measure(run.keys, run.slices)
 
 
+def tier(run: Run) -> None:
+    tier_bench.measure(256 if run.scale == 1 else 128)
+
+
 def summary(run: Run) -> None:
     run = replace(run, programs=run.programs[:1], rows=[], is_at_leader=True)
     print("| **clients at the leader** |")
@@ -418,7 +424,7 @@ def summary(run: Run) -> None:
 
 PARTS = {part.__name__: part for part in (strings, types, latency, memory, three, unlogged, idle,
                                           mixed, scripts, zones, threads, applications, changes,
-                                          bloom, json, search, summary)}
+                                          bloom, json, search, tier, summary)}
 
 
 def main() -> None:

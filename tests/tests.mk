@@ -262,7 +262,7 @@ chaos-overload: all                ## more load than the machine can take: nobod
 # ── speed ───────────────────────────────────────────────────────────────────────────────────────
 bench: all                         ## minidb beside Valkey and Redis: processor time, throughput, latency, memory (ARGS=--quick)
 	@tools/deps.sh bench
-	@$(MAKE) --no-print-directory -f Makefile -f bench/bench.mk $(addprefix $(B)/bench/,paced_load application_load cluster_load feed_lag zones.so)
+	@$(MAKE) --no-print-directory -f Makefile -f bench/bench.mk $(addprefix $(B)/bench/,paced_load application_load cluster_load feed_lag zones.so slow_reads.so)
 	@$(PYTHON) bench/compare.py $(ARGS)
 bench-more: all                    ## the start, three nodes beside etcd, and nodes that come and go (ARGS=--quick)
 	@tools/deps.sh bench
