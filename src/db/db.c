@@ -12,15 +12,35 @@
 #include "db/effect.h"
 #include "db/notify/notify.h"
 #include "db/overlay/remote.h"
+#include "db/room.h"
 #include "storage/kv/kv_entry.h"
 #include "storage/kv/kv_seal.h"
+#include "storage/snapshot/cold_reads.h"
+
+/* Nothing leaves memory during a command.  A read that would not fit ends as one that meets a broken
+ * seal does, with another error (partition/spoiled.h).  What is applied from the log has to go on. */
+COLD static const struct kv_entry *load(const struct command_ctx *ctx, struct slice key,
+                                        struct db_place place, const struct kv_entry *stub)
+{
+    struct cold_reads *reads = ctx->keyspace->cold_reads;
+    if (ctx->version == 0 && ctx->reply != NULL && reads != NULL) {
+        reads->spot_bytes += kv_entry_data_bytes(stub);
+        if (!room_has(ctx->keyspace, reads->spot_bytes, &reads->spot_assured)) {
+            reads->refused_at = ++seals_broken;
+            return NULL;
+        }
+    }
+    return kv_peek(place.kv, key, place.hash);
+}
 
 static inline const struct kv_entry *look(const struct command_ctx *ctx, struct slice key,
                                           struct db_place place)
 {
-    return UNLIKELY(ctx->effects != NULL)
-               ? effects_find(ctx->effects, db_key(key, place), db_expired_ms(ctx))
-               : kv_find(place.kv, key, place.hash, db_expired_ms(ctx));
+    if (UNLIKELY(ctx->effects != NULL)) {
+        return effects_find(ctx->effects, db_key(key, place), db_expired_ms(ctx));
+    }
+    const struct kv_entry *entry = kv_find_head(place.kv, key, place.hash, db_expired_ms(ctx));
+    return entry != NULL && kv_entry_is_stub(entry) ? load(ctx, key, place, entry) : entry;
 }
 
 static inline const struct kv_entry *look_head(const struct command_ctx *ctx, struct slice key,

@@ -7,13 +7,14 @@
 #include "base/mutant.h"
 #include "base/text.h"
 #include "command/calls.h"
+#include "db/room.h"
 #include "io/log.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
 #include "services/table.h"
 #include "storage/kv/keyspace.h"
 #include "storage/kv/kv_seal.h"
-#include "storage/kv/kv_tier.h"
+#include "storage/snapshot/cold_reads.h"
 
 typedef bool choice_fn(const struct kv_entry *entry);
 
@@ -89,25 +90,12 @@ static void spoil_destinations(const struct command_ctx *ctx)
 const char spoiled_try_again[] = "TRYAGAIN a key is damaged in the memory of this node; other "
                                  "replicas mend it, or a restart does. Nothing was done";
 
-/* One of its keys is cold, in a file that has failed. */
-static bool lacks_value(const struct command_ctx *ctx)
-{
-    for (struct key_walk walk = { 0 };
-         command_key_next(ctx->command, ctx->argc, ctx->argv, &walk);) {
-        struct slice key = ctx->argv[walk.at];
-        const struct kv *kv = ctx->keyspace->partitions[keyspace_partition(ctx->keyspace, key)];
-        if (kv_is_cold(kv, key, kv_hash(kv, key)) && kv_tier_stats(kv)->is_unreadable) {
-            return true;
-        }
-    }
-    return false;
-}
-
 void spoiled_command(const struct command_ctx *ctx)
 {
     if (MUTANT(MUT_DAMAGE_SERVED)) {
         return;
     }
+    uint64_t broken = seals_broken;
     reply_retract(ctx->reply);
     if (ctx->version != 0) {
         (void)spoil(ctx, is_any);
@@ -117,7 +105,12 @@ void spoiled_command(const struct command_ctx *ctx)
         return;
     }
     bool is_found = spoil(ctx, is_broken);
-    if (!is_found && lacks_value(ctx)) {
+    const struct cold_reads *reads = ctx->keyspace->cold_reads;
+    if (!is_found && reads != NULL && reads->refused_at == broken) {
+        reply_error(ctx->reply, room_lacking);
+        return;
+    }
+    if (!is_found && kv_unread_at == broken) {
         reply_error(ctx->reply, "TRYAGAIN a value cannot be read from the disk of this node; other "
                                 "replicas mend it, or a restart does. Nothing was done");
         return;

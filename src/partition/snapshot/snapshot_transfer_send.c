@@ -4,10 +4,12 @@
 #include "base/crc32c.h"
 #include "base/endian.h"
 #include "base/mutant.h"
+#include "base/order.h"
 #include "base/seal.h"
 #include "io/log.h"
 #include "partition/snapshot/group_aux.h"
 #include "partition/snapshot/snapshot_transfer_internal.h"
+#include "partition/tier/tier.h"
 #include "replication/consensus.h"
 #include "storage/snapshot/snapshot_block.h"
 
@@ -68,15 +70,20 @@ static void write_aux(const struct snapshot_transfers *transfers, const struct r
     }
 }
 
+enum { KEEP_MS = TRANSFER_STALL_MS + 20000 }; /* behind the last block: to write, and to catch up */
+
 /* Who fetches a wide group needs all that is logged until it has the last partition.  More than the
  * group's own size is not kept: such a follower is slower than the writes. */
 static void keep_log(const struct snapshot_transfers *transfers, struct replica *replica)
 {
-    enum { KEEP_MS = TRANSFER_STALL_MS + 20000 }; /* for the last one, and to catch up */
+    const struct tier *tier = transfers->shard->tier;
     replica->keeps_until_ms = transfers->consensus->now_ms + KEEP_MS;
     replica->keeps_bytes = 0;
     for (uint32_t p = replica->first; p < replica->first + replica->width; p++) {
         replica->keeps_bytes += kv_stats(transfers->shard->keyspace.partitions[p])->memory_bytes;
+    }
+    if (tier_is_on(tier)) {
+        replica->keeps_bytes = min_u64(replica->keeps_bytes, tier->memory_limit / 2);
     }
 }
 
@@ -215,6 +222,10 @@ static void send_end(struct snapshot_transfers *transfers, struct sending *sendi
 static void sending_count(struct snapshot_transfers *transfers, struct sending *sending,
                           size_t size)
 {
+    struct replica *replica = consensus_replica(transfers->consensus, sending->group);
+    if (replica != NULL && replica->keeps_until_ms > transfers->consensus->now_ms) {
+        replica->keeps_until_ms = transfers->consensus->now_ms + KEEP_MS;
+    }
     sending->deadline_ns = stall_ns(transfers);
     sending->bytes += size;
     transfers->stats.bytes_out += size;

@@ -371,7 +371,8 @@ static void view_end(struct snapshots *snapshots, bool is_good)
     kv_view_end(snapshots->view);
     snapshots->view = NULL;
     if (snapshots->shard->tier != NULL) {
-        tier_note_saved(snapshots->shard->tier, snapshots->group, is_good);
+        tier_note_saved(snapshots->shard->tier, snapshots->group,
+                        is_good ? 0 : snapshot_writer_error(snapshots->writer));
     }
 }
 

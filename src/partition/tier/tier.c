@@ -13,6 +13,8 @@
 #include "storage/kv/kv_digest.h"
 #include "storage/kv/kv_entry.h"
 
+#include <errno.h>
+
 enum {
     ROOM_SHARE_MIN = 16, /* of the memory: so that writes go on, whatever else takes it */
     START_SHARE = 4,     /* of the memory, for values from files; the log brings more */
@@ -38,7 +40,8 @@ static void on_load(struct cold_files *files, uint32_t partition, uint64_t hash,
     tier->counts.values.movable_bytes += bytes;
     tier->counts.memory_bytes += bytes;
     tier->loads++;
-    unloader_note_load(&tier->unloader, (struct cold_key){ hash, partition }, bytes);
+    unloader_note_load(&tier->unloader, (struct cold_key){ hash, partition }, bytes,
+                       tier->reads.loading_ticket);
 }
 
 void tier_init(struct tier *tier, struct shard *shard, struct log *log)
@@ -76,9 +79,10 @@ void tier_deinit(struct tier *tier)
 /* While the node loads, its keyspace is not the one that is going to be served. */
 static void show(struct tier *tier)
 {
-    bool is_in_use = tier->files.on_load != NULL &&
-                     (tier->is_on || tier->files.count > 0 || tier->reads.jobs_count > 0 ||
-                      tier->reads.has_news || tier->is_count_due);
+    bool is_in_use =
+        tier->files.on_load != NULL &&
+        (tier->is_on || tier->files.count > 0 || tier->reads.jobs_count > 0 ||
+         tier->reads.has_news || tier->is_count_due || tier->is_behind || tier->is_stuck);
     tier->shard->tier = is_in_use ? tier : NULL;
     tier->shard->keyspace.cold_reads = is_in_use ? &tier->reads : NULL;
 }
@@ -140,7 +144,8 @@ static void count_partition(struct tier *tier, uint32_t partition, struct tier_c
     sum->values.is_counted &= own->is_counted;
     sum->staying_bytes += own->stub_bytes - own->cold_bytes - own->movable_bytes;
     sum->held_bytes += is_damaged ? own->unsaved_bytes : kv_tier_held_bytes(kv);
-    sum->failing_bytes += tier->retry_ms[partition] != 0 && !is_damaged ? own->unsaved_bytes : 0;
+    tier->retry_ms[partition] = is_damaged ? 0 : tier->retry_ms[partition]; /* it is replaced */
+    sum->failing_bytes += tier->retry_ms[partition] != 0 ? own->unsaved_bytes : 0;
 }
 
 /* Partitions get a tier here, and lose it. */
@@ -223,7 +228,8 @@ static bool judge(struct tier *tier)
     uint64_t unsaved = tier->is_on ? tier->counts.values.unsaved_bytes : 0;
     uint64_t eighth = max_u64(tier->room_bytes, tier->unsaved_min) / 8;
     uint64_t ahead = min_u64(tier->saving_bytes, eighth / 4 * 3) / 100;
-    uint64_t failing = aof_is_full(tier->shard->aof) ? unsaved : tier->counts.failing_bytes;
+    bool lacks_disk = aof_is_full(tier->shard->aof) || tier->disk_retry_ms != 0;
+    uint64_t failing = lacks_disk ? unsaved : tier->counts.failing_bytes;
     bool has_held = tier_holds_writes(tier);
     tier->wants_file = unsaved > tier->room_bytes / 4 * 3;
     tier->is_behind = unsaved + ahead * (100 - tier->saving_percent) > 7 * eighth &&
@@ -322,6 +328,7 @@ bool tier_step(struct tier *tier)
         tier->replacements != shard->keyspace.replacements) {
         count(tier);
     }
+    tier->reads.spot_bytes = tier->reads.spot_assured = 0;
     tier->room_bytes = tier->is_on ? room_of(tier) : ROOM_ANY;
     uint64_t freed = unloader_step(&tier->unloader, tier->room_bytes, excess_of(tier));
     tier->counts.values.movable_bytes = minus(tier->counts.values.movable_bytes, freed);
@@ -335,9 +342,10 @@ bool tier_step(struct tier *tier)
 
 bool tier_has_work(const struct tier *tier)
 {
-    return UNLIKELY(tier != NULL) &&
-           (tier->reads.has_news || tier->is_count_due || !tier->counts.values.is_counted ||
-            may_drain(tier) || (excess_of(tier) > 0 && unloader_may_find(&tier->unloader)));
+    return UNLIKELY(tier != NULL) && (tier->reads.has_news || tier->is_count_due ||
+                                      !tier->counts.values.is_counted || may_drain(tier) ||
+                                      (excess_of(tier) > 0 && !tier->unloader.is_overdrawn &&
+                                       unloader_may_find(&tier->unloader)));
 }
 
 /* ── snapshots ───────────────────────────────────────────────────────────────────────────────── */
@@ -349,7 +357,8 @@ double tier_file_worth(const struct tier *tier, uint32_t partition)
     const struct kv *kv = shard->keyspace.partitions[partition];
     const struct kv_tier_stats *own = kv_tier_stats(kv);
     if (own == NULL || !own->is_counted || shard->groups[partition].is_damaged ||
-        shard->timer_ms < tier->retry_ms[partition] || aof_is_full(shard->aof)) {
+        shard->timer_ms < max_u64(tier->retry_ms[partition], tier->disk_retry_ms) ||
+        aof_is_full(shard->aof)) {
         return 0;
     }
     return (double)own->unsaved_bytes / (double)(kv_stats(kv)->data_bytes + FILE_COST_BYTES);
@@ -362,9 +371,11 @@ void tier_note_saving(struct tier *tier, uint32_t partition, uint32_t percent)
     tier->saving_percent = percent < 100 ? percent : 100;
 }
 
-void tier_note_saved(struct tier *tier, uint32_t partition, bool is_good)
+void tier_note_saved(struct tier *tier, uint32_t partition, int error)
 {
-    tier->retry_ms[partition] = is_good ? 0 : tier->shard->timer_ms + RETRY_MS;
+    uint64_t retry_ms = error != 0 ? tier->shard->timer_ms + RETRY_MS : 0;
+    tier->retry_ms[partition] = error == -EHWPOISON ? retry_ms : 0;
+    tier->disk_retry_ms = error == -EHWPOISON ? 0 : retry_ms;
     tier->saving_bytes = 0;
     tier->is_count_due = true;
     tier->wants_file = false; /* until it is counted */

@@ -61,7 +61,8 @@ struct tier {
     uint64_t other_bytes; /* that the process had allocated beside them at the last sample */
     uint64_t room_bytes;
     uint64_t loads;
-    uint64_t *retry_ms;      /* owned, by partition: no snapshot before; 0: the last one was good */
+    uint64_t *retry_ms;      /* owned, by partition: no snapshot before; 0: it met no bad value */
+    uint64_t disk_retry_ms;  /* likewise of all, since the disk has failed it */
     uint64_t saving_bytes;   /* unsaved ones that the file under way has ... */
     uint32_t saving_percent; /* ... and how far that is */
     bool wants_file, is_behind, is_stuck;
@@ -124,4 +125,5 @@ static inline bool tier_is_read(const struct tier *tier, uint32_t ticket)
 /* By how much a snapshot of the partition is worth its while now; 0: not at all. */
 double tier_file_worth(const struct tier *tier, uint32_t partition);
 void tier_note_saving(struct tier *tier, uint32_t partition, uint32_t percent);
-void tier_note_saved(struct tier *tier, uint32_t partition, bool is_good);
+/* error: 0, or the writer's. */
+void tier_note_saved(struct tier *tier, uint32_t partition, int error);

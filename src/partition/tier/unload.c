@@ -5,9 +5,10 @@
 
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "base/order.h"
 #include "partition/locks.h"
 #include "partition/shard.h"
-#include "storage/kv/kv_tier.h"
+#include "storage/snapshot/cold_reads.h"
 
 enum {
     QUEUE_FIRST = 64,
@@ -17,6 +18,8 @@ enum {
     GHOSTS_MIN = 64,
     STEP_ENTRIES = 4096, /* that the hand passes in one turn: some hundred microseconds */
     QUEUE_ENTRY_COST = 8,
+    OVERDRAFT_BYTES_MIN = 32 << 20, /* or half of the room, for requests that are still reading */
+    OVERDRAFT_MS = 20,              /* after their last read: a leader may have to be confirmed */
     REVOLUTIONS = 3, /* the first may begin anywhere, and the second only finds values used */
 };
 
@@ -38,14 +41,12 @@ static struct guard guard_of(const struct unloader *unloader, uint32_t partition
     return (struct guard){ { is_locked }, unloader->shard, partition };
 }
 
-/* NULL: it has no saved value in memory, or may never get back one that leaves. */
+/* NULL: it has no saved value in memory. */
 static struct kv *kv_with_saved(const struct unloader *unloader, uint32_t partition)
 {
     struct kv *kv = unloader->shard->keyspace.partitions[partition];
     const struct kv_tier_stats *stats = kv_tier_stats(kv);
-    return stats != NULL && stats->movable_bytes > stats->unsaved_bytes && !stats->is_unreadable
-               ? kv
-               : NULL;
+    return stats != NULL && stats->movable_bytes > stats->unsaved_bytes ? kv : NULL;
 }
 
 void unloader_deinit(struct unloader *unloader)
@@ -86,7 +87,8 @@ static void queue_grow(struct unloader *unloader)
     unloader->capacity = capacity;
 }
 
-void unloader_note_load(struct unloader *unloader, struct cold_key key, uint64_t bytes)
+void unloader_note_load(struct unloader *unloader, struct cold_key key, uint64_t bytes,
+                        uint32_t ticket)
 {
     unloader->passed_in_vain = 0;
     if (unloader->ghosts != NULL && *ghost_of(unloader, key.hash) == (uint32_t)(key.hash >> 32)) {
@@ -100,7 +102,7 @@ void unloader_note_load(struct unloader *unloader, struct cold_key key, uint64_t
         queue_grow(unloader);
     }
     unloader->queue[unloader->tail++ & (unloader->capacity - 1)] =
-        (struct on_probation){ key.hash, key.partition, (uint32_t)bytes };
+        (struct on_probation){ key.hash, key.partition, (uint32_t)bytes, ticket };
     unloader->queue_bytes += bytes;
 }
 
@@ -121,6 +123,19 @@ static uint64_t unload_first(struct unloader *unloader)
         *ghost_of(unloader, first.hash) = (uint32_t)(first.hash >> 32);
     }
     return freed;
+}
+
+/* The oldest value on probation was read for a request that has not run yet.  If that left, the
+ * request would read it on the spot. */
+static bool is_awaited(struct unloader *unloader)
+{
+    const struct shard *shard = unloader->shard;
+    if (unloader->head != unloader->tail &&
+        !cold_reads_are_done(shard->keyspace.cold_reads,
+                             unloader->queue[unloader->head & (unloader->capacity - 1)].ticket)) {
+        unloader->awaited_until_ms = shard->timer_ms + OVERDRAFT_MS;
+    }
+    return shard->timer_ms < unloader->awaited_until_ms && !MUTANT(MUT_AWAITED_VALUE_LEAVES);
 }
 
 /* ── the hand ────────────────────────────────────────────────────────────────────────────────── */
@@ -161,7 +176,14 @@ uint64_t unloader_step(struct unloader *unloader, uint64_t room, uint64_t excess
     if (excess > 0) {
         ghosts_fit(unloader, room);
     }
+    uint64_t overdraft = max_u64(room / 2, OVERDRAFT_BYTES_MIN);
+    unloader->is_overdrawn = false;
     while (freed < excess && looked < STEP_ENTRIES) {
+        if (excess - freed <= overdraft && unloader->queue_bytes > room / QUEUE_SHARE_MIN &&
+            is_awaited(unloader)) {
+            unloader->is_overdrawn = true;
+            break;
+        }
         if (unloader->queue_bytes > room / QUEUE_SHARE_MIN) {
             freed += unload_first(unloader);
             looked += QUEUE_ENTRY_COST;
@@ -172,7 +194,7 @@ uint64_t unloader_step(struct unloader *unloader, uint64_t room, uint64_t excess
         }
     }
     uint64_t most = room >> 56 == 0 ? room / QUEUE_SHARE : 0; /* without a limit nothing leaves */
-    while (freed >= excess && unloader->queue_bytes > most) {
+    while (freed >= excess && unloader->queue_bytes > most && !is_awaited(unloader)) {
         (void)queue_take(unloader);
     }
     return freed;

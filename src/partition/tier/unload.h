@@ -8,6 +8,8 @@
  * Only when the queue is short does the hand of a clock go over all keys, and take the values that
  * nobody has used since it last came by.
  *
+ * A request needs all its values at once.  While it reads them, memory may exceed the room by half.
+ *
  * Values of locked keys stay, since an overlay may point to them.
  */
 #pragma once
@@ -22,12 +24,15 @@ struct unloader {
     struct on_probation {
         uint64_t hash;
         uint32_t partition, bytes;
-    } * queue; /* owned ring */
+        uint32_t ticket; /* that it was read for; 0: none */
+    } * queue;           /* owned ring */
     size_t head, tail, capacity;
     uint64_t queue_bytes;
     uint32_t *ghosts; /* owned: bits of the hashes that have left the queue, by other bits */
     size_t ghosts_count;
     uint64_t returns; /* values that came again while they were remembered */
+    uint64_t awaited_until_ms;
+    bool is_overdrawn; /* the last step has left an excess for that reason */
 
     uint32_t partition; /* of the hand */
     uint64_t position;
@@ -35,7 +40,8 @@ struct unloader {
 };
 
 void unloader_deinit(struct unloader *unloader);
-void unloader_note_load(struct unloader *unloader, struct cold_key key, uint64_t bytes);
+void unloader_note_load(struct unloader *unloader, struct cold_key key, uint64_t bytes,
+                        uint32_t ticket);
 /* Frees about `excess` bytes, in a bounded time; returns how many. */
 uint64_t unloader_step(struct unloader *unloader, uint64_t room, uint64_t excess);
 /* False: the hand has found nothing, and rests until unloader_wake. */

@@ -10,7 +10,8 @@
 
 /* clang-format off */
 static const bool needs_no_value[COMMANDS_COUNT + SUBCOMMANDS_COUNT] = {
-    [COMMAND_ID_exists] = true, [COMMAND_ID_type] = true, [COMMAND_ID_watch] = true,
+    [COMMAND_ID_exists] = true, [COMMAND_ID_touch] = true,
+    [COMMAND_ID_type] = true, [COMMAND_ID_watch] = true,
     [COMMAND_ID_ttl] = true, [COMMAND_ID_pttl] = true,
     [COMMAND_ID_expiretime] = true, [COMMAND_ID_pexpiretime] = true,
     [COMMAND_ID_del] = true, [COMMAND_ID_unlink] = true,

@@ -222,7 +222,9 @@ static bool write_waits(struct dispatch *dispatch, const struct request *request
     }
     if ((UNLIKELY(dispatch->front->are_indexes_congested) &&
          index_sync_delays(dispatch->front->index_sync, request)) ||
-        (UNLIKELY(dispatch->shard->tier != NULL) && backpressure_awaits_snapshots(dispatch))) {
+        (UNLIKELY(dispatch->shard->tier != NULL) &&
+         (request->command->flags & COMMAND_PUBSUB) == 0 &&
+         backpressure_awaits_snapshots(dispatch))) {
         conn_suspend(request->conn);
         return true;
     }

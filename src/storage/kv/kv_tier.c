@@ -16,6 +16,8 @@ enum {
     NODE_BYTES_MIN = 64, /* for the number of nodes that a value leaves to be freed */
 };
 
+_Thread_local uint64_t kv_unread_at;
+
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
 
 void kv_file_unref(struct kv_file *file)
@@ -278,7 +280,9 @@ struct kv_entry *kv_tier_read(struct kv *kv, struct kv_file *file, const struct 
         file != NULL ? file->ops->read(file, cursor, stub, hash, &kv->heap) : NULL;
     kv->heap.observer = observer;
     kv->heap.journal = journal;
-    seals_broken += entry == NULL;
+    if (entry == NULL) {
+        kv_unread_at = ++seals_broken;
+    }
     if (entry == NULL && kv->tier != NULL && kv->tier->file == file) {
         kv->tier->stats.is_unreadable = true;
     }

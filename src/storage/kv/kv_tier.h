@@ -45,6 +45,9 @@ struct kv_file_ops {
 
 void kv_file_unref(struct kv_file *file); /* NULL is allowed */
 
+/* seals_broken, when this thread last could not read a value. */
+extern _Thread_local uint64_t kv_unread_at;
+
 /* In bytes of kv_entry_data_bytes. */
 struct kv_tier_stats {
     uint64_t movable_bytes; /* in memory */

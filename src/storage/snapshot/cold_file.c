@@ -208,7 +208,7 @@ static void file_free(struct kv_file *shared)
     struct io_file_op close = {
         .kind = IO_FILE_CLOSE, .flags = IO_FILE_BULK, .file = file->descriptor, .owner = files
     };
-    if (files->is_stopping) {
+    if (files->is_stopping || files->on_load == NULL) {
         (void)io_file_run(files->io, &close); /* it was only read */
     } else {
         files->busy++;

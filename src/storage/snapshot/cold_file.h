@@ -32,7 +32,7 @@ struct cold_files {
     uint32_t busy;    /* operations under way: this struct owns their events, and outlives them */
     bool is_stopping; /* no more of them begin */
     struct cold_stats stats;
-    /* A value has come into memory; may be NULL. */
+    /* A value has come into memory.  NULL until the loop runs: files are closed on the spot. */
     void (*on_load)(struct cold_files *files, uint32_t partition, uint64_t hash, uint64_t bytes);
 };
 

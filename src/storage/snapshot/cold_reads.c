@@ -145,7 +145,9 @@ static void read_end(struct cold_reads *reads, struct cold_slot slot)
 {
     struct kv *kv = reads->keyspace->partitions[slot.key.partition];
     if (cold_read_is_of(slot.read, kv_tier_file(kv))) {
+        reads->loading_ticket = slot.job->ticket;
         kv_load(kv, slot.key.hash, &(struct kv_cursor){ .now = slot.read });
+        reads->loading_ticket = 0;
     } else {
         read_begin(reads, slot.job, slot.key);
     }

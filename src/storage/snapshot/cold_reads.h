@@ -28,6 +28,10 @@ struct cold_reads {
     uint32_t count; /* of those */
     uint64_t bytes; /* of their buffers */
     bool has_news;
+    uint32_t loading_ticket; /* while a value comes in for it; else 0 */
+    /* What plain reads have loaded on the spot since values could last leave (db/db.c). */
+    uint64_t spot_bytes, spot_assured;
+    uint64_t refused_at;      /* seals_broken, when that last was too much */
     uint64_t lookups, misses; /* for its users to count: keys of requests, and the cold ones */
 };
 

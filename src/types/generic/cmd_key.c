@@ -25,8 +25,11 @@ void exists_command(struct command_ctx *ctx)
 {
     int64_t found = 0;
     for (uint32_t i = 1; i < ctx->argc; i++) {
-        found +=
-            (ctx->command->opcode == OPCODE_touch ? db_read : db_ask)(ctx, ctx->argv[i]) != NULL;
+        bool is_there = db_ask(ctx, ctx->argv[i]) != NULL;
+        if (is_there && ctx->command->opcode == OPCODE_touch) {
+            (void)db_peek_head(ctx, ctx->argv[i]);
+        }
+        found += is_there;
     }
     reply_integer(ctx->reply, found);
 }

@@ -29,9 +29,8 @@ static bool mget_is_bounded(struct command_ctx *ctx)
     }
     uint64_t bytes = 0;
     for (uint32_t i = 1; i < ctx->argc && bytes <= REPLY_VALUES_BYTES_MAX; i++) {
-        const struct kv_entry *entry = db_peek(ctx, ctx->argv[i]);
-        struct kv_scratch scratch;
-        bytes += is_string(entry) ? kv_entry_value_unchecked(entry, &scratch).size : 0;
+        const struct kv_entry *entry = db_peek_head(ctx, ctx->argv[i]);
+        bytes += is_string(entry) ? kv_entry_value_size(entry) : 0;
     }
     return items_reply_fits(ctx, /* count= */ 0, bytes);
 }

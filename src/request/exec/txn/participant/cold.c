@@ -12,7 +12,8 @@
 static void want_by_key(const struct keyspace *keyspace, struct wire body, struct buffer *keys)
 {
     const struct command *command = command_by_opcode(wire_number(&body));
-    while (command_goes_by_key(command) && command->id != COMMAND_ID_exists && body.left.size > 0) {
+    while (command_goes_by_key(command) && (command->flags & COMMAND_BY_KEY) != 0 &&
+           body.left.size > 0) {
         wants_add_key(keyspace, wire_text(&body), keys);
         (void)wire_number(&body);
     }
