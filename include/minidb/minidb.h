@@ -15,7 +15,7 @@
  *   MINIDB_NOT_DONE  it was not, and never will be
  *   MINIDB_UNKNOWN   nobody answered in time: it may have been carried out or may still be, once
  *
- * Writes are numbered (ONCE in PROTOCOL.md), so that they can be sent again, to any node,
+ * Writes are numbered (ONCE in CONSISTENCY.md), so that they can be sent again, to any node,
  * until they are answered.  A pipeline keeps its order (with `ordered-pipelines no`, only within a
  * group): what is refused while later requests are under way is reported instead of repeated
  * behind them.  Only when a connection breaks before that was heard can it take effect

@@ -4,8 +4,8 @@
  * Idea: what to do next is computed from the state (choose), never remembered in a call stack;
  * each step has one operation (start) and one consequence (finish).
  *
- * Zeroing a segment in smaller writes makes no sync cheaper.  With everysec, zeros and full
- * segments stay in the page cache: the loop would otherwise have to get fresh pages for them.
+ * Zeroing a segment in smaller writes makes no sync cheaper.  A full segment leaves the page cache.
+ * Zeros pass it by only if each write is synced: else the loop writes, and needs their pages.
  *
  * Read next: aof_segments.h (the rules), aof.c.
  */
