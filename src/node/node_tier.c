@@ -131,6 +131,7 @@ void node_tier_facts(const struct node *node, const struct budget *budget, struc
     const struct cold_stats *stats = &tier->files.stats;
     *out = (struct host_tier){
         .max_data = node->config->max_data,
+        .max_data_effective = node->config->max_data != 0 ? container_max_data(node) : 0,
         .used = budget->is_tiered ? budget_used(budget) : 0,
         .data_bytes = budget->held.data_bytes,
         .lookups = tier->reads.lookups,

@@ -77,6 +77,19 @@ class Room(Case):
         self.assertNotIn("evicted", self.tool(target, "restore", directory))
         self.has_its_limit(target)
 
+    def test_a_cache_with_values_on_disk_is_restored_up_to_max_data(self) -> None:
+        source, directory = self.server().port, self.directory()
+        with wire.Client(source) as client:
+            client.pipeline([("SETRANGE", number, 10000, "x") for number in range(3000)])
+        self.tool(source, "backup", directory)
+        target = self.server("--partitions", "16", "--maxmemory", "24mb", "--max-data", "16mb",
+                             "--maxmemory-policy", "allkeys-lru").port
+        self.assertIn("about to evict", run(target, "restore", directory)[2])
+        self.assertEqual(info(target, "evicted_keys"), 0)
+        ask(target, "FLUSHALL")
+        ask(target, "CONFIG", "SET", "max-data", "48mb")
+        self.assertIn("compared: 3000 keys", self.tool(target, "restore", directory))
+
     def test_one_of_several_leaders_takes_a_string_of_most_of_the_limit(self) -> None:
         options = "--maxmemory", "80mb"
         source, directory = self.server(*options).port, self.directory()

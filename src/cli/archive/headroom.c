@@ -17,28 +17,46 @@ enum {
     CREDIT_PART = 4, /* of the rest is spent at a time */
 };
 
+static uint64_t number_of(struct slice info, const char *name)
+{
+    uint64_t number = 0;
+    return text_to_u64(cli_info_field(info, name), &number) ? number : 0;
+}
+
+/* The fields of INFO for the limit at which a node evicts or refuses writes. */
+struct limit_fields {
+    const char *option, *effective, *used;
+};
+
+static struct limit_fields fields_of(struct slice info)
+{
+    return number_of(info, "max_data") != 0
+               ? (struct limit_fields){ "max_data", "max_data_effective", "max_data_used" }
+               : (struct limit_fields){ "maxmemory", "maxmemory_effective", "maxmemory_used" };
+}
+
 /* UINT64_MAX: the node does not evict, or does not tell. */
 static uint64_t room_of(struct slice info, bool may_fill)
 {
-    uint64_t limit = 0;
+    uint64_t limit = number_of(info, fields_of(info).effective);
     uint64_t used = 0;
-    if (slice_equal_nocase(cli_info_field(info, "maxmemory_policy"), "noeviction") ||
-        !text_to_u64(cli_info_field(info, "maxmemory_effective"), &limit) || limit == 0 ||
-        !text_to_u64(cli_info_field(info, "maxmemory_used"), &used)) {
+    if (slice_equal_nocase(cli_info_field(info, "maxmemory_policy"), "noeviction") || limit == 0 ||
+        !text_to_u64(cli_info_field(info, fields_of(info).used), &used)) {
         return UINT64_MAX;
     }
     limit -= may_fill ? 0 : limit / RESERVE_PART;
     return limit > used ? limit - used : 0;
 }
 
-/* A text for each node, after its name if there are several.  NULL: load->error. */
+/* A text for each node, after its name if there are several.  A node leaves out a section that it
+ * does not know.  NULL: load->error. */
 static const struct cli_reply *info_ask(struct cli_load *load, const char *section)
 {
-    const struct slice args[] = { slice_from("INFO"), slice_from(section), slice_from("ON"),
-                                  slice_from("ALL") };
-    const struct cli_reply *reply = load_ask(load, 0, args, 4);
+    const struct slice args[] = { slice_from("INFO"), slice_from(section), slice_from("tier"),
+                                  slice_from("ON"), slice_from("ALL") };
+    const struct cli_reply *reply = load_ask(load, 0, args, 5);
     if (reply != NULL && reply->nodes[0].kind == CLI_ERROR) {
-        reply = load_ask(load, 0, args, 2);
+        reply = load_ask(load, 0, args, 3);
     }
     return reply;
 }
@@ -87,8 +105,8 @@ bool headroom_take(struct headroom *headroom, struct cli_load *load,
     uint64_t least = record->key.size + (record->form == 0 ? record->value.size : 0);
     if ((headroom->may_fill ? least : cost) > room) {
         return headroom_report(headroom, load) &&
-               cli_fail(load->error, "the cluster is about to evict keys: raise its maxmemory, or "
-                                     "add --allow-eviction");
+               cli_fail(load->error, "the cluster is about to evict keys: raise its maxmemory or "
+                                     "max-data, or add --allow-eviction");
     }
     headroom->credit_bytes = room > cost ? (room - cost) / CREDIT_PART : 0;
     return true;
@@ -105,17 +123,11 @@ static bool room_send(struct cli_load *load, uint64_t ms)
     return reply != NULL && reply->nodes[0].kind != CLI_ERROR;
 }
 
-static uint64_t number_of(struct slice info, const char *name)
-{
-    uint64_t number = 0;
-    return text_to_u64(cli_info_field(info, name), &number) ? number : 0;
-}
-
 /* Without room that is lent, as far as INFO tells; 0: none. */
 static uint64_t limit_of(struct slice info)
 {
-    uint64_t option = number_of(info, "maxmemory");
-    uint64_t effective = number_of(info, "maxmemory_effective");
+    uint64_t option = number_of(info, fields_of(info).option);
+    uint64_t effective = number_of(info, fields_of(info).effective);
     return option != 0 && option < effective ? option : effective;
 }
 
@@ -151,11 +163,11 @@ void headroom_return(struct headroom *headroom, struct cli_load *load)
     uint64_t excess = 0;
     for (uint32_t i = 0; reply != NULL && i < reply->count; i++) {
         uint64_t limit = limit_of(cli_text(reply, i));
-        uint64_t used = number_of(cli_text(reply, i), "maxmemory_used");
+        uint64_t used = number_of(cli_text(reply, i), fields_of(cli_text(reply, i)).used);
         excess = limit != 0 && used > limit + excess ? used - limit : excess;
     }
     if (reply != NULL && room_send(load, 0) && excess > 0) {
-        printf("full: a node is %.1f MB above its maxmemory, and now evicts or refuses writes\n",
+        printf("full: a node is %.1f MB above its limit, and now evicts or refuses writes\n",
                (double)excess / 1e6);
     }
 }
@@ -215,7 +227,7 @@ bool headroom_report(struct headroom *headroom, struct cli_load *load)
     }
     if (keys > 0) {
         printf("evicted: %" PRIu64 " keys during the restore, which may be restored ones; a higher "
-               "maxmemory keeps them\n",
+               "limit keeps them\n",
                keys);
     }
     return reply != NULL;

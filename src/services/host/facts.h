@@ -44,7 +44,7 @@ enum facts_wanted {
 
 /* Values on disk (partition/tier/tier.h). */
 struct host_tier {
-    uint64_t max_data;   /* 0: it is off */
+    uint64_t max_data, max_data_effective; /* 0: it is off; the latter has the room for a copy */
     uint64_t used;       /* of that: the data, or more if what cannot leave memory fills it */
     uint64_t data_bytes; /* in memory or not */
     uint64_t cold_keys, cold_bytes;

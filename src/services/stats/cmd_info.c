@@ -402,7 +402,7 @@ static void info_clients(struct info *info)
     line_number(info, "paused_timeout_milliseconds", left_ms);
 }
 
-/* Those that are over their maxmemory: partitions that they hold take no more. */
+/* Those that are over their maxmemory or max-data: partitions that they hold take no more. */
 static void info_full_nodes(struct info *info)
 {
     struct host *host = info->ctx->host;
@@ -468,6 +468,7 @@ static void info_tier(struct info *info)
     const struct host_tier *tier = &info->facts.tier;
     line_bytes(info, "max_data", tier->max_data);
     line_number(info, "max_data_used", tier->used);
+    line_number(info, "max_data_effective", tier->max_data_effective);
     line_bytes(info, "data_in_memory", since(tier->data_bytes, tier->cold_bytes));
     line_bytes(info, "data_on_disk_only", tier->cold_bytes);
     line_number(info, "cold_keys", tier->cold_keys);
