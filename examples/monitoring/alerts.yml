@@ -69,16 +69,25 @@ groups:
           summary: "{{ $labels.instance }}: replicas of {{ $value }} partitions differ, and no majority agrees"
           description: Bring back the nodes that are away; VERIFY says which replicas differ.
 
+      - alert: MinidbValueUnreadable
+        expr: increase(minidb_cold_reads_failed_total[1h]) > 0
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} could not read a value from its disk"
+          description: A member fetches the partition again, and a standalone node needs a restart. Check the disk.
+
       # A cache lives at its limit. It is in trouble only when it has nothing left to evict.
+      # With max-data the memory is meant to be full, so the data counts.
       - alert: MinidbMemoryNearLimit
         expr: >
-          minidb_memory_used_bytes / (minidb_memory_limit_bytes > 0) > 0.9
+          (minidb_data_used_bytes / (minidb_data_limit_bytes > 0)
+            or minidb_memory_used_bytes / (minidb_memory_limit_bytes > 0)) > 0.9
           unless (minidb_memory_evicts == 1 and max_over_time(minidb_memory_full[2m]) == 0)
         for: 5m
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of maxmemory"
-          description: At the limit, writes that need more memory are refused.
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its limit"
+          description: At max-data, or without it at maxmemory, writes that need more room are refused.
 
       - alert: MinidbMachineMemoryLow
         expr: minidb_memory_resident_bytes / minidb_machine_memory_bytes > 0.9
@@ -87,6 +96,25 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has taken {{ $value | humanizePercentage }} of the memory"
           description: The machine may end the process. Set maxmemory, add nodes, or delete keys.
+
+      # A scan misses too, but its values do not come back soon after they have left.
+      - alert: MinidbHotKeysDoNotFit
+        expr: >
+          rate(minidb_tier_misses_total[5m]) / rate(minidb_tier_lookups_total[5m]) > 0.1
+          and rate(minidb_cold_reloads_total[5m]) > 1
+        for: 30m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }}: the keys in use no longer fit into memory, and {{ $value | humanizePercentage }} come from disk"
+          description: Requests wait for those reads. Raise maxmemory, or add nodes.
+
+      - alert: MinidbWritesWaitForSnapshots
+        expr: avg_over_time(minidb_writes_wait_for_snapshots[10m]) > 0.25
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }}: writes keep waiting for snapshots"
+          description: New values fill the memory faster than the disk saves them. Raise maxmemory, or use a faster disk.
 
       - alert: MinidbReplicasSuspect
         expr: minidb_groups_suspect > 0

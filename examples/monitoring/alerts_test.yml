@@ -132,8 +132,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, instance: b }
             exp_annotations:
-              summary: "b uses 95% of maxmemory"
-              description: At the limit, writes that need more memory are refused.
+              summary: "b uses 95% of its limit"
+              description: At max-data, or without it at maxmemory, writes that need more room are refused.
 
   - name: a cache pages only when it has nothing left to evict
     interval: 1m
@@ -154,8 +154,91 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, instance: a }
             exp_annotations:
-              summary: "a uses 101% of maxmemory"
-              description: At the limit, writes that need more memory are refused.
+              summary: "a uses 101% of its limit"
+              description: At max-data, or without it at maxmemory, writes that need more room are refused.
+
+  - name: full memory is trouble only without max-data
+    interval: 1m
+    input_series:
+      - { series: 'minidb_memory_used_bytes{instance="roomy"}', values: 100x10 }
+      - { series: 'minidb_memory_limit_bytes{instance="roomy"}', values: 100x10 }
+      - { series: 'minidb_data_used_bytes{instance="roomy"}', values: 300x10 }
+      - { series: 'minidb_data_limit_bytes{instance="roomy"}', values: 500x10 }
+      - { series: 'minidb_memory_used_bytes{instance="full"}', values: 50x10 }
+      - { series: 'minidb_memory_limit_bytes{instance="full"}', values: 100x10 }
+      - { series: 'minidb_data_used_bytes{instance="full"}', values: 460x10 }
+      - { series: 'minidb_data_limit_bytes{instance="full"}', values: 500x10 }
+      - { series: 'minidb_memory_used_bytes{instance="plain"}', values: 95x10 }
+      - { series: 'minidb_memory_limit_bytes{instance="plain"}', values: 100x10 }
+      - { series: 'minidb_data_used_bytes{instance="plain"}', values: 0x10 }
+      - { series: 'minidb_data_limit_bytes{instance="plain"}', values: 0x10 }
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: MinidbMemoryNearLimit
+        exp_alerts:
+          - exp_labels: { severity: page, instance: full }
+            exp_annotations:
+              summary: "full uses 92% of its limit"
+              description: &refused At max-data, or without it at maxmemory, writes that need more room are refused.
+          - exp_labels: { severity: page, instance: plain }
+            exp_annotations:
+              summary: "plain uses 95% of its limit"
+              description: *refused
+
+  - name: the keys in use outgrow one node, while another is scanned and a third seldom misses
+    interval: 1m
+    input_series:
+      - { series: 'minidb_tier_lookups_total{instance="a"}', values: 0+60000x60 }
+      - { series: 'minidb_tier_misses_total{instance="a"}', values: 0+15000x60 }
+      - { series: 'minidb_cold_reloads_total{instance="a"}', values: 0+3000x60 }
+      - { series: 'minidb_tier_lookups_total{instance="scanned"}', values: 0+60000x60 }
+      - { series: 'minidb_tier_misses_total{instance="scanned"}', values: 0+50000x60 }
+      - { series: 'minidb_cold_reloads_total{instance="scanned"}', values: 0+6x60 }
+      - { series: 'minidb_tier_lookups_total{instance="seldom"}', values: 0+600000x60 }
+      - { series: 'minidb_tier_misses_total{instance="seldom"}', values: 0+15000x60 }
+      - { series: 'minidb_cold_reloads_total{instance="seldom"}', values: 0+3000x60 }
+    alert_rule_test:
+      - { eval_time: 20m, alertname: MinidbHotKeysDoNotFit }
+      - eval_time: 50m
+        alertname: MinidbHotKeysDoNotFit
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: a }
+            exp_annotations:
+              summary: "a: the keys in use no longer fit into memory, and 25% come from disk"
+              description: Requests wait for those reads. Raise maxmemory, or add nodes.
+
+  - name: one value cannot be read
+    interval: 1m
+    input_series:
+      - series: minidb_cold_reads_failed_total{instance="a"}
+        values: 0x4 1x70
+    alert_rule_test:
+      - { eval_time: 4m, alertname: MinidbValueUnreadable }
+      - eval_time: 6m
+        alertname: MinidbValueUnreadable
+        exp_alerts:
+          - exp_labels: { severity: page, instance: a }
+            exp_annotations:
+              summary: a could not read a value from its disk
+              description: A member fetches the partition again, and a standalone node needs a restart. Check the disk.
+      - { eval_time: 70m, alertname: MinidbValueUnreadable }
+
+  - name: writes wait for snapshots every other moment, and on another node once
+    interval: 1m
+    input_series:
+      - series: minidb_writes_wait_for_snapshots{instance="a"}
+        values: 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0
+      - series: minidb_writes_wait_for_snapshots{instance="once"}
+        values: 0x8 1 1 0x9
+    alert_rule_test:
+      - { eval_time: 8m, alertname: MinidbWritesWaitForSnapshots }
+      - eval_time: 20m
+        alertname: MinidbWritesWaitForSnapshots
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: a }
+            exp_annotations:
+              summary: "a: writes keep waiting for snapshots"
+              description: New values fill the memory faster than the disk saves them. Raise maxmemory, or use a faster disk.
 
   - name: data that grows towards a split
     interval: 1m

@@ -18,6 +18,7 @@
 #include "replication/consensus.h"
 #include "replication/leader_hints.h"
 #include "replication/replica.h"
+#include "storage/kv/whole_size.h"
 
 enum {
     SAMPLE_MS = 1000,
@@ -93,7 +94,7 @@ static uint64_t bytes_of(const struct cluster *cluster, const struct replica *re
 {
     uint64_t bytes = 0;
     for (uint32_t i = 0; i < replica->width; i++) {
-        bytes += kv_stats(cluster->shard->keyspace.partitions[replica->first + i])->memory_bytes;
+        bytes += kv_whole_bytes(cluster->shard->keyspace.partitions[replica->first + i]);
     }
     return bytes;
 }

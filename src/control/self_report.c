@@ -44,6 +44,7 @@ static const enum config_id alike[] = {
     CONFIG_ID_tls_cluster,
     CONFIG_ID_tls_protocols,
     CONFIG_ID_maxmemory,
+    CONFIG_ID_max_data,
     CONFIG_ID_maxmemory_policy,
     CONFIG_ID_timeout,
     CONFIG_ID_client_output_limit,
@@ -63,14 +64,15 @@ const char *self_report_option_name(uint32_t at)
 
 static void options_write(const struct cluster *cluster, struct buffer *out)
 {
+    /* Only the limit of data is compared: with `max-data` a small machine is a whole replica. */
+    uint32_t limit = cluster->config->max_data != 0 ? CONFIG_ID_max_data : CONFIG_ID_maxmemory;
     bool has_equal_weights = true;
     for (uint32_t i = 0; i < cluster->members.count; i++) {
         has_equal_weights &= cluster->members.items[i].weight == cluster->members.items[0].weight;
     }
     for (uint32_t i = 0; i < ARRAY_COUNT(alike); i++) {
-        /* With `max-data` a small machine is a whole replica. */
-        if (alike[i] == CONFIG_ID_maxmemory &&
-            (!has_equal_weights || cluster->config->max_data != 0)) {
+        bool is_limit = alike[i] == CONFIG_ID_maxmemory || alike[i] == CONFIG_ID_max_data;
+        if (is_limit && (!has_equal_weights || alike[i] != limit)) {
             continue;
         }
         buffer_printf(out, "option %s ", self_report_option_name(i));

@@ -14,6 +14,7 @@
 #include "network/peer/peers.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
+#include "storage/kv/whole_size.h"
 
 enum {
     WINDOW_REPORTS = VITALS_POINT_MS / VITALS_REPORT_MS,
@@ -209,7 +210,7 @@ void vitals_step(struct cluster *cluster)
         [VITAL_REQUESTS] = rate(tracer->clients.requests, &vitals->requests, passed_ms),
         [VITAL_ERRORS] = rate(shard->meter->errors.total, &vitals->errors, passed_ms),
         [VITAL_CLIENTS] = server_stats(cluster->server)->clients,
-        [VITAL_MEMORY] = keyspace_stats(&shard->keyspace).memory_bytes,
+        [VITAL_MEMORY] = keyspace_whole_bytes(&shard->keyspace),
     };
     timings_report(vitals, &tracer->samples, report);
     uint64_t self = members_number(cluster->meta.node_id);

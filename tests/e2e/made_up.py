@@ -49,7 +49,8 @@ def document(count, trouble=False, asked=0, partitions=256, seed=1):
               "disk": "FULL" if trouble and i == 1 else "OK", "faults": False,
               "memory_percent": 58, "stuck": 0}
              for i, name in enumerate(names)]
-    moves = [{"partition": number, "from": [number % count], "to": [(number * 7 + 1) % count],
+    moves = [{"partition": number, "name": str(number),
+              "from": [number % count], "to": [(number * 7 + 1) % count],
               "phase": "copying" if number < 60 else "queued", "bytes": 90 << 20,
               "bytes_left": (120 - number) * 3 << 18} for number in range(10, 120, 10)]
     calls = 10000 + 24000 * asked + int(9000 * math.sin(asked / 3))
@@ -70,8 +71,13 @@ def document(count, trouble=False, asked=0, partitions=256, seed=1):
             "commands_processed": calls, "bytes_in": calls * 52, "bytes_out": calls * 130,
             "groups": len(placed) if count > 3 else 1,
             "clients": 214, "errors": 3 * asked, "hits": calls * 9 // 10, "misses": calls // 10,
-            "keys": 12_400_000, "dataset_bytes": 3 << 30, "memory_used": 37 << 27,
-            "memory_resident": 5 << 30, "memory_limit": 8 << 30, "memory_of_machine": 16 << 30,
+            "keys": 12_400_000, "dataset_bytes": 19 << 30, "memory_used": 37 << 27,
+            "memory_resident": 5 << 30, "memory_limit": 5 << 30, "memory_of_machine": 16 << 30,
+            "cpu_microseconds": 3_000_000 * asked, "millicores": 4000,
+            "max_data": 32 << 30, "max_data_used": 19 << 30, "data_bytes": 19 << 30,
+            "cold_bytes": 15 << 30, "unsaved_bytes": 900 << 20, "writes_wait": int(trouble),
+            "tier_lookups": 20_000 * asked, "tier_misses": 500 * asked, "cold_reads": 600 * asked,
+            "cold_read_microseconds": 600 * 140 * asked,
             "log_pending_bytes": 0, "log_disk_bytes": 1 << 30, "log_sync_microseconds": 740,
             "disk_full": 0, "snapshot_running": 0, "snapshot_ok": 1,
             "snapshot_time": now_ms // 1000 - 1900, "moving_partitions": 5 if trouble else 0,

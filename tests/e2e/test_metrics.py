@@ -15,6 +15,7 @@ import tempfile
 import cluster
 import harness
 import made_up
+import wire
 
 MONITORING = os.path.join(harness.ROOT, "examples", "monitoring")
 NAME = r"[a-z][a-z0-9_]*"
@@ -172,6 +173,74 @@ class Metrics(harness.TestCase):
                       "Address already in use", result.stderr)
 
 
+class ValuesOnDisk(harness.TestCase):
+    """A node with a thousand values of 10 kB, all of them on disk only."""
+
+    def setUp(self):
+        self.port = harness.free_port()
+        self.server = harness.Server("--metrics-port", str(self.port), "--partitions", "16",
+                                     "--max-data", "20mb")
+        self.server.start()
+        self.addCleanup(self.server.__exit__)
+        with wire.Client(self.server.port) as client:
+            client.pipeline([("SET", number, "v" * 10000) for number in range(1000)])
+        self.assertEqual(self.server.command("SAVE"), b"OK")
+        self.assertEqual(self.server.command("DEBUG", "UNLOAD"), 1000)
+
+    def document(self, path):
+        return json.loads(get(self.port, path)[2])["data"]
+
+    def data(self, command):
+        with socket.create_connection(("127.0.0.1", self.server.port), 30) as connection:
+            connection.sendall(json.dumps({"command": command}).encode() + b"\n")
+            return json.loads(connection.makefile().readline())["data"]
+
+    def test_info_metrics_and_stats_agree(self):
+        for key in 1, 2, 1, 1:
+            self.server.command("GET", key)
+        samples = parse(get(self.port, "/metrics")[2])[0]
+        info = dict(re.findall(r"(\w+):(\d+)\r", self.server.command("INFO", "tier").decode()))
+        for metric, field, value in (("data_limit_bytes", "max_data", 20 << 20),
+                                     ("cold_keys", "cold_keys", 998),
+                                     ("tier_lookups_total", "tier_lookups", 4),
+                                     ("tier_misses_total", "tier_misses", 2),
+                                     ("cold_reads_total", "cold_reads", 2),
+                                     ("cold_reads_failed_total", "cold_reads_failed", 0)):
+            self.assertEqual((samples["minidb_" + metric], int(info[field])), (value, value), field)
+        self.assertGreater(samples["minidb_cold_read_seconds_total"], 0)
+        self.assertGreater(samples["minidb_cold_bytes"], 9_980_000)
+        self.assertEqual(samples["minidb_data_bytes"] - samples["minidb_cold_bytes"],
+                         int(info["data_in_memory"]))
+        stats = self.data("STATS")["tier"]
+        self.assertEqual(stats, {name: int(info[name]) for name in stats})
+
+    def test_sizes_count_what_is_on_disk(self):
+        self.assertLess(self.data("STATS")["memory"]["dataset"], 2_000_000)
+        self.assertGreater(sum(one["bytes"] for one in self.data("SHARDS")), 10_000_000)
+        self.assertGreater(self.document("/status.json")["figures"]["dataset_bytes"], 10_000_000)
+        name = self.document("/status.json")["node"]
+        self.server.command("SET", "more", "v" * 2_000_000)     # older reports have less
+        cluster.await_true("it reports the whole data", lambda: self.document(
+            "/recent.json")["nodes"][name]["memory"] > 12_000_000)
+
+    def test_oom_says_which_limit_to_raise(self):
+        def refusal():
+            return self.server.command("SET", "k", "v").decode()
+
+        redis = "-OOM command not allowed when used memory > 'maxmemory'. "
+        self.server.command("CONFIG", "SET", "max-data", "5mb")
+        self.assertEqual(refusal(), redis + "The data has reached 'max-data'")
+        self.server.command("CONFIG", "SET", "max-data", "20mb", "maxmemory", "100kb")
+        self.assertEqual(refusal(),
+                         redis + "Keys, indexes and values that cannot leave memory fill it")
+
+    @harness.needs("chromium")
+    def test_the_page_shows_them(self):
+        text = look(f"http://127.0.0.1:{self.port}/")
+        self.assertRegex(text, r"Values on disk \S+ \d\d % of 20 MiB max-data \d+ \S+ of data in "
+                               r"memory (9\.\d|10) MiB on disk only")
+
+
 class Examples(harness.TestCase):
     """The files in examples/monitoring know only names that are served."""
 
@@ -257,6 +326,7 @@ class Page(harness.TestCase):
         self.assertIn("All 256 partitions are served", text)
         self.assertIn("as lonely sees it", text)
         self.assertIn("lonely leads 256", text)
+        self.assertNotIn("max-data", text)
 
     def test_three_and_fifty_nodes(self):
         for count in (3, 50):
@@ -272,6 +342,9 @@ class Page(harness.TestCase):
             self.assertRegex(text, "Must not stop now .* no leader answers for 2 of 256")
             self.assertRegex(text, r"appendfsync everysec on \S+ always on (n2 and n3|49 nodes)")
             self.assertIn("now, and the last 1 h", text)
+            self.assertIn("1.50 of 4 processors", text)
+            self.assertIn("59 % of 32 GiB max-data 4.0 GiB of data in memory 15 GiB on disk only "
+                          "97.5 % hit rate in memory 140 µs a read, at 300/s 900 MiB unsaved", text)
 
     def test_two_hundred_nodes_of_which_a_zone_is_down(self):
         with made_up.Server(200, True) as server:

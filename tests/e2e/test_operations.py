@@ -432,6 +432,8 @@ SHAPES = {
               "clients": int, "commands": {"set": COMMAND, "get": COMMAND},
               "memory": {"used": int, "resident": int, "peak": int, "limit": int, "dataset": int,
                          "bytes_per_key": int},
+              "tier": {"max_data": int, "max_data_used": int, "data_in_memory": int,
+                       "data_on_disk_only": int, "cold_keys": int},
               "aof": {"fsync": {"always", "everysec", "no"}, "log_bytes": int, "disk_bytes": int,
                       "pending_bytes": int, "sequence": int, "synced_sequence": int,
                       "writes": int, "syncs": int, "sync_last_usec": int, "sync_max_usec": int,

@@ -18,6 +18,11 @@ static const char error_unsaved[] =
     "succeeds; see the log (nothing was written)";
 const char error_client_gone[] = "ERR the client disconnected; the write was not carried out";
 const char error_out_of_memory[] = "OOM command not allowed when used memory > 'maxmemory'.";
+static const char error_at_max_data[] =
+    "OOM command not allowed when used memory > 'maxmemory'. The data has reached 'max-data'";
+static const char error_memory_stays[] =
+    "OOM command not allowed when used memory > 'maxmemory'. "
+    "Keys, indexes and values that cannot leave memory fill it";
 
 /* ── room for a write ────────────────────────────────────────────────────────────────────────── */
 
@@ -51,13 +56,22 @@ bool request_needs_memory(const struct request *request)
     return (command_effect(request->command, request->argc, request->argv) & COMMAND_DENYOOM) != 0;
 }
 
+/* Redis's sentence, which clients look for, and with max-data which of the two limits to raise. */
+static const char *error_of_full(const struct budget *budget)
+{
+    if (!budget->is_tiered) {
+        return error_out_of_memory;
+    }
+    return budget_used(budget) > budget->held.data_bytes ? error_memory_stays : error_at_max_data;
+}
+
 const char *write_refusal_here(const struct dispatch *dispatch, const struct request *request)
 {
     if (UNLIKELY(room_for(dispatch, need_of(dispatch, request, 0)) == AOF_ROOM_NONE)) {
         return error_disk_full;
     }
     if (UNLIKELY(evict_is_full(dispatch->evict)) && request_needs_memory(request)) {
-        return error_out_of_memory;
+        return error_of_full(&dispatch->evict->budget);
     }
     if (tier_refuses_writes(dispatch->shard->tier) &&
         (request->command->flags & COMMAND_FREES) == 0) {

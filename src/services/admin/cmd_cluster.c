@@ -7,6 +7,7 @@
  */
 #include "base/text.h"
 #include "services/admin/admin.h"
+#include "storage/kv/whole_size.h"
 
 #include <stdio.h>
 
@@ -324,7 +325,7 @@ static void shard_reply(struct reply *reply, struct host *host, uint32_t at, con
     replicas_reply(reply, host, &partition);
     if (partition.is_held || kv->keys > 0) {
         reply_field_integer(reply, "keys", kv->keys);
-        reply_field_integer(reply, "bytes", kv->memory_bytes);
+        reply_field_integer(reply, "bytes", kv_whole_bytes(host->keyspace->partitions[at]));
     } else { /* only other nodes know */
         reply_text(reply, "keys");
         reply_null(reply);

@@ -6,6 +6,7 @@
  *   commands_processed, ops_per_second, errors, clients
  *   commands -> name -> calls, failed, rejected, usec_mean, usec_p50, usec_p99, usec_p999
  *   memory   -> used, resident, peak, limit, dataset, bytes_per_key
+ *   tier     -> max_data, max_data_used, data_in_memory, data_on_disk_only, cold_keys
  *   aof      -> fsync, log_bytes, disk_bytes, pending_bytes, sequence, synced_sequence, ...
  *   snapshot -> running, last_ok, last_time, last_duration_ms, count, writes_since
  */
@@ -14,6 +15,7 @@
 static void commands_reply(struct reply *reply, const struct command_stats *all);
 static void memory_reply(struct reply *reply, const struct host_facts *facts,
                          const struct kv_stats *kv);
+static void tier_reply(struct reply *reply, const struct host_tier *tier);
 static void aof_reply(struct reply *reply, const struct host_facts *facts);
 static void snapshot_reply(struct reply *reply, const struct host_facts *facts);
 
@@ -25,7 +27,7 @@ void stats_command(struct command_ctx *ctx)
     struct kv_stats kv = keyspace_stats(host->keyspace);
     uint64_t lookups = facts.hits + facts.misses;
     uint64_t uptime_ms = facts.now_ms > facts.started_ms ? facts.now_ms - facts.started_ms : 0;
-    reply_map(reply, 18);
+    reply_map(reply, 19);
     reply_field_text(reply, "node", facts.node_id);
     reply_field_text(reply, "version", facts.version);
     reply_field_integer(reply, "uptime_seconds", uptime_ms / 1000);
@@ -42,6 +44,7 @@ void stats_command(struct command_ctx *ctx)
     reply_field_integer(reply, "clients", server_stats(host->server)->clients);
     commands_reply(reply, host->meter->commands);
     memory_reply(reply, &facts, &kv);
+    tier_reply(reply, &facts.tier);
     aof_reply(reply, &facts);
     snapshot_reply(reply, &facts);
 }
@@ -87,6 +90,17 @@ static void memory_reply(struct reply *reply, const struct host_facts *facts,
     reply_field_integer(reply, "limit", facts->memory_limit);
     reply_field_integer(reply, "dataset", kv->memory_bytes);
     reply_field_integer(reply, "bytes_per_key", kv->keys == 0 ? 0 : kv->memory_bytes / kv->keys);
+}
+
+static void tier_reply(struct reply *reply, const struct host_tier *tier)
+{
+    reply_text(reply, "tier");
+    reply_map(reply, 5);
+    reply_field_integer(reply, "max_data", tier->max_data);
+    reply_field_integer(reply, "max_data_used", tier->used);
+    reply_field_integer(reply, "data_in_memory", tier->data_bytes - tier->cold_bytes);
+    reply_field_integer(reply, "data_on_disk_only", tier->cold_bytes);
+    reply_field_integer(reply, "cold_keys", tier->cold_keys);
 }
 
 static void aof_reply(struct reply *reply, const struct host_facts *facts)

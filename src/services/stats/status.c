@@ -18,6 +18,7 @@
 #include "services/admin/admin.h"
 #include "services/search/index_stats.h"
 #include "services/standby/standby.h"
+#include "storage/kv/whole_size.h"
 
 enum { MOVES_SHOWN = 64, SLOW_SHOWN = 16 };
 
@@ -159,10 +160,20 @@ static void figures_write(struct reply *reply, struct host *host, const struct h
         { "hits", facts->hits },
         { "misses", facts->misses },
         { "keys", keys.keys },
-        { "dataset_bytes", keys.memory_bytes },
+        { "dataset_bytes", keyspace_whole_bytes(host->keyspace) },
         { "memory_used", facts->memory_used },
         { "memory_resident", facts->memory_resident },
         { "memory_limit", facts->memory_limit_effective },
+        { "max_data", facts->tier.max_data_effective },
+        { "max_data_used", facts->tier.used },
+        { "data_bytes", facts->tier.data_bytes },
+        { "cold_bytes", facts->tier.cold_bytes },
+        { "unsaved_bytes", facts->tier.unsaved_bytes },
+        { "writes_wait", facts->tier.writes_wait },
+        { "tier_lookups", facts->tier.lookups },
+        { "tier_misses", facts->tier.misses },
+        { "cold_reads", facts->tier.reads },
+        { "cold_read_microseconds", facts->tier.read_us },
         { "cpu_microseconds", facts->cpu_user_us + facts->cpu_system_us },
         { "millicores", facts->millicores },
         { "memory_of_machine", facts->system_memory },
