@@ -38,7 +38,8 @@ preStop:
 # Sentinel names every pod by its replica-port, also the master.
 options: {}
 
-# A node refuses writes, or evicts, at three quarters of its limit.
+# A node refuses writes, or evicts, at three quarters of its limit.  With the option max-data it
+# does so there instead, and idle values leave memory; its volume needs three times max-data.
 resources:
   requests: {cpu: 500m, memory: 1Gi}
   limits: {memory: 1Gi}

@@ -12,6 +12,10 @@
  * are made of memory that is in doubt: while a partition is damaged, suspect or disputed the files
  * wait until the other nodes, or an operator, have put that right.
  *
+ * Cold values (partition/tier/tier.h) are not in memory: a new snapshot reads them from the old
+ * one, and fails if the damage has hit one.  A member then fetches the partition; a lone node's
+ * file stays until a start takes the older one.
+ *
  * Read next: snapshots.h.
  */
 #pragma once
