@@ -5,10 +5,13 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/mutant.h"
 #include "db/overlay/overlay.h"
 #include "io/io.h"
 #include "partition/locks.h"
 #include "partition/shard.h"
+#include "partition/tier/tier.h"
+#include "partition/tier/wants.h"
 #include "replication/consensus.h"
 #include "request/common/dispatch.h"
 #include "request/exec/block/proxy.h"
@@ -29,6 +32,7 @@ struct wait_queue {
     uint64_t handed;   /* of those: their pops did not wait for READY */
     uint64_t expected; /* while in_expecting */
     uint32_t partition;
+    uint32_t cold_ticket;            /* for its key (storage/snapshot/cold_reads.h) */
     uint32_t entries;                /* in any state */
     struct wait_condition condition; /* key and group lie in `names`; it has no consumer */
     char names[];
@@ -565,6 +569,23 @@ static bool is_confirmed(const struct wait_queues *queues, struct wait_entry *en
     return replica->confirmed_read_id >= entry->read_id && replica->applied >= replica->read_index;
 }
 
+/* False: the key is cold, and is being read.  All who arrive for it wait for that one read. */
+static bool has_value(const struct wait_queues *queues, struct wait_queue *queue)
+{
+    struct tier *tier = queues->shard->tier;
+    if (UNLIKELY(tier != NULL) && queue->cold_ticket == 0 &&
+        !MUTANT(MUT_WAITER_READS_ON_THE_SPOT)) {
+        struct buffer keys = { 0 };
+        wants_add_key(&queues->shard->keyspace, queue->condition.key, &keys);
+        queue->cold_ticket = cold_reads_ask(&tier->reads, &keys, /* is_urgent= */ false);
+    }
+    if (!tier_is_read(tier, queue->cold_ticket)) {
+        return false;
+    }
+    queue->cold_ticket = 0;
+    return true;
+}
+
 /* The command has an answer whatever the key holds: its partition is not served, or its client
  * repeats it. */
 static bool has_own_answer(const struct shard *shard, const struct wait_entry *entry)
@@ -633,7 +654,7 @@ static void admit_confirmed(struct wait_queues *queues)
     struct list *arriving = &queues->arriving;
     for (struct list *at = arriving->next, *next = NULL; at != arriving; at = next) {
         next = at->next;
-        if (is_confirmed(queues, entry_of(at))) {
+        if (is_confirmed(queues, entry_of(at)) && has_value(queues, entry_of(at)->queue)) {
             admit(queues, entry_of(at));
         }
     }
