@@ -64,6 +64,7 @@ static void state_log(const struct cluster *cluster, enum disk_state before, uin
 static void note_unfit_members(struct cluster *cluster)
 {
     struct disks *disks = &cluster->consensus->disks;
+    disks->is_own_full = cluster->disk.state == DISK_FULL;
     disks->unfit_count = 0;
     for (uint32_t i = 0; i < cluster->members.count; i++) {
         uint64_t node = cluster->members.items[i].number;

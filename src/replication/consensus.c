@@ -660,11 +660,15 @@ static void prefetch_dirty(const struct consensus *consensus, uint32_t i)
     }
 }
 
-/* To the leader it is a message that was lost. */
+/* To the leader it is a message that was lost.  Where full disks have stopped the writes, only
+ * deletions help, and a follower that is up to date has to take those. */
 static bool is_too_much(const struct consensus *consensus, const struct replica *replica)
 {
+    const struct raft_message *message = &consensus->message->message;
     return UNLIKELY(consensus->takes_no_entries) && replica->group != GROUP_META &&
-           consensus->message->message.entries_count > 0;
+           message->entries_count > 0 &&
+           (replica->window_last < message->commit || !disks_need_follower(consensus, replica) ||
+            MUTANT(MUT_FULL_FOLLOWER_TAKES_NO_DELETION));
 }
 
 bool consensus_on_frame(struct consensus *consensus, uint64_t link, struct slice body)

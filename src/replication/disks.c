@@ -69,3 +69,9 @@ bool disks_lack_majority(const struct consensus *consensus, const struct replica
     struct voters voters = voters_count(consensus, replica);
     return voters.full > 0 && voters.fit + 1 < voters.majority;
 }
+
+bool disks_need_follower(const struct consensus *consensus, const struct replica *replica)
+{
+    struct voters voters = voters_count(consensus, replica);
+    return consensus->disks.is_own_full && voters.fit < voters.majority;
+}

@@ -31,6 +31,7 @@ struct unfit_member {
 };
 
 struct disks {
+    bool is_own_full; /* as the others are told */
     uint32_t unfit_count;
     uint64_t wait_until_ms;      /* for a successor; 0: no write has met the full disk yet */
     uint64_t leadership_changes; /* of the consensus, when that wait began */
@@ -41,3 +42,6 @@ struct disks {
 bool disks_await_successor(struct consensus *consensus, const struct replica *replica);
 /* For a write that this leader has room for.  True: too many of the other voters have none. */
 bool disks_lack_majority(const struct consensus *consensus, const struct replica *replica);
+/* For a follower.  True: it is full, and the others are no majority, so that its leader logs only
+ * what frees space, and cannot commit that without a full node. */
+bool disks_need_follower(const struct consensus *consensus, const struct replica *replica);

@@ -235,8 +235,10 @@ static bool judge(struct tier *tier)
     tier->is_behind = unsaved + ahead * (100 - tier->saving_percent) > 7 * eighth &&
                       !MUTANT(MUT_WRITES_OUTRUN_SNAPSHOTS);
     tier->is_stuck = tier->is_on && failing > 6 * eighth;
-    tier->shard->consensus->takes_no_entries =
-        unsaved > 9 * eighth && !MUTANT(MUT_FOLLOWER_OUTRUNS_SNAPSHOTS);
+    /* A log that is full has room for little more than the deletions that end this. */
+    tier->shard->consensus->takes_no_entries = unsaved > 9 * eighth &&
+                                               !aof_is_full(tier->shard->aof) &&
+                                               !MUTANT(MUT_FOLLOWER_OUTRUNS_SNAPSHOTS);
     return has_held && !tier_holds_writes(tier);
 }
 
