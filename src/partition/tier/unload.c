@@ -179,8 +179,7 @@ uint64_t unloader_step(struct unloader *unloader, uint64_t room, uint64_t excess
     uint64_t overdraft = max_u64(room / 2, OVERDRAFT_BYTES_MIN);
     unloader->is_overdrawn = false;
     while (freed < excess && looked < STEP_ENTRIES) {
-        if (excess - freed <= overdraft && unloader->queue_bytes > room / QUEUE_SHARE_MIN &&
-            is_awaited(unloader)) {
+        if (excess - freed <= overdraft && is_awaited(unloader)) {
             unloader->is_overdrawn = true;
             break;
         }
