@@ -693,8 +693,8 @@ static int sim_socket_descriptor(struct io *io, struct io_socket *socket)
 
 static uint32_t sim_connections_limit(struct io *io, uint32_t wanted)
 {
-    (void)io;
-    return wanted;
+    uint32_t most = sim_io_from(io)->world->options.connections_max;
+    return most != 0 && most < wanted ? most : wanted;
 }
 
 /* A clean exit: what was submitted ends, connections are closed. */

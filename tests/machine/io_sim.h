@@ -63,10 +63,11 @@ struct sim_options {
     uint32_t segment_bytes_max;     /* sends are cut into pieces of 1 to this many bytes */
     uint32_t window_bytes;          /* sent and not yet read by the other side */
     uint64_t connect_timeout_ns;
-    uint32_t short_send_ppm; /* a send takes less than there is room for */
-    uint32_t short_recv_ppm; /* a receive hands out less than has arrived */
-    uint32_t reset_ppm;      /* per piece: the connection breaks, on one side or both */
-    uint32_t stall_ppm;      /* per piece: it and what follows is late */
+    uint32_t connections_max; /* what io_connections_limit grants; 0: any number */
+    uint32_t short_send_ppm;  /* a send takes less than there is room for */
+    uint32_t short_recv_ppm;  /* a receive hands out less than has arrived */
+    uint32_t reset_ppm;       /* per piece: the connection breaks, on one side or both */
+    uint32_t stall_ppm;       /* per piece: it and what follows is late */
     uint64_t stall_max_ns;
     uint32_t corrupt_ppm;      /* per piece between nodes: one bit flips */
     uint32_t accept_error_ppm; /* accept fails with EMFILE; the connection stays in line */

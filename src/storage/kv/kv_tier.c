@@ -139,7 +139,7 @@ void kv_save_begin(struct kv *kv)
 void kv_save_end(struct kv *kv, struct kv_file *file)
 {
     struct kv_tier *tier = kv->tier;
-    kv_file_unref(tier->file);
+    kv_file_unref(MUTANT(MUT_OLD_FILE_STAYS_OPEN) ? NULL : tier->file);
     tier->file = file;
     tier->saved_below = tier->saving_below;
     tier->stats.unsaved_bytes = tier->stats.fresh_bytes;

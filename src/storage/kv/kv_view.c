@@ -141,7 +141,9 @@ const struct kv_entry *kv_view_next(struct kv_view *view)
     } while (is_hit && kv_entry_is_tombstone(item.entry));
     if (is_hit && kv_entry_is_stub(item.entry)) {
         item.entry = view->read =
-            kv_tier_read(view->kv, view->file, view->cursor, item.entry, item.hash);
+            MUTANT(MUT_VIEW_READS_NEWEST_FILE)
+                ? kv_read_copy(view->kv, item.entry)
+                : kv_tier_read(view->kv, view->file, view->cursor, item.entry, item.hash);
         view->is_done = view->read == NULL;
         if (view->is_done) {
             return NULL;

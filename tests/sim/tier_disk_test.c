@@ -1,0 +1,316 @@
+/*
+ * tier_disk_test.c — the disk that has a node's cold values goes bad, fills up, or is too slow
+ * (partition/tier/tier.h).
+ */
+#include "bad_files.h"
+#include "tiered.h"
+
+#include "storage/snapshot/snapshot_format.h"
+
+#define PRECIOUS "$8\r\nprecious\r\n"
+
+/* Each node has two generations of files, and its values are cold. */
+static struct several filled(uint64_t seed, uint32_t count)
+{
+    struct several nodes = tiered(seed, count);
+    items_put(nodes.leader, 0, 64, 0);
+    cool_all(&nodes);
+    CHECK(replies(nodes.leader, "MSET k precious {k}other other", "+OK"));
+    cool_all(&nodes);
+    return nodes;
+}
+
+/* Where the newest file of its partition has the value of k. */
+static void harm_value(const struct several *nodes, struct machine *machine, enum harm how)
+{
+    char name[SNAPSHOT_NAME_BYTES_MAX], path[PATH_BYTES];
+    struct slice file = { 0 };
+    snapshot_name(nodes->partition, machine->minidb->shard.groups[nodes->partition].snapshot_index,
+                  /* temporary= */ false, name);
+    CHECK(path_of(machine, name, 0, path) && sim_disk_platter(machine->node, path, &file));
+    const char *at = memmem(file.data, file.size, "precious", strlen("precious"));
+    ASSERT(at != NULL);
+    harm(machine, path, how, (uint64_t)(at - file.data) + 2);
+}
+
+/* The judge is what it finds on its own disk, with nobody to ask. */
+static void end_with_all_on_disk(const struct several *nodes, struct machine *machine,
+                                 const char *value)
+{
+    cut_off(nodes, machine);
+    sim_node_crash(machine->node, /* power_loss= */ true);
+    stop(machine);
+    start(machine);
+    CHECK(replies(machine, "DEBUG UNLOAD", ":"));
+    CHECK(replies(machine, "GET k ANY", value) && items_are(machine, 0, 64, 0, "ANY"));
+    several_free(nodes);
+}
+
+/* ── a bad disk ──────────────────────────────────────────────────────────────────────────────── */
+
+TEST(a_value_that_repair_has_changed_is_not_taken_from_the_old_file)
+{
+    struct several nodes = filled(1, 3);
+    struct kv *kv = keys_on(&nodes, nodes.first);
+    struct slice key = slice_from("k");
+    put_off_comparing(&nodes);
+    uint64_t version = kv_entry_version(kv_peek_head(kv, key, kv_hash(kv, key)));
+    kv_put(kv, key, kv_hash(kv, key), slice_from("mistaken"), KV_NO_EXPIRY, version);
+    cool(nodes.first);
+    (void)say(nodes.leader, "VERIFY");
+    wait_ms(&nodes, 2000);
+    CHECK_EQ(verify_stats(verify_on(nodes.first)).keys_fetched, 1);
+    CHECK(replies(nodes.first, "DEBUG UNLOAD", ":"));
+    CHECK(replies(nodes.first, "GET k ANY", PRECIOUS));
+    cool(nodes.first);
+    CHECK(replies(nodes.first, "GET k ANY", PRECIOUS));
+    CHECK_EQ(tier_on(nodes.first)->files.stats.failed_reads, 0);
+    end_with_all_on_disk(&nodes, nodes.first, PRECIOUS);
+}
+
+enum finder { BY_READ, BY_WRITE, BY_SCRIPT, BY_SNAPSHOT, BY_SCRUB, FINDERS };
+
+static bool is_right_or_error(const char *answer, const char *right)
+{
+    return answer[0] == '-' || begins(answer, right);
+}
+
+/* Returns the value of k from then on. */
+static const char *find(const struct several *nodes, struct machine *machine, enum finder finder)
+{
+    if (finder == BY_READ) {
+        CHECK(is_right_or_error(say(machine, "GET k ANY"), PRECIOUS));
+    } else if (finder == BY_WRITE) {
+        const char *answer = say(nodes->second, "APPEND k !");
+        CHECK(strncmp(answer, "-UNKNOWN", 8) == 0 || is_right_or_error(answer, ":9\r\n"));
+        return strncmp(answer, "-TRYAGAIN", 9) == 0 ? PRECIOUS : "$9\r\nprecious!\r\n";
+    } else if (finder == BY_SCRIPT) {
+        const char *answer = say(nodes->second, "EVAL \"return redis.call('APPEND', 'k', '!')\" 0");
+        CHECK(is_right_or_error(answer, ":9\r\n"));
+        return answer[0] == '-' ? PRECIOUS : "$9\r\nprecious!\r\n";
+    } else if (finder == BY_SNAPSHOT) {
+        CHECK(replies(nodes->leader, "SET {k}new new", "+OK"));
+        wait_ms(nodes, 100);
+        (void)say(machine, "SAVE");
+    } else {
+        (void)say(machine, "SCRUB");
+    }
+    return PRECIOUS;
+}
+
+static void check_peers_mend(enum finder finder, enum harm how, bool is_leader)
+{
+    struct several nodes = filled(10 + finder, 3);
+    struct machine *machine = is_leader ? nodes.leader : nodes.first;
+    harm_value(&nodes, machine, how);
+    const char *value = find(&nodes, machine, finder);
+    wait_ms(&nodes, 3000);
+    CHECK_EQ(machine->minidb->shard.damaged_count, 0);
+    CHECK(replies(machine, "GET k ANY", value) && replies(machine, "GET k ALL", value));
+    (void)say(machine, "SCRUB"); /* the file may still be there, as the older one */
+    wait_ms(&nodes, 3000);
+    scrub(machine, 0, 0);
+    CHECK(replies(machine, "GET {k}other ANY", "$5\r\nother\r\n"));
+    end_with_all_on_disk(&nodes, machine, value);
+}
+
+TEST(peers_mend_what_a_read_finds)
+{
+    check_peers_mend(BY_READ, HARM_FLIP, /* is_leader= */ false);
+    check_peers_mend(BY_READ, HARM_CUT, /* is_leader= */ true);
+}
+
+TEST(peers_mend_what_a_write_finds)
+{
+    check_peers_mend(BY_WRITE, HARM_ZERO, /* is_leader= */ false);
+    check_peers_mend(BY_WRITE, HARM_FLIP, /* is_leader= */ true);
+}
+
+TEST(peers_mend_what_a_script_finds)
+{
+    check_peers_mend(BY_SCRIPT, HARM_CUT, /* is_leader= */ false);
+    check_peers_mend(BY_SCRIPT, HARM_FLIP, /* is_leader= */ true);
+}
+
+TEST(peers_mend_what_a_snapshot_finds)
+{
+    check_peers_mend(BY_SNAPSHOT, HARM_FLIP, /* is_leader= */ false);
+    check_peers_mend(BY_SNAPSHOT, HARM_ZERO, /* is_leader= */ true);
+}
+
+TEST(peers_mend_what_the_scrub_finds)
+{
+    check_peers_mend(BY_SCRUB, HARM_FLIP, /* is_leader= */ false);
+    check_peers_mend(BY_SCRUB, HARM_CUT, /* is_leader= */ true);
+    check_peers_mend(BY_SCRUB, HARM_REMOVE, /* is_leader= */ false);
+}
+
+TEST(a_standalone_node_answers_an_error_until_it_starts_again)
+{
+    for (enum harm how = HARM_FLIP; how < HARM_REMOVE; how++) {
+        struct several nodes = filled(2, 1);
+        struct machine *machine = nodes.leader;
+        harm_value(&nodes, machine, how);
+        CHECK(replies(machine, "GET k", "-TRYAGAIN a value cannot be read"));
+        CHECK(replies(machine, "EVAL \"return redis.call('GET', 'k') or 'none'\" 0", "-TRYAGAIN"));
+        CHECK(replies(machine, "MGET item:1 k", "-TRYAGAIN"));
+        CHECK(replies(machine, "EXISTS k\r\nSET {k}new new", ":1\r\n+OK\r\n"));
+        for (uint32_t i = 0; i <= SNAPSHOT_GENERATIONS; i++) { /* none takes the good file away */
+            items_put(machine, 64, 400, i);
+            CHECK(replies(machine, "SAVE", "-"));
+        }
+        bool is_logged = strncmp(say(machine, "APPEND k !"), "-UNKNOWN", 8) == 0;
+        CHECK(is_logged || hears(machine, "-TRYAGAIN"));
+        wait_ms(&nodes, 2000);
+        stop(machine);
+        start(machine);
+        CHECK(replies(machine, "GET {k}new", "$3\r\nnew\r\n"));
+        cool(machine);
+        CHECK(items_are(machine, 64, 400, SNAPSHOT_GENERATIONS, ""));
+        end_with_all_on_disk(&nodes, machine, is_logged ? "$9\r\nprecious!\r\n" : PRECIOUS);
+    }
+}
+
+TEST(a_standalone_node_writes_a_deleted_file_again)
+{
+    struct several nodes = filled(3, 1);
+    harm_value(&nodes, nodes.leader, HARM_REMOVE);
+    scrub(nodes.leader, 1, 0);
+    scrub(nodes.leader, 0, 0);
+    end_with_all_on_disk(&nodes, nodes.leader, PRECIOUS);
+}
+
+/* ── a full disk ─────────────────────────────────────────────────────────────────────────────── */
+
+/* Returns the first item that was refused. */
+static uint32_t write_until_refused(struct machine *machine, uint32_t first, uint32_t most)
+{
+    uint32_t end = first;
+    do {
+        items_send(machine, end, 1, 0);
+        pass(machine, PATIENCE_MS * (uint64_t)MS, /* until_answer= */ true);
+    } while (heard(machine, 0)[0] == '+' && ++end < most);
+    CHECK(hears(machine, "-MISCONF"));
+    return end;
+}
+
+static bool items_delete(struct machine *machine, uint32_t first, uint32_t end)
+{
+    struct buffer line = { 0 };
+    char wanted[16];
+    buffer_append_text(&line, "DEL");
+    for (uint32_t i = first; i < end; i++) {
+        buffer_printf(&line, " item:%u", i);
+    }
+    buffer_append_byte(&line, '\0');
+    (void)snprintf(wanted, sizeof(wanted), ":%u\r\n", end - first);
+    bool is_done = replies(machine, line.data, wanted);
+    buffer_free(&line);
+    return is_done;
+}
+
+TEST(on_a_full_disk_reads_and_deletions_go_on_and_give_space_back)
+{
+    enum { COUNT = 1600 };
+    for (uint32_t count = 1; count <= 3; count += 2) {
+        struct several nodes = tiered(4, count);
+        struct machine *machine = nodes.leader;
+        for (uint32_t i = 0; i < count; i++) {
+            set_room(nodes.machines[i], SMALL_ROOM);
+        }
+        items_put(machine, 0, COUNT, 0);
+        cool_all(&nodes);
+        for (uint32_t i = 0; i < count; i++) {
+            struct sim_node *node = nodes.machines[i]->node;
+            sim_disk_capacity_set(node, sim_disk_used(node) + (512 << 10));
+        }
+        uint32_t end = write_until_refused(machine, COUNT, 3 * COUNT);
+        CHECK(values_on(machine).unsaved_bytes <= 2 * (uint64_t)SMALL_ROOM);
+        CHECK(items_are(machine, 0, end, 0, "STRONG"));
+        CHECK(items_delete(machine, 64, end));
+        wait_ms(&nodes, 30000);
+        items_put(machine, 64, 464, 1);
+        CHECK(items_are(machine, 0, 64, 0, "STRONG") && items_are(machine, 64, 464, 1, "STRONG"));
+        end_well(&nodes);
+    }
+}
+
+#define TAGGED(first, last)                                                                        \
+    "EVAL \"for i = " #first ", " #last                                                            \
+    " do redis.call('SET', '{k}' .. i, string.rep('a', 1000)) end\" 0"
+
+/* The followers have less memory than their leader, and all keys lie in one partition.  Its file
+ * is too large for their disks, on which the log still has room. */
+TEST(followers_whose_snapshots_fail_take_deletions)
+{
+    struct several nodes = tiered(8, 3);
+    CHECK(replies(nodes.leader, TAGGED(0, 3999), "$-1"));
+    cool_all(&nodes);
+    cool_all(&nodes);
+    for (uint32_t i = 0; i < 2; i++) {
+        struct machine *small = i == 0 ? nodes.first : nodes.second;
+        set_room(small, SMALL_ROOM);
+        sim_disk_capacity_set(small->node, sim_disk_used(small->node) + (3 << 20));
+    }
+    CHECK(replies(nodes.leader, TAGGED(4000, 4199), "$-1"));
+    wait_ms(&nodes, 1000);
+    CHECK(!aof_is_full(nodes.first->minidb->shard.aof));
+    CHECK(replies(nodes.leader, "SET k ant", "-MISCONF"));
+    CHECK(replies(nodes.leader, "DEL {k}0", ":1"));
+    CHECK(replies(nodes.leader, "FLUSHALL", "+OK"));
+    wait_ms(&nodes, 10000);
+    CHECK(replies(nodes.leader, "SET k ant", "+OK"));
+    end_well(&nodes);
+}
+
+/* ── a slow disk ─────────────────────────────────────────────────────────────────────────────── */
+
+TEST(writes_wait_for_snapshots_that_fall_behind)
+{
+    enum { COUNT = 800 };
+    for (uint32_t i = 0; i < 3; i++) { /* alone, at the leader, and through another node */
+        struct several nodes = tiered(5, i == 0 ? 1 : 3);
+        struct machine *asked = i == 2 ? nodes.first : nodes.leader;
+        set_room(nodes.leader, SMALL_ROOM);
+        sim_world_options(nodes.world)->disk_min_ns = 5 * (uint64_t)MS;
+        uint64_t most = items_put_watching(asked, 0, COUNT, 0, nodes.leader);
+        CHECK(most > SMALL_ROOM / 4 * 3 && most <= SMALL_ROOM + ITEMS_AT_ONCE * ITEM_BYTES);
+        CHECK(items_are(asked, 0, COUNT, 0, "STRONG"));
+        end_well(&nodes);
+    }
+}
+
+TEST(reads_go_on_while_writes_wait)
+{
+    struct several nodes = filled(6, 1);
+    struct machine *machine = nodes.leader;
+    sim_world_options(nodes.world)->disk_min_ns = 20 * (uint64_t)MS;
+    items_put(machine, 64, 320, 0);
+    set_room(machine, SMALL_ROOM);
+    wait_ms(&nodes, 200);
+    CHECK(strstr(say(machine, "INFO tier"), "writes_wait_for_snapshots:1"));
+    begin_saying(machine, "SET late 1");
+    struct sim_client *writer = switch_to(machine, NULL);
+    CHECK(replies(machine, "GET k\r\nGET late", PRECIOUS "$-1\r\n"));
+    sim_client_close(switch_to(machine, writer));
+    CHECK(hears(machine, "+OK"));
+    end_well(&nodes);
+}
+
+TEST(a_follower_whose_snapshots_fall_behind_takes_no_entries)
+{
+    enum { COUNT = 1600 };
+    struct several nodes = tiered(7, 3);
+    struct machine *slow = nodes.first;
+    set_room(slow, SMALL_ROOM);
+    CHECK(replies(slow, "FAULT DISK DELAY 3", "+OK"));
+    uint64_t most = items_put_watching(nodes.leader, 0, COUNT, 0, slow);
+    CHECK(most > SMALL_ROOM && most <= 3 * (uint64_t)SMALL_ROOM);
+    CHECK(replica_on(&nodes, slow)->applied < replica_on(&nodes, nodes.leader)->applied);
+    wait_ms(&nodes, 30000);
+    CHECK_EQ(replica_on(&nodes, slow)->applied, replica_on(&nodes, nodes.leader)->applied);
+    CHECK(items_are(slow, 0, COUNT, 0, "ANY"));
+    end_well(&nodes);
+}
+
+TEST_MAIN
