@@ -174,6 +174,12 @@ struct options {
 
 /* ── options ─────────────────────────────────────────────────────────────────────────────────── */
 
+static int usage_show(void)
+{
+    (void)fputs(usage, stdout);
+    return EXIT_SUCCESS;
+}
+
 static int usage_error(const char *what, const char *argument)
 {
     (void)fprintf(stderr, "minidb-cli: %s%s; see minidb-cli --help\n", what, argument);
@@ -460,6 +466,9 @@ static int move_parse(struct options *options, int argc, char **argv)
         char *next = argv[at];
         bool is_option = next[0] == '-' && next[1] != '\0';
         int status = 0;
+        if (is_one_of(next, "--help", NULL)) {
+            return usage_show();
+        }
         if (is_option && !plain_option(options, next)) {
             status = at + 1 < argc ? value_option(options, next, argv[at + 1]) : -1;
             at++;
@@ -544,8 +553,7 @@ static int options_parse(struct options *options, int argc, char **argv)
         bool is_option = word[0] == '-' && word[1] != '\0';
         bool may_be_address = !port_given && options->script == NULL; /* else it is a key */
         if (is_option && is_one_of(word, "--help", NULL)) {
-            (void)fputs(usage, stdout);
-            return EXIT_SUCCESS;
+            return usage_show();
         }
         if (is_option &&
             is_one_of(word, "--help=commands", NULL)) { /* for the shell's completion */

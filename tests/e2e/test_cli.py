@@ -214,9 +214,11 @@ class OneCommand(CliCase):
             result = subprocess.run([harness.MINIDB_CLI, *words], capture_output=True, text=True,
                                     timeout=60, check=False)
             self.assertEqual(result.returncode, 2, words)
-        for word, text in (("--help", "usage:"), ("--version", "minidb-cli ")):
-            result = subprocess.run([harness.MINIDB_CLI, word], capture_output=True, text=True,
-                                    timeout=60, check=False)
+        tasks = "", "import", "backup", "backup DIR", "restore", "changes", "safe-to-stop"
+        for words, text in (*((f"{task} --help", "usage:") for task in tasks),
+                            ("--version", "minidb-cli ")):
+            result = subprocess.run([harness.MINIDB_CLI, *words.split()], capture_output=True,
+                                    text=True, timeout=60, check=False)
             self.assertEqual(result.returncode, 0)
             self.assertIn(text, result.stdout)
 
