@@ -4,6 +4,7 @@
 #include "cli/archive/headroom.h"
 
 #include "base/hash.h"
+#include "base/order.h"
 #include "services/standby/standby.h"
 
 #include <inttypes.h>
@@ -15,6 +16,19 @@ enum {
     RESERVE_PART = 16,     /* of the limit stays free */
     RENEW_MS = STANDBY_ROOM_MS_MAX / 10,
     CREDIT_PART = 4, /* of the rest is spent at a time */
+    SECTIONS_MAX = 2,
+};
+
+/* ── what a node tells ───────────────────────────────────────────────────────────────────────── */
+
+/* Of the option at which a node evicts or refuses writes.  All 0: it has none, or does not tell. */
+struct limit {
+    const char *option;
+    uint64_t bytes;     /* without room that is lent, as far as INFO tells */
+    uint64_t effective; /* with that */
+    uint64_t used;
+    uint64_t memory; /* what has to do for all of it, if no value can leave for the disk */
+    bool evicts;
 };
 
 static uint64_t number_of(struct slice info, const char *name)
@@ -23,51 +37,75 @@ static uint64_t number_of(struct slice info, const char *name)
     return text_to_u64(cli_info_field(info, name), &number) ? number : 0;
 }
 
-/* The fields of INFO for the limit at which a node evicts or refuses writes. */
-struct limit_fields {
-    const char *option, *effective, *used;
-};
-
-static struct limit_fields fields_of(struct slice info)
+static struct limit limit_of(struct slice info)
 {
-    return number_of(info, "max_data") != 0
-               ? (struct limit_fields){ "max_data", "max_data_effective", "max_data_used" }
-               : (struct limit_fields){ "maxmemory", "maxmemory_effective", "maxmemory_used" };
+    bool has_tier = number_of(info, "max_data") != 0;
+    struct limit limit = {
+        .option = has_tier ? "max-data" : "maxmemory",
+        .bytes = number_of(info, has_tier ? "max_data" : "maxmemory"),
+        .effective = number_of(info, has_tier ? "max_data_effective" : "maxmemory_effective"),
+        .used = number_of(info, has_tier ? "max_data_used" : "maxmemory_used"),
+        .memory = number_of(info, "maxmemory_effective"),
+    };
+    limit.bytes = limit.bytes != 0 ? min_u64(limit.bytes, limit.effective) : limit.effective;
+    limit.evicts = limit.effective != 0 &&
+                   !slice_equal_nocase(cli_info_field(info, "maxmemory_policy"), "noeviction");
+    return limit;
 }
 
-/* UINT64_MAX: the node does not evict, or does not tell. */
-static uint64_t room_of(struct slice info, bool may_fill)
+/* A text for each node, after its name if there are several.  NULL: load->error. */
+static const struct cli_reply *info_ask(struct cli_load *load, const struct slice *sections,
+                                        uint32_t count)
 {
-    uint64_t limit = number_of(info, fields_of(info).effective);
-    uint64_t used = 0;
-    if (slice_equal_nocase(cli_info_field(info, "maxmemory_policy"), "noeviction") || limit == 0 ||
-        !text_to_u64(cli_info_field(info, fields_of(info).used), &used)) {
-        return UINT64_MAX;
-    }
-    limit -= may_fill ? 0 : limit / RESERVE_PART;
-    return limit > used ? limit - used : 0;
-}
-
-/* A text for each node, after its name if there are several.  A node leaves out a section that it
- * does not know.  NULL: load->error. */
-static const struct cli_reply *info_ask(struct cli_load *load, const char *section)
-{
-    const struct slice args[] = { slice_from("INFO"), slice_from(section), slice_from("tier"),
-                                  slice_from("ON"), slice_from("ALL") };
-    const struct cli_reply *reply = load_ask(load, 0, args, 5);
+    struct slice args[1 + SECTIONS_MAX + 2] = { slice_from("INFO") };
+    memcpy(args + 1, sections, count * sizeof(*sections));
+    args[count + 1] = slice_from("ON");
+    args[count + 2] = slice_from("ALL");
+    const struct cli_reply *reply = load_ask(load, 0, args, count + 3);
     if (reply != NULL && reply->nodes[0].kind == CLI_ERROR) {
-        reply = load_ask(load, 0, args, 3);
+        reply = load_ask(load, 0, args, count + 1);
     }
     return reply;
 }
 
-static bool room_ask(struct headroom *headroom, struct cli_load *load, uint64_t *out)
+/* Servers pass over a section that they do not have. */
+static const struct cli_reply *limits_ask(struct cli_load *load)
 {
-    const struct cli_reply *reply = info_ask(load, "memory");
-    *out = UINT64_MAX;
+    const struct slice sections[SECTIONS_MAX] = { slice_from("memory"), slice_from("tier") };
+    return info_ask(load, sections, ARRAY_COUNT(sections));
+}
+
+static const struct cli_reply *stats_ask(struct cli_load *load)
+{
+    const struct slice section = slice_from("stats");
+    return info_ask(load, &section, 1);
+}
+
+/* ── room below the limit ────────────────────────────────────────────────────────────────────── */
+
+/* The least of all nodes that evict; UINT64_MAX: none does. */
+struct least_room {
+    const char *option;
+    uint64_t bytes;
+    uint64_t sure_bytes; /* of those, also if it all stays in memory */
+};
+
+static bool room_ask(const struct headroom *headroom, struct cli_load *load, struct least_room *out)
+{
+    const struct cli_reply *reply = limits_ask(load);
+    *out = (struct least_room){ "maxmemory", UINT64_MAX, UINT64_MAX };
     for (uint32_t i = 0; reply != NULL && i < reply->count; i++) {
-        uint64_t room = room_of(cli_text(reply, i), headroom->may_fill);
-        *out = room < *out ? room : *out;
+        struct limit limit = limit_of(cli_text(reply, i));
+        if (!limit.evicts) {
+            continue;
+        }
+        uint64_t most = limit.effective - (headroom->may_fill ? 0 : limit.effective / RESERVE_PART);
+        uint64_t bytes = most - min_u64(most, limit.used);
+        uint64_t memory = min_u64(limit.memory, limit.effective);
+        out->option = bytes < out->bytes ? limit.option : out->option;
+        out->bytes = min_u64(out->bytes, bytes);
+        out->sure_bytes = min_u64(out->sure_bytes,
+                                  (uint64_t)((unsigned __int128)bytes * memory / limit.effective));
     }
     return reply != NULL;
 }
@@ -91,7 +129,7 @@ bool headroom_take(struct headroom *headroom, struct cli_load *load,
 {
     uint64_t cost = KEY_COST_BYTES + record->key.size +
                     record->value.size * (record->form == 0 ? 1 : COLLECTION_FACTOR);
-    uint64_t room = 0;
+    struct least_room room;
     if (cost <= headroom->credit_bytes) {
         headroom->credit_bytes -= cost;
         return true;
@@ -99,20 +137,22 @@ bool headroom_take(struct headroom *headroom, struct cli_load *load,
     if (!cli_load_finish(load) || !room_ask(headroom, load, &room)) {
         return false;
     }
-    if (cost > room && record->form != 0 && !headroom->may_fill) {
+    if (cost > room.bytes && record->form != 0 && !headroom->may_fill) {
         cost = KEY_COST_BYTES + record->key.size + collection_bytes(record);
     }
     uint64_t least = record->key.size + (record->form == 0 ? record->value.size : 0);
-    if ((headroom->may_fill ? least : cost) > room) {
+    if ((headroom->may_fill ? least : cost) > room.bytes) {
         return headroom_report(headroom, load) &&
-               cli_fail(load->error, "the cluster is about to evict keys: raise its maxmemory or "
-                                     "max-data, or add --allow-eviction");
+               cli_fail(load->error,
+                        "the cluster is about to evict keys: raise its %s, or add "
+                        "--allow-eviction",
+                        room.option);
     }
-    headroom->credit_bytes = room > cost ? (room - cost) / CREDIT_PART : 0;
+    headroom->credit_bytes = (room.sure_bytes - min_u64(room.sure_bytes, cost)) / CREDIT_PART;
     return true;
 }
 
-/* ── room above maxmemory ────────────────────────────────────────────────────────────────────── */
+/* ── room above the limit ────────────────────────────────────────────────────────────────────── */
 
 static bool room_send(struct cli_load *load, uint64_t ms)
 {
@@ -123,25 +163,16 @@ static bool room_send(struct cli_load *load, uint64_t ms)
     return reply != NULL && reply->nodes[0].kind != CLI_ERROR;
 }
 
-/* Without room that is lent, as far as INFO tells; 0: none. */
-static uint64_t limit_of(struct slice info)
-{
-    uint64_t option = number_of(info, fields_of(info).option);
-    uint64_t effective = number_of(info, fields_of(info).effective);
-    return option != 0 && option < effective ? option : effective;
-}
-
 void headroom_borrow(struct headroom *headroom, struct cli_load *load, uint64_t fitted_bytes)
 {
-    const struct cli_reply *reply = info_ask(load, "memory");
+    const struct cli_reply *reply = limits_ask(load);
     bool has_limit = false;
     for (uint32_t i = 0; reply != NULL && i < reply->count; i++) {
-        uint64_t limit = limit_of(cli_text(reply, i));
-        bool evicts = room_of(cli_text(reply, i), /* may_fill= */ true) != UINT64_MAX;
-        if (evicts && (fitted_bytes == 0 || limit < fitted_bytes)) {
+        struct limit limit = limit_of(cli_text(reply, i));
+        if (limit.evicts && (fitted_bytes == 0 || limit.bytes < fitted_bytes)) {
             return;
         }
-        has_limit |= limit != 0;
+        has_limit |= limit.bytes != 0;
     }
     if (has_limit && room_send(load, STANDBY_ROOM_MS_MAX)) {
         headroom->borrowed_ms = client_now_ms();
@@ -159,16 +190,19 @@ void headroom_renew(struct headroom *headroom, struct cli_load *load)
 
 void headroom_return(struct headroom *headroom, struct cli_load *load)
 {
-    const struct cli_reply *reply = headroom->borrowed_ms != 0 ? info_ask(load, "memory") : NULL;
+    const struct cli_reply *reply = headroom->borrowed_ms != 0 ? limits_ask(load) : NULL;
+    const char *option = "";
     uint64_t excess = 0;
     for (uint32_t i = 0; reply != NULL && i < reply->count; i++) {
-        uint64_t limit = limit_of(cli_text(reply, i));
-        uint64_t used = number_of(cli_text(reply, i), fields_of(cli_text(reply, i)).used);
-        excess = limit != 0 && used > limit + excess ? used - limit : excess;
+        struct limit limit = limit_of(cli_text(reply, i));
+        if (limit.bytes != 0 && limit.used > limit.bytes + excess) {
+            excess = limit.used - limit.bytes;
+            option = limit.option;
+        }
     }
     if (reply != NULL && room_send(load, 0) && excess > 0) {
-        printf("full: a node is %.1f MB above its limit, and now evicts or refuses writes\n",
-               (double)excess / 1e6);
+        printf("full: a node is %.1f MB above its %s, and now evicts or refuses writes\n",
+               (double)excess / 1e6, option);
     }
 }
 
@@ -188,7 +222,7 @@ static bool evictions_read(const struct cli_reply *reply, uint32_t at, struct ev
 
 bool headroom_begin(struct headroom *headroom, struct cli_load *load)
 {
-    const struct cli_reply *reply = info_ask(load, "stats");
+    const struct cli_reply *reply = stats_ask(load);
     if (reply != NULL && reply->nodes[0].kind == CLI_ERROR) {
         (void)fprintf(
             stderr,
@@ -219,7 +253,7 @@ static uint64_t evictions_since(const struct headroom *headroom, struct eviction
 
 bool headroom_report(struct headroom *headroom, struct cli_load *load)
 {
-    const struct cli_reply *reply = info_ask(load, "stats");
+    const struct cli_reply *reply = stats_ask(load);
     uint64_t keys = 0;
     for (uint32_t i = 0; reply != NULL && i < reply->count; i++) {
         struct evictions now;
@@ -227,7 +261,7 @@ bool headroom_report(struct headroom *headroom, struct cli_load *load)
     }
     if (keys > 0) {
         printf("evicted: %" PRIu64 " keys during the restore, which may be restored ones; a higher "
-               "limit keeps them\n",
+               "maxmemory or max-data keeps them\n",
                keys);
     }
     return reply != NULL;

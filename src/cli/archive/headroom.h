@@ -1,10 +1,11 @@
 /*
  * headroom.h — stops a restore before it makes a cluster evict, and counts what is evicted anyway.
  *
- * The restore spends a part of the room that the fullest evicting node has left, and then asks
- * again.  It changes no option, so nothing has to be undone when it is killed.
+ * A node's limit is its max-data, or else its maxmemory.  The restore spends a part of what the
+ * fullest evicting node has left, and then asks again.  It changes no option, so nothing has to be
+ * undone when it is killed.
  *
- * A restore or import also borrows a standby's room above its limit (STANDBY ROOM), so that all of
+ * A restore or import also borrows a standby's room above the limit (STANDBY ROOM), so that all of
  * a full source fits.  That loan ends by itself.
  */
 #pragma once
