@@ -9,6 +9,7 @@
 #include "partition/shard.h"
 #include "rdb/rdb_file.h"
 #include "rdb/rdb_payload.h"
+#include "services/backup/readout.h"
 
 enum { PAUSE_MS = 200, FAILURES_MAX = 300, SLOW_FAILURE = 30 };
 
@@ -139,6 +140,8 @@ static bool piece_take(struct full_copy *copy, struct slice resp)
     if (ticket == 0) {
         copy->piece = 0;
         copy->partition += 1;
+    } else if (size == 0) { /* the leader waits for its disk */
+        copy->not_before_ms = copy->shard->timer_ms + READOUT_EMPTY_PAUSE_MS;
     }
     if (copy->is_counting) {
         held_count(copy);

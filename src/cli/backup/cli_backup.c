@@ -20,6 +20,7 @@
 #include "base/crc64.h"
 #include "base/hash.h"
 #include "base/mem.h"
+#include "base/order.h"
 #include "base/text.h"
 #include "cli/archive/archive.h"
 #include "cli/archive/sidecar.h"
@@ -28,6 +29,7 @@
 #include "cli/cli_nodes.h"
 #include "cli/cli_progress.h"
 #include "rdb/rdb_file.h"
+#include "services/backup/readout.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -532,12 +534,16 @@ static bool piece_take(struct backup *backup, struct lane *lane)
         return cli_fail(&backup->error, "the server's reply is not a piece of the partition; use "
                                         "the minidb-cli of its release");
     }
+    lane->ticket = (uint64_t)ticket;
+    lane->piece += 1;
+    if (ticket != 0 && cli_text(reply, data).size == 0) { /* the server waits for its disk */
+        lane->retry_ms = client_now_ms() + READOUT_EMPTY_PAUSE_MS;
+        return true;
+    }
     backup->moved_ms = client_now_ms();
     if (backup->is_base) {
         (void)alarm(ARCHIVE_STALL_S);
     }
-    lane->ticket = (uint64_t)ticket;
-    lane->piece += 1;
     lane->keys += (uint64_t)keys;
     backup->all_keys += (uint64_t)keys;
     if (!lane_write(backup, lane, cli_text(reply, data))) {
@@ -619,6 +625,7 @@ static bool lane_step(struct backup *backup, struct lane *lane)
 static bool step(struct backup *backup)
 {
     struct pollfd fds[LANES];
+    uint64_t wake_ms = client_now_ms() + PAUSE_MS;
     bool is_good = true;
     for (uint32_t i = 0; i < LANES && is_good; i++) {
         struct lane *lane = &backup->lanes[i];
@@ -627,8 +634,11 @@ static bool step(struct backup *backup)
                                  lane_fill(backup, lane));
         short out = lane->conn.output.size > 0 ? POLLOUT : 0;
         fds[i] = (struct pollfd){ .fd = lane->conn.link.fd, .events = (short)(POLLIN | out) };
+        wake_ms =
+            lane->retry_ms != 0 && fds[i].fd >= 0 ? min_u64(wake_ms, lane->retry_ms) : wake_ms;
     }
-    if (!is_good || (poll(fds, LANES, PAUSE_MS) < 0 && errno != EINTR)) {
+    uint64_t wait_ms = wake_ms - min_u64(wake_ms, client_now_ms());
+    if (!is_good || (poll(fds, LANES, (int)wait_ms) < 0 && errno != EINTR)) {
         return false;
     }
     for (uint32_t i = 0; i < LANES && is_good; i++) {

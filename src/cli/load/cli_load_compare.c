@@ -7,6 +7,7 @@
 #include "base/order.h"
 #include "base/text.h"
 #include "cli/load/cli_load.h"
+#include "cli/load/cli_pieces.h"
 
 enum { PART_BYTES = 256 << 10, TRIES_MAX = 10 };
 
@@ -46,15 +47,32 @@ bool load_digest(const struct rdb_record *record, uint64_t after_ms, struct rdb_
 
 /* ── very large values ───────────────────────────────────────────────────────────────────────── */
 
-/* The key's partition as an RDB file without a checksum.  False: load->error, or else it has to be
- * begun anew. */
-static bool partition_read(struct cli_load *load, struct slice key, struct buffer *out)
+/* What the cluster has under a key. */
+struct found {
+    bool is_there, is_readable;
+    uint64_t expire_ms;
+    struct rdb_digest digest;
+};
+
+static void pieces_search(struct cli_pieces *pieces, const struct rdb_record *wanted,
+                          uint64_t after_ms, struct found *out)
+{
+    for (struct rdb_record record; cli_pieces_next(pieces, &record) == RDB_FILE_RECORD;) {
+        if (record.database == wanted->database && slice_equal(record.key, wanted->key)) {
+            *out = (struct found){ .is_there = true, .expire_ms = record.expire_ms };
+            out->is_readable = load_digest(&record, after_ms, &out->digest);
+        }
+    }
+}
+
+/* Reads the key's partition to its end.  False: load->error, or else it has to be begun anew. */
+static bool partition_search(struct cli_load *load, const struct rdb_record *wanted,
+                             uint64_t after_ms, struct cli_pieces *pieces, struct found *out)
 {
     char numbers[2][TEXT_I64_BYTES_MAX];
-    struct slice args[4] = { slice_from("READOUT"), key };
-    out->size = 0;
-    rdb_put_head(out, &rdb_own_dialect);
-    for (uint64_t piece = 0;; piece++) {
+    struct slice args[4] = { slice_from("READOUT"), wanted->key };
+    *out = (struct found){ .is_there = false };
+    for (uint64_t piece = 0; !pieces->has_last; piece++) {
         args[3] = slice_make(numbers[1], text_from_u64(piece, numbers[1]));
         const struct cli_reply *reply = load_ask(load, 0, args, piece == 0 ? 2 : 4);
         if (reply == NULL) {
@@ -70,56 +88,42 @@ static bool partition_read(struct cli_load *load, struct slice key, struct buffe
             return cli_fail(load->error, "the server's reply is not a piece of the partition; use "
                                          "the minidb-cli of its release");
         }
-        buffer_append_slice(out, cli_text(reply, data));
-        if (reply->nodes[ticket].integer == 0) {
-            rdb_put_end(out, 0);
-            return true;
-        }
         args[2] = slice_make(numbers[0], text_from_i64(reply->nodes[ticket].integer, numbers[0]));
+        cli_pieces_add(pieces, cli_text(reply, data), reply->nodes[ticket].integer == 0);
+        pieces_search(pieces, wanted, after_ms, out);
     }
+    return true;
 }
 
-/* The counter of the way in which they differ; NULL: they do not. */
-static uint64_t *difference(struct cli_load *load, const struct rdb_record *record,
-                            struct slice partition, uint64_t *out_until_ms)
+static void difference_count(struct cli_load *load, const struct rdb_record *record,
+                             uint64_t after_ms, const struct found *found)
 {
-    struct rdb_file file;
-    struct rdb_record found;
-    struct rdb_digest digests[2] = { 0 };
-    uint64_t after_ms = cli_wall_ms() + LOAD_SLACK_MS;
-    uint64_t *counter = &load->missing;
-    bool is_read = rdb_file_begin(&file, partition) && load_digest(record, after_ms, &digests[0]);
-    while (is_read && rdb_file_next(&file, &found) == RDB_FILE_RECORD) {
-        if (found.database == record->database && slice_equal(found.key, record->key)) {
-            bool is_equal =
-                load_digest(&found, after_ms, &digests[1]) && digests[0].sum == digests[1].sum;
-            counter = !is_equal                                             ? &load->different
-                      : !load_expiry_is(record->expire_ms, found.expire_ms) ? &load->changed_expiry
-                                                                            : NULL;
-        }
+    struct rdb_digest digest = { 0 };
+    bool is_missing = !load_digest(record, after_ms, &digest) || !found->is_there;
+    bool is_equal = found->is_readable && digest.sum == found->digest.sum;
+    if (!is_missing && is_equal && load_expiry_is(record->expire_ms, found->expire_ms)) {
+        load->equal++;
+        return;
     }
-    *out_until_ms = counter == &load->missing ? digests[0].until_ms : 0;
-    rdb_file_free(&file);
-    return counter;
+    uint64_t *counter = is_equal ? &load->changed_expiry : &load->different;
+    load_differs(load, is_missing ? &load->missing : counter, record->database, record->key,
+                 load_is_due(record->expire_ms) || load_is_due(is_missing ? digest.until_ms : 0));
 }
 
 bool load_compare_large(struct cli_load *load, const struct rdb_record *record)
 {
-    struct buffer partition = { 0 };
     bool is_read = false;
     for (uint32_t i = 0; i < TRIES_MAX && !is_read && load->error->size == 0; i++) {
-        is_read = partition_read(load, record->key, &partition);
-    }
-    if (is_read) {
-        uint64_t until_ms = 0;
-        uint64_t *counter = difference(load, record, buffer_slice(&partition), &until_ms);
-        load->equal += counter == NULL;
-        if (counter != NULL) {
-            load_differs(load, counter, record->database, record->key,
-                         load_is_due(record->expire_ms) || load_is_due(until_ms));
+        uint64_t after_ms = cli_wall_ms() + LOAD_SLACK_MS;
+        struct cli_pieces pieces;
+        struct found found;
+        cli_pieces_init(&pieces);
+        is_read = partition_search(load, record, after_ms, &pieces, &found);
+        cli_pieces_deinit(&pieces);
+        if (is_read) {
+            difference_count(load, record, after_ms, &found);
         }
     }
-    buffer_free(&partition);
     return is_read ||
            cli_fail(load->error,
                     "a partition cannot be read for the comparison; check the cluster with NODES");

@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "cli/changes/cli_guard.h"
 #include "cli/import/cli_redis.h"
+#include "cli/load/cli_pieces.h"
 
 #include <inttypes.h>
 
@@ -20,7 +21,7 @@ struct base {
     struct cli_apply *apply;
     uint64_t ticket;
     uint32_t partitions;
-    struct buffer file, scratch;
+    struct buffer scratch;
     const struct rdb_record *record; /* that is being written */
     struct emitter emitter;
 };
@@ -118,44 +119,52 @@ static bool is_answer(struct base *base, const struct cli_reply *reply)
     return !is_lost && cli_peer_check(base->source, reply);
 }
 
-static bool partition_read(struct base *base, uint32_t partition)
+static bool records_put(struct base *base, struct cli_pieces *pieces)
+{
+    struct rdb_record record;
+    enum rdb_file_result result = RDB_FILE_DAMAGED;
+    do {
+        result = cli_pieces_next(pieces, &record);
+    } while (result == RDB_FILE_RECORD && record_put(base, &record));
+    if (result == RDB_FILE_DAMAGED) {
+        (void)cli_fail(&base->import->error, "the source's keys cannot be read: %s",
+                       pieces->file.wrong);
+    }
+    return is_good(base);
+}
+
+static void feed_drain(struct minidb_feed *feed)
+{
+    const struct minidb_commit *commit = NULL;
+    while (minidb_feed_next(feed, 0, &commit) == MINIDB_FEED_COMMIT) {
+    }
+}
+
+static bool partition_copy(struct base *base, uint32_t partition, struct minidb_feed *feed)
 {
     uint32_t slots = HASH_SLOTS / base->partitions;
     uint64_t key = cli_key_in_slots(partition * slots, slots);
-    base->file.size = 0;
-    rdb_put_head(&base->file, &rdb_own_dialect);
-    for (uint64_t piece = 0, ticket = base->ticket; ticket != 0; piece++) {
+    struct cli_pieces pieces;
+    bool goes_on = true;
+    cli_pieces_init(&pieces);
+    for (uint64_t piece = 0; goes_on && !pieces.has_last; piece++) {
         const struct cli_reply *reply = cli_peer_ask(
-            base->source, "READOUT %" PRIu64 " %" PRIu64 " %" PRIu64, key, ticket, piece);
-        if (!is_answer(base, reply)) {
-            return false;
+            base->source, "READOUT %" PRIu64 " %" PRIu64 " %" PRIu64, key, base->ticket, piece);
+        goes_on = is_answer(base, reply);
+        if (goes_on) {
+            cli_pieces_add(&pieces, cli_field(reply, 0, "data"),
+                           cli_field_number(reply, "ticket") == 0);
+            goes_on = records_put(base, &pieces);
         }
-        buffer_append_slice(&base->file, cli_field(reply, 0, "data"));
-        ticket = cli_field_number(reply, "ticket");
+        feed_drain(feed);
     }
-    rdb_put_end(&base->file, 0);
-    return true;
-}
-
-static bool partition_put(struct base *base)
-{
-    struct rdb_file file = { 0 };
-    struct rdb_record record;
-    enum rdb_file_result result = RDB_FILE_DAMAGED;
-    if (rdb_file_begin(&file, buffer_slice(&base->file))) {
-        do {
-            result = rdb_file_next(&file, &record);
-        } while (result == RDB_FILE_RECORD && record_put(base, &record));
-    }
-    if (result == RDB_FILE_DAMAGED) {
-        (void)cli_fail(&base->import->error, "the source's keys cannot be read: %s", file.wrong);
-    }
-    cli_indexes_sort(&file.indexes);
-    bool is_put = code_put(base, "FUNCTION", buffer_slice(&file.libraries)) &&
-                  code_put(base, "SCRIPT", buffer_slice(&file.scripts)) &&
-                  indexes_put(base, buffer_slice(&file.indexes));
-    rdb_file_free(&file);
-    return is_put;
+    struct rdb_file *file = &pieces.file;
+    cli_indexes_sort(&file->indexes);
+    goes_on = goes_on && code_put(base, "FUNCTION", buffer_slice(&file->libraries)) &&
+              code_put(base, "SCRIPT", buffer_slice(&file->scripts)) &&
+              indexes_put(base, buffer_slice(&file->indexes));
+    cli_pieces_deinit(&pieces);
+    return goes_on;
 }
 
 bool cli_base_admits(struct import *import, const struct cli_apply *apply, struct position offered)
@@ -192,20 +201,12 @@ static bool readout_start(struct base *base)
            put(base, keys, 2) && put(base, libraries, 2) && cli_apply_send(base->apply);
 }
 
-static void feed_drain(struct minidb_feed *feed)
-{
-    const struct minidb_commit *commit = NULL;
-    while (minidb_feed_next(feed, 0, &commit) == MINIDB_FEED_COMMIT) {
-    }
-}
-
 static bool copy_once(struct base *base, struct minidb_feed *feed)
 {
     struct import *import = base->import;
     bool goes_on = readout_start(base);
     for (uint32_t i = 0; goes_on && i < base->partitions; i++) {
-        goes_on = partition_read(base, i) && partition_put(base);
-        feed_drain(feed);
+        goes_on = partition_copy(base, i, feed);
         cli_progress_show(&import->progress, (double)i / base->partitions, import->load.written);
     }
     return goes_on;
@@ -221,7 +222,6 @@ bool cli_base_copy(struct import *import, struct cli_peer *source, struct minidb
         cli_sleep_ms(i * PAUSE_MS);
         is_whole = copy_once(&base, feed);
     }
-    buffer_free(&base.file);
     buffer_free(&base.scratch);
     if (!is_whole) {
         return cli_fail(&import->error,

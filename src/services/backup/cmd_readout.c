@@ -11,7 +11,8 @@
  * The answer is a map: `partition` and how many `partitions` there are, the `ticket`, 0 with the
  * last piece, how many `keys` begin in the piece, and the piece as `data`.  The pieces of a
  * partition, one behind the other, are what stands in an RDB file between its head and its end.  A
- * piece ends anywhere.  Partition 0 has the libraries and the loaded scripts, too.
+ * piece ends anywhere.  It is empty while cold values are on their way from the disk, and its
+ * client pauses then.  Partition 0 has the libraries and the loaded scripts, too.
  *
  * GROUP answers no piece, but the `first` partition, their `count`, and a `ticket` under which each
  * of them is read from piece 0 on.  Those that are damaged or disputed have no pieces.  It needs no

@@ -1,9 +1,12 @@
 /*
- * readout.h — what the coordinator of transactions across groups needs of READOUT (cmd_readout.c).
+ * readout.h — what the clients of READOUT (cmd_readout.c) and the coordinator of transactions
+ * across groups need of it.
  */
 #pragma once
 
 #include "command/command.h"
+
+enum { READOUT_EMPTY_PAUSE_MS = 1 }; /* after a piece that had nothing yet */
 
 extern const char readout_busy[];
 
