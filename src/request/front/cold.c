@@ -10,21 +10,44 @@
 #include "request/front/front_internal.h"
 
 #include "base/mutant.h"
+#include "network/server/transaction.h"
 #include "partition/tier/tier.h"
 #include "partition/tier/wants.h"
 #include "request/exec/leader/leader.h"
 #include "request/exec/txn/txn.h"
 #include "search/indexes.h"
+#include "services/table.h"
 
-static bool runs_elsewhere(const struct shard *shard, const struct request *request)
+static bool runs_elsewhere(const struct shard *shard, const struct command *command, uint32_t argc,
+                           const struct slice *argv)
 {
-    const struct command *command = request->command;
     const struct slice *key = NULL;
     return (command->flags & COMMAND_WRITE) != 0 && command->is_noop == NULL &&
-           command_arity_ok(command, request->argc) &&
-           (key = command_first_key(command, request->argc, request->argv)) != NULL &&
+           command_arity_ok(command, argc) &&
+           (key = command_first_key(command, argc, argv)) != NULL &&
            !replica_is_leader(
                consensus_replica(shard->consensus, keyspace_partition(&shard->keyspace, *key)));
+}
+
+/* Their values were read as they were queued, and counted then, but may have left since. */
+static void add_queued(struct dispatch *dispatch, const struct transaction *transaction,
+                       struct buffer *keys)
+{
+    const struct shard *shard = dispatch->shard;
+    struct cold_reads *reads = shard->keyspace.cold_reads;
+    uint64_t lookups = reads->lookups;
+    uint64_t misses = reads->misses;
+    struct words words;
+    struct call call;
+    words_begin(&words, &dispatch->arena, "exec");
+    words_add_encoded(&words, buffer_slice(&transaction->queue));
+    for (uint32_t at = 1; calls_next(words.argc, words.argv, &at, &call);) {
+        if (call.command != NULL && !runs_elsewhere(shard, call.command, call.argc, call.argv)) {
+            wants_add(&shard->keyspace, call.command, call.argc, call.argv, keys);
+        }
+    }
+    reads->lookups = lookups;
+    reads->misses = misses;
 }
 
 static void add_wants(const struct shard *shard, const struct request *request, struct buffer *keys)
@@ -42,7 +65,7 @@ static void add_wants(const struct shard *shard, const struct request *request, 
             cold_keys_add(keys, place->partition, place->hash);
         }
     } else if (command != NULL && wants_values(command, request->argc, request->argv) &&
-               !runs_elsewhere(shard, request)) {
+               !runs_elsewhere(shard, command, request->argc, request->argv)) {
         wants_add(keyspace, command, request->argc, request->argv, keys);
     }
 }
@@ -56,6 +79,11 @@ bool cold_holds(struct dispatch *dispatch, const struct request *batch, uint32_t
         struct buffer keys = { 0 };
         for (uint32_t i = order->cold_read; i < count; i++) {
             add_wants(dispatch->shard, &batch[i], &keys);
+        }
+        const struct command *last = batch[count - 1].command; /* an EXEC ends its batch */
+        if (UNLIKELY(transaction_is_open(conn_info(conn))) && order->cold_read < count &&
+            last != NULL && last->id == COMMAND_ID_exec) {
+            add_queued(dispatch, conn_info(conn)->transaction, &keys);
         }
         order->cold_ticket = 0;
         if (LIKELY(keys.size == 0) || !conn_is_authenticated(conn) ||

@@ -53,7 +53,7 @@ void move_command(struct command_ctx *ctx)
     char *room = mem_alloc(from.size + DATABASE_MARK_BYTES);
     struct slice to = database_key(room, (uint32_t)database, database_bare(from));
     const struct kv_entry *entry = db_peek(ctx, from);
-    bool is_moved = entry != NULL && db_peek(ctx, to) == NULL;
+    bool is_moved = entry != NULL && db_peek_head(ctx, to) == NULL;
     if (is_moved) {
         db_move(ctx, from, to, entry);
         notify(ctx, NOTIFY_MOVE_FROM, from);

@@ -143,7 +143,7 @@ void copy_command(struct command_ctx *ctx)
     char *room = mem_alloc(bare.size + DATABASE_MARK_BYTES);
     struct slice to = database_key(room, copy.database, bare);
     const struct kv_entry *entry = notify_peek(ctx, ctx->argv[1]);
-    bool is_copied = entry != NULL && (copy.is_replace || db_peek(ctx, to) == NULL);
+    bool is_copied = entry != NULL && (copy.is_replace || db_peek_head(ctx, to) == NULL);
     if (is_copied) {
         int old_type = notify_renewing(ctx, to);
         enum kv_type type = kv_entry_type(entry);
