@@ -116,8 +116,8 @@ void container_start(struct node *node)
     container_sample(node);
     uint64_t memory =
         config->max_data != 0 ? limit_of(node, config, false) : node->container.quota.memory_bytes;
-    uint64_t mebibytes = (memory / SEGMENT_SHARE) >> 20;
-    if (mebibytes != 0 && config->source[CONFIG_ID_aof_segment_size] == SOURCE_DEFAULT) {
+    uint64_t mebibytes = max_u64((memory / SEGMENT_SHARE) >> 20, 1);
+    if (memory != 0 && config->source[CONFIG_ID_aof_segment_size] == SOURCE_DEFAULT) {
         config->aof_segment_size = min_u64(config->aof_segment_size, mebibytes << 20);
     }
 }

@@ -167,7 +167,7 @@ int node_run_once(struct node *node)
     relief_step(&node->relief);
     defrag_step(&node->defrag);
     evict(node, now_ns);
-    if (UNLIKELY(shard->tier != NULL) && tier_step(&node->tier)) {
+    if (UNLIKELY(shard->tier != NULL) && node_tier_step(node)) {
         server_wake_all(node->server);
     }
     scrub_step(&node->scrub, now_ns);

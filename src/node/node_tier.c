@@ -48,18 +48,31 @@ void node_tier_start(struct node *node)
     look_at_disk(node);
 }
 
-void node_tier_sample(struct node *node)
+static void tell_budget(struct node *node)
 {
     const struct tier *tier = &node->tier;
     struct budget *budget = &node->evict.budget;
-    configure(node);
-    tier_sample(&node->tier, node->memory_used);
     const struct kv_tier_stats *values = &tier->counts.values;
     budget->is_tiered = tier->is_on;
     budget->away_bytes = values->cold_bytes - min_u64(values->cold_bytes, values->stub_bytes);
     budget->staying_bytes = tier->counts.staying_bytes;
     budget->staying_max =
         values->is_counted ? tier->memory_limit - tier->memory_limit / MOVING_SHARE : 0;
+}
+
+void node_tier_sample(struct node *node)
+{
+    configure(node);
+    tier_sample(&node->tier, node->memory_used);
+    tell_budget(node);
+}
+
+/* The budget counts the data in each turn, so it needs as often how much of that is in memory. */
+bool node_tier_step(struct node *node)
+{
+    bool may_write_again = tier_step(&node->tier);
+    tell_budget(node);
+    return may_write_again;
 }
 
 /* ── options ─────────────────────────────────────────────────────────────────────────────────── */

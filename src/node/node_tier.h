@@ -18,6 +18,8 @@ void node_tier_init(struct node *node);
 void node_tier_start(struct node *node);
 /* With each sample of the memory, before the budget's. */
 void node_tier_sample(struct node *node);
+/* Runs tier_step, and returns what that does. */
+bool node_tier_step(struct node *node);
 
 /* Of a CONFIG SET that would lead to these options.  False: `error` says why not. */
 MUST_USE bool node_tier_allows(const struct node *node, const struct config *config,
