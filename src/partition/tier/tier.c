@@ -18,6 +18,7 @@
 enum {
     ROOM_SHARE_MIN = 16, /* of the memory: so that writes go on, whatever else takes it */
     START_SHARE = 4,     /* of the memory, for values from files; the log brings more */
+    ARRIVING_SHARE = 4,  /* of the free room, for partitions that other nodes send */
     UNSAVED_BYTES_MIN = 1 << 20,
     COUNT_ENTRIES = 2048,      /* in one turn */
     DRAIN_ENTRIES = 256,       /* likewise */
@@ -124,9 +125,11 @@ void tier_started(struct tier *tier)
     show(tier);
 }
 
+/* Until they are whole they count as overhead, so with all of the room the node would be full. */
 uint64_t tier_spare_bytes(const struct tier *tier)
 {
-    return minus(tier->room_bytes, tier->counts.values.movable_bytes) / TRANSFERS_MAX;
+    return minus(tier->room_bytes, tier->counts.values.movable_bytes) / ARRIVING_SHARE /
+           TRANSFERS_MAX;
 }
 
 /* ── counting ────────────────────────────────────────────────────────────────────────────────── */
