@@ -108,7 +108,7 @@ FIRST_SUITES = names("""
     clients library examples search_libraries sentinel pubsub blocking scripts transactions
     commands every_command requests dump feed backup_moment scrub seals
     program operations cli manual runner summary""", "test_")
-FIRST_SPECS = ("run_spec", "command_table")
+FIRST_SPECS = ("run_spec", "command_table", "cold_tables")
 
 # With asan these take up to a minute each, for code that `sim asan` runs as well.
 SIMULATED = names("""transfer consensus raft_random placement many zone pieces txn replies messages
@@ -122,7 +122,7 @@ LONG = names("elastic elastic_clients gossip hosts install verify moving client_
 # nodes for KEYS and SCAN, its disks go back; `unit asan` asks for the map of slots:
 ELSEWHERE = names("hosting membership keyspace slot_port copies", "test_")
 # The sanitizer's allocator does not count what maxmemory limits.
-COUNTED = names("interface cache maxmemory standby victims demand copy_room", "test_")
+COUNTED = names("interface cache maxmemory standby victims demand copy_room tier", "test_")
 # With asan in every run: what clients and files send in, and what no simulated client asks for.
 # The first need not run without it; the others also look at memory, which only jemalloc counts.
 ONLY_SANITIZED = names("commands dump library long_replies requests transactions users", "test_")
@@ -133,7 +133,7 @@ LONGEST = ("cluster_sim", "workload_sim", "txn_test", "many_test", "zone_test", 
            "crash_sim", "mixed", "run_spec",
            *names("""upgrade released demand linking slot_port membership copies keyspace flow
                      install applications moving cache cluster archive safe_to_stop sources
-                     elastic_clients build groups pubsub durability""", "test_"))
+                     elastic_clients build groups pubsub durability tier""", "test_"))
 
 
 def seeds(count):
@@ -231,9 +231,9 @@ REST = [
     FUZZERS, MUTANTS, UNIT_TSAN, LINTERS,
     REAL.without(FIRST_SUITES + (() if IS_SOAK else ONLY_SANITIZED)),
     # `spec asan` sends the same commands.  The tables themselves go to both builds.
-    SPEC.without(FIRST_SPECS) if IS_SOAK else SPEC.only(("categories", "scriptable")),
+    SPEC.without(FIRST_SPECS) if IS_SOAK else SPEC.only(names("categories scriptable cold_random")),
     REAL_ASAN.without(LONG + ELSEWHERE + COUNTED) if IS_SOAK else REAL_ASAN.only(SANITIZED),
-    SPEC_ASAN,
+    SPEC_ASAN.without(() if IS_SOAK else ("cold_tables", "cold_random")),
 ]
 
 # What T= chooses from: every test with the optimised build, or with a sanitizer.

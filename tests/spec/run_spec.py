@@ -171,10 +171,7 @@ class ClusterNode(wire.Tcp):
         self.node = node
 
     def patience_s(self, argv):
-        """These look at the node's own replicas, which follow their leaders."""
-        local = (b"INFO", b"STATS", b"MEMORY", b"DEBUG")
-        is_local = argv[0].upper() in local or argv[-1].upper() == b"ANY"
-        return 10 if is_local else 0
+        return 10 if wire.is_local(argv) else 0
 
 
 def run_cluster(paths, protocols, tally):

@@ -148,6 +148,11 @@ class TcpConnection:
         self.socket.close()
 
 
+def is_local(argv):
+    """These look at the node's own replicas, which follow their leaders."""
+    return argv[0].upper() in (b"INFO", b"STATS", b"MEMORY", b"DEBUG") or argv[-1].upper() == b"ANY"
+
+
 class Target:
     """What both have."""
 
