@@ -28,7 +28,8 @@ MEMORY_BYTES_MIN = 1 << 30
 COUNTERS = re.compile(r"\n(unsaved_bytes|cold_loads|cold_reads_\w+):(\d+)")
 # They need values of keys that they do not name.  A script is put back for a few of those.
 MAY_BLOCK = {"DEBUG", "EVAL", "SORT", "SORT_RO", "SWAPDB"}
-# Of all values.  A member may also be chilled between reading ahead for an entry and applying it.
+# Of all values.  On members only this is judged, since a leader reads on the spot for another
+# node's blocking command.
 BLOCKING_SHARE_MAX = 0.1
 
 
@@ -69,6 +70,8 @@ class Connection(wire.TcpConnection):
         before = self.target.total("cold_reads_blocking")
         reply = super().call(argv)
         for node in self.target.nodes:
+            if self.target.is_member:       # so that it has applied what it has read ahead for
+                node.connection.call([b"EXISTS", b"x"])
             node.look()
         name, *others = (word[:20].upper().decode("latin-1") for word in argv)
         self.words = {name, *(others if name == "EXEC" else ()),
@@ -98,13 +101,13 @@ class Target(wire.Tcp):
     def faults(self, loads_min: int) -> list[str]:
         """Prints the counts.  loads_min: of each node, or the run has shown little."""
         loads = [node.counters["cold_loads"] for node in self.nodes]
-        blocking = self.total("cold_reads_blocking")
+        blocking = [node.counters["cold_reads_blocking"] for node in self.nodes]
         counts = {name: len(calls) for name, calls in sorted(self.blocked.items())}
         print(f"values read back: {loads}, {blocking} with the loop blocked, at: {counts}")
         faults = [f"{name} has read with the loop blocked: {calls[:3]}"[:600]
                   for name, calls in self.blocked.items()
                   if name not in MAY_BLOCK and not self.is_member]
-        if loads_min > 0 and blocking > sum(loads) * BLOCKING_SHARE_MAX:
+        if loads_min > 0 and sum(blocking) > sum(loads) * BLOCKING_SHARE_MAX:
             faults.append("too many reads have blocked the loop")
         if min(loads) < loads_min:
             faults.append(f"a node has read back fewer than {loads_min} values")
