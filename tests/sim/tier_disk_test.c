@@ -53,6 +53,7 @@ TEST(a_value_that_repair_has_changed_is_not_taken_from_the_old_file)
     struct several nodes = filled(1, 3);
     struct kv *kv = keys_on(&nodes, nodes.first);
     struct slice key = slice_from("k");
+    CHECK(replies(nodes.leader, "SET {k}new new", "+OK")); /* so that a file is written */
     put_off_comparing(&nodes);
     uint64_t version = kv_entry_version(kv_peek_head(kv, key, kv_hash(kv, key)));
     kv_put(kv, key, kv_hash(kv, key), slice_from("mistaken"), KV_NO_EXPIRY, version);
@@ -230,9 +231,34 @@ TEST(on_a_full_disk_reads_and_deletions_go_on_and_give_space_back)
         CHECK(items_delete(machine, 64, end));
         wait_ms(&nodes, 30000);
         items_put(machine, 64, 464, 1);
-        CHECK(items_are(machine, 0, 64, 0, "STRONG") && items_are(machine, 64, 464, 1, "STRONG"));
+        wait_ms(&nodes, 1000);
+        for (uint32_t i = 0; i < count; i++) {
+            CHECK(items_are(nodes.machines[i], 0, 64, 0, "ANY"));
+            CHECK(items_are(nodes.machines[i], 64, 464, 1, "ANY"));
+        }
         end_well(&nodes);
     }
+}
+
+TEST(a_follower_whose_log_is_full_gets_to_the_deletions)
+{
+    struct several nodes = tiered(9, 3);
+    struct machine *full = nodes.first;
+    sim_disk_capacity_set(full->node, sim_disk_used(full->node) + (900 << 10));
+    uint32_t end = 0;
+    for (; !aof_is_full(full->minidb->shard.aof) && end < 1600; end += ITEMS_AT_ONCE) {
+        items_put(nodes.leader, end, end + ITEMS_AT_ONCE, 0);
+    }
+    set_room(full, SMALL_ROOM);
+    for (uint32_t i = 0; i < 12; i++, end += ITEMS_AT_ONCE) {
+        items_put(nodes.leader, end, end + ITEMS_AT_ONCE, 0);
+        wait_ms(&nodes, 100);
+    }
+    CHECK(values_on(full).unsaved_bytes > SMALL_ROOM);
+    CHECK(items_delete(nodes.leader, 0, end));
+    wait_ms(&nodes, 5000);
+    CHECK_EQ(replica_on(&nodes, full)->applied, replica_on(&nodes, nodes.leader)->applied);
+    end_well(&nodes);
 }
 
 #define TAGGED(first, last)                                                                        \

@@ -239,9 +239,9 @@ static bool judge(struct tier *tier)
                       !MUTANT(MUT_WRITES_OUTRUN_SNAPSHOTS);
     tier->is_stuck = tier->is_on && failing > 6 * eighth;
     /* A log that is full has room for little more than the deletions that end this. */
-    tier->shard->consensus->takes_no_entries = unsaved > 9 * eighth &&
-                                               !aof_is_full(tier->shard->aof) &&
-                                               !MUTANT(MUT_FOLLOWER_OUTRUNS_SNAPSHOTS);
+    bool is_log_full = aof_is_full(tier->shard->aof) && !MUTANT(MUT_FULL_FOLLOWER_STAYS_BEHIND);
+    tier->shard->consensus->takes_no_entries =
+        unsaved > 9 * eighth && !is_log_full && !MUTANT(MUT_FOLLOWER_OUTRUNS_SNAPSHOTS);
     return has_held && !tier_holds_writes(tier);
 }
 
