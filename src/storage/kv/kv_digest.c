@@ -52,7 +52,7 @@ static inline uint64_t own_digest(const struct kv_entry *entry, uint16_t seal)
 }
 
 /* Of a word or a stub. */
-static uint64_t digest_without_text(const struct kv_entry *entry)
+static __attribute__((noinline)) uint64_t digest_without_text(const struct kv_entry *entry)
 {
     if (kv_entry_is_stub(entry)) {
         struct kv_stub was = kv_stub_of(entry);

@@ -457,21 +457,23 @@ struct slice kv_entry_value(const struct kv_entry *entry, struct kv_scratch *scr
     return kv_entry_value_unchecked(entry, scratch);
 }
 
-struct slice kv_entry_value_unchecked(const struct kv_entry *entry, struct kv_scratch *scratch)
+static __attribute__((noinline)) struct slice text_of_word(const struct kv_entry *entry,
+                                                           struct kv_scratch *scratch)
 {
-    unsigned flags = kv_entry_flags(entry);
-    unsigned form = (flags & KV_ENTRY_VALUE_FORM) >> 2;
-    const char *at = entry_value_at(entry);
-    if (form < 2) {
-        return slice_make(at, inline_size(entry, form));
-    }
     ASSERT(!kv_entry_is_stub(entry));
-    if ((flags & KV_ENTRY_SHARED) != 0) {
+    if ((kv_entry_flags(entry) & KV_ENTRY_SHARED) != 0) {
         const struct kv_block *block = entry_block(entry);
         return slice_make(block->bytes, block->size);
     }
-    size_t size = text_from_i64((int64_t)load_u64(at), scratch->bytes);
+    size_t size = text_from_i64((int64_t)load_u64(entry_value_at(entry)), scratch->bytes);
     return slice_make(scratch->bytes, size);
+}
+
+struct slice kv_entry_value_unchecked(const struct kv_entry *entry, struct kv_scratch *scratch)
+{
+    unsigned form = (kv_entry_flags(entry) & KV_ENTRY_VALUE_FORM) >> 2;
+    return form < 2 ? slice_make(entry_value_at(entry), inline_size(entry, form))
+                    : text_of_word(entry, scratch);
 }
 
 uint64_t kv_entry_version(const struct kv_entry *entry)
