@@ -10,6 +10,7 @@ usage: bench/tier_bench.py [--memory MIB] [PART ...]
 """
 import argparse
 import contextlib
+import glob
 import os
 import re
 import subprocess
@@ -157,15 +158,21 @@ def cold_key(node: Server, memory: int) -> None:
     print(f"bytes of a cold key: {each:.0f}", flush=True)
 
 
-def beside(what: str, pair: tuple[Server, Server], keys: int, requests: int) -> None:
+def beside(what: str, pair: tuple[Server, Server], keys: int, requests: int,
+           uncached: str = "") -> None:
+    """uncached: a directory whose files leave the kernel's cache before each slice."""
+    def cost(node: Server, pipeline: int) -> float:
+        for path in glob.glob(os.path.join(uncached, "db", "*.sst")) if uncached else ():
+            with open(path, "rb") as file:
+                os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        return servers.load(node, ["GET", name_of()], requests, pipeline, keys)[1]
     for pipeline in 1, 16:
-        costs = [[1000 * servers.load(node, ["GET", name_of()], requests, pipeline, keys)[1]
-                  for node in pair] for _ in range(6)]
-        say(f"{what}, pipeline {pipeline}, CPU time", [(a, b) for a, b in costs[1:]], "ns")
+        costs = [(cost(pair[0], pipeline), cost(pair[1], pipeline)) for _ in range(7)]
+        say(f"{what}, pipeline {pipeline}, CPU time", costs[2:], "µs")
 
 
 def beside_kvrocks(node: Server, memory: int) -> None:
-    """Its cache is as large as `maxmemory`, and the kernel's has all of its files."""
+    """Its own cache is as large as `maxmemory`.  The kernel's adds five times as much, or little."""
     program, port = os.environ.get("KVROCKS_SERVER"), servers.free_port()
     if not program:
         print("Kvrocks is skipped: KVROCKS_SERVER names no program")
@@ -178,7 +185,9 @@ def beside_kvrocks(node: Server, memory: int) -> None:
         peer.command("COMPACT")
         elastic_bench.await_true(lambda: b"is_compacting:no" in peer.command("INFO", "rocksdb"),
                                  "Kvrocks has compacted its files")
-        beside("a GET of any key against Kvrocks", (node, peer), keys_in(memory), 32_000)
+        for where, uncached in ("the kernel's cache", ""), ("disk", directory):
+            beside(f"a GET of any key against Kvrocks from {where}", (node, peer), keys_in(memory),
+                   16_000, uncached)
 
 
 def reads(memory: int) -> None:

@@ -181,6 +181,16 @@ static void picked_begin(struct picked *picked, const struct kv *kv,
     picked->looked = picked->count = 0;
 }
 
+static void pick_hash(struct picked *picked, uint64_t hash)
+{
+    struct kv_walk walk;
+    kv_walk_begin(&walk, &picked->kv->table, hash);
+    for (uint32_t i = 0, count = kv_walk_range(&walk, hash, hash); i < count; i++) {
+        pick(picked, hash, walk.items[i].entry);
+    }
+    kv_walk_end(&walk);
+}
+
 static bool is_any(struct picked *picked, const struct kv_entry *entry)
 {
     (void)picked;
@@ -232,7 +242,7 @@ uint64_t kv_unload(struct kv *kv, uint64_t hash, const struct kv_guard *guard)
 {
     struct picked picked;
     picked_begin(&picked, kv, is_saved_and_idle);
-    (void)kv_range(kv, &(uint64_t){ hash }, hash, UINT32_MAX, pick, &picked);
+    pick_hash(&picked, hash);
     return unload_picked(kv, &picked, guard);
 }
 
@@ -321,7 +331,7 @@ bool kv_has_cold_hash(const struct kv *kv, uint64_t hash)
 {
     struct picked picked;
     picked_begin(&picked, kv, is_stub);
-    (void)kv_range(kv, &(uint64_t){ hash }, hash, UINT32_MAX, pick, &picked);
+    pick_hash(&picked, hash);
     return picked.count > 0;
 }
 
@@ -329,7 +339,7 @@ void kv_load(struct kv *kv, uint64_t hash, const struct kv_cursor *cursor)
 {
     struct picked picked;
     picked_begin(&picked, kv, is_stub);
-    (void)kv_range(kv, &(uint64_t){ hash }, hash, UINT32_MAX, pick, &picked);
+    pick_hash(&picked, hash);
     for (uint32_t i = 0; i < picked.count; i++) {
         (void)kv_tier_load(kv, picked.items[i].entry, hash, cursor);
     }
