@@ -172,15 +172,15 @@ def beside(what: str, pair: tuple[Server, Server], keys: int, requests: int,
 
 
 def beside_kvrocks(node: Server, memory: int) -> None:
-    """Its own cache is as large as `maxmemory`.  The kernel's adds five times as much, or little."""
+    """Its own cache is as large as `maxmemory`.  The kernel's has all its files, or few."""
     program, port = os.environ.get("KVROCKS_SERVER"), servers.free_port()
     if not program:
         print("Kvrocks is skipped: KVROCKS_SERVER names no program")
         return
+    argv = [program, "--bind", "127.0.0.1", "--port", str(port), "--workers", "1",
+            "--rocksdb.compression", "no", "--rocksdb.block_cache_size", str(memory >> 20)]
     with (tempfile.TemporaryDirectory(prefix="minidb-bench-") as directory,
-          ended(Server("kvrocks", [program, "--bind", "127.0.0.1", "--port", str(port), "--dir",
-                                   directory, "--workers", "1", "--rocksdb.compression", "no",
-                                   "--rocksdb.block_cache_size", str(memory >> 20)], port)) as peer):
+          ended(Server("kvrocks", [*argv, "--dir", directory], port)) as peer):
         fill(peer, name_of(), keys_in(memory))
         peer.command("COMPACT")
         elastic_bench.await_true(lambda: b"is_compacting:no" in peer.command("INFO", "rocksdb"),

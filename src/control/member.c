@@ -27,6 +27,7 @@
 #include "network/peer/peers.h"
 #include "partition/shard.h"
 #include "partition/snapshot/snapshot_transfer.h"
+#include "partition/tier/log_ahead.h"
 #include "pubsub/relay.h"
 #include "repair/anti_entropy/verify.h"
 #include "replication/consensus.h"
@@ -257,6 +258,9 @@ static void send_all(struct cluster *cluster)
     asks_step(cluster->asks, cluster->consensus->now_ms);
     consensus_flush(cluster->consensus); /* requests that waited for this node to lead */
     consensus_send(cluster->consensus);
+    if (UNLIKELY(cluster->shard->tier != NULL)) {
+        log_ahead_look(cluster->shard);
+    }
 }
 
 void member_send(struct cluster *cluster, uint64_t now_ns)

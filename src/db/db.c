@@ -17,8 +17,8 @@
 #include "storage/kv/kv_seal.h"
 #include "storage/snapshot/cold_reads.h"
 
-/* Nothing leaves memory during a command.  A read that would not fit ends as one that meets a broken
- * seal does, with another error (partition/spoiled.h).  What is applied from the log has to go on. */
+/* Nothing leaves memory during a command.  A read that would not fit ends as at a broken seal, with
+ * another error (partition/spoiled.h).  What is applied from the log has to go on. */
 COLD static const struct kv_entry *load(const struct command_ctx *ctx, struct slice key,
                                         struct db_place place, const struct kv_entry *stub)
 {

@@ -706,7 +706,7 @@ static void each_needed(struct slice body, bool is_compared, effects_key_fn *fn,
     }
 }
 
-/* Prepared effects stand in their record, or in drafts, of which the first begins with whole ones. */
+/* Prepared effects stand in their record, or in drafts; the first begins with whole ones. */
 void effects_each_needed(struct slice body, bool is_compared, effects_key_fn *fn, void *context)
 {
     struct effect effect;

@@ -278,7 +278,7 @@ enum effect_reach {
 /* Takes the first effect off `body`, which is not empty. */
 enum effect_reach effects_take_first(struct slice *body, struct slice *out_key);
 /* Calls `fn` for the keys whose stored values the effects of a body are going to need, also those
- * that it prepares for a transaction.  is_compared: as well for those that a collection replaces. */
+ * that it prepares for a transaction.  is_compared: also those that a collection replaces. */
 typedef void effects_key_fn(void *context, struct slice key);
 void effects_each_needed(struct slice body, bool is_compared, effects_key_fn *fn, void *context);
 /* The answer in an ENTRY_EFFECT body; size 0: there is none. */

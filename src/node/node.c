@@ -144,9 +144,6 @@ int node_run_once(struct node *node)
     shard_tick(shard);
     users_file_step(node);
     uint32_t events = handle_events(node);
-    if (UNLIKELY(shard->tier != NULL) && tier_take_reads(&node->tier)) {
-        front_on_cold_reads(&node->dispatch);
-    }
     shard_apply_durable(shard);
     member_step(&node->cluster);
     if (UNLIKELY(node->cluster.has_left)) {
@@ -176,9 +173,6 @@ int node_run_once(struct node *node)
     }
     verify_step(node->cluster.verify);
     node->cluster.role->flush(&node->cluster);
-    if (UNLIKELY(shard->tier != NULL) && !shard->consensus->is_lone) {
-        log_ahead_look(shard);
-    }
     bool is_lingering = must_linger(node, events);
     if (!is_lingering) {
         aof_flush(shard->aof, now_ns);
@@ -266,6 +260,9 @@ static uint32_t handle_events(struct node *node)
         }
     }
     front_run_reads(&node->dispatch);
+    if (UNLIKELY(node->shard.tier != NULL) && tier_take_reads(&node->tier)) {
+        front_on_cold_reads(&node->dispatch);
+    }
     return count;
 }
 

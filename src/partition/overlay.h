@@ -52,8 +52,7 @@ struct overlay_request {
     bool is_postponed;     /* nothing was done: it is a guest, or needs pieces beside others */
     bool needs_drain;      /* likewise: it cannot run over unapplied entries */
     struct locked_key met; /* likewise, if it has come upon one */
-    uint32_t
-        cold_ticket; /* likewise, unless 0: values are being read for it (storage/snapshot/cold_reads.h) */
+    uint32_t cold_ticket;  /* likewise, unless 0: values are being read for it */
 };
 
 /* The answer of one that has reached for a key of another group.  Nothing was done. */

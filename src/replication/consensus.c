@@ -632,8 +632,7 @@ void consensus_on_down(struct consensus *consensus, uint64_t link)
 }
 
 /* A node that is to leave takes no partition in any more, whoever still puts it into one: what it
- * says of holding nothing (leader_hints.h) stays true.  As a learner that never answers it never
- * votes. */
+ * says of holding nothing (leader_hints.h) stays true.  A learner that is silent never votes. */
 static bool takes_in(const struct consensus *consensus, const struct replica *replica)
 {
     if (LIKELY(!replica->is_vacant) || replica->group == GROUP_META || !replica_is_empty(replica) ||
@@ -660,17 +659,6 @@ static void prefetch_dirty(const struct consensus *consensus, uint32_t i)
     }
 }
 
-/* To the leader it is a message that was lost.  Where full disks have stopped the writes, only
- * deletions help, and a follower that is up to date has to take those. */
-static bool is_too_much(const struct consensus *consensus, const struct replica *replica)
-{
-    const struct raft_message *message = &consensus->message->message;
-    return UNLIKELY(consensus->takes_no_entries) && replica->group != GROUP_META &&
-           message->entries_count > 0 &&
-           (replica->window_last < message->commit || !disks_need_follower(consensus, replica) ||
-            MUTANT(MUT_FULL_FOLLOWER_TAKES_NO_DELETION));
-}
-
 bool consensus_on_frame(struct consensus *consensus, uint64_t link, struct slice body)
 {
     const struct raft_source *source = consensus_source(consensus, link);
@@ -694,7 +682,8 @@ bool consensus_on_frame(struct consensus *consensus, uint64_t link, struct slice
         consensus->message->message.pledge = source->word;
         prefetch_group(consensus, raft_wire_group(body));
         struct replica *replica = consensus_group(consensus, consensus->message->message.group);
-        if (replica != NULL && takes_in(consensus, replica) && !is_too_much(consensus, replica) &&
+        if (replica != NULL && takes_in(consensus, replica) &&
+            !(UNLIKELY(consensus->takes_no_entries) && disks_drop_message(consensus, replica)) &&
             (consensus_is_its_term(consensus, replica, consensus->message->message.term) ||
              MUTANT(MUT_OLD_GROUP_HEARD))) {
             consensus_step(consensus, replica,

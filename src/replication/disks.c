@@ -3,7 +3,8 @@
  */
 #include "replication/disks.h"
 
-#include "replication/consensus.h"
+#include "base/mutant.h"
+#include "replication/consensus_internal.h"
 
 struct voters {
     uint32_t majority;
@@ -70,8 +71,14 @@ bool disks_lack_majority(const struct consensus *consensus, const struct replica
     return voters.full > 0 && voters.fit + 1 < voters.majority;
 }
 
-bool disks_need_follower(const struct consensus *consensus, const struct replica *replica)
+/* What a follower that is behind has missed need not be deletions. */
+bool disks_drop_message(const struct consensus *consensus, const struct replica *replica)
 {
+    const struct raft_message *message = &consensus->message->message;
+    if (replica->group == GROUP_META || message->entries_count == 0) {
+        return false;
+    }
     struct voters voters = voters_count(consensus, replica);
-    return consensus->disks.is_own_full && voters.fit < voters.majority;
+    return !consensus->disks.is_own_full || voters.fit >= voters.majority ||
+           replica->window_last < message->commit || MUTANT(MUT_FULL_FOLLOWER_TAKES_NO_DELETION);
 }

@@ -42,6 +42,6 @@ struct disks {
 bool disks_await_successor(struct consensus *consensus, const struct replica *replica);
 /* For a write that this leader has room for.  True: too many of the other voters have none. */
 bool disks_lack_majority(const struct consensus *consensus, const struct replica *replica);
-/* For a follower.  True: it is full, and the others are no majority, so that its leader logs only
- * what frees space, and cannot commit that without a full node. */
-bool disks_need_follower(const struct consensus *consensus, const struct replica *replica);
+/* While `takes_no_entries`, of the message that has just come: to its leader it was lost.  But a
+ * group that has no majority without this node's full disk only deletes, and that has to go on. */
+bool disks_drop_message(const struct consensus *consensus, const struct replica *replica);

@@ -106,7 +106,7 @@ static void fetch_progress(struct snapshot_transfers *transfers, struct fetch *f
     fetch->deadline_ns = stall_ns(transfers);
 }
 
-/* A file that was given up is being removed.  The next fetch might have the same name for its own. */
+/* A file that was given up is being removed.  The next fetch might need the same name. */
 static bool is_tidying(const struct snapshot_transfers *transfers)
 {
     for (uint32_t i = 0; i < TRANSFERS_MAX; i++) {

@@ -21,8 +21,8 @@
  * (snapshot_delta.h).  That is another way to fill the keyspace beside the served one; from
  * the file on all is the same.  After a delta that failed, for whatever reason, it asks for all.
  *
- * A node with `max-data` asks for no delta.  It writes the blocks to its file as they come, and keeps
- * stubs of what has no room (storage/snapshot/cold_load.h).  Its link pauses while the disk is behind.
+ * A node with `max-data` asks for no delta.  It writes the blocks to its file as they come, and
+ * keeps stubs of what has no room (storage/snapshot/cold_load.h).  Its link waits for a slow disk.
  *
  * Bounded: TRANSFERS_MAX at a time in each direction, and so many bytes a second (migrate-rate); a
  * sender stops filling when its link's queue is long; a transfer that makes no progress for

@@ -215,7 +215,7 @@ static bool raft_may_have_file(const struct shard *shard, uint32_t partition)
            applied == replica->applied;
 }
 
-/* Also where only the tier lacks a file: `max-data` was set later, or repair has changed a value. */
+/* Also where only the tier lacks a file: `max-data` was set later, or repair has changed a key. */
 static bool needs_file(const struct snapshots *snapshots, uint32_t partition)
 {
     const struct shard *shard = snapshots->shard;
@@ -237,7 +237,7 @@ static bool awaits_index(const struct snapshots *snapshots)
     return group->applied == group->snapshot_index && group->last_index > group->applied;
 }
 
-/* Opens its view.  False: not before an empty entry has been applied, which gives it a new index. */
+/* Opens its view.  False: not before an empty entry has given it a new index. */
 static bool group_begin(struct snapshots *snapshots, uint32_t partition, bool is_single)
 {
     struct group *group = &snapshots->shard->groups[partition];

@@ -90,7 +90,7 @@ uint64_t tier_spare_bytes(const struct tier *tier);
 
 /* A few times a second, with the allocator's count. */
 void tier_sample(struct tier *tier, uint64_t allocated);
-/* These two need shard->tier.  Each turn, behind its events.  True: some ticket of cold_reads.h is done. */
+/* These two need shard->tier.  Each turn, behind its events.  True: some ticket is done. */
 bool tier_take_reads(struct tier *tier);
 /* Each turn, where nobody points to an entry without a lock.  True: writes may go on again. */
 bool tier_step(struct tier *tier);

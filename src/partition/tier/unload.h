@@ -1,7 +1,7 @@
 /*
  * unload.h — which saved values leave memory when it is full.
  *
- * A value that comes from disk is on *probation*, in a queue that takes up to an eighth of the room.
+ * A value that comes from disk is on *probation*, in a queue of up to an eighth of the room.
  * When it leaves from there its key is remembered for a while, and if it comes again within that it
  * skips the queue.  So a scan passes through the queue, and displaces nothing else (as in S3-FIFO).
  *

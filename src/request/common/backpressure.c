@@ -13,7 +13,7 @@ enum { WRITE_ARG_BYTES = 32 };
 
 const char error_disk_full[] =
     "MISCONF the disk is full: writes are refused until there is space again (nothing was written)";
-static const char error_unsaved[] =
+const char error_unsaved[] =
     "MISCONF snapshots fail, so new values cannot leave memory: writes are refused until one "
     "succeeds; see the log (nothing was written)";
 const char error_client_gone[] = "ERR the client disconnected; the write was not carried out";

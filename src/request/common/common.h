@@ -170,7 +170,7 @@ void request_free(struct request *copy);
 
 /* ── backpressure.c ──────────────────────────────────────────────────────────────────────────── */
 
-extern const char error_disk_full[], error_out_of_memory[], error_client_gone[];
+extern const char error_disk_full[], error_unsaved[], error_out_of_memory[], error_client_gone[];
 /* It is a write that is refused above maxmemory. */
 bool request_needs_memory(const struct request *request);
 /* Why this node refuses the write right now, or NULL. */

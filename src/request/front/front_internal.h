@@ -173,5 +173,5 @@ bool moved_holds(const struct request *request);
 
 /* ── cold.c ──────────────────────────────────────────────────────────────────────────────────── */
 
-/* Needs shard->tier.  True: the caller gives the whole batch back; the connection wakes by itself. */
+/* Needs shard->tier.  True: the caller gives the whole batch back; its connection is woken. */
 bool cold_holds(struct dispatch *dispatch, const struct request *batch, uint32_t count);

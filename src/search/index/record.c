@@ -24,11 +24,15 @@ static uint64_t next_field_expiry(const struct items_large *large, uint64_t now_
     return has_next ? next.order : KV_NO_EXPIRY;
 }
 
+bool record_has_type(const struct search_schema *schema, const struct kv_entry *entry)
+{
+    return kv_entry_type(entry) == (schema->is_json ? KV_JSON : KV_HASH);
+}
+
 bool record_open(struct search_record *record, const struct search_schema *schema,
                  const struct kv_entry *entry, uint64_t now_ms)
 {
-    if (entry == NULL || kv_entry_type(entry) != (schema->is_json ? KV_JSON : KV_HASH) ||
-        kv_entry_is_gone(entry, now_ms)) {
+    if (entry == NULL || !record_has_type(schema, entry) || kv_entry_is_gone(entry, now_ms)) {
         return false;
     }
     struct items *items = &record->items;

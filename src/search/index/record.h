@@ -20,6 +20,8 @@ struct search_record {
     struct items items; /* of a hash, without its expired fields */
 };
 
+/* It may be a stub. */
+bool record_has_type(const struct search_schema *schema, const struct kv_entry *entry);
 /* False: the entry is NULL, has expired or is not of the schema's type.  Else close it. */
 MUST_USE bool record_open(struct search_record *record, const struct search_schema *schema,
                           const struct kv_entry *entry, uint64_t now_ms);

@@ -3,8 +3,9 @@
  *
  * A deterministic data structure: no clock, no randomness, no I/O of its own.  The same operations
  * in the same order give the same contents and the same answers on every replica; what a command
- * answers never depends on table layout, or on which values are in memory (kv_tier.h).  Time comes in as now_ms; a key whose expiry is <= now_ms does
- * not exist for the caller, whether or not it has been removed yet.
+ * answers never depends on table layout, or on which values are in memory (kv_tier.h).  Time comes
+ * in as now_ms; a key whose expiry is <= now_ms does not exist for the caller, whether or not it
+ * has been removed yet.
  *
  * Layout: one allocation per entry; an extendible hash table of 4 KiB segments in the order of the
  * top bits of hash_key(key, seed), so that growing splits one segment in place, and iteration,

@@ -10,7 +10,7 @@
  *
  *   every stub in the table is in the kv's file    the next file is made of a view, so it has them
  *   every stub that a view shows is in its file    a view keeps the file that it began with, and
- *                                                  what that lacks stays in memory until it is shown
+ *                                                  what that lacks stays in memory until shown
  *
  * Versions tell what is saved.  Repair writes a value under an old version, and then nothing counts
  * as saved until the next file.

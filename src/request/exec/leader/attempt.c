@@ -189,7 +189,7 @@ static ALWAYS_INLINE enum admission admits(struct dispatch *dispatch, const stru
         if (leader_answer_again(dispatch, request)) {
             return ADMISSION_ANSWERED;
         }
-        if (refused == error_disk_full &&
+        if ((refused == error_disk_full || refused == error_unsaved) &&
             disks_await_successor(dispatch->shard->consensus, replica)) {
             return ADMISSION_WAITS;
         }

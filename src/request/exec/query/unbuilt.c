@@ -57,7 +57,7 @@ static bool is_document(const struct walk *walk, struct slice key, bool must_fit
     struct search_record record;
     const struct kv_entry *head = kv_find_head(kv, key, kv_hash(kv, key), now_ms);
     if (head != NULL && kv_entry_is_stub(head) && !must_fit) {
-        return kv_entry_type(head) == (part->index->schema->is_json ? KV_JSON : KV_HASH);
+        return record_has_type(part->index->schema, head);
     }
     if (!record_open(&record, part->index->schema, kv_find(kv, key, kv_hash(kv, key), now_ms),
                      now_ms)) {

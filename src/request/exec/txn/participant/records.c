@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "partition/tier/tier.h"
 
 enum { ENTRY_EXTRA_BYTES = 8192 }; /* beside the effects, for the disk's room */
 
@@ -133,8 +134,10 @@ enum job_outcome records_log_job(struct participant *participant, struct job *jo
     size_t bytes = records->bodies.size + ENTRY_EXTRA_BYTES;
     struct consensus *consensus = participant->shard->consensus;
     enum aof_room room = (job->step.flags & STEP_ONLY_FREES) != 0 ? aof_room_to_free(aof, bytes)
-                         : disks_lack_majority(consensus, job->replica) ? AOF_ROOM_NONE
-                                                                        : aof_room(aof, bytes);
+                         : disks_lack_majority(consensus, job->replica) ||
+                                 tier_refuses_writes(participant->shard->tier)
+                             ? AOF_ROOM_NONE
+                             : aof_room(aof, bytes);
     if (room != AOF_ROOM_READY) {
         buffer_free(&records->bodies);
         return room == AOF_ROOM_SOON || disks_await_successor(consensus, job->replica)
