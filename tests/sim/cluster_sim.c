@@ -64,6 +64,7 @@
  *   I45 and I46 are those of isolation_sim.c, I50 to I54 those of consumer/consumer.h
  *   I55  a search sees every write that was acknowledged before it, and nothing deleted or expired
  *   I56  every index of every node finds what a scan of the node's keys finds
+ *   I57  the counts of cold values are right, and a sound disk has each of them (tiering.h)
  *   starts, runs: a node starts after any crash, reports no damage, and does not end by itself
  *
  * usage: cluster_sim [first seed] [count] [--trace] [--nodes n] [--fixed] [--quiet] [--first]
@@ -392,6 +393,7 @@ struct outcome {
     bool passed;
     uint32_t keys, not_judged, kills, deltas, layouts, transfers, searches;
     uint64_t hash, virtual_ns, turns, operations;
+    struct tiering_counts tiering;
     char invariant[64];
 };
 
@@ -648,6 +650,14 @@ static void plan_point(struct sim_plan *plan, const struct sim_kill *kill)
     }
 }
 
+static void plan_tiering(struct sim *sim)
+{
+    if (tiering_is_drawn(sim->seed) && !is_kept(sim->seed)) {
+        struct tiering_options options = { .room_bytes = 16 << 10, .unsaved_bytes = 4 << 10 };
+        tiering_begin(&sim->tiering, sim->seed, options);
+    }
+}
+
 static void print_life(const struct sim *sim, const struct outcome *outcome)
 {
     struct checks_seen seen = checks_seen(sim);
@@ -655,11 +665,12 @@ static void print_life(const struct sim *sim, const struct outcome *outcome)
            " refused, %" PRIu64 " unknown), %u transfers, %u searches, %" PRIu64
            " entries, %" PRIu64
            " elections, %u members changed, %u splits and merges, %u deltas, %" PRIu64
-           " digests equal, hash %016" PRIx64 "\n",
+           " cold loads, %" PRIu64 " digests equal, hash %016" PRIx64 "\n",
            sim->seed, outcome->passed ? "ok" : "FAILED", (double)outcome->virtual_ns / 1e9,
            sim->plan.nodes, sim->history.count, sim->history.answered, sim->history.refused,
            sim->history.unknown, sim->transfers, sim->searches, seen.entries, seen.elections,
-           sim->changes_done, seen.layouts, sim->deltas, seen.digests, outcome->hash);
+           sim->changes_done, seen.layouts, sim->deltas, sim->tiering.counts.loads, seen.digests,
+           outcome->hash);
 }
 
 static struct outcome run_seed(uint64_t seed, bool is_fixed, const struct sim_kill *to_kill,
@@ -684,6 +695,7 @@ static struct outcome run_seed(uint64_t seed, bool is_fixed, const struct sim_ki
     if (sim->plan.nodes == 1) {
         sim->plan.sync = AOF_SYNC_ALWAYS; /* else a power loss may take what was acknowledged */
     }
+    plan_tiering(sim);
     sim->world = sim_world_new(seed, &calm);
     sim->shelves = sim_world_new(seed, &calm);
     if (getenv("SIM_EVENTS") != NULL) {
@@ -712,6 +724,7 @@ static struct outcome run_seed(uint64_t seed, bool is_fixed, const struct sim_ki
         .layouts = checks_seen(sim).layouts,
         .transfers = sim->transfers,
         .searches = sim->searches,
+        .tiering = sim->tiering.counts,
     };
     (void)snprintf(outcome.invariant, sizeof(outcome.invariant), "%s",
                    sim->invariant != NULL ? sim->invariant : "");
@@ -853,6 +866,7 @@ int main(int argc, char **argv)
         sum.layouts += outcome.layouts;
         sum.transfers += outcome.transfers;
         sum.searches += outcome.searches;
+        tiering_counts_add(&sum.tiering, &outcome.tiering);
         sum.not_judged += outcome.not_judged;
         (void)fflush(stdout);
     }
@@ -868,6 +882,7 @@ int main(int argc, char **argv)
                sum.deltas, sum.layouts, sum.transfers, sum.searches);
         failed++;
     }
+    failed += !tiering_report(&sum.tiering);
     if (sum.not_judged * 100 > sum.keys) {
         printf("FAIL the histories of %u of %u keys were too hard to judge\n", sum.not_judged,
                sum.keys);

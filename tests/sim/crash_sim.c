@@ -27,7 +27,9 @@
 #include "config/config.h"
 #include "machine/io_sim.h"
 #include "node/node.h"
+#include "storage/kv/kv_entry.h"
 #include "storage/wal/aof_reader.h"
+#include "tiering.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -104,6 +106,7 @@ struct run {
     struct io *io;
     struct node *node;
     struct config config;
+    struct tiering tiering;
     struct client clients[CLIENTS];
     uint64_t unique;
     bool may_lose;       /* power loss under a relaxed policy happened */
@@ -409,6 +412,13 @@ static uint64_t later(const struct run *run, uint64_t ms)
     return sim_world_now_ns(run->world) + ms * 1000000;
 }
 
+static int node_begin(struct run *run, char *error, size_t error_size)
+{
+    tiering_boot(&run->tiering, 0, &run->config);
+    run->has_node = true;
+    return node_start(run->node, &run->config, run->io, NULL, error, error_size);
+}
+
 /* Boots until a start gets through (a start may itself be crashed or meet a full disk). */
 static bool node_boot(struct run *run)
 {
@@ -420,8 +430,7 @@ static bool node_boot(struct run *run)
             run->may_lose |= power_loss && run->config.appendfsync != AOF_SYNC_ALWAYS;
             plan_crash(run, 1 + prng_below(&run->prng, 60), power_loss);
         }
-        int status = node_start(run->node, &run->config, run->io, NULL, error, sizeof(error));
-        run->has_node = true;
+        int status = node_begin(run, error, sizeof(error));
         if (status == 0 && sim_node_is_up(run->machine)) {
             if (run->node->shard.damaged_count > 0) {
                 fail(run, "damage reported after a mere crash");
@@ -461,6 +470,7 @@ static void pump(struct run *run, uint64_t until_ns, bool with_load)
     struct sim_turn turn;
     while (run->failure == NULL && sim_world_step(run->world, until_ns, &turn)) {
         if (turn.node != NULL) {
+            tiering_turn(&run->tiering, 0, run->node, (struct tiering_harm){ 0 });
             int status = node_run_once(run->node);
             if (status <= 0 && sim_node_is_up(run->machine)) {
                 sim_node_crash(run->machine, false); /* the program ended: the disk failed */
@@ -513,11 +523,18 @@ static void read_actual(struct run *run, const struct client *client, struct mod
         (void)snprintf(text, sizeof(text), "c%u-key-%u", client->number, i);
         struct slice key = slice_from(text);
         struct kv *kv = keyspace->partitions[keyspace_partition(keyspace, key)];
-        const struct kv_entry *entry = kv_find(kv, key, kv_hash(kv, key), run->node->shard.now_ms);
-        out->values[i].exists = entry != NULL;
-        if (entry != NULL) {
+        const struct kv_entry *entry = kv_peek_head(kv, key, kv_hash(kv, key));
+        struct kv_entry *read = NULL;
+        if (entry != NULL && kv_entry_is_stub(entry)) {
+            entry = read = tiering_read(run->node, kv, entry);
+        }
+        out->values[i].exists = entry != NULL && !kv_entry_is_gone(entry, run->node->shard.now_ms);
+        if (out->values[i].exists) {
             struct kv_scratch scratch;
             value_set(&out->values[i], kv_entry_value(entry, &scratch), kv_entry_expire_ms(entry));
+        }
+        if (read != NULL) {
+            kv_entry_free(read);
         }
     }
 }
@@ -797,8 +814,7 @@ static void lose_the_end(struct run *run)
     struct truth truth = truth_draw(run);
     cut(run, &truth);
     char error[512] = "";
-    int status = node_start(run->node, &run->config, run->io, NULL, error, sizeof(error));
-    run->has_node = true;
+    int status = node_begin(run, error, sizeof(error));
     (void)snprintf(run->detail, sizeof(run->detail),
                    "%s cut at %" PRIu64 ": from record %" PRIu64 " on; durable %" PRIu64
                    ", seconds before %" PRIu64 "; %.200s",
@@ -813,15 +829,29 @@ static void lose_the_end(struct run *run)
         node_drop(run);
         run->io = sim_node_boot(run->machine);
         run->config.recover = RECOVER_SALVAGE;
-        if (node_start(run->node, &run->config, run->io, NULL, error, sizeof(error)) < 0) {
+        if (node_begin(run, error, sizeof(error)) < 0) {
             fail(run, "the node does not go on with what is left");
         }
-        run->has_node = true;
+    }
+}
+
+/* Seeds that once failed; run when none are named.  They stay the lives they were. */
+static const uint64_t found_seeds[] = { 835, 1078 };
+
+static void plan_tiering(struct run *run)
+{
+    bool is_drawn = tiering_is_drawn(run->seed);
+    for (size_t i = 0; i < ARRAY_COUNT(found_seeds); i++) {
+        is_drawn &= found_seeds[i] != run->seed;
+    }
+    if (is_drawn) {
+        struct tiering_options sizes = { .room_bytes = 64 << 10, .unsaved_bytes = 4 << 10 };
+        tiering_begin(&run->tiering, run->seed, sizes);
     }
 }
 
 /* One seed; *out_hash is the fingerprint of everything that happened. */
-static bool run_seed(uint64_t seed, uint64_t *out_hash)
+static bool run_seed(uint64_t seed, struct tiering_counts *sum, uint64_t *out_hash)
 {
     struct run *run = mem_zalloc(sizeof(*run));
     run->seed = seed;
@@ -831,6 +861,7 @@ static bool run_seed(uint64_t seed, uint64_t *out_hash)
     run->world = sim_world_new(seed, &calm);
     run->machine = sim_node_new(run->world, "node1");
     configure(run);
+    plan_tiering(run);
     for (uint32_t i = 0; i < CLIENTS; i++) {
         run->clients[i].number = i;
     }
@@ -857,6 +888,7 @@ static bool run_seed(uint64_t seed, uint64_t *out_hash)
                seed, (int)run->config.appendfsync, run->failure, run->detail, seed);
     }
     bool ok = run->failure == NULL;
+    tiering_counts_add(sum, &run->tiering.counts);
     *out_hash = sim_trace_hash(run->world);
     if (run->has_node && sim_node_is_up(run->machine)) {
         sim_node_crash(run->machine, false);
@@ -875,9 +907,6 @@ static bool run_seed(uint64_t seed, uint64_t *out_hash)
     return ok;
 }
 
-/* Seeds that once failed; run when none are named. */
-static const uint64_t found_seeds[] = { 835, 1078 };
-
 int main(int argc, char **argv)
 {
     uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 10) : 1;
@@ -885,22 +914,24 @@ int main(int argc, char **argv)
     uint64_t passed = 0;
     uint64_t failed = 0;
     uint64_t hash = 0;
+    struct tiering_counts tiering = { 0 };
     for (size_t i = 0; first == 1 && count > 1 && i < ARRAY_COUNT(found_seeds); i++) {
-        *(run_seed(found_seeds[i], &hash) ? &passed : &failed) += 1;
+        *(run_seed(found_seeds[i], &tiering, &hash) ? &passed : &failed) += 1;
     }
     for (uint64_t seed = first; seed < first + count && failed < 5; seed++) {
-        *(run_seed(seed, &hash) ? &passed : &failed) += 1;
+        *(run_seed(seed, &tiering, &hash) ? &passed : &failed) += 1;
         (void)fflush(stdout);
         if (isatty(STDERR_FILENO) && seed % 100 == 0) {
             (void)fprintf(stderr, "\r%" PRIu64 " of %" PRIu64 " seeds", seed - first + 1, count);
         }
     }
     uint64_t again = 0;
-    (void)run_seed(first + count - 1, &again);
+    (void)run_seed(first + count - 1, &(struct tiering_counts){ 0 }, &again);
     if (failed == 0 && again != hash) {
         printf("FAIL seed %" PRIu64 " gave two different runs\n", first + count - 1);
         failed++;
     }
+    failed += !tiering_report(&tiering);
     printf("crash_sim: %" PRIu64 " passed, %" PRIu64 " failed\n", passed, failed);
     return failed > 0;
 }

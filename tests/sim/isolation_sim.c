@@ -236,14 +236,21 @@ static void consumer_check(struct iso *iso, struct consumer *consumer)
     }
 }
 
-/* NULL: this life has none.  The kept seeds stay the lives they were. */
+/* They stay the lives they were. */
+static bool is_kept(uint64_t seed)
+{
+    bool found = false;
+    for (size_t i = 0; i < ARRAY_COUNT(kept_seeds); i++) {
+        found |= kept_seeds[i] == seed;
+    }
+    return found;
+}
+
+/* NULL: this life has none. */
 static struct consumer *consumer_draw(struct iso *iso)
 {
     bool has_one = consumer_is_drawn(iso->seed + 4); /* spares the seeds that kill mutants */
-    for (size_t i = 0; i < ARRAY_COUNT(kept_seeds); i++) {
-        has_one &= kept_seeds[i] != iso->seed || iso->seed >= KEPT_WITH_CONSUMERS;
-    }
-    if (!has_one) {
+    if (!has_one || (is_kept(iso->seed) && iso->seed < KEPT_WITH_CONSUMERS)) {
         return NULL;
     }
     struct consumer_options options = { .stalls = true,
@@ -288,6 +295,7 @@ static void live(struct iso *iso)
 struct totals {
     struct known known;
     uint64_t batches;
+    struct tiering_counts tiering;
 };
 
 /* A life, and the hash of everything that happened in it. */
@@ -318,7 +326,14 @@ static bool life_passes(uint64_t seed, bool is_traced, struct totals *totals,
     iso->world = sim_world_new(seed, &options);
     prng_init(&iso->prng, seed);
     iso_plan_draw(iso);
+    if (tiering_is_drawn(seed) && !is_kept(seed)) {
+        struct tiering_options sizes = { .room_bytes = 64 << 10,
+                                         .unsaved_bytes = 64 << 10,
+                                         .has_own_heaps = true };
+        tiering_begin(&iso->tiering, seed, sizes);
+    }
     live(iso);
+    tiering_counts_add(&totals->tiering, &iso->tiering.counts);
     totals->batches += iso->batches;
 
     bool has_passed = iso->failed == 0;
@@ -379,6 +394,7 @@ int main(int argc, char **argv)
         printf("FAIL seed %" PRIu64 " gave two different runs\n", last.seed);
         failed += 1;
     }
+    failed += !tiering_report(&totals.tiering);
     failed += known_report(&totals.known, "ISOLATION_", is_standard);
     printf("isolation_sim: %" PRIu64 " passed, %" PRIu64 " failed\n", passed, failed);
     return failed > 0;

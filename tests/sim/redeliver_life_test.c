@@ -8,6 +8,7 @@
 #include "several.h"
 
 #include "base/thresholds.h"
+#include "tiering.h"
 
 enum {
     WORKERS = 12,
@@ -37,6 +38,7 @@ struct client {
 struct life {
     struct several nodes;
     struct prng prng;
+    struct tiering tiering;
     struct client workers[WORKERS], producer;
     uint64_t now_ms;
     uint64_t failed_ms, healed_ms; /* of the last failure; 0: there was none */
@@ -154,9 +156,26 @@ static void worker_step(struct life *life, uint32_t nth)
 
 /* ── the world ───────────────────────────────────────────────────────────────────────────────── */
 
-static void boot(struct machine *machine)
+static uint32_t place_of(const struct life *life, const struct machine *machine)
+{
+    uint32_t number = 0;
+    while (life->nodes.machines[number] != machine) {
+        number++;
+    }
+    return number;
+}
+
+static bool goes_on(struct life *life, const struct machine *machine)
+{
+    tiering_turn(&life->tiering, place_of(life, machine), machine->minidb,
+                 (struct tiering_harm){ 0 });
+    return node_run_once(machine->minidb) > 0;
+}
+
+static void boot(struct life *life, struct machine *machine)
 {
     char error[512] = "";
+    tiering_boot(&life->tiering, place_of(life, machine), &machine->config);
     machine->io = sim_node_boot(machine->node);
     CHECK_EQ(node_start(machine->minidb, &machine->config, machine->io, machine->log, error,
                         sizeof(error)),
@@ -180,12 +199,12 @@ static void run_ms(struct life *life, uint64_t ms)
             for (uint32_t i = 0; machine == NULL && i < WORKERS; i++) {
                 client_read(life, &life->workers[i], take_jobs);
             }
-            if (machine != NULL && node_run_once(machine->minidb) <= 0) {
+            if (machine != NULL && !goes_on(life, machine)) {
                 sim_client_close(machine->client);
                 node_deinit(machine->minidb);
                 sim_node_crash(machine->node, /* power_loss= */ false);
                 io_free(machine->io);
-                boot(machine);
+                boot(life, machine);
             }
         }
     }
@@ -229,8 +248,8 @@ static void join(struct life *life)
     for (size_t i = 0; i < ARRAY_COUNT(options); i += 2) {
         option(machine, options[i], options[i + 1]);
     }
-    boot(machine);
     life->nodes.machines[life->nodes.count++] = machine;
+    boot(life, machine);
 }
 
 static void crash(struct life *life, struct machine *machine)
@@ -251,7 +270,7 @@ static void fail(struct life *life)
     for (uint32_t i = 0; kind < 2 && i < life->nodes.count; i++) {
         if (kind == 0 || life->nodes.machines[i] == victim) {
             crash(life, life->nodes.machines[i]);
-            boot(life->nodes.machines[i]);
+            boot(life, life->nodes.machines[i]);
         }
     }
     if (kind == 2) {
@@ -284,7 +303,7 @@ static void check_all_handed_out(struct life *life)
 }
 
 /* Returns how many jobs were put back and handed out again. */
-static uint32_t live(uint64_t seed, bool is_alone)
+static uint32_t live(uint64_t seed, bool is_alone, bool is_tiered)
 {
     struct life *life = mem_zalloc(sizeof(*life));
     prng_init(&life->prng, seed);
@@ -299,6 +318,10 @@ static uint32_t live(uint64_t seed, bool is_alone)
         CHECK(
             begins(ASK(life->nodes.first, "CONFIG", "SET", "CLUSTER", "redeliver", "q:*"), "+OK"));
         wait_ms(&life->nodes, 100);
+    }
+    if (is_tiered) {
+        struct tiering_options sizes = { .room_bytes = 2 << 10, .unsaved_bytes = 16 << 10 };
+        tiering_begin(&life->tiering, seed, sizes);
     }
     life->now_ms = 2 * UNSETTLED_MS;
     life->is_pushing = true;
@@ -320,6 +343,7 @@ static uint32_t live(uint64_t seed, bool is_alone)
     }
     check_all_handed_out(life);
     CHECK(life->handed_out > 3000);
+    CHECK(!is_tiered || life->tiering.counts.loads > 0);
     uint32_t twice = life->twice;
     for (uint32_t i = 0; i < WORKERS; i++) {
         client_drop(&life->workers[i]);
@@ -333,13 +357,13 @@ static uint32_t live(uint64_t seed, bool is_alone)
 TEST(no_job_is_lost_and_none_runs_twice_without_a_failure)
 {
     const char *lives = getenv("SIM_LIVES");
-    uint32_t twice = live(1, /* is_alone= */ true);
+    uint32_t twice = live(1, /* is_alone= */ true, /* is_tiered= */ false);
     for (uint64_t seed = 1; seed <= (lives != NULL ? strtoull(lives, NULL, 10) : 2); seed++) {
         if (lives != NULL) {
             printf("seed %" PRIu64 "\n", seed);
         }
         thresholds.travel_cost = seed % 4 < 2 ? 16 : 1 << 20;
-        twice += live(seed, /* is_alone= */ false);
+        twice += live(seed, /* is_alone= */ false, /* is_tiered= */ (seed + seed / 4) % 2 == 0);
     }
     CHECK(twice > 0);
 }

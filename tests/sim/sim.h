@@ -33,6 +33,7 @@
 #include "judge/linearizability.h"
 #include "machine/io_sim.h"
 #include "node/node.h"
+#include "tiering.h"
 
 struct checks;
 struct log_field;
@@ -48,6 +49,7 @@ enum {
     SIM_GROUPS = SIM_PARTITIONS + 1, /* here a partition stands for the group that owns it */
     SIM_GROUP_META = SIM_PARTITIONS, /* the last one */
     SIM_POINTS_MAX = 80,
+    SIM_COLD_DIGESTS = 4096,
 };
 
 static const uint64_t SIM_MS = 1000000;
@@ -471,6 +473,10 @@ struct sim {
     uint32_t transfers;        /* that it has carried out */
     struct sim_search *search; /* NULL: none */
     uint32_t searches;         /* that were answered and judged among the faults */
+    struct tiering tiering;
+    struct sim_cold_digest {
+        uint64_t stub, value;
+    } cold_digests[SIM_COLD_DIGESTS]; /* sim_probe.c: of values that it has read from disk */
     uint64_t next_fault_ns;
     uint32_t faults_done[FAULT_KINDS];
     struct sim_history history;

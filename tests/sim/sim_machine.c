@@ -290,6 +290,7 @@ void sim_machine_start(struct sim_machine *machine)
         may_fail = true;
     }
     machine->starts += 1;
+    tiering_boot(&sim->tiering, machine->number, &machine->config);
     int status = node_start(machine->node, &machine->config, machine->io, machine->log, error,
                             sizeof(error));
     machine->has_node = true;
@@ -328,8 +329,18 @@ void sim_machine_start(struct sim_machine *machine)
     sim_machine_reap(machine);
 }
 
+static struct tiering_harm harm_of(const struct sim_machine *machine)
+{
+    const struct sim *sim = machine->sim;
+    return (struct tiering_harm){
+        .memory = machine->bad_memory,
+        .may_misread = has_bad_disk(machine) || sim->are_files_bad || machine->bad_memory != 0,
+    };
+}
+
 void sim_machine_turn(struct sim_machine *machine)
 {
+    tiering_turn(&machine->sim->tiering, machine->number, machine->node, harm_of(machine));
     int status = node_run_once(machine->node);
     if (!sim_node_is_up(machine->machine)) {
         machine->lost_power = true; /* perhaps: the plan of the crash knew */

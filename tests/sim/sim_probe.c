@@ -7,6 +7,7 @@
 #include "cluster/raft/confchange.h"
 #include "cluster/raft/raft_internal.h"
 #include "replication/consensus.h"
+#include "storage/kv/kv_stub.h"
 #include "storage/values/items.h"
 
 static const struct replica *replica_of(const struct sim_machine *machine, uint32_t group)
@@ -175,10 +176,29 @@ static uint64_t value_digest(const struct kv_entry *entry)
     return digest;
 }
 
+/* The same of a stub's value, which is read once.  False: it cannot be. */
+static bool cold_digest(const struct sim_machine *machine, const struct kv *kv,
+                        const struct kv_entry *stub, uint64_t *out)
+{
+    uint64_t name = mix(hash_key(kv_entry_key(stub), 1), kv_entry_version(stub));
+    name = mix(name, kv_stub_of(stub).contents);
+    struct sim_cold_digest *known = &machine->sim->cold_digests[name % SIM_COLD_DIGESTS];
+    if (known->stub != name) {
+        struct kv_entry *entry = tiering_read(machine->node, kv, stub);
+        if (entry == NULL) {
+            return false;
+        }
+        *known = (struct sim_cold_digest){ name, value_digest(entry) };
+        kv_entry_free(entry);
+    }
+    *out = known->value;
+    return true;
+}
+
 uint64_t probe_digest(const struct sim_machine *machine, uint32_t group)
 {
     if (group == SIM_GROUP_META) {
-        return members_digest(&machine->node->cluster.members);
+        return members_digest(&machine->node->cluster.members) | 1;
     }
     const struct kv *kv = machine->node->shard.keyspace.partitions[group];
     const struct kv_entry *entries[KV_SCAN_SLACK + 64];
@@ -187,11 +207,16 @@ uint64_t probe_digest(const struct sim_machine *machine, uint32_t group)
     do {
         uint32_t count = kv_scan(kv, &position, 64, entries, KV_SCAN_SLACK + 64);
         for (uint32_t i = 0; i < count; i++) {
-            uint64_t hash = hash_key(kv_entry_key(entries[i]), 1);
-            hash = mix(hash, value_digest(entries[i]));
+            uint64_t value = 0;
+            if (!kv_entry_is_stub(entries[i])) {
+                value = value_digest(entries[i]);
+            } else if (!cold_digest(machine, kv, entries[i], &value)) {
+                return 0;
+            }
+            uint64_t hash = mix(hash_key(kv_entry_key(entries[i]), 1), value);
             hash = mix(hash, kv_entry_expire_ms(entries[i]));
             digest += mix(hash, kv_entry_version(entries[i])); /* in any order */
         }
     } while (position != 0);
-    return mix(digest, sessions_digest(&machine->node->shard.sessions[group]));
+    return mix(digest, sessions_digest(&machine->node->shard.sessions[group])) | 1;
 }

@@ -31,7 +31,8 @@ uint64_t probe_fingerprint(const struct sim_machine *machine, uint32_t group);
 /* The encoded entry; false when its bytes are not in memory any more. */
 bool probe_entry(const struct sim_machine *machine, uint32_t group, uint64_t index,
                  struct slice *out);
-/* Digest of the group's state machine as it stands (keys, versions, expiries, sessions). */
+/* Digest of the group's state machine as it stands (keys, versions, expiries, sessions).  0: a cold
+ * value cannot be read. */
 uint64_t probe_digest(const struct sim_machine *machine, uint32_t group);
 /* The newest configuration that the replica knows to be committed. */
 const struct raft_config *probe_config(const struct probe *probe);

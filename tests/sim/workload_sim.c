@@ -16,7 +16,7 @@
  *   I47  time stands still within a request
  *   I48  a subscriber gets each message once, in its publisher's order
  *   I49  a caching client is told of each key that changes
- *   I50 to I54 are those of consumer/consumer.h
+ *   I50 to I54 are those of consumer/consumer.h, I57 is that of tiering.h
  *
  * A round is not judged if the search gives up.  A run of a hundred lives or more fails if it gives
  * up often, or if a command has never succeeded.
@@ -180,6 +180,7 @@ int main(int argc, char **argv)
             failed += !live((i + 1) * (uint64_t)FOCUS_SEEDS + n, is_traced, &totals);
         }
     }
+    failed += !tiering_report(&totals.tiering);
     printf("%" PRIu64 " calls in %" PRIu64 " requests and %" PRIu64 " rounds, of which %" PRIu64
            " were given up\nworkload_sim: %u passed, %u failed\n",
            totals.calls, totals.queries, totals.rounds, totals.rounds_given_up, passed, failed);

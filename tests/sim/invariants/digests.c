@@ -73,7 +73,10 @@ void check_digests_turn(struct check_digests *check, const struct sim_machine *m
                (capacity - known->capacity) * sizeof(*known->digests));
         known->capacity = capacity;
     }
-    uint64_t digest = probe_digest(machine, group) | 1;
+    uint64_t digest = probe_digest(machine, group);
+    if (digest == 0) {
+        return; /* I57 asks whether its disk is bad */
+    }
     if (known->digests[probe->touched] == 0) {
         known->digests[probe->touched] = digest;
     } else if (known->digests[probe->touched] != digest) {

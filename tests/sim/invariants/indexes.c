@@ -10,6 +10,7 @@
 #include "search/index/run.h"
 #include "search/query/request.h"
 #include "sim_search.h"
+#include "storage/kv/kv_entry.h"
 
 #include <stdlib.h>
 
@@ -41,24 +42,41 @@ static bool note_number(void *context, struct slice value)
     return true;
 }
 
-static void scan_partition(struct scan *scan, const struct kv *kv)
+/* False: its value is cold, and cannot be read. */
+static bool scan_entry(struct scan *scan, const struct kv *kv, const struct kv_entry *entry)
 {
     const struct search_schema *schema = scan->index->schema;
+    struct kv_entry *read = NULL;
+    if (kv_entry_is_stub(entry) &&
+        (entry = read = tiering_read(scan->machine->node, kv, entry)) == NULL) {
+        return false;
+    }
+    struct search_record record;
+    if (record_open(&record, schema, entry, scan->now_ms)) {
+        (void)record_values(&record, &schema->fields[0], NULL, note_number,
+                            &scan->numbers[key_number(kv_entry_key(entry))]);
+        record_close(&record);
+        scan->count++;
+    }
+    if (read != NULL) {
+        kv_entry_free(read);
+    }
+    return true;
+}
+
+static bool scan_partition(struct scan *scan, const struct kv *kv)
+{
     const struct kv_entry *entries[64 + KV_SCAN_SLACK];
     uint64_t position = 0;
     do {
         uint32_t count = kv_scan(kv, &position, 64, entries, ARRAY_COUNT(entries));
         for (uint32_t i = 0; i < count; i++) {
-            struct slice key = kv_entry_key(entries[i]);
-            struct search_record record;
-            if (slice_begins(key, "{s") && record_open(&record, schema, entries[i], scan->now_ms)) {
-                (void)record_values(&record, &schema->fields[0], NULL, note_number,
-                                    &scan->numbers[key_number(key)]);
-                record_close(&record);
-                scan->count++;
+            if (slice_begins(kv_entry_key(entries[i]), "{s") && !scan_entry(scan, kv, entries[i])) {
+                return false;
             }
         }
     } while (position != 0);
+    return true;
 }
 
 static void compare(const struct scan *scan, const struct sim_query *query)
@@ -110,7 +128,9 @@ static void check_index(const struct sim_machine *machine, struct local_index *i
             local_index_state(index, local_index_ticket(index), partition, 1, scan.now_ms);
         if (state == INDEX_READY) {
             index_partitions_add(&scan.ready, partition);
-            scan_partition(&scan, shard->keyspace.partitions[partition]);
+            if (!scan_partition(&scan, shard->keyspace.partitions[partition])) {
+                return; /* I57 asks whether its disk is bad */
+            }
         } else if (is_at_rest) {
             sim_fail(machine->sim, invariant, "node%u: partition %u stays in state %d",
                      machine->number + 1, partition, (int)state);

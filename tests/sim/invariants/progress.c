@@ -109,7 +109,7 @@ static bool is_in_order(const struct sim *sim, const struct sim_machine *machine
                        name, group, probe.applied, probe.last, leader->applied);
         return false;
     }
-    if (probe.touched == UINT64_MAX || probe_digest(machine, group) != digest) {
+    if (probe.touched == UINT64_MAX || digest == 0 || probe_digest(machine, group) != digest) {
         (void)snprintf(out_why, why_size, "%s, group %u: another state", name, group);
         return false;
     }

@@ -18,6 +18,7 @@
 #include "config/config.h"
 #include "known.h"
 #include "machine/io_sim.h"
+#include "tiering.h"
 
 enum {
     ISO_PORT = 7001,
@@ -222,6 +223,7 @@ struct iso {
     struct known *known;
     struct prng prng;
     struct iso_plan plan;
+    struct tiering tiering;
     struct sim_world *world;
     struct iso_node nodes[ISO_NODES_MAX];
     struct iso_tag tags[ISO_TAGS];

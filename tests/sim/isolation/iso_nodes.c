@@ -42,6 +42,7 @@ static void node_turn(struct iso *iso, struct iso_node *node)
 {
     uint32_t number = (uint32_t)(node - iso->nodes);
     (void)iso_charge(&node->account);
+    tiering_turn(&iso->tiering, number, node->node, (struct tiering_harm){ 0 });
     int status = node_run_once(node->node);
     (void)iso_charge(NULL);
     if (status <= 0) {
@@ -218,6 +219,7 @@ static void node_add(struct iso *iso, uint32_t number)
     node->machine = sim_node_new(iso->world, name);
     sim_node_owner_set(node->machine, node);
     configure(&iso->plan, node, number);
+    tiering_boot(&iso->tiering, number, &node->config);
     struct log_options options = { .fd = -1, .tap = on_log_event, .tap_owner = node };
     int status = log_open(&options, &node->log);
     ASSERT(status == 0);

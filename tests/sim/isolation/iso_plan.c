@@ -200,8 +200,8 @@ void iso_plan_print(const struct iso *iso)
     printf("seed %" PRIu64 " (%s); %u nodes, %u groups%s; %s, %s", iso->seed, plan->trouble->name,
            plan->nodes, plan->groups, plan->is_ordered ? ", ordered" : "", limits[plan->limits],
            plan->policy);
-    printf("%s%s%s", plan->has_leases ? ", leases" : "",
-           (plan->steps & ISO_SCRIPTS) != 0 ? ", scripts" : "",
+    printf("%s%s%s%s", iso->tiering.is_on ? ", values on disk" : "",
+           plan->has_leases ? ", leases" : "", (plan->steps & ISO_SCRIPTS) != 0 ? ", scripts" : "",
            iso_has(plan->steps, ISO_SHARED_KEY) ? ", a shared key" : "");
     if (plan->connections > 0) {
         printf("; %u at node%u (%s), %s", plan->connections, iso->culprit_node + 1, role,

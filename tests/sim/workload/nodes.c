@@ -12,6 +12,7 @@ struct nodes {
     struct life *life;
     struct many *many;
     struct consumer *consumer; /* NULL: none */
+    struct tiering tiering;
     char groups[12], timeout_ms[12];
     const char *options[16];
     uint32_t losses; /* of the consumer, before this round */
@@ -29,11 +30,22 @@ uint64_t nodes_now_ns(const struct nodes *nodes)
     return sim_world_now_ns(nodes->many->world);
 }
 
+static uint32_t place_of(const struct nodes *nodes, const struct machine *machine)
+{
+    uint32_t number = 0;
+    while (nodes->many->machines[number] != machine) {
+        number++;
+    }
+    return number;
+}
+
 bool nodes_step(struct nodes *nodes, uint64_t until_ns)
 {
     for (struct sim_turn turn; sim_world_step(nodes->many->world, until_ns, &turn);) {
         if (turn.node != NULL) {
             const struct machine *machine = sim_node_owner(turn.node);
+            tiering_turn(&nodes->tiering, place_of(nodes, machine), machine->minidb,
+                         (struct tiering_harm){ 0 });
             bool goes_on = node_run_once(machine->minidb) > 0;
             ASSERT(goes_on);
         } else if (sim_client_owner(turn.client) != NULL) {
@@ -270,6 +282,7 @@ void nodes_heal(struct nodes *nodes)
     sim_net_heal(nodes->many->world);
     for (uint32_t i = 0; i < nodes->many->count; i++) {
         if (nodes->many->is_down[i]) {
+            tiering_boot(&nodes->tiering, i, &nodes->many->machines[i]->config);
             many_boot(nodes->many, i);
         }
     }
@@ -346,6 +359,12 @@ struct nodes *nodes_new(struct life *life)
                               "notify-keyspace-events",
                               plan->has_events ? "KEAnoc" : "" };
     memcpy(nodes->options, options, sizeof(options));
+    if (tiering_is_drawn(life->seed)) {
+        struct tiering_options sizes = { .room_bytes = 1024 + 4 * plan->padding_bytes,
+                                         .unsaved_bytes = 256 + plan->padding_bytes };
+        tiering_begin(&nodes->tiering, life->seed, sizes);
+        life->plan.thresholds.cold_bytes = thresholds.cold_bytes; /* the model puts them back */
+    }
     nodes->many = many_start(life->seed, plan->nodes, nodes->options);
     sim_world_options(nodes->many->world)->latency_mean_ns = plan->latency_us * UINT64_C(1000);
     life->groups = plan->groups;
@@ -367,6 +386,7 @@ void nodes_free(struct nodes *nodes)
         life_fail(nodes->life, "starts", "see above");
         test_failures = 0;
     }
+    tiering_counts_add(&nodes->life->totals->tiering, &nodes->tiering.counts);
     consumer_free(nodes->consumer);
     many_free(nodes->many);
     mem_free(nodes);

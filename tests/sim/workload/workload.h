@@ -18,6 +18,7 @@
 #include "base/thresholds.h"
 #include "command/command.h"
 #include "services/table.h"
+#include "tiering.h"
 #include "workload/value.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -56,6 +57,7 @@ struct plan {
 struct totals {
     uint64_t rounds, rounds_given_up, queries, calls;
     uint64_t succeeded[ROWS_MAX]; /* by row: replies that were no error */
+    struct tiering_counts tiering;
 };
 
 struct life {
