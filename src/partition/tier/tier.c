@@ -345,12 +345,13 @@ bool tier_step(struct tier *tier)
     return judge(tier);
 }
 
+/* What was loaded since the step is no reason for a turn: a read that waits may run in each, and
+ * would load it again. */
 bool tier_has_work(const struct tier *tier)
 {
-    return UNLIKELY(tier != NULL) && (tier->reads.has_news || tier->is_count_due ||
-                                      !tier->counts.values.is_counted || may_drain(tier) ||
-                                      (excess_of(tier) > 0 && !tier->unloader.is_overdrawn &&
-                                       unloader_may_find(&tier->unloader)));
+    return UNLIKELY(tier != NULL) &&
+           (tier->reads.has_news || tier->is_count_due || !tier->counts.values.is_counted ||
+            may_drain(tier) || tier->unloader.has_more);
 }
 
 /* ── snapshots ───────────────────────────────────────────────────────────────────────────────── */

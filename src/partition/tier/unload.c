@@ -140,7 +140,7 @@ static bool is_awaited(struct unloader *unloader)
 
 /* ── the hand ────────────────────────────────────────────────────────────────────────────────── */
 
-bool unloader_may_find(const struct unloader *unloader)
+static bool hand_may_find(const struct unloader *unloader)
 {
     return unloader->passed_in_vain < REVOLUTIONS * unloader->shard->keyspace.count;
 }
@@ -177,21 +177,20 @@ uint64_t unloader_step(struct unloader *unloader, uint64_t room, uint64_t excess
         ghosts_fit(unloader, room);
     }
     uint64_t overdraft = max_u64(room / 2, OVERDRAFT_BYTES_MIN);
-    unloader->is_overdrawn = false;
     while (freed < excess && looked < STEP_ENTRIES) {
         if (excess - freed <= overdraft && is_awaited(unloader)) {
-            unloader->is_overdrawn = true;
             break;
         }
         if (unloader->queue_bytes > room / QUEUE_SHARE_MIN) {
             freed += unload_first(unloader);
             looked += QUEUE_ENTRY_COST;
-        } else if (unloader_may_find(unloader)) {
+        } else if (hand_may_find(unloader)) {
             freed += hand_move(unloader, &looked);
         } else {
             break;
         }
     }
+    unloader->has_more = freed < excess && looked >= STEP_ENTRIES;
     uint64_t most = room >> 56 == 0 ? room / QUEUE_SHARE : 0; /* without a limit nothing leaves */
     while (freed >= excess && unloader->queue_bytes > most && !is_awaited(unloader)) {
         (void)queue_take(unloader);

@@ -32,7 +32,7 @@ struct unloader {
     size_t ghosts_count;
     uint64_t returns; /* values that came again while they were remembered */
     uint64_t awaited_until_ms;
-    bool is_overdrawn; /* the last step has left an excess for that reason */
+    bool has_more; /* the last step has run out of time */
 
     uint32_t partition; /* of the hand */
     uint64_t position;
@@ -44,8 +44,7 @@ void unloader_note_load(struct unloader *unloader, struct cold_key key, uint64_t
                         uint32_t ticket);
 /* Frees about `excess` bytes, in a bounded time; returns how many. */
 uint64_t unloader_step(struct unloader *unloader, uint64_t room, uint64_t excess);
-/* False: the hand has found nothing, and rests until unloader_wake. */
-bool unloader_may_find(const struct unloader *unloader);
+/* A hand that has found nothing rests until this. */
 void unloader_wake(struct unloader *unloader);
 /* All that can leave, however long that takes. */
 void unloader_take_all(struct unloader *unloader);
