@@ -240,8 +240,10 @@ static bool judge(struct tier *tier)
     tier->is_stuck = tier->is_on && failing > 6 * eighth;
     /* A log that is full has room for little more than the deletions that end this. */
     bool is_log_full = aof_is_full(tier->shard->aof) && !MUTANT(MUT_FULL_FOLLOWER_STAYS_BEHIND);
+    /* A partition with a damaged value gets no file before it is mended, which needs its log. */
+    uint64_t savable = minus(unsaved, tier->counts.failing_bytes);
     tier->shard->consensus->takes_no_entries =
-        unsaved > 9 * eighth && !is_log_full && !MUTANT(MUT_FOLLOWER_OUTRUNS_SNAPSHOTS);
+        savable > 9 * eighth && !is_log_full && !MUTANT(MUT_FOLLOWER_OUTRUNS_SNAPSHOTS);
     return has_held && !tier_holds_writes(tier);
 }
 
