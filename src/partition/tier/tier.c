@@ -20,9 +20,10 @@ enum {
     START_SHARE = 4,     /* of the memory, for values from files; the log brings more */
     ARRIVING_SHARE = 4,  /* of the free room, for partitions that other nodes send */
     UNSAVED_BYTES_MIN = 1 << 20,
-    COUNT_ENTRIES = 2048,      /* in one turn */
-    DRAIN_ENTRIES = 256,       /* likewise */
-    RETRY_MS = 2000,           /* after a snapshot that has failed */
+    COUNT_ENTRIES = 2048, /* in one turn */
+    DRAIN_ENTRIES = 256,  /* likewise */
+    RETRY_MS = 2000,      /* after a snapshot that has failed */
+    SLOW_READ_MS = 100,
     FILE_COST_BYTES = 1 << 20, /* to sync a file takes as long as to write so much */
 };
 
@@ -310,16 +311,33 @@ static void drain(struct tier *tier)
 
 /* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
 
+/* True once in a while, for as long as the disk is slow. */
+static bool time_reads(struct tier *tier)
+{
+    if (tier->shard->timer_ms < tier->timed_ms + SLOW_READ_MS) {
+        return false;
+    }
+    uint64_t now_ns = io_clock_ns(tier->files.io);
+    tier->timed_ms = tier->shard->timer_ms;
+    tier->is_slow = false;
+    for (uint32_t i = 0; i < tier->reads.count; i++) {
+        uint64_t took_ns = now_ns - cold_read_began_ns(tier->reads.slots[i].read);
+        tier->is_slow |= took_ns / 1000000 >= SLOW_READ_MS;
+    }
+    return tier->is_slow;
+}
+
 bool tier_take_reads(struct tier *tier)
 {
     if (LIKELY(tier->reads.count == 0) && !tier->reads.has_news) {
+        tier->is_slow = false;
         return false;
     }
     bool has_news = cold_reads_step(&tier->reads);
     if (has_news) {
         log_ahead_sweep(&tier->ahead, tier->shard, &tier->reads);
     }
-    return has_news;
+    return time_reads(tier) || has_news;
 }
 
 bool tier_step(struct tier *tier)

@@ -66,6 +66,8 @@ struct tier {
     uint64_t saving_bytes;   /* unsaved ones that the file under way has ... */
     uint32_t saving_percent; /* ... and how far that is */
     bool wants_file, is_behind, is_stuck;
+    bool is_slow;      /* a read had been under way for long ... */
+    uint64_t timed_ms; /* ... when they were last looked at */
 
     struct {
         uint32_t partition, ticket;
@@ -90,7 +92,8 @@ uint64_t tier_spare_bytes(const struct tier *tier);
 
 /* A few times a second, with the allocator's count. */
 void tier_sample(struct tier *tier, uint64_t allocated);
-/* These two need shard->tier.  Each turn, behind its events.  True: some ticket is done. */
+/* These two need shard->tier.  Each turn, behind its events.  True: some ticket of cold_reads.h is
+ * done, or the disk is slow. */
 bool tier_take_reads(struct tier *tier);
 /* Each turn, where nobody points to an entry without a lock.  True: writes may go on again. */
 bool tier_step(struct tier *tier);
@@ -108,6 +111,12 @@ static inline bool tier_holds_writes(const struct tier *tier)
 static inline bool tier_refuses_writes(const struct tier *tier)
 {
     return UNLIKELY(tier != NULL) && tier->is_stuck;
+}
+
+/* What another node can answer should go there. */
+static inline bool tier_is_slow(const struct tier *tier)
+{
+    return UNLIKELY(tier != NULL) && tier->is_slow;
 }
 
 static inline bool tier_is_on(const struct tier *tier)

@@ -5,7 +5,7 @@
  * as a whole, and once: its values are read together.
  *
  * A write that another node leads goes there at once.  This node reads what it needs when the entry
- * arrives (partition/tier/log_ahead.h).
+ * arrives (partition/tier/log_ahead.h).  While its disk is slow, so do STRONG reads.
  */
 #include "request/front/front_internal.h"
 
@@ -70,11 +70,48 @@ static void add_wants(const struct shard *shard, const struct request *request, 
     }
 }
 
+static bool needs_own_disk(const struct dispatch *dispatch, const struct request *request)
+{
+    const struct shard *shard = dispatch->shard;
+    const struct command *command = request->command;
+    if (command == NULL || !command_arity_ok(command, request->argc)) {
+        return false;
+    }
+    bool reads_replica = (command->flags & COMMAND_WRITE) == 0 &&
+                         request_level(dispatch, request) != CONSISTENCY_STRONG;
+    struct key_walk walk = { 0 };
+    while (command_key_next(command, request->argc, request->argv, &walk)) {
+        struct slice key = request->argv[walk.at];
+        uint32_t partition = keyspace_partition(&shard->keyspace, key);
+        const struct kv *kv = shard->keyspace.partitions[partition];
+        if (kv_is_cold(kv, key, kv_hash(kv, key)) &&
+            (reads_replica || replica_is_leader(consensus_replica(shard->consensus, partition)))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool may_go_elsewhere(const struct dispatch *dispatch, const struct request *batch,
+                             uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (needs_own_disk(dispatch, &batch[i])) {
+            return false;
+        }
+    }
+    return true;
+}
+
 bool cold_holds(struct dispatch *dispatch, const struct request *batch, uint32_t count)
 {
     struct conn *conn = batch[0].conn;
     struct conn_order *order = &conn_info(conn)->order;
     struct tier *tier = dispatch->shard->tier;
+    if (tier_is_slow(tier) && may_go_elsewhere(dispatch, batch, count)) {
+        order->cold_ticket = 0;
+        return false;
+    }
     if (tier_is_read(tier, order->cold_ticket)) {
         struct buffer keys = { 0 };
         for (uint32_t i = order->cold_read; i < count; i++) {
@@ -98,15 +135,15 @@ bool cold_holds(struct dispatch *dispatch, const struct request *batch, uint32_t
     return true;
 }
 
-static bool has_values(struct conn *conn, void *context)
+static bool may_go_on(struct conn *conn, void *context)
 {
     uint32_t ticket = conn_info(conn)->order.cold_ticket;
-    return ticket != 0 && tier_is_read(context, ticket);
+    return ticket != 0 && (tier_is_read(context, ticket) || tier_is_slow(context));
 }
 
 void front_on_cold_reads(struct dispatch *dispatch)
 {
-    server_wake_if(dispatch->server, has_values, dispatch->shard->tier);
+    server_wake_if(dispatch->server, may_go_on, dispatch->shard->tier);
     queues_retry(dispatch);
     indexes_on_cold_reads(dispatch->shard->keyspace.indexes);
     if (dispatch->txns != NULL) {

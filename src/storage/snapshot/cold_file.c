@@ -92,6 +92,11 @@ bool cold_read_is_done(const struct cold_read *read)
     return read->is_done;
 }
 
+uint64_t cold_read_began_ns(const struct cold_read *read)
+{
+    return read->began_ns;
+}
+
 bool cold_read_is_of(const struct cold_read *read, const struct kv_file *file)
 {
     return &read->file->shared == file;

@@ -53,6 +53,7 @@ struct kv_file *cold_file_new(struct cold_files *files, uint32_t partition, int 
 /* Begins to read the page with this hash. */
 struct cold_read *cold_read_begin(struct kv_file *file, uint64_t hash);
 bool cold_read_is_done(const struct cold_read *read);
+uint64_t cold_read_began_ns(const struct cold_read *read);
 bool cold_read_is_of(const struct cold_read *read, const struct kv_file *file);
 uint64_t cold_read_bytes(const struct cold_read *read); /* of its buffer */
 /* Also while it is under way.  NULL is allowed. */

@@ -12,6 +12,7 @@
 #include "partition/memory/evict.h"
 #include "partition/noop_writes.h"
 #include "partition/settled.h"
+#include "partition/tier/tier.h"
 #include "request/common/common.h"
 #include "request/common/seen.h"
 #include "request/exec/forward/forward.h"
@@ -183,7 +184,8 @@ enum outcome local_reads_take(struct dispatch *dispatch, struct replica *replica
 bool local_reads_have_room(const struct dispatch *dispatch, struct replica *replica)
 {
     return needs_index(dispatch, replica) && is_fit(dispatch, replica) &&
-           dispatch->local_reads.count < LOCAL_READS_MAX;
+           dispatch->local_reads.count < LOCAL_READS_MAX &&
+           (!tier_is_slow(dispatch->shard->tier) || replica_is_leader(replica));
 }
 
 bool local_reads_fit(const struct dispatch *dispatch, struct replica *replica,

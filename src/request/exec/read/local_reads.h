@@ -8,6 +8,7 @@
  * Whatever is not plain goes to the leader as any request does (forward.h):
  *
  *   the replica    is incomplete, distrusted or halted, or does not get there within a heartbeat
+ *   the disk       is slow to bring cold values (partition/tier/tier.h)
  *   the leader     names no time: it wants to see which keys are used, or a partition is in dispute
  *   the key        may be changed by what is under way (partition/settled.h), or its memory is bad
  *
