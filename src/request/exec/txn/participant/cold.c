@@ -58,5 +58,9 @@ bool job_awaits_disk(struct participant *participant, struct job *job)
         job->has_asked_disk = true;
         job->cold_ticket = step_read_cold(participant, &job->step);
     }
-    return !tier_is_read(tier, job->cold_ticket);
+    if (tier_is_read(tier, job->cold_ticket)) {
+        return false;
+    }
+    job->since_ms = participant->shard->timer_ms; /* sent again, it would begin its reads anew */
+    return true;
 }
