@@ -25,7 +25,9 @@ COLD static const struct kv_entry *load(const struct command_ctx *ctx, struct sl
     struct cold_reads *reads = ctx->keyspace->cold_reads;
     if (ctx->version == 0 && ctx->reply != NULL && reads != NULL) {
         reads->spot_bytes += kv_entry_data_bytes(stub);
-        if (!room_has(ctx->keyspace, reads->spot_bytes, &reads->spot_assured)) {
+        if (reads->is_refusing ||
+            !room_has(ctx->keyspace, reads->spot_bytes, &reads->spot_assured)) {
+            reads->is_refusing = true;
             reads->refused_at = ++seals_broken;
             return NULL;
         }

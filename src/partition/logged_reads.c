@@ -4,9 +4,11 @@
 #include "partition/logged_reads.h"
 
 #include "base/text.h"
+#include "db/room.h"
 #include "network/protocol/reply_check.h"
 #include "partition/forecast.h"
 #include "partition/spoiled.h"
+#include "storage/snapshot/cold_reads.h"
 
 static const char lost_answer[] = "-" READ_LOST_ITS_PLACE "\r\n";
 
@@ -84,8 +86,13 @@ static void run_for_asker(struct shard *shard, const struct entry *entry,
         shard_reply_disputed(entry->group, reply);
     } else {
         struct read_moment moment = { entry->time_ms, prng_next(&shard->prng) };
+        uint64_t broken = seals_broken;
         shard_run_read_as_of(shard, read->command, read->argc, read->argv, (struct key_place){ 0 },
                              moment, &shard->delta, reply);
+        if (UNLIKELY(seals_broken != broken) && spoiled_error(&shard->keyspace) == room_lacking) {
+            seals_broken = broken; /* or the backlog would take its entry for damaged */
+            shard->keyspace.cold_reads->refused_at = 0;
+        }
     }
     answer_end(&shard->answers, asker, read->command);
 }

@@ -90,12 +90,23 @@ static void spoil_destinations(const struct command_ctx *ctx)
 const char spoiled_try_again[] = "TRYAGAIN a key is damaged in the memory of this node; other "
                                  "replicas mend it, or a restart does. Nothing was done";
 
+const char *spoiled_error(const struct keyspace *keyspace)
+{
+    if (keyspace->cold_reads != NULL && keyspace->cold_reads->refused_at == seals_broken) {
+        return room_lacking;
+    }
+    return kv_unread_at == seals_broken
+               ? "TRYAGAIN a value cannot be read from the disk of this node; other replicas mend "
+                 "it, or a restart does. Nothing was done"
+               : spoiled_try_again;
+}
+
 void spoiled_command(const struct command_ctx *ctx)
 {
     if (MUTANT(MUT_DAMAGE_SERVED)) {
         return;
     }
-    uint64_t broken = seals_broken;
+    const char *error = spoiled_error(ctx->keyspace);
     reply_retract(ctx->reply);
     if (ctx->version != 0) {
         (void)spoil(ctx, is_any);
@@ -104,21 +115,12 @@ void spoiled_command(const struct command_ctx *ctx)
                                 "key is damaged in the memory of this node");
         return;
     }
-    bool is_found = spoil(ctx, is_broken);
-    const struct cold_reads *reads = ctx->keyspace->cold_reads;
-    if (!is_found && reads != NULL && reads->refused_at == broken) {
-        reply_error(ctx->reply, room_lacking);
-        return;
-    }
-    if (!is_found && kv_unread_at == broken) {
-        reply_error(ctx->reply, "TRYAGAIN a value cannot be read from the disk of this node; other "
-                                "replicas mend it, or a restart does. Nothing was done");
-        return;
-    }
-    if (!is_found) {
+    if (spoil(ctx, is_broken)) {
+        error = spoiled_try_again;
+    } else if (error == spoiled_try_again) {
         (void)spoil(ctx, has_more_seals);
     }
-    reply_error(ctx->reply, spoiled_try_again);
+    reply_error(ctx->reply, error);
 }
 
 void spoiled_partition(struct shard *shard, uint32_t partition, uint64_t index)

@@ -19,6 +19,8 @@
 struct shard;
 
 extern const char spoiled_try_again[];
+/* For a read that has just counted a broken seal: that, or why it has not got a cold value. */
+const char *spoiled_error(const struct keyspace *keyspace);
 
 COLD void spoiled_command(const struct command_ctx *ctx);
 /* It could not apply the entry with this index. */

@@ -19,6 +19,7 @@ enum {
     ROOM_SHARE_MIN = 16, /* of the memory: so that writes go on, whatever else takes it */
     START_SHARE = 4,     /* of the memory, for values from files; the log brings more */
     ARRIVING_SHARE = 4,  /* of the free room, for partitions that other nodes send */
+    OVERDRAFT_SHARE = 8, /* of the memory: a container has that beside its limit */
     UNSAVED_BYTES_MIN = 1 << 20,
     COUNT_ENTRIES = 2048, /* in one turn */
     DRAIN_ENTRIES = 256,  /* likewise */
@@ -55,7 +56,7 @@ void tier_init(struct tier *tier, struct shard *shard, struct log *log)
         .unloader.shard = shard,
         .room_max = ROOM_ANY,
         .unsaved_min = UNSAVED_BYTES_MIN,
-        .retry_ms = mem_zalloc(shard->keyspace.count * sizeof(*tier->retry_ms)),
+        .failures = mem_zalloc(shard->keyspace.count * sizeof(*tier->failures)),
     };
     cold_reads_init(&tier->reads, &shard->keyspace);
 }
@@ -75,7 +76,7 @@ void tier_deinit(struct tier *tier)
     cold_reads_deinit(&tier->reads);
     log_ahead_deinit(&tier->ahead);
     unloader_deinit(&tier->unloader);
-    mem_free(tier->retry_ms);
+    mem_free(tier->failures);
 }
 
 /* While the node loads, its keyspace is not the one that is going to be served. */
@@ -148,8 +149,12 @@ static void count_partition(struct tier *tier, uint32_t partition, struct tier_c
     sum->values.is_counted &= own->is_counted;
     sum->staying_bytes += own->stub_bytes - own->cold_bytes - own->movable_bytes;
     sum->held_bytes += is_damaged ? own->unsaved_bytes : kv_tier_held_bytes(kv);
-    tier->retry_ms[partition] = is_damaged ? 0 : tier->retry_ms[partition]; /* it is replaced */
-    sum->failing_bytes += tier->retry_ms[partition] != 0 ? own->unsaved_bytes : 0;
+    struct file_failure *failure = &tier->failures[partition];
+    if (is_damaged) {
+        *failure = (struct file_failure){ 0 }; /* it is going to be replaced */
+    }
+    sum->failing_bytes += failure->retry_ms != 0 ? own->unsaved_bytes : 0;
+    sum->spoiled_bytes += failure->has_bad_value ? own->unsaved_bytes : 0;
 }
 
 /* Partitions get a tier here, and lose it. */
@@ -242,7 +247,7 @@ static bool judge(struct tier *tier)
     /* A log that is full has room for little more than the deletions that end this. */
     bool is_log_full = aof_is_full(tier->shard->aof) && !MUTANT(MUT_FULL_FOLLOWER_STAYS_BEHIND);
     /* A partition with a damaged value gets no file before it is mended, which needs its log. */
-    uint64_t savable = minus(unsaved, tier->counts.failing_bytes);
+    uint64_t savable = minus(unsaved, tier->counts.spoiled_bytes);
     tier->shard->consensus->takes_no_entries =
         savable > 9 * eighth && !is_log_full && !MUTANT(MUT_FOLLOWER_OUTRUNS_SNAPSHOTS);
     return has_held && !tier_holds_writes(tier);
@@ -354,8 +359,10 @@ bool tier_step(struct tier *tier)
         count(tier);
     }
     tier->reads.spot_bytes = tier->reads.spot_assured = 0;
+    tier->reads.is_refusing = false;
     tier->room_bytes = tier->is_on ? room_of(tier) : ROOM_ANY;
-    uint64_t freed = unloader_step(&tier->unloader, tier->room_bytes, excess_of(tier));
+    uint64_t freed = unloader_step(&tier->unloader, tier->room_bytes, excess_of(tier),
+                                   tier->memory_limit / OVERDRAFT_SHARE);
     tier->counts.values.movable_bytes = minus(tier->counts.values.movable_bytes, freed);
     tier->counts.memory_bytes = minus(tier->counts.memory_bytes, freed);
     if (UNLIKELY(may_drain(tier))) {
@@ -383,7 +390,7 @@ double tier_file_worth(const struct tier *tier, uint32_t partition)
     const struct kv *kv = shard->keyspace.partitions[partition];
     const struct kv_tier_stats *own = kv_tier_stats(kv);
     if (own == NULL || !own->is_counted || shard->groups[partition].is_damaged ||
-        shard->timer_ms < max_u64(tier->retry_ms[partition], tier->disk_retry_ms) ||
+        shard->timer_ms < max_u64(tier->failures[partition].retry_ms, tier->disk_retry_ms) ||
         aof_is_full(shard->aof)) {
         return 0;
     }
@@ -399,9 +406,16 @@ void tier_note_saving(struct tier *tier, uint32_t partition, uint32_t percent)
 
 void tier_note_saved(struct tier *tier, uint32_t partition, int error)
 {
-    uint64_t retry_ms = error != 0 ? tier->shard->timer_ms + RETRY_MS : 0;
-    tier->retry_ms[partition] = error == -EHWPOISON ? retry_ms : 0;
-    tier->disk_retry_ms = error == -EHWPOISON ? 0 : retry_ms;
+    /* After the disk's pause another partition is tried first: a smaller one may fit. */
+    uint64_t retry_ms = tier->shard->timer_ms + RETRY_MS;
+    bool has_bad_value = error == -EHWPOISON;
+    tier->failures[partition] = (struct file_failure){
+        .retry_ms = error == 0      ? 0
+                    : has_bad_value ? retry_ms
+                                    : retry_ms + RETRY_MS / 2,
+        .has_bad_value = has_bad_value,
+    };
+    tier->disk_retry_ms = error == 0 || has_bad_value ? 0 : retry_ms;
     tier->saving_bytes = 0;
     tier->is_count_due = true;
     tier->wants_file = false; /* until it is counted */

@@ -39,7 +39,8 @@ struct tier_counts {
     uint64_t memory_bytes;  /* that the partitions take */
     uint64_t staying_bytes; /* of their data: stubs, and what cannot move */
     uint64_t held_bytes;    /* movable, but a view needs them, or their partition is damaged */
-    uint64_t failing_bytes; /* unsaved, in partitions whose last snapshot has failed */
+    uint64_t failing_bytes; /* unsaved, in partitions whose last snapshot has failed ... */
+    uint64_t spoiled_bytes; /* ... and of those: at a bad value */
 };
 
 struct tier {
@@ -61,8 +62,11 @@ struct tier {
     uint64_t other_bytes; /* that the process had allocated beside them at the last sample */
     uint64_t room_bytes;
     uint64_t loads;
-    uint64_t *retry_ms;      /* owned, by partition: no snapshot before; 0: it met no bad value */
-    uint64_t disk_retry_ms;  /* likewise of all, since the disk has failed it */
+    struct file_failure {
+        uint64_t retry_ms;   /* no snapshot before; 0: the last one was good */
+        bool has_bad_value;  /* else the disk has failed it */
+    } * failures;            /* owned, by partition */
+    uint64_t disk_retry_ms;  /* of all partitions, after the latter */
     uint64_t saving_bytes;   /* unsaved ones that the file under way has ... */
     uint32_t saving_percent; /* ... and how far that is */
     bool wants_file, is_behind, is_stuck;

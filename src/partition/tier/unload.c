@@ -5,7 +5,6 @@
 
 #include "base/mem.h"
 #include "base/mutant.h"
-#include "base/order.h"
 #include "partition/locks.h"
 #include "partition/shard.h"
 #include "storage/snapshot/cold_reads.h"
@@ -18,9 +17,8 @@ enum {
     GHOSTS_MIN = 64,
     STEP_ENTRIES = 4096, /* that the hand passes in one turn: some hundred microseconds */
     QUEUE_ENTRY_COST = 8,
-    OVERDRAFT_BYTES_MIN = 32 << 20, /* or half of the room, for requests that are still reading */
-    OVERDRAFT_MS = 20,              /* after their last read: a leader may have to be confirmed */
-    REVOLUTIONS = 3, /* the first may begin anywhere, and the second only finds values used */
+    OVERDRAFT_MS = 20, /* after a request's last read: a leader may have to be confirmed */
+    REVOLUTIONS = 3,   /* the first may begin anywhere, and the second only finds values used */
 };
 
 struct guard {
@@ -169,14 +167,14 @@ static uint64_t hand_move(struct unloader *unloader, uint32_t *looked)
     return freed;
 }
 
-uint64_t unloader_step(struct unloader *unloader, uint64_t room, uint64_t excess)
+uint64_t unloader_step(struct unloader *unloader, uint64_t room, uint64_t excess,
+                       uint64_t overdraft)
 {
     uint64_t freed = 0;
     uint32_t looked = 0;
     if (excess > 0) {
         ghosts_fit(unloader, room);
     }
-    uint64_t overdraft = max_u64(room / 2, OVERDRAFT_BYTES_MIN);
     while (freed < excess && looked < STEP_ENTRIES) {
         if (excess - freed <= overdraft && is_awaited(unloader)) {
             break;

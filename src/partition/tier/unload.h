@@ -8,7 +8,7 @@
  * Only when the queue is short does the hand of a clock go over all keys, and take the values that
  * nobody has used since it last came by.
  *
- * A request needs all its values at once.  While it reads them, memory may exceed the room by half.
+ * A request needs all its values at once.  While it reads them, memory may take an *overdraft*.
  *
  * Values of locked keys stay, since an overlay may point to them.
  */
@@ -43,7 +43,8 @@ void unloader_deinit(struct unloader *unloader);
 void unloader_note_load(struct unloader *unloader, struct cold_key key, uint64_t bytes,
                         uint32_t ticket);
 /* Frees about `excess` bytes, in a bounded time; returns how many. */
-uint64_t unloader_step(struct unloader *unloader, uint64_t room, uint64_t excess);
+uint64_t unloader_step(struct unloader *unloader, uint64_t room, uint64_t excess,
+                       uint64_t overdraft);
 /* A hand that has found nothing rests until this. */
 void unloader_wake(struct unloader *unloader);
 /* All that can leave, however long that takes. */

@@ -54,18 +54,19 @@ static void add_wants(const struct shard *shard, const struct request *request, 
 {
     const struct command *command = request->command;
     const struct keyspace *keyspace = &shard->keyspace;
-    if (LIKELY(request->place.is_known && command->last_key == 1 &&
+    const struct key_place *place = &request->place;
+    if (command == NULL || !wants_values(command, request->argc, request->argv)) {
+        return;
+    }
+    if (LIKELY(place->is_known && command->last_key == 1 &&
                (command->flags & COMMAND_MOVABLE_KEYS) == 0)) {
-        const struct key_place *place = &request->place;
         keyspace->cold_reads->lookups++;
         if (UNLIKELY(kv_is_cold(keyspace->partitions[place->partition], request->argv[1],
-                                place->hash)) &&
-            wants_values(command, request->argc, request->argv)) {
+                                place->hash))) {
             keyspace->cold_reads->misses++;
             cold_keys_add(keys, place->partition, place->hash);
         }
-    } else if (command != NULL && wants_values(command, request->argc, request->argv) &&
-               !runs_elsewhere(shard, command, request->argc, request->argv)) {
+    } else if (!runs_elsewhere(shard, command, request->argc, request->argv)) {
         wants_add(keyspace, command, request->argc, request->argv, keys);
     }
 }

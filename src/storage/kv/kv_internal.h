@@ -48,6 +48,9 @@ struct kv_tier {
     /* Owned: stubs whose values were loaded.  Who has found one may hold it until kv_reclaim. */
     struct kv_entry **retired;
     size_t retired_count, retired_capacity;
+    /* Hashes whose values could not be loaded.  Nor are they until kv_reclaim: a command that has
+     * found a key missing counts on that. */
+    struct buffer unread;
 };
 
 struct kv {

@@ -43,6 +43,7 @@ void kv_tier_reclaim(struct kv *kv)
     mem_free(tier->retired);
     tier->retired = NULL;
     tier->retired_capacity = 0;
+    buffer_free(&tier->unread);
 }
 
 void kv_tier_end(struct kv *kv)
@@ -144,6 +145,7 @@ void kv_save_end(struct kv *kv, struct kv_file *file)
     tier->saved_below = tier->saving_below;
     tier->stats.unsaved_bytes = tier->stats.fresh_bytes;
     tier->stats.is_unreadable = false;
+    tier->unread.size = 0;
 }
 
 struct kv_file *kv_tier_file(const struct kv *kv)
@@ -303,8 +305,15 @@ const struct kv_entry *kv_tier_load(struct kv *kv, const struct kv_entry *stub, 
                                     const struct kv_cursor *cursor)
 {
     struct kv_tier *tier = kv->tier;
+    for (size_t at = 0; at < tier->unread.size; at += sizeof(hash)) {
+        if (memcmp(tier->unread.data + at, &hash, sizeof(hash)) == 0) {
+            kv_unread_at = ++seals_broken;
+            return NULL;
+        }
+    }
     struct kv_entry *entry = kv_tier_read(kv, tier->file, cursor, stub, hash);
     if (entry == NULL) {
+        buffer_append(&tier->unread, &hash, sizeof(hash));
         return NULL;
     }
     entry->word |= (uint64_t)KV_ENTRY_REFERENCED << 48;

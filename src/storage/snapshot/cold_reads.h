@@ -31,7 +31,8 @@ struct cold_reads {
     uint32_t loading_ticket; /* while a value comes in for it; else 0 */
     /* What plain reads have loaded on the spot since values could last leave (db/db.c). */
     uint64_t spot_bytes, spot_assured;
-    uint64_t refused_at;      /* seals_broken, when that last was too much */
+    bool is_refusing; /* that was too much: a key must not be missing at one look, and there next */
+    uint64_t refused_at;      /* seals_broken, at the last refusal */
     uint64_t lookups, misses; /* for its users to count: keys of requests, and the cold ones */
 };
 

@@ -517,7 +517,9 @@ const char *operations_run(struct participant *participant, uint32_t partition,
             return room_lacking;
         }
     }
-    return seals_broken != broken ? spoiled_try_again : wire.has_failed ? step_malformed : NULL;
+    return seals_broken != broken ? spoiled_error(&shard->keyspace)
+           : wire.has_failed      ? step_malformed
+                                  : NULL;
 }
 
 /* ── reading without locks ───────────────────────────────────────────────────────────────────── */
