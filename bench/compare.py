@@ -408,7 +408,7 @@ def search(run: Run) -> None:
 
 
 def tier(run: Run) -> None:
-    tier_bench.measure(256 if run.scale == 1 else 128)
+    tier_bench.measure(128 if run.scale == 1 else 64)
 
 
 def summary(run: Run) -> None:

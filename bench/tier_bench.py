@@ -272,7 +272,7 @@ def measure(memory_mib: int, parts: tuple[str, ...] = ()) -> None:
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawTextHelpFormatter)
-    parser.add_argument("--memory", type=int, default=256)
+    parser.add_argument("--memory", type=int, default=128)
     parser.add_argument("parts", nargs="*", metavar="PART")
     options = parser.parse_args()
     measure(options.memory, tuple(options.parts))

@@ -135,7 +135,7 @@ static void facts_of_snapshots(const struct node *node, struct host_facts *out)
 {
     const struct snapshots *snapshots = &node->snapshots;
     out->snapshot_running = snapshots->is_running;
-    out->snapshot_last_ok = snapshots->last_ok;
+    out->snapshot_last_ok = snapshots->last_ok && !tier_has_failed_file(node->shard.tier);
     out->snapshot_last_ms =
         snapshots->last_done_ms != 0 ? snapshots->last_done_ms : wall_of(node, node->started_ms);
     out->snapshot_last_duration_ms = snapshots->last_duration_ms;
@@ -367,7 +367,8 @@ static void follow_changes(struct node *node, const struct config_changes *chang
         changes->changed[CONFIG_ID_cluster_secret_also]) {
         cluster_change_secret(&node->cluster);
     }
-    if (changes->changed[CONFIG_ID_maxmemory] || changes->changed[CONFIG_ID_max_data]) {
+    if (changes->changed[CONFIG_ID_max_data] ||
+        (changes->changed[CONFIG_ID_maxmemory] && config->max_data != 0)) {
         node_tier_follow(node);
     }
     if (changes->changed[CONFIG_ID_maxmemory] && config->maxmemory != 0 && config->max_data == 0 &&

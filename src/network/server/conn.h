@@ -122,14 +122,16 @@ struct conn {
     bool is_paused;     /* the io receives nothing for it */
     bool is_suspended;  /* in server->suspended */
     bool is_ended, is_closing;
-    bool is_operator;       /* it has run an admin command from the reserve */
-    bool is_dropped;        /* conn_drop */
-    bool is_send_blocked;   /* IO_EVENT_SEND_READY will come */
-    bool is_clogged;        /* in server->clogged */
-    bool is_shut_down;      /* conn_may_close; active_ms then says since when */
-    bool sends_first;       /* takes no answers: it may be sending everything before it reads */
-    uint16_t silent_ticks;  /* of a clogged one: housekeepings since it took something */
-    const char *overrun_of; /* the limit for which it was; NULL: for none */
+    bool is_operator;          /* it has run an admin command from the reserve */
+    bool is_dropped;           /* conn_drop */
+    bool is_send_blocked;      /* IO_EVENT_SEND_READY will come */
+    bool is_clogged;           /* in server->clogged */
+    bool is_shut_down;         /* conn_may_close; active_ms then says since when */
+    bool sends_first;          /* takes no answers: it may be sending everything before it reads */
+    bool awaits_turn;          /* in server->growing, and not received for */
+    uint16_t silent_ticks;     /* of a clogged one: housekeepings since it took something */
+    uint32_t counted_rounding; /* its part of the server's */
+    const char *overrun_of;    /* the limit for which it was; NULL: for none */
 
     /* input */
     struct slice fresh;         /* not yet parsed bytes of this pass; not owned */
@@ -187,8 +189,6 @@ struct conn {
     size_t counted_input, counted_output, counted_waiting; /* its part of server->stats */
     size_t counted_blocked, counted_share;
     size_t counted_gaps, counted_requests; /* its part of the server's fields of these names */
-    bool awaits_turn;                      /* in server->growing, and not received for */
-    uint32_t counted_rounding;             /* its part of the server's */
     uint64_t moved_bytes, moved_ms; /* its traffic when it was last seen to move, and the time */
 };
 

@@ -385,7 +385,9 @@ static void group_end(struct snapshots *snapshots)
         int error = snapshot_writer_error(snapshots->writer);
         (void)snapshot_writer_take(snapshots->writer);
         log_event(snapshots->log, LOG_ERROR, "snapshot_failed", LOG_SELDOM,
-                  LOG_U64("group", snapshots->group), LOG_STR("error", strerror(-error)), LOG_END);
+                  LOG_U64("group", snapshots->group),
+                  LOG_STR("error", error == -EHWPOISON ? "a value is damaged" : strerror(-error)),
+                  LOG_END);
         if (!snapshots->is_single) {
             snapshots->has_failed = true;
             round_finish(snapshots);

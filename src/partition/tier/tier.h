@@ -117,6 +117,11 @@ static inline bool tier_refuses_writes(const struct tier *tier)
     return UNLIKELY(tier != NULL) && tier->is_stuck;
 }
 
+static inline bool tier_has_failed_file(const struct tier *tier)
+{
+    return tier != NULL && tier->counts.failing_bytes > 0;
+}
+
 /* What another node can answer should go there. */
 static inline bool tier_is_slow(const struct tier *tier)
 {

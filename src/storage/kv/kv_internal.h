@@ -80,11 +80,11 @@ struct kv {
     struct kv_entry *edited; /* between kv_edit_begin and kv_edit_end ... */
     uint64_t edited_due_ms;  /* ... and its kv_entry_due_ms before */
 
-    struct kv *unsettled; /* owned (kv_unsettled.c); NULL until it has had such a key */
-    struct kv_stats stats;
-    uint64_t entries_bytes;        /* the part of stats.memory_bytes that entries take */
+    struct kv *unsettled;          /* owned (kv_unsettled.c); NULL until it has had such a key */
     struct kv_database *databases; /* owned; NULL until a key of another one than 0 comes */
-    uint64_t digests[KV_DIGESTS];  /* sums, by the top bits of the hash */
+    struct kv_stats stats;
+    uint64_t entries_bytes;       /* the part of stats.memory_bytes that entries take */
+    uint64_t digests[KV_DIGESTS]; /* sums, by the top bits of the hash */
     char standby_key[STANDBY_KEY_BYTES], import_key[STANDBY_KEY_BYTES];
     bool is_wheel_ahead;      /* the clock was set back: `wheel` finds what is due too late */
     uint32_t unsettled_ticks; /* they wrap around */

@@ -7,6 +7,7 @@
 
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "config/config.h"
 #include "meta/members.h"
 #include "partition/locks.h"
 #include "partition/memory/evict.h"
@@ -134,8 +135,8 @@ static bool refuse_over_memory(struct dispatch *dispatch, const struct replica *
     }
     request_rejectf(dispatch, request,
                     "OOM command not allowed when used memory > 'maxmemory'. Node %s is full and "
-                    "holds this partition",
-                    member->id);
+                    "holds this partition%s",
+                    member->id, dispatch->config->max_data != 0 ? "; see its INFO tier" : "");
     return true;
 }
 
