@@ -28,6 +28,10 @@ CORRECTED = {
         "/ssubscribe/keys was 0 0 0, is 1 -1 1": "likewise",
         "/sunsubscribe/keys was 0 0 0, is 1 -1 1": "likewise",
     } for release in ("0.3.0", "0.4.0")},
+    **{(release, "exits"): {
+        f"/minidb-cli {task} --help was 2, is 0": "it prints the help, instead of an error"
+        for task in ("backup", "import", "restore")
+    } for release in ("0.2.0", "0.3.0", "0.4.0", "0.5.0")},
     ("0.1.0", "replies"): {
         "/SELECT 7 was ERR, is {'data': 'str', 'success': 'bool'}": "there are sixteen databases",
     },
