@@ -230,6 +230,8 @@ class ValuesOnDisk(harness.TestCase):
         redis = "-OOM command not allowed when used memory > 'maxmemory'. "
         self.server.command("CONFIG", "SET", "max-data", "5mb")
         self.assertEqual(refusal(), redis + "The data has reached 'max-data'")
+        if "san" in harness.MINIDB:
+            self.skipTest("with a sanitizer's allocator the server does not know its memory")
         self.server.command("CONFIG", "SET", "max-data", "20mb", "maxmemory", "100kb")
         self.assertEqual(refusal(),
                          redis + "Keys, indexes and values that cannot leave memory fill it")

@@ -251,7 +251,10 @@ class Clients(Case):
             with subprocess.Popen([*words, *source, "--follow"], cwd=new.directory, text=True,
                                   stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as following:
                 try:
-                    harness.await_true("it is there", lambda: new.command("DBSIZE") == 1)
+                    # Ctrl-C before this line is an interruption.
+                    self.assertTrue(any(line.startswith("follows: all is here")
+                                        for line in following.stdout))
+                    self.assertEqual(new.command("DBSIZE"), 1)
                     old.command("SET", "behind", "it")
                     harness.await_true("it follows", lambda: new.command("GET", "behind") == b"it")
                 finally:
