@@ -82,8 +82,8 @@ struct kv {
 
     struct kv *unsettled;          /* owned (kv_unsettled.c); NULL until it has had such a key */
     struct kv_database *databases; /* owned; NULL until a key of another one than 0 comes */
+    uint64_t entries_bytes;        /* the part of stats.memory_bytes that entries take */
     struct kv_stats stats;
-    uint64_t entries_bytes;       /* the part of stats.memory_bytes that entries take */
     uint64_t digests[KV_DIGESTS]; /* sums, by the top bits of the hash */
     char standby_key[STANDBY_KEY_BYTES], import_key[STANDBY_KEY_BYTES];
     bool is_wheel_ahead;      /* the clock was set back: `wheel` finds what is due too late */

@@ -416,7 +416,7 @@ static void table_give_up(struct kv *kv)
     struct kv_table *table = mem_alloc(sizeof(*table));
     *table = kv->table;
     kv->stats.memory_bytes += sizeof(*table);
-    table->refs = kv_views_move(kv, table);
+    table->refs = (uint16_t)kv_views_move(kv, table);
     if (table->refs == 0) {
         kv_table_detach(kv, table);
     }

@@ -69,9 +69,9 @@ struct kv_table {
     uint32_t deepest;       /* segments whose local depth is `depth` */
     uint8_t depth;
     bool is_reused;        /* it is filled and emptied all the time, and keeps a few buckets */
+    uint16_t refs;         /* kv_store.c: views that still read a detached table */
     uint32_t drain_place;  /* kv_table_drain: directory places left */
     uint32_t drain_bucket; /* ... and where it stands in the segment before */
-    uint32_t refs;         /* kv_store.c: views that still read a detached table */
     struct kv_table *next; /* kv_store.c: list of detached tables */
 };
 
