@@ -224,7 +224,7 @@ void kv_view_end(struct kv_view *view)
     *link = view->next;
     kv->views_count -= 1;
     if (view->base != &kv->table) {
-        view->base->refs -= 1;
+        view->base->refs--;
         if (view->base->refs == 0) {
             kv_table_detach(kv, view->base);
         }
