@@ -28,7 +28,8 @@ static void harm_value(const struct several *nodes, struct machine *machine, enu
     snapshot_name(nodes->partition, machine->minidb->shard.groups[nodes->partition].snapshot_index,
                   /* temporary= */ false, name);
     CHECK(path_of(machine, name, 0, path) && sim_disk_platter(machine->node, path, &file));
-    const char *at = memmem(file.data, file.size, "precious", strlen("precious"));
+    const char *at =
+        file.data != NULL ? memmem(file.data, file.size, "precious", strlen("precious")) : NULL;
     ASSERT(at != NULL);
     harm(machine, path, how, (uint64_t)(at - file.data) + 2);
 }
