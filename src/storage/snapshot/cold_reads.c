@@ -42,10 +42,23 @@ static void job_free(struct cold_reads *reads, struct cold_job *job)
     mem_free(job);
 }
 
+/* Its slot has been taken out.  Others may share it. */
+static void read_release(struct cold_reads *reads, struct cold_read *read)
+{
+    for (uint32_t i = 0; i < reads->count; i++) {
+        if (reads->slots[i].read == read) {
+            return;
+        }
+    }
+    reads->bytes -= cold_read_bytes(read);
+    cold_read_free(read);
+}
+
 void cold_reads_deinit(struct cold_reads *reads)
 {
     while (reads->count > 0) {
-        cold_read_free(reads->slots[--reads->count].read);
+        reads->count--;
+        read_release(reads, reads->slots[reads->count].read);
     }
     for (uint32_t i = 0; i < reads->jobs_capacity; i++) {
         if (reads->jobs[i] != NULL) {
@@ -93,15 +106,27 @@ static void job_place(struct cold_reads *reads, struct cold_job *job)
     }
 }
 
+/* The one that is under way for this hash, or else a new one. */
+static struct cold_read *read_for(struct cold_reads *reads, struct kv_file *file, uint64_t hash)
+{
+    for (uint32_t i = 0; i < reads->count && !MUTANT(MUT_VALUE_IS_READ_FOR_EACH); i++) {
+        if (reads->slots[i].key.hash == hash && cold_read_is_of(reads->slots[i].read, file)) {
+            return reads->slots[i].read;
+        }
+    }
+    struct cold_read *read = cold_read_begin(file, hash);
+    reads->bytes += cold_read_bytes(read);
+    return read;
+}
+
 /* Nothing, if the value has come meanwhile, or its key has gone. */
 static void read_begin(struct cold_reads *reads, struct cold_job *job, struct cold_key key)
 {
     const struct kv *kv = reads->keyspace->partitions[key.partition];
     if (kv_tier_file(kv) != NULL && kv_has_cold_hash(kv, key.hash)) {
         ASSERT(reads->count < COLD_READS_MAX);
-        struct cold_read *read = cold_read_begin(kv_tier_file(kv), key.hash);
+        struct cold_read *read = read_for(reads, kv_tier_file(kv), key.hash);
         reads->slots[reads->count++] = (struct cold_slot){ read, job, key };
-        reads->bytes += cold_read_bytes(read);
         job->open++;
     }
 }
@@ -151,8 +176,7 @@ static void read_end(struct cold_reads *reads, struct cold_slot slot)
     } else {
         read_begin(reads, slot.job, slot.key);
     }
-    reads->bytes -= cold_read_bytes(slot.read);
-    cold_read_free(slot.read);
+    read_release(reads, slot.read);
     slot.job->open--;
     job_place(reads, slot.job);
 }

@@ -21,7 +21,7 @@ struct cold_reads {
     uint32_t last_ticket;
     struct list turns; /* the jobs that may begin another read */
     struct cold_slot {
-        struct cold_read *read; /* owned */
+        struct cold_read *read; /* owned, together with the other slots of its key */
         struct cold_job *job;
         struct cold_key key;
     } slots[COLD_READS_MAX];

@@ -114,6 +114,25 @@ TEST(many_tickets_are_told_apart)
     reader_free(reader);
 }
 
+TEST(tickets_for_one_value_share_its_read)
+{
+    enum { ASKERS = 2 * COLD_READS_MAX };
+    struct reader *reader = reader_new(2, TEXT);
+    uint32_t tickets[ASKERS];
+    for (uint32_t i = 0; i < ASKERS; i++) {
+        tickets[i] = ask(reader, 0, 1, /* is_urgent= */ false);
+    }
+    CHECK_EQ(reader->rig->disk->queued, 1);
+    for (uint32_t i = 0; i < ASKERS; i++) {
+        CHECK_EQ(await(reader, tickets[i]), i == 0);
+    }
+    CHECK_EQ(reader->reads.bytes, 0);
+    check_loaded(reader, 0, 1);
+    (void)ask(reader, 1, 1, /* is_urgent= */ false);
+    (void)ask(reader, 1, 1, /* is_urgent= */ false);
+    reader_free(reader); /* with a shared read under way */
+}
+
 TEST(buffers_are_bounded)
 {
     enum { COUNT = 12 };
