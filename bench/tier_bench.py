@@ -29,6 +29,8 @@ VALUE = "v" * 1000
 KEY_BYTES = 1280        # that max-data counts for one: the allocator's next size
 HOT_KEYS = 2000
 FORCED = ("--enable-debug-command", "yes")
+# The nodes share a disk here, so one's snapshot holds up another's sync.
+PATIENT = ("--election-timeout-ms", "2000")
 SLOW_READS = os.path.join(servers.ROOT, "build/release/bench/slow_reads.so")
 
 
@@ -123,7 +125,7 @@ def restart(node: Server, memory: int) -> None:
 
 def capacity_of(tag: str, memory: int) -> None:
     name, keys = name_of(tag), keys_in(memory)
-    with (cluster_bench.cluster_of(3, *limits(memory), has_slot_port=False) as nodes,
+    with (cluster_bench.cluster_of(3, *limits(memory), *PATIENT, has_slot_port=False) as nodes,
           tempfile.TemporaryDirectory(prefix="minidb-bench-") as directory):
         fill(nodes[0], name, keys)
         data = sum(figure(nodes[0], "tier", one) for one in ("data_in_memory", "data_on_disk_only"))
@@ -136,7 +138,7 @@ def capacity_of(tag: str, memory: int) -> None:
                         os.path.join(directory, "backup")], check=True, capture_output=True)
         say_resident("in a backup", nodes, memory)
         port = servers.free_port()
-        line = elastic_bench.node_line(nodes, directory, port) + list(limits(memory))
+        line = elastic_bench.node_line(nodes, directory, port) + [*limits(memory), *PATIENT]
         with ended(Server("n4", line, port)) as fourth:
             elastic_bench.drain(nodes, nodes[1])
             say_resident("in a move", [nodes[0], nodes[2], fourth], memory)

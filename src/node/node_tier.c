@@ -3,6 +3,7 @@
  */
 #include "node/node_tier.h"
 
+#include "base/mem.h"
 #include "base/mutant.h"
 #include "base/order.h"
 #include "io/io.h"
@@ -14,6 +15,8 @@
 enum {
     MOVING_SHARE = 8, /* of the memory is left to values that come and go */
     DISK_TIMES = 3,   /* of the data: two generations of files, and the one that is written */
+    IDLE_SHARE = 16,  /* of the memory may be pages that the allocator keeps for later ... */
+    IDLE_BYTES_MIN = 8 << 20, /* ... unless its own records could be taken for those */
 };
 
 static void configure(struct node *node)
@@ -60,10 +63,21 @@ static void tell_budget(struct node *node)
         values->is_counted ? tier->memory_limit - tier->memory_limit / MOVING_SHARE : 0;
 }
 
+/* A tier always uses all of its memory, so what the allocator keeps comes on top of the limit. */
+static void give_back_idle_pages(struct node *node)
+{
+    uint64_t idle_max = node->tier.memory_limit / IDLE_SHARE;
+    if (node->tier.is_on && idle_max >= IDLE_BYTES_MIN &&
+        mem_resident_bytes() > max_u64(mem_active_bytes(), node->tier.memory_limit) + idle_max) {
+        (void)relief_ask(&node->relief);
+    }
+}
+
 void node_tier_sample(struct node *node)
 {
     configure(node);
     tier_sample(&node->tier, node->memory_used);
+    give_back_idle_pages(node);
     tell_budget(node);
 }
 
