@@ -433,6 +433,16 @@ static void sample(struct cluster *cluster)
     moves->samples += moves->samples < SAMPLES;
 }
 
+/* The list of members waits behind no data, which may take hours: until a newcomer has it, that
+ * learns of no change, and takes the cluster to be without a majority. */
+static void step_of(const struct replica *replica, const struct migration *migration,
+                    struct migration_budget *budget, struct migration_step *out_step)
+{
+    struct migration_budget own = { .bytes = 0 };
+    bool is_exempt = replica->group == GROUP_META && !MUTANT(MUT_MEMBERS_WAIT_FOR_DATA);
+    migration_next(migration, is_exempt ? &own : budget, out_step);
+}
+
 void rebalance_step(struct cluster *cluster)
 {
     const struct consensus *consensus = cluster->consensus;
@@ -459,7 +469,7 @@ void rebalance_step(struct cluster *cluster)
             index_wait_end(cluster->index_waits, i);
             continue; /* a joint configuration the leader leaves by itself */
         }
-        migration_next(&migration, &budget, &step);
+        step_of(replica, &migration, &budget, &step);
         bool swaps = step.action == MIGRATION_CHANGE && step.phase == MIGRATION_SWITCHING;
         if (UNLIKELY(is_disputed_by_learners(cluster, replica))) {
             step = (struct migration_step){ .action = MIGRATION_WAIT, .phase = MIGRATION_UNSAFE };

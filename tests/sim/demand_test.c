@@ -238,6 +238,30 @@ TEST(a_spare_and_a_voter_are_drained_without_a_split)
     many_free(many);
 }
 
+TEST(a_newcomer_gets_the_list_of_members_before_the_data)
+{
+    enum { KEYS = (MIGRATION_NODE_BYTES >> 20) + 1 };
+    struct many *many = many_new(9, 2, on_demand);
+    struct machine *asked = connected(many->machines[0]);
+    for (uint32_t i = 0; i < KEYS; i++) {
+        char key[16];
+        (void)snprintf(key, sizeof(key), "k%u", i);
+        CHECK_EQ(number_of(ASK(asked, "SETRANGE", key, "1048575", "x")), 1 << 20);
+    }
+    struct machine *newcomer = many_add(many);
+    for (uint32_t ms = 0; ms < 1000 && !newcomer->minidb->is_serving; ms++) {
+        many_wait(many, 1);
+    }
+    struct consensus *consensus = cluster_on(newcomer)->consensus;
+    consensus->takes_no_entries = true; /* stands for a long copy */
+    many_wait(many, 5000);
+    CHECK(keyspace_stats(&newcomer->minidb->shard.keyspace).keys < KEYS);
+    CHECK(consensus_replica(consensus, GROUP_META)->leader != 0);
+    consensus->takes_no_entries = false;
+    CHECK_EQ(settles_in(many, 1), 7);
+    many_free(many);
+}
+
 /* Each node dies before the threshold, when it is crossed, and during and after the attempt.  In
  * half of the lives it comes back; in the others it is replaced. */
 TEST(the_threshold_is_crossed_while_nodes_die)
