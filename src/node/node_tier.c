@@ -15,8 +15,8 @@
 enum {
     MOVING_SHARE = 8, /* of the memory is left to values that come and go */
     DISK_TIMES = 3,   /* of the data: two generations of files, and the one that is written */
-    IDLE_SHARE = 16,  /* of the memory may be pages that the allocator keeps for later ... */
-    IDLE_BYTES_MIN = 8 << 20, /* ... unless its own records could be taken for those */
+    IDLE_SHARE = 32,  /* of the memory may be pages that the allocator keeps for later ... */
+    IDLE_BYTES_MIN = 4 << 20, /* ... and less is not worth a round */
 };
 
 static void configure(struct node *node)
@@ -67,9 +67,10 @@ static void tell_budget(struct node *node)
 static void give_back_idle_pages(struct node *node)
 {
     uint64_t idle_max = node->tier.memory_limit / IDLE_SHARE;
-    if (node->tier.is_on && idle_max >= IDLE_BYTES_MIN &&
-        mem_resident_bytes() > max_u64(mem_active_bytes(), node->tier.memory_limit) + idle_max) {
-        (void)relief_ask(&node->relief);
+    uint64_t resident = node->tier.is_on && idle_max >= IDLE_BYTES_MIN ? mem_resident_bytes() : 0;
+    if (resident > node->tier.memory_limit) {
+        relief_bound_idle(&node->relief, resident - min_u64(resident, mem_active_bytes()),
+                          idle_max);
     }
 }
 

@@ -4,6 +4,7 @@
 #include "partition/memory/relief.h"
 
 #include "base/assert.h"
+#include "base/order.h"
 #include "partition/shard.h"
 
 void relief_look(struct relief *relief)
@@ -66,6 +67,18 @@ uint64_t relief_ask(struct relief *relief)
     relief_look(relief);
     relief->wanted = relief->begun + 1;
     return relief->wanted;
+}
+
+void relief_bound_idle(struct relief *relief, uint64_t idle, uint64_t most)
+{
+    if (!relief_is_done(relief, relief->wanted)) {
+        return;
+    }
+    relief->idle_kept = min_u64(relief->idle_kept, idle);
+    if (idle - relief->idle_kept > most) {
+        relief->idle_kept = UINT64_MAX;
+        (void)relief_ask(relief);
+    }
 }
 
 bool relief_is_done(const struct relief *relief, uint64_t round)

@@ -19,6 +19,7 @@ struct relief {
     bool has_freed;           /* many of them, since the pages were given back last */
     /* Numbers of rounds in which pages are given back. */
     uint64_t wanted, begun, done;
+    uint64_t idle_kept; /* the least that was idle since relief_bound_idle has last asked */
     struct io_file_op op;
 };
 
@@ -31,6 +32,9 @@ bool relief_has_work(const struct relief *relief);
 void relief_free(struct relief *relief, uint64_t bytes);
 /* The number of a round that gives back all that is flushed or freed now. */
 uint64_t relief_ask(struct relief *relief);
+/* Asks for one if the bytes that the allocator keeps have grown by more than `most` since the last.
+ * Some it can never give back. */
+void relief_bound_idle(struct relief *relief, uint64_t idle, uint64_t most);
 bool relief_is_done(const struct relief *relief, uint64_t round);
 /* The worker has ended. */
 void relief_on_event(struct relief *relief);
