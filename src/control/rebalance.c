@@ -433,14 +433,32 @@ static void sample(struct cluster *cluster)
     moves->samples += moves->samples < SAMPLES;
 }
 
-/* The list of members waits behind no data, which may take hours: until a newcomer has it, that
- * learns of no change, and takes the cluster to be without a majority. */
-static void step_of(const struct replica *replica, const struct migration *migration,
-                    struct migration_budget *budget, struct migration_step *out_step)
+/* Of the groups that this node leads. */
+static bool has_data_to_copy(const struct cluster *cluster)
 {
-    struct migration_budget own = { .bytes = 0 };
-    bool is_exempt = replica->group == GROUP_META && !MUTANT(MUT_MEMBERS_WAIT_FOR_DATA);
-    migration_next(migration, is_exempt ? &own : budget, out_step);
+    for (uint32_t i = 0; i < cluster->consensus->count; i++) {
+        uint8_t phase = cluster->moves->phases[i];
+        if (cluster->consensus->replicas[i]->group != GROUP_META && phase != MIGRATION_SETTLED &&
+            phase != MIGRATION_SWITCHING) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The list of members has a budget of its own, since data may take hours: until a newcomer has the
+ * list, it learns of no change, and takes the cluster to be without a majority.  But its only vote
+ * stays with the data, or the loss of either node would stop the cluster. */
+static void meta_next(const struct cluster *cluster, const struct replica *replica,
+                      const struct migration *migration, struct migration_step *out_step)
+{
+    uint64_t at = 0;
+    migration_next(migration, &(struct migration_budget){ .bytes = 0 }, out_step);
+    if (out_step->action == MIGRATION_CHANGE && out_step->phase == MIGRATION_SWITCHING &&
+        raft_config_is_alone(raft_config(replica->raft, &at), migration->leader) &&
+        has_data_to_copy(cluster) && !MUTANT(MUT_ONLY_VOTE_LEAVES_DATA)) {
+        *out_step = (struct migration_step){ .action = MIGRATION_WAIT, .phase = MIGRATION_QUEUED };
+    }
 }
 
 void rebalance_step(struct cluster *cluster)
@@ -469,7 +487,11 @@ void rebalance_step(struct cluster *cluster)
             index_wait_end(cluster->index_waits, i);
             continue; /* a joint configuration the leader leaves by itself */
         }
-        step_of(replica, &migration, &budget, &step);
+        if (replica->group == GROUP_META && !MUTANT(MUT_MEMBERS_WAIT_FOR_DATA)) {
+            meta_next(cluster, replica, &migration, &step);
+        } else {
+            migration_next(&migration, &budget, &step);
+        }
         bool swaps = step.action == MIGRATION_CHANGE && step.phase == MIGRATION_SWITCHING;
         if (UNLIKELY(is_disputed_by_learners(cluster, replica))) {
             step = (struct migration_step){ .action = MIGRATION_WAIT, .phase = MIGRATION_UNSAFE };

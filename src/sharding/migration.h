@@ -16,6 +16,7 @@
  *   - A node is never added that does not answer: it would use up the budget and gain nothing.
  *   - Learners on their way to one node hold at most MIGRATION_NODE_BYTES of groups together, or
  *     there is only one; those of one leader at most MIGRATION_LEADER_BYTES, or there is only one.
+ *     The list of members is moved with a budget of its own (control/rebalance.c).
  *
  * Read next: placement.h, which says who should hold a group.
  */

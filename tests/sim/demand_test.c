@@ -238,27 +238,56 @@ TEST(a_spare_and_a_voter_are_drained_without_a_split)
     many_free(many);
 }
 
-TEST(a_newcomer_gets_the_list_of_members_before_the_data)
+enum { LONG_COPY_KEYS = (MIGRATION_NODE_BYTES >> 20) + 1 };
+
+/* A second node joins, and its snapshots take 16 s. */
+static struct many *in_a_long_copy(void)
 {
-    enum { KEYS = (MIGRATION_NODE_BYTES >> 20) + 1 };
-    struct many *many = many_new(9, 2, on_demand);
+    static const char *const slow[] = { "partitions", "16", "migrate-rate", "2", NULL };
+    struct many *many = many_new(9, 1, slow);
     struct machine *asked = connected(many->machines[0]);
-    for (uint32_t i = 0; i < KEYS; i++) {
+    for (uint32_t i = 0; i < LONG_COPY_KEYS; i++) {
         char key[16];
         (void)snprintf(key, sizeof(key), "k%u", i);
         CHECK_EQ(number_of(ASK(asked, "SETRANGE", key, "1048575", "x")), 1 << 20);
     }
-    struct machine *newcomer = many_add(many);
-    for (uint32_t ms = 0; ms < 1000 && !newcomer->minidb->is_serving; ms++) {
-        many_wait(many, 1);
-    }
-    struct consensus *consensus = cluster_on(newcomer)->consensus;
-    consensus->takes_no_entries = true; /* stands for a long copy */
     many_wait(many, 5000);
-    CHECK(keyspace_stats(&newcomer->minidb->shard.keyspace).keys < KEYS);
-    CHECK(consensus_replica(consensus, GROUP_META)->leader != 0);
-    consensus->takes_no_entries = false;
+    (void)many_add(many);
+    many_wait(many, 1000);
+    return many;
+}
+
+static const struct replica *list_on(const struct machine *machine)
+{
+    return consensus_replica(cluster_on(machine)->consensus, GROUP_META);
+}
+
+static bool still_copies(const struct machine *machine)
+{
+    return keyspace_stats(&machine->minidb->shard.keyspace).keys < LONG_COPY_KEYS;
+}
+
+TEST(a_newcomer_follows_the_list_of_members_while_it_copies)
+{
+    struct many *many = in_a_long_copy();
+    struct machine *third = many_add(many);
+    many_wait(many, 1000);
+    CHECK(begins(ASK(many->machines[0], "ACL", "SETUSER", "late"), "+OK"));
+    many_wait(many, 5000);
+    CHECK(still_copies(third));
+    CHECK_EQ(list_on(third)->applied, list_on(many->machines[0])->applied);
     CHECK_EQ(settles_in(many, 1), 7);
+    many_free(many);
+}
+
+TEST(the_only_vote_on_the_list_of_members_stays_with_the_data)
+{
+    struct many *many = in_a_long_copy();
+    CHECK(begins(ASK(many->machines[0], "CLUSTER", "DRAIN", "node1"), "+OK"));
+    many_wait(many, 10000);
+    CHECK(still_copies(many->machines[1]) && replica_is_leader(list_on(many->machines[0])));
+    many_wait(many, 30000);
+    CHECK(many->is_down[0] && !still_copies(many->machines[1]));
     many_free(many);
 }
 
