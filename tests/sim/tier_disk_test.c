@@ -307,6 +307,51 @@ TEST(writes_wait_for_snapshots_that_fall_behind)
     }
 }
 
+static void key_led_by(const struct machine *leader, char out[16])
+{
+    const struct shard *shard = &leader->minidb->shard;
+    bool is_led = false;
+    for (uint32_t i = 0; i < 1000 && !is_led; i++) {
+        (void)snprintf(out, 16, "key%u", i);
+        is_led = replica_is_leader(consensus_replica(
+            shard->consensus, keyspace_partition(&shard->keyspace, slice_from(out))));
+    }
+    CHECK(is_led);
+}
+
+/* It waits for a read, or for a snapshot.  The disk is not so slow that others lead instead. */
+TEST(a_transaction_that_waits_for_a_disk_keeps_no_locks_in_other_groups)
+{
+    for (uint32_t is_behind = 0; is_behind < 2; is_behind++) {
+        struct several nodes = TIERED(11, 4, "groups", "16");
+        struct machine *asked = nodes.machines[0], *home = nodes.machines[1];
+        struct machine *slow = nodes.machines[2];
+        char near[16], far[16], line[96];
+        key_led_by(home, near);
+        key_led_by(slow, far);
+        (void)snprintf(line, sizeof(line), "MSET %s ant %s bee", near, far);
+        CHECK(replies(asked, line, "+OK"));
+        if (is_behind) {
+            items_put(asked, 0, 320, 0);
+        } else {
+            cool_all(&nodes);
+        }
+        CHECK(replies(slow, "FAULT DISK DELAY 1200", "+OK"));
+        set_room(slow, SMALL_ROOM);
+        wait_ms(&nodes, is_behind ? 200 : 0);
+        CHECK_EQ(tier_holds_writes(tier_on(slow)), is_behind);
+        (void)snprintf(line, sizeof(line), "EXEC 3 APPEND %s s 3 APPEND %s s", near, far);
+        begin_saying(asked, line);
+        wait_ms(&nodes, 10);
+        (void)snprintf(line, sizeof(line), "APPEND %s s", near);
+        begin_saying(home, line);
+        CHECK(begins(heard(home, 600), ":4\r\n"));
+        CHECK(replies(slow, "FAULT DISK DELAY 0", "+OK"));
+        CHECK(hears(asked, "*2\r\n:5\r\n:4\r\n"));
+        end_well(&nodes);
+    }
+}
+
 TEST(reads_go_on_while_writes_wait)
 {
     struct several nodes = filled(6, 1);

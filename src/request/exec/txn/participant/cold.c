@@ -1,7 +1,8 @@
 /*
  * cold.c — a step waits for its cold values before it begins (partition/tier/tier.h).
  *
- * It has no place among the locks yet, so it holds up no other step.
+ * It has no place among the locks yet, so it holds up no other step here.  But its transaction may
+ * have locks in other groups: a disk that keeps it waiting counts as a stuck lock.
  */
 #include "request/exec/txn/participant/participant.h"
 
@@ -61,6 +62,8 @@ bool job_awaits_disk(struct participant *participant, struct job *job)
     if (tier_is_read(tier, job->cold_ticket)) {
         return false;
     }
-    job->since_ms = participant->shard->timer_ms; /* sent again, it would begin its reads anew */
+    if (!tier_is_slow(tier) || !job_gives_way(job)) { /* many reads: it would begin them anew */
+        job->since_ms = participant->shard->timer_ms;
+    }
     return true;
 }

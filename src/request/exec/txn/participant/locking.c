@@ -311,10 +311,8 @@ enum job_outcome lock_begin(struct participant *participant, struct job *job)
     uint64_t hash = 0;
     if (is_more && must_wait(participant, job, &hash)) {
         note_wait(participant, job, hash);
-        char stuck[sizeof(uint64_t)];
-        store_u64(stuck, job->stuck_hash);
-        return job->meets_stuck && (step->flags & STEP_GIVES_WAY) != 0
-                   ? job_reply(participant, job, NULL, STEP_STUCK, slice_make(stuck, sizeof(stuck)))
+        return job->meets_stuck && job_gives_way(job)
+                   ? job_say_stuck(participant, job, job->stuck_hash)
                    : JOB_WAITS;
     }
     if (holder == NULL) {

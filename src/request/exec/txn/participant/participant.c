@@ -102,16 +102,19 @@ static enum job_outcome job_begin(struct participant *participant, struct job *j
         answer_end(&shard->answers, &job->asker, NULL);
         return JOB_ANSWERED;
     }
-    bool may_begin = replica_takes_steps(shard, job->replica) &&
-                     (LIKELY(shard->tier == NULL) || !job_awaits_disk(participant, job));
+    bool is_taken = replica_takes_steps(shard, job->replica);
+    bool awaits_disk =
+        UNLIKELY(shard->tier != NULL) && is_taken && job_awaits_disk(participant, job);
     enum job_outcome outcome =
-        may_begin ? halves[job->step.kind].begin(participant, job) : JOB_WAITS;
+        is_taken && !awaits_disk ? halves[job->step.kind].begin(participant, job) : JOB_WAITS;
     /* A LOCK that is sent again has lost its place, and would wound those that have taken it. */
     uint64_t patience_ms =
         lock_patience_ms(shard) * (uint64_t)(job->is_behind_shared ? QUEUED_PATIENCES : 1);
     if (outcome == JOB_WAITS && job->step.kind != STEP_DECIDE &&
         shard->timer_ms - job->since_ms >= patience_ms) {
-        return job_say(participant, job, STEP_AGAIN);
+        return awaits_disk && job_gives_way(job) && !MUTANT(MUT_LOCKS_KEPT_FOR_DISK)
+                   ? job_say_stuck(participant, job, /* hash= */ 0)
+                   : job_say(participant, job, STEP_AGAIN);
     }
     return outcome;
 }

@@ -127,6 +127,11 @@ struct job {
     char bytes[];
 };
 
+static inline bool job_gives_way(const struct job *job)
+{
+    return (job->step.flags & STEP_GIVES_WAY) != 0;
+}
+
 enum job_outcome { JOB_WAITS, JOB_BEGUN, JOB_ANSWERED };
 
 enum { EFFECTS_SPARE = 16 };
@@ -342,4 +347,12 @@ static inline enum job_outcome job_say(struct participant *participant, const st
                                        enum step_status status)
 {
     return job_reply(participant, job, NULL, status, slice_from(""));
+}
+
+static inline enum job_outcome job_say_stuck(struct participant *participant, const struct job *job,
+                                             uint64_t hash)
+{
+    char body[sizeof(hash)];
+    store_u64(body, hash);
+    return job_reply(participant, job, NULL, STEP_STUCK, slice_make(body, sizeof(body)));
 }
