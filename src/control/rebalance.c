@@ -446,6 +446,16 @@ static bool has_data_to_copy(const struct cluster *cluster)
     return false;
 }
 
+static bool is_to_vote(const struct migration *migration, uint64_t number)
+{
+    for (uint32_t i = 0; i < migration->count; i++) {
+        if (migration->nodes[i].node == number && migration->nodes[i].should_vote) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* The list of members has a budget of its own, since data may take hours: until a newcomer has the
  * list, it learns of no change, and takes the cluster to be without a majority.  But its only vote
  * stays with the data, or the loss of either node would stop the cluster. */
@@ -456,7 +466,8 @@ static void meta_next(const struct cluster *cluster, const struct replica *repli
     migration_next(migration, &(struct migration_budget){ .bytes = 0 }, out_step);
     if (out_step->action == MIGRATION_CHANGE && out_step->phase == MIGRATION_SWITCHING &&
         raft_config_is_alone(raft_config(replica->raft, &at), migration->leader) &&
-        has_data_to_copy(cluster) && !MUTANT(MUT_ONLY_VOTE_LEAVES_DATA)) {
+        !is_to_vote(migration, migration->leader) && has_data_to_copy(cluster) &&
+        !MUTANT(MUT_ONLY_VOTE_LEAVES_DATA)) {
         *out_step = (struct migration_step){ .action = MIGRATION_WAIT, .phase = MIGRATION_QUEUED };
     }
 }
