@@ -67,10 +67,10 @@ static void tell_budget(struct node *node)
 static void give_back_idle_pages(struct node *node)
 {
     uint64_t idle_max = node->tier.memory_limit / IDLE_SHARE;
-    uint64_t resident = node->tier.is_on && idle_max >= IDLE_BYTES_MIN ? mem_resident_bytes() : 0;
-    if (resident > node->tier.memory_limit) {
+    if (node->tier.is_on && idle_max >= IDLE_BYTES_MIN) {
+        uint64_t resident = mem_resident_bytes();
         relief_bound_idle(&node->relief, resident - min_u64(resident, mem_active_bytes()),
-                          idle_max);
+                          resident > node->tier.memory_limit ? idle_max : UINT64_MAX);
     }
 }
 
