@@ -352,6 +352,30 @@ TEST(a_transaction_that_waits_for_a_disk_keeps_no_locks_in_other_groups)
     }
 }
 
+TEST(transactions_pass_a_request_that_waits_for_the_disk)
+{
+    struct several nodes = TIERED(12, 4, "groups", "16");
+    struct machine *asked = nodes.machines[0], *home = nodes.machines[1];
+    struct machine *slow = nodes.machines[2];
+    char near[16], far[16], line[96];
+    key_led_by(home, near);
+    key_led_by(slow, far);
+    (void)snprintf(line, sizeof(line), "SET %s bee", far);
+    CHECK(replies(asked, line, "+OK"));
+    cool_all(&nodes);
+    CHECK(replies(slow, "FAULT DISK DELAY 1200", "+OK"));
+    (void)snprintf(line, sizeof(line), "EVAL \"return redis.call('GET', KEYS[1])\" 1 %s", far);
+    begin_saying(asked, line);
+    (void)snprintf(line, sizeof(line), "EXEC 2 INCR %s 2 INCR {%s}hot", near, far);
+    for (uint32_t i = 0; i < 3; i++) {
+        wait_ms(&nodes, 10);
+        begin_saying(home, line);
+        CHECK(begins(heard(home, 100), "*2\r\n"));
+    }
+    CHECK(heard(asked, 0)[0] == '\0' && hears(asked, "$3\r\nbee\r\n"));
+    end_well(&nodes);
+}
+
 TEST(reads_go_on_while_writes_wait)
 {
     struct several nodes = filled(6, 1);

@@ -165,6 +165,15 @@ uint32_t cold_reads_ask(struct cold_reads *reads, struct buffer *keys, bool is_u
     return reads->last_ticket;
 }
 
+void cold_reads_give_up(struct cold_reads *reads, uint32_t ticket)
+{
+    if (!cold_reads_are_done(reads, ticket)) {
+        struct cold_job *job = *place_of(reads, ticket);
+        job->next = job->keys.size;
+        job_place(reads, job);
+    }
+}
+
 /* The partition may have got another file meanwhile, which has other versions. */
 static void read_end(struct cold_reads *reads, struct cold_slot slot)
 {

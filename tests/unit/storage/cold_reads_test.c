@@ -133,6 +133,17 @@ TEST(tickets_for_one_value_share_its_read)
     reader_free(reader); /* with a shared read under way */
 }
 
+TEST(a_ticket_that_is_given_up_ends_with_the_reads_under_way)
+{
+    struct reader *reader = reader_new(KEYS, TEXT);
+    uint32_t ticket = ask(reader, 0, KEYS, /* is_urgent= */ false);
+    cold_reads_give_up(&reader->reads, ticket);
+    CHECK_EQ(await(reader, ticket), COLD_READS_MAX / 2);
+    check_loaded(reader, 0, COLD_READS_MAX / 2);
+    cold_reads_give_up(&reader->reads, ticket);
+    reader_free(reader);
+}
+
 TEST(buffers_are_bounded)
 {
     enum { COUNT = 12 };

@@ -336,6 +336,17 @@ static void review(struct dispatch *dispatch, uint32_t slot)
     dispatch->queues.has_moved = true;
 }
 
+/* The request that the queue's stamp stands for.  It gains nothing if others wait with it. */
+static bool first_awaits_disk(const struct tier *tier, const struct request_queue *queue)
+{
+    const struct queued *item = LIKELY(tier == NULL) ? NULL : queue->first;
+    while (item != NULL && (item->is_done || item->is_blocked)) {
+        item = item->next;
+    }
+    return item != NULL && !tier_is_read(tier, item->cold_ticket) &&
+           !MUTANT(MUT_LOCKS_YIELD_TO_COLD);
+}
+
 bool queue_goes_first(struct dispatch *dispatch, const struct replica *replica, uint64_t stamp,
                       const struct hash_set *keys)
 {
@@ -346,7 +357,8 @@ bool queue_goes_first(struct dispatch *dispatch, const struct replica *replica, 
     if (queue->stamp == 0 && !queue->is_all_blocked) {
         queue->stamp = lock_stamp(dispatch);
     }
-    return (queue->stamp != 0 && queue->stamp < stamp) ||
+    return (queue->stamp != 0 && queue->stamp < stamp &&
+            !first_awaits_disk(dispatch->shard->tier, queue)) ||
            lock_waits_claim(dispatch, &queue->waits, stamp, keys);
 }
 

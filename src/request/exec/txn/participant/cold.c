@@ -67,3 +67,10 @@ bool job_awaits_disk(struct participant *participant, struct job *job)
     }
     return true;
 }
+
+/* The next attempt asks for what is cold then. */
+enum job_outcome job_leave_disk(struct participant *participant, const struct job *job)
+{
+    cold_reads_give_up(&participant->shard->tier->reads, job->cold_ticket);
+    return job_say_stuck(participant, job, /* hash= */ 0);
+}

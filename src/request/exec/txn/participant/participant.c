@@ -113,7 +113,7 @@ static enum job_outcome job_begin(struct participant *participant, struct job *j
     if (outcome == JOB_WAITS && job->step.kind != STEP_DECIDE &&
         shard->timer_ms - job->since_ms >= patience_ms) {
         return awaits_disk && job_gives_way(job) && !MUTANT(MUT_LOCKS_KEPT_FOR_DISK)
-                   ? job_say_stuck(participant, job, /* hash= */ 0)
+                   ? job_leave_disk(participant, job)
                    : job_say(participant, job, STEP_AGAIN);
     }
     return outcome;

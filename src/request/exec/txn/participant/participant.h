@@ -201,6 +201,8 @@ bool operations_are_hidden(struct participant *participant, uint32_t partition,
 uint32_t step_read_cold(struct participant *participant, const struct step *step);
 /* For those, or for snapshots that are behind. */
 bool job_awaits_disk(struct participant *participant, struct job *job);
+/* Instead of waiting on: answers STEP_STUCK. */
+enum job_outcome job_leave_disk(struct participant *participant, const struct job *job);
 
 /* It may have been written or removed behind the index.  entry NULL: it is not there. */
 bool key_is_newer(struct shard *shard, uint32_t partition, const struct kv_entry *entry,
