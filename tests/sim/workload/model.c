@@ -370,6 +370,26 @@ static bool pages_agree(const struct step *step, const struct value *ours, const
            value_hash_unordered(&ours->items[1], run) == value_hash_unordered(&its->items[1], run);
 }
 
+/* XINFO.  The model sees a consumer at each poll in vain, and a node once in 20 s (QUEUES.md). */
+static bool infos_agree(const struct value *ours, const struct value *its, const struct value *name)
+{
+    enum { SEEN_LAG_MS = 20000 };
+    int64_t model_ms = 0, node_ms = 0;
+    if (ours->type != its->type || ours->count != its->count) {
+        return false;
+    }
+    if (name != NULL && (value_is(name, "seen-time") || value_is(name, "idle")) &&
+        text_to_i64(ours->text, &model_ms) && text_to_i64(its->text, &node_ms)) {
+        int64_t lag_ms = value_is(name, "idle") ? node_ms - model_ms : model_ms - node_ms;
+        return lag_ms >= 0 && lag_ms < SEEN_LAG_MS;
+    }
+    bool agree = ours->count > 0 || value_hash(ours) == value_hash(its);
+    for (uint32_t i = 0; agree && i < ours->count; i++) {
+        agree = infos_agree(&ours->items[i], &its->items[i], i > 0 ? &its->items[i - 1] : NULL);
+    }
+    return agree;
+}
+
 static bool replies_agree(const struct step *step, const struct value *ours)
 {
     const struct value *its = &step->reply;
@@ -389,6 +409,9 @@ static bool replies_agree(const struct step *step, const struct value *ours)
     }
     if (step_is_among(step, " scan hscan sscan zscan ")) {
         return pages_agree(step, ours, its);
+    }
+    if (step_is_among(step, " xinfo|stream xinfo|consumers ")) {
+        return infos_agree(ours, its, /* name= */ NULL);
     }
     /* SORT leaves members of equal weight in the order of their set. */
     bool is_unsorted = step_is_among(step, " sort sort_ro ") && step_has_word(step, "BY");
