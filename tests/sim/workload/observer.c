@@ -223,6 +223,15 @@ static uint32_t arrivals(const struct observer *observer, uint32_t serial, uint3
     return count;
 }
 
+/* After a cut, messages of different groups may come from any holder (PUBSUB.md). */
+static bool messages_keep_order(const struct round *round, const struct query *earlier,
+                                const struct query *later)
+{
+    return earlier == later ||
+           ((round->event != EVENT_CUT || round_has_one_group(round)) &&
+            order_is_promised(round, round->life->plan.orders_pipelines, earlier, later));
+}
+
 /* The first call whose message came too often, too seldom or too early; NULL: none. */
 static const struct step *message_amiss(const struct round *round)
 {
@@ -239,10 +248,8 @@ static const struct step *message_amiss(const struct round *round)
             uint32_t count = arrivals(observer, step->serial, &at);
             uint32_t due = observer_subscriptions(observer, step);
             bool may_miss = query->fate != FATE_DONE || connection_is_broken(&observer->connection);
-            bool is_early =
-                count > 0 && before != NULL && at < before_at &&
-                (before == query ||
-                 order_is_promised(round, round->life->plan.orders_pipelines, before, query));
+            bool is_early = count > 0 && before != NULL && at < before_at &&
+                            messages_keep_order(round, before, query);
             if (is_early || (count > 0 && query->fate == FATE_REFUSED) ||
                 (may_miss ? count > due : count != due)) {
                 return step;
