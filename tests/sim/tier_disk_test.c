@@ -307,18 +307,6 @@ TEST(writes_wait_for_snapshots_that_fall_behind)
     }
 }
 
-static void key_led_by(const struct machine *leader, char out[16])
-{
-    const struct shard *shard = &leader->minidb->shard;
-    bool is_led = false;
-    for (uint32_t i = 0; i < 1000 && !is_led; i++) {
-        (void)snprintf(out, 16, "key%u", i);
-        is_led = replica_is_leader(consensus_replica(
-            shard->consensus, keyspace_partition(&shard->keyspace, slice_from(out))));
-    }
-    CHECK(is_led);
-}
-
 /* It waits for a read, or for a snapshot.  The disk is not so slow that others lead instead. */
 TEST(a_transaction_that_waits_for_a_disk_keeps_no_locks_in_other_groups)
 {
@@ -327,8 +315,8 @@ TEST(a_transaction_that_waits_for_a_disk_keeps_no_locks_in_other_groups)
         struct machine *asked = nodes.machines[0], *home = nodes.machines[1];
         struct machine *slow = nodes.machines[2];
         char near[16], far[16], line[96];
-        key_led_by(home, near);
-        key_led_by(slow, far);
+        key_find(home, NULL, near);
+        key_find(slow, NULL, far);
         (void)snprintf(line, sizeof(line), "MSET %s ant %s bee", near, far);
         CHECK(replies(asked, line, "+OK"));
         if (is_behind) {
@@ -358,8 +346,8 @@ TEST(transactions_pass_a_request_that_waits_for_the_disk)
     struct machine *asked = nodes.machines[0], *home = nodes.machines[1];
     struct machine *slow = nodes.machines[2];
     char near[16], far[16], line[96];
-    key_led_by(home, near);
-    key_led_by(slow, far);
+    key_find(home, NULL, near);
+    key_find(slow, NULL, far);
     (void)snprintf(line, sizeof(line), "SET %s bee", far);
     CHECK(replies(asked, line, "+OK"));
     cool_all(&nodes);
