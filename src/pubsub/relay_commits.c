@@ -182,7 +182,7 @@ static void say_as_leader(struct relay *relay, struct relay_node *node, struct r
 {
     entry.type = RELAY_LED;
     keep_wanted(relay, node, &entry);
-    if (entry.bytes.size > 0) {
+    if (entry.bytes.size > 0 && !MUTANT(MUT_LEADER_NAMES_NO_COMMITS)) {
         commits_send_afters(relay, node, /* except= */ (uint32_t)entry.numbers[0]);
     }
     relay_send(relay, &node->to, &entry);
@@ -365,7 +365,8 @@ static void chain_add(struct relay *relay, const struct replica *replica,
             relay_send_ahead(relay, &node->to, &word);
         }
     }
-    commits_take(relay, is_led && (leads || !commits_group(relay, group)->is_unled) ? &word : item);
+    bool steps_in = commits_group(relay, group)->is_unled || MUTANT(MUT_FOLLOWER_DELIVERS_AT_ONCE);
+    commits_take(relay, is_led && (leads || !steps_in) ? &word : item);
     relay->is_due |= is_led;
     if (leads && !MUTANT(MUT_THRIFT_DELAYS_MESSAGES)) {
         consensus_hurry(relay->shard->consensus); /* followers deliver when they apply */

@@ -3,6 +3,7 @@
  */
 #include "pubsub/relay_internal.h"
 
+#include "base/mutant.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
 #include "storage/kv/kv_block.h"
@@ -32,7 +33,7 @@ static struct audience send_event(struct relay *relay, const struct event *event
             node_set_remove(&audience.nodes, i);
             continue;
         }
-        if (follows_commits) {
+        if (follows_commits && !MUTANT(MUT_PUBLISH_NAMES_NO_COMMITS)) {
             commits_send_afters(relay, &relay->nodes[i], /* except= */ UINT32_MAX);
         }
         relay_send(relay, &relay->nodes[i].to, &item);

@@ -1,5 +1,5 @@
 /*
- * messages_test.c — a long message on its way: what follows it, and who waits for it.
+ * messages_test.c — a message on its way: what follows it, and who waits for it.
  */
 #include "scene.h"
 
@@ -48,6 +48,27 @@ TEST(a_publish_follows_the_long_message_of_the_write_before_it)
           strcmp(messages + subscriber.answer.size - strlen("short\r\n"), "short\r\n") == 0);
     subscriber_free(&subscriber);
     several_free(&scene.nodes);
+}
+
+/* The first write's leader has a slow link to the subscriber's node, which holds both groups, or
+ * neither. */
+TEST(messages_of_two_groups_keep_the_order_of_their_writes)
+{
+    for (uint32_t is_holder = 0; is_holder < 2; is_holder++) {
+        struct scene scene = scene_new(5);
+        struct machine *listening = is_holder ? scene.witness : scene.coordinator;
+        struct machine *writing = is_holder ? scene.coordinator : scene.witness;
+        struct machine subscriber = subscriber_new(&scene, listening);
+        wait_ms(&scene.nodes, 1000);
+        delay(&scene, scene.home, listening);
+        CHECK(begins(request(&scene, writing, "EXEC 2 INCR %h 3 PUBLISH c first", 30), "*2"));
+        CHECK(begins(request(&scene, writing, "EXEC 2 INCR %p 3 PUBLISH c second", 30), "*2"));
+        const char *messages = heard(&subscriber, 1000);
+        const char *first = strstr(messages, "first");
+        CHECK(first != NULL && strstr(first, "second") != NULL);
+        subscriber_free(&subscriber);
+        several_free(&scene.nodes);
+    }
 }
 
 /* Word of the commit has come ahead of it, and another leader's message waits behind it.  No

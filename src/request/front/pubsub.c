@@ -3,6 +3,7 @@
  */
 #include "request/front/front_internal.h"
 
+#include "base/mutant.h"
 #include "config/config.h"
 #include "io/io.h"
 #include "network/server/transaction.h"
@@ -293,7 +294,8 @@ bool pubsub_sees(struct dispatch *dispatch, struct request *request)
         info->subscriber->tracking &= ~(uint32_t)TRACKING_CACHING;
     }
     /* The gate lets one start behind reads or writes only if it may be logged. */
-    if (pubsub_is_publish(request) && !conn_awaits(request->conn, info->order.of_keys)) {
+    if (pubsub_is_publish(request) &&
+        (!conn_awaits(request->conn, info->order.of_keys) || MUTANT(MUT_PUBLISH_OVERTAKES))) {
         publish(dispatch, request);
     } else if (changes_subscriptions(command)) {
         subscribe(dispatch, request);
