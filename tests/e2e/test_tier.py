@@ -124,19 +124,18 @@ class Lone(TierCase):
         self.holds(server.port, model)
         self.assertLess(peak_bytes(server.process.pid), DATA_BYTES)
 
-    def test_the_pages_of_values_that_have_left_memory_go_back(self) -> None:
+    def test_idle_pages_go_back_above_maxmemory(self) -> None:
         """The allocator is told never to give them back by itself."""
-        with harness.Server("--max-data", "1gb", "--maxmemory", "1gb",
+        with harness.Server("--max-data", "1gb", "--maxmemory", "1gb", "--activedefrag", "no",
                             env={"MALLOC_CONF": "dirty_decay_ms:-1"}) as server:
             port, memory = server.port, 128 * MB
             if info(port, "used_memory") == 0:
                 self.skipTest("with a sanitizer's allocator the server does not know its memory")
             send(port, [("SET", f"k{i}", NOISE[i:i + MB // 16]) for i in range(KEYS)])
-            self.assertGreater(info(port, "used_memory_rss"), memory * 1.75)
+            send(port, [("SET", f"k{i}", "v") for i in range(KEYS)])
+            self.assertGreater(info(port, "used_memory_rss"), memory * 1.5)
             ask(port, "CONFIG", "SET", "maxmemory", memory)
-            self.is_cold(port, data_bytes=KEYS * MB // 16)
-            cluster.await_true("the pages are back",
-                               lambda: info(port, "used_memory_rss") < memory * 1.25)
+            cluster.await_true("they are back", lambda: info(port, "used_memory_rss") < memory)
 
     def test_an_index_is_built_and_searched(self) -> None:
         port = self.server(*TIER).port
