@@ -169,8 +169,12 @@ void cold_reads_give_up(struct cold_reads *reads, uint32_t ticket)
 {
     if (!cold_reads_are_done(reads, ticket)) {
         struct cold_job *job = *place_of(reads, ticket);
-        job->next = job->keys.size;
-        job_place(reads, job);
+        if (job->open > 0 || MUTANT(MUT_GIVING_UP_BRINGS_NOTHING)) {
+            job->next = job->keys.size;
+            job_place(reads, job);
+        } else {
+            job->keys.size = job->next + sizeof(struct cold_key);
+        }
     }
 }
 

@@ -144,6 +144,20 @@ TEST(a_ticket_that_is_given_up_ends_with_the_reads_under_way)
     reader_free(reader);
 }
 
+TEST(a_ticket_that_is_given_up_in_the_line_still_brings_one_value)
+{
+    struct reader *reader = reader_new(KEYS, TEXT);
+    for (uint32_t i = 2; i < KEYS; i++) {
+        (void)ask(reader, i, 1, /* is_urgent= */ false);
+    }
+    uint32_t ticket = ask(reader, 0, 2, /* is_urgent= */ false);
+    cold_reads_give_up(&reader->reads, ticket);
+    CHECK_EQ(await(reader, ticket), KEYS - 1);
+    check_loaded(reader, 0, 1);
+    CHECK(is_cold(reader->rig, APART));
+    reader_free(reader);
+}
+
 TEST(buffers_are_bounded)
 {
     enum { COUNT = 12 };

@@ -294,6 +294,7 @@ static void run_overlaid(struct dispatch *dispatch, struct replica *replica,
         if (UNLIKELY(requests[i].cold_ticket != 0)) {
             items[i]->cold_ticket = requests[i].cold_ticket;
             items[i]->cold_runs++;
+            dispatch->queues.has_moved = true; /* transactions may pass it now */
         }
         if (UNLIKELY(requests[i].met.kind != LOCKED_NOTHING)) {
             queue_wait_begin(dispatch, replica, items[i]);
