@@ -172,8 +172,12 @@ void cold_reads_give_up(struct cold_reads *reads, uint32_t ticket)
         if (job->open > 0 || MUTANT(MUT_GIVING_UP_BRINGS_NOTHING)) {
             job->next = job->keys.size;
             job_place(reads, job);
-        } else {
-            job->keys.size = job->next + sizeof(struct cold_key);
+        } else { /* while a disk hangs many such jobs stay, so they keep no other keys */
+            struct buffer all = job->keys;
+            job->keys = (struct buffer){ 0 };
+            buffer_append(&job->keys, all.data + job->next, sizeof(struct cold_key));
+            job->next = 0;
+            buffer_free(&all);
         }
     }
 }

@@ -42,8 +42,8 @@ void cold_reads_deinit(struct cold_reads *reads);
 /* Frees `keys`, which are struct cold_key.  Ticket 0, if there are none, is always done.
  * is_urgent: a whole group waits. */
 uint32_t cold_reads_ask(struct cold_reads *reads, struct buffer *keys, bool is_urgent);
-/* The ticket ends with its reads under way.  If it has none it keeps its turn for one, so that who
- * asks again and again gets on, however long the line is. */
+/* The ticket ends with its reads under way.  If it has none it keeps its turn for one.  So who
+ * asks again and again gets a value for each pass through the line, like who waits. */
 void cold_reads_give_up(struct cold_reads *reads, uint32_t ticket);
 /* `reads` may be NULL: all are done then. */
 bool cold_reads_are_done(const struct cold_reads *reads, uint32_t ticket);
