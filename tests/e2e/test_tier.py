@@ -2,6 +2,7 @@
 """Nodes with several times more data than memory (max-data).  What they hold is compared with a
 model, and INFO tier has to show that most of it was on disk only."""
 
+import contextlib
 import os
 import random
 import re
@@ -191,8 +192,10 @@ class Lone(TierCase):
         self.assertEqual(ask(port, "CONFIG", "SET", "max-data", 0, "maxmemory", "1gb"), b"OK")
 
         def open_files() -> list[str]:
-            folder = f"/proc/{server.process.pid}/fd"
-            paths = [os.readlink(f"{folder}/{name}") for name in os.listdir(folder)]
+            folder, paths = f"/proc/{server.process.pid}/fd", []
+            for name in os.listdir(folder):
+                with contextlib.suppress(FileNotFoundError):        # closed meanwhile
+                    paths.append(os.readlink(f"{folder}/{name}"))
             return [path for path in paths if "/snap-" in path]
         cluster.await_true("all is in memory", lambda: info(port, "cold_keys") == 0)
         cluster.await_true("the files are closed", lambda: open_files() or True)
