@@ -2,8 +2,10 @@
 """What released builds promised: their data directories open, whole, in the build under test.
 tests/released has them, and says how they came about."""
 
+import glob
 import json
 import os
+import shutil
 import subprocess
 import sys
 import tarfile
@@ -271,14 +273,17 @@ class CopiesOfTheFifth(Copies):
     release = "0.5.0"
 
     def test_the_feed_and_the_backup_after_a_restart_of_all(self) -> None:
-        """Both go on, from the backlog that the members have saved."""
+        """Both go on, from the backlog that the members have saved.  Once the release's base is a
+        day old the backup also takes a new one, and the restore has to do without that."""
         port, was = self.restarted()[0].port, self.contents["copies"]
         feed = Feed(self, port, "--from", was["earlier"]["position"], "--match", "mark")
         self.assertEqual(commands_of(feed.until("mark")), [["FLUSHDB"], ["SET", "mark", "c"]])
         with Follower(port, f"{self.folder}/copies/backup") as backup:
             backup.catches_up()
             backup.stop()
-        self.assertNotIn("took a base", backup.said)
+        self.assertNotIn("has a gap", backup.said)
+        for base in sorted(glob.glob(f"{backup.directory}/*.base"))[1:]:
+            shutil.rmtree(base)
         self.restores({**was["keys"], "new": ["value", -1]})
 
 

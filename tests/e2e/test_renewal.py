@@ -7,6 +7,7 @@ import re
 import shutil
 import subprocess
 import tempfile
+import time
 from pathlib import Path
 
 import cluster
@@ -38,7 +39,9 @@ class Renewal(Case):
 
     def test_all_files_are_replaced_under_running_tools(self):
         old, new = (Authority(str(self.home / name)) for name in ("old", "new"))
-        new.sign("client", dates=("-enddate", "20330101000000Z"))
+        expiry_s = int(time.time()) + 90 * 86400
+        end = time.strftime("%Y%m%d%H%M%SZ", time.gmtime(expiry_s))
+        new.sign("client", dates=("-enddate", end))
         source = self.enterContext(Server(*SMALL, *old.for_node()))
         standby = self.enterContext(harness.Server(*SMALL))
         source.command("ACL", "SETUSER", "tool", "on", ">one", "~*", "+@all")
@@ -77,7 +80,7 @@ class Renewal(Case):
         feed.says('["SET","later","yes"]')
         harness.await_true("the standby", lambda: standby.command("GET", "later") == b"yes")
         harness.await_true("the new expiry", lambda: backup.metrics()[
-            "certificate_expiry_timestamp_seconds"] == 1988150400)
+            "certificate_expiry_timestamp_seconds"] == expiry_s)
 
 
 class Stuck(Case):
