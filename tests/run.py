@@ -103,6 +103,11 @@ def run_asked(asked, results):
     return run(plan.PROGRAMS if needs_programs else None, tiers, results)
 
 
+def sum_up(results):
+    report.show_failures(results.failures())
+    return results.total()
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__.partition("\n\n")[0])
     parser.add_argument("what", choices=[*plan.TIERS, "failed", "total"],
@@ -115,7 +120,7 @@ def main():
     os.chdir(plan.ROOT)
     os.environ.setdefault("ASAN_OPTIONS", "handle_sigill=1")    # the stack of UBSan's traps
     results = record.Record(plan.ROOT / "build" / "log")
-    passed, failed, skipped = (results.total() if asked.what == "total"
+    passed, failed, skipped = (sum_up(results) if asked.what == "total"
                                else run_again(results) if asked.what == "failed"
                                else run_asked(asked, results))
     print(summary.line(passed, failed, skipped), flush=True)

@@ -23,6 +23,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import traceback
 import unittest
 
 import logs
@@ -222,12 +223,25 @@ def name_of(test):
     return getattr(test, "test_case", test).id().replace("__main__.", "")
 
 
+def cause_of(err):
+    """One line: the last place in a suite's own file, and what was raised."""
+    places = [frame for frame in traceback.extract_tb(err[2])
+              if os.path.basename(frame.filename).startswith("test_")]
+    place = f"{os.path.basename(places[-1].filename)}:{places[-1].lineno}: " if places else ""
+    return f"{place}{err[0].__name__}: {' '.join(str(err[1]).split())}"
+
+
 class Result(unittest.TextTestResult):
     """A failure prints what the servers have logged during its test."""
 
     def __init__(self, *arguments, **options):
         super().__init__(*arguments, **options)
         self.passed = set()
+        self.causes = {}    # of each test that has failed, the first
+
+    def has_failed(self, test, err):
+        self.causes.setdefault(name_of(test), cause_of(err))
+        logs.show()
 
     def addSuccess(self, test):
         super().addSuccess(test)
@@ -239,16 +253,16 @@ class Result(unittest.TextTestResult):
 
     def addFailure(self, test, err):
         super().addFailure(test, err)
-        logs.show()
+        self.has_failed(test, err)
 
     def addError(self, test, err):
         super().addError(test, err)
-        logs.show()
+        self.has_failed(test, err)
 
     def addSubTest(self, test, subtest, err):
         super().addSubTest(test, subtest, err)
         if err is not None:
-            logs.show()
+            self.has_failed(test, err)
 
 
 class Program(unittest.TestProgram):
@@ -264,11 +278,12 @@ def main(skip=None):
         sys.exit(summary.end(0, 0, dict.fromkeys(names, skip)))
     result = unittest.TextTestRunner(verbosity=program.verbosity, failfast=program.failfast,
                                      resultclass=Result, warnings="default").run(program.test)
-    failed = {name_of(test) for test, _ in result.failures + result.errors}
-    failed |= {name_of(test) for test in result.unexpectedSuccesses}
+    failed = {*result.causes, *map(name_of, result.unexpectedSuccesses)}
     reasons = {name_of(test): why for test, why in result.skipped}
     skipped = {name: reasons.get(name) or reasons.get(f"setUpClass ({name.split('.')[0]})")
                or reasons.get("setUpModule (__main__)", "a failure came before it")
                for name in names if name not in result.passed | failed}
     sys.stderr.flush()
+    for name, cause in result.causes.items():
+        print(f"FAILED {name}: {cause}"[:summary.CAUSE_WIDTH])
     sys.exit(summary.end(len(result.passed - failed), len(failed), skipped))

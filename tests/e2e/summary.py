@@ -1,7 +1,8 @@
 """summary.py - how every suite ends, and how run.py reads that.
 
+    FAILED Metrics.test_names: test_metrics.py:80: AssertionError: 2 != 1
     SKIPPED Metrics.test_rules: promtool is not installed
-    12 passed, 0 failed, 1 skipped
+    12 passed, 1 failed, 1 skipped
 
 A test is counted once, however often it runs.  What did not run is skipped, and has a line with its
 name and the reason.  A line that begins with NOTE is shown at the end of a run, also of one that
@@ -14,6 +15,10 @@ import sys
 LAST_LINE = re.compile(r"(?:^|: )(\d+) passed, (\d+) failed(?:, (\d+) skipped)?$")
 SKIP_LINE = re.compile(r"^SKIPPED (.+?): (.*)$", re.MULTILINE)
 NOTE_LINE = re.compile(r"^NOTE (.*)$", re.MULTILINE)
+# Of a suite or a mutant; of a life; of a check in C or of a linter; of a sanitizer.
+CAUSE_LINE = re.compile(
+    r"^(?:FAILED \w|(?:FAIL|VIOLATION) seed |\S+:\d+: (?:in \w+|error):|SUMMARY: ).*", re.MULTILINE)
+CAUSES_SHOWN, CAUSE_WIDTH = 3, 300
 
 
 def note(text):
@@ -22,6 +27,11 @@ def note(text):
 
 def notes(output):
     return NOTE_LINE.findall(output)
+
+
+def causes(output):
+    """The first lines that say what has failed."""
+    return [cause[:CAUSE_WIDTH] for cause in CAUSE_LINE.findall(output)[:CAUSES_SHOWN]]
 
 
 def line(passed, failed, skipped):

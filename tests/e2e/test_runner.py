@@ -121,6 +121,20 @@ class Failures(harness.TestCase):
         after = self.run_stages(after.failed_stages())
         self.assertEqual((after.total(), after.failed_stages()), ([3, 0, 0], []))
 
+    def test_the_sum_of_several_runs_says_why_each_has_failed(self):
+        suite = self.folder / "test_some.py"
+        suite.write_text(FAILING_SUITE)
+        some = plan.Test("some", "some", (sys.executable, str(suite)))
+        self.run_stages([plan.Stage("first", [some], 120, env={"PYTHONPATH": str(TESTS / "e2e")})])
+        after = self.run_stages([plan.Stage("second", [
+            self.says("good", "2 passed, 0 failed"), self.says("mute", ""),
+            self.says("unit", "noise\na_test.c:7: in sums: 1 == 2\n3 passed, 1 failed")], 60)])
+        with contextlib.redirect_stdout(io.StringIO()) as said:
+            self.assertEqual(run.sum_up(after), [6, 3, 0])
+        self.assertEqual([line.strip() for line in said.getvalue().splitlines()[2:]], [
+            "first: some", "FAILED Runs.test_bad: test_some.py:7: AssertionError: None",
+            "second: mute", "exit status 0", "second: unit", "a_test.c:7: in sums: 1 == 2"])
+
     def test_a_pass_does_not_stand_for_a_failure_of_a_soak(self):
         self.enterContext(unittest.mock.patch.dict(os.environ, SOAK="1"))
         self.run_stages([plan.Stage("stage", [self.says("one", "0 passed, 1 failed")], 60)])

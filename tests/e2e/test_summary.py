@@ -20,7 +20,7 @@ class Runs(harness.TestCase):
     def test_bad_three_times(self):
         for number in range(3):
             with self.subTest(number):
-                self.fail()
+                self.fail(f"at\\n{number}")
     @harness.needs("no-such-program")
     def test_lacks(self):
         pass
@@ -48,6 +48,7 @@ class Counting(harness.TestCase):
     def test_a_suite_counts_each_test_once_and_names_the_skipped(self):
         status, output = run("-c", SUITE)
         self.assertEqual((status, output.splitlines()), (1, [
+            "FAILED Runs.test_bad_three_times: AssertionError: at 0",
             "SKIPPED Cannot.test_one: not here", "SKIPPED Cannot.test_two: not here",
             "SKIPPED Runs.test_lacks: not installed: no-such-program",
             "1 passed, 1 failed, 3 skipped"]))

@@ -58,7 +58,7 @@ class Record:
         self.entries = {}
         self.save()
 
-    def add(self, stage, tests, counts):
+    def add(self, stage, tests, counts, causes):
         """A failure is repeated as strictly as it has run, and only a soak undoes one of a soak."""
         env = {name: os.environ[name] for name in ("SOAK", "WERROR") if name in os.environ}
         env |= stage.env
@@ -69,17 +69,23 @@ class Record:
                 if before and before["env"].get("SOAK") and not env.get("SOAK"):
                     continue
                 again = dataclasses.asdict(dataclasses.replace(stage, tests=[test], env=env))
-                labels[test.label] = {"counts": counts, "again": again if counts[1] else None}
+                labels[test.label] = {"counts": counts, "again": again if counts[1] else None,
+                                      "causes": causes if counts[1] else []}
             self.save()
 
     def expect(self, stages):
         """A test counts as failed until it has run: its build may fail, or the run be stopped."""
         for stage in stages:
-            self.add(stage, stage.tests, FAILURE)
+            self.add(stage, stage.tests, FAILURE, ["it has not run"])
 
     def total(self):
         return total((label, entry["counts"]) for labels in self.entries.values()
                      for label, entry in labels.items())
+
+    def failures(self):
+        """(stage, label, lines that say why) of each test that has failed or has not run."""
+        return [(stage, label, entry.get("causes", [])) for stage, labels in self.entries.items()
+                for label, entry in sorted(labels.items()) if entry["again"]]
 
     def failed_stages(self):
         """Each with its tests that have failed or have not run."""

@@ -66,14 +66,22 @@ def show_times(results, seconds):
     print(f"{'all':<38}{seconds:>9.1f}{sum(result.processor_s for result in results):>11.1f}")
 
 
+def show_list(title, lines):
+    if lines:
+        print(f"\n{title}", *lines, sep="\n  ")
+
+
+def show_failures(failures):
+    """With their causes: of a long run, often only the end of the output is kept."""
+    show_list("failed (`make retest` repeats them)",
+              ["\n    ".join([f"{stage}: {label}", *causes]) for stage, label, causes in failures])
+
+
 def show_remarks(results):
     skipped = [f"{result.name}: {label}: {name}: {why}" for result in results
                for label, (_, _, reasons) in sorted(result.runs.items())
                for name, why in reasons.items()]
     notes = [note for result in results for note in result.notes]
-    failed = [f"{result.name}: {label}" for result in results
-              for label, counts in sorted(result.runs.items()) if counts[1]]
-    for title, lines in (("skipped", skipped), ("notes", notes),
-                         ("failed (`make retest` repeats them)", failed)):
-        if lines:
-            print(f"\n{title}", *lines, sep="\n  ")
+    show_list("skipped", skipped)
+    show_list("notes", notes)
+    show_failures([failure for result in results for failure in result.failures])

@@ -31,6 +31,7 @@ class Result:
     runs: dict = dataclasses.field(default_factory=dict)        # label -> what summary.read gives
     commands: list = dataclasses.field(default_factory=list)    # of (label, process.Ended)
     notes: list = dataclasses.field(default_factory=list)
+    failures: list = dataclasses.field(default_factory=list)    # as Record.failures gives them
 
     @property
     def processor_s(self):
@@ -39,6 +40,10 @@ class Result:
     @property
     def has_failed(self):
         return any(failed for _, failed, _ in self.runs.values())
+
+
+def causes_of(ended):
+    return summary.causes(ended.output) or [ended.why]
 
 
 class Runner:
@@ -54,6 +59,7 @@ class Runner:
             log = os.path.relpath(self.record.keep_log(stage, label))
             result.notes += [f"{stage.name}: {label}: {note}; see {log}" for note in notes]
             if counts[1]:
+                result.failures.append((stage.name, label, causes_of(ended)))
                 report.show_failure(f"{stage.name}: {label}", ended, log)
 
     def build(self, stage, result):
@@ -86,7 +92,7 @@ class Runner:
         else:
             counts = summary.read(ended.status, ended.output)
         result.commands.append((test.label, ended))
-        self.record.add(stage, [test], counts)
+        self.record.add(stage, [test], counts, causes_of(ended))
         self.count(stage, test.label, ended, counts, result)
         report.DOING[stage.name] = f"{len(result.runs)}/{len(stage.tests)}"
 
