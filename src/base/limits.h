@@ -215,6 +215,7 @@ enum {
     COLD_VALUE_ITEMS_MAX = 4096,    /* ... and so do those with more items */
     COLD_READS_MAX = 64,            /* of single values, under way */
     COLD_READ_BYTES_MAX = 8 << 20,  /* in their buffers: no further one begins */
+    COLD_TICKETS_MAX = 1 << 16,     /* among more, one that is given up loses its turn */
     COLD_AHEAD_BYTES = 256 << 10,   /* that a view reads at a time */
     COLD_LOG_KEYS_MAX = 1024,       /* asked for by entries that are not applied yet */
     COLD_RUNS_MAX = 3,              /* a script is put back so often; then its reads block */

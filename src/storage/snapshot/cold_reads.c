@@ -169,7 +169,8 @@ void cold_reads_give_up(struct cold_reads *reads, uint32_t ticket)
 {
     if (!cold_reads_are_done(reads, ticket)) {
         struct cold_job *job = *place_of(reads, ticket);
-        if (job->open > 0 || MUTANT(MUT_GIVING_UP_BRINGS_NOTHING)) {
+        if (job->open > 0 || reads->jobs_count > COLD_TICKETS_MAX ||
+            MUTANT(MUT_GIVING_UP_BRINGS_NOTHING)) {
             job->next = job->keys.size;
             job_place(reads, job);
         } else { /* while a disk hangs many such jobs stay, so they keep no other keys */

@@ -43,7 +43,8 @@ void cold_reads_deinit(struct cold_reads *reads);
  * is_urgent: a whole group waits. */
 uint32_t cold_reads_ask(struct cold_reads *reads, struct buffer *keys, bool is_urgent);
 /* The ticket ends with its reads under way.  If it has none it keeps its turn for one.  So who
- * asks again and again gets a value for each pass through the line, like who waits. */
+ * asks again and again gets a value for each pass through the line, like who waits.  While a disk
+ * hangs, up to COLD_TICKETS_MAX stay in this way. */
 void cold_reads_give_up(struct cold_reads *reads, uint32_t ticket);
 /* `reads` may be NULL: all are done then. */
 bool cold_reads_are_done(const struct cold_reads *reads, uint32_t ticket);

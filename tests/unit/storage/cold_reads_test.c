@@ -158,6 +158,21 @@ TEST(a_ticket_that_is_given_up_in_the_line_still_brings_one_value)
     reader_free(reader);
 }
 
+TEST(tickets_that_are_given_up_are_bounded_while_the_disk_hangs)
+{
+    struct reader *reader = reader_new(KEYS, TEXT);
+    (void)ask(reader, 2, KEYS / 3, /* is_urgent= */ false);
+    uint32_t waiting = ask(reader, 2 + KEYS / 3, KEYS / 3, /* is_urgent= */ false);
+    for (uint32_t i = 0; i < 2 * COLD_TICKETS_MAX; i++) {
+        cold_reads_give_up(&reader->reads, ask(reader, 0, 2, /* is_urgent= */ false));
+    }
+    CHECK_EQ(reader->reads.jobs_count, COLD_TICKETS_MAX);
+    (void)await(reader, waiting);
+    check_loaded(reader, 2 + KEYS / 3, KEYS / 3);
+    check_loaded(reader, 0, 1);
+    reader_free(reader);
+}
+
 TEST(buffers_are_bounded)
 {
     enum { COUNT = 12 };
