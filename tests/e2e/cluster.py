@@ -33,6 +33,8 @@ from history import INFINITY, Operation, judge
 
 START_S = 60
 STEADY_LOOKS = 6    # alike in a row: they span two of the steps in which a node hands over
+# For a Quick cluster in which a leader fails, and whose test bears no other election.
+PATIENT = ("--election-timeout-ms", "2000")
 # How an answer of a node that starts or dies may fail.
 FAILURES = (OSError, EOFError, ValueError, KeyError, TypeError)
 LOST = "UNKNOWN connection lost"     # instead of a reply

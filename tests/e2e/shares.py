@@ -8,6 +8,7 @@
 What is wrong comes as a text, nothing as None, so that a test and a scenario can both use it.
 """
 import math
+import random
 import time
 
 import cluster
@@ -104,20 +105,23 @@ def await_shared(nodes, within_s=90):
                        lambda: is_shared(nodes), within_s)
 
 
-def at_any(nodes, *arguments, timeout_s=30):
-    """The first answer of a node that says what became of it."""
-    deadline = time.monotonic() + timeout_s
-    answer = None
-    while time.monotonic() < deadline:
-        for node in nodes.running():
-            try:
-                answer = node.command(*arguments)
-            except (OSError, EOFError):
-                continue
-            if not str(answer).startswith(("TRYAGAIN", "NOQUORUM", "UNKNOWN")):
-                return answer
-        time.sleep(0.1)
-    raise RuntimeError(f"{arguments}: {answer}")
+def at_any(nodes, *arguments):
+    """What one of the nodes that run answers: it is the cluster's answer.  It is asked again when
+    the cluster's leader has changed under it, or suspects a node that has stalled."""
+    answers = []
+
+    def is_decided():
+        running = [node for node in nodes.running() if node.process.poll() is None]
+        try:
+            answers.append(random.choice(running).command(*arguments))
+        except (OSError, EOFError):
+            answers.append(cluster.LOST)
+        is_open = answers[-1].startswith(("UNKNOWN", "NOQUORUM", "TRYAGAIN", "ERR without that"))
+        return answers[-1] if is_open else True
+    cluster.await_true("the cluster decides", is_decided)
+    was_done = (any(answer.startswith("UNKNOWN") for answer in answers)
+                and answers[-1].startswith(("ERR Unknown node", "ERR that node has left")))
+    return "OK" if was_done else answers[-1]
 
 
 def is_moving(nodes):

@@ -92,7 +92,7 @@ class Watcher(threading.Thread):
 
 class AnyNode(harness.TestCase):
     def test_each_command_at_another_node_than_the_leader(self):
-        with cluster.Quick(4, is_steady=True) as nodes:
+        with cluster.Cluster(4) as nodes:
             leader, others = leader_and_others(nodes)
             asked, leaving, dying = others
             name = f"n{leaving.number}"

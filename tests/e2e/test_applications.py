@@ -254,7 +254,8 @@ class UnderABacklog(Applications, harness.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.nodes = cls.enterClassContext(cluster.Quick(3, is_steady=True, is_sharded=False))
-        cls.nodes[0].command("CONFIG", "SET", "CLUSTER", "redeliver", "queue:* celery* rq:queue:*")
+        cluster.ask_until(cls.nodes, "CONFIG", "SET", "CLUSTER", "redeliver",
+                          "queue:* celery* rq:queue:*")
 
     def work_off(self, library, jobs):
         if not is_installed(library):

@@ -44,7 +44,7 @@ class Case(harness.TestCase):
         self.directory = self.enterContext(tempfile.TemporaryDirectory())
         authority = certificates.Authority(os.path.join(self.directory, "tls"))
         self.tls = ssl.create_default_context(cafile=authority.file)
-        nodes = cluster.Quick(count, "--partitions", "16", "--election-timeout-ms", "2000",
+        nodes = cluster.Quick(count, "--partitions", "16", *cluster.PATIENT,
                               "--slot-port-per-node", "yes", "--tls-auth-clients", "no",
                               "--tls-cert-file", authority.path("n1.crt"),
                               "--tls-key-file", authority.path("n1.key"),

@@ -84,7 +84,7 @@ def as_a_volume(directory):
 
 class Copies(harness.TestCase):
     def test_a_backup_that_is_tried_beside_the_living_cluster(self):
-        with cluster.Quick(3) as nodes:
+        with cluster.Quick(3, *cluster.PATIENT) as nodes:
             keys = write(nodes[0], "before", 2000)
             for node in nodes.nodes:
                 node.stop()
@@ -152,7 +152,7 @@ class Copies(harness.TestCase):
             self.assertEqual(missing(nodes[0], keys + again), [])
 
     def test_a_cloned_machine_beside_the_living_one(self):
-        with cluster.Quick(3) as nodes:
+        with cluster.Quick(3, *cluster.PATIENT) as nodes:
             write(nodes[0], "first", 500)
             clone = cluster.Node(nodes, 2)
             clone.directory = nodes[1].directory + ".clone"

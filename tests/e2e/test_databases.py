@@ -164,8 +164,7 @@ class WithoutData(harness.TestCase):
     """Flushes through a node that holds none of the keys, or only some."""
 
     def setUp(self) -> None:
-        self.nodes = self.enterContext(cluster.Quick(
-            3, "--groups", "1", "--election-timeout-ms", "2000", spare=1))
+        self.nodes = self.enterContext(cluster.Quick(3, "--groups", "1", *cluster.PATIENT, spare=1))
         self.nodes[3].start()
 
         def holding() -> list[cluster.Node]:

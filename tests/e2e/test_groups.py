@@ -195,7 +195,7 @@ class SplitAndMerge(harness.TestCase):
 
         with cluster.Quick(3, is_sharded=False) as nodes:
             self.under_load(nodes, changes)
-            self.assertIn("ERR", nodes[0].command("CONFIG", "SET", "CLUSTER", "groups", 3))
+            self.assertIn("ERR", shares.at_any(nodes, "CONFIG", "SET", "CLUSTER", "groups", 3))
 
     def test_replacing_a_dead_node_splits_nothing(self):
         def changes():

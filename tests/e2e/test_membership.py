@@ -3,34 +3,18 @@
 is not let in: removed nodes, wiped ones, strangers.
 """
 import os
-import random
 import shutil
 import time
 
 import cluster
 import harness
 from cluster import await_true
+from shares import at_any
 
 
 def members(node):
     """NODES as this node sees it, by id."""
     return {m["id"]: m for m in node.json({"type": "CLUSTER", "command": "NODES"})["data"]}
-
-
-def at_any(nodes, *arguments):
-    """What a node of those that run answers: it is the cluster's answer.  It is asked again
-    when the cluster's leader has changed under it, or suspects a node that has stalled."""
-    running = [n for n in nodes.nodes if n.process is not None and n.process.poll() is None]
-    answers = []
-
-    def is_decided():
-        answers.append(random.choice(running).command(*arguments))
-        is_open = answers[-1].startswith(("UNKNOWN", "NOQUORUM", "TRYAGAIN", "ERR without that"))
-        return answers[-1] if is_open else True
-    harness.await_true("the cluster decides", is_decided, pause_s=0.1)
-    was_done = (any(answer.startswith("UNKNOWN") for answer in answers)
-                and answers[-1].startswith(("ERR Unknown node", "ERR that node has left")))
-    return "OK" if was_done else answers[-1]
 
 
 def kill_for_all_to_see(nodes, victim):

@@ -219,7 +219,7 @@ class DeposedMaster(harness.TestCase):
     def test_it_does_not_report_what_overwrites_its_entries(self) -> None:
         nodes = self.enterContext(cluster.Quick(
             3, "--partitions", "16", "--slot-port-per-node", "yes", "--chaos", "yes",
-            "--notify-keyspace-events", "K$", "--election-timeout-ms", "2000",
+            "--notify-keyspace-events", "K$", *cluster.PATIENT,
             has_slot_ports=True, is_sharded=True, is_steady=True))
         old, other, _ = nodes.nodes
         nodes.hand_to(old)

@@ -772,8 +772,7 @@ class Failing(Case):
 
     def test_a_late_node_keeps_the_order_and_one_that_has_missed_a_message_disconnects(self):
         """At cluster version 0.3 the leader does not relay the link that is cut."""
-        with cluster.Quick(3, "--chaos", "yes", "--initial-cluster-version", "0.3",
-                           is_steady=True, is_sharded=False) as nodes:
+        with cluster.Cluster(3, "--chaos", "yes", "--initial-cluster-version", "0.3") as nodes:
             leader = nodes.leader_of("k")
             near, far = (node for node in nodes.nodes if node is not leader)
             missing, served = self.subscriber(far, "c"), self.subscriber(leader, "c")
@@ -842,7 +841,8 @@ class Moving(Case):
 
     def check(self, groups, grown, arrange):
         """`arrange` takes from a batch of messages what is open between groups."""
-        with cluster.Quick(3, "--partitions", "16", "--groups", groups, spare=2) as nodes:
+        with cluster.Cluster(3, "--partitions", "16", "--groups", groups, spare=2,
+                             is_steady=False) as nodes:
             subscribers = [self.subscriber(nodes[at], "c") for at in (1, 2)]
             monitor, reader = self.connect(nodes[2]), self.connect(nodes[2], resp=3)
             monitor.call("MONITOR")

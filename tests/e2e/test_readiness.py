@@ -12,6 +12,7 @@ import unittest.mock
 
 import cluster
 import harness
+import shares
 from test_metrics import get
 
 HOOK = os.path.join(harness.ROOT, "dist", "container", "shrink.sh")
@@ -123,7 +124,7 @@ class Readiness(harness.TestCase):
         self.assertNotIn("event=caught_up", fourth.log())
         cluster.await_true("the split waits for n3", lambda: "groups needs n3, which does not" in (
             said := first.asked("MIGRATE STATUS")["waiting_for"]) or said)
-        cluster.ask_until_node(first, "CLUSTER", "FORGET", "n3")
+        self.assertEqual(shares.at_any(self.nodes, "CLUSTER", "FORGET", "n3"), "OK")
         cluster.await_true("n4 has caught up", lambda: "event=caught_up" in fourth.log())
         self.assert_counts(fourth, 20)
         self.assertEqual(self.hook()[0], 0)

@@ -24,8 +24,7 @@ class Repetitions(harness.TestCase):
         large = [bytes([number]) * (5 << 20) for number in range(3)]
         both = "return {redis.call('LPOP', KEYS[1]), redis.call('LPOP', KEYS[1])}"
         # After an election, as when a sync stalls, the deaf node could not send its pops again.
-        with cluster.Quick(3, "--partitions", "16", "--chaos", "yes",
-                           "--election-timeout-ms", "2000",
+        with cluster.Quick(3, "--partitions", "16", "--chaos", "yes", *cluster.PATIENT,
                            "--request-timeout", "60000", is_steady=True) as nodes:
             leader = nodes.leader_of("jobs")
             asked, third = (node for node in nodes.nodes if node is not leader)
@@ -56,9 +55,8 @@ class Repetitions(harness.TestCase):
                 cluster.await_true("they are gone", lambda: held() < 1 << 20, within_s=20)
 
     def check_popping(self, *request):
-        with cluster.Quick(3, "--partitions", "16", "--chaos", "yes",
-                           "--request-timeout", "60000", is_steady=True,
-                           is_sharded=False) as nodes:
+        with cluster.Quick(3, "--partitions", "16", "--chaos", "yes", *cluster.PATIENT,
+                           "--request-timeout", "60000", is_steady=True) as nodes:
             nodes[0].command("RPUSH", "jobs", "next", JOB)
             leader = nodes.leader_of("jobs")
             asked, third = (node for node in nodes.nodes if node is not leader)

@@ -24,7 +24,7 @@ def await_held(node, key):
 class Replicas(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.nodes = cluster.Quick(3, "--strong-reads", "lease", is_steady=True)
+        cls.nodes = cluster.Quick(3, "--strong-reads", "lease", *cluster.PATIENT, is_steady=True)
         cls.nodes.__enter__()
         cls.addClassCleanup(cls.nodes.__exit__)
         cls.asker = cluster.Connection(cls.nodes[0], timeout_s=60)

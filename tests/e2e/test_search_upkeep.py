@@ -9,6 +9,7 @@ import urllib.request
 
 import cluster
 import harness
+import shares
 import wire
 from test_archive import Follower
 from test_moving import begin, run
@@ -350,7 +351,7 @@ class Groups(Case):
             node.kill()
         nodes.start()
         all_hold(100)
-        ask(nodes[0].port, "CLUSTER", "DRAIN", "n4")
+        shares.begin_drain(nodes, nodes[3])
         for node in nodes.nodes[:3]:
             self.holds(node, i=100)
         self.finds_all(nodes[1])

@@ -113,7 +113,7 @@ class ThreeNodes(harness.TestCase):
 
     def test_the_master_is_followed_while_nodes_die(self):
         nodes = self.enterContext(cluster.Quick(3, "--partitions", "16", "--sentinel-master-name",
-                                                "jobs", is_steady=True, is_sharded=False)).nodes
+                                                "jobs", *cluster.PATIENT, is_steady=True)).nodes
         cluster.await_true("all agree", lambda: len(set(map(master_port, nodes))) == 1)
         [master] = [node for node in nodes if node.port == master_port(nodes[0])]
         alive = [node for node in nodes if node is not master]

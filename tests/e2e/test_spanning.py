@@ -19,7 +19,7 @@ def counted(node):
     return dict(re.findall(r"(\w+):(\S+)", node.command("INFO", "transactions")))
 
 
-class WithMetrics(cluster.Quick):
+class WithMetrics(cluster.Cluster):
     def make_node(self, number):
         node = super().make_node(number)
         node.metrics_port = harness.free_port()
@@ -30,7 +30,7 @@ class WithMetrics(cluster.Quick):
 class Cost(harness.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.nodes = cls.enterClassContext(WithMetrics(5, "--partitions", "16", is_steady=True))
+        cls.nodes = cls.enterClassContext(WithMetrics(5, "--partitions", "16"))
 
     def setUp(self):
         for node in self.nodes:

@@ -345,8 +345,7 @@ class Secrets(harness.TestCase):
                        self.ask(node, password, "INFO", "replication"))
 
     def test_they_change_while_all_go_on(self):
-        nodes = cluster.Quick(3, "--requirepass", OLD, "--cluster-secret", OLD,
-                              "--election-timeout-ms", "2000")    # a stall elects nobody
+        nodes = cluster.Quick(3, "--requirepass", OLD, "--cluster-secret", OLD, *cluster.PATIENT)
         self.addCleanup(nodes.__exit__)
         for node in nodes:
             node.start(wait=False)
