@@ -9,7 +9,6 @@ What is wrong comes as a text, nothing as None, so that a test and a scenario ca
 """
 import math
 import random
-import time
 
 import cluster
 
@@ -111,11 +110,14 @@ def at_any(nodes, *arguments):
     answers = []
 
     def is_decided():
-        running = [node for node in nodes.running() if node.process.poll() is None]
+        node = random.choice([one for one in nodes.running() if one.process.poll() is None])
         try:
-            answers.append(random.choice(running).command(*arguments))
-        except (OSError, EOFError):
-            answers.append(cluster.LOST)
+            answers.append(node.command(*arguments))
+        except (OSError, EOFError) as failure:
+            if not node.has_failed and "event=left" not in node.log():
+                raise RuntimeError(f"n{node.number} does not answer {arguments}") from failure
+            is_sent = not isinstance(failure, ConnectionRefusedError)
+            answers.append(cluster.LOST if is_sent else "TRYAGAIN")
         is_open = answers[-1].startswith(("UNKNOWN", "NOQUORUM", "TRYAGAIN", "ERR without that"))
         return answers[-1] if is_open else True
     cluster.await_true("the cluster decides", is_decided)

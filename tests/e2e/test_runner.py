@@ -133,7 +133,8 @@ class Failures(harness.TestCase):
             self.assertEqual(run.sum_up(after), [6, 3, 0])
         self.assertEqual([line.strip() for line in said.getvalue().splitlines()[2:]], [
             "first: some", "FAILED Runs.test_bad: test_some.py:7: AssertionError: None",
-            "second: mute", "exit status 0", "second: unit", "a_test.c:7: in sums: 1 == 2"])
+            "second: mute", "exit status 0", "second: unit", "a_test.c:7: in sums: 1 == 2",
+            "exit status 0"])
 
     def test_a_pass_does_not_stand_for_a_failure_of_a_soak(self):
         self.enterContext(unittest.mock.patch.dict(os.environ, SOAK="1"))

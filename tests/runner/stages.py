@@ -43,7 +43,8 @@ class Result:
 
 
 def causes_of(ended):
-    return summary.causes(ended.output) or [ended.why]
+    causes = summary.causes(ended.output)
+    return causes if causes and ended.status == 1 else [*causes, ended.why]
 
 
 class Runner:
@@ -73,6 +74,7 @@ class Runner:
                                     self.record.log_of(stage, BUILD))
                 result.commands.append((BUILD, ended))
                 if ended.status != 0:
+                    self.record.add(stage, stage.tests[:1], record.FAILURE, causes_of(ended))
                     self.count(stage, BUILD, ended, record.FAILURE, result)
                     return False
             self.built[variables].update(needs)
