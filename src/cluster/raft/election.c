@@ -12,7 +12,7 @@
  *
  * Transfer (thesis §3.10): the leader stops taking proposals, brings the target up to date and
  * tells it to campaign at once.  From then on its lease is void for the rest of the term, since
- * that order may be delivered at any later time.
+ * that order may be delivered at any later time.  A leader that removes itself hands over as well.
  *
  * A voter whose disk was rolled back has forgotten terms, and may help to elect a second leader in
  * one of them.  Two histories with equal terms look like one.  So an election that follows a
@@ -507,6 +507,11 @@ enum raft_result raft_transfer(struct raft *raft, uint64_t target)
     return RAFT_OK;
 }
 
+static bool may_take_over(const struct raft *raft, uint32_t at)
+{
+    return raft->progress[at].match == raft->log.last_index && !raft->progress[at].is_suspect;
+}
+
 /* Says "now" to a target that has the whole log. */
 void raft_transfer_go(struct raft *raft)
 {
@@ -518,13 +523,30 @@ void raft_transfer_go(struct raft *raft)
         raft->transfer_target = 0; /* a configuration change removed it */
         return;
     }
-    if (raft->progress[at].match == raft->log.last_index && !raft->progress[at].is_suspect) {
+    if (may_take_over(raft, (uint32_t)at)) {
         raft->is_lease_void = true;
         (void)raft_send_peer(raft, RAFT_MESSAGE_TIMEOUT_NOW, (uint32_t)at);
     }
 }
 
-/* Pitfall 14: obeyed only by a node that may lead. */
+/* It has taken no proposals since it lost its vote.  So once that is committed some voter has the
+ * whole log, and need not wait for a timeout. */
+void raft_leave_if_removed(struct raft *raft)
+{
+    if (raft->role != RAFT_LEADER || raft_config_pending(raft) != 0 || raft_self_votes(raft) ||
+        MUTANT(MUT_REMOVED_LEADER_STAYS)) {
+        return;
+    }
+    for (uint32_t i = 0; i < raft->config.config.members_count; i++) {
+        if (raft_member_votes(&raft->config.config.members[i]) && may_take_over(raft, i) &&
+            !MUTANT(MUT_REMOVED_LEADER_JUST_GOES)) {
+            (void)raft_send_peer(raft, RAFT_MESSAGE_TIMEOUT_NOW, i);
+            break;
+        }
+    }
+    raft_become_follower(raft, raft->term, 0);
+}
+
 /* No leader can have been before this term, so no promise is owed to one. */
 void raft_campaign_first(struct raft *raft)
 {
@@ -534,6 +556,7 @@ void raft_campaign_first(struct raft *raft)
     }
 }
 
+/* Pitfall 14: obeyed only by a node that may lead. */
 void raft_on_timeout_now(struct raft *raft, const struct raft_message *message)
 {
     if (raft->role == RAFT_FOLLOWER && raft->leader == message->from) {

@@ -804,7 +804,8 @@ bool raft_has_invited(const struct raft *raft)
 
 bool raft_has_transfer(const struct raft *raft)
 {
-    return raft->transfer_target != 0;
+    return raft->transfer_target != 0 || (raft->role == RAFT_LEADER && !raft_self_votes(raft) &&
+                                          !MUTANT(MUT_REMOVED_LEADER_PROPOSES));
 }
 
 bool raft_is_reading(const struct raft *raft)

@@ -255,6 +255,7 @@ uint64_t raft_leader_heard_ms(const struct raft *raft);
 /* Leader: the node is surely no member of the group (vacate.c).  *out_index: as of which index;
  * with raft_term what its VACATE asks for. */
 bool raft_is_gone(const struct raft *raft, uint64_t node, uint64_t *out_index);
+/* Leader: it takes no proposals, since it hands over or has lost its vote. */
 bool raft_has_transfer(const struct raft *raft);
 /* Leader: it has told a voter to take over, which may do so after the transfer was given up. */
 bool raft_has_invited(const struct raft *raft);

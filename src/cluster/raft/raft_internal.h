@@ -152,6 +152,8 @@ enum raft_result raft_transfer(struct raft *raft, uint64_t target);
 enum raft_result raft_force(struct raft *raft, uint64_t term, const struct raft_config *config);
 void raft_campaign_first(struct raft *raft);
 void raft_transfer_go(struct raft *raft);
+/* A leader whose removal is committed hands over (pitfall 19). */
+void raft_leave_if_removed(struct raft *raft);
 void raft_on_busy(struct raft *raft, uint64_t node, uint64_t for_ms);
 uint64_t raft_election_deadline(const struct raft *raft);
 
@@ -171,8 +173,6 @@ void raft_peer_lost(struct raft *raft, struct raft_progress *progress, uint64_t 
 void raft_acknowledge(struct raft *raft);
 void raft_advance_commit(struct raft *raft);
 void raft_replicate(struct raft *raft);
-/* A leader whose removal is committed stops leading (pitfall 19). */
-void raft_leave_if_removed(struct raft *raft);
 void raft_commit_to(struct raft *raft, uint64_t index);
 /* The leader has committed an entry of its own term. */
 bool raft_has_committed_in_term(const struct raft *raft);

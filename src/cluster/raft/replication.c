@@ -34,7 +34,7 @@ enum raft_result raft_propose(struct raft *raft, const struct raft_entry *entrie
     if (raft->role != RAFT_LEADER) {
         return RAFT_NOT_LEADER;
     }
-    if (raft->transfer_target != 0) {
+    if (raft_has_transfer(raft)) {
         return RAFT_TRANSFERRING;
     }
     uint64_t bytes = 0;
@@ -64,7 +64,7 @@ enum raft_result raft_change_config(struct raft *raft, const struct raft_config 
     if (raft->role != RAFT_LEADER) {
         return RAFT_NOT_LEADER;
     }
-    if (raft->transfer_target != 0) {
+    if (raft_has_transfer(raft)) {
         return RAFT_TRANSFERRING;
     }
     bool may_change = raft_has_committed_in_term(raft) && raft_config_pending(raft) == 0;
@@ -138,15 +138,6 @@ void raft_advance_commit(struct raft *raft)
         raft_commit_to(raft, reached);
     }
     leave_joint(raft);
-}
-
-void raft_leave_if_removed(struct raft *raft)
-{
-    bool is_removed =
-        raft->role == RAFT_LEADER && raft_config_pending(raft) == 0 && !raft_self_votes(raft);
-    if (is_removed && !MUTANT(MUT_REMOVED_LEADER_STAYS)) {
-        raft_become_follower(raft, raft->term, 0);
-    }
 }
 
 /* ── the leader sends ───────────────────────────────────────────────────────────────────────── */

@@ -555,7 +555,9 @@ TEST(s6_a_leader_outside_steps_down_after_the_commit)
     world_tick(world, 1, 20);
     world_settle(world);
     CHECK_EQ(raft_role(raft), RAFT_FOLLOWER);
-    CHECK_EQ(raft_commit_index(world_node(world, 2)->raft), raft_last_index(raft));
+    CHECK_EQ(raft_commit_index(raft), raft_last_index(raft));
+    /* ... and the first entry of its successor. */
+    CHECK_EQ(raft_commit_index(world_node(world, 2)->raft), raft_last_index(raft) + 1);
     world_free(world);
 }
 
