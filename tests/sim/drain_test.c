@@ -1,12 +1,12 @@
 /*
- * drain_test.c — the clients of a node that is drained notice nothing, also when no voter of their
- * group stays, so that its leader cannot hand over before it removes itself.
+ * drain_test.c — a client that writes gets no error and waits for no election when the only voter
+ * of its group is drained.  That leader cannot hand over before it removes itself.
  */
 #include "scene.h"
 
-enum { STEPS_PER_MS = 10, DRAIN_MS_MAX = 20000, PAUSE_MS_MAX = 150 };
+enum { STEPS_PER_MS = 10, DRAIN_MS_MAX = 20000, PAUSE_MS_MAX = 500 };
 
-/* Takes whole replies out of machine->answer.  False: one is not the next number. */
+/* Takes whole replies out of machine->answer.  False if a reply is not the next number. */
 static bool counts_on(struct machine *machine, uint32_t *count)
 {
     struct buffer *answer = &machine->answer;
@@ -38,6 +38,7 @@ static void drain_under_writes(const struct several *nodes, struct machine *aske
     struct machine *drained = nodes->leader;
     uint32_t sent = 0, answered = 0, silent = 0, after = 0;
     bool is_right = true;
+    CHECK(!replica_on(nodes, drained)->has_others);
     CHECK(begins(ASK(asked, "CLUSTER", "DRAIN", drained->config.node_id), "+OK"));
     asked->answer.size = 0;
     for (uint32_t i = 0; i < DRAIN_MS_MAX * STEPS_PER_MS && is_right; i++) {
@@ -62,8 +63,10 @@ static void drain_under_writes(const struct several *nodes, struct machine *aske
 TEST(the_only_voter_hands_over_without_an_error_or_a_timeout)
 {
     for (uint32_t seed = 1; seed <= 4; seed++) {
-        struct several nodes = several_with(
-            seed, 4, (const char *const[]){ "replication-factor", "1", "groups", "16", NULL });
+        struct several nodes =
+            several_with(seed, 4,
+                         (const char *const[]){ "replication-factor", "1", "groups", "16",
+                                                "election-timeout-ms", "1000", NULL });
         drain_under_writes(&nodes, seed % 2 == 0 ? nodes.leader : other_than_the_leader(&nodes));
         several_free(&nodes);
     }

@@ -497,7 +497,7 @@ enum raft_result raft_transfer(struct raft *raft, uint64_t target)
         (raft->config.config.members[at].roles & RAFT_VOTER) == 0) {
         return RAFT_TARGET_INVALID;
     }
-    if (raft->transfer_target != 0) {
+    if (raft_has_transfer(raft)) {
         return RAFT_TRANSFERRING;
     }
     raft->transfer_target = target;
@@ -529,20 +529,32 @@ void raft_transfer_go(struct raft *raft)
     }
 }
 
-/* It has taken no proposals since it lost its vote.  So once that is committed some voter has the
- * whole log, and need not wait for a timeout. */
+/* A voter with the whole log; -1: none.  The target of a transfer may have been told already, and
+ * two candidates would split the vote. */
+static int successor_find(const struct raft *raft)
+{
+    int found = -1;
+    for (uint32_t i = 0; i < raft->config.config.members_count; i++) {
+        const struct raft_member *member = &raft->config.config.members[i];
+        if (raft_member_votes(member) && may_take_over(raft, i) &&
+            (found < 0 || member->node == raft->transfer_target)) {
+            found = (int)i;
+        }
+    }
+    return found;
+}
+
+/* A removed leader takes no proposals, however long its removal takes: none could commit sooner.
+ * So when that is committed some voter has the whole log, and need not wait for a timeout. */
 void raft_leave_if_removed(struct raft *raft)
 {
     if (raft->role != RAFT_LEADER || raft_config_pending(raft) != 0 || raft_self_votes(raft) ||
         MUTANT(MUT_REMOVED_LEADER_STAYS)) {
         return;
     }
-    for (uint32_t i = 0; i < raft->config.config.members_count; i++) {
-        if (raft_member_votes(&raft->config.config.members[i]) && may_take_over(raft, i) &&
-            !MUTANT(MUT_REMOVED_LEADER_JUST_GOES)) {
-            (void)raft_send_peer(raft, RAFT_MESSAGE_TIMEOUT_NOW, i);
-            break;
-        }
+    int at = successor_find(raft);
+    if (at >= 0 && !MUTANT(MUT_REMOVED_LEADER_JUST_GOES)) {
+        (void)raft_send_peer(raft, RAFT_MESSAGE_TIMEOUT_NOW, (uint32_t)at);
     }
     raft_become_follower(raft, raft->term, 0);
 }

@@ -531,6 +531,7 @@ TEST(p19_a_removed_or_demoted_leader_steps_down)
     CHECK_EQ(world_confchange(world, 1, &demoted), RAFT_OK);
     CHECK_EQ(raft_role(raft_of(world, 1)), RAFT_LEADER); /* until it is committed */
     CHECK_EQ(world_propose(world, 1, 1), RAFT_TRANSFERRING);
+    CHECK_EQ(world_transfer(world, 1, 3), RAFT_TRANSFERRING);
     world_settle(world);
     CHECK_EQ(raft_role(raft_of(world, 1)), RAFT_FOLLOWER);
     CHECK(leader_of(world) > 1); /* no time has passed */
