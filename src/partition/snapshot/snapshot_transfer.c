@@ -22,8 +22,6 @@
 #include "replication/raft_wire.h"
 #include "storage/snapshot/snapshot_block.h"
 
-enum fetch_result { FETCHED, FETCH_REFUSED, FETCH_FAILED };
-
 static void fetch_end(struct snapshot_transfers *transfers, struct fetch *fetch,
                       enum fetch_result result);
 static void fetch_fail(struct snapshot_transfers *transfers, struct fetch *fetch,
@@ -269,8 +267,15 @@ static bool fetch_on_begin(struct snapshot_transfers *transfers, struct fetch *f
     }
     return aux.size <= SNAPSHOT_AUX_BYTES_MAX &&
            group_aux_decode(aux, &fetch->config, &fetch->sessions) &&
-           fetch->config.members_count > 0 &&
-           group_aux_place(aux).layout.generation == transfers->consensus->layout.generation;
+           fetch->config.members_count > 0;
+}
+
+static bool is_of_other_groups(const struct snapshot_transfers *transfers,
+                               const struct fetch *fetch)
+{
+    return fetch->partition != GROUP_META &&
+           group_aux_place(buffer_slice(&fetch->aux)).layout.generation !=
+               transfers->consensus->layout.generation;
 }
 
 static bool fetch_on_piece(struct fetch *fetch, struct slice piece)
@@ -355,6 +360,10 @@ static void fetch_on_frame(struct snapshot_transfers *transfers, struct fetch *f
     switch (event->frame_kind) {
     case PEER_FRAME_SNAPSHOT_BEGIN:
         is_good = fetch_on_begin(transfers, fetch, event->body, event->flags);
+        if (is_good && is_of_other_groups(transfers, fetch)) {
+            fetch_fail(transfers, fetch, "the groups have been split or merged meanwhile");
+            return;
+        }
         if (is_good && fetch->meta.index < fetch->wanted_index) {
             fetch_end(transfers, fetch, jobs_keep_own(transfers, fetch) ? FETCHED : FETCH_REFUSED);
             return;
@@ -379,7 +388,8 @@ static void fetch_on_frame(struct snapshot_transfers *transfers, struct fetch *f
     case PEER_FRAME_SNAPSHOT_REFUSED: /* nothing is wrong: raft asks again */
         log_event(transfers->log, LOG_DEBUG, "snapshot_refused",
                   LOG_U64("group", fetch->partition));
-        fetch_end(transfers, fetch, FETCH_REFUSED);
+        fetch_end(transfers, fetch,
+                  slice_equal(event->body, slice_from(transfer_busy)) ? FETCH_BUSY : FETCH_REFUSED);
         return;
     default:
         break;
@@ -539,8 +549,8 @@ static void fetch_end(struct snapshot_transfers *transfers, struct fetch *fetch,
     }
     *fetch = (struct fetch){ .state = FETCH_FREE, .writer = fetch->writer };
     transfers->stats.fetching--;
-    transfers->stats.failed += !is_good;
-    jobs_on_ended(transfers, job, partition, is_good, result == FETCH_REFUSED);
+    transfers->stats.failed += !is_good && result != FETCH_BUSY;
+    jobs_on_ended(transfers, job, partition, result);
     deltas_log(transfers);
 }
 
@@ -638,14 +648,9 @@ void snapshot_transfers_step(struct snapshot_transfers *transfers)
         } else if (fetch_is_linked(fetch) && now_ns >= fetch->deadline_ns) {
             fetch_fail(transfers, fetch, "no progress");
         }
-        struct sending *sending = &transfers->sendings[i];
-        if (sending->link != 0 && now_ns >= sending->deadline_ns) {
-            peers_close(transfers->peers, sending->link); /* DOWN follows */
-            sending->is_ended = true;
-            sending->deadline_ns = stall_ns(transfers);
-        } else if (sending->link != 0) {
-            sending_step(transfers, sending, now_ns);
-        }
+    }
+    if (UNLIKELY(transfers->stats.sending > 0)) {
+        sendings_step(transfers, now_ns);
     }
     struct fetch *place = jobs_have_work(transfers) ? fetch_free_place(transfers) : NULL;
     if (place != NULL) {

@@ -11,7 +11,7 @@
  *   BLOCK    u32 entries, then the entries (storage/snapshot/snapshot_block.h)
  *   PIECE    the beginning of the next BLOCK, or more of it: a value may be larger than a frame
  *   END      u64 entries in all, u64 digest over the blocks' checksums
- *   REFUSED  a text for people
+ *   REFUSED  a text for people; only that of transfer_busy is looked at
  *
  * ASK with FLAG_DELTA offers a delta (snapshot_delta.h), BEGIN with it agrees.  Then, behind BEGIN:
  *
@@ -53,6 +53,16 @@ enum {
 };
 
 static const uint64_t NS_PER_MS = 1000000;
+
+/* Every release says these words. */
+static const char transfer_busy[] = "too many transfers are under way";
+
+enum fetch_result {
+    FETCHED,
+    FETCH_BUSY,    /* the sender has no place now */
+    FETCH_REFUSED, /* by a sender that has nothing against a later one */
+    FETCH_FAILED,
+};
 
 enum fetch_state {
     FETCH_FREE,
@@ -151,6 +161,7 @@ struct snapshot_transfers {
     uint32_t repair_turn;        /* whose turn it is to be asked for them */
     bool is_stopping;            /* no job begins but the meta group's */
     struct sending sendings[TRANSFERS_MAX];
+    uint32_t sending_turn;       /* of those, the first to draw on the limiter */
     struct rate_limiter limiter; /* of what is sent */
     struct transfer_stats stats;
     struct delta_stats logged;        /* so much the log was told of */
@@ -189,9 +200,9 @@ MUST_USE bool jobs_keep_own(struct snapshot_transfers *transfers, const struct f
 /* The fetch is verified and durable; what it brought is taken over, or left to be freed. */
 void jobs_on_fetched(struct snapshot_transfers *transfers, struct fetch *fetch);
 
-/* The fetch is over.  is_refused: by a sender that has nothing against a later one. */
+/* The fetch is over. */
 void jobs_on_ended(struct snapshot_transfers *transfers, struct fetch_job *job, uint32_t partition,
-                   bool is_good, bool is_refused);
+                   enum fetch_result result);
 
 /* Ends the jobs of all groups but the meta group, as far as no fetch of theirs runs. */
 bool jobs_stop(struct snapshot_transfers *transfers);
@@ -205,5 +216,5 @@ void sending_on_outline(struct snapshot_transfers *transfers, struct sending *se
                         const struct peer_event *event);
 /* It has something to do, and the link has room. */
 bool sending_is_ready(const struct snapshot_transfers *transfers, const struct sending *sending);
-void sending_step(struct snapshot_transfers *transfers, struct sending *sending, uint64_t now_ns);
+void sendings_step(struct snapshot_transfers *transfers, uint64_t now_ns);
 void sending_end(struct snapshot_transfers *transfers, struct sending *sending);

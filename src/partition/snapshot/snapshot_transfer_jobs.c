@@ -2,14 +2,15 @@
  * snapshot_transfer_jobs.c — which partition is fetched next, from whom, and what becomes of it.
  *
  * A job is all that one replica needs from one node.  That of a group of one, or of the meta group,
- * is one fetch.  That of a wide group goes on when a fetch fails: to begin again would cost all
- * that has come.
+ * is one fetch.  That of a wide group goes on when a fetch fails, and waits for a sender that is
+ * busy with others: to begin again would cost all that has come.
  *
  * Order: beginning, the next fetch, what has come, ending.
  */
 #include "partition/snapshot/snapshot_transfer_internal.h"
 
 #include "base/assert.h"
+#include "base/mutant.h"
 #include "io/log.h"
 #include "meta/user_list.h"
 #include "partition/snapshot/group_aux.h"
@@ -19,6 +20,7 @@
 enum {
     PAUSE_MS = 20,     /* after a fetch that failed, times those in a row */
     FAILURES_MAX = 12, /* then the job is given up */
+    BUSY_MS = 100,     /* between two questions to a busy sender */
     REPAIR_MS = 250,   /* between two members that are asked for damaged partitions */
 };
 
@@ -335,21 +337,38 @@ static void backoff_grow(struct snapshot_transfers *transfers, const struct fetc
     backoff->until_ns = now_ns(transfers) + backoff->pause_ms * NS_PER_MS;
 }
 
+static void job_repeat(struct snapshot_transfers *transfers, struct fetch_job *job,
+                       uint32_t partition, uint64_t after_ms)
+{
+    transfers->is_due[partition] = true;
+    job->left++;
+    job->pause_until_ns = now_ns(transfers) + after_ms * NS_PER_MS;
+}
+
+/* Else it may as well leave its place to a job for another sender. */
+static bool has_something_to_lose(const struct fetch_job *job)
+{
+    return !job->is_repair && (job->oldest.index != 0 || job->running > 0) &&
+           !MUTANT(MUT_BUSY_SENDER_IS_GIVEN_UP);
+}
+
 void jobs_on_ended(struct snapshot_transfers *transfers, struct fetch_job *job, uint32_t partition,
-                   bool is_good, bool is_refused)
+                   enum fetch_result result)
 {
     const struct replica *replica = job->replica;
+    bool is_refused = result == FETCH_BUSY || result == FETCH_REFUSED;
     job->running--;
     if (job->failures == FAILURES_MAX) {
         /* it waits for its other fetches to end */
-    } else if (is_good) {
+    } else if (result == FETCHED) {
         job->failures = 0;
+        job->pause_until_ns = 0; /* the sender has a place now */
         backoff_of(transfers, replica)->from = 0;
+    } else if (result == FETCH_BUSY && has_something_to_lose(job)) {
+        job_repeat(transfers, job, partition, BUSY_MS);
     } else if (++job->failures < FAILURES_MAX && replica->width > 1 && !job->is_repair &&
                (is_refused || replica->leader == job->from)) {
-        transfers->is_due[partition] = true;
-        job->left++;
-        job->pause_until_ns = now_ns(transfers) + (uint64_t)job->failures * PAUSE_MS * NS_PER_MS;
+        job_repeat(transfers, job, partition, (uint64_t)job->failures * PAUSE_MS);
     } else if (job->is_repair && job->left > 0) {
         job->failures = 1; /* it may have the next one */
     } else {

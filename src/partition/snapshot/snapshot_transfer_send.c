@@ -87,6 +87,13 @@ static void keep_log(const struct snapshot_transfers *transfers, struct replica 
     }
 }
 
+static void keep_log_longer(const struct snapshot_transfers *transfers, struct replica *replica)
+{
+    if (replica != NULL && replica->keeps_until_ms > transfers->consensus->now_ms) {
+        replica->keeps_until_ms = transfers->consensus->now_ms + KEEP_MS;
+    }
+}
+
 static void sending_begin(struct snapshot_transfers *transfers, const struct peer_event *ask,
                           struct replica *replica, uint32_t partition)
 {
@@ -173,7 +180,8 @@ void sending_on_ask(struct snapshot_transfers *transfers, const struct peer_even
         refuse(transfers, event->link, "the replicas differ and no majority agrees: see VERIFY");
     } else if (sending_of(transfers, /* a free one: */ 0) == NULL ||
                !transfers_have_view_left(transfers, partition)) {
-        refuse(transfers, event->link, "too many transfers are under way");
+        refuse(transfers, event->link, transfer_busy);
+        keep_log_longer(transfers, replica); /* who asks may have other partitions already */
     } else {
         sending_begin(transfers, event, replica, partition);
     }
@@ -222,10 +230,7 @@ static void send_end(struct snapshot_transfers *transfers, struct sending *sendi
 static void sending_count(struct snapshot_transfers *transfers, struct sending *sending,
                           size_t size)
 {
-    struct replica *replica = consensus_replica(transfers->consensus, sending->group);
-    if (replica != NULL && replica->keeps_until_ms > transfers->consensus->now_ms) {
-        replica->keeps_until_ms = transfers->consensus->now_ms + KEEP_MS;
-    }
+    keep_log_longer(transfers, consensus_replica(transfers->consensus, sending->group));
     sending->deadline_ns = stall_ns(transfers);
     sending->bytes += size;
     transfers->stats.bytes_out += size;
@@ -298,7 +303,8 @@ bool sending_is_ready(const struct snapshot_transfers *transfers, const struct s
 }
 
 /* Reads some more, and sends a block when it is full; or the end. */
-void sending_step(struct snapshot_transfers *transfers, struct sending *sending, uint64_t now_ns)
+static void sending_step(struct snapshot_transfers *transfers, struct sending *sending,
+                         uint64_t now_ns)
 {
     if (sending->is_ended || !rate_limiter_allows(&transfers->limiter, now_ns) ||
         !sending_is_ready(transfers, sending)) {
@@ -328,5 +334,24 @@ void sending_step(struct snapshot_transfers *transfers, struct sending *sending,
     if (!has_more) {
         kv_view_end(sending->view);
         sending->view = NULL;
+    }
+}
+
+/* They take turns at the rate: one that was always first would leave nothing to the others, which
+ * would be given up as stalled. */
+void sendings_step(struct snapshot_transfers *transfers, uint64_t now_ns)
+{
+    uint32_t first = MUTANT(MUT_FIRST_SENDING_TAKES_ALL) ? 0 : transfers->sending_turn;
+    for (uint32_t i = 0; i < TRANSFERS_MAX; i++) {
+        uint32_t at = (first + i) % TRANSFERS_MAX;
+        struct sending *sending = &transfers->sendings[at];
+        uint64_t bytes = sending->bytes;
+        if (sending->link != 0 && now_ns >= sending->deadline_ns) {
+            sending_break(transfers, sending);
+            sending->deadline_ns = stall_ns(transfers);
+        } else if (sending->link != 0) {
+            sending_step(transfers, sending, now_ns);
+        }
+        transfers->sending_turn = sending->bytes != bytes ? at + 1 : transfers->sending_turn;
     }
 }
