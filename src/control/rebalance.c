@@ -531,7 +531,7 @@ static uint64_t bytes_done(const struct cluster *cluster, const struct replica *
         return 0;
     }
     uint64_t sent = snapshot_transfers_sent_bytes(cluster->transfers, replica->group, number);
-    bool is_there = coordinator_peer_is_close(cluster, replica, number, COORDINATOR_READY_ENTRIES);
+    bool is_there = is_ready(cluster, replica, number, /* at= */ 1); /* the log may be short */
     return is_there || sent > bytes ? bytes : sent;
 }
 

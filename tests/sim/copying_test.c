@@ -57,4 +57,23 @@ TEST(a_sender_that_is_busy_costs_nothing_that_has_come)
     check_copies(2, /* large_mib= */ 3);
 }
 
+/* The move gives votes to two nodes, of which one has the group already. */
+TEST(the_status_of_a_move_follows_the_copy)
+{
+    enum { LARGE_MIB = 3, SECONDS = LARGE * LARGE_MIB };
+    struct many *many = filled_node(LARGE_MIB);
+    (void)many_add(many);
+    many_wait(many, 2 * SECONDS * 1000);
+    const struct machine *third = many_add(many);
+    for (uint32_t second = 1; second < SECONDS - 1; second++) {
+        many_wait(many, 1000);
+        const char *field =
+            strstr(ASK(connected(many->machines[0]), "MIGRATE", "STATUS"), "percent\r\n");
+        int64_t percent = field != NULL ? number_of(field + strlen("percent\r\n")) : -100;
+        int64_t copied = (int64_t)(transfers_on(third).bytes_in * 100 / (SECONDS << 20));
+        CHECK(llabs(percent - (100 + copied) / 2) <= 10);
+    }
+    many_free(many);
+}
+
 TEST_MAIN

@@ -727,15 +727,3 @@ void snapshot_transfers_set_rate(struct snapshot_transfers *transfers, uint64_t 
 {
     transfers->limiter = (struct rate_limiter){ .per_second = bytes_per_second };
 }
-
-uint64_t snapshot_transfers_sent_bytes(const struct snapshot_transfers *transfers, uint32_t group,
-                                       uint64_t node)
-{
-    for (uint32_t i = 0; i < TRANSFERS_MAX; i++) {
-        const struct sending *sending = &transfers->sendings[i];
-        if (sending->link != 0 && group_owns(group, sending->group) && sending->to == node) {
-            return sending->bytes;
-        }
-    }
-    return 0;
-}

@@ -47,6 +47,7 @@ enum {
     LINK_QUEUE_BYTES = 1 << 20, /* a sender waits while more than this is on its way */
     BLOCK_WHOLE_BYTES_MAX = PEER_FRAME_BYTES_MAX - BLOCK_HEADER_BYTES, /* larger ones are cut */
     PIECE_BYTES = 1 << 20,
+    PROGRESSES_MAX = 32, /* more copies at once show too little as sent */
     BACKOFF_FIRST_MS = 50,
     BACKOFF_MAX_MS = 5000,
     WRITE_STEP_ENTRIES = 256, /* encoded for the snapshot file in one iteration */
@@ -139,6 +140,13 @@ struct sending {
     struct buffer gone; /* not sent yet */
 };
 
+struct copy_progress {
+    uint64_t to;
+    uint32_t group;
+    uint64_t bytes; /* kv_whole_bytes of the partitions that were sent to their end */
+    uint64_t until_ms;
+};
+
 /* Fetches of one group from one node have failed in a row. */
 struct backoff {
     uint64_t from; /* 0: the last one has not */
@@ -163,6 +171,7 @@ struct snapshot_transfers {
     struct sending sendings[TRANSFERS_MAX];
     uint32_t sending_turn;       /* of those, the first to draw on the limiter */
     struct rate_limiter limiter; /* of what is sent */
+    struct copy_progress progresses[PROGRESSES_MAX];
     struct transfer_stats stats;
     struct delta_stats logged;        /* so much the log was told of */
     bool wants_whole[PARTITIONS_MAX]; /* a delta of it has failed */
@@ -208,6 +217,10 @@ void jobs_on_ended(struct snapshot_transfers *transfers, struct fetch_job *job, 
 bool jobs_stop(struct snapshot_transfers *transfers);
 
 bool transfers_have_view_left(const struct snapshot_transfers *transfers, uint32_t group);
+
+/* snapshot_transfer_progress.c.  The node still copies the group. */
+struct copy_progress *progress_renew(struct snapshot_transfers *transfers, uint32_t group,
+                                     uint64_t to);
 
 /* NULL: there is none. */
 struct sending *sending_of(struct snapshot_transfers *transfers, uint64_t link);

@@ -11,6 +11,7 @@
 #include "partition/snapshot/snapshot_transfer_internal.h"
 #include "partition/tier/tier.h"
 #include "replication/consensus.h"
+#include "storage/kv/whole_size.h"
 #include "storage/snapshot/snapshot_block.h"
 
 struct sending *sending_of(struct snapshot_transfers *transfers, uint64_t link)
@@ -87,9 +88,16 @@ static void keep_log(const struct snapshot_transfers *transfers, struct replica 
     }
 }
 
-static void keep_log_longer(const struct snapshot_transfers *transfers, struct replica *replica)
+/* The node still copies the partition's group, of which it has got so many bytes more. */
+static void copy_goes_on(struct snapshot_transfers *transfers, uint32_t partition, uint64_t to,
+                         uint64_t bytes)
 {
-    if (replica != NULL && replica->keeps_until_ms > transfers->consensus->now_ms) {
+    struct replica *replica = consensus_replica(transfers->consensus, partition);
+    if (replica == NULL) {
+        return;
+    }
+    progress_renew(transfers, replica->group, to)->bytes += bytes;
+    if (replica->keeps_until_ms > transfers->consensus->now_ms) {
         replica->keeps_until_ms = transfers->consensus->now_ms + KEEP_MS;
     }
 }
@@ -128,6 +136,9 @@ static void sending_begin(struct snapshot_transfers *transfers, const struct pee
         .awaits_outline = is_delta,
     };
     transfers->stats.sending++;
+    if (partition == replica->first) {
+        progress_renew(transfers, replica->group, sending->to)->bytes = 0;
+    }
     if (replica->width > 1) {
         keep_log(transfers, replica);
     }
@@ -181,7 +192,7 @@ void sending_on_ask(struct snapshot_transfers *transfers, const struct peer_even
     } else if (sending_of(transfers, /* a free one: */ 0) == NULL ||
                !transfers_have_view_left(transfers, partition)) {
         refuse(transfers, event->link, transfer_busy);
-        keep_log_longer(transfers, replica); /* who asks may have other partitions already */
+        copy_goes_on(transfers, partition, event->number, /* bytes= */ 0);
     } else {
         sending_begin(transfers, event, replica, partition);
     }
@@ -224,13 +235,17 @@ static void send_end(struct snapshot_transfers *transfers, struct sending *sendi
     peers_frame_end(transfers->peers, sending->link, size);
     sending->is_ended = true;
     transfers->stats.sent++;
+    if (sending->group != GROUP_META) {
+        copy_goes_on(transfers, sending->group, sending->to,
+                     kv_whole_bytes(transfers->shard->keyspace.partitions[sending->group]));
+    }
     log_event(transfers->log, LOG_DEBUG, "snapshot_sent", LOG_U64("group", sending->group));
 }
 
 static void sending_count(struct snapshot_transfers *transfers, struct sending *sending,
                           size_t size)
 {
-    keep_log_longer(transfers, consensus_replica(transfers->consensus, sending->group));
+    copy_goes_on(transfers, sending->group, sending->to, /* bytes= */ 0);
     sending->deadline_ns = stall_ns(transfers);
     sending->bytes += size;
     transfers->stats.bytes_out += size;

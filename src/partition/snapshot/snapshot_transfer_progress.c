@@ -1,0 +1,53 @@
+/*
+ * snapshot_transfer_progress.c — how much of a group a sender has sent to a node, for operators.
+ *
+ * Nobody tells a sender that a job begins or ends.  So a count begins when the group's first
+ * partition is asked for, and lapses when nothing more is.
+ */
+#include "partition/snapshot/snapshot_transfer_internal.h"
+
+#include "replication/consensus.h"
+
+/* PROGRESSES_MAX: there is none. */
+static uint32_t progress_find(const struct snapshot_transfers *transfers, uint32_t group,
+                              uint64_t to)
+{
+    uint32_t at = 0;
+    while (at < PROGRESSES_MAX &&
+           (transfers->progresses[at].to != to || transfers->progresses[at].group != group ||
+            transfers->progresses[at].until_ms <= transfers->consensus->now_ms)) {
+        at++;
+    }
+    return at;
+}
+
+struct copy_progress *progress_renew(struct snapshot_transfers *transfers, uint32_t group,
+                                     uint64_t to)
+{
+    struct copy_progress *all = transfers->progresses;
+    uint32_t at = progress_find(transfers, group, to);
+    if (at == PROGRESSES_MAX) {
+        at = 0;
+        for (uint32_t i = 1; i < PROGRESSES_MAX; i++) {
+            at = all[i].until_ms < all[at].until_ms ? i : at;
+        }
+        all[at] = (struct copy_progress){ .to = to, .group = group };
+    }
+    all[at].until_ms = transfers->consensus->now_ms + TRANSFER_STALL_MS;
+    return &all[at];
+}
+
+uint64_t snapshot_transfers_sent_bytes(const struct snapshot_transfers *transfers, uint32_t group,
+                                       uint64_t node)
+{
+    uint32_t at = progress_find(transfers, group, node);
+    uint64_t bytes = at < PROGRESSES_MAX ? transfers->progresses[at].bytes : 0;
+    for (uint32_t i = 0; i < TRANSFERS_MAX; i++) {
+        const struct sending *sending = &transfers->sendings[i];
+        if (sending->link != 0 && !sending->is_ended && group_owns(group, sending->group) &&
+            sending->to == node) {
+            bytes += sending->bytes;
+        }
+    }
+    return bytes;
+}
