@@ -26,7 +26,8 @@
  *
  * Bounded: TRANSFERS_MAX at a time in each direction, and so many bytes a second (migrate-rate); a
  * sender stops filling when its link's queue is long; a transfer that makes no progress for
- * TRANSFER_STALL_MS is given up (raft asks again).
+ * TRANSFER_STALL_MS is given up (raft asks again).  A sender's transfers take turns at its rate,
+ * and who has a part of a group waits for a busy sender.
  *
  * Read next: consensus.h, storage/snapshot/snapshot.h.
  */

@@ -45,9 +45,9 @@ enum {
     NOTES_EVERY_MS = 1000,      /* ... and whatever there is after this time */
     BLOCK_ENTRIES = 512,        /* make a block full: some tens of microseconds */
     LINK_QUEUE_BYTES = 1 << 20, /* a sender waits while more than this is on its way */
-    BLOCK_WHOLE_BYTES_MAX = PEER_FRAME_BYTES_MAX - BLOCK_HEADER_BYTES, /* larger ones are cut */
-    PIECE_BYTES = 1 << 20,
-    PROGRESSES_MAX = 32, /* more copies at once show too little as sent */
+    PIECE_BYTES = 1 << 20, /* larger blocks are cut, so that turns are short at the lowest rate */
+    KEEP_MS = TRANSFER_STALL_MS + 20000, /* behind the last block: to write, and to catch up */
+    PROGRESSES_MAX = 32,                 /* more copies at once show too little as sent */
     BACKOFF_FIRST_MS = 50,
     BACKOFF_MAX_MS = 5000,
     WRITE_STEP_ENTRIES = 256, /* encoded for the snapshot file in one iteration */
@@ -218,9 +218,10 @@ bool jobs_stop(struct snapshot_transfers *transfers);
 
 bool transfers_have_view_left(const struct snapshot_transfers *transfers, uint32_t group);
 
-/* snapshot_transfer_progress.c.  The node still copies the group. */
-struct copy_progress *progress_renew(struct snapshot_transfers *transfers, uint32_t group,
-                                     uint64_t to);
+/* snapshot_transfer_progress.c.  The node still copies the group, or asks for its beginning. */
+void progress_add(struct snapshot_transfers *transfers, uint32_t group, uint64_t to,
+                  uint64_t bytes);
+void progress_restart(struct snapshot_transfers *transfers, uint32_t group, uint64_t to);
 
 /* NULL: there is none. */
 struct sending *sending_of(struct snapshot_transfers *transfers, uint64_t link);

@@ -345,11 +345,13 @@ static void job_repeat(struct snapshot_transfers *transfers, struct fetch_job *j
     job->pause_until_ns = now_ns(transfers) + after_ms * NS_PER_MS;
 }
 
-/* Else it may as well leave its place to a job for another sender. */
-static bool has_something_to_lose(const struct fetch_job *job)
+/* With nothing to lose it may as well leave its place to another job.  And a new leader may be
+ * idle, and need this replica. */
+static bool waits_for_sender(const struct fetch_job *job)
 {
+    uint64_t leader = job->replica->leader;
     return !job->is_repair && (job->oldest.index != 0 || job->running > 0) &&
-           !MUTANT(MUT_BUSY_SENDER_IS_GIVEN_UP);
+           (leader == job->from || leader == 0) && !MUTANT(MUT_BUSY_SENDER_IS_GIVEN_UP);
 }
 
 void jobs_on_ended(struct snapshot_transfers *transfers, struct fetch_job *job, uint32_t partition,
@@ -364,7 +366,8 @@ void jobs_on_ended(struct snapshot_transfers *transfers, struct fetch_job *job, 
         job->failures = 0;
         job->pause_until_ns = 0; /* the sender has a place now */
         backoff_of(transfers, replica)->from = 0;
-    } else if (result == FETCH_BUSY && has_something_to_lose(job)) {
+    } else if (result == FETCH_BUSY && waits_for_sender(job)) {
+        job->failures = 0;
         job_repeat(transfers, job, partition, BUSY_MS);
     } else if (++job->failures < FAILURES_MAX && replica->width > 1 && !job->is_repair &&
                (is_refused || replica->leader == job->from)) {

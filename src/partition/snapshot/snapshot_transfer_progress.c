@@ -21,8 +21,7 @@ static uint32_t progress_find(const struct snapshot_transfers *transfers, uint32
     return at;
 }
 
-struct copy_progress *progress_renew(struct snapshot_transfers *transfers, uint32_t group,
-                                     uint64_t to)
+void progress_add(struct snapshot_transfers *transfers, uint32_t group, uint64_t to, uint64_t bytes)
 {
     struct copy_progress *all = transfers->progresses;
     uint32_t at = progress_find(transfers, group, to);
@@ -33,8 +32,26 @@ struct copy_progress *progress_renew(struct snapshot_transfers *transfers, uint3
         }
         all[at] = (struct copy_progress){ .to = to, .group = group };
     }
-    all[at].until_ms = transfers->consensus->now_ms + TRANSFER_STALL_MS;
-    return &all[at];
+    all[at].until_ms = transfers->consensus->now_ms + KEEP_MS;
+    all[at].bytes += bytes;
+}
+
+static bool is_under_way(const struct sending *sending, uint32_t group, uint64_t to)
+{
+    return sending->link != 0 && !sending->is_ended && group_owns(group, sending->group) &&
+           sending->to == to;
+}
+
+/* Beside other partitions, it is only the first one that is asked for again. */
+void progress_restart(struct snapshot_transfers *transfers, uint32_t group, uint64_t to)
+{
+    uint32_t at = progress_find(transfers, group, to);
+    for (uint32_t i = 0; i < TRANSFERS_MAX; i++) {
+        at = is_under_way(&transfers->sendings[i], group, to) ? PROGRESSES_MAX : at;
+    }
+    if (at < PROGRESSES_MAX) {
+        transfers->progresses[at].bytes = 0;
+    }
 }
 
 uint64_t snapshot_transfers_sent_bytes(const struct snapshot_transfers *transfers, uint32_t group,
@@ -44,10 +61,7 @@ uint64_t snapshot_transfers_sent_bytes(const struct snapshot_transfers *transfer
     uint64_t bytes = at < PROGRESSES_MAX ? transfers->progresses[at].bytes : 0;
     for (uint32_t i = 0; i < TRANSFERS_MAX; i++) {
         const struct sending *sending = &transfers->sendings[i];
-        if (sending->link != 0 && !sending->is_ended && group_owns(group, sending->group) &&
-            sending->to == node) {
-            bytes += sending->bytes;
-        }
+        bytes += is_under_way(sending, group, node) ? sending->bytes : 0;
     }
     return bytes;
 }

@@ -71,8 +71,6 @@ static void write_aux(const struct snapshot_transfers *transfers, const struct r
     }
 }
 
-enum { KEEP_MS = TRANSFER_STALL_MS + 20000 }; /* behind the last block: to write, and to catch up */
-
 /* Who fetches a wide group needs all that is logged until it has the last partition.  More than the
  * group's own size is not kept: such a follower is slower than the writes. */
 static void keep_log(const struct snapshot_transfers *transfers, struct replica *replica)
@@ -96,7 +94,7 @@ static void copy_goes_on(struct snapshot_transfers *transfers, uint32_t partitio
     if (replica == NULL) {
         return;
     }
-    progress_renew(transfers, replica->group, to)->bytes += bytes;
+    progress_add(transfers, replica->group, to, bytes);
     if (replica->keeps_until_ms > transfers->consensus->now_ms) {
         replica->keeps_until_ms = transfers->consensus->now_ms + KEEP_MS;
     }
@@ -127,6 +125,9 @@ static void sending_begin(struct snapshot_transfers *transfers, const struct pee
     peers_frame_flags(transfers->peers, link, is_delta ? FLAG_DELTA : 0);
     peers_frame_end(transfers->peers, link, BEGIN_HEADER_BYTES + aux.size);
     buffer_free(&aux);
+    if (partition == replica->first) {
+        progress_restart(transfers, replica->group, ask->number);
+    }
     *sending = (struct sending){
         .link = link,
         .to = ask->number,
@@ -136,9 +137,6 @@ static void sending_begin(struct snapshot_transfers *transfers, const struct pee
         .awaits_outline = is_delta,
     };
     transfers->stats.sending++;
-    if (partition == replica->first) {
-        progress_renew(transfers, replica->group, sending->to)->bytes = 0;
-    }
     if (replica->width > 1) {
         keep_log(transfers, replica);
     }
@@ -256,7 +254,7 @@ static void sending_count(struct snapshot_transfers *transfers, struct sending *
 static void block_send(struct snapshot_transfers *transfers, struct sending *sending)
 {
     size_t left = sending->block.size - sending->block_at;
-    bool is_last = sending->block.size <= BLOCK_WHOLE_BYTES_MAX || left <= PIECE_BYTES;
+    bool is_last = left <= PIECE_BYTES;
     size_t size = is_last ? left : PIECE_BYTES;
     size_t head = is_last ? BLOCK_HEADER_BYTES : 0;
     char *to = peers_frame_begin(transfers->peers, sending->link,
