@@ -33,12 +33,13 @@ ask() {
 # Sets `host` and `nodes`.
 look() {
     local until=$((SECONDS + patience_s))
-    while [ $SECONDS -lt $until ]; do
+    while true; do
         for host in "${hosts[@]}"; do
             if nodes=$(ask NODES) && [[ $nodes = id$'\n'* ]]; then
                 return
             fi
         done
+        [ $SECONDS -lt $until ] || break
         sleep 1
     done
     say "no node tells who the members are: $nodes"

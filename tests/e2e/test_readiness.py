@@ -113,9 +113,10 @@ class Readiness(harness.TestCase):
         self.assertEqual(self.hook()[0], 0)
         third.kill()
         cluster.await_true("n3 is dead", lambda: first.asked("NODES")[2]["state"] == "DEAD")
-        status, said = self.hook(MINIDB_PATIENCE_SECONDS="1")
-        self.assertEqual(status, 1, said)
-        self.assertIn("no node may be restarted: n3 is DEAD", said)
+        for patience_s in ("0", "1"):
+            status, said = self.hook(MINIDB_PATIENCE_SECONDS=patience_s)
+            self.assertEqual(status, 1, said)
+            self.assertIn("no node may be restarted: n3 is DEAD", said)
         self.assertEqual(self.hook(MINIDB_ALLOW_DEGRADED="yes")[0], 0)
 
         fourth.start()
