@@ -218,7 +218,7 @@ enum {
     COLD_TICKETS_MAX = 1 << 16,     /* among more, one that is given up loses its turn */
     COLD_AHEAD_BYTES = 256 << 10,   /* that a view reads at a time */
     COLD_LOG_KEYS_MAX = 1024,       /* asked for by entries that are not applied yet */
-    COLD_RUNS_MAX = 3,              /* a script is put back so often; then its reads block */
+    COLD_RUNS_MAX = 3,              /* tries of a script, search or index; then its read blocks */
     COLD_PAGE_KEYS_MAX = 1024,      /* of a search, an index or a script, asked for together ... */
     COLD_PAGE_BYTES = 256 << 10,    /* ... and of the first two no further one beyond so much */
 

@@ -58,8 +58,8 @@ struct upkeep {
     struct list in_builders;
     struct marks found;   /* by the walk */
     uint32_t *unread;     /* owned: how many of those each partition has, with the one being read */
-    uint32_t cold_ticket; /* for the values of ... */
-    uint32_t cold_asked;  /* ... so many of the first of those */
+    uint32_t cold_ticket; /* for the values of the first of those */
+    uint32_t cold_asks;   /* how often the very first one was asked for */
 };
 
 static inline enum kv_type upkeep_type(const struct upkeep *upkeep)

@@ -278,6 +278,39 @@ TEST(an_index_is_built_and_searched_without_blocking)
     }
 }
 
+/* A page takes several rounds of reads.  What has come with the first one leaves in the second. */
+static void unload_during_a_page(const struct several *nodes)
+{
+    uint64_t loads = tier_on(nodes->leader)->loads;
+    for (uint32_t ms = 0; ms < PATIENCE_MS && tier_on(nodes->leader)->loads == loads; ms++) {
+        wait_ms(nodes, 1);
+    }
+    wait_ms(nodes, READ_MS / 2);
+    CHECK(tier_on(nodes->leader)->reads.count > 0);
+    CHECK(tier_unload_all(tier_on(nodes->leader)) > 0);
+}
+
+TEST(an_index_and_a_search_ask_again_for_values_that_have_left)
+{
+    struct several nodes = tiered(16, 1);
+    struct machine *machine = nodes.leader;
+    CHECK(replies(machine, FILL("{d}", 300, LONG_TEXT), ":1"));
+    cool(machine);
+    set_disk_ms(&nodes, READ_MS);
+    begin_saying(machine, CREATE);
+    unload_during_a_page(&nodes);
+    CHECK(hears(machine, "+OK"));
+    wait_ms(&nodes, 3000);
+    CHECK(replies(machine, COUNT("@t:{a}"), FOUND(300)));
+    CHECK_EQ(blocking_reads(&nodes), 0);
+
+    CHECK(tier_unload_all(tier_on(machine)) > 0);
+    begin_saying(machine, "FT.SEARCH i * SORTBY n LIMIT 0 100 RETURN 1 t");
+    unload_during_a_page(&nodes);
+    CHECK(hears(machine, "*201\r\n:300\r\n$4\r\n{d}1\r\n*2\r\n$1\r\nt\r\n$1\r\na\r\n"));
+    end_well(&nodes);
+}
+
 TEST(values_stay_until_their_request_has_run)
 {
     enum { COUNT = 400 };

@@ -7,6 +7,7 @@
 #include "search/result/result.h"
 
 #include "base/mem.h"
+#include "base/mutant.h"
 #include "search/result/evaluate.h"
 #include "search/result/filter.h"
 #include "search/result/grouper.h"
@@ -64,29 +65,41 @@ static bool next_hit(struct scan *scan)
     return search_spend(scan->work, 0) && index_run_next(scan->run, &scan->loader.hit);
 }
 
-/* If the index changes meanwhile, the two runs differ, and some value is read on the spot. */
-static void read_ahead(struct scan *scan)
+/* If the index changes meanwhile, the two runs differ, and some value is read by itself. */
+static void add_hits_ahead(struct scan *scan, struct cold_page *page)
 {
     const struct search_source *source = scan->source;
     const struct plan_sort *sort = &scan->stage->sort;
-    struct cold_page page = { 0 };
-    cold_page_add(&page, source->cold_keyspace, scan->loader.hit.partition, scan->loader.hit.key);
-    if (page.keys.size == 0) {
-        return;
-    }
     uint64_t last =
         scan->search->order == INDEX_UNORDERED ? UINT64_MAX : (uint64_t)sort->offset + sort->limit;
     if (scan->ahead == NULL && scan->hits < last) {
         scan->ahead = index_run_begin(source->index, scan->search, &(struct search_error){ 0 });
     }
     struct index_hit hit;
-    while (scan->ahead != NULL && scan->hits_ahead < last && !cold_page_is_full(&page) &&
+    while (scan->ahead != NULL && scan->hits_ahead < last && !cold_page_is_full(page) &&
            search_spend(scan->work, 0) && index_run_next(scan->ahead, &hit)) {
         if (++scan->hits_ahead > scan->hits) {
-            cold_page_add(&page, source->cold_keyspace, hit.partition, hit.key);
+            cold_page_add(page, source->cold_keyspace, hit.partition, hit.key);
         }
     }
-    source->await_page(source->context, &page);
+}
+
+/* The hit's value may leave again while those behind it are read.  Then it is asked for alone. */
+static void await_value(struct scan *scan)
+{
+    const struct search_source *source = scan->source;
+    const struct index_hit *hit = &scan->loader.hit;
+    for (uint32_t asks = 0; asks < (MUTANT(MUT_SEARCH_ASKS_ONCE) ? 1 : COLD_RUNS_MAX); asks++) {
+        struct cold_page page = { 0 };
+        cold_page_add(&page, source->cold_keyspace, hit->partition, hit->key);
+        if (page.keys.size == 0) {
+            return;
+        }
+        if (asks == 0) {
+            add_hits_ahead(scan, &page);
+        }
+        source->await_page(source->context, &page);
+    }
 }
 
 /* False: the hit's key no longer matches. */
@@ -99,7 +112,7 @@ static bool open_record(struct scan *scan)
         return false;
     }
     if (UNLIKELY(source->cold_keyspace != NULL)) {
-        read_ahead(scan);
+        await_value(scan);
     }
     const struct kv_entry *entry = source->find(source->context, hit->key, hit->partition);
     if (!record_open(record, scan->loader.request->schema, entry, source->now_ms)) {

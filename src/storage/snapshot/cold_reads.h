@@ -3,8 +3,8 @@
  *
  * Who needs some asks for them together, gets a ticket, and looks at it when told that there is
  * news.  A ticket that is done promises nothing: a value may have left again, or be unreadable.
- * Its holder goes on all the same, and then reads on the spot.  So nobody waits twice for the same
- * thing, and nobody has to give a ticket back.
+ * Its holder goes on all the same, at the latest after COLD_RUNS_MAX tickets, and then reads on the
+ * spot.  So nobody waits for ever, and nobody has to give a ticket back.
  *
  * Tickets take turns, and one has at most half of the reads that may be under way.
  */
