@@ -15,7 +15,7 @@
  * Chains of several groups have no order by themselves.  So there a node takes a link from the
  * leader, who first names the commits that it has heard of (AFTER).  Every leader hears of a commit
  * when its writer does: a whole commit before it applies a write that follows.  The other holders
- * step in only when the leader's link does not come.
+ * step in only when the leader's link does not come, and only for as long as they are needed.
  *
  * Order: taking, saying, the backlog, what is applied here, what is missing.
  */
@@ -25,6 +25,7 @@
 #include "base/endian.h"
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "base/order.h"
 #include "base/seal.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
@@ -32,10 +33,13 @@
 
 enum {
     LOOK_EVERY_MS = 25,
+    UNLED_MS = 100,     /* after a holder was last needed, the leader is waited for again */
     PAUSE_MS_MAX = 250, /* of a longer time between two looks this node is the cause itself */
     ANSWERS_BYTES_MAX = 1 << 20, /* wait for a link: the node has asked before */
     SIZE_BYTES = 4,              /* behind each item of the backlog */
 };
+
+static const uint64_t UNTIL_CAUGHT_UP = UINT64_MAX;
 
 void commits_init(struct relay_commits *commits, uint32_t partitions)
 {
@@ -62,6 +66,17 @@ struct relay_group *commits_group(const struct relay *relay, uint32_t group)
 }
 
 /* ── taking ──────────────────────────────────────────────────────────────────────────────────── */
+
+static bool is_unled(const struct relay *relay, const struct relay_group *of)
+{
+    return UNLIKELY(of->unled_until_ms != 0) &&
+           (relay_now_ms(relay) < of->unled_until_ms || MUTANT(MUT_HOLDERS_STEP_IN_FOR_EVER));
+}
+
+static void stay_unled(const struct relay *relay, struct relay_group *of)
+{
+    of->unled_until_ms = max_u64(of->unled_until_ms, relay_now_ms(relay) + UNLED_MS);
+}
 
 bool commits_have_come(struct relay *relay, uint32_t group, uint64_t position)
 {
@@ -120,10 +135,15 @@ bool commits_take_led(struct relay *relay, const struct relay_item *item)
     bool is_early = item->bytes.size > 0 && of->applied < item->numbers[1] &&
                     relay->push->topics.counts[TOPIC_TRACKING].subscriptions > 0 &&
                     relay_will_apply(relay, group);
-    if (is_early && !of->is_unled && lowest < item->numbers[1]) {
+    bool was_unled = is_unled(relay, of);
+    if (is_early && !was_unled && lowest < item->numbers[1]) {
         return false;
     }
-    of->is_unled = item->numbers[2] > lowest || (is_early && of->is_unled);
+    if (item->numbers[2] > lowest || (is_early && was_unled)) {
+        stay_unled(relay, of);
+    } else {
+        of->unled_until_ms = 0;
+    }
     commits_take(relay, item);
     return true;
 }
@@ -365,8 +385,12 @@ static void chain_add(struct relay *relay, const struct replica *replica,
             relay_send_ahead(relay, &node->to, &word);
         }
     }
-    bool steps_in = commits_group(relay, group)->is_unled || MUTANT(MUT_FOLLOWER_DELIVERS_AT_ONCE);
-    commits_take(relay, is_led && (leads || !steps_in) ? &word : item);
+    struct relay_group *of = commits_group(relay, group);
+    bool steps_in = !leads && (is_unled(relay, of) || MUTANT(MUT_FOLLOWER_DELIVERS_AT_ONCE));
+    if (is_led && steps_in) {
+        stay_unled(relay, of);
+    }
+    commits_take(relay, is_led && !steps_in ? &word : item);
     relay->is_due |= is_led;
     if (leads && !MUTANT(MUT_THRIFT_DELAYS_MESSAGES)) {
         consensus_hurry(relay->shard->consensus); /* followers deliver when they apply */
@@ -475,15 +499,19 @@ static bool catch_up(struct relay *relay, const struct replica *replica, uint64_
                                (leader->awaits_stream && relay_queue_size(&leader->held) > 0))) {
         passed_ms = 0;
     }
-    if (has_several_groups(relay) && !of->is_unled && from != UINT64_MAX) {
+    if (has_several_groups(relay) && !is_unled(relay, of) && from != UINT64_MAX) {
         of->stuck_ms = from + 1 == of->stuck_before ? of->stuck_ms + passed_ms : 0;
         of->stuck_before = from + 1;
-        of->is_unled = of->stuck_ms >= RELAY_LEADER_MS;
+        of->unled_until_ms = of->stuck_ms >= RELAY_LEADER_MS ? UNTIL_CAUGHT_UP : 0;
         return true;
     }
     if (from != UINT64_MAX) {
+        of->unled_until_ms = has_several_groups(relay) ? UNTIL_CAUGHT_UP : 0;
         commits_answer(relay, &relay->nodes[RELAY_SELF], replica->group, from);
         from = missing_from(&relay->commits, replica);
+    }
+    if (from == UINT64_MAX && of->unled_until_ms == UNTIL_CAUGHT_UP) {
+        of->unled_until_ms = relay_now_ms(relay) + UNLED_MS;
     }
     bool is_stuck = from != UINT64_MAX && from + 1 == of->stuck_before;
     of->stuck_before = from + 1;

@@ -60,10 +60,10 @@ struct relay_group {
     uint64_t doubtful;  /* up to here CHANGES may have been left out by who sent the next */
     uint64_t stuck_before, stuck_ms; /* the position that is waited for, and how long */
     struct list in_heard;
-    uint64_t heard;   /* commits.heard_count when `committed` last rose; 0: never */
-    uint32_t number;  /* set then */
-    bool is_unled;    /* its leader's messages do not all come: any holder's will do */
-    uint32_t held_by; /* the place of the node whose LED was held last */
+    uint64_t heard;          /* commits.heard_count when `committed` last rose; 0: never */
+    uint32_t number;         /* set then */
+    uint32_t held_by;        /* the place of the node whose LED was held last */
+    uint64_t unled_until_ms; /* its leader's messages do not all come: any holder's will do */
     struct {
         uint32_t node;     /* the place of the sender */
         uint64_t link;     /* 0: there has been none */

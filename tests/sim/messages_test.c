@@ -50,25 +50,51 @@ TEST(a_publish_follows_the_long_message_of_the_write_before_it)
     several_free(&scene.nodes);
 }
 
-/* The first write's leader has a slow link to the subscriber's node, which holds both groups, or
- * neither. */
+/* The first write's leader has a slow link to the subscriber's node. */
+static void check_order(struct scene *scene, struct machine *writing, struct machine *listening,
+                        struct machine *subscriber)
+{
+    delay(scene, scene->home, listening);
+    CHECK(begins(request(scene, writing, "EXEC 2 INCR %h 3 PUBLISH c first", 30), "*2"));
+    CHECK(begins(request(scene, writing, "EXEC 2 INCR %p 3 PUBLISH c second", 30), "*2"));
+    const char *first = strstr(heard(subscriber, 1000), "first");
+    CHECK(first != NULL && strstr(first, "second") != NULL);
+}
+
+/* The subscriber's node holds both groups, or neither. */
 TEST(messages_of_two_groups_keep_the_order_of_their_writes)
 {
     for (uint32_t is_holder = 0; is_holder < 2; is_holder++) {
         struct scene scene = scene_new(5);
         struct machine *listening = is_holder ? scene.witness : scene.coordinator;
-        struct machine *writing = is_holder ? scene.coordinator : scene.witness;
         struct machine subscriber = subscriber_new(&scene, listening);
         wait_ms(&scene.nodes, 1000);
-        delay(&scene, scene.home, listening);
-        CHECK(begins(request(&scene, writing, "EXEC 2 INCR %h 3 PUBLISH c first", 30), "*2"));
-        CHECK(begins(request(&scene, writing, "EXEC 2 INCR %p 3 PUBLISH c second", 30), "*2"));
-        const char *messages = heard(&subscriber, 1000);
-        const char *first = strstr(messages, "first");
-        CHECK(first != NULL && strstr(first, "second") != NULL);
+        check_order(&scene, is_holder ? scene.coordinator : scene.witness, listening, &subscriber);
         subscriber_free(&subscriber);
         several_free(&scene.nodes);
     }
+}
+
+/* As after a split, a holder says that it has skipped entries.  They had no messages, so the leader
+ * sends nothing, and the subscriber's node closes the gap without it. */
+TEST(messages_keep_their_order_after_a_holder_has_stepped_in)
+{
+    struct scene scene = scene_new(5);
+    struct machine subscriber = subscriber_new(&scene, scene.witness);
+    wait_ms(&scene.nodes, 1000);
+    CHECK(begins(request(&scene, scene.coordinator, "INCR %p", 1000), ":"));
+    struct relay *relay = scene.witness->minidb->cluster.relay;
+    const struct replica *replica = replica_of(scene.part, scene.p);
+    uint64_t end = ((replica->applied + 1) << RELAY_RECORD_BITS) - 1;
+    commits_take(relay,
+                 &(struct relay_item){ RELAY_QUIET, .numbers = { replica->group, end, end } });
+    relay->is_due = true;
+    CHECK(relay->commits.is_behind);
+    wait_ms(&scene.nodes, 2 * (uint64_t)RELAY_LEADER_MS);
+    CHECK(!relay->commits.is_behind);
+    check_order(&scene, scene.coordinator, scene.witness, &subscriber);
+    subscriber_free(&subscriber);
+    several_free(&scene.nodes);
 }
 
 /* Word of the commit has come ahead of it, and another leader's message waits behind it.  No
