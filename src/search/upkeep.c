@@ -5,13 +5,10 @@
 
 #include "base/database.h"
 #include "base/mem.h"
-#include "base/mutant.h"
 #include "base/order.h"
 #include "base/seal.h"
 #include "search/index/index.h"
 #include "search/result/filter.h"
-#include "storage/kv/kv_tier.h"
-#include "storage/snapshot/cold_reads.h"
 
 enum { FREED_MARKS = 8192 };
 enum { JOB_COST = 128 }; /* in the bytes of pace_spend */
@@ -195,23 +192,19 @@ static void clear_run(struct upkeep *upkeep)
     }
 }
 
-/* True: the next key that the walk has found is cold, and is read together with those behind it.
- * If it has left again when they are there, it is asked for alone. */
+/* True: the next key that the walk has found is read first, together with those behind it. */
 static bool found_ask(struct upkeep *upkeep)
 {
     const struct keyspace *keyspace = upkeep->shared->keyspace;
     const struct mark *mark = upkeep->found.first;
-    if (upkeep->cold_asks == (MUTANT(MUT_INDEX_ASKS_ONCE) ? 1 : COLD_RUNS_MAX) ||
-        !kv_is_cold(keyspace->partitions[mark->partition], mark_key(mark), mark->hash)) {
+    struct cold_page *page = &upkeep->cold_page;
+    if (!cold_page_begin(page, keyspace, mark->partition, mark_key(mark))) {
         return false;
     }
-    struct cold_page page = { 0 };
-    do {
-        cold_page_add(&page, keyspace, mark->partition, mark_key(mark));
-        mark = mark->next;
-    } while (upkeep->cold_asks == 0 && mark != NULL && !cold_page_is_full(&page));
-    upkeep->cold_asks++;
-    upkeep->cold_ticket = cold_reads_ask(keyspace->cold_reads, &page.keys, /* is_urgent= */ false);
+    for (mark = mark->next; mark != NULL && !cold_page_is_full(page); mark = mark->next) {
+        cold_page_add(page, keyspace, mark->partition, mark_key(mark));
+    }
+    upkeep->cold_ticket = cold_reads_ask(keyspace->cold_reads, &page->keys, /* is_urgent= */ false);
     return true;
 }
 
@@ -220,7 +213,6 @@ static void found_run(struct upkeep *upkeep)
     if (UNLIKELY(upkeep->shared->keyspace->cold_reads != NULL) && found_ask(upkeep)) {
         return;
     }
-    upkeep->cold_asks = 0;
     struct mark *mark = marks_take(&upkeep->found);
     upkeep->shared->found--;
     key_index(upkeep, mark);

@@ -14,6 +14,7 @@
 #include "search/indexes.h"
 #include "search/marks.h"
 #include "storage/kv/kv_store.h"
+#include "storage/snapshot/cold_reads.h"
 
 enum build_phase {
     BUILD_PENDING, /* the index may have old documents of the partition */
@@ -56,10 +57,10 @@ struct upkeep {
     uint32_t in_phase[BUILD_PHASES]; /* partitions */
     uint32_t clearing;               /* the partition that was cleared last */
     struct list in_builders;
-    struct marks found;   /* by the walk */
-    uint32_t *unread;     /* owned: how many of those each partition has, with the one being read */
-    uint32_t cold_ticket; /* for the values of the first of those */
-    uint32_t cold_asks;   /* how often the very first one was asked for */
+    struct marks found; /* by the walk */
+    uint32_t *unread;   /* owned: how many of those each partition has, with the one being read */
+    struct cold_page cold_page; /* the next of those, which are read together ... */
+    uint32_t cold_ticket;       /* ... with this */
 };
 
 static inline enum kv_type upkeep_type(const struct upkeep *upkeep)

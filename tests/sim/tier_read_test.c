@@ -311,6 +311,17 @@ TEST(an_index_and_a_search_ask_again_for_values_that_have_left)
     end_well(&nodes);
 }
 
+/* Each step of its walk has several pages. */
+TEST(the_documents_of_an_unbuilt_index_are_dropped_without_blocking)
+{
+    struct several nodes = tiered(17, 1);
+    CHECK(replies(nodes.leader, FILL("{d}", 200, "'w', string.rep('some words ', 1000)"), ":1"));
+    cool(nodes.leader);
+    set_disk_ms(&nodes, READ_MS);
+    CHECK(replies(nodes.leader, CREATE "\r\nFT.DROPINDEX i DD\r\nDBSIZE", "+OK\r\n+OK\r\n:0\r\n"));
+    end_well(&nodes);
+}
+
 TEST(values_stay_until_their_request_has_run)
 {
     enum { COUNT = 400 };

@@ -7,7 +7,6 @@
 #include "search/result/result.h"
 
 #include "base/mem.h"
-#include "base/mutant.h"
 #include "search/result/evaluate.h"
 #include "search/result/filter.h"
 #include "search/result/grouper.h"
@@ -30,6 +29,7 @@ struct scan {
     const struct index_search *search;
     struct index_run *ahead;
     uint64_t hits, hits_ahead; /* that the two have taken */
+    struct cold_page page;
     struct search_loader loader;
     struct cell *row;
     struct buffer *out;
@@ -65,8 +65,8 @@ static bool next_hit(struct scan *scan)
     return search_spend(scan->work, 0) && index_run_next(scan->run, &scan->loader.hit);
 }
 
-/* If the index changes meanwhile, the two runs differ, and some value is read by itself. */
-static void add_hits_ahead(struct scan *scan, struct cold_page *page)
+/* If the index changes meanwhile, the two runs differ, and some value is read alone. */
+static void read_ahead(struct scan *scan)
 {
     const struct search_source *source = scan->source;
     const struct plan_sort *sort = &scan->stage->sort;
@@ -76,30 +76,13 @@ static void add_hits_ahead(struct scan *scan, struct cold_page *page)
         scan->ahead = index_run_begin(source->index, scan->search, &(struct search_error){ 0 });
     }
     struct index_hit hit;
-    while (scan->ahead != NULL && scan->hits_ahead < last && !cold_page_is_full(page) &&
+    while (scan->ahead != NULL && scan->hits_ahead < last && !cold_page_is_full(&scan->page) &&
            search_spend(scan->work, 0) && index_run_next(scan->ahead, &hit)) {
         if (++scan->hits_ahead > scan->hits) {
-            cold_page_add(page, source->cold_keyspace, hit.partition, hit.key);
+            cold_page_add(&scan->page, source->cold_keyspace, hit.partition, hit.key);
         }
     }
-}
-
-/* The hit's value may leave again while those behind it are read.  Then it is asked for alone. */
-static void await_value(struct scan *scan)
-{
-    const struct search_source *source = scan->source;
-    const struct index_hit *hit = &scan->loader.hit;
-    for (uint32_t asks = 0; asks < (MUTANT(MUT_SEARCH_ASKS_ONCE) ? 1 : COLD_RUNS_MAX); asks++) {
-        struct cold_page page = { 0 };
-        cold_page_add(&page, source->cold_keyspace, hit->partition, hit->key);
-        if (page.keys.size == 0) {
-            return;
-        }
-        if (asks == 0) {
-            add_hits_ahead(scan, &page);
-        }
-        source->await_page(source->context, &page);
-    }
+    source->await_page(source->context, &scan->page);
 }
 
 /* False: the hit's key no longer matches. */
@@ -111,8 +94,9 @@ static bool open_record(struct scan *scan)
     if (!search_spend(scan->work, RECORD_COST_BYTES)) {
         return false;
     }
-    if (UNLIKELY(source->cold_keyspace != NULL)) {
-        await_value(scan);
+    while (UNLIKELY(source->cold_keyspace != NULL) &&
+           cold_page_begin(&scan->page, source->cold_keyspace, hit->partition, hit->key)) {
+        read_ahead(scan);
     }
     const struct kv_entry *entry = source->find(source->context, hit->key, hit->partition);
     if (!record_open(record, scan->loader.request->schema, entry, source->now_ms)) {

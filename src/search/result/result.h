@@ -35,7 +35,7 @@ struct search_source {
     bool is_whole; /* no other partial will be merged with it, so LIMIT's offset needs no content */
     /* The key's current entry, or NULL.  It is used at once. */
     const struct kv_entry *(*find)(void *context, struct slice key, uint32_t partition);
-    /* NULL: no value is cold.  Else await_page pauses until a page is read, and frees it. */
+    /* NULL: no value is cold.  Else await_page pauses until a page is read; it frees its keys. */
     const struct keyspace *cold_keyspace;
     void (*await_page)(void *context, struct cold_page *page);
     void *context;

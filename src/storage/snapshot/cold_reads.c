@@ -216,6 +216,27 @@ bool cold_reads_step(struct cold_reads *reads)
 
 /* ── pages ───────────────────────────────────────────────────────────────────────────────────── */
 
+bool cold_page_begin(struct cold_page *page, const struct keyspace *keyspace, uint32_t partition,
+                     struct slice key)
+{
+    uint64_t hash = keyspace_hash(keyspace, key);
+    if (page->asks == COLD_RUNS_MAX || !kv_is_cold(keyspace->partitions[partition], key, hash) ||
+        (page->count > 0 && MUTANT(MUT_PAGE_ASKS_ONCE))) {
+        page->count -= page->count > 0;
+        page->asks = 0;
+        return false;
+    }
+    page->asks++;
+    if (page->count > 0 && !MUTANT(MUT_PAGE_BEGINS_ANEW)) {
+        cold_keys_add(&page->keys, partition, hash);
+        page->bytes = COLD_PAGE_BYTES; /* no other is added */
+    } else {
+        page->bytes = page->count = 0;
+        cold_page_add(page, keyspace, partition, key);
+    }
+    return true;
+}
+
 void cold_page_add(struct cold_page *page, const struct keyspace *keyspace, uint32_t partition,
                    struct slice key)
 {

@@ -51,13 +51,27 @@ bool cold_reads_are_done(const struct cold_reads *reads, uint32_t ticket);
 /* Loads what has come.  True: a ticket has become done since the last call. */
 bool cold_reads_step(struct cold_reads *reads);
 
-/* The next keys of somebody who goes through many.  Begins with zeros. */
+/*
+ * The next keys of somebody who goes through many.  Begins with zeros.  Before each key is used:
+ *
+ *   while (cold_page_begin(the key)) {
+ *       cold_page_add the keys behind it, until cold_page_is_full
+ *       ask for `keys`, and wait
+ *   }
+ *
+ * A value may leave before its turn, or be unreadable.  A key that a page has had is therefore asked
+ * for again, but alone.
+ */
 struct cold_page {
     struct buffer keys; /* the cold ones, for cold_reads_ask */
-    uint32_t count;     /* of all that were added */
+    uint32_t count;     /* of all that were added, and have not had their turn */
+    uint32_t asks;      /* for the first of those */
     uint64_t bytes;
 };
 
+/* False: the key has its turn. */
+MUST_USE bool cold_page_begin(struct cold_page *page, const struct keyspace *keyspace,
+                              uint32_t partition, struct slice key);
 void cold_page_add(struct cold_page *page, const struct keyspace *keyspace, uint32_t partition,
                    struct slice key);
 /* More values might leave memory again before they are used. */

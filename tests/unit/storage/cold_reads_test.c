@@ -200,4 +200,22 @@ TEST(a_read_that_was_overtaken_is_not_used)
     reader_free(reader);
 }
 
+/* As unreadable ones do.  Each is asked for COLD_RUNS_MAX times at its turn, and once before. */
+TEST(a_page_asks_again_alone_for_values_that_stay_cold)
+{
+    struct reader *reader = reader_new(KEYS, TEXT);
+    struct cold_page page = { 0 };
+    for (uint32_t i = 0; i < KEYS; i++) {
+        uint32_t behind = i + 1;
+        while (cold_page_begin(&page, &reader->keyspace, /* partition= */ 0, KEY(APART * i))) {
+            for (; behind < KEYS && !cold_page_is_full(&page); behind++) {
+                cold_page_add(&page, &reader->keyspace, /* partition= */ 0, KEY(APART * behind));
+            }
+        }
+    }
+    CHECK_EQ(page.keys.size / sizeof(struct cold_key), KEYS * (COLD_RUNS_MAX + 1) - 1);
+    buffer_free(&page.keys);
+    reader_free(reader);
+}
+
 TEST_MAIN

@@ -17,6 +17,7 @@ struct walk {
     uint32_t partition;
     uint64_t position;
     struct buffer keys; /* of the last step, each after its size: a pause may free their entries */
+    struct cold_page page;
 };
 
 static const struct kv *keys_of(const struct walk *walk)
@@ -94,26 +95,25 @@ uint64_t unbuilt_count(struct query_part *part, const struct index_partitions *u
     return documents;
 }
 
-static void read_ahead(const struct walk *walk)
+static void await_value(struct walk *walk, struct slice key, struct wire behind)
 {
-    struct cold_page page = { 0 };
-    for (struct wire keys = wire_of(buffer_slice(&walk->keys));
-         keys.left.size > 0 && !cold_page_is_full(&page);) {
-        cold_page_add(&page, &walk->part->queries->shard->keyspace, walk->partition,
-                      wire_text(&keys));
+    const struct keyspace *keyspace = &walk->part->queries->shard->keyspace;
+    while (UNLIKELY(keyspace->cold_reads != NULL) &&
+           cold_page_begin(&walk->page, keyspace, walk->partition, key)) {
+        while (behind.left.size > 0 && !cold_page_is_full(&walk->page)) {
+            cold_page_add(&walk->page, keyspace, walk->partition, wire_text(&behind));
+        }
+        query_job_await(&walk->part->job, &walk->page);
     }
-    query_job_await(&walk->part->job, &page);
 }
 
 void unbuilt_list(struct query_part *part, const struct index_partitions *unbuilt)
 {
     struct walk walk = { part, .partition = UINT32_MAX };
     while (part->answer.size < QUERY_KEYS_BYTES && walk_next(&walk, unbuilt)) {
-        if (UNLIKELY(part->queries->shard->keyspace.cold_reads != NULL)) {
-            read_ahead(&walk);
-        }
         for (struct wire keys = wire_of(buffer_slice(&walk.keys)); keys.left.size > 0;) {
             struct slice key = wire_text(&keys);
+            await_value(&walk, key, keys);
             if (is_document(&walk, key, /* must_fit= */ true)) {
                 buffer_append_sized(&part->answer, key);
             }
