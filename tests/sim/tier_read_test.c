@@ -344,6 +344,19 @@ TEST(values_stay_until_their_request_has_run)
 
 /* ── what happens meanwhile ──────────────────────────────────────────────────────────────────── */
 
+/* Its value leaves between the queueing and EXEC, which has no keys of its own. */
+TEST(a_transaction_waits_alone_for_a_slow_disk)
+{
+    struct several nodes = tiered(18, 1);
+    CHECK(replies(nodes.leader, "SET a ant", "+OK"));
+    cool(nodes.leader);
+    CHECK(replies(nodes.leader, "MULTI\r\nGET a", "+OK\r\n" QUEUED));
+    CHECK_EQ(tier_unload_all(tier_on(nodes.leader)), 1);
+    set_disk_ms(&nodes, 25 * (uint64_t)READ_MS);
+    CHECK(replies(nodes.leader, "EXEC", "*1\r\n" ANT));
+    end_well(&nodes);
+}
+
 TEST(a_locked_value_stays_in_memory)
 {
     struct scene scene = { .nodes = TIERED(12, 4, "groups", "16") };

@@ -29,6 +29,24 @@ static bool runs_elsewhere(const struct shard *shard, const struct command *comm
                consensus_replica(shard->consensus, keyspace_partition(&shard->keyspace, *key)));
 }
 
+/* NULL: the request executes none.  An EXEC ends its batch. */
+static const struct transaction *executed_by(const struct request *request)
+{
+    const struct conn_info *info = conn_info(request->conn);
+    return UNLIKELY(transaction_is_open(info)) && request->command != NULL &&
+                   request->command->id == COMMAND_ID_exec
+               ? info->transaction
+               : NULL;
+}
+
+static struct words queued_words(struct dispatch *dispatch, const struct transaction *transaction)
+{
+    struct words words;
+    words_begin(&words, &dispatch->arena, "exec");
+    words_add_encoded(&words, buffer_slice(&transaction->queue));
+    return words;
+}
+
 /* Their values were read as they were queued, and counted then, but may have left since. */
 static void add_queued(struct dispatch *dispatch, const struct transaction *transaction,
                        struct buffer *keys)
@@ -37,10 +55,8 @@ static void add_queued(struct dispatch *dispatch, const struct transaction *tran
     struct cold_reads *reads = shard->keyspace.cold_reads;
     uint64_t lookups = reads->lookups;
     uint64_t misses = reads->misses;
-    struct words words;
+    struct words words = queued_words(dispatch, transaction);
     struct call call;
-    words_begin(&words, &dispatch->arena, "exec");
-    words_add_encoded(&words, buffer_slice(&transaction->queue));
     for (uint32_t at = 1; calls_next(words.argc, words.argv, &at, &call);) {
         if (call.command != NULL && !runs_elsewhere(shard, call.command, call.argc, call.argv)) {
             wants_add(&shard->keyspace, call.command, call.argc, call.argv, keys);
@@ -71,18 +87,17 @@ static void add_wants(const struct shard *shard, const struct request *request, 
     }
 }
 
-static bool needs_own_disk(const struct dispatch *dispatch, const struct request *request)
+static bool needs_own_disk(const struct shard *shard, const struct call *call,
+                           enum consistency level)
 {
-    const struct shard *shard = dispatch->shard;
-    const struct command *command = request->command;
-    if (command == NULL || !command_arity_ok(command, request->argc)) {
+    const struct command *command = call->command;
+    if (command == NULL || !command_arity_ok(command, call->argc)) {
         return false;
     }
-    bool reads_replica = (command->flags & COMMAND_WRITE) == 0 &&
-                         request_level(dispatch, request) != CONSISTENCY_STRONG;
+    bool reads_replica = (command->flags & COMMAND_WRITE) == 0 && level != CONSISTENCY_STRONG;
     struct key_walk walk = { 0 };
-    while (command_key_next(command, request->argc, request->argv, &walk)) {
-        struct slice key = request->argv[walk.at];
+    while (command_key_next(command, call->argc, call->argv, &walk)) {
+        struct slice key = call->argv[walk.at];
         uint32_t partition = keyspace_partition(&shard->keyspace, key);
         const struct kv *kv = shard->keyspace.partitions[partition];
         if (kv_is_cold(kv, key, kv_hash(kv, key)) &&
@@ -93,15 +108,29 @@ static bool needs_own_disk(const struct dispatch *dispatch, const struct request
     return false;
 }
 
-static bool may_go_elsewhere(const struct dispatch *dispatch, const struct request *batch,
-                             uint32_t count)
+static bool queued_need_own_disk(struct dispatch *dispatch, const struct transaction *transaction)
 {
-    for (uint32_t i = 0; i < count; i++) {
-        if (needs_own_disk(dispatch, &batch[i])) {
+    struct words words = queued_words(dispatch, transaction);
+    struct call call;
+    for (uint32_t at = 1; calls_next(words.argc, words.argv, &at, &call);) {
+        if (needs_own_disk(dispatch->shard, &call, CONSISTENCY_STRONG)) {
+            return !MUTANT(MUT_EXEC_PASSES_SLOW_DISK);
+        }
+    }
+    return false;
+}
+
+static bool may_go_elsewhere(struct dispatch *dispatch, const struct request *batch, uint32_t count)
+{
+    for (const struct request *one = batch; one < batch + count; one++) {
+        struct call call = { .command = one->command, .argc = one->argc, .argv = one->argv };
+        if (call.command != NULL &&
+            needs_own_disk(dispatch->shard, &call, request_level(dispatch, one))) {
             return false;
         }
     }
-    return true;
+    const struct transaction *transaction = executed_by(&batch[count - 1]);
+    return transaction == NULL || !queued_need_own_disk(dispatch, transaction);
 }
 
 bool cold_holds(struct dispatch *dispatch, const struct request *batch, uint32_t count)
@@ -118,10 +147,9 @@ bool cold_holds(struct dispatch *dispatch, const struct request *batch, uint32_t
         for (uint32_t i = order->cold_read; i < count; i++) {
             add_wants(dispatch->shard, &batch[i], &keys);
         }
-        const struct command *last = batch[count - 1].command; /* an EXEC ends its batch */
-        if (UNLIKELY(transaction_is_open(conn_info(conn))) && order->cold_read < count &&
-            last != NULL && last->id == COMMAND_ID_exec) {
-            add_queued(dispatch, conn_info(conn)->transaction, &keys);
+        const struct transaction *transaction = executed_by(&batch[count - 1]);
+        if (transaction != NULL && order->cold_read < count) {
+            add_queued(dispatch, transaction, &keys);
         }
         order->cold_ticket = 0;
         if (LIKELY(keys.size == 0) || !conn_is_authenticated(conn) ||
