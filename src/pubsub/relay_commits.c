@@ -126,7 +126,8 @@ void commits_take(struct relay *relay, const struct relay_item *item)
     }
 }
 
-/* As with one group, caching clients know of a change before its messages come. */
+/* As with one group, caching clients know of a change before its messages come.  But once a message
+ * has waited in vain for this node to apply its entry, no other waits until that has happened. */
 bool commits_take_led(struct relay *relay, const struct relay_item *item)
 {
     uint32_t group = (uint32_t)item->numbers[0];
@@ -135,11 +136,16 @@ bool commits_take_led(struct relay *relay, const struct relay_item *item)
     bool is_early = item->bytes.size > 0 && of->applied < item->numbers[1] &&
                     relay->push->topics.counts[TOPIC_TRACKING].subscriptions > 0 &&
                     relay_will_apply(relay, group);
-    bool was_unled = is_unled(relay, of);
-    if (is_early && !was_unled && lowest < item->numbers[1]) {
-        return false;
+    bool lags =
+        max_u64(of->applied, of->skipped) < of->overdue && !MUTANT(MUT_EACH_MESSAGE_AWAITS_APPLY);
+    if (is_early && !lags) {
+        if (is_unled(relay, of)) {
+            of->overdue = item->numbers[1];
+        } else if (lowest < item->numbers[1]) {
+            return false;
+        }
     }
-    if (item->numbers[2] > lowest || (is_early && was_unled)) {
+    if (item->numbers[2] > lowest) {
         stay_unled(relay, of);
     } else {
         of->unled_until_ms = 0;

@@ -55,6 +55,7 @@ struct relay_node {
 struct relay_group {
     uint64_t applied;   /* of the last record that was applied while somebody subscribed */
     uint64_t skipped;   /* this node has applied all behind this */
+    uint64_t overdue;   /* the last whose messages could not wait until it was applied */
     uint64_t committed; /* the last with messages that this node has heard of */
     uint64_t changed;   /* the last whose CHANGES have come */
     uint64_t doubtful;  /* up to here CHANGES may have been left out by who sent the next */

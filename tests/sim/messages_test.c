@@ -97,6 +97,29 @@ TEST(messages_keep_their_order_after_a_holder_has_stepped_in)
     several_free(&scene.nodes);
 }
 
+/* The node has a client that caches.  When it falls behind again, one message waits again. */
+TEST(only_the_first_message_waits_for_a_node_that_applies_nothing)
+{
+    struct scene scene = scene_new(5);
+    struct machine subscriber = subscriber_new(&scene, scene.witness);
+    CHECK(strstr(request(&scene, scene.witness, "HELLO 3", 100), "proto") != NULL);
+    CHECK(begins(request(&scene, scene.witness, "CLIENT TRACKING ON BCAST", 100), "+OK"));
+    verify_on(scene.part)->next_ms = UINT64_MAX; /* comparing would end the halt */
+    for (uint32_t round = 0; round < 2; round++) {
+        wait_ms(&scene.nodes, 1000);
+        halt_followers(&scene.nodes, true);
+        for (uint32_t i = 0; i < 3; i++) {
+            subscriber.answer.size = 0;
+            CHECK(begins(request(&scene, scene.part, "EXEC 2 INCR %p 3 PUBLISH c word", 30), "*2"));
+            CHECK_EQ(strstr(heard(&subscriber, RELAY_LEADER_MS / 2), "word") != NULL, i > 0);
+            CHECK(strstr(heard(&subscriber, 2 * (uint64_t)RELAY_LEADER_MS), "word") != NULL);
+        }
+        halt_followers(&scene.nodes, false);
+    }
+    subscriber_free(&subscriber);
+    several_free(&scene.nodes);
+}
+
 /* Word of the commit has come ahead of it, and another leader's message waits behind it.  No
  * backlog keeps one of this size. */
 TEST(subscribers_wait_for_a_message_on_a_slow_link)
