@@ -12,6 +12,7 @@ enum {
     STRIDE_MAX = 1 << 16,
     BURST_SAMPLES = 256, /* between two ticks: then the stride grows at once, */
     BURST_FACTOR = 8,    /* so many times */
+    WINDOW_MS_MIN = 50, /* a late tick is soon followed by the next, and two requests are no rate */
     KEYS_HALF_LIFE_S = 30,
     SLOWLOG_SEARCHED = 64,
     ABANDON_MS = 60000,
@@ -61,7 +62,7 @@ static void sampler_tick(struct sampler *sampler, uint64_t passed_ms)
 void trace_tick(struct tracer *tracer, uint64_t now_ns)
 {
     uint64_t passed_ms = (now_ns - tracer->ticked_ns) / NS_PER_MS;
-    if (passed_ms > 0) {
+    if (passed_ms >= WINDOW_MS_MIN) {
         tracer->ticked_ns = now_ns;
         sampler_tick(&tracer->clients, passed_ms);
         sampler_tick(&tracer->peers, passed_ms);
