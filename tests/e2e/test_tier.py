@@ -258,6 +258,7 @@ class Members(TierCase):
                          b"OK")
         self.is_cold(small.port)
         self.copy_holds(small, model.write(nodes[0].port, step=5))
+        nodes.hand_to(nodes[0])
         small.kill()
         model.write(nodes[0].port, step=7)
         small.options = list(ROOMY)
@@ -267,7 +268,8 @@ class Members(TierCase):
         self.holds(nodes[0].port, model.write(nodes[1].port, step=11))
         self.is_cold(small.port)
         self.assertEqual([info(node.port, "cold_keys") for node in nodes.nodes[:2]], [0, 0])
-        self.assertEqual(len({ask(node.port, "DEBUG", "DIGEST") for node in nodes.nodes}), 1)
+        cluster.await_true("the copies are the same", lambda: (
+            len({ask(node.port, "DEBUG", "DIGEST") for node in nodes.nodes}) == 1))
 
     def joins(self, model: Model, writes_meanwhile: bool) -> None:
         nodes = self.enterContext(cluster.Cluster(1, *SMALL, *ROOMY, "--request-timeout", "60000",
