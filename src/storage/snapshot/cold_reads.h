@@ -59,8 +59,8 @@ bool cold_reads_step(struct cold_reads *reads);
  *       ask for `keys`, and wait
  *   }
  *
- * A value may leave before its turn, or be unreadable.  A key that a page has had is therefore asked
- * for again, but alone.
+ * A value may leave before its turn, or be unreadable.  So a key that a page has had is asked for
+ * again, but alone.
  */
 struct cold_page {
     struct buffer keys; /* the cold ones, for cold_reads_ask */
