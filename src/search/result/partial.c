@@ -29,7 +29,6 @@ struct scan {
     const struct index_search *search;
     struct index_run *ahead;
     uint64_t hits, hits_ahead; /* that the two have taken */
-    struct cold_page page;
     struct search_loader loader;
     struct cell *row;
     struct buffer *out;
@@ -65,8 +64,7 @@ static bool next_hit(struct scan *scan)
     return search_spend(scan->work, 0) && index_run_next(scan->run, &scan->loader.hit);
 }
 
-/* If the index changes meanwhile, the two runs differ, and some value is read alone. */
-static void read_ahead(struct scan *scan)
+static void read_ahead(struct scan *scan, struct cold_page *page)
 {
     const struct search_source *source = scan->source;
     const struct plan_sort *sort = &scan->stage->sort;
@@ -76,13 +74,13 @@ static void read_ahead(struct scan *scan)
         scan->ahead = index_run_begin(source->index, scan->search, &(struct search_error){ 0 });
     }
     struct index_hit hit;
-    while (scan->ahead != NULL && scan->hits_ahead < last && !cold_page_is_full(&scan->page) &&
+    while (scan->ahead != NULL && scan->hits_ahead < last && !cold_page_is_full(page) &&
            search_spend(scan->work, 0) && index_run_next(scan->ahead, &hit)) {
         if (++scan->hits_ahead > scan->hits) {
-            cold_page_add(&scan->page, source->cold_keyspace, hit.partition, hit.key);
+            cold_page_add(page, source->cold_keyspace, hit.partition, hit.key);
         }
     }
-    source->await_page(source->context, &scan->page);
+    source->await_page(source->context, page);
 }
 
 /* False: the hit's key no longer matches. */
@@ -94,9 +92,11 @@ static bool open_record(struct scan *scan)
     if (!search_spend(scan->work, RECORD_COST_BYTES)) {
         return false;
     }
+    /* Each miss begins a page, so the second run catches up if the index has changed. */
+    struct cold_page page = { 0 };
     while (UNLIKELY(source->cold_keyspace != NULL) &&
-           cold_page_begin(&scan->page, source->cold_keyspace, hit->partition, hit->key)) {
-        read_ahead(scan);
+           cold_page_begin(&page, source->cold_keyspace, hit->partition, hit->key)) {
+        read_ahead(scan, &page);
     }
     const struct kv_entry *entry = source->find(source->context, hit->key, hit->partition);
     if (!record_open(record, scan->loader.request->schema, entry, source->now_ms)) {
