@@ -340,6 +340,22 @@ TEST(a_transaction_that_waits_for_a_disk_keeps_no_locks_in_other_groups)
     }
 }
 
+/* The first waits until the disk is found slow.  The transaction comes after that. */
+TEST(reads_go_from_a_slow_follower_to_the_leader)
+{
+    struct several nodes = tiered(14, 3);
+    CHECK(replies(nodes.leader, "MSET a ant b bee", "+OK"));
+    cool_all(&nodes);
+    CHECK(replies(nodes.first, "FAULT DISK DELAY 1200", "+OK"));
+    begin_saying(nodes.first, "GET a");
+    CHECK(begins(heard(nodes.first, 400), "$3\r\nant\r\n"));
+    begin_saying(nodes.first, "MULTI\r\nGET b\r\nEXEC");
+    CHECK(begins(heard(nodes.first, 100), "+OK\r\n+QUEUED\r\n*1\r\n$3\r\nbee\r\n"));
+    CHECK(replies(nodes.first, "FAULT DISK DELAY 0", "+OK"));
+    wait_ms(&nodes, 2000);
+    end_well(&nodes);
+}
+
 TEST(transactions_pass_a_request_that_waits_for_the_disk)
 {
     struct several nodes = TIERED(12, 4, "groups", "16");

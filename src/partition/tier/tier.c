@@ -332,6 +332,12 @@ static bool time_reads(struct tier *tier)
     return tier->is_slow;
 }
 
+bool tier_is_found_slow(const struct tier *tier)
+{
+    return tier_is_slow(tier) && tier->timed_ms == tier->shard->timer_ms &&
+           !MUTANT(MUT_SLOW_DISK_WAKES_NOBODY);
+}
+
 bool tier_take_reads(struct tier *tier)
 {
     if (LIKELY(tier->reads.count == 0) && !tier->reads.has_news) {

@@ -106,6 +106,8 @@ uint64_t tier_unload_all(struct tier *tier);
 
 /* These take shard->tier, which may be NULL. */
 bool tier_has_work(const struct tier *tier);
+/* As tier_is_slow, but only just after the reads were timed: a few times a second. */
+bool tier_is_found_slow(const struct tier *tier);
 
 static inline bool tier_holds_writes(const struct tier *tier)
 {

@@ -164,10 +164,11 @@ bool cold_holds(struct dispatch *dispatch, const struct request *batch, uint32_t
     return true;
 }
 
+/* Whether a batch may go elsewhere costs a look at all its keys, so not every turn asks. */
 static bool may_go_on(struct conn *conn, void *context)
 {
     uint32_t ticket = conn_info(conn)->order.cold_ticket;
-    return ticket != 0 && (tier_is_read(context, ticket) || tier_is_slow(context));
+    return ticket != 0 && (tier_is_read(context, ticket) || tier_is_found_slow(context));
 }
 
 void front_on_cold_reads(struct dispatch *dispatch)
