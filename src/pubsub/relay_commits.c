@@ -127,7 +127,7 @@ void commits_take(struct relay *relay, const struct relay_item *item)
 }
 
 /* As with one group, caching clients know of a change before its messages come.  But once a message
- * has waited in vain for this node to apply its entry, no other waits until that has happened. */
+ * has gone out before this node applied its entry, no other waits until it has. */
 bool commits_take_led(struct relay *relay, const struct relay_item *item)
 {
     uint32_t group = (uint32_t)item->numbers[0];
