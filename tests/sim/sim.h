@@ -42,7 +42,8 @@ struct sim;
 enum {
     SIM_MACHINES_MAX = 8, /* of a life, those that join later included */
     SIM_CLIENTS_MAX = 8,
-    SIM_DEPTH_MAX = 32, /* requests of a client without an answer */
+    SIM_DEPTH_MAX = 32,     /* requests of a client without an answer */
+    STARTS_FAILED_MAX = 30, /* in a row */
     SIM_PORT = 7001,
     SIM_CLUSTER_PORT = 8001,
     SIM_PARTITIONS = 16,             /* as few as there may be */

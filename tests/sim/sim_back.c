@@ -16,6 +16,7 @@
 #include "network/peer/peers.h"
 #include "sim.h"
 
+#include <errno.h>
 #include <stdio.h>
 
 enum { QUIET_S = 4 };
@@ -64,20 +65,6 @@ static void put_back(struct sim *sim, struct sim_machine *machine)
 
 /* ── a machine that is there twice ───────────────────────────────────────────────────────────── */
 
-static void clone_start(struct sim *sim)
-{
-    struct sim_machine *clone = sim->clone;
-    char error[512] = "";
-    clone->io = sim_node_boot(clone->machine);
-    clone->has_node = true;
-    int status =
-        node_start(clone->node, &clone->config, clone->io, clone->log, error, sizeof(error));
-    if (status < 0) {
-        sim_fail(sim, "a clone ends by itself", "it does not start: %s", error);
-    }
-    io_wake(clone->io);
-}
-
 static void clone_drop(struct sim_machine *clone)
 {
     if (sim_node_is_up(clone->machine)) {
@@ -88,6 +75,28 @@ static void clone_drop(struct sim_machine *clone)
         io_free(clone->io);
     }
     clone->has_node = false;
+}
+
+/* Its disk fails now and then, like a member's, and it is then started again. */
+static void clone_start(struct sim *sim)
+{
+    struct sim_machine *clone = sim->clone;
+    char error[512] = "";
+    for (uint32_t failed = 0;; failed++) {
+        clone->io = sim_node_boot(clone->machine);
+        clone->has_node = true;
+        int status =
+            node_start(clone->node, &clone->config, clone->io, clone->log, error, sizeof(error));
+        if (status >= 0) {
+            break;
+        }
+        if (failed == STARTS_FAILED_MAX || strstr(error, strerror(EIO)) == NULL) {
+            sim_fail(sim, "a clone ends by itself", "it does not start: %s", error);
+            break;
+        }
+        clone_drop(clone);
+    }
+    io_wake(clone->io);
 }
 
 /* One machine more would shift the addresses of those that join. */

@@ -17,8 +17,6 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-enum { STARTS_FAILED_MAX = 30 };
-
 static void option_set(struct config *config, const char *name, const char *value)
 {
     struct buffer error = { 0 };
