@@ -8,8 +8,10 @@ and on three nodes, where each new client takes the next node.
 import concurrent.futures
 import contextlib
 import json
+import select
 import signal
 import threading
+import time
 
 import cluster
 import harness
@@ -78,9 +80,19 @@ class Waiting(Clients):
                 self.assertEqual(waiter.reply(), answer)
 
     def test_clients_are_served_in_the_order_in_which_they_came(self):
-        waiters = [self.waiter("BLPOP", "q", 0) for _ in range(9)]
+        waiters = []
+        for _ in range(9):
+            waiters.append(self.waiter("BLPOP", "q", 0))
+            # Its node counts it before the leader knows it.  A write follows it there.
+            with wire.Client(waiters[-1].port) as client:
+                client.call("INCR", "{q}came")
+        sockets = [waiter.socket for waiter in waiters]
         for number in range(3):
+            began = time.monotonic()
             self.other.call("RPUSH", "q", number)
+            served = select.select(sockets, [], [], harness.WAIT_S)[0]
+            self.assertEqual([sockets.index(one) for one in served], [number],
+                             f"served after {time.monotonic() - began:.3f} s")
             self.assertEqual(waiters[number].reply(), [b"q", b"%d" % number])
         self.other.call("RPUSH", "q", *range(5))
         got = [(waiter.port, int(waiter.reply()[1])) for waiter in waiters[3:8]]
