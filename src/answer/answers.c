@@ -227,16 +227,20 @@ bool asker_has_its_turn(const struct asker *asker)
     return whole.kind != ASKER_CLIENT || asker_is_next(&whole);
 }
 
+uint64_t asker_ticket(const struct asker *asker)
+{
+    struct asker whole = asker_outermost(asker);
+    /* A taker works for a barrier, which is its connection's last request. */
+    return whole.kind == ASKER_CLIENT ? whole.client.ticket : conn_tickets(asker_conn(asker)) - 1;
+}
+
 bool asker_drops(const struct asker *asker, struct conn_wait wait)
 {
     struct conn *conn = asker_conn(asker);
     if (LIKELY(conn == NULL || !conn_is_gone(conn))) {
         return false;
     }
-    struct asker whole = asker_outermost(asker);
-    /* A taker works for a barrier, which is its connection's last request. */
-    uint64_t ticket = whole.kind == ASKER_CLIENT ? whole.client.ticket : conn_tickets(conn) - 1;
-    return conn_drops(conn, ticket, wait);
+    return conn_drops(conn, asker_ticket(asker), wait);
 }
 
 void asker_note_error(const struct asker *asker, const struct command *command, struct slice text)

@@ -124,6 +124,8 @@ struct conn *asker_conn(const struct asker *asker);
 bool asker_is_next(const struct asker *asker);
 /* The same of any asker; one that is no client's has nothing before it. */
 bool asker_has_its_turn(const struct asker *asker);
+/* Returns the place of the request among those of its connection, which it has to have. */
+uint64_t asker_ticket(const struct asker *asker);
 /* conn_drops for the client behind the request.  Another node decides that for its own. */
 bool asker_drops(const struct asker *asker, struct conn_wait wait);
 /* The request is going to be answered with this error.  A client that is gone does not learn that

@@ -139,12 +139,18 @@ uint64_t pending_queue_bytes(const struct pending_queue *queue)
         } else if (pending->kind == PENDING_EFFECTS || pending->kind == PENDING_ANSWER) {
             bytes += pending->answer->capacity;
         }
+        if (pending->sent != NULL) {
+            bytes += late_bytes(pending->sent->argc, pending->sent->argv, /* spool= */ NULL);
+        }
     }
     return bytes;
 }
 
 void pending_free(const struct pending *pending)
 {
+    if (pending->sent != NULL) {
+        late_request_free(pending->sent);
+    }
     switch (pending->kind) {
     case PENDING_READ:
         late_request_free(pending->read);

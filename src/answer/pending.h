@@ -35,6 +35,10 @@ struct late_request {
     uint32_t partition;
     uint64_t since_ms; /* shard time at which it came */
     struct late_request *next;
+    /* A deposed leader needs these to forward the request (replication/orphans.h): its partition or
+     * group, and the client and number of an idempotent request, or 0. */
+    uint32_t scope;
+    uint64_t client, seq;
 };
 
 struct late_request *late_request_new(const struct asker *asker, const struct command *command,
@@ -73,6 +77,7 @@ struct pending {
     uint64_t logged;   /* likewise: the last index when it came */
     enum pending_kind kind;
     bool is_partial;            /* a part of a split command, and not its last one */
+    bool is_orphan;             /* see replication/orphans.h */
     uint16_t place;             /* PENDING_WRITE: among the commands that share its entry */
     struct slowlog_args *typed; /* PENDING_WRITE: as meter_type made it; owned */
     struct asker asker;
@@ -81,6 +86,8 @@ struct pending {
         struct late_request *read; /* PENDING_READ: owned */
         struct buffer *answer;     /* PENDING_EFFECTS, _ANSWER: the reply in RESP3; owned */
     };
+    /* This is an owned copy of an own client's request, if the entry cannot serve as one. */
+    struct late_request *sent;
 };
 
 struct pending_queue {

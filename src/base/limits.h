@@ -242,6 +242,8 @@ enum {
     SESSIONS_LONG_BYTES_MAX = 4 << 20, /* long answers beside that: the oldest make way */
     SESSION_SPILLED_MS = 60000,        /* they are kept as keys then (storage/sessions/spill.h) */
     POP_DOUBT_MS = SESSION_SPILLED_MS, /* so long a node asks what became of a pop */
+    /* A deposed leader waits so long for its successor's entries (replication/orphans.h). */
+    ORPHANS_WAIT_MS = 2000,
     /* Pops that are taken back unless they arrive (request/common/deliveries.h). */
     REDELIVER_PATTERNS_BYTES_MAX = 1024,
     REDELIVER_ARGS_MAX = 1 << 14, /* of such a pop */

@@ -205,6 +205,7 @@ static void step(struct cluster *cluster)
     reports_take_list(cluster);
     txns_follow_leaders(cluster->txns);
     shard_apply_committed(cluster->shard);
+    remote_orphans_step(cluster->forward);
     (void)upgrade_follow(cluster);
     regrouping_follow(cluster);
     if (cluster->members.epoch != cluster->members_seen) {

@@ -132,6 +132,7 @@ static void take_layout(struct cluster *cluster)
 {
     struct consensus *consensus = cluster->consensus;
     uint32_t before = consensus->count - 1;
+    remote_orphans_step(cluster->forward);
     remote_own_answers_take(cluster->forward);
     local_reads_leave_groups(cluster->dispatch);
     txns_leave_groups(cluster->txns);

@@ -367,6 +367,21 @@ static const char *log_effects(struct shard *shard, struct replica *replica,
                : effects_refusal(effects);
 }
 
+/* Returns pending.sent.  Forwarding has a copy of all requests but those of own clients. */
+static struct late_request *sent_copy(const struct overlay_request *request)
+{
+    if (asker_conn(&request->asker) == NULL) {
+        return NULL;
+    }
+    struct late_request *sent =
+        late_request_share(&request->asker, request->sent.command, request->sent.argc,
+                           request->sent.argv, request->spool);
+    sent->scope = request->scope;
+    sent->client = request->origin.node;
+    sent->seq = request->origin.seq;
+    return sent;
+}
+
 static void answer(struct shard *shard, struct replica *replica, struct overlay_request *request,
                    bool is_logged)
 {
@@ -385,6 +400,7 @@ static void answer(struct shard *shard, struct replica *replica, struct overlay_
         .asker = request->asker,
         .command = request->sent.command,
         .answer = mem_alloc(sizeof(struct buffer)),
+        .sent = replica->has_others ? sent_copy(request) : NULL,
     };
     *pending.answer = request->answer;
     request->answer = (struct buffer){ 0 };
@@ -508,7 +524,7 @@ struct overlay_rest {
     struct shard *shard;
     struct pieces *pieces;          /* owned */
     struct buffer versions;         /* owned: those of its effects */
-    struct overlay_request request; /* its answer is owned, its arguments gone */
+    struct overlay_request request; /* its answer is owned, its prepared arguments gone */
     struct growth growth;
     uint64_t answer_bytes; /* as they were counted */
 };
@@ -522,7 +538,7 @@ static struct overlay_rest *rest_new(struct shard *shard, struct pieces *pieces,
     shard->unlogged_answer_bytes += request->answer.size;
     shard->promises.pieces_bytes += growth.bytes;
     shard->promises.ever_bytes += growth.bytes;
-    rest->request.argv = rest->request.sent.argv = NULL;
+    rest->request.argv = NULL;
     shard->effects.versions = request->answer = (struct buffer){ 0 };
     return rest;
 }

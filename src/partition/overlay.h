@@ -34,6 +34,7 @@ struct overlay_request {
     const struct slice *argv;
     struct call sent; /* before it was prepared: statistics and the slow log show this */
     struct asker asker;
+    uint32_t scope;                    /* as in struct request */
     struct request_origin origin;      /* node 0: none */
     uint32_t home;                     /* with one: the partition that remembers it */
     struct spool *spool;               /* where large arguments lie; may be NULL */

@@ -151,6 +151,8 @@ struct proposal {
     struct slowlog_args *typed;          /* as meter_type made it; taken over with PROPOSE_OK */
     bool is_partial;                     /* a part of a split command, and not its last one */
     struct asker asker;
+    /* This becomes pending.sent with PROPOSE_OK. */
+    struct late_request *sent;
 };
 
 static inline bool origin_is_of_client(const struct request_origin *origin)

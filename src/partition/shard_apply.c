@@ -593,6 +593,10 @@ static ALWAYS_INLINE bool take_owner(const struct shard_stage *stage, struct pen
     }
     ASSERT(front->position == stage->position);
     *out_owner = *front;
+    if (UNLIKELY(front->sent != NULL)) {
+        late_request_free(front->sent);
+        out_owner->sent = NULL;
+    }
     pending_fetch(queue, ++queue->head);
     return true;
 }
@@ -765,6 +769,9 @@ static void apply_entry(struct shard *shard, struct shard_stage *stage)
     ASSERT(!stage->has_key ||
            keyspace_partition(&shard->keyspace, stage->decoded.argv[1]) == entry->group);
     if (stage->place == 0) {
+        if (UNLIKELY(entry->term > replica->applied_term) && replica->orphans.hold_group) {
+            orphans_rule_out(replica, entry->term);
+        }
         settle(shard, replica, entry->index, entry->term);
         if (UNLIKELY(replica_has_waiting_reads(replica)) && !MUTANT(MUT_WRITE_BEFORE_READ)) {
             run_proved_reads(shard, replica, entry);

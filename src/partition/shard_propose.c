@@ -224,6 +224,7 @@ static ALWAYS_INLINE void append_await(const struct append *append, const struct
         .typed = proposal->typed,
         .asker = proposal->asker,
         .command = proposal->asked,
+        .sent = proposal->sent,
     };
     trace_enter(append->shard->answers.tracer, &proposal->asker, PART_DISK);
     await(append->shard, append->replica, &pending, /* ahead= */ more && append->batch != NULL);

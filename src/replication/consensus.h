@@ -132,6 +132,7 @@ struct consensus {
     uint64_t deadline_ms;   /* a lower bound of them */
     bool is_held;           /* no timer fires: a replica that votes alone would elect itself */
     bool has_clock_terms;   /* the cluster version has FEATURE_CLOCK_TERMS */
+    bool has_orphans;       /* Some replica may have them (orphans.h). */
     bool keeps_reads;       /* followers are told no time with a read index: they pass reads on */
     uint64_t next_sweep_ms; /* all replicas: what waited too long, what may be forgotten */
     uint32_t leaders_count; /* partitions this node leads, and the meta group */

@@ -29,6 +29,9 @@ void leadership_note(struct consensus *consensus, struct replica *replica, enum 
                   LOG_STR("leader", members_id(consensus->members, replica->leader)),
                   LOG_BOOL("self", is_leader));
     }
+    if (was_leader && !is_leader) {
+        orphans_begin(consensus, replica);
+    }
     if (!replica->has_changed) {
         replica->has_changed = true;
         consensus->changed[consensus->changed_count++] = replica->slot;

@@ -29,6 +29,9 @@ static void answer_pending(struct consensus *consensus, struct pending *pending,
 void refuse_queued(struct consensus *consensus, struct replica *replica, uint64_t from,
                    uint64_t term)
 {
+    if (replica->orphans.hold_group && !replica_is_leader(replica)) {
+        return; /* They are ruled out together with the orphans, which keeps their order. */
+    }
     struct pending_queue *queue = &replica->pending;
     uint64_t kept = queue->head;
     for (uint64_t at = queue->head; at != queue->tail; at++) {

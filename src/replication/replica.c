@@ -126,6 +126,7 @@ void replica_free(struct replica *replica)
     chunk_drop(replica->chunk);
     pending_queue_deinit(&replica->pending);
     pending_queue_deinit(&replica->reads);
+    orphans_free(&replica->orphans);
     mem_free(replica->window);
     mem_free(replica->sharing.marks);
     mem_free(replica->log_memory);
@@ -256,6 +257,7 @@ static void window_drop(struct replica *replica, uint64_t index)
 void replica_window_truncate(struct replica *replica, uint64_t index)
 {
     ASSERT(index > replica->applied);
+    orphans_save_entries(replica, index);
     replica->sharing.is_open = false;
     while (replica->window_last >= index && replica->window_last >= replica->window_first) {
         window_drop(replica, replica->window_last--);

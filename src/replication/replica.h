@@ -18,6 +18,7 @@
 #include "cluster/raft/raft.h"
 #include "meta/members.h"
 #include "replication/log_begin.h"
+#include "replication/orphans.h"
 
 /* An entry's encoded bytes. */
 struct window_entry {
@@ -118,6 +119,7 @@ struct replica {
     uint64_t keeps_until_ms, keeps_bytes; /* of its log, for a peer that is being sent a snapshot */
     bool is_purging;            /* vacated: its files are still to be deleted (removal.h) */
     uint64_t transfer_until_ms; /* leadership is being handed over: do not ask again before */
+    struct orphans orphans;
     struct raft_config applied_config; /* of the last CONFIG entry applied */
 };
 

@@ -29,6 +29,8 @@ TEST(clients_do_not_notice_a_late_successor)
         CHECK_EQ(replica_on(&nodes, old)->window_last, last + 2);
         CHECK(replica_is_leader(replica_on(&nodes, nodes.first)));
 
+        /* As if it were no longer a replica, the old leader applies nothing more. */
+        replica_on(&nodes, old)->halt_index = replica_on(&nodes, old)->applied;
         sim_net_heal(nodes.world);
         pass(old, 2 * SECOND, /* until_answer= */ false);
         buffer_append_byte(&old->answer, '\0');

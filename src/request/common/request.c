@@ -215,6 +215,7 @@ struct late_request *request_late(const struct dispatch *dispatch, struct reques
 {
     struct late_request *late = late_request_share(request_asker(request), request->command,
                                                    request->argc, request->argv, request->spool);
+    late->scope = request->scope;
     late->since_ms = dispatch->shard->now_ms;
     late->is_part = request->place.is_known && request->command != NULL &&
                     (request->command->flags & COMMAND_KEYSPACE) != 0;

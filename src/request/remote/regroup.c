@@ -51,8 +51,7 @@ static void drop(struct forward *forward, struct kept *kept)
     forward_settle(forward, kept);
 }
 
-/* As it was given to forward_send. */
-static struct request request_of(struct forward *forward, const struct kept *kept)
+struct request kept_as_given(struct forward *forward, const struct kept *kept)
 {
     struct request request = forward_kept_request(forward, kept);
     request.conn = asker_conn(&request.asker);
@@ -74,7 +73,7 @@ bool kept_has_strayed(struct forward *forward, struct kept *kept, struct slice r
     if (kept->request.is_step || is_standing || !slice_equal(resp, slice_from(overlay_outside))) {
         return false;
     }
-    struct request request = request_of(forward, kept);
+    struct request request = kept_as_given(forward, kept);
     if (!span_is_possible(forward->dispatch, &request)) {
         return false;
     }
@@ -87,7 +86,7 @@ bool kept_has_strayed(struct forward *forward, struct kept *kept, struct slice r
 /* True: what its connection has sent behind it has to be parked. */
 static bool may_stray(struct forward *forward, const struct kept *kept, struct conn *conn)
 {
-    struct request request = request_of(forward, kept);
+    struct request request = kept_as_given(forward, kept);
     return conn != NULL && route_may_stray(forward->dispatch, &request);
 }
 
@@ -121,7 +120,7 @@ static void enqueue_or_park(struct forward *forward, struct kept *kept)
 
 static void sort_anew(struct forward *forward, struct kept *kept)
 {
-    struct request request = request_of(forward, kept);
+    struct request request = kept_as_given(forward, kept);
     list_push(&forward->ages, &kept->in_age);
     if (kept->is_numbered) {
         list_push(&forward->writes, &kept->in_writes);
@@ -205,7 +204,7 @@ static bool hands_over(struct forward *forward, struct kept *kept, struct conn_i
         (is_first && !asker_has_its_turn(&kept->request.asker))) {
         return false;
     }
-    struct request request = request_of(forward, kept);
+    struct request request = kept_as_given(forward, kept);
     if (!route_in_order(forward->dispatch, &request, is_first)) {
         return false;
     }
@@ -221,7 +220,7 @@ static void unplaced_end(struct forward *forward, struct kept *kept)
         kept_fail(forward, kept, READ_LOST_ITS_PLACE);
         return;
     }
-    struct request request = request_of(forward, kept);
+    struct request request = kept_as_given(forward, kept);
     route_split_again(forward->dispatch, &request, /* may_be_done= */ false);
     forward_settle(forward, kept);
 }

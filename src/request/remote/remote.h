@@ -3,6 +3,7 @@
  *
  *   remote.c    frames; the requests of other nodes, and those that waited for this one to lead
  *   answered.c  a leader's answer: the request is settled, sent again, or planned again
+ *   deposed.c   what this node had under way as a leader is forwarded
  *   regroup.c   what is kept while the groups change is planned again
  */
 #pragma once
@@ -15,6 +16,9 @@ struct kept;
 void remote_on_frame(struct forward *forward, const struct peer_event *event, uint64_t now_ms);
 /* Once per iteration: deadlines, runs or sends what has waited, and sends the answers. */
 void remote_flush(struct forward *forward, uint64_t now_ms);
+/* Forwards the requests that a lost leadership has left behind (deposed.c).  It has to be called
+ * after apply, and before this node takes its own answers. */
+void remote_orphans_step(struct forward *forward);
 /* Takes the replies to requests that ran here.  Also right before the groups change. */
 void remote_own_answers_take(struct forward *forward);
 /* The groups are others now: what is kept is sorted anew, and sent again. */
@@ -26,3 +30,5 @@ MUST_USE bool kept_answers_take(struct forward *forward, struct slice body);
 bool kept_has_strayed(struct forward *forward, struct kept *kept, struct slice resp);
 /* Sends those on that are parked, if it is their turn. */
 void remote_unpark(struct forward *forward);
+/* Returns the request as it was given to forward_send. */
+struct request kept_as_given(struct forward *forward, const struct kept *kept);

@@ -97,7 +97,7 @@ enum executor plan_other_executor(const struct dispatch *dispatch, struct replic
         return EXECUTOR_QUORUM;
     }
     bool is_here = replica_is_leader(replica) && !replica->has_transfer &&
-                   first <= EXECUTOR_LEADER &&
+                   !replica->orphans.hold_group && first <= EXECUTOR_LEADER &&
                    !(request->follows_writes && forward_holds(dispatch->forward, replica->group)) &&
                    !is_to_be_kept(dispatch, replica, request) &&
                    !request_may_leave_group(dispatch->shard, request);

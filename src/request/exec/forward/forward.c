@@ -462,9 +462,13 @@ static void group_restart(struct forward *forward, struct kept_group *group)
     group_place(forward, group);
 }
 
-/* 0: none is known.  replica may be NULL. */
+/* 0: none is known, or may be asked yet.  replica may be NULL. */
 static uint64_t leader_of(const struct forward *forward, const struct replica *replica)
 {
+    if (replica != NULL && UNLIKELY(replica->orphans.hold_group) &&
+        !MUTANT(MUT_ORPHANS_UNAWAITED)) {
+        return 0;
+    }
     bool is_ours = replica != NULL && replica_is_leader(replica);
     uint64_t other = replica == NULL || replica->leader == forward->node ? 0 : replica->leader;
     return is_ours ? forward->node : other;

@@ -17,6 +17,7 @@
 #include "replication/leader_hints.h"
 #include "request/exec/forward/forward.h"
 #include "request/exec/forward/poison.h"
+#include "request/exec/leader/logged_call.h"
 #include "services/standby/standby.h"
 #include "types/generic/growth.h"
 
@@ -351,6 +352,22 @@ static enum outcome read_in_log(struct dispatch *dispatch, struct replica *repli
 
 /* ── writes ──────────────────────────────────────────────────────────────────────────────────── */
 
+/* Returns pending.sent for a write that is logged with these arguments.  The repetition of an
+ * idempotent request is recognised by its very words. */
+static ALWAYS_INLINE struct late_request *
+sent_copy(const struct dispatch *dispatch, struct request *request, const struct slice *logged)
+{
+    if (LIKELY(logged == request->argv && request->command->spread != SPREAD_EVERYWHERE) ||
+        dispatch->forward == NULL || request->asker.kind == ASKER_REMOTE ||
+        (request->origin.node == 0 && logged_call_is_reversible(request))) {
+        return NULL;
+    }
+    struct late_request *sent = request_late(dispatch, request);
+    sent->client = request->origin.node;
+    sent->seq = request->origin.seq;
+    return sent;
+}
+
 static ALWAYS_INLINE enum outcome propose(struct dispatch *dispatch, struct replica *replica,
                                           struct request *request, const struct command *command,
                                           uint32_t argc, const struct slice *argv)
@@ -368,6 +385,7 @@ static ALWAYS_INLINE enum outcome propose(struct dispatch *dispatch, struct repl
                      ? NULL
                      : meter_type(shard->meter, command, request->argv, request->argc),
         .is_partial = request->is_partial,
+        .sent = request->scope < GROUP_WIDE ? sent_copy(dispatch, request, argv) : NULL,
         .asker = request->asker,
     };
     enum propose_result result = request->scope >= GROUP_WIDE
@@ -379,6 +397,7 @@ static ALWAYS_INLINE enum outcome propose(struct dispatch *dispatch, struct repl
         return OUTCOME_WAITING;
     }
     mem_free(proposal.typed);
+    late_request_free(proposal.sent);
     if (result == PROPOSE_TOO_LARGE) {
         request_fail(dispatch, request, sizes_too_large);
         return OUTCOME_DONE;
