@@ -17,6 +17,11 @@
  *   I48  a subscriber gets each message once, in its publisher's order
  *   I49  a caching client is told of each key that changes
  *   I50 to I54 are those of consumer/consumer.h, I57 is that of tiering.h
+ *   I58  while one node fails or leaves, the clients of all others see a pause and nothing else
+ *
+ * I58 is judged in drills, which are the lives from seed 4,000,000 on.  They have the default
+ * request-timeout, and in every round one failure or planned operation.  Their nodes also stop,
+ * stand still, wait for their disks, or are drained.
  *
  * A round is not judged if the search gives up.  A run of a hundred lives or more fails if it gives
  * up often, or if a command has never succeeded.
@@ -37,7 +42,9 @@ enum {
     STANDARD_LIVES = 100,
     GIVEN_UP_PER_1000_MAX = 2,
     FOCUS_SEEDS = 1000000,
-    FOCUS_LIVES = 8
+    FOCUS_LIVES = 8,
+    DRILL_SEEDS = 4 * FOCUS_SEEDS,
+    DRILL_ROUNDS = 12,
 };
 
 /* The lives from seed n * FOCUS_SEEDS on have only rounds of the nth kind.  A long run adds a few
@@ -109,6 +116,23 @@ static void rounds_run(struct life *life, bool is_last)
     }
 }
 
+static void drill_plan(struct plan *plan)
+{
+    plan->is_drill = true;
+    plan->nodes = plan->nodes > 1 ? plan->nodes : 3;
+    plan->request_timeout_ms = 5000;
+}
+
+static void drill_run(struct life *life)
+{
+    static const enum event events[] = { EVENT_CRASH, EVENT_CRASH, EVENT_CUT,    EVENT_CUT,
+                                         EVENT_STOP,  EVENT_PAUSE, EVENT_STALL,  EVENT_FAILOVER,
+                                         EVENT_JOIN,  EVENT_DRAIN, EVENT_REGROUP };
+    for (uint32_t i = 0; i < DRILL_ROUNDS && !life->has_failed; i++) {
+        round_run(life, events[prng_below(&life->prng, ARRAY_COUNT(events))], MIX_RANDOM);
+    }
+}
+
 static bool live(uint64_t seed, bool is_traced, struct totals *totals)
 {
     struct life life = { .seed = seed, .is_traced = is_traced, .totals = totals };
@@ -116,11 +140,17 @@ static bool live(uint64_t seed, bool is_traced, struct totals *totals)
     prng_init(&life.prng, seed);
     /* About half of the lives, and none of the kept seeds. */
     plan_draw(&life.plan, &life.prng, /* has_modules= */ seed % 13 >= 7 && seed < FOCUS_SEEDS);
+    if (seed >= DRILL_SEEDS) {
+        drill_plan(&life.plan);
+    }
     life.model = model_new(&life);
     life.observer = observer_new();
     thresholds = life.plan.thresholds;
     life.nodes = nodes_new(&life);
-    for (uint32_t i = 0; i < ROUNDS && !life.has_failed; i++) {
+    if (life.plan.is_drill) {
+        drill_run(&life);
+    }
+    for (uint32_t i = 0; i < ROUNDS && !life.plan.is_drill && !life.has_failed; i++) {
         rounds_run(&life, /* is_last= */ i + 1 == ROUNDS);
     }
     observer_free(life.observer);
@@ -173,7 +203,7 @@ int main(int argc, char **argv)
     for (uint64_t i = 0; i < numbers[1] && !(ends_with_first && failed > 0); i++) {
         *(live(numbers[0] + i, is_traced, &totals) ? &passed : &failed) += 1;
     }
-    bool is_standard = passed >= STANDARD_LIVES;
+    bool is_standard = passed >= STANDARD_LIVES && numbers[0] < DRILL_SEEDS;
     failed += is_standard ? coverage_check(&totals) : 0;
     for (uint32_t i = 0; is_standard && i < ARRAY_COUNT(focuses); i++) {
         for (uint64_t n = 0; n < FOCUS_LIVES; n++) {

@@ -282,7 +282,7 @@ static bool has_reason(const struct round *round, const struct query *query)
 {
     if (query->error.type != 0 || query->reply.type == 0) {
         bool is_at_all = has_level(query) && step_has_word(&query->steps[0], "ALL");
-        return !round_is_healthy(round) ||
+        return round_may_hurt(round, query->node) || (is_at_all && !round_is_healthy(round)) ||
                (round->event == EVENT_REGROUP &&
                 (is_at_all || step_is_among(&query->steps[0], " flushall flushdb ")));
     }
@@ -298,8 +298,9 @@ static bool has_reason(const struct round *round, const struct query *query)
                                    value_is_error(&query->reply, "Function not found"))) {
         /* A node that is cut off from partition 0 asks for the script until it times out. */
         uint64_t took_ms = (query->answered_ns - query->sent_ns) / 1000000;
-        return (round->event == EVENT_CUT && round->groups_before > 1 &&
-                query->form == FORM_EVALSHA && took_ms >= REQUEST_TIMEOUT_MS) ||
+        return (round->event >= EVENT_CUT && round_may_hurt(round, query->node) &&
+                round->groups_before > 1 && query->form == FORM_EVALSHA &&
+                took_ms >= round->life->plan.request_timeout_ms) ||
                round_has(round, " script|flush function|flush function|restore ", 0, NULL);
     }
     return query->fate == FATE_DONE;
@@ -312,8 +313,10 @@ static bool all_have_reasons(struct round *round)
         if (!has_reason(round, query)) {
             struct buffer text = { 0 };
             value_print(query->error.type != 0 ? &query->error : &query->reply, &text);
-            life_fail(round->life, "I43 a healthy cluster serves", "%.*s", (int)text.size,
-                      text.data);
+            life_fail(round->life,
+                      round_is_healthy(round) ? "I43 a healthy cluster serves"
+                                              : "I58 a failure is only a pause",
+                      "%.*s", (int)text.size, text.data);
             query_print(query);
             buffer_free(&text);
             return false;

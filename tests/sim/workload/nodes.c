@@ -6,7 +6,7 @@
 #include "consumer/consumer.h"
 #include "many.h"
 
-enum { NODES_MAX = 5, PATIENCE_MS = 10000 };
+enum { NODES_MAX = 5, PATIENCE_MS = 10000, STANDSTILL_MS_MAX = 7000 };
 
 struct nodes {
     struct life *life;
@@ -14,7 +14,8 @@ struct nodes {
     struct consumer *consumer; /* NULL: none */
     struct tiering tiering;
     char groups[12], timeout_ms[12];
-    const char *options[16];
+    const char *options[18];
+    bool has_shrunk;
     uint32_t losses; /* of the consumer, before this round */
     uint32_t crashes[NODES_MAX];
     struct connection operator; /* while its command is under way */
@@ -39,6 +40,12 @@ static uint32_t place_of(const struct nodes *nodes, const struct machine *machin
     return number;
 }
 
+static void crash(struct nodes *nodes, uint32_t node, bool power_loss)
+{
+    many_crash(nodes->many, node, power_loss);
+    nodes->crashes[node]++;
+}
+
 bool nodes_step(struct nodes *nodes, uint64_t until_ns)
 {
     for (struct sim_turn turn; sim_world_step(nodes->many->world, until_ns, &turn);) {
@@ -46,8 +53,13 @@ bool nodes_step(struct nodes *nodes, uint64_t until_ns)
             const struct machine *machine = sim_node_owner(turn.node);
             tiering_turn(&nodes->tiering, place_of(nodes, machine), machine->minidb,
                          (struct tiering_harm){ 0 });
-            bool goes_on = node_run_once(machine->minidb) > 0;
-            ASSERT(goes_on);
+            int status = node_run_once(machine->minidb);
+            if (status <= 0) {
+                ASSERT(status == 0 && cluster_on(machine)->is_stopping);
+                ASSERT(place_of(nodes, machine) == nodes->life->victim);
+                crash(nodes, nodes->life->victim, /* power_loss= */ false);
+                return true;
+            }
         } else if (sim_client_owner(turn.client) != NULL) {
             struct connection *connection = sim_client_owner(turn.client);
             (void)sim_client_recv(connection->socket, &connection->in);
@@ -74,7 +86,8 @@ void nodes_tick(struct nodes *nodes)
 
 void connection_open(struct nodes *nodes, struct connection *connection, uint32_t node)
 {
-    *connection = (struct connection){ .crashes = &nodes->crashes[node],
+    *connection = (struct connection){ .node = node,
+                                       .crashes = &nodes->crashes[node],
                                        .crashes_before = nodes->crashes[node] };
     connection->socket =
         sim_client_connect(nodes->many->world, nodes->many->machines[node]->node, PORT, connection);
@@ -215,12 +228,6 @@ static void settle(struct nodes *nodes)
     }
 }
 
-static void crash(struct nodes *nodes, uint32_t node, bool power_loss)
-{
-    many_crash(nodes->many, node, power_loss);
-    nodes->crashes[node]++;
-}
-
 static uint64_t attempts_seen(const struct many *many)
 {
     uint64_t most = 0;
@@ -248,6 +255,61 @@ static void regroup(struct nodes *nodes)
     }
 }
 
+static void fail_one(struct nodes *nodes, enum event event)
+{
+    struct many *many = nodes->many;
+    struct life *life = nodes->life;
+    life->victim = node_draw(nodes);
+    struct machine *victim = many->machines[life->victim];
+    if (event == EVENT_CRASH) {
+        crash(nodes, life->victim, prng_chance(&life->prng, 1, 2));
+    } else if (event == EVENT_CUT) {
+        for (uint32_t i = 0; i < many->count; i++) {
+            sim_net_block(many->world, victim->node, many->machines[i]->node, true);
+            sim_net_block(many->world, many->machines[i]->node, victim->node, true);
+        }
+    } else if (event == EVENT_STOP) {
+        node_stop(victim->minidb);
+        io_wake(victim->io);
+    } else if (event == EVENT_PAUSE) {
+        sim_node_pause(victim->node, prng_below(&life->prng, STANDSTILL_MS_MAX) * MS);
+    } else {
+        ASSERT(event == EVENT_STALL);
+        connection_open(nodes, &nodes->operator, life->victim);
+        buffer_printf(&nodes->operator.out, "FAULT DISK DELAY %" PRIu64 " FOR 1s\r\n",
+                      1 + prng_below(&life->prng, STANDSTILL_MS_MAX));
+        connection_flush(&nodes->operator);
+    }
+}
+
+/* The last node leaves, if three remain. */
+static void drain(struct nodes *nodes)
+{
+    struct life *life = nodes->life;
+    if (nodes->many->count > 3) {
+        life->victim = nodes->many->count - 1;
+        const char *name = sim_node_name(nodes->many->machines[life->victim]->node);
+        nodes_ask(nodes, (const char *[]){ "CLUSTER", "DRAIN", name, NULL }, NULL);
+        nodes_wait(nodes, prng_below(&life->prng, 300));
+    }
+}
+
+/* Waits until the node that was told to stop or to leave has ended. */
+static void await_end(struct nodes *nodes, enum event event)
+{
+    struct many *many = nodes->many;
+    uint32_t victim = nodes->life->victim;
+    for (uint32_t waits = 0; !many->is_down[victim] && waits < 1200; waits++) {
+        nodes_wait(nodes, 50);
+    }
+    if (!many->is_down[victim]) {
+        life_fail(nodes->life, "I27 convergence", "a node has not ended in a minute");
+    } else if (event == EVENT_DRAIN) {
+        machine_forget(many->machines[--many->count]);
+        nodes->has_shrunk = true;
+    }
+}
+
 void nodes_begin(struct nodes *nodes, enum event event)
 {
     struct many *many = nodes->many;
@@ -258,22 +320,17 @@ void nodes_begin(struct nodes *nodes, enum event event)
         operator_send(nodes, (const char *[]){ "FAILOVER", NULL });
     } else if (event == EVENT_REGROUP) {
         regroup(nodes);
-    } else if (event == EVENT_JOIN && many->count < NODES_MAX) {
+    } else if (event == EVENT_JOIN && many->count < NODES_MAX && !nodes->has_shrunk) {
         (void)many_add(many);
         nodes_wait(nodes, prng_below(&life->prng, 1000)); /* replicas and leaders move so long */
-    } else if (event == EVENT_CRASH) {
-        uint32_t node = node_draw(nodes);
-        crash(nodes, node, prng_chance(&life->prng, 1, 2));
+    } else if (event == EVENT_DRAIN) {
+        drain(nodes);
     } else if (event == EVENT_BLACKOUT) {
         for (uint32_t i = 0; i < many->count; i++) {
             crash(nodes, i, /* power_loss= */ true);
         }
-    } else if (event == EVENT_CUT) {
-        struct sim_node *node = many->machines[node_draw(nodes)]->node;
-        for (uint32_t i = 0; i < many->count; i++) {
-            sim_net_block(many->world, node, many->machines[i]->node, true);
-            sim_net_block(many->world, many->machines[i]->node, node, true);
-        }
+    } else if (event >= EVENT_CRASH) {
+        fail_one(nodes, event);
     }
 }
 
@@ -307,9 +364,12 @@ void nodes_end(struct nodes *nodes, enum event event)
         nodes_tick(nodes);
         nodes_wait(nodes, 250); /* an idle node reads its clock seldom */
     }
+    if ((event == EVENT_STOP || event == EVENT_DRAIN) && nodes->life->victim != NO_NODE) {
+        await_end(nodes, event);
+    }
     nodes_heal(nodes);
     /* Until requests in doubt are done or dropped, and all links are up again. */
-    nodes_wait(nodes, event >= EVENT_CRASH ? 2 * REQUEST_TIMEOUT_MS : 0);
+    nodes_wait(nodes, event >= EVENT_CRASH ? 2 * nodes->life->plan.request_timeout_ms : 0);
     settle(nodes);
 }
 
@@ -343,7 +403,7 @@ struct nodes *nodes_new(struct life *life)
     nodes->life = life;
     test_name = "workload_sim"; /* for the checks of many.h */
     (void)snprintf(nodes->groups, sizeof(nodes->groups), "%u", plan->groups);
-    (void)snprintf(nodes->timeout_ms, sizeof(nodes->timeout_ms), "%u", REQUEST_TIMEOUT_MS);
+    (void)snprintf(nodes->timeout_ms, sizeof(nodes->timeout_ms), "%u", plan->request_timeout_ms);
     const char *options[] = { "partitions",
                               "16",
                               "appendfsync",
@@ -357,7 +417,9 @@ struct nodes *nodes_new(struct life *life)
                               "strong-reads",
                               plan->has_leases ? "lease" : "readindex",
                               "notify-keyspace-events",
-                              plan->has_events ? "KEAnoc" : "" };
+                              plan->has_events ? "KEAnoc" : "",
+                              "chaos",
+                              plan->is_drill ? "yes" : "no" };
     memcpy(nodes->options, options, sizeof(options));
     if (tiering_is_drawn(life->seed)) {
         struct tiering_options sizes = { .room_bytes = 1024 + 4 * plan->padding_bytes,

@@ -303,7 +303,7 @@ void observer_audit(struct round *round)
     observer->messages_count = 0;
     /* A link that returns to its direct path may lose a message. */
     if (connection_is_broken(&observer->connection) &&
-        (!round_is_healthy(round) ||
+        (round_may_hurt(round, observer->connection.node) ||
          nodes_relayed(life->nodes, &observer->connection) < observer->relayed)) {
         reconnect(round);
     }

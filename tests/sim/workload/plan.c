@@ -74,7 +74,7 @@ bool row_is_of_module(const struct command *command)
 
 void plan_draw(struct plan *plan, struct prng *prng, bool has_modules)
 {
-    *plan = (struct plan){ .thresholds = thresholds };
+    *plan = (struct plan){ .thresholds = thresholds, .request_timeout_ms = 1000 };
     plan->nodes = PICK(prng, 1, 3, 3, 3, 3, 4, 5);
     plan->groups = plan->nodes == 1 ? 1 : PICK(prng, 1, 1, 2, 4, 16);
     plan->orders_pipelines = prng_chance(prng, 1, 2);

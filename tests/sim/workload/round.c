@@ -38,8 +38,8 @@ static void client_draw(struct round *round, struct client *client, uint32_t num
     }
     client->think_us = client->depth < count ? 4 * life->plan.latency_us : 0;
     client->awaits_hello = prng_chance(prng, 1, 3);
-    connection_open(life->nodes, &client->connection,
-                    (uint32_t)prng_below(prng, nodes_count(life->nodes)));
+    uint32_t node = (uint32_t)prng_below(prng, nodes_count(life->nodes));
+    connection_open(life->nodes, &client->connection, node);
     buffer_append_text(&client->connection.out, client->awaits_hello ? "HELLO 3\r\n" : "");
     uint32_t database = 0;
     for (uint32_t i = 0; i < count; i++) {
@@ -48,6 +48,7 @@ static void client_draw(struct round *round, struct client *client, uint32_t num
         }
         struct query *query = &round->queries[round->count++];
         *query = (struct query){ .client = number,
+                                 .node = node,
                                  .database = database,
                                  .is_resp3 = client->awaits_hello,
                                  .answered = UINT64_MAX };
@@ -119,7 +120,10 @@ static uint64_t event_step(struct round *round, uint32_t nth)
         return UINT64_MAX;
     }
     nodes_begin(life->nodes, round->event);
-    return now_ns + draw_ns(life, 2 * UINT64_C(1000) * REQUEST_TIMEOUT_MS);
+    if (round->event == EVENT_STOP || round->event == EVENT_DRAIN) {
+        return UINT64_MAX;
+    }
+    return now_ns + draw_ns(life, 2 * UINT64_C(1000) * life->plan.request_timeout_ms);
 }
 
 static void converse(struct round *round, struct client *clients)
@@ -129,7 +133,8 @@ static void converse(struct round *round, struct client *clients)
     uint64_t latency_us = life->plan.latency_us;
     uint32_t nth = 0;
     uint64_t event_ns = nodes_now_ns(life->nodes) + draw_ns(life, 30 * latency_us);
-    bool is_slow = round->event == EVENT_REGROUP || round->event == EVENT_JOIN;
+    bool is_slow =
+        round->event == EVENT_REGROUP || round->event == EVENT_JOIN || round->event == EVENT_DRAIN;
     if (is_slow) { /* clients would be done before anything happens */
         event_ns = event_step(round, nth++);
     }
@@ -237,6 +242,7 @@ void round_run(struct life *life, enum event event, enum mix mix)
     };
     struct client clients[CLIENTS_MAX];
     life->rounds++;
+    life->victim = NO_NODE;
     life->has_new_leaders |= !round_keeps_leaders(&round);
     if (!life->has_code) {
         code_load(life);
@@ -264,7 +270,8 @@ void round_run(struct life *life, enum event event, enum mix mix)
         }
     }
     if (!is_judged && !life->has_failed) {
-        nodes_wait(life->nodes, 5 * (uint64_t)REQUEST_TIMEOUT_MS); /* for requests in doubt */
+        nodes_wait(life->nodes,
+                   5 * (uint64_t)life->plan.request_timeout_ms); /* for requests in doubt */
         nodes_ask(life->nodes, (const char *[]){ "FLUSHALL", NULL }, NULL);
         model_flush(life->model);
     }

@@ -33,7 +33,7 @@ enum {
     BURST_KEYS = 5,
     ROWS_MAX = 1024,
     TICK_MS = 1000, /* the wall clock moves by this, and all expiries are multiples of it */
-    REQUEST_TIMEOUT_MS = 1000,
+    NO_NODE = 255,
 };
 
 static const uint64_t NS_PER_MILLISECOND = 1000000;
@@ -43,6 +43,9 @@ static const uint64_t NS_PER_MILLISECOND = 1000000;
 struct plan {
     uint32_t nodes, groups;
     bool orders_pipelines, has_leases, has_events;
+    /* In a drill, no client of another node may notice that one node fails (I58). */
+    bool is_drill;
+    uint32_t request_timeout_ms;
     uint32_t rows_count;
     uint16_t rows[COMMANDS_COUNT + SUBCOMMANDS_COUNT]; /* the ids of the commands */
     uint32_t padding_bytes;                            /* of some values and members */
@@ -74,6 +77,7 @@ struct life {
     uint64_t clock;       /* counts sends and replies, so that any two have an order */
     uint32_t rounds;      /* that have begun */
     uint32_t serial;      /* of calls */
+    uint32_t victim;      /* the node that fails or leaves in this round, or NO_NODE */
     const char *focus[2]; /* of the last round */
     bool has_code;        /* the cluster has query_library and query_script */
     char script_sha[48];
@@ -123,7 +127,7 @@ enum fate {
 
 struct query {
     enum form form;
-    uint32_t client, database;
+    uint32_t client, node, database;
     bool is_resp3;
     bool is_queued; /* a script, as the only call between MULTI and EXEC */
     uint32_t count;
@@ -170,7 +174,11 @@ enum event {
     EVENT_CRASH,
     EVENT_CUT,
     EVENT_BLACKOUT, /* all nodes lose their power */
-    EVENTS,
+    EVENTS,         /* Only drills draw the events after this count. */
+    EVENT_STOP,
+    EVENT_PAUSE,
+    EVENT_STALL, /* of a disk */
+    EVENT_DRAIN,
 };
 
 /* What the clients of a round send. */
@@ -200,6 +208,12 @@ struct round {
 static inline bool round_is_healthy(const struct round *round)
 {
     return round->event < EVENT_CRASH;
+}
+
+/* Whether the node's clients may see more than a pause. */
+static inline bool round_may_hurt(const struct round *round, uint32_t node)
+{
+    return round->life->plan.is_drill ? node == round->life->victim : !round_is_healthy(round);
 }
 
 static inline bool round_is_long(const struct round *round)
@@ -250,6 +264,7 @@ void query_print(const struct query *query);
 /* ── the cluster ─────────────────────────────────────────────────────────────────────────────── */
 
 struct connection {
+    uint32_t node;
     struct sim_client *socket;
     struct buffer in, out;
     size_t taken, sent;      /* of those */
