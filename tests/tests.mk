@@ -241,7 +241,7 @@ include tests/mutants/mutants.mk
 # ── chaos ───────────────────────────────────────────────────────────────────────────────────────
 KILLS ?= 3
 MINUTES ?= 1
-.PHONY: chaos chaos-damage chaos-kills chaos-hosts chaos-overload chaos-seeded chaos-silent
+.PHONY: chaos chaos-damage chaos-kills chaos-hosts chaos-overload chaos-seeded drill
 chaos: all                         ## what can go wrong, done to a real cluster under load: a table (ARGS="--only B7")
 	@tools/deps.sh test
 	@$(PYTHON) tests/chaos/matrix.py $(ARGS)
@@ -252,8 +252,9 @@ chaos-kills: all                   ## kill and stop nodes of real clusters under
 	@$(PYTHON) tests/chaos/chaos.py --kills $(KILLS) $(ARGS)
 chaos-seeded: all                  ## servers with known bugs: minidb-cli verify has to find each (ARGS="MUT_X ...")
 	@$(PYTHON) tests/chaos/seeded.py $(ARGS)
-chaos-silent: all                  ## count what applications lose without an error in a failure (ARGS="--only failover")
-	@$(PYTHON) tests/chaos/silent.py $(ARGS)
+drill: all                         ## what real client libraries notice of failures, beside Valkey: a table (ARGS="--only failover")
+	@tools/deps.sh test-all
+	@$(PYTHON) tests/drill/drill.py $(ARGS)
 chaos-hosts: all                   ## cut the network between three hosts (namespaces; root), each way KILLS times
 	@ROUNDS=$(KILLS) $(PYTHON) tests/e2e/test_hosts.py
 chaos-overload: all                ## more load than the machine can take: nobody may be taken for dead (MINUTES=n)

@@ -116,8 +116,8 @@ SIMULATED = names("""transfer consensus raft_random placement many zone pieces t
                      redeliver_life shortcuts""",
                   suffix="_test")
 # Not with asan.  Long, and about time and other people's clients rather than about memory:
-LONG = names("elastic elastic_clients gossip hosts install verify moving client_modes linking",
-             "test_")
+LONG = names("""elastic elastic_clients gossip hosts install verify moving client_modes linking
+                drill""", "test_")
 # Long, and about what runs with asan elsewhere: `sim asan` has members come and go and asks all
 # nodes for KEYS and SCAN, its disks go back; `unit asan` asks for the map of slots:
 ELSEWHERE = names("hosting membership keyspace slot_port copies", "test_")

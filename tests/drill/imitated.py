@@ -1,50 +1,79 @@
-"""silent_cases.py - small applications, each of which counts what it loses or misreads without
-being given an error.  Each has clients at all nodes; silent.py runs them through one failure."""
+"""imitated.py - small applications on an imitated library (library.py), each of which counts what
+it loses or misreads without being given an error.  They know which connection has carried each
+request, so they can check promises that real libraries hide.  Each has clients at all nodes, for
+one step of the drill."""
 import asyncio
 import bisect
 import collections
+import concurrent.futures
+import contextlib
 import dataclasses
 import itertools
 import random
+import threading
 import time
-from typing import Any, Coroutine, Iterator, Sequence
+from typing import Any, Callable, Coroutine, Iterator, Sequence
 
+from clients import now
 from library import BROKEN, Client, Push, Refusal, Words
 
-PAUSE_S = 0.01      # of a user between two requests, on average
+NAME = "imitated"
+DATABASE = 1        # the real libraries use another, since each step flushes this one
 USERS = 4           # on a connection that is shared
 LATE_S = 0.1        # a value that was replaced so long ago counts as stale
 DELIVERY_S = 7.0    # by then a subscriber has a message, or is disconnected
+END_S = 60          # by then all applications have ended
+
+# The load is "promise" for what the manual rules out at any node.
+Case = collections.namedtuple("Case", "at port kind load text")
 
 
 @dataclasses.dataclass
 class Count:
+    cases: list[Case]
+    kind: str
+    what: str
+    is_promised: bool
     chances: int = 0
-    by_node: collections.Counter[int] = dataclasses.field(default_factory=collections.Counter)
-    worst_s: float = 0.0
-    is_promised: bool = False   # the manual says that it does not happen
 
 
 class Round:
-    """What the applications share during one failure."""
+    """What the applications share during one step."""
 
-    def __init__(self, ports: Sequence[int], leader: int) -> None:
-        self.ports, self.leader = ports, leader
+    def __init__(self, ports: Sequence[int], leader: int, pause_s: Callable[[], float]) -> None:
+        self.ports, self.leader, self.pause_s = ports, leader, pause_s
         self.nodes = range(len(ports))
+        self.has_begun = threading.Event()
         self.is_over = False
         self.counts: dict[str, Count] = {}
+        self.cases: list[Case] = []
         self.clients: list[asyncio.Task[None]] = []
 
+    async def run(self) -> None:
+        self.task = asyncio.current_task()
+        await self.ask("FLUSHDB")
+        await self.ask("XGROUP", "CREATE", "stream", "group", "$", "MKSTREAM")
+        await fill_for_scans(self)
+        self.has_begun.set()
+        applications = asyncio.gather(*all_of(self))
+        while await self.goes_on():
+            pass
+        await asyncio.wait_for(applications, END_S)
+
     def client(self, home: int, *greeting: Words, resends: bool = False) -> Client:
-        client = Client(self.ports, home, greeting, resends)
+        client = Client(self.ports, home, (("SELECT", DATABASE), *greeting), resends)
+        client.on_trouble = lambda kind, text: self.cases.append(
+            Case(now(), self.ports[client.at], kind, "connection", text))
         self.clients.append(asyncio.create_task(client.run()))
         return client
 
-    def count(self, what: str, is_promised: bool = False) -> Count:
-        return self.counts.setdefault(what, Count(is_promised=is_promised))
+    def count(self, kind: str, what: str, is_promised: bool = False) -> Count:
+        return self.counts.setdefault(what, Count(self.cases, kind, what, is_promised))
 
     async def goes_on(self, pauses: int = 1) -> bool:
-        await asyncio.sleep(random.uniform(0, 2 * PAUSE_S * pauses))
+        for _ in range(pauses):
+            if not self.is_over:
+                await asyncio.sleep(random.uniform(0, self.pause_s()))
         return not self.is_over
 
     async def ask(self, *words: object) -> Any:
@@ -55,9 +84,27 @@ class Round:
         return reply
 
 
+@contextlib.contextmanager
+def running(ports: Sequence[int], leader: int, pause_s: Callable[[], float]) -> Iterator[Round]:
+    it = Round(ports, leader, pause_s)
+    with concurrent.futures.ThreadPoolExecutor(1) as thread:
+        result = thread.submit(asyncio.run, it.run())
+        result.add_done_callback(lambda _: it.has_begun.set())
+        try:
+            it.has_begun.wait()
+            yield it
+            it.is_over = True
+            result.result()
+        finally:
+            if not result.done():
+                it.task.get_loop().call_soon_threadsafe(it.task.cancel)
+
+
 def note(count: Count, client: Client, is_wrong: bool) -> None:
     count.chances += 1
-    count.by_node[client.home] += is_wrong
+    if is_wrong:
+        count.cases.append(Case(now(), client.ports[client.home], count.kind,
+                                "promise" if count.is_promised else "case", count.what))
 
 
 # ── requests that a library sends again ───────────────────────────────────────────────────────────
@@ -74,7 +121,8 @@ async def increments(it: Round, client: Client, count: Count, key: str, once: bo
 
 
 async def counters(it: Round, once: bool) -> None:
-    count = it.count("ONCE INCR counts twice" if once else "INCR counts twice", is_promised=once)
+    count = it.count("doubled", "ONCE INCR counts twice" if once else "INCR counts twice",
+                     is_promised=once)
     clients = [it.client(node, resends=True) for node in it.nodes]
     await asyncio.gather(*(increments(it, client, count, f"n:{random.getrandbits(64)}", once)
                            for client in clients for _ in range(USERS)))
@@ -82,8 +130,8 @@ async def counters(it: Round, once: bool) -> None:
 
 async def following_sentinel(it: Round) -> None:
     """The library leaves its node as soon as a Sentinel names another master."""
-    count = it.count("INCR counts twice, following +switch-master")
-    undone = it.count("a SET that was left behind undoes a later one, likewise")
+    count = it.count("doubled", "INCR counts twice, following +switch-master")
+    undone = it.count("lost", "a SET that was left behind undoes a later one, likewise")
     client = it.client(it.leader, resends=True)
 
     async def set_twice(user: int) -> None:
@@ -92,7 +140,7 @@ async def following_sentinel(it: Round) -> None:
             key = f"twice:{user}:{random.getrandbits(64)}"
             if [await client.call("SET", key, value) for value in (1, 2)] == ["OK", "OK"]:
                 keys.append(key)
-        for value in await it.ask("MGET", *keys):
+        for value in await it.ask("MGET", *keys) if keys else ():
             note(undone, client, value != "2")
 
     def follow(push: Push) -> None:
@@ -105,8 +153,8 @@ async def following_sentinel(it: Round) -> None:
 
 
 async def tokens(it: Round) -> None:
-    refused = it.count("SET NX is refused by its own write")
-    lost = it.count("GETDEL deletes, and answers null")
+    refused = it.count("wrong", "SET NX is refused by its own write")
+    lost = it.count("lost", "GETDEL deletes, and answers null")
 
     async def use(client: Client) -> None:
         while await it.goes_on():
@@ -120,8 +168,8 @@ async def tokens(it: Round) -> None:
 
 
 async def watched_updates(it: Round) -> None:
-    kept = it.count("WATCH misses a change on its connection", is_promised=True)
-    lost = it.count("EXEC ignores a change, sent on a new connection")
+    kept = it.count("lost", "WATCH misses a change on its connection", is_promised=True)
+    lost = it.count("lost", "EXEC ignores a change, sent on a new connection")
 
     async def update(client: Client) -> None:
         while await it.goes_on():
@@ -137,8 +185,7 @@ async def watched_updates(it: Round) -> None:
 
 
 async def stream_without_acks(it: Round) -> None:
-    count = it.count("XREADGROUP NOACK loses an entry")
-    await it.ask("XGROUP", "CREATE", "stream", "group", "$", "MKSTREAM")
+    count = it.count("lost", "XREADGROUP NOACK loses an entry")
     added: set[str] = set()
     taken: set[str] = set()
     broken: list[Client] = []
@@ -162,8 +209,8 @@ async def stream_without_acks(it: Round) -> None:
     producers = [it.client(node) for node in it.nodes]
     adding = asyncio.gather(*(add(client) for client in producers for _ in range(2)))
     await asyncio.gather(adding, *(take(it.client(node)) for node in it.nodes))
-    count.chances += len(added)
-    count.by_node[broken[0].home if broken else -1] += len(added - taken)
+    for entry in added:
+        note(count, (broken or producers)[0], entry not in taken)
 
 
 # ── messages ──────────────────────────────────────────────────────────────────────────────────────
@@ -182,7 +229,7 @@ class Subscriber:
 
     def take(self, push: Push) -> None:
         if push[0] == "pmessage":
-            name = push[2].removeprefix("__keyspace@0__:")
+            name = push[2].removeprefix(f"__keyspace@{DATABASE}__:")
             if not name.startswith("expired:") or push[3] == "expired":
                 self.heard.setdefault(name, []).append(len(self.client.sessions) - 1)
 
@@ -198,12 +245,12 @@ class Subscriber:
 
 
 async def messages(it: Round, kind: str, what: str) -> None:
-    unseen = it.count(f"{what} is missed or doubled on a connection", is_promised=True)
-    missed = it.count(f"{what} is missed before a new subscription")
-    pattern = f"{kind}:*" if kind == "message" else f"__keyspace@0__:{kind}:*"
+    unseen = it.count("lost", f"{what} is missed or doubled on a connection", is_promised=True)
+    missed = it.count("lost", f"{what} is missed before a new subscription")
+    pattern = f"{kind}:*" if kind == "message" else f"__keyspace@{DATABASE}__:{kind}:*"
     subscribers = [Subscriber(it, node, pattern) for node in it.nodes]
     while any(one.client.writer is None for one in subscribers):
-        await asyncio.sleep(PAUSE_S)
+        await asyncio.sleep(0.01)
 
     async def send(client: Client) -> list[Sent]:
         sent: list[Sent] = []
@@ -247,13 +294,12 @@ class Rising:
         newer = bisect.bisect_right(self.values, value)
         age_s = asked - self.times[newer] if newer < len(self.times) else 0.0
         note(count, client, age_s > late_s)
-        count.worst_s = max(count.worst_s, age_s)
 
 
 async def read_at(it: Round, client: Client, rising: Rising, level: str) -> None:
     is_strong = level == "STRONG"
-    stale = it.count(f"a read at {level} is stale", is_promised=is_strong)
-    back = it.count(f"a read at {level} goes back", is_promised=is_strong)
+    stale = it.count("wrong", f"a read at {level} is stale", is_promised=is_strong)
+    back = it.count("wrong", f"a read at {level} goes back", is_promised=is_strong)
     last = 0
     while await it.goes_on(2):
         asked = time.monotonic()
@@ -264,7 +310,7 @@ async def read_at(it: Round, client: Client, rising: Rising, level: str) -> None
 
 
 async def read_cached(it: Round, client: Client, rising: Rising) -> None:
-    stale = it.count("a client-side cache is stale")
+    stale = it.count("wrong", "a client-side cache is stale")
     cache: dict[int, int | None] = {}   # by session; None: it is being fetched
     client.on_push = lambda push: cache.clear()
     while await it.goes_on(2):
@@ -287,24 +333,29 @@ async def reads(it: Round) -> None:
         read_cached(it, it.client(node, ("CLIENT", "TRACKING", "ON")), cached))))
 
 
+SCANNED = [f"scanned:{number}" for number in range(600)]
+
+
+async def fill_for_scans(it: Round) -> None:
+    await it.ask("MSET", *(word for name in SCANNED for word in (name, 1)))
+    await it.ask("SADD", "set", *SCANNED)
+    await it.ask("HSET", "hash", *(word for name in SCANNED for word in (name, 1)))
+    await it.ask("ZADD", "zset", *(word for name in SCANNED for word in (1, name)))
+
+
 async def scans(it: Round) -> None:
     """A cursor goes on at the next node."""
-    count = it.count("SCAN, SSCAN, HSCAN or ZSCAN skips a name", is_promised=True)
-    names = [f"scanned:{number}" for number in range(600)]
-    await it.ask("MSET", *(word for name in names for word in (name, 1)))
-    await it.ask("SADD", "set", *names)
-    await it.ask("HSET", "hash", *(word for name in names for word in (name, 1)))
-    await it.ask("ZADD", "zset", *(word for name in names for word in (1, name)))
+    count = it.count("wrong", "SCAN, SSCAN, HSCAN or ZSCAN skips a name", is_promised=True)
 
     async def scan(client: Client, *command: str) -> None:
         cursor, seen = "0", set()
-        while await it.goes_on(8):
-            reply = await client.call(*command, cursor, "COUNT", 60)
+        while await it.goes_on(4):
+            reply = await client.call(*command, cursor, "COUNT", 100)
             if not isinstance(reply, Refusal):
                 cursor = reply[0]
                 seen.update(reply[1])
                 if cursor == "0":
-                    note(count, client, not seen.issuperset(names))
+                    note(count, client, not seen.issuperset(SCANNED))
                     seen.clear()
     clients = [it.client(node, resends=True) for node in it.nodes]
     await asyncio.gather(*(scan(client, *command) for client in clients for command in (
@@ -315,7 +366,8 @@ async def scans(it: Round) -> None:
 
 async def pipelines(it: Round) -> None:
     """Each pushes rising numbers to several lists."""
-    count = it.count("a write of a pipeline is skipped, doubled or overtaken", is_promised=True)
+    count = it.count("wrong", "a write of a pipeline is skipped, doubled or overtaken",
+                     is_promised=True)
     depth, lists = 16, 4
 
     async def push(client: Client) -> None:
@@ -340,7 +392,7 @@ async def pipelines(it: Round) -> None:
 
 async def locks(it: Round) -> None:
     """A holder counts the lock's time from when it asked, as Redlock does."""
-    count = it.count("a lock with an expiry has two holders", is_promised=True)
+    count = it.count("wrong", "a lock with an expiry has two holders", is_promised=True)
     held_ms, rounding_ms = 500, 2
     until = 0.0
 

@@ -57,6 +57,8 @@ class Client:
         self.ports, self.home, self.greeting, self.resends = ports, home, greeting, resends
         self.at = home
         self.on_push: Callable[[Push], None] = lambda push: None
+        # This is told the kind and the text of each error and close.
+        self.on_trouble: Callable[[str, str], None] = lambda kind, text: None
         self.sessions: list[Session] = []
         self.unanswered: collections.deque[Request] = collections.deque()
         self.writer: asyncio.StreamWriter | None = None
@@ -75,7 +77,7 @@ class Client:
         return request.last_reply
 
     def move_to(self, port: int) -> None:
-        if self.writer is not None and port != self.ports[self.at]:
+        if self.writer is not None and port in self.ports and port != self.ports[self.at]:
             self.named = self.ports.index(port)
             self.writer.close()
 
@@ -90,7 +92,8 @@ class Client:
                 finally:
                     writer.close()
             except (OSError, EOFError):
-                pass
+                if self.writer is not None and self.named is None:
+                    self.on_trouble("closed", " ".join(map(str, self.greeting[-1])))
             self.sessions[-1].is_over = True
             while self.writer is not None and self.unanswered and not self.resends:
                 self.unanswered.popleft().last_reply.set_result(BROKEN)
@@ -101,6 +104,8 @@ class Client:
     async def _reply(self, reader: asyncio.StreamReader) -> Any:
         while isinstance(value := await read(reader), Push):
             self.on_push(value)
+        if isinstance(value, Refusal):
+            self.on_trouble("error", value)
         return value
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

@@ -1,0 +1,131 @@
+"""notices.py - finds in the journals what clients have noticed, and in which step.
+
+Journals are read when the run is over, so no step has to wait for a job that returns late.
+"""
+import bisect
+import collections
+import dataclasses
+
+import imitated
+from steps import Step
+
+KINDS = ("error", "closed", "lost", "doubled", "wrong", "stuck")
+# These loads return a counter, which each of their steps raises by one.
+COUNTERS = ("limiter", "transaction")
+# These loads return false if this has happened.
+CHECKS = {"cache": ("wrong", "GET does not return the last SET"),
+          "take": ("lost", "GET before DEL does not return the value"),
+          "watch": ("lost", "EXEC ignores a change of a watched key")}
+SENDERS = {"worker": "producer", "subscriber": "publisher"}
+
+
+@dataclasses.dataclass
+class Notice:
+    step: Step
+    at: int
+    client: str
+    # The client, or the connection, was at the failing node.
+    is_own: bool
+    kind: str
+    load: str
+    text: str
+
+
+class Reading:
+    """clients have a `name`, a `library` and `lines`; node_at gives the name of a port's node;
+    parked is the text of the jobs that Celery will run after its visibility timeout."""
+
+    def __init__(self, steps, ended, clients, node_at, parked=""):
+        self.steps, self.ended, self.node_at, self.parked = steps, ended, node_at, parked
+        self.notices = []
+        # For each step and value of is_own, this is the longest pause in seconds, and whose it was.
+        self.pauses = collections.defaultdict(lambda: (0.0, ""))
+        self.completed = collections.Counter()
+        for client in clients:
+            self.read_reports(client)
+            self.read_counters(client)
+            self.read_pauses(client)
+            self.read_deliveries(client, "worker", client)
+            for sender in clients:
+                if sender.library == client.library:
+                    self.read_deliveries(client, "subscriber", sender)
+        for step in steps:
+            for case in step.cases:
+                node = node_at(case.port)
+                self.notices.append(Notice(step, case.at, f"{imitated.NAME}@{node}",
+                                           node == step.node, case.kind, case.load, case.text))
+        self.notices.sort(key=lambda notice: notice.at)
+
+    def step_at(self, at):
+        index = bisect.bisect(self.steps, at, key=lambda step: step.began)
+        return self.steps[index - 1] if index > 0 and at <= self.ended else None
+
+    def add(self, client, at, *what):
+        if step := self.step_at(at):
+            self.notices.append(Notice(step, at, client.name, client.name in step.own, *what))
+
+    def read_reports(self, client):
+        for line in client.lines:
+            if line.kind in ("error", "stuck"):
+                self.add(client, line.at, line.kind, line.load, line.value)
+            elif line.kind == "closed":
+                self.read_close(client, line)
+            elif line.value is False:
+                kind, text = CHECKS[line.load]
+                self.add(client, line.at, kind, line.load, text)
+
+    def read_close(self, client, line):
+        """A pool may find out much later that an idle connection has ended with its node."""
+        node = self.node_at(line.value)
+        step = next((step for step in self.steps if step.exits and step.node == node
+                     and line.began < step.struck < line.at), self.step_at(line.at))
+        if step:
+            self.notices.append(Notice(step, line.at, client.name, node == step.node, "closed",
+                                       line.load, f"closed by {node}"))
+
+    def read_counters(self, client):
+        """A step that has failed may have counted."""
+        for load in COUNTERS:
+            last, doubts = None, 0
+            for line in client.lines:
+                if line.kind == "stuck" or (line.kind, line.load) == ("error", load):
+                    doubts += 1
+                elif (line.kind, line.load) == ("ok", load):
+                    if last is not None:
+                        for _ in range(line.value, last + 1):
+                            self.add(client, line.at, "lost", load, "an increment is lost")
+                        for _ in range(last + 1 + doubts, line.value):
+                            self.add(client, line.at, "doubled", load, "an increment counts twice")
+                    last, doubts = line.value, 0
+
+    def read_deliveries(self, client, load, sender):
+        what = "a job" if load == "worker" else "a message"
+        arrived = {}
+        for line in client.lines:
+            if (line.kind, line.load, line.value) == ("got", load, sender.name):
+                if line.began in arrived:
+                    # A sender whose node has failed may have sent it twice.
+                    step = self.step_at(arrived[line.began])
+                    self.add(sender if step and sender.name in step.own else client,
+                             arrived[line.began], "doubled", load, f"{what} arrives twice")
+                arrived.setdefault(line.began, line.at)
+        for line in sender.lines:
+            if (line.kind, line.load) == ("ok", SENDERS[load]) and line.began not in arrived:
+                fate = "is parked" if str(line.began) in self.parked else "never arrives"
+                self.add(client, line.began, "lost", load, f"{what} {fate}")
+
+    def read_pauses(self, client):
+        """A pause lasts from the first attempt after a success until the next success."""
+        succeeded, failed = {}, {}
+        for line in client.lines:
+            if line.kind == "error":
+                failed.setdefault(line.load, line.began)
+            elif line.kind in ("ok", "got"):
+                began = max(min(failed.pop(line.load, line.began), line.began),
+                            succeeded.get(line.load, 0))
+                succeeded[line.load] = line.at
+                if step := self.step_at(began):
+                    self.completed[step] += 1
+                    side = step, client.name in step.own
+                    self.pauses[side] = max(self.pauses[side], (
+                        (line.at - began) / 1e6, f"{client.name} {line.load}"))

@@ -1,0 +1,67 @@
+"""rules.py - what a client may notice.  Whatever no row here allows fails the drill.
+
+A row needs a reason why no design of the server could avoid it.  The drill prints its count.
+"""
+import dataclasses
+import re
+
+
+@dataclasses.dataclass(frozen=True)
+class Rule:
+    # This pattern matches the start of "KIND LOAD: TEXT".
+    what: str
+    reason: str
+    # These patterns match the start of the client's name, and the end of the event's.
+    client: str = ""
+    event: str = ""
+
+    def allows(self, notice):
+        return (re.match(self.what, f"{notice.kind} {notice.load}: {notice.text}")
+                and re.match(self.client, notice.client)
+                and re.search(f"({self.event})$", notice.step.event))
+
+
+FAILURES = "crash|pause|cut|stall"
+LONG_CUT = "(leader|follower)-cut"
+
+# These hold for every client, even at a healthy node.
+EXCEPTIONS = [
+    Rule("wrong case: a read at ANY",
+         "A read at ANY asks no other node, so it cannot know of newer writes."),
+    Rule("wrong case: a client-side cache is stale",
+         "A cache answers without asking, so a pause of its invalidations shows as an old value."),
+]
+
+# These hold only for clients of the node that fails or leaves.
+AT_THE_NODE = [
+    Rule("closed|error(?!.*NOQUORUM)", "A node that is away cannot serve."),
+    Rule("error", "A node without a majority has to refuse requests after request-timeout.",
+         event=LONG_CUT),
+    Rule("lost subscriber|lost case: .* before a new subscription",
+         "A subscription has no position, so it cannot resume where its connection ended."),
+    Rule("doubled (limiter|transaction|subscriber|case)|lost take|\\w+ case: (SET NX|GETDEL)",
+         "The library sends an unanswered request again, and nothing marks it as a repetition.",
+         event=FAILURES),
+    Rule("doubled worker",
+         "Nobody knows whether a failed node has delivered a job, so the job goes back.",
+         event=FAILURES),
+    Rule("lost (watch|case): EXEC ignores",
+         "The library sends MULTI and EXEC on a new connection, without their WATCH.",
+         client="ioredis|node-redis@sentinel|imitated", event="crash"),
+    Rule("lost case: XREADGROUP NOACK", "NOACK asks the server to forget what it has sent.",
+         event="crash"),
+    Rule("lost worker: a job is parked",
+         "Celery has stored the job, and runs it after its visibility timeout of an hour.",
+         client="celery", event=FAILURES),
+    Rule("stuck process", "RQ's worker exits if its node is away while it has a job.",
+         client="rq", event=f"crash|{LONG_CUT}"),
+    Rule("stuck process: .*Set changed size during iteration",
+         "A bug of kombu 5.2 ends Celery's worker if a connection closes just before a poll.",
+         client="celery"),
+]
+
+
+def rule_for(notice):
+    """The row that allows it, or None."""
+    rules = EXCEPTIONS + (AT_THE_NODE if notice.is_own else [])
+    return next((rule for rule in rules if rule.allows(notice)), None)

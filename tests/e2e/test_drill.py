@@ -1,0 +1,87 @@
+#!/usr/bin/python3
+"""The short form of the drill (tests/drill), and its judge on journals that are made up."""
+import os
+import subprocess
+import sys
+import types
+
+import harness
+
+DRILL = os.path.join(harness.ROOT, "tests", "drill")
+sys.path.insert(0, DRILL)
+import rules  # noqa: E402
+from clients import LIBRARIES, Line  # noqa: E402
+from notices import Reading  # noqa: E402
+from steps import Step  # noqa: E402
+
+
+class ShortForm(harness.TestCase):
+    libraries = ("ioredis", "redis-py", "sidekiq")
+    events = ("leader-crash", "leader-stop", "follower-cut", "leader-short-cut", "failover")
+
+    def test_a_failure_is_only_a_pause(self):
+        if missing := [name for name in self.libraries if not LIBRARIES[name].is_installed]:
+            self.skipTest(f"not installed: {', '.join(missing)}")
+        done = subprocess.run(
+            [sys.executable, os.path.join(DRILL, "drill.py"), "--valkey", "0", "--patience",
+             str(harness.WAIT_S), "--only", *self.events, "--libraries", *self.libraries,
+             "imitated"], stdout=subprocess.PIPE, text=True, check=False)
+        print(done.stdout)
+        failures = [line for line in done.stdout.splitlines() if line.startswith("FAILED")]
+        self.assertEqual(done.returncode, 0, failures)
+
+
+class Judge(harness.TestCase):
+    """The client is at n1.  From time 100 n2 crashes, from 200 n1 does, from 300 n1 stops, and from
+    400 the leader changes."""
+
+    def reading(self, lines):
+        steps = [Step("leader-crash", 1, 100, "n2", exits=True, struck=105),
+                 Step("leader-crash", 2, 200, "n1", exits=True, struck=205, own={"me"}),
+                 Step("leader-stop", 1, 300, "n1", exits=True, struck=305, own={"me"}),
+                 Step("failover", 1, 400, struck=405)]
+        client = types.SimpleNamespace(name="me", library="", lines=[Line(*one) for one in lines])
+        return Reading(steps, 500, [client], "n{}".format)
+
+    def failures(self, *lines):
+        return [one.kind for one in self.reading(lines).notices if not rules.rule_for(one)]
+
+    def test_only_the_failing_node_may_answer_errors(self):
+        self.assertEqual(self.failures((110, "error", "cache", 101, "UNKNOWN")), ["error"])
+        self.assertEqual(self.failures((210, "error", "cache", 201, "UNKNOWN")), [])
+        self.assertEqual(self.failures((410, "error", "cache", 401, "UNKNOWN")), ["error"])
+
+    def test_a_close_is_excused_only_if_its_node_has_failed(self):
+        self.assertEqual(self.failures((110, "closed", "connection", 1, 1)), ["closed"])
+        self.assertEqual(self.failures((210, "closed", "connection", 1, 3)), ["closed"])
+        self.assertEqual(self.failures((410, "closed", "connection", 250, 1)), [])
+        self.assertEqual(self.failures((410, "closed", "connection", 350, 1)), ["closed"])
+
+    def test_counters(self):
+        first, doubt = (1, "ok", "limiter", 0, 7), (306, "error", "limiter", 305, "closed")
+        self.assertEqual(self.failures(first, (110, "ok", "limiter", 109, 8)), [])
+        self.assertEqual(self.failures(first, (210, "ok", "limiter", 209, 7)), ["lost"])
+        self.assertEqual(self.failures(first, (210, "ok", "limiter", 209, 9)), [])
+        self.assertEqual(self.failures(first, (310, "ok", "limiter", 309, 9)), ["doubled"])
+        self.assertEqual(self.failures(first, doubt, (310, "ok", "limiter", 309, 9)), [])
+
+    def test_jobs_and_messages(self):
+        for sender, receiver in ("producer", "worker"), ("publisher", "subscriber"):
+            sent, got = (111, "ok", sender, 110, None), (112, "got", receiver, 110, "me")
+            self.assertEqual(self.failures(sent, got), [])
+            self.assertEqual(self.failures(sent), ["lost"])
+            self.assertEqual(self.failures(sent, got, (210, *got[1:])), ["doubled"])
+        self.assertEqual(self.failures((211, "ok", "producer", 210, None)), ["lost"])
+
+    def test_the_failing_nodes_clients_have_to_recover_and_read_right(self):
+        self.assertEqual(self.failures((210, "stuck", "subscriber", 210, "")), ["stuck"])
+        self.assertEqual(self.failures((210, "ok", "cache", 209, False)), ["wrong"])
+
+    def test_a_pause_includes_failed_attempts(self):
+        reading = self.reading([(1, "ok", "cache", 0, True), (220, "error", "cache", 210, ""),
+                                (260, "ok", "cache", 250, True)])
+        self.assertEqual(reading.pauses[reading.steps[1], True], (50e-6, "me cache"))
+
+
+if __name__ == "__main__":
+    harness.main()
