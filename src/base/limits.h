@@ -397,6 +397,12 @@ enum {
     RELAY_LINKS_MS = 2000,  /* missing links are waited for: more than between two dials */
     RELAY_LEADER_MS = 500,  /* a message of one of several groups waits for its leader */
     RELAY_BEHIND_MS = 5000, /* a message waits for a commit: more than an election takes */
+    /* A node that others still reach has so long to link again: a dial that hangs, and the next. */
+    RELAY_RETURN_MS = 5000,
+    /* So many bytes of unanswered messages are kept, to be sent again on a new link. */
+    RELAY_RESEND_BYTES_MAX = 64 << 20,
+    /* A subscription waits so long at a node that loads or is cut off, before its connection ends. */
+    SUBSCRIBE_HOLD_MS = 1000,
 
     /* Faults on purpose, and rates (src/chaos). */
     FAULTS_MAX = 32,                /* of a node at a time */

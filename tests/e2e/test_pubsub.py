@@ -747,8 +747,9 @@ class Failing(Case):
             leader.kill()
             others[1].kill()
             self.assert_closed(subscribers[0])
-            for words in (("PUBLISH", "c", "x"), ("SUBSCRIBE", "c")):
-                self.assertRegex(client.call(*words).args[0], "^-NOQUORUM")
+            self.assertRegex(client.call("PUBLISH", "c", "x").args[0], "^-NOQUORUM")
+            client.send(wire.encode("SUBSCRIBE", "c"))
+            self.assert_closed(client)
 
     def test_subscribers_stay_when_the_leader_of_some_groups_dies(self):
         with cluster.Quick(5, "--partitions", "16", is_steady=True) as nodes:

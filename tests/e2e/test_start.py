@@ -23,6 +23,7 @@ from cluster import await_true
 
 OLD, NEW = "the old one", "the new one"
 PATIENCE_S = 0.5    # LOADING_PATIENCE_MS in node/node_load.h
+SUBSCRIPTIONS = {"subscribe": "c", "psubscribe": "c", "ssubscribe": "c", "monitor": ""}
 
 SANITIZER = "the sanitizer has the last word itself"
 
@@ -91,10 +92,21 @@ class Loading(harness.TestCase):
             known += [sub for command in known for sub in command[9]]
         for command in known:
             words = command[0].split("|") + ["1"] * 9
-            if words[0] not in ("shutdown", "quit"):
+            if words[0] not in ("shutdown", "quit", *SUBSCRIPTIONS):
                 with cluster.Connection(Node) as connection:
                     connection.command(*words[:max(abs(command[1]), command[0].count("|") + 1)])
         self.assertIn(b"\nloading:1\r\n", server.command("INFO"))
+
+    def check_subscribers_get_no_error(self, server):
+        """A library sends all this once for a connection, so it succeeds or the connection ends."""
+        connections = [socket.create_connection(("127.0.0.1", server.port), 10)
+                       for _ in SUBSCRIPTIONS]
+        for connection, words in zip(connections, SUBSCRIPTIONS.items()):
+            connection.sendall(b"SELECT 1\r\nCLIENT SETNAME mine\r\nCLIENT TRACKING on\r\n"
+                               + " ".join(words).encode() + b"\r\n")
+        for connection in connections:
+            with connection, connection.makefile("rb") as file:
+                self.assertEqual(file.read(), b"+OK\r\n" * 3)
 
     def test_who_asks_for_data_is_told_to_wait(self):
         metrics = harness.free_port()
@@ -116,6 +128,7 @@ class Loading(harness.TestCase):
             status, body = http(metrics, "readyz")
             self.assertEqual((status, body[:8]), (503, "loading:"))
             self.ask_everything(server)
+            self.check_subscribers_get_no_error(server)
             with socket.create_connection(("127.0.0.1", server.port), 10) as connection:
                 connection.sendall(b"MULTI\r\nSET key:1 x\r\nEXEC\r\nWATCH key:1\r\n")
                 file = connection.makefile("rb")

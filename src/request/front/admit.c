@@ -5,15 +5,20 @@
  */
 #include "request/front/front_internal.h"
 
+#include "network/server/transaction.h"
 #include "request/common/deliveries.h"
 #include "request/exec/block/block.h"
 #include "services/admin/admin.h"
 
-/* Answers and returns true when its client sends more than it may. */
+static const char loading[] = "LOADING minidb is loading the dataset in memory";
+
+/* Answers and returns true when its client sends more than it may.  A subscription is exempt,
+ * because its library would not repeat it. */
 COLD static bool refuse_hasty(struct dispatch *dispatch, struct request *request, uint64_t now_ns)
 {
     char error[RATES_ERROR_BYTES];
-    if (rates_allow(&dispatch->front->rates, request->conn, request->command, now_ns, error)) {
+    if ((request->command != NULL && pubsub_subscribes(request)) ||
+        rates_allow(&dispatch->front->rates, request->conn, request->command, now_ns, error)) {
         return false;
     }
     multi_note_refused(request);
@@ -70,6 +75,11 @@ static bool admit(struct dispatch *dispatch, struct request *request)
         conn_note_command(request->conn, command->full_name);
         return !multi_takes(dispatch, request);
     }
+    if (is_early && fault == COMMAND_FITS && pubsub_subscribes(request) &&
+        !transaction_is_open(conn_info(request->conn))) {
+        pubsub_turn_away(dispatch, request, loading);
+        return false;
+    }
     multi_note_refused(request);
     request_note_rejected(dispatch, request);
     struct reply *reply = request_reply_begin(dispatch, request);
@@ -78,7 +88,7 @@ static bool admit(struct dispatch *dispatch, struct request *request)
     } else if (command == NULL) {
         command_reply_unknown(reply, request->argv, request->argc);
     } else if (fault == COMMAND_FITS) {
-        reply_error(reply, "LOADING minidb is loading the dataset in memory");
+        reply_error(reply, loading);
     } else {
         command_reply_fault(reply, command, fault);
     }

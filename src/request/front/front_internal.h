@@ -119,9 +119,15 @@ static inline bool pubsub_is_publish(const struct request *request)
 }
 /* Of a PUBLISH that has not started: it may go into the log, and need not hold up its pipeline. */
 bool pubsub_may_log(const struct dispatch *dispatch, const struct request *request);
-/* The links to the other nodes are up; they are about to come up. */
+/* Whether the links to the other nodes are up. */
 bool pubsub_is_ready(const struct dispatch *dispatch);
-bool pubsub_is_linking(const struct dispatch *dispatch, const struct request *request);
+/* Whether the request waits for those links, or for the end of the node's start. */
+bool pubsub_waits(const struct dispatch *dispatch, const struct request *request);
+/* Whether the request begins a subscription, tracking or monitoring. */
+bool pubsub_subscribes(const struct request *request);
+/* Closes the connection of such a request in place of a temporary error.  Libraries subscribe once
+ * for each connection, so after an error they would stay connected and never ask again. */
+void pubsub_turn_away(struct dispatch *dispatch, struct request *request, const char *error);
 bool pubsub_sees(struct dispatch *dispatch, struct request *request);
 /* Shows a checked request to subscribers, tracking and MONITOR. True: it is answered, or will be.
  * While nobody in the cluster subscribes, other commands pay one test. */

@@ -245,7 +245,7 @@ static bool waits_for_node(struct dispatch *dispatch, const struct request *requ
     }
     if (is_pubsub(request, info)) {
         info->has_rested = false; /* only a login may count a rest as its delay */
-        if (pubsub_is_linking(dispatch, request)) {
+        if (pubsub_waits(dispatch, request)) {
             conn_rest(request->conn, 0); /* until the next tick, whatever the wall clock does */
             return true;
         }

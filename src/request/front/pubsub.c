@@ -6,6 +6,7 @@
 #include "base/mutant.h"
 #include "config/config.h"
 #include "io/io.h"
+#include "io/log.h"
 #include "network/server/transaction.h"
 #include "pubsub/relay.h"
 #include "request/exec/txn/txn.h"
@@ -35,11 +36,35 @@ bool pubsub_is_ready(const struct dispatch *dispatch)
     return state_of(dispatch) == RELAY_READY;
 }
 
-bool pubsub_is_linking(const struct dispatch *dispatch, const struct request *request)
+bool pubsub_subscribes(const struct request *request)
 {
-    return state_of(dispatch) == RELAY_LINKING ||
-           (dispatch->relay != NULL && pubsub_is_publish(request) &&
-            relay_publish_waits(dispatch->relay));
+    command_fn *run = request->command->run;
+    return run == subscribe_command || run == monitor_command ||
+           (run == client_tracking_command && request->argc > 2 &&
+            !slice_equal_nocase(request->argv[2], "off"));
+}
+
+bool pubsub_waits(const struct dispatch *dispatch, const struct request *request)
+{
+    enum relay_state state = state_of(dispatch);
+    if (state == RELAY_LINKING) {
+        return true;
+    }
+    if (pubsub_is_publish(request)) {
+        return dispatch->relay != NULL && relay_publish_waits(dispatch->relay);
+    }
+    bool is_early = dispatch->front->is_loading && (request->command->flags & COMMAND_LOADING) == 0;
+    uint64_t since_ms = conn_state(request->conn)->order.stopped_ms;
+    return (is_early || state == RELAY_CUT_OFF) && pubsub_subscribes(request) &&
+           (since_ms == 0 || dispatch->shard->timer_ms < since_ms + SUBSCRIBE_HOLD_MS);
+}
+
+void pubsub_turn_away(struct dispatch *dispatch, struct request *request, const char *error)
+{
+    log_event(dispatch->log, LOG_WARN, "subscriber_turned_away", LOG_SELDOM,
+              LOG_STR("reason", error));
+    conn_close_instead(request->conn, request_asker(request)->client.ticket);
+    request_reject(dispatch, request, error);
 }
 
 /* A message that would pass without the log must not be refused by it. */
@@ -111,11 +136,9 @@ static void publish(struct dispatch *dispatch, struct request *request)
 static void subscribe(struct dispatch *dispatch, struct request *request)
 {
     const struct command *command = request->command;
-    bool ends =
-        command->run == unsubscribe_command ||
-        (command->run == client_tracking_command && slice_equal_nocase(request->argv[2], "off"));
+    bool ends = !pubsub_subscribes(request);
     if (!ends && state_of(dispatch) != RELAY_READY) {
-        request_reject(dispatch, request, cut_off);
+        pubsub_turn_away(dispatch, request, cut_off);
         return;
     }
     const struct asker *asker = answer_first(request);
