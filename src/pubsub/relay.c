@@ -1,10 +1,12 @@
 /*
- * relay.c — see relay.h.  Order: life, waiters, links, what comes in, the loop.
+ * relay.c — see relay.h.  Order: life, links, what comes in, the loop.
  */
 #include "pubsub/relay_internal.h"
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/mutant.h"
+#include "base/order.h"
 #include "base/seal.h"
 #include "io/log.h"
 #include "meta/members.h"
@@ -12,6 +14,7 @@
 #include "network/server/server.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
+#include "services/push/tracking.h"
 #include "storage/kv/kv_block.h"
 
 enum {
@@ -94,12 +97,6 @@ static void stream_reset(struct relay_stream *stream)
     *stream = (struct relay_stream){ .link = 0 };
 }
 
-static struct relay_waiter *waiters_of(const struct relay *relay, size_t *out_count)
-{
-    *out_count = relay->waiters.size / sizeof(struct relay_waiter);
-    return (struct relay_waiter *)(void *)relay->waiters.data;
-}
-
 void relay_free(struct relay *relay)
 {
     if (relay == NULL) {
@@ -113,12 +110,7 @@ void relay_free(struct relay *relay)
         stream_reset(&relay->nodes[i].from);
         relay_queue_free(&relay->nodes[i].held);
     }
-    size_t count = 0;
-    const struct relay_waiter *waiters = waiters_of(relay, &count);
-    for (size_t i = 0; i < count; i++) {
-        answer_drop(&waiters[i].asker);
-    }
-    buffer_free(&relay->waiters);
+    waiters_free(relay);
     buffer_free(&relay->scratch);
     buffer_free(&relay->selected);
     commits_deinit(&relay->commits);
@@ -149,119 +141,25 @@ enum relay_state relay_state(const struct relay *relay)
     return relay->state;
 }
 
-void relay_disconnect(struct relay *relay, const char *reason)
+static void log_disconnected(const struct relay *relay, uint32_t count, const char *reason)
 {
-    uint32_t count = push_disconnect_all(relay->push);
-    relay->lease.was_absent = false;
     if (count > 0) {
         log_event(relay->log, LOG_WARN, "subscribers_disconnected", LOG_SELDOM,
                   LOG_U64("clients", count), LOG_STR("reason", reason));
     }
 }
 
-/* ── waiters ─────────────────────────────────────────────────────────────────────────────────── */
-
-static struct relay_stream *stream_awaited(struct relay *relay, const struct relay_waiter *waiter,
-                                           uint32_t node)
+void relay_disconnect(struct relay *relay, const char *reason)
 {
-    return waiter->answer == NULL ? &relay->nodes[node].to : &relay->nodes[node].from;
+    log_disconnected(relay, push_disconnect_all(relay->push), reason);
+    relay->lease.was_absent = false;
 }
 
-void relay_add_listeners(const struct relay *relay, struct node_set *nodes)
+uint64_t relay_behind_ms(const struct relay *relay)
 {
-    for (uint32_t i = RELAY_SELF + 1; i < relay->nodes_count; i++) {
-        if (relay->nodes[i].to.is_open) {
-            node_set_add(nodes, i);
-        }
-    }
-}
-
-static void waiter_ask(struct relay *relay, const struct relay_waiter *waiter)
-{
-    NODE_SET_EACH (node, &waiter->nodes) {
-        stream_awaited(relay, waiter, node)->wants_sync = true;
-    }
-}
-
-void relay_await(struct relay *relay, const struct relay_waiter *waiter)
-{
-    waiter_ask(relay, waiter);
-    buffer_append(&relay->waiters, waiter, sizeof(*waiter));
-    relay->is_due = true;
-}
-
-void relay_confirm(struct relay *relay, const struct asker *asker, relay_answer_fn *answer)
-{
-    relay_follow_listening(relay);
-    struct relay_waiter waiter = { .asker = *asker, .answer = answer, .round = relay->round };
-    for (uint32_t i = 0; relay->push != NULL && i < relay->nodes_count; i++) {
-        if (relay->nodes[i].from.link != 0) {
-            node_set_add(&waiter.nodes, i);
-        }
-    }
-    relay_await(relay, &waiter);
-}
-
-static void waiter_answer(struct relay *relay, const struct relay_waiter *waiter)
-{
-    struct reply *reply = answer_begin(&relay->shard->answers, &waiter->asker);
-    if (waiter->answer != NULL) {
-        waiter->answer(reply);
-    } else if (waiter->has_lost_node && relay->state != RELAY_READY) {
-        reply_error(reply, "UNKNOWN this node has lost its links to most others: the message may "
-                           "have reached some subscribers");
-    } else {
-        reply_integer(reply, waiter->count);
-    }
-    if (waiter->answer == NULL) {
-        ASSERT(relay->push != NULL);
-        conn_info(waiter->asker.client.conn)->order.publishing--;
-        relay->push->publishing--;
-    }
-    answer_end(&relay->shard->answers, &waiter->asker, NULL);
-}
-
-static void waiters_answer(struct relay *relay)
-{
-    size_t count = 0;
-    size_t kept = 0;
-    struct relay_waiter *waiters = waiters_of(relay, &count);
-    for (size_t i = 0; i < count; i++) {
-        struct relay_waiter *waiter = &waiters[i];
-        NODE_SET_EACH (node, &waiter->nodes) {
-            if (stream_awaited(relay, waiter, node)->synced >= waiter->round) {
-                node_set_remove(&waiter->nodes, node);
-            }
-        }
-        if (node_set_is_empty(&waiter->nodes) &&
-            (waiter->answer == NULL || (relay->waking_until_ms == 0 && !relay->awaits_path))) {
-            waiter_answer(relay, waiter);
-        } else {
-            waiters[kept++] = *waiter;
-        }
-    }
-    relay->waiters.size = kept * sizeof(*waiters);
-}
-
-/* A PUBLISH that the node may have missed now waits for those that tell it so. */
-static void waiters_give_up(struct relay *relay, uint32_t node, const struct relay_stream *stream,
-                            bool is_missed)
-{
-    size_t count = 0;
-    struct relay_waiter *waiters = waiters_of(relay, &count);
-    for (struct relay_waiter *waiter = waiters; waiter != NULL && waiter < waiters + count;
-         waiter++) {
-        if (!node_set_has(&waiter->nodes, node) || stream_awaited(relay, waiter, node) != stream) {
-            continue;
-        }
-        if (stream->synced < waiter->round && is_missed) {
-            relay_add_listeners(relay, &waiter->nodes);
-            waiter->round = relay->round;
-            waiter_ask(relay, waiter);
-        }
-        waiter->has_lost_node |= stream->synced < waiter->round;
-        node_set_remove(&waiter->nodes, node);
-    }
+    enum { TIMEOUTS = 6 }; /* three rounds of an election */
+    return max_u64(RELAY_BEHIND_MS,
+                   TIMEOUTS * (uint64_t)relay->shard->consensus->options.election_timeout_ms);
 }
 
 /* ── links ───────────────────────────────────────────────────────────────────────────────────── */
@@ -340,22 +238,21 @@ void relay_note_missed(struct relay *relay, struct relay_node *node)
 
 static void stream_end(struct relay *relay, struct relay_node *node, struct relay_stream *stream)
 {
-    uint32_t position = (uint32_t)(node - relay->nodes);
-    bool is_missed = false;
+    bool are_kept = waiters_note_end(relay, node, stream);
     if (stream == &node->from) {
-        relay_queue_free(&node->held); /* it was not answered: if its sender lives, it tells */
+        relay_queue_free(
+            &node->held); /* it was not answered, so its sender repeats or reports it */
         if (relay->push != NULL && stream->is_open) { /* word of what they have read is lost */
             relay->push->is_flushed |= relay->push->has_sent_scripts;
         }
     } else if (relay->push != NULL) {
-        topics_forget_node(&relay->push->topics, position);
+        topics_forget_node(&relay->push->topics, (uint32_t)(node - relay->nodes));
         push_keep_listening(relay->push, true);
-        is_missed = stream->wants_sync || stream->synced < stream->asked;
-        if (is_missed) {
-            relay_note_missed(relay, node);
+        if (stream->is_open) {
+            stream->is_open = false;
+            return_await(relay, node, are_kept);
         }
     }
-    waiters_give_up(relay, position, stream, is_missed);
     stream_reset(stream);
     relay->is_due = true;
 }
@@ -367,6 +264,9 @@ static void stream_close(struct relay *relay, struct relay_node *node, struct re
               LOG_STR("node", members_id(relay->members, node->number)), LOG_STR("reason", reason));
     peers_close(relay->peers, stream->link);
     stream_end(relay, node, stream);
+    if (stream == &node->to) {
+        return_give_up(relay, node); /* the same messages would end its next link too */
+    }
 }
 
 /* Whether it has room for more. */
@@ -450,9 +350,11 @@ static bool listener_item(struct relay *relay, struct relay_node *node,
         if (node->missed.teller != 0) {
             send_missed(relay, node, node, node->missed.teller, node->missed.round);
             node->missed.teller = 0;
+            node->to.missed_round = relay->round;
             node->to.wants_sync = true; /* should this link break first, the next one says it */
         }
         commits_say_reached(relay, node);
+        return_complete(relay, node);
     }
     relay_send(relay, &node->to,
                &(struct relay_item){ RELAY_SYNCED, .numbers = { numbers[0], relay->round } });
@@ -481,8 +383,17 @@ static bool on_item(struct relay *relay, struct relay_node *node, struct relay_s
         }
         return stream->synced <= stream->asked;
     }
+    if (item->type == RELAY_LOST) {
+        return_take_lost(relay, item->numbers[0], stream == &node->to ? node : NULL);
+        return true;
+    }
     if (stream == &node->to) {
         return listener_item(relay, node, item);
+    }
+    if (item->type == RELAY_STALE) {
+        log_disconnected(relay, tracking_lose_redirected(relay->push),
+                         "a link has lost invalidations that were redirected to this node");
+        return true;
     }
     if (item->type == RELAY_MISSED && item->numbers[0] == relay->nodes[RELAY_SELF].number) {
         on_missed(relay, node, item->numbers[1], item->numbers[2]);
@@ -580,6 +491,11 @@ bool relay_on_event(struct relay *relay, const struct peer_event *event)
         stream_end(relay, node, stream); /* its DOWN may be still to come */
         stream->link = event->link;
         relay_note_process(relay, node, event->hello->start);
+        if (event->is_outgoing && node->delivered.start != node->start) {
+            node->delivered.start = node->start;
+            node->delivered.serial =
+                MUTANT(MUT_SERIAL_OUTLIVES_PROCESS) ? node->delivered.serial : 0;
+        }
     } else if (stream->link != event->link) {
         return is_frame;
     } else if (!is_frame) {
@@ -607,6 +523,7 @@ static void follow_members(struct relay *relay)
         struct relay_node *node = &relay->nodes[i];
         if (node->to.link == 0 && node->from.link == 0 &&
             members_find(members, node->number) == NULL) {
+            return_give_up(relay, node);
             *node = (struct relay_node){ .number = 0 };
         } else {
             node->is_quiet &= members_are_many(members);
@@ -667,6 +584,7 @@ static void follow_links(struct relay *relay)
     relay->state = now_ms < relay->linking_until_ms ? RELAY_LINKING : RELAY_CUT_OFF;
     if (relay->state == RELAY_CUT_OFF) {
         relay_disconnect(relay, "this node reaches less than half of the cluster");
+        waiters_fail(relay);
     }
 }
 
@@ -734,13 +652,15 @@ void relay_flush(struct relay *relay)
         follow_members(relay);
     }
     follow_links(relay);
+    return_step(relay);
     send_counts(relay);
     loop_back(relay);
     relay_release(relay); /* first: what is only held is not missing */
     bool is_behind = commits_step(relay);
     relay_release(relay);
     relay->is_waiting = is_behind || relay->waking_until_ms != 0 || relay->awaits_path ||
-                        relay->commits.is_behind || relay->state != RELAY_READY ||
+                        relay->awaits_return || relay->commits.is_behind ||
+                        relay->state != RELAY_READY ||
                         relay_queue_size(&relay->nodes[RELAY_SELF].held) > 0;
     for (uint32_t i = RELAY_SELF + 1; i < relay->nodes_count; i++) {
         struct relay_node *node = &relay->nodes[i];

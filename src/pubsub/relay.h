@@ -12,10 +12,11 @@
  *               groups move, asks for it.  Of several groups each one's leader sends it to all,
  *               behind the commits that it has heard of (relay_commits.c)
  *
- * A broken link alone disconnects nobody, since its other end may be dead.  A node that lives and
- * publishes meanwhile says so: by way of the others, before the PUBLISH is answered, and before all
- * else on the next link.  Then the subscribers are disconnected.  So they are when their node
- * reaches less than half of the cluster; there nothing is published either.
+ * A broken link alone disconnects nobody: PUBLISH waits for the next one, which carries the
+ * unanswered messages again.  But a node that others have lost too is given up (relay_return.c).
+ * A node that publishes without it says so: by way of the others, before the PUBLISH is answered,
+ * and before all else on the next link.  Then its subscribers are disconnected.  So they are when
+ * their node reaches less than half of the cluster; there nothing is published either.
  *
  * A SUBSCRIBE does not wait for a node that has been given up.  So a node that was stopped or has
  * heard too few others asks them before it answers a PUBLISH.  If it then finds that one of them
@@ -52,7 +53,7 @@ enum relay_state {
 enum relay_state relay_state(const struct relay *relay);
 
 /* To be asked before each relay_publish.  True: this node may have been given up, and needs a
- * moment to hear from the others. */
+ * moment to hear from the others; or it waits for the link of another. */
 bool relay_publish_waits(struct relay *relay);
 /* The asker is a client of this node, and is answered with the number of subscribers. */
 void relay_publish(struct relay *relay, const struct event *event, const struct asker *asker);

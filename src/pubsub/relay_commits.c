@@ -522,7 +522,8 @@ static bool catch_up(struct relay *relay, const struct replica *replica, uint64_
     bool is_stuck = from != UINT64_MAX && from + 1 == of->stuck_before;
     of->stuck_before = from + 1;
     of->stuck_ms = is_stuck ? of->stuck_ms + passed_ms : 0;
-    if (is_stuck && (of->stuck_ms >= RELAY_BEHIND_MS || !push_has_subscribers(relay->push))) {
+    if (is_stuck &&
+        (of->stuck_ms >= relay_behind_ms(relay) || !push_has_subscribers(relay->push))) {
         give_up(relay, replica);
     } else if (is_stuck) {
         struct relay_item ask = { RELAY_ASK, .numbers = { replica->group, from } };

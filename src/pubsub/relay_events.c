@@ -4,66 +4,65 @@
 #include "pubsub/relay_internal.h"
 
 #include "base/mutant.h"
+#include "base/order.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
 #include "storage/kv/kv_block.h"
 
 /* ── PUBLISH ─────────────────────────────────────────────────────────────────────────────────── */
 
-/* Returns the audience, whose `nodes` are those that it was sent to. */
-static struct audience send_event(struct relay *relay, const struct event *event,
-                                  bool follows_commits)
+struct relay_item relay_event_item(const struct event *event, struct buffer *buffer)
+{
+    if (UNLIKELY(event->block != NULL)) {
+        return (struct relay_item){ RELAY_EVENTS, .bytes = kv_block_text(event->block),
+                                    .block = event->block };
+    }
+    event_append(buffer, event);
+    return (struct relay_item){ RELAY_EVENTS, .bytes = buffer_slice(buffer) };
+}
+
+/* Its `nodes` include this one. */
+static struct audience audience_of(const struct relay *relay, const struct event *event)
 {
     struct audience audience = push_audience(relay->push, event);
     if (audience.is_here) {
         node_set_add(&audience.nodes, RELAY_SELF);
-    }
-    if (node_set_is_empty(&audience.nodes)) {
-        return audience;
-    }
-    struct relay_item item = { RELAY_EVENTS, .block = event->block };
-    if (UNLIKELY(event->block != NULL)) {
-        item.bytes = kv_block_text(event->block);
-    } else {
-        event_append(relay_scratch(&relay->scratch), event);
-        item.bytes = buffer_slice(&relay->scratch);
-    }
-    NODE_SET_EACH (i, &audience.nodes) {
-        if (!relay->nodes[i].to.is_open) {
-            node_set_remove(&audience.nodes, i);
-            continue;
-        }
-        if (follows_commits && !MUTANT(MUT_PUBLISH_NAMES_NO_COMMITS)) {
-            commits_send_afters(relay, &relay->nodes[i], /* except= */ UINT32_MAX);
-        }
-        relay_send(relay, &relay->nodes[i].to, &item);
     }
     return audience;
 }
 
 void relay_publish(struct relay *relay, const struct event *event, const struct asker *asker)
 {
-    bool is_missed = false;
-    struct node_set doubted = { 0 }; /* they may have ended the link that their counts came over */
-    for (uint32_t i = RELAY_SELF + 1; i < relay->nodes_count; i++) {
-        struct relay_node *node = &relay->nodes[i];
-        if (relay_lacks_listener(node)) {
-            relay_note_missed(relay, node);
-            is_missed = true;
-        } else if (node->to.is_open && node->to.opened <= relay->lease.ended_round &&
-                   node->to.synced < relay->lease.ended_round) {
-            node_set_add(&doubted, i);
-        }
-    }
-    struct audience audience = send_event(relay, event, /* follows_commits= */ true);
+    struct audience audience = audience_of(relay, event);
     struct relay_waiter waiter = {
         .asker = *asker, .round = relay->round, .nodes = audience.nodes, .count = audience.count
     };
-    NODE_SET_EACH (i, &doubted) {
-        node_set_add(&waiter.nodes, i);
+    bool is_missed = false;
+    for (uint32_t i = RELAY_SELF + 1; i < relay->nodes_count; i++) {
+        struct relay_node *node = &relay->nodes[i];
+        if (!node->to.is_open) {
+            node_set_remove(&audience.nodes, i);
+            node_set_remove(&waiter.nodes, i);
+        } else if (node->to.opened <= relay->lease.ended_round &&
+                   node->to.synced < relay->lease.ended_round) {
+            node_set_add(&waiter.nodes, i); /* it may have ended the link that brought its counts */
+        }
+        if (relay_lacks_listener(node)) {
+            relay_note_missed(relay, node);
+            is_missed = true;
+        }
     }
     if (is_missed) {
         relay_add_listeners(relay, &waiter.nodes);
+    }
+    if (!node_set_is_empty(&waiter.nodes)) {
+        struct relay_item item = waiter_keep(relay, &waiter, event);
+        NODE_SET_EACH (i, &audience.nodes) {
+            if (!MUTANT(MUT_PUBLISH_NAMES_NO_COMMITS)) {
+                commits_send_afters(relay, &relay->nodes[i], /* except= */ UINT32_MAX);
+            }
+            relay_send(relay, &relay->nodes[i].to, &item);
+        }
     }
     relay_await(relay, &waiter);
     conn_info(asker->client.conn)->order.publishing++;
@@ -73,7 +72,17 @@ void relay_publish(struct relay *relay, const struct event *event, const struct 
 
 void relay_on_soon(struct push_router *router, const struct event *event)
 {
-    (void)send_event(OWNER_OF(router, struct relay, router), event, /* follows_commits= */ false);
+    struct relay *relay = OWNER_OF(router, struct relay, router);
+    struct audience audience = audience_of(relay, event);
+    if (node_set_is_empty(&audience.nodes)) {
+        return;
+    }
+    struct relay_item item = relay_event_item(event, relay_scratch(&relay->scratch));
+    NODE_SET_EACH (i, &audience.nodes) {
+        if (relay->nodes[i].to.is_open) {
+            relay_send(relay, &relay->nodes[i].to, &item);
+        }
+    }
 }
 
 bool relay_send_to(struct push_router *router, uint64_t id, const struct event *event)
@@ -88,12 +97,13 @@ bool relay_send_to(struct push_router *router, uint64_t id, const struct event *
     }
     bool must_arrive = event->kind == EVENT_INVALIDATION;
     if (node->to.is_open) {
-        event_append(relay_scratch(&relay->scratch), event);
-        relay_send(relay, &node->to,
-                   &(struct relay_item){ RELAY_EVENTS, .bytes = buffer_slice(&relay->scratch) });
+        struct relay_item item = relay_event_item(event, relay_scratch(&relay->scratch));
+        relay_send(relay, &node->to, &item);
         node->to.wants_sync |= must_arrive;
+        node->to.invalidated_round = must_arrive ? relay->round : node->to.invalidated_round;
     } else if (must_arrive) {
-        relay_note_missed(relay, node);
+        node->has_lost_invalidation = true;
+        return_owe(relay, node);
     }
     return node->to.is_open;
 }
@@ -121,7 +131,7 @@ bool relay_feeds(struct relay *relay, const struct replica *replica, struct rela
     if (roles == 0 && replica_is_leader(replica) && node->to.is_open) {
         node->to.wants_sync = true;
     } else if (roles == 0 && replica_is_leader(replica)) {
-        relay_note_missed(relay, node);
+        return_owe(relay, node);
     }
     return node->to.is_open && (roles & RAFT_VOTER) == 0;
 }
@@ -229,6 +239,7 @@ static void pass_missed(struct relay *relay, struct relay_node *from, const stru
     if (node != NULL && node->to.is_open) {
         relay_send(relay, &node->to, item);
         node->to.wants_sync = true;
+        node->to.missed_round = relay->round;
         node_set_add(&from->passed_to, (uint32_t)(node - relay->nodes));
         from->passed_round = relay->round;
     } else if (node != NULL) {
@@ -247,6 +258,16 @@ static bool missed_has_arrived(const struct relay *relay, const struct relay_nod
     return true;
 }
 
+static void deliver_once(struct relay *relay, struct relay_node *from,
+                         const struct relay_item *item)
+{
+    uint64_t serial = item->numbers[0];
+    if (serial == 0 || serial > from->delivered.serial || MUTANT(MUT_RESENT_MESSAGE_DOUBLED)) {
+        from->delivered.serial = max_u64(from->delivered.serial, serial);
+        push_deliver_all(relay->push, item->bytes, item->block);
+    }
+}
+
 /* An EVENTS, LED, AFTER, MISSED or SYNC whose turn has come; false: it has to wait. */
 static bool take_in_order(struct relay *relay, struct relay_node *node,
                           const struct relay_item *item)
@@ -259,7 +280,7 @@ static bool take_in_order(struct relay *relay, struct relay_node *node,
         return commits_take_led(relay, item);
     }
     if (item->type == RELAY_EVENTS) {
-        push_deliver_all(relay->push, item->bytes, item->block);
+        deliver_once(relay, node, item);
     } else if (item->type == RELAY_MISSED) {
         pass_missed(relay, node, item);
     } else if (node == &relay->nodes[RELAY_SELF]) {
@@ -326,7 +347,7 @@ static void take_anyway(struct relay *relay, struct relay_node *node, const stru
 static bool release_node(struct relay *relay, struct relay_node *node)
 {
     bool is_overfull = relay_queue_is_overfull(&node->held);
-    bool is_late = relay_now_ms(relay) >= node->held_ms + RELAY_BEHIND_MS;
+    bool is_late = relay_now_ms(relay) >= node->held_ms + relay_behind_ms(relay);
     bool has_got_on = false;
     struct relay_item item;
     node->awaits_stream = false;
@@ -338,6 +359,8 @@ static bool release_node(struct relay *relay, struct relay_node *node)
                 node->held_ms = relay_now_ms(relay);
                 is_late = false;
             }
+            /* The wait of an earlier item is no reason to disconnect anybody. */
+            is_late &= !has_got_on || item.type != RELAY_AFTER;
             if (!is_overfull && !is_late) {
                 break;
             }

@@ -1,7 +1,9 @@
 /*
  * relay_internal.h — what a relay is made of.
  *
- *   relay.c          nodes and their links, sending, who waits for an answer
+ *   relay.c          nodes and their links, sending
+ *   relay_waiters.c  requests that wait for the answers of other nodes
+ *   relay_return.c   whether a node without a link is waited for or given up
  *   relay_events.c   events on their way out and in, and their order
  *   relay_commits.c  the messages of commits
  *   relay_lease.c    whether this node knows all subscriptions, and all that it has missed
@@ -26,6 +28,9 @@ struct relay_stream {
     struct relay_queue out;     /* what the link has not taken */
     uint64_t asked, synced;     /* rounds */
     uint64_t opened;            /* in this round of the node that is listened to */
+    /* In these rounds the listener was last sent a MISSED about itself, and a redirected
+     * invalidation or a STALE.  They have arrived once `synced` is as high. */
+    uint64_t missed_round, invalidated_round;
     bool wants_sync;
     bool is_open; /* the listener's first SYNC has been answered: all its counts are known */
 };
@@ -49,6 +54,20 @@ struct relay_node {
     uint64_t rerouted_until_ms; /* `from` was ended for another path, and is waited for */
     uint64_t told_heard;        /* commits.heard_count, as of the last AFTERs that it got */
     uint64_t told_round;        /* in which the others were last told that it misses something */
+    /* This is the last PUBLISH that was delivered from the process at the other end of `from`. */
+    struct {
+        uint64_t start, serial;
+    } delivered;
+    /* All of this is zero unless `to` is down and the node has not been given up. */
+    struct relay_awaited {
+        uint64_t since_ms;
+        /* At this time the others are asked again whether they have lost it too. */
+        uint64_t ask_ms;
+        /* Something may not have reached it, which counts as missed if it is given up. */
+        bool is_owed;
+    } awaited;
+    /* Its next link begins with a STALE. */
+    bool has_lost_invalidation;
 };
 
 /* Positions (relay_wire.h), for each group of any layout. */
@@ -93,6 +112,11 @@ struct relay_waiter {
     struct node_set nodes; /* whose answers are missing */
     uint32_t count;        /* of a PUBLISH */
     bool has_lost_node;
+    /* A PUBLISH keeps its encoded event to send it again: in a shared block if it is long, and else
+     * in the buffer.  If the serial is 0, nothing is kept. */
+    uint64_t serial;
+    struct kv_block *block;
+    struct buffer event;
 };
 
 /* This node has a place, too: what it publishes comes back to it in the order of all others. */
@@ -111,6 +135,10 @@ struct relay {
     struct relay_commits commits;
     uint64_t round;
     struct buffer waiters; /* struct relay_waiter, the oldest first */
+    /* The waiters keep so many bytes of events, and the last one got this serial. */
+    uint64_t kept_bytes, serial;
+    /* Some node may be awaited, so no PUBLISH starts. */
+    bool awaits_return;
     enum relay_state state;
     uint64_t linking_until_ms; /* 0: nothing is waited for */
     bool is_starting;
@@ -144,6 +172,8 @@ void relay_follow_listening(struct relay *relay);
 
 /* relay_lease.c: once per iteration. */
 void relay_renew_lease(struct relay *relay);
+/* Whether this node has just started, stood still or heard too few others. */
+bool relay_is_in_doubt(const struct relay *relay);
 /* A link to this process of the node has come up. */
 void relay_note_process(struct relay *relay, struct relay_node *node, uint64_t start);
 
@@ -162,23 +192,61 @@ struct relay_node *relay_node_of(struct relay *relay, uint64_t number, bool may_
 /* Something is published that the node does not get, and whether it wanted to is not known.
  * All that listen to this one pass word of it on. */
 void relay_note_missed(struct relay *relay, struct relay_node *node);
-void relay_add_listeners(const struct relay *relay, struct node_set *nodes);
 /* For its next link. */
 void relay_keep_missed(struct relay *relay, struct relay_node *node, uint64_t teller,
                        uint64_t round);
+void relay_disconnect(struct relay *relay, const char *reason);
+/* How long a message waits for a commit, which may need an election first. */
+uint64_t relay_behind_ms(const struct relay *relay);
+
+/* ── relay_waiters.c ─────────────────────────────────────────────────────────────────────────── */
+
+void relay_add_listeners(const struct relay *relay, struct node_set *nodes);
+/* Returns the item that carries the event of a PUBLISH.  The waiter keeps it if there is room. */
+struct relay_item waiter_keep(struct relay *relay, struct relay_waiter *waiter,
+                              const struct event *event);
 /* Waits for a round on `to` of these nodes if `answer` is NULL, else on `from`. */
 void relay_await(struct relay *relay, const struct relay_waiter *waiter);
-void relay_disconnect(struct relay *relay, const char *reason);
+void waiters_answer(struct relay *relay);
+/* The stream is about to end.  False: it has left a PUBLISH unanswered that is not kept. */
+bool waiters_note_end(struct relay *relay, const struct relay_node *node,
+                      const struct relay_stream *stream);
+/* Each PUBLISH that waits for the node is sent again on its new link. */
+void waiters_resend(struct relay *relay, struct relay_node *node);
+/* Each PUBLISH that waits for the node waits instead for those that tell it of its miss. */
+void waiters_give_up(struct relay *relay, const struct relay_node *node);
+/* This node is cut off, so each PUBLISH that waits fails. */
+void waiters_fail(struct relay *relay);
+void waiters_free(struct relay *relay);
+
+/* ── relay_return.c ──────────────────────────────────────────────────────────────────────────── */
+
+bool relay_may_resend(const struct relay *relay);
+/* The node's `to` is ending.  `are_kept`: all that it leaves unanswered can be sent again. */
+void return_await(struct relay *relay, struct relay_node *node, bool are_kept);
+/* The node is awaited unless its `to` is open. */
+void return_expect(struct relay *relay, struct relay_node *node);
+/* The node has no link for something that it can make up for if it returns. */
+void return_owe(struct relay *relay, struct relay_node *node);
+/* The node's `to` has opened. */
+void return_complete(struct relay *relay, struct relay_node *node);
+void return_give_up(struct relay *relay, struct relay_node *node);
+/* Takes a LOST about the node with this number.  `asker` is NULL if it is an answer. */
+void return_take_lost(struct relay *relay, uint64_t number, struct relay_node *asker);
+/* Runs in each flush, when the relay's state is known. */
+void return_step(struct relay *relay);
 
 /* ── relay_events.c ──────────────────────────────────────────────────────────────────────────── */
 
+/* The item is valid until the buffer changes, which has to be empty. */
+struct relay_item relay_event_item(const struct event *event, struct buffer *buffer);
 void relay_on_applied(struct push_router *router, uint32_t partition, uint64_t index,
                       struct slice events, struct kv_block *long_messages);
 void relay_on_soon(struct push_router *router, const struct event *event);
 void relay_on_skipped(struct push_router *router, uint32_t partition);
 bool relay_send_to(struct push_router *router, uint64_t id, const struct event *event);
 /* Whether the node is to be sent what this one applies of the group.  The leader answers for all
- * holders: whom it does not reach has missed something. */
+ * holders: a node that it has given up has missed something. */
 bool relay_feeds(struct relay *relay, const struct replica *replica, struct relay_node *node);
 /* An item of `from` other than SYNCED; false: it is malformed. */
 MUST_USE bool relay_receive(struct relay *relay, struct relay_node *node,

@@ -105,12 +105,17 @@ void relay_stand_in(struct relay *relay)
     }
 }
 
+bool relay_is_in_doubt(const struct relay *relay)
+{
+    return relay->shard->now_sampled_ns / NS_PER_MS < relay->lease.doubted_until_ms;
+}
+
 bool relay_publish_waits(struct relay *relay)
 {
     /* The loop's time will not do: the process may have been stopped since it was read. */
     uint64_t now_ms = io_clock_ns(relay->shard->io) / NS_PER_MS;
     lease_check(relay, now_ms);
     return relay->state == RELAY_READY &&
-           (now_ms < relay->lease.settled_ms ||
+           (relay->awaits_return || now_ms < relay->lease.settled_ms ||
             (members_are_many(relay->members) && now_ms < relay->lease.doubted_until_ms));
 }

@@ -41,6 +41,9 @@ void relay_note_listener(struct relay *relay, uint64_t number, bool is_listening
 {
     struct relay_node *node = relay_node_of(relay, number, /* may_add= */ true);
     if (node != NULL) {
+        if (node->is_quiet && is_listening && relay_is_in_doubt(relay)) {
+            return_expect(relay, node); /* it may have confirmed subscriptions without this node */
+        }
         node->is_quiet = !is_listening;
     }
     relay->is_due = true;

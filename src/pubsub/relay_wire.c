@@ -32,7 +32,7 @@ static bool begins_well(const char *item)
 {
     size_t size = load_u32(item);
     return size > 0 && size <= RELAY_LONG_BYTES_MAX && item[SIZE_BYTES] >= RELAY_SYNC &&
-           item[SIZE_BYTES] <= RELAY_LED;
+           item[SIZE_BYTES] <= RELAY_STALE;
 }
 
 size_t relay_item_head(struct slice stream, struct relay_item *out)

@@ -33,7 +33,7 @@ enum relay_type {
     RELAY_ASK = 10,  /* group, position: for the ENTRYs behind it, and a QUIET */
     /* To it. */
     RELAY_QUIET = 4,     /* group, position, before: no entry between the two has messages */
-    RELAY_EVENTS = 5,    /* events (services/push/push.h) */
+    RELAY_EVENTS = 5,    /* serial, or 0; events (services/push/push.h) */
     RELAY_ENTRY = 6,     /* the same as QUIET, and the messages of the entry at the position */
     RELAY_COMMITTED = 7, /* group, position: an entry with messages, to who applies it */
     RELAY_AFTER = 8,     /* group, position: the events that follow wait for that entry */
@@ -41,6 +41,14 @@ enum relay_type {
     RELAY_CHANGES = 11,  /* group, position, since: the keys that an entry has changed.  The sender
                             has left out no entry behind `since` */
     RELAY_LED = 12, /* an ENTRY from the leader of one of several groups: it waits behind AFTERs */
+    /* The rest, and serials, need FEATURE_RESENT_MESSAGES.  A serial counts the PUBLISHes of the
+     * sender's process, so that the receiver can drop one that comes again.
+     *
+     * The sender has no link from the node that this item names.  A listener sends it as a
+     * question, and gets it back if the same holds there. */
+    RELAY_LOST = 13,
+    /* Invalidations that were redirected to the listener's clients may have been lost. */
+    RELAY_STALE = 14,
 };
 
 struct relay_item {

@@ -4,6 +4,7 @@
 #include "scene.h"
 
 #include "base/mem.h"
+#include "network/peer/peers.h"
 #include "pubsub/relay_internal.h"
 #include "storage/kv/kv_block.h"
 
@@ -50,6 +51,13 @@ TEST(a_publish_follows_the_long_message_of_the_write_before_it)
     several_free(&scene.nodes);
 }
 
+static void check_heard_in_order(struct machine *subscriber, uint64_t ms)
+{
+    const char *first = strstr(heard(subscriber, ms), "first");
+    CHECK(first != NULL && strstr(first, "second") != NULL);
+    subscriber->answer.size = 0;
+}
+
 /* The first write's leader has a slow link to the subscriber's node. */
 static void check_order(struct scene *scene, struct machine *writing, struct machine *listening,
                         struct machine *subscriber)
@@ -57,8 +65,7 @@ static void check_order(struct scene *scene, struct machine *writing, struct mac
     delay(scene, scene->home, listening);
     CHECK(begins(request(scene, writing, "EXEC 2 INCR %h 3 PUBLISH c first", 30), "*2"));
     CHECK(begins(request(scene, writing, "EXEC 2 INCR %p 3 PUBLISH c second", 30), "*2"));
-    const char *first = strstr(heard(subscriber, 1000), "first");
-    CHECK(first != NULL && strstr(first, "second") != NULL);
+    check_heard_in_order(subscriber, 1000);
 }
 
 /* The subscriber's node holds both groups, or neither. */
@@ -73,6 +80,40 @@ TEST(messages_of_two_groups_keep_the_order_of_their_writes)
         subscriber_free(&subscriber);
         several_free(&scene.nodes);
     }
+}
+
+/* Only the order between groups is lost while a leader's link is cut, and it comes back. */
+TEST(messages_of_two_groups_keep_their_order_again_after_a_cut)
+{
+    struct scene scene = scene_new(5);
+    struct machine subscriber = subscriber_new(&scene, scene.coordinator);
+    forbid_relays(&scene.nodes);
+    block(&scene.nodes, scene.part, scene.coordinator, true);
+    CHECK(begins(request(&scene, scene.part, "EXEC 2 INCR %p 3 PUBLISH c first", 30), "*2"));
+    CHECK(begins(request(&scene, scene.part, "EXEC 2 INCR %p 3 PUBLISH c second", 30), "*2"));
+    check_heard_in_order(&subscriber, 3500);
+    sim_net_heal(scene.nodes.world);
+    wait_ms(&scene.nodes, 3000);
+    check_order(&scene, scene.witness, scene.coordinator, &subscriber);
+    subscriber_free(&subscriber);
+    several_free(&scene.nodes);
+}
+
+/* The link that ends has lost both messages, and the word that one follows the other. */
+TEST(a_message_that_is_sent_again_follows_the_commit_before_it)
+{
+    struct scene scene = scene_new(5);
+    struct machine subscriber = subscriber_new(&scene, scene.coordinator);
+    struct peers *peers = scene.coordinator->minidb->cluster.peers;
+    delay(&scene, scene.part, scene.coordinator);
+    CHECK(begins(request(&scene, scene.part, "EXEC 2 INCR %p 3 PUBLISH c first", 30), "*2"));
+    CHECK_EQ(*request(&scene, scene.part, "PUBLISH c second", 10), '\0');
+    uint64_t leader = scene.part->minidb->shard.consensus->options.node;
+    peers_close(peers, peers_linked(peers, leader, PEER_CLIENT));
+    check_heard_in_order(&subscriber, 2000);
+    CHECK(begins(heard(scene.part, 0), ":1"));
+    subscriber_free(&subscriber);
+    several_free(&scene.nodes);
 }
 
 /* As after a split, a holder says that it has skipped entries.  They had no messages, so the leader

@@ -176,6 +176,19 @@ static bool is_subscribed(const struct many *many)
     return sim_client_state(listener->client) == SIM_CLIENT_OPEN;
 }
 
+/* The cut is too short for the node to disconnect its subscriber by itself. */
+TEST(a_node_that_was_given_up_has_missed_one_message)
+{
+    struct many *many = subscribed_new(1, FEW);
+    isolate(many, many->machines[0]);
+    CHECK_EQ(number_of(ASK(many->machines[1], "PUBLISH", "news", "missed")), 1);
+    CHECK(is_subscribed(many));
+    sim_net_heal(many->world);
+    many_wait(many, 3000);
+    CHECK(!is_subscribed(many));
+    many_free(many);
+}
+
 static void forgotten_check(struct many *many, uint64_t down_ms)
 {
     many_wait(many, 3200);

@@ -93,6 +93,8 @@ void tracking_break_redirects(struct subscriber *gone)
 
 /* ── invalidations ───────────────────────────────────────────────────────────────────────────── */
 
+static const char invalidation_channel[] = "__redis__:invalidate";
+
 struct invalidation {
     const struct slice *keys; /* NULL: all */
     uint32_t count;
@@ -104,7 +106,7 @@ static void invalidation_write(struct reply *reply, const void *what)
     if (reply->protocol == PROTOCOL_RESP2) {
         reply_push(reply, 3);
         reply_text(reply, "message");
-        reply_text(reply, "__redis__:invalidate");
+        reply_text(reply, invalidation_channel);
     } else {
         reply_push(reply, 2);
         reply_text(reply, "invalidate");
@@ -169,6 +171,25 @@ static void invalidate(struct subscriber *subscriber, const struct slice *keys, 
     } else if (subscriber->redirect_node == 0 || !tell_elsewhere(subscriber, keys, count)) {
         tell_broken(subscriber);
     }
+}
+
+uint32_t tracking_lose_redirected(struct push *push)
+{
+    uint32_t count = 0;
+    for (struct list *at = push->subscribers.next; at != &push->subscribers; at = at->next) {
+        struct subscriber *subscriber = OWNER_OF(at, struct subscriber, of_push);
+        if (subscriber->counts[TOPIC_CLIENT] == 0 &&
+            topics_subscription(&push->topics, subscriber, TOPIC_CHANNEL,
+                                slice_from(invalidation_channel)) == NULL) {
+            continue;
+        }
+        if (tracking_is_on(subscriber) || subscriber->redirected > 0) {
+            tell_target(subscriber, /* keys= */ NULL, 0);
+        } else {
+            count += conn_drop(subscriber->conn);
+        }
+    }
+    return count;
 }
 
 static bool is_spared(const struct subscriber *subscriber, uint64_t writer)

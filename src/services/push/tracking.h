@@ -39,6 +39,9 @@ void tracking_script_reads(struct push *push, struct slice tracker, const struct
                            bool is_fetched);
 /* An event that another node has sent to this one. */
 void tracking_receive(struct push *push, const struct event *event);
+/* Another node has lost invalidations that it redirected to clients of this one.  Possible targets
+ * are disconnected, and counted.  Those that tracking on this node uses get a flush instead. */
+uint32_t tracking_lose_redirected(struct push *push);
 
 void tracking_changed(struct push *push, struct slice key);
 /* Tells what is told once per iteration: flushes, and the keys of each prefix together. */

@@ -73,7 +73,7 @@ TEST(whatever_one_byte_becomes_nothing_is_read_outside)
             CHECK(is_inside(event.text, copy, stream.size));
         }
     }
-    CHECK(malformed >= 256 - RELAY_LED); /* the types that there are not */
+    CHECK(malformed >= 256 - RELAY_STALE); /* the types that there are not */
     mem_free(copy);
     buffer_free(&stream);
 }
