@@ -246,10 +246,16 @@ bool asker_drops(const struct asker *asker, struct conn_wait wait)
 void asker_note_error(const struct asker *asker, const struct command *command, struct slice text)
 {
     static const char *const timeouts[] = { "NOQUORUM ", "UNKNOWN ", "TRYAGAIN " };
-    bool is_write = command != NULL && (command->flags & COMMAND_WRITE) != 0;
-    for (size_t i = 0; is_write && i < ARRAY_COUNT(timeouts); i++) {
+    uint32_t flags = command != NULL ? command->flags : 0;
+    for (size_t i = 0; i < ARRAY_COUNT(timeouts); i++) {
         size_t size = strlen(timeouts[i]);
-        if (text.size >= size && memcmp(text.data, timeouts[i], size) == 0) {
+        if (text.size < size || memcmp(text.data, timeouts[i], size) != 0) {
+            continue;
+        }
+        if ((flags & COMMAND_POPS) == 0 && asker_conn(asker) != NULL) {
+            conn_note_given_up(asker_conn(asker));
+        }
+        if ((flags & COMMAND_WRITE) != 0) {
             (void)asker_drops(asker, (struct conn_wait){ .stalled_ms = UINT64_MAX });
         }
     }

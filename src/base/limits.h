@@ -252,6 +252,13 @@ enum {
     REDELIVER_RENEW_MS = 1500,    /* between two renewals of a pop whose client is slow to read */
     REDELIVER_AFTER_MS = 5000,    /* without either, a leader takes it back */
     REDELIVER_UNACKED_MAX = 1 << 14, /* pops on their way to one client */
+    /* A stopping node serves on for so long at most, for each of two reasons (node/stop.h). */
+    STOP_JOBS_MS_MAX = 1500,
+    STOP_TRANSACTIONS_MS_MAX = 1000,
+    /* A planned change of Sentinel's master holds clients for so long (control/switchover.h). */
+    SWITCHOVER_MS_MAX = 1000,
+    /* After a longer standstill, clients that have closed are taken to have given up. */
+    STANDSTILL_MS = 1000,
     POISON_REQUESTS_MAX =
         1024, /* remembered (request/exec/forward/poison.h); the oldest make way */
     /* Clients that number their writes (storage/sessions/clients.h). */

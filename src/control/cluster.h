@@ -7,6 +7,7 @@
  *   member.c       what one iteration of the loop does for a member
  *   join           takes newcomers in, and asks for oneself
  *   coordinator    a few times a second: the list of members, leaders, moves, removals
+ *   switchover     a handover that Sentinel's clients follow
  *   gossip         who is there
  *   reports        how many members know of each other without being linked
  *   regrouping     groups are split and merged
@@ -34,6 +35,7 @@
 #include "control/regrouping.h"
 #include "control/role.h"
 #include "control/seek.h"
+#include "control/switchover.h"
 #include "control/upgrade.h"
 #include "meta/members.h"
 #include "meta/roster.h"
@@ -119,6 +121,7 @@ struct cluster {
     struct demand demand;
     struct forks forks;
     struct readiness readiness;
+    struct switchover switchover;
     uint64_t promised_until_ns; /* meta.promised_ms may fall to what the options say */
     uint64_t members_seen;      /* the epoch that peers and meta file know */
     bool is_catching_up;        /* it has joined, and has not been ready yet */

@@ -255,7 +255,7 @@ bool coordinator_on_peer_event(struct cluster *cluster, const struct peer_event 
                (event->kind == PEER_EVENT_FRAME &&
                 (wait_replicas_on_frame(cluster->acks, event) || removal_on_frame(cluster, event) ||
                  trouble_on_frame(cluster, event) || vitals_on_frame(cluster, event) ||
-                 demand_on_frame(cluster, event) ||
+                 demand_on_frame(cluster, event) || switchover_on_frame(cluster, event) ||
                  distances_on_frame(cluster->coordinator->distances, cluster, event) ||
                  budget_on_frame(&cluster->dispatch->evict->budget, event) ||
                  verify_on_frame(cluster->verify, event)));
@@ -413,12 +413,12 @@ bool coordinator_peer_is_close(const struct cluster *cluster, const struct repli
 
 static bool hand_over(struct cluster *cluster, struct replica *replica, uint64_t target)
 {
-    enum raft_result result = consensus_transfer(cluster->consensus, replica, target);
-    if (result == RAFT_OK) {
+    bool has_begun = switchover_transfer(cluster, replica, target);
+    if (has_begun) {
         replica->transfer_until_ms = cluster->consensus->now_ms + HANDOVER_AGAIN_MS;
         cluster->coordinator->handed_ms = cluster->consensus->now_ms;
     }
-    return result == RAFT_OK;
+    return has_begun;
 }
 
 /* A cluster-aware client looks for the new leaders when its first request is sent elsewhere, and
@@ -432,7 +432,8 @@ static bool is_last(const struct cluster *cluster, const struct replica *replica
                     consensus->now_ms < cluster->coordinator->handed_ms + LAST_MS;
     for (uint32_t i = 0; is_alone && i + 1 < consensus->count; i++) {
         const struct replica *other = consensus->replicas[i];
-        is_alone = other == replica || !replica_is_leader(other) || other->has_transfer;
+        is_alone = other == replica || !replica_is_leader(other) || other->has_transfer ||
+                   switchover_is_pending(cluster, other);
     }
     return is_alone;
 }
@@ -767,7 +768,7 @@ static bool handed_over(struct cluster *cluster, struct replica *replica)
         return true;
     }
     if (replica->transfer_until_ms == UINT64_MAX) {
-        return !raft_has_transfer(replica->raft);
+        return !raft_has_transfer(replica->raft) && !switchover_is_pending(cluster, replica);
     }
     uint64_t successor = successor_of(cluster, replica, /* wanted= */ 0, /* needs_disk= */ false);
     if (successor != 0 && !raft_has_transfer(replica->raft) &&

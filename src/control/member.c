@@ -216,6 +216,7 @@ static void step(struct cluster *cluster)
         gossip_step(cluster);
     }
     coordinator_step(cluster); /* writes a list of members that was received before the log does */
+    switchover_step(cluster);
     reports_step(cluster);
     quorum_loss_step(cluster);
     regrouping_step(cluster);
@@ -276,6 +277,7 @@ void member_send(struct cluster *cluster, uint64_t now_ns)
 void member_stand_in(void *context)
 {
     const struct cluster *cluster = context;
+    cluster->dispatch->front->standstill.is_excused = true;
     timing_say_busy(cluster->consensus, cluster->shard->now_sampled_ns,
                     cluster->shard->keyspace.cluster_version);
     poison_watch(cluster->dispatch);
@@ -299,6 +301,7 @@ static uint64_t next_deadline_ns(const struct cluster *cluster)
         min_u64(forward_deadline_ms(cluster->forward), asks_deadline_ms(cluster->asks));
     forward_ms = min_u64(forward_ms, coordinator_deadline_ms(cluster->coordinator));
     forward_ms = min_u64(forward_ms, regrouping_deadline_ms(cluster));
+    forward_ms = min_u64(forward_ms, switchover_deadline_ms(&cluster->switchover));
     forward_ms = min_u64(forward_ms, census_deadline_ms(cluster->census));
     forward_ms = min_u64(forward_ms, reports_deadline_ms(cluster));
     forward_ms = min_u64(forward_ms, local_reads_deadline_ms(&cluster->dispatch->local_reads));

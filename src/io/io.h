@@ -123,6 +123,8 @@ struct io_unacked {
     size_t lag_bytes; /* so many more may be of no use yet, unless all is sent and acknowledged */
     bool is_broken;   /* they never will be acknowledged */
     bool is_overdue;  /* the other side leaves repetitions or probes unanswered */
+    /* The other side has ended its stream, though input before that end may be unread. */
+    bool is_ended;
 };
 #define IO_UNACKED_ANY (SIZE_MAX / 4) /* as `bytes`: nothing can be said */
 struct io_unacked io_socket_unacked(struct io *io, struct io_socket *socket);

@@ -417,7 +417,7 @@ static int host_shutdown(struct host *host, enum host_shutdown how)
         if (started < 0 && started != -EALREADY) {
             return started;
         }
-        node->stop_waits_snapshot = true;
+        node->stop.waits_snapshot = true;
     }
     node_stop(node);
     return 0;
@@ -450,6 +450,7 @@ static void host_sleep(struct host *host, uint64_t ms)
     while (io_clock_ns(io) < until_ns) {
         /* As busy as a long command would be: that is what DEBUG SLEEP is for. */
     }
+    node_of(host)->front.standstill.is_excused = true;
 }
 
 static uint64_t host_unload(struct host *host)

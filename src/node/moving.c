@@ -169,7 +169,7 @@ static bool due_end(struct conn *conn)
 static void tell(const struct node *node, struct conn *conn, const char *endpoint)
 {
     struct buffer push = { 0 };
-    buffer_printf(&push, ">4\r\n$6\r\nMOVING\r\n:%llu\r\n", (unsigned long long)node->stop_wall_ms);
+    buffer_printf(&push, ">4\r\n$6\r\nMOVING\r\n:%llu\r\n", (unsigned long long)node->stop.wall_ms);
     if (endpoint[0] != '\0') {
         buffer_printf(&push, ":%d\r\n$%zu\r\n%s\r\n", ADDRESS_S, strlen(endpoint), endpoint);
     } else {

@@ -1,5 +1,6 @@
 /*
- * node.c — see node.h.  Order: the loop, housekeeping, stop.  How a node begins: node_start.c.
+ * node.c — see node.h.  Order: the loop, housekeeping, the end.  How a node begins: node_start.c.
+ * How it stops: stop.h.
  */
 #include "node/node.h"
 
@@ -11,7 +12,6 @@
 #include "changes/changes.h"
 #include "changes/restart.h"
 #include "chaos/faults.h"
-#include "control/coordinator.h"
 #include "control/gossip.h"
 #include "control/join.h"
 #include "control/rebalance.h"
@@ -22,7 +22,6 @@
 #include "network/http/http.h"
 #include "network/peer/peers.h"
 #include "node/monitor.h"
-#include "node/moving.h"
 #include "node/node_load.h"
 #include "node/node_tier.h"
 #include "node/node_tls.h"
@@ -50,11 +49,6 @@
 enum {
     NS_PER_MS = 1000000,
     NS_PER_S = 1000000000,
-    STOP_WAIT_MS = 10000,     /* a clean stop waits this long for clients to take their answers */
-    STOP_READERS_MS = 1000,   /* and this long for those that have not written */
-    STOP_LOOK_MS = 10,        /* between two looks at them */
-    STOP_QUIET_MS = 300,      /* a member stays until it has seen no write for so long ... */
-    STOP_VOTING_MS = 2000,    /* ... or for so long in all */
     LINGER_MAX = 8,           /* iterations that the log's write waits for more */
     LINGER_BYTES = 256 << 10, /* so much is worth a write at once */
     EVENTS_MAX = 1024,        /* taken in one iteration, so that the disk is served in between */
@@ -69,8 +63,6 @@ static bool may_expire(const struct node *node);
 static bool may_snapshot(const struct node *node);
 static bool may_evict(const struct node *node);
 static void housekeeping(struct node *node, uint64_t now_ns);
-static void move_clients(struct node *node);
-static bool stop_is_complete(struct node *node);
 
 /* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
 
@@ -126,10 +118,24 @@ static void follow_members(struct node *node)
 static void send_to_clients(struct node *node)
 {
     admin_answer_waiting(&node->dispatch);
+    sentinel_step(node);
     push_flush(node->dispatch.push);
     host_notify_report(node);
-    move_clients(node);
+    if (UNLIKELY(node->cluster.is_stopping)) {
+        stop_step(node);
+    }
     server_flush(node->server);
+}
+
+static void await_events(struct node *node, bool is_lingering)
+{
+    if (is_lingering) {
+        io_yield(node->io);
+        return;
+    }
+    uint64_t deadline_ns = next_deadline_ns(node);
+    standstill_allow(&node->front.standstill, deadline_ns);
+    io_wait(node->io, deadline_ns);
 }
 
 int node_run_once(struct node *node)
@@ -142,6 +148,7 @@ int node_run_once(struct node *node)
         return node_load_run_once(node);
     }
     shard_tick(shard);
+    standstill_look(&node->dispatch, shard->now_sampled_ns);
     users_file_step(node);
     uint32_t events = handle_events(node);
     shard_apply_durable(shard);
@@ -156,11 +163,12 @@ int node_run_once(struct node *node)
         front_read(&node->dispatch, conn);
     }
     uint64_t now_ns = io_clock_ns(node->io);
+    standstill_look(&node->dispatch, now_ns);
     if (now_ns >= node->next_tick_ns) {
         housekeeping(node, now_ns);
     }
     expire(node);
-    changes_step(node->dispatch.changes, node->cluster.is_stopping && !node->is_moving_clients);
+    changes_step(node->dispatch.changes, node->stop.stage == STOP_ANSWERING);
     relief_step(&node->relief);
     defrag_step(&node->defrag);
     evict(node, now_ns);
@@ -196,11 +204,7 @@ int node_run_once(struct node *node)
         gossip_leave(&node->cluster);
         return 0;
     }
-    if (is_lingering) {
-        io_yield(node->io);
-    } else {
-        io_wait(node->io, next_deadline_ns(node));
-    }
+    await_events(node, is_lingering);
     return 1;
 }
 
@@ -279,7 +283,7 @@ static uint64_t next_deadline_ns(const struct node *node)
     }
     uint64_t deadline_ns = min_u64(node->next_tick_ns, aof_deadline_ns(node->shard.aof));
     deadline_ns = min_u64(deadline_ns, member_deadline_ns(&node->cluster));
-    deadline_ns = min_u64(deadline_ns, node->stop_look_ns != 0 ? node->stop_look_ns : UINT64_MAX);
+    deadline_ns = min_u64(deadline_ns, node->stop.look_ns != 0 ? node->stop.look_ns : UINT64_MAX);
     deadline_ns = min_u64(deadline_ns, defrag_deadline_ns(&node->defrag));
     deadline_ns = min_u64(deadline_ns, scrub_deadline_ns(&node->scrub));
     if (may_evict(node)) {
@@ -614,48 +618,7 @@ void node_tell_readiness(struct node *node)
     node_tell(node, state);
 }
 
-/* ── stop ────────────────────────────────────────────────────────────────────────────────────── */
-
-static void stop_requests(struct node *node)
-{
-    node->is_moving_clients = false;
-    node->stop_began_ns = io_clock_ns(node->io);
-    if (node->server != NULL) { /* none yet while joining */
-        server_stop_accepting(node->server);
-    }
-    block_stop(node->dispatch.block);
-}
-
-static void move_clients(struct node *node)
-{
-    if (UNLIKELY(node->is_moving_clients) &&
-        !moving_step(node, (io_clock_ns(node->io) - node->stop_began_ns) / NS_PER_MS)) {
-        stop_requests(node);
-    }
-}
-
-void node_stop(struct node *node)
-{
-    if (node->cluster.is_stopping) {
-        return;
-    }
-    node->cluster.is_stopping = true;
-    if (node->is_serving && node->loading == NULL && node->cluster.members.count > 1) {
-        coordinator_announce_stop(&node->cluster);
-        node->is_moving_clients = moving_is_wanted(node);
-    }
-    if (node->is_moving_clients) {
-        node->stop_began_ns = io_clock_ns(node->io);
-        node->stop_wall_ms = io_wall_ms(node->io);
-        server_close_listeners(node->server);
-    } else {
-        stop_requests(node);
-    }
-    log_event(node->log, LOG_INFO, "stopping");
-    if (node->meet_seed[0] == '\0') { /* else the process goes on, as one that joins */
-        node_tell(node, "STOPPING=1\nSTATUS=stopping");
-    }
-}
+/* ── the end ─────────────────────────────────────────────────────────────────────────────────── */
 
 bool node_name_crash(struct node *node)
 {
@@ -664,59 +627,6 @@ bool node_name_crash(struct node *node)
     }
     io_standby_take_back(&node->shard.standby);
     return poison_name_current(&node->dispatch);
-}
-
-/* All members may be stopping.  Then the others need this one's disk for what they have begun, of
- * which it may not have heard yet. */
-static bool may_be_needed(struct node *node, uint64_t waited_ms)
-{
-    const struct consensus *consensus = node->shard.consensus;
-    if (node->cluster.members.count < 2 || node->cluster.has_left || waited_ms >= STOP_VOTING_MS) {
-        return false;
-    }
-    uint64_t logged = 0;
-    bool has_uncommitted = false;
-    for (uint32_t i = 0; i < consensus->count; i++) {
-        const struct replica *replica = consensus->replicas[i];
-        logged += replica->window_last;
-        has_uncommitted |= replica->leader != 0 && replica->commit_index < replica->window_last;
-    }
-    if (has_uncommitted || logged != node->stop_logged || redeliver_has_records(&node->dispatch)) {
-        node->stop_logged = logged;
-        node->stop_busy_ms = waited_ms;
-    }
-    return waited_ms < node->stop_busy_ms + STOP_QUIET_MS + consensus->timing.slack_ms;
-}
-
-/* Connections are closed only after leadership is handed over: Sentinel's clients hear of that. */
-static bool stop_is_complete(struct node *node)
-{
-    if (node->stop_waits_snapshot && node->snapshots.is_running) {
-        return false;
-    }
-    uint64_t now_ns = io_clock_ns(node->io);
-    uint64_t waited_ms = (now_ns - node->stop_began_ns) / NS_PER_MS;
-    bool is_free = node->cluster.role->may_stop(&node->cluster);
-    if (node->is_moving_clients) {
-        return false;
-    }
-    if ((is_free || node->stop_look_ns != 0) && now_ns >= node->stop_look_ns) {
-        node->stop_look_ns = now_ns + (uint64_t)STOP_LOOK_MS * NS_PER_MS;
-        server_close_all(node->server);
-        server_flush(node->server);
-    }
-    if (waited_ms < STOP_WAIT_MS) {
-        return !may_be_needed(node, waited_ms) && is_free && !server_has_gaps(node->server) &&
-               !block_has_waiters(node->dispatch.block) && redeliver_may_stop(&node->dispatch) &&
-               changes_may_stop(node->dispatch.changes) &&
-               (waited_ms < STOP_READERS_MS ? server_stats(node->server)->clients
-                                            : server_unanswered_writers(node->server)) == 0;
-    }
-    uint32_t writers = server_unanswered_writers(node->server);
-    if (writers > 0) {
-        log_event(node->log, LOG_WARN, "stop_unanswered", LOG_U64("clients", writers));
-    }
-    return true;
 }
 
 /* Waits until no operation of the snapshot writer, of relief, of the scrub, of a copy or of the

@@ -20,6 +20,7 @@
 #include "control/cluster.h"
 #include "node/container.h"
 #include "node/sentinel.h"
+#include "node/stop.h"
 #include "node/users_file.h"
 #include "partition/memory/defrag.h"
 #include "partition/memory/evict.h"
@@ -97,12 +98,7 @@ struct node {
     struct clock_steps steps; /* of the wall clock, as last logged */
     bool is_joining;          /* no member yet: nothing but `join` runs */
     bool rejoins;             /* it was found to be no member any more, and shall ask anew */
-    bool is_moving_clients;   /* moving.h */
-    bool stop_waits_snapshot; /* SHUTDOWN SAVE */
-    uint64_t stop_look_ns;    /* when connections are next closed for the stop; 0: not yet */
-    uint64_t stop_began_ns;   /* begins anew when clients have moved */
-    uint64_t stop_wall_ms;
-    uint64_t stop_logged, stop_busy_ms; /* the sum of its last indexes; when it last saw a write */
+    struct stop stop;
     uint64_t next_tick_ns;
     uint64_t started_ms;
     uint64_t memory_used, memory_peak;
@@ -125,8 +121,7 @@ MUST_USE int node_start(struct node *node, struct config *config, struct io *io,
  * complete. < 0: the process must end: the disk failed (the log says what), or `error` says why it
  * cannot begin to serve. */
 MUST_USE int node_run_once(struct node *node);
-/* Begins a clean stop: no new connections, and no new requests once clients have moved (moving.h);
- * what is under way is finished. */
+/* Begins a clean stop (stop.h). */
 void node_stop(struct node *node);
 /* Frees everything; after a clean stop marks the data directory clean. */
 void node_deinit(struct node *node);

@@ -102,3 +102,12 @@ void sentinel_tick(struct node *node)
         replicas_follow(node, leader);
     }
 }
+
+void sentinel_step(struct node *node)
+{
+    uint64_t leader = consensus_replica(node->cluster.consensus, 0)->leader;
+    if (UNLIKELY(leader != node->sentinel.leader)) {
+        node->sentinel.leader = leader;
+        sentinel_tick(node);
+    }
+}

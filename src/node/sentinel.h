@@ -20,6 +20,8 @@ struct sentinel_address {
 
 /* What subscribers have last been told. */
 struct sentinel {
+    /* This node led the first partition in the last iteration; 0: none did. */
+    uint64_t leader;
     struct sentinel_address master; /* ports 0: none yet */
     struct {
         uint64_t number;
@@ -28,3 +30,6 @@ struct sentinel {
 };
 
 void sentinel_tick(struct node *node);
+/* Once per iteration.  A new master is announced at once, since the old one holds its clients only
+ * briefly (control/switchover.h). */
+void sentinel_step(struct node *node);

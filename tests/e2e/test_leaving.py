@@ -1,11 +1,16 @@
 #!/usr/bin/python3
 """One side goes away: a node that stops answers all that it has done, and the pipeline of a client
-that closes is carried out.  tests/sim/leaving_test.c has what is dropped."""
+that closes is carried out.  tests/sim/leaving_test.c and parting_test.c have what is dropped."""
 
 import concurrent.futures
 import contextlib
+import os
+import select
+import signal
 import socket
 import struct
+import subprocess
+import time
 
 import cluster
 import harness
@@ -88,6 +93,25 @@ class Stop(harness.TestCase):
                 self.assertEqual(replies.read(len(wanted)), wanted)
             self.assertEqual(server.process.wait(harness.WAIT_S), 0)
 
+    @harness.needs("node")
+    def test_ioredis_loses_no_watched_update(self):
+        nodes = self.enterContext(cluster.Cluster(3, is_sharded=False))
+        program = self.enterContext(subprocess.Popen(
+            ["node", os.path.join(harness.ROOT, "tests", "e2e", "clients", "node_watch.mjs"),
+             os.path.join(harness.ROOT, "build", "node"),
+             *[str(node.port) for node in nodes.nodes * 3]],
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
+        self.addCleanup(program.kill)
+        for node in nodes.nodes:
+            print("go on", file=program.stdin, flush=True)
+            self.assertTrue(select.select([program.stdout], [], [], harness.WAIT_S)[0])
+            self.assertEqual(program.stdout.readline(), "go on\n")
+            node.await_dispensable()
+            self.assertEqual(node.stop(), 0)
+            node.start()
+        updates = program.communicate(timeout=harness.WAIT_S)[0].strip()
+        self.assertEqual(nodes.nodes[0].command("GET", "counter"), updates)
+
     def test_shutdown_comes_after_the_replies_before_it(self):
         with harness.Server() as server, wire.Client(server.port) as client:
             client.send(b"RPUSH q job\r\nLPOP q\r\nSLOWLOG RESET\r\nSHUTDOWN\r\n")
@@ -96,6 +120,26 @@ class Stop(harness.TestCase):
 
 
 class Close(harness.TestCase):
+    def test_a_standstill_drops_an_abandoned_write_and_a_long_command_does_not(self):
+        spin = ("redis.log(redis.LOG_WARNING, 'spinning') "
+                "local began = os.clock() while os.clock() < began + 1.5 do end")
+        with cluster.Cluster(3, is_sharded=False) as nodes:
+            node = nodes.leader_of("n")
+            with wire.Client(node.port) as admin, wire.Client(node.port) as client:
+                self.assertEqual(client.call("INCR", "n"), 1)
+                admin.send(wire.encode("EVAL", spin, 0))
+                harness.await_true("it runs", lambda: "spinning" in node.log())
+                client.send(wire.encode("INCR", "n"))
+            harness.await_true("it is carried out", lambda: node.command("GET", "n") == "2")
+            with wire.Client(node.port) as client:
+                self.assertEqual(client.call("INCR", "n"), 3)
+                node.signal(signal.SIGSTOP)
+                time.sleep(1.5)     # the length of the standstill
+                client.send(wire.encode("INCR", "n"))
+            node.signal(signal.SIGCONT)
+            harness.await_true("it is dropped", lambda: "event=input_dropped" in node.log())
+            self.assertEqual(cluster.ask_until_node(node, "GET", "n"), "3")
+
     def test_a_pipeline_that_has_arrived_is_carried_out(self):
         pipeline = b"PING\r\nLRANGE long 0 -1\r\n" + b"MULTI\r\nINCR n\r\nEXEC\r\nROLE\r\n" * 100
         with harness.Server() as server, wire.Client(server.port) as admin:

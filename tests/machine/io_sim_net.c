@@ -760,6 +760,7 @@ struct io_unacked sim_socket_unacked(struct io *io, struct io_socket *socket)
     return (struct io_unacked){
         .bytes = socket->unarrived,
         .is_broken = socket->error != 0,
+        .is_ended = socket->fin_received,
         .is_overdue = socket->unarrived > 0 && !link_is_open(socket->conn, socket->side),
     };
 }

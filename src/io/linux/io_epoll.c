@@ -846,15 +846,17 @@ static int epoll_socket_descriptor(struct io *io, struct io_socket *socket)
 static struct io_unacked epoll_socket_unacked(struct io *io, struct io_socket *socket)
 {
     int bytes = 0;
-    struct pollfd state = { .fd = socket->fd }; /* a reset leaves the count as it was */
+    struct pollfd state = { .fd = socket->fd, .events = POLLRDHUP };
     struct tcp_info info = { .tcpi_retransmits = 0 };
     socklen_t size = sizeof(info);
     (void)io;
     if (ioctl(socket->fd, TIOCOUTQ, &bytes) == 0 && bytes > 0) {
         (void)getsockopt(socket->fd, IPPROTO_TCP, TCP_INFO, &info, &size);
     }
+    (void)poll(&state, 1, 0); /* a reset leaves the count as it was */
     return (struct io_unacked){ .bytes = bytes > 0 ? (size_t)bytes : 0,
-                                .is_broken = poll(&state, 1, 0) > 0,
+                                .is_broken = (state.revents & ~POLLRDHUP) != 0,
+                                .is_ended = (state.revents & POLLRDHUP) != 0,
                                 .is_overdue = info.tcpi_retransmits > 0 || info.tcpi_probes > 1 };
 }
 

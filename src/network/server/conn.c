@@ -244,6 +244,8 @@ void conn_steer(struct conn *conn)
 
 void conn_set_waiter(struct conn *conn, struct conn_waiter *waiter)
 {
+    conn->server->waiters += waiter != NULL;
+    conn->server->waiters -= conn->info.waiter != NULL;
     conn->info.waiter = waiter;
     conn->info.is_blocked = false;
     conn_count(conn);
@@ -411,6 +413,10 @@ bool conn_receive(struct conn *conn, struct slice data)
         return false;
     }
     conn->info.active_ms = server->now_ms;
+    if (UNLIKELY(conn->info.usage == CONN_USAGE_BEGUN) &&
+        !conn_awaits(conn, conn->info.first_data_tickets)) {
+        conn->info.usage = CONN_USAGE_ANSWERED;
+    }
     if (UNLIKELY(has_listening_gap(conn))) {
         conn->gaps->hear(conn->gaps, data);
         return false;

@@ -210,6 +210,8 @@ struct server {
     bool has_resting; /* a connection may be */
     uint16_t first_port;
     bool is_held, is_stopping;
+    /* All connections together are owed so many answers, and so many have a blocking command. */
+    uint64_t owed, waiters;
     struct io_socket *listeners[SERVER_LISTENERS_MAX];
     uint32_t listeners_count;
     uint16_t ports[PORT_KINDS]; /* 0: it has no such listener */

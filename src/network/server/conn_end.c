@@ -9,6 +9,10 @@
  */
 #include "network/server/conn.h"
 
+#include "base/assert.h"
+#include "base/mutant.h"
+#include "io/log.h"
+
 #include <errno.h>
 
 /* A closed connection looks like one whose client has only ended its input, and reads on.  After a
@@ -18,8 +22,38 @@ enum { LINGER_MS = 500 };
 
 /* ── the client leaves ───────────────────────────────────────────────────────────────────────── */
 
+bool conn_expects_replies(const struct conn *conn)
+{
+    const struct conn_info *info = &conn->info;
+    /* The rest of the first pipeline was sent before any answer. */
+    bool is_answered =
+        info->usage == CONN_USAGE_ANSWERED || (info->usage == CONN_USAGE_BEGUN && info->owed == 0 &&
+                                               !conn->is_in_pass && !conn_has_input(conn));
+    return (is_answered && info->reply_mode == CONN_REPLY_ON) || MUTANT(MUT_EVERY_CLOSE_ABANDONS);
+}
+
+void conn_judge_close(struct conn *conn, enum conn_close meaning)
+{
+    ASSERT(conn->socket != NULL && meaning != CONN_CLOSE_UNSEEN);
+    if (conn->info.close != CONN_CLOSE_UNSEEN) {
+        return;
+    }
+    struct io_unacked state = io_socket_unacked(conn->server->io, conn->socket);
+    if (conn_is_gone(conn) || state.is_ended || state.is_broken) {
+        conn->info.close = (uint8_t)(conn_expects_replies(conn) ? meaning : CONN_CLOSE_ORDINARY);
+    }
+}
+
+void conn_note_given_up(struct conn *conn)
+{
+    conn->server->stats.given_up++;
+}
+
 void conn_end(struct conn *conn)
 {
+    if (conn->info.owed > 0 && conn->info.waiter == NULL && conn_expects_replies(conn)) {
+        conn_note_given_up(conn);
+    }
     conn->is_ended = true;
     conn_tell_waiter(conn);
     bool may_be_json = conn->is_json || conn->info.protocol == PROTOCOL_UNKNOWN;
@@ -56,16 +90,31 @@ bool conn_has_left(const struct conn *conn, uint64_t waited_ms)
            (conn->is_ended && waited_ms >= GIVEN_UP_MS);
 }
 
+static void note_dropped(struct conn *conn, bool is_pop)
+{
+    struct server *server = conn->server;
+    server->stats.given_up += !is_pop;
+    if (conn->dropped_from == UINT64_MAX) {
+        server->stats.input_dropped++;
+        log_event(server->options.log, LOG_INFO, "input_dropped", LOG_SELDOM,
+                  LOG_U64("id", conn->info.id), LOG_STR("address", conn->info.address),
+                  LOG_U64("so_far", server->stats.input_dropped));
+    }
+}
+
 bool conn_drops(struct conn *conn, uint64_t ticket, struct conn_wait wait)
 {
-    if (LIKELY(!conn_is_gone(conn))) {
+    bool is_abandoned = conn->info.close == CONN_CLOSE_ABANDONS && conn_expects_replies(conn);
+    if (LIKELY(!conn_is_gone(conn) && !is_abandoned)) {
         return false;
     }
     if (conn->socket == NULL || ticket >= conn->dropped_from) {
         return true;
     }
-    bool drops = wait.stalled_ms >= GIVEN_UP_MS || (wait.is_pop && conn_has_left(conn, wait.ms));
+    bool drops = is_abandoned || wait.stalled_ms >= GIVEN_UP_MS ||
+                 (wait.is_pop && conn_has_left(conn, wait.ms));
     if (drops) {
+        note_dropped(conn, wait.is_pop);
         conn->dropped_from = ticket;
         conn_close_after_reply(conn);
     }

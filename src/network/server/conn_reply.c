@@ -237,6 +237,7 @@ uint64_t conn_defer(struct conn *conn, struct slice id)
         }
     }
     conn->info.owed += 1;
+    conn->server->owed += 1;
     return ticket;
 }
 
@@ -319,6 +320,7 @@ void conn_deferred_end(struct conn *conn, uint64_t ticket)
     }
     slot->is_answered = true;
     conn->info.owed -= 1;
+    conn->server->owed -= 1;
     conn->owed_bytes -= slot->request_bytes;
     if (ticket == conn->slots_head) {
         slots_advance(conn);
@@ -376,6 +378,11 @@ static bool list_has_writes(const struct conn_list *list)
         }
     }
     return false;
+}
+
+bool server_owes_answers(const struct server *server)
+{
+    return server->owed > server->waiters;
 }
 
 bool server_has_writes(const struct server *server)

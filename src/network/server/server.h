@@ -73,6 +73,10 @@ struct server_stats {
     uint64_t accept_errors; /* no descriptors, no memory */
     uint64_t output_closed; /* closed for exceeding the output limit */
     uint64_t evicted;       /* closed for being the largest when all together held too much */
+    /* So many connections have had requests dropped (conn_drops). */
+    uint64_t input_dropped;
+    /* So often a request that is no pop has timed out, or its client has stopped waiting. */
+    uint64_t given_up;
     uint32_t clients, paused;
     uint64_t input_buffer_bytes, output_buffer_bytes;
     uint64_t waiting_bytes; /* charged for deferred requests, also of closed connections */
@@ -223,6 +227,14 @@ bool conn_is_gone(const struct conn *conn);
 /* True when a reply that comes after so long would reach nobody.  A client that has only ended its
  * input may still read, but is not trusted to do so for long. */
 bool conn_has_left(const struct conn *conn, uint64_t waited_ms);
+/* What it means that a client has closed its connection. */
+enum conn_close {
+    CONN_CLOSE_UNSEEN,
+    /* What it has sent is still carried out. */
+    CONN_CLOSE_ORDINARY,
+    /* It has given up its unanswered requests, and may have repeated them elsewhere. */
+    CONN_CLOSE_ABANDONS,
+};
 /* A request that has not begun, and how long it has waited. */
 struct conn_wait {
     bool is_pop;
@@ -230,9 +242,19 @@ struct conn_wait {
     uint64_t stalled_ms; /* for the end of a pause, or for a leader */
 };
 /* Decides whether it is dropped, because its client is gone: a pop, whose job would be lost; what
- * has stalled, since the client may have repeated it elsewhere and gone on; and everything behind a
- * dropped request.  The caller still answers it. */
+ * has stalled or was abandoned, since the client may have repeated it elsewhere and gone on; and
+ * everything behind a dropped request.  The caller still answers it. */
 bool conn_drops(struct conn *conn, uint64_t ticket, struct conn_wait wait);
+/* The client has had a data command answered, and has replies on.  Such a client does not close on
+ * purpose with requests unanswered. */
+bool conn_expects_replies(const struct conn *conn);
+/* Asks the kernel whether the client has closed, which may be hidden behind unread input.  A close
+ * that is new gets this meaning, if the client expects replies. */
+void conn_judge_close(struct conn *conn, enum conn_close meaning);
+/* Counts in server_stats.given_up. */
+void conn_note_given_up(struct conn *conn);
+/* Whether any answer is owed that is not a blocking command's. */
+bool server_owes_answers(const struct server *server);
 /* Where a request of more than VALUE_BYTES_MAX lies that was taken in this pass.  Borrowed. */
 struct spool *conn_spool(struct conn *conn);
 /* True when every answer before this deferred one has been given. */
@@ -292,6 +314,14 @@ struct conn_waiter {
 };
 
 enum conn_reply_mode { CONN_REPLY_ON, CONN_REPLY_OFF, CONN_REPLY_SKIP_NEXT, CONN_REPLY_SKIP };
+
+/* How far a client has got with data commands. */
+enum conn_usage {
+    CONN_USAGE_NONE,
+    CONN_USAGE_BEGUN,
+    /* More input has arrived after its first one was answered. */
+    CONN_USAGE_ANSWERED,
+};
 
 /* request/remote/regroup.c */
 enum conn_parking { CONN_PARKS_NOTHING, CONN_PARKS, CONN_UNPARKS, CONN_HANDS_OVER };
@@ -380,6 +410,11 @@ struct conn_info {
     bool is_reset;      /* by its client, whom no reply reaches any more */
     bool is_subscribed; /* it is never idle */
     bool has_channels;  /* it is in the class pubsub of client-output-buffer-limit */
+    /* This is an enum conn_close. */
+    uint8_t close;
+    /* This is an enum conn_usage.  With CONN_USAGE_BEGUN the front notes conn_tickets. */
+    uint8_t usage;
+    uint64_t first_data_tickets;
 
     /* Kept for the layers above. */
     bool is_blocked, has_slept; /* now; in its last blocking command (request/exec/block/block.h) */

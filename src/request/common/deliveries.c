@@ -18,7 +18,8 @@ enum { GRACE_LOOKS = REDELIVER_GRACE_MS / REDELIVER_SETTLE_MS };
 struct deliveries {
     struct list all;
     uint64_t process, numbers;
-    struct buffer arrived[GRACE_LOOKS + 1]; /* keys of records, by the looks since they arrived */
+    /* The index is the number of looks since they arrived. */
+    struct arrivals arrived[GRACE_LOOKS + 1];
     size_t arrived_bytes;
 };
 
@@ -137,7 +138,7 @@ static void on_end(struct receipt *receipt, bool has_arrived)
     struct delivery *delivery = OWNER_OF(receipt, struct delivery, receipt);
     if (has_arrived) {
         size_t size = (size_t)delivery->count * UNSETTLED_KEY_BYTES;
-        buffer_append(&delivery->deliveries->arrived[0], delivery->names, size);
+        buffer_append(&delivery->deliveries->arrived[0].names, delivery->names, size);
         delivery->deliveries->arrived_bytes += size;
     }
     list_remove(&delivery->in_all);
@@ -153,12 +154,19 @@ void delivery_cancel(struct delivery *delivery)
 
 /* ── beginning ───────────────────────────────────────────────────────────────────────────────── */
 
+static struct arrivals arrivals_begin(const struct dispatch *dispatch)
+{
+    return (struct arrivals){ .since_ms = dispatch->shard->timer_ms,
+                              .given_up = server_stats(dispatch->server)->given_up };
+}
+
 static struct deliveries *deliveries_of(struct dispatch *dispatch)
 {
     if (UNLIKELY(dispatch->deliveries == NULL)) {
         dispatch->deliveries = mem_zalloc(sizeof(*dispatch->deliveries));
         dispatch->deliveries->process = prng_next(&dispatch->shard->prng);
         list_init(&dispatch->deliveries->all);
+        dispatch->deliveries->arrived[0] = arrivals_begin(dispatch);
     }
     return dispatch->deliveries;
 }
@@ -208,19 +216,20 @@ struct delivery *delivery_begin(struct dispatch *dispatch, struct request *pop, 
 
 /* ── all together ────────────────────────────────────────────────────────────────────────────── */
 
-void deliveries_take_arrived(struct dispatch *dispatch, struct buffer *out)
+struct arrivals deliveries_take_arrived(struct dispatch *dispatch)
 {
     struct deliveries *all = dispatch->deliveries;
     if (all == NULL) {
-        return;
+        return (struct arrivals){ 0 };
     }
     server_collect_receipts(dispatch->server);
-    struct buffer *oldest = &all->arrived[MUTANT(MUT_SETTLED_AT_ONCE) ? 0 : GRACE_LOOKS];
-    buffer_append_slice(out, buffer_slice(oldest));
-    all->arrived_bytes -= oldest->size;
-    buffer_free(oldest);
-    memmove(all->arrived + 1, all->arrived, GRACE_LOOKS * sizeof(*oldest));
-    all->arrived[0] = (struct buffer){ 0 };
+    size_t looks = MUTANT(MUT_SETTLED_AT_ONCE) ? 0 : GRACE_LOOKS;
+    struct arrivals oldest = all->arrived[looks];
+    ASSERT(oldest.names.size <= all->arrived_bytes);
+    all->arrived_bytes -= oldest.names.size;
+    memmove(all->arrived + 1, all->arrived, looks * sizeof(oldest));
+    all->arrived[0] = arrivals_begin(dispatch);
+    return oldest;
 }
 
 void deliveries_take_held(struct dispatch *dispatch, struct buffer *out)
@@ -245,6 +254,12 @@ bool deliveries_are_open(const struct dispatch *dispatch)
            (dispatch->deliveries->arrived_bytes > 0 || server_awaits_receipts(dispatch->server));
 }
 
+bool deliveries_are_under_way(const struct dispatch *dispatch)
+{
+    const struct deliveries *all = dispatch->deliveries;
+    return all != NULL && (all->arrived_bytes > 0 || !list_is_empty(&all->all));
+}
+
 void deliveries_free(struct dispatch *dispatch)
 {
     struct deliveries *all = dispatch->deliveries;
@@ -256,7 +271,7 @@ void deliveries_free(struct dispatch *dispatch)
         delivery_cancel(OWNER_OF(at, struct delivery, in_all));
     }
     for (size_t i = 0; i < ARRAY_COUNT(all->arrived); i++) {
-        buffer_free(&all->arrived[i]);
+        buffer_free(&all->arrived[i].names);
     }
     mem_free(all);
     dispatch->deliveries = NULL;

@@ -12,7 +12,9 @@
  *                      ── REDELIVER 1 r SETTLE ──>     deletes r
  *
  * That moment is for libraries such as Celery and RQ, which tell the server that they have the job
- * before they run it, and drop the job if that fails.
+ * before they run it, and drop the job if that fails.  They use other connections for that claim,
+ * so no request can be recognised as one.  Instead a pop is left unsettled if the node was out of
+ * touch with the key's leader right after it, and any request was given up meanwhile.
  *
  * One rule covers every failure: a leader returns a record that nobody has settled or renewed for
  * REDELIVER_AFTER_MS.  So a node that crashes, or loses its client or the pop's answer, does
@@ -41,11 +43,21 @@ void delivery_answer(struct delivery *delivery, struct slice resp);
 /* The pop has not run, or has taken nothing.  NULL is allowed. */
 void delivery_cancel(struct delivery *delivery);
 
-/* Every REDELIVER_SETTLE_MS.  They append keys of records, UNSETTLED_KEY_BYTES each: those that are
- * due to be settled, and to be renewed. */
-void deliveries_take_arrived(struct dispatch *dispatch, struct buffer *out);
+/* The pops whose replies have arrived between two looks. */
+struct arrivals {
+    /* The keys of their records, UNSETTLED_KEY_BYTES each.  Owned. */
+    struct buffer names;
+    /* The shard's timer_ms and server_stats.given_up at the first of the two looks. */
+    uint64_t since_ms, given_up;
+};
+
+/* Every REDELIVER_SETTLE_MS.  The first returns the pops whose grace period is over.  The second
+ * appends the keys of the records that are due to be renewed. */
+struct arrivals deliveries_take_arrived(struct dispatch *dispatch);
 void deliveries_take_held(struct dispatch *dispatch, struct buffer *out);
 /* Whether either of them may find something. */
 bool deliveries_are_open(const struct dispatch *dispatch);
+/* That, or a pop is unanswered: some worker may be about to claim a job. */
+bool deliveries_are_under_way(const struct dispatch *dispatch);
 /* Before the connections go, and when no answer can come any more. */
 void deliveries_free(struct dispatch *dispatch);

@@ -89,7 +89,9 @@ struct redelivery {
     struct redeliver_errand *errands; /* owned list */
     uint64_t settle_ms, sweep_ms;     /* when the next ones are due */
     bool has_records;                 /* the last sweep met some */
-    uint64_t returned, dropped;       /* statistics: elements, and records */
+    /* A probe has been answered, and its SETTLE need not wait for the next look. */
+    bool has_probed;
+    uint64_t returned, dropped; /* statistics: elements, and records */
     uint64_t returned_logged;
 };
 

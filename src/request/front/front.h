@@ -15,6 +15,7 @@
 #include "request/front/rates.h"
 #include "request/front/script_uses.h"
 #include "request/front/spanning.h"
+#include "request/front/standstill.h"
 
 /* A script runs long on another node (control/busy_script.h). */
 struct busy_elsewhere {
@@ -28,6 +29,9 @@ struct busy_elsewhere {
 struct front {
     bool is_loading; /* the data is not there yet, so only commands that need none run */
     struct busy_elsewhere busy;
+    /* These kinds of requests wait: a set of enum bar (barring.h). */
+    uint32_t bars;
+    struct standstill standstill;
     struct spanning spanning;
     struct rates rates;    /* owned */
     struct arena names;    /* scratch: the keys of a batch with their database */

@@ -17,6 +17,7 @@
 #include "io/io.h"
 #include "network/server/transaction.h"
 #include "request/exec/block/block.h"
+#include "request/front/barring.h"
 #include "request/front/order.h"
 #include "services/admin/roles.h"
 #include "services/transaction/once.h"
@@ -193,10 +194,37 @@ static void meter_batch(struct dispatch *dispatch, const struct request *batch, 
 static uint64_t batch_begin(struct dispatch *dispatch, const struct request *batch, uint32_t count)
 {
     uint64_t start_ns = io_clock_ns(dispatch->io);
+    if (UNLIKELY(start_ns > dispatch->front->standstill.after_ns)) {
+        standstill_look(dispatch, start_ns);
+    }
     /* A lease is looked up at a time after the request arrived. */
     consensus_set_clock(dispatch->shard->consensus, start_ns);
     fetch_keys(dispatch, batch, count);
     return start_ns;
+}
+
+static bool has_flag(const struct request *request, uint32_t flags)
+{
+    return request->command != NULL && (request->command->flags & flags) != 0;
+}
+
+/* The gate for a client that has closed its connection, or is about to lose it. */
+COLD static enum order_verdict decide_parting(struct dispatch *dispatch,
+                                              const struct request *request)
+{
+    struct conn *conn = request->conn;
+    if (conn_info(conn)->close == CONN_CLOSE_ABANDONS) {
+        struct conn_wait wait = { .is_pop = has_flag(request, COMMAND_POPS) };
+        if (has_flag(request, COMMAND_WRITE) && conn_drops(conn, conn_tickets(conn), wait)) {
+            return ORDER_DROP;
+        }
+        if (has_flag(request, COMMAND_READ)) {
+            conn_note_given_up(conn);
+        }
+    }
+    bool waits = (conn_info(conn)->moving >= CONN_MOVING_DUE && moved_holds(request)) ||
+                 barring_holds(dispatch, request);
+    return waits ? ORDER_WAIT : order_decide(dispatch, request);
 }
 
 /* Runs requests of one connection, and returns how many it has not given back. */
@@ -211,13 +239,11 @@ static uint32_t batch_run(struct dispatch *dispatch, struct request *batch, uint
         return 0;
     }
     uint32_t traced = trace_pick(tracer, &tracer->clients, count);
+    struct conn_info *info = conn_info(conn);
+    bool is_parting = (dispatch->front->bars | info->close) != 0 || info->moving >= CONN_MOVING_DUE;
     for (uint32_t i = 0; i < count; i++) {
-        if (UNLIKELY(conn_info(conn)->moving >= CONN_MOVING_DUE) && moved_holds(&batch[i])) {
-            conn_untake(conn, count - i);
-            count = i;
-            break;
-        }
-        enum order_verdict verdict = order_decide(dispatch, &batch[i]);
+        enum order_verdict verdict = UNLIKELY(is_parting) ? decide_parting(dispatch, &batch[i])
+                                                          : order_decide(dispatch, &batch[i]);
         if (LIKELY(verdict == ORDER_START)) {
             admit_and_run(dispatch, &batch[i], start_ns, i == traced ? count : 0);
         } else if (verdict == ORDER_START_BARRIER) {
@@ -236,6 +262,11 @@ static uint32_t batch_run(struct dispatch *dispatch, struct request *batch, uint
             conn_untake(conn, count - i);
             count = i;
         }
+    }
+    if (UNLIKELY(info->usage == CONN_USAGE_NONE) && count > 0 &&
+        has_flag(&batch[0], COMMAND_READ | COMMAND_WRITE)) { /* any other would end the batch */
+        info->usage = CONN_USAGE_BEGUN;
+        info->first_data_tickets = conn_tickets(conn);
     }
     tracer->clients.requests += count;
     if (has_tier) {

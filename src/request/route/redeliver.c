@@ -25,10 +25,13 @@ enum {
     SWEEP_RECORDS_MAX = 4096, /* that one sweep returns */
     ERRAND_RECORDS_MAX = 1024,
     STOP_MS = 2000, /* that a stop waits for a SETTLE */
+    /* A probe that is unanswered so long after its pops began to arrive is late. */
+    PROMPT_MS = REDELIVER_SETTLE_MS + 2 * REDELIVER_GRACE_MS,
 };
 
-enum verb { SETTLE, RENEW, RETURN };
-enum errand_state { ERRAND_DUE, ERRAND_UNDER_WAY, ERRAND_OVER };
+/* A PROBE renews the first of its records, and then becomes their SETTLE. */
+enum verb { SETTLE, RENEW, RETURN, PROBE };
+enum errand_state { ERRAND_DUE, ERRAND_UNDER_WAY, ERRAND_IN_DOUBT, ERRAND_OVER };
 
 /* One REDELIVER for one partition. */
 struct redeliver_errand {
@@ -39,6 +42,9 @@ struct redeliver_errand {
     enum errand_state state;
     uint32_t partition, count;
     uint64_t since_ms, until_ms; /* so long it is tried */
+    /* A probe is late after `prompt_ms`.  A late one is in doubt until `verdict_ms`, so that the
+     * requests that have waited with it end too.  `given_up` is that of its arrivals. */
+    uint64_t prompt_ms, verdict_ms, given_up;
     size_t key_size;
     char names[]; /* `count` keys of records; for RETURN then the key that was popped */
 };
@@ -65,6 +71,34 @@ static void count_returned(const struct redeliver_errand *errand, struct slice r
     }
 }
 
+static void probe_pass(struct redeliver_errand *probe)
+{
+    ASSERT(probe->verb == PROBE);
+    probe->verb = SETTLE;
+    probe->state = ERRAND_DUE;
+}
+
+static void probe_answer(struct redeliver_errand *probe)
+{
+    uint64_t now_ms = probe->dispatch->shard->timer_ms;
+    if (now_ms <= probe->prompt_ms && !MUTANT(MUT_EVERY_PROBE_LATE)) {
+        probe_pass(probe);
+        probe->dispatch->redelivery.has_probed = true;
+    } else {
+        probe->state = ERRAND_IN_DOUBT;
+        probe->verdict_ms = now_ms + REDELIVER_GRACE_MS;
+    }
+}
+
+static void probe_judge(struct redeliver_errand *probe)
+{
+    if (server_stats(probe->dispatch->server)->given_up != probe->given_up) {
+        probe->state = ERRAND_OVER;
+    } else if (probe->dispatch->shard->timer_ms >= probe->verdict_ms) {
+        probe_pass(probe);
+    }
+}
+
 /* A RETURN that fails is made again by a later sweep. */
 static void on_answer(struct answer_taker *taker, struct slice resp)
 {
@@ -74,11 +108,18 @@ static void on_answer(struct answer_taker *taker, struct slice resp)
     errand->state = is_repeated ? ERRAND_DUE : ERRAND_OVER;
     if (errand->verb == RETURN) {
         count_returned(errand, resp);
+    } else if (errand->verb == PROBE && !is_repeated) {
+        probe_answer(errand);
     }
 }
 
-static void errand_add(struct dispatch *dispatch, enum verb verb, struct slice names,
-                       struct slice key)
+static bool is_to_settle(enum verb verb)
+{
+    return verb == SETTLE || verb == PROBE;
+}
+
+static struct redeliver_errand *errand_add(struct dispatch *dispatch, enum verb verb,
+                                           struct slice names, struct slice key)
 {
     struct shard *shard = dispatch->shard;
     struct redeliver_errand *errand = mem_alloc(sizeof(*errand) + names.size + key.size);
@@ -91,22 +132,24 @@ static void errand_add(struct dispatch *dispatch, enum verb verb, struct slice n
             keyspace_partition(&shard->keyspace, slice_make(names.data, UNSETTLED_KEY_BYTES)),
         .count = (uint32_t)(names.size / UNSETTLED_KEY_BYTES),
         .since_ms = shard->timer_ms,
-        .until_ms = shard->timer_ms + (verb == SETTLE ? POP_DOUBT_MS : REDELIVER_RENEW_MS),
+        .until_ms = shard->timer_ms + (is_to_settle(verb) ? POP_DOUBT_MS : REDELIVER_RENEW_MS),
         .key_size = key.size,
     };
     slice_copy(errand->names, names);
     slice_copy(errand->names + names.size, key);
     dispatch->redelivery.errands = errand;
+    return errand;
 }
 
 static void errand_send(struct dispatch *dispatch, struct redeliver_errand *errand)
 {
-    static const char *const verbs[] = { "settle", "renew", "return" };
+    static const char *const verbs[] = { "settle", "renew", "return", "renew" };
+    uint32_t count = errand->verb == PROBE ? 1 : errand->count;
     const struct command *command = command_at(COMMAND_ID_redeliver);
     struct words words;
     words_begin(&words, &dispatch->arena, command->name);
-    words_add_number(&words, errand->count + (errand->verb == RETURN));
-    for (size_t i = 0; i < errand->count; i++) {
+    words_add_number(&words, count + (errand->verb == RETURN));
+    for (size_t i = 0; i < count; i++) {
         words_add(&words, slice_make(errand->names + i * UNSETTLED_KEY_BYTES, UNSETTLED_KEY_BYTES));
     }
     if (errand->verb == RETURN) {
@@ -138,6 +181,9 @@ static void errands_run(struct dispatch *dispatch)
 {
     for (struct redeliver_errand **at = &dispatch->redelivery.errands; *at != NULL;) {
         struct redeliver_errand *errand = *at;
+        if (errand->state == ERRAND_IN_DOUBT) {
+            probe_judge(errand);
+        }
         if (errand->state == ERRAND_DUE && dispatch->shard->timer_ms >= errand->until_ms) {
             errand->state = ERRAND_OVER;
         } else if (errand->state == ERRAND_DUE) {
@@ -160,9 +206,10 @@ static int tag_compare(const void *one, const void *other)
     return memcmp(one, other, UNSETTLED_DATABASE_AT);
 }
 
-/* Empties `names`. */
-static void errands_add(struct dispatch *dispatch, enum verb verb, struct buffer *names)
+/* Frees the names. */
+static void errands_add(struct dispatch *dispatch, enum verb verb, struct arrivals *pops)
 {
+    struct buffer *names = &pops->names;
     const size_t most = (size_t)ERRAND_RECORDS_MAX * UNSETTLED_KEY_BYTES;
     if (names->size > 0) {
         qsort(names->data, names->size / UNSETTLED_KEY_BYTES, UNSETTLED_KEY_BYTES, tag_compare);
@@ -172,18 +219,23 @@ static void errands_add(struct dispatch *dispatch, enum verb verb, struct buffer
                tag_compare(names->data + first, names->data + end) == 0) {
             end += UNSETTLED_KEY_BYTES;
         }
-        errand_add(dispatch, verb, slice_make(names->data + first, end - first), slice_from(""));
+        struct redeliver_errand *errand = errand_add(
+            dispatch, verb, slice_make(names->data + first, end - first), slice_from(""));
+        errand->prompt_ms = pops->since_ms + PROMPT_MS;
+        errand->given_up = pops->given_up;
     }
     buffer_free(names);
 }
 
 static void settle(struct dispatch *dispatch)
 {
-    struct buffer names = { 0 };
-    deliveries_take_arrived(dispatch, &names);
-    errands_add(dispatch, SETTLE, &names);
-    deliveries_take_held(dispatch, &names);
-    errands_add(dispatch, RENEW, &names);
+    struct arrivals arrived = deliveries_take_arrived(dispatch);
+    bool may_fail = server_owes_answers(dispatch->server) ||
+                    server_stats(dispatch->server)->given_up != arrived.given_up;
+    errands_add(dispatch, may_fail && !MUTANT(MUT_SETTLED_UNPROBED) ? PROBE : SETTLE, &arrived);
+    struct arrivals held = { 0 };
+    deliveries_take_held(dispatch, &held.names);
+    errands_add(dispatch, RENEW, &held);
 }
 
 /* ── sweeping ────────────────────────────────────────────────────────────────────────────────── */
@@ -212,7 +264,7 @@ static void return_record(struct dispatch *dispatch, struct slice name)
     struct slice key;
     bool is_read = record != NULL && unsettled_key(record, &scratch, &key);
     if (is_read && seals_broken == broken) {
-        errand_add(dispatch, RETURN, name, key);
+        (void)errand_add(dispatch, RETURN, name, key);
     }
 }
 
@@ -257,9 +309,11 @@ void redeliver_step(struct dispatch *dispatch)
 {
     struct redelivery *redelivery = &dispatch->redelivery;
     uint64_t now_ms = dispatch->shard->timer_ms;
-    if (LIKELY(now_ms < redelivery->settle_ms && now_ms < redelivery->sweep_ms)) {
+    if (LIKELY(now_ms < redelivery->settle_ms && now_ms < redelivery->sweep_ms &&
+               !redelivery->has_probed)) {
         return;
     }
+    redelivery->has_probed = false;
     if (now_ms >= redelivery->settle_ms) {
         redelivery->settle_ms = grid_next(now_ms, REDELIVER_SETTLE_MS);
         settle(dispatch);
@@ -275,6 +329,9 @@ void redeliver_step(struct dispatch *dispatch)
 uint64_t redeliver_deadline_ms(const struct dispatch *dispatch)
 {
     const struct redelivery *redelivery = &dispatch->redelivery;
+    if (redelivery->has_probed) {
+        return 0;
+    }
     uint64_t sweep_ms = redelivery->has_records ? redelivery->sweep_ms : UINT64_MAX;
     bool is_busy = redelivery->errands != NULL || deliveries_are_open(dispatch);
     return is_busy && redelivery->settle_ms < sweep_ms ? redelivery->settle_ms : sweep_ms;
@@ -285,7 +342,7 @@ bool redeliver_may_stop(const struct dispatch *dispatch)
     bool is_waiting = deliveries_are_open(dispatch);
     for (const struct redeliver_errand *at = dispatch->redelivery.errands; at != NULL;
          at = at->next) {
-        is_waiting |= at->verb == SETTLE && at->state != ERRAND_OVER &&
+        is_waiting |= is_to_settle(at->verb) && at->state != ERRAND_OVER &&
                       dispatch->shard->timer_ms < at->since_ms + STOP_MS;
     }
     return !is_waiting || MUTANT(MUT_STOP_UNSETTLED);

@@ -4,6 +4,16 @@
  * It settles and renews those of its own clients (common/deliveries.h).  And in the partitions that
  * it leads, it returns those that nobody has attended to.  That time is counted in sweeps, and only
  * while writes get through: what has kept a record from being settled must not return it as well.
+ *
+ * A SETTLE cannot be taken back, and may get through after a worker's claim has failed.  So while a
+ * claim may be unanswered, a harmless write probes the way to the leader first:
+ *
+ *   the probe is answered   a request was given up since the pop   the pop is
+ *   promptly                whichever                              settled
+ *   late                    no                                     settled
+ *   late                    yes                                    left to be returned
+ *
+ * So a client whose requests fail for reasons of its own makes nobody's jobs run twice.
  */
 #pragma once
 

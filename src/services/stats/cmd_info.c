@@ -597,6 +597,7 @@ static void info_stats(struct info *info)
     line_number(info, "acl_access_denied_channel", denied[ACL_DENIED_CHANNEL]);
     line_number(info, "acl_access_denied_db", denied[ACL_DENIED_DATABASE]);
     line_number(info, "client_output_buffer_limit_disconnections", stats->output_closed);
+    line_number(info, "input_dropped_connections", stats->input_dropped);
     line_number(info, "protocol_errors", stats->protocol_errors);
 }
 

@@ -50,6 +50,8 @@ static const struct row rows[] = {
            "Connections refused because of maxclients."),
     SERVED(output_closed, "connections_overrun_total", "counter", 1,
            "Connections closed because they did not take their replies."),
+    SERVED(input_dropped, "connections_input_dropped_total", "counter", 1,
+           "Connections whose waiting requests were dropped because the client had closed."),
     SERVED(evicted, "connections_evicted_total", "counter", 1,
            "Connections closed because of maxmemory-clients."),
     SERVED(protocol_errors, "protocol_errors_total", "counter", 1, "Malformed requests."),

@@ -1,0 +1,199 @@
+/*
+ * stop.c — see stop.h.  Order: the stages that serve, the last stage.
+ */
+#include "node/stop.h"
+
+#include "base/mutant.h"
+#include "changes/restart.h"
+#include "control/coordinator.h"
+#include "io/io.h"
+#include "io/log.h"
+#include "node/moving.h"
+#include "node/node.h"
+#include "replication/consensus.h"
+#include "request/common/deliveries.h"
+#include "request/exec/block/block.h"
+#include "request/front/barring.h"
+#include "request/route/redeliver.h"
+
+enum {
+    NS_PER_MS = 1000000,
+    STOP_WAIT_MS = 10000,   /* a clean stop waits this long for clients to take their answers */
+    STOP_READERS_MS = 1000, /* and this long for those that have not written */
+    STOP_LOOK_MS = 10,      /* between two looks at them */
+    STOP_QUIET_MS = 300,    /* a member stays until it has seen no write for so long ... */
+    STOP_VOTING_MS = 2000,  /* ... or for so long in all */
+    /* Workers are served for so long after the last grace period, since they may be slow. */
+    STOP_CLAIMS_MS = 300,
+};
+
+/* ── the stages that serve ───────────────────────────────────────────────────────────────────── */
+
+static bool has_transactions(struct server *server)
+{
+    for (struct conn *conn = NULL; (conn = server_next_conn(server, conn)) != NULL;) {
+        if (conn_state(conn)->transaction != NULL && !conn_is_gone(conn)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Then the majority may be about to go, and what begins much later would get no answer. */
+static bool another_stops(const struct cluster *cluster)
+{
+    for (uint32_t i = 0; cluster->members.count > 1 && i < cluster->members.count; i++) {
+        if (coordinator_is_stopping(cluster, cluster->members.items[i].number)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static enum stop_stage stage_after(struct node *node, enum stop_stage stage)
+{
+    if (stage < STOP_MOVING && node->cluster.members.count > 1 && moving_is_wanted(node)) {
+        return STOP_MOVING;
+    }
+    if (stage < STOP_JOBS && deliveries_are_under_way(&node->dispatch) &&
+        !MUTANT(MUT_STOP_BEFORE_CLAIM)) {
+        return STOP_JOBS;
+    }
+    if (stage < STOP_TRANSACTIONS && has_transactions(node->server)) {
+        return STOP_TRANSACTIONS;
+    }
+    return STOP_ANSWERING;
+}
+
+static void stage_begin(struct node *node, enum stop_stage stage)
+{
+    struct stop *stop = &node->stop;
+    ASSERT(stage > stop->stage);
+    stop->stage = stage;
+    stop->began_ns = io_clock_ns(node->io);
+    stop->look_ns = stop->busy_ms = 0;
+    if (stage == STOP_MOVING) {
+        server_close_listeners(node->server);
+        return;
+    }
+    if (stage == STOP_JOBS) {
+        barring_set(&node->dispatch, BAR_POPS);
+    } else if (stage == STOP_TRANSACTIONS) {
+        barring_set(&node->dispatch, BAR_POPS | BAR_TRANSACTIONS);
+        server_close_listeners(node->server);
+    } else if (node->server != NULL) { /* none yet while joining */
+        server_stop_accepting(node->server);
+    }
+    block_stop(node->dispatch.block);
+}
+
+void node_stop(struct node *node)
+{
+    if (node->cluster.is_stopping) {
+        return;
+    }
+    node->cluster.is_stopping = true;
+    node->stop.wall_ms = io_wall_ms(node->io);
+    bool serves = node->is_serving && node->loading == NULL;
+    /* After CLUSTER MEET the process goes on as one that joins, and has to stay empty. */
+    bool meets = node->meet_seed[0] != '\0';
+    if (serves && node->cluster.members.count > 1) {
+        coordinator_announce_stop(&node->cluster);
+    }
+    stage_begin(node, serves && !meets ? stage_after(node, STOP_NONE) : STOP_ANSWERING);
+    log_event(node->log, LOG_INFO, "stopping");
+    if (!meets) {
+        node_tell(node, "STOPPING=1\nSTATUS=stopping");
+    }
+}
+
+static bool awaits_claims(struct node *node, uint64_t waited_ms)
+{
+    if (deliveries_are_under_way(&node->dispatch) ||
+        node->cluster.switchover.state != SWITCHOVER_NONE) {
+        node->stop.busy_ms = waited_ms;
+    }
+    uint64_t more_ms = another_stops(&node->cluster) ? STOP_LOOK_MS : STOP_CLAIMS_MS;
+    return waited_ms < node->stop.busy_ms + more_ms && waited_ms < STOP_JOBS_MS_MAX;
+}
+
+static bool awaits_transactions(struct node *node, uint64_t waited_ms)
+{
+    uint64_t most_ms = another_stops(&node->cluster) ? STOP_QUIET_MS / 2 : STOP_TRANSACTIONS_MS_MAX;
+    return waited_ms < most_ms && has_transactions(node->server);
+}
+
+void stop_step(struct node *node)
+{
+    struct stop *stop = &node->stop;
+    uint64_t now_ns = io_clock_ns(node->io);
+    if (stop->stage == STOP_ANSWERING || now_ns < stop->look_ns) {
+        return;
+    }
+    uint64_t waited_ms = (now_ns - stop->began_ns) / NS_PER_MS;
+    bool goes_on = stop->stage == STOP_MOVING ? moving_step(node, waited_ms)
+                   : stop->stage == STOP_JOBS ? awaits_claims(node, waited_ms)
+                                              : awaits_transactions(node, waited_ms);
+    if (!goes_on) {
+        stage_begin(node, stage_after(node, stop->stage));
+    }
+    if (stop->stage == STOP_JOBS || stop->stage == STOP_TRANSACTIONS) {
+        stop->look_ns = now_ns + (uint64_t)STOP_LOOK_MS * NS_PER_MS;
+    }
+}
+
+/* ── the last stage ──────────────────────────────────────────────────────────────────────────── */
+
+/* All members may be stopping.  Then the others need this one's disk for what they have begun, of
+ * which it may not have heard yet. */
+static bool may_be_needed(struct node *node, uint64_t waited_ms)
+{
+    const struct consensus *consensus = node->shard.consensus;
+    if (node->cluster.members.count < 2 || node->cluster.has_left || waited_ms >= STOP_VOTING_MS) {
+        return false;
+    }
+    uint64_t logged = 0;
+    bool has_uncommitted = false;
+    for (uint32_t i = 0; i < consensus->count; i++) {
+        const struct replica *replica = consensus->replicas[i];
+        logged += replica->window_last;
+        has_uncommitted |= replica->leader != 0 && replica->commit_index < replica->window_last;
+    }
+    if (has_uncommitted || logged != node->stop.logged || redeliver_has_records(&node->dispatch)) {
+        node->stop.logged = logged;
+        node->stop.busy_ms = waited_ms;
+    }
+    return waited_ms < node->stop.busy_ms + STOP_QUIET_MS + consensus->timing.slack_ms;
+}
+
+/* Connections are closed only after leadership is handed over: Sentinel's clients hear of that. */
+bool stop_is_complete(struct node *node)
+{
+    if ((node->stop.waits_snapshot && node->snapshots.is_running) ||
+        node->stop.stage == STOP_JOBS || node->stop.stage == STOP_TRANSACTIONS) {
+        return false;
+    }
+    uint64_t now_ns = io_clock_ns(node->io);
+    uint64_t waited_ms = (now_ns - node->stop.began_ns) / NS_PER_MS;
+    bool is_free = node->cluster.role->may_stop(&node->cluster);
+    if (node->stop.stage == STOP_MOVING) {
+        return false;
+    }
+    if ((is_free || node->stop.look_ns != 0) && now_ns >= node->stop.look_ns) {
+        node->stop.look_ns = now_ns + (uint64_t)STOP_LOOK_MS * NS_PER_MS;
+        server_close_all(node->server);
+        server_flush(node->server);
+    }
+    if (waited_ms < STOP_WAIT_MS) {
+        return !may_be_needed(node, waited_ms) && is_free && !server_has_gaps(node->server) &&
+               !block_has_waiters(node->dispatch.block) && redeliver_may_stop(&node->dispatch) &&
+               changes_may_stop(node->dispatch.changes) &&
+               (waited_ms < STOP_READERS_MS ? server_stats(node->server)->clients
+                                            : server_unanswered_writers(node->server)) == 0;
+    }
+    uint32_t writers = server_unanswered_writers(node->server);
+    if (writers > 0) {
+        log_event(node->log, LOG_WARN, "stop_unanswered", LOG_U64("clients", writers));
+    }
+    return true;
+}

@@ -1,0 +1,59 @@
+/*
+ * barring.c — see barring.h.
+ */
+#include "request/front/barring.h"
+
+#include "base/mutant.h"
+#include "request/front/front_internal.h"
+
+void barring_set(struct dispatch *dispatch, uint32_t bars)
+{
+    dispatch->front->bars |= bars;
+}
+
+void barring_lift(struct dispatch *dispatch, uint32_t bars)
+{
+    dispatch->front->bars &= ~bars;
+    server_wake_all(dispatch->server);
+}
+
+bool barring_may_switch(const struct conn *conn)
+{
+    return conn_port_kind(conn) != PORT_SENTINEL && conn_port_kind(conn) != PORT_SLOTS;
+}
+
+/* A write that could not be dropped if its client closed had better be answered at once.  But a
+ * pool whose connections all wait opens more, which send no write while their greeting waits. */
+static bool waits_for_switch(const struct request *request)
+{
+    uint32_t id = request->command->id;
+    return barring_may_switch(request->conn) &&
+           (conn_expects_replies(request->conn) || id == COMMAND_ID_hello ||
+            id == COMMAND_ID_auth || id == COMMAND_ID_select);
+}
+
+static uint32_t bars_of(const struct request *request)
+{
+    const struct command *command = request->command;
+    uint32_t bars = waits_for_switch(request) ? BAR_SWITCHING | BAR_SWITCHED : 0;
+    if (conn_state(request->conn)->transaction != NULL) {
+        return bars & BAR_SWITCHED;
+    }
+    if ((command->flags & COMMAND_POPS) != 0) {
+        bars |= BAR_POPS;
+    }
+    if ((command->id == COMMAND_ID_watch || command->id == COMMAND_ID_multi) &&
+        !MUTANT(MUT_STOP_BEGINS_WATCH)) {
+        bars |= BAR_TRANSACTIONS;
+    }
+    return bars;
+}
+
+bool barring_holds(const struct dispatch *dispatch, const struct request *request)
+{
+    bool is_barred = request->command != NULL && (bars_of(request) & dispatch->front->bars) != 0;
+    if (is_barred) {
+        conn_suspend(request->conn);
+    }
+    return is_barred;
+}

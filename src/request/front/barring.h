@@ -1,0 +1,32 @@
+/*
+ * barring.h — keeps back new work of clients that are about to lose their connections.
+ *
+ * A stop (node/stop.h) and a planned change of Sentinel's master (control/switchover.h) end
+ * connections, and libraries send unanswered requests again elsewhere.  That is harmless for a
+ * request that has not begun, unless it belongs to a transaction: the new connection watches
+ * nothing.  So a barred request waits in its connection's input, while transactions are finished.
+ */
+#pragma once
+
+#include "request/request.h"
+
+struct dispatch;
+
+/* The kinds of requests that wait.  A set. */
+enum bar {
+    /* Pops wait, except in a transaction. */
+    BAR_POPS = 1 << 0,
+    /* A WATCH or MULTI waits if it would begin a transaction. */
+    BAR_TRANSACTIONS = 1 << 1,
+    /* Clients that may follow Sentinel wait, except in a transaction. */
+    BAR_SWITCHING = 1 << 2,
+    /* They wait there too. */
+    BAR_SWITCHED = 1 << 3,
+};
+
+void barring_set(struct dispatch *dispatch, uint32_t bars);
+void barring_lift(struct dispatch *dispatch, uint32_t bars);
+/* Whether Sentinel may have sent the client to the port that it came by. */
+bool barring_may_switch(const struct conn *conn);
+/* True: the request is to be given back, and its connection is suspended. */
+bool barring_holds(const struct dispatch *dispatch, const struct request *request);

@@ -1,0 +1,36 @@
+/*
+ * standstill.c — see standstill.h.
+ */
+#include "request/front/standstill.h"
+
+#include "base/mutant.h"
+#include "base/order.h"
+#include "meta/members.h"
+#include "request/front/front.h"
+
+static const uint64_t STANDSTILL_NS = STANDSTILL_MS * UINT64_C(1000000);
+
+/* A close that was seen before the standstill is no result of it. */
+COLD static void find_closes(struct server *server)
+{
+    for (struct conn *conn = NULL; (conn = server_next_conn(server, conn)) != NULL;) {
+        if (!conn_is_gone(conn)) {
+            conn_judge_close(conn, CONN_CLOSE_ABANDONS);
+        }
+    }
+}
+
+void standstill_look(struct dispatch *dispatch, uint64_t now_ns)
+{
+    struct standstill *standstill = &dispatch->front->standstill;
+    if (UNLIKELY(now_ns > standstill->after_ns) && standstill->after_ns != 0 &&
+        !standstill->is_excused && dispatch->members->count > 1 && !MUTANT(MUT_STANDSTILL_UNSEEN)) {
+        find_closes(dispatch->server);
+    }
+    *standstill = (struct standstill){ .after_ns = now_ns + STANDSTILL_NS };
+}
+
+void standstill_allow(struct standstill *standstill, uint64_t until_ns)
+{
+    standstill->after_ns = max_u64(standstill->after_ns, until_ns + STANDSTILL_NS);
+}

@@ -1,0 +1,370 @@
+/*
+ * parting_test.c — clients lose or leave their node, and none of their work is lost or doubled: at
+ * a stop, a cut, a change of Sentinel's master, and a standstill.
+ */
+#include "several.h"
+
+enum { MS = 1000 * 1000, BACK_MS = REDELIVER_AFTER_MS + 3000, CLIENTS_MAX = 16 };
+
+struct scene {
+    struct several nodes;
+    /* The scene closes these at its end, unless they are NULL. */
+    struct sim_client *clients[CLIENTS_MAX];
+    uint32_t clients_count;
+    /* This node's stop is complete. */
+    struct machine *stopped;
+    struct buffer heard;
+};
+
+static struct scene scene_with(uint32_t count, const char *name, const char *value)
+{
+    const char *const options[] = { "groups", "1", "redeliver", "q", name, value, NULL };
+    return (struct scene){ .nodes = several_with(1, count, options) };
+}
+
+static void scene_free(struct scene *scene)
+{
+    for (uint32_t i = 0; i < scene->clients_count; i++) {
+        if (scene->clients[i] != NULL) {
+            sim_client_close(scene->clients[i]);
+        }
+    }
+    for (uint32_t i = 0; i < scene->nodes.count; i++) {
+        struct machine *machine = scene->nodes.machines[i];
+        (machine == scene->stopped ? machine_forget : machine_remove)(machine);
+    }
+    sim_world_free(scene->nodes.world);
+    buffer_free(&scene->heard);
+}
+
+static void run_ms(struct scene *scene, uint64_t ms)
+{
+    uint64_t until_ns = sim_world_now_ns(scene->nodes.world) + ms * MS;
+    for (struct sim_turn turn; sim_world_step(scene->nodes.world, until_ns, &turn);) {
+        struct machine *machine = turn.node != NULL ? sim_node_owner(turn.node) : NULL;
+        if (machine != NULL && node_run_once(machine->minidb) <= 0) {
+            sim_client_close(machine->client);
+            node_deinit(machine->minidb);
+            sim_node_crash(machine->node, /* power_loss= */ false);
+            io_free(machine->io);
+            scene->stopped = machine;
+        }
+    }
+}
+
+/* Returns what the client has got after so long. */
+static const char *hear(struct scene *scene, struct sim_client *client, uint64_t ms)
+{
+    run_ms(scene, ms);
+    scene->heard.size = 0;
+    (void)sim_client_recv(client, &scene->heard);
+    buffer_append_byte(&scene->heard, '\0');
+    return scene->heard.data;
+}
+
+static void say(struct sim_client *client, const char *lines)
+{
+    CHECK_EQ(sim_client_send(client, slice_from(lines)), strlen(lines));
+}
+
+static const char *call(struct scene *scene, struct sim_client *client, const char *lines)
+{
+    say(client, lines);
+    return hear(scene, client, 30);
+}
+
+static struct sim_client *client_by(struct scene *scene, const struct machine *machine,
+                                    uint16_t port, const char *lines)
+{
+    struct sim_client *client = sim_client_connect(machine->world, machine->node, port, NULL);
+    CHECK(scene->clients_count < CLIENTS_MAX);
+    scene->clients[scene->clients_count++] = client;
+    run_ms(scene, 5);
+    (void)call(scene, client, lines);
+    return client;
+}
+
+static struct sim_client *client_at(struct scene *scene, const struct machine *machine,
+                                    const char *lines)
+{
+    return client_by(scene, machine, PORT, lines);
+}
+
+static void hang_up(struct scene *scene, struct sim_client *client)
+{
+    for (uint32_t i = 0; i < scene->clients_count; i++) {
+        scene->clients[i] = scene->clients[i] == client ? NULL : scene->clients[i];
+    }
+    sim_client_close(client);
+}
+
+/* Asks a node to which nothing happens. */
+static int64_t count_of(struct scene *scene, const char *line)
+{
+    return number_of(call(scene, scene->nodes.second->client, line));
+}
+
+static void begin_stop(struct machine *machine)
+{
+    node_stop(machine->minidb);
+    io_wake(machine->io);
+}
+
+/* ── workers ─────────────────────────────────────────────────────────────────────────────────── */
+
+static const char take_job[] = "RPUSH q job\r\nBRPOP q 1\r\n";
+
+/* Celery claims on another connection, and RQ on a new one. */
+TEST(a_stopping_node_serves_claims_and_begins_no_pop)
+{
+    for (uint32_t i = 0; i < 2; i++) {
+        struct scene scene = scene_with(3, NULL, NULL);
+        struct machine *at = i == 0 ? scene.nodes.leader : scene.nodes.first;
+        struct sim_client *worker = client_at(&scene, at, take_job);
+        CHECK_EQ(count_of(&scene, "RPUSH q next\r\n"), 1);
+        begin_stop(at);
+        run_ms(&scene, REDELIVER_GRACE_MS);
+        CHECK(begins(call(&scene, worker, "INCR claims\r\n"), ":1"));
+        (void)client_at(&scene, at, "MULTI\r\nINCR claims\r\nEXEC\r\n");
+        CHECK(begins(scene.heard.data, "+OK\r\n+QUEUED\r\n*1\r\n:2"));
+        say(worker, "RPOP q\r\n");
+        CHECK_EQ(strlen(hear(&scene, worker, BACK_MS)), 0);
+        CHECK(scene.stopped == at);
+        CHECK_EQ(count_of(&scene, "LLEN q\r\n"), 1);
+        scene_free(&scene);
+    }
+}
+
+enum claim { CLAIM_NONE, CLAIM_SERVED, CLAIM_TIMES_OUT, CLAIM_ABANDONED };
+
+/* The worker's node is back before the leader would return the job. */
+static int64_t returned_after_cut(enum claim claim, bool is_at_leader)
+{
+    struct scene scene = scene_with(3, "request-timeout", claim == CLAIM_SERVED ? "20000" : "1000");
+    struct machine *at = is_at_leader ? scene.nodes.leader : scene.nodes.first;
+    struct sim_client *other = client_at(&scene, at, "GET k\r\n");
+    (void)client_at(&scene, at, take_job);
+    cut_off(&scene.nodes, at);
+    say(other, claim == CLAIM_NONE ? "BRPOP q 1\r\n" : "INCR claims\r\n");
+    run_ms(&scene, 500);
+    if (claim == CLAIM_ABANDONED) {
+        hang_up(&scene, other);
+    }
+    run_ms(&scene, claim == CLAIM_ABANDONED ? 200 : 2000);
+    sim_net_heal(scene.nodes.world);
+    run_ms(&scene, 2 * (uint64_t)BACK_MS);
+    if (claim == CLAIM_SERVED || claim == CLAIM_TIMES_OUT) {
+        CHECK(begins(hear(&scene, other, 0), claim == CLAIM_SERVED ? ":1" : "-"));
+    }
+    int64_t count = count_of(&scene, "LLEN q\r\n");
+    scene_free(&scene);
+    return count;
+}
+
+TEST(a_short_cut_returns_a_job_only_if_a_claim_may_have_failed)
+{
+    for (uint32_t is_at_leader = 0; is_at_leader < 2; is_at_leader++) {
+        CHECK_EQ(returned_after_cut(CLAIM_TIMES_OUT, is_at_leader), 1);
+        CHECK_EQ(returned_after_cut(CLAIM_ABANDONED, is_at_leader), 1);
+        CHECK_EQ(returned_after_cut(CLAIM_NONE, is_at_leader), 0);
+    }
+    CHECK_EQ(returned_after_cut(CLAIM_SERVED, /* is_at_leader= */ false), 0);
+}
+
+TEST(failures_at_a_node_that_is_in_touch_return_no_job)
+{
+    struct scene scene = scene_with(3, NULL, NULL);
+    struct machine *at = scene.nodes.first;
+    struct sim_client *worker = client_at(&scene, at, take_job);
+    CHECK(begins(call(&scene, worker, "EVAL \"return {err='NOQUORUM x'}\" 0\r\n"), "-NOQUORUM"));
+    CHECK(server_stats(at->minidb->server)->given_up > 0);
+    run_ms(&scene, BACK_MS);
+    CHECK_EQ(count_of(&scene, "LLEN q\r\n"), 0);
+    scene_free(&scene);
+}
+
+TEST(a_claim_that_is_abandoned_in_a_standstill_returns_its_job)
+{
+    struct scene scene = scene_with(3, NULL, NULL);
+    struct sim_client *worker = client_at(&scene, scene.nodes.first, take_job);
+    sim_node_pause(scene.nodes.first->node, 2 * SECOND);
+    say(worker, "INCR claims\r\n");
+    hang_up(&scene, worker);
+    run_ms(&scene, 2 * (uint64_t)BACK_MS);
+    CHECK_EQ(count_of(&scene, "EXISTS claims\r\n"), 0);
+    CHECK_EQ(count_of(&scene, "LLEN q\r\n"), 1);
+    scene_free(&scene);
+}
+
+/* ── transactions ────────────────────────────────────────────────────────────────────────────── */
+
+static void begin_drain(struct scene *scene, const struct machine *machine)
+{
+    char line[64];
+    (void)snprintf(line, sizeof(line), "CLUSTER DRAIN %s\r\n", sim_node_name(machine->node));
+    (void)client_at(scene, scene->nodes.second, line);
+}
+
+/* One client never ends its WATCH, so the node would have time to begin the other's next one. */
+TEST(a_node_that_stops_or_leaves_ends_transactions_and_begins_none)
+{
+    for (uint32_t i = 0; i < 3; i++) {
+        bool is_drained = i == 2;
+        struct scene scene = scene_with(is_drained ? 4 : 3, NULL, NULL);
+        struct machine *at = i == 0 ? scene.nodes.first : scene.nodes.leader;
+        struct sim_client *client = client_at(&scene, at, "WATCH k\r\n");
+        (void)client_at(&scene, at, "WATCH forgotten\r\n");
+        if (is_drained) {
+            begin_drain(&scene, at);
+        } else {
+            begin_stop(at);
+        }
+        for (uint32_t step = 0; step < 6000 && !at->minidb->cluster.is_stopping; step++) {
+            run_ms(&scene, 10);
+        }
+        run_ms(&scene, STOP_TRANSACTIONS_MS_MAX / 2);
+        CHECK(begins(call(&scene, at->client, "GET k\r\n"), "$-1"));
+        CHECK(begins(call(&scene, client, "MULTI\r\nINCR k\r\nEXEC\r\n"),
+                     "+OK\r\n+QUEUED\r\n*1\r\n:1"));
+        say(client, "WATCH k\r\n");
+        CHECK_EQ(strlen(hear(&scene, client, 3000)), 0);
+        CHECK(scene.stopped == at);
+        scene_free(&scene);
+    }
+}
+
+/* ── a new master ────────────────────────────────────────────────────────────────────────────── */
+
+enum { SENTINEL_PORT = 26379 };
+enum handover { BY_FAILOVER, BY_STOP, BY_DRAIN, HANDOVERS };
+
+static struct sim_client *listener_at(struct scene *scene, uint16_t port)
+{
+    struct sim_client *client =
+        client_by(scene, scene->nodes.second, port, "SUBSCRIBE +switch-master\r\n");
+    run_ms(scene, 200);
+    return client;
+}
+
+/* As go-redis: the writer closes at the event, and would send its unanswered write again. */
+static void follow_master(enum handover how, uint16_t port)
+{
+    struct scene scene = scene_with(how == BY_DRAIN ? 4 : 3, "sentinel-port", "26379");
+    struct machine *master = scene.nodes.leader;
+    struct sim_client *events = listener_at(&scene, port);
+    struct sim_client *writer = client_at(&scene, master, "SET k 0\r\n");
+    if (how == BY_DRAIN) {
+        begin_drain(&scene, master);
+    }
+    say(writer, "INCR k\r\n");
+    run_ms(&scene, 1);
+    if (how == BY_FAILOVER) {
+        say(master->client, "FAILOVER\r\n");
+    } else if (how == BY_STOP) {
+        begin_stop(master);
+    }
+    int64_t answered = 0;
+    for (uint32_t i = 0; *hear(&scene, events, 1) == '\0'; i++) {
+        CHECK(i < 60000);
+        if (*hear(&scene, writer, 0) != '\0') {
+            answered++;
+            say(writer, "INCR k\r\n");
+        }
+    }
+    hang_up(&scene, writer);
+    run_ms(&scene, 3000);
+    CHECK_EQ(count_of(&scene, "INCRBY k 0\r\n"), answered);
+    scene_free(&scene);
+}
+
+TEST(no_write_has_run_that_is_unanswered_when_the_master_changes)
+{
+    for (enum handover how = 0; how < HANDOVERS; how++) {
+        follow_master(how, PORT);
+    }
+    follow_master(BY_FAILOVER, SENTINEL_PORT);
+}
+
+TEST(a_transaction_ends_before_the_master_changes)
+{
+    struct scene scene = scene_with(3, NULL, NULL);
+    struct sim_client *events = listener_at(&scene, PORT);
+    struct sim_client *client = client_at(&scene, scene.nodes.leader, "WATCH k\r\n");
+    say(scene.nodes.leader->client, "FAILOVER\r\n");
+    CHECK_EQ(strlen(hear(&scene, events, 200)), 0);
+    CHECK(
+        begins(call(&scene, client, "MULTI\r\nINCR k\r\nEXEC\r\n"), "+OK\r\n+QUEUED\r\n*1\r\n:1"));
+    CHECK(strstr(hear(&scene, events, 100), "+switch-master") != NULL);
+    scene_free(&scene);
+}
+
+TEST(a_client_that_stays_waits_briefly_and_only_if_somebody_listens)
+{
+    for (uint32_t listens = 0; listens < 2; listens++) {
+        struct scene scene = scene_with(3, "sentinel-port", "26379");
+        struct sim_client *client = client_at(&scene, scene.nodes.leader, "GET k\r\n");
+        (void)client_at(&scene, scene.nodes.leader, "WATCH forgotten\r\n");
+        if (listens) {
+            (void)listener_at(&scene, PORT);
+        }
+        CHECK(begins(call(&scene, scene.nodes.leader->client, "FAILOVER\r\n"), "+OK"));
+        say(client, "INCR k\r\n");
+        CHECK(begins(hear(&scene, client, listens ? SWITCHOVER_MS_MAX : 50), ":1"));
+        CHECK(!replica_is_leader(replica_on(&scene.nodes, scene.nodes.leader)));
+        scene_free(&scene);
+    }
+}
+
+/* ── which input is dropped ──────────────────────────────────────────────────────────────────── */
+
+enum event { STANDSTILL, SHORT_STANDSTILL, AFTER_SWITCH, BEFORE_SWITCH };
+
+/* The first client has given up its write.  The others send and close on purpose. */
+static void check_closes(enum event event, bool drops)
+{
+    static const char *const lines[][2] = {
+        { "GET k\r\n", "INCR abandoned\r\n" },
+        { "PING\r\n", "INCR k\r\nINCR k\r\n" },
+        { "PING\r\n", "SELECT 0\r\nGET k\r\nROLE\r\nINCR k\r\n" },
+        { "PING\r\n", "INCR k\r\nROLE\r\nINCR k\r\n" },
+        { "GET k\r\nCLIENT REPLY OFF\r\n", "INCR k\r\n" },
+        { "GET k\r\n", "CLIENT REPLY OFF\r\nINCR k\r\n" },
+    };
+    struct scene scene = scene_with(3, NULL, NULL);
+    struct machine *at = event == STANDSTILL ? scene.nodes.first : scene.nodes.leader;
+    struct sim_client *clients[ARRAY_COUNT(lines)];
+    sim_world_options(scene.nodes.world)->segment_bytes_max = UINT32_MAX;
+    (void)listener_at(&scene, PORT);
+    for (size_t i = 0; i < ARRAY_COUNT(lines); i++) {
+        clients[i] = client_at(&scene, at, lines[i][0]);
+    }
+    if (event == STANDSTILL || event == SHORT_STANDSTILL) {
+        sim_node_pause(at->node, event == STANDSTILL ? 2 * SECOND : SECOND / 5);
+    } else {
+        say(at->client, "FAILOVER\r\n");
+    }
+    run_ms(&scene, event == BEFORE_SWITCH ? 5 : 100);
+    for (size_t i = 0; i < ARRAY_COUNT(lines); i++) {
+        say(clients[i], lines[i][1]);
+        hang_up(&scene, clients[i]);
+    }
+    run_ms(&scene, 5000);
+    CHECK_EQ(count_of(&scene, "EXISTS abandoned\r\n"), !drops);
+    CHECK_EQ(count_of(&scene, "INCRBY k 0\r\n"), 7);
+    CHECK_EQ(server_stats(at->minidb->server)->input_dropped, drops);
+    scene_free(&scene);
+}
+
+TEST(a_standstill_drops_only_what_was_abandoned)
+{
+    check_closes(STANDSTILL, /* drops= */ true);
+    check_closes(SHORT_STANDSTILL, /* drops= */ false);
+}
+
+TEST(a_new_master_drops_only_what_was_abandoned)
+{
+    check_closes(AFTER_SWITCH, /* drops= */ true);
+    check_closes(BEFORE_SWITCH, /* drops= */ false);
+}
+
+TEST_MAIN
