@@ -68,6 +68,8 @@ class DirectoryCase(harness.TestCase):
     def check_indexes(self, client: wire.Client, was: dict) -> None:
         if "indexes" in was:
             self.assertEqual(released.read_indexes(client), was["indexes"])
+        if "aliases" in was:
+            self.assertEqual(released.read_aliases(client, was["loads"]), was["aliases"])
 
     def members(self, name: str) -> cluster.Cluster:
         directory, was = self.unpack(name), self.contents[name]
@@ -194,6 +196,12 @@ class ClusterOfTheThird(Cluster):
         self.assertEqual(cluster.ask_until(nodes, "DEL", *released.ACCOUNTS), len(found))
         self.assertTrue(any("txn_resolved:0" not in node.command("INFO", "transactions")
                             for node in nodes.nodes))
+        if "jobs" in was:
+            with wire.Client(nodes[0].port) as client:
+                cluster.await_true("the job that was not settled is back", lambda: client.call(
+                    "LLEN", released.HELD_QUEUE) == len(was["jobs"]))
+                jobs = client.call("LRANGE", released.HELD_QUEUE, 0, -1)
+            self.assertEqual([released.shown(job) for job in jobs], was["jobs"])
 
     def test_its_backup_is_restored(self) -> None:
         backup, was = os.path.join(self.unpack("group"), "backup"), self.contents["group"]
@@ -285,6 +293,25 @@ class CopiesOfTheFifth(Copies):
         for base in sorted(glob.glob(f"{backup.directory}/*.base"))[1:]:
             shutil.rmtree(base)
         self.restores({**was["keys"], "new": ["value", -1]})
+
+
+class LoneOfTheSixth(Lone):
+    release = "0.6.0"
+
+
+class ClusterOfTheSixth(ClusterOfTheThird):
+    release = "0.6.0"
+
+
+class CopiesOfTheSixth(CopiesOfTheFifth):
+    release = "0.6.0"
+
+    def test_a_continuous_backup_has_the_users_that_came_after_its_base(self) -> None:
+        backup, was = os.path.join(self.unpack("copies"), "backup"), self.contents["copies"]
+        with harness.Server() as server:
+            status, out, err = run(server.port, "restore", "--with-users", backup)
+            self.assertEqual(status, 0, out + err)
+            self.assertEqual(released.read_users(server.port, was["loads"]), was["users"])
 
 
 if __name__ == "__main__":

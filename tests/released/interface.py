@@ -59,7 +59,7 @@ VALUES: dict[str, list[str]] = {
     "ordered-pipelines": ["yes"], "groups": ["auto", "4", "on-demand"],
     "sentinel-master-name": ["main"],
     "client-list": ["node", "cluster"], "rejoin": ["yes"], "auto-upgrade": ["yes"],
-    "initial-cluster-version": ["0.2", "0.3", "0.4", "0.5"],
+    "initial-cluster-version": ["0.2", "0.3", "0.4", "0.5", "0.6"],
     "aclfile": ["/dev/null"], "acl-rescue": ["yes"],
     "acl-pubsub-default": ["resetchannels", "allchannels"], "acllog-max-len": ["9"],
     "tls-port": ["0"], "tls-auth-clients": ["yes", "no", "optional"],
@@ -86,6 +86,12 @@ VALUES: dict[str, list[str]] = {
     "maint-notifications": ["no", "yes", "all"], "moving-wait-ms": ["2500"],
     "moving-endpoint": ["auto", "peer", "db.test:7001"], "skip-indexing": ["yes"],
     "psync-modules": ["yes"],
+    # since 0.6.0
+    "announce-client-host": ["db.test"], "announce-port": ["12007"], "announce-tls-port": ["0"],
+    "announce-slot-port": ["0"], "announce-sentinel-port": ["0"], "announce-replica-port": ["0"],
+    "search-timeout": ["900"], "snapshot-log-percent": ["0", "200"], "max-data": ["0", "4gb"],
+    "cold-value-size": ["1kb"], "redis-version": ["7.2.4"], "tcp-keepalive": ["0", "60"],
+    "redeliver": ["queue:* celery*"],
 }
 ALIASES = ("bind", "dir", "loglevel", "logfile")       # of the file and of CONFIG alone
 
@@ -125,6 +131,12 @@ REQUESTS = [
     "FT.AGGREGATE i * GROUPBY 1 @f REDUCE COUNT 0 AS n", "FT.INFO i", "FT._LIST", "FT.SEARCH i (",
     "FT.SEARCH none *", "FT.ALTER i SCHEMA ADD g TEXT", "FT.DROPINDEX i", "STANDBY RAISE 1",
     "STANDBY ROOM 1", "CLUSTER HELP", "BGSAVE CANCEL",
+    # since 0.6.0
+    "JSON.SET narrow $ [0.1] FPHA FP16", "FT.CREATE t PREFIX 1 h FILTER @f=='v' SCHEMA f TAG",
+    "FT.ALIASADD a t", "FT.ALIASADD b none", "FT.ALIASUPDATE a t", "FT.TAGVALS a f", "FT.INFO a",
+    "FT.SEARCH t * INKEYS 1 h SCORER TFIDF DIALECT 3", "FT.AGGREGATE t * LOAD 1 @f WITHCURSOR",
+    "FT.CURSOR READ t 1", "FT.CURSOR DEL t 1", "FT.ALIASDEL a", "FT.ALIASDEL none",
+    "FT.DROPINDEX t", "REDELIVER 1 r SETTLE",
     # errors
     "NOSUCH", "GET", "SET k v NX XX", "INCR k", "SETEX k 0 v", "RESTORE r 0 x", "RENAME none other",
     "RESTORE k 0 x", "SELECT 7", "CONFIG SET port 1", "CONFIG SET nosuch 1", "AUTH wrong",
@@ -180,6 +192,9 @@ EXITS = [
     ["minidb-cli", "PORT", "backup", "--local", "local"],
     ["minidb-cli", "PORT", "restore", "--match", "k*", "--replace", "--allow-eviction", "local"],
     ["minidb-cli", "PORT", "restore", "--until", "03/04/2026", "local"],
+    # since 0.6.0
+    ["minidb-cli", "changes", "--help"], ["minidb-cli", "safe-to-stop", "--help"],
+    ["minidb-cli", "PORT", "backup", "new.rdb"],
 ]
 
 

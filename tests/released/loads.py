@@ -1,7 +1,8 @@
 """loads.py - what releases have written into their data directories beside strings (write.py):
 every command on collections, databases and transactions, since 0.3.0 scripts, users and long
-strings, since 0.4.0 long elements and rules for databases, and since 0.5.0 documents, Bloom filters
-and indexes.  The keys of a load share a tag, except for those that are to lie in several groups."""
+strings, since 0.4.0 long elements and rules for databases, since 0.5.0 documents, Bloom filters
+and indexes, and since 0.6.0 aliases, narrow numbers and pops with `redeliver`.  The keys
+of a load share a tag, except for those that are to lie in several groups."""
 
 import hashlib
 import json
@@ -72,7 +73,13 @@ DOCUMENTS = r"""
     JSON.MERGE @j $.m {"deep":null,"new":7}; JSON.NUMINCRBY @j $.x 0.2; JSON.NUMMULTBY @j $.n 3
     JSON.NUMPOWBY @j $.n 2; JSON.STRAPPEND @j $.s "more"; JSON.ARRAPPEND @j $.l 4 5 6
     JSON.ARRINSERT @j $.l 1 "in"; JSON.ARRPOP @j $.l 0; JSON.ARRTRIM @j $.l 0 4; JSON.DEL @j $.l[2]
-    JSON.CLEAR @j $.c; JSON.SET @j3 . "gone"; JSON.FORGET @j3; JSON.SET @j .legacy 1 NX"""
+    JSON.CLEAR @j $.c; JSON.SET @j3 . "gone"; JSON.FORGET @j3; JSON.SET @j .legacy 1 NX
+    JSON.SET @narrow $ [0.1,3.14159,1000.7] FPHA FP16; JSON.SET @j $.o["c/d~"] 1"""
+REDELIVERED = "*:jobs:* other*"        # the setting `redeliver`
+JOBS = """
+    RPUSH @jobs:l a b c d e f g h; LPOP @jobs:l; RPOP @jobs:l 2; BRPOP @jobs:none @jobs:l 1
+    LMPOP 1 @jobs:l LEFT; SADD @jobs:s a b c; SPOP @jobs:s; ZADD @jobs:z 1 a 2.5 b 3 c 4 d
+    ZPOPMIN @jobs:z; BZPOPMAX @jobs:z 1"""
 FILTERS = """
     BF.RESERVE @bf 0.001 20 EXPANSION 3; BF.ADD @bf 0; BF.MADD @bf 1 2 3
     BF.INSERT @bf2 CAPACITY 50 ERROR 0.1 NONSCALING ITEMS 1 2 3; BF.ADD @bf3 1
@@ -80,9 +87,12 @@ FILTERS = """
 ITEMS = range(300)                     # that filters are asked for; the first third is added
 FIELDS = ("{0}name AS name TEXT WEIGHT 2 {0}kind AS kind TAG {0}n AS n NUMERIC SORTABLE "
           "{0}place AS place GEO {0}v AS v VECTOR {1} 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2")
+# Indexes with such vectors are named after them.  The letters are those of struct.pack.
+NARROW_VECTORS = {"FLOAT16": "e", "INT8": "b", "UINT8": "B"}
 # Each depends on another part of the definitions.
 QUERIES = ("*", "Garten", "@name:(der tee)", "@kind:{odd}", "@n:[2 (5]", "@place:[13 52 300 km]",
            "@v:[VECTOR_RANGE 2.5 $v]", "ismissing(@later)")
+ALIASES = ("alias", "moved", "deleted")
 # It writes a key that it was not given, and picks a member at random.
 SCRIPT = """redis.call('SADD', KEYS[1], 'a', 'b', 'c') redis.call('SPOP', KEYS[1])
 return redis.call('INCRBY', ARGV[1], 3)"""
@@ -105,7 +115,7 @@ def commands_of(p: str, *texts: str) -> Iterator[tuple]:
 
 def collections(p: str) -> Iterator[tuple]:
     yield from commands_of(p, HASHES, LISTS, SETS, SORTED_SETS, STREAMS, OTHERS, CHANGED_SINCE,
-                           SINCE_0_3)
+                           SINCE_0_3, JOBS)
     numbers = range(LARGE)
     yield "RPUSH", f"{{{p}}}:large:l", *numbers
     yield "SADD", f"{{{p}}}:large:s", *(i * 7919 % 1000 for i in numbers)
@@ -119,8 +129,8 @@ def collections(p: str) -> Iterator[tuple]:
     yield "EXEC",
 
 
-def vector(*numbers: float) -> bytes:
-    return struct.pack(f"<{len(numbers)}f", *numbers)
+def vector(*numbers: float, kind: str = "FLOAT32") -> bytes:
+    return struct.pack(f"<{len(numbers)}{NARROW_VECTORS.get(kind, 'f')}", *numbers)
 
 
 def modules(p: str) -> Iterator[tuple]:
@@ -131,7 +141,7 @@ def modules(p: str) -> Iterator[tuple]:
     yield "JSON.NUMINCRBY", f"{{{p}}}:large:j", "$.rows[?(@.id<5)].o.v", 0.5
     # What filters select may be corrected.  What was logged has to keep its result all the same.
     yield "JSON.DEL", f"{{{p}}}:large:j", '$.rows[?(@.tags[*]!="keep"&&@.id>150)]'
-    yield "JSON.SET", f"{{{p}}}:large:j", "$.rows[?(@.none<=@.nor&&@.id<9)].o", "null"
+    yield "JSON.SET", f"{{{p}}}:large:j", "$.rows[?(@.none<=@.nor||@.id<9)].o", "null"
     yield "BF.MADD", f"{{{p}}}:bf", *ITEMS[:len(ITEMS) // 3]
 
 
@@ -142,6 +152,11 @@ def indexes(p: str) -> Iterator[tuple]:
                *FIELDS.format("", "FLAT").split())
     yield ("FT.CREATE", f"{p}-documents", "ON", "JSON", "PREFIX", 2, f"{p}:doc:", "none:", "SCHEMA",
            *FIELDS.format("$.", "HNSW").split(), "$.later", "AS", "later", "TAG", "INDEXMISSING")
+    for least, kind in enumerate(NARROW_VECTORS):
+        yield ("FT.CREATE", f"{p}-{kind}", "ON", "JSON", "PREFIX", 1, f"{p}:doc:", "FILTER",
+               f"@n>{least}", "SCHEMA",
+               *FIELDS.format("$.", "FLAT").replace("FLOAT32", kind).split(),
+               "$.later", "AS", "later", "TAG", "INDEXMISSING")
     for i in range(8):
         fields = {"name": ("Gärten", "Tee", "der Garten")[i % 3], "kind": ("even", "odd")[i % 2],
                   "n": i, "place": f"{13 + i},52", **({"later": "yes"} if i > 5 else {})}
@@ -151,6 +166,10 @@ def indexes(p: str) -> Iterator[tuple]:
     yield "FT.ALTER", f"{p}-hashes", "SCHEMA", "ADD", "later", "TAG", "INDEXMISSING"
     yield "FT.DROPINDEX", f"{p}-dropped"
     yield "FT.DROP", f"{p}-gone", "KEEPDOCS"
+    for alias in ALIASES:
+        yield "FT.ALIASADD", f"{p}-{alias}", f"{p}-hashes"
+    yield "FT.ALIASUPDATE", f"{p}-moved", f"{p}-documents"
+    yield "FT.ALIASDEL", f"{p}-deleted"
 
 
 def digest(script: str) -> str:

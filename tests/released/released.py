@@ -6,6 +6,7 @@ joined, and a fifth joined and left.  Since 0.3.0 there are also a cluster that 
 split and a merge, a backup of it, and a cluster that was killed amid transactions across groups.
 Since 0.4.0 there is a cluster with its continuous backup, its standby and positions of its feed.
 Since 0.5.0 its members have saved their backlogs.
+Since 0.6.0 one lone node has values on disk, and the killed cluster has a pop that is not settled.
 contents.json says for each what a client read before the end.
 write.py made both; test_released.py opens copies with the build under test.
 
@@ -28,9 +29,9 @@ sys.path.insert(0, os.path.join(HERE, "..", "e2e"))
 
 import cluster                                                     # noqa: E402
 import wire                                                        # noqa: E402
-from loads import ECHO, ITEMS, QUERIES, digest, vector             # noqa: E402
+from loads import ALIASES, ECHO, ITEMS, QUERIES, digest, vector    # noqa: E402
 
-RELEASES = ("0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0")
+RELEASES = ("0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0")
 ARCHIVE, CONTENTS, INTERFACE = "data.tar.xz", "contents.json", "interface.json"
 
 FIRST_PORT = 11000           # of the members: below those that harness.py gives away
@@ -38,6 +39,7 @@ SHOWN_BYTES = 64             # of a value; a longer one is told by its size and 
 POLICIES = ("always", "everysec", "no")
 MEMBERS = 4                  # that are left at the end
 ACCOUNTS = [f"account:{i}" for i in range(32)]     # money moves within pairs of them
+HELD_QUEUE = "held:jobs:l"   # its first job is popped by a client that never reads it
 
 
 def path(release: str, name: str) -> str:
@@ -140,13 +142,22 @@ def read_catalog(client: wire.Client, loads: list[str]) -> dict[str, list]:
 def read_indexes(client: wire.Client) -> dict[str, list]:
     """The keys that each index finds for each of the QUERIES, once it is built."""
     def find(name: bytes, query: str) -> str:
+        near = vector(3, 1, kind=name.decode().partition("-")[2])
         found = client.call("FT.SEARCH", name, query, "NOCONTENT", "SORTBY", "n", "TIMEOUT", 60_000,
-                            "PARAMS", 2, "v", vector(3, 1), "DIALECT", 2)
+                            "PARAMS", 2, "v", near, "DIALECT", 2)
         if isinstance(found, wire.Error):
             raise RuntimeError(f"{name!r} {query}: {found}")
         return b" ".join(found[1:]).decode()
     return {name.decode(): [find(name, query) for query in QUERIES]
             for name in sorted(client.call("FT._LIST"))}
+
+
+def read_aliases(client: wire.Client, loads: list[str]) -> dict[str, str | None]:
+    """The index that each alias of these loads stands for."""
+    infos = {f"{p}-{alias}": client.call("FT.INFO", f"{p}-{alias}")
+             for p in loads for alias in ALIASES}
+    return {alias: None if isinstance(info, wire.Error) else info[1].decode()
+            for alias, info in infos.items()}
 
 
 def read_users(port: int, loads: list[str]) -> dict[str, list]:

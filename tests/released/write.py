@@ -11,8 +11,10 @@ import contextlib
 import hashlib
 import json
 import os
+import pathlib
 import re
 import signal
+import socket
 import subprocess
 import sys
 import tarfile
@@ -36,6 +38,9 @@ SETTINGS = {"maxclients": "321", "slowlog-max-len": "9", "snapshot-log-size": "1
             "notify-keyspace-events": "xE"}
 IMPORTED = [("STANDBY", "RAISE", 5), ("STANDBY", "ROOM", 1000)]    # what an import leaves behind
 KEPT_BACKLOG = ["--changes-backlog-ttl", "1000000000"]             # a saved one does not expire
+ON_DISK = ["--max-data", "1gb", "--maxmemory", "256mb", "--cold-value-size", "16"]
+JOBS = (b"first" * 20_000, b"second")
+BEHIND_NAT = ["--announce-client-host", "localhost"]
 
 
 def noise(name: str, size: int) -> bytes:
@@ -130,10 +135,44 @@ def is_complete(client: wire.Client) -> None:
     every = {row[0].decode() for row in client.call("COMMAND") if b"write" in row[2]}
     sent = [*strings("x"), *keys("x"), *loads.collections("x"), *loads.scripts("x"),
             *loads.modules("x"), *loads.indexes("x"),
-            ("FLUSHALL",), ("FLUSHDB",), ("SWAPDB",), ("STANDBY",), ("BF.LOADCHUNK",)]
+            ("FLUSHALL",), ("FLUSHDB",), ("SWAPDB",), ("STANDBY",), ("BF.LOADCHUNK",),
+            ("REDELIVER",)]
     missing = every - {words[0].lower() for words in sent}
     if missing:
         raise RuntimeError(f"not in the load: {missing}")
+
+
+def redeliver(nodes: cluster.Cluster) -> None:
+    nodes[0].command("CONFIG", "SET", "CLUSTER", "redeliver", loads.REDELIVERED)
+    cluster.await_true("all have the setting", lambda: all(
+        loads.REDELIVERED in node.command("CONFIG", "GET", "CLUSTER", "redeliver")
+        for node in nodes.nodes))
+
+
+@contextlib.contextmanager
+def held_pop(port: int) -> Iterator[None]:
+    """Pops a job that does not fit into its client's socket, so that it is never settled."""
+    with wire.Client(port) as client, socket.socket() as worker:
+        run(client, [("RPUSH", released.HELD_QUEUE, *JOBS)])
+        worker.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+        worker.connect(("127.0.0.1", port))
+        worker.sendall(f"LPOP {released.HELD_QUEUE}\r\n".encode())
+        worker.recv(1)
+        yield
+
+
+def await_settled(nodes: list) -> None:
+    """A job that returned later would change the contents."""
+    harness.await_true("all pops are settled or returned", lambda: all(
+        "redeliver_unsettled_pops:0" in str(node.command("INFO", "stats")) for node in nodes))
+
+
+def log_reads(nodes: cluster.Cluster) -> None:
+    """A follower has a read logged if a write of its key follows in the pipeline."""
+    for node in nodes.nodes:
+        with wire.Client(node.port) as client:
+            run(client, [("SET", "logged:pair", "value")])
+            run(client, [("GET", "logged:pair"), ("DEL", "logged:pair")])
 
 
 class Writer:
@@ -182,6 +221,7 @@ class Writer:
             return {"keys": released.read_keys(client), "sessions": self.sessions, "loads": every,
                     "catalog": released.read_catalog(client, every),
                     "indexes": released.read_indexes(client),
+                    "aliases": released.read_aliases(client, every),
                     "version": client.call("GETV", f"{self.loads[-1]}:plain")[1],
                     "users": released.read_users(self.port, every)}
 
@@ -205,8 +245,10 @@ def lone(directory: str, policy: str, how: signal.Signals, is_flushed: bool) -> 
     os.mkdir(directory)
     path = os.path.join(directory, "minidb.conf")
     with open(path, "w", encoding="utf-8") as file:
-        file.write(f"# written by hand\nappendfsync {policy}\nmaxclients 100\n")
-    options = OPTIONS if policy != "everysec" else OPTIONS[2:]
+        file.write(f"# written by hand\nappendfsync {policy}\nmaxclients 100\n"
+                   f'redeliver "{loads.REDELIVERED}"\n')
+    options = {"always": OPTIONS, "everysec": OPTIONS[2:], "no": OPTIONS + ON_DISK}[policy]
+    options = [*options, "--enable-debug-command", "yes"]
     with harness.Server("--config", path, *options, directory=directory) as server:
         writer = Writer(server.port)
         with wire.Client(server.port) as client:
@@ -220,13 +262,16 @@ def lone(directory: str, policy: str, how: signal.Signals, is_flushed: bool) -> 
             client.call("SAVE")
             if is_flushed:
                 evict(client)
+            if policy == "no" and not client.call("DEBUG", "UNLOAD") > 0:
+                raise RuntimeError("no value has left memory")
             writer.load("c", has_long_values=is_flushed)
             run(client, [("SWAPDB", 7, 8), *IMPORTED])
             words = [word for pair in SETTINGS.items() for word in pair]
             if client.call("CONFIG", "SET", *words) != b"OK" or \
                     client.call("CONFIG", "REWRITE") != b"OK":
                 raise RuntimeError("the configuration was not written")
-            settings = client.call("CONFIG", "GET", "appendfsync", *SETTINGS)
+            settings = client.call("CONFIG", "GET", "appendfsync", "redeliver", *SETTINGS)
+        await_settled([server])
         contents = writer.contents()
         server.stop(how)
     texts = [text.decode() for text in settings]
@@ -242,6 +287,7 @@ def members(directory: str) -> dict:
         everywhere(nodes, "SAVE")
         for number in (4, 5):
             nodes.nodes.append(nodes.make_node(number))
+            nodes[-1].options += BEHIND_NAT
             nodes[-1].start()
             nodes.wait_settled()
             writer.load("bc"[number - 4])
@@ -254,6 +300,7 @@ def members(directory: str) -> dict:
         nodes.wait_settled()
         everywhere(nodes, "SAVE")
         writer.load("d")
+        log_reads(nodes)
         nodes[0].kill()
         cluster.await_true("others lead", lambda: cluster.ask_until(nodes, "PING") == "PONG" and
                            nodes[1].command("DBSIZE") > 0)
@@ -284,22 +331,29 @@ def one_group(directory: str) -> dict:
     """Three nodes, whose logs hold a split and a merge, and a backup of them."""
     with released.Members(3, *OPTIONS) as nodes:
         writer = Writer(nodes[1].port)
+        redeliver(nodes)
         writer.load("a")
+        log_reads(nodes)
         everywhere(nodes, "SAVE")
         regroup(nodes, "4", 4)
-        writer.load("b")
+        with held_pop(writer.port):
+            writer.load("b")
+            time.sleep(2)                      # the pop is renewed, and later returned
         regroup(nodes, "on-demand", 1)
         writer.load("c", has_long_values=True)
         with wire.Client(writer.port) as client:
             for command in (*loads.many_users(), *IMPORTED):
                 run(client, [command])
         nodes[1].command("CONFIG", "SET", "notify-keyspace-events", "xE")
+        log_reads(nodes)
+        await_settled(nodes.nodes)
         contents = writer.contents()
         subprocess.run([harness.MINIDB_CLI, "-p", str(nodes[1].port), "backup",
                         directory + "-backup"], check=True)
         keep(nodes, directory)
     os.rename(directory + "-backup", os.path.join(directory, "backup"))
-    settings = {"groups": "on-demand", "notify-keyspace-events": "xE"}
+    settings = {"groups": "on-demand", "notify-keyspace-events": "xE",
+                "redeliver": loads.REDELIVERED}
     return {"options": OPTIONS, "members": 3, "settings": settings, **contents}
 
 
@@ -320,7 +374,9 @@ def in_doubt(directory: str) -> dict:
     nodes = released.Members(3, *OPTIONS, is_sharded=True)
     for node in nodes.nodes:
         node.options += ["--appendfsync", "always"]
-    with nodes:
+    with nodes, contextlib.ExitStack() as until_the_end:
+        redeliver(nodes)
+        until_the_end.enter_context(held_pop(nodes[1].port))
         done = [0] * (len(released.ACCOUNTS) // 2)
         clients = [threading.Thread(target=transfer, args=(nodes[i % 3], i, done))
                    for i in range(len(done))]
@@ -334,7 +390,8 @@ def in_doubt(directory: str) -> dict:
             node.kill()
             client.join()
         keep(nodes, directory)
-    return {"options": OPTIONS, "members": 3, "acknowledged": done}
+    return {"options": OPTIONS, "members": 3, "acknowledged": done,
+            "jobs": [released.shown(job) for job in JOBS]}
 
 
 @contextlib.contextmanager
@@ -372,6 +429,9 @@ def copies(directory: str) -> dict:
                 moments.append({"position": line["position"], "time_ms": line["time_ms"] + 1000,
                                 "keys": writer.contents()["keys"]})
                 time.sleep(4)                  # the backup is complete beyond that time
+            harness.await_true("the backup has the last users", lambda: any(
+                b"db-c" in path.read_bytes() for path in pathlib.Path(backup).glob("*.aof*")))
+            time.sleep(2)
         contents = writer.contents()
         status = released.ask_json(standby.port, {"type": "CLIENT", "command": "STANDBY STATUS"})
         keep(nodes, directory)

@@ -15,7 +15,6 @@ import os
 import re
 import sys
 import threading
-import unittest
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [os.path.join(HERE, "lib"), os.path.join(HERE, "..", "e2e"),
@@ -223,7 +222,6 @@ class Upgrade(harness.TestCase):
         self.under_load("d", *(self.restart(node, new) for node in self.nodes.nodes), self.upgrade)
         self.is_upgraded()
 
-    @unittest.skipIf(builds.missing(builds.OLDEST), builds.missing(builds.OLDEST))
     def test_from_the_oldest_version_in_one_step(self):
         self.in_one_step_from(builds.OLDEST, seed=3)
 
@@ -233,7 +231,12 @@ class Upgrade(harness.TestCase):
     def test_from_0_4_in_one_step(self):
         self.in_one_step_from("0.4.0", seed=5)
 
+    def test_from_0_5_in_one_step(self):
+        self.in_one_step_from("0.5.0", seed=6)
+
     def in_one_step_from(self, release, seed, is_split=False):
+        if why := builds.missing(release):
+            self.skipTest(why)
         self.begin_with(release)
         one, two, three = self.nodes.nodes
         self.restart(one, harness.MINIDB)()
