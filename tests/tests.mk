@@ -144,9 +144,11 @@ docs: build/minidb                 ## write the pages that are made from tables:
 
 # What came after the first release has four more linters (tools/new_files.py).  clang-tidy takes
 # seconds a file: one that it found clean is looked at again when it, or a header of it, has changed.
-# LINT_SINCE=commit leaves out the C files that are as they were then.
+# LINT_SINCE=commit leaves out the C files that are as they were then.  LINT_TURN=number keeps every
+# eighth of those, since a changed header can cause a finding in them.
 lint_changed := $(if $(LINT_SINCE),$(shell git diff --name-only $(LINT_SINCE) -- && git ls-files -o --exclude-standard || echo %),%)
-LINT_C  := $(patsubst %,build/lint/%.clean,$(filter $(lint_changed),$(filter %.c,$(NEW))))
+lint_turn := $(if $(LINT_TURN),$(shell git ls-files '*.c' | awk 'NR % 8 == $(LINT_TURN) % 8'))
+LINT_C  := $(patsubst %,build/lint/%.clean,$(filter $(lint_changed) $(lint_turn),$(filter %.c,$(NEW))))
 LINT_PY := $(filter %.py,$(NEW))
 LINT_TYPED := $(filter-out tests/%,$(LINT_PY))# they may call older modules, which have no types
 LINT_SH := $(filter %.sh,$(NEW))

@@ -55,6 +55,16 @@ class Plan(harness.TestCase):
                  + plan.COUNTED + plan.SANITIZED + plan.LONGEST)
         self.assertEqual(set(named) - files, set())
 
+    def test_old_releases_take_turns(self):
+        def released(turn):
+            with unittest.mock.patch.dict(os.environ, RELEASE_TURN=str(turn)):
+                return [one for one in plan.builds.COMMITS
+                        if "turn" not in str(plan.builds.missing(one))]
+        every, count = released(""), len(plan.builds.TAKING_TURNS)
+        self.assertEqual(every, list(plan.builds.COMMITS))
+        self.assertCountEqual([released(turn) for turn in range(7, 7 + count)],
+                              [[one, *every[count:]] for one in every[:count]])
+
     def test_nothing_runs_twice(self):
         both = labels(plan.TIERS["all"])
         self.assertEqual(len(both), len(set(both)))

@@ -15,10 +15,15 @@ COMMITS = {"0.1.0": "8085b81", "0.2.0": "69aba6b", "0.3.0": "5e431ae", "0.4.0": 
 BEFORE = "0.6.0"             # the release before this build
 OLDEST = "0.2.0"             # the oldest that runs in one cluster with this build
 X86_ONLY = ("0.1.0", "0.2.0")
+# With RELEASE_TURN=number in the environment, only one of these is built and run.
+TAKING_TURNS = ("0.1.0", "0.2.0", "0.3.0", "0.4.0")
 
 
 def missing(release: str = BEFORE) -> str | None:
-    """Why it cannot be built here; None: it can."""
+    """Why its tests are skipped; None: they run."""
+    turn = os.environ.get("RELEASE_TURN")
+    if turn and release in TAKING_TURNS and release != TAKING_TURNS[int(turn) % len(TAKING_TURNS)]:
+        return f"release {release} has its turn with another commit, and in make soak"
     if release in X86_ONLY and platform.machine() != "x86_64":
         return f"release {release} builds on x86-64 only"
     found = subprocess.run(["git", "cat-file", "-e", COMMITS[release] + "^{commit}"], cwd=ROOT,

@@ -177,11 +177,18 @@ def turn():
     return count if status == 0 and count != "1" else str(datetime.date.today().toordinal())
 
 
+def with_one_old_release(stage):
+    """The oldest releases take turns by commit, because each has to be built first."""
+    return stage if IS_SOAK else dataclasses.replace(stage, env=stage.env | {"RELEASE_TURN": TURN})
+
+
+TURN = turn()
 PLAIN = ("CC=gcc",)
 ASAN = ("VARIANT=asan", "CC=gcc", *([] if IS_SOAK else ["UBSAN_TRAPS=1"]))
 TSAN = ("VARIANT=tsan", "CC=gcc")
 FUZZ = ("VARIANT=fuzz", "CC=clang", f"FUZZ_RUNS={10_000 if IS_SOAK else 1500}")
-LINT = () if IS_SOAK or os.getenv("CI") else ("LINT_SINCE=" + last_linted(),)
+LINT_IN_CI = (f"LINT_SINCE={builds.COMMITS[builds.BEFORE]}", f"LINT_TURN={TURN}")
+LINT = () if IS_SOAK else LINT_IN_CI if os.getenv("CI") else ("LINT_SINCE=" + last_linted(),)
 ROUNDS = {} if IS_SOAK else {"TEST_ROUNDS_PERCENT": "30"}       # see test_rounds in unit/test.h
 # zone_test costs ten times as much with its 200 nodes.  70 still need two words of a node_set.
 ZONE = {} if IS_SOAK else {"NODES": "70"}
@@ -215,7 +222,7 @@ UNIT_TSAN = Stage("unit tsan", units("tsan"), 600, TSAN).keeping(
         names("io_sim io_sim_disk io_tls", "", "_test"))
 FUZZERS = Stage("fuzz", check("fuzz", *make(*FUZZ, "fuzz-run"),
                               needs=("fuzz-build", "build/fuzz-clang/minidb")), 900, FUZZ)
-SAMPLE = () if IS_SOAK else ("--sample", turn())
+SAMPLE = () if IS_SOAK else ("--sample", TURN)
 MUTANTS = Stage("mutants", [suite("tests/mutants/mutants.py", *SAMPLE,
                                   needs=("unit-build", "sim-build"))], 3600, PLAIN)
 LINTERS = Stage("lint", check("lint", *make("lint", *LINT)), 1800)
@@ -235,6 +242,7 @@ REST = [
     REAL_ASAN.without(LONG + ELSEWHERE + COUNTED) if IS_SOAK else REAL_ASAN.only(SANITIZED),
     SPEC_ASAN.without(() if IS_SOAK else ("cold_tables", "cold_random")),
 ]
+REST = [with_one_old_release(stage) for stage in REST]
 
 # What T= chooses from: every test with the optimised build, or with a sanitizer.
 EACH = [UNIT, SIM, REAL, SPEC, FUZZERS, MUTANTS, LINTERS, PURITY]
