@@ -56,6 +56,17 @@ class OneNode(harness.TestCase):
             self.assertEqual(self.user.call("FT.SEARCH", "i", "*", "NOCONTENT"),
                              [2, b"a:1", b"b:1"])
 
+    def test_a_script_gets_the_definition(self):
+        self.order("FT.ALIASADD live i")
+        self.become("+@all ~a:* ~b:*")
+        for client in (self.admin, self.user):
+            for way in ("EVAL", "EVAL_RO"):
+                call = (way, "return redis.call(unpack(ARGV))", 1, "a:1")
+                self.assertEqual(client.call(*call, "FT.INFO", "live"),
+                                 client.call("FT.INFO", "i")[:8])
+                self.assertEqual(client.call(*call, "FT._LIST"), [b"i"])
+                self.assertIn("Unknown index name", str(client.call(*call, "FT.INFO", "none")))
+
     def test_category(self):
         self.become("+@all -@search ~*")
         self.assert_refused([*QUERIES, *CHANGES, *DELETES, CREATE, "FT._LIST"])

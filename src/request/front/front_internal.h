@@ -153,7 +153,7 @@ void runs_free(struct front *front);
 bool search_takes_any(struct dispatch *dispatch, struct request *request);
 static inline bool search_takes(struct dispatch *dispatch, struct request *request)
 {
-    return UNLIKELY((request->command->flags & COMMAND_NOSCRIPT) != 0) &&
+    return UNLIKELY((request->command->flags & (COMMAND_NOSCRIPT | COMMAND_OTHER_KEYS)) != 0) &&
            search_takes_any(dispatch, request);
 }
 void search_resume(struct dispatch *dispatch);

@@ -13,6 +13,7 @@
 #include "base/text.h"
 #include "db/effect.h"
 #include "db/overlay/remote.h"
+#include "search/query/schema.h"
 #include "services/acl/acl.h"
 #include "services/admin/on_nodes.h"
 #include "services/audit/audit.h"
@@ -21,6 +22,7 @@
 #include "services/push/tracking.h"
 #include "services/script/convert.h"
 #include "services/script/overrides.h"
+#include "services/search/index_catalog.h"
 #include "services/sizes.h"
 #include "storage/values/value_ops.h"
 
@@ -88,7 +90,7 @@ static bool is_data(const struct command *command)
 }
 
 /* Of the commands about the node, those that Valkey allows, unless they change the cluster. */
-static bool is_allowed(const struct command *command)
+static bool is_allowed(const struct command_ctx *ctx, const struct command *command)
 {
     static const uint32_t named[] = {
         COMMAND_ID_command, COMMAND_ID_echo,     COMMAND_ID_info,      COMMAND_ID_lastsave,
@@ -98,7 +100,8 @@ static bool is_allowed(const struct command *command)
     };
     bool is_barred = (command->flags & (COMMAND_NOSCRIPT | COMMAND_ADMIN)) != 0;
     if (LIKELY(is_data(command)) || (command->flags & COMMAND_PUBSUB) != 0) {
-        return !is_barred;
+        bool is_of_index = command->id == COMMAND_ID_ft_info || command->id == COMMAND_ID_ft__list;
+        return !is_barred && (LIKELY(!is_of_index) || command_has(ctx, FEATURE_SCRIPTED_INFO));
     }
     for (size_t i = 0; i < ARRAY_COUNT(named); i++) {
         if (command_container(command)->id == named[i]) {
@@ -127,6 +130,32 @@ static void deny(const struct script_engine *engine, struct acl_denial *denial, 
     acl_denial_write(denial, run->user, /* names_key= */ false, &text);
     reply_errorf(reply, "ERR ACL failure in script: %.*s", (int)text.size, text.data);
     buffer_free(&text);
+}
+
+/* FT.INFO has the same rules as outside a script.  False: the error is the reply. */
+static bool may_see_index(const struct script_engine *engine, const struct command_ctx *inner)
+{
+    const struct script_run *run = engine->run;
+    if (run->database != 0) {
+        reply_error(inner->reply, "ERR search indexes exist only in database 0");
+        return false;
+    }
+    if (run->user == NULL) {
+        return true;
+    }
+    struct search_schema *schema = index_catalog_schema(inner, inner->argv[1]);
+    if (schema == NULL) {
+        return false;
+    }
+    struct call call = { .command = inner->command, .argc = inner->argc, .argv = inner->argv };
+    bool may =
+        acl_allows_prefixes(run->user, &call, schema->prefixes, schema->prefix_count, ACL_KEY_READ);
+    search_schema_free(schema);
+    if (!may) {
+        struct acl_denial denial = { .reason = ACL_DENIED_KEY, .object = inner->argv[1] };
+        deny(engine, &denial, inner->reply);
+    }
+    return may;
 }
 
 /* A script that has begun to write may finish, as in Redis. */
@@ -165,7 +194,7 @@ static bool admit(lua_State *lua, struct call *call, struct slice *argv, struct 
     if (!arity_fits(call)) {
         trouble = in_words_of(lua, "ERR Wrong number of args calling Redis command from script",
                               "ERR Wrong number of args calling command from script");
-    } else if (!is_allowed(call->command)) {
+    } else if (!is_allowed(engine->run->ctx, call->command)) {
         trouble = in_words_of(lua, "ERR This Redis command is not allowed from script",
                               "ERR This Valkey command is not allowed from script");
     }
@@ -275,7 +304,9 @@ static void run_data(lua_State *lua, struct script_engine *engine, struct comman
     if (inner->effects != NULL) {
         effects_reclaim(inner->effects);
     }
-    remote_or_here(inner);
+    if (LIKELY(inner->command->id != COMMAND_ID_ft_info) || may_see_index(engine, inner)) {
+        remote_or_here(inner);
+    }
     if (UNLIKELY(engine->run->stop != SCRIPT_GOES_ON)) { /* while it paused */
         script_stop(lua, SCRIPT_GOES_ON);
     }

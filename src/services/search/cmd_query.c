@@ -1,9 +1,23 @@
 /*
  * cmd_query.c — the commands that read an index, where they cannot wait for it.
+ *
+ * A script gets the definition from FT.INFO, which is in the catalog.  It gets no figures, because
+ * those would have to come from all groups, after each has indexed its writes.
  */
+#include "search/query/schema.h"
+#include "services/search/index_catalog.h"
 #include "services/table.h"
 
 void ft_query_command(struct command_ctx *ctx)
 {
-    reply_errorf(ctx->reply, "ERR '%s' is not allowed here", ctx->command->name);
+    if (!ctx->is_scripted || ctx->command->id != COMMAND_ID_ft_info) {
+        reply_errorf(ctx->reply, "ERR '%s' is not allowed here", ctx->command->name);
+        return;
+    }
+    struct search_schema *schema = index_catalog_schema(ctx, ctx->argv[1]);
+    if (schema != NULL) {
+        reply_map(ctx->reply, SEARCH_SCHEMA_INFO_PAIRS);
+        search_schema_describe(schema, ctx->reply->protocol == PROTOCOL_RESP3, ctx->reply);
+        search_schema_free(schema);
+    }
 }

@@ -3,6 +3,7 @@
  */
 #include "services/search/index_catalog.h"
 
+#include "search/query/schema.h"
 #include "services/catalog/catalog_tables.h"
 
 struct index_definition index_catalog_get(const struct command_ctx *ctx, struct slice name)
@@ -20,6 +21,21 @@ bool index_catalog_find(const struct command_ctx *ctx, struct slice name,
         *out = index_catalog_get(ctx, index_alias_target(out->packed));
     }
     return out->id != 0;
+}
+
+struct search_schema *index_catalog_schema(const struct command_ctx *ctx, struct slice name)
+{
+    struct index_definition found;
+    if (!index_catalog_find(ctx, name, &found)) {
+        reply_error(ctx->reply, "Unknown index name");
+        return NULL;
+    }
+    struct search_error error;
+    struct search_schema *schema = search_schema_unpack(found.packed, &error);
+    if (schema == NULL) {
+        reply_error(ctx->reply, error.text);
+    }
+    return schema;
 }
 
 struct index_counts index_catalog_counts(const struct command_ctx *ctx)

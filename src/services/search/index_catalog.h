@@ -14,6 +14,8 @@ struct index_definition index_catalog_get(const struct command_ctx *ctx, struct 
 /* Likewise, but an alias stands for its index. */
 MUST_USE bool index_catalog_find(const struct command_ctx *ctx, struct slice name,
                                  struct index_definition *out);
+/* Likewise, parsed.  The caller frees it.  If it is NULL, the error is the reply. */
+struct search_schema *index_catalog_schema(const struct command_ctx *ctx, struct slice name);
 
 struct index_counts {
     uint32_t indexes, aliases;
