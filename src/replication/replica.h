@@ -91,6 +91,8 @@ struct replica {
     } led; /* the entries that this node has appended when it last led; term 0: it never has */
 
     uint64_t sent_read_id; /* read points were asked for up to here */
+    /* The leader of this term did not confirm this read point in time (local_reads.h). */
+    uint64_t overdue_term, overdue_read_id;
 
     struct raft_persist persisted; /* scratch: the last output of a durable batch; id 0: none */
     uint64_t queued_bytes;         /* of the queued entries */

@@ -6,7 +6,8 @@
  * port.  Both answers are definite: a request that is sent elsewhere was not done here.
  *
  *   keys in several slots      CROSSSLOT, whether or not one partition holds them all
- *   READONLY, or level ANY     reads run on this node's replica
+ *   level ANY                  reads run on this node's replica
+ *   READONLY                   reads run as on the plain port, but at ANY while no leader answers
  *   no leader known            waits for one, as on the plain port: while leadership is handed over
  *                              clients see no error
  *   a leader without slot port passed on, as on the plain port
@@ -24,6 +25,7 @@
 #include "meta/members.h"
 #include "partition/snapshot/snapshots.h"
 #include "replication/consensus.h"
+#include "request/exec/read/local_reads.h"
 #include "services/admin/admin.h"
 #include "services/table.h"
 
@@ -55,12 +57,13 @@ static bool may_read_replica(const struct dispatch *dispatch, struct request *re
     if (!is_read || is_watching || replica->is_fetching || replica->is_vacant) {
         return false;
     }
-    bool is_any =
+    bool is_readonly =
         conn_info(request->conn)->settings.read_only && request->consistency == CONSISTENCY_DEFAULT;
-    if (is_any) {
+    if (is_readonly &&
+        (dispatch->config->readonly_stale_reads || local_reads_lack_leader(dispatch, replica))) {
         request->consistency = CONSISTENCY_ANY;
     }
-    return is_any || request_level(dispatch, request) == CONSISTENCY_ANY;
+    return is_readonly || request_level(dispatch, request) == CONSISTENCY_ANY;
 }
 
 /* False when the client was told where else to go. */

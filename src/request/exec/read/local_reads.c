@@ -33,6 +33,8 @@ struct local_read {
     uint32_t scope;
     uint32_t wire_bytes;
     bool is_write, follows_others, precedes_overlay;
+    /* Its client has sent READONLY, and prefers an old value to none. */
+    bool may_be_stale;
 };
 
 void local_reads_free(struct local_reads *reads)
@@ -149,6 +151,13 @@ static bool needs_index(const struct dispatch *dispatch, struct replica *replica
                : feature_is_on(shard->keyspace.cluster_version, FEATURE_FOLLOWER_READS);
 }
 
+static bool may_be_stale(const struct replica *replica, const struct request *request)
+{
+    return UNLIKELY(request->by_slots) && conn_info(request->conn)->settings.read_only &&
+           (request->consistency == CONSISTENCY_DEFAULT || MUTANT(MUT_READONLY_BEATS_STRONG)) &&
+           !request->is_write && conn_is_plain(request->conn) && !replica_is_leader(replica);
+}
+
 enum outcome local_reads_take(struct dispatch *dispatch, struct replica *replica,
                               const struct request *request)
 {
@@ -175,6 +184,7 @@ enum outcome local_reads_take(struct dispatch *dispatch, struct replica *replica
         .is_write = request->is_write,
         .follows_others = request->follows_writes,
         .precedes_overlay = request->precedes_overlay,
+        .may_be_stale = may_be_stale(replica, request),
     };
     seen->local++;
     trace_enter(dispatch->shard->answers.tracer, &request->asker, PART_MAJORITY);
@@ -186,6 +196,20 @@ bool local_reads_have_room(const struct dispatch *dispatch, struct replica *repl
     return needs_index(dispatch, replica) && is_fit(dispatch, replica) &&
            dispatch->local_reads.count < LOCAL_READS_MAX &&
            (!tier_is_slow(dispatch->shard->tier) || replica_is_leader(replica));
+}
+
+bool local_reads_lack_leader(const struct dispatch *dispatch, const struct replica *replica)
+{
+    if (replica->leader == 0 || (replica->role != RAFT_FOLLOWER && !replica_is_leader(replica))) {
+        return true;
+    }
+    if (replica->term != replica->overdue_term ||
+        replica->confirmed_read_id >= replica->overdue_read_id) {
+        return false;
+    }
+    /* The question may have been lost, so a leader that is heard again gets another chance. */
+    return dispatch->shard->consensus->now_ms < replica->reads_rest_ms ||
+           raft_leader_heard_ms(replica->raft) + REST_MS <= replica->reads_rest_ms;
 }
 
 bool local_reads_fit(const struct dispatch *dispatch, struct replica *replica,
@@ -217,15 +241,17 @@ static uint64_t time_of(const struct shard *shard, const struct replica *replica
 }
 
 /* False: nothing was answered, the leader has to. */
-static bool answer(struct dispatch *dispatch, struct local_read *read, bool is_timed)
+static ALWAYS_INLINE bool answer(struct dispatch *dispatch, struct local_read *read, bool is_timed,
+                                 bool is_confirmed)
 {
     struct shard *shard = dispatch->shard;
     struct late_request *late = read->late;
     struct conn *conn = late->asker.client.conn;
-    uint64_t now_ms = time_of(shard, read->replica);
+    uint64_t now_ms = is_confirmed ? time_of(shard, read->replica) : shard->now_ms;
     if ((conn_awaits(conn, read->seen->asked) && !MUTANT(MUT_LOCAL_READ_STAYS)) ||
         locks_hide(shard, read->scope, late->command, late->argc, late->argv) ||
-        (shard_meets_due(shard, late->command, late->argc, late->argv, read->place, now_ms) &&
+        (is_confirmed &&
+         shard_meets_due(shard, late->command, late->argc, late->argv, read->place, now_ms) &&
          !MUTANT(MUT_LOCAL_READ_UNSETTLED))) {
         return false;
     }
@@ -276,6 +302,19 @@ static bool answer_noop(struct dispatch *dispatch, struct local_read *read)
     return true;
 }
 
+/* The read waits no longer for its read index. */
+static void give_up(struct dispatch *dispatch, struct local_read *read)
+{
+    const struct replica *replica = read->replica;
+    bool runs_here =
+        read->may_be_stale && local_reads_lack_leader(dispatch, replica) && !replica->is_fetching &&
+        seen_is_applied(replica, read->late->asker.client.conn) &&
+        !shard_lacks_partition(dispatch->shard, replica) && !is_in_trouble(dispatch->shard);
+    if (!runs_here || !answer(dispatch, read, /* is_timed= */ true, /* is_confirmed= */ false)) {
+        pass_on(dispatch, read);
+    }
+}
+
 /* Their keys wait for memory together, and they share the time that they take. */
 static void answer_batch(struct dispatch *dispatch, struct local_read **batch, uint32_t count)
 {
@@ -301,7 +340,8 @@ static void answer_batch(struct dispatch *dispatch, struct local_read **batch, u
         const struct command *command = batch[i]->late->command;
         bool is_write = UNLIKELY(batch[i]->is_write);
         bool is_timed = is_write || meter_times_alone(shard->meter, command);
-        if (is_write ? !answer_noop(dispatch, batch[i]) : !answer(dispatch, batch[i], is_timed)) {
+        if (is_write ? !answer_noop(dispatch, batch[i])
+                     : !answer(dispatch, batch[i], is_timed, /* is_confirmed= */ true)) {
             pass_on(dispatch, batch[i]);
         } else if (!is_timed) {
             sharing[sharing_count++] = command;
@@ -330,6 +370,8 @@ static enum fate fate_of(const struct dispatch *dispatch, const struct local_rea
     }
     if ((is_confirmed && replica->read_ms == 0) || now_ms >= read->until_ms) {
         replica->reads_rest_ms = now_ms + REST_MS;
+        replica->overdue_term = replica->term;
+        replica->overdue_read_id = read->read_id;
         return FATE_LEAVES;
     }
     return FATE_WAITS;
@@ -381,7 +423,7 @@ void local_reads_flush(struct dispatch *dispatch)
             count = 0;
         }
         if (fate == FATE_LEAVES) {
-            pass_on(dispatch, read);
+            give_up(dispatch, read);
             fit = UINT32_MAX;
         }
     }

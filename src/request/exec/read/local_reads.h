@@ -12,6 +12,8 @@
  *   the leader     names no time: it wants to see which keys are used, or a partition is in dispute
  *   the key        may be changed by what is under way (partition/settled.h), or its memory is bad
  *
+ * After READONLY, a read that no leader confirms is answered by the replica as it is.
+ *
  * In order.  A read is taken only while nothing else of its connection is under way in the group.
  * Whatever follows it and is not taken as well sends it to the leader first.  Behind one that goes
  * there, those of its connection follow.
@@ -29,6 +31,8 @@ void local_reads_free(struct local_reads *reads); /* the askers get no answer */
 
 /* Whether the replica can answer after a read index, and only then. */
 bool local_reads_have_room(const struct dispatch *dispatch, struct replica *replica);
+/* Whether no leader is known, or it has just failed to confirm a read in time. */
+bool local_reads_lack_leader(const struct dispatch *dispatch, const struct replica *replica);
 /* Whether a client's read can be taken.  Then it is answered later: always OUTCOME_WAITING. */
 bool local_reads_fit(const struct dispatch *dispatch, struct replica *replica,
                      const struct request *request);
