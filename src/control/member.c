@@ -31,6 +31,7 @@
 #include "pubsub/relay.h"
 #include "repair/anti_entropy/verify.h"
 #include "replication/consensus.h"
+#include "replication/wait_replicas.h"
 #include "request/exec/admin/admin.h"
 #include "request/exec/block/block.h"
 #include "request/exec/forward/forward.h"
@@ -302,6 +303,7 @@ static uint64_t next_deadline_ns(const struct cluster *cluster)
     forward_ms = min_u64(forward_ms, coordinator_deadline_ms(cluster->coordinator));
     forward_ms = min_u64(forward_ms, regrouping_deadline_ms(cluster));
     forward_ms = min_u64(forward_ms, switchover_deadline_ms(&cluster->switchover));
+    forward_ms = min_u64(forward_ms, wait_replicas_deadline_ms(cluster->acks));
     forward_ms = min_u64(forward_ms, census_deadline_ms(cluster->census));
     forward_ms = min_u64(forward_ms, reports_deadline_ms(cluster));
     forward_ms = min_u64(forward_ms, local_reads_deadline_ms(&cluster->dispatch->local_reads));

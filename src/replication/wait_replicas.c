@@ -8,11 +8,14 @@
 #include "base/assert.h"
 #include "base/endian.h"
 #include "base/mem.h"
+#include "base/mutant.h"
 #include "meta/members.h"
 #include "network/peer/peers.h"
 #include "replication/consensus.h"
+#include "replication/follower_syncs.h"
 #include "replication/leader_hints.h"
 #include "replication/replica.h"
+#include "storage/wal/aof.h"
 
 enum {
     WAITS_MAX = 65,         /* of our clients at a time */
@@ -25,18 +28,13 @@ enum {
     TELL_BYTES_MAX = TELL_HEAD_BYTES + (PARTITIONS_MAX + 8) / 8,
 };
 
-/* What a node has told of a wait. */
-struct told {
-    uint64_t node; /* 0: free */
-    uint32_t count;
-};
-
 /* One client that waits. */
 struct ack_wait {
     uint64_t id; /* 0: free */
     uint64_t ask_again_ms;
-    struct told told[MEMBERS_MAX];
-    uint8_t *covered; /* owned bitmap: groups that somebody vouches for */
+    bool needs_sync;
+    /* This owned array has, by slot, the most followers that a leader has vouched for. */
+    uint8_t *counts;
 };
 
 /* What a node, perhaps this one, wants to know of the groups we lead. */
@@ -46,6 +44,9 @@ struct ack_watch {
     uint64_t until_ms;
     uint32_t told;     /* the count last told; UINT32_MAX: none yet */
     uint64_t *targets; /* owned; by slot: the last index when it asked; 0: not led */
+    bool needs_sync;
+    /* With needs_sync, no follower counts until this record of our own log is synced. */
+    uint64_t sequence;
 };
 
 struct wait_replicas {
@@ -57,16 +58,21 @@ struct wait_replicas {
     struct ack_watch watches[WATCHES_MAX];
     uint32_t waits_count, watches_count;
     uint32_t sharing, queued; /* such clients: that came before the shared wait began, and after */
+    /* Some client has needed syncs since the shared wait was last unused. */
+    bool shared_needs_sync;
     uint64_t last_id;
+    /* Waits and watches get one step a millisecond, and are due if a turn has skipped them. */
     uint64_t stepped_ms;
+    bool is_due;
+    struct follower_syncs syncs;
 };
 
 static void ask(struct wait_replicas *acks, struct ack_wait *wait);
-static void ask_all(struct wait_replicas *acks, uint64_t id, uint32_t for_ms);
-static void watch_begin(struct wait_replicas *acks, uint64_t asker, uint64_t id, uint32_t for_ms);
+static void ask_all(struct wait_replicas *acks, const struct ack_wait *wait, uint32_t for_ms);
+static void watch_begin(struct wait_replicas *acks, uint64_t asker, uint64_t id, uint32_t for_ms,
+                        bool needs_sync);
 static void watch_step(struct wait_replicas *acks, struct ack_watch *watch);
 static void watch_tell(struct wait_replicas *acks, const struct ack_watch *watch);
-static void tell(struct wait_replicas *acks, uint64_t from, struct slice body);
 
 struct wait_replicas *wait_replicas_new(struct consensus *consensus, struct peers *peers,
                                         const struct members *members,
@@ -74,6 +80,7 @@ struct wait_replicas *wait_replicas_new(struct consensus *consensus, struct peer
 {
     struct wait_replicas *acks = mem_zalloc(sizeof(*acks));
     acks->consensus = consensus;
+    acks->syncs.consensus = consensus;
     acks->peers = peers;
     acks->members = members;
     acks->hints = hints;
@@ -85,23 +92,29 @@ static void watch_free(struct wait_replicas *acks, struct ack_watch *watch)
 {
     mem_free(watch->targets);
     *watch = (struct ack_watch){ .asker = 0 };
-    acks->watches_count--;
+    if (--acks->watches_count == 0) {
+        follower_syncs_forget(&acks->syncs);
+    }
 }
 
 static void wait_free(struct wait_replicas *acks, struct ack_wait *wait)
 {
-    mem_free(wait->covered);
+    mem_free(wait->counts);
     *wait = (struct ack_wait){ .id = 0 };
     acks->waits_count--;
 }
 
 void wait_replicas_free(struct wait_replicas *acks)
 {
-    for (uint32_t i = 0; acks != NULL && i < WATCHES_MAX; i++) {
+    if (acks == NULL) {
+        return;
+    }
+    follower_syncs_deinit(&acks->syncs);
+    for (uint32_t i = 0; i < WATCHES_MAX; i++) {
         mem_free(acks->watches[i].targets);
     }
-    for (uint32_t i = 0; acks != NULL && i < WAITS_MAX; i++) {
-        mem_free(acks->waits[i].covered);
+    for (uint32_t i = 0; i < WAITS_MAX; i++) {
+        mem_free(acks->waits[i].counts);
     }
     mem_free(acks);
 }
@@ -115,7 +128,7 @@ void wait_replicas_regroup(struct wait_replicas *acks)
     }
     for (uint32_t i = 0; i < WAITS_MAX; i++) {
         if (acks->waits[i].id != 0) {
-            memset(acks->waits[i].covered, 0, PARTITIONS_MAX / 8 + 1);
+            memset(acks->waits[i].counts, 0, PARTITIONS_MAX);
         }
     }
 }
@@ -137,10 +150,11 @@ static struct ack_wait *wait_find(struct wait_replicas *acks, uint64_t id)
     return NULL;
 }
 
-static uint64_t wait_begin(struct wait_replicas *acks, struct ack_wait *wait)
+static uint64_t wait_begin(struct wait_replicas *acks, struct ack_wait *wait, bool needs_sync)
 {
-    *wait =
-        (struct ack_wait){ .id = ++acks->last_id, .covered = mem_zalloc(PARTITIONS_MAX / 8 + 1) };
+    *wait = (struct ack_wait){ .id = ++acks->last_id,
+                               .needs_sync = needs_sync,
+                               .counts = mem_zalloc(PARTITIONS_MAX) };
     acks->waits_count++;
     ask(acks, wait);
     return wait->id;
@@ -148,7 +162,7 @@ static uint64_t wait_begin(struct wait_replicas *acks, struct ack_wait *wait)
 
 static void wait_end(struct wait_replicas *acks, struct ack_wait *wait)
 {
-    ask_all(acks, wait->id, /* for_ms= */ 0);
+    ask_all(acks, wait, /* for_ms= */ 0);
     wait_free(acks, wait);
 }
 
@@ -161,15 +175,17 @@ static void shared_renew(struct wait_replicas *acks)
     acks->sharing += acks->queued;
     acks->queued = 0;
     if (acks->sharing > 0) {
-        (void)wait_begin(acks, &acks->waits[SHARED]);
+        (void)wait_begin(acks, &acks->waits[SHARED], acks->shared_needs_sync);
+    } else {
+        acks->shared_needs_sync = false;
     }
 }
 
-uint64_t wait_replicas_begin(struct wait_replicas *acks)
+uint64_t wait_replicas_begin(struct wait_replicas *acks, bool needs_sync)
 {
     for (uint32_t i = 0; acks != NULL && i < SHARED; i++) {
         if (acks->waits[i].id == 0) {
-            return wait_begin(acks, &acks->waits[i]);
+            return wait_begin(acks, &acks->waits[i], needs_sync);
         }
     }
     if (acks == NULL || acks->sharing + acks->queued == SHARED_WAITS_MAX) {
@@ -177,6 +193,7 @@ uint64_t wait_replicas_begin(struct wait_replicas *acks)
     }
     uint64_t id = ++acks->last_id;
     acks->queued++;
+    acks->shared_needs_sync |= needs_sync;
     if (acks->sharing == 0) {
         shared_renew(acks);
     }
@@ -203,18 +220,19 @@ static void ask(struct wait_replicas *acks, struct ack_wait *wait)
 {
     uint64_t self = acks->consensus->options.node;
     wait->ask_again_ms = acks->consensus->now_ms + ASK_AGAIN_MS;
-    watch_begin(acks, self, wait->id, WATCH_MS);
-    ask_all(acks, wait->id, WATCH_MS);
+    watch_begin(acks, self, wait->id, WATCH_MS, wait->needs_sync);
+    ask_all(acks, wait, WATCH_MS);
 }
 
-static void ask_all(struct wait_replicas *acks, uint64_t id, uint32_t for_ms)
+static void ask_all(struct wait_replicas *acks, const struct ack_wait *wait, uint32_t for_ms)
 {
     char body[ASK_BYTES];
-    store_u64(body, id);
+    uint8_t kind = wait->needs_sync ? PEER_FRAME_ACKS_ASK_SYNCED : PEER_FRAME_ACKS_ASK;
+    store_u64(body, wait->id);
     store_u32(body + 8, for_ms);
     for (uint32_t i = 0; i < acks->members->count; i++) {
         uint64_t link = peers_link(acks->peers, acks->members->items[i].number, PEER_RAFT);
-        (void)peers_frame_send(acks->peers, link, PEER_FRAME_ACKS_ASK, slice_make(body, ASK_BYTES));
+        (void)peers_frame_send(acks->peers, link, kind, slice_make(body, ASK_BYTES));
     }
 }
 
@@ -233,7 +251,7 @@ static uint32_t followers_of_majority(struct wait_replicas *acks, const struct r
     return voters / 2;
 }
 
-uint32_t wait_replicas_count(struct wait_replicas *acks, uint64_t id)
+static uint32_t least_count(struct wait_replicas *acks, uint64_t id, bool trusts_majority)
 {
     const struct ack_wait *wait = wait_find(acks, id);
     uint32_t least = UINT32_MAX;
@@ -243,36 +261,43 @@ uint32_t wait_replicas_count(struct wait_replicas *acks, uint64_t id)
     if (wait == NULL && id != 0 && id < acks->waits[SHARED].id) {
         wait = &acks->waits[SHARED];
     }
+    ASSERT(trusts_majority || wait == NULL || wait->needs_sync);
     struct consensus *consensus = acks->consensus;
     for (uint32_t slot = 0; slot + 1 < consensus->count; slot++) { /* not the meta group */
-        bool is_covered = wait != NULL && (wait->covered[slot / 8] >> (slot % 8) & 1) != 0;
-        uint32_t sure =
-            is_covered ? UINT32_MAX : followers_of_majority(acks, consensus->replicas[slot]);
-        least = sure < least ? sure : least;
-    }
-    for (uint32_t i = 0; wait != NULL && i < MEMBERS_MAX; i++) {
-        bool has_told = wait->told[i].node != 0;
-        least = has_told && wait->told[i].count < least ? wait->told[i].count : least;
+        uint32_t count = wait != NULL ? wait->counts[slot] : 0;
+        if (trusts_majority && count < least) {
+            uint32_t sure = followers_of_majority(acks, consensus->replicas[slot]);
+            count = sure > count ? sure : count;
+        }
+        least = count < least ? count : least;
     }
     return least == UINT32_MAX ? 0 : least;
 }
 
-static void tell(struct wait_replicas *acks, uint64_t from, struct slice body)
+uint32_t wait_replicas_count(struct wait_replicas *acks, uint64_t id)
+{
+    return least_count(acks, id, /* trusts_majority= */ true);
+}
+
+uint32_t wait_replicas_synced(struct wait_replicas *acks, uint64_t id)
+{
+    return least_count(acks, id, /* trusts_majority= */ MUTANT(MUT_MAJORITY_COUNTS_AS_SYNCED));
+}
+
+static void tell(struct wait_replicas *acks, struct slice body)
 {
     struct ack_wait *wait = body.size == TELL_HEAD_BYTES + bitmap_bytes(acks)
                                 ? wait_find(acks, load_u64(body.data))
                                 : NULL;
-    struct told *place = NULL;
-    for (uint32_t i = 0; wait != NULL && i < MEMBERS_MAX; i++) {
-        bool is_free = wait->told[i].node == 0 && place == NULL;
-        place = wait->told[i].node == from || is_free ? &wait->told[i] : place;
-    }
-    if (place == NULL) {
+    if (wait == NULL) {
         return; /* answered already */
     }
-    *place = (struct told){ from, load_u32(body.data + 8) };
-    for (uint32_t i = 0; i < bitmap_bytes(acks); i++) {
-        wait->covered[i] |= (uint8_t)body.data[TELL_HEAD_BYTES + i];
+    uint32_t count = load_u32(body.data + 8);
+    for (uint32_t slot = 0; count <= UINT8_MAX && slot + 1 < acks->consensus->count; slot++) {
+        bool is_covered = ((uint8_t)body.data[TELL_HEAD_BYTES + slot / 8] >> (slot % 8) & 1) != 0;
+        if (is_covered && count > wait->counts[slot]) {
+            wait->counts[slot] = (uint8_t)count;
+        }
     }
 }
 
@@ -286,11 +311,16 @@ static void watch_note(struct consensus *consensus, struct ack_watch *watch)
         const struct raft *raft = consensus->replicas[i]->raft;
         if (watch->targets[i] == 0 && raft_lease_holds(raft, consensus->now_ms)) {
             watch->targets[i] = raft_last_index(raft);
+            if (watch->needs_sync) {
+                watch->sequence = aof_recorded(consensus->aof);
+                aof_sync_recorded(consensus->aof);
+            }
         }
     }
 }
 
-static void watch_begin(struct wait_replicas *acks, uint64_t asker, uint64_t id, uint32_t for_ms)
+static void watch_begin(struct wait_replicas *acks, uint64_t asker, uint64_t id, uint32_t for_ms,
+                        bool needs_sync)
 {
     struct consensus *consensus = acks->consensus;
     struct ack_watch *free_watch = NULL;
@@ -314,28 +344,37 @@ static void watch_begin(struct wait_replicas *acks, uint64_t asker, uint64_t id,
         .id = id,
         .until_ms = until_ms,
         .told = UINT32_MAX,
+        .needs_sync = needs_sync,
         .targets = mem_zalloc(consensus->count * sizeof(uint64_t)),
     };
     acks->watches_count++;
     consensus_hurry(consensus);
     watch_note(consensus, free_watch);
     watch_step(acks, free_watch);
+    follower_syncs_step(&acks->syncs);
 }
 
-/* How many followers hold the group up to `target`. */
+/* How many followers hold the group up to the watch's target. */
 static uint32_t holders_of(struct wait_replicas *acks, const struct replica *replica,
-                           uint64_t target)
+                           const struct ack_watch *watch)
 {
+    uint64_t target = watch->targets[replica->slot];
     uint64_t at = 0;
     uint32_t holders = 0;
     const struct raft_config *config = raft_config(replica->raft, &at);
-    if (!replica_is_leader(replica)) {
-        return followers_of_majority(acks, replica);
-    }
     for (uint32_t i = 0; i < config->members_count; i++) {
+        uint64_t node = config->members[i].node;
         struct raft_peer_view view;
-        holders += config->members[i].node != acks->consensus->options.node &&
-                   raft_peer(replica->raft, config->members[i].node, &view) && view.match >= target;
+        holders +=
+            node != acks->consensus->options.node && raft_peer(replica->raft, node, &view) &&
+            view.match >= target &&
+            (!watch->needs_sync || follower_syncs_confirm(&acks->syncs, replica, node, target));
+    }
+    if (watch->needs_sync) {
+        return aof_synced(acks->consensus->aof) > watch->sequence ||
+                       MUTANT(MUT_WAITAOF_SKIPS_LEADER)
+                   ? holders
+                   : 0;
     }
     uint32_t sure = followers_of_majority(acks, replica);
     return holders > sure ? holders : sure;
@@ -353,7 +392,7 @@ static void watch_tell(struct wait_replicas *acks, const struct ack_watch *watch
         body[TELL_HEAD_BYTES + i / 8] = (char)((unsigned char)body[TELL_HEAD_BYTES + i / 8] | bit);
     }
     if (watch->asker == acks->consensus->options.node) {
-        tell(acks, watch->asker, slice_make(body, size));
+        tell(acks, slice_make(body, size));
         return;
     }
     uint64_t link = peers_link(acks->peers, watch->asker, PEER_RAFT);
@@ -365,8 +404,10 @@ static void watch_step(struct wait_replicas *acks, struct ack_watch *watch)
     struct consensus *consensus = acks->consensus;
     uint32_t least = UINT32_MAX - 1; /* leads nothing: stands in nobody's way */
     for (uint32_t i = 0; i + 1 < consensus->count; i++) {
-        if (watch->targets[i] != 0) {
-            uint32_t holders = holders_of(acks, consensus->replicas[i], watch->targets[i]);
+        if (!replica_is_leader(consensus->replicas[i])) {
+            watch->targets[i] = 0; /* The next leader vouches for the group. */
+        } else if (watch->targets[i] != 0) {
+            uint32_t holders = holders_of(acks, consensus->replicas[i], watch);
             least = holders < least ? holders : least;
         }
     }
@@ -378,12 +419,9 @@ static void watch_step(struct wait_replicas *acks, struct ack_watch *watch)
 
 /* ── the loop, and frames ────────────────────────────────────────────────────────────────────── */
 
-void wait_replicas_step(struct wait_replicas *acks)
+static void step_all(struct wait_replicas *acks)
 {
     uint64_t now_ms = acks->consensus->now_ms;
-    if (LIKELY(acks->watches_count + acks->waits_count == 0) || now_ms == acks->stepped_ms) {
-        return;
-    }
     acks->stepped_ms = now_ms;
     if (acks->queued > 0 && now_ms >= acks->waits[SHARED].ask_again_ms) {
         shared_renew(acks); /* one client may wait for more replicas than there are */
@@ -407,18 +445,37 @@ void wait_replicas_step(struct wait_replicas *acks)
     }
 }
 
+void wait_replicas_step(struct wait_replicas *acks)
+{
+    acks->is_due = acks->watches_count + acks->waits_count > 0;
+    if (LIKELY(!acks->is_due && acks->syncs.debts == NULL)) {
+        return;
+    }
+    if (acks->is_due && acks->consensus->now_ms != acks->stepped_ms) {
+        acks->is_due = false;
+        step_all(acks);
+    }
+    follower_syncs_step(&acks->syncs);
+}
+
+uint64_t wait_replicas_deadline_ms(const struct wait_replicas *acks)
+{
+    return acks->is_due ? acks->stepped_ms + 1 : UINT64_MAX;
+}
+
 bool wait_replicas_on_frame(struct wait_replicas *acks, const struct peer_event *event)
 {
-    if (event->frame_kind == PEER_FRAME_ACKS_ASK) {
+    bool needs_sync = event->frame_kind == PEER_FRAME_ACKS_ASK_SYNCED;
+    if (event->frame_kind == PEER_FRAME_ACKS_ASK || needs_sync) {
         if (event->body.size == ASK_BYTES && event->number != 0) {
             watch_begin(acks, event->number, load_u64(event->body.data),
-                        load_u32(event->body.data + 8));
+                        load_u32(event->body.data + 8), needs_sync);
         }
         return true;
     }
     if (event->frame_kind == PEER_FRAME_ACKS_TELL) {
-        tell(acks, event->number, event->body);
+        tell(acks, event->body);
         return true;
     }
-    return false;
+    return follower_syncs_on_frame(&acks->syncs, event);
 }

@@ -10,10 +10,12 @@
  *   ACKS_TELL id, n    <────────────    how many followers hold all of these, whenever that grows,
  *             groups                    and which groups these are
  *
- * The answer is the least that any of them says.  A group that nobody vouches for (its leader is
- * unknown, or has just lost its lease) counts with the majority that its writes had.
+ * Each group has the highest count that a leader has told, and at least the majority that its
+ * writes had.  The answer is the least of the groups.
  *
- * "Hold" means on disk where the follower syncs its log, which is the default.
+ * "Hold" means on disk where the follower syncs its log, which is the default.  For the other
+ * policies WAITAOF sends ACKS_ASK_SYNCED.  A leader then syncs its own log, and counts the
+ * followers that have synced theirs (follower_syncs.h).  A write's majority proves nothing then.
  *
  * Read next: request/exec/admin/admin_wait.c, which keeps the clients that wait.
  */
@@ -29,9 +31,11 @@ struct members;
 struct peer_event;
 struct peers;
 
-enum { /* kinds 3-9: RAFT channel, as the coordinator's */
-       PEER_FRAME_ACKS_ASK = 3,
-       PEER_FRAME_ACKS_TELL = 4,
+/* These frames use the RAFT channel. */
+enum {
+    PEER_FRAME_ACKS_ASK = 3,
+    PEER_FRAME_ACKS_TELL = 4,
+    PEER_FRAME_ACKS_ASK_SYNCED = 180,
 };
 
 /* All are borrowed. */
@@ -41,14 +45,18 @@ struct wait_replicas *wait_replicas_new(struct consensus *consensus, struct peer
 void wait_replicas_free(struct wait_replicas *acks); /* NULL is allowed */
 
 /* Begins to count; 0: too many are counted for already.  Ends with wait_replicas_end. */
-uint64_t wait_replicas_begin(struct wait_replicas *acks);
+uint64_t wait_replicas_begin(struct wait_replicas *acks, bool needs_sync);
 /* Replicas, besides the leaders, that are known to hold all that was acknowledged before
  * wait_replicas_begin.  With id 0: what the majorities alone say. */
 uint32_t wait_replicas_count(struct wait_replicas *acks, uint64_t id);
+/* Those that are known to have synced it, for a wait that began with needs_sync. */
+uint32_t wait_replicas_synced(struct wait_replicas *acks, uint64_t id);
 void wait_replicas_end(struct wait_replicas *acks, uint64_t id);
 
 /* Once per iteration; cheap while nobody waits. */
 void wait_replicas_step(struct wait_replicas *acks);
+/* When the next step is due; UINT64_MAX: it can wait for the loop's tick. */
+uint64_t wait_replicas_deadline_ms(const struct wait_replicas *acks);
 /* A frame of a RAFT link: true when it was for us. */
 bool wait_replicas_on_frame(struct wait_replicas *acks, const struct peer_event *event);
 

@@ -559,17 +559,17 @@ class WaitAof(OperationsCase):
         self.check("everysec")
 
     def test_no(self):
-        """Nobody syncs by himself: who waits makes it happen, or is told that it has not."""
+        """Nobody syncs unasked, so the command has to make it happen."""
         self.server.stop()
         self.server.options = ["--appendfsync", "no"]
         self.server.start()
         client = self.connect()
         self.assert_ok(client.call("SET", "k", "v"))
         written = int(ask.info(client, "persistence")["aof_sequence"])
-        reply = client.call("WAITAOF", 1, 0, 500)
+        reply = client.call("WAITAOF", 1, 0, harness.WAIT_S * 1000)
         synced = int(ask.info(client, "persistence")["aof_synced_sequence"])
-        self.assertIn(reply, ([0, 0], [1, 0]))
-        self.assertGreaterEqual(synced, written if reply == [1, 0] else 0)
+        self.assertEqual(reply, [1, 0])
+        self.assertGreaterEqual(synced, written)
 
     def test_nothing_to_wait_for(self):
         with harness.Server("--appendonly", "no") as server, wire.Client(server.port) as client:

@@ -120,7 +120,7 @@ TEST(waitaof_counts_the_followers_that_have_synced)
     CHECK(begins(ASK(nodes.first, "SET", "k", "v"), "+OK"));
     CHECK(begins(ASK(nodes.first, "WAITAOF", "1", "2", "50"), "*2\r\n:1\r\n:1\r\n"));
     CHECK(begins(ASK(nodes.first, "CONFIG", "SET", "appendfsync", "everysec"), "+OK"));
-    CHECK(begins(ASK(nodes.first, "WAITAOF", "1", "1", "0"), "*2\r\n:1\r\n:0\r\n"));
+    CHECK(begins(ASK(nodes.first, "WAITAOF", "1", "1", "0"), "*2\r\n:1\r\n:1\r\n"));
     several_free(&nodes);
 }
 

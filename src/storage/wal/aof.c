@@ -99,6 +99,8 @@ struct aof {
     struct io_file_op sync_op;
     bool sync_busy;
     bool sync_wanted; /* aof_sync_soon */
+    /* The records below this one are synced without delay (aof_sync_recorded). */
+    uint64_t urgent_sequence;
     uint64_t sync_covers;
     uint64_t sync_began_ns;
 
@@ -579,7 +581,7 @@ static bool sync_is_due(const struct aof *aof, uint64_t now_ns)
     if (is_clean || flight_syncs(aof)) {
         return false;
     }
-    if (aof->sync_wanted) {
+    if (aof->sync_wanted || aof->synced_sequence < aof->urgent_sequence) {
         return true;
     }
     switch (aof->sync) {
@@ -855,6 +857,9 @@ uint64_t aof_deadline_ns(const struct aof *aof)
 {
     uint64_t deadline_ns = UINT64_MAX;
     bool is_dirty = aof->synced_sequence < aof->written_sequence && !aof->sync_busy;
+    if (is_dirty && aof->synced_sequence < aof->urgent_sequence && !flight_syncs(aof)) {
+        return 0;
+    }
     if (is_dirty && aof->sync == AOF_SYNC_EVERYSEC) {
         deadline_ns = min_u64(deadline_ns, aof->sync_began_ns + SYNC_EVERY_MS * NS_PER_MS);
     }
@@ -920,6 +925,11 @@ void aof_set_reserve(struct aof *aof, uint64_t bytes)
 void aof_sync_soon(struct aof *aof)
 {
     aof->sync_wanted = true;
+}
+
+void aof_sync_recorded(struct aof *aof)
+{
+    aof->urgent_sequence = aof->recorded_sequence + 1;
 }
 
 /* ── giving space back ───────────────────────────────────────────────────────────────────────── */

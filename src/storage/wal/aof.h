@@ -160,6 +160,8 @@ void aof_set_sync(struct aof *aof, enum aof_sync sync); /* CONFIG SET appendfsyn
 void aof_set_reserve(struct aof *aof, uint64_t bytes);  /* aof_options.reserve_bytes */
 /* Whatever the policy: all that has been written is synced with the next aof_flush. */
 void aof_sync_soon(struct aof *aof);
+/* Likewise for all records up to aof_recorded, as soon as they are written. */
+void aof_sync_recorded(struct aof *aof);
 
 /* Every record with a sequence number below `sequence` is covered by verified snapshots: whole
  * segments below it are recycled or deleted. */

@@ -29,6 +29,8 @@ struct waiting_answer {
     int64_t count;     /* WAIT_USERS: the answer; negative: OK */
     uint64_t epoch;    /* WAIT_USERS: of the list of members with the change; 0: not decided yet */
     uint64_t until_ms; /* 0: no limit */
+    /* Followers acknowledge without a sync, so they count only once they have confirmed one. */
+    bool asks_for_syncs;
 };
 
 /* Waits for a commit end at the request's deadline; other commands name their own, or none. */
@@ -46,12 +48,14 @@ static uint64_t deadline_of(const struct dispatch *dispatch, struct request *req
 void waiting_begin(struct dispatch *dispatch, struct request *request,
                    const struct command_ctx *ctx)
 {
-    /* Behind unanswered writes only the majority is certain, and no more is asked for (order.c).
-     * With another policy a follower does not tell when it has synced. */
+    bool asks_for_syncs =
+        ctx->wait == COMMAND_WAIT_SYNC && dispatch->config->appendfsync != AOF_SYNC_ALWAYS;
+    /* Behind unanswered writes only the majority is certain, and no more is asked for (order.c). */
     bool counts =
         (ctx->wait == COMMAND_WAIT_REPLICAS && asker_has_its_turn(request_asker(request))) ||
         (ctx->wait == COMMAND_WAIT_SYNC && ctx->wait_replicas > 0 &&
-         dispatch->config->appendfsync == AOF_SYNC_ALWAYS);
+         (!asks_for_syncs ||
+          feature_is_on(dispatch->shard->keyspace.cluster_version, FEATURE_FOLLOWER_SYNCS)));
     struct waiting_answer *waiting = mem_zalloc(sizeof(*waiting));
     *waiting = (struct waiting_answer){
         .next = dispatch->waiting,
@@ -60,7 +64,8 @@ void waiting_begin(struct dispatch *dispatch, struct request *request,
         .sequence = aof_recorded(dispatch->shard->aof),
         .round = ctx->wait == COMMAND_WAIT_MEMORY ? relief_ask(dispatch->relief)
                                                   : snapshots_round(dispatch->snapshots),
-        .acks = counts ? wait_replicas_begin(dispatch->acks) : 0,
+        .acks = counts ? wait_replicas_begin(dispatch->acks, asks_for_syncs) : 0,
+        .asks_for_syncs = asks_for_syncs,
         .replicas = counts ? ctx->wait_replicas : 0,
         .needs_sync = ctx->wait == COMMAND_WAIT_SYNC && ctx->wait_count > 0,
         .count = ctx->wait == COMMAND_WAIT_USERS ? ctx->wait_count : -1,
@@ -68,6 +73,9 @@ void waiting_begin(struct dispatch *dispatch, struct request *request,
             ctx->wait == COMMAND_WAIT_VERIFY ? verify_ask(dispatch->verify, &ctx->verify) : 0,
         .until_ms = deadline_of(dispatch, request, ctx),
     };
+    if (waiting->needs_sync) {
+        aof_sync_recorded(dispatch->shard->aof);
+    }
     if (ctx->wait == COMMAND_WAIT_SCRUB) {
         waiting->round = scrub_ask(dispatch->scrub);
     }
@@ -82,6 +90,12 @@ void waiting_begin(struct dispatch *dispatch, struct request *request,
 static bool is_synced(const struct dispatch *dispatch, const struct waiting_answer *waiting)
 {
     return aof_stats(dispatch->shard->aof).synced_sequence > waiting->sequence;
+}
+
+static uint32_t followers_of(const struct dispatch *dispatch, const struct waiting_answer *waiting)
+{
+    return waiting->asks_for_syncs ? wait_replicas_synced(dispatch->acks, waiting->acks)
+                                   : wait_replicas_count(dispatch->acks, waiting->acks);
 }
 
 /* In the same term what this node proposed is what was decided. */
@@ -110,8 +124,7 @@ static void answer_waiting(struct dispatch *dispatch, const struct waiting_answe
     if (waiting->wait == COMMAND_WAIT_SYNC) {
         reply_array(reply, 2); /* WAITAOF: local, replicas */
         reply_integer(reply, is_synced(dispatch, waiting));
-        reply_integer(
-            reply, waiting->replicas > 0 ? wait_replicas_count(dispatch->acks, waiting->acks) : 0);
+        reply_integer(reply, waiting->replicas > 0 ? followers_of(dispatch, waiting) : 0);
         wait_replicas_end(dispatch->acks, waiting->acks);
     } else if (waiting->wait == COMMAND_WAIT_REPLICAS) {
         reply_integer(reply, wait_replicas_count(dispatch->acks, waiting->acks));
@@ -185,7 +198,7 @@ static bool waiting_is_done(const struct dispatch *dispatch, struct waiting_answ
     }
     if (waiting->wait == COMMAND_WAIT_REPLICAS || waiting->wait == COMMAND_WAIT_SYNC) {
         return waiting->acks == 0 || /* too many wait: what is certain anyway */
-               wait_replicas_count(dispatch->acks, waiting->acks) >= waiting->replicas;
+               followers_of(dispatch, waiting) >= waiting->replicas;
     }
     if (waiting->wait == COMMAND_WAIT_CLUSTER) {
         const struct replica *meta = consensus_replica(dispatch->shard->consensus, GROUP_META);
