@@ -10,6 +10,7 @@
 #include "client/client.h"
 
 #include "base/mem.h"
+#include "base/refusal.h"
 
 #include <stdio.h>
 #include <time.h>
@@ -237,8 +238,8 @@ static void repeat(struct minidb *db, enum meaning meaning, uint64_t now_ms)
     }
 }
 
-/* Behind a doubt an error is certain only when it is the command's own: then it is what the first
- * sending got, too.  Whatever else a node says is about this sending. */
+/* After a doubt an error is certain only when it is the command's own: then it is remembered, and
+ * every other sending gets it too.  Whatever else a node says is about this sending. */
 static enum minidb_outcome outcome_of(const struct cli_reply *reply, enum meaning meaning,
                                       const struct client_waiting *request)
 {
@@ -246,6 +247,9 @@ static enum minidb_outcome outcome_of(const struct cli_reply *reply, enum meanin
         return MINIDB_DONE;
     }
     struct slice text = cli_text(reply, 0);
+    if (request->is_doubtful && request->kind == CLIENT_NUMBERED && error_is_refusal(text)) {
+        return MINIDB_UNKNOWN;
+    }
     if (request->is_script && meaning == MEANS_RESULT && script_has_run(text)) {
         return MINIDB_DONE;
     }

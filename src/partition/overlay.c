@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "base/refusal.h"
 #include "command/calls.h"
 #include "db/overlay/overlay.h"
 #include "db/room.h"
@@ -46,10 +47,19 @@ uint32_t overlay_home(const struct shard *shard, const struct command *command, 
     return key == NULL ? 0 : keyspace_partition(&shard->keyspace, *key);
 }
 
+bool overlay_error_is_final(const struct shard *shard, struct slice resp)
+{
+    ASSERT(resp.size > 0);
+    return feature_is_on(shard->keyspace.cluster_version, FEATURE_REMEMBERED_FAILURES) &&
+           !error_is_refusal(slice_make(resp.data + 1, resp.size - 1)) &&
+           !MUTANT(MUT_FAILURE_FORGOTTEN);
+}
+
 /* ── one request ─────────────────────────────────────────────────────────────────────────────── */
 
-/* A node takes an error for the answer while a copy of the request may still be on its way. */
-static bool remembers_failure(const struct overlay_request *request)
+/* A node takes even a refusal for the answer while a copy of the request may still be on its way.
+ * So all failures of its requests are remembered. */
+static bool is_numbered_by_node(const struct overlay_request *request)
 {
     return request->origin.node != 0 && !origin_is_of_client(&request->origin);
 }
@@ -57,7 +67,7 @@ static bool remembers_failure(const struct overlay_request *request)
 static void abandon(struct overlay_request *request, const char *answer)
 {
     request->is_abandoned = true;
-    request->is_remembered = remembers_failure(request);
+    request->is_remembered = is_numbered_by_node(request);
     if (answer != NULL) {
         request->answer.size = 0;
         buffer_append_text(&request->answer, answer);
@@ -91,7 +101,7 @@ static bool was_done_before(struct shard *shard, struct overlay_request *request
 /* An answer for a node that no record takes is one more effect. */
 static void spill_answer(struct shard *shard, const struct overlay_request *request)
 {
-    if (LIKELY(request->answer.size <= SESSIONS_LONG_BYTES_MAX) || !remembers_failure(request) ||
+    if (LIKELY(request->answer.size <= SESSIONS_LONG_BYTES_MAX) || !is_numbered_by_node(request) ||
         !feature_is_on(shard->keyspace.cluster_version, FEATURE_LONG_ANSWERS)) {
         return;
     }
@@ -142,6 +152,31 @@ static void meter_run(struct shard *shard, const struct overlay_request *request
     }
 }
 
+/* Decides whether the run is abandoned, and whether its answer is remembered.  An error changes
+ * nothing; but a script keeps what it wrote before it failed. */
+static void judge_run(struct shard *shard, struct overlay_request *request, bool is_error,
+                      bool has_changed, bool is_spoiled)
+{
+    struct effects *effects = &shard->effects;
+    if (UNLIKELY(is_error) &&
+        slice_equal(buffer_slice(&request->answer), slice_from(overlay_outside))) {
+        request->answer.size -= 2; /* a script's own words: its node would run it again for these */
+        buffer_append_text(&request->answer, " \r\n");
+    }
+    /* Whose fault it is that the overlay is too large shows when it is logged (commit). */
+    bool is_failure = is_error && !effects->is_too_large &&
+                      (!has_changed || (request->command->flags & COMMAND_SCRIPT) == 0);
+    bool is_stopped = effects->is_abandoned || effects->is_outside;
+    if ((is_failure && has_changed) || is_stopped || is_spoiled) {
+        abandon(request, effects->is_outside ? overlay_outside : NULL);
+        effects->versions.size = 0;
+    }
+    bool is_final = !is_stopped &&
+                    (!is_failure || overlay_error_is_final(shard, buffer_slice(&request->answer)));
+    request->is_remembered =
+        request->origin.node != 0 && !is_spoiled && (is_final || is_numbered_by_node(request));
+}
+
 /* False: it is abandoned or put back, and has changed the overlay.  *clock_ns moves from its
  * start to its end, which saves reading the clock twice between two requests. */
 static bool run_one(struct shard *shard, struct overlay_request *request, uint64_t *clock_ns)
@@ -187,23 +222,9 @@ static bool run_one(struct shard *shard, struct overlay_request *request, uint64
     request->is_costly = *clock_ns - start_ns > RUN_NS_MAX / COSTLY_PART ||
                          request->answer.size > ANSWERS_BYTES_MAX / COSTLY_PART;
 
-    /* An error changes nothing; but a script keeps what it wrote before it failed. */
-    if (UNLIKELY(reply.is_error) &&
-        slice_equal(buffer_slice(&request->answer), slice_from(overlay_outside))) {
-        request->answer.size -= 2; /* a script's own words: its node would run it again for these */
-        buffer_append_text(&request->answer, " \r\n");
-    }
     bool has_changed = effects->steps != steps;
-    /* Whose fault it is that the overlay is too large shows when it is logged (commit). */
-    bool is_failure = reply.is_error && !effects->is_too_large &&
-                      (!has_changed || (request->command->flags & COMMAND_SCRIPT) == 0);
-    request->is_remembered = is_failure ? remembers_failure(request) : request->origin.node != 0;
-    if ((is_failure && has_changed) || effects->is_abandoned || effects->is_outside ||
-        seals_broken != broken) {
-        abandon(request, effects->is_outside ? overlay_outside : NULL);
-        request->is_remembered &= seals_broken == broken;
-        effects->versions.size = 0;
-    }
+    judge_run(shard, request, reply.is_error, has_changed,
+              /* is_spoiled= */ seals_broken != broken);
     bool is_clean = !request->is_abandoned || (!has_changed && !effects->is_too_large);
     if (UNLIKELY(effects->is_outside)) { /* MONITOR gets its calls from its next run */
         postbox_soon_take_back(shard->keyspace.postbox, shown);

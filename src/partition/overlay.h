@@ -65,6 +65,10 @@ extern const char overlay_outside[];
 uint32_t overlay_home(const struct shard *shard, const struct command *command, uint32_t argc,
                       const struct slice *argv);
 
+/* Whether the home remembers this error of a request that its client has numbered, although the
+ * request has written nothing (base/refusal.h). */
+bool overlay_error_is_final(const struct shard *shard, struct slice resp);
+
 /* Runs the first of these requests, logs what they did and sees to their answers.  Returns how
  * many: 0 only if the first was put back.  Of the others some may be
  * `is_answered` all the same, and their `answer` is the caller's to free.  The group takes entries,

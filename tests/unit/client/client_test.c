@@ -409,7 +409,34 @@ TEST(a_refusal_behind_a_doubt_is_no_certainty)
     world_close(&world);
 }
 
-/* Nor does a word that a later version may say. */
+TEST(after_a_doubt_only_a_remembered_error_is_certain)
+{
+    static const struct {
+        const char *request, *reply;
+        enum minidb_outcome outcome;
+    } cases[] = {
+        { "RENAME a b", "-ERR no such key\r\n", MINIDB_NOT_DONE },
+        { "EVAL body 0", "-ERR its own\r\n", MINIDB_DONE },
+        { "FCALL f 0", "-ERR Function not found\r\n", MINIDB_UNKNOWN },
+        { "EVAL body 0", "-ERR Script stopped: the node is shutting down. Nothing was written.\r\n",
+          MINIDB_UNKNOWN },
+        { "EVAL body 0", "-OOM full script: f, on @user_script:1.\r\n", MINIDB_UNKNOWN },
+        { "BLPOP q 1", "-ERR clients block on too many keys; try another node\r\n",
+          MINIDB_UNKNOWN },
+    };
+    for (uint32_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        struct world world;
+        world_open(&world, 2);
+        scripted_will(&world.nodes[0], "close");
+        scripted_will(&world.nodes[1], cases[i].reply);
+        send_one(&world, cases[i].request);
+        world_run(&world, 1);
+        CHECK_EQ(world.answers.outcome[0], cases[i].outcome);
+        world_close(&world);
+    }
+}
+
+/* That excludes a word that a later version may say. */
 TEST(a_new_word_behind_a_doubt_is_no_certainty)
 {
     struct world world;

@@ -4,6 +4,7 @@
 #include "request/exec/txn/coordinator/commit/commit.h"
 
 #include "base/assert.h"
+#include "partition/overlay.h"
 
 void home_for_delegated(struct batch *batch)
 {
@@ -26,15 +27,21 @@ static bool is_better_home(const struct part *part, const struct part *best)
                             replica_is_leader(consensus_replica(consensus, part->partition)));
 }
 
+/* Whether the answer of a request that its client has numbered is logged even without a write. */
+static bool uses_up_number(const struct batch *batch)
+{
+    const struct txn_request *request = batch_first(batch);
+    return request->answer.data[0] != '-' ||
+           (!request_is_stopped(request) &&
+            overlay_error_is_final(batch->txns->shard, buffer_slice(&request->answer)));
+}
+
 struct part *home_of(struct batch *batch)
 {
     struct workspace *workspace = batch->workspace;
     struct part *used = NULL, *written = NULL;
-    if (batch->home != NULL) { /* its client's number is used up, unless it has failed */
-        const struct buffer *answer = &batch_first(batch)->answer;
-        if (batch->home->is_written || answer->data[0] != '-') {
-            return batch->home;
-        }
+    if (batch->home != NULL && (batch->home->is_written || uses_up_number(batch))) {
+        return batch->home;
     }
     for (uint32_t i = 0; i < workspace->parts_count; i++) {
         if (workspace->parts[i]->is_written && is_better_home(workspace->parts[i], written)) {
