@@ -583,7 +583,13 @@ static int chaos_connect(struct io *io, const char *host, uint16_t port, void *o
 
 static void chaos_socket_own(struct io *io, struct io_socket *socket, void *owner)
 {
+    struct toward *link = toward_find(chaos_of(io), socket);
     io_socket_own(io->inner, socket, owner);
+    if (link != NULL) { /* a connection between nodes changes its owner */
+        link->owner = owner;
+        link->is_paused = link->is_deaf = false;
+        toward_listen(chaos_of(io), link);
+    }
 }
 
 static void chaos_socket_role(struct io *io, struct io_socket *socket, enum io_role role)

@@ -147,10 +147,16 @@ class Nodes(harness.TestCase):
             self.assertIn(f"event=link_relayed node={far} by={between}", asked.log())
             self.assertEqual(info(asked, "raft")["cluster_nodes_relayed"], "1")
             self.assertEqual(info(asked, "tls")["cluster_plain_links"], "0")
+
+            losses = asked.log().count("event=peer_lost")
+            self.assertEqual(asked.command("FAULT", "CLEAR"), 1)
+            cluster.await_true("it is direct", lambda: not relays())
+            self.assertEqual(asked.command("SET", "k", large), "OK")
+            self.assertEqual(asked.log().count("event=peer_lost"), losses)
             self.assertEqual(asked.command("FAULT", "PARTITION", "ALL"), "OK")
             cluster.await_true("it is alone",
                                lambda: info(asked, "raft")["cluster_links_up"] == "0")
-            self.assertEqual(asked.command("FAULT", "CLEAR"), 2)
+            self.assertEqual(asked.command("FAULT", "CLEAR"), 1)
 
     def test_only_nodes_get_in(self):
         theirs = Authority(os.path.join(self.home, "theirs"))

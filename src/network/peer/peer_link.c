@@ -66,6 +66,7 @@ void link_down(struct peer_link *link, const char *reason)
         (void)snprintf(link->reason, sizeof(link->reason), "%s", reason);
     }
     if (link->socket != NULL) {
+        move_end(link);
         link->has_tls_failed = io_socket_security(peers->io, link->socket, NULL).failure != NULL;
         io_close(peers->io, link->socket);
         link->socket = NULL;
@@ -305,7 +306,7 @@ static enum link_received frame_take(struct peer_link *link, const struct peer_f
         }
         return LINK_RECEIVED_FRAME;
     }
-    if (frame->kind < PEER_KIND_INTERNAL || frame->kind > KIND_STAMP ||
+    if (frame->kind < PEER_KIND_INTERNAL || frame->kind > KIND_MOVED ||
         frame->body.size != INTERNAL_BYTES) {
         return frame_bad(link, "a frame of a kind that is unknown here");
     }
@@ -315,6 +316,11 @@ static enum link_received frame_take(struct peer_link *link, const struct peer_f
                    : frame_bad(link, "the cluster version has risen above this program's");
     }
     uint64_t word = load_u64(frame->body.data);
+    if (frame->kind >= KIND_MOVE) {
+        return move_on_frame(link, frame->kind, word)
+                   ? LINK_RECEIVED_OTHER
+                   : frame_bad(link, "a frame of a move that is not under way");
+    }
     if (frame->kind == KIND_STAMP) {
         if (link->peers->options.clock != NULL && link->channel != PEER_JOIN) {
             stamp_hear(link->peers->options.clock, word);
@@ -369,10 +375,10 @@ char *link_frame_begin(struct peer_link *link, uint8_t kind, size_t body_max)
     struct peers *peers = link->peers;
     struct buffer *output = &link->output;
     ASSERT(body_max <= PEER_FRAME_BYTES_MAX);
-    if (link->state != LINK_UP) {
+    if (link->state != LINK_UP || link->is_mute) {
         return NULL;
     }
-    if (link_queued_bytes(link) >= queue_max(link)) {
+    if (link_queued_bytes(link) >= queue_max(link) && kind < KIND_MOVE) {
         peers->stats.queue_full += 1;
         return NULL;
     }
@@ -461,7 +467,9 @@ void link_send(struct peer_link *link)
     ASSERT(!link->is_send_blocked);
     struct slice bytes =
         slice_make(link->output.data + link->output_at, link->output.size - link->output_at);
-    int64_t sent = io_send(peers->io, link->socket, bytes);
+    struct io_socket *socket =
+        UNLIKELY(link->move.tunnel != NULL) ? move_outlet(link, &bytes) : link->socket;
+    int64_t sent = io_send(peers->io, socket, bytes);
     if (sent < 0) {
         link_down(link, link_error_text(link, sent));
         return;
@@ -471,6 +479,8 @@ void link_send(struct peer_link *link)
     peers->stats.bytes_out += (uint64_t)sent;
     if (link_queued_bytes(link) == 0) {
         output_sent(link);
+    } else if ((size_t)sent == bytes.size) { /* the rest is for the direct connection */
+        peers_mark_dirty(link);
     } else {
         link->is_send_blocked = true;
     }

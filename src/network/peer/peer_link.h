@@ -48,6 +48,8 @@ enum {
     KIND_PATH_PONG,                 /* the same */
     KIND_PATH_OFFER,                /* the member that has answered */
     KIND_STAMP,                     /* the sender's highest (base/stamp.h) */
+    KIND_MOVE,                      /* the token of a move (peer_move.c) */
+    KIND_MOVED,                     /* the same */
     INTERNAL_BYTES = 8,
 };
 
@@ -70,6 +72,19 @@ struct link_tunnel {
     enum peer_channel channel; /* at the dialing end: what the link is for */
     struct peer_link *partner; /* at the relay: the other hop */
     bool is_paused;            /* it is not read until the partner has sent all */
+};
+
+/* A link has two connections while it leaves its tunnel (peer_move.c).  It reads from the one that
+ * is its `socket`, and the other one is called its spare. */
+struct link_move {
+    /* This was the probe's connection.  It is NULL unless the link moves. */
+    struct io_socket *direct;
+    /* This is the connection to the relay.  It is NULL until our MOVED is queued. */
+    struct io_socket *tunnel;
+    /* Output goes through the tunnel until the link's bytes_out has reached this count. */
+    uint64_t tunnel_bytes;
+    /* All frames of one move carry this number.  Its lowest bit is the link's channel. */
+    uint64_t token;
 };
 
 struct peer_link {
@@ -98,7 +113,10 @@ struct peer_link {
     struct peer_proofs proofs_also; /* dialed: by the other secret that is good; has_also */
     bool has_also;
     bool is_rerouted; /* it was ended for another path */
+    /* A probe sends nothing more once it has offered its connection to a link. */
+    bool is_mute;
     struct link_tunnel tunnel;
+    struct link_move move;
 
     struct buffer input; /* a part of a line or of a frame */
     struct buffer output;
@@ -305,6 +323,21 @@ void tunnel_copy(struct peer_link *link, struct slice bytes);
 void tunnel_on_sent(struct peer_link *link);
 void tunnel_on_down(struct peer_link *link);
 bool peers_has_tunnel_room(const struct peers *peers);
+
+/* ── peer_move.c ─────────────────────────────────────────────────────────────────────────────── */
+
+/* Whether the link can leave its tunnel for the connection of this probe, which is up. */
+bool move_is_possible(const struct peer_link *link, const struct peer_link *probe);
+/* Begins that at the dialing end, unless the probe is already taken. */
+void move_begin(const struct peer_link *link, struct peer_link *probe);
+/* Takes a MOVE or a MOVED.  False: the frame is out of place. */
+MUST_USE bool move_on_frame(struct peer_link *link, uint8_t kind, uint64_t token);
+/* The link's spare connection has reported input or its end. */
+void move_on_spare_input(struct peer_link *link, int64_t result);
+/* Returns the connection for the next queued bytes, and cuts them to those that belong there. */
+struct io_socket *move_outlet(const struct peer_link *link, struct slice *bytes);
+/* Closes the spare connection, if there is one. */
+void move_end(struct peer_link *link);
 
 /* ── peer_witness.c ──────────────────────────────────────────────────────────────────────────── */
 

@@ -11,14 +11,15 @@
  * A member that opens a tunnel to us is dialed through the same relay: after a cut in one direction
  * only one of the two hears nothing.
  *
- * A change of path ends the links of the old one and dials anew.  There is never more than one link
+ * When a path fails, its links are ended and dialed anew.  There is never more than one link
  * for a channel, so the rules for a broken link are all that our callers need for order and doubt.
  *
  * Beside a tunnel we keep dialing a probe, which is a direct link that carries only pings.  The
  * path is direct again once a probe has lasted for the hold time, which doubles when the direct
- * path fails again soon.  It is also direct again when a tunnel cannot be opened.
+ * path fails again soon.  The links then move over unbroken, each to a probe of its own.  The path
+ * is also direct again when a tunnel cannot be opened.
  *
- * Read next: peer_tunnel.c.
+ * Read next: peer_tunnel.c, peer_move.c.
  */
 #include "network/peer/peer_link.h"
 
@@ -153,7 +154,7 @@ static void path_change(struct peers *peers, struct peers_member *member, uint64
     }
     for (uint32_t channel = 0; channel < MEMBER_DIALS; channel++) {
         struct peer_dial *dial = &member->dials[channel];
-        if (dial->link != NULL) {
+        if (dial->link != NULL && dial->link->tunnel.relay != relay) {
             dial->link->is_rerouted = true;
             link_down(dial->link, reason);
         }
@@ -176,11 +177,45 @@ static void probe_dial(struct peers *peers, struct peers_member *member)
     }
 }
 
+/* A dialed link that runs through a tunnel, or one that does not; NULL: there is none.  The RAFT
+ * link comes last, so peers_relay names the relay until both have left it. */
+static struct peer_link *dialed_link(const struct peers_member *member, bool is_tunnelled)
+{
+    for (uint32_t channel = MEMBER_DIALS; channel-- > 0;) {
+        struct peer_link *link = member->dials[channel].link;
+        if (link != NULL && (link->tunnel.relay != 0) == is_tunnelled) {
+            return link;
+        }
+    }
+    return NULL;
+}
+
+static void path_return(struct peers *peers, struct peers_member *member)
+{
+    member->path.returned_ns = peers->now_ns;
+    path_change(peers, member, /* relay= */ 0, "the direct path works again");
+}
+
 /* The last step is a ping that the member's loop answers.  So no link is ended under a long
  * command, which would be taken for one that has crashed its node. */
 static void probe_tick(struct peers *peers, struct peers_member *member)
 {
     struct peer_path *path = &member->path;
+    const struct peer_link *next = dialed_link(member, /* is_tunnelled= */ true);
+    struct peer_link *moved = dialed_link(member, /* is_tunnelled= */ false);
+    uint64_t silent_ns = silent_at_ns(peers, member);
+    if (moved != NULL && peers->now_ns >= moved->heard_ns + patience_ns(peers)) {
+        moved->is_rerouted = true;
+        link_down(moved, "the direct path has failed again");
+        return;
+    }
+    if (next == NULL && moved != NULL) {
+        path_return(peers, member);
+        return;
+    }
+    if (next != NULL && next->move.direct != NULL && peers->now_ns < silent_ns) {
+        return;
+    }
     struct peer_link *probe = link_find(peers, path->probe);
     if (probe == NULL && peers->now_ns >= path->probe_ns) {
         probe_dial(peers, member);
@@ -188,14 +223,16 @@ static void probe_tick(struct peers *peers, struct peers_member *member)
     if (probe == NULL || probe->state != LINK_UP) {
         return;
     }
-    uint64_t held_ns = probe->up_ns + path->hold_ms * NS_PER_MS;
-    uint64_t silent_ns = silent_at_ns(peers, member);
+    uint64_t held_ns = probe->up_ns + (moved != NULL ? 0 : path->hold_ms * NS_PER_MS);
     held_ns = silent_ns < held_ns ? silent_ns : held_ns; /* a silent tunnel is not waited for */
     if (peers->now_ns >= probe->heard_ns + patience_ns(peers)) {
         link_down(probe, "silent for too long");
     } else if (peers->now_ns >= held_ns && link_lives(probe, held_ns)) {
-        path->returned_ns = peers->now_ns;
-        path_change(peers, member, /* relay= */ 0, "the direct path works again");
+        if (next != NULL && peers->now_ns < silent_ns && move_is_possible(next, probe)) {
+            move_begin(next, probe);
+        } else {
+            path_return(peers, member);
+        }
     }
 }
 

@@ -414,7 +414,8 @@ void peers_on_event(struct peers *peers, const struct io_event *event)
     }
     struct peer_link *link = *(struct peer_link **)event->owner;
     ASSERT(link != NULL);
-    ASSERT(link->socket == event->socket);
+    ASSERT(event->socket == link->socket || event->socket == link->move.direct ||
+           event->socket == link->move.tunnel);
     switch (event->kind) {
     case IO_EVENT_CONNECT:
         if (event->result < 0) {
@@ -442,6 +443,10 @@ void peers_on_event(struct peers *peers, const struct io_event *event)
 static void recv_take(struct peer_link *link, const struct io_event *event)
 {
     struct peers *peers = link->peers;
+    if (UNLIKELY(event->socket != link->socket)) {
+        move_on_spare_input(link, event->result);
+        return;
+    }
     if (event->result <= 0) {
         const char *closed = link->state == LINK_UP ? "closed by the other side"
                                                     : "closed by the other side before HELLO";

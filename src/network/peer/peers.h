@@ -11,7 +11,8 @@
  * (peers_link), and end PEER_IDLE_MS later.  Who dials a RAFT link to us is dialed back.
  *
  * A member that cannot be reached directly is dialed through a third one (peer_path.c).  Callers
- * see only that a link ends and that another one comes up.
+ * see only that a link ends and that another one comes up.  They do not see its return to the
+ * direct path (peer_move.c).
  *
  * There are no callbacks.  The loop of the program:
  *

@@ -205,19 +205,6 @@ static bool is_settled(const struct nodes *nodes)
     return is && (many->count == 1 || all_know_who_is_down(many));
 }
 
-uint32_t nodes_relayed(const struct nodes *nodes, const struct connection *connection)
-{
-    const struct many *many = nodes->many;
-    const struct cluster *own = cluster_on(many->machines[connection->crashes - nodes->crashes]);
-    uint32_t count = 0;
-    for (uint32_t i = 0; i < many->count; i++) {
-        const struct cluster *other = cluster_on(many->machines[i]);
-        count += other != own && peers_relay(own->peers, other->consensus->options.node) != 0;
-        count += other != own && peers_relay(other->peers, own->consensus->options.node) != 0;
-    }
-    return count;
-}
-
 static void settle(struct nodes *nodes)
 {
     for (uint32_t waits = 0; !is_settled(nodes) && !nodes->life->has_failed; waits++) {

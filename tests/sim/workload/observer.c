@@ -26,7 +26,6 @@ struct observer {
     uint64_t cached[NAMES_MAX]; /* a hash of what it has read under each name */
     uint32_t invalidated;       /* a set of names, since those reads began */
     uint32_t dropped;           /* the same of the reads before */
-    uint32_t relayed;           /* nodes_relayed after the last audit */
     uint32_t messages_count;
     uint32_t messages[MESSAGES_MAX]; /* serials of the calls that published them */
 };
@@ -301,10 +300,8 @@ void observer_audit(struct round *round)
         life_fail(life, "I48 messages arrive once and in order", "message %u", amiss->serial);
     }
     observer->messages_count = 0;
-    /* A link that returns to its direct path may lose a message. */
     if (connection_is_broken(&observer->connection) &&
-        (round_may_hurt(round, observer->connection.node) ||
-         nodes_relayed(life->nodes, &observer->connection) < observer->relayed)) {
+        round_may_hurt(round, observer->connection.node)) {
         reconnect(round);
     }
     round->audit = (struct query){
@@ -336,5 +333,4 @@ void observer_audit(struct round *round)
     }
     memcpy(observer->cached, hashes, sizeof(hashes));
     observer->has_cache = true;
-    observer->relayed = nodes_relayed(life->nodes, &observer->connection);
 }

@@ -275,8 +275,6 @@ struct connection {
 struct nodes *nodes_new(struct life *life);
 void nodes_free(struct nodes *nodes);
 uint32_t nodes_count(const struct nodes *nodes);
-/* How many links of its node run through a relay, as they do after a cut.  All nodes are up. */
-uint32_t nodes_relayed(const struct nodes *nodes, const struct connection *connection);
 uint64_t nodes_now_ns(const struct nodes *nodes);
 /* Lets the world go on.  True: a connection has received something, before that time. */
 bool nodes_step(struct nodes *nodes, uint64_t until_ns);

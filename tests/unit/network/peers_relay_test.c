@@ -16,7 +16,7 @@ static struct world *world_at(uint16_t version, uint32_t count, const char *secr
         own->secret = secret;
         own->self.cluster_version = version;
         own->self.version_min = VERSION_0_2;
-        own->self.version_max = VERSION_0_4;
+        own->self.version_max = VERSION_NEWEST;
         host_boot(&world->hosts[i]);
     }
     world_run(world, 1 * SECOND);
@@ -84,6 +84,85 @@ TEST(a_cut_link_is_relayed_until_it_has_worked_for_a_while)
             CHECK_EQ(peers_stats(world->hosts[i].peers)->links, 8);
         }
         CHECK_EQ(world->hosts[2].downs, 0);
+        world_free(world);
+    }
+}
+
+/* Returns when host 0 has offered a probe to its CLIENT link, after a cut that has healed. */
+static struct world *world_at_move(const char *secret)
+{
+    struct world *world = world_at(VERSION_0_7, 3, secret);
+    const struct peers *peers = world->hosts[0].peers;
+    cut(world, 0, 1, true);
+    world_run(world, 2 * SECOND);
+    sim_net_heal(world->sim);
+    bool is_offered = false;
+    for (uint32_t step = 0; step < 1000000 && !is_offered; step++) {
+        world_run(world, MS / 50);
+        const struct peer_link *probe = link_find(peers, peers->members[1].path.probe);
+        is_offered = probe != NULL && probe->is_mute;
+    }
+    CHECK(is_offered);
+    for (uint32_t i = 0; i < 2; i++) {
+        world->hosts[i].send_every_ns = MS;
+        io_wait(world->hosts[i].io, 0);
+    }
+    return world;
+}
+
+static void check_all_are_direct(struct world *world)
+{
+    CHECK(all_linked(world));
+    CHECK(relay_of(world, 0, 1) == -1 && relay_of(world, 1, 0) == -1);
+    for (uint32_t i = 0; i < 3; i++) {
+        CHECK_EQ(peers_stats(world->hosts[i].peers)->links, 8);
+    }
+}
+
+/* The tunnel is slow, so that direct frames would overtake it.  The hosts check the order. */
+TEST(a_link_leaves_its_tunnel_without_a_break_or_a_lost_frame)
+{
+    for (uint32_t variant = 0; variant < 3; variant++) {
+        struct world *world = world_at_move(variant == 0 ? "a secret" : NULL);
+        struct host *hosts = world->hosts;
+        uint64_t downs = hosts[0].downs + hosts[1].downs;
+        sim_node_pause(hosts[2].node, 300 * MS);
+        if (variant > 0) { /* the queue of one end is full */
+            struct host *host = &hosts[variant - 1];
+            while (send_numbered(host, seen_last(host, PEER_CLIENT, variant == 1), 100000)) {
+            }
+        }
+        world_run(world, 5 * SECOND);
+        hosts[0].send_every_ns = hosts[1].send_every_ns = 0;
+        world_run(world, 1 * SECOND);
+        check_all_are_direct(world);
+        CHECK_EQ(hosts[0].downs + hosts[1].downs, downs);
+        CHECK_EQ(hosts[0].frames + hosts[1].frames + hosts[2].frames,
+                 hosts[0].sent + hosts[1].sent);
+        world_free(world);
+    }
+}
+
+TEST(either_path_may_fail_at_any_step_of_a_move)
+{
+    for (uint32_t variant = 0; variant < 36; variant++) {
+        struct world *world = world_at_move(NULL);
+        world_run(world, variant / 3 * MS / 10);
+        if (variant % 3 == 0) {
+            host_crash(&world->hosts[2], /* power_loss= */ false);
+            host_boot(&world->hosts[2]);
+        } else {
+            cut(world, 0, variant % 3, true);
+        }
+        world->hosts[0].send_every_ns = world->hosts[1].send_every_ns = 50 * MS;
+        world_run(world, 4 * SECOND);
+        CHECK(is_linked(world, 0, 1) && is_linked(world, 1, 0));
+        say(world, "hello");
+        world_run(world, 10 * MS);
+        CHECK(heard_last(world, "hello"));
+        sim_net_heal(world->sim);
+        world_run(world, 20 * SECOND);
+        check_all_are_direct(world);
         world_free(world);
     }
 }
