@@ -117,6 +117,8 @@ struct cluster {
     struct seek seek;
     struct disk_watch disk;
     struct upgrade upgrade;
+    /* Each RAFT link that this node dials gets a notice (watch_notice.h). */
+    bool gives_watch_notice;
     struct regrouping regrouping;
     struct demand demand;
     struct forks forks;

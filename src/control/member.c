@@ -22,6 +22,7 @@
 #include "control/quorum_loss.h"
 #include "control/removal.h"
 #include "control/reports.h"
+#include "control/watch_notice.h"
 #include "io/io.h"
 #include "io/log.h"
 #include "network/peer/peers.h"
@@ -58,8 +59,8 @@ static void relay_log(const struct cluster *cluster, const struct peer_event *ev
 
 static void on_raft_event(struct cluster *cluster, const struct peer_event *event)
 {
-    if (gossip_on_peer_event(cluster, event) || reports_on_peer_event(cluster, event) ||
-        coordinator_on_peer_event(cluster, event)) {
+    if (watch_notice_on_event(cluster, event) || gossip_on_peer_event(cluster, event) ||
+        reports_on_peer_event(cluster, event) || coordinator_on_peer_event(cluster, event)) {
         return;
     }
     if (event->is_outgoing) {
@@ -260,6 +261,9 @@ static void send_all(struct cluster *cluster)
     census_step(cluster);
     asks_step(cluster->asks, cluster->consensus->now_ms);
     consensus_flush(cluster->consensus); /* requests that waited for this node to lead */
+    if (UNLIKELY(cluster->shard->keyspace.removals != NULL)) {
+        watch_notice_step(cluster);
+    }
     consensus_send(cluster->consensus);
     if (UNLIKELY(cluster->shard->tier != NULL)) {
         log_ahead_look(cluster->shard);

@@ -122,6 +122,35 @@ TEST(locks_end_with_their_term)
     several_free(&scene.nodes);
 }
 
+TEST(locks_end_only_when_their_own_partition_is_replaced)
+{
+    struct scene scene = scene_new(26);
+    struct keyspace *keyspace = &scene.part->minidb->shard.keyspace;
+    for (uint32_t is_own = 0; is_own < 2; is_own++) {
+        uint64_t repeats = stats_of(&scene)->repeats;
+        stop_at(&scene, transfer, HOLDER_ACTIVE, 50);
+        keyspace_report_replaced(
+            keyspace, keyspace_partition(keyspace, slice_from(is_own ? scene.p : scene.h)));
+        CHECK(begins(heard(scene.coordinator, 500), "*2\r\n"));
+        CHECK_EQ(stats_of(&scene)->repeats - repeats, is_own);
+    }
+    several_free(&scene.nodes);
+}
+
+TEST(a_new_leader_knows_whether_a_watched_key_has_stayed_missing)
+{
+    for (uint32_t has_come = 0; has_come < 2; has_come++) {
+        struct scene scene = scene_new(26);
+        CHECK(begins(request(&scene, scene.coordinator, "WATCH {%p}a", 100), "+OK"));
+        CHECK(begins(request(&scene, scene.witness, has_come ? "SET {%p}a 1" : "SET {%p}b 1", 100),
+                     "+OK"));
+        CHECK(begins(request(&scene, scene.witness, "DEL {%p}a {%p}b", 100), ":1"));
+        hand_over(&scene, scene.part, scene.witness);
+        CHECK(begins(request(&scene, scene.coordinator, transfer, 1000), has_come ? "*-1" : "*2"));
+        several_free(&scene.nodes);
+    }
+}
+
 TEST(a_number_is_used_once_through_whichever_node)
 {
     struct scene scene = scene_new(27);

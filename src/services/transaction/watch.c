@@ -21,6 +21,7 @@ static uint64_t token_of(struct command_ctx *ctx, struct slice key)
         return 0;
     }
     removals_begin(ctx->keyspace);
+    ctx->keyspace->has_watched_missing = true;
     return WATCH_MISSING | keyspace_applied(ctx->keyspace, keyspace_partition(ctx->keyspace, key));
 }
 

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/database.h"
+#include "base/mem.h"
 #include "storage/kv/removals.h"
 
 void keyspace_init(struct keyspace *keyspace, uint32_t count, uint64_t hash_seed)
@@ -15,6 +16,7 @@ void keyspace_init(struct keyspace *keyspace, uint32_t count, uint64_t hash_seed
         .count = count,
         .slot_shift = 14 - (uint32_t)__builtin_ctz(count),
         .hash_seed = hash_seed,
+        .replaced_at = mem_zalloc(count * sizeof(uint64_t)),
         .cluster_version = VERSION_NEWEST,
         .encodings = { /* the defaults of Redis 7.2 */
             .hash_entries = 512,
@@ -38,6 +40,8 @@ void keyspace_deinit(struct keyspace *keyspace)
         kv_free(keyspace->partitions[i]);
     }
     keyspace->count = 0;
+    mem_free(keyspace->replaced_at);
+    keyspace->replaced_at = NULL;
     removals_free(keyspace);
 }
 
@@ -71,7 +75,7 @@ void keyspace_note_prepared(struct keyspace *keyspace, uint32_t partition)
 
 void keyspace_report_replaced(struct keyspace *keyspace, uint32_t partition)
 {
-    keyspace->replacements++;
+    keyspace->replaced_at[partition] = ++keyspace->replacements;
     kv_set_lru(keyspace->partitions[partition], keyspace->counts_uses && !keyspace->is_lfu);
     keyspace_note_prepared(keyspace, partition);
     struct key_change change = {

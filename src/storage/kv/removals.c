@@ -23,6 +23,8 @@ struct removal {
 
 struct removals {
     struct change_listener listener;
+    /* The keyspace had counted so many replacements at the last removals_resume. */
+    uint64_t replacements;
     uint64_t count;                     /* so far; number n stands at n % REMOVALS_MAX, from 1 on */
     uint64_t forgotten[PARTITIONS_MAX]; /* keys written up to this entry may be gone unnoted */
     uint64_t written[PARTITIONS_MAX];   /* the last entry that has written any key */
@@ -118,6 +120,20 @@ void removals_begin(struct keyspace *keyspace)
     keyspace->removals = removals;
 }
 
+void removals_resume(struct keyspace *keyspace)
+{
+    struct removals *removals = keyspace->removals;
+    if (LIKELY(removals->replacements == keyspace->replacements)) {
+        return;
+    }
+    removals->replacements = keyspace->replacements;
+    for (uint32_t i = 0; i < keyspace->count; i++) {
+        if (removals->forgotten[i] == UNKNOWN) {
+            removals->forgotten[i] = keyspace_applied(keyspace, i);
+        }
+    }
+}
+
 /* Whether a key with this hash has left behind `left`, that was written behind `written`. */
 static bool ring_has(const struct removals *removals, uint32_t partition, uint64_t hash,
                      uint64_t written, uint64_t left)
@@ -136,10 +152,8 @@ static bool ring_has(const struct removals *removals, uint32_t partition, uint64
 bool removals_since(struct keyspace *keyspace, uint32_t partition, uint64_t hash, uint64_t index)
 {
     removals_begin(keyspace);
-    struct removals *removals = keyspace->removals;
-    if (removals->forgotten[partition] == UNKNOWN) {
-        removals->forgotten[partition] = keyspace_applied(keyspace, partition);
-    }
+    removals_resume(keyspace);
+    const struct removals *removals = keyspace->removals;
     return removals->forgotten[partition] > index ||
            ring_has(removals, partition, hash, /* written= */ index, /* left= */ 0);
 }

@@ -13,6 +13,9 @@
 
 /* It remembers from now on. */
 void removals_begin(struct keyspace *keyspace);
+/* It remembers from now on in the partitions that were replaced.  Without this call, it does so
+ * from their next change.  removals_begin has been called. */
+void removals_resume(struct keyspace *keyspace);
 /* False: no key with this hash that was written behind `index` has left the partition. */
 bool removals_since(struct keyspace *keyspace, uint32_t partition, uint64_t hash, uint64_t index);
 /* False: no entry behind `index` has removed any key of the partition. */

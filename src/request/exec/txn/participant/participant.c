@@ -249,12 +249,25 @@ static bool leads(const struct shard *shard, uint32_t partition, uint64_t term)
     return replica_is_leader(replica) && replica->term == term;
 }
 
+/* Whether a partition in which the holder has locks was replaced after that count of replacements.
+ * What the transaction has read there may then be wrong. */
+static bool has_replaced_share(const struct keyspace *keyspace, const struct holder *holder,
+                               uint64_t replacements)
+{
+    for (const struct share *share = &holder->own; share != NULL; share = share->next) {
+        if (keyspace->replaced_at[share->partition] > replacements) {
+            return !MUTANT(MUT_LOCK_OUTLIVES_REPAIR);
+        }
+    }
+    return false;
+}
+
 void participant_follow(struct participant *participant, bool is_leaving)
 {
     struct shard *shard = participant->shard;
-    bool is_replaced = participant->replacements != shard->keyspace.replacements;
+    uint64_t replacements = participant->replacements;
     if (LIKELY(participant->leadership_changes == shard->consensus->leadership_changes &&
-               !is_leaving && !is_replaced)) {
+               !is_leaving && replacements == shard->keyspace.replacements)) {
         return;
     }
     participant->leadership_changes = shard->consensus->leadership_changes;
@@ -282,7 +295,8 @@ void participant_follow(struct participant *participant, bool is_leaving)
         if (is_leaving ||
             !(leads(shard, holder->own.partition, holder->term) ||
               MUTANT(MUT_LOCK_OUTLIVES_TERM)) ||
-            (is_replaced && holder->state == HOLDER_ACTIVE)) {
+            (holder->state == HOLDER_ACTIVE &&
+             has_replaced_share(&shard->keyspace, holder, replacements))) {
             holder_free(participant, holder);
         }
     }
