@@ -17,8 +17,9 @@ struct relay_item relay_event_item(const struct event *event, struct buffer *buf
         return (struct relay_item){ RELAY_EVENTS, .bytes = kv_block_text(event->block),
                                     .block = event->block };
     }
+    size_t at = buffer->size;
     event_append(buffer, event);
-    return (struct relay_item){ RELAY_EVENTS, .bytes = buffer_slice(buffer) };
+    return (struct relay_item){ RELAY_EVENTS, .bytes = { buffer->data + at, buffer->size - at } };
 }
 
 /* Its `nodes` include this one. */

@@ -113,10 +113,10 @@ struct relay_waiter {
     uint32_t count;        /* of a PUBLISH */
     bool has_lost_node;
     /* A PUBLISH keeps its encoded event to send it again: in a shared block if it is long, and else
-     * in the buffer.  If the serial is 0, nothing is kept. */
+     * in the relay's `kept`.  If the serial is 0, nothing is kept. */
     uint64_t serial;
     struct kv_block *block;
-    struct buffer event;
+    uint32_t kept_at, kept_size;
 };
 
 /* This node has a place, too: what it publishes comes back to it in the order of all others. */
@@ -135,7 +135,9 @@ struct relay {
     struct relay_commits commits;
     uint64_t round;
     struct buffer waiters; /* struct relay_waiter, the oldest first */
-    /* The waiters keep so many bytes of events, and the last one got this serial. */
+    /* These are the short events of the waiters, in their order, among some answered ones. */
+    struct buffer kept;
+    /* The waiters keep so many bytes of events in all, and the last one got this serial. */
     uint64_t kept_bytes, serial;
     /* Some node may be awaited, so no PUBLISH starts. */
     bool awaits_return;
@@ -238,7 +240,7 @@ void return_step(struct relay *relay);
 
 /* ── relay_events.c ──────────────────────────────────────────────────────────────────────────── */
 
-/* The item is valid until the buffer changes, which has to be empty. */
+/* A short event is appended to the buffer, and its item is valid until that changes. */
 struct relay_item relay_event_item(const struct event *event, struct buffer *buffer);
 void relay_on_applied(struct push_router *router, uint32_t partition, uint64_t index,
                       struct slice events, struct kv_block *long_messages);

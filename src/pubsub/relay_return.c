@@ -103,10 +103,17 @@ void return_give_up(struct relay *relay, struct relay_node *node)
     waiters_give_up(relay, node);
 }
 
+/* A node that changes the paths of its links ends several at once, and has not failed. */
+static bool is_lost(const struct relay *relay, const struct relay_node *node)
+{
+    return !node->to.is_open && !node->from.is_open &&
+           relay_now_ms(relay) >= node->rerouted_until_ms;
+}
+
 void return_take_lost(struct relay *relay, uint64_t number, struct relay_node *asker)
 {
     struct relay_node *node = relay_node_of(relay, number, /* may_add= */ false);
-    if (relay->state != RELAY_READY || (node != NULL && node->to.is_open)) {
+    if (relay->state != RELAY_READY || (node != NULL && !is_lost(relay, node))) {
         return;
     }
     if (asker != NULL) {
@@ -149,7 +156,7 @@ static void follow_awaited(struct relay *relay, struct relay_node *node)
         return_give_up(relay, node);
         return;
     }
-    if (relay_now_ms(relay) >= node->awaited.ask_ms) {
+    if (is_lost(relay, node) && relay_now_ms(relay) >= node->awaited.ask_ms) {
         node->awaited.ask_ms = relay_now_ms(relay) + ASK_EVERY_MS;
         ask_witnesses(relay, node);
     }

@@ -21,12 +21,13 @@ static struct relay_waiter *waiters_of(const struct relay *relay, size_t *out_co
 
 /* ── kept messages ───────────────────────────────────────────────────────────────────────────── */
 
-static struct relay_item kept_item(const struct relay_waiter *waiter)
+static struct relay_item kept_item(const struct relay *relay, const struct relay_waiter *waiter)
 {
     return (struct relay_item){
         RELAY_EVENTS,
         { waiter->serial },
-        waiter->block != NULL ? kv_block_text(waiter->block) : buffer_slice(&waiter->event),
+        waiter->block != NULL ? kv_block_text(waiter->block)
+                              : slice_make(relay->kept.data + waiter->kept_at, waiter->kept_size),
         waiter->block,
     };
 }
@@ -37,23 +38,43 @@ struct relay_item waiter_keep(struct relay *relay, struct relay_waiter *waiter,
     if (relay->kept_bytes >= RELAY_RESEND_BYTES_MAX || !relay_may_resend(relay)) {
         return relay_event_item(event, relay_scratch(&relay->scratch));
     }
-    struct relay_item item = relay_event_item(event, &waiter->event);
+    waiter->kept_at = (uint32_t)relay->kept.size;
+    struct relay_item item = relay_event_item(event, &relay->kept);
+    waiter->kept_size = (uint32_t)item.bytes.size;
     item.numbers[0] = waiter->serial = ++relay->serial;
     waiter->block = item.block != NULL ? kv_block_share(item.block) : NULL;
     relay->kept_bytes += item.bytes.size;
     return item;
 }
 
-static void kept_free(struct relay *relay, struct relay_waiter *waiter)
+static void kept_free(struct relay *relay, const struct relay_waiter *waiter)
 {
-    if (waiter->serial == 0) {
-        return;
-    }
-    relay->kept_bytes -= kept_item(waiter).bytes.size;
-    buffer_free(&waiter->event);
-    if (waiter->block != NULL) {
+    relay->kept_bytes -= waiter->kept_size;
+    if (UNLIKELY(waiter->block != NULL)) {
         kv_block_unref(waiter->block);
     }
+}
+
+/* The events of answered waiters go once they are the greater half, so a byte moves seldom. */
+static void kept_compact(struct relay *relay)
+{
+    if (relay->kept_bytes == 0) {
+        (void)relay_scratch(&relay->kept);
+    }
+    if (relay->kept.size <= 2 * relay->kept_bytes) {
+        return;
+    }
+    size_t count = 0;
+    struct relay_waiter *waiters = waiters_of(relay, &count);
+    uint32_t end = 0;
+    for (struct relay_waiter *waiter = waiters; waiter < waiters + count; waiter++) {
+        if (waiter->serial != 0 && waiter->block == NULL) {
+            memmove(relay->kept.data + end, relay->kept.data + waiter->kept_at, waiter->kept_size);
+            waiter->kept_at = end;
+            end += waiter->kept_size;
+        }
+    }
+    relay->kept.size = end;
 }
 
 /* ── waiting ─────────────────────────────────────────────────────────────────────────────────── */
@@ -141,6 +162,7 @@ void waiters_answer(struct relay *relay)
         }
     }
     relay->waiters.size = kept * sizeof(*waiters);
+    kept_compact(relay);
 }
 
 void waiters_free(struct relay *relay)
@@ -152,6 +174,7 @@ void waiters_free(struct relay *relay)
         kept_free(relay, &waiters[i]);
     }
     ASSERT(relay->kept_bytes == 0);
+    buffer_free(&relay->kept);
     buffer_free(&relay->waiters);
 }
 
@@ -195,7 +218,7 @@ void waiters_resend(struct relay *relay, struct relay_node *node)
     struct relay_waiter *waiter = NULL;
     for (size_t at = 0; (waiter = waiter_next(relay, place, &node->to, &at)) != NULL;) {
         ASSERT(waiter->serial != 0);
-        struct relay_item item = kept_item(waiter);
+        struct relay_item item = kept_item(relay, waiter);
         commits_send_afters(relay, node, /* except= */ UINT32_MAX);
         if (!MUTANT(MUT_MESSAGE_NOT_RESENT)) {
             relay_send(relay, &node->to, &item);

@@ -44,7 +44,7 @@ enum relay_type {
     /* The rest, and serials, need FEATURE_RESENT_MESSAGES.  A serial counts the PUBLISHes of the
      * sender's process, so that the receiver can drop one that comes again.
      *
-     * The sender has no link from the node that this item names.  A listener sends it as a
+     * The sender has no link with the node that this item names.  A listener sends it as a
      * question, and gets it back if the same holds there. */
     RELAY_LOST = 13,
     /* Invalidations that were redirected to the listener's clients may have been lost. */

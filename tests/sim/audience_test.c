@@ -12,7 +12,7 @@ enum {
     /* Each node has a client for plain messages, and one for logged ones. */
     PUBLISHERS_MAX = 2 * NODES_MAX,
     MESSAGES_MAX = 2000,
-    STEP_MS = 40,
+    STEP_MS = 100,
     NOBODY = MANY_MAX,
 };
 
@@ -156,7 +156,7 @@ static struct stage *stage_new(uint64_t seed, uint32_t nodes, const char *const 
 
 static void stage_check_free(struct stage *stage)
 {
-    run_world(stage->many, 2 * (uint64_t)RELAY_BEHIND_MS);
+    run_world(stage->many, RELAY_BEHIND_MS + 1000);
     for (uint32_t i = 0; i < 2 * stage->count; i++) {
         struct publisher *publisher = &stage->publishers[i];
         CHECK((take_answer(publisher) && publisher->errors == 0) || i / 2 == stage->failing);
@@ -323,6 +323,18 @@ TEST(a_node_is_cut_off)
 TEST(one_link_is_cut)
 {
     check_event(cut_one_link, usual);
+}
+
+TEST(a_node_dials_two_of_its_links_anew_at_once)
+{
+    struct stage *stage = stage_new(1, 5, usual, /* leads= */ true);
+    struct peers *peers = cluster_on(stage->many->machines[0])->peers;
+    stage->failing = NOBODY;
+    for (uint32_t i = 1; i <= 2; i++) {
+        peers_close(peers, peers_linked(peers, number_on(stage->many->machines[i]), PEER_CLIENT));
+    }
+    play(stage, 2000);
+    stage_check_free(stage);
 }
 
 TEST(a_disk_stalls)

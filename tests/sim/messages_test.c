@@ -116,6 +116,25 @@ TEST(a_message_that_is_sent_again_follows_the_commit_before_it)
     several_free(&scene.nodes);
 }
 
+/* The kept copy of the second message moves when the first, which is longer, is answered. */
+TEST(a_message_is_sent_again_whole_after_others_were_answered)
+{
+    struct scene scene = scene_new(5);
+    struct machine subscriber = subscriber_new(&scene, scene.coordinator);
+    struct peers *peers = scene.coordinator->minidb->cluster.peers;
+    CHECK(begins(request(&scene, scene.home, "SUBSCRIBE other", 100), "*3"));
+    delay(&scene, scene.part, scene.coordinator);
+    (void)request(&scene, scene.part, "PUBLISH other a-much-longer-message\r\nPUBLISH c first", 20);
+    (void)request(&scene, scene.part, "PUBLISH c second", 20);
+    const struct relay *relay = scene.part->minidb->cluster.relay;
+    CHECK(relay->kept.size > 0 && relay->kept.size == relay->kept_bytes);
+    uint64_t publisher = scene.part->minidb->shard.consensus->options.node;
+    peers_close(peers, peers_linked(peers, publisher, PEER_CLIENT));
+    check_heard_in_order(&subscriber, 2000);
+    subscriber_free(&subscriber);
+    several_free(&scene.nodes);
+}
+
 /* As after a split, a holder says that it has skipped entries.  They had no messages, so the leader
  * sends nothing, and the subscriber's node closes the gap without it. */
 TEST(messages_keep_their_order_after_a_holder_has_stepped_in)
