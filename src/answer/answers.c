@@ -195,6 +195,21 @@ static struct asker asker_of_whole(const struct asker *asker)
     return whole;
 }
 
+void answer_announce_repeated(struct answers *answers, const struct asker *asker,
+                              struct slice changed_keys)
+{
+    ASSERT(answers->reply == NULL);
+    struct asker whole = asker_of_whole(asker);
+    if (whole.kind == ASKER_REMOTE) {
+        struct passed_answer head = { .link = whole.remote.link,
+                                      .request = whole.remote.request,
+                                      .resp.size = changed_keys.size,
+                                      .announces_repeated = true };
+        buffer_append(&answers->passed, &head, sizeof(head));
+        buffer_append_slice(&answers->passed, changed_keys);
+    }
+}
+
 struct conn *asker_conn(const struct asker *asker)
 {
     struct asker whole = asker_of_whole(asker);

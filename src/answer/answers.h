@@ -77,6 +77,8 @@ struct passed_answer {
     struct slice resp; /* valid until the next answer begins */
     struct gap *gaps;  /* for its marks; the taker's */
     bool is_bulky;     /* asked of whole partitions: as large as the data */
+    /* This is no answer but word from answer_announce_repeated, and `resp` has the keys. */
+    bool announces_repeated;
 };
 
 struct answers {
@@ -114,6 +116,9 @@ void answer_replay(struct answers *answers, const struct asker *asker,
 void answer_replay_gaps(struct answers *answers, const struct asker *asker,
                         const struct command *command, struct slice resp, uint64_t version,
                         struct gap *gaps);
+/* Tells a node that asks that its write was carried out before (db/changed_keys.h has the list). */
+void answer_announce_repeated(struct answers *answers, const struct asker *asker,
+                              struct slice changed_keys);
 /* The answers that other nodes wait for, one after the other: *at is 0 to begin.  The last call,
  * which returns false, forgets them all. */
 bool answers_take_passed(struct answers *answers, size_t *at, struct passed_answer *out);

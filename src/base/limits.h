@@ -466,9 +466,11 @@ enum {
     CHANGES_SLICE_BYTES = 1 << 20, /* for a consumer in one turn: more than clients write in one */
 
     /* Loop. */
-    PIPELINE_BATCH = 32,             /* requests staged together for prefetching */
-    GUEST_BYTES_MAX = 16 << 10,      /* of a plain request over an overlay, and of its reply */
-    LOGGED_READ_BYTES_MAX = 4 << 10, /* of a read that is logged, and of an answer that is kept */
+    PIPELINE_BATCH = 32,                /* requests staged together for prefetching */
+    GUEST_BYTES_MAX = 16 << 10,         /* of a plain request over an overlay, and of its reply */
+    LOGGED_READ_BYTES_MAX = 4 << 10,    /* of a read that is logged; before 0.7 of its answer too */
+    LOGGED_ANSWER_BYTES_MAX = 65 << 10, /* of its kept answer: 64 KiB and their framing */
+    CHANGED_KEYS_MAX = 32,              /* that are remembered with the answer to a script */
     LOGGED_READ_VALUE_BYTES_MAX = 1 << 20, /* of which all replicas read a part of unknown size */
     /* A longer PUBLISH in a pipeline would cost the disks more than its wait costs its client. */
     LOGGED_PUBLISH_BYTES_MAX = 4 << 10,

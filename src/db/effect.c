@@ -8,6 +8,7 @@
 #include "base/database.h"
 #include "base/mutant.h"
 #include "base/varint.h"
+#include "db/changed_keys.h"
 #include "db/db.h"
 #include "db/prepared.h"
 #include "db/staged.h"
@@ -122,6 +123,14 @@ void effect_append_answer(struct buffer *body, struct slice resp)
 {
     append_head(body, EFFECT_ANSWER, (struct slice){ NULL, 0 });
     buffer_append_sized(body, resp);
+}
+
+void effect_append_listed_answer(struct buffer *body, struct slice changed_keys, struct slice resp)
+{
+    append_head(body, EFFECT_ANSWER, (struct slice){ NULL, 0 });
+    buffer_append_varint(body, changed_keys.size + resp.size);
+    buffer_append_slice(body, changed_keys);
+    buffer_append_slice(body, resp);
 }
 
 void effect_append_pieces(struct buffer *body, uint32_t count)
@@ -751,7 +760,9 @@ struct slice effects_read_answer(struct slice body)
         return (struct slice){ 0 };
     }
     /* The effects are whole all the same.  Every replica would stop at the entry, at each start. */
-    return reply_value_size(first.value) == first.value.size
+    struct slice reply = first.value;
+    (void)changed_keys_take(&reply);
+    return reply.size > 0 && reply_value_size(reply) == reply.size
                ? first.value
                : slice_from("-UNKNOWN the write was carried out, but its answer is unreadable\r\n");
 }

@@ -15,9 +15,10 @@
  * EVICT is a DELETE for want of memory.  EVICT_VOLATILE (DELETE_VOLATILE before version 0.3) spares
  * a key that has no expiry by then.  All others are applied unconditionally.
  * An ANSWER (no key, varint size, a reply in RESP3) stands first, in the one entry that names the
- * request's origin: what the partition's session is to remember.  MESSAGES (no key, varint size,
- * events as push/push.h has them) stands last in the last part, and changes nothing.  Others,
- * between the keys, name their writers.
+ * request's origin: what the partition's session is to remember.  From version 0.7 on, a list of
+ * keys may precede the reply (changed_keys.h).  MESSAGES (no key, varint size, events as
+ * push/push.h has them) stands last in the last part, and changes nothing.  Others, between the
+ * keys, name their writers.
  *
  * CLEAR empties the partition.  Right behind a DELETE of the mark of database 0, which is no key
  * (base/database.h), it spares the other databases; programs without databases take both words.
@@ -89,6 +90,8 @@ struct effects {
     /* Borrowed; NULL: cold values are read on the spot.  Else a struct cold_key is added for
      * each one that is asked for, it counts as missing, and is_outside is set. */
     struct buffer *cold;
+    /* Borrowed: each key that is changed is added to it (changed_keys.h); or NULL. */
+    struct changed_keys *changed;
     uint64_t loaded_bytes; /* of the cold values that were read on the spot */
     bool needs_drain;  /* is_outside is set because `unapplied` cannot tell what was asked for */
     bool is_outside;   /* another partition or a locked key was asked for: nothing may be logged */
@@ -260,6 +263,7 @@ void effect_append_delete(struct buffer *body, struct slice key);
 void effect_append_evict(struct buffer *body, struct slice key, bool only_volatile,
                          uint8_t cluster_version);
 void effect_append_answer(struct buffer *body, struct slice resp);
+void effect_append_listed_answer(struct buffer *body, struct slice changed_keys, struct slice resp);
 void effect_append_pieces(struct buffer *body, uint32_t count);
 void effect_append_clear(struct buffer *body);
 void effect_append_partial(struct buffer *body);
@@ -281,7 +285,7 @@ enum effect_reach effects_take_first(struct slice *body, struct slice *out_key);
  * that it prepares for a transaction.  is_compared: also those that a collection replaces. */
 typedef void effects_key_fn(void *context, struct slice key);
 void effects_each_needed(struct slice body, bool is_compared, effects_key_fn *fn, void *context);
-/* The answer in an ENTRY_EFFECT body; size 0: there is none. */
+/* The answer in an ENTRY_EFFECT body, with its changed keys; size 0: there is none. */
 struct slice effects_read_answer(struct slice body);
 /* Applies an ENTRY_EFFECT body to its partition; false when malformed (nothing more is applied
  * behind the bad place: callers treat it as a fatal inconsistency).  Also false, with a broken seal

@@ -12,6 +12,12 @@
 
 static const char lost_answer[] = "-" READ_LOST_ITS_PLACE "\r\n";
 
+static uint64_t kept_bytes_max(uint8_t cluster_version)
+{
+    return feature_is_on(cluster_version, FEATURE_LONG_LOGGED_READS) ? LOGGED_ANSWER_BYTES_MAX
+                                                                     : LOGGED_READ_BYTES_MAX;
+}
+
 static bool has_small_values(const struct shard *shard, uint32_t partition,
                              const struct proposal *read)
 {
@@ -35,21 +41,28 @@ static bool is_cheap(const struct shard *shard, uint32_t partition, const struct
         return false;
     }
     bool may_scan = shape == SHAPE_SHORT && (read->command->flags & COMMAND_FAST) == 0;
-    return reply.is_guess || may_scan
-               ? has_small_values(shard, partition, read)
-               : reply.bytes <= 2 * (uint64_t)LOGGED_READ_BYTES_MAX; /* it goes by averages */
+    uint64_t most = 2 * kept_bytes_max(shard->keyspace.cluster_version); /* it goes by averages */
+    return reply.is_guess || may_scan ? has_small_values(shard, partition, read)
+                                      : reply.bytes <= most;
 }
 
 uint32_t logged_read_seed(struct shard *shard, uint32_t partition, const struct proposal *read)
 {
-    return is_cheap(shard, partition, read) && !group_is_disputed(&shard->groups[partition])
-               ? (uint32_t)prng_next(&shard->prng) | 1
-               : LOGGED_READ_UNKEPT;
+    if (!is_cheap(shard, partition, read) || group_is_disputed(&shard->groups[partition])) {
+        return read->is_shadow ? LOGGED_SHADOW_UNKEPT : LOGGED_READ_UNKEPT;
+    }
+    uint32_t odd = (uint32_t)prng_next(&shard->prng) | 1;
+    return read->is_shadow ? odd << 2 : odd;
 }
 
-struct slice logged_read_kept(struct slice answer)
+bool logged_read_is_shadow(const struct entry *entry)
 {
-    return answer.size <= LOGGED_READ_BYTES_MAX ? answer : slice_from(lost_answer);
+    return entry->seed != LOGGED_READ_UNKEPT && entry->seed % 2 == 0;
+}
+
+struct slice logged_read_kept(struct slice answer, uint8_t cluster_version)
+{
+    return answer.size <= kept_bytes_max(cluster_version) ? answer : slice_from(lost_answer);
 }
 
 /* Like a call of a transaction, and so alike on all replicas.  Only one of them counts it. */
@@ -100,18 +113,21 @@ static void run_for_asker(struct shard *shard, const struct entry *entry,
 void logged_read_apply(struct shard *shard, const struct entry *entry,
                        const struct command_decoded *read, const struct asker *asker)
 {
-    bool is_asked = asker->kind != ASKER_NOBODY;
-    bool is_kept = entry->seed != LOGGED_READ_UNKEPT;
+    bool is_asked = asker->kind != ASKER_NOBODY && !logged_read_is_shadow(entry);
+    bool is_kept = entry->seed != LOGGED_READ_UNKEPT && entry->seed != LOGGED_SHADOW_UNKEPT;
     struct slice answer = is_kept ? run_everywhere(shard, entry, read, is_asked) : slice_from("");
     /* The limits of one step are no answer: by itself the read may go on in slices. */
     is_kept &= !reply_begins(answer, "-ERR ");
     answer = is_kept ? answer : slice_from(lost_answer);
+    struct slice kept = logged_read_kept(answer, entry->cluster_version);
     sessions_note_entry(&shard->sessions[entry->group], shard->keyspace.partitions[entry->group],
-                        entry, logged_read_kept(answer));
+                        entry, kept);
     if (is_asked && is_kept) {
         answer_replay(&shard->answers, asker, read->command, answer, 0);
     } else if (is_asked) {
         run_for_asker(shard, entry, read, asker);
+    } else if (asker->kind != ASKER_NOBODY) {
+        answer_replay(&shard->answers, asker, read->command, kept, 0);
     }
     if (UNLIKELY(answer.size > LOGGED_READ_VALUE_BYTES_MAX)) { /* its value was not applied yet */
         buffer_free(&shard->captured);

@@ -6,13 +6,14 @@
  * a longer one they keep an error, so that the read never runs again behind later writes.
  *
  * If the leader expects a long answer, it gives the entry the seed LOGGED_READ_UNKEPT.  Then all
- * keep that error, and only the replica at which somebody waits runs the read.
+ * keep that error, and only the replica at which somebody waits runs the read.  Other seeds are
+ * odd, except those of shadows.  No client waits for a shadow, so nobody runs one that is not kept.
  */
 #pragma once
 
 #include "partition/shard.h"
 
-enum { LOGGED_READ_UNKEPT = 0 };
+enum { LOGGED_READ_UNKEPT = 0, LOGGED_SHADOW_UNKEPT = 2 };
 
 #define READ_LOST_ITS_PLACE                                                                        \
     "UNKNOWN the answer to the read was lost, and a later write of this connection may have "      \
@@ -20,8 +21,9 @@ enum { LOGGED_READ_UNKEPT = 0 };
 
 /* At the leader: the seed of the read's entry. */
 uint32_t logged_read_seed(struct shard *shard, uint32_t partition, const struct proposal *read);
+bool logged_read_is_shadow(const struct entry *entry);
 /* What the sessions keep of an answer. */
-struct slice logged_read_kept(struct slice answer);
+struct slice logged_read_kept(struct slice answer, uint8_t cluster_version);
 /* The entry is no repetition.  The asker may be nobody. */
 void logged_read_apply(struct shard *shard, const struct entry *entry,
                        const struct command_decoded *read, const struct asker *asker);

@@ -112,6 +112,19 @@ static void spill_answer(struct shard *shard, const struct overlay_request *requ
                 shard->now_ms + SESSION_SPILLED_MS, /* raw= */ true);
 }
 
+/* Returns the list for the keys that the request is about to change; NULL: it needs none. */
+static struct changed_keys *changed_keys_for(const struct shard *shard,
+                                             struct overlay_request *request)
+{
+    if ((request->command->flags & (COMMAND_SCRIPT | COMMAND_TRANSACTION)) == 0 ||
+        !is_numbered_by_node(request) ||
+        !feature_is_on(shard->keyspace.cluster_version, FEATURE_JUDGED_READS)) {
+        return NULL;
+    }
+    changed_keys_begin(&request->changed);
+    return &request->changed;
+}
+
 static void run_guarded(struct shard *shard, struct overlay_request *request,
                         struct command_ctx *ctx)
 {
@@ -120,7 +133,13 @@ static void run_guarded(struct shard *shard, struct overlay_request *request,
     shard->effects.preparsed = request->preparsed;
     struct buffer cold = { 0 };
     shard->effects.cold = request->may_wait_for_disk && shard->tier != NULL ? &cold : NULL;
+    shard->effects.changed = changed_keys_for(shard, request);
+    struct command_stats_delta counted = shard->delta;
     run_sealed(&shard->standby, ctx);
+    if (UNLIKELY(request->is_shadow)) {
+        shard->delta = counted;
+    }
+    shard->effects.changed = NULL;
     shard->effects.cold = NULL;
     request->cold_ticket = UNLIKELY(cold.size > 0)
                                ? cold_reads_ask(&shard->tier->reads, &cold, /* is_urgent= */ false)
@@ -146,7 +165,7 @@ static void meter_run(struct shard *shard, const struct overlay_request *request
         exec_bundle_kind(request->sent.argc, request->sent.argv) != BUNDLE_NONE) {
         meter_spanning(shard->meter, command, request->sent.argv, request->sent.argc, conn,
                        shard->now_ms, took_ns, /* groups= */ 0);
-    } else {
+    } else if (!request->is_shadow) {
         meter_one(shard->meter, command, request->sent.argv, request->sent.argc, conn,
                   shard->now_ms, took_ns);
     }
@@ -275,8 +294,15 @@ static struct slice answer_to_log(const struct shard *shard, const struct overla
 {
     struct slice answer = buffer_slice(&request->answer);
     return request->is_logged_read
-               ? logged_read_kept(answer)
+               ? logged_read_kept(answer, shard->keyspace.cluster_version)
                : sessions_answer_to_log(answer, shard->keyspace.cluster_version);
+}
+
+/* The list must not make an answer too large for the sessions. */
+static struct slice keys_to_log(const struct overlay_request *request)
+{
+    bool fits = request->answer.size + request->changed.size <= SESSIONS_LONG_BYTES_MAX;
+    return slice_make(request->changed.bytes, fits ? request->changed.size : 0);
 }
 
 static uint32_t answers_record(const struct shard *shard, const struct overlay_request *requests,
@@ -287,7 +313,8 @@ static uint32_t answers_record(const struct shard *shard, const struct overlay_r
         const struct overlay_request *request = &requests[i];
         size_t before = bodies->size;
         if (request->is_remembered) {
-            effect_append_answer(bodies, answer_to_log(shard, request));
+            effect_append_listed_answer(bodies, keys_to_log(request),
+                                        answer_to_log(shard, request));
             records[made++] = (struct effect_record){ request->home,
                                                       &request->origin,
                                                       { NULL, bodies->size - before } };
@@ -326,7 +353,7 @@ static size_t answers_size(const struct shard *shard, const struct overlay_reque
     size_t bytes = 0;
     for (uint32_t i = 0; i < count; i++) {
         if (requests[i].is_remembered) {
-            bytes += answer_to_log(shard, &requests[i]).size;
+            bytes += keys_to_log(&requests[i]).size + answer_to_log(shard, &requests[i]).size;
         }
     }
     return bytes;

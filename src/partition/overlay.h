@@ -24,6 +24,7 @@
 #pragma once
 
 #include "command/calls.h"
+#include "db/changed_keys.h"
 #include "partition/locks.h"
 #include "partition/pieces.h"
 #include "partition/shard.h"
@@ -40,7 +41,7 @@ struct overlay_request {
     struct spool *spool;               /* where large arguments lie; may be NULL */
     const struct preparsed *preparsed; /* of those; may be NULL */
     uint32_t voided;                   /* how often its pieces have been void */
-    bool is_write, is_logged_read;
+    bool is_write, is_logged_read, is_shadow;
     bool is_guest; /* it could run without an overlay, and is postponed if it cannot be logged */
     bool may_wait_for_disk;
     bool is_beside_pieces; /* another request's are under way in the group */
@@ -54,6 +55,8 @@ struct overlay_request {
     bool needs_drain;      /* likewise: it cannot run over unapplied entries */
     struct locked_key met; /* likewise, if it has come upon one */
     uint32_t cold_ticket;  /* likewise, unless 0: values are being read for it */
+    /* These are logged with the answer, if the request is a node's and may not name its keys. */
+    struct changed_keys changed;
 };
 
 /* The answer of one that has reached for a key of another group.  Nothing was done. */

@@ -19,6 +19,7 @@
 #include "base/varint.h"
 #include "cluster/raft/confchange.h"
 #include "command/fetch.h"
+#include "db/changed_keys.h"
 #include "db/prepared.h"
 #include "io/io.h"
 #include "io/log.h"
@@ -301,8 +302,10 @@ static void run_command(struct shard *shard, const struct shard_stage *stage, st
     run_sealed(&shard->standby, ctx);
 }
 
-/* Runs a COMMAND or an EFFECT; false when its body is malformed. */
-static bool run_write(struct shard *shard, const struct shard_stage *stage, struct reply *reply)
+/* Runs a COMMAND or an EFFECT; false when its body is malformed.  If the entry carries its answer
+ * with a list of changed keys, *out_listed is set to both; it may be NULL. */
+static bool run_write(struct shard *shard, const struct shard_stage *stage, struct reply *reply,
+                      struct slice *out_listed)
 {
     struct kv *kv = shard->keyspace.partitions[stage->entry.group];
     kv_set_time(kv, stage->entry.time_ms);
@@ -311,6 +314,10 @@ static bool run_write(struct shard *shard, const struct shard_stage *stage, stru
         return true;
     }
     struct slice answer = effects_read_answer(stage->entry.body);
+    struct slice listed = answer;
+    if (changed_keys_take(&answer).size > 0 && out_listed != NULL) {
+        *out_listed = listed;
+    }
     if (answer.size > 0) {
         reply_replay(reply, answer);
     } else {
@@ -344,6 +351,7 @@ bool shard_answer_again(struct shard *shard, const struct entry *entry, const st
             (void)spill_find(shard->keyspace.partitions[entry->group], entry->origin_node,
                              entry->origin_seq, &answer);
         }
+        answer_announce_repeated(&shard->answers, asker, changed_keys_take(&answer));
         answer_replay(&shard->answers, asker, command, answer, 0);
         return true;
     case SESSION_STALE:
@@ -389,11 +397,12 @@ static bool apply_once(struct shard *shard, const struct shard_stage *stage,
     struct reply capture;
     shard->captured.size = 0;
     reply_begin_kept(&capture, &shard->captured);
-    bool is_good = run_write(shard, stage, &capture);
+    struct slice listed = { 0 };
+    bool is_good = run_write(shard, stage, &capture, &listed);
     reply_end(&capture);
     struct slice answer = buffer_slice(&shard->captured);
     sessions_note_entry(&shard->sessions[entry->group], shard->keyspace.partitions[entry->group],
-                        entry, answer);
+                        entry, listed.size > 0 ? listed : answer);
     if (asker->kind == ASKER_NOBODY) {
         return is_good;
     }
@@ -415,7 +424,7 @@ static ALWAYS_INLINE bool apply_write(struct shard *shard, const struct shard_st
         return apply_once(shard, stage, asker, command);
     }
     struct reply *reply = answer_begin(&shard->answers, asker);
-    bool is_good = run_write(shard, stage, reply);
+    bool is_good = run_write(shard, stage, reply, /* out_listed= */ NULL);
     answer_end(&shard->answers, asker, command);
     return is_good;
 }
@@ -619,9 +628,10 @@ static ALWAYS_INLINE void apply_owned(struct shard *shard, struct shard_stage *s
     }
     stage->is_metered = times_alone(shard, stage);
     bool is_good = false;
-    if (!is_owned && UNLIKELY(is_logged_read(stage))) { /* it counts where it is answered */
-        stage->is_metered = true;
-        is_good = apply_write(shard, stage, &nobody);
+    if (UNLIKELY(is_logged_read(stage)) && (!is_owned || logged_read_is_shadow(&stage->entry))) {
+        stage->is_metered = true; /* a read counts once, where its client's answer is made */
+        mem_free(owner.typed);
+        is_good = apply_write(shard, stage, &owner.asker);
     } else if (LIKELY(!stage->is_metered)) {
         if (UNLIKELY(owner.typed != NULL)) {
             mem_free(owner.typed);

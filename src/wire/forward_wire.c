@@ -82,7 +82,8 @@ size_t forward_wire_request_write(const struct forward_wire_request *request, st
     char *at = varint_write(to + 8, request->group);
     at = varint_write(at, request->term);
     *at++ =
-        (char)((request->is_write ? FLAG_WRITE : 0) | (request->is_step ? FLAG_STEP : 0) |
+        (char)((request->is_write && !request->is_shadow ? FLAG_WRITE : 0) |
+               (request->is_step ? FLAG_STEP : 0) |
                (request->follows_writes ? FLAG_FOLLOWS_WRITES : 0) |
                (request->is_renewed ? FLAG_RENEWED : 0) | (has_origin ? FLAG_HAS_ORIGIN : 0) |
                (request->source != 0 ? FLAG_HAS_SOURCE : 0) | (request->is_resp ? FLAG_RESP : 0) |
@@ -135,9 +136,11 @@ bool forward_wire_request_read(struct slice *left, struct forward_wire_request *
         out->origin.boot = wire_number(&wire);
         out->origin.seq = wire_number(&wire);
         out->origin.floor = wire_number(&wire);
-        if (out->origin.node == 0 || out->origin.floor > out->origin.seq || !out->is_write) {
+        if (out->origin.node == 0 || out->origin.floor > out->origin.seq) {
             return false;
         }
+        out->is_shadow = !out->is_write;
+        out->is_write = true;
     }
     out->source = (flags & FLAG_HAS_SOURCE) != 0 ? (uint16_t)wire_number(&wire) : 0;
     if (wire.has_failed || group > UINT32_MAX) {

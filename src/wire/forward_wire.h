@@ -20,6 +20,11 @@
  * link.  An id is the sender's word for one sending of one request.  What was applied is said to
  * those whose frames of requests have the flag FORWARD_TAKES_APPLIED: older nodes do not know it.
  *
+ * From cluster version 0.7 on, a sender may set FORWARD_TAKES_REPEATED.  Then each answer from the
+ * sessions is preceded by one of the kind FORWARD_ANSWER_REPEATED.  For a reply, that one has the
+ * keys that the write has changed (db/changed_keys.h), or nothing.  And a read with an origin that
+ * is not marked as a write is a shadow (request/exec/forward/forward_pairs.c).
+ *
  * The reply may have marks of gaps (loans.h) when the id has the bit REQUEST_TAKES_GAPS.
  *
  * Readers take untrusted bytes.  Read next: forward.h.
@@ -36,6 +41,7 @@ struct forward_wire_request {
     uint32_t group; /* any 32 bits: the reader's caller knows which there are */
     uint64_t term;
     bool is_write, follows_writes;
+    bool is_shadow;               /* request.is_shadow; it is a write with an origin */
     bool is_resp;                 /* request.is_resp; from cluster version 0.4 on */
     bool precedes_overlay;        /* likewise; from 0.5 on */
     uint16_t source;              /* request.source */
@@ -84,14 +90,16 @@ struct forward_wire_call forward_wire_outline_fill(struct slice outline, struct 
 
 enum forward_answer_kind {
     FORWARD_ANSWER_WHOLE,
-    FORWARD_ANSWER_PART,    /* more follows */
-    FORWARD_ANSWER_LAST,    /* the end of one in parts */
-    FORWARD_ANSWER_REFUSED, /* surely not done */
+    FORWARD_ANSWER_PART,     /* more follows */
+    FORWARD_ANSWER_LAST,     /* the end of one in parts */
+    FORWARD_ANSWER_REFUSED,  /* surely not done */
+    FORWARD_ANSWER_REPEATED, /* the answer that follows is that of an earlier sending */
     FORWARD_ANSWER_KINDS,
 };
 
 enum {
     FORWARD_TAKES_APPLIED = 1 << 0,  /* a flag of the frame */
+    FORWARD_TAKES_REPEATED = 1 << 1, /* likewise */
     FORWARD_ANSWER_APPLIED = 1 << 4, /* beside the kind */
 };
 

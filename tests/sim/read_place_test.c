@@ -164,6 +164,226 @@ TEST(a_pair_that_never_arrived_runs_at_the_next_leader)
     several_free(&nodes);
 }
 
+/* Each line arrives in a turn of its own. */
+static void send_apart(struct several *nodes, struct machine *asked, const char *requests)
+{
+    for (const char *end = NULL; *requests != '\0'; requests = end) {
+        end = strchr(requests, '\n') + 1;
+        CHECK(sim_client_send(asked->client, slice_make(requests, (size_t)(end - requests))) > 0);
+        wait_ms(nodes, 4);
+    }
+}
+
+TEST(a_read_that_no_write_has_passed_gets_its_new_answer)
+{
+    for (uint32_t i = 0; i < ARRAY_COUNT(pairs); i++) {
+        struct several nodes = four(i, "1");
+        struct machine *asked = i % 2 == 0 ? nodes.second : nodes.outsider;
+        send_unheard(&nodes, asked, "", 0);
+        sim_node_pause(nodes.leader->node, 60 * SECOND);
+        send_apart(&nodes, asked, pairs[i].requests);
+        CHECK(is_answered(answers(asked, 1500), pairs[i].read, pairs[i].write));
+        several_free(&nodes);
+    }
+}
+
+TEST(a_read_that_has_left_before_its_write_gets_the_answer_of_its_shadow)
+{
+    for (uint32_t i = 0; i < ARRAY_COUNT(pairs); i++) {
+        const struct pair *pair = &pairs[i];
+        struct several nodes = four(i, "1");
+        send_unheard(&nodes, nodes.outsider, "", 60000);
+        send_apart(&nodes, nodes.outsider, pair->requests);
+        sim_node_pause(nodes.leader->node, 60 * SECOND);
+        CHECK(is_answered(answers(nodes.outsider, 1500), pair->is_logged ? pair->read : lost,
+                          pair->write));
+        several_free(&nodes);
+    }
+}
+
+#define SCRIPT(body) "EVAL \"" body " return 1\" 0\r\n"
+
+TEST(a_script_counts_with_the_keys_that_it_has_changed)
+{
+    static const char token[] = "$5\r\ntoken\r\n";
+    static const char *const scenes[][3] = {
+        { SCRIPT("redis.call('INCR', 'n')"), token, ":1\r\n" },
+        { SCRIPT("for i = 1, 64 do redis.call('INCR', i % 24) end"), token, ":1\r\n" },
+        { "MULTI\r\n" SCRIPT("redis.call('INCR', 'n')") "EXEC\r\n", token,
+          "+OK\r\n+QUEUED\r\n*1\r\n:1\r\n" },
+        { SCRIPT("redis.call('INCR', 'n')") "DEL k\r\n", token, ":1\r\n:1\r\n" },
+        { SCRIPT("redis.call('INCR', 'n') redis.call('DEL', 'k')"), lost, ":1\r\n" },
+        { SCRIPT("for i = 1, 32 do redis.call('INCR', i) end redis.call('DEL', 'k')"), lost,
+          ":1\r\n" },
+        { SCRIPT("redis.call('FLUSHDB')"), lost, ":1\r\n" },
+        { SCRIPT("redis.call('SET', 'k', 'new')") "DEL k\r\n", lost, ":1\r\n:1\r\n" },
+    };
+    for (uint32_t i = 0; i < ARRAY_COUNT(scenes); i++) {
+        struct several nodes = four(i, "1");
+        send_unheard(&nodes, nodes.outsider, "GET k\r\n", 60000);
+        send_apart(&nodes, nodes.outsider, scenes[i][0]);
+        sim_node_pause(nodes.leader->node, 60 * SECOND);
+        CHECK(is_answered(answers(nodes.outsider, 1500), scenes[i][1], scenes[i][2]));
+        several_free(&nodes);
+    }
+}
+
+TEST(before_cluster_version_0_7_no_read_is_judged)
+{
+    struct several nodes =
+        several_with(1, 4,
+                     (const char *const[]){ "groups", "1", "initial-cluster-version", "0.6",
+                                            "auto-upgrade", "no", NULL });
+    send_unheard(&nodes, nodes.outsider, "GET k\r\n", 60000);
+    send_apart(&nodes, nodes.outsider, "DEL k\r\n");
+    sim_node_pause(nodes.leader->node, 60 * SECOND);
+    CHECK(is_answered(answers(nodes.outsider, 1500), lost, ":1\r\n"));
+    several_free(&nodes);
+}
+
+/* The successor keeps the requests behind those of its own client, and passes their answers on. */
+TEST(a_repetition_that_has_waited_at_its_leader_is_announced)
+{
+    struct several nodes = four(1, "1");
+    CHECK(begins(ASK(nodes.outsider, "RPUSH", "q", "job"), ":1"));
+    send_unheard(&nodes, nodes.outsider, "MGET {k}none k\r\nDEL k\r\n", 60000);
+    sim_node_pause(nodes.leader->node, 60 * SECOND);
+    sim_node_pause(nodes.outsider->node, 2 * SECOND);
+    wait_ms(&nodes, 1900);
+    struct machine *successor =
+        replica_is_leader(replica_on(&nodes, nodes.first)) ? nodes.first : nodes.second;
+    struct replica *replica = replica_on(&nodes, successor);
+    const struct forward *forward = successor->minidb->cluster.forward;
+    replica->halt_index = replica->applied;
+    send_text(successor, "RPOP q\r\nGET a\r\n");
+    wait_ms(&nodes, 10);
+    for (uint64_t ms = 0, sent = forward_stats(forward).sent; forward_stats(forward).sent == sent;
+         ms++) {
+        ASSERT(ms < 1500);
+        wait_ms(&nodes, 1);
+    }
+    replica->halt_index = 0;
+    consensus_touch(successor->minidb->shard.consensus, replica);
+    CHECK(is_answered(answers(nodes.outsider, 1500), lost, ":1\r\n"));
+    several_free(&nodes);
+}
+
+/* Another client changes the key between the two reads, and again before they are repeated. */
+TEST(reads_of_one_key_keep_their_order_with_shadows)
+{
+    struct several nodes = four(1, "1");
+    send_unheard(&nodes, nodes.outsider, "GET k\r\n", 60000);
+    CHECK(begins(ASK(nodes.first, "SET", "k", "2"), "+OK"));
+    send_text(nodes.outsider, "GET k\r\nSET k 3\r\nGET k\r\n");
+    wait_ms(&nodes, 10);
+    CHECK(begins(ASK(nodes.first, "INCR", "k"), ":4"));
+    sim_node_pause(nodes.leader->node, 60 * SECOND);
+    CHECK(begins(answers(nodes.outsider, 1500), "$1\r\n2\r\n$1\r\n2\r\n+OK\r\n$1\r\n4\r\n"));
+    several_free(&nodes);
+}
+
+/* A cache, a rate limiter and transactions.  Nobody else writes, so every reply is known. */
+struct application {
+    struct prng prng;
+    uint32_t values[3], calls;
+    struct buffer wanted;
+};
+
+static void application_send(struct application *application, struct machine *asked)
+{
+    struct buffer request = { 0 };
+    uint32_t key = (uint32_t)prng_below(&application->prng, ARRAY_COUNT(application->values));
+    uint32_t *value = &application->values[key];
+    uint64_t kind = *value == 0 ? 0 : prng_below(&application->prng, 7);
+    if (kind == 0) {
+        buffer_printf(&request, "SET c%u %06u\r\n", key, ++*value);
+        buffer_append_text(&application->wanted, "+OK\r\n");
+    } else if (kind == 1) {
+        buffer_append_text(&request, "EVAL \"return redis.call('INCR', KEYS[1])\" 1 rate\r\n");
+        buffer_printf(&application->wanted, ":%u\r\n", ++application->calls);
+    } else if (kind == 2) {
+        buffer_printf(&request, "MULTI\r\nSET c%u %06u\r\nINCR rate\r\nEXEC\r\n", key, ++*value);
+        buffer_printf(&application->wanted, "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n+OK\r\n:%u\r\n",
+                      ++application->calls);
+    } else {
+        buffer_printf(&request, "GET c%u\r\n", key);
+        buffer_printf(&application->wanted, "$6\r\n%06u\r\n", *value);
+    }
+    CHECK_EQ(sim_client_send(asked->client, buffer_slice(&request)), request.size);
+    buffer_free(&request);
+}
+
+static void application_work(struct application *application, struct machine *asked,
+                             uint32_t requests, uint64_t pause_ns)
+{
+    for (uint32_t i = 0; i < requests; i++) {
+        application_send(application, asked);
+        if (prng_below(&application->prng, 2) == 0) {
+            pass(asked, prng_below(&application->prng, pause_ns), /* until_answer= */ false);
+        }
+    }
+}
+
+TEST(a_shared_connection_sees_only_a_pause)
+{
+    enum { CRASH, UNHEARD_CRASH, STANDSTILL, HANDOVER, BROKEN_LINK, FAULTS };
+    for (uint32_t seed = 0; seed < test_rounds(6) * FAULTS; seed++) {
+        struct several nodes = four(seed, seed / FAULTS % 3 == 2 ? "4" : "1");
+        struct machine *asked = seed % 2 == 0 ? nodes.second : nodes.outsider;
+        struct application application = { 0 };
+        uint32_t fault = seed % FAULTS;
+        asked->answer.size = 0;
+        prng_init(&application.prng, seed);
+        application_work(&application, asked, 100, MS / 4);
+        if (fault == UNHEARD_CRASH || fault == BROKEN_LINK) {
+            sim_net_clog(nodes.world, nodes.leader->node, asked->node, 60 * SECOND);
+            application_work(&application, asked, 100, MS / 4);
+        }
+        if (fault == HANDOVER) {
+            hand_over(&nodes);
+        } else if (fault != BROKEN_LINK) {
+            sim_node_pause(nodes.leader->node,
+                           fault == STANDSTILL ? 600 * (uint64_t)MS : 60 * SECOND);
+        }
+        application_work(&application, asked, 100, MS / 4);
+        application_work(&application, asked, 200, 20 * (uint64_t)MS);
+        for (uint32_t i = 0; i < 1000 && asked->answer.size < application.wanted.size; i++) {
+            pass(asked, 10 * (uint64_t)MS, /* until_answer= */ false);
+        }
+        if (!slice_equal(buffer_slice(&asked->answer), buffer_slice(&application.wanted))) {
+            const char *error = memchr(asked->answer.data, '-', asked->answer.size);
+            printf("seed %u: %.60s\n", seed, error != NULL ? error : "wrong or missing replies");
+            CHECK(false);
+        }
+        buffer_free(&application.wanted);
+        several_free(&nodes);
+    }
+}
+
+TEST(a_long_pair_survives_a_crash_while_a_member_is_away)
+{
+    static const char *const scenes[][2] = {
+        { "SETRANGE k 65535 x\r\n", "GET k\r\nDEL k\r\n" },
+        { "SETRANGE k 7999 x\r\n", "GET k\r\nEVAL \"return redis.call('DEL', KEYS[1])\" 1 k\r\n" },
+    };
+    for (uint32_t i = 0; i < ARRAY_COUNT(scenes); i++) {
+        struct several nodes = four(i, "1");
+        sim_node_pause(nodes.outsider->node, 60 * SECOND);
+        send_text(nodes.second, scenes[i][0]);
+        int64_t size = number_of(answers(nodes.second, 5000));
+        CHECK(nodes.second->minidb->shard.consensus->disks.unfit_count > 0);
+        sim_net_clog(nodes.world, nodes.leader->node, nodes.second->node, 60 * SECOND);
+        send_text(nodes.second, scenes[i][1]);
+        wait_ms(&nodes, 10);
+        CHECK(begins(ASK(nodes.first, "EXISTS", "k"), ":0"));
+        sim_node_pause(nodes.leader->node, 60 * SECOND);
+        const char *said = lines(nodes.second, 3);
+        CHECK(begins(said, "$") && strtoll(said + 1, NULL, 10) == size &&
+              begins(strchr(said, '\n') + size, "x\r\n:1\r\n"));
+        several_free(&nodes);
+    }
+}
+
 /* With several groups the pipeline goes to one of them, or is a transaction. */
 TEST(a_pair_survives_a_crash_among_several_groups)
 {
@@ -200,13 +420,13 @@ TEST(every_read_of_a_deep_pipeline_survives_a_crash)
     several_free(&nodes);
 }
 
-/* The leader foresees its length, or does not, or runs the read over an overlay. */
+/* The leader foresees its length, or does not, or a script follows. */
 TEST(a_long_answer_is_not_kept_and_outlasts_only_a_handover)
 {
     static const char *const pipelines[] = {
-        "SETRANGE k 99999 x\r\n", "GET k\r\nDEL k\r\n",
-        "SETRANGE k 5999 x\r\n",  "GET k\r\nDEL k\r\n",
-        "SETRANGE k 5999 x\r\n",  "GET k\r\nEVAL \"return redis.call('DEL', KEYS[1])\" 1 k\r\n",
+        "SETRANGE k 139999 x\r\n", "GET k\r\nDEL k\r\n",
+        "SETRANGE k 69999 x\r\n",  "GET k\r\nDEL k\r\n",
+        "SETRANGE k 69999 x\r\n",  "GET k\r\nEVAL \"return redis.call('DEL', KEYS[1])\" 1 k\r\n",
     };
     for (uint32_t i = 0; i < ARRAY_COUNT(pipelines); i++) {
         struct several nodes = four(i, "1");
@@ -264,6 +484,20 @@ TEST(a_logged_read_counts_once)
         CHECK(strstr(info, leads ? "keyspace_hits:1\r" : "keyspace_hits:0\r") != NULL);
         CHECK(strstr(info, leads ? "keyspace_misses:1\r" : "keyspace_misses:0\r") != NULL);
     }
+    several_free(&nodes);
+}
+
+/* The second shadow is a guest of the script's overlay. */
+TEST(a_shadow_does_not_count)
+{
+    struct several nodes = four(1, "1");
+    sim_net_clog(nodes.world, nodes.leader->node, nodes.outsider->node, 80 * (uint64_t)MS);
+    send_apart(&nodes, nodes.outsider, "GET k\r\nSET k 1\r\nGET k\r\n");
+    send_text(nodes.outsider, "SET k 2\r\n" SCRIPT(""));
+    CHECK(begins(answers(nodes.outsider, 500), "$-1\r\n+OK\r\n$1\r\n1\r\n+OK\r\n:1\r\n"));
+    const char *info = ASK(nodes.leader, "INFO", "commandstats", "stats");
+    CHECK(strstr(info, "cmdstat_get:calls=2,") != NULL);
+    CHECK(strstr(info, "keyspace_hits:1\r") != NULL && strstr(info, "keyspace_misses:1\r") != NULL);
     several_free(&nodes);
 }
 

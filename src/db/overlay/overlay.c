@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "base/prefetch.h"
+#include "db/changed_keys.h"
 #include "db/notify/key_messages.h"
 #include "db/overlay/drafts.h"
 #include "db/overlay/remote.h"
@@ -342,6 +343,9 @@ static struct writing write_begin(struct effects *effects, struct effects_key ke
     (void)effects_reach(effects, key.partition, &key, /* may_change= */ true);
     (void)remote_need_key(effects, key);
     struct layer *layer = layer_use(effects, key.partition);
+    if (effects->changed != NULL) {
+        changed_keys_add(effects->changed, key.hash);
+    }
     if (UNLIKELY(layer->kv == NULL)) {
         layer->kv = kv_new_overlay(effects->overlay->trees);
     }

@@ -187,7 +187,7 @@ void request_open(const struct dispatch *dispatch, struct request *request, bool
                                                    request->origin_seq, request->origin_seq, 0 };
     }
     request->is_partial = request->is_again = request->may_not_fit = false;
-    request->is_logged_read = false;
+    request->is_logged_read = request->is_shadow = false;
     request->is_pop = request->is_resp = request->is_step = request->frees_locks = false;
     request->source = 0;
 }

@@ -5,6 +5,7 @@
 #include "request/remote/remote.h"
 
 #include "base/limits.h"
+#include "base/mutant.h"
 #include "network/protocol/reply_check.h"
 #include "partition/logged_reads.h"
 #include "partition/spoiled.h"
@@ -46,19 +47,29 @@ static bool kept_answered(struct forward *forward, struct kept *kept, struct sli
     }
     uint64_t version = answer->version;
     struct asker asker = kept->request.asker;
+    const struct kept *seer =
+        UNLIKELY(kept->request.is_shadow) && kept->partner != NULL ? kept->partner : kept;
     /* An older node says no more than the version of the key. */
-    seen_note(forward->consensus, &asker, kept->group->number,
+    seen_note(forward->consensus, &seer->request.asker, kept->group->number,
               answer->applied > 0 ? answer->applied : version);
     const struct command *command = kept->request.command;
     struct buffer partial = kept->partial; /* resp may lie in it */
     forward->stats.bytes -= partial.capacity;
     kept->partial = (struct buffer){ 0 };
-    forward_settle(forward, kept);
     forward->stats.answered++;
-    answer_replay_gaps(forward->answers, &asker, command, resp, version,
-                       LIKELY(gaps == 0) ? NULL
-                                         : loans_borrow(&forward->loans, forward->answering_link,
-                                                        answer->id, gaps));
+    struct gap *borrowed =
+        LIKELY(gaps == 0)
+            ? NULL
+            : loans_borrow(&forward->loans, forward->answering_link, answer->id, gaps);
+    if (UNLIKELY(kept->may_expose)) {
+        held_note_answer(forward, kept, answer->id, resp);
+    }
+    if (UNLIKELY(kept->is_judged)) {
+        held_keep(forward, kept, resp, version, borrowed);
+    } else {
+        forward_settle(forward, kept);
+        answer_replay_gaps(forward->answers, &asker, command, resp, version, borrowed);
+    }
     buffer_free(&partial);
     return true;
 }
@@ -111,6 +122,14 @@ static bool read_is_overtaken(const struct kept *kept)
     return false;
 }
 
+/* Only the answer to its repetition says which keys a script has changed. */
+static bool awaits_changed_keys(const struct forward *forward, const struct kept *write)
+{
+    return write->may_expose && write->is_numbered && write->changed == NULL &&
+           (write->request.command->flags & COMMAND_SCRIPT) != 0 &&
+           (forward->frame_flags & FORWARD_TAKES_REPEATED) != 0;
+}
+
 /* What is said about one sending is not the whole truth when there were others: a definite error is
  * believed only of the single one, and a read is run again by whoever runs the writes before it. */
 static bool answer_take_whole(struct forward *forward, struct kept *kept,
@@ -118,7 +137,7 @@ static bool answer_take_whole(struct forward *forward, struct kept *kept,
 {
     bool is_away = forward_is_turned_away(answer->resp);
     bool is_settled = kept->request.is_write && !is_away && !error_begins(answer->resp, "UNKNOWN");
-    if (answer->id != kept->id && !is_settled) {
+    if (answer->id != kept->id && (!is_settled || awaits_changed_keys(forward, kept))) {
         if (is_away) {
             kept_refused(forward, answer->id);
         }
@@ -158,6 +177,16 @@ static bool answer_take_whole(struct forward *forward, struct kept *kept,
     return kept_answered(forward, kept, answer->resp, answer);
 }
 
+/* The request may be one that has waited here, at its leader: then its own node has to know. */
+static bool answer_take_repeated(struct forward *forward, struct kept *kept, struct slice keys)
+{
+    const struct asker *asker = &kept->request.asker;
+    if (asker->kind == ASKER_REMOTE && !MUTANT(MUT_REPEATED_NOT_PASSED_ON)) {
+        forward_announce_repeated(forward, asker->remote.link, asker->remote.request, keys);
+    }
+    return held_note_repeated(kept, keys);
+}
+
 static bool answer_take(struct forward *forward, const struct forward_wire_answer *answer)
 {
     struct kept *kept = kept_find(forward, answer->id);
@@ -170,6 +199,8 @@ static bool answer_take(struct forward *forward, const struct forward_wire_answe
         return true;
     case FORWARD_ANSWER_WHOLE:
         return answer_take_whole(forward, kept, answer);
+    case FORWARD_ANSWER_REPEATED:
+        return answer_take_repeated(forward, kept, answer->resp);
     case FORWARD_ANSWER_PART:
     case FORWARD_ANSWER_LAST:
         break;

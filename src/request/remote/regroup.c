@@ -77,6 +77,10 @@ bool kept_has_strayed(struct forward *forward, struct kept *kept, struct slice r
     if (!span_is_possible(forward->dispatch, &request)) {
         return false;
     }
+    if (kept->is_judged) { /* the coordinator would run it after the later writes */
+        kept_fail(forward, kept, READ_LOST_ITS_PLACE);
+        return true;
+    }
     kept->doubts = 0; /* its partition would remember it */
     span_strayed(forward->dispatch, &request);
     forward_settle(forward, kept);
@@ -130,6 +134,10 @@ static void sort_anew(struct forward *forward, struct kept *kept)
             forward_refuse(forward, kept->request.asker.remote.link,
                            kept->request.asker.remote.request);
         }
+        drop(forward, kept);
+        return;
+    }
+    if (kept->request.is_shadow) { /* it could pass earlier writes, which may be parked */
         drop(forward, kept);
         return;
     }

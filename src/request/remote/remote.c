@@ -83,6 +83,7 @@ static bool request_run(struct forward *forward, uint64_t link,
         forward_answer(forward, link, request->id, slice_from(trouble), 0, 0);
         return true;
     }
+    bool is_logged = is_logged_read(request, command);
     struct request remote = {
         .has_asker = true,
         .asker = asker_remote(link, request->id, request->group),
@@ -94,7 +95,8 @@ static bool request_run(struct forward *forward, uint64_t link,
         .wire_bytes = call->bytes,
         .spool = call->spool,
         .is_write = request->is_write,
-        .is_logged_read = is_logged_read(request, command),
+        .is_logged_read = is_logged,
+        .is_shadow = is_logged && request->is_shadow,
         .follows_writes = request->follows_writes,
         .is_resp = request->is_resp,
         .precedes_overlay = request->precedes_overlay,
@@ -103,9 +105,9 @@ static bool request_run(struct forward *forward, uint64_t link,
         .origin = request->origin,
     };
     /* The sender may have heard of the cluster's new version first. */
-    bool is_early =
-        remote.is_logged_read &&
-        !feature_is_on(forward->dispatch->shard->keyspace.cluster_version, FEATURE_LOGGED_READS);
+    bool is_early = remote.is_logged_read &&
+                    !feature_is_on(forward->dispatch->shard->keyspace.cluster_version,
+                                   remote.is_shadow ? FEATURE_JUDGED_READS : FEATURE_LOGGED_READS);
     bool is_taken = !is_early && route_remote(forward->dispatch, &remote) != OUTCOME_REPLAN;
     if (UNLIKELY(!is_taken)) {
         forward_refuse(forward, link, request->id);
@@ -198,6 +200,7 @@ static bool requests_take(struct forward *forward, uint64_t link, uint8_t flags,
     struct asking_link *asking = forward_link_get(forward, link);
     struct dictionary *dictionary = asking->dictionary;
     asking->takes_applied = (flags & FORWARD_TAKES_APPLIED) != 0;
+    asking->takes_repeated = (flags & FORWARD_TAKES_REPEATED) != 0;
     asking->dictionary = NULL;
     bool is_good = requests_run(forward, link, &dictionary, body);
     forward_link_get(forward, link)->dictionary = dictionary;

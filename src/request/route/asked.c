@@ -123,7 +123,8 @@ enum outcome route_remote(struct dispatch *dispatch, struct request *request)
     if ((request->command->flags & COMMAND_KEYSPACE) != 0 && request->scope < GROUP_WIDE) {
         request->place = (struct key_place){ .is_known = true, .partition = request->scope };
     }
-    dispatch->commands_processed += link != 0; /* else it was counted when it came */
+    bool counts = link != 0 && !request->is_shadow; /* else it was counted when it came */
+    dispatch->commands_processed += counts;
     if (request->scope == GROUP_META) {
         return run_for_cluster(dispatch, request);
     }
@@ -133,7 +134,7 @@ enum outcome route_remote(struct dispatch *dispatch, struct request *request)
     }
     if (link != 0 && forecast_is_needed(request->command, request->argc) &&
         needs_credit(dispatch, replica, request) && UNLIKELY(!take_credit(dispatch, request))) {
-        dispatch->commands_processed--; /* it will come again */
+        dispatch->commands_processed -= counts; /* it will come again */
         return OUTCOME_REPLAN;
     }
     /* What its connection sent before may be waiting for room. */

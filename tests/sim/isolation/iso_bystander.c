@@ -14,7 +14,6 @@ enum {
     /* Sets of keys have a bit for each tag's counter, and then one for its stored keys. */
     BOTH_COUNTERS = 3,
     STORED_SHIFT = 2,
-    ALL_KEYS = BOTH_COUNTERS | BOTH_COUNTERS << STORED_SHIFT,
     PAUSE_MS_MAX = 200,
     FAILOVER_MS = 1500, /* more, for a group whose leader has the fault */
     LAST_BATCH_WITHIN_MS = 30000,
@@ -156,7 +155,7 @@ static void one_key_add(struct iso *iso, struct iso_bystander *bystander, enum i
                                                   : "FCALL increment 1";
             iso_encode(out, name, NULL, "%s %s", call, key);
         }
-        note_write(bystander, step == ISO_INCR ? 1u << which : ALL_KEYS); /* as a script may */
+        note_write(bystander, 1u << which);
         *counter += 1;
         buffer_printf(expect(bystander), ":%" PRIu64 "\r\n", *counter);
     }
@@ -268,8 +267,8 @@ static bool reply_is(struct slice reply, const struct buffer *expected)
     return reply.size >= expected->size && memcmp(reply.data, expected->data, expected->size) == 0;
 }
 
-/* A read whose leader fails is not sent again if a later request of its pipeline may have changed
- * its keys (docs/applications/CONSISTENCY.md). */
+/* A read whose leader fails may have no answer if a later request of its pipeline has changed its
+ * keys (docs/applications/CONSISTENCY.md). */
 static bool has_lost_its_place(const struct iso *iso, const struct iso_bystander *bystander,
                                struct slice reply)
 {

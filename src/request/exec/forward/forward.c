@@ -9,7 +9,7 @@
  *
  * What is answered leaves the queue, wherever it stands.  When leader, term or link change, the
  * cursor goes back to the first: all is sent again, in the old order.  That is safe because a write
- * that was taken twice is applied once, and a read that might see later writes stays back
+ * that was taken twice is applied once, and a read that might see later writes is judged
  * (forward_reads.c).  A refusal puts the cursor back to the refused request; as
  * the receiver refuses all behind it as well, until it sees one marked as renewed, order is kept
  * here, too.
@@ -40,7 +40,6 @@
 #include "request/exec/forward/poison.h"
 
 enum {
-    SLOT_BITS = 20,             /* of an id; the rest counts sendings */
     SLOTS_MAX = 1 << SLOT_BITS, /* requests that have been sent, and are not settled */
     KEPT_MANY = SLOTS_MAX / 4,  /* enough, whatever they weigh */
     SLOT_NONE = SLOTS_MAX,      /* of a request that has never been sent */
@@ -74,6 +73,8 @@ struct forward *forward_new(struct peers *peers, struct consensus *consensus,
     list_init(&forward->writes);
     list_init(&forward->refused);
     list_init(&forward->parts);
+    list_init(&forward->held);
+    forward->frame_flags = FORWARD_TAKES_APPLIED;
     list_init(&forward->long_calls);
     forward->home_writes = mem_zalloc((consensus->partitions + 1) * sizeof(uint64_t));
     list_init(&forward->parked.requests);
@@ -89,7 +90,7 @@ struct forward *forward_new(struct peers *peers, struct consensus *consensus,
         group->cursor = &group->requests;
     }
     (void)forward_route_to(forward, node);
-    (void)forward_link_add(forward, 0);
+    forward_link_add(forward, 0)->takes_repeated = true;
     return forward;
 }
 
@@ -100,17 +101,23 @@ void forward_set_relay(struct forward *forward, struct relay *relay,
     forward->on_numbered = on_numbered;
 }
 
+static void requests_drop(struct forward *forward, struct list *requests)
+{
+    while (!list_is_empty(requests)) {
+        struct kept *kept = OWNER_OF(requests->next, struct kept, in_age);
+        list_remove(&kept->in_age);
+        answer_drop(&kept->request.asker);
+        forward_kept_free(forward, kept);
+    }
+}
+
 void forward_free(struct forward *forward)
 {
     if (forward == NULL) {
         return;
     }
-    while (!list_is_empty(&forward->ages)) {
-        struct kept *kept = OWNER_OF(forward->ages.next, struct kept, in_age);
-        list_remove(&kept->in_age);
-        answer_drop(&kept->request.asker);
-        forward_kept_free(kept);
-    }
+    requests_drop(forward, &forward->held);
+    requests_drop(forward, &forward->ages);
     for (uint32_t i = 0; i < forward->routes_count; i++) {
         mem_free(forward->routes[i]);
     }
@@ -121,7 +128,8 @@ void forward_free(struct forward *forward)
     loans_deinit(&forward->loans);
     forward_long_deinit(forward);
     dictionary_clear(&forward->dictionary);
-    buffer_free(&forward->settled);
+    write_index_deinit(&forward->settled);
+    mem_free(forward->pairs.args.argv);
     mem_free(forward->releases);
     mem_free(forward->routes);
     mem_free(forward->links);
@@ -216,7 +224,8 @@ static struct kept *kept_new(struct forward *forward, const struct request *requ
         }
     } else if (!request->is_write && request->place.is_known) {
         kept->request.place.hash = request->place.hash;
-        forward->pairs.last_read = kept->arrival;
+        forward->pairs.unentered =
+            forward->pairs.unentered != 0 ? forward->pairs.unentered : kept->arrival;
     }
     return kept;
 }
@@ -258,10 +267,15 @@ void forward_enqueue(struct forward *forward, struct kept *kept)
 void forward_send(struct forward *forward, const struct request *request, uint64_t now_ms)
 {
     forward->now_ms = now_ms;
-    if (forward->pairs.last_read > forward->pairs.after && request->is_write &&
+    if ((forward->pairs.unentered | forward->pairs.count) != 0 && request->is_write &&
         request->follows_writes) {
         pairs_find(forward, request);
     }
+    (void)forward_keep(forward, request);
+}
+
+struct kept *forward_keep(struct forward *forward, const struct request *request)
+{
     struct kept *kept = kept_new(forward, request);
     kept->slot = SLOT_NONE;
     forward->kept_count++;
@@ -281,6 +295,7 @@ void forward_send(struct forward *forward, const struct request *request, uint64
     } else {
         forward_enqueue(forward, kept);
     }
+    return kept;
 }
 
 bool forward_is_crowded(const struct forward *forward)
@@ -298,8 +313,13 @@ bool forward_is_filling(const struct forward *forward)
     return forward->stats.bytes >= FORWARD_BYTES_MAX / 4 || forward->kept_count >= KEPT_MANY / 4;
 }
 
-/* Takes it out of everything and frees it. */
 void forward_settle(struct forward *forward, struct kept *kept)
+{
+    forward_unlink(forward, kept);
+    forward_kept_free(forward, kept);
+}
+
+void forward_unlink(struct forward *forward, struct kept *kept)
 {
     struct kept_group *group = kept->group;
     if (UNLIKELY(kept->may_expose || group->requests.next != &kept->in_group) &&
@@ -310,7 +330,9 @@ void forward_settle(struct forward *forward, struct kept *kept)
         group->cursor = kept->in_group.next;
     }
     group->reads -= request_only_reads(&kept->request);
-    forward->pairs.after = forward->arrivals;
+    if (kept->bucket_link != NULL) {
+        pairs_remove(&forward->pairs, kept);
+    }
     list_remove(&kept->in_group);
     kept_leave_ages(forward, kept);
     list_remove(&kept->in_writes);
@@ -324,7 +346,6 @@ void forward_settle(struct forward *forward, struct kept *kept)
     forward->pops[kept->request.source % POP_BUCKETS] -= kept->request.is_pop;
     forward->stats.bytes -= kept_bytes(kept);
     forward->wire_bytes -= kept_wire_bytes(kept);
-    forward_kept_free(kept);
     group_place(forward, group);
 }
 
@@ -570,6 +591,7 @@ static void kept_begin(struct forward *forward, struct kept *kept)
     } else {
         forward->stats.repeated++;
     }
+    kept->not_before = kept->doubts == 0 ? sending_of(kept->id) : kept->not_before;
     kept->doubts++;
     kept->was_sent = kept->is_asked = true;
     kept_partial_free(forward, kept);
@@ -669,6 +691,7 @@ static size_t kept_write(struct forward *forward, struct kept *kept, char *to)
         .group = kept->request.scope,
         .term = group->term,
         .is_write = kept->request.is_write,
+        .is_shadow = kept->request.is_shadow,
         .follows_writes = kept->request.follows_writes,
         .is_resp = kept->request.is_resp,
         .precedes_overlay = kept->request.precedes_overlay,
@@ -746,7 +769,7 @@ static bool route_send_frame(struct forward *forward, struct route *route)
         size += kept_write(forward, kept, body + size);
         kept = route_next(forward, route);
     } while (kept != NULL && size + kept_wire_bytes(kept) <= room);
-    peers_frame_flags(forward->peers, route->link, FORWARD_TAKES_APPLIED);
+    peers_frame_flags(forward->peers, route->link, forward->frame_flags);
     peers_frame_end(forward->peers, route->link, size);
     route->asked_ms = route->asked_ms != 0 ? route->asked_ms : forward->now_ms;
     return true;
@@ -872,10 +895,6 @@ void forward_flush_begin(struct forward *forward, uint64_t now_ms)
 {
     forward->now_ms = now_ms;
     forward->has_news = false;
-    if (UNLIKELY(forward->settled.size > 0) && forward->kept_count == 0) {
-        buffer_free(&forward->settled);
-        forward->settled_trimmed = 0;
-    }
     if (forward->pairs.first != 0) {
         pairs_number(forward);
     }
@@ -887,6 +906,14 @@ void forward_flush_end(struct forward *forward, uint64_t now_ms)
 {
     forward->pairs.after = forward->arrivals;
     forward->pairs.first = 0;
+    if (UNLIKELY(forward->needs_verdict)) {
+        held_judge(forward);
+    }
+    if (UNLIKELY(forward->settled.changes.size > 0) && forward->kept_count == 0) {
+        ASSERT(list_is_empty(&forward->held));
+        write_index_deinit(&forward->settled);
+        forward->settled_trimmed = 0;
+    }
     forward_release_step(forward);
     for (uint32_t i = 1; i < forward->routes_count; i++) {
         struct route *route = forward->routes[i];

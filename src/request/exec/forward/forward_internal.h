@@ -15,7 +15,8 @@
 enum {
     FORWARD_FRAME_BYTES = 256 << 10, /* a frame is closed when it has so much */
     POP_BUCKETS = 1024,
-    READ_BUCKETS = 256,
+    READ_BUCKETS = 4096,
+    SLOT_BITS = 20, /* of an id; the rest counts sendings */
 };
 
 /* A request that is not settled, and what is known of its sendings. */
@@ -38,10 +39,20 @@ struct kept {
     bool is_paired;   /* a read whose key a later write names (forward_pairs.c) */
     bool is_exposed;  /* a read (forward_reads.c) */
     bool is_unplaced; /* an exposed read of groups that have split: it is parked, and whole */
-    bool may_expose;  /* a write that came behind an exposed read */
+    bool may_expose;  /* a write that came behind an exposed read, or a shadow */
+    bool is_judged;   /* an exposed read that is sent again (forward_held.c) */
     uint64_t connection; /* tells its client's from others, also of another node; 0: it has none */
     uint64_t arrival;    /* as `order`, but it stays when the groups change */
-    struct kept *in_bucket;      /* the next older read of its read_bucket */
+    /* While it has doubts, no sending before this one has carried it out (sending_of). */
+    uint64_t not_before;
+    /* A read in `struct pairs` has the next older one of its bucket, and the pointer to itself. */
+    struct kept *in_bucket, **bucket_link;
+    /* A read and its shadow point to each other until one of them is freed. */
+    struct kept *partner;
+    /* A read owns the answers that await its verdict; NULL: it has none. */
+    struct held *held;
+    /* A write owns this once its leader has called it a repetition. */
+    struct changed_keys *changed;
     struct buffer partial;       /* of an answer that comes in parts */
     struct long_call *long_call; /* owned; NULL: `call` is more than an outline */
     struct references *code;     /* owned: what `call` leaves out; may be NULL */
@@ -94,6 +105,7 @@ struct answers_frame {
 struct asking_link {
     uint64_t link;
     bool takes_applied;                 /* the asker understands FORWARD_ANSWER_APPLIED */
+    bool takes_repeated;                /* the asker understands FORWARD_ANSWER_REPEATED */
     struct answers_frame *first, *last; /* owned */
     uint64_t bytes;
     struct link_credit *credit; /* owned; NULL: no long answer was asked for */
@@ -101,17 +113,24 @@ struct asking_link {
     struct dictionary *dictionary; /* owned: what has come of the asker's; may be NULL */
 };
 
-/* The reads that one connection has sent in this turn (forward_pairs.c).  Numbers are arrivals. */
+/* The reads that a later write may still pair with (forward_pairs.c).  Numbers are arrivals. */
 struct pairs {
-    uint64_t after; /* up to here they are none of those, and may have been freed */
-    uint64_t last_read, last_write;
-    uint64_t first;          /* that `is_paired`; 0: none is */
-    const struct conn *conn; /* only to be compared */
-    uint64_t partitions;     /* of the reads, modulo 64: a set */
-    struct read_bucket {
-        uint64_t arrival;
-        struct kept *newest;
-    } buckets[READ_BUCKETS]; /* by request.place.hash */
+    /* The requests up to this one have come in earlier turns. */
+    uint64_t after;
+    /* The reads from this one on are not in the table yet; 0: all are. */
+    uint64_t unentered;
+    /* This is the first one of this turn that `is_paired`; 0: none is. */
+    uint64_t first;
+    struct command_args args; /* owned: scratch of decoding */
+    /* The table goes by connection and request.place.hash.  A bucket has its newest read first. */
+    uint64_t count;
+    struct kept *buckets[READ_BUCKETS];
+};
+
+/* What some writes may have changed (forward_changes.c).  A zeroed one is empty. */
+struct write_index {
+    struct buffer changes;    /* owned */
+    struct command_args args; /* owned: scratch of decoding */
 };
 
 struct forward {
@@ -144,10 +163,15 @@ struct forward {
     struct forward_stats stats;
 
     /* forward_reads.c */
-    struct buffer settled;  /* owned: what writes have changed that were settled out of turn */
-    size_t settled_trimmed; /* its size when that was last trimmed */
-    bool needs_review;      /* `is_exposed` may be out of date */
+    struct write_index settled; /* the writes that were settled out of turn */
+    size_t settled_trimmed;     /* its size when that was last trimmed */
+    bool needs_review;          /* `is_exposed` may be out of date */
     bool is_regrouping;
+
+    /* forward_held.c */
+    struct list held;    /* owned: reads, by in_age */
+    bool needs_verdict;  /* one of them may not have to wait any longer */
+    uint8_t frame_flags; /* of our frames of requests */
 
     struct handles slots; /* requests that have been sent */
 
@@ -177,9 +201,19 @@ struct forward {
 /* NULL: there is no such group. */
 struct kept_group *forward_group(const struct forward *forward, uint32_t number);
 
+/* Does what forward_send does, but looks for no pairs. */
+struct kept *forward_keep(struct forward *forward, const struct request *request);
 /* Puts it at the end of its group's list; takes it out of all lists, and frees it. */
 void forward_enqueue(struct forward *forward, struct kept *kept);
 void forward_settle(struct forward *forward, struct kept *kept);
+/* Only takes it out of all lists. */
+void forward_unlink(struct forward *forward, struct kept *kept);
+
+/* Numbers the sendings of all requests in their order. */
+static inline uint64_t sending_of(uint64_t id)
+{
+    return (id & ~REQUEST_TAKES_GAPS) >> SLOT_BITS;
+}
 
 /* Gives it an origin of this node. */
 void kept_number(const struct forward *forward, struct kept *kept, uint64_t seq);
@@ -236,7 +270,7 @@ void forward_flush_end(struct forward *forward, uint64_t now_ms);
 
 /* With its call or its outline, without an origin, and in no list of forward.c. */
 struct kept *forward_kept_new(struct forward *forward, const struct request *request);
-void forward_kept_free(struct kept *kept);
+void forward_kept_free(struct forward *forward, struct kept *kept);
 /* The request with its arguments, which are valid until forward->args is used again. */
 struct request forward_kept_request(struct forward *forward, const struct kept *kept);
 struct request forward_kept_request_in(const struct kept *kept, struct command_args *args);
@@ -286,6 +320,30 @@ void kept_expire_due(struct forward *forward);
 /* The request is about to leave `ages`; it counts as overdue no more. */
 void kept_leave_ages(struct forward *forward, struct kept *kept);
 
+/* ── forward_changes.c ───────────────────────────────────────────────────────────────────────── */
+
+/* These are the lowest numbers among the later writes of a read's connection that concern its keys.
+ * They are UINT64_MAX if there is no such write. */
+struct later_writes {
+    uint64_t not_before;
+    /* These leave out shadows. */
+    struct {
+        uint64_t not_before, arrival;
+    } real;
+};
+
+/* Enters a write, if it may have been carried out. */
+void write_index_add(const struct forward *forward, struct write_index *index,
+                     const struct kept *kept);
+/* Remembers a write that is about to be settled; the second function enters all of those. */
+void write_index_keep_settled(struct forward *forward, const struct kept *write);
+void write_index_add_settled(struct forward *forward, struct write_index *index);
+/* The index has to be sorted before it is asked about a read. */
+void write_index_sort(struct write_index *index);
+struct later_writes write_index_after(const struct forward *forward, struct write_index *index,
+                                      const struct kept *kept);
+void write_index_deinit(struct write_index *index);
+
 /* ── forward_reads.c ─────────────────────────────────────────────────────────────────────────── */
 
 /* Before requests are to be sent again, for each reason: these find the exposed reads. */
@@ -302,12 +360,37 @@ void reads_before_write_ends(struct forward *forward, const struct kept *write);
 void reads_refresh(struct forward *forward);
 /* Of one that is parked: its former leader may still answer it. */
 bool read_awaits_answer(const struct forward *forward, const struct kept *kept);
-/* Of a group with `has_exposed`: fails the reads that wait in vain.  False: others wait on. */
+/* Of a group with `has_exposed`: ends the waits that are in vain.  False: reads wait on. */
 bool reads_let_group_send(struct forward *forward, struct kept_group *group);
+
+/* ── forward_held.c ──────────────────────────────────────────────────────────────────────────── */
+
+/* A read that `is_judged` is answered.  This takes the place of settling it, and takes the gaps. */
+void held_keep(struct forward *forward, struct kept *read, struct slice resp, uint64_t version,
+               struct gap *gaps);
+/* FORWARD_ANSWER_REPEATED has come.  False: it is malformed. */
+MUST_USE bool held_note_repeated(struct kept *write, struct slice list);
+/* A write that `may_expose` is about to be settled by the answer to the sending with this id. */
+void held_note_answer(struct forward *forward, struct kept *write, uint64_t id, struct slice resp);
+/* Has held_judge called in this turn, which answers the reads that wait for no write any more. */
+void held_wake(struct forward *forward);
+void held_judge(struct forward *forward);
+void held_free(struct forward *forward, struct held *held);
 
 /* ── forward_pairs.c ─────────────────────────────────────────────────────────────────────────── */
 
-/* Before a write is kept that reads of this turn may have come before. */
+/* Takes a read out of the table. */
+static inline void pairs_remove(struct pairs *pairs, struct kept *read)
+{
+    *read->bucket_link = read->in_bucket;
+    if (read->in_bucket != NULL) {
+        read->in_bucket->bucket_link = read->bucket_link;
+    }
+    read->bucket_link = NULL;
+    pairs->count--;
+}
+
+/* Before a write is kept that reads may have come before. */
 void pairs_find(struct forward *forward, const struct request *write);
 /* Before anything is sent, if some were found. */
 void pairs_number(struct forward *forward);
@@ -329,6 +412,9 @@ void forward_credit_return(struct link_credit *credit, uint64_t request);
 
 /* Takes what has been answered to other nodes since the last call. */
 void forward_answers_take(struct forward *forward);
+/* Tells the asker, if it wants to know, that the answer to this request comes from the sessions. */
+void forward_announce_repeated(struct forward *forward, uint64_t link, uint64_t request,
+                               struct slice changed_keys);
 /* Sends the answers that fit. */
 void forward_answers_send(struct forward *forward);
 struct asking_link *forward_link_add(struct forward *forward, uint64_t link);

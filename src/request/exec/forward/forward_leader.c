@@ -166,11 +166,27 @@ static size_t bulky_room(const struct forward *forward, uint64_t link)
     return bytes < BULKY_BYTES_MAX ? BULKY_BYTES_MAX - bytes : 0;
 }
 
+void forward_announce_repeated(struct forward *forward, uint64_t link, uint64_t request,
+                               struct slice changed_keys)
+{
+    struct asking_link *asking = forward_link_get(forward, link);
+    struct forward_wire_answer answer = { .id = request,
+                                          .kind = FORWARD_ANSWER_REPEATED,
+                                          .resp = changed_keys };
+    if (asking->takes_repeated) {
+        answer_put(forward, asking, &answer);
+    }
+}
+
 void forward_answers_take(struct forward *forward)
 {
     struct passed_answer answer;
     size_t at = 0;
     while (answers_take_passed(forward->answers, &at, &answer)) {
+        if (UNLIKELY(answer.announces_repeated)) {
+            forward_announce_repeated(forward, answer.link, answer.request, answer.resp);
+            continue;
+        }
         if (answer.is_bulky && answer.resp.size > bulky_room(forward, answer.link)) {
             answer.resp = slice_from("-ERR too many keys to forward between nodes; use SCAN\r\n");
         }

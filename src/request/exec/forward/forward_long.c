@@ -90,6 +90,7 @@ struct kept *forward_kept_new(struct forward *forward, const struct request *req
                      .scope = request->scope,
                      .is_write = request->is_write,
                      .is_logged_read = request->is_logged_read,
+                     .is_shadow = request->is_shadow,
                      .follows_writes = request->follows_writes,
                      .is_pop = request->is_pop && !is_long,
                      .is_resp = request->is_resp,
@@ -120,8 +121,17 @@ struct kept *forward_kept_new(struct forward *forward, const struct request *req
     return kept;
 }
 
-void forward_kept_free(struct kept *kept)
+void forward_kept_free(struct forward *forward, struct kept *kept)
 {
+    if (UNLIKELY(kept->partner != NULL)) {
+        kept->partner->partner = NULL;
+    }
+    if (UNLIKELY(kept->held != NULL)) {
+        held_free(forward, kept->held);
+    }
+    if (UNLIKELY(kept->changed != NULL)) {
+        mem_free(kept->changed);
+    }
     if (UNLIKELY(kept->long_call != NULL)) {
         list_remove(&kept->long_call->in_calls);
         spool_drop(kept->request.spool);

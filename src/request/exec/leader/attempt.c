@@ -339,6 +339,7 @@ static enum outcome read_in_log(struct dispatch *dispatch, struct replica *repli
         .argv = request->argv,
         .origin = &request->origin,
         .typed = meter_type(shard->meter, request->command, request->argv, request->argc),
+        .is_shadow = request->is_shadow,
         .asker = request->asker,
     };
     enum propose_result result = shard_propose_read(shard, request->scope, &proposal);

@@ -153,6 +153,7 @@ static bool request_make(struct dispatch *dispatch, struct queued *item,
         .preparsed = preparser_results(item->preparser),
         .is_write = request->is_write,
         .is_logged_read = request->is_logged_read,
+        .is_shadow = request->is_shadow,
         .may_wait_for_disk =
             item->cold_runs < COLD_RUNS_MAX && !MUTANT(MUT_SCRIPT_READS_ON_THE_SPOT),
         .voided = item->voided

@@ -1,0 +1,225 @@
+/*
+ * forward_changes.c — an index of what forwarded writes may have changed.
+ *
+ * It answers one question: which later writes of a read's connection concern its keys?  A write
+ * enters a `struct change` for each key.  Keys are known by hash, so a collision can only make a
+ * harmless write seem to concern a read.
+ *
+ * Read next: forward_reads.c and forward_held.c, which ask.
+ */
+#include "request/exec/forward/forward_internal.h"
+
+#include "base/hash.h"
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "base/order.h"
+#include "db/changed_keys.h"
+#include "partition/locks.h"
+#include "request/common/dispatch.h"
+
+#include <stdlib.h>
+
+enum { SETTLED_SLACK_BYTES = 64 << 10 };
+
+enum concern {
+    CONCERN_KEY,
+    CONCERN_SHADOW,   /* a shadow reads the key */
+    CONCERN_SOME_KEY, /* every write enters this, for the reads that do not name their keys */
+    CONCERN_ANY_KEY,
+};
+
+struct change {
+    /* This is a hash of connection, kind and key. */
+    uint64_t what;
+    /* Both are the write's.  Sorting lowers not_before to that of later writes of the same. */
+    uint64_t arrival, not_before;
+};
+
+static uint64_t what_of(const struct kept *kept, enum concern kind, uint64_t key_hash)
+{
+    uint32_t words[] = { kind, (uint32_t)key_hash };
+    return hash_bytes(words, sizeof(words), /* seed= */ kept->connection);
+}
+
+static bool has_unnamed_keys(const struct request *request)
+{
+    uint32_t flags = COMMAND_KEYSPACE | COMMAND_OTHER_KEYS | COMMAND_SCRIPT;
+    struct access access = { .command = request->command,
+                             .argc = request->argc,
+                             .argv = request->argv };
+    return (command_effect(request->command, request->argc, request->argv) & flags) != 0 ||
+           access_has_unnamed_keys(&access);
+}
+
+/* ── entering writes ─────────────────────────────────────────────────────────────────────────── */
+
+static void change_add(struct buffer *changes, const struct kept *write, enum concern kind,
+                       uint64_t key_hash)
+{
+    struct change change = { what_of(write, kind, key_hash), write->arrival, write->not_before };
+    buffer_append(changes, &change, sizeof(change));
+}
+
+static void unnamed_keys_add(struct buffer *changes, const struct kept *write)
+{
+    const struct changed_keys *keys = write->changed;
+    if (keys == NULL || keys->size == 0) {
+        change_add(changes, write, CONCERN_ANY_KEY, 0);
+        return;
+    }
+    for (size_t at = CHANGED_KEYS_HEAD_BYTES; at < keys->size && !MUTANT(MUT_CHANGED_KEYS_UNREAD);
+         at += CHANGED_KEY_BYTES) {
+        change_add(changes, write, CONCERN_KEY, load_u32(keys->bytes + at));
+    }
+}
+
+void write_index_add(const struct forward *forward, struct write_index *index,
+                     const struct kept *kept)
+{
+    if (kept->connection == 0 || kept->doubts == 0 ||
+        (kept->request.is_shadow && kept->partner == NULL) ||
+        (kept->request.command->flags & COMMAND_PUBSUB) != 0) {
+        return;
+    }
+    struct request write = forward_kept_request_in(kept, &index->args);
+    change_add(&index->changes, kept, CONCERN_SOME_KEY, 0);
+    if (has_unnamed_keys(&write)) {
+        unnamed_keys_add(&index->changes, kept);
+    }
+    for (struct key_walk walk = { 0 };
+         command_key_next(write.command, write.argc, write.argv, &walk);) {
+        /* An earlier read of the key must not be newer than a logged one, either. */
+        if (write.is_logged_read ||
+            key_use_at(write.command, write.argc, write.argv, &walk) != KEY_READ) {
+            change_add(&index->changes, kept, write.is_shadow ? CONCERN_SHADOW : CONCERN_KEY,
+                       keyspace_hash(&forward->dispatch->shard->keyspace, write.argv[walk.at]));
+        }
+    }
+}
+
+void write_index_deinit(struct write_index *index)
+{
+    buffer_free(&index->changes);
+    mem_free(index->args.argv);
+    *index = (struct write_index){ 0 };
+}
+
+/* ── writes that are settled ─────────────────────────────────────────────────────────────────── */
+
+/* Forgets the settled writes that no read has come before. */
+static void settled_trim(struct forward *forward)
+{
+    if (forward->is_regrouping) {
+        return; /* some reads are in no list of ours */
+    }
+    uint64_t oldest = UINT64_MAX;
+    for (struct list *at = forward->ages.next; at != &forward->ages && oldest == UINT64_MAX;
+         at = at->next) {
+        const struct kept *kept = OWNER_OF(at, struct kept, in_age);
+        oldest = kept->request.is_write ? oldest : kept->arrival;
+    }
+    for (struct list *at = forward->held.next;
+         at != &forward->held && !MUTANT(MUT_HELD_READ_FORGETS); at = at->next) {
+        oldest = min_u64(oldest, OWNER_OF(at, struct kept, in_age)->arrival);
+    }
+    struct change *changes = (void *)forward->settled.changes.data;
+    size_t count = 0;
+    for (size_t i = 0; i < forward->settled.changes.size / sizeof(*changes); i++) {
+        changes[count] = changes[i];
+        count += changes[i].arrival > oldest;
+    }
+    forward->settled_trimmed = forward->settled.changes.size = count * sizeof(*changes);
+    if (count == 0) {
+        write_index_deinit(&forward->settled);
+    }
+}
+
+void write_index_keep_settled(struct forward *forward, const struct kept *write)
+{
+    write_index_add(forward, &forward->settled, write);
+    if (forward->settled.changes.size > 2 * forward->settled_trimmed + SETTLED_SLACK_BYTES) {
+        settled_trim(forward);
+    }
+}
+
+void write_index_add_settled(struct forward *forward, struct write_index *index)
+{
+    if (forward->settled.changes.size > 0) {
+        settled_trim(forward);
+        buffer_append_slice(&index->changes, buffer_slice(&forward->settled.changes));
+    }
+}
+
+/* ── asking ──────────────────────────────────────────────────────────────────────────────────── */
+
+static int change_compare(const void *one, const void *other)
+{
+    const struct change *a = one;
+    const struct change *b = other;
+    return a->what != b->what ? (a->what > b->what) - (a->what < b->what)
+                              : (a->arrival > b->arrival) - (a->arrival < b->arrival);
+}
+
+void write_index_sort(struct write_index *index)
+{
+    struct change *changes = (void *)index->changes.data;
+    size_t count = index->changes.size / sizeof(*changes);
+    if (count == 0) {
+        return;
+    }
+    qsort(changes, count, sizeof(*changes), change_compare);
+    for (size_t i = count - 1; i > 0; i--) {
+        if (changes[i - 1].what == changes[i].what) {
+            changes[i - 1].not_before = min_u64(changes[i - 1].not_before, changes[i].not_before);
+        }
+    }
+}
+
+/* Lowers *later to the changes of this kind and key that have come after the read. */
+static void later_lower(const struct write_index *index, const struct kept *read, enum concern kind,
+                        uint64_t key_hash, struct later_writes *later)
+{
+    const struct change *changes = (const void *)index->changes.data;
+    const struct change wanted = { what_of(read, kind, key_hash), read->arrival, 0 };
+    size_t count = index->changes.size / sizeof(wanted);
+    size_t low = 0;
+    for (size_t high = count; low < high;) {
+        size_t middle = low + (high - low) / 2;
+        if (change_compare(&changes[middle], &wanted) < 0) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    if (low == count || changes[low].what != wanted.what) {
+        return;
+    }
+    later->not_before = min_u64(later->not_before, changes[low].not_before);
+    if (kind != CONCERN_SHADOW) {
+        later->real.not_before = min_u64(later->real.not_before, changes[low].not_before);
+        later->real.arrival = min_u64(later->real.arrival, changes[low].arrival);
+    }
+}
+
+struct later_writes write_index_after(const struct forward *forward, struct write_index *index,
+                                      const struct kept *kept)
+{
+    struct later_writes later = { UINT64_MAX, { UINT64_MAX, UINT64_MAX } };
+    struct later_writes of_all_keys = later;
+    later_lower(index, kept, CONCERN_SOME_KEY, 0, &of_all_keys);
+    if (of_all_keys.not_before == UINT64_MAX) {
+        return later;
+    }
+    struct request read = forward_kept_request_in(kept, &index->args);
+    if (has_unnamed_keys(&read)) {
+        return of_all_keys;
+    }
+    later_lower(index, kept, CONCERN_ANY_KEY, 0, &later);
+    for (struct key_walk walk = { 0 };
+         command_key_next(read.command, read.argc, read.argv, &walk);) {
+        uint64_t hash = keyspace_hash(&forward->dispatch->shard->keyspace, read.argv[walk.at]);
+        later_lower(index, kept, CONCERN_KEY, hash, &later);
+        later_lower(index, kept, CONCERN_SHADOW, hash, &later);
+    }
+    return later;
+}

@@ -1,0 +1,166 @@
+/*
+ * forward_held.c — the new answer to an exposed read is held until its later writes are answered.
+ *
+ * A leader runs what one connection sends in order.  So a write has not passed the read if it was
+ * carried out by a later sending than the read's.  The leader announces every answer that comes
+ * from the sessions instead (FORWARD_ANSWER_REPEATED), and says which keys a script has changed.
+ *
+ *   the later writes of the read's keys             the read gets
+ *   there are none, or all ran after it             its new answer
+ *   all ran after its shadow (forward_pairs.c)      the answer of that shadow
+ *   anything else, such as a write that timed out   UNKNOWN
+ *
+ * Reads of one key keep their order, too.  A shadow that may have run before the new answer rules
+ * that answer out for all earlier reads of its key.
+ *
+ * A held read is in no group's queue, and is never sent again.  It needs no timeout, since the
+ * writes have one.  It does not wait for a parked write, which waits for the read's reply.
+ */
+#include "request/exec/forward/forward_internal.h"
+
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "db/changed_keys.h"
+#include "partition/logged_reads.h"
+#include "request/common/common.h"
+
+/* The answers that a read may get. */
+struct held {
+    /* This is the read's own new answer.  All of it is owned. */
+    struct buffer resp;
+    struct gap *gaps;
+    uint64_t version;
+    /* This is the answer of its shadow, or empty.  The numbers are those of the shadow. */
+    struct buffer shadow_resp;
+    uint64_t shadow_arrival, shadow_not_before;
+};
+
+/* ── answers ─────────────────────────────────────────────────────────────────────────────────── */
+
+static struct held *held_of(struct kept *read)
+{
+    read->held = read->held != NULL ? read->held : mem_zalloc(sizeof(*read->held));
+    return read->held;
+}
+
+void held_keep(struct forward *forward, struct kept *read, struct slice resp, uint64_t version,
+               struct gap *gaps)
+{
+    struct held *held = held_of(read);
+    ASSERT(read->is_judged && held->resp.size == 0);
+    buffer_append_slice(&held->resp, resp);
+    held->version = version;
+    held->gaps = gaps;
+    forward->stats.bytes += resp.size;
+    forward_unlink(forward, read);
+    list_push(&forward->held, &read->in_age);
+    held_wake(forward);
+}
+
+bool held_note_repeated(struct kept *write, struct slice list)
+{
+    struct slice keys = changed_keys_take(&list);
+    if (write->changed == NULL && !MUTANT(MUT_REPEATED_COUNTS_AS_NEW)) {
+        write->changed = mem_alloc(sizeof(*write->changed));
+        write->changed->size = (uint32_t)keys.size;
+        slice_copy(write->changed->bytes, keys);
+    }
+    return list.size == 0;
+}
+
+void held_note_answer(struct forward *forward, struct kept *write, uint64_t id, struct slice resp)
+{
+    if (forward_leaves_open(resp)) {
+        return;
+    }
+    struct request request = forward_kept_request(forward, write);
+    /* A delegate runs its bundles as transactions, whose repetitions it does not announce. */
+    if (write->changed == NULL && request_bundle_kind(&request) <= BUNDLE_OF_GROUP) {
+        write->not_before = sending_of(id);
+    }
+    if (write->partner != NULL) {
+        struct held *held = held_of(write->partner);
+        buffer_append_slice(&held->shadow_resp, resp);
+        held->shadow_arrival = write->arrival;
+        held->shadow_not_before = write->not_before;
+        forward->stats.bytes += resp.size;
+        write_index_keep_settled(forward, write);
+    }
+}
+
+void held_free(struct forward *forward, struct held *held)
+{
+    forward->stats.bytes -= held->resp.size + held->shadow_resp.size;
+    gaps_release(held->gaps);
+    buffer_free(&held->resp);
+    buffer_free(&held->shadow_resp);
+    mem_free(held);
+}
+
+/* ── the verdict ─────────────────────────────────────────────────────────────────────────────── */
+
+void held_wake(struct forward *forward)
+{
+    if (!list_is_empty(&forward->held)) {
+        forward->needs_verdict = forward->has_news = true;
+    }
+}
+
+/* A write that comes before the shadow has changed a key that it does not name.  A shadow that ran
+ * only after the read's new answer has seen whatever that has seen. */
+static bool shadow_is_in_place(const struct kept *read, struct later_writes later)
+{
+    const struct held *held = read->held;
+    uint64_t sending = sending_of(read->id);
+    return held->shadow_resp.size > 0 &&
+           (later.real.arrival > held->shadow_arrival || MUTANT(MUT_SHADOW_AFTER_WRITE)) &&
+           (held->shadow_not_before < sending || later.real.not_before > sending);
+}
+
+static void held_end(struct forward *forward, struct kept *read, struct later_writes later)
+{
+    struct held *held = read->held;
+    const struct asker *asker = &read->request.asker;
+    const struct command *command = read->request.command;
+    list_remove(&read->in_age);
+    if (later.not_before > sending_of(read->id)) {
+        answer_replay_gaps(forward->answers, asker, command, buffer_slice(&held->resp),
+                           held->version, held->gaps);
+        held->gaps = NULL;
+    } else if (shadow_is_in_place(read, later)) {
+        answer_replay(forward->answers, asker, command, buffer_slice(&held->shadow_resp), 0);
+    } else {
+        answer_error(forward->answers, asker, command, READ_LOST_ITS_PLACE);
+    }
+    forward_kept_free(forward, read);
+}
+
+void held_judge(struct forward *forward)
+{
+    struct write_index all = { 0 };
+    struct write_index awaited = { 0 };
+    forward->needs_verdict = false;
+    for (struct list *at = forward->ages.next; at != &forward->ages; at = at->next) {
+        const struct kept *kept = OWNER_OF(at, struct kept, in_age);
+        if (kept->may_expose) {
+            write_index_add(forward, kept->group == &forward->parked ? &all : &awaited, kept);
+        }
+    }
+    buffer_append_slice(&all.changes, buffer_slice(&awaited.changes));
+    write_index_add_settled(forward, &all);
+    write_index_sort(&all);
+    write_index_sort(&awaited);
+    for (struct list *at = forward->held.next; at != &forward->held;) {
+        struct kept *read = OWNER_OF(at, struct kept, in_age);
+        at = at->next;
+        struct later_writes later = write_index_after(forward, &all, read);
+        uint64_t sending = sending_of(read->id);
+        bool waits = write_index_after(forward, &awaited, read).not_before < sending ||
+                     (later.not_before < sending && read->partner != NULL);
+        if (!waits) {
+            held_end(forward, read, later);
+        }
+    }
+    write_index_deinit(&all);
+    write_index_deinit(&awaited);
+}
