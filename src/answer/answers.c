@@ -267,7 +267,9 @@ void asker_note_error(const struct asker *asker, const struct command *command, 
         if (text.size < size || memcmp(text.data, timeouts[i], size) != 0) {
             continue;
         }
-        if ((flags & COMMAND_POPS) == 0 && asker_conn(asker) != NULL) {
+        /* A read is UNKNOWN only in a pipeline with a later write, and has not timed out. */
+        bool is_overtaken = (flags & COMMAND_WRITE) == 0 && strcmp(timeouts[i], "UNKNOWN ") == 0;
+        if ((flags & COMMAND_POPS) == 0 && !is_overtaken && asker_conn(asker) != NULL) {
             conn_note_given_up(asker_conn(asker));
         }
         if ((flags & COMMAND_WRITE) != 0) {

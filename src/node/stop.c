@@ -8,6 +8,7 @@
 #include "control/coordinator.h"
 #include "io/io.h"
 #include "io/log.h"
+#include "network/server/receipt.h"
 #include "node/moving.h"
 #include "node/node.h"
 #include "replication/consensus.h"
@@ -50,13 +51,31 @@ static bool another_stops(const struct cluster *cluster)
     return false;
 }
 
+/* RQ sends a dozen requests for each job, and exits if one fails.  It survives a failed pop. */
+static bool has_busy_workers(const struct node *node)
+{
+    for (struct conn *conn = NULL; (conn = server_next_conn(node->server, conn)) != NULL;) {
+        const struct conn_info *info = conn_state(conn);
+        if (conn_has_asked_receipts(conn) && info->waiter == NULL && !conn_is_gone(conn) &&
+            (info->owed > 0 || node->shard.now_ms < info->active_ms + STOP_CLAIMS_MS)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool has_jobs(const struct node *node)
+{
+    return deliveries_are_under_way(&node->dispatch) ||
+           (!another_stops(&node->cluster) && has_busy_workers(node));
+}
+
 static enum stop_stage stage_after(struct node *node, enum stop_stage stage)
 {
     if (stage < STOP_MOVING && node->cluster.members.count > 1 && moving_is_wanted(node)) {
         return STOP_MOVING;
     }
-    if (stage < STOP_JOBS && deliveries_are_under_way(&node->dispatch) &&
-        !MUTANT(MUT_STOP_BEFORE_CLAIM)) {
+    if (stage < STOP_JOBS && has_jobs(node) && !MUTANT(MUT_STOP_BEFORE_CLAIM)) {
         return STOP_JOBS;
     }
     if (stage < STOP_TRANSACTIONS && has_transactions(node->server)) {
@@ -109,8 +128,7 @@ void node_stop(struct node *node)
 
 static bool awaits_claims(struct node *node, uint64_t waited_ms)
 {
-    if (deliveries_are_under_way(&node->dispatch) ||
-        node->cluster.switchover.state != SWITCHOVER_NONE) {
+    if (has_jobs(node) || node->cluster.switchover.state != SWITCHOVER_NONE) {
         node->stop.busy_ms = waited_ms;
     }
     uint64_t more_ms = another_stops(&node->cluster) ? STOP_LOOK_MS : STOP_CLAIMS_MS;

@@ -127,6 +127,10 @@ TEST(a_stopping_node_serves_claims_and_begins_no_pop)
         CHECK(begins(call(&scene, worker, "INCR claims\r\n"), ":1"));
         (void)client_at(&scene, at, "MULTI\r\nINCR claims\r\nEXEC\r\n");
         CHECK(begins(scene.heard.data, "+OK\r\n+QUEUED\r\n*1\r\n:2"));
+        for (uint32_t step = 0; step < 4; step++) {
+            run_ms(&scene, 200);
+            CHECK(begins(call(&scene, worker, "INCR steps\r\n"), ":"));
+        }
         say(worker, "RPOP q\r\n");
         CHECK_EQ(strlen(hear(&scene, worker, BACK_MS)), 0);
         CHECK(scene.stopped == at);
@@ -143,7 +147,8 @@ static int64_t returned_after_cut(enum claim claim, bool is_at_leader)
     struct scene scene = scene_with(3, "request-timeout", claim == CLAIM_SERVED ? "20000" : "1000");
     struct machine *at = is_at_leader ? scene.nodes.leader : scene.nodes.first;
     struct sim_client *other = client_at(&scene, at, "GET k\r\n");
-    (void)client_at(&scene, at, take_job);
+    struct sim_client *worker = client_at(&scene, at, take_job);
+    other = claim == CLAIM_ABANDONED ? worker : other;
     cut_off(&scene.nodes, at);
     say(other, claim == CLAIM_NONE ? "BRPOP q 1\r\n" : "INCR claims\r\n");
     run_ms(&scene, 500);
@@ -179,6 +184,20 @@ TEST(failures_at_a_node_that_is_in_touch_return_no_job)
     CHECK(begins(call(&scene, worker, "EVAL \"return {err='NOQUORUM x'}\" 0\r\n"), "-NOQUORUM"));
     CHECK(server_stats(at->minidb->server)->given_up > 0);
     run_ms(&scene, BACK_MS);
+    CHECK_EQ(count_of(&scene, "LLEN q\r\n"), 0);
+    scene_free(&scene);
+}
+
+TEST(an_impatient_client_returns_no_job_while_another_node_fails)
+{
+    struct scene scene = scene_with(3, "election-timeout-ms", "1000");
+    struct sim_client *impatient = client_at(&scene, scene.nodes.first, "GET k\r\n");
+    (void)client_at(&scene, scene.nodes.first, take_job);
+    cut_off(&scene.nodes, scene.nodes.leader);
+    say(impatient, "INCR k\r\n");
+    run_ms(&scene, 500);
+    hang_up(&scene, impatient);
+    run_ms(&scene, 2 * (uint64_t)BACK_MS);
     CHECK_EQ(count_of(&scene, "LLEN q\r\n"), 0);
     scene_free(&scene);
 }

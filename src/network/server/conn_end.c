@@ -12,6 +12,7 @@
 #include "base/assert.h"
 #include "base/mutant.h"
 #include "io/log.h"
+#include "network/server/receipt.h"
 
 #include <errno.h>
 
@@ -51,7 +52,7 @@ void conn_note_given_up(struct conn *conn)
 
 void conn_end(struct conn *conn)
 {
-    if (conn->info.owed > 0 && conn->info.waiter == NULL && conn_expects_replies(conn)) {
+    if (conn_has_asked_receipts(conn) && conn->info.owed > 0 && conn->info.waiter == NULL) {
         conn_note_given_up(conn);
     }
     conn->is_ended = true;
@@ -93,7 +94,10 @@ bool conn_has_left(const struct conn *conn, uint64_t waited_ms)
 static void note_dropped(struct conn *conn, bool is_pop)
 {
     struct server *server = conn->server;
-    server->stats.given_up += !is_pop;
+    /* Other impatient clients do not count, or any election would double jobs at healthy nodes. */
+    if (!is_pop && (conn_has_asked_receipts(conn) || conn->info.close == CONN_CLOSE_ABANDONS)) {
+        conn_note_given_up(conn);
+    }
     if (conn->dropped_from == UINT64_MAX) {
         server->stats.input_dropped++;
         log_event(server->options.log, LOG_INFO, "input_dropped", LOG_SELDOM,

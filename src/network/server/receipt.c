@@ -94,6 +94,11 @@ static void collect(struct conn_receipts *all)
     }
 }
 
+bool conn_has_asked_receipts(const struct conn *conn)
+{
+    return conn->receipts != NULL;
+}
+
 bool conn_has_fewer_receipts(struct conn *conn, uint32_t count)
 {
     if (conn->receipts != NULL && conn->receipts->count >= count) {

@@ -39,6 +39,8 @@ void receipt_ask(struct receipt *receipt, const struct receipt_calls *calls, str
 void receipt_cancel(struct receipt *receipt);
 /* It is answered, and nothing says that the client's machine is gone: it is only slow to read. */
 bool receipt_is_under_way(const struct receipt *receipt);
+/* Whether it has ever had one, as the connection of a worker has. */
+bool conn_has_asked_receipts(const struct conn *conn);
 /* Whether the connection has fewer receipts than that, after a look at its socket if need be. */
 bool conn_has_fewer_receipts(struct conn *conn, uint32_t count);
 
