@@ -262,6 +262,7 @@ void asker_note_error(const struct asker *asker, const struct command *command, 
 {
     static const char *const timeouts[] = { "NOQUORUM ", "UNKNOWN ", "TRYAGAIN " };
     uint32_t flags = command != NULL ? command->flags : 0;
+    struct conn *conn = asker_conn(asker);
     for (size_t i = 0; i < ARRAY_COUNT(timeouts); i++) {
         size_t size = strlen(timeouts[i]);
         if (text.size < size || memcmp(text.data, timeouts[i], size) != 0) {
@@ -269,8 +270,8 @@ void asker_note_error(const struct asker *asker, const struct command *command, 
         }
         /* A read is UNKNOWN only in a pipeline with a later write, and has not timed out. */
         bool is_overtaken = (flags & COMMAND_WRITE) == 0 && strcmp(timeouts[i], "UNKNOWN ") == 0;
-        if ((flags & COMMAND_POPS) == 0 && !is_overtaken && asker_conn(asker) != NULL) {
-            conn_note_given_up(asker_conn(asker));
+        if ((flags & COMMAND_POPS) == 0 && !is_overtaken && conn != NULL && !conn_is_gone(conn)) {
+            conn_note_given_up(conn);
         }
         if ((flags & COMMAND_WRITE) != 0) {
             (void)asker_drops(asker, (struct conn_wait){ .stalled_ms = UINT64_MAX });

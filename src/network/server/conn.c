@@ -414,7 +414,7 @@ bool conn_receive(struct conn *conn, struct slice data)
     }
     conn->info.active_ms = server->now_ms;
     if (UNLIKELY(conn->info.usage == CONN_USAGE_BEGUN) &&
-        !conn_awaits(conn, conn->info.first_data_tickets)) {
+        !conn_awaits(conn, conn->first_data_tickets)) {
         conn->info.usage = CONN_USAGE_ANSWERED;
     }
     if (UNLIKELY(has_listening_gap(conn))) {

@@ -156,15 +156,17 @@ struct conn {
     struct slot *slots;              /* owned; a ring */
     uint64_t slots_head, slots_tail; /* tickets: the oldest missing, and the next to be given */
     uint32_t slots_capacity;         /* 0 or a power of two */
-    size_t owed_bytes;               /* the size of their requests */
-    uint64_t rest_until_ms;          /* conn_rest; 0: it does not */
-    uint64_t answers_first;          /* nothing is taken while one with a lower ticket is owed */
-    uint64_t dropped_from;           /* conn_drops: the ticket of the first dropped request */
-    uint64_t pushed_behind;          /* a push waits in `later` for the tickets below this */
-    size_t early_bytes;              /* in the slots' own buffers */
-    size_t early_capacity;           /* of those buffers */
-    size_t pushed_bytes;             /* pushed since it became clogged */
-    uint64_t soft_since_ms;          /* when it went over its soft limit; 0: it is not over */
+    /* So many tickets had been given when its first data commands had begun. */
+    uint32_t first_data_tickets;
+    size_t owed_bytes;      /* the size of their requests */
+    uint64_t rest_until_ms; /* conn_rest; 0: it does not */
+    uint64_t answers_first; /* nothing is taken while one with a lower ticket is owed */
+    uint64_t dropped_from;  /* conn_drops: the ticket of the first dropped request */
+    uint64_t pushed_behind; /* a push waits in `later` for the tickets below this */
+    size_t early_bytes;     /* in the slots' own buffers */
+    size_t early_capacity;  /* of those buffers */
+    size_t pushed_bytes;    /* pushed since it became clogged */
+    uint64_t soft_since_ms; /* when it went over its soft limit; 0: it is not over */
     size_t output_room; /* unsent output at which no further request runs; stays during a pass */
 
     struct conn_receipts *receipts; /* owned (receipt.c); NULL: none was asked for yet */

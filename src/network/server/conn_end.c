@@ -23,6 +23,12 @@ enum { LINGER_MS = 500 };
 
 /* ── the client leaves ───────────────────────────────────────────────────────────────────────── */
 
+void conn_note_first_data(struct conn *conn)
+{
+    conn->info.usage = CONN_USAGE_BEGUN;
+    conn->first_data_tickets = (uint32_t)conn_tickets(conn);
+}
+
 bool conn_expects_replies(const struct conn *conn)
 {
     const struct conn_info *info = &conn->info;

@@ -75,7 +75,7 @@ struct server_stats {
     uint64_t evicted;       /* closed for being the largest when all together held too much */
     /* So many connections have had requests dropped (conn_drops). */
     uint64_t input_dropped;
-    /* So often a request that is no pop has timed out, or its client has stopped waiting. */
+    /* So often a request that is no pop has timed out, or a worker may have abandoned it. */
     uint64_t given_up;
     uint32_t clients, paused;
     uint64_t input_buffer_bytes, output_buffer_bytes;
@@ -245,6 +245,8 @@ struct conn_wait {
  * has stalled or was abandoned, since the client may have repeated it elsewhere and gone on; and
  * everything behind a dropped request.  The caller still answers it. */
 bool conn_drops(struct conn *conn, uint64_t ticket, struct conn_wait wait);
+/* Its first data commands have begun. */
+void conn_note_first_data(struct conn *conn);
 /* The client has had a data command answered, and has replies on.  Such a client does not close on
  * purpose with requests unanswered. */
 bool conn_expects_replies(const struct conn *conn);
@@ -412,9 +414,8 @@ struct conn_info {
     bool has_channels;  /* it is in the class pubsub of client-output-buffer-limit */
     /* This is an enum conn_close. */
     uint8_t close;
-    /* This is an enum conn_usage.  With CONN_USAGE_BEGUN the front notes conn_tickets. */
+    /* This is an enum conn_usage. */
     uint8_t usage;
-    uint64_t first_data_tickets;
 
     /* Kept for the layers above. */
     bool is_blocked, has_slept; /* now; in its last blocking command (request/exec/block/block.h) */
