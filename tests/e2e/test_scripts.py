@@ -505,11 +505,19 @@ class ThreeNodes(harness.TestCase):
             await_busy(other)
             refused = other.pipeline([["MULTI"], ["SET", "half", 1], ["EXEC"]])[-1]
             self.assertRegex(says(refused), "^EXECABORT .*BUSY ")
-            for words in ("SUBSCRIBE c", "PUBLISH c m", "MONITOR", "ACL SETUSER late"):
+            waiting = [(self.connect(node), words, reply) for node in self.nodes.nodes
+                       for words, reply in (("SUBSCRIBE c", [b"subscribe", b"c", 1]),
+                                            ("MONITOR", b"OK"), ("CLIENT TRACKING on", b"OK"))]
+            for client, words, _ in waiting:
+                client.send(wire.encode(*words.split()))
+            await_busy(leader)
+            for words in ("PUBLISH c m", "ACL SETUSER late"):
                 self.assertRegex(says(other.call(*words.split())), "^BUSY ")
             self.assertEqual(other.call("WATCH", "half"), b"OK")
             self.assertEqual(other.call("SCRIPT", "KILL"), b"OK")
             self.assertRegex(says(runner.reply()), f"killed.*{NOTHING}")
+            for client, _, reply in waiting:
+                self.assertEqual(client.reply(), reply)
             harness.await_true("it is over", lambda o=other: o.call("EXISTS", "half") == 0)
             self.assertIsNone(other.pipeline([["MULTI"], ["SET", "half", 1], ["EXEC"]])[-1])
             if elections() == before:

@@ -440,6 +440,24 @@ TEST(no_rate_limit_refuses_a_subscription)
     many_free(many);
 }
 
+TEST(subscriptions_keep_to_a_rate_limit)
+{
+    struct many *many = many_new(1, 3, usual);
+    struct machine *client = connected(many->machines[0]);
+    CHECK(begins(ASK(client, "RATELIMIT", "CONNECTION", "5"), "+OK"));
+    uint64_t began_ns = sim_world_now_ns(many->world);
+    for (uint32_t i = 0; i < 20; i++) {
+        CHECK(begins(ASK(client, "CLIENT", "TRACKING", "on"), "+OK"));
+    }
+    uint64_t took_ms = (sim_world_now_ns(many->world) - began_ns) / MS;
+    CHECK(took_ms > 2500 && took_ms < 4000);
+    CHECK_EQ(client->minidb->front.rates.refused, 0);
+    CHECK(begins(ASK(client, "MULTI"), "+OK"));
+    (void)ASK(client, "SUBSCRIBE", "c");
+    CHECK(begins(ASK(client, "SUBSCRIBE", "c"), "-RATELIMIT"));
+    many_free(many);
+}
+
 /* A client's own write invalidates its key, also if the write cannot be committed. */
 TEST(a_lost_invalidation_disconnects_only_its_target)
 {

@@ -12,13 +12,15 @@
 
 static const char loading[] = "LOADING minidb is loading the dataset in memory";
 
-/* Answers and returns true when its client sends more than it may.  A subscription is exempt,
- * because its library would not repeat it. */
+/* Answers and returns true when its client sends more than it may.  A subscription has waited for
+ * room (pubsub_waits).  If others have taken it all, it runs anyway: nobody would repeat it. */
 COLD static bool refuse_hasty(struct dispatch *dispatch, struct request *request, uint64_t now_ns)
 {
     char error[RATES_ERROR_BYTES];
-    if ((request->command != NULL && pubsub_subscribes(request)) ||
-        rates_allow(&dispatch->front->rates, request->conn, request->command, now_ns, error)) {
+    struct rates *rates = &dispatch->front->rates;
+    if ((pubsub_is_patient(request) &&
+         !rates_have_room(rates, request->conn, request->command, now_ns)) ||
+        rates_allow(rates, request->conn, request->command, now_ns, error)) {
         return false;
     }
     multi_note_refused(request);

@@ -8,6 +8,8 @@
  *
  * Other nodes answer BUSY to what would have to wait for that one.
  *
+ * A subscription waits for the script's end on every node, because no library would repeat it.
+ *
  * Read next: network/server/server_aside.c, control/busy_script.h.
  */
 #include "request/front/front_internal.h"
@@ -61,7 +63,8 @@ static bool must_wait(struct dispatch *dispatch, const struct request *request)
     if (command == NULL) {
         return false;
     }
-    return (command->id == COMMAND_ID_once && conn_info(request->conn)->transaction != NULL) ||
+    return pubsub_is_patient(request) ||
+           (command->id == COMMAND_ID_once && conn_info(request->conn)->transaction != NULL) ||
            ((command->flags & COMMAND_NOAUTH) != 0 && acl_login_waits(dispatch, request));
 }
 

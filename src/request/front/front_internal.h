@@ -121,10 +121,12 @@ static inline bool pubsub_is_publish(const struct request *request)
 bool pubsub_may_log(const struct dispatch *dispatch, const struct request *request);
 /* Whether the links to the other nodes are up. */
 bool pubsub_is_ready(const struct dispatch *dispatch);
-/* Whether the request waits for those links, or for the end of the node's start. */
+/* Whether the request waits for those links, the node's start, a script or a rate limit. */
 bool pubsub_waits(const struct dispatch *dispatch, const struct request *request);
 /* Whether the request begins a subscription, tracking or monitoring. */
 bool pubsub_subscribes(const struct request *request);
+/* Whether it is such a request, and waits where others get BUSY or RATELIMIT. */
+bool pubsub_is_patient(const struct request *request);
 /* Closes the connection of such a request in place of a temporary error.  Libraries subscribe once
  * for each connection, so after an error they would stay connected and never ask again. */
 void pubsub_turn_away(struct dispatch *dispatch, struct request *request, const char *error);

@@ -44,10 +44,31 @@ bool pubsub_subscribes(const struct request *request)
             !slice_equal_nocase(request->argv[2], "off"));
 }
 
+bool pubsub_is_patient(const struct request *request)
+{
+    return request->command != NULL && pubsub_subscribes(request) &&
+           conn_is_authenticated(request->conn) && !conn_is_gone(request->conn) &&
+           !transaction_is_open(conn_state(request->conn));
+}
+
+static bool awaits_script(const struct dispatch *dispatch, const struct request *request)
+{
+    const struct busy_elsewhere *busy = &dispatch->front->busy;
+    return busy->number != 0 && dispatch->shard->timer_ms < busy->until_ms &&
+           conn_port_kind(request->conn) != PORT_SENTINEL && pubsub_is_patient(request);
+}
+
+static bool is_hasty(const struct dispatch *dispatch, const struct request *request)
+{
+    struct rates *rates = &dispatch->front->rates;
+    return rates->is_on && pubsub_is_patient(request) &&
+           !rates_have_room(rates, request->conn, request->command, io_clock_ns(dispatch->io));
+}
+
 bool pubsub_waits(const struct dispatch *dispatch, const struct request *request)
 {
     enum relay_state state = state_of(dispatch);
-    if (state == RELAY_LINKING) {
+    if (state == RELAY_LINKING || awaits_script(dispatch, request)) {
         return true;
     }
     if (pubsub_is_publish(request)) {
@@ -55,7 +76,8 @@ bool pubsub_waits(const struct dispatch *dispatch, const struct request *request
     }
     bool is_early = dispatch->front->is_loading && (request->command->flags & COMMAND_LOADING) == 0;
     uint64_t since_ms = conn_state(request->conn)->order.stopped_ms;
-    return (is_early || state == RELAY_CUT_OFF) && pubsub_subscribes(request) &&
+    return (is_early || state == RELAY_CUT_OFF || is_hasty(dispatch, request)) &&
+           pubsub_subscribes(request) &&
            (since_ms == 0 || dispatch->shard->timer_ms < since_ms + SUBSCRIBE_HOLD_MS);
 }
 

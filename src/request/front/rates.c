@@ -98,46 +98,74 @@ static bool is_relied_on(const struct command *command, const struct conn_info *
     return command->id == COMMAND_ID_exec && transaction_is_open(info);
 }
 
-bool rates_allow(struct rates *rates, struct conn *conn, const struct command *command,
-                 uint64_t now_ns, char error[RATES_ERROR_BYTES])
+struct limit {
+    struct rate_limiter *limiter; /* NULL: none */
+    uint64_t per_second;
+    const char *what;
+};
+
+struct limits {
+    struct limit items[4];
+};
+
+static ALWAYS_INLINE struct limits limits_of(struct rates *rates, struct conn_info *info,
+                                             const struct command *command)
 {
-    struct conn_info *info = conn_info(conn);
     if (command != NULL &&
         ((command->flags & (COMMAND_ADMIN | COMMAND_NOAUTH)) != 0 || is_relied_on(command, info))) {
-        return true;
+        return (struct limits){ 0 };
     }
-    const struct {
-        struct rate_limiter *limiter; /* NULL: none */
-        uint64_t per_second;
-        const char *what;
-    } limits[] = {
+    return (struct limits){ {
         { connection_of(rates, info), rates->per_connection, "on this connection" },
         { rates->per_address != 0 ? source_of(rates->sources, address_hash(info)) : NULL,
           rates->per_address, "from this address" },
         { rates->per_user != 0 ? user_limiter_of(rates, info) : NULL, rates->per_user,
           "from this user" },
         { &rates->node, rates->node.per_second, "to this node" },
-    };
-    for (uint32_t i = 0; i < ARRAY_COUNT(limits); i++) {
-        struct rate_limiter *limiter = limits[i].limiter;
-        if (limiter == NULL) {
+    } };
+}
+
+/* NULL: all have room. */
+static const struct limit *first_reached(const struct limits *limits, uint64_t now_ns)
+{
+    for (uint32_t i = 0; i < ARRAY_COUNT(limits->items); i++) {
+        const struct limit *limit = &limits->items[i];
+        if (limit->limiter == NULL) {
             continue;
         }
-        limiter->per_second = limits[i].per_second;
-        if (!rate_limiter_allows(limiter, now_ns)) {
-            uint64_t wait_ns = rate_limiter_deadline_ns(limiter) - now_ns;
-            (void)snprintf(error, RATES_ERROR_BYTES,
-                           "RATELIMIT more than %llu requests a second %s: try again in %llu ms "
-                           "(nothing was done)",
-                           (unsigned long long)limiter->per_second, limits[i].what,
-                           (unsigned long long)((wait_ns + NS_PER_MS - 1) / NS_PER_MS));
-            rates->refused++;
-            return false;
+        limit->limiter->per_second = limit->per_second;
+        if (!rate_limiter_allows(limit->limiter, now_ns)) {
+            return limit;
         }
     }
-    for (uint32_t i = 0; i < ARRAY_COUNT(limits); i++) {
-        if (limits[i].limiter != NULL) {
-            rate_limiter_take(limits[i].limiter, 1);
+    return NULL;
+}
+
+bool rates_have_room(struct rates *rates, struct conn *conn, const struct command *command,
+                     uint64_t now_ns)
+{
+    struct limits limits = limits_of(rates, conn_info(conn), command);
+    return first_reached(&limits, now_ns) == NULL;
+}
+
+bool rates_allow(struct rates *rates, struct conn *conn, const struct command *command,
+                 uint64_t now_ns, char error[RATES_ERROR_BYTES])
+{
+    struct limits limits = limits_of(rates, conn_info(conn), command);
+    const struct limit *reached = first_reached(&limits, now_ns);
+    if (reached != NULL) {
+        uint64_t wait_ns = rate_limiter_deadline_ns(reached->limiter) - now_ns;
+        (void)snprintf(error, RATES_ERROR_BYTES,
+                       "RATELIMIT more than %llu requests a second %s: try again in %llu ms "
+                       "(nothing was done)",
+                       (unsigned long long)reached->per_second, reached->what,
+                       (unsigned long long)((wait_ns + NS_PER_MS - 1) / NS_PER_MS));
+        rates->refused++;
+        return false;
+    }
+    for (uint32_t i = 0; i < ARRAY_COUNT(limits.items); i++) {
+        if (limits.items[i].limiter != NULL) {
+            rate_limiter_take(limits.items[i].limiter, 1);
         }
     }
     return true;

@@ -37,3 +37,6 @@ enum { RATES_ERROR_BYTES = 160 };
 /* Counts a request.  False: it is over a limit, and `error` says so. */
 bool rates_allow(struct rates *rates, struct conn *conn, const struct command *command,
                  uint64_t now_ns, char error[RATES_ERROR_BYTES]);
+/* Whether rates_allow would return true.  It counts nothing. */
+bool rates_have_room(struct rates *rates, struct conn *conn, const struct command *command,
+                     uint64_t now_ns);
