@@ -84,6 +84,17 @@ struct poison {
     uint64_t named_run; /* that the others were told of */
 };
 
+/* How long the writes of route/redeliver.h have lately taken in a group. */
+struct redeliver_pace {
+    /* The latest was answered at `answered_ms`, and took `latest_ms`. */
+    uint64_t answered_ms, latest_ms;
+    /* This is the shorter time of the latest two, since one may have met a failure. */
+    uint64_t usual_ms;
+};
+
+/* Further groups share these. */
+enum { REDELIVER_PACES = 32 };
+
 /* See route/redeliver.h. */
 struct redelivery {
     struct redeliver_errand *errands; /* owned list */
@@ -93,6 +104,8 @@ struct redelivery {
     bool has_probed;
     uint64_t returned, dropped; /* statistics: elements, and records */
     uint64_t returned_logged;
+    /* There are REDELIVER_PACES of these from the first errand on.  Owned. */
+    struct redeliver_pace *paces;
 };
 
 struct dispatch {

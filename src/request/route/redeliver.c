@@ -7,6 +7,7 @@
 #include "base/list.h"
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "base/order.h"
 #include "base/text.h"
 #include "command/calls.h"
 #include "io/log.h"
@@ -25,8 +26,6 @@ enum {
     SWEEP_RECORDS_MAX = 4096, /* that one sweep returns */
     ERRAND_RECORDS_MAX = 1024,
     STOP_MS = 2000, /* that a stop waits for a SETTLE */
-    /* A probe that is unanswered so long after its pops began to arrive is late. */
-    PROMPT_MS = REDELIVER_SETTLE_MS + 2 * REDELIVER_GRACE_MS,
 };
 
 /* A PROBE renews the first of its records, and then becomes their SETTLE. */
@@ -42,6 +41,8 @@ struct redeliver_errand {
     enum errand_state state;
     uint32_t partition, count;
     uint64_t since_ms, until_ms; /* so long it is tried */
+    /* Its latest attempt began at this time. */
+    uint64_t sent_ms;
     /* A probe is late after `prompt_ms`.  A late one is in doubt until `verdict_ms`, so that the
      * requests that have waited with it end too.  `given_up` is that of its arrivals. */
     uint64_t prompt_ms, verdict_ms, given_up;
@@ -69,6 +70,39 @@ static void count_returned(const struct redeliver_errand *errand, struct slice r
                   LOG_U64("partition", errand->partition),
                   LOG_U64("so_far", dispatch->redelivery.dropped));
     }
+}
+
+static struct redeliver_pace *pace_of(const struct redeliver_errand *errand)
+{
+    struct redelivery *redelivery = &errand->dispatch->redelivery;
+    if (redelivery->paces == NULL) {
+        redelivery->paces = mem_zalloc(REDELIVER_PACES * sizeof(*redelivery->paces));
+    }
+    uint32_t group = errand->partition >> errand->dispatch->shard->consensus->shift;
+    return &redelivery->paces[group % REDELIVER_PACES];
+}
+
+/* Errands that overlap count once, since one failure delays them all. */
+static void pace_measure(const struct redeliver_errand *errand)
+{
+    struct redeliver_pace *pace = pace_of(errand);
+    if (errand->sent_ms >= pace->answered_ms) {
+        pace->answered_ms = errand->dispatch->shard->timer_ms;
+        uint64_t took_ms = pace->answered_ms - errand->sent_ms;
+        pace->usual_ms = min_u64(pace->latest_ms, took_ms);
+        pace->latest_ms = took_ms;
+    }
+}
+
+/* If this node has stood still since the pops, no answer is prompt enough. */
+static uint64_t probe_deadline_ms(const struct redeliver_errand *probe, const struct arrivals *pops)
+{
+    if (probe->since_ms > pops->since_ms + STANDSTILL_MS) {
+        return 0;
+    }
+    uint64_t more_ms =
+        probe->dispatch->shard->consensus->timing.slack_ms + 2 * pace_of(probe)->usual_ms;
+    return probe->since_ms + REDELIVER_GRACE_MS + (MUTANT(MUT_SLOW_PROBE_LATE) ? 0 : more_ms);
 }
 
 static void probe_pass(struct redeliver_errand *probe)
@@ -106,6 +140,9 @@ static void on_answer(struct answer_taker *taker, struct slice resp)
     bool is_repeated = errand->verb != RETURN && reply_begins(resp, "-") &&
                        errand->dispatch->shard->timer_ms < errand->until_ms;
     errand->state = is_repeated ? ERRAND_DUE : ERRAND_OVER;
+    if (!reply_begins(resp, "-")) {
+        pace_measure(errand);
+    }
     if (errand->verb == RETURN) {
         count_returned(errand, resp);
     } else if (errand->verb == PROBE && !is_repeated) {
@@ -166,6 +203,7 @@ static void errand_send(struct dispatch *dispatch, struct redeliver_errand *erra
     if (errand->verb == RETURN ? request_may_begin(dispatch, &request)
                                : request_has_log(dispatch, &request)) {
         errand->state = ERRAND_UNDER_WAY;
+        errand->sent_ms = dispatch->shard->timer_ms;
         request_open(dispatch, &request, /* is_write= */ true);
         if (dispatch->forward != NULL) { /* it has no connection to keep in order */
             forward_pass_on(dispatch, &request);
@@ -221,7 +259,7 @@ static void errands_add(struct dispatch *dispatch, enum verb verb, struct arriva
         }
         struct redeliver_errand *errand = errand_add(
             dispatch, verb, slice_make(names->data + first, end - first), slice_from(""));
-        errand->prompt_ms = pops->since_ms + PROMPT_MS;
+        errand->prompt_ms = probe_deadline_ms(errand, pops);
         errand->given_up = pops->given_up;
     }
     buffer_free(names);
@@ -375,5 +413,7 @@ void redeliver_free(struct dispatch *dispatch)
         dispatch->redelivery.errands = errand->next;
         mem_free(errand);
     }
+    mem_free(dispatch->redelivery.paces);
+    dispatch->redelivery.paces = NULL;
     deliveries_free(dispatch);
 }

@@ -13,7 +13,8 @@
  *   late                    no                                     settled
  *   late                    yes                                    left to be returned
  *
- * So a client whose requests fail for reasons of its own makes nobody's jobs run twice.
+ * So a client whose requests fail for reasons of its own makes nobody's jobs run twice.  What is
+ * prompt follows from how long such writes have lately taken, so a slow disk or link is no failure.
  */
 #pragma once
 
