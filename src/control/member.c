@@ -282,7 +282,8 @@ void member_send(struct cluster *cluster, uint64_t now_ns)
 void member_stand_in(void *context)
 {
     const struct cluster *cluster = context;
-    cluster->dispatch->front->standstill.is_excused = true;
+    standstill_note_running(&cluster->dispatch->front->standstill,
+                            io_clock_ns(cluster->consensus->io));
     timing_say_busy(cluster->consensus, cluster->shard->now_sampled_ns,
                     cluster->shard->keyspace.cluster_version);
     poison_watch(cluster->dispatch);

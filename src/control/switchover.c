@@ -112,6 +112,19 @@ static void judge_closes(struct server *server, enum conn_close meaning)
     }
 }
 
+/* Without the event, a client has given up only if it was held for a while before it closed. */
+static void judge_held(const struct cluster *cluster)
+{
+    for (struct conn *conn = NULL; (conn = server_next_conn(cluster->server, conn)) != NULL;) {
+        uint64_t since_ms = conn_state(conn)->order.stopped_ms;
+        if (since_ms != 0 && conn_is_gone(conn) && barring_may_switch(conn)) {
+            bool has_left = conn_has_left(conn, cluster->shard->timer_ms - since_ms) &&
+                            !MUTANT(MUT_HELD_CLOSE_ORDINARY);
+            conn_judge_close(conn, has_left ? CONN_CLOSE_ABANDONS : CONN_CLOSE_ORDINARY);
+        }
+    }
+}
+
 /* ── the handover ────────────────────────────────────────────────────────────────────────────── */
 
 static void end(struct cluster *cluster)
@@ -119,7 +132,9 @@ static void end(struct cluster *cluster)
     /* Other nodes may have announced a new master of which this one has not heard yet. */
     bool has_switched = cluster->switchover.state == SWITCHOVER_ANNOUNCED ||
                         !replica_is_leader(first_replica(cluster));
-    if (has_switched && !MUTANT(MUT_SWITCH_KEEPS_INPUT)) {
+    if (!has_switched) {
+        judge_held(cluster);
+    } else if (!MUTANT(MUT_SWITCH_KEEPS_INPUT)) {
         judge_closes(cluster->server, CONN_CLOSE_ABANDONS);
     }
     cluster->switchover.state = SWITCHOVER_NONE;
@@ -155,6 +170,7 @@ bool switchover_is_pending(const struct cluster *cluster, const struct replica *
 static void finishing_step(struct cluster *cluster, uint64_t now_ms)
 {
     struct switchover *switchover = &cluster->switchover;
+    judge_held(cluster);
     if (has_unfinished(cluster->server) && !MUTANT(MUT_SWITCH_UNFINISHED)) {
         switchover->until_ms = now_ms + REPLIES_MS;
     }

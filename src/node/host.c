@@ -447,10 +447,10 @@ static void host_sleep(struct host *host, uint64_t ms)
 {
     struct io *io = node_of(host)->io;
     uint64_t until_ns = io_clock_ns(io) + ms * 1000000;
-    while (io_clock_ns(io) < until_ns) {
+    for (uint64_t now_ns = 0; (now_ns = io_clock_ns(io)) < until_ns;) {
         /* As busy as a long command would be: that is what DEBUG SLEEP is for. */
+        standstill_note_running(&node_of(host)->front.standstill, now_ns);
     }
-    node_of(host)->front.standstill.is_excused = true;
 }
 
 static uint64_t host_unload(struct host *host)

@@ -103,6 +103,12 @@ static bool peer_choose(const struct node *node, const struct destinations *othe
     return best != 0;
 }
 
+bool moving_names_peers(const struct node *node)
+{
+    const char *option = node->config->moving_endpoint;
+    return strcmp(option, "auto") == 0 || strcmp(option, "peer") == 0;
+}
+
 /* False: the client cannot be sent anywhere. */
 static bool endpoint_choose(const struct node *node, const struct destinations *others,
                             const struct conn *conn, char out[ENDPOINT_BYTES])
@@ -112,7 +118,7 @@ static bool endpoint_choose(const struct node *node, const struct destinations *
     uint32_t port = config_announce_port(
         config, conn_port_kind(conn) == PORT_TLS ? config->tls_port : node_port(node));
     bool is_auto = strcmp(option, "auto") == 0;
-    if (is_auto || strcmp(option, "peer") == 0) {
+    if (moving_names_peers(node)) {
         return (!is_auto || is_direct(config, conn)) && peer_choose(node, others, conn, port, out);
     }
     if (strchr(option, ':') != NULL) {

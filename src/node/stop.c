@@ -70,13 +70,28 @@ static bool has_jobs(const struct node *node)
            (!another_stops(&node->cluster) && has_busy_workers(node));
 }
 
+static bool may_have_claims(const struct node *node)
+{
+    return node->config->redeliver[0] != '\0' && !MUTANT(MUT_MOVING_REFUSES_CLAIMS);
+}
+
+static bool is_moving(enum stop_stage stage)
+{
+    return stage == STOP_MOVING || stage == STOP_MOVING_LATE;
+}
+
 static enum stop_stage stage_after(struct node *node, enum stop_stage stage)
 {
-    if (stage < STOP_MOVING && node->cluster.members.count > 1 && moving_is_wanted(node)) {
+    bool moves = node->cluster.members.count > 1 && moving_is_wanted(node);
+    bool is_late = may_have_claims(node) && !moving_names_peers(node);
+    if (stage < STOP_MOVING && moves && !is_late) {
         return STOP_MOVING;
     }
     if (stage < STOP_JOBS && has_jobs(node) && !MUTANT(MUT_STOP_BEFORE_CLAIM)) {
         return STOP_JOBS;
+    }
+    if (stage < STOP_MOVING_LATE && moves && is_late) {
+        return STOP_MOVING_LATE;
     }
     if (stage < STOP_TRANSACTIONS && has_transactions(node->server)) {
         return STOP_TRANSACTIONS;
@@ -92,11 +107,16 @@ static void stage_begin(struct node *node, enum stop_stage stage)
     stop->began_ns = io_clock_ns(node->io);
     stop->look_ns = stop->busy_ms = 0;
     if (stage == STOP_MOVING) {
-        server_close_listeners(node->server);
+        if (!may_have_claims(node)) {
+            server_close_listeners(node->server);
+        }
         return;
     }
     if (stage == STOP_JOBS) {
         barring_set(&node->dispatch, BAR_POPS);
+    } else if (stage == STOP_MOVING_LATE) {
+        barring_set(&node->dispatch, BAR_POPS);
+        server_close_listeners(node->server);
     } else if (stage == STOP_TRANSACTIONS) {
         barring_set(&node->dispatch, BAR_POPS | BAR_TRANSACTIONS);
         server_close_listeners(node->server);
@@ -149,7 +169,7 @@ void stop_step(struct node *node)
         return;
     }
     uint64_t waited_ms = (now_ns - stop->began_ns) / NS_PER_MS;
-    bool goes_on = stop->stage == STOP_MOVING ? moving_step(node, waited_ms)
+    bool goes_on = is_moving(stop->stage)     ? moving_step(node, waited_ms)
                    : stop->stage == STOP_JOBS ? awaits_claims(node, waited_ms)
                                               : awaits_transactions(node, waited_ms);
     if (!goes_on) {
@@ -194,7 +214,7 @@ bool stop_is_complete(struct node *node)
     uint64_t now_ns = io_clock_ns(node->io);
     uint64_t waited_ms = (now_ns - node->stop.began_ns) / NS_PER_MS;
     bool is_free = node->cluster.role->may_stop(&node->cluster);
-    if (node->stop.stage == STOP_MOVING) {
+    if (is_moving(node->stop.stage)) {
         return false;
     }
     if ((is_free || node->stop.look_ns != 0) && now_ns >= node->stop.look_ns) {

@@ -14,11 +14,15 @@ struct node;
 
 enum stop_stage {
     STOP_NONE,
-    /* Clients that asked for it are sent to other nodes (moving.h). */
+    /* Clients that asked for it are sent to other nodes (moving.h).  Pops go on, because a client
+     * moves only when it has all replies.  So with `redeliver` the listeners stay open. */
     STOP_MOVING,
     /* No pop begins, and workers claim the jobs that they have got (request/common/deliveries.h).
      * RQ opens a connection for that, so the node still accepts them. */
     STOP_JOBS,
+    /* This replaces STOP_MOVING with `redeliver` if clients are sent to a load balancer, which
+     * would bring them back while the node accepts connections. */
+    STOP_MOVING_LATE,
     /* No transaction begins either, and those that are open end. */
     STOP_TRANSACTIONS,
     /* Nothing begins.  The node hands over its leadership, answers, and closes its connections. */

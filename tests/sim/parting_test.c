@@ -139,6 +139,33 @@ TEST(a_stopping_node_serves_claims_and_begins_no_pop)
     }
 }
 
+/* The idle client never leaves, so the node waits for it as long as it may. */
+TEST(a_node_that_sends_clients_away_accepts_claims)
+{
+    for (uint32_t is_balanced = 0; is_balanced < 2; is_balanced++) {
+        struct scene scene = scene_with(3, "moving-endpoint", is_balanced ? "balancer" : "peer");
+        struct machine *at = scene.nodes.first;
+        struct sim_client *idle =
+            client_at(&scene, at, "HELLO 3\r\nCLIENT MAINT_NOTIFICATIONS ON\r\n");
+        struct sim_client *worker = client_at(&scene, at, take_job);
+        CHECK_EQ(count_of(&scene, "RPUSH q next\r\n"), 1);
+        begin_stop(at);
+        (void)client_at(&scene, at, "INCR claims\r\n");
+        CHECK(begins(scene.heard.data, ":1"));
+        run_ms(&scene, STOP_JOBS_MS_MAX);
+        CHECK(strstr(call(&scene, idle, "PING\r\n"), "MOVING") != NULL);
+        CHECK_EQ(*call(&scene, worker, "RPOP q\r\n") == '\0', is_balanced);
+        if (!is_balanced) {
+            (void)client_at(&scene, at, "INCR claims\r\n");
+            CHECK(begins(scene.heard.data, ":2"));
+        }
+        run_ms(&scene, BACK_MS);
+        CHECK(scene.stopped == at);
+        CHECK_EQ(count_of(&scene, "LLEN q\r\n"), is_balanced);
+        scene_free(&scene);
+    }
+}
+
 enum claim { CLAIM_NONE, CLAIM_SERVED, CLAIM_TIMES_OUT, CLAIM_ABANDONED };
 
 /* The worker's node is back before the leader would return the job. */
@@ -174,6 +201,25 @@ TEST(a_short_cut_returns_a_job_only_if_a_claim_may_have_failed)
         CHECK_EQ(returned_after_cut(CLAIM_NONE, is_at_leader), 0);
     }
     CHECK_EQ(returned_after_cut(CLAIM_SERVED, /* is_at_leader= */ false), 0);
+}
+
+TEST(an_abandoned_first_transaction_may_be_a_claim_and_a_pop_is_none)
+{
+    for (uint32_t claims = 0; claims < 2; claims++) {
+        struct scene scene = scene_with(3, NULL, NULL);
+        struct machine *at = scene.nodes.first;
+        (void)client_at(&scene, at, take_job);
+        cut_off(&scene.nodes, at);
+        struct sim_client *other =
+            client_at(&scene, at, claims ? "MULTI\r\nINCR claims\r\nEXEC\r\n" : "LPOP q\r\n");
+        run_ms(&scene, 500);
+        hang_up(&scene, other);
+        run_ms(&scene, 300);
+        sim_net_heal(scene.nodes.world);
+        run_ms(&scene, 2 * (uint64_t)BACK_MS);
+        CHECK_EQ(count_of(&scene, "LLEN q\r\n"), claims);
+        scene_free(&scene);
+    }
 }
 
 TEST(failures_at_a_node_that_is_in_touch_return_no_job)
@@ -309,8 +355,10 @@ TEST(a_transaction_ends_before_the_master_changes)
     struct scene scene = scene_with(3, NULL, NULL);
     struct sim_client *events = listener_at(&scene, PORT);
     struct sim_client *client = client_at(&scene, scene.nodes.leader, "WATCH k\r\n");
+    struct sim_client *shared = client_at(&scene, scene.nodes.leader, "GET k\r\n");
     say(scene.nodes.leader->client, "FAILOVER\r\n");
     CHECK_EQ(strlen(hear(&scene, events, 200)), 0);
+    CHECK(begins(call(&scene, shared, "PING\r\nGET k\r\n"), "+PONG\r\n$-1"));
     CHECK(
         begins(call(&scene, client, "MULTI\r\nINCR k\r\nEXEC\r\n"), "+OK\r\n+QUEUED\r\n*1\r\n:1"));
     CHECK(strstr(hear(&scene, events, 100), "+switch-master") != NULL);
@@ -384,6 +432,67 @@ TEST(a_new_master_drops_only_what_was_abandoned)
 {
     check_closes(AFTER_SWITCH, /* drops= */ true);
     check_closes(BEFORE_SWITCH, /* drops= */ false);
+}
+
+TEST(what_is_given_up_before_the_master_changes_does_not_run)
+{
+    struct scene scene = scene_with(3, NULL, NULL);
+    struct machine *at = scene.nodes.leader;
+    (void)listener_at(&scene, PORT);
+    (void)client_at(&scene, at, "WATCH forgotten\r\n");
+    struct sim_client *worker = client_at(&scene, at, "RPUSH plain job\r\n");
+    struct sim_client *writer = client_at(&scene, at, "GET k\r\n");
+    (void)call(&scene, at->client, "FAILOVER\r\n");
+    (void)call(&scene, worker, "LPOP plain\r\n");
+    hang_up(&scene, worker);
+    say(writer, "INCR k\r\n");
+    run_ms(&scene, 300);
+    hang_up(&scene, writer);
+    run_ms(&scene, 3000);
+    CHECK_EQ(count_of(&scene, "LLEN plain\r\n"), 1);
+    CHECK_EQ(count_of(&scene, "EXISTS k\r\n"), 0);
+    scene_free(&scene);
+}
+
+/* The first piece of one file ends within a request, and that of the other with a block. */
+TEST(a_standstill_drops_nothing_of_a_file_that_is_piped_in)
+{
+    struct scene scene = scene_with(3, NULL, NULL);
+    char block[1024 + 1];
+    (void)snprintf(block, sizeof(block), "SET a %01016d\r\n", 0);
+    sim_world_options(scene.nodes.world)->segment_bytes_max = UINT32_MAX;
+    struct sim_client *cut = client_at(&scene, scene.nodes.first, "SET a 1\r\nINCR");
+    struct sim_client *whole = client_at(&scene, scene.nodes.first, block);
+    sim_node_pause(scene.nodes.first->node, 2 * SECOND);
+    say(cut, " k\r\n");
+    say(whole, "INCR k\r\n");
+    hang_up(&scene, cut);
+    hang_up(&scene, whole);
+    run_ms(&scene, 5000);
+    CHECK_EQ(count_of(&scene, "INCRBY k 0\r\n"), 2);
+    scene_free(&scene);
+}
+
+/* The scene plays the keepalive thread, which misses its turns while the process is stopped. */
+TEST(a_long_command_hides_no_standstill)
+{
+    for (uint32_t stands = 0; stands < 2; stands++) {
+        struct scene scene = scene_with(3, NULL, NULL);
+        struct machine *at = scene.nodes.first;
+        struct sim_client *client = client_at(&scene, at, "GET k\r\n");
+        sim_node_pause(at->node, 2 * SECOND);
+        say(client, "INCR k\r\n");
+        hang_up(&scene, client);
+        for (uint32_t step = 1; step < 20; step++) {
+            run_ms(&scene, 100);
+            if (!stands || step == 1 || step == 19) {
+                member_stand_in(&at->minidb->cluster);
+            }
+        }
+        run_ms(&scene, 3000);
+        CHECK_EQ(count_of(&scene, "EXISTS k\r\n"), !stands);
+        scene_free(&scene);
+    }
 }
 
 TEST_MAIN

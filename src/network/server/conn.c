@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/mutant.h"
 #include "base/spool.h"
 #include "io/log.h"
 #include "network/server/transaction.h"
@@ -16,6 +17,8 @@ enum {
     COPIED_BYTES_MAX = 1 << 10,    /* less input than this is copied: it costs nothing */
     TOP_UP_FIRST_BYTES = 256,      /* completes most requests that were cut in two */
     INPUT_SHRINK_BYTES = 64 << 10, /* a larger input buffer that is mostly empty is given back */
+    /* Programs that copy a file to a socket send multiples of this. */
+    STREAM_BLOCK_BYTES = 1 << 10,
 };
 
 static const struct parse_limits limits_noauth = {
@@ -402,6 +405,18 @@ static void receive_for_later(struct conn *conn, struct slice data)
     }
 }
 
+/* No server sees whether replies are read.  It only sees a client that seems to wait for them. */
+static void usage_note_input(struct conn *conn, size_t size)
+{
+    struct conn_info *info = &conn->info;
+    bool has_paused = !conn->is_streaming && info->owed == 0 && !conn_has_input(conn) &&
+                      conn_queued_bytes(conn) == 0;
+    if (info->usage == CONN_USAGE_BEGUN && (has_paused || MUTANT(MUT_STREAM_EXPECTS_REPLIES))) {
+        info->usage = CONN_USAGE_ANSWERED;
+    }
+    conn->is_streaming = size >= CONN_RECV_BYTES || info->bytes_in % STREAM_BLOCK_BYTES == 0;
+}
+
 bool conn_receive(struct conn *conn, struct slice data)
 {
     struct server *server = conn->server;
@@ -413,9 +428,8 @@ bool conn_receive(struct conn *conn, struct slice data)
         return false;
     }
     conn->info.active_ms = server->now_ms;
-    if (UNLIKELY(conn->info.usage == CONN_USAGE_BEGUN) &&
-        !conn_awaits(conn, conn->first_data_tickets)) {
-        conn->info.usage = CONN_USAGE_ANSWERED;
+    if (UNLIKELY(conn->info.usage != CONN_USAGE_ANSWERED)) {
+        usage_note_input(conn, data.size);
     }
     if (UNLIKELY(has_listening_gap(conn))) {
         conn->gaps->hear(conn->gaps, data);

@@ -156,8 +156,8 @@ struct conn {
     struct slot *slots;              /* owned; a ring */
     uint64_t slots_head, slots_tail; /* tickets: the oldest missing, and the next to be given */
     uint32_t slots_capacity;         /* 0 or a power of two */
-    /* So many tickets had been given when its first data commands had begun. */
-    uint32_t first_data_tickets;
+    /* Its last input has ended where a buffer does, so it is probably not waiting for answers. */
+    bool is_streaming;
     size_t owed_bytes;      /* the size of their requests */
     uint64_t rest_until_ms; /* conn_rest; 0: it does not */
     uint64_t answers_first; /* nothing is taken while one with a lower ticket is owed */

@@ -15,6 +15,7 @@
 #include "network/server/receipt.h"
 
 #include <errno.h>
+#include <string.h>
 
 /* A closed connection looks like one whose client has only ended its input, and reads on.  After a
  * wait of this length, the client has more likely given up. */
@@ -22,12 +23,6 @@ enum { GIVEN_UP_MS = 250 };
 enum { LINGER_MS = 500 };
 
 /* ── the client leaves ───────────────────────────────────────────────────────────────────────── */
-
-void conn_note_first_data(struct conn *conn)
-{
-    conn->info.usage = CONN_USAGE_BEGUN;
-    conn->first_data_tickets = (uint32_t)conn_tickets(conn);
-}
 
 bool conn_expects_replies(const struct conn *conn)
 {
@@ -56,9 +51,21 @@ void conn_note_given_up(struct conn *conn)
     conn->server->stats.given_up++;
 }
 
+/* A worker claims its job where it has popped it, or, as Celery and RQ do, with a transaction on
+ * another connection, which may be new. */
+static bool may_await_claim(const struct conn *conn)
+{
+    const struct conn_info *info = &conn->info;
+    if (info->owed == 0 || info->waiter != NULL) {
+        return false;
+    }
+    return (conn_has_asked_receipts(conn) && info->owed > conn_owed_receipts(conn)) ||
+           (info->last_command != NULL && strcmp(info->last_command, "exec") == 0);
+}
+
 void conn_end(struct conn *conn)
 {
-    if (conn_has_asked_receipts(conn) && conn->info.owed > 0 && conn->info.waiter == NULL) {
+    if (may_await_claim(conn)) {
         conn_note_given_up(conn);
     }
     conn->is_ended = true;

@@ -3,6 +3,7 @@
  */
 #include "network/server/receipt.h"
 
+#include "base/assert.h"
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "network/server/conn.h"
@@ -97,6 +98,17 @@ static void collect(struct conn_receipts *all)
 bool conn_has_asked_receipts(const struct conn *conn)
 {
     return conn->receipts != NULL;
+}
+
+uint32_t conn_owed_receipts(const struct conn *conn)
+{
+    ASSERT(conn_has_asked_receipts(conn));
+    uint32_t count = 0;
+    const struct list *owed = &conn->receipts->owed;
+    for (const struct list *at = owed->next; at != owed; at = at->next) {
+        count++;
+    }
+    return count;
 }
 
 bool conn_has_fewer_receipts(struct conn *conn, uint32_t count)

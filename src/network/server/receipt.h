@@ -41,6 +41,8 @@ void receipt_cancel(struct receipt *receipt);
 bool receipt_is_under_way(const struct receipt *receipt);
 /* Whether it has ever had one, as the connection of a worker has. */
 bool conn_has_asked_receipts(const struct conn *conn);
+/* So many of its receipts are for requests that are unanswered. */
+uint32_t conn_owed_receipts(const struct conn *conn);
 /* Whether the connection has fewer receipts than that, after a look at its socket if need be. */
 bool conn_has_fewer_receipts(struct conn *conn, uint32_t count);
 

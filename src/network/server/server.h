@@ -245,9 +245,7 @@ struct conn_wait {
  * has stalled or was abandoned, since the client may have repeated it elsewhere and gone on; and
  * everything behind a dropped request.  The caller still answers it. */
 bool conn_drops(struct conn *conn, uint64_t ticket, struct conn_wait wait);
-/* Its first data commands have begun. */
-void conn_note_first_data(struct conn *conn);
-/* The client has had a data command answered, and has replies on.  Such a client does not close on
+/* The client has waited for a data reply, and has replies on.  Such a client does not close on
  * purpose with requests unanswered. */
 bool conn_expects_replies(const struct conn *conn);
 /* Asks the kernel whether the client has closed, which may be hidden behind unread input.  A close
@@ -321,7 +319,7 @@ enum conn_reply_mode { CONN_REPLY_ON, CONN_REPLY_OFF, CONN_REPLY_SKIP_NEXT, CONN
 enum conn_usage {
     CONN_USAGE_NONE,
     CONN_USAGE_BEGUN,
-    /* More input has arrived after its first one was answered. */
+    /* It has once paused until it was sent all its answers, and has then sent more. */
     CONN_USAGE_ANSWERED,
 };
 

@@ -5,6 +5,7 @@
 
 #include "base/mutant.h"
 #include "request/front/front_internal.h"
+#include "request/front/order.h"
 
 void barring_set(struct dispatch *dispatch, uint32_t bars)
 {
@@ -32,11 +33,19 @@ static bool waits_for_switch(const struct request *request)
             id == COMMAND_ID_auth || id == COMMAND_ID_select);
 }
 
+/* An open transaction may need such a request on another connection, and a repeat does no harm. */
+static bool only_looks(const struct command *command)
+{
+    uint32_t more = COMMAND_WRITE | COMMAND_TRANSACTION;
+    return (command->flags & (COMMAND_READ | more)) == COMMAND_READ ||
+           order_is_answered_here(command);
+}
+
 static uint32_t bars_of(const struct request *request)
 {
     const struct command *command = request->command;
     uint32_t bars = waits_for_switch(request) ? BAR_SWITCHING | BAR_SWITCHED : 0;
-    if (conn_state(request->conn)->transaction != NULL) {
+    if (conn_state(request->conn)->transaction != NULL || only_looks(command)) {
         return bars & BAR_SWITCHED;
     }
     if ((command->flags & COMMAND_POPS) != 0) {
@@ -53,6 +62,7 @@ bool barring_holds(const struct dispatch *dispatch, const struct request *reques
 {
     bool is_barred = request->command != NULL && (bars_of(request) & dispatch->front->bars) != 0;
     if (is_barred) {
+        order_note_wait(dispatch, request->conn);
         conn_suspend(request->conn);
     }
     return is_barred;

@@ -265,7 +265,7 @@ static uint32_t batch_run(struct dispatch *dispatch, struct request *batch, uint
     }
     if (UNLIKELY(info->usage == CONN_USAGE_NONE) && count > 0 &&
         has_flag(&batch[0], COMMAND_READ | COMMAND_WRITE)) { /* any other would end the batch */
-        conn_note_first_data(conn);
+        info->usage = CONN_USAGE_BEGUN;
     }
     tracer->clients.requests += count;
     if (has_tier) {

@@ -286,6 +286,12 @@ static bool only_reads(const struct request *request, const struct conn_info *in
            (request->command->flags & (COMMAND_READ | more)) == COMMAND_READ;
 }
 
+void order_note_wait(const struct dispatch *dispatch, struct conn *conn)
+{
+    struct conn_order *order = &conn_info(conn)->order;
+    order->stopped_ms = order->stopped_ms != 0 ? order->stopped_ms : dispatch->shard->timer_ms;
+}
+
 enum order_verdict order_decide(struct dispatch *dispatch, const struct request *request)
 {
     if (UNLIKELY(conn_is_full(request->conn))) {
@@ -300,8 +306,7 @@ enum order_verdict order_decide(struct dispatch *dispatch, const struct request 
     }
     if ((info->owed > 0 && waits_for_connection(dispatch, request, info)) ||
         (request->command != NULL && waits_for_node(dispatch, request, info))) {
-        info->order.stopped_ms =
-            info->order.stopped_ms != 0 ? info->order.stopped_ms : dispatch->shard->timer_ms;
+        order_note_wait(dispatch, request->conn);
         return ORDER_WAIT;
     }
     if (UNLIKELY(info->order.stopped_ms != 0 || info->is_reset)) {

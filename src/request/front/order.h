@@ -6,7 +6,7 @@
  *
  *   for its own connection   earlier requests, by the table in order.def; replies that are unread
  *   for the node             CLIENT PAUSE, room in the log, snapshots that are behind, the links of
- *                            pub/sub, a login's delay
+ *                            pub/sub, a login's or a subscription's delay
  *
  * Some requests are barriers, after which nothing starts before they are answered: a blocking
  * command, a stepped FLUSHDB, an EXEC that changes the connection, a script that may leave its
@@ -45,3 +45,5 @@ enum order_verdict {
 };
 
 enum order_verdict order_decide(struct dispatch *dispatch, const struct request *request);
+/* The connection's next request waits.  Its close is then noticed, and judged by that wait. */
+void order_note_wait(const struct dispatch *dispatch, struct conn *conn);

@@ -24,10 +24,17 @@ void standstill_look(struct dispatch *dispatch, uint64_t now_ns)
 {
     struct standstill *standstill = &dispatch->front->standstill;
     if (UNLIKELY(now_ns > standstill->after_ns) && standstill->after_ns != 0 &&
-        !standstill->is_excused && dispatch->members->count > 1 && !MUTANT(MUT_STANDSTILL_UNSEEN)) {
+        dispatch->members->count > 1 && !MUTANT(MUT_STANDSTILL_UNSEEN)) {
         find_closes(dispatch->server);
     }
     *standstill = (struct standstill){ .after_ns = now_ns + STANDSTILL_NS };
+}
+
+void standstill_note_running(struct standstill *standstill, uint64_t now_ns)
+{
+    if (now_ns <= standstill->after_ns || MUTANT(MUT_COMMAND_HIDES_STANDSTILL)) {
+        standstill_allow(standstill, now_ns);
+    }
 }
 
 void standstill_allow(struct standstill *standstill, uint64_t until_ns)

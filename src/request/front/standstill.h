@@ -17,11 +17,11 @@ struct dispatch;
 struct standstill {
     /* A later reading of the clock shows a standstill.  It is 0 before the first reading. */
     uint64_t after_ns;
-    /* A long command has run since the last reading. */
-    bool is_excused;
 };
 
 /* Takes a fresh reading of the clock.  It only marks connections, so a pass may be open. */
 void standstill_look(struct dispatch *dispatch, uint64_t now_ns);
+/* A long command runs at this time.  That does not excuse a standstill before or after it. */
+void standstill_note_running(struct standstill *standstill, uint64_t now_ns);
 /* The loop is going to sleep, until this time at the latest. */
 void standstill_allow(struct standstill *standstill, uint64_t until_ns);
