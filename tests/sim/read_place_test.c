@@ -241,29 +241,28 @@ TEST(before_cluster_version_0_7_no_read_is_judged)
     several_free(&nodes);
 }
 
-/* The successor keeps the requests behind those of its own client, and passes their answers on. */
+/* The link breaks.  The leader keeps the repeated write behind the requests of its own client. */
 TEST(a_repetition_that_has_waited_at_its_leader_is_announced)
 {
     struct several nodes = four(1, "1");
+    struct replica *replica = replica_on(&nodes, nodes.leader);
+    struct consensus *consensus = nodes.leader->minidb->shard.consensus;
+    const struct forward *forward = nodes.leader->minidb->cluster.forward;
+    struct peers *peers = nodes.outsider->minidb->cluster.peers;
+    forbid_relays(&nodes);
     CHECK(begins(ASK(nodes.outsider, "RPUSH", "q", "job"), ":1"));
-    send_unheard(&nodes, nodes.outsider, "MGET {k}none k\r\nDEL k\r\n", 60000);
-    sim_node_pause(nodes.leader->node, 60 * SECOND);
-    sim_node_pause(nodes.outsider->node, 2 * SECOND);
-    wait_ms(&nodes, 1900);
-    struct machine *successor =
-        replica_is_leader(replica_on(&nodes, nodes.first)) ? nodes.first : nodes.second;
-    struct replica *replica = replica_on(&nodes, successor);
-    const struct forward *forward = successor->minidb->cluster.forward;
+    send_unheard(&nodes, nodes.outsider, "MGET {k}none k\r\nDEL k\r\n", 30);
     replica->halt_index = replica->applied;
-    send_text(successor, "RPOP q\r\nGET a\r\n");
-    wait_ms(&nodes, 10);
-    for (uint64_t ms = 0, sent = forward_stats(forward).sent; forward_stats(forward).sent == sent;
+    send_text(nodes.leader, "RPOP q\r\nGET a\r\n");
+    wait_ms(&nodes, 5);
+    peers_close(peers, peers_linked(peers, consensus->options.node, PEER_CLIENT));
+    for (uint32_t ms = 0; forward_stats(forward).under_way + forward_stats(forward).waiting < 3;
          ms++) {
-        ASSERT(ms < 1500);
+        ASSERT(ms < 2000);
         wait_ms(&nodes, 1);
     }
     replica->halt_index = 0;
-    consensus_touch(successor->minidb->shard.consensus, replica);
+    consensus_touch(consensus, replica);
     CHECK(is_answered(answers(nodes.outsider, 1500), lost, ":1\r\n"));
     several_free(&nodes);
 }
