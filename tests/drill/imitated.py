@@ -55,10 +55,7 @@ class Round:
         await self.ask("XGROUP", "CREATE", "stream", "group", "$", "MKSTREAM")
         await fill_for_scans(self)
         self.has_begun.set()
-        applications = asyncio.gather(*all_of(self))
-        while await self.goes_on():
-            pass
-        await asyncio.wait_for(applications, END_S)
+        await asyncio.gather(*all_of(self))
 
     def client(self, home: int, *greeting: Words, resends: bool = False) -> Client:
         client = Client(self.ports, home, (("SELECT", DATABASE), *greeting), resends)
@@ -94,7 +91,7 @@ def running(ports: Sequence[int], leader: int, pause_s: Callable[[], float]) -> 
             it.has_begun.wait()
             yield it
             it.is_over = True
-            result.result()
+            result.result(END_S)
         finally:
             if not result.done():
                 it.task.get_loop().call_soon_threadsafe(it.task.cancel)

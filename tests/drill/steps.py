@@ -12,10 +12,10 @@ import harness
 import imitated
 from clients import Client, now
 
-# These are the pauses of a load between two of its steps.
+# These are the pauses of a load between two of its steps, on three nodes.
 CALM_S, BUSY_S, HURRIED_S = 0.5, 0.15, 0.03
 # Clients hurry for so long before a step, and for so long into it.
-BEFORE_S, AFTER_S = 0.5, 0.7
+BEFORE_S, AFTER_S = 0.8, 0.7
 POLL_S = 0.1
 
 
@@ -73,9 +73,11 @@ class Run:
         self.ended = now()
 
     def find_own(self, step, node):
+        """A client of Sentinels keeps old connections, and opens new ones at the master."""
         if node is not None:
-            step.own |= {client.name for client in self.clients if client.node == node.name
-                         or client.node is None and client.ports() & {*node.data_ports}}
+            is_master = node is self.system.leader()
+            step.own = {one.name for one in self.clients if one.node == node.name
+                        or one.node is None and (is_master or one.ports() & {*node.data_ports})}
 
     @contextlib.contextmanager
     def imitating(self, step):
@@ -92,9 +94,10 @@ class Run:
             self.chances[what] = self.chances.get(what, 0) + count.chances
 
     def pace(self, pause_s):
-        self.pause_s = pause_s
+        """More nodes have more clients, and a request across groups costs more."""
+        self.pause_s = pause_s * len(self.system.members()) / 3
         for client in self.clients:
-            client.pace(pause_s)
+            client.pace(self.pause_s)
 
     def late(self, clients, since, within_s):
         """Waits for progress of all loads.  Returns the living clients that have made none."""

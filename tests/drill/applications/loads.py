@@ -1,4 +1,5 @@
 """loads.py - an application of redis-py, Celery or RQ; ../clients.py has the rules."""
+import contextlib
 import json
 import os
 import random
@@ -13,6 +14,8 @@ LIBRARY, NAME, ADDRESSES = GIVEN["library"], GIVEN["name"], GIVEN["addresses"]
 HAS_SENTINELS = len(ADDRESSES) > 1
 JOURNAL = os.open(GIVEN["journal"], os.O_WRONLY | os.O_APPEND)
 pause_s = 0.5
+# A producer takes one for each job, and the worker gives it back.
+ROOM = threading.BoundedSemaphore(4)
 
 
 def now():
@@ -57,11 +60,16 @@ def watch_connections():
 def repeat(load, step):
     def run():
         while True:
+            # Celery and RQ add jobs faster than they run them, and a long backlog would look stuck.
+            if load == "producer":
+                ROOM.acquire(timeout=2)
             began = now()
             try:
                 note("ok", load, began, step(began))
             except Exception as error:
                 note("error", load, began, str(error) or repr(error))
+                if load == "producer":
+                    make_room()
             time.sleep(pause_s * random.uniform(0.5, 1.5))
     threading.Thread(target=run, daemon=True).start()
 
@@ -74,6 +82,12 @@ def connect():
 
 def work(began):
     note("got", "worker", began, NAME)
+    make_room()
+
+
+def make_room():
+    with contextlib.suppress(ValueError):
+        ROOM.release()
 
 
 def redis_py():
