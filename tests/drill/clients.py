@@ -131,8 +131,8 @@ class Client:
         self.read()
         return [load for load, began in self.reached.items() if began < since]
 
-    def ports(self):
-        """The ports to which it is connected."""
+    def connections(self):
+        """The server's port of each, by the client's port."""
         process, files = pathlib.Path(f"/proc/{self.process.pid}"), set()
         try:
             for file in (process / "fd").iterdir():
@@ -140,6 +140,6 @@ class Client:
                     files.add(os.readlink(file))
             rows = map(str.split, (process / "net/tcp").read_text().splitlines()[1:])
         except OSError:     # it has exited
-            return set()
-        return {int(row[2][-4:], 16) for row in rows
+            return {}
+        return {int(row[1][-4:], 16): int(row[2][-4:], 16) for row in rows
                 if row[3] == "01" and f"socket:[{row[9]}]" in files}

@@ -5,6 +5,7 @@ are under way at that moment.  A step ends when the cluster is whole and every l
 """
 import contextlib
 import dataclasses
+import re
 import threading
 import time
 
@@ -77,7 +78,8 @@ class Run:
         if node is not None:
             is_master = node is self.system.leader()
             step.own = {one.name for one in self.clients if one.node == node.name
-                        or one.node is None and (is_master or one.ports() & {*node.data_ports})}
+                        or one.node is None
+                        and (is_master or {*one.connections().values()} & {*node.data_ports})}
 
     @contextlib.contextmanager
     def imitating(self, step):
@@ -128,7 +130,16 @@ class Run:
     def restart_late(self, clients, since, why):
         for client in self.late(clients, since, self.patience_s):
             if loads := client.waiting(since):
+                self.log_connections(client)
                 client.restart(loads[0], why)
+
+    def log_connections(self, client):
+        """What its nodes say tells a request that hangs from a library that sends none."""
+        with client.path.with_suffix(".log").open("a") as log:
+            for near, far in client.connections().items():
+                with contextlib.suppress(OSError, EOFError):
+                    rows = self.system.at_port(far).command("CLIENT", "LIST", timeout_s=1)
+                    print("stuck:", *re.findall(rf".* addr=\S+:{near} .*", rows), file=log)
 
     def restart_exited(self):
         for client in filter(Client.has_exited, self.clients):

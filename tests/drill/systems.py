@@ -5,6 +5,7 @@ import pathlib
 import re
 import shutil
 import subprocess
+import time
 
 import cluster
 import harness
@@ -166,6 +167,8 @@ class Valkey(System, cluster.Quick):
                     return f"{node.name}: {view}"
             return self.is_followed(master)
         cluster.await_true("the replicas follow, and the Sentinels agree", is_whole)
+        time.sleep(2)   # Sentinels may yet replace a master that has come back quickly
+        cluster.await_true("they still do", is_whole)
 
     def fail_over(self):
         old = self.leader()
