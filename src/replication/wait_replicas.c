@@ -5,6 +5,7 @@
  */
 #include "replication/wait_replicas.h"
 
+#include "base/array.h"
 #include "base/assert.h"
 #include "base/endian.h"
 #include "base/mem.h"
@@ -20,9 +21,10 @@
 enum {
     WAITS_MAX = 65,         /* of our clients at a time */
     SHARED = WAITS_MAX - 1, /* the wait that counts for all clients that have found no other */
-    WATCHES_MAX = 256,      /* of all nodes: each 8 bytes a group */
     WATCH_MS = 1000,        /* a watch ends unless it is asked for again ... */
     ASK_AGAIN_MS = 250,     /* ... which those do who still wait */
+    /* A member has a watch for each of its waits, and some whose end is not known yet. */
+    WATCHES_PER_MEMBER = 2 * WAITS_MAX,
     ASK_BYTES = 12,
     TELL_HEAD_BYTES = 12,
     TELL_BYTES_MAX = TELL_HEAD_BYTES + (PARTITIONS_MAX + 8) / 8,
@@ -39,7 +41,7 @@ struct ack_wait {
 
 /* What a node, perhaps this one, wants to know of the groups we lead. */
 struct ack_watch {
-    uint64_t asker; /* 0: free */
+    uint64_t asker;
     uint64_t id;
     uint64_t until_ms;
     uint32_t told;     /* the count last told; UINT32_MAX: none yet */
@@ -55,8 +57,9 @@ struct wait_replicas {
     const struct members *members;
     const struct leader_hints *hints;
     struct ack_wait waits[WAITS_MAX];
-    struct ack_watch watches[WATCHES_MAX];
-    uint32_t waits_count, watches_count;
+    /* This owned array has no gaps.  A watch takes 8 bytes for each group. */
+    struct ack_watch *watches;
+    uint32_t waits_count, watches_count, watches_capacity;
     uint32_t sharing, queued; /* such clients: that came before the shared wait began, and after */
     /* Some client has needed syncs since the shared wait was last unused. */
     bool shared_needs_sync;
@@ -91,8 +94,8 @@ struct wait_replicas *wait_replicas_new(struct consensus *consensus, struct peer
 static void watch_free(struct wait_replicas *acks, struct ack_watch *watch)
 {
     mem_free(watch->targets);
-    *watch = (struct ack_watch){ .asker = 0 };
-    if (--acks->watches_count == 0) {
+    *watch = acks->watches[--acks->watches_count];
+    if (acks->watches_count == 0) {
         follower_syncs_forget(&acks->syncs);
     }
 }
@@ -110,21 +113,20 @@ void wait_replicas_free(struct wait_replicas *acks)
         return;
     }
     follower_syncs_deinit(&acks->syncs);
-    for (uint32_t i = 0; i < WATCHES_MAX; i++) {
+    for (uint32_t i = 0; i < acks->watches_count; i++) {
         mem_free(acks->watches[i].targets);
     }
     for (uint32_t i = 0; i < WAITS_MAX; i++) {
         mem_free(acks->waits[i].counts);
     }
+    mem_free(acks->watches);
     mem_free(acks);
 }
 
 void wait_replicas_regroup(struct wait_replicas *acks)
 {
-    for (uint32_t i = 0; i < WATCHES_MAX; i++) {
-        if (acks->watches[i].asker != 0) {
-            watch_free(acks, &acks->watches[i]);
-        }
+    while (acks->watches_count > 0) {
+        watch_free(acks, &acks->watches[acks->watches_count - 1]);
     }
     for (uint32_t i = 0; i < WAITS_MAX; i++) {
         if (acks->waits[i].id != 0) {
@@ -323,9 +325,8 @@ static void watch_begin(struct wait_replicas *acks, uint64_t asker, uint64_t id,
                         bool needs_sync)
 {
     struct consensus *consensus = acks->consensus;
-    struct ack_watch *free_watch = NULL;
     uint64_t until_ms = consensus->now_ms + (for_ms < WATCH_MS ? for_ms : WATCH_MS);
-    for (uint32_t i = 0; i < WATCHES_MAX; i++) {
+    for (uint32_t i = 0; i < acks->watches_count; i++) {
         struct ack_watch *watch = &acks->watches[i];
         if (watch->asker == asker && watch->id == id) {
             watch->until_ms = until_ms;
@@ -334,12 +335,13 @@ static void watch_begin(struct wait_replicas *acks, uint64_t asker, uint64_t id,
             watch_step(acks, watch);
             return;
         }
-        free_watch = watch->asker == 0 && free_watch == NULL ? watch : free_watch;
     }
-    if (free_watch == NULL || for_ms == 0) {
-        return; /* the asker knows what the majorities say */
+    if (acks->watches_count >= WATCHES_PER_MEMBER * acks->members->count || for_ms == 0) {
+        return; /* An asker that still waits asks again. */
     }
-    *free_watch = (struct ack_watch){
+    ARRAY_RESERVE(acks->watches, acks->watches_count, acks->watches_capacity, WAITS_MAX);
+    struct ack_watch *watch = &acks->watches[acks->watches_count++];
+    *watch = (struct ack_watch){
         .asker = asker,
         .id = id,
         .until_ms = until_ms,
@@ -347,10 +349,9 @@ static void watch_begin(struct wait_replicas *acks, uint64_t asker, uint64_t id,
         .needs_sync = needs_sync,
         .targets = mem_zalloc(consensus->count * sizeof(uint64_t)),
     };
-    acks->watches_count++;
     consensus_hurry(consensus);
-    watch_note(consensus, free_watch);
-    watch_step(acks, free_watch);
+    watch_note(consensus, watch);
+    watch_step(acks, watch);
     follower_syncs_step(&acks->syncs);
 }
 
@@ -431,12 +432,9 @@ static void step_all(struct wait_replicas *acks)
             ask(acks, &acks->waits[i]);
         }
     }
-    for (uint32_t i = 0; i < WATCHES_MAX; i++) {
+    for (uint32_t i = acks->watches_count; i-- > 0;) {
         struct ack_watch *watch = &acks->watches[i];
         bool is_own = watch->asker == acks->consensus->options.node;
-        if (watch->asker == 0) {
-            continue;
-        }
         if (now_ms >= watch->until_ms || (is_own && wait_find(acks, watch->id) == NULL)) {
             watch_free(acks, watch);
         } else {

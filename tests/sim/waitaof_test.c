@@ -113,4 +113,22 @@ TEST(followers_are_asked_from_cluster_version_0_7_on)
     several_free(&nodes);
 }
 
+TEST(endless_waits_at_all_nodes_starve_no_other)
+{
+    struct several nodes = unsynced(9, 4, "0.7");
+    struct sim_client *waiters[4 * 64];
+    for (size_t i = 0; i < ARRAY_COUNT(waiters); i++) {
+        waiters[i] = sim_client_connect(nodes.world, nodes.machines[i % 4]->node, PORT, NULL);
+        wait_ms(&nodes, 2);
+        CHECK_EQ(sim_client_send(waiters[i], slice_from("WAIT 9 0\r\n")), 10);
+    }
+    wait_ms(&nodes, 100);
+    CHECK(begins(ASK(nodes.first, "SET", "k", "v"), "+OK"));
+    CHECK(begins(ASK(nodes.first, "WAITAOF", "1", "2", "1000"), both));
+    for (size_t i = 0; i < ARRAY_COUNT(waiters); i++) {
+        sim_client_close(waiters[i]);
+    }
+    several_free(&nodes);
+}
+
 TEST_MAIN
