@@ -150,6 +150,8 @@ class Groups(harness.TestCase):
         for name, arguments in commands.items():
             calls = calls_of(name, arguments, random.Random(name), payload)
             self.fill()
+            if name == "ft.info":
+                self.client.call("FT.CREATE", 1, "PREFIX", 1, "none:", "SCHEMA", "n", "NUMERIC")
             are_good = self.client.call(
                 "EVAL", SCRIPT, 0, *(word for call in calls for word in (len(call), *call)))
             self.assertIsInstance(are_good, list, name)
