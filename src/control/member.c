@@ -246,6 +246,7 @@ static void send_all(struct cluster *cluster)
     peers_set_synced(cluster->peers, aof_synced(cluster->shard->aof));
     txns_follow_leaders(cluster->txns);
     shard_apply_committed(cluster->shard);
+    remote_orphans_step(cluster->forward);
     (void)upgrade_follow(cluster); /* before CLUSTER UPGRADE is answered */
     regrouping_follow(cluster);
     struct replica *changed = NULL;

@@ -135,9 +135,10 @@ static void read_what_is_never_committed(const char *strong_reads)
     CHECK(!replica_is_drained(replica_on(&nodes, nodes.leader)));
     CHECK_EQ(logged_by(&nodes, GET_UNDECLARED), 0);
     CHECK(answers(nodes.leader, 1500)[0] == '\0');
+    sim_client_close(writer); /* So the write is not passed on, but the script is. */
+    wait_ms(&nodes, 10);
     sim_net_heal(nodes.world);
-    CHECK(answers(nodes.leader, 5000)[0] == '-');
-    sim_client_close(writer);
+    CHECK(begins(answers(nodes.leader, 5000), "$1\r\n0\r\n"));
     several_free(&nodes);
 }
 

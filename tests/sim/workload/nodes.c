@@ -276,7 +276,13 @@ static void drain(struct nodes *nodes)
     if (nodes->many->count > 3) {
         life->victim = nodes->many->count - 1;
         const char *name = sim_node_name(nodes->many->machines[life->victim]->node);
-        nodes_ask(nodes, (const char *[]){ "CLUSTER", "DRAIN", name, NULL }, NULL);
+        struct buffer text = { 0 };
+        operator_send(nodes, (const char *[]){ "CLUSTER", "DRAIN", name, NULL });
+        /* If the node leads the cluster, word of its successor may come before its answer. */
+        if (!operator_await(nodes, &text) && !slice_begins(buffer_slice(&text), "UNKNOWN ")) {
+            life_fail(life, "I43 a healthy cluster serves", "%.*s", (int)text.size, text.data);
+        }
+        buffer_free(&text);
         nodes_wait(nodes, prng_below(&life->prng, 300));
     }
 }
