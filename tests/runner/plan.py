@@ -145,7 +145,7 @@ LIVES = {
     "cluster_sim": [seeds(50), "--points --quiet" + ("" if IS_SOAK else " --sixth")],
     "crash_sim": [seeds(60)],
     "isolation_sim": [seeds(78)],
-    "workload_sim": [seeds(100)],
+    "workload_sim": [seeds(100), f"4000008 {200 if IS_SOAK else 24}"],
 }
 # So the first tier lives others, and those that once ended badly.
 FIRST_LIVES = {
@@ -157,7 +157,7 @@ FIRST_LIVES = {
     "cluster_sim": ["501 15", *names("1538 2357 20016 20361 20718", "", " 1")],
     # 31456, 41930: a GET and an MGET are sent again.  20738: a GET before a script is not.
     "isolation_sim": ["501 15", *names("20738 31456 41930", "", " 1")],
-    "workload_sim": ["501 20", *names("7033 8169 10062 20388 21521 41354", "", " 1")],
+    "workload_sim": ["501 20", "4000000 8", *names("7033 8169 10062 20388 21521 41354", "", " 1")],
 }
 
 

@@ -210,6 +210,9 @@ int main(int argc, char **argv)
             failed += !live((i + 1) * (uint64_t)FOCUS_SEEDS + n, is_traced, &totals);
         }
     }
+    if (numbers[0] >= DRILL_SEEDS) {
+        printf("%" PRIu64 " reads lost their answers to later writes\n", totals.reads_overwritten);
+    }
     failed += !tiering_report(&totals.tiering);
     printf("%" PRIu64 " calls in %" PRIu64 " requests and %" PRIu64 " rounds, of which %" PRIu64
            " were given up\nworkload_sim: %u passed, %u failed\n",

@@ -277,12 +277,49 @@ static bool round_has(const struct round *round, const char *commands, uint32_t 
     return has;
 }
 
+/* Whether the request is one command that names all the keys that it uses. */
+static bool is_plain_command(const struct query *query)
+{
+    const struct step *step = &query->steps[0];
+    return query->form <= FORM_NUMBERED && step->names != 0 &&
+           (step->command->flags & (COMMAND_KEYSPACE | COMMAND_OTHER_KEYS)) == 0 &&
+           !step_is_among(step, " move copy sort sort_ro ");
+}
+
+/* A later write of the connection may have overwritten what a lost answer said, and the read is of
+ * a kind that is not logged with that write (docs/internals/PIPELINES.md).  A read of one key is
+ * logged if the write names that key. */
+static bool is_overwritten(const struct round *round, const struct query *read)
+{
+    const struct step *step = &read->steps[0];
+    bool is_logged = is_plain_command(read) && step->command->last_key == 1 &&
+                     (step->command->flags & (COMMAND_WRITE | COMMAND_MOVABLE_KEYS)) == 0 &&
+                     step->command->parent == NULL && !has_level(read) && !step_is(step, "getv") &&
+                     round->life->plan.padding_bytes < LOGGED_READ_BYTES_MAX / 8;
+    if (round_is_healthy(round) || round->event == EVENT_STOP || round->event == EVENT_DRAIN ||
+        !value_is_error(&read->error, "UNKNOWN the answer to the read was lost")) {
+        return false;
+    }
+    for (const struct query *later = read + 1;
+         later < round->queries + round->count && later->client == read->client; later++) {
+        if (is_plain_command(later)
+                ? query_writes(later) && !is_logged &&
+                      (!is_plain_command(read) || (step->names & later->steps[0].names) != 0)
+                : query_writes(later) || query_is_script(later)) {
+            round->life->totals->reads_overwritten++;
+            return true;
+        }
+    }
+    return false;
+}
+
 /* A request that did not run has a reason that the manual names. */
 static bool has_reason(const struct round *round, const struct query *query)
 {
     if (query->error.type != 0 || query->reply.type == 0) {
         bool is_at_all = has_level(query) && step_has_word(&query->steps[0], "ALL");
-        return round_may_hurt(round, query->node) || (is_at_all && !round_is_healthy(round)) ||
+        return round_may_hurt(round, query->node) || is_overwritten(round, query) ||
+               (is_at_all && !round_is_healthy(round)) ||
                (round->event == EVENT_REGROUP &&
                 (is_at_all || step_is_among(&query->steps[0], " flushall flushdb ")));
     }

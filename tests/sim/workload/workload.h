@@ -59,6 +59,8 @@ struct plan {
 /* What a run adds up over its lives. */
 struct totals {
     uint64_t rounds, rounds_given_up, queries, calls;
+    /* So many reads at healthy nodes have failed in drills, for a reason that judge.c accepts. */
+    uint64_t reads_overwritten;
     uint64_t succeeded[ROWS_MAX]; /* by row: replies that were no error */
     struct tiering_counts tiering;
 };
