@@ -187,6 +187,32 @@ TEST(a_read_that_no_write_has_passed_gets_its_new_answer)
     }
 }
 
+/* The client's node wins the election, and has no room for all the large writes at once. */
+TEST(a_refusal_does_not_wait_for_an_answer_that_is_lost)
+{
+    struct several nodes = four(1, "1");
+    struct buffer requests = { 0 };
+    const uint32_t writes = 24, bytes = 64 << 10;
+    for (uint32_t i = 0; i < writes; i++) {
+        buffer_printf(&requests, "*3\r\n$3\r\nSET\r\n$1\r\nv\r\n$%u\r\n%*s\r\n", bytes, (int)bytes,
+                      "");
+    }
+    buffer_append_text(&requests, "EXISTS none k\r\nDEL k\r\n");
+    block(&nodes, nodes.leader, nodes.first, true); /* So its log is too short to win. */
+    send_unheard(&nodes, nodes.second, "", 0);
+    sim_node_pause(nodes.leader->node, 60 * SECOND);
+    for (size_t at = 0, ms = 0; at < requests.size; ms++) {
+        ASSERT(ms < 140);
+        at += sim_client_send(nodes.second->client,
+                              slice_make(requests.data + at, requests.size - at));
+        wait_ms(&nodes, 1);
+    }
+    CHECK_EQ(strlen(answers(nodes.second, 1500)),
+             writes * strlen("+OK\r\n") + strlen(":1\r\n:1\r\n"));
+    buffer_free(&requests);
+    several_free(&nodes);
+}
+
 TEST(a_read_that_has_left_before_its_write_gets_the_answer_of_its_shadow)
 {
     for (uint32_t i = 0; i < ARRAY_COUNT(pairs); i++) {

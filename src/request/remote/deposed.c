@@ -149,6 +149,13 @@ static void repeat(struct forward *forward, const struct repetition *repetition)
     struct conn_wait wait = { .is_pop = request_is_pop(request),
                               .ms = waited_ms,
                               .stalled_ms = waited_ms };
+    if (has_one_key(request->command)) { /* A read is paired with later writes by this hash. */
+        const struct keyspace *keyspace = &forward->dispatch->shard->keyspace;
+        request->place =
+            (struct key_place){ .is_known = true,
+                                .partition = keyspace_partition(keyspace, request->argv[1]),
+                                .hash = keyspace_hash(keyspace, request->argv[1]) };
+    }
     if (asker_drops(&request->asker, wait)) {
         request_fail(forward->dispatch, request, error_client_gone);
     } else {

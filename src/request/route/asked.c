@@ -83,6 +83,9 @@ static bool take_credit(struct dispatch *dispatch, const struct request *request
         return true;
     }
     uint64_t bytes = forecast_reply(shard, request->command, request->argc, request->argv).bytes;
+    if (UNLIKELY(request->is_shadow) && bytes > LOGGED_ANSWER_BYTES_MAX) {
+        bytes = LOGGED_ANSWER_BYTES_MAX;
+    }
     /* A node that forecasts well stays within its pool, and is not refused. */
     uint64_t limit_bytes = 2 * server_pool_bytes(dispatch->server);
     /* Values beyond VALUE_BYTES_MAX are streamed, and take no room on the link. */

@@ -106,15 +106,14 @@ void held_wake(struct forward *forward)
     }
 }
 
-/* A write that comes before the shadow has changed a key that it does not name.  A shadow that ran
- * only after the read's new answer has seen whatever that has seen. */
+/* A write that comes before the shadow has changed a key that it does not name.  And a shadow that
+ * ran only when it was sent again may have seen the write that it was to precede. */
 static bool shadow_is_in_place(const struct kept *read, struct later_writes later)
 {
     const struct held *held = read->held;
-    uint64_t sending = sending_of(read->id);
     return held->shadow_resp.size > 0 &&
            (later.real.arrival > held->shadow_arrival || MUTANT(MUT_SHADOW_AFTER_WRITE)) &&
-           (held->shadow_not_before < sending || later.real.not_before > sending);
+           held->shadow_not_before < later.real.not_before;
 }
 
 static void held_end(struct forward *forward, struct kept *read, struct later_writes later)

@@ -174,12 +174,15 @@ bool reads_let_group_send(struct forward *forward, struct kept_group *group)
     for (struct list *at = group->cursor; at != &group->requests;) {
         struct kept *kept = OWNER_OF(at, struct kept, in_group);
         at = at->next;
-        if (kept->is_exposed && may_wait) {
+        bool is_answer_lost =
+            kept->is_judged && !kept->is_asked && !MUTANT(MUT_LOST_ANSWER_AWAITED);
+        if (kept->is_exposed && may_wait && !is_answer_lost) {
             group->has_exposed = true;
         } else if (kept->is_exposed && kept->request.is_logged_read) {
             kept->is_exposed = kept->is_asked = false;
         } else if (kept->is_exposed && may_be_judged(forward, kept)) {
             kept->is_judged = true;
+            kept->is_asked = false;
             forward->frame_flags |= FORWARD_TAKES_REPEATED;
         } else if (kept->is_exposed) {
             kept_fail(forward, kept, READ_LOST_ITS_PLACE);
