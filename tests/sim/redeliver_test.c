@@ -553,16 +553,16 @@ TEST(slow_commits_are_not_taken_for_a_cut)
     struct several nodes = several_with(1, 3, queues);
     struct sim_client *failing = client_at(nodes.first);
     sim_world_options(nodes.world)->sync_ns = 2 * SECOND / 5;
-    send_text(nodes.first, "RPUSH q:l job\r\n");
+    send_text(nodes.first, "RPUSH {k}q job\r\n");
     for (uint32_t round = 0; round < 3; round++) {
-        send_text(nodes.first, "LPOP q:l\r\n");
+        send_text(nodes.first, "LPOP {k}q\r\n");
         for (uint32_t ms = 0; ms < 2 * BACK_MS; ms += 200) {
             client_send(failing, "EVAL \"return {err='TRYAGAIN x'}\" 0\r\n");
             run_ms(nodes.first, 200);
         }
     }
     CHECK(server_stats(nodes.first->minidb->server)->given_up > 100);
-    CHECK(!holds(&nodes, nodes.leader, "q:l") && records_on(nodes.leader) == 0);
+    CHECK(!holds(&nodes, nodes.leader, "{k}q") && records_on(nodes.leader) == 0);
     sim_client_close(failing);
     several_free(&nodes);
 }
