@@ -147,6 +147,7 @@ static struct kept *reads_take(struct forward *forward, const struct request *wr
             key_use_at(write->command, write->argc, write->argv, walk) == KEY_READ) {
             break;
         }
+        ASSERT(read->bucket_link == at);
         pairs_remove(&forward->pairs, read);
         read->in_bucket = oldest;
         oldest = read;
