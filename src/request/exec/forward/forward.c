@@ -591,7 +591,7 @@ static void kept_begin(struct forward *forward, struct kept *kept)
     } else {
         forward->stats.repeated++;
     }
-    kept->not_before = kept->doubts == 0 ? sending_of(kept->id) : kept->not_before;
+    kept->not_before = kept->doubts == 0 ? sending_in(kept->id) : kept->not_before;
     kept->doubts++;
     kept->was_sent = kept->is_asked = true;
     kept_partial_free(forward, kept);

@@ -76,7 +76,7 @@ void held_note_answer(struct forward *forward, struct kept *write, uint64_t id, 
     struct request request = forward_kept_request(forward, write);
     /* A delegate runs its bundles as transactions, whose repetitions it does not announce. */
     if (write->changed == NULL && request_bundle_kind(&request) <= BUNDLE_OF_GROUP) {
-        write->not_before = sending_of(id);
+        write->not_before = sending_in(id);
     }
     if (write->partner != NULL) {
         struct held *held = held_of(write->partner);
@@ -122,7 +122,7 @@ static void held_end(struct forward *forward, struct kept *read, struct later_wr
     const struct asker *asker = &read->request.asker;
     const struct command *command = read->request.command;
     list_remove(&read->in_age);
-    if (later.not_before > sending_of(read->id)) {
+    if (later.not_before > sending_in(read->id)) {
         answer_replay_gaps(forward->answers, asker, command, buffer_slice(&held->resp),
                            held->version, held->gaps);
         held->gaps = NULL;
@@ -153,7 +153,7 @@ void held_judge(struct forward *forward)
         struct kept *read = OWNER_OF(at, struct kept, in_age);
         at = at->next;
         struct later_writes later = write_index_after(forward, &all, read);
-        uint64_t sending = sending_of(read->id);
+        uint64_t sending = sending_in(read->id);
         bool waits = write_index_after(forward, &awaited, read).not_before < sending ||
                      (later.not_before < sending && read->partner != NULL);
         if (!waits) {

@@ -210,7 +210,7 @@ void forward_settle(struct forward *forward, struct kept *kept);
 void forward_unlink(struct forward *forward, struct kept *kept);
 
 /* Numbers the sendings of all requests in their order. */
-static inline uint64_t sending_of(uint64_t id)
+static inline uint64_t sending_in(uint64_t id)
 {
     return (id & ~REQUEST_TAKES_GAPS) >> SLOT_BITS;
 }
