@@ -158,6 +158,7 @@ bool switchover_transfer(struct cluster *cluster, struct replica *replica, uint6
     switchover->target = target;
     switchover->began_ms = switchover->step_ms = cluster->consensus->now_ms;
     switchover->until_ms = switchover->began_ms + REPLIES_MS;
+    judge_closes(cluster->server, CONN_CLOSE_ORDINARY); /* Nothing has held these clients yet. */
     barring_set(cluster->dispatch, BAR_SWITCHING);
     return true;
 }

@@ -63,8 +63,11 @@ static bool must_wait(struct dispatch *dispatch, const struct request *request)
     if (command == NULL) {
         return false;
     }
-    return pubsub_is_patient(request) ||
-           (command->id == COMMAND_ID_once && conn_info(request->conn)->transaction != NULL) ||
+    if (pubsub_is_patient(request)) {
+        conn_rest(request->conn, 0); /* Each parse would hold memory until the script ends. */
+        return true;
+    }
+    return (command->id == COMMAND_ID_once && conn_info(request->conn)->transaction != NULL) ||
            ((command->flags & COMMAND_NOAUTH) != 0 && acl_login_waits(dispatch, request));
 }
 
