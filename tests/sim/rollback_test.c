@@ -147,16 +147,18 @@ static void fork_history(struct scene *scene)
 
 /* ── the judge ───────────────────────────────────────────────────────────────────────────────── */
 
-/* How many paths below the data directory contain that, and the folder of the first. */
-static uint32_t files_with(const struct machine *machine, const char *part, char out_first[128])
+/* How many paths below the data directory contain that, and the folder of the last.  If the node has
+ * copied its files and has later begun anew as well, that is the copy, whose name is random. */
+static uint32_t files_with(const struct machine *machine, const char *part, char out_last[128])
 {
     struct buffer names = { 0 };
     uint32_t count = 0;
     (void)sim_disk_list(machine->node, "/data", SIM_DISK_CACHE, &names);
     for (size_t at = 0; at < names.size; at += strlen(names.data + at) + 1) {
         const char *name = names.data + at;
-        if (strstr(name, part) != NULL && count++ == 0) {
-            (void)snprintf(out_first, 128, "/data/%.*s", (int)strcspn(name, "/"), name);
+        if (strstr(name, part) != NULL) {
+            count++;
+            (void)snprintf(out_last, 128, "/data/%.*s", (int)strcspn(name, "/"), name);
         }
     }
     buffer_free(&names);
