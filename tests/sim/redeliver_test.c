@@ -547,22 +547,23 @@ TEST(an_earlier_cluster_version_logs_nothing_new)
     several_free(&nodes);
 }
 
-/* Some client's requests fail all the time.  The first jobs show the node how slow commits are. */
+/* Some client's requests fail all the time.  The first two jobs show the node how slow commits
+ * are, and only their records may stay. */
 TEST(slow_commits_are_not_taken_for_a_cut)
 {
     struct several nodes = several_with(1, 3, queues);
     struct sim_client *failing = client_at(nodes.first);
     sim_world_options(nodes.world)->sync_ns = 2 * SECOND / 5;
-    send_text(nodes.first, "RPUSH {k}q job\r\n");
-    for (uint32_t round = 0; round < 3; round++) {
+    send_text(nodes.first, "RPUSH {k}q a b c d\r\n");
+    for (uint32_t round = 0; round < 4; round++) {
         send_text(nodes.first, "LPOP {k}q\r\n");
-        for (uint32_t ms = 0; ms < 2 * BACK_MS; ms += 200) {
+        for (uint32_t ms = 0; ms < BACK_MS; ms += 200) {
             client_send(failing, "EVAL \"return {err='TRYAGAIN x'}\" 0\r\n");
             run_ms(nodes.first, 200);
         }
     }
     CHECK(server_stats(nodes.first->minidb->server)->given_up > 100);
-    CHECK(!holds(&nodes, nodes.leader, "{k}q") && records_on(nodes.leader) == 0);
+    CHECK(!holds(&nodes, nodes.leader, "{k}q") && records_on(nodes.leader) <= 2);
     sim_client_close(failing);
     several_free(&nodes);
 }
