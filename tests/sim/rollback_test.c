@@ -147,8 +147,8 @@ static void fork_history(struct scene *scene)
 
 /* ── the judge ───────────────────────────────────────────────────────────────────────────────── */
 
-/* How many paths below the data directory contain that, and the folder of the last.  If the node has
- * copied its files and has later begun anew as well, that is the copy, whose name is random. */
+/* How many paths below the data directory contain that, and the folder of the last.  If the node
+ * has copied its files and later begun anew too, that is the copy, whose name is random. */
 static uint32_t files_with(const struct machine *machine, const char *part, char out_last[128])
 {
     struct buffer names = { 0 };
