@@ -26,7 +26,7 @@ enum {
 
 static struct replica *first_replica(const struct cluster *cluster)
 {
-    return consensus_replica(cluster->consensus, 0);
+    return cluster->consensus->replicas[0];
 }
 
 /* ── who listens ─────────────────────────────────────────────────────────────────────────────── */

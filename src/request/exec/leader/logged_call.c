@@ -45,6 +45,7 @@ static void expiry_make_relative(struct restored *call, const struct command *as
 {
     struct slice *argv = (void *)call->argv.data;
     size_t argc = call->argv.size / sizeof(*argv);
+    ASSERT(argv != NULL);
     if (asked->id == COMMAND_ID_expire || asked->id == COMMAND_ID_pexpire) {
         call->command = command_at(COMMAND_ID_pexpire);
         argv[0] = slice_from(call->command->name);
