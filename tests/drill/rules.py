@@ -30,6 +30,9 @@ EXCEPTIONS = [
          "A read at ANY asks no other node, so it cannot know of newer writes."),
     Rule("wrong case: a client-side cache is stale",
          "A cache answers without asking, so a pause of its invalidations shows as an old value."),
+    Rule("error transaction: null after a failed WATCH",
+         "A pool has kept a connection whose WATCH failed in an earlier cut, and the node cannot "
+         "tell that from a client which ignores the error.", client="redis-py"),
 ]
 
 # These hold only for clients of the node that fails or leaves.

@@ -105,15 +105,27 @@ def redis_py():
         client.set(key, value)
         return client.pipeline(False).get(key).delete(key).execute()[0] == value
 
+    def begin(calls, key):
+        """Watches the key, and returns whether the last WATCH of the pooled connection failed."""
+        try:
+            calls.watch(key)
+        except redis.ResponseError:
+            calls.connection.has_failed_watch = True
+            raise
+        return vars(calls.connection).pop("has_failed_watch", False)
+
     def transaction(_):
         with client.pipeline() as calls:
-            calls.watch(f"{NAME}:a")
+            follows_failure = begin(calls, f"{NAME}:a")
             calls.multi()
-            return calls.incr(f"{NAME}:a").incr(f"{NAME}:b").execute()[0]
+            try:
+                return calls.incr(f"{NAME}:a").incr(f"{NAME}:b").execute()[0]
+            except redis.WatchError as error:
+                raise redis.WatchError("null after a failed WATCH") if follows_failure else error
 
     def watch(_):
         with client.pipeline() as calls:
-            calls.watch(LIBRARY)
+            begin(calls, LIBRARY)
             old = int(calls.get(LIBRARY) or 0)
             calls.multi()
             try:
