@@ -30,7 +30,7 @@ TEST(clients_do_not_notice_a_late_successor)
         CHECK(replica_is_leader(replica_on(&nodes, nodes.first)));
 
         /* As if it were no longer a replica, the old leader applies nothing more. */
-        replica_on(&nodes, old)->halt_index = replica_on(&nodes, old)->applied;
+        replica_on(&nodes, old)->is_repairing = true;
         sim_net_heal(nodes.world);
         pass(old, 2 * SECOND, /* until_answer= */ false);
         buffer_append_byte(&old->answer, '\0');

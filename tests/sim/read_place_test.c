@@ -207,6 +207,16 @@ TEST(a_refusal_does_not_wait_for_an_answer_that_is_lost)
                               slice_make(requests.data + at, requests.size - at));
         wait_ms(&nodes, 1);
     }
+    /* The new leader queues all requests until it has applied an entry, so they come after that. */
+    struct replica *replica = replica_on(&nodes, nodes.second);
+    for (uint32_t ms = 0; !replica_is_leader(replica) || replica->applied_term != replica->term;
+         ms++) {
+        ASSERT(ms < 2000);
+        replica->orphans.hold_group = true;
+        wait_ms(&nodes, 1);
+    }
+    replica->orphans.hold_group = false;
+    forward_leader_changed(nodes.second->minidb->cluster.forward, replica->group);
     CHECK_EQ(strlen(answers(nodes.second, 1500)),
              writes * strlen("+OK\r\n") + strlen(":1\r\n:1\r\n"));
     buffer_free(&requests);

@@ -668,6 +668,9 @@ static void answers_collect(struct machine *host)
             }
             struct op *op = &host->world->ops[answer.id - 1];
             CHECK_EQ(op->host, host->at);
+            if (answer.kind == FORWARD_ANSWER_REPEATED) {
+                continue; /* It only announces the answer that follows. */
+            }
             CHECK(answer.kind == FORWARD_ANSWER_WHOLE || answer.kind == FORWARD_ANSWER_REFUSED);
             op_answered(host->world, op,
                         answer.kind == FORWARD_ANSWER_REFUSED ? slice_from("-REFUSED\r\n")
