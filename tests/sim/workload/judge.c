@@ -324,11 +324,11 @@ static bool has_reason(const struct round *round, const struct query *query)
                 (is_at_all || step_is_among(&query->steps[0], " flushall flushdb ")));
     }
     if (query->form == FORM_WATCHED && query->reply.type == '_') {
-        /* Of a missing key or a stream, a new leader does not know what has happened to it. */
+        /* Of a missing key or a stream, a replica knows nothing from before its start or copy. */
         const struct step *read = &query->steps[0];
         bool needs_history =
             step_is(read, "xrange") || (read->reply.type != '$' && read->reply.count == 0);
-        return round->event == EVENT_TICK || (needs_history && round->life->has_new_leaders) ||
+        return round->event == EVENT_TICK || (needs_history && round->life->has_new_replicas) ||
                round_has(round, " flushall flushdb swapdb ", query->steps[0].names, query);
     }
     if (query_is_script(query) && (value_is_error(&query->reply, "NOSCRIPT") ||

@@ -243,7 +243,7 @@ void round_run(struct life *life, enum event event, enum mix mix)
     struct client clients[CLIENTS_MAX];
     life->rounds++;
     life->victim = NO_NODE;
-    life->has_new_leaders |= !round_keeps_leaders(&round);
+    life->has_new_replicas |= !round_keeps_leaders(&round) && event != EVENT_FAILOVER;
     if (!life->has_code) {
         code_load(life);
     }

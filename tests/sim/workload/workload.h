@@ -84,7 +84,7 @@ struct life {
     bool has_code;        /* the cluster has query_library and query_script */
     char script_sha[48];
     struct buffer libraries; /* a reply of FUNCTION DUMP */
-    bool has_new_leaders;    /* since the cluster has formed */
+    bool has_new_replicas;   /* since the cluster has formed */
     bool has_failed;
 };
 
