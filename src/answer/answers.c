@@ -212,6 +212,9 @@ void answer_announce_repeated(struct answers *answers, const struct asker *asker
 
 struct conn *asker_conn(const struct asker *asker)
 {
+    if (LIKELY(asker->kind == ASKER_CLIENT)) {
+        return asker->client.conn;
+    }
     struct asker whole = asker_of_whole(asker);
     return whole.kind == ASKER_CLIENT      ? whole.client.conn
            : whole.kind == ASKER_WATCHING  ? watching_conn(whole.watching)

@@ -185,12 +185,9 @@ static void pass_on(struct forward *forward, struct replica *replica)
     buffer_free(&all);
 }
 
-void remote_orphans_step(struct forward *forward)
+COLD static void orphans_step(struct forward *forward)
 {
     struct consensus *consensus = forward->consensus;
-    if (LIKELY(!consensus->has_orphans)) {
-        return;
-    }
     consensus->has_orphans = false;
     for (uint32_t slot = 0; slot < consensus->count; slot++) {
         struct replica *replica = consensus->replicas[slot];
@@ -202,5 +199,12 @@ void remote_orphans_step(struct forward *forward)
             forward_leader_changed(forward, replica->group);
         }
         consensus->has_orphans |= replica->orphans.hold_group;
+    }
+}
+
+void remote_orphans_step(struct forward *forward)
+{
+    if (UNLIKELY(forward->consensus->has_orphans)) {
+        orphans_step(forward);
     }
 }
