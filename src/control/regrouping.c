@@ -86,13 +86,24 @@ void regrouping_found(struct cluster *cluster)
 
 /* ── following ───────────────────────────────────────────────────────────────────────────────── */
 
-/* Who should lead the new group, or else its first voter, asks for votes at once. */
-static void campaign(struct cluster *cluster, struct replica *replica)
+/* Sentinel's master leads on, since only a handover moves its clients safely (switchover.h). */
+static uint64_t master_to_keep(const struct cluster *cluster)
+{
+    bool keeps = feature_is_on(cluster->shard->keyspace.cluster_version, FEATURE_LISTENERS_FRAME) &&
+                 !MUTANT(MUT_SPLIT_MOVES_MASTER);
+    return keeps ? cluster->consensus->replicas[0]->leader : 0;
+}
+
+/* One voter asks for votes at once: the preferred one, or who should lead, or else the first. */
+static void campaign(struct cluster *cluster, struct replica *replica, uint64_t preferred)
 {
     const struct raft_config *config = &replica->applied_config;
     uint64_t first = members_home(&cluster_targets(cluster)->placement, config, replica->group);
-    for (uint32_t i = 0; first == 0 && i < config->members_count; i++) {
-        first = raft_member_votes(&config->members[i]) ? config->members[i].node : 0;
+    for (uint32_t i = 0; i < config->members_count; i++) {
+        uint64_t node = config->members[i].node;
+        if (raft_member_votes(&config->members[i]) && (first == 0 || node == preferred)) {
+            first = node;
+        }
     }
     if (first == cluster->consensus->options.node && !replica->is_vacant) {
         consensus_step(cluster->consensus, replica,
@@ -132,6 +143,7 @@ static void take_layout(struct cluster *cluster)
 {
     struct consensus *consensus = cluster->consensus;
     uint32_t before = consensus->count - 1;
+    uint64_t master = master_to_keep(cluster);
     remote_orphans_step(cluster->forward);
     remote_own_answers_take(cluster->forward);
     local_reads_leave_groups(cluster->dispatch);
@@ -151,7 +163,7 @@ static void take_layout(struct cluster *cluster)
     leader_hints_regroup(cluster->hints);
     remote_regroup(cluster->forward);
     for (uint32_t i = 0; i + 1 < consensus->count && !consensus->is_held; i++) {
-        campaign(cluster, consensus->replicas[i]);
+        campaign(cluster, consensus->replicas[i], i == 0 ? master : 0);
     }
     coordinator_hurry(cluster->coordinator);
     note_regrouped(cluster, before);

@@ -18,8 +18,8 @@ enum {
     IDLE_STEP_MS = 50,
     /* The last replies get this start on the event, which takes another way to their clients. */
     REPLIES_MS = 20,
-    /* Clients have so long to act on the event. */
-    CLOSING_MS = 250,
+    /* Clients have so long to act on the event.  Some connect to a Sentinel and ask it first. */
+    CLOSING_MS = 500,
     TELL_MS = 1000,
     HEARD_MS = 3 * TELL_MS,
 };
@@ -31,17 +31,23 @@ static struct replica *first_replica(const struct cluster *cluster)
 
 /* ── who listens ─────────────────────────────────────────────────────────────────────────────── */
 
-static bool has_topic(const struct cluster *cluster, enum topic_kind channels,
+static bool has_topic(const struct cluster *cluster, const char *name, enum topic_kind channels,
                       enum topic_kind patterns)
 {
     const struct topics *topics = &cluster->dispatch->push->topics;
-    struct slice event = slice_from("+switch-master");
+    struct slice event = slice_from(name);
     for (const struct topic *at = NULL; (at = topics_next(topics, patterns, at)) != NULL;) {
         if (text_glob(topic_name(at), event, /* ignore_case= */ false)) {
             return true;
         }
     }
     return topics_find(topics, channels, event) != NULL;
+}
+
+static bool has_sentinel_listeners(const struct cluster *cluster)
+{
+    return has_topic(cluster, "+switch-master", TOPIC_SENTINEL_CHANNEL, TOPIC_SENTINEL_PATTERN) ||
+           has_topic(cluster, "+slave", TOPIC_SENTINEL_CHANNEL, TOPIC_SENTINEL_PATTERN);
 }
 
 static bool may_tell(const struct cluster *cluster)
@@ -52,8 +58,8 @@ static bool may_tell(const struct cluster *cluster)
 /* Every node knows the subscriptions of all others, except those at their Sentinel ports. */
 static bool has_listeners(const struct cluster *cluster)
 {
-    return has_topic(cluster, TOPIC_CHANNEL, TOPIC_PATTERN) ||
-           has_topic(cluster, TOPIC_SENTINEL_CHANNEL, TOPIC_SENTINEL_PATTERN) ||
+    return has_topic(cluster, "+switch-master", TOPIC_CHANNEL, TOPIC_PATTERN) ||
+           has_sentinel_listeners(cluster) ||
            (may_tell(cluster) ? cluster->consensus->now_ms < cluster->switchover.heard_until_ms
                               : cluster->config->sentinel_port != 0);
 }
@@ -68,8 +74,7 @@ static void tell_master(struct cluster *cluster)
     bool is_due = master != 0 && master != cluster->consensus->options.node && may_tell(cluster) &&
                   (master != switchover->told_node || now_ms >= switchover->told_ms + TELL_MS);
     if (is_due &&
-        (topics->counts[TOPIC_SENTINEL_PATTERN].topics > 0 ||
-         has_topic(cluster, TOPIC_SENTINEL_CHANNEL, TOPIC_SENTINEL_PATTERN)) &&
+        (topics->counts[TOPIC_SENTINEL_PATTERN].topics > 0 || has_sentinel_listeners(cluster)) &&
         peers_frame_send(cluster->peers, peers_link(cluster->peers, master, PEER_RAFT),
                          PEER_FRAME_LISTENERS, slice_from(""))) {
         switchover->told_node = master;

@@ -97,8 +97,15 @@ void sentinel_tick(struct node *node)
     if (leader == NULL) {
         return;
     }
+    const struct member *former = members_find(&node->cluster.members, node->sentinel.number);
+    node->sentinel.number = leader->number;
     master_follow(node, leader);
     if (node->config->sentinel_port != 0 && node->cluster.members.count > 1) {
+        /* node-redis learns of a new master only by this event.  Without it, it would move at some
+         * later event, when nothing holds its writes. */
+        if (former != NULL && former != leader) {
+            replica_publish(node, former, "+slave");
+        }
         replicas_follow(node, leader);
     }
 }

@@ -23,6 +23,8 @@ struct sentinel {
     /* This node led the first partition in the last iteration; 0: none did. */
     uint64_t leader;
     struct sentinel_address master; /* ports 0: none yet */
+    /* This is the number of that master. */
+    uint64_t number;
     struct {
         uint64_t number;
         bool is_up;

@@ -198,7 +198,7 @@ class Modes(Case):
         has_switched = False
         while True:     # a stall adds events about other nodes
             channel, text = subscriber.reply()[2:]
-            self.assertIn(channel, ("+switch-master", "+sdown", "-sdown"))
+            self.assertIn(channel, ("+switch-master", "+slave", "+sdown", "-sdown"))
             has_switched |= channel == "+switch-master" and text in switches
             if (channel, text.split()[3:6]) == ("+sdown", dead):
                 break
