@@ -211,6 +211,7 @@ struct config {
     uint16_t metrics_port; /* 0: none */
     bool slot_port_per_node;
     bool readonly_stale_reads;
+    bool close_on_timeout;
     bool metrics_name_keys;
     char *notify_keyspace_events; /* as event_classes_write has them */
     char *redeliver;

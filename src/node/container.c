@@ -265,6 +265,7 @@ void container_limit_clients(struct node *node)
     const struct config *config = node->config;
     struct server_options *options = server_options(node->server);
     options->output_limit_bytes = config->client_output_limit.normal_bytes;
+    options->closes_on_timeout = config->close_on_timeout;
     options->soft_bytes = config->client_output_limit.normal_soft_bytes;
     options->soft_s = config->client_output_limit.normal_soft_s;
     options->pubsub_limit_bytes = config->client_output_limit.pubsub_bytes;

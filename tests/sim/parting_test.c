@@ -4,6 +4,8 @@
  */
 #include "several.h"
 
+#include "services/push/push.h"
+
 enum { MS = 1000 * 1000, BACK_MS = REDELIVER_AFTER_MS + 3000, CLIENTS_MAX = 16 };
 
 struct scene {
@@ -222,6 +224,86 @@ TEST(an_abandoned_first_transaction_may_be_a_claim_and_a_pop_is_none)
     }
 }
 
+/* The pop is answered long after the cut, and no request fails. */
+static int64_t returned_after_close(bool subscribes, bool closes)
+{
+    struct scene scene = scene_with(3, NULL, NULL);
+    struct machine *at = scene.nodes.first;
+    (void)client_at(&scene, at, subscribes ? "SUBSCRIBE control\r\n" : "PING\r\n");
+    struct sim_client *worker = client_at(&scene, at, "BRPOP q 0\r\n");
+    cut_off(&scene.nodes, at);
+    run_ms(&scene, 10000);
+    sim_net_heal(scene.nodes.world);
+    run_ms(&scene, 10000);
+    CHECK_EQ(count_of(&scene, "RPUSH q job\r\n"), 1);
+    CHECK(strstr(hear(&scene, worker, 1000), "job") != NULL);
+    if (closes) {
+        hang_up(&scene, worker);
+    }
+    run_ms(&scene, 2 * (uint64_t)BACK_MS);
+    int64_t count = count_of(&scene, "LLEN q\r\n");
+    scene_free(&scene);
+    return count;
+}
+
+TEST(a_worker_that_starts_over_with_its_subscription_gets_its_job_back)
+{
+    CHECK_EQ(returned_after_close(/* subscribes= */ true, /* closes= */ true), 1);
+    CHECK_EQ(returned_after_close(/* subscribes= */ true, /* closes= */ false), 0);
+    CHECK_EQ(returned_after_close(/* subscribes= */ false, /* closes= */ true), 0);
+}
+
+TEST(a_job_that_may_be_unread_when_subscribers_are_disconnected_goes_back)
+{
+    for (uint32_t waits_again = 0; waits_again < 2; waits_again++) {
+        struct scene scene = scene_with(3, NULL, NULL);
+        struct machine *at = scene.nodes.first;
+        (void)client_at(&scene, at, "SUBSCRIBE control\r\n");
+        struct sim_client *worker = client_at(&scene, at, take_job);
+        say(worker, waits_again ? "BRPOP q 1\r\n" : "PING\r\n");
+        run_ms(&scene, 2 * (uint64_t)REDELIVER_SETTLE_MS);
+        CHECK_EQ(push_disconnect_all(at->minidb->dispatch.push), 1);
+        run_ms(&scene, BACK_MS);
+        CHECK_EQ(count_of(&scene, "LLEN q\r\n"), !waits_again);
+        scene_free(&scene);
+    }
+}
+
+TEST(close_on_timeout_closes_in_the_place_of_the_error)
+{
+    static const struct {
+        const char *sent, *heard;
+        bool is_closed;
+    } rows[] = {
+        { "PING\r\nSET k v\r\nPING\r\n", "+PONG\r\n", true },
+        { "GET k\r\nGET k\r\n", "", true },
+        { "BRPOP q 1\r\n", "", true },
+        { "EVAL \"return 1\" 1 k\r\n", "", true },
+        { "PUBLISH c m\r\n", "", true },
+        { "MULTI\r\nINCR n\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n", true },
+        { "WATCH k\r\n", "-NOQUORUM", false },
+        { "CONFIG SET CLUSTER redeliver r\r\n", "-NOQUORUM", false },
+        { "{\"type\":\"CLIENT\",\"command\":\"GET k\"}\n", "NOQUORUM", false },
+    };
+    struct scene scene = scene_with(3, "close-on-timeout", "yes");
+    (void)client_at(&scene, scene.nodes.first, "GET k\r\nEVAL \"return {err='UNKNOWN x'}\" 0\r\n");
+    CHECK(strstr(scene.heard.data, "-UNKNOWN x") != NULL);
+    cut_off(&scene.nodes, scene.nodes.first);
+    run_ms(&scene, 10000);
+    for (size_t i = 0; i < ARRAY_COUNT(rows); i++) {
+        const struct machine *at = scene.nodes.first;
+        struct sim_client *client = sim_client_connect(at->world, at->node, PORT, NULL);
+        run_ms(&scene, 5);
+        say(client, rows[i].sent);
+        const char *heard = hear(&scene, client, 10000);
+        CHECK(rows[i].is_closed ? strcmp(heard, rows[i].heard) == 0
+                                : strstr(heard, rows[i].heard) != NULL);
+        CHECK_EQ(sim_client_state(client) != SIM_CLIENT_OPEN, rows[i].is_closed);
+        sim_client_close(client);
+    }
+    scene_free(&scene);
+}
+
 TEST(failures_at_a_node_that_is_in_touch_return_no_job)
 {
     struct scene scene = scene_with(3, NULL, NULL);
@@ -312,11 +394,12 @@ static struct sim_client *listener_at(struct scene *scene, uint16_t port)
 }
 
 /* As go-redis: the writer closes at the event, and would send its unanswered write again. */
-static void follow_master(enum handover how, uint16_t port)
+static void follow_master(enum handover how, uint16_t port, const char *subscription)
 {
     struct scene scene = scene_with(how == BY_DRAIN ? 4 : 3, "sentinel-port", "26379");
     struct machine *master = scene.nodes.leader;
-    struct sim_client *events = listener_at(&scene, port);
+    struct sim_client *events = client_by(&scene, scene.nodes.second, port, subscription);
+    run_ms(&scene, 200);
     struct sim_client *writer = client_at(&scene, master, "SET k 0\r\n");
     if (how == BY_DRAIN) {
         begin_drain(&scene, master);
@@ -345,9 +428,40 @@ static void follow_master(enum handover how, uint16_t port)
 TEST(no_write_has_run_that_is_unanswered_when_the_master_changes)
 {
     for (enum handover how = 0; how < HANDOVERS; how++) {
-        follow_master(how, PORT);
+        follow_master(how, PORT, "SUBSCRIBE +switch-master\r\n");
     }
-    follow_master(BY_FAILOVER, SENTINEL_PORT);
+    follow_master(BY_FAILOVER, SENTINEL_PORT, "SUBSCRIBE +switch-master\r\n");
+    follow_master(BY_FAILOVER, SENTINEL_PORT, "PSUBSCRIBE switch-master +slave\r\n");
+}
+
+/* After each FAILOVER another node is the master, so at least one is not where the ring puts it. */
+TEST(a_split_and_a_merge_leave_the_master_in_place)
+{
+    struct scene scene = scene_with(3, NULL, NULL);
+    for (uint32_t round = 0; round < 2; round++) {
+        struct machine **master = scene.nodes.machines;
+        while (!replica_is_leader(replica_on(&scene.nodes, *master))) {
+            master++;
+        }
+        CHECK(begins(call(&scene, (*master)->client, "FAILOVER\r\n"), "+OK"));
+        run_ms(&scene, 2000);
+        struct sim_client *events = listener_at(&scene, PORT);
+        for (uint32_t merges = 0; merges < 2; merges++) {
+            (void)client_at(&scene, *master,
+                            merges ? "CONFIG SET CLUSTER groups 1\r\n"
+                                   : "CONFIG SET CLUSTER groups 4\r\n");
+            const struct consensus *consensus = (*master)->minidb->shard.consensus;
+            for (uint32_t ms = 0;
+                 consensus->count - 1 != (merges ? 1U : 4U) || consensus->replicas[0]->leader == 0;
+                 ms++) {
+                CHECK(ms < 20000);
+                run_ms(&scene, 1);
+            }
+            CHECK_EQ(strlen(hear(&scene, events, 5)), 0);
+            (void)hear(&scene, events, 70000);
+        }
+    }
+    scene_free(&scene);
 }
 
 TEST(a_transaction_ends_before_the_master_changes)
@@ -384,10 +498,10 @@ TEST(a_client_that_stays_waits_briefly_and_only_if_somebody_listens)
 
 /* ── which input is dropped ──────────────────────────────────────────────────────────────────── */
 
-enum event { STANDSTILL, SHORT_STANDSTILL, AFTER_SWITCH, BEFORE_SWITCH };
+enum occasion { STANDSTILL, SHORT_STANDSTILL, AFTER_SWITCH, BEFORE_SWITCH };
 
 /* The first client has given up its write.  The others send and close on purpose. */
-static void check_closes(enum event event, bool drops)
+static void check_closes(enum occasion event, bool drops)
 {
     static const char *const lines[][2] = {
         { "GET k\r\n", "INCR abandoned\r\n" },

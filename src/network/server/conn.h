@@ -156,8 +156,8 @@ struct conn {
     struct slot *slots;              /* owned; a ring */
     uint64_t slots_head, slots_tail; /* tickets: the oldest missing, and the next to be given */
     uint32_t slots_capacity;         /* 0 or a power of two */
-    /* Its last input has ended where a buffer does, so it is probably not waiting for answers. */
-    bool is_streaming;
+    /* With `hangs_up`, the next flush sends so much of `output`, and closes the connection. */
+    uint32_t last_output;
     size_t owed_bytes;      /* the size of their requests */
     uint64_t rest_until_ms; /* conn_rest; 0: it does not */
     uint64_t answers_first; /* nothing is taken while one with a lower ticket is owed */
@@ -181,6 +181,10 @@ struct conn {
     uint32_t gaps_count; /* with those of the slots */
     bool is_filling;     /* in server->filling */
     bool is_slice_last;
+    /* These two belong to other parts, and fill the padding here. */
+    bool hangs_up;
+    /* Its last input has ended where a buffer does, so it is probably not waiting for answers. */
+    bool is_streaming;
     uint64_t gaps_bytes;
     uint64_t pushed_gaps_bytes;   /* of those */
     struct gap *gaps, *gaps_last; /* owned: those in `output` */
@@ -323,6 +327,8 @@ void conn_end(struct conn *conn);
 bool conn_survives(struct conn *conn, int64_t error);
 /* Of one that has sent everything: whether its socket may be closed now. */
 bool conn_may_close(struct conn *conn);
+/* With closes_on_timeout, this looks at each reply that has ended. */
+void conn_hang_up_at_timeout(struct conn *conn, const struct reply *reply);
 
 /* ── receipt.c: for a connection that has `receipts` ─────────────────────────────────────────── */
 

@@ -1,5 +1,5 @@
 /*
- * conn_end.c — what is still done when a client leaves, or the node stops.
+ * conn_end.c — what is still done when a client leaves, or the node hangs up or stops.
  *
  * A client may send a pipeline and close without reading, so what has arrived is carried out.  The
  * exceptions are in conn_drops.  A node that stops begins nothing more, and stays until its clients
@@ -136,6 +136,53 @@ bool conn_drops(struct conn *conn, uint64_t ticket, struct conn_wait wait)
         conn_close_after_reply(conn);
     }
     return drops;
+}
+
+/* ── the node hangs up ───────────────────────────────────────────────────────────────────────── */
+
+/* An operator needs the error's text.  And after a close, some libraries send MULTI and EXEC again
+ * without their WATCH, which loses an update. */
+static bool prefers_close(const struct conn_info *info)
+{
+    const char *last = info->last_command != NULL ? info->last_command : "";
+    bool is_application =
+        info->usage != CONN_USAGE_NONE || strcmp(last, "exec") == 0 || strcmp(last, "publish") == 0;
+    return is_application && !info->has_watched;
+}
+
+/* A library may send the request again after a close.  So errors stay that would only come again,
+ * or that forbid a repetition, as that of a request which has crashed a node does. */
+static bool is_timeout(struct slice resp)
+{
+    static const char *const phrases[] = { " in time", "less than half", "lost its links" };
+    if (!(slice_begins(resp, "-NOQUORUM ") || slice_begins(resp, "-UNKNOWN ")) ||
+        slice_begins(resp, "-NOQUORUM consistency ALL")) {
+        return false;
+    }
+    bool is = MUTANT(MUT_EVERY_UNKNOWN_CLOSES);
+    for (size_t i = 0; !is && i < ARRAY_COUNT(phrases); i++) {
+        is = memmem(resp.data, resp.size, phrases[i], strlen(phrases[i])) != NULL;
+    }
+    return is;
+}
+
+/* An earlier reply may hold a job, so the error stays unless all of those can be sent at once. */
+void conn_hang_up_at_timeout(struct conn *conn, const struct reply *reply)
+{
+    if (reply->out != &conn->output || conn->gaps != NULL || conn->is_send_blocked ||
+        reply->start > SPARE_BYTES || conn->hangs_up) {
+        return;
+    }
+    struct slice said = slice_make(reply->out->data + reply->start, reply_size(reply));
+    if (!is_timeout(said) || !prefers_close(&conn->info)) {
+        return;
+    }
+    ASSERT(conn->output_sent <= reply->start);
+    conn->hangs_up = true;
+    conn->last_output = (uint32_t)reply->start;
+    conn_close_after_reply(conn);
+    log_event(conn->server->options.log, LOG_WARN, "closed_on_timeout", LOG_SELDOM,
+              LOG_U64("id", conn->info.id), LOG_STR("address", conn->info.address));
 }
 
 /* ── the node stops ──────────────────────────────────────────────────────────────────────────── */

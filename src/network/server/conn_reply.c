@@ -112,6 +112,8 @@ static size_t answer_end(struct conn *conn, bool is_silent)
         reply->out->size = reply->start;
         gaps_release(reply->gaps);
         reply->gaps = NULL;
+    } else if (UNLIKELY(server->options.closes_on_timeout)) {
+        conn_hang_up_at_timeout(conn, reply);
     }
     return reply->out->size - reply->start;
 }
@@ -563,6 +565,11 @@ void conn_flush(struct conn *conn)
     struct server *server = conn->server;
     if (UNLIKELY(conn->overrun_of != NULL)) {
         conn_overrun(conn, conn->overrun_of);
+        return;
+    }
+    if (UNLIKELY(conn->hangs_up)) {
+        (void)conn_send(conn, conn->output.data, conn->last_output, &conn->output_sent);
+        conn_kill(conn);
         return;
     }
     bool has_sent = LIKELY(!conn->info.is_reset) && output_send(conn);

@@ -8,6 +8,8 @@
 #include "base/mutant.h"
 #include "network/server/conn.h"
 
+enum { DOUBT_LOOKS = REDELIVER_RENEW_MS / REDELIVER_SETTLE_MS };
+
 struct conn_receipts {
     struct conn *conn;
     struct list in_server; /* while any is answered */
@@ -16,6 +18,10 @@ struct conn_receipts {
     struct list placed; /* by their ends */
     uint32_t count;
     bool is_silent; /* the client's machine, at the last look */
+    /* Its latest receipt has been answered for so many looks. */
+    uint32_t looks;
+    /* The receipts for tickets below this are doubted (receipts_doubt). */
+    uint64_t doubted_tickets;
 };
 
 static struct receipt *receipt_at(struct list *at)
@@ -43,10 +49,7 @@ static void give_up(struct list *list)
     }
 }
 
-/* ── for whoever asks ────────────────────────────────────────────────────────────────────────── */
-
-void receipt_ask(struct receipt *receipt, const struct receipt_calls *calls, struct conn *conn,
-                 uint64_t ticket)
+static void receipts_open(struct conn *conn)
 {
     if (conn->receipts == NULL) {
         conn->receipts = mem_zalloc(sizeof(*conn->receipts));
@@ -56,9 +59,18 @@ void receipt_ask(struct receipt *receipt, const struct receipt_calls *calls, str
         list_init(&conn->receipts->answered);
         list_init(&conn->receipts->placed);
     }
+}
+
+/* ── for whoever asks ────────────────────────────────────────────────────────────────────────── */
+
+void receipt_ask(struct receipt *receipt, const struct receipt_calls *calls, struct conn *conn,
+                 uint64_t ticket)
+{
+    receipts_open(conn);
     *receipt = (struct receipt){ .calls = calls, .conn = conn, .ticket = ticket };
     list_push(&conn->receipts->owed, &receipt->in_conn);
     conn->receipts->count++;
+    conn->receipts->looks = 0;
 }
 
 void receipt_cancel(struct receipt *receipt)
@@ -86,6 +98,13 @@ static void collect(struct conn_receipts *all)
     }
     while (!list_is_empty(&all->placed) &&
            receipt_at(all->placed.next)->end + doubtful <= conn->info.bytes_out) {
+        if (UNLIKELY(receipt_at(all->placed.next)->ticket < all->doubted_tickets) &&
+            all->count == 1 && all->looks < DOUBT_LOOKS) {
+            if (conn_is_gone(conn)) {
+                give_up(&all->placed);
+            }
+            break;
+        }
         receipt_end(receipt_at(all->placed.next), /* has_arrived= */ true);
     }
     all->is_silent = unacked.is_broken || unacked.is_overdue || conn->info.is_reset;
@@ -119,6 +138,19 @@ bool conn_has_fewer_receipts(struct conn *conn, uint32_t count)
     return conn->receipts == NULL || conn->receipts->count < count;
 }
 
+void receipts_doubt(const struct conn *subscriber)
+{
+    struct server *server = subscriber->server;
+    for (struct conn *conn = NULL; (conn = server_next_conn(server, conn)) != NULL;) {
+        if ((conn->receipts != NULL || conn->info.waiter != NULL) &&
+            !MUTANT(MUT_RECEIPTS_UNDOUBTED)) {
+            receipts_open(conn);
+            conn->receipts->doubted_tickets = conn_tickets(conn) + 1;
+            server->stats.late_doubts += conn->receipts->count == 0 && conn->info.owed == 0;
+        }
+    }
+}
+
 bool server_awaits_receipts(const struct server *server)
 {
     return !list_is_empty(&server->receipts);
@@ -130,6 +162,7 @@ void server_collect_receipts(struct server *server)
          at = next) {
         next = at->next;
         struct conn_receipts *all = OWNER_OF(at, struct conn_receipts, in_server);
+        all->looks++;
         collect(all);
         if (all->conn->is_closing || all->conn->is_ended) {
             conn_mark_dirty(all->conn); /* it may only be waiting for this */

@@ -59,6 +59,8 @@ struct server_options {
     uint64_t buffers_limit_bytes; /* of all together: over it the largest is closed.  0: none */
     uint32_t extra_copies;        /* of a waiting request, in the log's buffer and on links */
     uint64_t idle_timeout_s;      /* 0: none */
+    /* A connection of the Redis protocol is closed where it would get NOQUORUM or UNKNOWN. */
+    bool closes_on_timeout;
     /* Before the first request of a connection whose certificate has a name.  May be NULL. */
     void (*on_named)(void *owner, struct conn *conn, struct slice name);
     /* The reply to a request with conn_info.reply_tag is complete, even if nobody reads it. */
@@ -77,6 +79,8 @@ struct server_stats {
     uint64_t input_dropped;
     /* So often a request that is no pop has timed out, or a worker may have abandoned it. */
     uint64_t given_up;
+    /* So often receipts_doubt has found a worker whose last receipt had already ended. */
+    uint64_t late_doubts;
     uint32_t clients, paused;
     uint64_t input_buffer_bytes, output_buffer_bytes;
     uint64_t waiting_bytes; /* charged for deferred requests, also of closed connections */
@@ -414,6 +418,8 @@ struct conn_info {
     uint8_t close;
     /* This is an enum conn_usage. */
     uint8_t usage;
+    /* Its latest transaction has begun with a WATCH. */
+    bool has_watched;
 
     /* Kept for the layers above. */
     bool is_blocked, has_slept; /* now; in its last blocking command (request/exec/block/block.h) */

@@ -157,7 +157,8 @@ void delivery_cancel(struct delivery *delivery)
 static struct arrivals arrivals_begin(const struct dispatch *dispatch)
 {
     return (struct arrivals){ .since_ms = dispatch->shard->timer_ms,
-                              .given_up = server_stats(dispatch->server)->given_up };
+                              .given_up = server_stats(dispatch->server)->given_up,
+                              .late_doubts = server_stats(dispatch->server)->late_doubts };
 }
 
 static struct deliveries *deliveries_of(struct dispatch *dispatch)
@@ -229,6 +230,9 @@ struct arrivals deliveries_take_arrived(struct dispatch *dispatch)
     all->arrived_bytes -= oldest.names.size;
     memmove(all->arrived + 1, all->arrived, looks * sizeof(oldest));
     all->arrived[0] = arrivals_begin(dispatch);
+    if (UNLIKELY(oldest.late_doubts != all->arrived[0].late_doubts)) {
+        buffer_free(&oldest.names);
+    }
     return oldest;
 }
 

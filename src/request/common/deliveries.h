@@ -14,7 +14,8 @@
  * That moment is for libraries such as Celery and RQ, which tell the server that they have the job
  * before they run it, and drop the job if that fails.  They use other connections for that claim,
  * so no request can be recognised as one.  Instead a pop is left unsettled if the node was out of
- * touch with the key's leader right after it, and any request was given up meanwhile.
+ * touch with the key's leader right after it, and any request was given up meanwhile.  So it is if
+ * the node has disconnected its subscribers in that moment, and a worker may not have read its job.
  *
  * One rule covers every failure: a leader returns a record that nobody has settled or renewed for
  * REDELIVER_AFTER_MS.  So a node that crashes, or loses its client or the pop's answer, does
@@ -47,8 +48,8 @@ void delivery_cancel(struct delivery *delivery);
 struct arrivals {
     /* The keys of their records, UNSETTLED_KEY_BYTES each.  Owned. */
     struct buffer names;
-    /* The shard's timer_ms and server_stats.given_up at the first of the two looks. */
-    uint64_t since_ms, given_up;
+    /* The shard's timer_ms and two counts of server_stats, at the first of the two looks. */
+    uint64_t since_ms, given_up, late_doubts;
 };
 
 /* Every REDELIVER_SETTLE_MS.  The first returns the pops whose grace period is over.  The second

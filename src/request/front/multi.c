@@ -378,11 +378,16 @@ bool multi_takes(struct dispatch *dispatch, struct request *request)
     uint32_t id = request->command->id;
     bool is_at_once = (request->command->flags & COMMAND_TRANSACTION) != 0 ||
                       id == COMMAND_ID_quit || id == COMMAND_ID_reset;
+    struct conn_info *info = conn_info(request->conn);
+    if (id == COMMAND_ID_multi && info->transaction == NULL && info->owed == 0) {
+        info->has_watched = false;
+    }
     if (id == COMMAND_ID_exec) {
         exec(dispatch, request);
     } else if (id == COMMAND_ID_watch) {
+        info->has_watched = true;
         watch(dispatch, request);
-    } else if (!is_at_once && transaction_is_open(conn_info(request->conn))) {
+    } else if (!is_at_once && transaction_is_open(info)) {
         queue(dispatch, request);
     } else {
         return false;

@@ -9,6 +9,7 @@
 #include "base/seal.h"
 #include "base/text.h"
 #include "db/notify/key_messages.h"
+#include "network/server/receipt.h"
 #include "network/server/server.h"
 #include "services/push/monitor.h"
 #include "services/push/tentative.h"
@@ -77,6 +78,9 @@ uint32_t push_disconnect_all(struct push *push)
     uint32_t count = 0;
     for (struct list *at = push->subscribers.next; at != &push->subscribers; at = at->next) {
         count += conn_drop(OWNER_OF(at, struct subscriber, of_push)->conn);
+    }
+    if (count > 0) {
+        receipts_doubt(OWNER_OF(push->subscribers.next, struct subscriber, of_push)->conn);
     }
     return count;
 }

@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "command/command.h"
+#include "network/server/receipt.h"
 #include "network/server/server.h"
 #include "services/acl/acl.h"
 #include "services/host/host.h"
@@ -145,6 +146,11 @@ bool conn_drop(struct conn *conn)
 {
     conn->is_closing = true;
     return true;
+}
+
+void receipts_doubt(const struct conn *subscriber)
+{
+    (void)subscriber;
 }
 
 const struct server_stats *server_stats(const struct server *server)
