@@ -9,6 +9,7 @@ and the end of its input ends it.  It appends a Line to its journal, as a JSON a
   error     A step or a worker has failed.      when the step began     the error's text
   got       A job or message has arrived.       when its step began     the sender's name
   closed    A server has closed a connection.   when that was opened    the server's port
+  moved     A library has left for a new master.
 
 The drill adds `stuck` when a client exits or makes no progress, and then starts it again.
 Times are microseconds of the monotonic clock, which all processes share.

@@ -5,6 +5,7 @@ docs/internals/DRILL.md explains the table."""
 import argparse
 import contextlib
 import datetime
+import functools
 import os
 import pathlib
 import shutil
@@ -35,7 +36,8 @@ REDELIVERY_S = 6
 def main():
     options = parse()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    plans = [(lambda: systems.Minidb(options.nodes), options.times)] if options.times else []
+    minidb = functools.partial(systems.Minidb, options.nodes, "celery" in options.libraries)
+    plans = [(minidb, options.times)] if options.times else []
     if options.valkey and (valkey := find_valkey()):
         plans.append((valkey, options.valkey))
     kept = pathlib.Path(harness.ROOT, "build", "drill")

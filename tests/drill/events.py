@@ -14,16 +14,18 @@ STALL_S = 4
 
 
 def crash(run, node):
-    with run.step(node, exits=True):
+    with run.step(node):
         node.kill()
+        run.note_exit()
         run.await_others()
         node.start()
 
 
 def stop(run, node, is_brief=False):
-    with run.step(node, exits=True):
+    with run.step(node):
         if (status := node.stop()) != 0:
             raise RuntimeError(f"{node.name} has stopped with status {status}")
+        run.note_exit()
         if not is_brief:
             run.await_others()
         node.start()
@@ -67,8 +69,9 @@ def join(run, meanwhile=lambda: None):
     with run.step(moves_data=True):
         system.join(spare)
     meanwhile()
-    with run.step(spare, exits=True, moves_data=True):
+    with run.step(spare, moves_data=True):
         system.drain(spare)
+        run.note_exit()
 
 
 def drain(run):
@@ -76,8 +79,9 @@ def drain(run):
     system, node = run.system, run.system.leader()
 
     def replace():
-        with run.step(node, exits=True, moves_data=True):
+        with run.step(node, moves_data=True):
             system.drain(node)
+            run.note_exit()
             system.join(node)
     if len(system.members()) == 3:
         join(run, replace)

@@ -19,6 +19,18 @@ CHECKS = {"cache": ("wrong", "GET does not return the last SET"),
 SENDERS = {"worker": "producer", "subscriber": "publisher"}
 
 
+def moves_of(lines, load):
+    """Each move to a new master lasts from the last arrival before it to the first one after it."""
+    left, is_moving = 0, False
+    for line in lines:
+        if (line.kind, line.load) == ("moved", load):
+            is_moving = True
+        elif (line.kind, line.load) == ("got", load):
+            if is_moving:
+                yield left, line.at
+            left, is_moving = line.began, False
+
+
 @dataclasses.dataclass
 class Notice:
     step: Step
@@ -77,8 +89,8 @@ class Reading:
     def read_close(self, client, line):
         """A pool may find out much later that an idle connection has ended with its node."""
         node = self.node_at(line.value)
-        step = next((step for step in self.steps if step.exits and step.node == node
-                     and line.began < step.struck < line.at), self.step_at(line.at))
+        step = next((step for step in self.steps if step.node == node
+                     and line.began < step.exited < line.at), self.step_at(line.at))
         if step:
             self.notices.append(Notice(step, line.at, client.name, node == step.node, "closed",
                                        line.load, f"closed by {node}"))
@@ -100,7 +112,7 @@ class Reading:
 
     def read_deliveries(self, client, load, sender):
         what = "a job" if load == "worker" else "a message"
-        arrived = {}
+        arrived, moves = {}, [*moves_of(client.lines, load)]
         for line in client.lines:
             if (line.kind, line.load, line.value) == ("got", load, sender.name):
                 if line.began in arrived:
@@ -112,6 +124,8 @@ class Reading:
         for line in sender.lines:
             if (line.kind, line.load) == ("ok", SENDERS[load]) and line.began not in arrived:
                 fate = "is parked" if str(line.began) in self.parked else "never arrives"
+                if any(left <= line.at and line.began <= back for left, back in moves):
+                    fate = "passes while the library moves"
                 self.add(client, line.began, "lost", load, f"{what} {fate}")
 
     def read_pauses(self, client):

@@ -33,11 +33,15 @@ EXCEPTIONS = [
     Rule("error transaction: null after a failed WATCH",
          "A pool has kept a connection whose WATCH failed in an earlier cut, and the node cannot "
          "tell that from a client which ignores the error.", client="redis-py"),
+    Rule("lost subscriber: a message passes while the library moves",
+         "node-redis ends its subscription at the old master before it subscribes at the new one."),
 ]
 
 # These hold only for clients of the node that fails or leaves.
 AT_THE_NODE = [
-    Rule("closed|error(?!.*NOQUORUM)", "A node that is away cannot serve."),
+    Rule("closed|error(?!.*(NOQUORUM|UNKNOWN))", "A node that is away cannot serve."),
+    Rule("error.*UNKNOWN", "A node that has failed may not know what became of a write.",
+         event=FAILURES),
     Rule("error", "A node without a majority has to refuse requests after request-timeout.",
          event=LONG_CUT),
     Rule("lost subscriber|lost case: .* before a new subscription",
@@ -56,7 +60,8 @@ AT_THE_NODE = [
     Rule("lost worker: a job is parked",
          "Celery has stored the job, and runs it after its visibility timeout of an hour.",
          client="celery", event=FAILURES),
-    Rule("stuck process", "RQ's worker exits if its node is away while it has a job.",
+    Rule("stuck process: .*(ConnectionError|MasterNotFoundError|Loading|NOQUORUM|UNKNOWN)",
+         "RQ's worker exits if its node is away while it has a job.",
          client="rq", event=f"crash|{LONG_CUT}"),
     Rule("stuck process: .*Set changed size during iteration",
          "A bug of kombu 5.2 ends Celery's worker if a connection closes just before a poll.",

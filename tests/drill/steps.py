@@ -27,8 +27,8 @@ class Step:
     began: int
     # This is the name of the node that fails or leaves, if one does.
     node: str | None = None
-    # That node's process ends.
-    exits: bool = False
+    # This is when that node's process had ended, if it ends.
+    exited: int = 0
     # This is when the failure or operation began, after the clients had begun to hurry.
     struck: int = 0
     # These are the names of that node's clients.
@@ -53,9 +53,9 @@ class Run:
         self.pause_s = CALM_S
 
     @contextlib.contextmanager
-    def step(self, node=None, exits=False, moves_data=False):
+    def step(self, node=None, moves_data=False):
         """Clients stay busy while data moves, since nobody knows when its leaders will change."""
-        step = Step(self.event, self.round, now(), node and node.name, exits)
+        step = Step(self.event, self.round, now(), node and node.name)
         self.steps.append(step)
         with self.imitating(step):
             self.pace(HURRIED_S)
@@ -72,6 +72,9 @@ class Run:
             self.pace(CALM_S)
             self.await_recovery()
         self.ended = now()
+
+    def note_exit(self):
+        self.steps[-1].exited = now()
 
     def find_own(self, step, node):
         """A client of Sentinels keeps old connections, and opens new ones at the master."""

@@ -43,8 +43,9 @@ class Minidb(System, cluster.Quick):
     name = "minidb"
     serves_at_every_node = True
 
-    def __init__(self, count):
+    def __init__(self, count, has_celery):
         super().__init__(count, "--chaos", "yes", "--notify-keyspace-events", "K$x",
+                         "--close-on-timeout", "yes" if has_celery else "no",
                          "--redeliver", "*queue:*", spare=1, groups=1 if count == 3 else 8)
         for node in self.nodes:
             node.name = f"n{node.number}"

@@ -36,9 +36,9 @@ class Judge(harness.TestCase):
     400 the leader changes."""
 
     def reading(self, lines):
-        steps = [Step("leader-crash", 1, 100, "n2", exits=True, struck=105),
-                 Step("leader-crash", 2, 200, "n1", exits=True, struck=205, own={"me"}),
-                 Step("leader-stop", 1, 300, "n1", exits=True, struck=305, own={"me"}),
+        steps = [Step("leader-crash", 1, 100, "n2", exited=106, struck=105),
+                 Step("leader-crash", 2, 200, "n1", exited=206, struck=205, own={"me"}),
+                 Step("leader-stop", 1, 300, "n1", exited=320, struck=305, own={"me"}),
                  Step("failover", 1, 400, struck=405)]
         client = types.SimpleNamespace(name="me", library="", lines=[Line(*one) for one in lines])
         return Reading(steps, 500, [client], "n{}".format)
@@ -51,10 +51,21 @@ class Judge(harness.TestCase):
         self.assertEqual(self.failures((210, "error", "cache", 201, "UNKNOWN")), [])
         self.assertEqual(self.failures((410, "error", "cache", 401, "UNKNOWN")), ["error"])
 
+    def test_a_node_that_stops_leaves_nothing_in_doubt(self):
+        self.assertEqual(self.failures((310, "error", "cache", 301, "UNKNOWN")), ["error"])
+
+    def test_a_message_is_excused_only_while_its_subscriber_moves(self):
+        moved, back = (410, "moved", "subscriber", 410, None), (431, "got", "subscriber", 430, "me")
+        during, after = ((at + 1, "ok", "publisher", at, None) for at in (420, 440))
+        self.assertEqual(self.failures(moved, during, back), [])
+        self.assertEqual(self.failures(moved, back, after), ["lost"])
+        self.assertEqual(self.failures(during, back), ["lost"])
+
     def test_a_close_is_excused_only_if_its_node_has_failed(self):
         self.assertEqual(self.failures((110, "closed", "connection", 1, 1)), ["closed"])
         self.assertEqual(self.failures((210, "closed", "connection", 1, 3)), ["closed"])
         self.assertEqual(self.failures((410, "closed", "connection", 250, 1)), [])
+        self.assertEqual(self.failures((410, "closed", "connection", 310, 1)), [])
         self.assertEqual(self.failures((410, "closed", "connection", 350, 1)), ["closed"])
 
     def test_counters(self):

@@ -116,6 +116,10 @@ const libraries = {
             client.on("error", remark).connect();
         const pool = hasSentinels && await open(
             createSentinel({ name: "mymaster", sentinelRootNodes: nodes, masterPoolSize: 4 }));
+        if (pool) {
+            pool.on("topology-change", ({ type }) =>
+                type === "MASTER_CHANGE" && note("moved", "subscriber", now()));
+        }
         return application({
             connect: () => (pool ? pool.acquire() : open()),
             subscribe: async (hear) => (pool || await open()).subscribe(library, hear),

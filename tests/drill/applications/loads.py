@@ -155,6 +155,8 @@ def redis_py():
 
 def celery():
     from celery import Celery
+    # kombu 5.2 stops polling for good when Python frees a connection that has once been refused.
+    del redis.Connection.__del__
     scheme = "sentinel" if HAS_SENTINELS else "redis"
     app = Celery(broker=";".join(f"{scheme}://{host}:{port}" for host, port in ADDRESSES))
     app.conf.broker_transport_options = {"master_name": "mymaster"}
