@@ -151,7 +151,8 @@ static void log_disconnected(const struct relay *relay, uint32_t count, const ch
 
 void relay_disconnect(struct relay *relay, const char *reason)
 {
-    log_disconnected(relay, push_disconnect_all(relay->push), reason);
+    log_disconnected(relay, push_disconnect_all(relay->push, relay->state == RELAY_CUT_OFF),
+                     reason);
     relay->lease.was_absent = false;
 }
 

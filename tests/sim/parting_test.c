@@ -262,7 +262,7 @@ TEST(a_job_that_may_be_unread_when_subscribers_are_disconnected_goes_back)
         struct sim_client *worker = client_at(&scene, at, take_job);
         say(worker, waits_again ? "BRPOP q 1\r\n" : "PING\r\n");
         run_ms(&scene, 2 * (uint64_t)REDELIVER_SETTLE_MS);
-        CHECK_EQ(push_disconnect_all(at->minidb->dispatch.push), 1);
+        CHECK_EQ(push_disconnect_all(at->minidb->dispatch.push, /* is_cut_off= */ false), 1);
         run_ms(&scene, BACK_MS);
         CHECK_EQ(count_of(&scene, "LLEN q\r\n"), !waits_again);
         scene_free(&scene);
@@ -461,6 +461,24 @@ TEST(a_split_and_a_merge_leave_the_master_in_place)
             (void)hear(&scene, events, 70000);
         }
     }
+    scene_free(&scene);
+}
+
+/* node-redis does not subscribe again at a Sentinel that still answers. */
+TEST(a_sentinel_closes_its_subscribers_only_when_it_is_cut_off)
+{
+    struct scene scene = scene_with(3, "sentinel-port", "26379");
+    struct sim_client *events = listener_at(&scene, SENTINEL_PORT);
+    struct sim_client *messages = client_at(&scene, scene.nodes.second, "SUBSCRIBE c\r\n");
+    sim_node_pause(scene.nodes.second->node, 10 * SECOND);
+    run_ms(&scene, 5000);
+    say(scene.nodes.leader->client, "PUBLISH c missed\r\n");
+    (void)hear(&scene, messages, 10000);
+    CHECK(sim_client_state(messages) != SIM_CLIENT_OPEN);
+    CHECK(sim_client_state(events) == SIM_CLIENT_OPEN);
+    cut_off(&scene.nodes, scene.nodes.second);
+    (void)hear(&scene, events, 10000);
+    CHECK(sim_client_state(events) != SIM_CLIENT_OPEN);
     scene_free(&scene);
 }
 

@@ -73,11 +73,15 @@ static void subscriber_gone(struct subscriber *subscriber)
     push_reset(subscriber);
 }
 
-uint32_t push_disconnect_all(struct push *push)
+uint32_t push_disconnect_all(struct push *push, bool is_cut_off)
 {
     uint32_t count = 0;
     for (struct list *at = push->subscribers.next; at != &push->subscribers; at = at->next) {
-        count += conn_drop(OWNER_OF(at, struct subscriber, of_push)->conn);
+        struct conn *conn = OWNER_OF(at, struct subscriber, of_push)->conn;
+        if (is_cut_off || conn_port_kind(conn) != PORT_SENTINEL ||
+            MUTANT(MUT_GAP_CLOSES_SENTINELS)) {
+            count += conn_drop(conn);
+        }
     }
     if (count > 0) {
         receipts_doubt(OWNER_OF(push->subscribers.next, struct subscriber, of_push)->conn);
@@ -477,7 +481,8 @@ static void join_long_messages(struct push *push)
     if (seals_broken == broken) {
         buffer_append_slice(&push->postbox.events, kv_block_text(block));
     }
-    push->gap_disconnects += seals_broken == broken ? 0 : push_disconnect_all(push);
+    push->gap_disconnects +=
+        seals_broken == broken ? 0 : push_disconnect_all(push, /* is_cut_off= */ false);
     kv_block_unref(block);
     push->long_messages = NULL;
 }

@@ -153,8 +153,10 @@ void push_flush(struct push *push);
 void push_refresh(struct push *push);
 /* While it is not known what some node subscribes to. */
 void push_keep_listening(struct push *push, bool is_on);
-/* Disconnects all who are told anything, since something is missing; returns how many. */
-uint32_t push_disconnect_all(struct push *push);
+/* Disconnects all who are told anything, since something is missing; returns how many.
+ * Subscribers at the Sentinel port get only this node's own events, so they have missed none.  They
+ * stay unless it is cut off. */
+uint32_t push_disconnect_all(struct push *push, bool is_cut_off);
 
 /* ── connections ─────────────────────────────────────────────────────────────────────────────── */
 
