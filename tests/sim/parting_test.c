@@ -482,6 +482,22 @@ TEST(a_sentinel_closes_its_subscribers_only_when_it_is_cut_off)
     scene_free(&scene);
 }
 
+TEST(a_follower_that_is_cut_off_never_names_itself_as_the_master)
+{
+    static const char question[] = "SENTINEL GET-MASTER-ADDR-BY-NAME mymaster\r\n";
+    struct scene scene = scene_with(3, NULL, NULL);
+    struct sim_client *client = client_at(&scene, scene.nodes.first, question);
+    char master[64];
+    (void)snprintf(master, sizeof(master), "%s", scene.heard.data);
+    cut_off(&scene.nodes, scene.nodes.first);
+    for (uint32_t i = 0; i < 300; i++) {
+        const char *named = call(&scene, client, question);
+        CHECK(strcmp(named, master) == 0 || begins(named, "*-1"));
+    }
+    CHECK(begins(scene.heard.data, "*-1"));
+    scene_free(&scene);
+}
+
 TEST(a_transaction_ends_before_the_master_changes)
 {
     struct scene scene = scene_with(3, NULL, NULL);

@@ -15,6 +15,7 @@
  * Read next: roles.h, node/sentinel.h (events).
  */
 #include "base/features.h"
+#include "base/mutant.h"
 #include "base/text.h"
 #include "services/admin/on_nodes.h"
 #include "services/admin/roles.h"
@@ -94,6 +95,23 @@ static uint32_t count_of(const struct view *view, enum part part)
     return count;
 }
 
+static uint32_t majority_of(const struct view *view)
+{
+    return view->count / 2 + 1;
+}
+
+/* A node that named itself without a majority would draw clients away from a healthy master. */
+static bool may_stand_in(const struct view *view)
+{
+    uint32_t heard = 0;
+    for (uint32_t i = 0; i < view->count; i++) {
+        const struct host_member *member = &view->members[i];
+        heard += member->is_self || (member->is_linked && strcmp(member->state, "ALIVE") == 0);
+    }
+    return view->members[view->self].no_majority_since[0] == '\0' &&
+           (heard >= majority_of(view) || MUTANT(MUT_CUT_OFF_NAMES_ITSELF));
+}
+
 static void view_take(const struct command_ctx *ctx, struct view *view)
 {
     struct host *host = ctx->host;
@@ -119,7 +137,7 @@ static void view_take(const struct command_ctx *ctx, struct view *view)
                        (has_room && is_known && strcmp(member->state, "LEFT") != 0);
     }
     struct host_member *self = &view->members[view->self];
-    view->is_down = view->master == UINT32_MAX && self->no_majority_since[0] != '\0';
+    view->is_down = view->master == UINT32_MAX && !may_stand_in(view);
     if (view->master == UINT32_MAX || port_of(view, view->master, PART_MASTER) == 0) {
         view->master = view->self;
     }
@@ -147,11 +165,6 @@ static bool view_of_named(struct command_ctx *ctx, struct view *view)
     }
     view_take(ctx, view);
     return true;
-}
-
-static uint32_t majority_of(const struct view *view)
-{
-    return view->count / 2 + 1;
 }
 
 /* ── instances ───────────────────────────────────────────────────────────────────────────────── */
