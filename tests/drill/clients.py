@@ -10,6 +10,7 @@ and the end of its input ends it.  It appends a Line to its journal, as a JSON a
   got       A job or message has arrived.       when its step began     the sender's name
   closed    A server has closed a connection.   when that was opened    the server's port
   moved     A library has left for a new master.
+  leaked    A message finds two subscriptions.  when its step began
 
 The drill adds `stuck` when a client exits or makes no progress, and then starts it again.
 Times are microseconds of the monotonic clock, which all processes share.

@@ -125,17 +125,25 @@ def drill(system, times, options, kept, readings, failures):
 
 
 def await_jobs(run):
-    """Waits for jobs that return late.  Returns the text of those that Celery has parked."""
+    """Waits for jobs that return late.  Returns the text of those that are parked."""
     deadline = time.monotonic() + run.patience_s
     if exits := [step.struck for step in run.steps if step.node]:
         time.sleep(max(0, REDELIVERY_S - (now() - exits[-1]) / 1e6))
     while True:
         run.late(run.clients, now(), run.patience_s)
-        parked = " ".join(cluster.ask_until_node(run.system.leader(), "HVALS", "unacked"))
+        parked = " ".join(parked_jobs(run))
         if time.monotonic() > deadline or not any(
                 notice.text == "a job never arrives" and now() - notice.at < 2e6 * run.patience_s
                 for notice in read(run, parked).notices):
             return parked
+
+
+def parked_jobs(run):
+    ask = functools.partial(cluster.ask_until_node, run.system.leader())
+    yield from ask("HVALS", "unacked")
+    for registry in ask("KEYS", "rq:failed:*") + ask("KEYS", "rq:wip:*"):
+        for job in ask("ZRANGE", registry, 0, -1):
+            yield ask("HGET", f"rq:job:{job}", "description") or ""
 
 
 def read(run, parked):

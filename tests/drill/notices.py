@@ -45,7 +45,7 @@ class Notice:
 
 class Reading:
     """clients have a `name`, a `library` and `lines`; node_at gives the name of a port's node;
-    parked is the text of the jobs that Celery will run after its visibility timeout."""
+    parked is the text of the jobs that Celery or RQ keeps outside their queue."""
 
     def __init__(self, steps, ended, clients, node_at, parked=""):
         self.steps, self.ended, self.node_at, self.parked = steps, ended, node_at, parked
@@ -113,9 +113,12 @@ class Reading:
     def read_deliveries(self, client, load, sender):
         what = "a job" if load == "worker" else "a message"
         arrived, moves = {}, [*moves_of(client.lines, load)]
+        leaked = {line.began for line in client.lines if (line.kind, line.load) == ("leaked", load)}
         for line in client.lines:
             if (line.kind, line.load, line.value) == ("got", load, sender.name):
-                if line.began in arrived:
+                if line.began in arrived and line.began in leaked:
+                    self.add(client, line.at, "doubled", load, "the library has subscribed twice")
+                elif line.began in arrived:
                     # A sender whose node has failed may have sent it twice.
                     step = self.step_at(arrived[line.began])
                     self.add(sender if step and sender.name in step.own else client,

@@ -35,6 +35,9 @@ EXCEPTIONS = [
          "tell that from a client which ignores the error.", client="redis-py"),
     Rule("lost subscriber: a message passes while the library moves",
          "node-redis ends its subscription at the old master before it subscribes at the new one."),
+    Rule("doubled subscriber: the library has subscribed twice",
+         "A bug of node-redis keeps a subscription that was connecting again when it moved.",
+         client="node-redis@sentinel"),
 ]
 
 # These hold only for clients of the node that fails or leaves.
@@ -60,6 +63,9 @@ AT_THE_NODE = [
     Rule("lost worker: a job is parked",
          "Celery has stored the job, and runs it after its visibility timeout of an hour.",
          client="celery", event=FAILURES),
+    Rule("lost worker: a job is parked",
+         "RQ has stored the job as started or failed, and runs it again only if told to retry.",
+         client="rq", event=f"crash|{LONG_CUT}"),
     Rule("stuck process: .*(ConnectionError|MasterNotFoundError|Loading|NOQUORUM|UNKNOWN)",
          "RQ's worker exits if its node is away while it has a job.",
          client="rq", event=f"crash|{LONG_CUT}"),

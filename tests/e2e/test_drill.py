@@ -61,6 +61,11 @@ class Judge(harness.TestCase):
         self.assertEqual(self.failures(moved, back, after), ["lost"])
         self.assertEqual(self.failures(during, back), ["lost"])
 
+    def test_a_second_arrival_is_told_from_a_second_subscription(self):
+        got, leak = (112, "got", "subscriber", 110, "me"), (112, "leaked", "subscriber", 110, None)
+        self.assertEqual([one.text for one in self.reading([got, leak, got]).notices],
+                         ["the library has subscribed twice"])
+
     def test_a_close_is_excused_only_if_its_node_has_failed(self):
         self.assertEqual(self.failures((110, "closed", "connection", 1, 1)), ["closed"])
         self.assertEqual(self.failures((210, "closed", "connection", 1, 3)), ["closed"])

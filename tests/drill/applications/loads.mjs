@@ -26,9 +26,17 @@ createInterface({ input: process.stdin })
     .on("line", (line) => (pauseMs = 1000 * line))
     .on("close", () => process.exit(0));
 
+// These connections are open, and have subscribed to the channel of the loads.
+const subscribed = new Set();
 const createConnection = net.createConnection;
 net.createConnection = (...options) => {
     const socket = createConnection(...options);
+    const write = socket.write.bind(socket);
+    socket.write = (data, ...more) => {
+        if (/\nsubscribe\r/i.test(data) && data.includes(library)) subscribed.add(socket);
+        return write(data, ...more);
+    };
+    socket.once("close", () => subscribed.delete(socket));
     return socket.once("connect", () => {
         const [opened, port] = [now(), socket.remotePort];
         let isNoted = false;
@@ -83,6 +91,7 @@ async function application({ connect, subscribe, script, push, pop, exec }) {
     });
     await subscribe((message) => {
         const [began, publisher] = message.split(" ");
+        if (subscribed.size > 1) note("leaked", "subscriber", +began);
         note("got", "subscriber", +began, publisher);
     });
     for (;;) {
