@@ -276,7 +276,8 @@ TEST(close_on_timeout_closes_in_the_place_of_the_error)
         bool is_closed;
     } rows[] = {
         { "PING\r\nSET k v\r\nPING\r\n", "+PONG\r\n", true },
-        { "GET k\r\nGET k\r\n", "", true },
+        { "GET k\r\n", "", true },
+        { "SET k 1\r\nSET k 2\r\n", "-NOQUORUM", true },
         { "BRPOP q 1\r\n", "", true },
         { "EVAL \"return 1\" 1 k\r\n", "", true },
         { "PUBLISH c m\r\n", "", true },
@@ -296,8 +297,8 @@ TEST(close_on_timeout_closes_in_the_place_of_the_error)
         run_ms(&scene, 5);
         say(client, rows[i].sent);
         const char *heard = hear(&scene, client, 10000);
-        CHECK(rows[i].is_closed ? strcmp(heard, rows[i].heard) == 0
-                                : strstr(heard, rows[i].heard) != NULL);
+        CHECK(strstr(rows[i].heard, "NOQUORUM") == NULL ? strcmp(heard, rows[i].heard) == 0
+                                                        : strstr(heard, rows[i].heard) != NULL);
         CHECK_EQ(sim_client_state(client) != SIM_CLIENT_OPEN, rows[i].is_closed);
         sim_client_close(client);
     }

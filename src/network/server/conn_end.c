@@ -166,6 +166,13 @@ static bool is_timeout(struct slice resp)
     return is;
 }
 
+/* A later request may run although this one has failed, and only the error tells the client so. */
+static bool has_later_requests(const struct conn *conn)
+{
+    return (conn->slots_tail - conn->slots_head > 1 || conn->in_hand > 0) &&
+           !MUTANT(MUT_CLOSE_HIDES_GAP);
+}
+
 /* An earlier reply may hold a job, so the error stays unless all of those can be sent at once. */
 void conn_hang_up_at_timeout(struct conn *conn, const struct reply *reply)
 {
@@ -174,7 +181,7 @@ void conn_hang_up_at_timeout(struct conn *conn, const struct reply *reply)
         return;
     }
     struct slice said = slice_make(reply->out->data + reply->start, reply_size(reply));
-    if (!is_timeout(said) || !prefers_close(&conn->info)) {
+    if (!is_timeout(said) || !prefers_close(&conn->info) || has_later_requests(conn)) {
         return;
     }
     ASSERT(conn->output_sent <= reply->start);
@@ -182,7 +189,7 @@ void conn_hang_up_at_timeout(struct conn *conn, const struct reply *reply)
     conn->last_output = (uint32_t)reply->start;
     conn_close_after_reply(conn);
     log_event(conn->server->options.log, LOG_WARN, "closed_on_timeout", LOG_SELDOM,
-              LOG_U64("id", conn->info.id), LOG_STR("address", conn->info.address));
+              LOG_U64("id", conn->info.id));
 }
 
 /* ── the node stops ──────────────────────────────────────────────────────────────────────────── */

@@ -47,9 +47,9 @@ uint32_t conn_owed_receipts(const struct conn *conn);
 bool conn_has_fewer_receipts(struct conn *conn, uint32_t count);
 
 /* The node disconnects its subscribers, of which this is one.  A worker that also subscribes, as
- * Celery's does, then closes all its connections, and drops the reply to its last pop.  So the receipts
- * for each worker's open requests and its next one are doubted: they count as arrived only when the
- * connection asks for another, or has stayed open for REDELIVER_RENEW_MS. */
+ * Celery's does, then closes all its connections, and drops the reply to its last pop.  So the
+ * receipts for each worker's open requests and its next one are doubted: they count as arrived only
+ * when the connection asks for another, or has stayed open for REDELIVER_RENEW_MS. */
 void receipts_doubt(const struct conn *subscriber);
 
 /* Whether any is answered and open. */
