@@ -17,18 +17,20 @@ CHECKS = {"cache": ("wrong", "GET does not return the last SET"),
           "take": ("lost", "GET before DEL does not return the value"),
           "watch": ("lost", "EXEC ignores a change of a watched key")}
 SENDERS = {"worker": "producer", "subscriber": "publisher"}
+# A subscription at the new master may wait for a silent node, but no longer than this.
+MOVE_US = 5_000_000
 
 
 def moves_of(lines, load):
     """Each move to a new master lasts from the last arrival before it to the first one after it."""
-    left, is_moving = 0, False
+    left, moved = 0, 0
     for line in lines:
         if (line.kind, line.load) == ("moved", load):
-            is_moving = True
+            moved = line.at
         elif (line.kind, line.load) == ("got", load):
-            if is_moving:
-                yield left, line.at
-            left, is_moving = line.began, False
+            if moved:
+                yield left, min(line.at, moved + MOVE_US)
+            left, moved = line.began, 0
 
 
 @dataclasses.dataclass

@@ -196,6 +196,8 @@ size_t sim_client_send(struct sim_client *client, struct slice data);
 size_t sim_client_recv(struct sim_client *client, struct buffer *out);
 enum sim_client_state sim_client_state(const struct sim_client *client);
 void *sim_client_owner(const struct sim_client *client);
+/* Ends its sending side only.  It may send nothing after that. */
+void sim_client_shut_down(struct sim_client *client);
 void sim_client_close(struct sim_client *client); /* frees it */
 
 /* ── disks, as tests see them ────────────────────────────────────────────────────────────────── */

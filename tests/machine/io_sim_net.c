@@ -891,6 +891,12 @@ void *sim_client_owner(const struct sim_client *client)
     return client->owner;
 }
 
+void sim_client_shut_down(struct sim_client *client)
+{
+    ASSERT(sim_client_state(client) == SIM_CLIENT_OPEN);
+    packet_push(&client->conn->ends[0], SIM_PACKET_FIN, 0);
+}
+
 void sim_client_close(struct sim_client *client)
 {
     if (client->next != NULL) {

@@ -225,7 +225,7 @@ TEST(an_abandoned_first_transaction_may_be_a_claim_and_a_pop_is_none)
 }
 
 /* The pop is answered long after the cut, and no request fails. */
-static int64_t returned_after_close(bool subscribes, bool closes)
+static int64_t returned_after_close(bool subscribes, bool closes, uint64_t after_ms)
 {
     struct scene scene = scene_with(3, NULL, NULL);
     struct machine *at = scene.nodes.first;
@@ -234,7 +234,7 @@ static int64_t returned_after_close(bool subscribes, bool closes)
     cut_off(&scene.nodes, at);
     run_ms(&scene, 10000);
     sim_net_heal(scene.nodes.world);
-    run_ms(&scene, 10000);
+    run_ms(&scene, after_ms);
     CHECK_EQ(count_of(&scene, "RPUSH q job\r\n"), 1);
     CHECK(strstr(hear(&scene, worker, 1000), "job") != NULL);
     if (closes) {
@@ -248,9 +248,10 @@ static int64_t returned_after_close(bool subscribes, bool closes)
 
 TEST(a_worker_that_starts_over_with_its_subscription_gets_its_job_back)
 {
-    CHECK_EQ(returned_after_close(/* subscribes= */ true, /* closes= */ true), 1);
-    CHECK_EQ(returned_after_close(/* subscribes= */ true, /* closes= */ false), 0);
-    CHECK_EQ(returned_after_close(/* subscribes= */ false, /* closes= */ true), 0);
+    CHECK_EQ(returned_after_close(/* subscribes= */ true, /* closes= */ true, 10000), 1);
+    CHECK_EQ(returned_after_close(/* subscribes= */ true, /* closes= */ true, POP_DOUBT_MS), 0);
+    CHECK_EQ(returned_after_close(/* subscribes= */ true, /* closes= */ false, 10000), 0);
+    CHECK_EQ(returned_after_close(/* subscribes= */ false, /* closes= */ true, 10000), 0);
 }
 
 TEST(a_job_that_may_be_unread_when_subscribers_are_disconnected_goes_back)
@@ -287,8 +288,9 @@ TEST(close_on_timeout_closes_in_the_place_of_the_error)
         { "{\"type\":\"CLIENT\",\"command\":\"GET k\"}\n", "NOQUORUM", false },
     };
     struct scene scene = scene_with(3, "close-on-timeout", "yes");
-    (void)client_at(&scene, scene.nodes.first, "GET k\r\nEVAL \"return {err='UNKNOWN x'}\" 0\r\n");
-    CHECK(strstr(scene.heard.data, "-UNKNOWN x") != NULL);
+    (void)client_at(&scene, scene.nodes.first,
+                    "GET k\r\nEVAL \"return {err='UNKNOWN in times'}\" 0\r\n");
+    CHECK(strstr(scene.heard.data, "-UNKNOWN in times") != NULL);
     cut_off(&scene.nodes, scene.nodes.first);
     run_ms(&scene, 10000);
     for (size_t i = 0; i < ARRAY_COUNT(rows); i++) {
@@ -496,6 +498,29 @@ TEST(a_follower_that_is_cut_off_never_names_itself_as_the_master)
         CHECK(strcmp(named, master) == 0 || begins(named, "*-1"));
     }
     CHECK(begins(scene.heard.data, "*-1"));
+    scene_free(&scene);
+}
+
+/* As ioredis with failoverDetector, which repeats only what gets no reply. */
+TEST(a_client_that_half_closes_at_the_event_gets_no_error)
+{
+    static const char *const held[] = { "INCR k\r\n", "WATCH k\r\n", "GET k\r\nINCR k\r\n" };
+    struct scene scene = scene_with(3, NULL, NULL);
+    struct sim_client *clients[ARRAY_COUNT(held)];
+    (void)listener_at(&scene, PORT);
+    for (size_t i = 0; i < ARRAY_COUNT(held); i++) {
+        clients[i] = client_at(&scene, scene.nodes.leader, "GET k\r\n");
+    }
+    CHECK(begins(call(&scene, scene.nodes.leader->client, "FAILOVER\r\n"), "+OK"));
+    for (size_t i = 0; i < ARRAY_COUNT(held); i++) {
+        (void)call(&scene, clients[i], held[i]);
+        sim_client_shut_down(clients[i]);
+    }
+    for (size_t i = 0; i < ARRAY_COUNT(held); i++) {
+        CHECK(strstr(hear(&scene, clients[i], SWITCHOVER_MS_MAX), "disconnected") == NULL);
+        CHECK(sim_client_state(clients[i]) != SIM_CLIENT_OPEN);
+    }
+    CHECK_EQ(count_of(&scene, "EXISTS k\r\n"), 0);
     scene_free(&scene);
 }
 

@@ -11,6 +11,7 @@
 
 #include "base/assert.h"
 #include "base/mutant.h"
+#include "base/order.h"
 #include "io/log.h"
 #include "network/server/receipt.h"
 
@@ -21,6 +22,20 @@
  * wait of this length, the client has more likely given up. */
 enum { GIVEN_UP_MS = 250 };
 enum { LINGER_MS = 500 };
+
+/* Closes after so much of the output.  False: that may not go out at once, and may hold a job. */
+static bool hang_up(struct conn *conn, size_t last_output)
+{
+    if (conn->gaps != NULL || conn->is_send_blocked || last_output > SPARE_BYTES ||
+        conn->hangs_up) {
+        return false;
+    }
+    ASSERT(conn->output_sent <= last_output);
+    conn->hangs_up = true;
+    conn->last_output = (uint32_t)last_output;
+    conn_close_after_reply(conn);
+    return true;
+}
 
 /* ── the client leaves ───────────────────────────────────────────────────────────────────────── */
 
@@ -135,6 +150,12 @@ bool conn_drops(struct conn *conn, uint64_t ticket, struct conn_wait wait)
         conn->dropped_from = ticket;
         conn_close_after_reply(conn);
     }
+    /* ioredis closes only its sending side.  It would pass the error on, instead of repeating the
+     * request at the new master.  It must still get the replies to writes that have begun. */
+    if (is_abandoned && !conn_awaits(conn, min_u64(ticket, conn->info.writing)) &&
+        conn->server->reply_conn != conn && !MUTANT(MUT_ABANDONED_ANSWERED)) {
+        (void)hang_up(conn, conn->output.size);
+    }
     return drops;
 }
 
@@ -154,7 +175,10 @@ static bool prefers_close(const struct conn_info *info)
  * or that forbid a repetition, as that of a request which has crashed a node does. */
 static bool is_timeout(struct slice resp)
 {
-    static const char *const phrases[] = { " in time", "less than half", "lost its links" };
+    static const char *const phrases[] = {
+        " in time;",           " in time,",      " in time\r",
+        "has kept one of its", "less than half", "lost its links"
+    };
     if (!(slice_begins(resp, "-NOQUORUM ") || slice_begins(resp, "-UNKNOWN ")) ||
         slice_begins(resp, "-NOQUORUM consistency ALL")) {
         return false;
@@ -173,23 +197,14 @@ static bool has_later_requests(const struct conn *conn)
            !MUTANT(MUT_CLOSE_HIDES_GAP);
 }
 
-/* An earlier reply may hold a job, so the error stays unless all of those can be sent at once. */
 void conn_hang_up_at_timeout(struct conn *conn, const struct reply *reply)
 {
-    if (reply->out != &conn->output || conn->gaps != NULL || conn->is_send_blocked ||
-        reply->start > SPARE_BYTES || conn->hangs_up) {
-        return;
+    if (reply->out == &conn->output &&
+        is_timeout(slice_make(reply->out->data + reply->start, reply->out->size - reply->start)) &&
+        prefers_close(&conn->info) && !has_later_requests(conn) && hang_up(conn, reply->start)) {
+        log_event(conn->server->options.log, LOG_WARN, "closed_on_timeout", LOG_SELDOM,
+                  LOG_U64("id", conn->info.id));
     }
-    struct slice said = slice_make(reply->out->data + reply->start, reply_size(reply));
-    if (!is_timeout(said) || !prefers_close(&conn->info) || has_later_requests(conn)) {
-        return;
-    }
-    ASSERT(conn->output_sent <= reply->start);
-    conn->hangs_up = true;
-    conn->last_output = (uint32_t)reply->start;
-    conn_close_after_reply(conn);
-    log_event(conn->server->options.log, LOG_WARN, "closed_on_timeout", LOG_SELDOM,
-              LOG_U64("id", conn->info.id));
 }
 
 /* ── the node stops ──────────────────────────────────────────────────────────────────────────── */

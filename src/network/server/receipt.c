@@ -20,8 +20,8 @@ struct conn_receipts {
     bool is_silent; /* the client's machine, at the last look */
     /* Its latest receipt has been answered for so many looks. */
     uint32_t looks;
-    /* The receipts for tickets below this are doubted (receipts_doubt). */
-    uint64_t doubted_tickets;
+    /* The receipts for tickets below this are doubted until that time (receipts_doubt). */
+    uint64_t doubted_tickets, doubted_until_ms;
 };
 
 static struct receipt *receipt_at(struct list *at)
@@ -99,7 +99,8 @@ static void collect(struct conn_receipts *all)
     while (!list_is_empty(&all->placed) &&
            receipt_at(all->placed.next)->end + doubtful <= conn->info.bytes_out) {
         if (UNLIKELY(receipt_at(all->placed.next)->ticket < all->doubted_tickets) &&
-            all->count == 1 && all->looks < DOUBT_LOOKS) {
+            all->count == 1 && all->looks < DOUBT_LOOKS &&
+            conn->server->now_ms < all->doubted_until_ms) {
             if (conn_is_gone(conn)) {
                 give_up(&all->placed);
             }
@@ -146,6 +147,7 @@ void receipts_doubt(const struct conn *subscriber)
             !MUTANT(MUT_RECEIPTS_UNDOUBTED)) {
             receipts_open(conn);
             conn->receipts->doubted_tickets = conn_tickets(conn) + 1;
+            conn->receipts->doubted_until_ms = server->now_ms + POP_DOUBT_MS;
             server->stats.late_doubts += conn->receipts->count == 0 && conn->info.owed == 0;
         }
     }

@@ -379,7 +379,8 @@ bool multi_takes(struct dispatch *dispatch, struct request *request)
     bool is_at_once = (request->command->flags & COMMAND_TRANSACTION) != 0 ||
                       id == COMMAND_ID_quit || id == COMMAND_ID_reset;
     struct conn_info *info = conn_info(request->conn);
-    if (id == COMMAND_ID_multi && info->transaction == NULL && info->owed == 0) {
+    if ((id == COMMAND_ID_reset || (id == COMMAND_ID_multi && info->transaction == NULL)) &&
+        info->owed == 0) {
         info->has_watched = false;
     }
     if (id == COMMAND_ID_exec) {
