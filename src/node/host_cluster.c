@@ -71,6 +71,7 @@ static void member_self(const struct node *node, struct host_member *out)
     const char *host = told[0] != '\0' ? told : node->config->host.items[0];
     out->is_self = out->is_linked = true;
     out->is_cut_off = readiness_is_cut_off(&node->cluster);
+    out->is_starting = !node->cluster.readiness.is_established;
     out->memory_percent = node->memory_percent;
     out->version = MINIDB_VERSION;
     out->uptime_s = (node->shard.timer_ms - node->started_ms) / 1000;

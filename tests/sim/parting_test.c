@@ -524,6 +524,18 @@ TEST(a_client_that_half_closes_at_the_event_gets_no_error)
     scene_free(&scene);
 }
 
+TEST(a_node_that_starts_and_has_not_met_the_master_names_none)
+{
+    struct scene scene = scene_with(3, NULL, NULL);
+    struct machine *at = scene.nodes.first;
+    stop(at);
+    sim_net_block(scene.nodes.world, scene.nodes.leader->node, at->node, /* blocked= */ true);
+    start(at);
+    run_ms(&scene, 300);
+    CHECK(begins(call(&scene, at->client, "SENTINEL GET-MASTER-ADDR-BY-NAME mymaster\r\n"), "*-1"));
+    scene_free(&scene);
+}
+
 TEST(a_transaction_ends_before_the_master_changes)
 {
     struct scene scene = scene_with(3, NULL, NULL);

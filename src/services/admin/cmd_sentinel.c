@@ -100,7 +100,8 @@ static uint32_t majority_of(const struct view *view)
     return view->count / 2 + 1;
 }
 
-/* A node that named itself without a majority would draw clients away from a healthy master. */
+/* A node that starts or lacks a majority may only have missed a healthy master.  If it named
+ * itself, it would draw clients away from there. */
 static bool may_stand_in(const struct view *view)
 {
     uint32_t heard = 0;
@@ -108,7 +109,9 @@ static bool may_stand_in(const struct view *view)
         const struct host_member *member = &view->members[i];
         heard += member->is_self || (member->is_linked && strcmp(member->state, "ALIVE") == 0);
     }
-    return view->members[view->self].no_majority_since[0] == '\0' &&
+    const struct host_member *self = &view->members[view->self];
+    return self->no_majority_since[0] == '\0' &&
+           (!self->is_starting || view->count == 1 || MUTANT(MUT_STARTER_NAMES_ITSELF)) &&
            (heard >= majority_of(view) || MUTANT(MUT_CUT_OFF_NAMES_ITSELF));
 }
 

@@ -48,6 +48,8 @@ struct host_member {
     bool leads_cluster; /* the meta group */
     bool is_linked;     /* this node can talk to it right now, or is it */
     bool is_cut_off;    /* it is this node, and cannot reach the leaders that its clients need */
+    /* It is this node, and has not been ready since its start. */
+    bool is_starting;
 };
 
 /* One partition as SHARDS, ROUTE, REPLICAS and LEADER show it.  Members are meant by position. */
