@@ -157,7 +157,8 @@ FIRST_LIVES = {
     "cluster_sim": ["501 15", *names("1538 2357 20016 20361 20718", "", " 1")],
     # 31456, 41930: a GET and an MGET are sent again.  20738: a GET before a script is not.
     "isolation_sim": ["501 15", *names("20738 31456 41930", "", " 1")],
-    "workload_sim": ["501 20", "4000000 8", *names("7033 8169 10062 20388 21521 41354", "", " 1")],
+    "workload_sim": ["501 20", "4000000 8",
+                     *names("7033 8169 10062 20388 21521 41354 920177", "", " 1")],
 }
 
 

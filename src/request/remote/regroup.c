@@ -173,6 +173,8 @@ static void sort_anew(struct forward *forward, struct kept *kept)
                  id == COMMAND_ID_keys || id == COMMAND_ID_dbsize;
     if (kept->request.is_write) {
         reads_before_write_ends(forward, kept);
+    } else { /* Nothing has passed this read, and no word on an earlier sending will find it. */
+        kept->doubts = 0;
     }
     forward->whole = kept;
     route_split_again(forward->dispatch, &request, kept->doubts > 0);
