@@ -109,8 +109,9 @@ class Loading(harness.TestCase):
                 self.assertEqual(file.read(), b"+OK\r\n" * 3)
 
     def test_who_asks_for_data_is_told_to_wait(self):
-        metrics = harness.free_port()
-        with harness.Server("--metrics-port", str(metrics)) as server:
+        metrics, sentinel = harness.free_port(), harness.free_port()
+        with harness.Server("--metrics-port", str(metrics),
+                            "--sentinel-port", str(sentinel)) as server:
             for i in range(100):
                 self.assertEqual(server.command("SET", f"key:{i}", i), b"OK")
             self.assertEqual(server.stop(), 0)
@@ -129,6 +130,9 @@ class Loading(harness.TestCase):
             self.assertEqual((status, body[:8]), (503, "loading:"))
             self.ask_everything(server)
             self.check_subscribers_get_no_error(server)
+            with socket.create_connection(("127.0.0.1", sentinel), 10) as connection:
+                connection.sendall(b"SENTINEL GET-MASTER-ADDR-BY-NAME mymaster\r\n")
+                self.assertEqual(connection.recv(100), b"")
             with socket.create_connection(("127.0.0.1", server.port), 10) as connection:
                 connection.sendall(b"MULTI\r\nSET key:1 x\r\nEXEC\r\nWATCH key:1\r\n")
                 file = connection.makefile("rb")

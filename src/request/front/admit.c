@@ -82,6 +82,13 @@ static bool admit(struct dispatch *dispatch, struct request *request)
         pubsub_turn_away(dispatch, request, loading);
         return false;
     }
+    /* A real Sentinel never loads, so redis-rb asks the next one only if the connection ends. */
+    if (is_early && fault == COMMAND_FITS && conn_port_kind(request->conn) == PORT_SENTINEL &&
+        command->parent == command_at(COMMAND_ID_sentinel)) {
+        conn_close_instead(request->conn, request_asker(request)->client.ticket);
+        request_reject(dispatch, request, loading);
+        return false;
+    }
     multi_note_refused(request);
     request_note_rejected(dispatch, request);
     struct reply *reply = request_reply_begin(dispatch, request);
