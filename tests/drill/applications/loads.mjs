@@ -26,14 +26,14 @@ createInterface({ input: process.stdin })
     .on("line", (line) => (pauseMs = 1000 * line))
     .on("close", () => process.exit(0));
 
-// These connections are open, and have subscribed to the channel of the loads.
+// These connections are open, and have subscribed to a channel.
 const subscribed = new Set();
 const createConnection = net.createConnection;
 net.createConnection = (...options) => {
     const socket = createConnection(...options);
     const write = socket.write.bind(socket);
     socket.write = (data, ...more) => {
-        if (/\nsubscribe\r/i.test(data) && data.includes(library)) subscribed.add(socket);
+        if (/^subscribe$/im.test(data)) subscribed.add(socket);
         return write(data, ...more);
     };
     socket.once("close", () => subscribed.delete(socket));
