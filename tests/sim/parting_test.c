@@ -4,6 +4,7 @@
  */
 #include "several.h"
 
+#include "request/exec/txn/coordinator/commit/commit.h"
 #include "services/push/push.h"
 
 enum { MS = 1000 * 1000, BACK_MS = REDELIVER_AFTER_MS + 3000, CLIENTS_MAX = 16 };
@@ -168,10 +169,10 @@ TEST(a_node_that_sends_clients_away_accepts_claims)
     }
 }
 
-enum claim { CLAIM_NONE, CLAIM_SERVED, CLAIM_TIMES_OUT, CLAIM_ABANDONED };
+enum claim_fate { CLAIM_NONE, CLAIM_SERVED, CLAIM_TIMES_OUT, CLAIM_ABANDONED };
 
 /* The worker's node is back before the leader would return the job. */
-static int64_t returned_after_cut(enum claim claim, bool is_at_leader)
+static int64_t returned_after_cut(enum claim_fate claim, bool is_at_leader)
 {
     struct scene scene = scene_with(3, "request-timeout", claim == CLAIM_SERVED ? "20000" : "1000");
     struct machine *at = is_at_leader ? scene.nodes.leader : scene.nodes.first;
@@ -291,6 +292,9 @@ TEST(close_on_timeout_closes_in_the_place_of_the_error)
     (void)client_at(&scene, scene.nodes.first,
                     "GET k\r\nEVAL \"return {err='UNKNOWN in times'}\" 0\r\n");
     CHECK(strstr(scene.heard.data, "-UNKNOWN in times") != NULL);
+    char locked[256];
+    (void)snprintf(locked, sizeof(locked), "EVAL \"return {err='%s'}\" 0\r\n", txn_locked);
+    CHECK(sim_client_state(client_at(&scene, scene.nodes.first, locked)) != SIM_CLIENT_OPEN);
     cut_off(&scene.nodes, scene.nodes.first);
     run_ms(&scene, 10000);
     for (size_t i = 0; i < ARRAY_COUNT(rows); i++) {

@@ -168,7 +168,7 @@ static bool prefers_close(const struct conn_info *info)
     const char *last = info->last_command != NULL ? info->last_command : "";
     bool is_application =
         info->usage != CONN_USAGE_NONE || strcmp(last, "exec") == 0 || strcmp(last, "publish") == 0;
-    return is_application && !info->has_watched;
+    return is_application && !info->order.has_watched;
 }
 
 /* A library may send the request again after a close.  So errors stay that would only come again,
@@ -181,7 +181,7 @@ static bool is_timeout(struct slice resp)
     };
     if (!(slice_begins(resp, "-NOQUORUM ") || slice_begins(resp, "-UNKNOWN ")) ||
         slice_begins(resp, "-NOQUORUM consistency ALL")) {
-        return false;
+        return slice_begins(resp, "-TRYAGAIN its keys stayed locked");
     }
     bool is = MUTANT(MUT_EVERY_UNKNOWN_CLOSES);
     for (size_t i = 0; !is && i < ARRAY_COUNT(phrases); i++) {

@@ -383,6 +383,8 @@ struct conn_order {
     uint8_t parking;      /* enum conn_parking */
     bool has_met_pause;   /* since stopped_ms */
     bool has_stopped_run; /* at its next request (request/front/run.c) */
+    /* Its latest transaction has begun with a WATCH. */
+    bool has_watched;
 };
 
 /* Its requests across groups (request/exec/txn/span.h). */
@@ -418,8 +420,6 @@ struct conn_info {
     uint8_t close;
     /* This is an enum conn_usage. */
     uint8_t usage;
-    /* Its latest transaction has begun with a WATCH. */
-    bool has_watched;
 
     /* Kept for the layers above. */
     bool is_blocked, has_slept; /* now; in its last blocking command (request/exec/block/block.h) */

@@ -381,12 +381,12 @@ bool multi_takes(struct dispatch *dispatch, struct request *request)
     struct conn_info *info = conn_info(request->conn);
     if ((id == COMMAND_ID_reset || (id == COMMAND_ID_multi && info->transaction == NULL)) &&
         info->owed == 0) {
-        info->has_watched = false;
+        info->order.has_watched = false;
     }
     if (id == COMMAND_ID_exec) {
         exec(dispatch, request);
     } else if (id == COMMAND_ID_watch) {
-        info->has_watched = true;
+        info->order.has_watched = true;
         watch(dispatch, request);
     } else if (!is_at_once && transaction_is_open(info)) {
         queue(dispatch, request);
