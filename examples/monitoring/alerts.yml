@@ -134,6 +134,14 @@ groups:
           summary: "A follower of {{ $labels.instance }} lacks {{ $value }} entries"
           description: Its disk or its network is too slow, or it stands still. SHARDS names it.
 
+      - alert: MinidbNodeNotGaining
+        expr: minidb_not_gaining == 1
+        for: 2m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} is behind, and gets no nearer"
+          description: Until it has caught up, one more failure can cost the majority.
+
       - alert: MinidbDiskSlow
         expr: minidb_log_sync_last_seconds > 0.2
         for: 10m

@@ -417,8 +417,19 @@ enum {
     FAULT_PACKETS_MAX = 256,        /* likewise, of a node; further ones are lost */
     RATE_SOURCES_MAX = 4096, /* addresses with a bucket of their own; then the fullest makes way */
 
+    /* Followers that are behind. */
+    LAG_ENTRIES_MAX = 16 << 10,            /* So many entries of a group stay in memory for them, */
+    WINDOWS_BYTES_MAX = 64 << 20,          /* and about so many bytes of all groups. */
+    LOG_RUN_BYTES = 256 << 10,             /* A map of the log has 40 bytes for so many, */
+    LOG_RUNS_MAX = 1 << 20,                /* and reaches back 256 GiB. */
+    LOG_PIECE_BYTES = 256 << 10,           /* A leader reads so much of its log at a time. */
+    LOG_FETCH_PENDING_BYTES_MAX = 4 << 20, /* A fetch waits while so much is unwritten. */
+    PIN_FREE_BYTES_MIN = 256 << 20,        /* Pinned segments leave so much of the disk free. */
+    PIN_AWAY_MS_MAX = 15 * 60 * 1000,      /* The log waits so long for an absent follower. */
+    GAIN_PERIOD_MS = 60 * 1000,            /* A follower has to get nearer within this time. */
+    SLOWED_BYTES_PER_S_MIN = 128 << 10,    /* A group's writers are never slowed below this. */
+
     /* Snapshots between nodes. */
-    LAG_ENTRIES_MAX = 16 << 10,           /* kept for peers that are behind; beyond: a snapshot */
     TRANSFERS_MAX = 4,                    /* at a time, in each direction */
     TRANSFER_BLOCK_BYTES_MAX = 768 << 20, /* one value and its neighbours: Redis's largest fits */
     TRANSFER_STALL_MS = 10000,            /* without any progress: given up, raft asks again */

@@ -360,6 +360,7 @@ void cluster_start(struct cluster *cluster, const struct layout *layout,
     cluster->transfers = snapshot_transfers_new(
         cluster->shard, cluster->peers, consensus, &cluster->members, cluster->log,
         cluster->data_dir != NULL ? config->data_dir : NULL, cluster->meta.identity);
+    snapshot_transfers_set_schedule(cluster->transfers, &cluster->snapshots->schedule);
     snapshot_transfers_set_rate(cluster->transfers, (uint64_t)config->migrate_rate << 20);
     cluster->moves = rebalance_new(ground.partitions + 1);
     cluster->index_waits = index_waits_new(ground.partitions + 1);

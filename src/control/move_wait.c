@@ -18,7 +18,7 @@ static bool node_blame(const struct cluster *cluster, uint64_t node, const char 
     const char *fault = coordinator_state(cluster, node) != NODE_ALIVE
                             ? "which does not answer: bring it back, or CLUSTER FORGET it"
                         : trouble_disk(cluster, node) != DISK_OK ? "whose disk is full or stalled"
-                        : trouble_stuck(cluster, node) > 0       ? "whose replicas make no progress"
+                        : trouble_of(cluster, node).replicas > 0 ? "whose replicas make no progress"
                                                                  : NULL;
     if (fault != NULL) {
         (void)snprintf(out, size, "%s needs %s, %s", who, members_id(&cluster->members, node),

@@ -13,11 +13,11 @@
 #include "control/coordinator.h"
 #include "control/join.h"
 #include "control/rebalance.h"
-#include "control/trouble_wire.h"
 #include "io/io.h"
 #include "io/io_chaos.h"
 #include "io/log.h"
 #include "network/peer/peers.h"
+#include "partition/catch_up/laggards.h"
 #include "partition/snapshot/snapshot_transfer.h"
 #include "replication/consensus.h"
 
@@ -69,7 +69,7 @@ struct trouble {
     struct heard_word heard[MEMBERS_MAX];
     uint32_t heard_count; /* of nodes that have trouble */
     bool has_stuck;       /* as last logged, or seen */
-    struct notice stuck[MEMBERS_MAX];
+    struct notice stuck[MEMBERS_MAX], not_gaining[MEMBERS_MAX];
     struct notice leaderless, lost_disks, copies;
     uint64_t leaderless_ms; /* as last logged */
 };
@@ -130,20 +130,26 @@ static bool is_loading(const struct cluster *cluster, uint64_t node)
     return word != NULL && word->is_loading;
 }
 
-static void stuck_count(struct trouble_word *word, uint64_t node, uint32_t replicas)
+static void item_add(struct trouble_item *sum, const struct trouble_item *item)
+{
+    sum->replicas += item->replicas;
+    sum->behind_bytes += item->behind_bytes;
+    sum->is_not_gaining |= item->is_not_gaining;
+}
+
+static void word_add(struct trouble_word *word, const struct trouble_item *item)
 {
     uint32_t at = 0;
-    while (at < word->count && word->stuck[at].node != node) {
+    while (at < word->count && word->stuck[at].node != item->node) {
         at++;
     }
     if (at == TROUBLE_STUCK_MAX) {
         return;
     }
     if (at == word->count) {
-        word->stuck[word->count++].node = node;
-        word->stuck[at].replicas = 0;
+        word->stuck[word->count++] = (struct trouble_item){ .node = item->node };
     }
-    word->stuck[at].replicas += replicas;
+    item_add(&word->stuck[at], item);
 }
 
 /* Whether the follower is well, or not to be judged: then the time begins anew. */
@@ -173,28 +179,36 @@ static void followers_look(struct cluster *cluster, uint32_t slot)
         if (node == cluster->consensus->options.node || !raft_peer(replica->raft, node, &view)) {
             continue;
         }
+        struct laggard_view lag = laggard_view(replica, node);
+        struct trouble_item item = { node, 0, lag.behind_bytes, lag.is_not_gaining };
         if (is_new || follower->match != (uint32_t)view.match ||
             is_excused(cluster, replica, node, &view)) {
             *follower = (struct follower){ (uint32_t)view.match, now_ms };
         } else if (now_ms - follower->moved_ms >= STUCK_MS) {
-            stuck_count(&trouble->own, node, replica->width + (replica->width == 0));
+            item.replicas = replica->width + (replica->width == 0);
+        }
+        bool lags = lag.behind_bytes > 0 || lag.is_not_gaining;
+        if (item.replicas > 0 || (lags && coordinator_state(cluster, node) == NODE_ALIVE)) {
+            word_add(&trouble->own, &item);
         }
     }
 }
 
-uint32_t trouble_stuck(const struct cluster *cluster, uint64_t node)
+struct trouble_item trouble_of(const struct cluster *cluster, uint64_t node)
 {
     const struct trouble *trouble = cluster->trouble;
-    uint32_t replicas = 0;
+    struct trouble_item sum = { .node = node };
     for (uint32_t i = 0; trouble != NULL && i <= trouble->heard_count; i++) {
         const struct heard_word *heard = i < trouble->heard_count ? &trouble->heard[i] : NULL;
         const struct trouble_word *word = heard != NULL ? &heard->word : &trouble->own;
         bool counts = heard == NULL || (word->count > 0 && word_counts(cluster, heard));
         for (uint32_t s = 0; counts && s < word->count; s++) {
-            replicas += word->stuck[s].node == node ? word->stuck[s].replicas : 0;
+            if (word->stuck[s].node == node) {
+                item_add(&sum, &word->stuck[s]);
+            }
         }
     }
-    return replicas;
+    return sum;
 }
 
 /* ── what a node says of itself ──────────────────────────────────────────────────────────────── */
@@ -362,9 +376,15 @@ static void stuck_log(struct cluster *cluster)
         struct notice *notice = &cluster->trouble->stuck[i];
         if (notice->node != member->number) { /* the list has changed */
             *notice = (struct notice){ .node = member->number };
+            trouble->not_gaining[i] = *notice;
         }
-        uint32_t replicas = trouble_stuck(cluster, member->number);
-        trouble->has_stuck |= replicas + notice->logged > 0;
+        struct trouble_item item = trouble_of(cluster, member->number);
+        uint32_t replicas = item.replicas;
+        if (notice_is_due(&trouble->not_gaining[i], item.is_not_gaining) && item.is_not_gaining) {
+            log_event(cluster->log, LOG_WARN, "node_not_gaining", LOG_STR("node", member->id),
+                      LOG_U64("behind_bytes", item.behind_bytes));
+        }
+        trouble->has_stuck |= replicas + notice->logged + trouble->not_gaining[i].logged > 0;
         if (!notice_is_due(notice, replicas)) {
             continue;
         }
@@ -507,11 +527,12 @@ static void quorum_log(struct cluster *cluster)
 
 /* ── the step ────────────────────────────────────────────────────────────────────────────────── */
 
-/* Some of a snapshot has come lately. */
+/* Some of a snapshot, or of a log on disk, has come lately. */
 static bool loads(struct cluster *cluster)
 {
     struct trouble *trouble = cluster->trouble;
-    uint64_t bytes = snapshot_transfers_stats(cluster->transfers).bytes_in;
+    struct transfer_stats stats = snapshot_transfers_stats(cluster->transfers);
+    uint64_t bytes = stats.bytes_in + stats.log_bytes_in;
     uint64_t now_ms = cluster->consensus->now_ms;
     trouble->loaded_ms = bytes != trouble->loaded_bytes ? now_ms : trouble->loaded_ms;
     trouble->loaded_bytes = bytes;
@@ -528,6 +549,7 @@ void trouble_step(struct cluster *cluster)
     trouble->own = (struct trouble_word){ .is_loading = loads(cluster),
                                           .has_faults = has_own_faults(cluster),
                                           .disk = cluster->disk.state };
+    trouble->own.tells_lag = feature_is_on(cluster->meta.cluster_version, FEATURE_LAG_REPORTS);
     for (uint32_t i = 0; i < cluster->consensus->count; i++) {
         leader_look(cluster, i);
         if (replica_is_leader(cluster->consensus->replicas[i])) {

@@ -1,6 +1,6 @@
 /*
  * trouble.h — what needs a person and would show nowhere else: replicas that stand still although
- * their leader has more for them, and groups without a majority.
+ * their leader has more for them, replicas that are far behind, and groups without a majority.
  *
  * Which replicas stand still, only their leaders see: each node tells all others what it sees, so
  * that every node can name them (NODES, INFO, the log).  That a group has no leader every node sees
@@ -16,6 +16,7 @@
 #include "base/compiler.h"
 #include "base/slice.h"
 #include "control/disk_watch.h"
+#include "control/trouble_wire.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -40,9 +41,9 @@ bool trouble_on_frame(struct cluster *cluster, const struct peer_event *event);
 struct slice trouble_own(const struct cluster *cluster);
 MUST_USE bool trouble_take(struct cluster *cluster, uint64_t from, struct slice bytes);
 
-/* Replicas of the node that have not moved for ten seconds although their leaders have more for
- * them, as all leaders say. */
-uint32_t trouble_stuck(const struct cluster *cluster, uint64_t node);
+/* Sums up what all leaders say of the node's replicas.  One stands still if it has not moved for
+ * ten seconds although its leader has more for it. */
+struct trouble_item trouble_of(const struct cluster *cluster, uint64_t node);
 
 /* What the node says of its disk, and whether things go wrong on it on purpose (FAULT). */
 enum disk_state trouble_disk(const struct cluster *cluster, uint64_t node);

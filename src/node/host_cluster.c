@@ -110,7 +110,10 @@ static void since_write(const struct cluster *cluster, const struct trouble_quor
 static void member_trouble(const struct cluster *cluster, uint64_t number, struct host_member *out)
 {
     struct trouble_quorum quorum = trouble_quorum(cluster, number);
-    out->replicas_stuck = trouble_stuck(cluster, number);
+    struct trouble_item item = trouble_of(cluster, number);
+    out->replicas_stuck = item.replicas;
+    out->behind_bytes = item.behind_bytes;
+    out->is_not_gaining = item.is_not_gaining;
     out->has_faults = trouble_has_faults(cluster, number);
     out->disk = disk_state_name(trouble_disk(cluster, number));
     since_write(cluster, &quorum, out->no_majority_since);
@@ -381,6 +384,7 @@ void host_cluster_facts(const struct node *node, enum facts_wanted wanted, struc
     out->snapshot_transfers_sent = transfers.sent;
     out->snapshot_transfers_failed = transfers.failed;
     out->snapshot_transfers_running = transfers.fetching + transfers.sending;
+    out->log_fetched_bytes = transfers.log_bytes_in;
     out->deltas_fetched = transfers.deltas.fetched;
     out->deltas_sent = transfers.deltas.sent;
     out->deltas_rejected = transfers.deltas.rejected;

@@ -419,6 +419,7 @@ int node_loaded(struct node *node, int status, struct recovery_result *result, c
     }
     buffer_free(&result->users);
     node->cluster.verify = status == 0 ? verify_new(&node->shard, node->log) : NULL;
+    node->cluster.snapshots = &node->snapshots;
     if (status == 0 && node->cluster.meta.is_clustered) {
         cluster_start(&node->cluster, &result->layout, result->logs, result->logs_count);
         recovery_logs_free(result);
@@ -435,7 +436,6 @@ int node_loaded(struct node *node, int status, struct recovery_result *result, c
     snapshots_init(&node->snapshots, &node->shard, node->log,
                    node->cluster.data_dir != NULL ? config->data_dir : NULL,
                    node->cluster.meta.identity);
-    node->cluster.snapshots = &node->snapshots;
     scrub_init(&node->scrub, &node->snapshots, node->cluster.verify, node->cluster.data_dir,
                config->data_dir);
     node_tell_files(node);

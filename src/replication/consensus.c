@@ -271,7 +271,7 @@ static void append_log_reset(struct consensus *consensus, struct replica *replic
     log_event(consensus->log, LOG_DEBUG, "log_reset", LOG_GROUP(replica->group),
               LOG_U64("index", reset.index));
     refuse_unknown(consensus, replica);
-    replica_window_reset(replica, output->log_reset_index + 1);
+    replica_log_reset(replica, reset.index, reset.term);
 }
 
 /* An entry raft made itself: NOOP or CONFIG. */

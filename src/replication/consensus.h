@@ -138,6 +138,9 @@ struct consensus {
     uint32_t leaders_count; /* partitions this node leads, and the meta group */
     uint64_t window_bytes;  /* of all windows, as of each replica's last apply */
     uint64_t lag_entries;   /* of a group, kept for peers that are behind; tests lower it */
+    /* Tests set these: no log is fetched from disk, and a copy keeps only so much in memory. */
+    bool only_copies;
+    uint64_t copy_window_bytes;
 
     struct raft_output *output;         /* scratch */
     struct raft_wire_message *message;  /* scratch */

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/mutant.h"
 #include "cluster/raft/confchange.h"
 #include "replication/raft_wire.h"
 #include "storage/wal/entry.h"
@@ -45,7 +46,12 @@ struct replica *replica_new(uint32_t group, const struct raft_options *options,
     replica->log_memory = mem_alloc(raft_log_memory_bytes(replica->log_capacity));
     replica->window_capacity = WINDOW_FIRST;
     replica->window = mem_zalloc(WINDOW_FIRST * sizeof(*replica->window));
-    replica_window_reset(replica, boot->base.index + 1);
+    replica_log_reset(replica, boot->base.index, boot->base.term);
+    if (boot->map.last_index == boot->base.index && boot->map.last_term == boot->base.term &&
+        !MUTANT(MUT_START_FORGETS_MAP)) {
+        replica->map = log_map_copy(&boot->map);
+    }
+    replica->allowed_bytes = UINT64_MAX;
     replica->applied = boot->base.index;
     replica->applied_term = boot->base.term;
     replica->applied_config = boot->base.config;
@@ -122,7 +128,8 @@ void replica_free(struct replica *replica)
     if (replica == NULL) {
         return;
     }
-    replica_window_reset(replica, replica->window_last + 1);
+    replica_log_reset(replica, replica->window_last, /* term= */ 0);
+    mem_free(replica->laggards);
     chunk_drop(replica->chunk);
     pending_queue_deinit(&replica->pending);
     pending_queue_deinit(&replica->reads);
@@ -283,6 +290,13 @@ void replica_window_reset(struct replica *replica, uint64_t first)
     replica->window_first = first;
     replica->window_last = first - 1;
     replica->queued_first = first;
+}
+
+void replica_log_reset(struct replica *replica, uint64_t index, uint64_t term)
+{
+    replica_window_reset(replica, index + 1);
+    log_map_reset(&replica->map, index, term);
+    replica->unreadable_index = 0;
 }
 
 /* ── what raft says ──────────────────────────────────────────────────────────────────────────── */

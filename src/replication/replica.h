@@ -18,6 +18,7 @@
 #include "cluster/raft/raft.h"
 #include "meta/members.h"
 #include "replication/log_begin.h"
+#include "replication/log_map.h"
 #include "replication/orphans.h"
 
 /* An entry's encoded bytes. */
@@ -38,6 +39,8 @@ struct replica_boot {
     struct log_end end;        /* the newest that is applied */
     uint64_t whole_index;      /* see struct replica */
     bool is_base_new;          /* by an operator's word: the log does not say so yet */
+    /* The replica copies this map if it ends at the base. */
+    struct log_map map;
 };
 
 struct replica {
@@ -122,7 +125,18 @@ struct replica {
     bool is_purging;            /* vacated: its files are still to be deleted (removal.h) */
     uint64_t transfer_until_ms; /* leadership is being handed over: do not ask again before */
     struct orphans orphans;
+
+    /* The map ends at `applied`, except while entries are being applied. */
+    struct log_map map;
+    /* Writes wait while map.bytes exceeds this (partition/catch_up/laggards.h). */
+    uint64_t allowed_bytes;
     struct raft_config applied_config; /* of the last CONFIG entry applied */
+    /* A leader owns RAFT_PEERS_MAX rows here while some follower is far behind. */
+    struct laggard *laggards;
+    /* This entry could not be read from the disk, so a follower that lacks it gets a copy. */
+    uint64_t unreadable_index;
+    /* The leader's log cannot stand in for the snapshot that Raft wants now. */
+    bool needs_copy;
 };
 
 /* `entries`: the encoded entries behind boot->base, oldest first, as recovery read them (rewritten
@@ -174,6 +188,8 @@ void replica_window_truncate(struct replica *replica, uint64_t index);
 void replica_window_forget(struct replica *replica, uint64_t index);
 /* Makes it empty; the next entry is `first`. */
 void replica_window_reset(struct replica *replica, uint64_t first);
+/* Empties window and map: the log goes on after this entry. */
+void replica_log_reset(struct replica *replica, uint64_t index, uint64_t term);
 /* Refreshes the copies of raft's state. */
 void replica_refresh(struct replica *replica);
 /* A read that begins before it may run at once; 0: no lease.  Asked of raft once between two steps,
@@ -225,6 +241,12 @@ static inline bool replica_is_whole(const struct replica *replica)
 static inline uint64_t replica_applied_stamp(const struct replica *replica)
 {
     return replica->stamp_index == replica->applied ? replica->stamp : 0;
+}
+
+/* New writes wait, so that a follower can catch up. */
+static inline bool replica_slows_writes(const struct replica *replica)
+{
+    return UNLIKELY(replica->map.bytes > replica->allowed_bytes);
 }
 
 /* Nothing is under way: what is applied is what the next entry will find. */

@@ -2,12 +2,13 @@
  * retention.c — how much of a group's log stays in memory.
  *
  * What is not applied always stays.  Of the rest little is kept once every member has it, more
- * while some member lacks it, and most while a member is being sent the group's partitions one by
- * one: it needs all that is written meanwhile, or it has to begin again.
+ * while some member lacks it.  A member that is further behind gets the log on disk.  Most is kept
+ * during a copy for which that cannot be relied on (partition/catch_up/laggards.h).
  */
 #include "replication/consensus_internal.h"
 
 #include "base/assert.h"
+#include "base/endian.h"
 #include "base/mem.h"
 
 enum {
@@ -15,7 +16,6 @@ enum {
     KEEP_BYTES = 8 << 10,        /* all groups stay in the processor's cache */
     LAG_BYTES_MAX = 32 << 20,    /* kept for peers: well over what may be in flight ... */
     LAG_BYTES_SHORT = 512 << 10, /* ... but so much when all windows together are large */
-    WINDOWS_BYTES_MAX = 64 << 20,
     LOG_CAPACITY_MAX = 64 << 10, /* slots of raft's log */
     WIDE_CAPACITY_MAX = 16 << 20,
     SHRINK_FROM = 4 * LOG_CAPACITY_MAX,
@@ -31,12 +31,16 @@ static void log_resize(struct replica *replica, uint32_t capacity)
     replica->log_capacity = capacity;
 }
 
+static uint32_t capacity_max(const struct replica *replica)
+{
+    return replica->width > 1 ? WIDE_CAPACITY_MAX : LOG_CAPACITY_MAX;
+}
+
 /* That of most groups is short, and stays in the processor's cache. */
 void retention_make_room(struct replica *replica, uint64_t entries)
 {
     uint64_t space = raft_log_space(replica->raft);
-    if (LIKELY(space >= entries) ||
-        replica->log_capacity >= (replica->width > 1 ? WIDE_CAPACITY_MAX : LOG_CAPACITY_MAX)) {
+    if (LIKELY(space >= entries) || replica->log_capacity >= capacity_max(replica)) {
         return;
     }
     uint32_t capacity = replica->log_capacity * 2;
@@ -60,7 +64,7 @@ static struct keep keep_for_laggards(const struct consensus *consensus,
                                      const struct replica *replica)
 {
     if (UNLIKELY(consensus->now_ms < replica->keeps_until_ms)) {
-        return (struct keep){ WIDE_CAPACITY_MAX / 2, replica->keeps_bytes + WINDOWS_BYTES_MAX };
+        return (struct keep){ capacity_max(replica) / 2, replica->keeps_bytes };
     }
     uint64_t share = replica->width > 1 ? WINDOWS_BYTES_MAX / (consensus->count - 1) : 0;
     uint64_t bytes = consensus->window_bytes > WINDOWS_BYTES_MAX ? LAG_BYTES_SHORT : LAG_BYTES_MAX;
@@ -74,8 +78,7 @@ static void count_window(struct consensus *consensus, struct replica *replica)
     replica->counted_bytes = replica->window_bytes;
 }
 
-/* The last entry to be forgotten: nobody needs it, or only those who are too far behind: they get a
- * snapshot. */
+/* The last entry to be forgotten: nobody needs it, or only those who are too far behind. */
 static uint64_t forget_until(const struct consensus *consensus, const struct replica *replica,
                              struct keep all)
 {
@@ -94,8 +97,17 @@ static uint64_t forget_until(const struct consensus *consensus, const struct rep
     return forget;
 }
 
+static void map_applied(struct replica *replica)
+{
+    while (replica->map.last_index < replica->applied) {
+        const struct window_entry *at = replica_window_at(replica, replica->map.last_index + 1);
+        log_map_add(&replica->map, /* term= */ load_u64(at->bytes + 8), at->sequence, at->size);
+    }
+}
+
 void consensus_applied(struct consensus *consensus, struct replica *replica)
 {
+    map_applied(replica);
     uint64_t scale = scale_of(consensus, replica);
     struct keep all = { KEEP_ENTRIES * scale, KEEP_BYTES * scale };
     uint64_t count = replica->window_last + 1 - replica->window_first;

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Members of one group that lack something get it from the others while clients are served: a
-follower that was away until the log had gone, and nodes that have each lost another partition.
+follower that was away, also until the log had gone, and nodes that have each lost another
+partition.
 """
 import glob
 import re
@@ -71,6 +72,20 @@ class CatchingUp(harness.TestCase):
             self.are_the_same(nodes)
             nodes.hand_to(nodes[2])
             self.assertIsNone(shares.items_trouble(nodes, ITEMS, 200))
+
+    def test_a_follower_gets_the_log_that_a_restarted_leader_has_on_disk(self):
+        with cluster.Quick(3, *OPTIONS) as nodes:
+            shares.add_items(nodes[0], 10, 200)
+            self.are_the_same(nodes)
+            nodes[2].stop()
+            shares.add_items(nodes[0], 3000, 200)
+            for node in nodes.nodes[:2]:
+                node.stop()
+            for node in nodes:
+                node.start()
+            self.are_the_same(nodes)
+            self.assertGreater(figure(nodes[2], "log_fetched_bytes"), 3000 * 200)
+            self.assertLess(figure(nodes[2], "snapshots_fetched"), 16)
 
     def test_two_nodes_with_different_damaged_partitions_heal_each_other(self):
         """The third is away, so each has the only good copy of what the other lacks."""

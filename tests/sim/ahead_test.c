@@ -67,7 +67,7 @@ static struct script script_new(uint64_t seed, uint32_t count)
         struct machine *machine = script.machines[i];
         sim_client_close(machine->client);
         machine->client = sim_client_connect(script.world, machine->node, PORT, NULL);
-        shard_at(&script, i)->consensus->lag_entries = 4;
+        copy_to_laggards(shard_at(&script, i)->consensus);
         if (replica_is_leader(replica_at(&script, i))) {
             script.machines[i] = script.machines[LEADER];
             script.machines[LEADER] = machine;

@@ -391,7 +391,7 @@ static void rest(struct sim *sim)
 
 struct outcome {
     bool passed;
-    uint32_t keys, not_judged, kills, deltas, layouts, transfers, searches;
+    uint32_t keys, not_judged, kills, deltas, log_fetches, layouts, transfers, searches;
     uint64_t hash, virtual_ns, turns, operations;
     struct tiering_counts tiering;
     char invariant[64];
@@ -634,7 +634,9 @@ static void plan_extras(struct sim_plan *plan, uint64_t seed, const struct sim_k
     if (may && seed % 7 == 5 && plan->upgrade_ms == 0 && plan->sync == AOF_SYNC_ALWAYS && is_free) {
         sim_plan_demand(plan, seed);
     }
-    if ((may && seed % 3 == 0) || (to_kill != NULL && sim_point_is_of_delta(to_kill->point))) {
+    plan->only_copies =
+        (may && seed % 3 == 0) || (to_kill != NULL && sim_point_is_of_delta(to_kill->point));
+    if (plan->only_copies || (may && seed % 3 == 1)) {
         plan->lag_entries = 4u << seed / 12 % 2;
     }
 }
@@ -652,8 +654,11 @@ static void plan_point(struct sim_plan *plan, const struct sim_kill *kill)
     }
 }
 
-static void plan_tiering(struct sim *sim)
+static void plan_storage(struct sim *sim)
 {
+    if (sim->plan.nodes == 1) {
+        sim->plan.sync = AOF_SYNC_ALWAYS; /* else a power loss may take what was acknowledged */
+    }
     if (tiering_is_drawn(sim->seed) && !is_kept(sim->seed)) {
         struct tiering_options options = { .room_bytes = 16 << 10, .unsaved_bytes = 4 << 10 };
         tiering_begin(&sim->tiering, sim->seed, options);
@@ -666,13 +671,13 @@ static void print_life(const struct sim *sim, const struct outcome *outcome)
     printf("seed %" PRIu64 ": %s, %.0f s, %u nodes, %u operations (%" PRIu64 " answered, %" PRIu64
            " refused, %" PRIu64 " unknown), %u transfers, %u searches, %" PRIu64
            " entries, %" PRIu64
-           " elections, %u members changed, %u splits and merges, %u deltas, %" PRIu64
+           " elections, %u members changed, %u splits and merges, %u deltas, %u logs, %" PRIu64
            " cold loads, %" PRIu64 " digests equal, hash %016" PRIx64 "\n",
            sim->seed, outcome->passed ? "ok" : "FAILED", (double)outcome->virtual_ns / 1e9,
            sim->plan.nodes, sim->history.count, sim->history.answered, sim->history.refused,
            sim->history.unknown, sim->transfers, sim->searches, seen.entries, seen.elections,
-           sim->changes_done, seen.layouts, sim->deltas, sim->tiering.counts.loads, seen.digests,
-           outcome->hash);
+           sim->changes_done, seen.layouts, sim->deltas, sim->log_fetches,
+           sim->tiering.counts.loads, seen.digests, outcome->hash);
 }
 
 static struct outcome run_seed(uint64_t seed, bool is_fixed, const struct sim_kill *to_kill,
@@ -694,10 +699,7 @@ static struct outcome run_seed(uint64_t seed, bool is_fixed, const struct sim_ki
     if (to_kill != NULL) {
         plan_point(&sim->plan, to_kill);
     }
-    if (sim->plan.nodes == 1) {
-        sim->plan.sync = AOF_SYNC_ALWAYS; /* else a power loss may take what was acknowledged */
-    }
-    plan_tiering(sim);
+    plan_storage(sim);
     sim->world = sim_world_new(seed, &calm);
     sim->shelves = sim_world_new(seed, &calm);
     if (getenv("SIM_EVENTS") != NULL) {
@@ -723,6 +725,7 @@ static struct outcome run_seed(uint64_t seed, bool is_fixed, const struct sim_ki
         .not_judged = sim->history.not_judged,
         .kills = sim->kills,
         .deltas = sim->deltas,
+        .log_fetches = sim->log_fetches,
         .layouts = checks_seen(sim).layouts,
         .transfers = sim->transfers,
         .searches = sim->searches,
@@ -865,6 +868,7 @@ int main(int argc, char **argv)
         sum.turns += outcome.turns;
         sum.keys += outcome.keys;
         sum.deltas += outcome.deltas;
+        sum.log_fetches += outcome.log_fetches;
         sum.layouts += outcome.layouts;
         sum.transfers += outcome.transfers;
         sum.searches += outcome.searches;
@@ -878,10 +882,10 @@ int main(int argc, char **argv)
     printf("%.0f virtual seconds in %.1f of processor time: %.0f a second\n",
            (double)sum.virtual_ns / 1e9, real_s, (double)sum.virtual_ns / 1e9 / real_s);
     bool is_thin = sum.deltas < passed / 3 || sum.layouts < passed / 3 || sum.transfers < passed ||
-                   sum.searches < passed;
+                   sum.searches < passed || sum.log_fetches < passed / 3;
     if (passed >= DELTA_LIVES && arguments.nodes == 0 && !has_kill && is_thin) {
-        printf("FAIL only %u deltas, %u splits and merges, %u transfers, %u searches in all\n",
-               sum.deltas, sum.layouts, sum.transfers, sum.searches);
+        printf("FAIL only %u deltas, %u logs, %u splits and merges, %u transfers, %u searches\n",
+               sum.deltas, sum.log_fetches, sum.layouts, sum.transfers, sum.searches);
         failed++;
     }
     failed += !tiering_report(&sum.tiering);

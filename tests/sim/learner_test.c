@@ -54,7 +54,7 @@ TEST(all_leaves_out_a_learner_that_is_getting_its_copy)
 {
     struct several nodes = filled(3, 2);
     snapshot_transfers_set_rate(nodes.leader->minidb->cluster.transfers, 1 << 20);
-    nodes.leader->minidb->shard.consensus->lag_entries = 4;
+    copy_to_laggards(nodes.leader->minidb->shard.consensus);
     cut_off(&nodes, nodes.first);
     CHECK(begins(ASK(nodes.leader, "SETRANGE", "{k}large", "4000000", "x"), ":"));
     for (uint32_t i = 0; i < 100; i++) {

@@ -223,8 +223,8 @@ TEST(one_against_one_is_refused_until_the_third_is_back)
 static struct several disputed_and_behind(uint64_t seed)
 {
     struct several nodes = filled(seed, 3);
-    nodes.leader->minidb->shard.consensus->lag_entries = 4;
-    nodes.first->minidb->shard.consensus->lag_entries = 4;
+    copy_to_laggards(nodes.leader->minidb->shard.consensus);
+    copy_to_laggards(nodes.first->minidb->shard.consensus);
     cut_off(&nodes, nodes.second);
     for (uint32_t i = 0; i < 100; i++) {
         CHECK(begins(ASK(nodes.leader, "INCR", "{k}n"), ":"));

@@ -252,8 +252,8 @@ TEST(the_old_leader_returns_to_a_snapshot)
 {
     struct scene scene = three_new(5, "1");
     fork_history(&scene);
-    cluster_on(scene.rolled)->consensus->lag_entries = 4;
-    cluster_on(scene.behind)->consensus->lag_entries = 4;
+    copy_to_laggards(cluster_on(scene.rolled)->consensus);
+    copy_to_laggards(cluster_on(scene.behind)->consensus);
     count_up(scene.behind, "{k}new", 2 * LOST);
     run(&scene, 10000);
     CHECK(raft_first_index(replica_on(&scene.nodes, scene.rolled)->raft) > 2 * LOST);
@@ -520,8 +520,8 @@ TEST(without_room_for_a_copy_nothing_is_given_up)
     }
     uint64_t used = sim_disk_used(scene.old->node);
     sim_disk_capacity_set(scene.old->node, 2 * used);
-    cluster_on(scene.rolled)->consensus->lag_entries = 4;
-    cluster_on(scene.behind)->consensus->lag_entries = 4;
+    copy_to_laggards(cluster_on(scene.rolled)->consensus);
+    copy_to_laggards(cluster_on(scene.behind)->consensus);
     count_up(scene.behind, "{k}new", 2 * LOST);
     bool leads = replica_is_leader(replica_on(&scene.nodes, scene.behind));
     CHECK(begins(ASK(leads ? scene.behind : scene.rolled, "FAILOVER"), "+OK"));

@@ -149,6 +149,13 @@ static inline void cut_off(const struct several *nodes, const struct machine *ma
     }
 }
 
+/* While this node leads, a follower that misses a few entries gets a copy. */
+static inline void copy_to_laggards(struct consensus *consensus)
+{
+    consensus->lag_entries = 4;
+    consensus->only_copies = true;
+}
+
 /* Followers apply nothing more; or they go on.  A comparison of replicas lets them go on, too. */
 static inline void halt_followers(const struct several *nodes, bool halts)
 {

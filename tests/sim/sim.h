@@ -131,6 +131,7 @@ struct sim_plan {
     uint32_t upgrade_ms;  /* the cluster begins at an earlier version, and rises by itself from so
                             far into the faults on; 0: it begins at the newest */
     uint32_t lag_entries; /* kept for a replica that is behind, among the faults; 0: as usual */
+    bool only_copies;     /* Such a replica gets nothing from the log on disk. */
 };
 
 /* is_fixed: the members stay what they are, and disks keep what is synced. */
@@ -465,7 +466,9 @@ struct sim {
     const struct sim_kill *to_kill; /* armed again and again; NULL: none */
     uint32_t kills;
     uint32_t deltas; /* that were accepted */
-    uint32_t core;   /* the machines that clients use: all, and in the end the healed majority */
+    /* So many fetches have brought entries from a leader's disk. */
+    uint32_t log_fetches;
+    uint32_t core; /* the machines that clients use: all, and in the end the healed majority */
     struct sim_connected clients[SIM_CLIENTS_MAX];
     bool clients_may_ask;
     struct sim_items items;

@@ -182,6 +182,7 @@ static void shorten_log(struct sim_machine *machine)
     if (machine->node->cluster.role == &member_role && sim->plan.lag_entries != 0) {
         consensus->lag_entries =
             sim->phase == PHASE_SAFETY ? sim->plan.lag_entries : LAG_ENTRIES_MAX;
+        consensus->only_copies = sim->plan.only_copies;
     }
 }
 

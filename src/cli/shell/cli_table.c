@@ -315,7 +315,8 @@ static void node_notes_print(struct buffer *out, const struct cli_reply *reply, 
     static const char *const usual[][2] = {
         { "membership", "ACTIVE" }, { "disk", "OK" },      { "no_majority_since", "" },
         { "replicas_stuck", "0" },  { "faults", "false" }, { "zone", "" },
-        { "weight", "1" },          { "relayed_by", "" },
+        { "weight", "1" },          { "relayed_by", "" },  { "behind_bytes", "0" },
+        { "not_gaining", "false" },
     };
     struct buffer value = { 0 };
     size_t line = out->size;

@@ -749,6 +749,7 @@ void recovery_logs_free(struct recovery_result *result)
 {
     for (uint32_t i = 0; i < result->logs_count; i++) {
         mem_free(result->logs[i].entries);
+        log_map_reset(&result->logs[i].boot.map, 0, 0);
     }
     mem_free(result->logs);
     result->logs = NULL;

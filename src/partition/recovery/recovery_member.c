@@ -77,6 +77,7 @@ bool recovery_member_init(struct recovery_member *member, struct shard *shard, s
         .applied = members->index,
         .applied_term = members->term,
         .newest_term = members->term,
+        .map = { .last_index = members->index, .last_term = members->term },
         .config = members->config,
     };
     return true;
@@ -88,6 +89,7 @@ void recovery_member_deinit(struct recovery_member *member)
         struct group_log *log = &member->groups[i];
         group_log_drop(log, 0);
         mem_free(log->kept);
+        log_map_reset(&log->map, 0, 0);
         mem_free((char *)(uintptr_t)log->conflict.data);
     }
     buffer_free(&member->users);
@@ -116,6 +118,8 @@ void group_log_stand_at(struct group_log *log, const struct partition_base *base
     log->base_index = log->applied = base->index;
     log->base_term = log->applied_term = base->term;
     log->base_sequence = base->sequence;
+    log_map_reset(&log->map, base->index, base->term);
+    log->sampled_index = 0;
     log->newest_term = base->term > log->newest_term ? base->term : log->newest_term;
     log->end = base->place.end;
     if (base->config.members_count > 0) {
@@ -317,6 +321,8 @@ static bool apply(struct recovery_member *member, struct group_log *log, const s
     } else if (is_good && entry->kind == ENTRY_END) {
         is_good = log_end_read(entry->body, &log->end);
     }
+    log_map_add(&log->map, entry->term,
+                entry->index == log->sampled_index ? log->sampled_sequence : 0, bytes.size);
     log->applied = entry->index;
     log->applied_term = entry->term;
     member->applied++;
@@ -524,6 +530,10 @@ static bool take_entry(struct recovery_member *member, struct group_log *log,
     if (entry->term < last_term(log)) {
         open_hole(log, entry->index);
         return true;
+    }
+    if (log->sampled_index <= log->applied || log->sampled_index >= entry->index) {
+        log->sampled_index = entry->index;
+        log->sampled_sequence = record->sequence;
     }
     if (record->sequence < member->clustered_sequence && entry->index > log->committed) {
         log->committed = entry->index;

@@ -87,6 +87,10 @@ struct group_log {
     bool has_hole;
     bool lacks_list;   /* the hole is a list of members that was taken, and never written */
     uint64_t hole_end; /* what stands behind it */
+    /* The log owns this map of what it has applied. */
+    struct log_map map;
+    /* For the map it remembers the record of one entry at a time, until that is applied. */
+    uint64_t sampled_index, sampled_sequence;
 };
 
 /* The snapshot that a partition was loaded from; all zero: none. */

@@ -67,6 +67,7 @@ static struct replica_log replica_log_of(struct group_log *log)
             .voted_for = is_vote_of_term ? log->hard.voted_for : 0,
             .base = { log->applied, log->applied_term, log->config },
             .commit_index = commit < last ? commit : last,
+            .map = log_map_copy(&log->map),
         },
     };
     uint32_t count = log->kept_end - log->kept_head;

@@ -14,7 +14,10 @@
 #include "base/crc32c.h"
 #include "base/endian.h"
 #include "base/mem.h"
+#include "base/mutant.h"
+#include "base/order.h"
 #include "io/log.h"
+#include "partition/catch_up/laggards.h"
 #include "partition/snapshot/group_aux.h"
 #include "partition/snapshot/snapshot_transfer_internal.h"
 #include "partition/tier/tier.h"
@@ -42,6 +45,9 @@ struct snapshot_transfers *snapshot_transfers_new(struct shard *shard, struct pe
     transfers->log = log;
     transfers->dir = dir;
     transfers->identity = identity;
+    transfers->catch_up = (struct catch_up){
+        .shard = shard, .consensus = consensus, .dir = dir, .identity = identity
+    };
     return transfers;
 }
 
@@ -53,19 +59,17 @@ static void view_end(struct fetch *fetch)
     }
 }
 
-/* Waits until no operation of the writer is under way: its memory must outlive them. */
-static void drain_writer(struct snapshot_transfers *transfers, struct snapshot_writer *writer)
+/* The memory of an operation must outlive it. */
+static void await_files(struct snapshot_transfers *transfers)
 {
     struct io *io = transfers->shard->io;
-    while (snapshot_writer_is_busy(writer)) {
-        io_wait(io, io_clock_ns(io) + 1000 * NS_PER_MS);
-        struct io_event event;
-        while (io_next(io, &event)) {
-            if (event.kind == IO_EVENT_FILE && snapshot_transfers_owns(transfers, &event)) {
-                snapshot_transfers_on_event(transfers, &event); /* perhaps of another fetch */
-            } else if (event.kind == IO_EVENT_FILE && event.owner == transfers->shard->aof) {
-                aof_on_event(transfers->shard->aof, &event);
-            }
+    struct io_event event;
+    io_wait(io, io_clock_ns(io) + 1000 * NS_PER_MS);
+    while (io_next(io, &event)) {
+        if (event.kind == IO_EVENT_FILE && snapshot_transfers_owns(transfers, &event)) {
+            snapshot_transfers_on_event(transfers, &event);
+        } else if (event.kind == IO_EVENT_FILE && event.owner == transfers->shard->aof) {
+            aof_on_event(transfers->shard->aof, &event);
         }
     }
 }
@@ -75,10 +79,16 @@ void snapshot_transfers_free(struct snapshot_transfers *transfers)
     if (transfers == NULL) {
         return;
     }
+    log_fetches_free(&transfers->catch_up);
+    while (!log_sendings_free(&transfers->catch_up)) {
+        await_files(transfers);
+    }
     for (uint32_t i = 0; i < TRANSFERS_MAX; i++) {
         struct fetch *fetch = &transfers->fetches[i];
         if (fetch->writer != NULL) {
-            drain_writer(transfers, fetch->writer);
+            while (snapshot_writer_is_busy(fetch->writer)) {
+                await_files(transfers);
+            }
             snapshot_writer_free(fetch->writer);
         }
         view_end(fetch);
@@ -307,6 +317,10 @@ static bool fetch_on_block(struct snapshot_transfers *transfers, struct fetch *f
     bool is_good = snapshot_block_load(fetch->kv, block, entries);
     if (is_good && is_fed(fetch)) {
         feed(transfers, fetch, block, entries);
+    }
+    /* A large value that arrives has replaced its own copy, which goes as fast as it grows. */
+    if (fetch->is_delta && !MUTANT(MUT_DELTA_KEEPS_REPLACED)) {
+        (void)kv_reclaim(fetch->kv, RECLAIM_PER_BLOCK);
     }
     buffer_free(&fetch->pieces);
     return is_good;
@@ -577,6 +591,10 @@ static bool fetch_is_linked(const struct fetch *fetch)
 void snapshot_transfers_on_peer_event(struct snapshot_transfers *transfers,
                                       const struct peer_event *event)
 {
+    if (log_fetches_on_event(&transfers->catch_up, event) ||
+        log_sendings_on_event(&transfers->catch_up, event)) {
+        return;
+    }
     struct fetch *fetch = fetch_of(transfers, event->link);
     struct sending *sending = sending_of(transfers, event->link);
     switch (event->kind) {
@@ -614,13 +632,16 @@ bool snapshot_transfers_owns(const struct snapshot_transfers *transfers,
             return true;
         }
     }
-    return false;
+    return log_sendings_own(&transfers->catch_up, event);
 }
 
 void snapshot_transfers_on_event(struct snapshot_transfers *transfers, const struct io_event *event)
 {
-    (void)transfers;
-    snapshot_writer_on_event(event->owner, event);
+    if (log_sendings_own(&transfers->catch_up, event)) {
+        aof_cursor_on_event(event->owner);
+    } else {
+        snapshot_writer_on_event(event->owner, event);
+    }
 }
 
 static bool has_tidied(const struct fetch *fetch)
@@ -629,8 +650,25 @@ static bool has_tidied(const struct fetch *fetch)
            snapshot_writer_state(fetch->writer) == SNAPSHOT_FAILED;
 }
 
+static void catch_up_step(struct catch_up *catch_up, bool may_begin)
+{
+    if (UNLIKELY(catch_up->consensus->now_ms >= catch_up->look_ms)) {
+        laggards_look(catch_up);
+    }
+    if (UNLIKELY(catch_up->sendings_count > 0)) {
+        log_sendings_step(catch_up);
+    }
+    if (UNLIKELY(catch_up->fetches_count > 0)) {
+        log_fetches_step(catch_up);
+    }
+    if (UNLIKELY(catch_up->consensus->wanted_count > 0) && may_begin) {
+        log_fetches_begin(catch_up);
+    }
+}
+
 void snapshot_transfers_step(struct snapshot_transfers *transfers)
 {
+    catch_up_step(&transfers->catch_up, !transfers->is_stopping);
     uint64_t now_ns = io_clock_ns(transfers->shard->io);
     for (uint32_t i = 0; i < TRANSFERS_MAX; i++) {
         struct fetch *fetch = &transfers->fetches[i];
@@ -661,6 +699,7 @@ void snapshot_transfers_step(struct snapshot_transfers *transfers)
 bool snapshot_transfers_stop(struct snapshot_transfers *transfers)
 {
     transfers->is_stopping = true;
+    log_fetches_stop(&transfers->catch_up);
     for (uint32_t i = 0; i < TRANSFERS_MAX; i++) {
         struct fetch *fetch = &transfers->fetches[i];
         if (fetch->state != FETCH_FREE && fetch->state != FETCH_WRITING &&
@@ -715,15 +754,24 @@ uint64_t snapshot_transfers_deadline_ns(const struct snapshot_transfers *transfe
             deadline_ns = next_ns;
         }
     }
-    return deadline_ns;
+    return min_u64(deadline_ns, log_sendings_deadline_ns(&transfers->catch_up));
 }
 
 struct transfer_stats snapshot_transfers_stats(const struct snapshot_transfers *transfers)
 {
-    return transfers->stats;
+    struct transfer_stats stats = transfers->stats;
+    stats.log_bytes_in = transfers->catch_up.fetched_bytes;
+    return stats;
+}
+
+void snapshot_transfers_set_schedule(struct snapshot_transfers *transfers,
+                                     const struct schedule *schedule)
+{
+    transfers->catch_up.schedule = schedule;
 }
 
 void snapshot_transfers_set_rate(struct snapshot_transfers *transfers, uint64_t bytes_per_second)
 {
     transfers->limiter = (struct rate_limiter){ .per_second = bytes_per_second };
+    transfers->catch_up.limiter = transfers->limiter;
 }

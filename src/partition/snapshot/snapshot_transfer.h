@@ -1,6 +1,8 @@
 /*
  * snapshot_transfer.h — a replica that is too far behind gets a snapshot of the whole group.
  *
+ * It first tries the leader's log on disk (catch_up/catch_up.h), which this module also drives.
+ *
  * The follower's raft wants a snapshot from the leader; a fetch dials a BULK link to it and asks
  * for the group.  The leader opens a view at its applied index and streams it in blocks
  * (snapshot_block.h) with the group's configuration and sessions.  The follower loads them
@@ -10,7 +12,7 @@
  *
  * A wide group is fetched partition by partition, and each takes the old one's place at once: it is
  * ahead of its group, and passes over entries that it has.  When all are there, raft goes on from
- * the oldest.  The leader keeps its log meanwhile (replication/retention.c).  A partition that
+ * the oldest.  The leader keeps its log meanwhile (catch_up/laggards.h).  A partition that
  * recovery found missing is fetched in the same way, from any member, and raft is not involved.
  *
  * A transfer must not wait for a commit, which may need this follower.  After a transfer that broke
@@ -40,6 +42,7 @@ struct consensus;
 struct io_event;
 struct log;
 struct members;
+struct schedule;
 struct shard;
 struct snapshot_transfers;
 
@@ -65,6 +68,8 @@ struct transfer_stats {
     uint64_t fetched, sent, failed, bytes_in, bytes_out;
     uint32_t fetching, sending;
     struct delta_stats deltas; /* they count above as well */
+    /* So many bytes of entries came from the disks of leaders. */
+    uint64_t log_bytes_in;
 };
 
 /* dir: where snapshot files go; NULL without persistence (then nothing is written).  identity: of
@@ -91,7 +96,10 @@ struct transfer_stats snapshot_transfers_stats(const struct snapshot_transfers *
 MUST_USE bool snapshot_transfers_stop(struct snapshot_transfers *transfers);
 void snapshot_transfers_go_on(struct snapshot_transfers *transfers);
 
-/* What this node sends, all transfers together; 0: as fast as it goes. */
+/* The schedule is borrowed, and says whether the disk has room to keep the log for followers. */
+void snapshot_transfers_set_schedule(struct snapshot_transfers *transfers,
+                                     const struct schedule *schedule);
+/* This node sends so much of copies, and as much of old log entries; 0: as fast as it goes. */
 void snapshot_transfers_set_rate(struct snapshot_transfers *transfers, uint64_t bytes_per_second);
 /* Of a group's data, to a node that is getting it now. */
 uint64_t snapshot_transfers_sent_bytes(const struct snapshot_transfers *transfers, uint32_t group,

@@ -27,6 +27,7 @@
 #include "chaos/rate_limiter.h"
 #include "io/io.h"
 #include "meta/user_list.h"
+#include "partition/catch_up/catch_up.h"
 #include "partition/shard.h"
 #include "partition/snapshot/snapshot_transfer.h"
 #include "storage/snapshot/cold_load.h"
@@ -46,8 +47,9 @@ enum {
     BLOCK_ENTRIES = 512,        /* make a block full: some tens of microseconds */
     LINK_QUEUE_BYTES = 1 << 20, /* a sender waits while more than this is on its way */
     PIECE_BYTES = 1 << 20, /* larger blocks are cut, so that turns are short at the lowest rate */
-    KEEP_MS = TRANSFER_STALL_MS + 20000, /* behind the last block: to write, and to catch up */
-    PROGRESSES_MAX = 32,                 /* more copies at once show too little as sent */
+    KEEP_MS = TRANSFER_STALL_MS + 20000,   /* A count lapses so long after the last block. */
+    PROGRESSES_MAX = 32,                   /* more copies at once show too little as sent */
+    RECLAIM_PER_BLOCK = 2 * BLOCK_ENTRIES, /* This frees more than a block brings. */
     BACKOFF_FIRST_MS = 50,
     BACKOFF_MAX_MS = 5000,
     WRITE_STEP_ENTRIES = 256, /* encoded for the snapshot file in one iteration */
@@ -162,6 +164,7 @@ struct snapshot_transfers {
     struct log *log;
     const char *dir;
     uint64_t identity;
+    struct catch_up catch_up;
     struct fetch fetches[TRANSFERS_MAX];
     struct fetch_job jobs[TRANSFERS_MAX];
     bool is_due[PARTITIONS_MAX]; /* to be fetched for its job */

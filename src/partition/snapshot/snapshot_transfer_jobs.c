@@ -59,7 +59,9 @@ static uint32_t wanted_next(const struct snapshot_transfers *transfers)
 {
     const struct consensus *consensus = transfers->consensus;
     uint32_t at = 0;
-    while (at < consensus->wanted_count && !may_begin(transfers, consensus->wanted[at].replica)) {
+    while (at < consensus->wanted_count &&
+           (!may_begin(transfers, consensus->wanted[at].replica) ||
+            log_fetch_may_help(&transfers->catch_up, consensus->wanted[at].replica))) {
         at++;
     }
     return at;
@@ -87,6 +89,7 @@ static void wanted_begin(struct snapshot_transfers *transfers, struct fetch_job 
 {
     struct snapshot_wanted wanted = consensus_take_wanted(transfers->consensus, at);
     const struct backoff *backoff = backoff_of(transfers, wanted.replica);
+    wanted.replica->needs_copy = false;
     if (backoff->from == wanted.from && now_ns(transfers) < backoff->until_ns) {
         /* Declined, not kept: the next offer may come from another leader. */
         (void)consensus_snapshot_done(transfers->consensus, wanted.replica, NULL);

@@ -4,12 +4,11 @@
 #include "base/crc32c.h"
 #include "base/endian.h"
 #include "base/mutant.h"
-#include "base/order.h"
 #include "base/seal.h"
 #include "io/log.h"
+#include "partition/catch_up/laggards.h"
 #include "partition/snapshot/group_aux.h"
 #include "partition/snapshot/snapshot_transfer_internal.h"
-#include "partition/tier/tier.h"
 #include "replication/consensus.h"
 #include "storage/kv/whole_size.h"
 #include "storage/snapshot/snapshot_block.h"
@@ -71,21 +70,6 @@ static void write_aux(const struct snapshot_transfers *transfers, const struct r
     }
 }
 
-/* Who fetches a wide group needs all that is logged until it has the last partition.  More than the
- * group's own size is not kept: such a follower is slower than the writes. */
-static void keep_log(const struct snapshot_transfers *transfers, struct replica *replica)
-{
-    const struct tier *tier = transfers->shard->tier;
-    replica->keeps_until_ms = transfers->consensus->now_ms + KEEP_MS;
-    replica->keeps_bytes = 0;
-    for (uint32_t p = replica->first; p < replica->first + replica->width; p++) {
-        replica->keeps_bytes += kv_stats(transfers->shard->keyspace.partitions[p])->memory_bytes;
-    }
-    if (tier_is_on(tier)) {
-        replica->keeps_bytes = min_u64(replica->keeps_bytes, tier->memory_limit / 2);
-    }
-}
-
 /* The node still copies the partition's group, of which it has got so many bytes more. */
 static void copy_goes_on(struct snapshot_transfers *transfers, uint32_t partition, uint64_t to,
                          uint64_t bytes)
@@ -95,9 +79,8 @@ static void copy_goes_on(struct snapshot_transfers *transfers, uint32_t partitio
         return;
     }
     progress_add(transfers, replica->group, to, bytes);
-    if (replica->keeps_until_ms > transfers->consensus->now_ms) {
-        replica->keeps_until_ms = transfers->consensus->now_ms + KEEP_MS;
-    }
+    laggard_has_copied(&transfers->catch_up, replica, to,
+                       snapshot_transfers_sent_bytes(transfers, replica->group, to));
 }
 
 static void sending_begin(struct snapshot_transfers *transfers, const struct peer_event *ask,
@@ -137,9 +120,8 @@ static void sending_begin(struct snapshot_transfers *transfers, const struct pee
         .awaits_outline = is_delta,
     };
     transfers->stats.sending++;
-    if (replica->width > 1) {
-        keep_log(transfers, replica);
-    }
+    laggard_gets_partition(&transfers->catch_up, replica, ask->number,
+                           load_u64(ask->body.data + 2));
     log_event(transfers->log, LOG_DEBUG, "snapshot_sending", LOG_U64("group", partition));
     if (partition != GROUP_META) {
         sending->view = kv_view_begin(keyspace->partitions[partition]);

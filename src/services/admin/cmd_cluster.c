@@ -28,7 +28,7 @@ void nodes_command(struct command_ctx *ctx)
     reply_array(reply, count);
     for (uint32_t i = 0; i < count; i++) {
         struct host_member member = host_member(host, i);
-        reply_map(reply, 20);
+        reply_map(reply, 22);
         reply_field_text(reply, "id", member.id);
         reply_field_text(reply, "address", member.address);
         reply_field_integer(reply, "cluster_port", member.cluster_port);
@@ -50,6 +50,8 @@ void nodes_command(struct command_ctx *ctx)
         reply_field_integer(reply, "uptime_seconds", member.uptime_s);
         reply_field_boolean(reply, "self", member.is_self);
         reply_field_text(reply, "relayed_by", member.relayed_by);
+        reply_field_integer(reply, "behind_bytes", member.behind_bytes);
+        reply_field_boolean(reply, "not_gaining", member.is_not_gaining);
     }
 }
 

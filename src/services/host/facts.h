@@ -134,6 +134,7 @@ struct host_facts {
     uint64_t quorum_reads, quorum_to_leader, quorum_failed, quorum_contradictions;
     uint64_t snapshot_transfers_fetched, snapshot_transfers_sent, snapshot_transfers_failed,
         snapshot_transfers_running;
+    uint64_t log_fetched_bytes;
     uint64_t deltas_fetched, deltas_sent, deltas_rejected, delta_bytes, delta_whole_bytes;
     uint64_t cluster_links, nodes_relayed, cluster_bytes_in, cluster_bytes_out;
     /* Gossip; of a lone node: 0. */

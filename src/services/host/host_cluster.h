@@ -40,6 +40,8 @@ struct host_member {
     const char *disk;             /* "OK", "FULL", "STALLED" */
     bool has_faults;              /* things go wrong there on purpose (FAULT) */
     uint32_t replicas_stuck;      /* that do not move although their leaders have more for them */
+    uint64_t behind_bytes;        /* It has to fetch about so much to catch up. */
+    bool is_not_gaining;          /* It is catching up, but gets no nearer. */
     char no_majority_since[32];   /* of a partition that it holds, a time; "": all have one */
     char relayed_by[HOST_ID_MAX]; /* the member through which this node reaches it; "": none */
     uint64_t uptime_s;

@@ -767,6 +767,7 @@ static void info_raft(struct info *info)
     line_number(info, "snapshots_sent", facts->snapshot_transfers_sent);
     line_number(info, "snapshots_failed", facts->snapshot_transfers_failed);
     line_number(info, "snapshots_under_way", facts->snapshot_transfers_running);
+    line_number(info, "log_fetched_bytes", facts->log_fetched_bytes);
     line_number(info, "deltas_fetched", facts->deltas_fetched);
     line_number(info, "deltas_sent", facts->deltas_sent);
     line_number(info, "deltas_rejected", facts->deltas_rejected);

@@ -218,6 +218,8 @@ static const struct row rows[] = {
          "Partitions on their way to or from this node."),
     FACT(snapshot_transfers_failed, "transfers_failed_total", "counter", 1,
          "Transfers of partitions that were begun in vain."),
+    FACT(log_fetched_bytes, "log_fetched_bytes_total", "counter", 1,
+         "Entries that this node has missed, and fetched from the disks of leaders."),
     FACT(gossip_health, "gossip_health", "gauge", 1,
          "Above 0 (up to 8): this node gets too little CPU time, or loses packets."),
 };
@@ -413,6 +415,10 @@ static void members(struct buffer *out, struct host *host)
     heading(out, "partitions", "gauge", "Partitions that this node holds, and leads.");
     sample(out, "partitions", "role", "held", self.partitions_held);
     sample(out, "partitions", "role", "led", self.partitions_led);
+    heading(out, "behind_bytes", "gauge", "What this node has to fetch to catch up, about.");
+    buffer_printf(out, "minidb_behind_bytes %" PRIu64 "\n", self.behind_bytes);
+    heading(out, "not_gaining", "gauge", "1: this node is behind, and gets no nearer.");
+    buffer_printf(out, "minidb_not_gaining %d\n", self.is_not_gaining || self.replicas_stuck > 0);
     heading(out, "memory_full", "gauge", "1: it is over its limit, and can evict nothing.");
     buffer_printf(out, "minidb_memory_full %d\n", self.memory_percent > 100);
 }

@@ -29,7 +29,7 @@ static void nodes_write(struct reply *reply, struct host *host)
     reply_array(reply, count);
     for (uint32_t i = 0; i < count; i++) {
         struct host_member member = host_member(host, i);
-        reply_map(reply, 17);
+        reply_map(reply, 19);
         reply_field_text(reply, "id", member.id);
         reply_field_text(reply, "address", member.address);
         reply_field_text(reply, "zone", member.zone);
@@ -47,6 +47,8 @@ static void nodes_write(struct reply *reply, struct host *host)
         reply_field_integer(reply, "memory_percent", member.memory_percent);
         reply_field_integer(reply, "stuck", member.replicas_stuck);
         reply_field_text(reply, "relayed_by", member.relayed_by);
+        reply_field_integer(reply, "behind_bytes", member.behind_bytes);
+        reply_field_boolean(reply, "not_gaining", member.is_not_gaining);
     }
 }
 

@@ -941,6 +941,11 @@ void aof_release(struct aof *aof, uint64_t sequence)
     }
 }
 
+void aof_pin(struct aof *aof, uint64_t sequence)
+{
+    aof->segments.pin_sequence = sequence;
+}
+
 void aof_adopt_segment(struct aof *aof, uint64_t number, uint64_t first_sequence, uint64_t bytes)
 {
     const struct aof_segments *segments = &aof->segments;

@@ -166,6 +166,9 @@ void aof_sync_recorded(struct aof *aof);
 /* Every record with a sequence number below `sequence` is covered by verified snapshots: whole
  * segments below it are recycled or deleted. */
 void aof_release(struct aof *aof, uint64_t sequence);
+/* Segments with records from `sequence` on stay although they are released, unless they are
+ * distrusted.  Each call replaces the pin, and 0 ends it. */
+void aof_pin(struct aof *aof, uint64_t sequence);
 /* Tells the aof about segments that recovery found, so that aof_release can free them. */
 void aof_adopt_segment(struct aof *aof, uint64_t number, uint64_t first_sequence, uint64_t bytes);
 

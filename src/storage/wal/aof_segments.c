@@ -405,7 +405,9 @@ static bool oldest_is_free(const struct aof_segments *segments)
         uint64_t first = segments->closed[i].first_sequence;
         end = first < end ? first : end;
     }
-    return end <= segments->release_sequence;
+    bool is_pinned = segments->pin_sequence != 0 && end > segments->pin_sequence &&
+                     segments->closed[0].number > segments->distrusted;
+    return end <= segments->release_sequence && !is_pinned;
 }
 
 static enum aof_step choose_release(const struct aof_segments *segments)

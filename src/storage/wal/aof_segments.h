@@ -91,7 +91,8 @@ struct aof_segments {
     uint32_t closed_count;
     uint32_t closed_capacity;
     uint64_t release_sequence;
-    uint64_t distrusted; /* no file of a segment up to this one is used again */
+    uint64_t pin_sequence; /* See aof_pin. */
+    uint64_t distrusted;   /* no file of a segment up to this one is used again */
     uint64_t closed_bytes;
 
     struct aof_watermark watermark; /* to write, when it is due */

@@ -198,8 +198,8 @@ static ALWAYS_INLINE enum admission admits(struct dispatch *dispatch, const stru
         request_reject(dispatch, request, refused);
         return ADMISSION_ANSWERED;
     }
-    if (tier_holds_writes(dispatch->shard->tier) && request->is_write &&
-        dispatch->forward != NULL &&
+    if ((tier_holds_writes(dispatch->shard->tier) || replica_slows_writes(replica)) &&
+        request->is_write && dispatch->forward != NULL &&
         !request->is_logged_read) { /* those of a standalone node have waited at the gate */
         return ADMISSION_WAITS;
     }

@@ -45,7 +45,7 @@ enum outcome leader_try(struct dispatch *dispatch, struct replica *replica,
 enum admission {
     ADMISSION_RUNS,
     ADMISSION_ANSWERED, /* memory, the disks or a partition that it needs do not let it run */
-    ADMISSION_WAITS,    /* for snapshots; or for the next leader, since this one's disk is full */
+    ADMISSION_WAITS,    /* for snapshots or a follower; or for the next leader, at a full disk */
 };
 enum admission leader_admits(struct dispatch *dispatch, const struct replica *replica,
                              struct request *request);

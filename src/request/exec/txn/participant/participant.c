@@ -102,7 +102,10 @@ static enum job_outcome job_begin(struct participant *participant, struct job *j
         answer_end(&shard->answers, &job->asker, NULL);
         return JOB_ANSWERED;
     }
-    bool is_taken = replica_takes_steps(shard, job->replica);
+    /* A transaction that has locks here is not slowed, so that it releases them. */
+    bool is_slowed = replica_slows_writes(job->replica) && job->step.kind == STEP_LOCK &&
+                     holder_find(participant, job->partition, job->step.id) == NULL;
+    bool is_taken = replica_takes_steps(shard, job->replica) && !is_slowed;
     bool awaits_disk =
         UNLIKELY(shard->tier != NULL) && is_taken && job_awaits_disk(participant, job);
     enum job_outcome outcome =

@@ -1,0 +1,431 @@
+/*
+ * laggards.c — see laggards.h.  Order: the rows, what followers ask for, keeping the log, slowing
+ * the writers, the look.
+ */
+#include "partition/catch_up/laggards.h"
+
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "base/order.h"
+#include "cluster/raft/progress.h"
+#include "io/log.h"
+#include "partition/catch_up/catch_up.h"
+#include "partition/snapshot/schedule.h"
+#include "partition/tier/tier.h"
+#include "storage/kv/whole_size.h"
+
+enum {
+    LOOK_MS = 50,
+    LOOK_IDLE_MS = 1000,
+    /* A follower that answers no heartbeat for so long is away. */
+    SILENT_MS = 1000,
+    /* A follower is near if it lacks no more than this, times the scale of its group. */
+    NEAR_BYTES = 512 << 10,
+    /* After a crash a follower's commit index may be so far before what it has acknowledged. */
+    MARGIN_BYTES = 128 << 10,
+    /* The log stays in memory for so long after the follower was heard, while it writes files. */
+    KEEP_MS = TRANSFER_STALL_MS + 20000,
+    /* A log that exceeds the data by no more than this is still cheaper than new files. */
+    SHORT_LOG_BYTES = 1 << 20,
+    SLOW_FROM_COPIES = 2,
+    ALERT_FROM_ATTEMPTS = 3,
+};
+
+enum laggard_phase { LAGGARD_WAITS, LAGGARD_COPIES, LAGGARD_REPLAYS };
+
+struct laggard {
+    /* The node is 0 in a free row.  A row is void when its term is over. */
+    uint64_t node, term;
+    enum laggard_phase phase;
+    /* The follower needs the log after this entry. */
+    uint64_t index;
+    uint64_t behind_bytes;
+    /* These describe its newest copy. */
+    uint64_t asked_index, copied_bytes;
+    /* It has begun and completed so many copies since it fell behind. */
+    uint32_t attempts, copies;
+    /* It last asked for something, and last got further, at these times. */
+    uint64_t heard_ms, moved_ms;
+    /* Gain is judged by periods.  The present one began then, with so many bytes to go. */
+    uint64_t period_ms, period_bytes;
+    bool is_stalled;
+    /* It has got so many bytes since the last look. */
+    uint64_t progress_bytes;
+    /* Writes wait while the bytes of the group's map exceed this, unless it is 0. */
+    uint64_t allowed_bytes;
+};
+
+/* ── the rows ────────────────────────────────────────────────────────────────────────────────── */
+
+static struct laggard *laggard_find(const struct replica *replica, uint64_t node)
+{
+    for (uint32_t i = 0; replica->laggards != NULL && i < RAFT_PEERS_MAX; i++) {
+        if (replica->laggards[i].node == node && replica->laggards[i].term == replica->term) {
+            return &replica->laggards[i];
+        }
+    }
+    return NULL;
+}
+
+static bool is_void(const struct replica *replica, const struct laggard *laggard)
+{
+    struct raft_peer_view view;
+    return laggard->term != replica->term || !raft_peer(replica->raft, laggard->node, &view);
+}
+
+/* The node is a member.  Until it answers, it is assumed to have all of the earlier terms. */
+static struct laggard *laggard_of(const struct catch_up *catch_up, struct replica *replica,
+                                  uint64_t node)
+{
+    struct laggard *laggard = laggard_find(replica, node);
+    if (laggard != NULL) {
+        return laggard;
+    }
+    if (replica->laggards == NULL) {
+        replica->laggards = mem_zalloc(RAFT_PEERS_MAX * sizeof(*replica->laggards));
+    }
+    for (laggard = replica->laggards; !is_void(replica, laggard); laggard++) {
+        ASSERT(laggard + 1 < replica->laggards + RAFT_PEERS_MAX);
+    }
+    *laggard = (struct laggard){ .node = node,
+                                 .term = replica->term,
+                                 .index = max_u64(replica->led.first, 1) - 1,
+                                 .period_ms = catch_up->consensus->now_ms };
+    return laggard;
+}
+
+struct laggard_view laggard_view(const struct replica *replica, uint64_t node)
+{
+    const struct laggard *laggard = laggard_find(replica, node);
+    if (laggard == NULL) {
+        return (struct laggard_view){ 0 };
+    }
+    bool repeats = laggard->phase == LAGGARD_COPIES &&
+                   (laggard->copies > 0 || laggard->attempts >= ALERT_FROM_ATTEMPTS);
+    bool is_stalled = laggard->is_stalled && laggard->phase != LAGGARD_WAITS;
+    return (struct laggard_view){ laggard->behind_bytes, repeats || is_stalled };
+}
+
+static uint64_t data_bytes(const struct catch_up *catch_up, const struct replica *replica)
+{
+    uint64_t bytes = 0;
+    for (uint32_t p = replica->first; p < replica->first + replica->width; p++) {
+        bytes += kv_whole_bytes(catch_up->shard->keyspace.partitions[p]);
+    }
+    return bytes;
+}
+
+static bool log_is_too_long(const struct catch_up *catch_up, const struct replica *replica,
+                            uint64_t index)
+{
+    return log_map_bytes_after(&replica->map, index) >
+               data_bytes(catch_up, replica) + SHORT_LOG_BYTES &&
+           !MUTANT(MUT_LONG_LOG_SENT);
+}
+
+/* ── what followers ask for ──────────────────────────────────────────────────────────────────── */
+
+bool laggard_is_offered_snapshot(const struct replica *replica, uint64_t node)
+{
+    struct raft_peer_view view;
+    return replica->group != GROUP_META && raft_peer(replica->raft, node, &view) &&
+           view.state == RAFT_PROGRESS_SNAPSHOT;
+}
+
+static void phase_begin(struct catch_up *catch_up, const struct replica *replica,
+                        struct laggard *laggard, enum laggard_phase phase, uint64_t index)
+{
+    laggard->phase = phase;
+    laggard->index = index;
+    laggard->heard_ms = laggard->moved_ms = laggard->period_ms = catch_up->consensus->now_ms;
+    laggard->period_bytes = log_map_bytes_after(&replica->map, index);
+    laggard->is_stalled = false;
+    laggard->progress_bytes = 0;
+    laggard->allowed_bytes = min_u64(laggard->allowed_bytes, replica->map.bytes);
+    catch_up->look_ms = 0;
+}
+
+/* The follower has the log up to this entry. */
+static void note_position(struct catch_up *catch_up, const struct replica *replica,
+                          struct laggard *laggard, uint64_t index)
+{
+    if (laggard->phase == LAGGARD_WAITS && index > 0) {
+        laggard->index = index;
+    } else if (laggard->phase == LAGGARD_COPIES && index >= laggard->index) {
+        laggard->copies++;
+        phase_begin(catch_up, replica, laggard, LAGGARD_REPLAYS, index);
+    } else if (index > laggard->index) {
+        laggard->progress_bytes += log_map_bytes_after(&replica->map, laggard->index) -
+                                   log_map_bytes_after(&replica->map, index);
+        laggard->index = index;
+        laggard->heard_ms = laggard->moved_ms = catch_up->consensus->now_ms;
+    }
+}
+
+/* After a copy the log may have any length: another copy would end no nearer. */
+bool laggard_gets_log(struct catch_up *catch_up, struct replica *replica, uint64_t node,
+                      uint64_t index)
+{
+    struct laggard *laggard = laggard_of(catch_up, replica, node);
+    note_position(catch_up, replica, laggard, index);
+    bool goes_on = laggard->phase == LAGGARD_REPLAYS && !laggard->is_stalled &&
+                   !MUTANT(MUT_LONG_LOG_REPEATS_COPY);
+    if (catch_up->dir == NULL || !catch_up_is_on(catch_up) || index < replica->unreadable_index ||
+        (!goes_on && log_is_too_long(catch_up, replica, index))) {
+        return false;
+    }
+    if (laggard->phase != LAGGARD_REPLAYS) {
+        phase_begin(catch_up, replica, laggard, LAGGARD_REPLAYS, index);
+    }
+    return true;
+}
+
+void laggard_gets_partition(struct catch_up *catch_up, struct replica *replica, uint64_t node,
+                            uint64_t asked_index)
+{
+    struct raft_peer_view view;
+    if (!laggard_is_offered_snapshot(replica, node) || !raft_peer(replica->raft, node, &view)) {
+        return; /* The node repairs a damaged partition. */
+    }
+    struct laggard *laggard = laggard_of(catch_up, replica, node);
+    note_position(catch_up, replica, laggard, view.match);
+    if (laggard->phase != LAGGARD_COPIES || laggard->asked_index != asked_index) {
+        phase_begin(catch_up, replica, laggard, LAGGARD_COPIES, replica->applied);
+        laggard->asked_index = asked_index;
+        laggard->copied_bytes = 0;
+        laggard->attempts++;
+        laggards_look(catch_up); /* The log is kept before more of it is applied. */
+    }
+}
+
+void laggard_has_copied(const struct catch_up *catch_up, struct replica *replica, uint64_t node,
+                        uint64_t bytes)
+{
+    struct laggard *laggard = laggard_find(replica, node);
+    if (laggard == NULL || laggard->phase != LAGGARD_COPIES) {
+        return;
+    }
+    laggard->heard_ms = catch_up->consensus->now_ms;
+    if (bytes > laggard->copied_bytes) {
+        laggard->progress_bytes += bytes - laggard->copied_bytes;
+        laggard->moved_ms = laggard->heard_ms;
+    }
+    laggard->copied_bytes = bytes;
+}
+
+/* ── keeping the log ─────────────────────────────────────────────────────────────────────────── */
+
+/* Pinned segments go as soon as their pin does, so only the next files have to fit beside them.
+ * With `snapshot-log-percent 0` the operator says that free space is not to be used. */
+static bool disk_may_pin(const struct catch_up *catch_up)
+{
+    const struct shard *shard = catch_up->shard;
+    const struct schedule *schedule = catch_up->schedule;
+    if (catch_up->dir == NULL || schedule == NULL || schedule->log_percent == 0 ||
+        !catch_up_is_on(catch_up) || aof_is_full(shard->aof)) {
+        return false;
+    }
+    uint64_t largest = 0;
+    for (uint32_t p = 0; p < shard->keyspace.count; p++) {
+        largest = max_u64(largest, schedule_file_bytes(shard, p));
+    }
+    uint64_t needed = schedule->filed_since_look + 2 * largest + PIN_FREE_BYTES_MIN;
+    return aof_stats(shard->aof).free_bytes >= needed || MUTANT(MUT_PIN_FILLS_DISK);
+}
+
+static bool log_serves(const struct catch_up *catch_up, const struct replica *replica,
+                       const struct laggard *laggard)
+{
+    uint64_t index = laggard->index;
+    return index >= replica->unreadable_index &&
+           (index >= replica->applied || log_map_find(&replica->map, index + 1) != NULL) &&
+           (laggard->phase != LAGGARD_WAITS || !log_is_too_long(catch_up, replica, index));
+}
+
+/* Returns how much of the log a copy may keep in memory. */
+static uint64_t memory_for_copy(const struct catch_up *catch_up, const struct replica *replica)
+{
+    const struct tier *tier = catch_up->shard->tier;
+    uint64_t lowered = catch_up->consensus->copy_window_bytes;
+    uint64_t bytes = data_bytes(catch_up, replica);
+    bytes = tier_is_on(tier) ? min_u64(bytes, tier->memory_limit / 2) : bytes;
+    return lowered != 0 ? lowered : bytes + WINDOWS_BYTES_MAX;
+}
+
+static void keep_in_memory(const struct catch_up *catch_up, struct replica *replica,
+                           const struct laggard *laggard)
+{
+    if (laggard->attempts > 0 && laggard->index + 1 >= replica->window_first) {
+        replica->keeps_until_ms = max_u64(replica->keeps_until_ms, laggard->heard_ms + KEEP_MS);
+        replica->keeps_bytes = memory_for_copy(catch_up, replica);
+    }
+}
+
+/* ── slowing the writers ─────────────────────────────────────────────────────────────────────── */
+
+/* Writers get half of the follower's progress, and during a copy at most half of its memory.  The
+ * number of entries has a bound too, so each further copy halves their share again. */
+static uint64_t writers_share(const struct catch_up *catch_up, const struct replica *replica,
+                              const struct laggard *laggard)
+{
+    uint64_t bytes = laggard->progress_bytes >> min_u64(laggard->copies - 1, 32);
+    double fits =
+        (double)memory_for_copy(catch_up, replica) / (double)(data_bytes(catch_up, replica) + 1);
+    return laggard->phase == LAGGARD_COPIES && fits < 1 ? (uint64_t)((double)bytes * fits) : bytes;
+}
+
+static void slow_writers(const struct catch_up *catch_up, struct replica *replica,
+                         struct laggard *laggard)
+{
+    const struct consensus *consensus = catch_up->consensus;
+    bool moves = consensus->now_ms < laggard->moved_ms + TRANSFER_STALL_MS ||
+                 MUTANT(MUT_DEAD_FOLLOWER_SLOWS);
+    if (laggard->copies < SLOW_FROM_COPIES || !moves || MUTANT(MUT_WRITERS_OUTRUN_COPIES)) {
+        laggard->allowed_bytes = 0;
+        return;
+    }
+    if (laggard->allowed_bytes == 0) {
+        laggard->allowed_bytes = replica->map.bytes;
+        log_event(consensus->log, LOG_WARN, "writes_slowed", LOG_SELDOM, LOG_GROUP(replica->group),
+                  LOG_STR("node", members_id(consensus->members, laggard->node)),
+                  LOG_U64("copies", laggard->copies));
+    }
+    uint64_t least = SLOWED_BYTES_PER_S_MIN * (consensus->now_ms - catch_up->looked_ms) / 1000;
+    laggard->allowed_bytes += least + writers_share(catch_up, replica, laggard);
+    replica->allowed_bytes = min_u64(replica->allowed_bytes, laggard->allowed_bytes);
+}
+
+/* ── the look ────────────────────────────────────────────────────────────────────────────────── */
+
+static bool is_away(const struct catch_up *catch_up, const struct raft_peer_view *view)
+{
+    return catch_up->consensus->now_ms >= view->answered_ms + SILENT_MS;
+}
+
+static bool keeps_up(const struct catch_up *catch_up, const struct replica *replica,
+                     const struct raft_peer_view *view)
+{
+    return view->state != RAFT_PROGRESS_SNAPSHOT &&
+           (view->match >= replica->applied ||
+            (!is_away(catch_up, view) && log_map_bytes_after(&replica->map, view->match) <=
+                                             (uint64_t)NEAR_BYTES * replica_scale(replica)));
+}
+
+static void measure(const struct catch_up *catch_up, const struct replica *replica,
+                    struct laggard *laggard)
+{
+    uint64_t now_ms = catch_up->consensus->now_ms;
+    uint64_t log = log_map_bytes_after(&replica->map, laggard->index);
+    uint64_t data = data_bytes(catch_up, replica);
+    bool has_log =
+        laggard->index + 1 >= replica->window_first || log_serves(catch_up, replica, laggard);
+    laggard->behind_bytes = has_log ? log : data;
+    switch (laggard->phase) {
+    case LAGGARD_WAITS:
+        laggard->is_stalled = now_ms >= laggard->period_ms + PIN_AWAY_MS_MAX;
+        break;
+    case LAGGARD_COPIES:
+        laggard->behind_bytes = log + data - min_u64(data, laggard->copied_bytes);
+        laggard->is_stalled = now_ms >= laggard->heard_ms + GAIN_PERIOD_MS;
+        break;
+    case LAGGARD_REPLAYS:
+        if (now_ms >= laggard->period_ms + GAIN_PERIOD_MS) {
+            laggard->is_stalled = log >= laggard->period_bytes || !has_log;
+            laggard->period_ms = now_ms;
+            laggard->period_bytes = log;
+        }
+        break;
+    }
+}
+
+/* Brings the rows of a group up to date, and frees them if none is left. */
+static void rows_refresh(struct catch_up *catch_up, struct replica *replica)
+{
+    uint64_t at = 0;
+    const struct raft_config *config = raft_config(replica->raft, &at);
+    bool has_any = false;
+    for (uint32_t i = 0; replica_is_leader(replica) && i < config->members_count; i++) {
+        uint64_t node = config->members[i].node;
+        struct laggard *laggard = laggard_find(replica, node);
+        struct raft_peer_view view;
+        if (node == catch_up->consensus->options.node || !raft_peer(replica->raft, node, &view)) {
+            continue;
+        }
+        if (is_away(catch_up, &view)) { /* It is behind from the next write on. */
+            catch_up->look_ms = catch_up->consensus->now_ms + LOOK_MS;
+        }
+        if (!keeps_up(catch_up, replica, &view)) {
+            laggard = laggard_of(catch_up, replica, node);
+            note_position(catch_up, replica, laggard, view.match);
+            measure(catch_up, replica, laggard);
+            has_any = true;
+        } else if (laggard != NULL) {
+            *laggard = (struct laggard){ 0 };
+        }
+    }
+    if (!has_any) {
+        mem_free(replica->laggards);
+        replica->laggards = NULL;
+    }
+}
+
+/* Returns the record from which on the follower pins the log, or UINT64_MAX. */
+static uint64_t provide_for(struct catch_up *catch_up, struct replica *replica,
+                            struct laggard *laggard, bool may_pin)
+{
+    slow_writers(catch_up, replica, laggard);
+    laggard->progress_bytes = 0;
+    if (laggard->is_stalled && !MUTANT(MUT_PIN_OUTLASTS_GAIN)) {
+        return UINT64_MAX;
+    }
+    catch_up->look_ms = catch_up->consensus->now_ms + LOOK_MS;
+    if ((!may_pin && replica->width > 1) || laggard->copies >= SLOW_FROM_COPIES) {
+        keep_in_memory(catch_up, replica, laggard);
+    }
+    if (!may_pin || !log_serves(catch_up, replica, laggard) || MUTANT(MUT_NO_PIN)) {
+        return UINT64_MAX;
+    }
+    return log_map_sequence_after(&replica->map, laggard->index,
+                                  (uint64_t)MARGIN_BYTES * replica_scale(replica));
+}
+
+/* A map also covers the entries in memory, which may be all that there is. */
+static void maps_follow_disk(const struct consensus *consensus)
+{
+    struct aof_extent oldest;
+    struct aof_extent newest = { 0 };
+    bool has_disk =
+        aof_extent_from(consensus->aof, 0, &oldest) &&
+        aof_extent_from(consensus->aof, aof_stats(consensus->aof).segment_number, &newest);
+    uint64_t on_disk = has_disk ? min_u64(oldest.first, oldest.end) : UINT64_MAX;
+    for (uint32_t slot = 0; slot < consensus->count; slot++) {
+        struct replica *replica = consensus->replicas[slot];
+        uint64_t in_memory = log_map_sequence_after(&replica->map, replica->window_first - 1, 0);
+        log_map_follow_disk(&replica->map, min_u64(on_disk, in_memory), newest.first);
+    }
+}
+
+void laggards_look(struct catch_up *catch_up)
+{
+    const struct consensus *consensus = catch_up->consensus;
+    bool has_any = false;
+    catch_up->look_ms = consensus->now_ms + LOOK_IDLE_MS;
+    maps_follow_disk(consensus);
+    for (uint32_t slot = 0; slot + 1 < consensus->count; slot++) {
+        rows_refresh(catch_up, consensus->replicas[slot]);
+        has_any |= consensus->replicas[slot]->laggards != NULL;
+    }
+    bool may_pin = has_any && disk_may_pin(catch_up);
+    uint64_t pin = UINT64_MAX;
+    for (uint32_t slot = 0; slot + 1 < consensus->count; slot++) {
+        struct replica *replica = consensus->replicas[slot];
+        replica->allowed_bytes = UINT64_MAX;
+        for (uint32_t i = 0; replica->laggards != NULL && i < RAFT_PEERS_MAX; i++) {
+            if (!is_void(replica, &replica->laggards[i])) {
+                pin = min_u64(pin, provide_for(catch_up, replica, &replica->laggards[i], may_pin));
+            }
+        }
+    }
+    aof_pin(consensus->aof, pin != UINT64_MAX ? pin : 0);
+    catch_up->looked_ms = consensus->now_ms;
+}
