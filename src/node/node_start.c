@@ -162,6 +162,7 @@ struct recovery_options node_recovery_options(struct node *node)
         .refounds = node->cluster.refounds,
         .threads = io_processors(node->io),
         .tier = tier_for_start(&node->tier),
+        .memory_limit = node->tier.memory_limit,
     };
 }
 

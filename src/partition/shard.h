@@ -38,6 +38,7 @@
 #include "partition/discards.h"
 #include "partition/key_parts.h"
 #include "partition/memory/promises.h"
+#include "partition/recovery/replay.h"
 #include "partition/speculation.h"
 #include "replication/group.h"
 #include "services/meter/meter.h"
@@ -74,6 +75,7 @@ struct shard {
     struct group *groups;      /* owned; keyspace.count of them */
     struct sessions *sessions; /* owned; likewise */
     struct discards discards;
+    struct replay replay;
     struct prng prng;
     /* Refreshed once per iteration. */
     uint64_t now_ms;   /* the wall clock as it is now, of keys and people: it may step, back too */

@@ -52,6 +52,10 @@ struct recovery *recovery_begin(struct io *io, struct log *log,
         .is_clustered = options->meta->is_clustered,
         .start_ns = io_clock_ns(io),
     };
+    shard->replay = (struct replay){
+        .end = shard->keyspace.count,
+        .share_bytes = options->memory_limit != 0 ? options->memory_limit : UINT64_MAX,
+    };
     return recovery;
 }
 
@@ -407,7 +411,7 @@ static int replay_lone_record(struct recovery *recovery, const struct aof_record
         group->last_index = entry.index; /* counted, so that each gap is reported once */
         return 0;
     }
-    if (!shard_apply_recovered(shard, &entry)) {
+    if (!replay_apply(shard, &entry)) {
         return refuse_record(recovery, record, "an entry of kind", (int)entry.kind);
     }
     recovery->result->records++;

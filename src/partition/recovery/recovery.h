@@ -35,6 +35,8 @@ struct recovery_options {
     uint32_t threads;                   /* that share the work; 0 and 1: only the caller's */
     struct recovery_progress *progress; /* NULL: nobody looks */
     struct snapshot_tier tier;
+    /* With a tier, saved values leave memory so that the start stays below this; 0: no limit. */
+    uint64_t memory_limit;
 };
 
 /* How far a recovery is; any thread may look. */

@@ -87,7 +87,7 @@ static const char *fetch(const struct lane *lane, const char *at, const char *en
 static int apply(struct lane *lane, const struct aof_record *record)
 {
     struct entry entry;
-    if (entry_decode(record->body, &entry) && shard_apply_recovered(&lane->shard, &entry)) {
+    if (entry_decode(record->body, &entry) && replay_apply(&lane->shard, &entry)) {
         return 0;
     }
     (void)snprintf(lane->error, sizeof(lane->error),
@@ -143,8 +143,15 @@ struct recovery_lanes *recovery_lanes_new(struct recovery *whole, uint32_t count
         mem_free(lanes);
         return NULL;
     }
+    uint32_t partitions = whole->shard->keyspace.count;
     for (uint32_t i = 0; i < count; i++) {
         shard_borrow(&lanes->lanes[i].shard, whole->shard);
+        /* These are the partitions for which lane_of returns this lane. */
+        lanes->lanes[i].shard.replay = (struct replay){
+            .first = (i * partitions + count - 1) / count,
+            .end = ((i + 1) * partitions + count - 1) / count,
+            .share_bytes = whole->shard->replay.share_bytes / count,
+        };
     }
     return lanes;
 }

@@ -259,7 +259,7 @@ static bool apply_to_partition(struct recovery_member *member, const struct entr
         recovery_lanes_apply(member->lanes, entry->group, bytes);
         return true;
     }
-    return shard_apply_recovered(member->shard, entry);
+    return replay_apply(member->shard, entry);
 }
 
 static bool apply_batch(struct recovery_member *member, struct slice left)

@@ -43,8 +43,7 @@ static struct guard guard_of(const struct unloader *unloader, uint32_t partition
 static struct kv *kv_with_saved(const struct unloader *unloader, uint32_t partition)
 {
     struct kv *kv = unloader->shard->keyspace.partitions[partition];
-    const struct kv_tier_stats *stats = kv_tier_stats(kv);
-    return stats != NULL && stats->movable_bytes > stats->unsaved_bytes ? kv : NULL;
+    return kv_saved_bytes(kv) > 0 ? kv : NULL;
 }
 
 void unloader_deinit(struct unloader *unloader)
@@ -199,12 +198,7 @@ uint64_t unloader_step(struct unloader *unloader, uint64_t room, uint64_t excess
 void unloader_take_all(struct unloader *unloader)
 {
     for (uint32_t i = 0; i < unloader->shard->keyspace.count; i++) {
-        struct kv *kv = kv_with_saved(unloader, i);
         struct guard guard = guard_of(unloader, i);
-        uint64_t position = 0;
-        for (bool has_more = kv != NULL; has_more; has_more = position != 0) {
-            (void)kv_unload_idle(kv, &position, /* spares_used= */ false, &guard.shared,
-                                 &(uint32_t){ 0 });
-        }
+        kv_unload_saved(unloader->shard->keyspace.partitions[i], &guard.shared);
     }
 }

@@ -60,6 +60,14 @@ const struct kv_tier_stats *kv_tier_stats(const struct kv *kv)
     return kv->tier != NULL ? &kv->tier->stats : NULL;
 }
 
+uint64_t kv_saved_bytes(const struct kv *kv)
+{
+    const struct kv_tier_stats *stats = kv_tier_stats(kv);
+    return stats != NULL && stats->movable_bytes > stats->unsaved_bytes
+               ? stats->movable_bytes - stats->unsaved_bytes
+               : 0;
+}
+
 /* ── counting ────────────────────────────────────────────────────────────────────────────────── */
 
 static void count(struct kv_tier *tier, const struct kv_entry *entry, enum kv_tier_change change)
@@ -271,6 +279,14 @@ uint64_t kv_unload_range(struct kv *kv, uint64_t first, uint64_t last)
         bytes += unload_picked(kv, &picked, /* guard= */ NULL);
     }
     return bytes;
+}
+
+void kv_unload_saved(struct kv *kv, const struct kv_guard *guard)
+{
+    uint64_t position = 0;
+    for (bool has_more = true; has_more && kv_saved_bytes(kv) > 0; has_more = position != 0) {
+        (void)kv_unload_idle(kv, &position, /* spares_used= */ false, guard, &(uint32_t){ 0 });
+    }
 }
 
 /* ── loading ─────────────────────────────────────────────────────────────────────────────────── */

@@ -68,6 +68,8 @@ void kv_tier_count(struct kv *kv, uint32_t budget);
 void kv_tier_end(struct kv *kv);
 /* NULL: it has no tier. */
 const struct kv_tier_stats *kv_tier_stats(const struct kv *kv);
+/* Returns the bytes of the saved values that are in memory; 0 without a tier. */
+uint64_t kv_saved_bytes(const struct kv *kv);
 /* About how many saved bytes stay in memory, because the file of a view lacks them. */
 uint64_t kv_tier_held_bytes(const struct kv *kv);
 /* Checks the counts against the entries; for tests. */
@@ -97,6 +99,8 @@ uint64_t kv_unload_idle(struct kv *kv, uint64_t *position, bool spares_used,
 /* All movable values with first <= hash <= last.  For a kv that nobody else knows yet, and that is
  * going to get a file with all that it has. */
 uint64_t kv_unload_range(struct kv *kv, uint64_t first, uint64_t last);
+/* Unloads all saved values, however long that takes.  The kv need not have a tier. */
+void kv_unload_saved(struct kv *kv, const struct kv_guard *guard);
 
 /* ── loading ─────────────────────────────────────────────────────────────────────────────────── */
 

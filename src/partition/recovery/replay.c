@@ -1,0 +1,52 @@
+/*
+ * replay.c — see replay.h.
+ */
+#include "partition/recovery/replay.h"
+
+#include "base/assert.h"
+#include "base/mutant.h"
+#include "base/order.h"
+#include "partition/shard.h"
+#include "storage/kv/kv_tier.h"
+
+/* These divide replay.share_bytes. */
+enum { FULL_SHARE = 2, SAVED_SHARE = 8, GROWN_SHARE = 32 };
+
+static void unload_if_full(const struct shard *shard)
+{
+    const struct replay *replay = &shard->replay;
+    uint64_t memory_bytes = 0, saved_bytes = 0;
+    for (uint32_t i = replay->first; i < replay->end; i++) {
+        memory_bytes += kv_stats(shard->keyspace.partitions[i])->memory_bytes;
+        saved_bytes += kv_saved_bytes(shard->keyspace.partitions[i]);
+    }
+    bool is_full = memory_bytes > replay->share_bytes / FULL_SHARE &&
+                   saved_bytes > replay->share_bytes / SAVED_SHARE;
+    for (uint32_t i = replay->first; is_full && i < replay->end; i++) {
+        kv_unload_saved(shard->keyspace.partitions[i], /* guard= */ NULL);
+    }
+}
+
+bool replay_apply(struct shard *shard, const struct entry *entry)
+{
+    struct replay *replay = &shard->replay;
+    ASSERT(entry->group >= replay->first && entry->group < replay->end);
+    struct kv *kv = shard->keyspace.partitions[entry->group];
+    const struct kv_stats *stats = kv_stats(kv);
+    uint64_t before = stats->memory_bytes;
+    if (!shard_apply_recovered(shard, entry)) {
+        return false;
+    }
+    /* A tier keeps the stubs of loaded values until kv_reclaim. */
+    bool has_trash = kv_tier_stats(kv) != NULL || kv_has_trash(kv);
+    while (has_trash && !MUTANT(MUT_REPLAY_KEEPS_TRASH)) {
+        has_trash = kv_reclaim(kv, RECLAIM_BATCH) && kv_has_trash(kv);
+    }
+    replay->grown_bytes += stats->memory_bytes - min_u64(stats->memory_bytes, before);
+    if (replay->grown_bytes > replay->share_bytes / GROWN_SHARE &&
+        !MUTANT(MUT_REPLAY_KEEPS_VALUES)) {
+        replay->grown_bytes = 0;
+        unload_if_full(shard);
+    }
+    return true;
+}
