@@ -4,6 +4,7 @@
 #include "partition/snapshot/snapshots.h"
 
 #include "base/assert.h"
+#include "base/mutant.h"
 #include "io/io.h"
 #include "io/log.h"
 #include "partition/recovery/recovery.h"
@@ -34,6 +35,7 @@ struct log_rules {
 static const struct log_rules *rules_of(const struct snapshots *snapshots);
 static bool awaits_index(const struct snapshots *snapshots);
 static void round_finish(struct snapshots *snapshots);
+static void release_after_single(struct snapshots *snapshots);
 static void release_step(struct snapshots *snapshots);
 static void group_begin_next(struct snapshots *snapshots);
 static void single_begin(struct snapshots *snapshots);
@@ -417,6 +419,9 @@ static void group_end(struct snapshots *snapshots)
     group->snapshot_index = meta.index;
     group->snapshot_sequence = snapshots->view_covers;
     schedule_file_done(&snapshots->schedule, snapshots->group, snapshots->view_bytes);
+    if (snapshots->is_single) {
+        release_after_single(snapshots);
+    }
 }
 
 /* ── the log in front of the snapshots ───────────────────────────────────────────────────────── */
@@ -463,6 +468,17 @@ static void release_log(struct snapshots *snapshots)
 {
     if (snapshots->shard->damaged_count == 0) { /* else the log shows it to the next start */
         rules_of(snapshots)->release(snapshots);
+    }
+}
+
+/* A release costs a member a sync, and frees only whole segments.  So one for each is enough. */
+static void release_after_single(struct snapshots *snapshots)
+{
+    uint64_t segment = aof_stats(snapshots->shard->aof).segment_number;
+    if (segment != snapshots->segment_at_release && snapshots->release == RELEASE_NONE &&
+        !MUTANT(MUT_ONLY_ROUNDS_RELEASE)) {
+        snapshots->segment_at_release = segment;
+        release_log(snapshots);
     }
 }
 
