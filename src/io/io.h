@@ -222,7 +222,8 @@ enum io_file_flags {
                                 cache.  WRITE, THEN_SYNC: what lies well before it leaves that.
                                 CLOSE: all that is synced leaves it */
     IO_FILE_CACHED = 1 << 8,   /* advice, OPEN: the kernel begins to read the file into its cache */
-    IO_FILE_AWAITED = 1 << 9,  /* a READ that somebody waits for: many run side by side */
+    /* Clients wait for it: many such READs run side by side, and BULK has the usual priority. */
+    IO_FILE_AWAITED = 1 << 9,
 };
 enum { IO_UNCACHED_ALIGN_BYTES = 4096 }; /* of data, size and offset of such a READ */
 

@@ -1,10 +1,13 @@
 /*
- * io_worker.c — three lanes of worker threads and one list of what has ended.
+ * io_worker.c — four lanes of worker threads and one list of what has ended.
  *
  * Idea: the log lane carries the writes that acknowledgements wait for; the bulk lane carries
  * snapshots, one at a time and at a lower priority, so that a gigabyte of them never stands before
  * a log write.  The read lane carries values that clients wait for, as many at once as a disk needs
- * to be busy.  Threads start when there is work and nobody idle to do it, up to the lane's limit.
+ * to be busy.  Snapshots that clients wait for have a bulk lane at the usual priority, because a
+ * thread cannot raise its own again.
+ *
+ * Threads start when there is work and nobody idle to do it, up to the lane's limit.
  *
  * The cost of a trip matters (every acknowledged write pays it): submitting takes one lock that is
  * hardly ever contended and at most one futex wake; ending takes one compare-and-swap, and the
@@ -52,6 +55,7 @@ struct io_workers {
     pthread_mutex_t mutex;
     struct lane log;
     struct lane bulk;
+    struct lane awaited_bulk;
     struct lane read;
     bool stopping;
     _Atomic(struct io_file_op *) done;
@@ -84,6 +88,7 @@ struct io_workers *io_workers_new(void (*notify)(void *context), void *context)
     ASSERT(failed == 0);
     lane_init(&workers->log, workers, LOG_THREADS_MAX, 0);
     lane_init(&workers->bulk, workers, BULK_THREADS_MAX, BULK_NICE);
+    lane_init(&workers->awaited_bulk, workers, BULK_THREADS_MAX, 0);
     lane_init(&workers->read, workers, READ_THREADS_MAX, 0);
     workers->notify = notify;
     workers->context = context;
@@ -97,16 +102,24 @@ void io_workers_free(struct io_workers *workers)
     (void)pthread_mutex_unlock(&workers->mutex);
     lane_join(&workers->log);
     lane_join(&workers->bulk);
+    lane_join(&workers->awaited_bulk);
     lane_join(&workers->read);
     (void)pthread_mutex_destroy(&workers->mutex);
     mem_free(workers);
 }
 
+static struct lane *lane_of(struct io_workers *workers, const struct io_file_op *op)
+{
+    bool is_awaited = (op->flags & IO_FILE_AWAITED) != 0;
+    if ((op->flags & IO_FILE_BULK) != 0) {
+        return is_awaited ? &workers->awaited_bulk : &workers->bulk;
+    }
+    return is_awaited ? &workers->read : &workers->log;
+}
+
 void io_workers_submit(struct io_workers *workers, struct io_file_op *op)
 {
-    struct lane *lane = (op->flags & IO_FILE_BULK) != 0      ? &workers->bulk
-                        : (op->flags & IO_FILE_AWAITED) != 0 ? &workers->read
-                                                             : &workers->log;
+    struct lane *lane = lane_of(workers, op);
     op->next = NULL;
     (void)pthread_mutex_lock(&workers->mutex);
     if (lane->first == NULL) {

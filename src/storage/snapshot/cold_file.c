@@ -205,14 +205,16 @@ static void cursor_free(struct kv_cursor *cursor)
 
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
 
-/* To close a file that was deleted takes as long as to delete it. */
+/* To close a file that was deleted takes as long as to delete it.  The next snapshot may need its
+ * space, so the two share a thread. */
 static void file_free(struct kv_file *shared)
 {
     struct cold_file *file = file_of(shared);
     struct cold_files *files = file->files;
-    struct io_file_op close = {
-        .kind = IO_FILE_CLOSE, .flags = IO_FILE_BULK, .file = file->descriptor, .owner = files
-    };
+    struct io_file_op close = { .kind = IO_FILE_CLOSE,
+                                .flags = IO_FILE_BULK | IO_FILE_AWAITED,
+                                .file = file->descriptor,
+                                .owner = files };
     if (files->is_stopping || files->on_load == NULL) {
         (void)io_file_run(files->io, &close); /* it was only read */
     } else {

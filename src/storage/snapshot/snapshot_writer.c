@@ -332,7 +332,8 @@ static void submit(struct snapshot_writer *writer, enum io_file_kind kind)
 {
     ASSERT(!writer->busy);
     writer->op.kind = kind;
-    writer->op.flags |= IO_FILE_BULK;
+    /* Writes wait for a tier's files, which make room in memory. */
+    writer->op.flags |= IO_FILE_BULK | (writer->cold_files != NULL ? IO_FILE_AWAITED : 0);
     writer->op.owner = writer;
     writer->busy = true;
     io_file_submit(writer->io, &writer->op);
