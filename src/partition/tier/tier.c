@@ -92,6 +92,10 @@ static void show(struct tier *tier)
 
 void tier_configure(struct tier *tier, bool is_on, uint64_t memory_limit)
 {
+    if (is_on && (!tier->is_on || memory_limit < tier->memory_limit) &&
+        !MUTANT(MUT_ROOM_DROPS_AT_ONCE)) {
+        tier->inherited_bytes = ROOM_ANY; /* until the values are counted */
+    }
     tier->is_count_due |= is_on != tier->is_on;
     tier->is_on = is_on;
     tier->memory_limit = memory_limit;
@@ -231,6 +235,16 @@ static uint64_t room_of(const struct tier *tier)
     return min_u64(room, tier->room_max);
 }
 
+/* Returns the unsaved bytes that hold no write back, because a larger room has left them. */
+static uint64_t excuse_inherited(struct tier *tier, uint64_t unsaved, uint64_t usual)
+{
+    uint64_t inherited = min_u64(tier->inherited_bytes, unsaved);
+    if (tier->counts.values.is_counted) {
+        tier->inherited_bytes = inherited > usual ? inherited : 0;
+    }
+    return minus(inherited, usual);
+}
+
 /* True: writes have waited, and need not any more. */
 static bool judge(struct tier *tier)
 {
@@ -241,6 +255,7 @@ static bool judge(struct tier *tier)
     uint64_t failing = lacks_disk ? unsaved : tier->counts.failing_bytes;
     bool has_held = tier_holds_writes(tier);
     tier->wants_file = unsaved > tier->room_bytes / 4 * 3;
+    unsaved -= excuse_inherited(tier, unsaved, 6 * eighth);
     tier->is_behind = unsaved + ahead * (100 - tier->saving_percent) > 7 * eighth &&
                       !MUTANT(MUT_WRITES_OUTRUN_SNAPSHOTS);
     tier->is_stuck = tier->is_on && failing > 6 * eighth;
@@ -422,6 +437,9 @@ void tier_note_saved(struct tier *tier, uint32_t partition, int error)
         .has_bad_value = has_bad_value,
     };
     tier->disk_retry_ms = error == 0 || has_bad_value ? 0 : retry_ms;
+    if (error == 0 && !MUTANT(MUT_ROOM_NEVER_DROPS)) {
+        tier->inherited_bytes = minus(tier->inherited_bytes, tier->saving_bytes / 2);
+    }
     tier->saving_bytes = 0;
     tier->is_count_due = true;
     tier->wants_file = false; /* until it is counted */

@@ -18,6 +18,10 @@
  *            at the pace of the disk instead of standing still until it is
  *   at 9/8   the node takes no more entries from other leaders
  *
+ * When `max-data` is switched on or `maxmemory` is lowered, unsaved values may fill many rooms.
+ * The last two marks then begin at that level, and sink by half of what each snapshot saves.  The
+ * other half is for new writes.
+ *
  * Where snapshots fail, writes are refused as on a full disk instead.
  *
  * A member that cannot read a value fetches the whole partition from its peers.  Without peers the
@@ -61,6 +65,8 @@ struct tier {
     bool is_count_due;
     uint64_t other_bytes; /* that the process had allocated beside them at the last sample */
     uint64_t room_bytes;
+    /* So many unsaved bytes count as 3/4 of a room that was lowered; 0: they fit into it. */
+    uint64_t inherited_bytes;
     uint64_t loads;
     struct file_failure {
         uint64_t retry_ms;   /* no snapshot before; 0: the last one was good */
