@@ -80,9 +80,16 @@ static void give_back_idle_pages(struct node *node)
     }
 }
 
+static bool has_spare_descriptors(const struct node *node)
+{
+    uint32_t wanted = node->config->maxclients + node->cluster.meta.partitions;
+    return node_clients_limit(node, node->config, wanted) >= wanted;
+}
+
 void node_tier_sample(struct node *node)
 {
     configure(node);
+    node->tier.has_spare_descriptors = node->tier.is_on && has_spare_descriptors(node);
     tier_sample(&node->tier, node->memory_used);
     give_back_idle_pages(node);
     tell_budget(node);

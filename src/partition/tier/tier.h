@@ -59,6 +59,8 @@ struct tier {
     uint64_t memory_limit; /* 0: none */
     uint64_t room_max;     /* only tests lower these two */
     uint64_t unsaved_min;  /* no write waits below it */
+    /* `ulimit -n` allows a third open file for each partition (kv_views_take_file). */
+    bool has_spare_descriptors;
 
     struct tier_counts counts;
     uint64_t entries_applied, replacements, failed_reads; /* when those were taken */

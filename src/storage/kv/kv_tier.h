@@ -9,8 +9,9 @@
  * Invariants:
  *
  *   every stub in the table is in the kv's file    the next file is made of a view, so it has them
- *   every stub that a view shows is in its file    a view keeps the file that it began with, and
- *                                                  what that lacks stays in memory until shown
+ *   every stub that a view shows is in its files   a view keeps the file that it began with, and
+ *                                                  at most one later file; what those lack stays
+ *                                                  in memory until it is shown
  *
  * Versions tell what is saved.  Repair writes a value under an old version, and then nothing counts
  * as saved until the next file.
@@ -79,6 +80,8 @@ void kv_tier_verify(const struct kv *kv);
 void kv_save_begin(struct kv *kv);
 /* Takes over the caller's reference. */
 void kv_save_end(struct kv *kv, struct kv_file *file);
+/* After kv_save_end: views that hold values in memory keep the new file open instead. */
+void kv_views_take_file(struct kv *kv);
 /* NULL: it has none yet. */
 struct kv_file *kv_tier_file(const struct kv *kv);
 

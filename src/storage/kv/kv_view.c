@@ -11,7 +11,9 @@
  * views get copies (which share big values).  What the view has passed is given back.
  *
  * With a tier (kv_tier.h) a view holds the file that the kv had when it began, and reads its stubs
- * from there in sequence.  Of a value that this file has it keeps only a stub.
+ * from there in sequence.  Of a value that this file has it keeps only a stub.  The values that
+ * were unsaved then are in the first file that is begun later, unless they have changed before.  A
+ * view may hold that file too, so that they can leave memory.  A stub's version tells its file.
  *
  * At its end a view must have shown what the sums of digests (kv_digest.h) say was written.  If
  * not, that counts as a broken seal: so a snapshot fails rather than lack a key.
@@ -20,11 +22,21 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "base/order.h"
 #include "storage/kv/kv_internal.h"
 #include "storage/kv/kv_stub.h"
 
 enum { TRIM_INTERVAL = 64 };                        /* entries between two rounds of giving back */
 enum { READ_NODES_MAX = 4 * COLD_VALUE_ITEMS_MAX }; /* of a value that was read for a view */
+
+struct view_file {
+    /* The view has a reference to it; NULL: there is none. */
+    struct kv_file *file;
+    /* This was the tier's saved_below when the view took the file. */
+    uint64_t saved_below;
+    /* The view owns it; it is NULL until a stub of this file comes. */
+    struct kv_cursor *cursor;
+};
 
 struct kv_view {
     struct kv *kv;
@@ -46,11 +58,10 @@ struct kv_view {
     uint64_t unseen[KV_DIGESTS]; /* the sums at the beginning, less what was shown */
     uint64_t *held; /* owned: the sums at the beginning; NULL: it is not to be rewound */
 
-    struct kv_file *file;     /* a reference; NULL: it shows no stubs */
-    uint64_t saved_below;     /* as the tier's, at the beginning */
-    uint64_t unsaved_bytes;   /* likewise */
-    struct kv_cursor *cursor; /* owned; NULL until a stub comes */
-    struct kv_entry *read;    /* owned: the value of the last stub; or NULL */
+    struct view_file first, later;
+    /* These are as the tier had them at the beginning. */
+    uint64_t unsaved_bytes, newest;
+    struct kv_entry *read; /* owned: the value of the last stub; or NULL */
 };
 
 static bool view_needs(const struct kv_view *view, struct slice key, uint64_t hash);
@@ -61,6 +72,35 @@ static void view_seat(struct kv_view *view);
 static int view_compare(const struct kv_walk_item *base, const struct kv_walk_item *kept);
 static bool view_merge(struct kv_view *view, struct kv_walk_item *out_item);
 static void view_trim(struct kv_view *view);
+
+static struct view_file file_take(const struct kv_tier *tier)
+{
+    if (tier->file != NULL) {
+        tier->file->refs += 1;
+    }
+    return (struct view_file){ .file = tier->file, .saved_below = tier->saved_below };
+}
+
+static void file_release(const struct view_file *held)
+{
+    if (held->cursor != NULL) {
+        held->file->ops->cursor_free(held->cursor);
+    }
+    kv_file_unref(held->file);
+}
+
+static struct view_file *file_of(struct kv_view *view, const struct kv_entry *stub)
+{
+    return view->later.file != NULL && kv_entry_version(stub) >= view->first.saved_below
+               ? &view->later
+               : &view->first;
+}
+
+/* The entry has not changed since the view began. */
+static bool files_have(const struct kv_view *view, const struct kv_entry *entry)
+{
+    return kv_entry_version(entry) < max_u64(view->first.saved_below, view->later.saved_below);
+}
 
 struct kv_view *kv_view_begin(struct kv *kv)
 {
@@ -77,12 +117,9 @@ struct kv_view *kv_view_begin(struct kv *kv)
     kv->views_count += 1;
     kv->stats.memory_bytes += sizeof(*view);
     if (kv->tier != NULL) {
-        view->file = kv->tier->file;
-        view->saved_below = kv->tier->saved_below;
+        view->first = file_take(kv->tier);
+        view->newest = kv->tier->newest;
         view->unsaved_bytes = kv->tier->stats.unsaved_bytes;
-    }
-    if (view->file != NULL) {
-        view->file->refs += 1;
     }
     return view;
 }
@@ -98,7 +135,8 @@ static void view_forget_read(struct kv_view *view)
 
 bool kv_view_is_ready(struct kv_view *view)
 {
-    if (LIKELY(view->file == NULL) || view->is_done || view->part != NULL) {
+    if (LIKELY(view->first.file == NULL && view->later.file == NULL) || view->is_done ||
+        view->part != NULL) {
         return true;
     }
     if (!view->is_seated || view->changes != view->kv->changes) {
@@ -109,8 +147,10 @@ bool kv_view_is_ready(struct kv_view *view)
         const struct kv_walk_item *kept = kv_walk_peek(&view->kept_walk);
         const struct kv_walk_item *next = view_compare(base, kept) < 0 ? base : kept;
         if (next == NULL || !kv_entry_is_tombstone(next->entry)) {
-            return next == NULL || !kv_entry_is_stub(next->entry) ||
-                   view->file->ops->read_ahead(view->file, &view->cursor, next->hash);
+            struct view_file *from =
+                next != NULL && kv_entry_is_stub(next->entry) ? file_of(view, next->entry) : NULL;
+            return from == NULL ||
+                   from->file->ops->read_ahead(from->file, &from->cursor, next->hash);
         }
     }
 }
@@ -140,10 +180,11 @@ const struct kv_entry *kv_view_next(struct kv_view *view)
         is_hit = view_merge(view, &item);
     } while (is_hit && kv_entry_is_tombstone(item.entry));
     if (is_hit && kv_entry_is_stub(item.entry)) {
+        const struct view_file *from = file_of(view, item.entry);
         item.entry = view->read =
             MUTANT(MUT_VIEW_READS_NEWEST_FILE)
                 ? kv_read_copy(view->kv, item.entry)
-                : kv_tier_read(view->kv, view->file, view->cursor, item.entry, item.hash);
+                : kv_tier_read(view->kv, from->file, from->cursor, item.entry, item.hash);
         view->is_done = view->read == NULL;
         if (view->is_done) {
             return NULL;
@@ -213,10 +254,8 @@ void kv_view_end(struct kv_view *view)
     struct kv_view **link = &kv->views;
     kv_view_part_end(view);
     view_forget_read(view);
-    if (view->cursor != NULL) {
-        view->file->ops->cursor_free(view->cursor);
-    }
-    kv_file_unref(view->file);
+    file_release(&view->first);
+    file_release(&view->later);
     while (*link != view) {
         ASSERT(*link != NULL);
         link = &(*link)->next;
@@ -259,8 +298,8 @@ void kv_view_spoil(struct kv_view *view, struct slice key)
 /* NULL: the view needs the entry itself. */
 static struct kv_entry *stub_for(const struct kv_view *view, const struct kv_entry *entry)
 {
-    bool is_in_file = UNLIKELY(kv_entry_version(entry) < view->saved_below) &&
-                      kv_entry_flaw(entry) == 0 && kv_entry_is_movable(entry);
+    bool is_in_file = UNLIKELY(files_have(view, entry)) && kv_entry_flaw(entry) == 0 &&
+                      kv_entry_is_movable(entry);
     return is_in_file ? kv_stub_new(entry) : NULL;
 }
 
@@ -284,12 +323,31 @@ bool kv_views_keep(struct kv *kv, struct slice key, uint64_t hash, struct kv_ent
 bool kv_views_can_read(const struct kv *kv, const struct kv_entry *entry, uint64_t hash)
 {
     for (const struct kv_view *view = kv->views; view != NULL; view = view->next) {
-        if (kv_entry_version(entry) >= view->saved_below &&
-            view_needs(view, kv_entry_key_slice(entry), hash) && !MUTANT(MUT_VIEW_LACKS_VALUE)) {
+        if (!files_have(view, entry) && view_needs(view, kv_entry_key_slice(entry), hash) &&
+            !MUTANT(MUT_VIEW_LACKS_VALUE)) {
             return false;
         }
     }
     return true;
+}
+
+static bool view_wants_file(const struct kv_view *view)
+{
+    /* After a repair the first file has stubs of any version, so file_of could not tell. */
+    bool is_mended = view->first.file != NULL && view->first.saved_below == 0;
+    bool lacks_values = view->first.file == NULL || view->unsaved_bytes > 0;
+    return lacks_values && view->later.file == NULL && view->base == &view->kv->table &&
+           view->kv->tier->saved_below > view->newest &&
+           (!is_mended || MUTANT(MUT_VIEW_MISTAKES_FILE));
+}
+
+void kv_views_take_file(struct kv *kv)
+{
+    for (struct kv_view *view = kv->views; view != NULL; view = view->next) {
+        if (view_wants_file(view) && !MUTANT(MUT_VIEW_HOLDS_SAVED_VALUES)) {
+            view->later = file_take(kv->tier);
+        }
+    }
 }
 
 /* Keys are spread evenly over the hashes.  What a view keeps is counted by itself. */
@@ -299,8 +357,8 @@ uint64_t kv_tier_held_bytes(const struct kv *kv)
     for (const struct kv_view *view = kv->views; view != NULL; view = view->next) {
         uint64_t ahead = view->held != NULL ? UINT64_MAX : view->is_done ? 0 : ~view->hash;
         uint64_t bytes = (uint64_t)((unsigned __int128)view->unsaved_bytes * ahead >> 64);
-        if (view->file != kv->tier->file && view->base == &kv->table &&
-            bytes > most + view->kept_bytes) {
+        if (view->first.file != kv->tier->file && view->later.file == NULL &&
+            view->base == &kv->table && bytes > most + view->kept_bytes) {
             most = bytes - view->kept_bytes;
         }
     }
