@@ -221,6 +221,9 @@ enum {
     COLD_RUNS_MAX = 3,              /* tries of a script, search or index; then its read blocks */
     COLD_PAGE_KEYS_MAX = 1024,      /* of a search, an index or a script, asked for together ... */
     COLD_PAGE_BYTES = 256 << 10,    /* ... and of the first two no further one beyond so much */
+    /* A request may take this share of `maxmemory` beyond that limit, and at least these bytes. */
+    COLD_EXCESS_SHARE = 4,
+    COLD_EXCESS_BYTES_MIN = 16 << 20,
 
     /* Snapshot. */
     SNAPSHOT_BLOCK_BYTES = 128 << 10,

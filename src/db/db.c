@@ -24,10 +24,10 @@ COLD static const struct kv_entry *load(const struct command_ctx *ctx, struct sl
 {
     struct cold_reads *reads = ctx->keyspace->cold_reads;
     if (ctx->version == 0 && ctx->reply != NULL && reads != NULL) {
-        reads->spot_bytes += kv_entry_data_bytes(stub);
-        if (reads->is_refusing ||
-            !room_has(ctx->keyspace, reads->spot_bytes, &reads->spot_assured)) {
-            reads->is_refusing = true;
+        bool fits = room_for_load(ctx->keyspace, kv_entry_data_bytes(stub), &reads->request_bytes);
+        reads->is_refusing =
+            reads->is_refusing || !room_has(ctx->keyspace, reads->spot_bytes, &reads->spot_assured);
+        if (!fits || reads->is_refusing) {
             reads->refused_at = ++seals_broken;
             return NULL;
         }

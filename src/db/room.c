@@ -5,6 +5,7 @@
 
 #include "db/db.h"
 #include "db/effect.h"
+#include "storage/snapshot/cold_reads.h"
 #include "storage/values/items.h"
 
 const char room_lacking[] = "OOM the node has no room for what this request needs; nothing was "
@@ -33,6 +34,21 @@ bool room_has(const struct keyspace *keyspace, uint64_t bytes, uint64_t *assured
         *assured = bytes + (free_bytes - bytes) / ROOM_ASSURED_SHARE;
     }
     return bytes <= free_bytes;
+}
+
+bool room_for_load(const struct keyspace *keyspace, uint64_t bytes, uint64_t *loaded_bytes)
+{
+    struct cold_reads *reads = keyspace->cold_reads;
+    if (reads != NULL) {
+        int64_t excess = reads->excess_bytes + (int64_t)reads->spot_bytes;
+        if (*loaded_bytes > ROOM_UNASKED_BYTES && excess > 0 &&
+            room_exceeds_tier(keyspace, (uint64_t)excess)) {
+            return false;
+        }
+        reads->spot_bytes += bytes;
+    }
+    *loaded_bytes += bytes;
+    return true;
 }
 
 bool room_for_result(const struct command_ctx *ctx, uint64_t bytes)

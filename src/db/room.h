@@ -14,6 +14,7 @@
  */
 #pragma once
 
+#include "base/mutant.h"
 #include "storage/kv/keyspace.h"
 
 struct command_ctx;
@@ -39,6 +40,19 @@ uint64_t room_addresses(const struct keyspace *keyspace);
 /* Whether so many bytes more can be allocated and used.  `assured` is for a caller who asks again
  * and again as its need grows, and begins at 0; it may be NULL. */
 bool room_has(const struct keyspace *keyspace, uint64_t bytes, uint64_t *assured);
+
+/* With `max-data` a request can reach more data than memory holds.  True: it may not keep so many
+ * bytes of that in memory at once, whatever the machine has free. */
+static inline bool room_exceeds_tier(const struct keyspace *keyspace, uint64_t bytes)
+{
+    return UNLIKELY(keyspace->room.excess_bytes_max != 0) &&
+           bytes > keyspace->room.excess_bytes_max && !MUTANT(MUT_REQUEST_EXCEEDS_TIER);
+}
+
+/* Whether a request that has loaded *loaded_bytes on the spot may load a cold value too, which is
+ * then counted.  No value leaves memory within a turn, so its requests share one bound.  A request
+ * that is refused once is refused for the rest of the turn. */
+bool room_for_load(const struct keyspace *keyspace, uint64_t bytes, uint64_t *loaded_bytes);
 /* For a command that is building a result of so many bytes.  False: it is to stop, and its request
  * is refused.  Without an overlay the answer is yes, because the leader has decided before it
  * logged the command (growth.h). */

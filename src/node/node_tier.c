@@ -86,10 +86,20 @@ static bool has_spare_descriptors(const struct node *node)
     return node_clients_limit(node, node->config, wanted) >= wanted;
 }
 
+/* A standby, a restore and an import have to take whatever their source has committed. */
+static uint64_t excess_bytes_max(const struct node *node)
+{
+    bool takes_copy = node->evict.budget.room_until_ms > node->shard.now_ms;
+    return node->tier.is_on && !takes_copy
+               ? max_u64(node->tier.memory_limit / COLD_EXCESS_SHARE, COLD_EXCESS_BYTES_MIN)
+               : 0;
+}
+
 void node_tier_sample(struct node *node)
 {
     configure(node);
     node->tier.has_spare_descriptors = node->tier.is_on && has_spare_descriptors(node);
+    node->shard.keyspace.room.excess_bytes_max = excess_bytes_max(node);
     tier_sample(&node->tier, node->memory_used);
     give_back_idle_pages(node);
     tell_budget(node);

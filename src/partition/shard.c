@@ -12,6 +12,7 @@
 #include "partition/locks.h"
 #include "partition/speculation.h"
 #include "partition/spoiled.h"
+#include "partition/tier/tier.h"
 #include "replication/consensus.h"
 #include "services/standby/standby.h"
 #include "storage/snapshot/snapshot.h"
@@ -349,6 +350,9 @@ static ALWAYS_INLINE void run_read(struct shard *shard, const struct command *co
     ctx->first_key_partition = place.partition;
     ctx->has_first_key_hash = place.is_known;
     ctx->stats = stats;
+    if (UNLIKELY(shard->tier != NULL)) {
+        shard->tier->reads.request_bytes = 0;
+    }
     run_sealed(&shard->standby, ctx);
 }
 

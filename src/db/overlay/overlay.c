@@ -157,7 +157,7 @@ const char *effects_refusal(const struct effects *effects)
                : "ERR what it would change is too large for the log; nothing was written";
 }
 
-static void refuse_for_room(struct effects *effects)
+void overlay_refuse_for_room(struct effects *effects)
 {
     effects->lacks_room |= !effects->is_too_large;
     effects->is_too_large = true;
@@ -172,7 +172,7 @@ bool effects_have_room(struct effects *effects, uint64_t bytes)
             break;
         }
         if (!effects_drop_key_messages(effects)) {
-            refuse_for_room(effects);
+            overlay_refuse_for_room(effects);
         }
     }
     return !effects->is_too_large;
@@ -204,10 +204,15 @@ static bool may_grow(struct effects *effects, uint32_t partition, uint64_t more)
         uint32_t place = effects->remote != NULL ? ROOM_NO_PARTITION : partition;
         effects->assured.data_bytes = room_measure(effects->keyspace, place).data_bytes;
         if (growth > overdraft + effects->assured.data_bytes) {
-            refuse_for_room(effects);
+            overlay_refuse_for_room(effects);
         }
     }
     uint64_t held = overlay_held_bytes(overlay);
+    /* To overwrite a cold value adds nothing to the data, but all of it to memory. */
+    if (UNLIKELY(held > growth + overdraft) && overdraft != 0 &&
+        room_exceeds_tier(effects->keyspace, held - growth - overdraft)) {
+        overlay_refuse_for_room(effects);
+    }
     return effects_have_room(effects, held > growth ? held : growth);
 }
 
@@ -464,7 +469,10 @@ COLD static const struct kv_entry *find_cold(struct effects *effects, struct eff
         effects->is_outside = true;
         return NULL;
     }
-    effects->loaded_bytes += kv_entry_data_bytes(stub);
+    if (!effects->is_too_large &&
+        !room_for_load(effects->keyspace, kv_entry_data_bytes(stub), &effects->loaded_bytes)) {
+        overlay_refuse_for_room(effects);
+    }
     if (!effects_have_room(effects, effects->loaded_bytes)) {
         return NULL;
     }
@@ -545,7 +553,7 @@ static bool may_write_part(struct effects *effects, struct effects_key key,
         return true;
     }
     if (kv_block_memory(size) > room_addresses(effects->keyspace)) {
-        refuse_for_room(effects);
+        overlay_refuse_for_room(effects);
     }
     /* When the write is applied, a string that outgrows its block is copied. */
     return (kv_block_memory(size) == kv_block_memory(before) || effects_have_room(effects, size)) &&

@@ -8,6 +8,7 @@
 #include "base/mutant.h"
 #include "db/changed_keys.h"
 #include "db/overlay/remote.h"
+#include "db/room.h"
 #include "storage/kv/kv_random.h"
 #include "storage/kv/kv_seal.h"
 
@@ -213,6 +214,11 @@ static bool swap_take(void *context, const struct kv_entry *entry)
             .entry = kv_entry_share(entry),
             .origin = overlay_origin(swapping->effects, swapping->partition, entry),
         };
+    }
+    const struct overlay *overlay = swapping->effects->overlay;
+    uint64_t copied_bytes = swapping->bytes + (overlay != NULL ? overlay_held_bytes(overlay) : 0);
+    if (room_exceeds_tier(swapping->effects->keyspace, copied_bytes)) {
+        overlay_refuse_for_room(swapping->effects);
     }
     return effects_have_room(swapping->effects, swapping->bytes);
 }

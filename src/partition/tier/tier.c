@@ -366,6 +366,17 @@ bool tier_take_reads(struct tier *tier)
     return time_reads(tier) || has_news;
 }
 
+/* Unsaved values beyond the room hold writes back, and do not count against reads. */
+static void spot_reads_reset(struct tier *tier)
+{
+    const struct tier_counts *counts = &tier->counts;
+    struct cold_reads *reads = &tier->reads;
+    uint64_t room = max_u64(tier->room_bytes, counts->values.unsaved_bytes) + counts->held_bytes;
+    reads->excess_bytes = (int64_t)(counts->values.movable_bytes - room);
+    reads->spot_bytes = reads->spot_assured = reads->request_bytes = 0;
+    reads->is_refusing = false;
+}
+
 bool tier_step(struct tier *tier)
 {
     struct shard *shard = tier->shard;
@@ -379,13 +390,12 @@ bool tier_step(struct tier *tier)
         tier->replacements != shard->keyspace.replacements) {
         count(tier);
     }
-    tier->reads.spot_bytes = tier->reads.spot_assured = 0;
-    tier->reads.is_refusing = false;
     tier->room_bytes = tier->is_on ? room_of(tier) : ROOM_ANY;
     uint64_t freed = unloader_step(&tier->unloader, tier->room_bytes, excess_of(tier),
                                    tier->memory_limit / OVERDRAFT_SHARE);
     tier->counts.values.movable_bytes = minus(tier->counts.values.movable_bytes, freed);
     tier->counts.memory_bytes = minus(tier->counts.memory_bytes, freed);
+    spot_reads_reset(tier);
     if (UNLIKELY(may_drain(tier))) {
         drain(tier);
     }

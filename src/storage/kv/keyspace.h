@@ -64,6 +64,8 @@ struct keyspace {
         struct room (*measure)(void *context, uint32_t partition);
         uint64_t (*measure_addresses)(void); /* room_addresses */
         void *context;
+        /* This is the bound of room_exceeds_tier; 0: there is none. */
+        uint64_t excess_bytes_max;
     } room;
     struct push *push;             /* borrowed: services/push/push.h; NULL: there are no clients */
     struct postbox *postbox;       /* the part of that which commands fill */

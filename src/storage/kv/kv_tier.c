@@ -352,12 +352,17 @@ static bool is_stub(struct picked *picked, const struct kv_entry *entry)
     return kv_entry_is_stub(entry);
 }
 
-bool kv_has_cold_hash(const struct kv *kv, uint64_t hash)
+uint64_t kv_cold_bytes(const struct kv *kv, uint64_t hash)
 {
     struct picked picked;
     picked_begin(&picked, kv, is_stub);
     pick_hash(&picked, hash);
-    return picked.count > 0;
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < picked.count; i++) {
+        const struct kv_entry *stub = picked.items[i].entry;
+        bytes += kv_entry_flaw(stub) == 0 ? kv_entry_data_bytes(stub) : 1;
+    }
+    return bytes;
 }
 
 void kv_load(struct kv *kv, uint64_t hash, const struct kv_cursor *cursor)

@@ -108,7 +108,8 @@ void kv_unload_saved(struct kv *kv, const struct kv_guard *guard);
 /* ── loading ─────────────────────────────────────────────────────────────────────────────────── */
 
 bool kv_is_cold(const struct kv *kv, struct slice key, uint64_t hash);
-bool kv_has_cold_hash(const struct kv *kv, uint64_t hash);
+/* Returns what the cold values with this hash would take in memory; 0: there is none. */
+uint64_t kv_cold_bytes(const struct kv *kv, uint64_t hash);
 /* Loads the values with this hash from bytes of the kv's file. */
 void kv_load(struct kv *kv, uint64_t hash, const struct kv_cursor *cursor);
 /* The value of an entry that a walk has shown, without loading it; for kv_entry_free.  NULL: it

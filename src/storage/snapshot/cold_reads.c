@@ -123,7 +123,7 @@ static struct cold_read *read_for(struct cold_reads *reads, struct kv_file *file
 static void read_begin(struct cold_reads *reads, struct cold_job *job, struct cold_key key)
 {
     const struct kv *kv = reads->keyspace->partitions[key.partition];
-    if (kv_tier_file(kv) != NULL && kv_has_cold_hash(kv, key.hash)) {
+    if (kv_tier_file(kv) != NULL && kv_cold_bytes(kv, key.hash) > 0) {
         ASSERT(reads->count < COLD_READS_MAX);
         struct cold_read *read = read_for(reads, kv_tier_file(kv), key.hash);
         reads->slots[reads->count++] = (struct cold_slot){ read, job, key };

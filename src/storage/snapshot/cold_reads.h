@@ -29,7 +29,11 @@ struct cold_reads {
     uint64_t bytes; /* of their buffers */
     bool has_news;
     uint32_t loading_ticket; /* while a value comes in for it; else 0 */
-    /* What plain reads have loaded on the spot since values could last leave (db/db.c). */
+    /* Values exceeded their room by so much when they could last leave; < 0: room was free. */
+    int64_t excess_bytes;
+    /* The read that is running without an overlay has loaded so much on the spot. */
+    uint64_t request_bytes;
+    /* All requests have loaded so much on the spot since values could last leave (db/room.h). */
     uint64_t spot_bytes, spot_assured;
     bool is_refusing; /* that was too much: a key must not be missing at one look, and there next */
     uint64_t refused_at;      /* seals_broken, at the last refusal */

@@ -6,6 +6,7 @@
  */
 #include "request/exec/txn/participant/participant.h"
 
+#include "db/room.h"
 #include "partition/tier/tier.h"
 #include "partition/tier/wants.h"
 #include "wire/forward_wire.h"
@@ -35,7 +36,7 @@ static void want_operations(struct participant *participant, struct wire body, s
     }
 }
 
-uint32_t step_read_cold(struct participant *participant, const struct step *step)
+static struct buffer cold_keys_of(struct participant *participant, const struct step *step)
 {
     struct shard *shard = participant->shard;
     struct buffer keys = { 0 };
@@ -44,7 +45,47 @@ uint32_t step_read_cold(struct participant *participant, const struct step *step
     } else if (step->kind == STEP_READ || step->kind == STEP_LOCK) {
         want_operations(participant, wire_of(step->body), &keys);
     }
-    return cold_reads_ask(&shard->tier->reads, &keys, /* is_urgent= */ false);
+    return keys;
+}
+
+uint32_t step_read_cold(struct participant *participant, const struct step *step)
+{
+    struct buffer keys = cold_keys_of(participant, step);
+    return cold_reads_ask(&participant->shard->tier->reads, &keys, /* is_urgent= */ false);
+}
+
+/* Locked values cannot leave memory, so a transaction that has locked all keys could load them all.
+ * Counts these for it.  False: it has too many on this node. */
+static bool job_may_load(struct participant *participant, const struct job *job,
+                         const struct buffer *keys)
+{
+    const struct keyspace *keyspace = &participant->shard->keyspace;
+    struct holder *holder =
+        keys->size > 0 && job->step.kind == STEP_LOCK ? holder_of(participant, job) : NULL;
+    if (holder == NULL || !holder->own.lock.keys.writes.is_whole) {
+        return true;
+    }
+    for (size_t at = 0; at < keys->size; at += sizeof(struct cold_key)) {
+        struct cold_key key;
+        memcpy(&key, keys->data + at, sizeof(key));
+        holder->loaded_bytes += kv_cold_bytes(keyspace->partitions[key.partition], key.hash);
+    }
+    uint64_t bytes = 0;
+    for (struct list *at = participant->holders.next; at != &participant->holders; at = at->next) {
+        const struct holder *other = OWNER_OF(at, struct holder, in_all);
+        bytes += txn_id_equal(other->id, holder->id) ? other->loaded_bytes : 0;
+    }
+    return !room_exceeds_tier(keyspace, bytes);
+}
+
+static void job_read_cold(struct participant *participant, struct job *job)
+{
+    struct buffer keys = cold_keys_of(participant, &job->step);
+    job->has_asked_disk = true;
+    job->lacks_room = !job_may_load(participant, job, &keys);
+    keys.size = job->lacks_room ? 0 : keys.size;
+    job->cold_ticket =
+        cold_reads_ask(&participant->shard->tier->reads, &keys, /* is_urgent= */ false);
 }
 
 /* A transaction that has locks here goes on, so that it releases them. */
@@ -56,8 +97,7 @@ bool job_awaits_disk(struct participant *participant, struct job *job)
         return true;
     }
     if (!job->has_asked_disk) {
-        job->has_asked_disk = true;
-        job->cold_ticket = step_read_cold(participant, &job->step);
+        job_read_cold(participant, job);
     }
     if (tier_is_read(tier, job->cold_ticket)) {
         return false;

@@ -13,6 +13,7 @@
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "base/thresholds.h"
+#include "db/room.h"
 #include "storage/kv/kv_seal.h"
 
 /* ── taking locks ────────────────────────────────────────────────────────────────────────────── */
@@ -384,7 +385,9 @@ void lock_end(struct participant *participant, struct job *job)
     }
     /* The keys are read only after the writes that were logged before their locks. */
     ASSERT(job->replica->applied >= holder->logged_before);
-    const char *error = operations_run(participant, job->partition, &job->step, holder);
+    const char *error = job->lacks_room
+                            ? room_lacking
+                            : operations_run(participant, job->partition, &job->step, holder);
     note_expiries(&participant->shard->keyspace, job, holder);
     holder->count++;
     TXN_NOTE(participant->shard, "txn_locked", job->partition);

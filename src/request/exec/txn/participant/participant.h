@@ -100,6 +100,8 @@ struct holder {
     struct buffer body;            /* its effects; a long reply; the ranges to be told */
     size_t done;                   /* of those bytes: logged, or sent */
     uint8_t cluster_version; /* when it was made: its effects are staged in one way throughout */
+    /* So many bytes of cold values were read for it while it had all keys locked (cold.c). */
+    uint64_t loaded_bytes;
 };
 
 struct job {
@@ -118,6 +120,8 @@ struct job {
     uint64_t awaited;    /* see step_reply; 0: none */
     uint32_t cold_ticket;
     bool has_asked_disk; /* for its cold values (cold.c) */
+    /* Those values would not fit into memory, so the LOCK fails. */
+    bool lacks_room;
     bool has_waited;
     bool is_behind_shared;  /* when it last had to wait */
     bool meets_stuck;       /* a holder in its way has been there for long */

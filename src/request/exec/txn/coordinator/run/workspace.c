@@ -248,8 +248,11 @@ static bool workspace_hold(struct workspace *workspace, uint64_t bytes)
 {
     struct remote *remote = &workspace->remote;
     remote->held_bytes += bytes;
+    const struct keyspace *keyspace = &workspace->txns->shard->keyspace;
+    bool sees_all_keys = workspace->kvs != NULL;
     if (workspace->error == NULL &&
-        !room_has(&workspace->txns->shard->keyspace, remote->held_bytes, &remote->assured_bytes)) {
+        ((sees_all_keys && room_exceeds_tier(keyspace, remote->held_bytes)) ||
+         !room_has(keyspace, remote->held_bytes, &remote->assured_bytes))) {
         workspace->error = room_lacking;
     }
     remote->is_halted |= workspace->error == room_lacking;
