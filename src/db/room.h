@@ -14,7 +14,6 @@
  */
 #pragma once
 
-#include "base/mutant.h"
 #include "storage/kv/keyspace.h"
 
 struct command_ctx;
@@ -46,7 +45,7 @@ bool room_has(const struct keyspace *keyspace, uint64_t bytes, uint64_t *assured
 static inline bool room_exceeds_tier(const struct keyspace *keyspace, uint64_t bytes)
 {
     return UNLIKELY(keyspace->room.excess_bytes_max != 0) &&
-           bytes > keyspace->room.excess_bytes_max && !MUTANT(MUT_REQUEST_EXCEEDS_TIER);
+           bytes > keyspace->room.excess_bytes_max;
 }
 
 /* Whether a request that has loaded *loaded_bytes on the spot may load a cold value too, which is

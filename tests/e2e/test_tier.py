@@ -125,6 +125,16 @@ class Lone(TierCase):
         self.holds(server.port, model)
         self.assertLess(peak_bytes(server.process.pid), DATA_BYTES)
 
+    def test_snapshots_are_written_at_the_usual_priority(self) -> None:
+        server = self.server(*TIER)
+        Model(keys=200).write(server.port)
+        self.assertEqual(ask(server.port, "SAVE"), b"OK")
+        pid = server.process.pid
+        for thread in os.listdir(f"/proc/{pid}/task"):
+            if os.getpriority(os.PRIO_PROCESS, int(thread)) > os.getpriority(os.PRIO_PROCESS, pid):
+                with open(f"/proc/{pid}/task/{thread}/io", encoding="ascii") as file:
+                    self.assertLess(int(re.findall(r"wchar: (\d+)", file.read())[0]), MB)
+
     def test_idle_pages_go_back_above_maxmemory(self) -> None:
         """The allocator is told never to give them back by itself."""
         with harness.Server("--max-data", "1gb", "--maxmemory", "1gb", "--activedefrag", "no",
@@ -204,6 +214,39 @@ class Lone(TierCase):
         self.is_cold(port)
         self.assertTrue(open_files())
         self.holds(port, model)
+
+
+class Margin(TierCase):
+    """Requests that reach all data."""
+
+    NAMES = [f"k{i}" for i in range(1500)]
+    VALUE = NOISE[:60000]
+    EACH = "for _, key in ipairs(redis.call('KEYS', '%s')) do redis.call(%s) end return 1"
+
+    def are_refused(self, port: int, *others: tuple[Any, ...]) -> None:
+        send(port, [("SET", name, self.VALUE) for name in self.NAMES])
+        for words in (("SWAPDB", 0, 1), ("EVAL", self.EACH % ("*", "'GET', key"), 0),
+                      ("EVAL", self.EACH % ("*", "'APPEND', key, '!'"), 0),
+                      ("EVAL", self.EACH % ("*", "'SET', key, ARGV[1]"), 0, self.VALUE[1:]),
+                      *others):
+            with self.subTest(words[:2]):
+                self.assertIn("OOM the node has no room", str(ask(port, *words))[:200])
+        self.assertEqual(ask(port, "EVAL", self.EACH % ("k1??", "'GET', key"), 0), 1)
+        with wire.Client(port) as client:
+            sizes = client.pipeline([("STRLEN", name) for name in self.NAMES])
+        self.assertEqual(set(sizes), {len(self.VALUE)})
+        self.assertEqual(ask(port, "SWAPDB", 1, 2), b"OK")
+
+    def test_on_a_standalone_node(self) -> None:
+        port = self.server(*ROOMY).port
+        self.are_refused(port, ("MGET", *self.NAMES),
+                         ("EVAL_RO", self.EACH % ("*", "'GET', key"), 0))
+        self.assertEqual(ask(port, "EVAL", self.EACH % ("*", "'DEL', key"), 0), 1)
+
+    def test_across_groups(self) -> None:
+        nodes = self.enterContext(
+            cluster.Cluster(1, *SMALL, *ROOMY, "--request-timeout", "60000", groups="4"))
+        self.are_refused(nodes[0].port, ("EVAL", self.EACH % ("*", "'STRLEN', key"), 0))
 
 
 class Options(TierCase):

@@ -119,6 +119,9 @@ static void save_some(struct rig *rig, struct prng *prng)
         save_begin(rig);
     } else {
         CHECK(save_step(rig) != SNAPSHOT_FAILED || rig->disk->fail_kind >= 0);
+        if (rig->saving == NULL && prng_chance(prng, 3, 4)) {
+            kv_views_take_file(rig->kv);
+        }
     }
 }
 
@@ -170,7 +173,7 @@ TEST(random_lives)
         for (uint32_t i = 0; i < STEPS; i++) {
             step(rig, &prng, views);
             check_sums(rig);
-            CHECK(rig->files.count <= 2 + VIEWS + rig->files.busy + (rig->saving != NULL));
+            CHECK(rig->files.count <= 2 + 2 * VIEWS + rig->files.busy + (rig->saving != NULL));
         }
         CHECK(rig->files.stats.reads > 20);
         rig->disk->fail_kind = -1;
@@ -269,6 +272,51 @@ TEST(a_value_stays_for_a_view_whose_file_lacks_it)
     views_finish(rig, &views);
     unload_all(rig);
     CHECK(is_cold(rig, 1));
+    rig_free(rig);
+}
+
+TEST(a_view_reads_what_its_file_lacks_from_the_next_one)
+{
+    struct rig *rig = rig_new();
+    put(rig, 0, TEXT);
+    cool(rig);
+    save_begin(rig); /* this file is begun too early */
+    for (uint32_t i = 1; i < 4; i++) {
+        put(rig, i, TEXT);
+    }
+    struct views views = views_begin(rig);
+    put(rig, 0, TEXT); /* only the first file has the old value */
+    put(rig, 1, TEXT); /* no file has */
+    for (uint32_t round = 0; round < 2; round++) {
+        CHECK(save(rig));
+        kv_views_take_file(rig->kv);
+    }
+    unload_all(rig);
+    CHECK(is_cold(rig, 2) && is_cold(rig, 3) && kv_tier_held_bytes(rig->kv) == 0);
+    put(rig, 2, TEXT);
+    cool(rig);
+    kv_views_take_file(rig->kv);
+    kv_clear(rig->kv);
+    kv_clear(rig->twin);
+    cool(rig);
+    views_finish(rig, &views);
+    run_disk(rig);
+    CHECK_EQ(disk_open_handles(rig->disk), 1);
+    rig_free(rig);
+}
+
+TEST(a_view_that_begins_after_a_repair_reads_its_first_file)
+{
+    struct rig *rig = rig_new();
+    put(rig, 0, TEXT);
+    put(rig, 1, TEXT);
+    cool(rig);
+    mend(rig, 1, TEXT, /* seed= */ 50, rig->version);
+    struct views views = views_begin(rig);
+    put(rig, 0, TEXT);
+    cool(rig);
+    kv_views_take_file(rig->kv);
+    views_finish(rig, &views);
     rig_free(rig);
 }
 
