@@ -143,7 +143,7 @@ static void check_writes_go_on(struct several nodes, const char *change)
         set_room(nodes.machines[i], ROOM);
         node_sample_memory(node);
     }
-    uint64_t unsaved = values_on(nodes.leader).unsaved_bytes;
+    uint64_t unsaved = (uint64_t)ALL * ITEM_BYTES;
     uint32_t end = ALL;
     for (; unsaved > ROOM && end < 2 * ALL; end += ITEMS_AT_ONCE) {
         uint64_t before = unsaved;

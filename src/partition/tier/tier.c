@@ -235,27 +235,32 @@ static uint64_t room_of(const struct tier *tier)
     return min_u64(room, tier->room_max);
 }
 
-/* Returns the unsaved bytes that hold no write back, because a larger room has left them. */
-static uint64_t excuse_inherited(struct tier *tier, uint64_t unsaved, uint64_t usual)
+static uint64_t eighth_of(const struct tier *tier)
 {
-    uint64_t inherited = min_u64(tier->inherited_bytes, unsaved);
-    if (tier->counts.values.is_counted) {
-        tier->inherited_bytes = inherited > usual ? inherited : 0;
-    }
-    return minus(inherited, usual);
+    return max_u64(tier->room_bytes, tier->unsaved_min) / 8;
+}
+
+/* Returns the unsaved bytes that do not count against the room, because a larger one left them. */
+static uint64_t excused_of(const struct tier *tier)
+{
+    return minus(min_u64(tier->inherited_bytes, tier->counts.values.unsaved_bytes),
+                 6 * eighth_of(tier));
 }
 
 /* True: writes have waited, and need not any more. */
 static bool judge(struct tier *tier)
 {
     uint64_t unsaved = tier->is_on ? tier->counts.values.unsaved_bytes : 0;
-    uint64_t eighth = max_u64(tier->room_bytes, tier->unsaved_min) / 8;
+    uint64_t eighth = eighth_of(tier);
     uint64_t ahead = min_u64(tier->saving_bytes, eighth / 4 * 3) / 100;
     bool lacks_disk = aof_is_full(tier->shard->aof) || tier->disk_retry_ms != 0;
     uint64_t failing = lacks_disk ? unsaved : tier->counts.failing_bytes;
     bool has_held = tier_holds_writes(tier);
     tier->wants_file = unsaved > tier->room_bytes / 4 * 3;
-    unsaved -= excuse_inherited(tier, unsaved, 6 * eighth);
+    if (tier->counts.values.is_counted) {
+        tier->inherited_bytes = excused_of(tier) > 0 ? min_u64(tier->inherited_bytes, unsaved) : 0;
+    }
+    unsaved = minus(unsaved, excused_of(tier));
     tier->is_behind = unsaved + ahead * (100 - tier->saving_percent) > 7 * eighth &&
                       !MUTANT(MUT_WRITES_OUTRUN_SNAPSHOTS);
     tier->is_stuck = tier->is_on && failing > 6 * eighth;
@@ -270,7 +275,8 @@ static bool judge(struct tier *tier)
 
 static uint64_t excess_of(const struct tier *tier)
 {
-    return minus(tier->counts.values.movable_bytes, tier->room_bytes + tier->counts.held_bytes);
+    return minus(tier->counts.values.movable_bytes,
+                 tier->room_bytes + excused_of(tier) + tier->counts.held_bytes);
 }
 
 void tier_sample(struct tier *tier, uint64_t allocated)
@@ -371,7 +377,8 @@ static void spot_reads_reset(struct tier *tier)
 {
     const struct tier_counts *counts = &tier->counts;
     struct cold_reads *reads = &tier->reads;
-    uint64_t room = max_u64(tier->room_bytes, counts->values.unsaved_bytes) + counts->held_bytes;
+    uint64_t room = max_u64(tier->room_bytes + excused_of(tier), counts->values.unsaved_bytes) +
+                    counts->held_bytes;
     reads->excess_bytes = (int64_t)(counts->values.movable_bytes - room);
     reads->spot_bytes = reads->spot_assured = reads->request_bytes = 0;
     reads->is_refusing = false;

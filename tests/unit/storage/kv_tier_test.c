@@ -176,6 +176,9 @@ TEST(random_lives)
             CHECK(rig->files.count <= 2 + 2 * VIEWS + rig->files.busy + (rig->saving != NULL));
         }
         CHECK(rig->files.stats.reads > 20);
+        while (rig->saving != NULL) { /* its rename may have failed already */
+            save_some(rig, &prng);
+        }
         rig->disk->fail_kind = -1;
         views_finish(rig, &views[0]);
         views_finish(rig, &views[1]);
