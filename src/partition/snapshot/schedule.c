@@ -7,6 +7,7 @@
 #include "base/mutant.h"
 #include "base/order.h"
 #include "partition/shard.h"
+#include "partition/tier/tier.h"
 
 enum { BLOCK_BYTES = 4096 }; /* of the file system */
 
@@ -43,7 +44,8 @@ static void full_disk_look(struct schedule *schedule, bool is_in_round)
     uint64_t data_bytes = held.key_bytes + held.value_bytes + held.keys * RECORD_BYTES;
     bool has_shrunk = data_bytes < schedule->data_bytes_seen;
     schedule->data_bytes_seen = data_bytes;
-    if (LIKELY(!aof_is_full(shard->aof))) {
+    /* A log that recycles its segments may have room on a disk that takes no snapshot. */
+    if (LIKELY(!aof_is_full(shard->aof)) && !tier_lacks_disk(shard->tier)) {
         return;
     }
     /* What was deleted or overwritten before the disk filled.  Only whole segments are given back,

@@ -253,7 +253,7 @@ static bool judge(struct tier *tier)
     uint64_t unsaved = tier->is_on ? tier->counts.values.unsaved_bytes : 0;
     uint64_t eighth = eighth_of(tier);
     uint64_t ahead = min_u64(tier->saving_bytes, eighth / 4 * 3) / 100;
-    bool lacks_disk = aof_is_full(tier->shard->aof) || tier->disk_retry_ms != 0;
+    bool lacks_disk = aof_is_full(tier->shard->aof) || tier_lacks_disk(tier);
     uint64_t failing = lacks_disk ? unsaved : tier->counts.failing_bytes;
     bool has_held = tier_holds_writes(tier);
     tier->wants_file = unsaved > tier->room_bytes / 4 * 3;

@@ -132,6 +132,12 @@ static inline bool tier_has_failed_file(const struct tier *tier)
     return tier != NULL && tier->counts.failing_bytes > 0;
 }
 
+/* The disk has failed the last snapshot. */
+static inline bool tier_lacks_disk(const struct tier *tier)
+{
+    return tier != NULL && tier->disk_retry_ms != 0;
+}
+
 /* What another node can answer should go there. */
 static inline bool tier_is_slow(const struct tier *tier)
 {
