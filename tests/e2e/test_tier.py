@@ -244,9 +244,14 @@ class Margin(TierCase):
         self.assertEqual(ask(port, "EVAL", self.EACH % ("*", "'DEL', key"), 0), 1)
 
     def test_across_groups(self) -> None:
-        nodes = self.enterContext(
-            cluster.Cluster(1, *SMALL, *ROOMY, "--request-timeout", "60000", groups="4"))
-        self.are_refused(nodes[0].port, ("EVAL", self.EACH % ("*", "'STRLEN', key"), 0))
+        nodes = self.nodes(*ROOMY, groups="4")
+        port = nodes[2].port
+        nodes.hand_to(nodes[0])
+        ask(port, "CONFIG", "SET", "maxmemory", "1gb")     # so the leader has to refuse
+        self.are_refused(port)
+        ask(port, "CONFIG", "SET", "maxmemory", 2 * MEMORY)
+        ask(nodes[0].port, "CONFIG", "SET", "maxmemory", "1gb")    # and now the client's node
+        self.assertIn("OOM the node has no room", str(ask(port, "SWAPDB", 0, 1)))
 
 
 class Options(TierCase):

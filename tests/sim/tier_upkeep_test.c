@@ -89,7 +89,7 @@ TEST(the_log_is_released_without_a_round)
     }
 }
 
-/* The numbers are those of SIZING.md, and the log keeps a reserve and spare segments beside them. */
+/* The rule is that of SIZING.md.  At this scale the reserve and spare segments count too. */
 TEST(a_disk_that_is_sized_by_the_manual_takes_one_tag)
 {
     enum { KEYS = 80, VALUE = 100000, ROOM = 2 << 20, LOG = 256 << 10, RESERVE = 3 << 19 };
