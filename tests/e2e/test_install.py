@@ -170,6 +170,13 @@ class Files(Installed):
                     file.write(self.read(name).replace("/usr/local/bin", f"{home}/bin"))
             self.assertNotIn("minidb", run("systemd-analyze", "verify", "--man=no", *copies).stderr)
 
+    def test_systemd_never_gives_up_on_a_service_that_it_restarts(self):
+        for name in ("/minidb.service", "/minidb-backup.service"):
+            path, = (path for path in FILES if path.endswith(name))
+            unit, service = self.read(path).split("[Service]")
+            self.assertIn("\nStartLimitIntervalSec=0\n", unit)
+            self.assertIn("\nRestartSec=1\n", service)
+
     def test_the_chart_has_the_version_of_the_programs(self):
         version = run(self.path(BIN + "minidb"), "--version").stdout.split()[1]
         self.assertIn(f'version: {version}\nappVersion: "{version}"\n',
