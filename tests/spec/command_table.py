@@ -20,6 +20,8 @@ import wire                                                        # noqa: E402
 
 NAME, ARITY, FLAGS, FIRST, LAST, STEP, _, TIPS, SPECS, SUBCOMMANDS = range(10)
 FLAGS_COMPARED = {b"write", b"readonly", b"denyoom", b"fast", b"movablekeys", b"pubsub"}
+# Redis refuses these when it is full, so that its workers cannot drain a queue.
+RUN_WHEN_FULL = {b"lmove", b"blmove", b"rpoplpush", b"brpoplpush"}
 ARGUMENTS_MAX = 8
 KNOWN = {
     b"migrate": "MIGRATE STATUS shows partitions on their way; keys are moved by the cluster",
@@ -80,6 +82,8 @@ def main():
         ours = wire.Tcp(minidb.port, "minidb").connect("resp2")
         theirs = wire.Tcp(redis.port, "redis").connect("resp2")
         our_rows, their_rows = rows_of(ours), rows_of(theirs)
+        for name in RUN_WHEN_FULL:
+            their_rows[name][FLAGS].remove(b"denyoom")
         for name in sorted(set(our_rows) & set(their_rows) - set(KNOWN)):
             pairs = [("COMMAND", said_of(our_rows[name]), said_of(their_rows[name])),
                      ("GETKEYS", keys_found(ours, name), keys_found(theirs, name))]
