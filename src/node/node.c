@@ -171,10 +171,10 @@ int node_run_once(struct node *node)
     changes_step(node->dispatch.changes, node->stop.stage == STOP_ANSWERING);
     relief_step(&node->relief);
     defrag_step(&node->defrag);
-    evict(node, now_ns);
     if (UNLIKELY(shard->tier != NULL) && node_tier_step(node)) {
         server_wake_all(node->server);
     }
+    evict(node, now_ns); /* after the tier has counted what the last evictions have freed */
     scrub_step(&node->scrub, now_ns);
     if (may_snapshot(node)) {
         snapshots_step(&node->snapshots);

@@ -51,9 +51,23 @@ static void look_at_disk(const struct node *node)
     }
 }
 
+/* A max-data that only CONFIG SET has given is gone after a restart. */
+static void warn_of_eviction(const struct node *node)
+{
+    uint64_t data = keyspace_stats(&node->shard.keyspace).data_bytes;
+    uint64_t limit = container_max_data(node);
+    if (node->config->maxmemory_policy != MAXMEMORY_NOEVICTION && limit != 0 && data > limit) {
+        log_event(node->log, LOG_WARN, "cache_over_limit", LOG_U64("data_bytes", data),
+                  LOG_U64(node->config->max_data != 0 ? "max_data" : "maxmemory", limit),
+                  LOG_STR("meaning", "the excess is going to be evicted, on all replicas. If this "
+                                     "node had max-data or a higher limit before, set that again"));
+    }
+}
+
 void node_tier_start(struct node *node)
 {
     tier_started(&node->tier);
+    warn_of_eviction(node);
     look_at_disk(node);
 }
 
@@ -65,6 +79,7 @@ static void tell_budget(struct node *node)
     budget->is_tiered = tier->is_on;
     budget->away_bytes = values->cold_bytes - min_u64(values->cold_bytes, values->stub_bytes);
     budget->staying_bytes = tier->counts.staying_bytes;
+    budget->stub_bytes = values->stub_bytes;
     budget->staying_max =
         values->is_counted ? tier->memory_limit - tier->memory_limit / MOVING_SHARE : 0;
 }

@@ -101,6 +101,18 @@ uint64_t budget_excess(const struct budget *budget)
            scale(excess, budget->index_bytes, budget->index_bytes + budget->held.data_bytes + 1);
 }
 
+struct surplus budget_surplus(const struct budget *budget)
+{
+    uint64_t staying = staying_bytes(budget), data = budget->held.data_bytes;
+    if (LIKELY(!budget->is_tiered) || budget->staying_max == 0 || staying <= budget->staying_max ||
+        budget->staying_bytes <= 2 * budget->stub_bytes + budget->index_bytes) {
+        return (struct surplus){ .bytes = budget_excess(budget) };
+    }
+    uint64_t of_memory = staying - budget->staying_max;
+    uint64_t of_data = data - min_u64(data, budget->limit);
+    return (struct surplus){ max_u64(of_memory, of_data), .only_unmovable = of_memory > of_data };
+}
+
 /* Entries of the log that are kept for other nodes are left out: deletions would only make them
  * more.  So are the long answers that are kept for a repetition, if their nodes release them. */
 static uint64_t overhead_of(const struct shard *shard, uint64_t allocated)
@@ -175,13 +187,12 @@ static struct shared shared_with(const struct budget *budget, uint64_t node)
 
 /* Each member may fill all the room that is left, so that none removes anything too early.  What is
  * too much is taken from all partitions alike. */
-static uint64_t quota_for(const struct budget *budget, uint64_t node)
+static uint64_t quota_for(const struct budget *budget, uint64_t node, uint64_t excess)
 {
     if (budget->limit == 0) {
         return NO_QUOTA;
     }
     uint64_t bytes = shared_with(budget, node).quota_bytes;
-    uint64_t excess = budget_excess(budget);
     uint64_t data_bytes = budget->held.data_bytes;
     if (excess == 0) {
         return bytes + (budget->limit - budget_used(budget));
@@ -192,16 +203,21 @@ static uint64_t quota_for(const struct budget *budget, uint64_t node)
 static void quotas_give(const struct budget *budget)
 {
     const struct consensus *consensus = budget->shard->consensus;
+    struct surplus surplus =
+        feature_is_on(budget->shard->keyspace.cluster_version, FEATURE_UNMOVABLE_QUOTAS)
+            ? budget_surplus(budget)
+            : (struct surplus){ .bytes = budget_excess(budget) };
     for (uint32_t i = 0; i < consensus->members->count; i++) {
         uint64_t node = consensus->members->items[i].number;
         uint64_t link =
             node != consensus->options.node ? peers_linked(consensus->peers, node, PEER_RAFT) : 0;
-        char *to = link != 0
-                       ? peers_frame_begin(consensus->peers, link, PEER_FRAME_QUOTA, QUOTA_BYTES)
-                       : NULL;
+        char *to =
+            link != 0 ? peers_frame_begin(consensus->peers, link, PEER_FRAME_QUOTA, QUOTA_BYTES + 1)
+                      : NULL;
         if (to != NULL) {
-            store_u64(to, quota_for(budget, node));
-            peers_frame_end(consensus->peers, link, QUOTA_BYTES);
+            store_u64(to, quota_for(budget, node, surplus.bytes));
+            to[QUOTA_BYTES] = 1;
+            peers_frame_end(consensus->peers, link, (size_t)QUOTA_BYTES + surplus.only_unmovable);
         }
     }
 }
@@ -226,7 +242,8 @@ static bool is_in_force(const struct budget *budget, const struct quota *quota)
     return quota->node != 0 && budget->shard->consensus->now_ms < quota->until_ms;
 }
 
-static void quota_take(struct budget *budget, uint64_t node, uint64_t bytes, uint32_t lasts_ms)
+static void quota_take(struct budget *budget, uint64_t node, uint64_t bytes, uint32_t lasts_ms,
+                       bool only_unmovable)
 {
     struct quota *place = NULL;
     for (uint32_t i = 0; i < budget->quotas_count; i++) {
@@ -240,7 +257,8 @@ static void quota_take(struct budget *budget, uint64_t node, uint64_t bytes, uin
     }
     if (place != NULL) {
         budget->has_taken = true;
-        *place = (struct quota){ node, bytes, budget->shard->consensus->now_ms + lasts_ms };
+        *place = (struct quota){ node, bytes, budget->shard->consensus->now_ms + lasts_ms,
+                                 only_unmovable };
     }
 }
 
@@ -249,10 +267,11 @@ bool budget_on_frame(struct budget *budget, const struct peer_event *event)
     if (event->frame_kind != PEER_FRAME_QUOTA) {
         return false;
     }
-    if (event->body.size != QUOTA_BYTES) {
+    bool only_unmovable = event->body.size == QUOTA_BYTES + 1 && event->body.data[QUOTA_BYTES] == 1;
+    if (event->body.size != QUOTA_BYTES && !only_unmovable) {
         peers_close(budget->shard->consensus->peers, event->link);
     } else {
-        quota_take(budget, event->number, load_u64(event->body.data), QUOTA_MS);
+        quota_take(budget, event->number, load_u64(event->body.data), QUOTA_MS, only_unmovable);
     }
     return true;
 }
@@ -260,7 +279,8 @@ bool budget_on_frame(struct budget *budget, const struct peer_event *event)
 void budget_guess_quota(struct budget *budget, uint64_t node)
 {
     uint64_t bytes = shared_with(budget, node).quota_bytes;
-    quota_take(budget, node, bytes - bytes / GUESSED_PART, GUESSED_QUOTA_MS);
+    quota_take(budget, node, bytes - bytes / GUESSED_PART, GUESSED_QUOTA_MS,
+               /* only_unmovable= */ false);
 }
 
 uint64_t budget_excess_of(const struct budget *budget, const struct quota *quota)

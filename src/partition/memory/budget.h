@@ -7,7 +7,9 @@
  * on their way are left out, so that one client's traffic costs nobody a key or a write.
  *
  * With `max-data` (tier/tier.h) the limit is of the data alone, in memory or not.  The node is also
- * full when the overhead and the data that cannot leave memory come near `maxmemory`.
+ * full when the overhead and the data that cannot leave memory come near `maxmemory`.  To evict a
+ * key whose value is on disk frees next to none of that.  So while *unmovable* values take more of
+ * it than stubs and indexes do, only their keys are evicted for memory.
  *
  * Only leaders can keep data away from a member or take it from there.  So a member with a limit
  * gives each other one a quota for the partitions that both hold.  A quota is a level, not an
@@ -24,12 +26,20 @@
 struct peer_event;
 struct shard;
 
-enum { PEER_FRAME_QUOTA = 50 }; /* RAFT channel; body: u64 */
+/* RAFT channel.  The body is a u64, and from version 0.7 on a byte 1 follows for only_unmovable. */
+enum { PEER_FRAME_QUOTA = 50 };
+
+/* So many bytes of data have to be evicted. */
+struct surplus {
+    uint64_t bytes;
+    bool only_unmovable;
+};
 
 struct quota {
     uint64_t node; /* who gave it; 0: free */
     uint64_t bytes;
     uint64_t until_ms; /* of raft's clock: who cannot be reached stands in nobody's way */
+    bool only_unmovable;
 };
 
 struct budget {
@@ -38,6 +48,7 @@ struct budget {
     bool is_tiered;         /* it is the latter; then ... */
     uint64_t staying_bytes; /* ... so much data cannot leave memory, ... */
     uint64_t staying_max;   /* ... and with the overhead it may come to this; 0: to anything */
+    uint64_t stub_bytes;    /* the part of staying_bytes that stands for values on disk */
     uint64_t away_bytes;    /* of the data: not in memory */
     uint64_t overhead;
     uint64_t index_bytes;     /* the part of that which search indexes take */
@@ -75,6 +86,8 @@ static inline uint64_t budget_overhead(const struct budget *budget)
 }
 /* Bytes of data that this node has too many. */
 uint64_t budget_excess(const struct budget *budget);
+/* The excess counts in average keys.  Fewer bytes suffice if the right keys are evicted. */
+struct surplus budget_surplus(const struct budget *budget);
 
 /* Events of the RAFT links.  True: the frame was for us. */
 bool budget_on_frame(struct budget *budget, const struct peer_event *event);

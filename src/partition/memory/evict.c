@@ -188,6 +188,9 @@ static uint64_t cutoff_find(const struct evict *evict)
 {
     struct sample samples[SAMPLES_MAX];
     uint32_t count = samples_take(evict, samples);
+    if (evict->how.order == KV_EVICT_SOONEST && evict->how.only_unmovable && count == 0) {
+        return KV_EVICT_NEVER - 1; /* the average says nothing about so few */
+    }
     if (evict->how.order == KV_EVICT_SOONEST) {
         return count > 0 ? quantile(evict, samples, count, SOONEST_SHARE) : mean_expiry_ms(evict);
     }
@@ -240,14 +243,15 @@ static bool is_under_way(const struct evict *evict)
 
 static uint64_t excess_of(const struct evict *evict, const struct quota *quota)
 {
-    return quota != NULL ? budget_excess_of(&evict->budget, quota) : budget_excess(&evict->budget);
+    return quota != NULL ? budget_excess_of(&evict->budget, quota)
+                         : budget_surplus(&evict->budget).bytes;
 }
 
 /* Finds who has most too much, and returns how much. */
 static uint64_t fullest_find(struct evict *evict)
 {
     const struct budget *budget = &evict->budget;
-    uint64_t most = budget_excess(budget);
+    uint64_t most = budget_surplus(budget).bytes;
     evict->quota = NULL;
     for (uint32_t i = 0; i < budget->quotas_count; i++) {
         uint64_t excess = budget_excess_of(budget, &budget->quotas[i]);
@@ -286,6 +290,18 @@ static uint64_t round_bytes_max(struct evict *evict)
     return REMOVAL_ROUND * (bytes / (evict->budget.held.keys + 1) + 1) + 2 * written;
 }
 
+static void candidates_choose(struct evict *evict)
+{
+    bool is_wanted = evict->quota != NULL ? evict->quota->only_unmovable
+                                          : budget_surplus(&evict->budget).only_unmovable;
+    bool is_futile = evict->any_key_place - evict->hand - 1 < TURN;
+    if (evict->how.only_unmovable != (is_wanted && !is_futile)) {
+        evict->how.only_unmovable = !evict->how.only_unmovable;
+        evict->cutoff_looks = 0;
+    }
+    evict->has_victims = false;
+}
+
 static void round_begin(struct evict *evict, uint64_t now_ns, uint64_t excess_max)
 {
     const struct shard *shard = evict->budget.shard;
@@ -300,6 +316,7 @@ static void round_begin(struct evict *evict, uint64_t now_ns, uint64_t excess_ma
     if (is_under_way(evict)) {
         return;
     }
+    candidates_choose(evict);
     bool has_own = false;
     bool has_others = false;
     for (uint32_t i = 0; i < shard->keyspace.count; i++) {
@@ -336,6 +353,9 @@ static uint32_t look(struct evict *evict)
     uint32_t partition = hindmost(evict);
     evict->hand = place_of(evict, partition);
     if (!is_before(evict->hand, evict->end_place)) {
+        if (evict->how.only_unmovable && !evict->has_victims) {
+            evict->any_key_place = evict->hand + TURN;
+        }
         evict->owed_bytes = 0;
         return 0;
     }
@@ -345,6 +365,7 @@ static uint32_t look(struct evict *evict)
                                    &evict->owed_bytes, entries, ARRAY_COUNT(entries));
     evict->partitions[partition].place =
         evict->hand / TURN * TURN + (position == 0 ? TURN : position >> POSITION_SHIFT);
+    evict->has_victims |= count > 0;
     if (count > 0 && is_before(evict->hand + TURN, evict->end_place)) {
         evict->end_place = evict->hand + TURN;
     }

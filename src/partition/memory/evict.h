@@ -41,6 +41,10 @@ struct evict {
     uint64_t hand;             /* a place: turns, and below them a position among hashes */
     uint64_t cutoff_place;     /* how.cutoff is good up to here ... */
     uint32_t cutoff_looks;     /* ... and for so many looks */
+    /* The round has found a key that is to go. */
+    bool has_victims;
+    /* The policy let no unmovable value go, so any key may until the hand comes to this place. */
+    uint64_t any_key_place;
     struct evict_partition partitions[PARTITIONS_MAX];
 };
 

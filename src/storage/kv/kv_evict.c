@@ -15,6 +15,7 @@
 #include "base/assert.h"
 #include "base/database.h"
 #include "storage/kv/kv_internal.h"
+#include "storage/kv/kv_stub.h"
 
 enum {
     USES_MAX = 3,
@@ -48,6 +49,7 @@ uint64_t kv_evict_rank(const struct kv *kv, const struct kv_evict *how,
                        const struct kv_entry *entry)
 {
     if ((how->only_volatile && kv_entry_expiry(entry) == KV_NO_EXPIRY) ||
+        (how->only_unmovable && (kv_entry_is_stub(entry) || kv_entry_is_movable(entry))) ||
         database_is_catalog(kv_entry_key_slice(entry))) {
         return KV_EVICT_NEVER;
     }

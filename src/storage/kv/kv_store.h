@@ -199,6 +199,8 @@ uint32_t kv_defrag(struct kv *kv, uint64_t *position, uint32_t count);
 struct kv_evict {
     enum { KV_EVICT_UNUSED, KV_EVICT_ANY, KV_EVICT_SOONEST } order;
     bool only_volatile;
+    /* Values that are on disk, or could go there, are spared (kv_stub.h). */
+    bool only_unmovable;
     bool is_lfu;     /* KV_EVICT_UNUSED: used least often, not least recently */
     uint64_t cutoff; /* entries up to this rank are due */
     uint64_t now_ms;
