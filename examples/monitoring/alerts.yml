@@ -54,6 +54,13 @@ groups:
           summary: "{{ $labels.instance }} has acknowledged writes that the cluster has lost"
           description: Its files may be their only copy. Read them before you remove them.
 
+      - alert: MinidbPowerLossRecovered
+        expr: time() - (minidb_power_loss_recovery_timestamp_seconds > 0) < 3600
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }}: the cluster has recovered from a power loss"
+          description: The writes of the last second may be lost, and more with appendfsync no.
+
       - alert: MinidbFilesDamaged
         expr: minidb_files_damaged > 0
         for: 5m

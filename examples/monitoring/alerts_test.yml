@@ -290,6 +290,22 @@ tests:
               summary: "a: the server certificate expires in 20 days"
               description: After that no new connection is made. Replace the file and send SIGHUP.
 
+  - name: a recovery from a power loss is reported for an hour
+    interval: 1m
+    input_series:
+      - series: minidb_power_loss_recovery_timestamp_seconds{instance="a"}
+        values: 0 0 120+0x70
+    alert_rule_test:
+      - { eval_time: 1m, alertname: MinidbPowerLossRecovered }
+      - eval_time: 3m
+        alertname: MinidbPowerLossRecovered
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: a }
+            exp_annotations:
+              summary: "a: the cluster has recovered from a power loss"
+              description: The writes of the last second may be lost, and more with appendfsync no.
+      - { eval_time: 65m, alertname: MinidbPowerLossRecovered }
+
   - name: a node is contradicted, sets its files aside, and they are removed
     interval: 1m
     input_series:

@@ -27,6 +27,7 @@
 #include "control/gossip.h"
 #include "control/index_wait.h"
 #include "control/join.h"
+#include "control/power_loss.h"
 #include "control/quorum_loss.h"
 #include "control/rebalance.h"
 #include "control/removal.h"
@@ -383,6 +384,7 @@ void cluster_start(struct cluster *cluster, const struct layout *layout,
     cluster->coordinator = coordinator_new(cluster->members.index, recovery_is_settled(consensus));
     cluster->trouble = trouble_new(ground.partitions + 1);
     cluster->loss = quorum_loss_new();
+    cluster->power = power_loss_new(cluster);
     cluster->reports = reports_new(cluster);
     cluster->gossip = gossip_new(cluster);
     cluster->shard->consensus = consensus;
@@ -567,6 +569,7 @@ void cluster_end(struct cluster *cluster)
 {
     io_standby_end(&cluster->shard->standby);
     quorum_loss_free(cluster->loss);
+    power_loss_free(cluster->power);
     trouble_free(cluster->trouble);
     readiness_deinit(&cluster->readiness);
     gossip_free(cluster->gossip);

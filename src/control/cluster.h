@@ -15,6 +15,7 @@
  *   disk_watch     whether its disk lets a node lead
  *   seek           where the others are now, when nobody knows
  *   quorum_loss    groups whose majority is lost for good go on, when an operator says so
+ *   power_loss     groups whose majority has lost power go on by themselves, where that is safe
  *   forks          a leader contradicts what is committed here
  *   trouble        what needs a person: replicas that stand still, groups without a majority
  *   readiness      whether this node counts, so that another one may stop
@@ -60,6 +61,7 @@ struct join_welcome;
 struct log;
 struct rebalance;
 struct peers;
+struct power_loss;
 struct dispatch;
 struct replica_log;
 struct server;
@@ -112,6 +114,7 @@ struct cluster {
     struct removal *removal;
     struct trouble *trouble;
     struct quorum_loss *loss;
+    struct power_loss *power;
     struct census *census; /* NULL until INFO needs it */
     struct vitals *vitals; /* of a lone node, too */
     struct seek seek;

@@ -19,6 +19,7 @@
 #include "control/coordinator.h"
 #include "control/gossip.h"
 #include "control/join.h"
+#include "control/power_loss.h"
 #include "control/quorum_loss.h"
 #include "control/removal.h"
 #include "control/reports.h"
@@ -90,7 +91,8 @@ static void on_raft_event(struct cluster *cluster, const struct peer_event *even
         }
         if (uphold_on_frame(cluster->consensus, event) ||
             timing_on_frame(cluster->consensus, event) || quorum_loss_on_frame(cluster, event) ||
-            regrouping_on_frame(cluster, event) || busy_script_on_frame(cluster, event)) {
+            regrouping_on_frame(cluster, event) || busy_script_on_frame(cluster, event) ||
+            power_loss_on_frame(cluster, event)) {
             break;
         }
         if (event->frame_kind != PEER_FRAME_RAFT ||
@@ -221,6 +223,7 @@ static void step(struct cluster *cluster)
     switchover_step(cluster);
     reports_step(cluster);
     quorum_loss_step(cluster);
+    power_loss_step(cluster);
     regrouping_step(cluster);
     discards_reclaim(&cluster->shard->discards);
     consensus_flush(consensus); /* what the steps above proposed */

@@ -45,6 +45,7 @@ enum effect_kind {
     EFFECT_ADOPT_ITEMS = 42,
     EFFECT_ADOPT_MESSAGES = 43,
     EFFECT_PARTIAL = 44,
+    EFFECT_RAISE = 45,
 };
 
 struct effect {
@@ -56,7 +57,7 @@ struct effect {
     bool is_large;
     uint32_t part, bits; /* CLEAR_DATABASE */
     uint64_t size;       /* RANGES, DRAFT_TEXT; PIECES: how many; ADOPT, ADOPT_MESSAGES: which */
-    uint64_t offset;     /* DRAFT_TEXT; ADOPT_ITEMS: the first draft, of `size` */
+    uint64_t offset;     /* DRAFT_TEXT, RAISE; ADOPT_ITEMS: the first draft, of `size` */
     bool is_new;         /* ADOPT_ITEMS */
 };
 
@@ -79,6 +80,12 @@ void effect_append_clear(struct buffer *body)
 void effect_append_partial(struct buffer *body)
 {
     append_head(body, EFFECT_PARTIAL, (struct slice){ NULL, 0 });
+}
+
+void effect_append_raise(struct buffer *body, struct slice import_key, uint64_t amount)
+{
+    append_head(body, EFFECT_RAISE, import_key);
+    buffer_append_varint(body, amount);
 }
 
 void effect_append_delete(struct buffer *body, struct slice key)
@@ -375,6 +382,8 @@ static const char *effect_read(const char *at, const char *end, struct effect *o
     case EFFECT_TAKE:
     case EFFECT_PLACE:
         return at;
+    case EFFECT_RAISE:
+        return database_is_import(out->key) ? varint_read(at, end, &out->offset) : NULL;
     case EFFECT_RANGES:
         return read_ranges(at, end, out);
     case EFFECT_DRAFT_TEXT:
@@ -465,6 +474,15 @@ static bool run_change(struct kv *kv, const struct effect *effect, uint64_t hash
     (is_quiet ? kv_edit_end_quietly : kv_edit_end)(kv, effect->key, hash, version);
     return is_good &&
            (has_expiry || kv_set_expiry(kv, effect->key, hash, effect->expire_ms, version));
+}
+
+static bool run_raise(struct kv *kv, const struct effect *effect, uint64_t hash, uint64_t version)
+{
+    char bytes[KV_IMPORT_BYTES];
+    struct kv_import_record record = kv_import_record(kv);
+    record.version_offset += effect->offset;
+    kv_put(kv, effect->key, hash, kv_import_write(record, bytes), KV_NO_EXPIRY, version);
+    return true;
 }
 
 static bool run_ranges(struct kv *kv, const struct effect *effect, uint64_t hash, uint64_t version)
@@ -650,6 +668,8 @@ static bool effect_run(struct kv *kv, const struct effect *effect, uint64_t hash
         return run_change(kv, effect, hash, version, NULL);
     case EFFECT_ADOPT_ITEMS:
         return run_adopt_items(kv, effect, hash, version);
+    case EFFECT_RAISE:
+        return run_raise(kv, effect, hash, version);
     case EFFECT_RANGES:
         return run_ranges(kv, effect, hash, version);
     case EFFECT_DRAFT_TEXT:
@@ -666,8 +686,7 @@ static bool effect_run(struct kv *kv, const struct effect *effect, uint64_t hash
             kv_report_messages(kv, effect->value, /* block= */ NULL);
         }
         break;
-    case EFFECT_ANSWER:
-        break; /* the session's */
+    case EFFECT_ANSWER: /* the session's */
     case EFFECT_PARTIAL:
         break;
     case EFFECT_PIECES:
@@ -688,7 +707,8 @@ enum effect_reach effects_take_first(struct slice *body, struct slice *out_key)
     if (at == NULL || effect.kind == EFFECT_ANSWER || effect.kind == EFFECT_PIECES ||
         effect.kind == EFFECT_TRANSACTION || effect.kind == EFFECT_ADOPT ||
         effect.kind == EFFECT_ADOPT_ITEMS || effect.kind == EFFECT_ADOPT_MESSAGES ||
-        effect.kind == EFFECT_DRAFT_TEXT || effect.kind == EFFECT_PARTIAL) {
+        effect.kind == EFFECT_DRAFT_TEXT || effect.kind == EFFECT_PARTIAL ||
+        effect.kind == EFFECT_RAISE) {
         return REACH_TOO_FAR;
     }
     bool is_of_all = effect.kind == EFFECT_CLEAR || effect.kind == EFFECT_CLEAR_DATABASE ||

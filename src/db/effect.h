@@ -40,6 +40,9 @@
  * varint its first draft, varint how many, and u8 1 if it begins with an empty collection.  Long
  * messages are one draft together: ADOPT_MESSAGES (no key, varint its number) is their MESSAGES.
  *
+ * RAISE (the key of the import record, varint amount; since version 0.7) adds to the offset of the
+ * partition's versions (storage/kv/kv_store.h).
+ *
  * TRANSACTION (as key an id, varint size, bytes) keeps effects back until a transaction across
  * groups is decided (prepared.h).
  *
@@ -267,6 +270,7 @@ void effect_append_listed_answer(struct buffer *body, struct slice changed_keys,
 void effect_append_pieces(struct buffer *body, uint32_t count);
 void effect_append_clear(struct buffer *body);
 void effect_append_partial(struct buffer *body);
+void effect_append_raise(struct buffer *body, struct slice import_key, uint64_t amount);
 bool effects_are_partial(struct slice body);
 /* As kv_clear_database.  A partition that holds database 0 alone is emptied whole, in words that
  * programs without databases understand. */

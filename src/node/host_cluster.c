@@ -12,6 +12,7 @@
 #include "control/census.h"
 #include "control/coordinator.h"
 #include "control/gossip.h"
+#include "control/power_loss.h"
 #include "control/self_report.h"
 #include "control/trouble.h"
 #include "io/io.h"
@@ -297,6 +298,7 @@ static void facts_of_groups(const struct cluster *cluster, struct host_facts *ou
     demand_explain(cluster, out->split, sizeof(out->split));
     since_write(cluster, &quorum, out->raft_no_majority_since);
     out->forks_aside = cluster->forks.aside;
+    out->power_loss_recovered_s = power_loss_recovered_ms(cluster->power) / 1000;
     out->raft_groups = consensus->count;
     out->raft_elections = consensus->elections;
     out->raft_leader_changes = consensus->leader_changes;

@@ -17,6 +17,7 @@
 #include "changes/restart.h"
 #include "config/config_tls.h"
 #include "control/join.h"
+#include "control/power_loss.h"
 #include "control/vitals.h"
 #include "io/io.h"
 #include "io/log.h"
@@ -422,6 +423,7 @@ int node_loaded(struct node *node, int status, struct recovery_result *result, c
     node->cluster.verify = status == 0 ? verify_new(&node->shard, node->log) : NULL;
     node->cluster.snapshots = &node->snapshots;
     if (status == 0 && node->cluster.meta.is_clustered) {
+        power_loss_add_doubts(&node->cluster, result->logs, result->logs_count);
         cluster_start(&node->cluster, &result->layout, result->logs, result->logs_count);
         recovery_logs_free(result);
     } else {

@@ -37,6 +37,7 @@ struct members;
 struct peer_event;
 struct peers;
 struct relay;
+struct replica;
 struct shard;
 
 /* All are borrowed; log may be NULL.  It begins to work when the keyspace has its `push`, and the
@@ -72,6 +73,10 @@ void relay_on_numbered(struct relay *relay, const struct asker *asker,
 bool relay_is_listening(const struct relay *relay);
 void relay_keep_links(struct relay *relay);
 void relay_note_listener(struct relay *relay, uint64_t number, bool is_listening);
+
+/* The only group may have lost commits, whose positions are used again.  Subscribers and caching
+ * clients are disconnected, and the node knows no more of commits than after a start. */
+void relay_forget_commits(struct relay *relay, const struct replica *replica);
 
 /* Sees all events of the CLIENT links.  True: it was a frame of its own. */
 bool relay_on_event(struct relay *relay, const struct peer_event *event);

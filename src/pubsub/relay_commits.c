@@ -435,6 +435,16 @@ void commits_skipped(struct relay *relay, const struct replica *replica, uint64_
     }
 }
 
+void relay_forget_commits(struct relay *relay, const struct replica *replica)
+{
+    uint64_t heard_count = relay->commits.heard_count; /* each node's told_heard refers to it */
+    relay_disconnect(relay, "the cluster may have lost its last commits");
+    commits_deinit(&relay->commits);
+    commits_init(&relay->commits, relay->shard->keyspace.count);
+    relay->commits.heard_count = heard_count;
+    commits_skipped(relay, replica, replica->applied);
+}
+
 /* ── what is missing ─────────────────────────────────────────────────────────────────────────── */
 
 void commits_note_ahead(struct relay *relay, const struct relay_node *node,

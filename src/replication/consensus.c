@@ -8,6 +8,7 @@
 #include "base/endian.h"
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "base/order.h"
 #include "cluster/raft/confchange.h"
 #include "io/io.h"
 #include "io/log.h"
@@ -77,6 +78,7 @@ static void replica_start(struct consensus *consensus, uint32_t slot, const stru
     if (replica == NULL) { /* its log contradicts its snapshot: what peers have counts */
         struct replica_log bare = { .boot = log->boot };
         bare.boot.is_suspect = true;
+        bare.boot.has_only_lost_power = false;
         log_event(consensus->log, LOG_ERROR, "replica_log_invalid", LOG_GROUP(group));
         replica = consensus_replica_new(consensus, group, &bare);
     }
@@ -244,13 +246,13 @@ static void flush_queued(struct consensus *consensus, struct replica *replica)
 void consensus_log_hard_state(struct consensus *consensus, struct replica *replica, bool more)
 {
     uint64_t durable = raft_durable_index(replica->raft);
-    uint64_t commit = raft_commit_index(replica->raft);
-    uint64_t hint = commit < durable ? commit : durable;
+    uint64_t hint = min_u64(raft_commit_index(replica->raft), durable);
     struct hard_state state = {
         .term = raft_term(replica->raft),
         .voted_for = MUTANT(MUT_VOTE_NOT_WRITTEN) ? 0 : raft_voted_for(replica->raft),
         .commit = MUTANT(MUT_HINT_UNCOMMITTED) ? durable : hint,
         .is_suspect = raft_is_suspect_on_disk(replica->raft),
+        .has_only_lost_power = raft_has_only_lost_power(replica->raft),
     };
     struct aof *aof = consensus->aof;
     size_t size = hard_state_write(&state, aof_record_begin(aof, HARD_STATE_BYTES_MAX));
@@ -784,9 +786,7 @@ void consensus_on_durable(struct consensus *consensus, uint64_t sequence)
 
 uint64_t consensus_deadline_ns(const struct consensus *consensus)
 {
-    uint64_t deadline_ms = consensus->deadline_ms < consensus->next_sweep_ms
-                               ? consensus->deadline_ms
-                               : consensus->next_sweep_ms;
+    uint64_t deadline_ms = min_u64(consensus->deadline_ms, consensus->next_sweep_ms);
     uint64_t uphold_ms = uphold_deadline_ms(consensus);
     uint64_t held_ms = outboxes_deadline_ms(&consensus->outboxes);
     deadline_ms = uphold_ms < deadline_ms ? uphold_ms : deadline_ms;

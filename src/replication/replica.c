@@ -64,6 +64,7 @@ struct replica *replica_new(uint32_t group, const struct raft_options *options,
         .snapshot = boot->base,
         .commit_index = boot->commit_index,
         .is_suspect = boot->is_suspect,
+        .has_only_lost_power = boot->has_only_lost_power,
     };
     raft_init(replica->raft, options, &raft_boot, replica->log_memory, replica->log_capacity);
     if (!boot_entries(replica, entries, entries_count)) {

@@ -35,6 +35,7 @@ struct replica_boot {
     struct raft_snapshot base; /* applied: the state machine stands here */
     uint64_t commit_index;     /* known to be committed; 0: base.index */
     bool is_suspect;           /* durable state may have been lost */
+    bool has_only_lost_power;  /* see struct raft_boot */
     bool is_vacated;           /* it holds nothing, and the disk knows that it is suspect */
     struct log_end end;        /* the newest that is applied */
     uint64_t whole_index;      /* see struct replica */

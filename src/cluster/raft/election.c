@@ -35,7 +35,6 @@ enum { EXCUSES_MAX = 3 }; /* an answer may be read two iterations after its ques
 
 static void campaign(struct raft *raft, bool is_transfer);
 static void candidate_begin(struct raft *raft, bool is_transfer);
-static void become_leader(struct raft *raft, const struct raft_config *config);
 static void leader_tick(struct raft *raft);
 static void request_votes(struct raft *raft);
 static void count_votes(struct raft *raft);
@@ -256,7 +255,7 @@ static void count_votes(struct raft *raft)
         if (raft->role == RAFT_PRECANDIDATE) {
             candidate_begin(raft, /* is_transfer= */ false);
         } else {
-            become_leader(raft, NULL);
+            raft_become_leader(raft, NULL);
         }
         break;
     case RAFT_TALLY_LOST:
@@ -367,8 +366,7 @@ void raft_keep_promises(struct raft *raft)
 
 /* ── leading ────────────────────────────────────────────────────────────────────────────────── */
 
-/* Its first entry is this configuration; NULL: a no-op. */
-static void become_leader(struct raft *raft, const struct raft_config *config)
+void raft_become_leader(struct raft *raft, const struct raft_config *config)
 {
     ASSERT(raft->role == RAFT_CANDIDATE);
     ASSERT(raft->voted_for == raft->options.node);
@@ -410,7 +408,7 @@ enum raft_result raft_force(struct raft *raft, uint64_t term, const struct raft_
     raft->is_suspect = false;
     raft->is_cured = false;
     raft->role = RAFT_CANDIDATE;
-    become_leader(raft, config);
+    raft_become_leader(raft, config);
     return RAFT_OK;
 }
 
@@ -499,6 +497,9 @@ enum raft_result raft_transfer(struct raft *raft, uint64_t target)
     }
     if (raft_has_transfer(raft)) {
         return RAFT_TRANSFERRING;
+    }
+    if (raft_is_restoring(raft)) {
+        return RAFT_CONFIG_PENDING; /* no successor could be elected yet */
     }
     raft->transfer_target = target;
     raft->transfer_deadline_ms =

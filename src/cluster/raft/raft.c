@@ -74,6 +74,9 @@ void raft_step(struct raft *raft, const struct raft_input *input, struct raft_ou
     case RAFT_INPUT_FORCE:
         output->result = raft_force(raft, input->force.term, input->force.config);
         break;
+    case RAFT_INPUT_RESTORE:
+        output->result = raft_restore(raft, input->restore);
+        break;
     case RAFT_INPUT_VACATE:
         output->result =
             raft_vacate(raft, input->vacate.term, input->vacate.index, input->vacate.config);
@@ -379,6 +382,7 @@ void raft_distrust(struct raft *raft)
     raft->out->is_contradicted = !raft->is_contradicted;
     raft->is_contradicted = true;
     raft->is_suspect = true;
+    raft->has_only_lost_power = false;
     raft->is_cured = false;
     raft->suspect_target_index = 0;
     raft->verified_index = 0;
@@ -599,6 +603,7 @@ void raft_init(struct raft *raft, const struct raft_options *options, const stru
         .boot_commit_index = boot->is_suspect ? 0 : boot->commit_index,
         .is_suspect = boot->is_suspect,
         .emitted_suspect = boot->is_suspect,
+        .has_only_lost_power = boot->has_only_lost_power,
     };
     prng_init(&raft->prng, options->seed);
     raft_log_init(&raft->log, log_memory, log_capacity, boot->snapshot.index, boot->snapshot.term);
@@ -742,6 +747,10 @@ uint32_t raft_log_space(const struct raft *raft)
 
 uint64_t raft_uncommitted_bytes(const struct raft *raft)
 {
+    if (UNLIKELY(raft->log.last_index == raft->term_begins_index) && raft_is_restoring(raft) &&
+        !MUTANT(MUT_RESTORER_IS_FULL)) {
+        return 0; /* nothing commits before its first proposal, so that one has to fit */
+    }
     return raft_log_bytes(&raft->log, raft->commit_index, raft->log.last_index);
 }
 

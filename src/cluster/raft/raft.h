@@ -64,6 +64,8 @@ struct raft_boot {
     struct raft_snapshot snapshot;
     uint64_t commit_index; /* a lower bound that is known to be committed; 0: none */
     bool is_suspect; /* durable state may have been lost: no vote, no counted ack until caught up */
+    /* The suspect has lost at most what was not synced.  Raft only keeps this for the driver. */
+    bool has_only_lost_power;
 };
 
 /* Handed out by an output, given back by PERSISTED. */
@@ -92,6 +94,14 @@ enum raft_input_kind {
     RAFT_INPUT_BUSY,       /* a node lives, but does not listen now; this one: did not */
     RAFT_INPUT_CAMPAIGN,   /* the group is new: stand in its first term, without waiting */
     RAFT_INPUT_FORCE,      /* the majority is lost for good: lead without votes (election.c) */
+    RAFT_INPUT_RESTORE,    /* most voters are suspects: a step of restore.c */
+};
+
+struct raft_restore {
+    enum { RAFT_RESTORE_VOTE, RAFT_RESTORE_LEAD, RAFT_RESTORE_VOUCH, RAFT_RESTORE_ABANDON } step;
+    uint64_t term;
+    /* A VOTE is for this node. */
+    uint64_t candidate;
 };
 
 struct raft_input {
@@ -127,6 +137,7 @@ struct raft_input {
         struct {
             uint64_t target;
         } transfer;
+        const struct raft_restore *restore;
         const struct raft_config *confchange; /* voters and learners wanted */
         struct {
             uint64_t index;                       /* <= snapshot->index */
@@ -250,6 +261,12 @@ bool raft_self_is_voter(const struct raft *raft, const struct raft_config *confi
 bool raft_is_suspect(const struct raft *raft);
 /* ... as the hard state of the last output said. */
 bool raft_is_suspect_on_disk(const struct raft *raft);
+/* The replica began as such a suspect (raft_boot), and no other doubt has been added. */
+bool raft_has_only_lost_power(const struct raft *raft);
+/* The replica is in this term, and its vote for the candidate is durable. */
+bool raft_has_voted(const struct raft *raft, uint64_t term, uint64_t candidate);
+/* The replica leads by the votes of suspects, and has committed nothing yet (restore.c). */
+bool raft_is_restoring(const struct raft *raft);
 /* When a leader was heard last, and some leader at all since the start (else the start). */
 uint64_t raft_leader_heard_ms(const struct raft *raft);
 /* Leader: the node is surely no member of the group (vacate.c).  *out_index: as of which index;

@@ -104,6 +104,10 @@ struct raft {
     struct raft_config_at config_before; /* to return to when config's entry is truncated */
     struct raft_snapshot snapshot;       /* what peers are offered */
     struct prng prng;
+    /* Suspects have elected this replica in this term, and it may have vouched since. */
+    uint64_t restore_term;
+    bool has_vouched;
+    bool has_only_lost_power;
 };
 
 /* raft.c */
@@ -141,6 +145,8 @@ bool raft_is_alone(const struct raft *raft);
 /* Another random election timeout, from now on. */
 void raft_election_timer_draw(struct raft *raft);
 void raft_become_follower(struct raft *raft, uint64_t term, uint64_t leader);
+/* The first entry of the term is this configuration, or a no-op for NULL. */
+void raft_become_leader(struct raft *raft, const struct raft_config *config);
 void raft_election_tick(struct raft *raft, uint64_t term_floor);
 void raft_leader_heard(struct raft *raft, uint64_t leader);
 void raft_on_vote_request(struct raft *raft, const struct raft_message *message);
@@ -184,6 +190,12 @@ void raft_on_snapshot(struct raft *raft, const struct raft_message *message);
 void raft_on_committed(struct raft *raft, uint64_t index, uint64_t term);
 void raft_learn(struct raft *raft, const struct raft_snapshot *snapshot);
 void raft_snapshot_done(struct raft *raft, const struct raft_snapshot *snapshot, bool has_failed);
+
+/* restore.c */
+enum raft_result raft_restore(struct raft *raft, const struct raft_restore *restore);
+/* A leader that has vouched tells a suspect how much it needs, without a majority's confirmation.
+ * The answer has is_suspect set, and confirms no read. */
+void raft_restore_answer(struct raft *raft, const struct raft_message *question);
 
 /* vacate.c */
 enum raft_result raft_vacate(struct raft *raft, uint64_t term, uint64_t index,

@@ -303,6 +303,7 @@ void raft_on_read(struct raft *raft, const struct raft_message *message)
     }
     if (message->is_suspect) {
         raft_peer_lost(raft, progress, message->boot);
+        raft_restore_answer(raft, message);
     }
     progress->read_asked_seq = message->read_seq;
     progress->read_round_seq = 0;
@@ -357,10 +358,13 @@ void raft_on_read_response(struct raft *raft, const struct raft_message *message
         raft_distrust(raft);
         return;
     }
-    reads->attempt_seq = 0;
     if (raft->is_suspect) {
         raft->suspect_target_index = message->index;
     }
+    if (UNLIKELY(message->is_suspect)) {
+        return; /* no majority has confirmed this leader (raft_restore_answer) */
+    }
+    reads->attempt_seq = 0;
     /* The reads need not wait until our disk has it, and the leader says that it is committed. */
     if (!reads->is_attempt_suspect) {
         uint64_t ours =

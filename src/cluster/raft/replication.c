@@ -126,8 +126,9 @@ void raft_advance_commit(struct raft *raft)
     for (uint32_t i = 0; i < raft->config.config.members_count; i++) {
         const struct raft_progress *progress = &raft->progress[i];
         if (raft_is_self(raft, i)) {
-            values[i] = MUTANT(MUT_COUNT_SELF_BEFORE_PERSIST) ? raft->log.last_index
-                                                              : raft->log.durable_index;
+            values[i] = raft->is_suspect                        ? 0
+                        : MUTANT(MUT_COUNT_SELF_BEFORE_PERSIST) ? raft->log.last_index
+                                                                : raft->log.durable_index;
         } else {
             values[i] = progress->is_suspect ? 0 : progress->match;
         }
@@ -278,6 +279,9 @@ static struct raft_progress *row_of(struct raft *raft, const struct raft_message
 /* A peer that may have lost what it acknowledged starts again from nothing. */
 void raft_peer_lost(struct raft *raft, struct raft_progress *progress, uint64_t boot)
 {
+    if (boot > progress->boot && progress->boot != 0) {
+        raft->restore_term = 0; /* the peer may have forgotten a later vote than that for us */
+    }
     if (boot > progress->boot || !progress->is_suspect) {
         progress->match = 0;
         progress_probe(progress);
@@ -347,6 +351,8 @@ void raft_on_heartbeat_response(struct raft *raft, const struct raft_message *me
         progress->ack_sent_ms = max_u64(progress->ack_sent_ms, message->sent_ms);
         progress->read_seq_acked = max_u64(progress->read_seq_acked, message->read_seq);
         progress->pledge = message->pledge;
+    } else if (raft_is_restoring(raft) && !MUTANT(MUT_RESTORER_STEPS_DOWN)) {
+        progress->busy_ms = max_u64(progress->busy_ms, message->sent_ms);
     }
     uint32_t i = (uint32_t)(progress - raft->progress);
     switch (progress->state) {

@@ -72,6 +72,7 @@ enum raft_result raft_vacate(struct raft *raft, uint64_t term, uint64_t index,
     raft->owes_ack = false;
     raft->owes_vote = false;
     raft->is_suspect = !MUTANT(MUT_VACANT_VOTES);
+    raft->has_only_lost_power = false;
     raft->is_cured = false;
     raft->is_contradicted = false;
     raft->suspect_target_index = 0;

@@ -36,24 +36,29 @@ static bool votes_alone(const struct recovery_member *member, const struct group
     return member->members.count < 3 && raft_config_is_alone(&config, verdict->self);
 }
 
-/* A power loss may have taken what was acknowledged. */
-static bool is_suspect(const struct recovery_member *member, const struct group_log *log,
-                       const struct recovery_verdict *verdict)
+/* More may be missing than the unsynced end of the log. */
+static bool may_be_damaged(const struct group_log *log, const struct recovery_verdict *verdict)
 {
-    if (verdict->salvage && (group_log_last(log) > 0 || !log->hard.is_suspect)) {
-        return false; /* but who was vacated has nothing that could be salvaged */
-    }
-    if (log->hard.is_suspect || log->has_hole || log->claimed > group_log_last(log)) {
+    if ((log->hard.is_suspect && !log->hard.has_only_lost_power) || log->has_hole ||
+        log->claimed > group_log_last(log)) {
         return true;
     }
     if (log->lost_sequence != 0 &&
         (log->log_proof <= log->lost_sequence || log->vote_proof <= log->lost_sequence)) {
         return true;
     }
-    if (verdict->begins_late && log->vote_proof == 0) {
-        return true;
+    return verdict->begins_late && log->vote_proof == 0;
+}
+
+/* Damage or a power loss may have taken what was acknowledged. */
+static bool is_suspect(const struct recovery_member *member, const struct group_log *log,
+                       const struct recovery_verdict *verdict)
+{
+    if (verdict->salvage && (group_log_last(log) > 0 || !log->hard.is_suspect)) {
+        return false; /* but who was vacated has nothing that could be salvaged */
     }
-    return verdict->has_lost_power && !votes_alone(member, log, verdict);
+    return log->hard.is_suspect || may_be_damaged(log, verdict) ||
+           (verdict->has_lost_power && !votes_alone(member, log, verdict));
 }
 
 static struct replica_log replica_log_of(struct group_log *log)
@@ -200,6 +205,7 @@ static struct replica_log finish_group(struct recovery_member *member, struct gr
     struct partitions all = partitions_of(member, number);
     if (group_width(number) > 1 && !group_log_commit_to(member, log, all.newest)) {
         log->hard.is_suspect = true;
+        log->hard.has_only_lost_power = false;
     }
     /* Nobody else is left who has the entries between its partitions. */
     bool is_base_new = verdict->refounds && all.newest->index > group_log_last(log);
@@ -209,6 +215,7 @@ static struct replica_log finish_group(struct recovery_member *member, struct gr
     }
     log->claimed = all.claimed;
     bool suspect = is_suspect(member, log, verdict);
+    bool has_only_lost_power = suspect && !may_be_damaged(log, verdict);
     uint64_t last = group_log_last(log);
     if (log->has_hole && !log->lacks_list) {
         log_event(member->log, LOG_ERROR, "replica_damaged", LOG_GROUP(number),
@@ -227,6 +234,7 @@ static struct replica_log finish_group(struct recovery_member *member, struct gr
     }
     struct replica_log out = replica_log_of(log);
     out.boot.is_suspect = suspect && !MUTANT(MUT_SUSPECT_FORGOTTEN);
+    out.boot.has_only_lost_power = has_only_lost_power && !is_vacated;
     out.boot.is_vacated = is_vacated;
     out.boot.is_base_new = is_base_new;
     out.boot.end = log->end;

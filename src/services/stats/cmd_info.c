@@ -740,6 +740,7 @@ static void info_raft(struct info *info)
     line_number(info, "raft_groups_suspect", facts->raft_suspects);
     line_number(info, "raft_groups_contradicted", facts->raft_contradicted);
     line_number(info, "raft_forks_aside", facts->forks_aside);
+    line_number(info, "raft_power_loss_recovery_time", facts->power_loss_recovered_s);
     line_number(info, "raft_groups_without_majority", facts->raft_no_majority);
     line_text(info, "raft_no_majority_since", facts->raft_no_majority_since);
     info_raft_stuck(info);

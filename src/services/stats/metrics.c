@@ -149,6 +149,8 @@ static const struct row rows[] = {
          "Groups held here with acknowledged writes that their leader lacks."),
     FACT(forks_aside, "forks_aside", "gauge", 1,
          "Folders in the data directory with acknowledged writes that the cluster has lost."),
+    FACT(power_loss_recovered_s, "power_loss_recovery_timestamp_seconds", "gauge", 1,
+         "When the cluster last recovered by itself from a power loss; 0 if not since the start."),
     FACT(damaged_partitions, "partitions_damaged", "gauge", 1,
          "Partitions that are not served because their files are damaged."),
     FACT(disputed_partitions, "partitions_disputed", "gauge", 1,

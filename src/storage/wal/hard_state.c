@@ -5,6 +5,8 @@
 
 #include "base/endian.h"
 
+enum { SUSPECT = 1, SUSPECT_BY_POWER_LOSS = 2 };
+
 size_t hard_state_write(const struct hard_state *state, char *to)
 {
     store_u64(to, state->term);
@@ -13,15 +15,16 @@ size_t hard_state_write(const struct hard_state *state, char *to)
     if (!state->is_suspect) {
         return HARD_STATE_BYTES;
     }
-    store_u64(to + HARD_STATE_BYTES, 1);
+    store_u64(to + HARD_STATE_BYTES, state->has_only_lost_power ? SUSPECT_BY_POWER_LOSS : SUSPECT);
     return HARD_STATE_BYTES_MAX;
 }
 
 bool hard_state_read(struct slice body, struct hard_state *out_state)
 {
-    bool is_suspect = body.size == HARD_STATE_BYTES_MAX;
-    if ((body.size != HARD_STATE_BYTES && !is_suspect) ||
-        (is_suspect && load_u64(body.data + HARD_STATE_BYTES) != 1)) {
+    uint64_t reason =
+        body.size == HARD_STATE_BYTES_MAX ? load_u64(body.data + HARD_STATE_BYTES) : 0;
+    bool is_suspect = reason == SUSPECT || reason == SUSPECT_BY_POWER_LOSS;
+    if (body.size != HARD_STATE_BYTES && !is_suspect) {
         return false;
     }
     *out_state = (struct hard_state){
@@ -29,6 +32,7 @@ bool hard_state_read(struct slice body, struct hard_state *out_state)
         .voted_for = load_u64(body.data + 8),
         .commit = load_u64(body.data + 16),
         .is_suspect = is_suspect,
+        .has_only_lost_power = reason == SUSPECT_BY_POWER_LOSS,
     };
     return true;
 }

@@ -41,7 +41,7 @@ static struct world *world_with_history(bool is_founder)
 static void put_state(struct world *world, struct model_group *group, uint64_t commit, bool suspect)
 {
     char body[HARD_STATE_BYTES_MAX];
-    struct hard_state state = { group->term, group->voted_for, commit, suspect };
+    struct hard_state state = { group->term, group->voted_for, commit, .is_suspect = suspect };
     size_t size = hard_state_write(&state, body);
     (void)put_record(world, group, AOF_HARD_STATE, slice_make(body, size));
 }

@@ -57,12 +57,18 @@ static void kept_expire(struct forward *forward, struct kept *kept)
     if (kept->group->number != GROUP_META) {
         (void)snprintf(where, sizeof(where), "partition %s", group_name(kept->request.scope).text);
     }
-    char message[160];
+    char message[200];
     if (!request_only_reads(&kept->request) && kept->doubts > 0 && !MUTANT(MUT_DOUBT_IS_DEFINITE)) {
         (void)snprintf(message, sizeof(message),
                        "UNKNOWN the leader of %s did not answer in time; the write may or may not "
                        "take effect",
                        where);
+    } else if (forward->consensus->awaits_recover) {
+        (void)snprintf(
+            message, sizeof(message),
+            "NOQUORUM no leader for %s could be reached in time; the request was not "
+            "carried out. Replicas may have lost writes: see the log and CLUSTER RECOVER",
+            where);
     } else {
         bool is_ours = kept->group->route == forward->routes[0];
         (void)snprintf(
