@@ -138,6 +138,8 @@ struct replica {
     uint64_t unreadable_index;
     /* The leader's log cannot stand in for the snapshot that Raft wants now. */
     bool needs_copy;
+    /* All followers that are far behind can rely on the log on disk. */
+    bool is_lag_on_disk;
 };
 
 /* `entries`: the encoded entries behind boot->base, oldest first, as recovery read them (rewritten

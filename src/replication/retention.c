@@ -10,13 +10,16 @@
 #include "base/assert.h"
 #include "base/endian.h"
 #include "base/mem.h"
+#include "base/mutant.h"
+#include "base/order.h"
 
 enum {
-    KEEP_ENTRIES = 4,            /* kept when everybody has them: few, so that the windows of */
-    KEEP_BYTES = 8 << 10,        /* all groups stay in the processor's cache */
-    LAG_BYTES_MAX = 32 << 20,    /* kept for peers: well over what may be in flight ... */
-    LAG_BYTES_SHORT = 512 << 10, /* ... but so much when all windows together are large */
-    LOG_CAPACITY_MAX = 64 << 10, /* slots of raft's log */
+    KEEP_ENTRIES = 4,                /* kept when everybody has them: few, so that the windows of */
+    KEEP_BYTES = 8 << 10,            /* all groups stay in the processor's cache */
+    LAG_BYTES_MAX = 32 << 20,        /* kept for peers: well over what may be in flight ... */
+    LAG_BYTES_SHORT = 512 << 10,     /* ... but so much when all windows together are large */
+    LAG_BYTES_BESIDE_DISK = 6 << 20, /* This is enough for Raft to take over from a fetch. */
+    LOG_CAPACITY_MAX = 64 << 10,     /* slots of raft's log */
     WIDE_CAPACITY_MAX = 16 << 20,
     SHRINK_FROM = 4 * LOG_CAPACITY_MAX,
 };
@@ -68,8 +71,12 @@ static struct keep keep_for_laggards(const struct consensus *consensus,
     }
     uint64_t share = replica->width > 1 ? WINDOWS_BYTES_MAX / (consensus->count - 1) : 0;
     uint64_t bytes = consensus->window_bytes > WINDOWS_BYTES_MAX ? LAG_BYTES_SHORT : LAG_BYTES_MAX;
-    return (struct keep){ consensus->lag_entries * scale_of(consensus, replica),
-                          share > bytes ? share : bytes };
+    bytes = max_u64(share, bytes);
+    /* A fetch waits for a follower without room, whereas Raft sends what it drops again. */
+    if (UNLIKELY(replica->is_lag_on_disk) && !MUTANT(MUT_PINNED_LOG_STAYS_IN_MEMORY)) {
+        bytes = min_u64(bytes, LAG_BYTES_BESIDE_DISK);
+    }
+    return (struct keep){ consensus->lag_entries * scale_of(consensus, replica), bytes };
 }
 
 static void count_window(struct consensus *consensus, struct replica *replica)

@@ -387,6 +387,16 @@ TEST(the_log_waits_for_an_absent_follower)
     end_with_copies(&stage, 0);
 }
 
+TEST(a_log_that_is_pinned_leaves_memory)
+{
+    struct stage stage = stage_new(1);
+    cluster_on(stage.leader)->consensus->lag_entries = LAG_ENTRIES_MAX;
+    stage.keys = UINT32_MAX;
+    write_values(&stage, 9 * PER_MIB);
+    CHECK(group_on(stage.leader)->window_bytes < 7 * MIB);
+    end_with_copies(&stage, 0);
+}
+
 TEST(a_pin_ends_before_snapshots_lack_room)
 {
     struct stage stage = stage_new(2);

@@ -49,6 +49,8 @@ struct laggard {
     /* Gain is judged by periods.  The present one began then, with so many bytes to go. */
     uint64_t period_ms, period_bytes;
     bool is_stalled;
+    /* It is slow, but Raft still sends it entries from memory, and it has fetched nothing. */
+    bool follows_memory;
     /* It has got so many bytes since the last look. */
     uint64_t progress_bytes;
     /* Writes wait while the bytes of the group's map exceed this, unless it is 0. */
@@ -358,6 +360,9 @@ static void rows_refresh(struct catch_up *catch_up, struct replica *replica)
             laggard = laggard_of(catch_up, replica, node);
             note_position(catch_up, replica, laggard, view.match);
             measure(catch_up, replica, laggard);
+            laggard->follows_memory = laggard->phase == LAGGARD_WAITS &&
+                                      view.state != RAFT_PROGRESS_SNAPSHOT &&
+                                      !is_away(catch_up, &view);
             has_any = true;
         } else if (laggard != NULL) {
             *laggard = (struct laggard){ 0 };
@@ -420,9 +425,13 @@ void laggards_look(struct catch_up *catch_up)
     for (uint32_t slot = 0; slot + 1 < consensus->count; slot++) {
         struct replica *replica = consensus->replicas[slot];
         replica->allowed_bytes = UINT64_MAX;
+        replica->is_lag_on_disk = replica->laggards != NULL;
         for (uint32_t i = 0; replica->laggards != NULL && i < RAFT_PEERS_MAX; i++) {
-            if (!is_void(replica, &replica->laggards[i])) {
-                pin = min_u64(pin, provide_for(catch_up, replica, &replica->laggards[i], may_pin));
+            struct laggard *laggard = &replica->laggards[i];
+            if (!is_void(replica, laggard)) {
+                uint64_t sequence = provide_for(catch_up, replica, laggard, may_pin);
+                replica->is_lag_on_disk &= sequence != UINT64_MAX && !laggard->follows_memory;
+                pin = min_u64(pin, sequence);
             }
         }
     }

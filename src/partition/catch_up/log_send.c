@@ -63,6 +63,7 @@ static void message_begin(struct log_sending *sending, const struct replica *rep
         .index = group->prev_index,
         .log_term = group->prev_term,
         .commit = replica->commit_index,
+        .hint = raft_shared_index(replica->raft),
     };
 }
 
