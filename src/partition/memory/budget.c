@@ -104,9 +104,14 @@ uint64_t budget_excess(const struct budget *budget)
 struct surplus budget_surplus(const struct budget *budget)
 {
     uint64_t staying = staying_bytes(budget), data = budget->held.data_bytes;
-    if (LIKELY(!budget->is_tiered) || budget->staying_max == 0 || staying <= budget->staying_max ||
+    if (LIKELY(!budget->is_tiered) || budget->staying_max == 0 ||
         budget->staying_bytes <= 2 * budget->stub_bytes + budget->index_bytes) {
         return (struct surplus){ .bytes = budget_excess(budget) };
+    }
+    if (staying <= budget->staying_max) {
+        /* A leader may pass its quota before the next sample, and has to know the nearer limit. */
+        return (struct surplus){ budget_excess(budget),
+                                 .only_unmovable = tiered_used(budget) > data };
     }
     uint64_t of_memory = staying - budget->staying_max;
     uint64_t of_data = data - min_u64(data, budget->limit);
