@@ -185,4 +185,29 @@ TEST(a_backup_holds_no_value_in_memory_if_descriptors_are_spare)
     }
 }
 
+/* The disk is small, or has a quota that the node cannot see. */
+TEST(a_backup_keeps_no_second_file_on_a_disk_without_room_for_it)
+{
+    enum { PARTITIONS = 16, ALL = 2 * COUNT, ALL_BYTES = ALL * ITEM_BYTES };
+    for (uint32_t has_quota = 0; has_quota <= 1; has_quota++) {
+        struct several nodes =
+            TIERED(9, 1, "maxclients", "100", "snapshot-log-percent", has_quota ? "0" : "100");
+        struct machine *machine = nodes.leader;
+        if (!has_quota) {
+            sim_disk_capacity_set(machine->node, UINT64_C(4) * ALL_BYTES);
+        }
+        items_put(machine, 0, ALL, 0);
+        wait_ms(&nodes, 1000);
+        CHECK(tier_on(machine)->has_spare_descriptors);
+        CHECK(begins(say(machine, "READOUT k GROUP"), "*"));
+        for (uint32_t round = 0; round < 2; round++) {
+            items_put(machine, ALL, ALL + 160, round);
+            CHECK(replies(machine, "SAVE", "+OK"));
+        }
+        wait_ms(&nodes, 100);
+        CHECK_EQ(tier_on(machine)->files.count, PARTITIONS);
+        end_well(&nodes);
+    }
+}
+
 TEST_MAIN

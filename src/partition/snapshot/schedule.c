@@ -119,6 +119,15 @@ static bool has_room_to_wait(const struct schedule *schedule)
     return spare / 2 >= max_u64(schedule->data_bytes, 3 * written) || MUTANT(MUT_LOG_FILLS_DISK);
 }
 
+/* With `snapshot-log-percent 0` the operator says that free space is not to be used. */
+bool schedule_has_room_for_views(const struct schedule *schedule)
+{
+    uint64_t needed =
+        schedule->growth_bytes + schedule->filed_since_look + 2 * schedule->data_bytes;
+    return (schedule->log_percent > 0 && aof_stats(schedule->shard->aof).free_bytes >= needed) ||
+           MUTANT(MUT_VIEW_FILLS_DISK);
+}
+
 static bool log_calls_for_round(struct schedule *schedule)
 {
     bool has_grown = schedule->appended > schedule->log_bytes_min;

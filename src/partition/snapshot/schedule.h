@@ -55,6 +55,8 @@ void schedule_count_log(struct schedule *schedule);
 void schedule_tick(struct schedule *schedule, bool is_in_round);
 /* Between rounds. */
 bool schedule_is_due(struct schedule *schedule);
+/* Whether the disk has room for views to keep two replaced files of each partition. */
+bool schedule_has_room_for_views(const struct schedule *schedule);
 
 void schedule_round_begins(struct schedule *schedule);
 /* The partition has a new newest file. */

@@ -367,7 +367,8 @@ static void view_end(struct snapshots *snapshots, bool is_good)
     struct kv_file *file = is_good ? snapshot_writer_take_file(snapshots->writer) : NULL;
     if (file != NULL && kv_tier_stats(snapshots->kv) != NULL) {
         kv_save_end(snapshots->kv, file);
-        if (tier_is_on(snapshots->shard->tier) && snapshots->shard->tier->has_spare_descriptors) {
+        if (tier_is_on(snapshots->shard->tier) && snapshots->shard->tier->has_spare_descriptors &&
+            schedule_has_room_for_views(&snapshots->schedule)) {
             kv_views_take_file(snapshots->kv);
         }
     } else {
