@@ -30,18 +30,24 @@ static uint64_t restart_bytes(const struct several *nodes, struct machine *machi
     return bytes;
 }
 
+/* Logs a write for each item that changes nothing.  Item 0 is the busy key. */
+static void look_at_cold_items(const struct several *nodes)
+{
+    items_put(nodes->leader, 0, COUNT, 0);
+    cool_all(nodes);
+    for (uint32_t i = 0; i < COUNT; i++) {
+        char line[80];
+        (void)snprintf(line, sizeof(line), "DELIFEQ item:%u no\r\nDELIFEQ item:0 no", i);
+        CHECK(replies(nodes->leader, line, ":0\r\n:0\r\n"));
+    }
+}
+
 TEST(a_start_unloads_the_values_that_its_log_has_only_looked_at)
 {
     for (uint32_t count = 1; count <= 3; count += 2) {
         struct several nodes = tiered(1, count);
         struct machine *machine = count > 1 ? nodes.first : nodes.leader;
-        items_put(nodes.leader, 0, COUNT, 0);
-        cool_all(&nodes);
-        for (uint32_t i = 0; i < COUNT; i++) {
-            char line[80];
-            (void)snprintf(line, sizeof(line), "DELIFEQ item:%u no\r\nDELIFEQ item:0 no", i);
-            CHECK(replies(nodes.leader, line, ":0\r\n:0\r\n"));
-        }
+        look_at_cold_items(&nodes);
         items_put(nodes.leader, 0, 32, 1);
         option(machine, "maxmemory", "1mb");
         CHECK(restart_bytes(&nodes, machine) < 1 << 20);
@@ -50,6 +56,19 @@ TEST(a_start_unloads_the_values_that_its_log_has_only_looked_at)
         CHECK(items_are(machine, 0, 32, 1, "ANY") && items_are(machine, 32, COUNT, 0, "ANY"));
         several_free(&nodes);
     }
+}
+
+/* A thread whose partition has all keys is in this position.  The busy key is read again after each
+ * walk of the keys. */
+TEST(a_start_whose_keys_exceed_their_share_seldom_walks_them)
+{
+    struct several nodes = tiered(1, 1);
+    look_at_cold_items(&nodes);
+    option(nodes.leader, "maxmemory", "16kb");
+    CHECK(restart_bytes(&nodes, nodes.leader) < DATA_BYTES / 2);
+    uint64_t reads = tier_on(nodes.leader)->files.stats.blocking_reads;
+    CHECK(reads > COUNT / 2 && reads < COUNT + COUNT / 8);
+    several_free(&nodes);
 }
 
 TEST(a_start_frees_what_its_log_has_flushed)

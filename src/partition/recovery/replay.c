@@ -20,8 +20,10 @@ static void unload_if_full(const struct shard *shard)
         memory_bytes += kv_stats(shard->keyspace.partitions[i])->memory_bytes;
         saved_bytes += kv_saved_bytes(shard->keyspace.partitions[i]);
     }
+    /* With one `{tag}` a thread has far more than its share, and each unloading walks it all. */
+    uint64_t walked_bytes = MUTANT(MUT_REPLAY_WALKS_FOR_LITTLE) ? 0 : memory_bytes;
     bool is_full = memory_bytes > replay->share_bytes / FULL_SHARE &&
-                   saved_bytes > replay->share_bytes / SAVED_SHARE;
+                   saved_bytes > max_u64(replay->share_bytes, walked_bytes) / SAVED_SHARE;
     for (uint32_t i = replay->first; is_full && i < replay->end; i++) {
         kv_unload_saved(shard->keyspace.partitions[i], /* guard= */ NULL);
     }
