@@ -180,7 +180,7 @@ struct config {
     /* limits */
     uint32_t maxclients;
     uint32_t io_threads;
-    uint64_t maxmemory, max_data, cold_value_size;
+    uint64_t maxmemory, max_data, cold_value_size, request_margin;
     enum config_maxmemory_policy maxmemory_policy;
     bool activedefrag;
     uint32_t timeout, tcp_keepalive; /* seconds */

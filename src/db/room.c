@@ -8,8 +8,21 @@
 #include "storage/snapshot/cold_reads.h"
 #include "storage/values/items.h"
 
-const char room_lacking[] = "OOM the node has no room for what this request needs; nothing was "
-                            "written";
+#define LACKING "OOM the node has no room for what this request needs; nothing was written"
+
+const char room_lacking[] = LACKING;
+static const char margin_lacking[] =
+    LACKING ". If the machine has memory to spare, raise request-margin or maxmemory";
+
+const char *room_refusal(const struct keyspace *keyspace)
+{
+    return keyspace->room.excess_bytes_max != 0 ? margin_lacking : room_lacking;
+}
+
+bool room_is_refusal(const char *error)
+{
+    return error == room_lacking || error == margin_lacking;
+}
 
 struct room room_measure(const struct keyspace *keyspace, uint32_t partition)
 {
@@ -36,11 +49,27 @@ bool room_has(const struct keyspace *keyspace, uint64_t bytes, uint64_t *assured
     return bytes <= free_bytes;
 }
 
+/* Returns by how much values exceed their room; < 0: so much of it is free. */
+static int64_t excess_of(const struct cold_reads *reads)
+{
+    return reads->excess_bytes + (int64_t)reads->spot_bytes;
+}
+
+bool room_exceeds_tier(const struct keyspace *keyspace, uint64_t bytes)
+{
+    uint64_t margin = keyspace->room.excess_bytes_max;
+    if (LIKELY(margin == 0) || keyspace->cold_reads == NULL) {
+        return false;
+    }
+    int64_t excess = excess_of(keyspace->cold_reads);
+    return bytes > margin + (excess < 0 ? (uint64_t)-excess : 0);
+}
+
 bool room_for_load(const struct keyspace *keyspace, uint64_t bytes, uint64_t *loaded_bytes)
 {
     struct cold_reads *reads = keyspace->cold_reads;
     if (reads != NULL) {
-        int64_t excess = reads->excess_bytes + (int64_t)reads->spot_bytes;
+        int64_t excess = excess_of(reads);
         if (*loaded_bytes > ROOM_UNASKED_BYTES && excess > 0 &&
             room_exceeds_tier(keyspace, (uint64_t)excess)) {
             return false;

@@ -31,6 +31,10 @@ enum {
 
 /* The reply to a request that is refused for this reason. */
 extern const char room_lacking[];
+/* Returns room_lacking; on a node with a margin (room_exceeds_tier) the text goes on to name it. */
+const char *room_refusal(const struct keyspace *keyspace);
+/* Whether room_refusal has returned this pointer. */
+bool room_is_refusal(const char *error);
 
 struct room room_measure(const struct keyspace *keyspace, uint32_t partition);
 /* How many bytes can be allocated if their pages stay untouched.  That is quick to tell. */
@@ -40,13 +44,9 @@ uint64_t room_addresses(const struct keyspace *keyspace);
  * and again as its need grows, and begins at 0; it may be NULL. */
 bool room_has(const struct keyspace *keyspace, uint64_t bytes, uint64_t *assured);
 
-/* With `max-data` a request can reach more data than memory holds.  True: it may not keep so many
- * bytes of that in memory at once, whatever the machine has free. */
-static inline bool room_exceeds_tier(const struct keyspace *keyspace, uint64_t bytes)
-{
-    return UNLIKELY(keyspace->room.excess_bytes_max != 0) &&
-           bytes > keyspace->room.excess_bytes_max;
-}
+/* With `max-data` a request can reach more data than memory holds.  True: so many bytes exceed
+ * `request-margin` and what is free of `maxmemory` together, whatever the machine has free. */
+bool room_exceeds_tier(const struct keyspace *keyspace, uint64_t bytes);
 
 /* Whether a request that has loaded *loaded_bytes on the spot may load a cold value too, which is
  * then counted.  No value leaves memory within a turn, so its requests share one bound.  A request

@@ -367,7 +367,7 @@ static void follow_changes(struct node *node, const struct config_changes *chang
         changes->changed[CONFIG_ID_cluster_secret_also]) {
         cluster_change_secret(&node->cluster);
     }
-    if (changes->changed[CONFIG_ID_max_data] ||
+    if (changes->changed[CONFIG_ID_max_data] || changes->changed[CONFIG_ID_request_margin] ||
         (changes->changed[CONFIG_ID_maxmemory] && config->max_data != 0)) {
         node_tier_follow(node);
     }

@@ -105,9 +105,12 @@ static bool has_spare_descriptors(const struct node *node)
 static uint64_t excess_bytes_max(const struct node *node)
 {
     bool takes_copy = node->evict.budget.room_until_ms > node->shard.now_ms;
-    return node->tier.is_on && !takes_copy
-               ? max_u64(node->tier.memory_limit / COLD_EXCESS_SHARE, COLD_EXCESS_BYTES_MIN)
-               : 0;
+    if (!node->tier.is_on || takes_copy) {
+        return 0;
+    }
+    return node->config->request_margin != 0
+               ? node->config->request_margin
+               : max_u64(node->tier.memory_limit / COLD_EXCESS_SHARE, COLD_EXCESS_BYTES_MIN);
 }
 
 void node_tier_sample(struct node *node)

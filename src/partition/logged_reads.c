@@ -102,7 +102,7 @@ static void run_for_asker(struct shard *shard, const struct entry *entry,
         uint64_t broken = seals_broken;
         shard_run_read_as_of(shard, read->command, read->argc, read->argv, (struct key_place){ 0 },
                              moment, &shard->delta, reply);
-        if (UNLIKELY(seals_broken != broken) && spoiled_error(&shard->keyspace) == room_lacking) {
+        if (UNLIKELY(seals_broken != broken) && room_is_refusal(spoiled_error(&shard->keyspace))) {
             seals_broken = broken; /* or the backlog would take its entry for damaged */
             shard->keyspace.cold_reads->refused_at = 0;
         }

@@ -93,7 +93,7 @@ const char spoiled_try_again[] = "TRYAGAIN a key is damaged in the memory of thi
 const char *spoiled_error(const struct keyspace *keyspace)
 {
     if (keyspace->cold_reads != NULL && keyspace->cold_reads->refused_at == seals_broken) {
-        return room_lacking;
+        return room_refusal(keyspace);
     }
     return kv_unread_at == seals_broken
                ? "TRYAGAIN a value cannot be read from the disk of this node; other replicas mend "

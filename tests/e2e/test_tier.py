@@ -223,6 +223,10 @@ class Margin(TierCase):
     VALUE = NOISE[:60000]
     EACH = "for _, key in ipairs(redis.call('KEYS', '%s')) do redis.call(%s) end return 1"
 
+    def is_refused(self, port: int, *words: Any) -> None:
+        answer = str(ask(port, *words))[:200]
+        self.assertRegex(answer, "OOM the node has no room .* raise request-margin")
+
     def are_refused(self, port: int, *others: tuple[Any, ...]) -> None:
         send(port, [("SET", name, self.VALUE) for name in self.NAMES])
         for words in (("SWAPDB", 0, 1), ("EVAL", self.EACH % ("*", "'GET', key"), 0),
@@ -230,7 +234,7 @@ class Margin(TierCase):
                       ("EVAL", self.EACH % ("*", "'SET', key, ARGV[1]"), 0, self.VALUE[1:]),
                       *others):
             with self.subTest(words[:2]):
-                self.assertIn("OOM the node has no room", str(ask(port, *words))[:200])
+                self.is_refused(port, *words)
         self.assertEqual(ask(port, "EVAL", self.EACH % ("k1??", "'GET', key"), 0), 1)
         with wire.Client(port) as client:
             sizes = client.pipeline([("STRLEN", name) for name in self.NAMES])
@@ -243,6 +247,18 @@ class Margin(TierCase):
                          ("EVAL_RO", self.EACH % ("*", "'GET', key"), 0))
         self.assertEqual(ask(port, "EVAL", self.EACH % ("*", "'DEL', key"), 0), 1)
 
+    def test_it_can_be_raised(self) -> None:
+        port = self.server(*ROOMY).port
+        send(port, [("SET", name, self.VALUE) for name in self.NAMES])
+        self.assertEqual(ask(port, "CONFIG", "SET", "request-margin", "1gb"), b"OK")
+        self.assertEqual(ask(port, "SWAPDB", 0, 1), b"OK")
+
+    def test_free_memory_adds_to_it(self) -> None:
+        port = self.server("--max-data", "1gb", "--maxmemory", "128mb",
+                           "--request-margin", "1mb").port
+        send(port, [("SET", name, self.VALUE[:4000]) for name in self.NAMES])
+        self.assertEqual(ask(port, "SWAPDB", 0, 1), b"OK")
+
     def test_across_groups(self) -> None:
         nodes = self.nodes(*ROOMY, groups="4")
         port = nodes[2].port
@@ -251,7 +267,7 @@ class Margin(TierCase):
         self.are_refused(port)
         ask(port, "CONFIG", "SET", "maxmemory", 2 * MEMORY)
         ask(nodes[0].port, "CONFIG", "SET", "maxmemory", "1gb")    # and now the client's node
-        self.assertIn("OOM the node has no room", str(ask(port, "SWAPDB", 0, 1)))
+        self.is_refused(port, "SWAPDB", 0, 1)
 
 
 class Options(TierCase):

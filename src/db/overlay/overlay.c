@@ -153,7 +153,7 @@ void effects_reset(struct effects *effects, const struct keyspace *keyspace)
 const char *effects_refusal(const struct effects *effects)
 {
     return effects->lacks_room
-               ? room_lacking
+               ? room_refusal(effects->keyspace)
                : "ERR what it would change is too large for the log; nothing was written";
 }
 
@@ -208,9 +208,9 @@ static bool may_grow(struct effects *effects, uint32_t partition, uint64_t more)
         }
     }
     uint64_t held = overlay_held_bytes(overlay);
-    /* To overwrite a cold value adds nothing to the data, but all of it to memory. */
-    if (UNLIKELY(held > growth + overdraft) && overdraft != 0 &&
-        room_exceeds_tier(effects->keyspace, held - growth - overdraft)) {
+    /* With `max-data` the room for data says little about memory, where all writes have to fit. */
+    if (UNLIKELY(held > overdraft) && overdraft != 0 &&
+        room_exceeds_tier(effects->keyspace, held - overdraft)) {
         overlay_refuse_for_room(effects);
     }
     return effects_have_room(effects, held > growth ? held : growth);

@@ -113,7 +113,7 @@ void overlay_put_copy(struct effects *effects, struct effects_key key, const str
                       const struct kv_entry *origin, uint64_t expire_ms);
 /* The memory of its keys and values. */
 uint64_t overlay_held_bytes(const struct overlay *overlay);
-/* The request gets room_lacking, and nothing of the overlay is logged. */
+/* The request gets room_refusal, and nothing of the overlay is logged. */
 void overlay_refuse_for_room(struct effects *effects);
 /* Forgets all keys, and lets go of what they share with the keyspace. */
 void overlay_release(struct effects *effects);

@@ -386,7 +386,7 @@ void lock_end(struct participant *participant, struct job *job)
     /* The keys are read only after the writes that were logged before their locks. */
     ASSERT(job->replica->applied >= holder->logged_before);
     const char *error = job->lacks_room
-                            ? room_lacking
+                            ? room_refusal(&participant->shard->keyspace)
                             : operations_run(participant, job->partition, &job->step, holder);
     note_expiries(&participant->shard->keyspace, job, holder);
     holder->count++;

@@ -19,6 +19,7 @@
 #include "services/transaction/watch.h"
 #include "storage/kv/kv_seal.h"
 #include "storage/kv/removals.h"
+#include "storage/snapshot/cold_reads.h"
 #include "storage/values/items_large.h"
 #include "types/generic/growth.h"
 #include "wire/forward_wire.h"
@@ -485,6 +486,9 @@ const char *operations_run(struct participant *participant, uint32_t partition,
     participant->results.size = 0;
     participant->has_run_requests = false;
     participant->are_results_newer = running.surveys;
+    if (UNLIKELY(shard->keyspace.cold_reads != NULL)) {
+        shard->keyspace.cold_reads->request_bytes = 0;
+    }
     if (running.surveys) {
         removals_begin(&shard->keyspace);
     }

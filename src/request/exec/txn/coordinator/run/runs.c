@@ -73,6 +73,7 @@ static void keyspace_fill(struct keyspace *keyspace, const struct workspace *wor
     keyspace->encodings = real->encodings;
     keyspace->groups = real->groups;
     keyspace->room = real->room;
+    keyspace->cold_reads = real->cold_reads;
     keyspace->push = real->push;
     keyspace->postbox = real->postbox;
     keyspace->scripts = real->scripts;
@@ -466,7 +467,7 @@ static bool run_begin(struct workspace *workspace, struct txn_request *request)
 bool run_request(struct workspace *workspace, struct txn_request *request)
 {
     struct remote *remote = &workspace->remote;
-    if (workspace->error == room_lacking || /* results may have been dropped */
+    if (room_is_refusal(workspace->error) || /* results may have been dropped */
         (workspace->runner == NULL && !run_begin(workspace, request))) {
         return false;
     }

@@ -253,10 +253,10 @@ static bool workspace_hold(struct workspace *workspace, uint64_t bytes)
     if (workspace->error == NULL &&
         ((sees_all_keys && room_exceeds_tier(keyspace, remote->held_bytes)) ||
          !room_has(keyspace, remote->held_bytes, &remote->assured_bytes))) {
-        workspace->error = room_lacking;
+        workspace->error = room_refusal(keyspace);
     }
-    remote->is_halted |= workspace->error == room_lacking;
-    return workspace->error != room_lacking;
+    remote->is_halted |= room_is_refusal(workspace->error);
+    return !room_is_refusal(workspace->error);
 }
 
 /* The name or the call is kept in the workspace, in the step, and in its message. */
