@@ -20,7 +20,7 @@
  *
  * When `max-data` is switched on or `maxmemory` is lowered, unsaved values may fill many rooms.
  * The last two marks then begin at that level, and sink by half of what each snapshot saves.  The
- * other half is for new writes.
+ * other half is for new writes, up to an eighth of the room for each snapshot.
  *
  * Where snapshots fail, writes are refused as on a full disk instead.
  *
