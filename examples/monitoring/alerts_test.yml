@@ -324,3 +324,20 @@ tests:
               description: Its files may be their only copy. Read them before you remove them.
       - { eval_time: 5m, alertname: MinidbHistoryForked, exp_alerts: *forked }
       - { eval_time: 7m, alertname: MinidbHistoryForked }
+
+  - name: a node stops gaining for a minute, later for long, and then catches up
+    interval: 1m
+    input_series:
+      - series: minidb_not_gaining{instance="a"}
+        values: 0 1 0 1 1 1 1 0
+    alert_rule_test:
+      - { eval_time: 1m, alertname: MinidbNodeNotGaining }
+      - { eval_time: 4m, alertname: MinidbNodeNotGaining }
+      - eval_time: 6m
+        alertname: MinidbNodeNotGaining
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: a }
+            exp_annotations:
+              summary: a is behind, and gets no nearer
+              description: Until it has caught up, one more failure can cost the majority.
+      - { eval_time: 7m, alertname: MinidbNodeNotGaining }

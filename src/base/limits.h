@@ -428,6 +428,7 @@ enum {
     LOG_PIECE_BYTES = 256 << 10,           /* A leader reads so much of its log at a time. */
     LOG_FETCH_PENDING_BYTES_MAX = 4 << 20, /* A fetch waits while so much is unwritten. */
     PIN_FREE_BYTES_MIN = 256 << 20,        /* Pinned segments leave so much of the disk free. */
+    FOLLOWER_SILENT_MS = 1000,             /* A follower is away after so long a silence. */
     PIN_AWAY_MS_MAX = 15 * 60 * 1000,      /* The log waits so long for an absent follower. */
     GAIN_PERIOD_MS = 60 * 1000,            /* A follower has to get nearer within this time. */
     SLOWED_BYTES_PER_S_MIN = 128 << 10,    /* A group's writers are never slowed below this. */

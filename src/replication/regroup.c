@@ -146,6 +146,10 @@ static struct replica *replica_after(const struct consensus *consensus, const st
     }
     struct replica *replica = consensus_replica_new(consensus, group, &log);
     ASSERT(raft_term(replica->raft) >= layout->term); /* it shares no term with an old group */
+    if (MUTANT(MUT_MAP_SPANS_REGROUPING) && layout->generation != LAYOUT_FOUNDED) {
+        replica->map = log_map_copy(&consensus->replicas[slots.first]->map);
+        replica->map.last_index = replica->applied;
+    }
     replica->any_floor = any_floor;
     replica->applied_ms = consensus->replicas[slots.first]->applied_ms;
     raft_set_slack(replica->raft, consensus->timing.slack_ms);

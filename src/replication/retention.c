@@ -12,6 +12,7 @@
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "base/order.h"
+#include "cluster/raft/progress.h"
 
 enum {
     KEEP_ENTRIES = 4,                /* kept when everybody has them: few, so that the windows of */
@@ -71,12 +72,37 @@ static struct keep keep_for_laggards(const struct consensus *consensus,
     }
     uint64_t share = replica->width > 1 ? WINDOWS_BYTES_MAX / (consensus->count - 1) : 0;
     uint64_t bytes = consensus->window_bytes > WINDOWS_BYTES_MAX ? LAG_BYTES_SHORT : LAG_BYTES_MAX;
-    bytes = max_u64(share, bytes);
-    /* A fetch waits for a follower without room, whereas Raft sends what it drops again. */
-    if (UNLIKELY(replica->is_lag_on_disk) && !MUTANT(MUT_PINNED_LOG_STAYS_IN_MEMORY)) {
-        bytes = min_u64(bytes, LAG_BYTES_BESIDE_DISK);
+    return (struct keep){ consensus->lag_entries * scale_of(consensus, replica),
+                          max_u64(share, bytes) };
+}
+
+/* Raft does not note when a suspect has answered. */
+static bool follows_memory(const struct consensus *consensus, const struct replica *replica,
+                           const struct raft_peer_view *view)
+{
+    return view->state != RAFT_PROGRESS_SNAPSHOT && view->next >= replica->window_first &&
+           (view->is_suspect || consensus->now_ms < view->answered_ms + FOLLOWER_SILENT_MS);
+}
+
+/* Returns the entry up to which the log is needed only by followers that can fetch it from disk.
+ * A fetch waits for a follower without room, whereas Raft sends what it drops again. */
+static uint64_t left_to_disk(const struct consensus *consensus, const struct replica *replica)
+{
+    if (LIKELY(!replica->is_lag_on_disk) || consensus->now_ms < replica->keeps_until_ms ||
+        MUTANT(MUT_PINNED_LOG_STAYS_IN_MEMORY)) {
+        return 0;
     }
-    return (struct keep){ consensus->lag_entries * scale_of(consensus, replica), bytes };
+    uint64_t at = 0;
+    const struct raft_config *config = raft_config(replica->raft, &at);
+    uint64_t index = replica->applied;
+    for (uint32_t i = 0; i < config->members_count && !MUTANT(MUT_ABSENCE_CUTS_WINDOW); i++) {
+        struct raft_peer_view view;
+        if (raft_peer(replica->raft, config->members[i].node, &view) &&
+            follows_memory(consensus, replica, &view)) {
+            index = min_u64(index, view.match);
+        }
+    }
+    return index;
 }
 
 static void count_window(struct consensus *consensus, struct replica *replica)
@@ -91,12 +117,14 @@ static uint64_t forget_until(const struct consensus *consensus, const struct rep
 {
     struct keep laggards = keep_for_laggards(consensus, replica);
     uint64_t shared = raft_shared_index(replica->raft);
+    uint64_t on_disk = left_to_disk(consensus, replica);
     uint64_t forget = replica->window_first - 1;
     uint64_t uncommitted = raft_uncommitted_bytes(replica->raft) + replica->queued_bytes;
     uint64_t bytes = replica->window_bytes - uncommitted; /* of the committed ones behind it */
     while (forget < replica->applied) {
         const struct keep *keep = forget + 1 > shared ? &laggards : &all;
-        if (replica->applied - forget <= keep->entries && bytes <= keep->bytes) {
+        if (replica->applied - forget <= keep->entries && bytes <= keep->bytes &&
+            (forget >= on_disk || bytes <= LAG_BYTES_BESIDE_DISK)) {
             break;
         }
         bytes -= replica_window_at(replica, ++forget)->size;

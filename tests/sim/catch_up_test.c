@@ -7,6 +7,8 @@
 
 #include "control/trouble.h"
 #include "partition/snapshot/snapshot_transfer_internal.h"
+#include "services/stats/metrics.h"
+#include "services/stats/status.h"
 #include "storage/wal/aof_format.h"
 
 enum { PARTITIONS = 16, VALUE_BYTES = 16 << 10, MIB = 1 << 20, PER_MIB = MIB / VALUE_BYTES };
@@ -42,6 +44,30 @@ static struct trouble_item shown(const struct stage *stage)
     return trouble_of(cluster_on(stage->other), number_on(stage->away));
 }
 
+/* Returns the value of one of the node's metrics, or UINT64_MAX if it has no such metric. */
+static uint64_t metric(const struct machine *machine, const char *name)
+{
+    char start[64];
+    struct buffer text = { 0 };
+    int size = snprintf(start, sizeof(start), "\nminidb_%s ", name);
+    metrics_write(&machine->minidb->host, &text);
+    buffer_append_byte(&text, '\0');
+    const char *line = strstr(text.data, start);
+    uint64_t value = line != NULL ? strtoull(line + size, NULL, 10) : UINT64_MAX;
+    buffer_free(&text);
+    return value;
+}
+
+static bool status_has(const struct machine *machine, const char *part)
+{
+    struct buffer text = { 0 };
+    status_write(&machine->minidb->host, /* trouble= */ "", &text);
+    buffer_append_byte(&text, '\0');
+    bool has = strstr(text.data, part) != NULL;
+    buffer_free(&text);
+    return has;
+}
+
 static uint64_t log_bytes(const struct stage *stage)
 {
     return aof_stats(stage->leader->minidb->shard.aof).log_bytes;
@@ -55,6 +81,7 @@ static uint64_t now_ms(const struct stage *stage)
 static void set_rate(const struct stage *stage, uint64_t bytes_per_s)
 {
     snapshot_transfers_set_rate(cluster_on(stage->leader)->transfers, bytes_per_s);
+    io_wake(stage->leader->io);
 }
 
 static void write_values(struct stage *stage, uint32_t count)
@@ -136,9 +163,17 @@ static void restore_leader(const struct stage *stage)
 
 static struct stage stage_of(uint32_t nodes, uint32_t mib, const char *name, const char *value)
 {
-    const char *const options[] = { "partitions", "16",     "enable-debug-command",
-                                    "yes",        "groups", "1",
-                                    name,         value,    NULL };
+    const char *const options[] = { "partitions",
+                                    "16",
+                                    "enable-debug-command",
+                                    "yes",
+                                    "groups",
+                                    "1",
+                                    "replication-factor",
+                                    nodes == 5 ? "5" : "3",
+                                    name,
+                                    value,
+                                    NULL };
     struct stage stage = { .many = many_new(1, nodes, options), .keys = mib * PER_MIB };
     stage.many->options = NULL;
     many_wait(stage.many, 5000);
@@ -242,7 +277,7 @@ TEST(entries_that_a_later_term_replaced_are_not_sent)
 /* Of five replicas, two are away.  One returns by a copy, and leads when the other returns. */
 TEST(a_leader_that_got_a_snapshot_has_no_log_before_it)
 {
-    struct stage stage = stage_of(5, 1, "replication-factor", "5");
+    struct stage stage = stage_of(5, 1, "groups", "1");
     write_values(&stage, 20);
     crash(&stage, stage.other);
     write_values(&stage, 20);
@@ -342,10 +377,16 @@ TEST(a_fetch_gains_on_writes_above_the_rate_and_shows_it)
         shown_bytes[i / PER_MIB] = shown(&stage).behind_bytes;
         if (i == 2 * PER_MIB) {
             CHECK(strstr(ASK(stage.other, "NODES"), "behind_bytes\r\n:2") != NULL);
+            CHECK(status_has(stage.other, "\"behind_bytes\":2"));
+            CHECK_EQ(metric(stage.away, "behind_bytes") / 1000000, 2);
+            CHECK_EQ(metric(stage.away, "not_gaining"), 0);
+            CHECK_EQ(metric(stage.leader, "behind_bytes"), 0);
         }
     }
     CHECK(shown_bytes[1] > shown_bytes[3] && shown_bytes[3] > 0);
     CHECK_EQ(shown_bytes[9], 0);
+    CHECK_EQ(metric(stage.away, "behind_bytes"), 0);
+    CHECK_EQ(metric(stage.away, "log_fetched_bytes_total"), got(&stage).log_bytes_in);
     end_with_copies(&stage, 0);
 }
 
@@ -360,6 +401,60 @@ TEST(a_fetch_waits_for_apply)
     CHECK(replica->window_bytes < MIB);
     replica->halt_index = 0;
     consensus_touch(cluster_on(stage.away)->consensus, replica);
+    end_with_copies(&stage, 0);
+}
+
+/* At a rate of one byte a second, the leader sends one frame each time that the rate is set. */
+TEST(a_fetch_that_meets_uncommitted_entries_finds_no_gap)
+{
+    struct stage stage = stage_new(1);
+    struct catch_up *catch_up = &cluster_on(stage.leader)->transfers->catch_up;
+    const struct replica *replica = group_on(stage.leader);
+    for (int64_t i = 1; i <= 20; i++) {
+        CHECK_EQ(number_of(ASK(stage.leader, "INCR", "count")), i);
+    }
+    set_rate(&stage, 1);
+    CHECK(rate_limiter_allows(&catch_up->limiter, io_clock_ns(stage.leader->io)));
+    boot(&stage, stage.away);
+    AWAIT(&stage, catch_up->sendings_count > 0);
+    sim_net_clog(stage.many->world, stage.other->node, stage.leader->node, 100 * MS);
+    sim_net_clog(stage.many->world, stage.away->node, stage.leader->node, 400 * MS);
+    uint64_t applied = replica->applied;
+    char request[VALUE_BYTES + 16];
+    (void)snprintf(request, sizeof(request), "SET tail %0*d\r\n", VALUE_BYTES, 0);
+    for (uint32_t i = 0; i < 24; i++) { /* These reach into the next segment. */
+        send_text(stage.leader, request);
+        many_wait(stage.many, 1);
+    }
+    CHECK_EQ(got(&stage).log_bytes_in, 0);
+    for (uint32_t i = 0; i < 4 && group_on(stage.away)->commit_index < applied; i++) {
+        set_rate(&stage, 1);
+        many_wait(stage.many, 15);
+    }
+    CHECK_EQ(group_on(stage.away)->commit_index, applied);
+    CHECK_EQ(replica->applied, applied);
+    AWAIT(&stage, replica->window_first > applied + 1);
+    set_rate(&stage, 0);
+    arrive(&stage);
+    CHECK_EQ(replica->unreadable_index, 0);
+    end_with_copies(&stage, 0);
+}
+
+TEST(a_fetch_waits_for_entries_that_its_leader_has_not_written)
+{
+    struct stage stage = stage_of(5, 1, "chaos", "yes");
+    const struct replica *replica = group_on(stage.leader);
+    arrive(&stage);
+    many_wait(stage.many, 1000);
+    cluster_on(stage.away)->consensus->takes_no_entries = true;
+    /* A new run begins here, so the cursor finds the end without a read, which would be slow. */
+    group_on(stage.leader)->map.run_end_bytes = 0;
+    CHECK(begins(ASK(stage.leader, "FAULT", "DISK", "DELAY", "900", "FOR", "1s"), "+OK"));
+    for (int64_t i = 1; i <= 30; i++) {
+        CHECK_EQ(number_of(ASK(stage.leader, "INCR", "count")), i);
+    }
+    CHECK(raft_durable_index(replica->raft) + 1 < replica->window_first);
+    cluster_on(stage.away)->consensus->takes_no_entries = false;
     end_with_copies(&stage, 0);
 }
 
@@ -395,6 +490,48 @@ TEST(a_log_that_is_pinned_leaves_memory)
     write_values(&stage, 9 * PER_MIB);
     CHECK(group_on(stage.leader)->window_bytes < 7 * MIB);
     end_with_copies(&stage, 0);
+}
+
+TEST(a_slow_follower_keeps_its_window_while_another_is_away)
+{
+    struct stage stage = stage_of(5, 1, "groups", "1");
+    cluster_on(stage.leader)->consensus->lag_entries = LAG_ENTRIES_MAX;
+    stage.keys = UINT32_MAX;
+    write_values(&stage, 1);
+    AWAIT(&stage, group_on(stage.leader)->is_lag_on_disk);
+    cluster_on(stage.other)->consensus->takes_no_entries = true;
+    write_values(&stage, 7 * PER_MIB);
+    CHECK(group_on(stage.leader)->window_bytes > 7 * MIB);
+    cluster_on(stage.other)->consensus->takes_no_entries = false;
+    AWAIT(&stage, has_arrived(&stage, stage.other));
+    CHECK_EQ(metric(stage.other, "log_fetched_bytes_total"), 0);
+    write_values(&stage, 1);
+    CHECK(group_on(stage.leader)->window_bytes < 7 * MIB);
+    end_with_copies(&stage, 0);
+}
+
+TEST(the_log_waits_for_a_follower_that_restarts_during_its_fetch)
+{
+    struct stage stage = stage_fetching();
+    crash(&stage, stage.away);
+    write_values(&stage, PER_MIB);
+    save(&stage);
+    many_wait(stage.many, GAIN_PERIOD_MS + 5000);
+    end_with_copies(&stage, 0);
+}
+
+TEST(the_scrubber_removes_a_damaged_segment_that_is_pinned)
+{
+    struct stage stage = stage_new(2);
+    char name[AOF_NAME_BYTES_MAX], path[PATH_BYTES];
+    write_values(&stage, 2 * PER_MIB);
+    save(&stage);
+    aof_name(aof_stats(stage.leader->minidb->shard.aof).segment_number - 4, ".log", name);
+    CHECK(path_of(stage.leader, name, 0, path));
+    harm(stage.leader, path, HARM_FLIP, 50000);
+    scrub(stage.leader, /* found= */ 1, /* damaged= */ 0);
+    CHECK(!path_of(stage.leader, name, 0, path));
+    end_with_copies(&stage, 1);
 }
 
 TEST(a_pin_ends_before_snapshots_lack_room)
@@ -455,6 +592,65 @@ TEST(a_copy_pins_segments_instead_of_memory)
     end_with_copies(&stage, 1);
 }
 
+/* The leader notices it, and releases all segments that it does not pin. */
+static void leave_free(struct stage *stage, uint64_t bytes)
+{
+    sim_disk_capacity_set(stage->leader->node, sim_disk_used(stage->leader->node) + bytes);
+    write_values(stage, PER_MIB);
+    save(stage);
+}
+
+/* The follower has begun a copy of 2 MiB, for which the leader's disk can pin so much. */
+static struct stage stage_pinning(uint64_t room_bytes)
+{
+    struct stage stage = stage_new(2);
+    write_values(&stage, 3 * PER_MIB);
+    leave_free(&stage, PIN_FREE_BYTES_MIN + room_bytes);
+    set_rate(&stage, MIB / 8);
+    boot(&stage, stage.away);
+    AWAIT(&stage, got(&stage).bytes_in > VALUE_BYTES);
+    write_values(&stage, 3 * PER_MIB);
+    CHECK(group_on(stage.leader)->is_lag_on_disk);
+    return stage;
+}
+
+TEST(a_copy_outlasts_its_pin_on_a_disk_that_was_short)
+{
+    struct stage stage = stage_pinning(32 * MIB);
+    leave_free(&stage, 16 * MIB);
+    CHECK(log_bytes(&stage) < MIB && copies(&stage) == 0);
+    end_with_copies(&stage, 1);
+}
+
+TEST(the_second_copy_outlasts_its_pin_on_any_disk)
+{
+    struct stage stage = stage_pinning(1024 * MIB);
+    leave_free(&stage, 16 * MIB);
+    leave_free(&stage, 1024 * MIB);
+    AWAIT(&stage, got(&stage).fetched > PARTITIONS + 1);
+    write_values(&stage, PER_MIB);
+    CHECK(group_on(stage.leader)->is_lag_on_disk);
+    leave_free(&stage, 16 * MIB);
+    CHECK(log_bytes(&stage) < MIB && copies(&stage) == 1);
+    end_with_copies(&stage, 2);
+}
+
+TEST(a_copy_keeps_its_pin_when_its_leader_is_elected_again)
+{
+    struct stage stage = stage_pinning(1024 * MIB);
+    const struct replica *replica = group_on(stage.leader);
+    uint64_t term = replica->term;
+    save(&stage);
+    sim_node_pause(stage.away->node, 2 * SECOND);
+    crash(&stage, stage.other);
+    AWAIT(&stage, replica->term > term && replica_is_leader(replica));
+    boot(&stage, stage.other);
+    many_wait(stage.many, 1000);
+    CHECK(log_bytes(&stage) > 3 * MIB && copies(&stage) == 0);
+    set_rate(&stage, 0);
+    end_with_copies(&stage, 1);
+}
+
 /* Offers twice the rate of the copy. */
 static void write_until_fetched(struct stage *stage, uint64_t partitions)
 {
@@ -469,6 +665,9 @@ TEST(the_third_copy_ends_without_the_log)
     struct stage stage = stage_copying(/* has_log= */ false);
     write_until_fetched(&stage, 2 * PARTITIONS - 3);
     CHECK(shown(&stage).is_not_gaining);
+    CHECK(status_has(stage.other, "\"not_gaining\":true"));
+    CHECK_EQ(metric(stage.away, "not_gaining"), 1);
+    CHECK_EQ(metric(stage.leader, "not_gaining"), 0);
     CHECK_EQ(group_on(stage.leader)->allowed_bytes, UINT64_MAX);
     write_until_fetched(&stage, 3 * PARTITIONS);
     arrive(&stage);
@@ -486,6 +685,25 @@ TEST(a_follower_that_dies_slows_nobody_for_long)
     uint64_t before_ms = now_ms(&stage);
     write_values(&stage, 3 * PER_MIB);
     CHECK(now_ms(&stage) < before_ms + 2000);
+    many_free(stage.many);
+}
+
+TEST(a_follower_whose_copies_keep_failing_slows_nobody_for_long)
+{
+    struct stage stage = stage_copying(/* has_log= */ false);
+    write_until_fetched(&stage, 2 * PARTITIONS + 4);
+    CHECK(group_on(stage.leader)->allowed_bytes != UINT64_MAX);
+    sim_disk_capacity_set(stage.away->node, MIB);
+    uint32_t slowed_s = 0;
+    for (uint32_t second = 0; second < 30; second++) {
+        write_values(&stage, 1);
+        many_wait(stage.many, 1000);
+        slowed_s += group_on(stage.leader)->allowed_bytes != UINT64_MAX;
+    }
+    CHECK(slowed_s < 15 && got(&stage).failed > 2 * PARTITIONS);
+    CHECK(shown(&stage).is_not_gaining);
+    sim_disk_capacity_set(stage.away->node, UINT64_MAX);
+    arrive(&stage);
     many_free(stage.many);
 }
 

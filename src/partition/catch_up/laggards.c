@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "base/order.h"
+#include "cluster/raft/confchange.h"
 #include "cluster/raft/progress.h"
 #include "io/log.h"
 #include "partition/catch_up/catch_up.h"
@@ -17,8 +18,6 @@
 enum {
     LOOK_MS = 50,
     LOOK_IDLE_MS = 1000,
-    /* A follower that answers no heartbeat for so long is away. */
-    SILENT_MS = 1000,
     /* A follower is near if it lacks no more than this, times the scale of its group. */
     NEAR_BYTES = 512 << 10,
     /* After a crash a follower's commit index may be so far before what it has acknowledged. */
@@ -28,29 +27,32 @@ enum {
     /* A log that exceeds the data by no more than this is still cheaper than new files. */
     SHORT_LOG_BYTES = 1 << 20,
     SLOW_FROM_COPIES = 2,
-    ALERT_FROM_ATTEMPTS = 3,
+    /* A follower that begins so many copies without completing one has trouble of its own. */
+    FAILING_FROM_ATTEMPTS = 3,
+    /* The rows outlast an election that takes no longer than this. */
+    LEADERLESS_MS = 30000,
 };
 
 enum laggard_phase { LAGGARD_WAITS, LAGGARD_COPIES, LAGGARD_REPLAYS };
 
 struct laggard {
-    /* The node is 0 in a free row.  A row is void when its term is over. */
-    uint64_t node, term;
+    /* The node is 0 in a free row. */
+    uint64_t node;
+    /* This node was last seen to lead the group at this time. */
+    uint64_t led_ms;
     enum laggard_phase phase;
     /* The follower needs the log after this entry. */
     uint64_t index;
     uint64_t behind_bytes;
     /* These describe its newest copy. */
     uint64_t asked_index, copied_bytes;
-    /* It has begun and completed so many copies since it fell behind. */
-    uint32_t attempts, copies;
+    /* It has completed so many copies since it fell behind, and begun so many after those. */
+    uint32_t copies, attempts;
     /* It last asked for something, and last got further, at these times. */
     uint64_t heard_ms, moved_ms;
     /* Gain is judged by periods.  The present one began then, with so many bytes to go. */
     uint64_t period_ms, period_bytes;
     bool is_stalled;
-    /* It is slow, but Raft still sends it entries from memory, and it has fetched nothing. */
-    bool follows_memory;
     /* It has got so many bytes since the last look. */
     uint64_t progress_bytes;
     /* Writes wait while the bytes of the group's map exceed this, unless it is 0. */
@@ -62,17 +64,23 @@ struct laggard {
 static struct laggard *laggard_find(const struct replica *replica, uint64_t node)
 {
     for (uint32_t i = 0; replica->laggards != NULL && i < RAFT_PEERS_MAX; i++) {
-        if (replica->laggards[i].node == node && replica->laggards[i].term == replica->term) {
+        if (replica->laggards[i].node == node) {
             return &replica->laggards[i];
         }
     }
     return NULL;
 }
 
-static bool is_void(const struct replica *replica, const struct laggard *laggard)
+/* A follower's copy goes on through an election, so its row stays unless another node wins. */
+static bool is_void(const struct catch_up *catch_up, const struct replica *replica,
+                    const struct laggard *laggard)
 {
-    struct raft_peer_view view;
-    return laggard->term != replica->term || !raft_peer(replica->raft, laggard->node, &view);
+    uint64_t at = 0;
+    bool may_lead_again = raft_leader(replica->raft) == 0 &&
+                          catch_up->consensus->now_ms < laggard->led_ms + LEADERLESS_MS &&
+                          !MUTANT(MUT_ELECTION_ENDS_PIN);
+    return raft_config_find(raft_config(replica->raft, &at), laggard->node) < 0 ||
+           !(replica_is_leader(replica) || may_lead_again);
 }
 
 /* The node is a member.  Until it answers, it is assumed to have all of the earlier terms. */
@@ -86,11 +94,11 @@ static struct laggard *laggard_of(const struct catch_up *catch_up, struct replic
     if (replica->laggards == NULL) {
         replica->laggards = mem_zalloc(RAFT_PEERS_MAX * sizeof(*replica->laggards));
     }
-    for (laggard = replica->laggards; !is_void(replica, laggard); laggard++) {
+    for (laggard = replica->laggards; !is_void(catch_up, replica, laggard); laggard++) {
         ASSERT(laggard + 1 < replica->laggards + RAFT_PEERS_MAX);
     }
     *laggard = (struct laggard){ .node = node,
-                                 .term = replica->term,
+                                 .led_ms = catch_up->consensus->now_ms,
                                  .index = max_u64(replica->led.first, 1) - 1,
                                  .period_ms = catch_up->consensus->now_ms };
     return laggard;
@@ -99,11 +107,11 @@ static struct laggard *laggard_of(const struct catch_up *catch_up, struct replic
 struct laggard_view laggard_view(const struct replica *replica, uint64_t node)
 {
     const struct laggard *laggard = laggard_find(replica, node);
-    if (laggard == NULL) {
+    if (laggard == NULL || !replica_is_leader(replica)) {
         return (struct laggard_view){ 0 };
     }
     bool repeats = laggard->phase == LAGGARD_COPIES &&
-                   (laggard->copies > 0 || laggard->attempts >= ALERT_FROM_ATTEMPTS);
+                   (laggard->copies > 0 || laggard->attempts >= FAILING_FROM_ATTEMPTS);
     bool is_stalled = laggard->is_stalled && laggard->phase != LAGGARD_WAITS;
     return (struct laggard_view){ laggard->behind_bytes, repeats || is_stalled };
 }
@@ -155,6 +163,7 @@ static void note_position(struct catch_up *catch_up, const struct replica *repli
         laggard->index = index;
     } else if (laggard->phase == LAGGARD_COPIES && index >= laggard->index) {
         laggard->copies++;
+        laggard->attempts = 0;
         phase_begin(catch_up, replica, laggard, LAGGARD_REPLAYS, index);
     } else if (index > laggard->index) {
         laggard->progress_bytes += log_map_bytes_after(&replica->map, laggard->index) -
@@ -217,22 +226,24 @@ void laggard_has_copied(const struct catch_up *catch_up, struct replica *replica
 
 /* ── keeping the log ─────────────────────────────────────────────────────────────────────────── */
 
-/* Pinned segments go as soon as their pin does, so only the next files have to fit beside them.
+/* Returns by how much the pinned log may still grow.
+ * Pinned segments go as soon as their pin does, so only the next files have to fit beside them.
  * With `snapshot-log-percent 0` the operator says that free space is not to be used. */
-static bool disk_may_pin(const struct catch_up *catch_up)
+static uint64_t room_for_pins(const struct catch_up *catch_up)
 {
     const struct shard *shard = catch_up->shard;
     const struct schedule *schedule = catch_up->schedule;
     if (catch_up->dir == NULL || schedule == NULL || schedule->log_percent == 0 ||
         !catch_up_is_on(catch_up) || aof_is_full(shard->aof)) {
-        return false;
+        return 0;
     }
     uint64_t largest = 0;
     for (uint32_t p = 0; p < shard->keyspace.count; p++) {
         largest = max_u64(largest, schedule_file_bytes(shard, p));
     }
     uint64_t needed = schedule->filed_since_look + 2 * largest + PIN_FREE_BYTES_MIN;
-    return aof_stats(shard->aof).free_bytes >= needed || MUTANT(MUT_PIN_FILLS_DISK);
+    uint64_t free_bytes = aof_stats(shard->aof).free_bytes;
+    return MUTANT(MUT_PIN_FILLS_DISK) ? UINT64_MAX : free_bytes - min_u64(free_bytes, needed);
 }
 
 static bool log_serves(const struct catch_up *catch_up, const struct replica *replica,
@@ -254,10 +265,24 @@ static uint64_t memory_for_copy(const struct catch_up *catch_up, const struct re
     return lowered != 0 ? lowered : bytes + WINDOWS_BYTES_MAX;
 }
 
+/* Memory cannot take over from a pin that ends, since it has dropped the entries by then.  So it
+ * keeps them from the beginning if it would last longer than the disk, or a copy was in vain. */
+static bool needs_memory(const struct catch_up *catch_up, const struct replica *replica,
+                         const struct laggard *laggard, uint64_t room_bytes)
+{
+    uint32_t copy_number = laggard->copies + (laggard->attempts > 0);
+    if (copy_number > 1 && !MUTANT(MUT_SECOND_COPY_TRUSTS_PIN)) {
+        return true;
+    }
+    return copy_number > 0 && replica->width > 1 &&
+           room_bytes <
+               (MUTANT(MUT_COPY_TRUSTS_SHORT_DISK) ? 1 : memory_for_copy(catch_up, replica));
+}
+
 static void keep_in_memory(const struct catch_up *catch_up, struct replica *replica,
                            const struct laggard *laggard)
 {
-    if (laggard->attempts > 0 && laggard->index + 1 >= replica->window_first) {
+    if (laggard->index + 1 >= replica->window_first) {
         replica->keeps_until_ms = max_u64(replica->keeps_until_ms, laggard->heard_ms + KEEP_MS);
         replica->keeps_bytes = memory_for_copy(catch_up, replica);
     }
@@ -282,7 +307,9 @@ static void slow_writers(const struct catch_up *catch_up, struct replica *replic
     const struct consensus *consensus = catch_up->consensus;
     bool moves = consensus->now_ms < laggard->moved_ms + TRANSFER_STALL_MS ||
                  MUTANT(MUT_DEAD_FOLLOWER_SLOWS);
-    if (laggard->copies < SLOW_FROM_COPIES || !moves || MUTANT(MUT_WRITERS_OUTRUN_COPIES)) {
+    bool fails = laggard->attempts >= FAILING_FROM_ATTEMPTS && !MUTANT(MUT_FAILING_COPIES_SLOW);
+    if (laggard->copies < SLOW_FROM_COPIES || !moves || fails ||
+        MUTANT(MUT_WRITERS_OUTRUN_COPIES)) {
         laggard->allowed_bytes = 0;
         return;
     }
@@ -301,7 +328,7 @@ static void slow_writers(const struct catch_up *catch_up, struct replica *replic
 
 static bool is_away(const struct catch_up *catch_up, const struct raft_peer_view *view)
 {
-    return catch_up->consensus->now_ms >= view->answered_ms + SILENT_MS;
+    return catch_up->consensus->now_ms >= view->answered_ms + FOLLOWER_SILENT_MS;
 }
 
 static bool keeps_up(const struct catch_up *catch_up, const struct replica *replica,
@@ -314,7 +341,7 @@ static bool keeps_up(const struct catch_up *catch_up, const struct replica *repl
 }
 
 static void measure(const struct catch_up *catch_up, const struct replica *replica,
-                    struct laggard *laggard)
+                    struct laggard *laggard, uint64_t answered_ms)
 {
     uint64_t now_ms = catch_up->consensus->now_ms;
     uint64_t log = log_map_bytes_after(&replica->map, laggard->index);
@@ -331,21 +358,25 @@ static void measure(const struct catch_up *catch_up, const struct replica *repli
         laggard->is_stalled = now_ms >= laggard->heard_ms + GAIN_PERIOD_MS;
         break;
     case LAGGARD_REPLAYS:
-        if (now_ms >= laggard->period_ms + GAIN_PERIOD_MS) {
+        if (now_ms >= max_u64(answered_ms, laggard->heard_ms) + TRANSFER_STALL_MS &&
+            !MUTANT(MUT_RESTART_ENDS_PIN)) {
+            /* The follower has gone away again.  Its next period begins when it returns. */
+            laggard->is_stalled |= now_ms >= laggard->heard_ms + PIN_AWAY_MS_MAX;
+        } else if (now_ms >= laggard->period_ms + GAIN_PERIOD_MS) {
             laggard->is_stalled = log >= laggard->period_bytes || !has_log;
-            laggard->period_ms = now_ms;
-            laggard->period_bytes = log;
+        } else {
+            break;
         }
+        laggard->period_ms = now_ms;
+        laggard->period_bytes = log;
         break;
     }
 }
 
-/* Brings the rows of a group up to date, and frees them if none is left. */
 static void rows_refresh(struct catch_up *catch_up, struct replica *replica)
 {
     uint64_t at = 0;
     const struct raft_config *config = raft_config(replica->raft, &at);
-    bool has_any = false;
     for (uint32_t i = 0; replica_is_leader(replica) && i < config->members_count; i++) {
         uint64_t node = config->members[i].node;
         struct laggard *laggard = laggard_find(replica, node);
@@ -356,16 +387,27 @@ static void rows_refresh(struct catch_up *catch_up, struct replica *replica)
         if (is_away(catch_up, &view)) { /* It is behind from the next write on. */
             catch_up->look_ms = catch_up->consensus->now_ms + LOOK_MS;
         }
-        if (!keeps_up(catch_up, replica, &view)) {
+        /* After an election Raft does not know at first where a follower stands. */
+        if (!keeps_up(catch_up, replica, &view) || (laggard != NULL && view.match == 0)) {
             laggard = laggard_of(catch_up, replica, node);
             note_position(catch_up, replica, laggard, view.match);
-            measure(catch_up, replica, laggard);
-            laggard->follows_memory = laggard->phase == LAGGARD_WAITS &&
-                                      view.state != RAFT_PROGRESS_SNAPSHOT &&
-                                      !is_away(catch_up, &view);
-            has_any = true;
+            measure(catch_up, replica, laggard, view.answered_ms);
+            laggard->led_ms = catch_up->consensus->now_ms;
         } else if (laggard != NULL) {
             *laggard = (struct laggard){ 0 };
+        }
+    }
+}
+
+/* Empties the void rows of a group, and frees all if none is left. */
+static void rows_prune(const struct catch_up *catch_up, struct replica *replica)
+{
+    bool has_any = false;
+    for (uint32_t i = 0; replica->laggards != NULL && i < RAFT_PEERS_MAX; i++) {
+        if (is_void(catch_up, replica, &replica->laggards[i])) {
+            replica->laggards[i] = (struct laggard){ 0 };
+        } else {
+            has_any = true;
         }
     }
     if (!has_any) {
@@ -376,7 +418,7 @@ static void rows_refresh(struct catch_up *catch_up, struct replica *replica)
 
 /* Returns the record from which on the follower pins the log, or UINT64_MAX. */
 static uint64_t provide_for(struct catch_up *catch_up, struct replica *replica,
-                            struct laggard *laggard, bool may_pin)
+                            struct laggard *laggard, uint64_t room_bytes)
 {
     slow_writers(catch_up, replica, laggard);
     laggard->progress_bytes = 0;
@@ -384,10 +426,10 @@ static uint64_t provide_for(struct catch_up *catch_up, struct replica *replica,
         return UINT64_MAX;
     }
     catch_up->look_ms = catch_up->consensus->now_ms + LOOK_MS;
-    if ((!may_pin && replica->width > 1) || laggard->copies >= SLOW_FROM_COPIES) {
+    if (needs_memory(catch_up, replica, laggard, room_bytes)) {
         keep_in_memory(catch_up, replica, laggard);
     }
-    if (!may_pin || !log_serves(catch_up, replica, laggard) || MUTANT(MUT_NO_PIN)) {
+    if (room_bytes == 0 || !log_serves(catch_up, replica, laggard) || MUTANT(MUT_NO_PIN)) {
         return UINT64_MAX;
     }
     return log_map_sequence_after(&replica->map, laggard->index,
@@ -418,9 +460,10 @@ void laggards_look(struct catch_up *catch_up)
     maps_follow_disk(consensus);
     for (uint32_t slot = 0; slot + 1 < consensus->count; slot++) {
         rows_refresh(catch_up, consensus->replicas[slot]);
+        rows_prune(catch_up, consensus->replicas[slot]);
         has_any |= consensus->replicas[slot]->laggards != NULL;
     }
-    bool may_pin = has_any && disk_may_pin(catch_up);
+    uint64_t room_bytes = has_any ? room_for_pins(catch_up) : 0;
     uint64_t pin = UINT64_MAX;
     for (uint32_t slot = 0; slot + 1 < consensus->count; slot++) {
         struct replica *replica = consensus->replicas[slot];
@@ -428,9 +471,9 @@ void laggards_look(struct catch_up *catch_up)
         replica->is_lag_on_disk = replica->laggards != NULL;
         for (uint32_t i = 0; replica->laggards != NULL && i < RAFT_PEERS_MAX; i++) {
             struct laggard *laggard = &replica->laggards[i];
-            if (!is_void(replica, laggard)) {
-                uint64_t sequence = provide_for(catch_up, replica, laggard, may_pin);
-                replica->is_lag_on_disk &= sequence != UINT64_MAX && !laggard->follows_memory;
+            if (laggard->node != 0) {
+                uint64_t sequence = provide_for(catch_up, replica, laggard, room_bytes);
+                replica->is_lag_on_disk &= sequence != UINT64_MAX;
                 pin = min_u64(pin, sequence);
             }
         }

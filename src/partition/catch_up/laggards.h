@@ -3,13 +3,13 @@
  *
  * It pins the segments that such a follower needs: while the follower is away, gets a copy, or
  * replays the log.  The pin ends when the disk gets short, or the follower stops gaining.  Only
- * if nothing can be pinned does a copy keep the log in memory (replication/retention.c).
+ * if the pin may not last does a copy keep the log in memory too (replication/retention.c).
  *
  * After two copies in vain, the group's writers are slowed to a share of the follower's progress.
  * What they write during the third copy then fits into memory, so that it needs no log on disk.  A
- * follower that makes no progress slows nobody.
+ * follower that makes no progress, or whose copies keep failing, slows nobody.
  *
- * Safety depends on none of this, and a new leader begins anew.
+ * Safety depends on none of this, and another leader begins anew.
  */
 #pragma once
 

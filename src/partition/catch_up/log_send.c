@@ -172,6 +172,13 @@ static void take_record(const struct catch_up *catch_up, struct log_sending *sen
         return;
     }
     struct sent_group *group = &sending->groups[replica->slot];
+    /* The cursor never returns to an entry that is not applied yet, so the next would show a gap.
+     * While applied entries are still to come, such a record is one that was replaced. */
+    if (entry.index > group->prev_index && group->prev_index == replica->map.last_index &&
+        !MUTANT(MUT_UNAPPLIED_ENTRY_IS_GAP)) {
+        group->state = SENT_DONE;
+        return;
+    }
     const struct log_run *run = log_map_find(&replica->map, entry.index);
     if (run == NULL || entry.index <= group->prev_index) {
         return;
@@ -195,12 +202,15 @@ static void take_record(const struct catch_up *catch_up, struct log_sending *sen
     group->prev_term = entry.term;
 }
 
-/* A group that has got something asks again, if it has to.  For the others that would not help. */
+/* A group that has got something asks again, if it has to.  So does one whose next entry the
+ * followers have committed before this node has written it.  For the others that would not help. */
 static void note_end_of_log(const struct consensus *consensus, struct log_sending *sending)
 {
     for (uint32_t slot = 0; slot < consensus->count; slot++) {
         struct sent_group *group = &sending->groups[slot];
-        if (group->state == SENT_RUNNING && group->prev_index == group->asked_index) {
+        bool is_written = group->prev_index < raft_durable_index(consensus->replicas[slot]->raft) ||
+                          MUTANT(MUT_UNWRITTEN_ENTRY_IS_GAP);
+        if (group->state == SENT_RUNNING && group->prev_index == group->asked_index && is_written) {
             note_gap(group, consensus->replicas[slot]);
         } else if (group->state == SENT_RUNNING) {
             group->state = SENT_DONE;

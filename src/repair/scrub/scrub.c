@@ -152,7 +152,8 @@ static bool is_flaw(const struct scrub *scrub, enum reread_verdict verdict)
     if (file->kind == REREAD_LOG && !MUTANT(MUT_SCRUB_RELEASED_COUNTS)) {
         struct aof_extent extent;
         return aof_extent_from(shard_of(scrub)->aof, file->number, &extent) &&
-               extent.number == file->number && !extent.is_released;
+               extent.number == file->number &&
+               (!extent.is_released || (extent.is_pinned && !MUTANT(MUT_SCRUB_SKIPS_PINNED)));
     }
     if (file->kind == REREAD_SNAPSHOT && verdict == REREAD_MISSING) {
         const struct group *group = &shard_of(scrub)->groups[file->group];

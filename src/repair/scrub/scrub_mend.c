@@ -99,7 +99,7 @@ static enum need mend_segment(struct scrub_mend *mend, struct scrub_flaw *flaw)
     if (!aof_extent_from(aof, flaw->file.number, &extent) || extent.number != flaw->file.number) {
         return NEED_NOTHING;
     }
-    if (extent.is_released) {
+    if (extent.is_released && !extent.is_pinned) {
         return NEED_TIME;
     }
     if (flaw->is_missing && !MUTANT(MUT_SCRUB_HIDES_LOSS)) {
@@ -107,7 +107,7 @@ static enum need mend_segment(struct scrub_mend *mend, struct scrub_flaw *flaw)
     }
     aof_distrust(aof, extent.number);
     bool is_rolling = aof_stats(aof).segment_number == extent.number && !aof_is_full(aof);
-    return is_rolling ? NEED_TIME : NEED_ROUND;
+    return is_rolling || extent.is_released ? NEED_TIME : NEED_ROUND;
 }
 
 static enum need mend_snapshot(struct scrub_mend *mend, struct scrub_flaw *flaw)

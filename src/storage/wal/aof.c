@@ -975,6 +975,7 @@ bool aof_extent_from(const struct aof *aof, uint64_t number, struct aof_extent *
         out->first = segments->closed[i].first_sequence;
         out->number = segments->closed[i].number;
         out->is_released = out->end <= segments->release_sequence;
+        out->is_pinned = aof_segments_is_pinned(segments, i, out->end);
     }
     return out->number != 0 && out->number >= number;
 }

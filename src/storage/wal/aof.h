@@ -177,6 +177,7 @@ struct aof_extent {
     uint64_t number;
     uint64_t first, end; /* the records [first, end) have been written to it */
     bool is_released;    /* its file may be gone, or be used again */
+    bool is_pinned;      /* Its file stays for now, even if it is released. */
 };
 /* Of the first segment that has this number or a higher one; false: there is none. */
 bool aof_extent_from(const struct aof *aof, uint64_t number, struct aof_extent *out);

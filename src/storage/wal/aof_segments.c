@@ -393,6 +393,13 @@ static enum aof_step choose_preparation(const struct aof_segments *segments)
     return segments->next.prepared >= next_goal(segments) ? AOF_STEP_NONE : AOF_STEP_ZERO_NEXT;
 }
 
+bool aof_segments_is_pinned(const struct aof_segments *segments, uint32_t at, uint64_t end)
+{
+    bool is_going = at == 0 && segments->step == AOF_STEP_FREE;
+    return segments->pin_sequence != 0 && end > segments->pin_sequence &&
+           segments->closed[at].number > segments->distrusted && !is_going;
+}
+
 /* True when all records of the oldest closed segment lie below release_sequence.  Those at or
  * above the first sequence number of any later segment do not count (aof_reader.c: limits). */
 static bool oldest_is_free(const struct aof_segments *segments)
@@ -405,9 +412,7 @@ static bool oldest_is_free(const struct aof_segments *segments)
         uint64_t first = segments->closed[i].first_sequence;
         end = first < end ? first : end;
     }
-    bool is_pinned = segments->pin_sequence != 0 && end > segments->pin_sequence &&
-                     segments->closed[0].number > segments->distrusted;
-    return end <= segments->release_sequence && !is_pinned;
+    return end <= segments->release_sequence && !aof_segments_is_pinned(segments, 0, end);
 }
 
 static enum aof_step choose_release(const struct aof_segments *segments)

@@ -162,3 +162,5 @@ void aof_segments_add_closed(struct aof_segments *segments, struct aof_closed cl
 
 /* ENOSPC in any of its forms. */
 bool aof_error_is_full(int64_t result);
+/* The pin holds the closed segment `at`, whose records end before `end`. */
+bool aof_segments_is_pinned(const struct aof_segments *segments, uint32_t at, uint64_t end);
