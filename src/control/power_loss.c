@@ -11,17 +11,15 @@
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "base/order.h"
-#include "changes/changes.h"
 #include "config/config.h"
 #include "control/cluster.h"
+#include "control/lost_entries.h"
 #include "db/effect.h"
 #include "io/io.h"
 #include "io/log.h"
 #include "partition/recovery/recovery.h"
 #include "partition/shard.h"
-#include "pubsub/relay.h"
 #include "replication/consensus.h"
-#include "request/common/dispatch.h"
 #include "services/standby/standby.h"
 
 enum {
@@ -46,6 +44,8 @@ struct power_loss {
     uint64_t look_ms;
     /* Another node has a leaderless suspect, so this one takes part until then. */
     uint64_t alarmed_until_ms;
+    /* This node leaves the recovery to CLUSTER RECOVER until then.  Its next vote sets it to 0. */
+    uint64_t yields_until_ms;
 
     /* The present round has these owned reports so far.  Between rounds `reports` is NULL. */
     struct power_report *reports;
@@ -192,26 +192,15 @@ static bool restore(const struct cluster *cluster, uint32_t slot, struct raft_re
     return cluster->consensus->output->result == RAFT_OK;
 }
 
-/* A node that kept its power may have heard of entries that no log has any more.  Their indexes are
- * going to be used again. */
-static void forget_lost_entries(const struct cluster *cluster, struct replica *replica,
-                                uint64_t last_index)
-{
-    if (!MUTANT(MUT_POWER_AWAITS_LOST_ENTRIES)) {
-        replica->read_index = min_u64(replica->read_index, last_index);
-        replica->any_floor = min_u64(replica->any_floor, last_index);
-    }
-    if (replica->group != GROUP_META && !MUTANT(MUT_POWER_KEEPS_STREAMS)) {
-        changes_break(cluster->dispatch->changes);
-        relay_forget_commits(cluster->relay, replica);
-    }
-}
-
 /* Returns true once the vote is durable.  A node outside of the group has nothing to store. */
 static bool vote(struct cluster *cluster, uint32_t slot, uint64_t candidate, struct ballot ballot)
 {
     struct replica *replica = replica_in(cluster, slot);
     bool is_member = raft_self_is_member(replica->raft);
+    if (cluster->consensus->now_ms < cluster->power->yields_until_ms &&
+        !MUTANT(MUT_POWER_VOTES_IN_SURVEY)) {
+        return false;
+    }
     if (is_member) {
         if (!restore(cluster, slot,
                      (struct raft_restore){ RAFT_RESTORE_VOTE, ballot.term, candidate })) {
@@ -219,7 +208,8 @@ static bool vote(struct cluster *cluster, uint32_t slot, uint64_t candidate, str
         }
         cluster->power->voted_terms[slot] = ballot.term;
     }
-    forget_lost_entries(cluster, replica, ballot.last_index);
+    cluster->power->yields_until_ms = 0;
+    lost_entries_forget(cluster, replica, ballot.term, ballot.last_index);
     return !is_member || raft_has_voted(replica->raft, ballot.term, candidate);
 }
 
@@ -244,8 +234,13 @@ static void recoveries_log(struct cluster *cluster)
     struct power_loss *power = cluster->power;
     for (uint32_t slot = 0; slot < POWER_GROUPS; slot++) {
         const struct replica *replica = replica_in(cluster, slot);
-        if (power->voted_terms[slot] != 0 && replica->applied_term >= power->voted_terms[slot]) {
-            power->voted_terms[slot] = 0;
+        uint64_t term = power->voted_terms[slot];
+        if (term == 0 || replica->applied_term < term) {
+            continue;
+        }
+        power->voted_terms[slot] = 0;
+        bool is_by_hand = replica->applied_term > term && power_loss_has_yielded(power);
+        if (!is_by_hand) {
             power->recovered_wall_ms = io_wall_ms(cluster->io);
             log_event(cluster->log, LOG_WARN, "power_loss_recovered", LOG_GROUP(replica->group),
                       LOG_STR("meaning",
@@ -351,12 +346,36 @@ static void obstacle_follow(struct cluster *cluster, enum power_obstacle obstacl
     cluster->consensus->awaits_recover = power->reported != OBSTACLE_NONE;
 }
 
-static void round_end(struct cluster *cluster, struct power_plan plan)
+static void round_drop(struct power_loss *power)
 {
-    struct power_loss *power = cluster->power;
     mem_free(power->reports);
     power->reports = NULL;
     power->reports_count = 0;
+}
+
+void power_loss_yield(struct power_loss *power, uint64_t until_ms)
+{
+    power->yields_until_ms = until_ms;
+    if (!MUTANT(MUT_POWER_RACES_COMMAND)) {
+        round_drop(power);
+    }
+}
+
+bool power_loss_has_yielded(const struct power_loss *power)
+{
+    return power->yields_until_ms != 0;
+}
+
+static struct power_plan own_plan(const struct cluster *cluster)
+{
+    return (struct power_plan){ .obstacle = own_obstacle(cluster),
+                                .node = cluster->consensus->options.node };
+}
+
+static void round_end(struct cluster *cluster, struct power_plan plan)
+{
+    struct power_loss *power = cluster->power;
+    round_drop(power);
     obstacle_follow(cluster, plan.obstacle, plan.node);
     for (uint32_t slot = 0; slot < POWER_GROUPS; slot++) {
         campaign(cluster, slot, &plan.groups[slot]);
@@ -386,7 +405,10 @@ static void round_judge(struct cluster *cluster)
     }
     bool is_over = cluster->consensus->now_ms >= power->round_until_ms;
     if (silent == 0 || (is_over && MUTANT(MUT_POWER_IGNORES_SILENCE))) {
-        round_end(cluster, power_plan_make(power->reports, power->reports_count));
+        struct power_plan own = own_plan(cluster);
+        round_end(cluster, own.obstacle != OBSTACLE_NONE
+                               ? own
+                               : power_plan_make(power->reports, power->reports_count));
     } else if (is_over) {
         round_end(cluster, (struct power_plan){ .obstacle = OBSTACLE_SILENCE, .node = silent });
     }
@@ -423,16 +445,15 @@ static void round_ask(const struct cluster *cluster, bool has_suspect)
     }
 }
 
+/* A node with an obstacle of its own asks too, so that those without a suspect report it. */
 static void look(struct cluster *cluster)
 {
     const struct consensus *consensus = cluster->consensus;
     bool has_suspect = has_leaderless(consensus, /* only_suspects= */ true);
     bool takes_part = has_suspect || (consensus->now_ms < cluster->power->alarmed_until_ms &&
                                       has_leaderless(consensus, /* only_suspects= */ false));
-    enum power_obstacle obstacle = takes_part ? own_obstacle(cluster) : OBSTACLE_NONE;
-    if (!takes_part || obstacle != OBSTACLE_NONE) {
-        round_end(cluster,
-                  (struct power_plan){ .obstacle = obstacle, .node = consensus->options.node });
+    if (!takes_part || !is_on(cluster) || cluster->meta.is_outside) {
+        round_end(cluster, takes_part ? own_plan(cluster) : (struct power_plan){ 0 });
         return;
     }
     if (cluster->power->reports == NULL) {

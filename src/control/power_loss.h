@@ -12,6 +12,10 @@
  *   lead     With the votes of all, the candidate leads.  Its first write raises all versions.
  *   vouch    When that write is synced, the suspects may catch up and count again.
  *
+ * CLUSTER RECOVER relies on the old voters never having a majority again, so the two exclude each
+ * other.  A node that reports to that command drops the votes that it has collected, and gives none
+ * until all reports must have been made.  A vote after that cancels the command's orders for it.
+ *
  * Nothing is stored but Raft's state, so an attempt that is interrupted just begins again.
  *
  * Read next: cluster/raft/restore.c, power_loss_plan.h, quorum_loss.h.
@@ -45,6 +49,11 @@ void power_loss_free(struct power_loss *power);
 void power_loss_step(struct cluster *cluster);
 /* Sees the frames of the RAFT links, and returns true for its own. */
 bool power_loss_on_frame(struct cluster *cluster, const struct peer_event *event);
+
+/* This node reports to CLUSTER RECOVER, and neither votes nor wins before `until_ms`. */
+void power_loss_yield(struct power_loss *power, uint64_t until_ms);
+/* Returns true if this node has yielded, and has not voted since. */
+bool power_loss_has_yielded(const struct power_loss *power);
 
 /* Returns what keeps the cluster from recovering, once that has lasted some seconds. */
 enum power_obstacle power_loss_obstacle(const struct power_loss *power);

@@ -9,9 +9,12 @@
 #include "base/endian.h"
 #include "base/features.h"
 #include "base/mem.h"
+#include "base/mutant.h"
 #include "changes/changes.h"
 #include "control/cluster.h"
 #include "control/coordinator.h"
+#include "control/lost_entries.h"
+#include "control/power_loss.h"
 #include "control/quorum_loss_plan.h"
 #include "io/io.h"
 #include "io/log.h"
@@ -24,6 +27,8 @@ enum {
     REPORTS_MS = 5000,  /* the others have answered by then */
     ORDERS_MS = 15000,  /* and done what they were told */
     ASK_AGAIN_MS = 250, /* a link may have had to be made first */
+    /* The automatic recovery rests so long after a report, which outlasts all other reports. */
+    YIELD_MS = 2 * REPORTS_MS,
     ID_BYTES = 8,
     REPORT_HEAD_BYTES = 16,
     LOST_BYTES = 16,
@@ -97,8 +102,9 @@ static void frame_send(const struct cluster *cluster, uint64_t node, uint8_t kin
 
 /* ── every node ──────────────────────────────────────────────────────────────────────────────── */
 
-static void replicas_write(const struct cluster *cluster, struct buffer *out)
+static void replicas_report(const struct cluster *cluster, struct buffer *out)
 {
+    power_loss_yield(cluster->power, cluster->consensus->now_ms + YIELD_MS);
     for (uint32_t i = 0; i < cluster->consensus->count; i++) {
         const struct replica *replica = cluster->consensus->replicas[i];
         uint64_t term = raft_term(replica->raft);
@@ -126,9 +132,21 @@ static void report_send(const struct cluster *cluster, uint64_t to, uint64_t id)
     store_u64(head, id);
     store_u64(head + 8, cluster->members.epoch);
     body.size = REPORT_HEAD_BYTES;
-    replicas_write(cluster, &body);
+    replicas_report(cluster, &body);
     frame_send(cluster, to, PEER_FRAME_LOSS_REPORT, buffer_slice(&body));
     buffer_free(&body);
+}
+
+static bool losses_take(const struct cluster *cluster, struct slice body)
+{
+    for (struct loss_replica order; body.size > 0;) {
+        if (!loss_replica_read(&body, &order) || order.slot >= cluster->consensus->count) {
+            return false;
+        }
+        lost_entries_forget(cluster, cluster->consensus->replicas[order.slot], order.term,
+                            order.last_index);
+    }
+    return true;
 }
 
 static bool orders_take(struct cluster *cluster, struct slice body)
@@ -156,7 +174,8 @@ static bool order_follow(struct cluster *cluster, const struct loss_replica *ord
     struct consensus *consensus = cluster->consensus;
     struct replica *replica = consensus->replicas[order->slot];
     if (raft_last_index(replica->raft) != order->last_index ||
-        raft_last_term(replica->raft) != order->last_term) {
+        raft_last_term(replica->raft) != order->last_term ||
+        (!power_loss_has_yielded(cluster->power) && !MUTANT(MUT_ORDER_OUTLIVES_VOTE))) {
         return false;
     }
     if (replica->is_frozen) {
@@ -280,7 +299,7 @@ bool quorum_loss_begin(struct cluster *cluster, const struct node_set *named, st
     loss->ask_ms = 0;
     for (uint32_t i = 0; i < loss->witnesses_count; i++) {
         if (loss->witnesses[i].node == cluster->consensus->options.node) {
-            replicas_write(cluster, &loss->witnesses[i].report);
+            replicas_report(cluster, &loss->witnesses[i].report);
         }
     }
     return true;
@@ -300,7 +319,8 @@ static bool report_take(struct cluster *cluster, uint64_t from, struct slice bod
     if (body.size <= REPORT_HEAD_BYTES) {
         return false;
     }
-    if (loss->state != LOSS_ASKING || load_u64(body.data) != loss->id) {
+    if (loss->state != LOSS_ASKING || load_u64(body.data) != loss->id ||
+        cluster->consensus->now_ms >= loss->until_ms) {
         return true;
     }
     if (load_u64(body.data + 8) > cluster->members.epoch) {
@@ -321,8 +341,9 @@ static bool is_forced(enum loss_outcome outcome)
     return outcome != LOSS_NONE && outcome != LOSS_STUCK;
 }
 
-/* Fills in the plan, and adds to each witness's orders.  False: a report is malformed. */
-static bool plan_make(struct cluster *cluster, struct buffer *orders)
+/* Fills in the plan, and adds to each witness's orders.  Those that may lose entries are added to
+ * `losses` too.  False: a report is malformed. */
+static bool plan_make(struct cluster *cluster, struct buffer *orders, struct buffer *losses)
 {
     struct quorum_loss *loss = cluster->loss;
     struct loss_survivor survivors[MEMBERS_MAX];
@@ -353,6 +374,9 @@ static bool plan_make(struct cluster *cluster, struct buffer *orders)
             order.term = order.term > floor ? order.term : floor;
             loss->plan[slot].term = order.term;
             loss_replica_write(&order, &orders[best]);
+            if (loss->plan[slot].outcome != LOSS_COMPLETE) {
+                loss_replica_write(&order, losses);
+            }
         }
     }
     for (uint32_t i = 0; i < loss->witnesses_count; i++) {
@@ -398,6 +422,19 @@ static void partitions_log(const struct cluster *cluster, enum loss_outcome outc
         }
     }
     buffer_free(&list);
+}
+
+static void losses_send(const struct cluster *cluster, struct slice losses)
+{
+    const struct quorum_loss *loss = cluster->loss;
+    bool is_known = feature_is_on(cluster->meta.cluster_version, FEATURE_POWER_FRAMES);
+    for (uint32_t i = 0; i < loss->witnesses_count && losses.size > 0; i++) {
+        if (loss->witnesses[i].node == cluster->consensus->options.node) {
+            (void)losses_take(cluster, losses);
+        } else if (is_known && !MUTANT(MUT_LOSSES_UNTOLD)) {
+            frame_send(cluster, loss->witnesses[i].node, PEER_FRAME_LOSS_FORGET, losses);
+        }
+    }
 }
 
 static void orders_send(struct cluster *cluster, const struct buffer *orders)
@@ -451,7 +488,8 @@ static void decide(struct cluster *cluster)
     struct quorum_loss *loss = cluster->loss;
     struct buffer orders[MEMBERS_MAX] = { 0 };
     uint32_t slots = cluster->consensus->count;
-    if (!plan_make(cluster, orders)) {
+    struct buffer losses = { 0 };
+    if (!plan_make(cluster, orders, &losses)) {
         fail(loss, "ERR a node sent a malformed report; nothing was changed", "");
     } else if (plan_count(loss, slots, LOSS_STUCK) > 0) {
         fail(loss,
@@ -461,8 +499,10 @@ static void decide(struct cluster *cluster)
     } else if (plan_count(loss, slots, LOSS_NONE) == slots && !is_fence_owed(loss)) {
         fail(loss, "ERR every partition has a majority; nothing was changed", "");
     } else {
+        losses_send(cluster, buffer_slice(&losses));
         orders_send(cluster, orders);
     }
+    buffer_free(&losses);
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
         buffer_free(&orders[i]);
     }
@@ -590,6 +630,9 @@ static bool frame_take(struct cluster *cluster, uint64_t from, uint8_t kind, str
         report_send(cluster, from, load_u64(body.data));
         return true;
     }
+    if (kind == PEER_FRAME_LOSS_FORGET) {
+        return losses_take(cluster, body);
+    }
     return kind == PEER_FRAME_LOSS_REPORT
                ? report_take(cluster, from, body)
                : kind == PEER_FRAME_LOSS_ORDER && orders_take(cluster, body);
@@ -597,7 +640,8 @@ static bool frame_take(struct cluster *cluster, uint64_t from, uint8_t kind, str
 
 bool quorum_loss_on_frame(struct cluster *cluster, const struct peer_event *event)
 {
-    if (event->frame_kind < PEER_FRAME_LOSS_ASK || event->frame_kind > PEER_FRAME_LOSS_ORDER) {
+    if ((event->frame_kind < PEER_FRAME_LOSS_ASK || event->frame_kind > PEER_FRAME_LOSS_ORDER) &&
+        event->frame_kind != PEER_FRAME_LOSS_FORGET) {
         return false;
     }
     if (!frame_take(cluster, event->number, event->frame_kind, event->body)) {

@@ -6,13 +6,15 @@
  *
  *   ASK      to every member that was not named as lost; all of them have to answer
  *   REPORT   how far each of its replicas has come
+ *   FORGET   tells every survivor which groups may have lost entries (lost_entries.h)
  *   ORDER    the best replica of each group without a majority (quorum_loss_plan.h) takes a new
  *            term without votes, and logs a configuration of the survivors.  The usual moves then
  *            bring the group back to its replication factor
  *   fence    the leader of the meta group strikes the lost disks off the list: should one turn up
  *            after all, it is refused
  *
- * All that lasts is in the logs.  A command that was cut short can be sent again.
+ * All that lasts is in the logs.  A command that was cut short can be sent again.  The automatic
+ * recovery yields to it (power_loss.h).
  *
  * Read next: quorum_loss_plan.h, cluster/raft/election.c (raft_force).
  */
@@ -32,6 +34,8 @@ enum {
     PEER_FRAME_LOSS_ASK = 52,    /* u64 id */
     PEER_FRAME_LOSS_REPORT = 53, /* u64 id, u64 epoch of the members, all replicas */
     PEER_FRAME_LOSS_ORDER = 54,  /* u8 count, (u64 number, u64 incarnation) of the lost, replicas */
+    /* From version 0.7 on, this has the orders of all groups that are incomplete or empty. */
+    PEER_FRAME_LOSS_FORGET = 198,
 };
 
 struct quorum_loss *quorum_loss_new(void);

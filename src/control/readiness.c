@@ -67,7 +67,7 @@ static void probe_step(struct cluster *cluster, struct replica *replica,
                         2 * (uint64_t)cluster->consensus->timing.slack_ms;
     if (watch->read_id != 0) {
         if (watch->target_index == 0 && replica->confirmed_read_id >= watch->read_id) {
-            watch->target_index = replica->confirmed_index;
+            watch->target_index = replica->read_index;
         }
         bool is_reached = watch->target_index != 0 && has_reached(replica, watch->target_index);
         /* A leader that runs a long command answers no probe, and commits nothing meanwhile. */

@@ -48,6 +48,20 @@ void positions_raise(struct positions *positions, uint32_t group, uint64_t posit
     }
 }
 
+void positions_lower(struct positions *positions, uint32_t group, uint64_t position)
+{
+    if (positions_highest(positions, group) <= position) {
+        return;
+    }
+    struct positions old = *positions;
+    positions_init(positions, old.partitions);
+    for (uint32_t p = 0; p < old.partitions; p++) {
+        uint64_t own = positions_lowest(&old, p);
+        positions_raise(positions, p, group_owns(group, p) ? min_u64(own, position) : own);
+    }
+    positions_deinit(&old);
+}
+
 static uint64_t raised_above(const struct positions *positions, size_t at)
 {
     uint64_t raised = 0;

@@ -74,9 +74,9 @@ bool relay_is_listening(const struct relay *relay);
 void relay_keep_links(struct relay *relay);
 void relay_note_listener(struct relay *relay, uint64_t number, bool is_listening);
 
-/* The only group may have lost commits, whose positions are used again.  Subscribers and caching
- * clients are disconnected, and the node knows no more of commits than after a start. */
-void relay_forget_commits(struct relay *relay, const struct replica *replica);
+/* The group may have lost its commits after `index`, whose positions are used again.  Subscribers
+ * and caching clients are disconnected. */
+void relay_forget_commits(struct relay *relay, uint32_t group, uint64_t index);
 
 /* Sees all events of the CLIENT links.  True: it was a frame of its own. */
 bool relay_on_event(struct relay *relay, const struct peer_event *event);

@@ -435,14 +435,33 @@ void commits_skipped(struct relay *relay, const struct replica *replica, uint64_
     }
 }
 
-void relay_forget_commits(struct relay *relay, const struct replica *replica)
+static void group_forget(struct relay_group *of, uint64_t position)
 {
-    uint64_t heard_count = relay->commits.heard_count; /* each node's told_heard refers to it */
+    if (of->heard != 0) {
+        list_remove(&of->in_heard);
+    }
+    *of = (struct relay_group){ .applied = min_u64(of->applied, position),
+                                .skipped = min_u64(of->skipped, position) };
+}
+
+void relay_forget_commits(struct relay *relay, uint32_t group, uint64_t index)
+{
+    struct relay_commits *commits = &relay->commits;
+    uint64_t position = index > 0 ? end_of(index) : 0;
     relay_disconnect(relay, "the cluster may have lost its last commits");
-    commits_deinit(&relay->commits);
-    commits_init(&relay->commits, relay->shard->keyspace.count);
-    relay->commits.heard_count = heard_count;
-    commits_skipped(relay, replica, replica->applied);
+    if (positions_highest(&commits->last, group) > position) {
+        commits->backlog.size = 0;
+    }
+    positions_lower(&commits->last, group, position);
+    positions_lower(&commits->delivered, group, position);
+    positions_lower(&commits->wanted, group, position);
+    /* Groups from before a split or merge have positions in these partitions too. */
+    uint32_t end = group_first(group) + group_width(group);
+    for (uint32_t width = 1; width <= relay->shard->keyspace.count; width *= 2) {
+        for (uint32_t first = group_first(group) / width * width; first < end; first += width) {
+            group_forget(commits_group(relay, group_number(first, width)), position);
+        }
+    }
 }
 
 /* ── what is missing ─────────────────────────────────────────────────────────────────────────── */

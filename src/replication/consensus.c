@@ -472,8 +472,8 @@ static void take_output(struct consensus *consensus, struct replica *replica, bo
         bool is_told = role != RAFT_LEADER && !replica_is_leader(replica);
         replica->read_ms = is_told ? consensus->message->message.sent_ms : consensus->wall_ms;
         replica->confirmed_read_id = output->read_id_confirmed;
-        replica->confirmed_index = output->read_index;
-        if (output->read_index > replica->read_index) {
+        /* A confirmation covers all earlier reads, whose index a recovery may have lost. */
+        if (!MUTANT(MUT_READ_INDEX_ONLY_GROWS) || output->read_index > replica->read_index) {
             replica->read_index = output->read_index;
         }
         consensus_touch(consensus, replica);

@@ -73,7 +73,6 @@ struct replica {
 
     struct pending_queue pending; /* by index */
     uint64_t next_read_id, confirmed_read_id, read_index;
-    uint64_t confirmed_index;   /* of the latest confirmation; read_index is the highest of all */
     uint64_t leader_busy_ms;    /* when its leader last said that a command keeps it busy */
     uint64_t read_ms;           /* the leader's wall clock when it confirmed; 0: it has not said */
     uint64_t reads_rest_ms;     /* until then the leader answers all STRONG reads (local_reads.h) */

@@ -8,7 +8,9 @@
 #include "base/position.h"
 #include "cluster/raft/confchange.h"
 #include "control/power_loss.h"
+#include "control/quorum_loss.h"
 #include "db/effect.h"
+#include "services/standby/standby.h"
 #include "storage/wal/aof_format.h"
 
 enum { BACK_MS = 4000, NEVER_MS = 12000 };
@@ -282,20 +284,30 @@ TEST(an_interrupted_recovery_begins_again)
 }
 
 /* The node is given a read index, as if the entries had still been on their way. */
-TEST(a_node_that_kept_its_power_awaits_no_lost_entry)
+static void lose_awaited_entries(bool is_by_hand)
 {
-    struct several nodes = relaxed(1);
+    struct several nodes = relaxed_with(1, 3, "groups", is_by_hand ? "2" : "1");
     cut_off(&nodes, nodes.first);
     int64_t version = write_new(nodes.leader);
-    replica_on(&nodes, nodes.first)->read_index = replica_on(&nodes, nodes.leader)->commit_index;
+    struct replica *replica = replica_on(&nodes, nodes.first);
+    replica->read_index = replica->any_floor = replica_on(&nodes, nodes.leader)->commit_index;
     power_off(nodes.leader, /* is_lucky= */ false);
     power_off(nodes.second, /* is_lucky= */ false);
     wait_ms(&nodes, NEVER_MS);
     sim_net_heal(nodes.world);
     all_on(&nodes, 2 * (uint64_t)BACK_MS);
-    const struct replica *replica = replica_on(&nodes, nodes.first);
-    CHECK(replica->applied >= replica->read_index);
-    end_recovered(&nodes, "$3\r\nold", version);
+    if (is_by_hand) {
+        CHECK(begins(say(nodes.second, "CLUSTER RECOVER"), "*6"));
+        wait_ms(&nodes, NEVER_MS);
+    }
+    CHECK(begins(say(nodes.first, "GET k"), "$3\r\nold"));
+    CHECK(replica->applied >= replica->read_index && replica->applied >= replica->any_floor);
+    end_recovered(&nodes, "$3\r\nold", is_by_hand ? 0 : version);
+}
+
+TEST(a_node_that_kept_its_power_awaits_no_lost_entry)
+{
+    lose_awaited_entries(/* is_by_hand= */ false);
 }
 
 static void reconnect(struct machine *machine)
@@ -344,6 +356,140 @@ TEST(a_node_that_kept_its_power_delivers_new_messages)
     several_free(&nodes);
 }
 
+/* Such a voter is no suspect, so nothing raises the versions but the command in RECOVERY.md. */
+TEST(the_only_voter_of_two_nodes_goes_on_with_lower_versions)
+{
+    struct several nodes = relaxed_with(1, 2, NULL, NULL);
+    int64_t version = write_new(nodes.leader);
+    char line[48];
+    all_off(&nodes, NULL);
+    all_on(&nodes, BACK_MS);
+    CHECK(number_of(say(nodes.leader, "SETV k new")) < version);
+    (void)snprintf(line, sizeof(line), "STANDBY RAISE %" PRId64, version);
+    CHECK(say(nodes.leader, line)[0] != '-');
+    CHECK(number_of(say(nodes.leader, "SETV k new")) > version);
+    several_free(&nodes);
+}
+
+/* ── beside CLUSTER RECOVER ──────────────────────────────────────────────────────────────────── */
+
+static uint64_t number_on(const struct machine *machine)
+{
+    return cluster_on(machine)->consensus->options.node;
+}
+
+/* All logs are equal.  The command prefers `first`, which keeps its power, and the automatic
+ * recovery a node with a lower number. */
+static struct several disputed(void)
+{
+    struct several nodes = relaxed(1);
+    if (number_on(nodes.first) < number_on(nodes.second)) {
+        struct machine *lower = nodes.first;
+        nodes.first = nodes.second;
+        nodes.second = lower;
+    }
+    power_off(nodes.leader, /* is_lucky= */ true);
+    power_off(nodes.second, /* is_lucky= */ true);
+    wait_ms(&nodes, 2000);
+    all_on(&nodes, 0);
+    return nodes;
+}
+
+/* The last vote is on its way during the command, whose leader is then cut off. */
+TEST(the_command_and_the_vote_do_not_both_make_a_leader)
+{
+    struct several nodes = disputed();
+    const struct raft *raft = replica_on(&nodes, nodes.first)->raft;
+    struct machine *candidate = await_candidate(&nodes, raft_term(raft));
+    const struct machine *slow = candidate == nodes.leader ? nodes.second : nodes.leader;
+    wait_ms(&nodes, 20);
+    sim_net_clog(nodes.world, slow->node, candidate->node, 300 * (uint64_t)MS);
+    wait_ms(&nodes, 200);
+    CHECK(candidate != nodes.first && raft_voted_for(raft) == number_on(candidate));
+    (void)request(NULL, nodes.first, "CLUSTER RECOVER", 0);
+    for (uint32_t i = 0; i < 10000 && raft_voted_for(raft) != number_on(nodes.first); i++) {
+        pass(nodes.first, MS / 200, /* until_answer= */ false);
+    }
+    cut_off(&nodes, nodes.first);
+    CHECK(begins(heard(nodes.first, 1000), "*6"));
+    CHECK(begins(say(nodes.first, "SET k one"), "+OK"));
+    CHECK(begins(say(candidate, "SET k two"), "-NOQUORUM"));
+    sim_net_heal(nodes.world);
+    wait_ms(&nodes, 2 * (uint64_t)NEVER_MS);
+    CHECK_EQ(power_loss_recovered_ms(cluster_on(candidate)->power), 0);
+    end_recovered(&nodes, "$3\r\none", 0);
+}
+
+static void tell_first(const struct several *nodes, uint8_t kind, struct slice body)
+{
+    struct peer_event event = { .number = number_on(nodes->second),
+                                .frame_kind = kind,
+                                .body = body };
+    CHECK(quorum_loss_on_frame(cluster_on(nodes->first), &event));
+}
+
+/* The scene plays a node that stands still between its survey and its orders. */
+TEST(a_command_that_stalls_only_delays_the_vote)
+{
+    struct several nodes = disputed();
+    const struct raft *raft = replica_on(&nodes, nodes.first)->raft;
+    uint64_t term = raft_term(raft);
+    struct loss_replica order = { .last_term = term, .last_index = raft_last_index(raft) };
+    CHECK(raft_config_add(&order.config, number_on(nodes.first),
+                          cluster_on(nodes.first)->meta.incarnation, RAFT_VOTER));
+    tell_first(&nodes, PEER_FRAME_LOSS_ASK, slice_from("12345678"));
+    wait_ms(&nodes, BACK_MS);
+    CHECK_EQ(raft_last_term(raft), term);
+    for (uint32_t ms = 0; ms < NEVER_MS && (raft_term(raft) == term || raft_voted_for(raft) == 0);
+         ms++) {
+        wait_ms(&nodes, 1);
+    }
+    struct buffer body = { 0 };
+    order.term = raft_term(raft) + 1;
+    buffer_append_byte(&body, 0);
+    loss_replica_write(&order, &body);
+    tell_first(&nodes, PEER_FRAME_LOSS_ORDER, buffer_slice(&body));
+    buffer_free(&body);
+    wait_ms(&nodes, BACK_MS);
+    end_recovered(&nodes, "$3\r\nold", (int64_t)RAISE_STEP);
+}
+
+TEST(survivors_of_the_command_await_no_lost_entry)
+{
+    lose_awaited_entries(/* is_by_hand= */ true);
+}
+
+/* The remaining replica has missed the last commit, whose message the outsider has delivered. */
+TEST(survivors_of_the_command_deliver_new_messages)
+{
+    static const char publish[] = "EXEC 3 SET k new 3 PUBLISH news hello";
+    static const char *const groups[] = { "1", "4" };
+    for (uint32_t i = 0; i < ARRAY_COUNT(groups); i++) {
+        struct several nodes = relaxed_with(1, 4, "groups", groups[i]);
+        cut_off(&nodes, nodes.first);
+        wait_ms(&nodes, BACK_MS);
+        (void)say(nodes.outsider, "SUBSCRIBE news");
+        (void)write_new(nodes.leader);
+        (void)say(nodes.leader, publish);
+        CHECK(strstr(heard(nodes.outsider, 1000), "hello") != NULL);
+        power_off(nodes.leader, /* is_lucky= */ false);
+        power_off(nodes.second, /* is_lucky= */ false);
+        wait_ms(&nodes, NEVER_MS);
+        sim_net_heal(nodes.world);
+        wait_ms(&nodes, 2 * (uint64_t)NEVER_MS);
+        CHECK(begins(ASK(nodes.first, "CLUSTER", "RECOVER", sim_node_name(nodes.leader->node),
+                         sim_node_name(nodes.second->node)),
+                     "*6"));
+        wait_ms(&nodes, BACK_MS);
+        CHECK(begins(say(nodes.first, "GET k"), "$3\r\nold"));
+        reconnect(nodes.outsider);
+        (void)say(nodes.outsider, "SUBSCRIBE news");
+        (void)say(nodes.first, publish);
+        CHECK(strstr(heard(nodes.outsider, 500), "hello") != NULL);
+        several_free(&nodes);
+    }
+}
+
 /* ── the unsafe cases ────────────────────────────────────────────────────────────────────────── */
 
 static void check_waits(const struct several *nodes, enum power_obstacle obstacle)
@@ -368,6 +514,26 @@ TEST(several_groups_wait)
     struct several nodes = relaxed_with(1, 3, "groups", "2");
     all_off(&nodes, NULL);
     end_by_hand(&nodes, OBSTACLE_GROUPS);
+}
+
+TEST(a_node_that_kept_its_power_names_the_command_too)
+{
+    struct several nodes = relaxed_with(1, 3, "groups", "2");
+    power_off(nodes.first, /* is_lucky= */ false);
+    power_off(nodes.second, /* is_lucky= */ false);
+    end_by_hand(&nodes, OBSTACLE_GROUPS);
+}
+
+TEST(a_suspect_that_is_cut_off_blames_the_silence)
+{
+    struct several nodes = relaxed_with(1, 3, "groups", "2");
+    power_off(nodes.leader, /* is_lucky= */ false);
+    cut_off(&nodes, nodes.leader);
+    all_on(&nodes, 0);
+    check_waits(&nodes, OBSTACLE_SILENCE);
+    sim_net_heal(nodes.world);
+    wait_ms(&nodes, NEVER_MS);
+    end_recovered(&nodes, "$3\r\nold", 0);
 }
 
 TEST(an_older_cluster_version_waits)

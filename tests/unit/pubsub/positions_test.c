@@ -15,7 +15,7 @@ static uint32_t any_group(struct prng *prng)
     return group_number((uint32_t)(prng_next(prng) % PARTITIONS) / width * width, width);
 }
 
-TEST(groups_of_any_width_are_raised_and_read)
+TEST(groups_of_any_width_are_raised_lowered_and_read)
 {
     struct prng prng;
     struct positions positions;
@@ -28,9 +28,11 @@ TEST(groups_of_any_width_are_raised_and_read)
         uint64_t position = step + prng_next(&prng) % 100;
         uint64_t lowest = UINT64_MAX;
         uint64_t highest = 0;
-        positions_raise(&positions, raised, position);
+        bool lowers = step % 10 == 0;
+        (lowers ? positions_lower : positions_raise)(&positions, raised, position);
         for (uint32_t p = 0; p < PARTITIONS; p++) {
-            model[p] = group_owns(raised, p) && position > model[p] ? position : model[p];
+            model[p] =
+                group_owns(raised, p) && (position < model[p]) == lowers ? position : model[p];
             lowest = group_owns(read, p) && model[p] < lowest ? model[p] : lowest;
             highest = group_owns(read, p) && model[p] > highest ? model[p] : highest;
         }
