@@ -5,6 +5,7 @@
 
 #include "base/endian.h"
 #include "base/features.h"
+#include "base/mutant.h"
 #include "base/order.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
@@ -12,6 +13,7 @@
 
 enum {
     QUOTA_BYTES = 8,
+    UNMOVABLE_QUOTA_BYTES = 24,
     QUOTA_MS = 3000,   /* three samples at the lowest `hz` */
     GUESSED_PART = 32, /* of what is shared goes with each sample */
     GUESSED_QUOTA_MS = 100,
@@ -190,6 +192,20 @@ static struct shared shared_with(const struct budget *budget, uint64_t node)
     return sum;
 }
 
+/* The sum over the shared groups tells roughly whether one node has come as far as the other. */
+static uint64_t index_sum(const struct budget *budget, uint64_t node, bool only_applied)
+{
+    const struct consensus *consensus = budget->shard->consensus;
+    uint64_t sum = 0;
+    for (uint32_t slot = 0; slot + 1 < consensus->count; slot++) {
+        const struct replica *replica = consensus->replicas[slot];
+        if (budget_is_shared(budget, replica->first, node)) {
+            sum += only_applied ? replica->applied : replica->window_last;
+        }
+    }
+    return sum;
+}
+
 /* Each member may fill all the room that is left, so that none removes anything too early.  What is
  * too much is taken from all partitions alike. */
 static uint64_t quota_for(const struct budget *budget, uint64_t node, uint64_t excess)
@@ -212,17 +228,20 @@ static void quotas_give(const struct budget *budget)
         feature_is_on(budget->shard->keyspace.cluster_version, FEATURE_UNMOVABLE_QUOTAS)
             ? budget_surplus(budget)
             : (struct surplus){ .bytes = budget_excess(budget) };
+    size_t size = surplus.only_unmovable ? UNMOVABLE_QUOTA_BYTES : QUOTA_BYTES;
     for (uint32_t i = 0; i < consensus->members->count; i++) {
         uint64_t node = consensus->members->items[i].number;
         uint64_t link =
             node != consensus->options.node ? peers_linked(consensus->peers, node, PEER_RAFT) : 0;
         char *to =
-            link != 0 ? peers_frame_begin(consensus->peers, link, PEER_FRAME_QUOTA, QUOTA_BYTES + 1)
-                      : NULL;
+            link != 0 ? peers_frame_begin(consensus->peers, link, PEER_FRAME_QUOTA, size) : NULL;
         if (to != NULL) {
             store_u64(to, quota_for(budget, node, surplus.bytes));
-            to[QUOTA_BYTES] = 1;
-            peers_frame_end(consensus->peers, link, (size_t)QUOTA_BYTES + surplus.only_unmovable);
+            if (surplus.only_unmovable) {
+                store_u64(to + 8, surplus.bytes);
+                store_u64(to + 16, index_sum(budget, node, /* only_applied= */ true));
+            }
+            peers_frame_end(consensus->peers, link, size);
         }
     }
 }
@@ -247,8 +266,9 @@ static bool is_in_force(const struct budget *budget, const struct quota *quota)
     return quota->node != 0 && budget->shard->consensus->now_ms < quota->until_ms;
 }
 
-static void quota_take(struct budget *budget, uint64_t node, uint64_t bytes, uint32_t lasts_ms,
-                       bool only_unmovable)
+/* Returns NULL if there is no room for it. */
+static struct quota *quota_take(struct budget *budget, uint64_t node, uint64_t bytes,
+                                uint32_t lasts_ms)
 {
     struct quota *place = NULL;
     for (uint32_t i = 0; i < budget->quotas_count; i++) {
@@ -262,9 +282,12 @@ static void quota_take(struct budget *budget, uint64_t node, uint64_t bytes, uin
     }
     if (place != NULL) {
         budget->has_taken = true;
-        *place = (struct quota){ node, bytes, budget->shard->consensus->now_ms + lasts_ms,
-                                 only_unmovable };
+        *place =
+            (struct quota){ node, bytes, .until_ms = budget->shard->consensus->now_ms + lasts_ms,
+                            .relief =
+                                place->node == node ? place->relief : (struct quota_relief){ 0 } };
     }
+    return place;
 }
 
 bool budget_on_frame(struct budget *budget, const struct peer_event *event)
@@ -272,20 +295,43 @@ bool budget_on_frame(struct budget *budget, const struct peer_event *event)
     if (event->frame_kind != PEER_FRAME_QUOTA) {
         return false;
     }
-    bool only_unmovable = event->body.size == QUOTA_BYTES + 1 && event->body.data[QUOTA_BYTES] == 1;
-    if (event->body.size != QUOTA_BYTES && !only_unmovable) {
+    struct slice body = event->body;
+    if (body.size != QUOTA_BYTES && body.size != UNMOVABLE_QUOTA_BYTES) {
         peers_close(budget->shard->consensus->peers, event->link);
-    } else {
-        quota_take(budget, event->number, load_u64(event->body.data), QUOTA_MS, only_unmovable);
+        return true;
+    }
+    struct quota *quota = quota_take(budget, event->number, load_u64(body.data), QUOTA_MS);
+    if (quota != NULL && body.size == UNMOVABLE_QUOTA_BYTES) {
+        quota->only_unmovable = true;
+        quota->surplus_bytes = load_u64(body.data + 8);
+        if (load_u64(body.data + 16) >= quota->relief.index_sum ||
+            budget->shard->consensus->now_ms >= quota->relief.until_ms) {
+            quota->relief.bytes = 0;
+        }
     }
     return true;
+}
+
+/* The first deletion sets the mark, because a member would never reach one that moves on. */
+void budget_note_relief(struct budget *budget, uint32_t partition, uint64_t bytes)
+{
+    for (uint32_t i = 0; i < budget->quotas_count; i++) {
+        struct quota *quota = &budget->quotas[i];
+        if (!budget_is_shared(budget, partition, quota->node)) {
+            continue;
+        }
+        if (quota->relief.bytes == 0) {
+            quota->relief.index_sum = index_sum(budget, quota->node, /* only_applied= */ false);
+            quota->relief.until_ms = budget->shard->consensus->now_ms + QUOTA_MS;
+        }
+        quota->relief.bytes += bytes;
+    }
 }
 
 void budget_guess_quota(struct budget *budget, uint64_t node)
 {
     uint64_t bytes = shared_with(budget, node).quota_bytes;
-    quota_take(budget, node, bytes - bytes / GUESSED_PART, GUESSED_QUOTA_MS,
-               /* only_unmovable= */ false);
+    (void)quota_take(budget, node, bytes - bytes / GUESSED_PART, GUESSED_QUOTA_MS);
 }
 
 uint64_t budget_excess_of(const struct budget *budget, const struct quota *quota)
@@ -294,9 +340,14 @@ uint64_t budget_excess_of(const struct budget *budget, const struct quota *quota
         return 0;
     }
     struct shared shared = shared_with(budget, quota->node);
-    return shared.quota_bytes > quota->bytes
-               ? scale(shared.data_bytes, shared.quota_bytes - quota->bytes, shared.quota_bytes)
-               : 0;
+    if (shared.quota_bytes <= quota->bytes) {
+        return 0;
+    }
+    uint64_t excess =
+        scale(shared.data_bytes, shared.quota_bytes - quota->bytes, shared.quota_bytes);
+    uint64_t surplus = quota->surplus_bytes - min_u64(quota->surplus_bytes, quota->relief.bytes);
+    return quota->only_unmovable && !MUTANT(MUT_EVICT_PAYS_FOR_LAG) ? min_u64(excess, surplus)
+                                                                    : excess;
 }
 
 bool budget_has_room(const struct budget *budget, uint64_t node)

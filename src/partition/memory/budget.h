@@ -16,6 +16,9 @@
  * amount to be removed: it stays right while deletions are on their way, and when the member stands
  * still.  It is in bytes of keys and values, which all replicas count alike.
  *
+ * A member that lags is above its level by all that it has not applied, which unmovable values must
+ * not pay for.  So it also names its surplus, and no more go until it has seen the deletions.
+ *
  * Read next: evict.h.
  */
 #pragma once
@@ -26,7 +29,8 @@
 struct peer_event;
 struct shard;
 
-/* RAFT channel.  The body is a u64, and from version 0.7 on a byte 1 follows for only_unmovable. */
+/* RAFT channel.  The body is the u64 level.  From version 0.7 on, for only_unmovable, there follow
+ * the u64 surplus and the u64 sum of the applied indexes of the groups that both nodes hold. */
 enum { PEER_FRAME_QUOTA = 50 };
 
 /* So many bytes of data have to be evicted. */
@@ -40,6 +44,13 @@ struct quota {
     uint64_t bytes;
     uint64_t until_ms; /* of raft's clock: who cannot be reached stands in nobody's way */
     bool only_unmovable;
+    /* With only_unmovable, the member had so many bytes too many. */
+    uint64_t surplus_bytes;
+    /* So many `bytes` of unmovable values were evicted, which that surplus still includes.  They
+     * count until the member's applied indexes reach `index_sum`, or at most until `until_ms`. */
+    struct quota_relief {
+        uint64_t bytes, index_sum, until_ms;
+    } relief;
 };
 
 struct budget {
@@ -97,6 +108,8 @@ void budget_guess_quota(struct budget *budget, uint64_t node);
 bool budget_is_shared(const struct budget *budget, uint32_t partition, uint64_t node);
 /* Bytes of data that would have to go here for that quota to be kept. */
 uint64_t budget_excess_of(const struct budget *budget, const struct quota *quota);
+/* The eviction of so many bytes of unmovable values has just been proposed. */
+void budget_note_relief(struct budget *budget, uint32_t partition, uint64_t bytes);
 /* True when the member has given a quota, and something of it is left. */
 bool budget_has_room(const struct budget *budget, uint64_t node);
 /* The least that this node and the other replicas of a partition have left; ROOM_UNLIMITED: none

@@ -4,6 +4,7 @@
 #include "partition/memory/evict.h"
 
 #include "base/buffer.h"
+#include "base/mutant.h"
 #include "db/effect.h"
 #include "partition/locks.h"
 #include "partition/shard.h"
@@ -25,6 +26,8 @@ enum {
     ALLOWANCE_SHARE = 8, /* of the limit: so much more while deletions are under way */
     ALLOWANCE_MIN = 24 << 20,
     PAUSED_EXCESS_MAX = ALLOWANCE_MIN / 3,
+    /* After so long without a round, the unmovable values may be others. */
+    CALM_NS = 1000000000,
     POSITION_SHIFT = 64 - KV_POSITION_BITS,
 };
 
@@ -86,12 +89,14 @@ static void let_go(struct evict *evict, uint32_t partition, const struct kv_entr
     struct shard *shard = evict->budget.shard;
     struct buffer body = { 0 };
     uint32_t unlocked = 0;
+    uint64_t bytes = 0;
     for (uint32_t i = 0; i < count; i++) {
         uint64_t hash = keyspace_hash(&shard->keyspace, kv_entry_key(entries[i]));
         if (locks_hold_key(shard, partition, hash, /* is_write= */ true)) {
             continue;
         }
         unlocked++;
+        bytes += kv_entry_data_bytes(entries[i]);
         /* Only volatile: a write that is under way may take its expiry away. */
         effect_append_evict(&body, kv_entry_key(entries[i]), evict->how.only_volatile,
                             shard->keyspace.cluster_version);
@@ -99,6 +104,9 @@ static void let_go(struct evict *evict, uint32_t partition, const struct kv_entr
     if (unlocked > 0 && shard_propose_entry(shard, partition, ENTRY_EFFECT, buffer_slice(&body))) {
         evict->evicted += unlocked;
         evict->partitions[partition].last_index = last_index(shard, partition);
+        if (evict->how.only_unmovable) {
+            budget_note_relief(&evict->budget, partition, bytes);
+        }
     }
     buffer_free(&body);
 }
@@ -214,6 +222,11 @@ static void cutoff_follow(struct evict *evict)
     bool is_new_second = evict->how.now_ms / 1000 != shard->now_ms / 1000;
     evict->how.now_ms = shard->now_ms;
     evict->how.is_lfu = shard->keyspace.is_lfu;
+    if (evict->is_last_turn) {
+        evict->how.cutoff = KV_EVICT_NEVER - 1;
+        evict->cutoff_looks = 0;
+        return;
+    }
     if (evict->how.order == KV_EVICT_ANY || evict->how.is_lfu) {
         evict->how.cutoff = 0;
         return;
@@ -290,8 +303,11 @@ static uint64_t round_bytes_max(struct evict *evict)
     return REMOVAL_ROUND * (bytes / (evict->budget.held.keys + 1) + 1) + 2 * written;
 }
 
-static void candidates_choose(struct evict *evict)
+static void candidates_choose(struct evict *evict, uint64_t now_ns)
 {
+    if (now_ns >= evict->busy_ns + CALM_NS && !MUTANT(MUT_EVICT_STAYS_FUTILE)) {
+        evict->any_key_place = evict->hand;
+    }
     bool is_wanted = evict->quota != NULL ? evict->quota->only_unmovable
                                           : budget_surplus(&evict->budget).only_unmovable;
     bool is_futile = evict->any_key_place - evict->hand - 1 < TURN;
@@ -300,6 +316,7 @@ static void candidates_choose(struct evict *evict)
         evict->cutoff_looks = 0;
     }
     evict->has_victims = false;
+    evict->is_last_turn = false;
 }
 
 static void round_begin(struct evict *evict, uint64_t now_ns, uint64_t excess_max)
@@ -316,7 +333,7 @@ static void round_begin(struct evict *evict, uint64_t now_ns, uint64_t excess_ma
     if (is_under_way(evict)) {
         return;
     }
-    candidates_choose(evict);
+    candidates_choose(evict, now_ns);
     bool has_own = false;
     bool has_others = false;
     for (uint32_t i = 0; i < shard->keyspace.count; i++) {
@@ -344,6 +361,21 @@ static void round_begin(struct evict *evict, uint64_t now_ns, uint64_t excess_ma
     evict->wants_round = is_cut || (has_own && has_others);
 }
 
+/* Values that are in use never become due, but to evict others in their place frees no memory. */
+static void round_run_out(struct evict *evict)
+{
+    bool is_futile = evict->how.only_unmovable && !evict->has_victims;
+    if (is_futile && !evict->is_last_turn && !MUTANT(MUT_EVICT_SPARES_USED_VALUES)) {
+        evict->is_last_turn = true;
+        evict->end_place = evict->hand + TURN;
+        return;
+    }
+    if (is_futile) {
+        evict->any_key_place = evict->hand + TURN;
+    }
+    evict->owed_bytes = 0;
+}
+
 /* Moves the hand over some dozens of keys.  A round ends before it comes to a key again whose
  * deletion is under way.  Returns how many are to go. */
 static uint32_t look(struct evict *evict)
@@ -353,10 +385,7 @@ static uint32_t look(struct evict *evict)
     uint32_t partition = hindmost(evict);
     evict->hand = place_of(evict, partition);
     if (!is_before(evict->hand, evict->end_place)) {
-        if (evict->how.only_unmovable && !evict->has_victims) {
-            evict->any_key_place = evict->hand + TURN;
-        }
-        evict->owed_bytes = 0;
+        round_run_out(evict);
         return 0;
     }
     cutoff_follow(evict);
@@ -391,6 +420,7 @@ void evict_step(struct evict *evict, uint64_t now_ns, bool is_paused)
     uint32_t victims = 0;
     for (uint32_t i = 0; i < LOOKS_MAX && victims < VICTIMS_MAX && evict->owed_bytes > 0; i++) {
         victims += look(evict);
+        evict->busy_ns = now_ns;
     }
 }
 

@@ -43,8 +43,12 @@ struct evict {
     uint32_t cutoff_looks;     /* ... and for so many looks */
     /* The round has found a key that is to go. */
     bool has_victims;
+    /* No unmovable value became due, so the round has one more turn in which all of them are. */
+    bool is_last_turn;
     /* The policy let no unmovable value go, so any key may until the hand comes to this place. */
     uint64_t any_key_place;
+    /* A round was last under way at this time. */
+    uint64_t busy_ns;
     struct evict_partition partitions[PARTITIONS_MAX];
 };
 
