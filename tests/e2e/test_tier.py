@@ -7,6 +7,7 @@ import os
 import random
 import re
 import subprocess
+import time
 from typing import Any
 
 import cluster
@@ -222,9 +223,15 @@ class Margin(TierCase):
     NAMES = [f"k{i}" for i in range(1500)]
     VALUE = NOISE[:60000]
     EACH = "for _, key in ipairs(redis.call('KEYS', '%s')) do redis.call(%s) end return 1"
+    ADD_KEYS = ("EVAL", EACH % ("*", "'SET', key .. '+', ARGV[1]"), 0, VALUE)
 
     def is_refused(self, port: int, *words: Any) -> None:
-        answer = str(ask(port, *words))[:200]
+        """The request before may have filled a node, until that measures its memory again."""
+        for _ in range(200):
+            answer = str(ask(port, *words))[:200]
+            if "OOM command not allowed" not in answer:
+                break
+            time.sleep(0.05)
         self.assertRegex(answer, "OOM the node has no room .* raise request-margin")
 
     def are_refused(self, port: int, *others: tuple[Any, ...]) -> None:
@@ -268,6 +275,7 @@ class Margin(TierCase):
         ask(port, "CONFIG", "SET", "maxmemory", 2 * MEMORY)
         ask(nodes[0].port, "CONFIG", "SET", "maxmemory", "1gb")    # and now the client's node
         self.is_refused(port, "SWAPDB", 0, 1)
+        self.is_refused(port, *self.ADD_KEYS)
 
 
 class Options(TierCase):
