@@ -23,7 +23,7 @@ struct row {
     uint32_t argc;
 };
 
-struct replay {
+struct reenactment {
     struct several nodes;
     struct row reads[AGAIN];
     uint32_t reads_count, compared;
@@ -76,7 +76,7 @@ static uint64_t alarms(const struct several *nodes)
     return count;
 }
 
-static void compare(struct replay *replay, struct row read)
+static void compare(struct reenactment *replay, struct row read)
 {
     const struct several *nodes = &replay->nodes;
     struct buffer answers[4] = { 0 }; /* STRONG, QUORUM of two of whom one follows, STRONG */
@@ -101,7 +101,7 @@ static void compare(struct replay *replay, struct row read)
     }
 }
 
-static void reads_forget(struct replay *replay)
+static void reads_forget(struct reenactment *replay)
 {
     for (uint32_t i = 0; i < AGAIN; i++) {
         mem_free(replay->reads[i].argv);
@@ -109,7 +109,7 @@ static void reads_forget(struct replay *replay)
     }
 }
 
-static void row_write(struct replay *replay, struct row write)
+static void row_write(struct reenactment *replay, struct row write)
 {
     halt_followers(&replay->nodes, false);
     wait_ms(&replay->nodes, APPLIED_MS);
@@ -130,7 +130,7 @@ static bool has_own_level(const struct command *command, struct row row)
 }
 
 /* Rows that are no plain commands on data are left out. */
-static void row_run(struct replay *replay, struct slice line)
+static void row_run(struct reenactment *replay, struct slice line)
 {
     struct row row = { 0 };
     int64_t count = resp_split_line(line, &row.argv);
@@ -155,7 +155,7 @@ static void row_run(struct replay *replay, struct slice line)
     mem_free(row.argv);
 }
 
-static void table_run(struct replay *replay)
+static void table_run(struct reenactment *replay)
 {
     FILE *file = fopen(replay->path, "r");
     ASSERT(file != NULL);
@@ -179,7 +179,7 @@ static void table_run(struct replay *replay)
 
 TEST(quorum_sees_what_followers_have_not_applied)
 {
-    struct replay replay = { .nodes = several_new(1, 3) };
+    struct reenactment replay = { .nodes = several_new(1, 3) };
     for (uint32_t i = 0; i < replay.nodes.count; i++) {
         struct machine *machine = replay.nodes.machines[i];
         machine->minidb->cluster.verify->next_ms = UINT64_MAX; /* comparing would end the halts */
