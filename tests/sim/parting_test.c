@@ -441,6 +441,32 @@ TEST(no_write_has_run_that_is_unanswered_when_the_master_changes)
     follow_master(BY_FAILOVER, SENTINEL_PORT, "PSUBSCRIBE switch-master +slave\r\n");
 }
 
+/* The meta group has no sessions, so its commands cannot be sent again. */
+TEST(a_change_of_users_outlasts_a_handover)
+{
+    struct scene scene = scene_with(3, NULL, NULL);
+    sim_world_options(scene.nodes.world)->disk_mean_ns = 3 * (uint64_t)MS;
+    for (uint32_t round = 0; round < 30; round++) {
+        struct machine *leader = NULL;
+        for (uint32_t i = 0; i < 3; i++) {
+            struct machine *at = scene.nodes.machines[i];
+            leader = replica_is_leader(consensus_replica(at->minidb->shard.consensus, GROUP_META))
+                         ? at
+                         : leader;
+        }
+        CHECK(leader != NULL);
+        struct sim_client *client = client_at(&scene, scene.nodes.machines[round % 3], "PING\r\n");
+        say(client, round % 2 == 0 ? "ACL SETUSER shop on\r\n" : "ACL SETUSER shop off\r\n");
+        run_ms(&scene, round / 3);
+        say(leader->client, "FAILOVER\r\n");
+        CHECK(begins(hear(&scene, client, 3000), "+OK"));
+        CHECK(begins(hear(&scene, leader->client, 0), "+OK"));
+        hang_up(&scene, client);
+        scene.clients_count = 0;
+    }
+    scene_free(&scene);
+}
+
 /* After each FAILOVER another node is the master, so at least one is not where the ring puts it. */
 TEST(a_split_and_a_merge_leave_the_master_in_place)
 {

@@ -98,12 +98,23 @@ static uint32_t followers_of(const struct dispatch *dispatch, const struct waiti
                                    : wait_replicas_count(dispatch->acks, waiting->acks);
 }
 
-/* In the same term what this node proposed is what was decided. */
+enum proposal_state { PROPOSAL_OPEN, PROPOSAL_DECIDED, PROPOSAL_UNKNOWN };
+
+/* The next leader may commit what this node has proposed, as it does after a handover. */
+static enum proposal_state proposal_of(const struct dispatch *dispatch,
+                                       const struct waiting_answer *waiting)
+{
+    const struct replica *meta = consensus_replica(dispatch->shard->consensus, GROUP_META);
+    if (meta->term != waiting->term && !raft_has_entry(meta->raft, waiting->index, waiting->term)) {
+        return PROPOSAL_UNKNOWN;
+    }
+    return meta->applied >= waiting->index ? PROPOSAL_DECIDED : PROPOSAL_OPEN;
+}
+
 static void answer_proposed(struct dispatch *dispatch, const struct waiting_answer *waiting,
                             bool in_time, struct reply *reply)
 {
-    const struct replica *meta = consensus_replica(dispatch->shard->consensus, GROUP_META);
-    bool is_decided = waiting->epoch != 0 || (in_time && meta->term == waiting->term);
+    bool is_decided = waiting->epoch != 0 || proposal_of(dispatch, waiting) == PROPOSAL_DECIDED;
     if (is_decided && waiting->count >= 0) {
         reply_integer(reply, waiting->count);
     } else if (is_decided) {
@@ -170,9 +181,9 @@ static bool users_have_spread(const struct dispatch *dispatch, struct waiting_an
     const struct consensus *consensus = dispatch->shard->consensus;
     const struct members *members = dispatch->members;
     if (waiting->epoch == 0) {
-        const struct replica *meta = consensus_replica(consensus, GROUP_META);
-        if (meta->term != waiting->term || meta->applied < waiting->index) {
-            return meta->term != waiting->term;
+        enum proposal_state proposal = proposal_of(dispatch, waiting);
+        if (proposal != PROPOSAL_DECIDED) {
+            return proposal == PROPOSAL_UNKNOWN;
         }
         uint64_t until_ms = dispatch->shard->timer_ms + dispatch->config->request_timeout / 2;
         waiting->until_ms = until_ms < waiting->until_ms ? until_ms : waiting->until_ms;
@@ -201,8 +212,7 @@ static bool waiting_is_done(const struct dispatch *dispatch, struct waiting_answ
                followers_of(dispatch, waiting) >= waiting->replicas;
     }
     if (waiting->wait == COMMAND_WAIT_CLUSTER) {
-        const struct replica *meta = consensus_replica(dispatch->shard->consensus, GROUP_META);
-        return meta->applied >= waiting->index || meta->term != waiting->term;
+        return proposal_of(dispatch, waiting) != PROPOSAL_OPEN;
     }
     if (waiting->wait == COMMAND_WAIT_WRITES) {
         return dispatch->pause_until_ms == 0 || !server_has_writes(dispatch->server);

@@ -14,8 +14,9 @@
  * the receiver refuses all behind it as well, until it sees one marked as renewed, order is kept
  * here, too.
  *
- * In the meta group's queue the cursor never goes back over what may have been taken: a change
- * answers that UNKNOWN, and a refusal puts the refused one, alone, to the queue's end.
+ * In the meta group's queue the cursor never goes back over what may have been taken.  Such a
+ * request waits for the node that it was sent to, even if another leads by now, and gets UNKNOWN
+ * when the leader's link is lost.  A refusal puts the refused one, alone, to the queue's end.
  *
  * A group that has something to send is in one list: of the route to its leader (our own node is a
  * route, too: forward_own_next hands those out), or of those that were refused and wait for
@@ -473,10 +474,11 @@ static void doubts_settle(struct forward *forward, struct kept_group *group)
 /* All is to be sent again. */
 static void group_restart(struct forward *forward, struct kept_group *group)
 {
-    if (group->number == GROUP_META) {
+    if (group->number != GROUP_META) {
+        group->cursor = group->requests.next;
+    } else if (MUTANT(MUT_HANDOVER_FAILS_META)) {
         doubts_settle(forward, group);
     }
-    group->cursor = group->requests.next;
     group->stalled_ms = forward->now_ms;
     group->is_refused = false;
     group->is_renewed = true;
@@ -538,6 +540,10 @@ static void route_refresh(struct forward *forward, struct route *route, uint64_t
 {
     if (route == own_route(forward) || link == route->link) {
         return;
+    }
+    struct kept_group *meta = forward_group(forward, GROUP_META);
+    if (meta->route == route && route->link != 0) {
+        doubts_settle(forward, meta);
     }
     route->link = link;
     route->sent = (struct dictionary_sent){ 0 };
