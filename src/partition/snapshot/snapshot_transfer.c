@@ -203,7 +203,7 @@ static void fetch_ask(struct snapshot_transfers *transfers, struct fetch *fetch)
 static struct snapshot_writer *writer_of(struct snapshot_transfers *transfers, struct fetch *fetch)
 {
     if (fetch->writer == NULL) {
-        fetch->writer = snapshot_writer_new(transfers->shard->io, transfers->dir);
+        fetch->writer = snapshot_writer_for_copies(transfers->shard->io, transfers->dir);
     }
     fetch->meta.aux = buffer_slice(&fetch->aux);
     fetch->meta.sequence = aof_recorded(transfers->shard->aof);

@@ -59,6 +59,9 @@ enum snapshot_state {
 };
 
 struct snapshot_writer *snapshot_writer_new(struct io *io, const char *dir);
+/* This one writes what arrives from other nodes.  Its temporary files have other names, because the
+ * node may be saving the same partition at the same index meanwhile. */
+struct snapshot_writer *snapshot_writer_for_copies(struct io *io, const char *dir);
 /* True while an operation is under way: the writer must outlive it. */
 bool snapshot_writer_is_busy(const struct snapshot_writer *writer);
 /* Not while busy.  An unfinished file is removed at the next start. */

@@ -57,9 +57,13 @@ enum phase {
     PHASE_FAILED,
 };
 
+/* The temporary name of a copy has this index, which no log reaches. */
+static const uint64_t COPY_INDEX = 999999999999999;
+
 struct snapshot_writer {
     struct io *io;
     const char *dir;
+    bool writes_copies;
     enum phase phase;
     bool busy; /* op is under way */
     struct io_file_op op;
@@ -121,6 +125,13 @@ struct snapshot_writer *snapshot_writer_new(struct io *io, const char *dir)
     return writer;
 }
 
+struct snapshot_writer *snapshot_writer_for_copies(struct io *io, const char *dir)
+{
+    struct snapshot_writer *writer = snapshot_writer_new(io, dir);
+    writer->writes_copies = true;
+    return writer;
+}
+
 bool snapshot_writer_is_busy(const struct snapshot_writer *writer)
 {
     return writer->busy;
@@ -148,7 +159,8 @@ static const char *path_of(const struct snapshot_writer *writer, char *to, const
 static const char *path_of_file(const struct snapshot_writer *writer, char *to, bool temporary)
 {
     char name[SNAPSHOT_NAME_BYTES_MAX];
-    snapshot_name(writer->meta.group, writer->meta.index, temporary, name);
+    bool is_apart = temporary && writer->writes_copies && !MUTANT(MUT_COPY_SHARES_FILE);
+    snapshot_name(writer->meta.group, is_apart ? COPY_INDEX : writer->meta.index, temporary, name);
     return path_of(writer, to, name);
 }
 

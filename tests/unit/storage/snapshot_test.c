@@ -320,6 +320,40 @@ TEST(the_digest_covers_aux)
     CHECK(digests[0] != digests[1] && digests[0] != digests[2] && digests[1] != digests[2]);
 }
 
+/* The copy is written while the node's own file is at ever later steps. */
+TEST(a_copy_and_an_own_file_of_the_same_index_do_not_meet)
+{
+    for (unsigned steps = 1; steps < 8; steps++) {
+        struct disk *disk = disk_new();
+        struct kv *kv = kv_new(HASH_SEED), *copied = kv_new(HASH_SEED);
+        struct snapshot_writer *writers[] = { snapshot_writer_new(&disk->io, "d"),
+                                              snapshot_writer_for_copies(&disk->io, "d") };
+        struct kv_view *views[] = { kv_view_begin(kv), kv_view_begin(copied) };
+        struct snapshot_meta meta = meta_make(1, 10);
+        for (unsigned step = 0; step < 100; step++) {
+            for (unsigned i = 0; i < 2; i++) {
+                if (step == i * steps) {
+                    snapshot_writer_begin(writers[i], &meta, views[i]);
+                } else if (snapshot_writer_state(writers[i]) == SNAPSHOT_READY) {
+                    snapshot_writer_step(writers[i], 100);
+                }
+            }
+            disk_run_all(disk);
+            for (struct io_event event; io_next(&disk->io, &event);) {
+                snapshot_writer_on_event(event.owner, &event);
+            }
+        }
+        for (unsigned i = 0; i < 2; i++) {
+            CHECK_EQ(snapshot_writer_state(writers[i]), SNAPSHOT_DONE);
+            kv_view_end(views[i]);
+            snapshot_writer_free(writers[i]);
+        }
+        kv_free(kv);
+        kv_free(copied);
+        disk_free(disk);
+    }
+}
+
 /* ── what is wrong is found ──────────────────────────────────────────────────────────────────── */
 
 struct small { /* a small snapshot, written */
