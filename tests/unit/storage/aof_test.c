@@ -785,6 +785,27 @@ TEST(released_segments_go_and_are_used_again)
     model_free(model);
 }
 
+TEST(segments_are_released_while_the_disk_never_rests)
+{
+    struct model *model = model_new(64 << 10);
+    model_open(model, AOF_SYNC_NO, 1, 1);
+    settle(model);
+    for (unsigned turn = 0; aof_stats(model->aof).segment_number < 20; turn++) {
+        CHECK(turn < 10000 && segments_on_disk(model->disk) <= 5);
+        while (aof_stats(model->aof).pending_bytes < 20 << 10) {
+            append(model, false);
+        }
+        aof_flush(model->aof, model->disk->now_ns);
+        disk_run_all(model->disk);
+        dispatch(model);
+        (void)take(model);
+        aof_release(model->aof, aof_synced(model->aof));
+    }
+    settle(model);
+    CHECK_EQ(aof_close(model->aof), 0);
+    model_free(model);
+}
+
 /* ── everything at random ────────────────────────────────────────────────────────────────────── */
 
 static void random_step(struct model *model, struct prng *prng)
