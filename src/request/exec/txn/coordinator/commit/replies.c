@@ -19,13 +19,18 @@ static bool is_of_group(struct slice resp)
     return reply_begins(resp, "-NOQUORUM");
 }
 
+static bool lacks_disk(struct slice resp)
+{
+    return says(resp, error_disk_full) || says(resp, error_unsaved);
+}
+
 /* When several groups have no majority, they all say so at about the same time. */
 static void on_late_reply(struct part *part)
 {
     struct batch *batch = part->batch;
     struct slice resp = buffer_slice(&part->resp);
     if (resp.size > 0 && resp.data[0] == '-' && !says(resp, consensus_not_done) &&
-        !says(resp, error_disk_full) && batch->failure.size == 0 &&
+        !lacks_disk(resp) && batch->failure.size == 0 &&
         (is_of_group(resp) || !part_is_divisible(part))) {
         (void)batch_stop_users(batch, part, resp);
     }
@@ -55,7 +60,7 @@ static void on_error(struct part *part)
     if (batch->state == BATCH_IN_DOUBT && is_error && !is_doubt) {
         batch_move(batch, BATCH_DECIDING);
     }
-    batch->breakup.into_requests = says(resp, error_disk_full) && batch->count > 1;
+    batch->breakup.into_requests = lacks_disk(resp) && batch->count > 1;
     if (says(resp, consensus_not_done) || batch->breakup.into_requests) {
         batch_lose(batch);
         return;
