@@ -233,6 +233,7 @@ static void event_take(struct cluster *cluster, const struct membership_event *e
     reports_hurry(cluster->reports);
     if (!members_are_many(&cluster->members) || event->number == cluster->consensus->options.node) {
         gossip_log_state(cluster, event->number, (enum node_state)event->to, event->incarnation);
+        peers_set_alive(cluster->peers, event->number, event->to == MEMBERSHIP_ALIVE);
     }
 }
 

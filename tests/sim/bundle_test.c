@@ -283,6 +283,26 @@ TEST(a_delegated_pipeline_is_carried_out_once_whatever_happens_to_the_delegate)
     }
 }
 
+TEST(no_bundle_goes_to_a_delegate_that_gossip_suspects)
+{
+    struct scene scene = scene_of(9, 0);
+    struct peers *peers = scene.coordinator->minidb->cluster.peers;
+    uint64_t delegate = scene.witness->minidb->shard.consensus->options.node;
+    (void)replies_to(&scene, "INCR %h\r\nINCR %p\r\n");
+    uint64_t delegated = stats_of(&scene)->delegated;
+    CHECK(delegated > 0);
+    peers_set_alive(peers, delegate, false);
+    CHECK(begins(replies_to(&scene, "INCR %h\r\nINCR %p\r\n"), ":2\r\n:2\r\n"));
+    CHECK_EQ(stats_of(&scene)->delegated, delegated);
+    peers_set_alive(peers, delegate, true);
+    sim_node_pause(scene.witness->node, 2000 * (uint64_t)MS);
+    wait_ms(&scene.nodes, 1500);
+    CHECK(peers_is_doubted(peers, delegate));
+    wait_ms(&scene.nodes, 3000);
+    CHECK(!peers_is_doubted(peers, delegate));
+    several_free(&scene.nodes);
+}
+
 /* Its batch goes on, and finds all prepared: the clogged reply is sent again after 200 ms, which
  * is between half the timeout and the timeout. */
 TEST(a_bundle_that_takes_long_is_handed_back_and_not_decided)

@@ -273,7 +273,14 @@ void peers_set_alive(struct peers *peers, uint64_t number, bool is_alive)
     uint32_t place = node_index_find(&peers->index, number);
     if (place != NODE_INDEX_NONE) {
         peers->members[place].is_alive = is_alive;
+        peers->members[place].is_doubted = !is_alive;
     }
+}
+
+bool peers_is_doubted(const struct peers *peers, uint64_t number)
+{
+    const struct peers_member *member = peers_member_find(peers, number);
+    return member != NULL && member->is_doubted;
 }
 
 uint64_t peers_silent_ms(const struct peers *peers, uint64_t number)

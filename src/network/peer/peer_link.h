@@ -163,7 +163,8 @@ struct peers_member {
     struct peer_member at;
     char reached[64]; /* the numeric address at which it answered last; "": it has not */
     uint64_t epoch;   /* 0: of our list; else only of a later one: it knows that list, we do not */
-    bool is_alive;    /* peers_set_alive */
+    /* Both are false until peers_set_alive is called. */
+    bool is_alive, is_doubted;
     struct peer_dial dials[MEMBER_DIALS]; /* by channel */
     struct peer_path path;
 };

@@ -221,6 +221,8 @@ bool peers_is_dialing(const struct peers *peers, uint64_t number, enum peer_chan
 /* Its RAFT link is up; or it is one of many members, and said to be alive. */
 bool peers_is_there(const struct peers *peers, uint64_t number);
 void peers_set_alive(struct peers *peers, uint64_t number, bool is_alive);
+/* Returns true if the member was last said not to be alive, even while its links still stand. */
+bool peers_is_doubted(const struct peers *peers, uint64_t number);
 /* The member that relays the RAFT link that we dialed; 0: it is direct, or down. */
 uint64_t peers_relay(const struct peers *peers, uint64_t number);
 /* Since something came over the RAFT link that we dialed; UINT64_MAX: it is down. */

@@ -90,6 +90,15 @@ static bool are_of_one_group(const struct txns *txns, const struct txn_request *
     return true;
 }
 
+/* A group without a majority may go on naming its dead leader, and the requests do not need it. */
+static bool delegate_is_there(const struct txns *txns)
+{
+    const struct consensus *consensus = txns->shard->consensus;
+    uint64_t leader = consensus_replica(consensus, DELEGATE_PARTITION)->leader;
+    return forward_has_route(txns->dispatch->forward, DELEGATE_PARTITION) &&
+           (!peers_is_doubted(consensus->peers, leader) || MUTANT(MUT_DELEGATE_UNHEARD));
+}
+
 static enum bundle_kind kind_for_delegate(const struct txns *txns, const struct txn_request *first)
 {
     bool is_contended = false, writes = false, is_plain = true, is_apart = false;
@@ -105,8 +114,7 @@ static enum bundle_kind kind_for_delegate(const struct txns *txns, const struct 
         is_apart |= at->is_apart;
     }
     is_contended |= is_plain && count < BUNDLE_REQUESTS_MAX && contention_is_crowded(txns);
-    if (!is_contended || !writes || (is_plain && is_apart) ||
-        !forward_has_route(txns->dispatch->forward, DELEGATE_PARTITION)) {
+    if (!is_contended || !writes || (is_plain && is_apart) || !delegate_is_there(txns)) {
         return BUNDLE_NONE;
     }
     return is_plain ? BUNDLE_PLAIN : is_apart ? BUNDLE_APART : BUNDLE_MIXED;
