@@ -255,6 +255,7 @@ static void send_all(struct cluster *cluster)
     struct replica *changed = NULL;
     while ((changed = consensus_next_changed(cluster->consensus)) != NULL) {
         forward_leader_changed(cluster->forward, changed->group);
+        relay_on_leader_changed(cluster->relay, changed);
     }
     busy_script_ended(cluster); /* one that has paused for a key */
     poison_step(cluster->dispatch);

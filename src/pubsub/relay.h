@@ -74,6 +74,8 @@ bool relay_is_listening(const struct relay *relay);
 void relay_keep_links(struct relay *relay);
 void relay_note_listener(struct relay *relay, uint64_t number, bool is_listening);
 
+/* The replica's role, term or leader has changed. */
+void relay_on_leader_changed(struct relay *relay, const struct replica *replica);
 /* The group may have lost its commits after `index`, whose positions are used again.  Subscribers
  * and caching clients are disconnected. */
 void relay_forget_commits(struct relay *relay, uint32_t group, uint64_t index);

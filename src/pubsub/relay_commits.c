@@ -367,7 +367,25 @@ static bool has_several_groups(const struct relay *relay)
     return consensus_whole(relay->shard->consensus) == NULL;
 }
 
-/* Every node gets the link or word of it, before the writer is answered. */
+/* A new leader answers repeated writes that it has applied as a follower. */
+void relay_on_leader_changed(struct relay *relay, const struct replica *replica)
+{
+    if (replica->group == GROUP_META || !replica_is_leader(replica) ||
+        MUTANT(MUT_NEW_LEADER_NAMES_NO_COMMIT)) {
+        return;
+    }
+    uint64_t position = commits_group(relay, replica->group)->committed;
+    struct relay_item word = { RELAY_COMMITTED, .numbers = { replica->group, position } };
+    for (uint32_t i = RELAY_SELF + 1; position > 0 && i < relay->nodes_count; i++) {
+        if (relay->nodes[i].to.is_open) {
+            relay_send(relay, &relay->nodes[i].to, &word);
+            relay_send_ahead(relay, &relay->nodes[i].to, &word);
+        }
+    }
+}
+
+/* Every node gets the link or word of it, before the writer is answered.  A former leader still
+ * answers the writes that it has appended. */
 static void chain_add(struct relay *relay, const struct replica *replica,
                       const struct relay_item *item)
 {
@@ -375,6 +393,8 @@ static void chain_add(struct relay *relay, const struct replica *replica,
     struct relay_item word = { RELAY_COMMITTED, .numbers = { group, item->numbers[1] } };
     bool is_led = item->type == RELAY_ENTRY && has_several_groups(relay);
     bool leads = item->type == RELAY_ENTRY && replica_is_leader(replica);
+    bool answers = leads || (item->type == RELAY_ENTRY && !MUTANT(MUT_OLD_LEADER_NAMES_NO_COMMIT) &&
+                             item->numbers[1] >> RELAY_RECORD_BITS <= replica->led.last);
     positions_raise(&relay->commits.last, group, item->numbers[1]);
     backlog_add(relay, item);
     for (uint32_t i = 0; i < relay->nodes_count; i++) {
@@ -384,10 +404,10 @@ static void chain_add(struct relay *relay, const struct replica *replica,
             say_as_leader(relay, node, *item);
         } else if (is_fed && !is_led) {
             say(relay, node, *item);
-        } else if (is_fed || (leads && i != RELAY_SELF && node->to.is_open)) {
+        } else if (is_fed || (answers && i != RELAY_SELF && node->to.is_open)) {
             relay_send(relay, &node->to, &word);
         }
-        if (leads && node->to.is_open) {
+        if (answers && node->to.is_open) {
             relay_send_ahead(relay, &node->to, &word);
         }
     }

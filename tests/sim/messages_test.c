@@ -58,6 +58,42 @@ static void check_heard_in_order(struct machine *subscriber, uint64_t ms)
     subscriber->answer.size = 0;
 }
 
+static void halt(const struct scene *scene, const struct machine *machine, bool halts)
+{
+    struct replica *replica = replica_on(&scene->nodes, machine);
+    replica->halt_index = halts ? replica->applied : 0;
+    consensus_touch(machine->minidb->shard.consensus, replica);
+}
+
+/* Neither leader applies the write while it leads, and the client's node does not apply it. */
+TEST(a_publish_follows_the_write_before_it_when_the_leader_changes)
+{
+    for (uint32_t old_one_answers = 0; old_one_answers < 2; old_one_answers++) {
+        const char *const options[] = { "groups", "1", NULL };
+        struct scene scene = { .nodes = several_with(1, 3, options) };
+        struct machine *old = scene.nodes.leader, *next = scene.nodes.first;
+        struct machine *at = scene.nodes.second;
+        struct machine subscriber = subscriber_new(&scene, at);
+        put_off_comparing(&scene.nodes);
+        halt(&scene, at, true);
+        halt(&scene, old, true);
+        halt(&scene, next, old_one_answers);
+        (void)request(&scene, at, "EXEC 2 INCR k 3 PUBLISH c first", 0);
+        CHECK(*heard(at, 200) == '\0');
+        CHECK_EQ(consensus_transfer(old->minidb->shard.consensus, replica_on(&scene.nodes, old),
+                                    next->minidb->shard.consensus->options.node),
+                 RAFT_OK);
+        wait_ms(&scene.nodes, 200);
+        halt(&scene, old, !old_one_answers);
+        CHECK(begins(heard(at, 200), "*2"));
+        (void)request(&scene, at, "PUBLISH c second", 20);
+        halt_followers(&scene.nodes, false);
+        check_heard_in_order(&subscriber, 1000);
+        subscriber_free(&subscriber);
+        several_free(&scene.nodes);
+    }
+}
+
 /* The first write's leader has a slow link to the subscriber's node. */
 static void check_order(struct scene *scene, struct machine *writing, struct machine *listening,
                         struct machine *subscriber)
