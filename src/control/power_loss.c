@@ -353,11 +353,18 @@ static void round_drop(struct power_loss *power)
     power->reports_count = 0;
 }
 
-void power_loss_yield(struct power_loss *power, uint64_t until_ms)
+void power_loss_yield(const struct cluster *cluster, uint64_t until_ms)
 {
-    power->yields_until_ms = until_ms;
-    if (!MUTANT(MUT_POWER_RACES_COMMAND)) {
-        round_drop(power);
+    cluster->power->yields_until_ms = until_ms;
+    if (MUTANT(MUT_POWER_RACES_COMMAND)) {
+        return;
+    }
+    round_drop(cluster->power);
+    for (uint32_t slot = 0; slot < POWER_GROUPS; slot++) {
+        if (raft_has_only_lost_power(replica_in(cluster, slot)->raft) &&
+            !MUTANT(MUT_POWER_CURES_IN_SURVEY)) {
+            (void)restore(cluster, slot, (struct raft_restore){ .step = RAFT_RESTORE_WITHDRAW });
+        }
     }
 }
 

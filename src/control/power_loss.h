@@ -13,8 +13,9 @@
  *   vouch    When that write is synced, the suspects may catch up and count again.
  *
  * CLUSTER RECOVER relies on the old voters never having a majority again, so the two exclude each
- * other.  A node that reports to that command drops the votes that it has collected, and gives none
- * until all reports must have been made.  A vote after that cancels the command's orders for it.
+ * other.  A node that reports to that command drops the votes that it has collected, withdraws its
+ * own, and gives none until all reports must have been made.  A vote after that cancels the
+ * command's orders for it.
  *
  * Nothing is stored but Raft's state, so an attempt that is interrupted just begins again.
  *
@@ -51,7 +52,7 @@ void power_loss_step(struct cluster *cluster);
 bool power_loss_on_frame(struct cluster *cluster, const struct peer_event *event);
 
 /* This node reports to CLUSTER RECOVER, and neither votes nor wins before `until_ms`. */
-void power_loss_yield(struct power_loss *power, uint64_t until_ms);
+void power_loss_yield(const struct cluster *cluster, uint64_t until_ms);
 /* Returns true if this node has yielded, and has not voted since. */
 bool power_loss_has_yielded(const struct power_loss *power);
 

@@ -104,7 +104,7 @@ static void frame_send(const struct cluster *cluster, uint64_t node, uint8_t kin
 
 static void replicas_report(const struct cluster *cluster, struct buffer *out)
 {
-    power_loss_yield(cluster->power, cluster->consensus->now_ms + YIELD_MS);
+    power_loss_yield(cluster, cluster->consensus->now_ms + YIELD_MS);
     for (uint32_t i = 0; i < cluster->consensus->count; i++) {
         const struct replica *replica = cluster->consensus->replicas[i];
         uint64_t term = raft_term(replica->raft);
@@ -112,7 +112,7 @@ static void replicas_report(const struct cluster *cluster, struct buffer *out)
         struct loss_replica report = {
             .slot = i,
             .leads = replica_is_leader(replica),
-            .is_suspect = raft_is_suspect(replica->raft),
+            .is_suspect = raft_is_suspect_on_disk(replica->raft),
             .is_unfit = replica->is_contradicted || replica->is_fetching ||
                         !replica_is_whole(replica) ||
                         (replica->width == 1 && shard_lacks_partition(cluster->shard, replica)),

@@ -454,6 +454,34 @@ TEST(a_command_that_stalls_only_delays_the_vote)
     end_recovered(&nodes, "$3\r\nold", (int64_t)RAISE_STEP);
 }
 
+/* The command would force a leader beside a majority that has been cured since its reports. */
+TEST(a_suspect_stays_what_it_has_reported)
+{
+    struct several nodes = relaxed(1);
+    all_off(&nodes, NULL);
+    all_on(&nodes, 0);
+    const struct machine *candidate =
+        await_candidate(&nodes, raft_term(replica_on(&nodes, nodes.first)->raft));
+    for (uint32_t i = 0; i < 100000 && !replica_is_leader(replica_on(&nodes, candidate)); i++) {
+        pass(nodes.first, MS / 50, /* until_answer= */ false);
+    }
+    CHECK(replica_is_leader(replica_on(&nodes, candidate)));
+    struct peer_event ask = { .number = number_on(candidate),
+                              .frame_kind = PEER_FRAME_LOSS_ASK,
+                              .body = slice_from("12345678") };
+    for (uint32_t i = 0; i < nodes.count; i++) {
+        CHECK(nodes.machines[i] == candidate ||
+              quorum_loss_on_frame(cluster_on(nodes.machines[i]), &ask));
+    }
+    wait_ms(&nodes, BACK_MS);
+    for (uint32_t i = 0; i < nodes.count; i++) {
+        CHECK(nodes.machines[i] == candidate ||
+              raft_is_suspect(replica_on(&nodes, nodes.machines[i])->raft));
+    }
+    wait_ms(&nodes, NEVER_MS);
+    end_recovered(&nodes, "$3\r\nold", (int64_t)RAISE_STEP);
+}
+
 TEST(survivors_of_the_command_await_no_lost_entry)
 {
     lose_awaited_entries(/* is_by_hand= */ true);

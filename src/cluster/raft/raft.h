@@ -98,7 +98,13 @@ enum raft_input_kind {
 };
 
 struct raft_restore {
-    enum { RAFT_RESTORE_VOTE, RAFT_RESTORE_LEAD, RAFT_RESTORE_VOUCH, RAFT_RESTORE_ABANDON } step;
+    enum {
+        RAFT_RESTORE_VOTE,
+        RAFT_RESTORE_LEAD,
+        RAFT_RESTORE_VOUCH,
+        RAFT_RESTORE_ABANDON,
+        RAFT_RESTORE_WITHDRAW,
+    } step;
     uint64_t term;
     /* A VOTE is for this node. */
     uint64_t candidate;

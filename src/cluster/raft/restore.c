@@ -13,6 +13,8 @@
  *   VOUCH    The leader's log is declared complete.  The leader is trusted from now on, and so is
  *            each suspect as soon as it has that log.
  *
+ * A suspect can WITHDRAW from the term in which it has voted.  That leader then cannot cure it.
+ *
  * The configuration never changes.  What the driver appends between LEAD and VOUCH is in the log
  * of every replica that is trusted anew, and every majority needs one of them.  So no leader can
  * commit without those entries, wherever the steps are interrupted.
@@ -88,6 +90,11 @@ enum raft_result raft_restore(struct raft *raft, const struct raft_restore *rest
             raft_become_follower(raft, raft->term, /* leader= */ 0);
         }
         break;
+    case RAFT_RESTORE_WITHDRAW:
+        if (raft_has_only_lost_power(raft) && !raft->is_cured && raft->voted_for != 0) {
+            raft_become_follower(raft, raft->term + 1, /* leader= */ 0);
+        }
+        return RAFT_OK;
     }
     return is_under_way ? RAFT_OK : RAFT_STALE;
 }
