@@ -27,7 +27,6 @@ struct io_backend {
     struct io_quota (*quota)(struct io *io); /* NULL: none */
     int (*notify)(struct io *io, const char *state);
     void (*wait)(struct io *io, uint64_t deadline_ns);
-    void (*yield)(struct io *io);
     bool (*next)(struct io *io, struct io_event *out_event);
     bool (*poll)(struct io *io, struct io_socket *socket, struct buffer *room,
                  struct io_event *out_event); /* NULL: false */

@@ -477,14 +477,6 @@ static void chaos_wait(struct io *io, uint64_t deadline_ns)
     chaos->has_waited = true;
 }
 
-static void chaos_yield(struct io *io)
-{
-    struct chaos_io *chaos = chaos_of(io);
-    chaos_step(chaos);
-    io_yield(chaos->io.inner);
-    chaos->has_waited = true;
-}
-
 /* False: the event is kept, or is none of the owner's. */
 static bool event_passes(struct chaos_io *chaos, struct io_event *event)
 {
@@ -690,7 +682,6 @@ static const struct io_backend chaos_backend = {
     .quota = io_pass_quota,
     .notify = io_pass_notify,
     .wait = chaos_wait,
-    .yield = chaos_yield,
     .next = chaos_next,
     .poll = chaos_poll,
     .wake = io_pass_wake,

@@ -130,7 +130,7 @@ static void send_to_clients(struct node *node)
 static void await_events(struct node *node, bool is_lingering)
 {
     if (is_lingering) {
-        io_yield(node->io);
+        io_wait(node->io, 0);
         return;
     }
     uint64_t deadline_ns = next_deadline_ns(node);
@@ -208,11 +208,11 @@ int node_run_once(struct node *node)
     return 1;
 }
 
-/* A member's log is written when nothing more comes in right now: what its peers are about to send,
- * when they share its processor, or have sent already, goes to the disk with the same sync.  The
- * messages of this iteration leave all the same.  A timer instead would cost a wake-up each time,
- * and so would followers that sync later than others.  Polling once more before reads and forwarded
- * requests leave gains nothing. */
+/* A member's log is written when nothing more comes in right now: what has arrived meanwhile goes
+ * to the disk with the same sync.  The messages of this iteration leave all the same.  A timer
+ * instead would cost a wake-up each time, and so would followers that sync later than others.  A
+ * sched_yield would cost each write the time slice of a busy neighbour.  Polling once more before
+ * reads and forwarded requests leave gains nothing. */
 static bool must_linger(struct node *node, uint32_t events)
 {
     size_t ready = aof_ready_bytes(node->shard.aof);

@@ -49,7 +49,6 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
-#include <sched.h>
 #include <stdatomic.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
@@ -292,12 +291,6 @@ static void epoll_wait_events(struct io *io, uint64_t deadline_ns)
     if (epoll->files_done == NULL) {
         epoll->files_done = io_workers_take(epoll->workers);
     }
-}
-
-static void epoll_yield(struct io *io)
-{
-    (void)sched_yield(); /* at once where nobody waits */
-    epoll_wait_events(io, 0);
 }
 
 static void epoll_sleep(struct epoll_io *epoll, uint64_t deadline_ns)
@@ -969,7 +962,6 @@ static const struct io_backend epoll_backend = {
     .quota = epoll_quota,
     .notify = io_notify_manager,
     .wait = epoll_wait_events,
-    .yield = epoll_yield,
     .next = epoll_next,
     .poll = epoll_poll,
     .wake = epoll_wake,

@@ -227,13 +227,6 @@ static void threads_wait(struct io *io, uint64_t deadline_ns)
     (void)mail_exchange(threads_of(io));
 }
 
-static void threads_yield(struct io *io)
-{
-    (void)turn_begin(threads_of(io));
-    io_yield(io->inner);
-    (void)mail_exchange(threads_of(io));
-}
-
 /* An event of the inner io becomes one of ours. */
 static void translate(struct io_threads *threads, struct io_event *event)
 {
@@ -528,7 +521,6 @@ static const struct io_backend threads_backend = {
     IO_PASS_MACHINE,
     IO_PASS_SOCKETS,
     .wait = threads_wait,
-    .yield = threads_yield,
     .next = threads_next,
     .poll = threads_poll,
     .listen = threads_listen,

@@ -469,12 +469,6 @@ static void tls_wait(struct io *io, uint64_t deadline_ns)
     io_wait(io->inner, own_ns < deadline_ns ? own_ns : deadline_ns);
 }
 
-static void tls_yield(struct io *io)
-{
-    (void)turn_begin(tls_of(io));
-    io_yield(io->inner);
-}
-
 /* ── sockets ─────────────────────────────────────────────────────────────────────────────────── */
 
 static void tls_socket_shut_down(struct io *io, struct io_socket *socket)
@@ -669,7 +663,6 @@ static const struct io_backend tls_backend = {
     IO_PASS_MACHINE,
     IO_PASS_SOCKETS,
     .wait = tls_wait,
-    .yield = tls_yield,
     .next = tls_next,
     .poll = tls_poll,
     .listen = tls_listen,

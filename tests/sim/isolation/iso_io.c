@@ -55,7 +55,6 @@ PASS_ON(int64_t, file_run, (struct io *io, struct io_file_op *op), io, op)
 PASS_ON_VOID(file_submit, (struct io *io, struct io_file_op *op), io, op)
 PASS_ON_VOID(machine_boot, (struct io *io, char *out), io, out)
 PASS_ON_VOID(wait, (struct io *io, uint64_t deadline_ns), io, deadline_ns)
-PASS_ON_VOID(yield, (struct io *io), io)
 PASS_ON_VOID(wake, (struct io *io), io)
 PASS_ON_VOID(socket_own, (struct io *io, struct io_socket *socket, void *owner), io, socket, owner)
 PASS_ON_VOID(recv_pause, OF_SOCKET, io, socket)
@@ -80,7 +79,7 @@ static void front_free(struct io *io)
 #define OWN(name) .name = front_##name
 static const struct io_backend front_backend = {
     OWN(clock_ns), OWN(wall_us), OWN(random), OWN(machine_boot), OWN(is_virtual), OWN(quota),
-    OWN(notify), OWN(wait), OWN(yield), OWN(next), OWN(wake), OWN(listen), OWN(connect),
+    OWN(notify), OWN(wait), OWN(next), OWN(wake), OWN(listen), OWN(connect),
     OWN(socket_own), OWN(recv_pause), OWN(recv_resume), OWN(send), OWN(datagram_open),
     OWN(datagram_send), OWN(datagram_from), OWN(close), OWN(socket_name), OWN(socket_port),
     OWN(socket_descriptor), OWN(connections_limit), OWN(file_run), OWN(file_submit), OWN(free),
