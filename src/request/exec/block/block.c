@@ -365,7 +365,8 @@ static void place_enter(struct block *block, struct place *place)
         message.condition.is_after_last = false;
         message.condition.after = place->after;
     }
-    if (is_new && link != BLOCK_LINK_SELF && block_is_in_one_group(block->shard, waiter->request)) {
+    if (is_new && link != BLOCK_LINK_SELF && waiter->blocking.keys == 1 &&
+        block_is_in_one_group(block->shard, waiter->request)) {
         standing_place(&block->standings, &waiter->standing, waiter->request, &waiter->blocking,
                        link, &message);
     }

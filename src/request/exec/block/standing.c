@@ -188,7 +188,7 @@ static bool keeps_job(const struct request *request, const struct blocking *bloc
             return false;
         }
     }
-    return standing_is_for(request->command) && blocking->keys == 1;
+    return standing_is_for(request->command);
 }
 
 /* Messages for a client have to come before its answer, which only forward.h sees to. */
@@ -204,6 +204,7 @@ static bool may_stand(struct standings *all, const struct request *request, uint
 void standing_place(struct standings *all, struct standing *standing, const struct request *request,
                     const struct blocking *blocking, uint64_t link, struct block_message *enter)
 {
+    ASSERT(blocking->keys == 1);
     uint32_t partition = keyspace_partition(&all->dispatch->shard->keyspace, enter->condition.key);
     size_t size = forward_wire_call_size(request->command, request->argc, request->argv);
     if (!keeps_job(request, blocking) || size > STANDING_CALL_BYTES_MAX ||
