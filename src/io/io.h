@@ -222,6 +222,8 @@ enum io_file_flags {
     IO_FILE_CACHED = 1 << 8,   /* advice, OPEN: the kernel begins to read the file into its cache */
     /* Clients wait for it: many such READs run side by side, and BULK has the usual priority. */
     IO_FILE_AWAITED = 1 << 9,
+    /* An idle loop may do this WRITE with THEN_SYNC itself, while the disk is quick. */
+    IO_FILE_IN_PLACE = 1 << 10,
 };
 enum { IO_UNCACHED_ALIGN_BYTES = 4096 }; /* of data, size and offset of such a READ */
 

@@ -297,6 +297,25 @@ class Disk(harness.TestCase):
             self.assertLess(self.LOG_SIZE, most["aof-"])
             self.assertLess(most["aof-"], 2 * self.LOG_SIZE + self.BATCH * 1100 + 4 * self.SEGMENT)
 
+    def test_only_a_single_node_writes_the_log_in_its_loop(self):
+        def written_by_loop(node):
+            with open(f"/proc/{node.process.pid}/task/{node.process.pid}/io") as counts:
+                return int(re.search(r"wchar: ([0-9]+)", counts.read())[1])
+
+        def written_by_loops(nodes):
+            before = sum(map(written_by_loop, nodes.running()))
+            for _ in range(100):
+                self.assertEqual(nodes[0].command("SET", "k", "v" * 20000), "OK")
+            return sum(map(written_by_loop, nodes.running())) - before
+        if not os.path.exists("/proc/self/io"):
+            self.skipTest("the kernel does not count writes")
+        for policy in "always", "everysec":
+            with cluster.Cluster(1, "--appendfsync", policy, spare=1) as nodes:
+                harness.await_true("the loop writes", lambda: written_by_loops(nodes) > 20000)
+                nodes[1].start()
+                nodes.wait_settled()
+                self.assertLess(written_by_loops(nodes), 20000, policy)
+
     def write(self, server, first):
         with socket.create_connection(("127.0.0.1", server.port), 30) as connection:
             for i in range(first, first + self.BATCH):

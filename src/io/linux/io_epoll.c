@@ -20,7 +20,7 @@
  *     the loop first says that it is asleep and then looks for work: one of both sees the other.
  *   - The eventfd is edge-triggered and never read.
  *
- * While the disk is quick (io_in_place.h), a write that ends with a sync is begun by the io_wait
+ * While the disk is quick (io_in_place.h), a write with IO_FILE_IN_PLACE is begun by the io_wait
  * that follows it, when everything the loop had to send is sent: by the loop's own thread when it
  * has nothing else to do, else by a worker.  After a slow one a worker begins at once.
  *
@@ -905,14 +905,13 @@ static int64_t epoll_file_run(struct io *io, struct io_file_op *op)
     return io_file_execute(op);
 }
 
-/* A write that ends with a sync waits here until it is known whether the loop is about to sleep.
+/* A write with IO_FILE_IN_PLACE waits here until it is known whether the loop is about to sleep.
  * With other operations under way it does not: their syncs and it may hold each other up. */
 static void epoll_file_submit(struct io *io, struct io_file_op *op)
 {
     struct epoll_io *epoll = epoll_from(io);
     epoll->files_under_way += 1;
-    bool is_log_sync = (op->flags & (IO_FILE_THEN_SYNC | IO_FILE_BULK)) == IO_FILE_THEN_SYNC;
-    if (is_log_sync && epoll->files_under_way == 1 &&
+    if ((op->flags & IO_FILE_IN_PLACE) != 0 && epoll->files_under_way == 1 &&
         io_in_place_allows(&epoll->in_place, clock_read(CLOCK_BOOTTIME))) {
         epoll->log_sync = op;
     } else {

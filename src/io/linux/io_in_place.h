@@ -3,7 +3,7 @@
  *
  * A loop that has nothing else to do may as well wait in fdatasync: that saves two wake-ups and two
  * context switches a sync, and what arrives meanwhile is handled together afterwards.  Only as long
- * as the disk is quick, because meanwhile nobody is served.
+ * as the disk is quick, because meanwhile nobody is served.  A member of a cluster never does it.
  *
  * Pure: durations come from the caller.
  */

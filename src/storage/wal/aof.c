@@ -85,7 +85,7 @@ struct aof {
     struct aof_watermark noted; /* the newest one written, or on its way */
     uint64_t unnoted_since_ns;  /* UINT64_MAX: there is nothing to say */
     bool has_refused;           /* so is all else, smaller ones too, until the disk gives space */
-    bool is_being_read;
+    bool is_being_read, is_off_loop;
 
     uint64_t next_sequence;
     uint64_t recorded_sequence; /* the newest record that is no mark of our own */
@@ -498,10 +498,10 @@ static void flight_start(struct aof *aof, uint64_t now_ns)
     uint64_t zeros = aof_segments_zeros_behind(&aof->segments, size);
     memset(buffer_reserve(&batch->bytes, zeros), 0, zeros);
     batch->sync = aof->sync == AOF_SYNC_ALWAYS;
+    uint32_t syncs = IO_FILE_THEN_SYNC | IO_FILE_UNREAD | (aof->is_off_loop ? 0 : IO_FILE_IN_PLACE);
     aof->write_op = (struct io_file_op){
         .kind = IO_FILE_WRITE,
-        .flags =
-            batch->sync && !MUTANT(MUT_ACK_BEFORE_FSYNC) ? IO_FILE_THEN_SYNC | IO_FILE_UNREAD : 0,
+        .flags = batch->sync && !MUTANT(MUT_ACK_BEFORE_FSYNC) ? syncs : 0,
         .file = current->file,
         .data = batch->bytes.data,
         .size = size + zeros,
@@ -534,7 +534,7 @@ static bool write_is_a_copy(const struct aof *aof)
 {
     return aof->write_op.flags == 0 && aof->write_op.size <= COPY_BYTES_MAX && !aof->sync_busy &&
            aof->sync == AOF_SYNC_EVERYSEC && aof->segments.step == AOF_STEP_NONE &&
-           !aof->is_being_read;
+           !aof->is_being_read && !aof->is_off_loop;
 }
 
 static void count_sync(struct aof *aof, uint64_t began_ns, uint64_t now_ns)
@@ -909,6 +909,11 @@ uint64_t aof_buffer_bytes(const struct aof *aof)
 uint64_t aof_synced(const struct aof *aof)
 {
     return aof->synced_sequence;
+}
+
+void aof_set_off_loop(struct aof *aof, bool is_off_loop)
+{
+    aof->is_off_loop = is_off_loop;
 }
 
 void aof_set_sync(struct aof *aof, enum aof_sync sync)

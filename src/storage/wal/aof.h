@@ -158,6 +158,9 @@ uint64_t aof_buffer_bytes(const struct aof *aof);
 uint64_t aof_synced(const struct aof *aof);
 void aof_set_sync(struct aof *aof, enum aof_sync sync); /* CONFIG SET appendfsync */
 void aof_set_reserve(struct aof *aof, uint64_t bytes);  /* aof_options.reserve_bytes */
+/* Leaves every write to a worker thread.  Otherwise the loop does those that promise to be quick,
+ * which is cheaper, but silences the node during a hiccup of its disk. */
+void aof_set_off_loop(struct aof *aof, bool is_off_loop);
 /* Whatever the policy: all that has been written is synced with the next aof_flush. */
 void aof_sync_soon(struct aof *aof);
 /* Likewise for all records up to aof_recorded, as soon as they are written. */

@@ -923,7 +923,7 @@ TEST(log_syncs_of_an_idle_loop_and_of_a_busy_one)
     for (int i = 0; i < 200; i++) {
         memset(block, i, sizeof(block));
         struct io_file_op op = { .kind = IO_FILE_WRITE,
-                                 .flags = IO_FILE_THEN_SYNC,
+                                 .flags = IO_FILE_THEN_SYNC | IO_FILE_IN_PLACE,
                                  .file = file,
                                  .data = block,
                                  .size = sizeof(block),
