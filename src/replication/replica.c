@@ -204,6 +204,17 @@ static uint32_t chunk_take(struct window_chunk *chunk, const char *bytes, uint32
     return chunk->used - size;
 }
 
+static uint64_t rounding_of(const struct window_entry *entry)
+{
+    return entry->chunk_at != 0 || entry->size == 0 ? 0 : mem_good_size(entry->size) - entry->size;
+}
+
+uint64_t replica_window_overhead(const struct replica *replica)
+{
+    return replica->rounding_bytes + replica->window_capacity * sizeof(struct window_entry) +
+           raft_log_memory_bytes(replica->log_capacity);
+}
+
 void replica_window_append(struct replica *replica, char *bytes, uint32_t size, bool queued)
 {
     if (replica->window_last + 1 - replica->window_first == replica->window_capacity) {
@@ -215,6 +226,7 @@ void replica_window_append(struct replica *replica, char *bytes, uint32_t size, 
     *replica_window_slot(replica, replica->window_last) =
         (struct window_entry){ bytes, size, chunk_take(replica->chunk, bytes, size), 0 };
     replica->window_bytes += size;
+    replica->rounding_bytes += rounding_of(replica_window_slot(replica, replica->window_last));
     if (size > ENTRY_KIND_AT && UNLIKELY(entry_kind_of(bytes) == ENTRY_END)) {
         end_note(replica, slice_make(bytes, size));
     }
@@ -254,6 +266,7 @@ static void window_drop(struct replica *replica, uint64_t index)
 {
     struct window_entry *slot = replica_window_slot(replica, index);
     replica->window_bytes -= slot->size;
+    replica->rounding_bytes -= rounding_of(slot);
     if (slot->chunk_at != 0) {
         chunk_drop((struct window_chunk *)(void *)(slot->bytes - slot->chunk_at));
     } else {

@@ -56,6 +56,8 @@ struct replica {
     uint32_t window_capacity;
     uint64_t window_first, window_last; /* empty: window_last == window_first - 1 */
     uint64_t window_bytes;
+    /* The allocator takes so much more for those bytes. */
+    uint64_t rounding_bytes;
     struct window_chunk *chunk; /* a share of the one that is being filled; may be NULL */
     uint64_t queued_first;      /* first index not yet given to raft; window_last + 1: none */
     struct {
@@ -161,6 +163,8 @@ static inline void replica_prefetch(const struct replica *replica)
     raft_prefetch((const struct raft *)(const void *)((const char *)replica + REPLICA_RAFT_AT));
 }
 
+/* Returns the memory that the log takes beside window_bytes. */
+uint64_t replica_window_overhead(const struct replica *replica);
 /* The encoded bytes of an entry in the window. */
 struct slice replica_bytes(const struct replica *replica, uint64_t index);
 /* Memory for the entry that is appended next, of at most this size. */

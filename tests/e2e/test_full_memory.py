@@ -44,6 +44,21 @@ class Queues(Case):
         self.drains(nodes[2].port, nodes[0].port)
 
 
+class Absence(Case):
+    def test_the_log_for_an_absent_node_does_not_fill_the_others(self) -> None:
+        """The allocator rounds each of these entries up by a fifth."""
+        with cluster.Cluster(3, "--maxmemory", "1gb", is_steady=False) as nodes:
+            def used() -> int:
+                return info(nodes[1].port, "maxmemory_used")
+            writes = [("SET", "k", NOISE[:8200])] * 10
+            nodes[2].kill()
+            before = used()
+            for _ in range(600):
+                send(nodes[0].port, writes)
+            self.assertGreater(info(nodes[1].port, "used_memory"), 45 * MB)
+            cluster.await_true("the log does not count", lambda: used() < before + 4 * MB or used())
+
+
 class Caches(Case):
     def fill(self, port: int) -> None:
         send(port, [("SET", key, NOISE[at:at + 8000], "EX", 3000) for at, key in enumerate(ITEMS)])

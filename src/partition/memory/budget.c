@@ -126,6 +126,10 @@ static uint64_t overhead_of(const struct shard *shard, uint64_t allocated)
 {
     bool are_released = feature_is_on(shard->keyspace.cluster_version, FEATURE_RELEASE_FRAME);
     uint64_t bytes = shard->consensus->window_bytes;
+    for (uint32_t slot = 0; slot < shard->consensus->count; slot++) {
+        const struct replica *replica = shard->consensus->replicas[slot];
+        bytes += replica->has_others ? replica_window_overhead(replica) : 0;
+    }
     for (uint32_t i = 0; i < shard->keyspace.count; i++) {
         const struct kv *kv = shard->keyspace.partitions[i];
         bytes += are_released ? kv_allocated_data_bytes(kv) + shard->sessions[i].long_bytes
