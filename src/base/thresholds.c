@@ -26,4 +26,5 @@ struct thresholds thresholds = {
     .atomic_flush_keys = 16384,
     .contended_waits = 2,
     .skipping_requests = 64,
+    .script_rest_calls = 255,
 };

@@ -132,6 +132,8 @@ struct effects {
 
     /* Set by who sees to them: `drafts` (partition/pieces.h), and `versions`. */
     bool may_draft, fills_versions;
+    /* A script is to end as soon as it does more than read (partition/script_trials.h). */
+    bool is_trial;
     bool is_overlay_kept;   /* likewise, for unapplied_add_effects; effects_finish may clear it */
     struct drafts *drafts;  /* owned; after effects_finish.  NULL: none */
     struct buffer versions; /* owned: a struct effects_version for each one that was answered */
@@ -162,6 +164,10 @@ void effects_fill_versions(struct buffer *answer, struct slice versions,
 void effects_deinit(struct effects *effects);
 /* Forgets all, also the range, for the next use; `effects` may be all zeros. */
 void effects_reset(struct effects *effects, const struct keyspace *keyspace);
+static inline bool effects_are_any(const struct effects *effects)
+{
+    return effects->steps > 0 || effects->messages.size > 0 || effects->is_too_large;
+}
 /* What one overlay may hold, and what it may log. */
 static inline uint64_t effects_bytes_max(const struct effects *effects)
 {

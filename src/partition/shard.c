@@ -110,6 +110,7 @@ void shard_deinit(struct shard *shard)
     mem_free(shard->promises.groups);
     effects_deinit(&shard->effects);
     effects_deinit(&shard->dropped);
+    mem_free(shard->script_records);
     buffer_free(&shard->captured);
     answers_deinit(&shard->answers);
     discards_free(&shard->discards);

@@ -107,7 +107,9 @@ struct shard {
     struct effects dropped; /* likewise, of writes that change nothing (noop_writes.h) */
     struct buffer captured; /* scratch: a reply in RESP3 that is given later or elsewhere */
     struct key_parts parts; /* scratch */
-    struct meter *meter;    /* borrowed */
+    /* These say which scripts are worth a trial (script_trials.h).  Owned; NULL until one comes. */
+    struct script_record *script_records;
+    struct meter *meter;              /* borrowed */
     struct command_stats_delta delta; /* hits and misses since the start (or RESETSTAT) */
     uint64_t entries_applied;
     uint64_t noop_writes;      /* that were answered as reads */

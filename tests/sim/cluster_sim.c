@@ -626,6 +626,7 @@ static void plan_extras(struct sim_plan *plan, uint64_t seed, const struct sim_k
     plan->has_search = may && plan->upgrade_ms == 0 && sim_search_is_drawn(seed);
     thresholds.contended_waits = may && seed / 10 % 2 == 1 ? 0 : 2; /* 0: all is delegated */
     thresholds.skipping_requests = may && seed / 20 % 2 == 1 ? 0 : 64;
+    thresholds.script_rest_calls = seed % 3 == 2 ? 0 : 255;
     plan->rots_newest_log = may && seed % 2 == 1;
     plan->has_scrub = may && seed % 9 == 3;
     if (may) {

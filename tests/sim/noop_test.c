@@ -397,6 +397,113 @@ TEST(a_split_sends_it_on_as_a_write)
     several_free(&nodes);
 }
 
+/* ── scripts ─────────────────────────────────────────────────────────────────────────────────── */
+
+/* One script calls whatever it is told, and swallows errors. */
+#define SCRIPT "EVAL \"local r = redis.pcall(unpack(ARGV)) return type(r) == 'table' or r\" "
+#define CATCHER "EVAL \"pcall(redis.call, unpack(ARGV)) return 1\" 0 "
+
+/* Sends the line until it has been answered by trials for a while. */
+static void warm_up(const struct scene *scene, struct machine *machine, const char *line)
+{
+    uint64_t before = noops_of(machine);
+    for (uint32_t i = 0; noops_of(machine) < before + 8; i++) {
+        CHECK(i < 100 && request(scene, machine, line, 5000)[0] != '-');
+        wait_ms(&scene->nodes, 30);
+    }
+}
+
+TEST(a_refused_lock_logs_nothing_and_a_granted_one_is_logged)
+{
+    for (uint32_t i = 0; i < 4; i++) {
+        struct scene scene = { .nodes = four(i, i % 2 == 0 ? "readindex" : "lease") };
+        struct machine *at = i < 2 ? scene.nodes.leader : scene.nodes.first;
+        const struct replica *leading = replica_on(&scene.nodes, scene.nodes.leader);
+        wait_ms(&scene.nodes, 5000);
+        warm_up(&scene, at, SCRIPT "1 lock SETNX lock me");
+        uint64_t last = leading->window_last;
+        CHECK(says(at, SCRIPT "1 lock SETNX lock me", ":0"));
+        CHECK(says(at, SCRIPT "0 GET lock", "$5\r\nowner"));
+        CHECK_EQ(leading->window_last, last);
+        write_unheard(&scene.nodes, "DEL lock", ":1");
+        CHECK(says(at, SCRIPT "1 lock SETNX lock me", ":1"));
+        CHECK(says(scene.nodes.second, "GET lock", "$2\r\nme"));
+        several_free(&scene.nodes);
+    }
+}
+
+TEST(no_pcall_saves_a_trial_that_does_more_than_read)
+{
+    static const char *const lines[] = {
+        CATCHER "INCR n",
+        CATCHER "PUBLISH c m",
+        CATCHER "TIME",
+        CATCHER "DBSIZE",
+        CATCHER "EXPIRE hash 900",
+        CATCHER "XREADGROUP GROUP g new STREAMS stream >",
+        CATCHER "DEL lock",
+        CATCHER "XGROUP SETID stream g 0",
+    };
+    struct scene scene = { .nodes = four(1, "readindex") };
+    for (uint32_t i = 0; i < ARRAY_COUNT(lines); i++) {
+        warm_up(&scene, scene.nodes.first, CATCHER "GET lock");
+        uint64_t before = noops_of(scene.nodes.first);
+        CHECK(says(scene.nodes.first, lines[i], ":1"));
+        CHECK_EQ(noops_of(scene.nodes.first), before);
+    }
+    CHECK(says(scene.nodes.second, "GET n", "$1\r\n1"));
+    several_free(&scene.nodes);
+}
+
+TEST(a_script_that_always_writes_is_seldom_tried)
+{
+    struct several nodes = four(1, "readindex");
+    for (int64_t i = 1; i <= 600; i++) {
+        CHECK_EQ(number_of(say(nodes.first, SCRIPT "1 n INCR n", 5000)), i);
+    }
+    CHECK(nodes.first->minidb->dispatch.local_reads.to_leader <= 6);
+    several_free(&nodes);
+}
+
+/* The other client's write waits for the followers' disks. */
+TEST(a_trial_minds_a_renewal_and_a_write_of_its_declared_key)
+{
+    static const char *const cases[][2] = {
+        { "PERSIST k\r\n", SCRIPT "0 EXISTS k" },
+        { "SET mine v\r\n", SCRIPT "1 mine DEL mine" },
+    };
+    for (uint32_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        struct several nodes = four(6, "lease");
+        struct sim_client *other = sim_client_connect(nodes.world, nodes.leader->node, PORT, NULL);
+        warm_up(&(struct scene){ .nodes = nodes }, nodes.leader, cases[i][1]);
+        CHECK(says(nodes.leader, "SET k v PX 100", "+OK"));
+        CHECK(says(nodes.first, "FAULT DISK DELAY 300", "+OK"));
+        CHECK(says(nodes.second, "FAULT DISK DELAY 300", "+OK"));
+        CHECK_EQ(sim_client_send(other, slice_from(cases[i][0])), strlen(cases[i][0]));
+        wait_ms(&nodes, 150);
+        CHECK(says(nodes.leader, cases[i][1], ":1"));
+        sim_client_close(other);
+        several_free(&nodes);
+    }
+}
+
+TEST(a_trial_misses_no_job_between_a_decision_and_its_commit)
+{
+    static const char line[] = SCRIPT "1 %p LLEN {%p}q";
+    struct scene scene = scene_with(20, "readindex");
+    warm_up(&scene, scene.part, line);
+    (void)request(&scene, scene.coordinator, "EXEC 2 INCR %h 3 RPUSH {%p}q job", 0);
+    await_holder(&scene, scene.home, HOLDER_DECIDING);
+    block(&scene.nodes, scene.home, scene.part, true);
+    CHECK(begins(heard(scene.coordinator, 20), "*2\r\n:1\r\n:1\r\n"));
+    CHECK_EQ(request(&scene, scene.part, line, 100)[0], '\0');
+    sim_net_heal(scene.nodes.world);
+    CHECK(begins(heard(scene.part, 2000), ":1"));
+    warm_up(&scene, scene.part, line);
+    CHECK(begins(request(&scene, scene.part, SCRIPT "1 %p EXISTS %h", 2000), ":1"));
+    several_free(&scene.nodes);
+}
+
 /* ── refusals ────────────────────────────────────────────────────────────────────────────────── */
 
 TEST(bad_memory_of_a_follower_is_not_believed)

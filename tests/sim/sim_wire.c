@@ -69,6 +69,17 @@ static void words_join(struct arguments *words, const struct sim_twin *twin)
     }
 }
 
+/* In a third of the lives a script takes the lock, and so is often tried as a read. */
+static void words_script(const struct sim *sim, const struct sim_op *op, struct arguments *words)
+{
+    static const char script[] = "return redis.call('SET', KEYS[1], ARGV[1], 'NX')";
+    if (op->kind == LIN_SETNX && sim->seed % 3 == 2) {
+        *words = (struct arguments){ { slice_from("EVAL"), slice_from(script), slice_from("1"),
+                                       words->items[1], words->items[2] },
+                                     5 };
+    }
+}
+
 static void resp_words(const struct arguments *words, struct buffer *out)
 {
     for (uint32_t i = 0; i < words->count; i++) {
@@ -89,6 +100,7 @@ void sim_wire_resp(const struct sim *sim, const struct sim_op *op, struct buffer
         words_join(&words, &twin);
     }
     if (!key->is_pair || op->is_one_command) {
+        words_script(sim, op, &words);
         buffer_printf(out, "*%u\r\n", words.count);
         resp_words(&words, out);
     } else {

@@ -145,6 +145,7 @@ static bool live(uint64_t seed, bool is_traced, struct totals *totals)
     }
     life.model = model_new(&life);
     life.observer = observer_new();
+    life.plan.thresholds.script_rest_calls = seed % 3 == 0 ? 255 : 0; /* 0: every call is tried */
     thresholds = life.plan.thresholds;
     life.nodes = nodes_new(&life);
     if (life.plan.is_drill) {

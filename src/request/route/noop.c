@@ -1,6 +1,6 @@
 /*
  * noop.c — a write that changes nothing on its client's node is tried as a read there
- * (partition/noop_writes.h).
+ * (partition/noop_writes.h).  So is a script that has lately changed nothing (script_trials.h).
  *
  * A leader with a lease answers at once.  Any other replica may be behind, so the write waits for a
  * read index, and is tested again; if it would change something by then, it goes on as a write.
@@ -14,6 +14,7 @@
 #include "base/mutant.h"
 #include "partition/locks.h"
 #include "partition/noop_writes.h"
+#include "partition/script_trials.h"
 #include "request/common/seen.h"
 #include "request/exec/forward/forward.h"
 #include "request/exec/read/local_reads.h"
@@ -44,6 +45,18 @@ static bool has_unlogged_writes(const struct dispatch *dispatch, const struct re
            !MUTANT(MUT_DELETION_PASSES_FORWARDED);
 }
 
+/* The leader tracks the reads of a caching client's script. */
+static bool may_change_nothing(const struct dispatch *dispatch, const struct replica *replica,
+                               const struct request *request, const struct noop_write *write)
+{
+    if (request->command->is_noop == NULL) {
+        return conn_state(request->conn)->subscriber == NULL &&
+               script_trial_is_due(dispatch->shard, replica, &write->call);
+    }
+    return !(command_is_deletion(request->command) && has_unlogged_writes(dispatch, replica)) &&
+           noop_write_holds(dispatch->shard, replica, write);
+}
+
 bool route_as_read(struct dispatch *dispatch, struct request *request)
 {
     struct shard *shard = dispatch->shard;
@@ -61,13 +74,14 @@ bool route_as_read(struct dispatch *dispatch, struct request *request)
     bool is_now = may_answer_now(shard, replica, request);
     if ((!is_now &&
          !(is_worth_an_index(replica, request) && local_reads_have_room(dispatch, replica))) ||
-        (command_is_deletion(request->command) && has_unlogged_writes(dispatch, replica)) ||
-        !noop_write_holds(shard, replica, &write) ||
+        !may_change_nothing(dispatch, replica, request, &write) ||
         write_refusal_here(dispatch, request) != NULL) {
         return false;
     }
     if (is_now) {
-        return noop_write_answer(shard, &write, &request->asker);
+        return request->command->is_noop != NULL
+                   ? noop_write_answer(shard, &write, &request->asker)
+                   : script_trial_answer(shard, replica, &write, &request->asker);
     }
     return local_reads_take(dispatch, replica, request) == OUTCOME_WAITING;
 }

@@ -62,8 +62,9 @@ static void route_split(struct dispatch *dispatch, struct request *request)
 static inline bool may_be_noop(const struct request *request)
 {
     const struct command *command = request->command;
-    return (!request->follows_writes || MUTANT(MUT_NOOP_OVERTAKES)) && command->is_noop != NULL &&
-           !(command->id == COMMAND_ID_set && request->argc == 3);
+    return (!request->follows_writes || MUTANT(MUT_NOOP_OVERTAKES)) &&
+           (command->is_noop != NULL ? !(command->id == COMMAND_ID_set && request->argc == 3)
+                                     : (command->flags & COMMAND_SCRIPT) != 0 && request->is_write);
 }
 
 void route_keys(struct dispatch *dispatch, struct request *request, bool is_write)

@@ -407,6 +407,13 @@ static void audit_write(const struct script_engine *engine, const struct call *c
     run->audit_id = audit_call(engine->node.host, &actor, call, run->audit_id);
 }
 
+/* These depend on nothing but the keys, and act on nothing else. */
+static bool suits_trial(const struct command *command)
+{
+    return command->id == COMMAND_ID_select ||
+           (is_data(command) && (command->flags & (COMMAND_PUBSUB | COMMAND_KEYSPACE)) == 0);
+}
+
 /* Pushes the reply; true when it is an error. */
 static bool call_command(lua_State *lua)
 {
@@ -438,10 +445,16 @@ static bool call_command(lua_State *lua)
         remote->is_reply_unused = overrides_is_result_unused(lua);
     }
     bool is_admitted = admit(lua, &call, argv, &reply);
-    if (is_admitted) {
+    bool is_trial = ctx->effects != NULL && UNLIKELY(ctx->effects->is_trial);
+    if (is_admitted && is_trial && (!suits_trial(call.command) || ctx->effects->is_outside)) {
+        reply_error(&reply, "TRYAGAIN");
+    } else if (is_admitted) {
         run_call(lua, &call, &reply);
     }
     reply_end(&reply);
+    if (is_trial && (reply.is_error || ctx->effects->is_outside || effects_are_any(ctx->effects))) {
+        ctx->effects->is_outside = ctx->effects->needs_drain = true;
+    }
     if (UNLIKELY(ctx->effects != NULL && ctx->effects->is_outside)) {
         if (ctx->effects->needs_drain) { /* common, so it must not cost the interpreter's state */
             (void)api_fail(lua, "TRYAGAIN the script has to run again");

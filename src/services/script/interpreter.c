@@ -68,6 +68,12 @@ static void look_at_clock(struct script_engine *engine)
         }
     }
     struct effects *effects = run->ctx != NULL ? run->ctx->effects : NULL;
+    if (effects != NULL && UNLIKELY(effects->is_trial)) {
+        if (passed_ms >= SPECULATION_MS) {
+            halt(engine, SCRIPT_RUNS_AGAIN);
+        }
+        return; /* a trial never makes its node busy */
+    }
     if (UNLIKELY(passed_ms >= SPECULATION_MS) && effects != NULL && effects->unapplied != NULL) {
         effects_need_drain(effects); /* the writes that are under way are answered first */
         halt(engine, SCRIPT_RUNS_AGAIN);

@@ -10,7 +10,7 @@
 #include "io/io.h"
 #include "partition/locks.h"
 #include "partition/memory/evict.h"
-#include "partition/noop_writes.h"
+#include "partition/script_trials.h"
 #include "partition/settled.h"
 #include "partition/tier/tier.h"
 #include "request/common/common.h"
@@ -286,13 +286,16 @@ static bool answer_noop(struct dispatch *dispatch, struct local_read *read)
         .place = read->place,
         .now_ms = time_of(shard, read->replica),
     };
-    if ((locks_hide(shard, read->scope, late->command, late->argc, late->argv) &&
-         !MUTANT(MUT_WAITING_NOOP_IGNORES_LOCKS)) ||
-        (!noop_write_holds(shard, read->replica, &write) && !MUTANT(MUT_NOOP_TESTED_ONCE))) {
+    bool is_script = late->command->is_noop == NULL;
+    if (!is_script &&
+        ((locks_hide(shard, read->scope, late->command, late->argc, late->argv) &&
+          !MUTANT(MUT_WAITING_NOOP_IGNORES_LOCKS)) ||
+         (!noop_write_holds(shard, read->replica, &write) && !MUTANT(MUT_NOOP_TESTED_ONCE)))) {
         return false;
     }
     read->seen->local--; /* first: the connection may go with its answer */
-    if (!noop_write_answer(shard, &write, &late->asker)) {
+    if (is_script ? !script_trial_answer(shard, read->replica, &write, &late->asker)
+                  : !noop_write_answer(shard, &write, &late->asker)) {
         read->seen->local++;
         return false;
     }

@@ -1,0 +1,173 @@
+/*
+ * script_trials.c — see script_trials.h.
+ */
+#include "partition/script_trials.h"
+
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "base/order.h"
+#include "base/thresholds.h"
+#include "io/io.h"
+#include "partition/locks.h"
+#include "partition/settled.h"
+#include "partition/spoiled.h"
+#include "replication/consensus.h"
+#include "services/catalog/attached.h"
+#include "services/push/monitor.h"
+#include "services/table.h"
+
+enum {
+    RECORDS = 1024,
+    /* A new script rests for so many calls, since its first ones store it in the catalog. */
+    FIRST_REST = 8,
+    /* A slower script belongs in the leader's queue, which shares out its time fairly. */
+    QUICK_NS = 1000 * 1000,
+    /* No trial begins so long after the loop last read its clock. */
+    TURN_NS = 10 * 1000 * 1000,
+};
+
+/* What this node has seen of the script whose name has this hash. */
+struct script_record {
+    uint32_t hash;
+    /* So many more calls go straight to the leader. */
+    uint16_t rest;
+    /* The next void trial doubles this, and rests so long. */
+    uint16_t backoff;
+};
+
+static void rest_for(struct script_record *record, uint32_t calls)
+{
+    record->rest = record->backoff = (uint16_t)min_u64(calls, thresholds.script_rest_calls);
+}
+
+static struct script_record *record_of(struct shard *shard, const struct call *call)
+{
+    if (UNLIKELY(shard->script_records == NULL)) {
+        shard->script_records = mem_zalloc(RECORDS * sizeof(struct script_record));
+    }
+    uint64_t hash = keyspace_hash(&shard->keyspace, catalog_name(call->argv[1]));
+    struct script_record *record = &shard->script_records[hash % RECORDS];
+    if (record->hash != (uint32_t)(hash >> 32)) {
+        record->hash = (uint32_t)(hash >> 32);
+        rest_for(record, FIRST_REST);
+    }
+    return record;
+}
+
+/* With several groups, only a leader checks that the code of a function is still current. */
+bool script_trial_is_due(struct shard *shard, const struct replica *replica,
+                         const struct call *call)
+{
+    if (!replica->has_others ||
+        (call->command->id == COMMAND_ID_fcall && replica->width < shard->keyspace.count)) {
+        return false;
+    }
+    struct script_record *record = record_of(shard, call);
+    if (record->rest == 0) {
+        return true;
+    }
+    record->rest--;
+    return false;
+}
+
+struct trial_guard {
+    struct effects_guard guard;
+    struct lock_guard locks;
+    uint64_t now_ms;
+};
+
+/* A write that is under way may have renewed a key that is due (settled.h). */
+static bool is_out_of_reach(struct effects_guard *base, uint32_t partition,
+                            const struct effects_key *key, bool may_change)
+{
+    struct trial_guard *trial = OWNER_OF(base, struct trial_guard, guard);
+    const struct shard *shard = trial->locks.shard;
+    return key == NULL ||
+           (kv_is_due(shard->keyspace.partitions[partition], key->name, key->hash, trial->now_ms) &&
+            !MUTANT(MUT_TRIAL_MEETS_DUE)) ||
+           (locks_may_be(shard) && !MUTANT(MUT_TRIAL_IGNORES_LOCKS) &&
+            trial->locks.guard.is_locked(&trial->locks.guard, partition, key, may_change));
+}
+
+/* A client that has given up on taking a lock frees it with a script, which must come after. */
+static bool are_keys_settled(const struct shard *shard, const struct replica *replica,
+                             const struct call *call)
+{
+    uint32_t keys = 0;
+    for (struct key_walk walk = { 0 };
+         command_key_next(call->command, call->argc, call->argv, &walk);) {
+        keys++;
+    }
+    /* The number of keys stands in the place of the name of MGET. */
+    return keys == 0 || MUTANT(MUT_TRIAL_OVERTAKES) ||
+           shard_is_settled(shard, replica, command_at(COMMAND_ID_mget), keys + 1, call->argv + 2);
+}
+
+/* Returns true if the reply may be given. */
+static bool run(struct shard *shard, const struct replica *replica, const struct noop_write *script,
+                struct reply *reply)
+{
+    struct effects *effects = &shard->dropped;
+    struct trial_guard trial = { { is_out_of_reach },
+                                 lock_guard_of(shard, /* is_write= */ false),
+                                 script->now_ms };
+    struct command_stats_delta counted = shard->delta;
+    struct buffer cold = { 0 };
+    uint64_t broken = seals_broken;
+    effects_reset(effects, &shard->keyspace);
+    effects->is_trial = true;
+    effects->guard = &trial.guard;
+    effects->cold = shard->tier != NULL ? &cold : NULL;
+    if (replica->width < shard->keyspace.count) {
+        effects->range.first = replica->first;
+        effects->range.count = replica->width;
+    }
+    run_sealed(&shard->standby, &(struct command_ctx){ .command = script->call.command,
+                                                       .argc = script->call.argc,
+                                                       .argv = script->call.argv,
+                                                       .reply = reply,
+                                                       .keyspace = &shard->keyspace,
+                                                       .now_ms = script->now_ms,
+                                                       .seed = prng_next(&shard->prng),
+                                                       .effects = effects,
+                                                       .stats = &shard->delta });
+    bool is_void = effects->is_outside || effects->is_abandoned || effects_are_any(effects);
+    bool is_good =
+        !reply->is_error && seals_broken == broken && (!is_void || MUTANT(MUT_PCALL_SAVES_TRIAL));
+    shard->delta = is_good ? shard->delta : counted;
+    effects_reset(effects, &shard->keyspace);
+    buffer_free(&cold);
+    return is_good;
+}
+
+bool script_trial_answer(struct shard *shard, const struct replica *replica,
+                         const struct noop_write *script, const struct asker *client)
+{
+    const struct call *call = &script->call;
+    struct script_record *record = record_of(shard, call);
+    uint64_t start_ns = io_clock_ns(shard->io);
+    if (record->rest > 0 || start_ns > shard->now_sampled_ns + TURN_NS) {
+        return false;
+    }
+    struct buffer answer = { 0 };
+    struct reply reply;
+    reply_begin_kept(&reply, &answer);
+    bool is_good = !monitor_is_on(&shard->keyspace) &&
+                   !kv_is_standby(shard->keyspace.partitions[replica->first]) &&
+                   are_keys_settled(shard, replica, call) && run(shard, replica, script, &reply);
+    uint64_t took_ns = io_clock_ns(shard->io) - start_ns;
+    if (is_good && took_ns <= QUICK_NS) {
+        record->backoff /= 2;
+    } else {
+        rest_for(record, 2u * record->backoff + 1);
+    }
+    if (is_good) {
+        reply_end(&reply);
+        shard->noop_writes++;
+        meter_one(shard->meter, call->command, call->argv, call->argc, client->client.conn,
+                  shard->now_ms, took_ns);
+        answer_replay(&shard->answers, client, call->command, buffer_slice(&answer), 0);
+    }
+    buffer_free(&answer);
+    return is_good;
+}
