@@ -269,12 +269,6 @@ static bool step_needs_space(enum aof_step step)
            step != AOF_STEP_WATERMARK && step != AOF_STEP_LOOK;
 }
 
-static bool oldest_may_be_spare(const struct aof_segments *segments)
-{
-    const struct aof_closed *oldest = &segments->closed[0];
-    return oldest->number > segments->distrusted && oldest->bytes <= segments->segment_bytes;
-}
-
 static enum aof_step choose_next(const struct aof_segments *segments)
 {
     if (segments->next.file >= 0) {
@@ -282,9 +276,9 @@ static enum aof_step choose_next(const struct aof_segments *segments)
     }
     /* Otherwise a slow disk would only ever prepare new files, and never release old ones. */
     if (!segments->has_spare) {
-        bool may_recycle = segments->current.file >= 0 && oldest_is_free(segments) &&
-                           oldest_may_be_spare(segments) && !MUTANT(MUT_RELEASE_STARVES);
-        return may_recycle ? choose_release(segments) : AOF_STEP_OPEN_NEXT;
+        bool may_release =
+            segments->current.file >= 0 && oldest_is_free(segments) && !MUTANT(MUT_RELEASE_STARVES);
+        return may_release ? choose_release(segments) : AOF_STEP_OPEN_NEXT;
     }
     /* Not while a power loss could still bring back its old name over its new contents. */
     return segments->free_is_unsynced ? AOF_STEP_SYNC_FREE : AOF_STEP_TAKE_SPARE;
@@ -538,7 +532,8 @@ static void op_free(struct aof_segments *segments, struct io_file_op *op)
     const struct aof_closed *oldest = &segments->closed[0];
     const char *path = path_of_number(segments, segments->path, oldest->number, ".log");
     bool is_wanted = !segments->has_spare && !aof_segments_are_full(segments);
-    if (is_wanted && oldest_may_be_spare(segments)) {
+    if (is_wanted && oldest->number > segments->distrusted &&
+        oldest->bytes <= segments->segment_bytes) {
         op_rename(op, path, path_of(segments, segments->path_to, AOF_NAME_SPARE));
     } else {
         op->kind = IO_FILE_UNLINK;
