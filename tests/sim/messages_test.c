@@ -75,6 +75,7 @@ TEST(a_publish_follows_the_write_before_it_when_the_leader_changes)
         struct machine *at = scene.nodes.second;
         struct machine subscriber = subscriber_new(&scene, at);
         put_off_comparing(&scene.nodes);
+        wait_ms(&scene.nodes, 5000);
         halt(&scene, at, true);
         halt(&scene, old, true);
         halt(&scene, next, old_one_answers);

@@ -12,7 +12,7 @@
 #include "base/text.h"
 
 enum {
-    AUDIT_STEPS_MAX = DATABASES_USED * (2 + 4 * NAMES_MAX),
+    AUDIT_STEPS_MAX = DATABASES_USED * (2 + 5 * NAMES_MAX),
     MESSAGES_MAX = 4096,
     PATIENCE_MS = 1000,
 };
@@ -171,6 +171,7 @@ static void audit_details(struct round *round, const struct value *type, const c
         step_make(round, audit_add(round), "xinfo stream %s FULL COUNT 0", key);
     } else if (value_is(type, "MBbloom--")) {
         step_make(round, audit_add(round), "bf.debug %s", key);
+        step_make(round, audit_add(round), "bf.info %s", key);
     } else if (value_is(type, "hash")) {
         struct step *step = audit_add(round);
         step_make(round, step, "hpexpiretime %s FIELDS 6 0 1 2 a b c", key);
