@@ -47,7 +47,12 @@ static struct script_record *record_of(struct shard *shard, const struct call *c
     }
     uint64_t hash = keyspace_hash(&shard->keyspace, catalog_name(call->argv[1]));
     struct script_record *record = &shard->script_records[hash % RECORDS];
+    struct script_record *other = &shard->script_records[(hash % RECORDS) ^ 1];
+    if (other->hash == (uint32_t)(hash >> 32)) {
+        return other;
+    }
     if (record->hash != (uint32_t)(hash >> 32)) {
+        *other = record->hash != 0 ? *record : *other; /* so two scripts can share a place */
         record->hash = (uint32_t)(hash >> 32);
         rest_for(record, FIRST_REST);
     }

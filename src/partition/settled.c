@@ -74,12 +74,21 @@ static bool reads_partition(struct read *read, uint32_t partition)
     return false;
 }
 
+/* A forwarded script that has written nothing leaves such an entry. */
+static bool is_only_an_answer(const struct entry *entry)
+{
+    struct slice answer =
+        entry->kind == ENTRY_EFFECT ? effects_read_answer(entry->body) : (struct slice){ 0 };
+    return answer.size > 0 && answer.data + answer.size == entry->body.data + entry->body.size;
+}
+
 static bool batch_concerns(struct read *read, struct slice left)
 {
     struct slice bytes;
     struct entry part;
     while (entry_next_part(&left, &bytes)) {
-        if (!entry_decode(bytes, &part) || reads_partition(read, part.group)) {
+        if (!entry_decode(bytes, &part) ||
+            (!is_only_an_answer(&part) && reads_partition(read, part.group))) {
             return true;
         }
     }
@@ -154,6 +163,7 @@ static bool entry_concerns(struct read *read, struct slice bytes, struct command
     case ENTRY_BATCH:
         return batch_concerns(read, entry.body);
     case ENTRY_EFFECT:
+        return !is_only_an_answer(&entry);
     case ENTRY_VERIFY:
     case ENTRY_META:
         break;

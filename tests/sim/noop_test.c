@@ -487,6 +487,59 @@ TEST(a_trial_minds_a_renewal_and_a_write_of_its_declared_key)
     }
 }
 
+/* The follower's link for requests is down, so the other client's write waits there. */
+TEST(a_trial_stays_behind_a_write_that_is_being_forwarded)
+{
+    static const char line[] = SCRIPT "1 mine DEL mine";
+    struct several nodes = four(6, "readindex");
+    struct sim_client *other = sim_client_connect(nodes.world, nodes.first->node, PORT, NULL);
+    struct peers *peers = nodes.first->minidb->cluster.peers;
+    wait_ms(&nodes, 5000);
+    warm_up(&(struct scene){ .nodes = nodes }, nodes.first, line);
+    peers_close(peers, peers_linked(peers, replica_on(&nodes, nodes.first)->leader, PEER_CLIENT));
+    sim_world_options(nodes.world)->hop_ns = 5 * (uint64_t)MS;
+    CHECK_EQ(sim_client_send(other, slice_from("SET mine v\r\n")), 12);
+    wait_ms(&nodes, 2);
+    CHECK(says(nodes.first, line, ":1"));
+    sim_client_close(other);
+    several_free(&nodes);
+}
+
+/* Their first calls are logged, and some of those are under way at any moment. */
+TEST(many_clients_that_spin_on_a_lock_come_to_be_tried)
+{
+    enum { CLIENTS = 16 };
+    static const char line[] = SCRIPT "1 lock SETNX lock me\r\n";
+    struct several nodes = four(7, "readindex");
+    struct sim_client *clients[CLIENTS];
+    struct buffer reply = { 0 };
+    uint64_t sent = 0;
+    wait_ms(&nodes, 5000);
+    sim_world_options(nodes.world)->segment_bytes_max = UINT32_MAX;
+    sim_world_options(nodes.world)->sync_ns = 5 * (uint64_t)MS;
+    for (uint32_t i = 0; i < CLIENTS; i++) {
+        clients[i] = sim_client_connect(
+            nodes.world, (i % 2 == 0 ? nodes.first : nodes.leader)->node, PORT, NULL);
+    }
+    wait_ms(&nodes, 10);
+    for (uint32_t ms = 0; ms < 500; ms++) {
+        for (uint32_t i = 0; i < CLIENTS; i++) {
+            reply.size = 0;
+            (void)sim_client_recv(clients[i], &reply);
+            if (ms == i || reply.size > 0) {
+                sent += sim_client_send(clients[i], slice_from(line)) > 0;
+            }
+        }
+        wait_ms(&nodes, 1);
+    }
+    CHECK(noops_of(nodes.first) > sent / 3 && noops_of(nodes.leader) > sent / 3);
+    for (uint32_t i = 0; i < CLIENTS; i++) {
+        sim_client_close(clients[i]);
+    }
+    buffer_free(&reply);
+    several_free(&nodes);
+}
+
 TEST(a_trial_misses_no_job_between_a_decision_and_its_commit)
 {
     static const char line[] = SCRIPT "1 %p LLEN {%p}q";

@@ -73,7 +73,7 @@ static void words_join(struct arguments *words, const struct sim_twin *twin)
 static void words_script(const struct sim *sim, const struct sim_op *op, struct arguments *words)
 {
     static const char script[] = "return redis.call('SET', KEYS[1], ARGV[1], 'NX')";
-    if (op->kind == LIN_SETNX && sim->seed % 3 == 2) {
+    if (op->kind == LIN_SETNX && sim->seed % 3 == 2 && !sim->plan.begins_at_0_2) {
         *words = (struct arguments){ { slice_from("EVAL"), slice_from(script), slice_from("1"),
                                        words->items[1], words->items[2] },
                                      5 };

@@ -45,12 +45,13 @@ static bool has_unlogged_writes(const struct dispatch *dispatch, const struct re
            !MUTANT(MUT_DELETION_PASSES_FORWARDED);
 }
 
-/* The leader tracks the reads of a caching client's script. */
+/* The leader tracks the reads of a caching client's script.  One that has waited for its code would
+ * lose its deadline. */
 static bool may_change_nothing(const struct dispatch *dispatch, const struct replica *replica,
                                const struct request *request, const struct noop_write *write)
 {
     if (request->command->is_noop == NULL) {
-        return conn_state(request->conn)->subscriber == NULL &&
+        return conn_state(request->conn)->subscriber == NULL && request->since_ms == 0 &&
                script_trial_is_due(dispatch->shard, replica, &write->call);
     }
     return !(command_is_deletion(request->command) && has_unlogged_writes(dispatch, replica)) &&
@@ -81,7 +82,8 @@ bool route_as_read(struct dispatch *dispatch, struct request *request)
     if (is_now) {
         return request->command->is_noop != NULL
                    ? noop_write_answer(shard, &write, &request->asker)
-                   : script_trial_answer(shard, replica, &write, &request->asker);
+                   : !local_reads_would_overtake(dispatch, replica, &write.call) &&
+                         script_trial_answer(shard, replica, &write, &request->asker);
     }
     return local_reads_take(dispatch, replica, request) == OUTCOME_WAITING;
 }

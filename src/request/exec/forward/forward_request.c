@@ -1,8 +1,9 @@
 /*
  * forward_request.c — forwarding as an executor: adds what only the client's node knows.
  */
-#include "request/exec/forward/forward.h"
+#include "request/exec/forward/forward_internal.h"
 
+#include "base/mem.h"
 #include "partition/overlay.h"
 #include "request/common/common.h"
 
@@ -47,4 +48,43 @@ void forward_pass_on(struct dispatch *dispatch, struct request *request)
     } else {
         (void)forward_request(dispatch, request);
     }
+}
+
+static bool share_a_key(const struct request *write, const struct call *call, uint32_t *steps_left)
+{
+    for (struct key_walk one = { 0 };
+         command_key_next(write->command, write->argc, write->argv, &one);) {
+        for (struct key_walk other = { 0 }; call_key_next(call, &other);) {
+            if (--*steps_left == 0 || slice_equal(write->argv[one.at], call->argv[other.at])) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+bool forward_may_write_keys(const struct forward *forward, uint32_t group, const struct call *call,
+                            uint64_t script_age_ms)
+{
+    enum { STEPS_MAX = 256 };
+    const struct list *requests = &forward_group(forward, group)->requests;
+    struct command_args args = { 0 };
+    uint32_t steps_left = STEPS_MAX;
+    bool may = false;
+    for (struct list *at = requests->next; !may && at != requests; at = at->next) {
+        const struct kept *kept = OWNER_OF(at, struct kept, in_group);
+        may = --steps_left == 0;
+        if (may || !kept->request.is_write || kept->request.is_step ||
+            ((kept->request.command->flags & COMMAND_SCRIPT) != 0 &&
+             forward->consensus->now_ms < kept->arrived_ms + script_age_ms)) {
+            continue;
+        }
+        may = kept->call_size > LOCAL_READ_BYTES_MAX;
+        if (!may) {
+            struct request write = forward_kept_request_in(kept, &args);
+            may = share_a_key(&write, call, &steps_left);
+        }
+    }
+    mem_free(args.argv);
+    return may;
 }

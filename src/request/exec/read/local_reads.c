@@ -276,7 +276,22 @@ static ALWAYS_INLINE bool answer(struct dispatch *dispatch, struct local_read *r
     return true;
 }
 
-/* The same for a write. */
+/* No client has given up on a young script.  If those counted, the calls that spin on one lock would
+ * send each other to the leader for ever. */
+bool local_reads_would_overtake(const struct dispatch *dispatch, const struct replica *replica,
+                                const struct call *call)
+{
+    enum { YOUNG_MS = 100 };
+    if ((call->command->flags & COMMAND_SCRIPT) == 0) {
+        return command_is_deletion(call->command) &&
+               forward_may_write_keys(dispatch->forward, replica->group, call, 0);
+    }
+    return !MUTANT(MUT_TRIAL_PASSES_FORWARDED) &&
+           (replica_has_queued(replica) || dispatch->queues.count > 0 ||
+            forward_may_write_keys(dispatch->forward, replica->group, call, YOUNG_MS));
+}
+
+/* As answer, for a write. */
 static bool answer_noop(struct dispatch *dispatch, struct local_read *read)
 {
     struct shard *shard = dispatch->shard;
@@ -291,6 +306,9 @@ static bool answer_noop(struct dispatch *dispatch, struct local_read *read)
         ((locks_hide(shard, read->scope, late->command, late->argc, late->argv) &&
           !MUTANT(MUT_WAITING_NOOP_IGNORES_LOCKS)) ||
          (!noop_write_holds(shard, read->replica, &write) && !MUTANT(MUT_NOOP_TESTED_ONCE)))) {
+        return false;
+    }
+    if (local_reads_would_overtake(dispatch, read->replica, &write.call)) {
         return false;
     }
     read->seen->local--; /* first: the connection may go with its answer */

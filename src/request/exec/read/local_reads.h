@@ -24,6 +24,7 @@
  */
 #pragma once
 
+#include "command/calls.h"
 #include "request/common/dispatch.h"
 #include "request/request.h"
 
@@ -43,6 +44,11 @@ enum outcome local_reads_take(struct dispatch *dispatch, struct replica *replica
 bool local_reads_precede(const struct replica *replica, const struct request *request);
 enum outcome local_reads_make_way(struct dispatch *dispatch, const struct replica *replica,
                                   const struct request *request);
+
+/* Whether a script or a deletion could pass a write of its keys that this node has taken, and that
+ * is not in its log yet (partition/noop_writes.h says why it must not). */
+bool local_reads_would_overtake(const struct dispatch *dispatch, const struct replica *replica,
+                                const struct call *call);
 
 /* Once per iteration, after apply and before remote_flush. */
 void local_reads_flush(struct dispatch *dispatch);
