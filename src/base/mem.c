@@ -70,7 +70,9 @@ void *mem_realloc(void *memory, size_t size)
 
 void mem_free(void *memory)
 {
-    free(memory);
+    if (memory != NULL) { /* jemalloc takes its slow path for NULL */
+        free(memory);
+    }
 }
 
 #ifdef MINIDB_LIBC_MALLOC

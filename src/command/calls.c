@@ -14,11 +14,21 @@ const char calls_too_large[] = "ERR the commands of the transaction are too larg
 
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
 
+/* Returns the number of a call's words, or 0 if the text is no number. */
+static inline uint64_t count_read(struct slice text)
+{
+    if (LIKELY(text.size == 1 && text.data[0] >= '0' && text.data[0] <= '9')) {
+        return (uint64_t)(text.data[0] - '0');
+    }
+    uint64_t words = 0;
+    return text_to_u64(text, &words) ? words : 0;
+}
+
 bool calls_read(const struct command_table *table, uint32_t argc, const struct slice *argv,
                 uint32_t *at, struct call *out)
 {
-    uint64_t words = 0;
-    if (*at >= argc || !text_to_u64(argv[*at], &words) || words == 0 || words >= argc - *at) {
+    uint64_t words = *at < argc ? count_read(argv[*at]) : 0;
+    if (words == 0 || words >= argc - *at) {
         return false;
     }
     *out = (struct call){ .argc = (uint32_t)words, .argv = &argv[*at + 1] };
@@ -49,19 +59,14 @@ void words_begin(struct words *words, struct arena *arena, const char *name)
     words_add(words, slice_from(name));
 }
 
-void words_add(struct words *words, struct slice word)
+void words_grow(struct words *words)
 {
-    if (words->argc == words->capacity) {
-        uint32_t capacity = words->capacity == 0 ? WORDS_FIRST : words->capacity * 2;
-        struct slice *argv = arena_alloc(words->arena, capacity * sizeof(*argv));
-        if (words->argc > 0) {
-            memcpy(argv, words->argv, words->argc * sizeof(*argv));
-        }
-        words->argv = argv;
-        words->capacity = capacity;
+    words->capacity = words->capacity == 0 ? WORDS_FIRST : words->capacity * 2;
+    struct slice *argv = arena_alloc(words->arena, words->capacity * sizeof(*argv));
+    if (words->argc > 0) {
+        memcpy(argv, words->argv, words->argc * sizeof(*argv));
     }
-    words->argv[words->argc++] = word;
-    words->bytes += varint_size(word.size) + word.size;
+    words->argv = argv;
 }
 
 void words_add_copy(struct words *words, struct slice word)
@@ -73,6 +78,10 @@ void words_add_copy(struct words *words, struct slice word)
 
 void words_add_number(struct words *words, uint64_t number)
 {
+    if (LIKELY(number < 10)) {
+        words_add(words, slice_make(&"0123456789"[number], 1));
+        return;
+    }
     char text[TEXT_I64_BYTES_MAX];
     words_add_copy(words, slice_make(text, text_from_u64(number, text)));
 }
@@ -201,11 +210,16 @@ bool call_key_run(const struct call *call, struct key_walk *walk)
 }
 
 /* walk->position: where the call begins whose keys come next; walk->inner: where it stands in
- * them. */
+ * them, or LAST_RUN, which saves looking its command up again. */
 bool exec_key_run(const struct command_table *table, uint32_t argc, const struct slice *argv,
                   struct key_walk *walk)
 {
+    enum { LAST_RUN = INT32_MAX };
     uint32_t at = walk->position == 0 ? 1 : walk->position;
+    if (walk->inner == LAST_RUN) {
+        at += (uint32_t)count_read(argv[at]) + 1;
+        walk->inner = 0;
+    }
     struct call call;
     for (uint32_t next = at; calls_read(table, argc, argv, &next, &call); at = next) {
         struct key_walk inner = { .position = walk->inner };
@@ -214,7 +228,8 @@ bool exec_key_run(const struct command_table *table, uint32_t argc, const struct
             walk->last = at + 1 + inner.last;
             walk->step = inner.step;
             walk->position = at;
-            walk->inner = inner.position;
+            walk->inner =
+                (call.command->flags & COMMAND_MOVABLE_KEYS) != 0 ? inner.position : LAST_RUN;
             return true;
         }
         walk->inner = 0;

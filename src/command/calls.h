@@ -28,6 +28,7 @@
 #pragma once
 
 #include "base/arena.h"
+#include "base/varint.h"
 #include "command/command.h"
 
 enum { CALLS_WATCH_OPCODE = 277 };
@@ -92,7 +93,16 @@ struct words {
 };
 /* Begins with the command's name. */
 void words_begin(struct words *words, struct arena *arena, const char *name);
-void words_add(struct words *words, struct slice word);      /* borrowed */
+void words_grow(struct words *words);
+/* The word is borrowed. */
+static inline void words_add(struct words *words, struct slice word)
+{
+    if (UNLIKELY(words->argc == words->capacity)) {
+        words_grow(words);
+    }
+    words->argv[words->argc++] = word;
+    words->bytes += varint_size(word.size) + word.size;
+}
 void words_add_copy(struct words *words, struct slice word); /* copied */
 void words_add_number(struct words *words, uint64_t number); /* decimal */
 /* Those in a connection's transaction (network/server/transaction.h): borrowed. */

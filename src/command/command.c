@@ -213,8 +213,8 @@ check_any(const struct command *command, uint32_t argc, const struct slice *argv
     if (UNLIKELY(!command_arity_ok(command, typed_argc(command, argc, argv)))) {
         return COMMAND_BAD_ARITY;
     }
-    if (UNLIKELY(command->keys == KEYS_CALLS) && !exec_is_sound(command->table, argc, argv)) {
-        return COMMAND_MALFORMED;
+    if (UNLIKELY(command->keys == KEYS_CALLS)) { /* a sound call has no key that is too long */
+        return exec_is_sound(command->table, argc, argv) ? COMMAND_FITS : COMMAND_MALFORMED;
     }
     for (struct key_walk walk = { 0 }; command_key_next(command, argc, argv, &walk);) {
         if (UNLIKELY(!key_fits(argv[walk.at]))) {

@@ -156,7 +156,8 @@ static inline struct name_words name_load(struct slice name)
 /* Sixteen zeros behind a row's name: its words are constants that the compiler computes. */
 #define NAME_ZEROS "\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0"
 
-/* Inlined once for each length, where the rows of other lengths vanish. */
+/* Inlined once for each length, where the rows of other lengths vanish.  The words of transactions
+ * come first, because a WATCH is looked up at each walk over the calls of its EXEC. */
 __attribute__((always_inline)) static inline const struct command *
 lookup_of_size(struct name_words lower, size_t size)
 {
@@ -165,6 +166,9 @@ lookup_of_size(struct name_words lower, size_t size)
         lower.tail == load_u64(&(NAME NAME_ZEROS)[8])) {                                           \
         return &rows[COMMAND_ID_##ID];                                                             \
     }
+    ROW(watch, "watch", 0)
+    ROW(multi, "multi", 0)
+    ROW(exec, "exec", 0)
 #include "command/rows.def"
     return NULL;
 }

@@ -51,5 +51,5 @@ const struct command *command_resolve(uint32_t argc, const struct slice *argv);
 MUST_USE static inline bool calls_next(uint32_t argc, const struct slice *argv, uint32_t *at,
                                        struct call *out)
 {
-    return calls_read(&command_table, argc, argv, at, out);
+    return *at < argc && calls_read(&command_table, argc, argv, at, out);
 }

@@ -51,7 +51,7 @@ struct reader {
     const char *at, *end;
 };
 
-static uint64_t take_number(struct reader *reader, uint64_t max)
+static inline uint64_t take_number(struct reader *reader, uint64_t max)
 {
     uint64_t number = 0;
     reader->at = varint_read_only(reader->at, reader->end, &number);

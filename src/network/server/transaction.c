@@ -9,6 +9,9 @@
 #include "base/varint.h"
 #include "network/server/server.h"
 
+/* Most transactions fit into this, so their queues never grow. */
+enum { FIRST_BYTES = 512 };
+
 struct transaction *transaction_of(struct conn_info *info)
 {
     if (info->transaction == NULL) {
@@ -38,6 +41,9 @@ bool transaction_add(struct transaction *transaction, struct buffer *to, uint32_
     }
     if (bytes > REQUEST_BYTES_MAX || count >= REQUEST_ARGS_MAX - transaction->words) {
         return false;
+    }
+    if (to->capacity == 0) {
+        buffer_grow(to, FIRST_BYTES);
     }
     for (uint32_t i = 0; i < count; i++) {
         buffer_append_sized(to, words[i]);

@@ -25,6 +25,9 @@ uint32_t request_scope(const struct shard *shard, const struct request *request)
         uint32_t partition = keyspace_partition(&shard->keyspace, request->argv[walk.at]);
         first = keys++ == 0 ? partition : first;
         differing |= first ^ partition;
+        if (differing != 0 && shard_is_one_group(shard)) {
+            break;
+        }
     }
     bool is_wider = (effect & (COMMAND_KEYSPACE | COMMAND_OTHER_KEYS)) != 0 ||
                     (request_is_large(request) && command->spread == SPREAD_SPLIT);

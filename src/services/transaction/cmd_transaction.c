@@ -350,6 +350,14 @@ static void add_prepared(struct words *words, const struct command_ctx *inner)
 
 static void prepare_call(struct command_ctx *ctx, const struct call *call, struct words *words)
 {
+    if (!command_needs_prepare(call->command, call->argc)) {
+        words_add_number(words, call->argc);
+        add_name(words, call->command);
+        for (uint32_t i = 1; i < call->argc; i++) {
+            words_add(words, call->argv[i]);
+        }
+        return;
+    }
     struct buffer said = { 0 };
     struct reply reply;
     reply_begin_kept(&reply, &said);

@@ -54,11 +54,15 @@ static struct command_ctx plain_ctx(const struct command_ctx *ctx)
 static bool pop_read(struct command_ctx *ctx, struct blocking *out)
 {
     uint32_t opcode = ctx->command->opcode;
-    struct command_ctx plain = plain_ctx(ctx);
-    if ((opcode == OPCODE_blmpop && lmpop_prepare(&plain) != 0) ||
-        (opcode == OPCODE_bzmpop && zmpop_prepare(&plain) != 0) ||
-        (opcode == OPCODE_blmove && lmove_prepare(&plain) != 0)) {
-        return false;
+    command_prepare_fn *check = opcode == OPCODE_blmpop   ? lmpop_prepare
+                                : opcode == OPCODE_bzmpop ? zmpop_prepare
+                                : opcode == OPCODE_blmove ? lmove_prepare
+                                                          : NULL;
+    if (check != NULL) {
+        struct command_ctx plain = plain_ctx(ctx);
+        if (check(&plain) != 0) {
+            return false;
+        }
     }
     bool is_zset =
         opcode == OPCODE_bzpopmin || opcode == OPCODE_bzpopmax || opcode == OPCODE_bzmpop;
