@@ -370,6 +370,8 @@ struct sim_twin {
 };
 /* The second key of a pair. */
 struct sim_twin sim_twin_of(const struct sim_key *key);
+/* In a third of the lives a script takes the lock, and so is often tried as a read. */
+bool sim_op_is_script(const struct sim *sim, const struct sim_op *op);
 void sim_wire_resp(const struct sim *sim, const struct sim_op *op, struct buffer *out);
 void sim_wire_json(const struct sim *sim, const struct sim_op *op, struct buffer *out);
 /* The next complete reply; its size, 0: none yet. */

@@ -69,11 +69,16 @@ static void words_join(struct arguments *words, const struct sim_twin *twin)
     }
 }
 
-/* In a third of the lives a script takes the lock, and so is often tried as a read. */
+bool sim_op_is_script(const struct sim *sim, const struct sim_op *op)
+{
+    return op->kind == LIN_SETNX && sim->seed % 3 == 2 && !sim->plan.begins_at_0_2 &&
+           !sim->clients[op->client].is_json && !sim->history.keys[op->key].is_pair;
+}
+
 static void words_script(const struct sim *sim, const struct sim_op *op, struct arguments *words)
 {
     static const char script[] = "return redis.call('SET', KEYS[1], ARGV[1], 'NX')";
-    if (op->kind == LIN_SETNX && sim->seed % 3 == 2 && !sim->plan.begins_at_0_2) {
+    if (sim_op_is_script(sim, op)) {
         *words = (struct arguments){ { slice_from("EVAL"), slice_from(script), slice_from("1"),
                                        words->items[1], words->items[2] },
                                      5 };

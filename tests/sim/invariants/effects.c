@@ -51,14 +51,31 @@ static bool is_before(const struct check_chain *chain, uint32_t number, uint32_t
                                                  : one->command < other->command);
 }
 
-/* Its connection sent a request for a pair of keys while it was under way. */
+/* Its connection sent a script, or a request for a pair of keys, while it was under way. */
 static bool may_be_guest(const struct sim *sim, const struct sim_op *op)
 {
     const struct sim_op *end = sim->history.ops + sim->history.count;
     for (const struct sim_op *later = op + 1; later < end && later->invoked < op->returned;
          later++) {
-        if (later->client == op->client && sim->history.keys[later->key].is_spread) {
+        if (later->client == op->client &&
+            (sim->history.keys[later->key].is_spread || sim_op_is_script(sim, later))) {
             return true;
+        }
+    }
+    return false;
+}
+
+/* A script orders the requests after it, until its connection has nothing under way. */
+static bool follows_script(const struct sim *sim, const struct sim_op *op)
+{
+    const struct sim_op *next = op;
+    for (uint32_t i = op->number; i-- > 0;) {
+        const struct sim_op *earlier = &sim->history.ops[i];
+        if (earlier->client == op->client && next->invoked < earlier->returned) {
+            if (sim_op_is_script(sim, earlier)) {
+                return true;
+            }
+            next = earlier;
         }
     }
     return false;
@@ -69,12 +86,12 @@ static bool may_be_guest(const struct sim *sim, const struct sim_op *op)
 static bool may_be_batched(const struct sim *sim, const struct sim_op *op)
 {
     const struct sim_key *keys = sim->history.keys;
+    bool is_ordered = sim->plan.orders_pipelines || follows_script(sim, op);
     for (uint32_t i = sim->history.count; i-- > 0;) {
         const struct sim_op *other = &sim->history.ops[i];
         bool may_follow = other < op && keys[other->key].is_spread && keys[op->key].is_pair;
-        if ((sim->plan.orders_pipelines || may_follow) && other != op &&
-            other->client == op->client && other->invoked < op->returned &&
-            op->invoked < other->returned) {
+        if ((is_ordered || may_follow) && other != op && other->client == op->client &&
+            other->invoked < op->returned && op->invoked < other->returned) {
             return true;
         }
     }
@@ -88,7 +105,8 @@ static bool may_be_batched(const struct sim *sim, const struct sim_op *op)
 static bool may_be_overwritten(const struct sim *sim, const struct sim_op *op)
 {
     const struct sim_key *key = &sim->history.keys[op->key];
-    bool may_share = key->is_spread || may_be_guest(sim, op) || may_be_batched(sim, op);
+    bool may_share = key->is_spread || sim_op_is_script(sim, op) || may_be_guest(sim, op) ||
+                     may_be_batched(sim, op);
     for (uint32_t i = key->first_op; may_share && i != UINT32_MAX;
          i = sim->history.ops[i].next_of_key) {
         const struct sim_op *other = &sim->history.ops[i];
