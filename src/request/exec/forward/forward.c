@@ -457,27 +457,13 @@ static void group_place(struct forward *forward, struct kept_group *group)
     group->list = list;
 }
 
-/* Answers what may have been taken, and must not be taken twice. */
-static void doubts_settle(struct forward *forward, struct kept_group *group)
-{
-    for (struct list *at = group->requests.next; at != &group->requests;) {
-        struct kept *kept = OWNER_OF(at, struct kept, in_group);
-        at = at->next;
-        if (kept->doubts > 0) {
-            kept_fail(forward, kept,
-                      "UNKNOWN the cluster's leader changed or became unreachable; check if the "
-                      "command took effect");
-        }
-    }
-}
-
 /* All is to be sent again. */
 static void group_restart(struct forward *forward, struct kept_group *group)
 {
     if (group->number != GROUP_META) {
         group->cursor = group->requests.next;
     } else if (MUTANT(MUT_HANDOVER_FAILS_META)) {
-        doubts_settle(forward, group);
+        kept_doubts_settle(forward, group);
     }
     group->stalled_ms = forward->now_ms;
     group->is_refused = false;
@@ -543,7 +529,7 @@ static void route_refresh(struct forward *forward, struct route *route, uint64_t
     }
     struct kept_group *meta = forward_group(forward, GROUP_META);
     if (meta->route == route && route->link != 0) {
-        doubts_settle(forward, meta);
+        kept_doubts_settle(forward, meta);
     }
     route->link = link;
     route->sent = (struct dictionary_sent){ 0 };

@@ -51,6 +51,19 @@ void kept_abandon(struct forward *forward, struct kept *kept)
                           : "NOQUORUM the client disconnected; the request was not carried out");
 }
 
+void kept_doubts_settle(struct forward *forward, struct kept_group *group)
+{
+    for (struct list *at = group->requests.next; at != &group->requests;) {
+        struct kept *kept = OWNER_OF(at, struct kept, in_group);
+        at = at->next;
+        if (kept->doubts > 0) {
+            kept_fail(forward, kept,
+                      "UNKNOWN the cluster's leader changed or became unreachable; check if the "
+                      "command took effect");
+        }
+    }
+}
+
 static void kept_expire(struct forward *forward, struct kept *kept)
 {
     char where[40] = "the meta group";

@@ -317,6 +317,8 @@ void kept_abandon(struct forward *forward, struct kept *kept);
 /* Whether it is to be abandoned (asker_drops). */
 bool kept_drops(const struct forward *forward, const struct kept *kept);
 void kept_expire_due(struct forward *forward);
+/* Answers the requests that may have been taken, and must not be taken twice. */
+void kept_doubts_settle(struct forward *forward, struct kept_group *group);
 /* The request is about to leave `ages`; it counts as overdue no more. */
 void kept_leave_ages(struct forward *forward, struct kept *kept);
 
