@@ -34,6 +34,10 @@ REDELIVERY_S = 6
 
 
 def main():
+    if "--large" in sys.argv:
+        sys.argv.remove("--large")
+        large = os.path.join(harness.ROOT, "tests", "drill", "large", "large.py")
+        os.execv(sys.executable, [sys.executable, large, *sys.argv[1:]])
     options = parse()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     minidb = functools.partial(systems.Minidb, options.nodes, "celery" in options.libraries)
@@ -58,7 +62,7 @@ def main():
 
 
 def parse():
-    parser = argparse.ArgumentParser(description=__doc__)
+    parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
     add, libraries = parser.add_argument, [*LIBRARIES, imitated.NAME]
     add("--nodes", type=int, choices=(3, 5), default=3, help="three in one group, or five in eight")
     add("--times", type=int, default=1, help="rounds of minidb (default 1)")
@@ -70,6 +74,7 @@ def parse():
     add("--patience", type=float, default=20, metavar="SECONDS",
         help="a load without progress is stuck after this time (default 20)")
     add("--details", action="store_true", help="also list what the rules allow")
+    add("--large", action="store_true", help="the drill with much data, which has its own options")
     options = parser.parse_args()
     if min(options.times, options.valkey) < 0:
         parser.error("a number of rounds cannot be negative")

@@ -5,14 +5,17 @@ import subprocess
 import sys
 import types
 
+import cluster
 import harness
 
 DRILL = os.path.join(harness.ROOT, "tests", "drill")
-sys.path.insert(0, DRILL)
+sys.path[:0] = DRILL, os.path.join(DRILL, "large")
 import rules  # noqa: E402
 from clients import LIBRARIES, Line  # noqa: E402
+from datasets import DATASETS  # noqa: E402
 from notices import Reading  # noqa: E402
 from steps import Step  # noqa: E402
+from writers import Writers  # noqa: E402
 
 
 class ShortForm(harness.TestCase):
@@ -29,6 +32,30 @@ class ShortForm(harness.TestCase):
         print(done.stdout)
         failures = [line for line in done.stdout.splitlines() if line.startswith("FAILED")]
         self.assertEqual(done.returncode, 0, failures)
+
+
+class LargeModel(harness.TestCase):
+    """The model of the large drill, with a thousandth of its data."""
+
+    def test_it_finds_a_lost_write_and_a_doubled_one(self):
+        with cluster.Cluster(1) as nodes, cluster.Connection(nodes[0]) as connection:
+            ask = connection.command
+
+            def newest():
+                return ask("XREVRANGE", "events", "+", "-", "COUNT", 1)[0]
+            for name, spoil, finding in (
+                    ("small-keys", lambda: ask("DEL", ask("KEYS", "key:*")[7]), "is lost"),
+                    ("stream", lambda: ask("XDEL", "events", newest()[0]), "are lost"),
+                    ("stream", lambda: ask("XADD", "events", "*", *newest()[1]), "twice")):
+                dataset = DATASETS[name](10 ** 6)
+                writers = Writers([], dataset)
+                ask("FLUSHALL")
+                while min(writers.counts) < 2 * dataset.share:
+                    writers.write_batch(writers.counts.index(min(writers.counts)), connection)
+                self.assertEqual(dataset.counts_in(connection), writers.counts)
+                self.assertEqual([*dataset.faults(connection, writers.counts)], [])
+                spoil()
+                self.assertIn(finding, str([*dataset.faults(connection, writers.counts)]))
 
 
 class Judge(harness.TestCase):

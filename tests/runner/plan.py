@@ -273,6 +273,10 @@ ARM64 = [
 CONTAINERS = [Stage("containers", suites("tests/containers/test_*.py"), 1800, at_once=1,
                     has_nodes=True)]
 
+# It measures rates, so nothing runs beside it.
+LARGE = [Stage("large", check("large", sys.executable, "tests/drill/drill.py", "--large"),
+               3 * 3600, has_nodes=True)]
+
 # What run.py can be asked for: tiers, which run one after the other.
-TIERS = {"test": [FIRST], "rest": [REST], "all": [FIRST, REST], "check": [CHECK],
-         "precommit": [PRECOMMIT], "arm64": [ARM64], "containers": [CONTAINERS]}
+TIERS = {"test": [FIRST], "rest": [REST], "all": [FIRST, REST] + [LARGE] * IS_SOAK,
+         "check": [CHECK], "precommit": [PRECOMMIT], "arm64": [ARM64], "containers": [CONTAINERS]}
