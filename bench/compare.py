@@ -17,7 +17,8 @@ slices.
   mixed     one connection that sends reads, scripts, writes and pops in turn: on one node beside a
             log that is synced every second, and on three as above
   scripts   a rate limiter's script, likewise
-  zones     latency of three nodes as above, with 1 ms more for each sync and each round trip
+  zones     latency of three nodes as above, with 1 ms more for each sync and each round trip;
+            then of single requests under a background of writes, in several configurations
   threads   minidb with io-threads, beside minidb without
   applications  seven applications on one node and three, beside the first of the others
   changes   a consumer of the stream of changes, and a point-in-time restore
@@ -56,6 +57,7 @@ import plot
 import search_bench
 import servers
 import tier_bench
+import waits_bench
 import zones_bench
 from servers import Server
 
@@ -360,6 +362,28 @@ def zones(run: Run) -> None:
         for row, name in enumerate(zones_bench.ROWS):
             unplotted.say(f"zones, {name} at {place}: ms",
                           [[medians[row] for medians in (each[at], *each[2:])] for each in slices])
+    waits_bench.measure(functools.partial(contenders, run), run.slices, run.scale)
+
+
+def contenders(run: Run) -> list[waits_bench.Contender]:
+    """The first is the one that all are compared with."""
+    name, found = name_of(run.programs[0]), []
+    for form, sync, suffix in (("always", "always", ""), ("no log", "", ""),
+                               ("always, WAITAOF 1 1", "always", "WAITAOF 1 1 0")):
+        system = replicated(run, run.programs[0], sync)
+        wait_for("replicas", functools.partial(has_replicas, system[0]))
+        if suffix and system[0].command(*suffix.split()).startswith(b"-"):
+            print(f"{name} lacks WAITAOF, so that row is left out.")
+            end([system])
+        else:
+            found.append(waits_bench.Contender(f"{name}, {form}", system, suffix=suffix))
+    for form, sync, reads in (("always", "always", "readindex"), ("lease", "always", "lease"),
+                              ("everysec", "everysec", "readindex")):
+        nodes = cluster_bench.minidb_cluster(run.place(), "--io-threads", "1", "--appendfsync",
+                                             sync, strong_reads=reads)
+        found.append(waits_bench.Contender(f"minidb, {form}", leader_first(nodes),
+                                           places=(", leader", ", follower")))
+    return found
 
 
 def threads(run: Run) -> None:

@@ -1,6 +1,7 @@
 /*
  * zones.c — for LD_PRELOAD: each sync of a file, and each round trip over a TCP connection that the
- * program opens, takes a millisecond longer.
+ * program opens, takes a millisecond longer.  ZONES_SYNC_US and ZONES_TRIP_US name other times,
+ * below a second.
  *
  * A connection is led through two threads, one for each direction, which hold its bytes back.  That
  * needs neither privileges nor netem, and is the same for every server and client.
@@ -20,7 +21,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { SYNC_NS = 1000000, ONE_WAY_NS = 500000, PACKETS = 64, PACKET_BYTES = 16384 };
+enum { PACKETS = 64, PACKET_BYTES = 16384 };
 
 struct direction {
     int from, to;
@@ -46,9 +47,15 @@ static int64_t now_ns(void)
     return now.tv_sec * 1000000000 + now.tv_nsec;
 }
 
+static long delay_ns(const char *name)
+{
+    const char *us = getenv(name);
+    return us != NULL ? strtol(us, NULL, 10) * 1000 : 1000000;
+}
+
 static int sync_slowly(long call, int file)
 {
-    struct timespec left = { .tv_nsec = SYNC_NS };
+    struct timespec left = { .tv_nsec = delay_ns("ZONES_SYNC_US") };
     while (nanosleep(&left, &left) != 0 && errno == EINTR) {
     }
     return (int)syscall(call, file);
@@ -71,6 +78,7 @@ static void *carry(void *argument)
     sigfillset(&all);
     pthread_sigmask(SIG_BLOCK, &all, NULL);
     prctl(PR_SET_TIMERSLACK, 1);
+    long one_way_ns = delay_ns("ZONES_TRIP_US") / 2;
     bool is_open = true;
     for (uint64_t head = 0, tail = 0; is_open || head < tail;) {
         const struct packet *oldest = &way->packets[head % PACKETS];
@@ -81,7 +89,7 @@ static void *carry(void *argument)
             head++;
         } else if (ppoll(&input, 1, head < tail ? &wait : NULL, NULL) > 0) {
             struct packet *packet = &way->packets[tail % PACKETS];
-            packet->due_ns = now_ns() + ONE_WAY_NS;
+            packet->due_ns = now_ns() + one_way_ns;
             packet->size = recv(way->from, packet->bytes, PACKET_BYTES, 0);
             is_open = packet->size > 0;
             tail += is_open;

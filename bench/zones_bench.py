@@ -34,22 +34,27 @@ ROWS = {
 
 
 @contextlib.contextmanager
-def apart() -> Iterator[None]:
+def apart(sync_us: int = 1000, trip_us: int = 1000) -> Iterator[None]:
     """Slows the programs that are started meanwhile."""
     if not os.path.exists(LIBRARY):
         sys.exit(f"{LIBRARY} is missing")
     before = os.environ.get("LD_PRELOAD", "")
-    os.environ["LD_PRELOAD"] = f"{LIBRARY} {before}"
+    os.environ.update(LD_PRELOAD=f"{LIBRARY} {before}", ZONES_SYNC_US=str(sync_us),
+                      ZONES_TRIP_US=str(trip_us))
     try:
         yield
     finally:
         os.environ["LD_PRELOAD"] = before
 
 
-def medians_ms(server: servers.Server, samples: int) -> list[float]:
+def demand_slowed(server: servers.Server) -> None:
     with open(f"/proc/{server.process.pid}/maps", encoding="utf-8") as maps:
         if os.path.basename(LIBRARY) not in maps.read():
             sys.exit(f"{server.name} has not loaded {LIBRARY}: is it linked statically?")
+
+
+def medians_ms(server: servers.Server, samples: int) -> list[float]:
+    demand_slowed(server)
     said = subprocess.run(["taskset", "-c", servers.LOAD_CORE, sys.executable, __file__,
                            str(server.port), str(samples)], check=True, stdout=subprocess.PIPE)
     return [float(word) for word in said.stdout.split()]
