@@ -76,7 +76,7 @@ TEST(a_publish_follows_the_write_before_it_when_the_leader_changes)
         struct machine subscriber = subscriber_new(&scene, at);
         put_off_comparing(&scene.nodes);
         wait_ms(&scene.nodes, 5000);
-        halt(&scene, at, true);
+        replica_on(&scene.nodes, at)->is_repairing = true; /* a new leader would end a halt */
         halt(&scene, old, true);
         halt(&scene, next, old_one_answers);
         (void)request(&scene, at, "EXEC 2 INCR k 3 PUBLISH c first", 0);
@@ -84,10 +84,14 @@ TEST(a_publish_follows_the_write_before_it_when_the_leader_changes)
         CHECK_EQ(consensus_transfer(old->minidb->shard.consensus, replica_on(&scene.nodes, old),
                                     next->minidb->shard.consensus->options.node),
                  RAFT_OK);
-        wait_ms(&scene.nodes, 200);
-        halt(&scene, old, !old_one_answers);
-        CHECK(begins(heard(at, 200), "*2"));
+        for (uint32_t i = 0; i < 10000 && replica_is_leader(replica_on(&scene.nodes, old)); i++) {
+            pass(at, MS / 50, /* until_answer= */ false);
+        }
+        sim_node_pause((old_one_answers ? next : old)->node, 150 * (uint64_t)MS);
+        halt(&scene, old, false);
+        CHECK(begins(heard(at, 100), "*2"));
         (void)request(&scene, at, "PUBLISH c second", 20);
+        replica_on(&scene.nodes, at)->is_repairing = false;
         halt_followers(&scene.nodes, false);
         check_heard_in_order(&subscriber, 1000);
         subscriber_free(&subscriber);

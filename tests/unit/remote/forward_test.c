@@ -461,8 +461,11 @@ TEST(nothing_is_sent_to_the_meta_group_again_that_may_have_been_taken)
     settle(world);
     CHECK_EQ(world->ops[ops[0]].answer, 1);
     believe(world, 0, META, 6, 2); /* another leader: did it take the second? */
-    CHECK_EQ(world->ops[ops[1]].fate, OP_UNKNOWN);
     settle(world);
+    CHECK_EQ(world->ops[ops[1]].fate, OP_OPEN); /* the old one may still tell */
+    world->now_ms += TIMEOUT_MS;
+    settle(world);
+    CHECK_EQ(world->ops[ops[1]].fate, OP_UNKNOWN);
     CHECK_EQ(world->executed, 2);
     world_free(world);
 
