@@ -13,7 +13,11 @@
  */
 #include "several.h"
 
+#include "base/thresholds.h"
+
 enum { WORKERS = 8, JOBS_MAX = 4000, FAULTS = 5, FAULT_MS = 1500, STEP_MS = 3, SEEDS = 3 };
+
+enum polls { POLLS_NEVER, POLLS_BY_COMMAND, POLLS_BY_SCRIPT };
 
 struct client {
     struct sim_client *link; /* NULL: not connected */
@@ -31,7 +35,7 @@ struct queue {
     struct client producer;
     uint32_t pushed; /* all of them acknowledged: a push is repeated under its number */
     uint32_t gone;   /* so many of them a poll has found to be taken */
-    bool polls;
+    enum polls polls;
     uint32_t unknown_pops, unknown_moves;
     uint8_t handed_out[JOBS_MAX];
     bool is_moved[JOBS_MAX];
@@ -101,6 +105,8 @@ static void worker_step(struct queue *queue, uint32_t nth)
 
 static void poller_step(struct queue *queue, uint32_t nth)
 {
+    static const char script[] =
+        "EVAL \"local ok, job = pcall(redis.call, 'LPOP', 'k') return ok and job\" 0\r\n";
     struct client *worker = &queue->workers[nth];
     const char *answer = client_answer(worker);
     const char *popped = answer != NULL ? strstr(answer, "$4\r\n") : NULL;
@@ -116,7 +122,10 @@ static void poller_step(struct queue *queue, uint32_t nth)
     if (!worker->is_waiting && prng_chance(&queue->prng, 1, 8)) {
         worker->pushed_before = queue->pushed;
         worker->gone_before = queue->gone;
-        client_send(queue, worker, nth, nth < WORKERS / 2 ? "LPOP k\r\n" : "LMPOP 1 k LEFT\r\n");
+        client_send(queue, worker, nth,
+                    queue->polls == POLLS_BY_SCRIPT ? script
+                    : nth < WORKERS / 2             ? "LPOP k\r\n"
+                                                    : "LMPOP 1 k LEFT\r\n");
     }
 }
 
@@ -142,7 +151,7 @@ static void run_ms(struct queue *queue, uint32_t ms, bool has_more)
             producer_step(queue, has_more);
         }
         for (uint32_t i = 0; i < WORKERS; i++) {
-            (queue->polls ? poller_step : worker_step)(queue, i);
+            (queue->polls != POLLS_NEVER ? poller_step : worker_step)(queue, i);
         }
         wait_ms(&queue->nodes, STEP_MS);
     }
@@ -216,13 +225,13 @@ static void check_moved(struct queue *queue)
     CHECK(memchr(queue->is_moved, true, JOBS_MAX) == NULL);
 }
 
-static void live(uint64_t seed, uint32_t nodes, bool polls)
+static void live(uint64_t seed, uint32_t nodes, enum polls polls)
 {
     struct queue *queue = mem_zalloc(sizeof(*queue));
     queue->nodes = several_new(seed, nodes);
     queue->polls = polls;
     prng_init(&queue->prng, seed);
-    if (!polls) {
+    if (polls == POLLS_NEVER) {
         check_turns(queue);
     }
     for (uint32_t i = 0; i < FAULTS; i++) {
@@ -238,7 +247,7 @@ static void live(uint64_t seed, uint32_t nodes, bool polls)
     CHECK(queue->pushed > 300);
     CHECK(missing <= queue->unknown_pops);
     CHECK_EQ(number_of(ASK(queue->nodes.machines[0], "LLEN", "k")), 0);
-    if (polls) {
+    if (polls != POLLS_NEVER) {
         CHECK(queue->gone == queue->pushed && queue->nodes.first->minidb->shard.noop_writes > 100);
     } else {
         check_turns(queue);
@@ -254,15 +263,24 @@ static void live(uint64_t seed, uint32_t nodes, bool polls)
 TEST(no_job_is_lost_or_handed_out_twice)
 {
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
-        live(seed, SEVERAL_MAX, /* polls= */ false);
-        live(seed, SEVERAL_MAX - 1, /* polls= */ false);
+        live(seed, SEVERAL_MAX, POLLS_NEVER);
+        live(seed, SEVERAL_MAX - 1, POLLS_NEVER);
     }
 }
 
 TEST(a_worker_that_polls_misses_no_job)
 {
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
-        live(seed, seed % 2 == 0 ? SEVERAL_MAX : SEVERAL_MAX - 1, /* polls= */ true);
+        live(seed, seed % 2 == 0 ? SEVERAL_MAX : SEVERAL_MAX - 1, POLLS_BY_COMMAND);
+    }
+}
+
+/* Every call is tried as a read first. */
+TEST(nor_does_one_that_polls_with_a_script)
+{
+    thresholds.script_rest_calls = 0;
+    for (uint64_t seed = 2; seed <= SEEDS; seed++) {
+        live(seed, SEVERAL_MAX - 1, POLLS_BY_SCRIPT);
     }
 }
 

@@ -72,7 +72,8 @@ bool route_as_read(struct dispatch *dispatch, struct request *request)
         request->wire_bytes > LOCAL_READ_BYTES_MAX) {
         return false;
     }
-    bool is_now = may_answer_now(shard, replica, request);
+    bool is_now = may_answer_now(shard, replica, request) ||
+                  (MUTANT(MUT_TRIAL_UNCONFIRMED) && request->command->is_noop == NULL);
     if ((!is_now &&
          !(is_worth_an_index(replica, request) && local_reads_have_room(dispatch, replica))) ||
         !may_change_nothing(dispatch, replica, request, &write) ||

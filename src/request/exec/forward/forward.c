@@ -460,10 +460,11 @@ static void group_place(struct forward *forward, struct kept_group *group)
 /* All is to be sent again. */
 static void group_restart(struct forward *forward, struct kept_group *group)
 {
+    if (MUTANT(MUT_NEW_LEADER_FAILS_ALL)) {
+        kept_doubts_settle(forward, group);
+    }
     if (group->number != GROUP_META) {
         group->cursor = group->requests.next;
-    } else if (MUTANT(MUT_HANDOVER_FAILS_META)) {
-        kept_doubts_settle(forward, group);
     }
     group->stalled_ms = forward->now_ms;
     group->is_refused = false;
