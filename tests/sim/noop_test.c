@@ -488,7 +488,7 @@ TEST(a_trial_minds_a_renewal_and_a_write_of_its_declared_key)
 }
 
 /* The follower's link for requests is down, so the other client's write waits there. */
-TEST(a_trial_stays_behind_a_write_that_is_being_forwarded)
+static void unlock_behind(const char *locking)
 {
     static const char line[] = SCRIPT "1 mine DEL mine";
     struct several nodes = four(6, "readindex");
@@ -498,11 +498,17 @@ TEST(a_trial_stays_behind_a_write_that_is_being_forwarded)
     warm_up(&(struct scene){ .nodes = nodes }, nodes.first, line);
     peers_close(peers, peers_linked(peers, replica_on(&nodes, nodes.first)->leader, PEER_CLIENT));
     sim_world_options(nodes.world)->hop_ns = 5 * (uint64_t)MS;
-    CHECK_EQ(sim_client_send(other, slice_from("SET mine v\r\n")), 12);
+    CHECK_EQ(sim_client_send(other, slice_from(locking)), strlen(locking));
     wait_ms(&nodes, 2);
     CHECK(says(nodes.first, line, ":1"));
     sim_client_close(other);
     several_free(&nodes);
+}
+
+TEST(a_trial_stays_behind_a_write_that_is_being_forwarded)
+{
+    unlock_behind("SET mine v\r\n");
+    unlock_behind("EVAL \"redis.call('SET', KEYS[1], 1)\" 1 mine\r\n");
 }
 
 /* Their first calls are logged, and some of those are under way at any moment. */

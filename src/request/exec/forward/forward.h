@@ -116,8 +116,8 @@ bool forward_has_route(struct forward *forward, uint32_t group);
 /* Whether the group's leader was heard within so long.  It is pinged, so that an idle one is heard
  * by the next call. */
 bool forward_hears_leader(struct forward *forward, uint32_t group, uint64_t within_ms);
-/* Returns false if no kept write of the group names a key of the call.  Scripts count only from
- * this age on.  Among many or large writes it does not look, and returns true. */
+/* Returns false if no kept write of the group names a key of the call.  Calls of the same script
+ * count only from this age on.  Among many or large writes it does not look, and returns true. */
 bool forward_may_write_keys(const struct forward *forward, uint32_t group, const struct call *call,
                             uint64_t script_age_ms);
 

@@ -74,15 +74,16 @@ bool forward_may_write_keys(const struct forward *forward, uint32_t group, const
     for (struct list *at = requests->next; !may && at != requests; at = at->next) {
         const struct kept *kept = OWNER_OF(at, struct kept, in_group);
         may = --steps_left == 0;
-        if (may || !kept->request.is_write || kept->request.is_step ||
-            ((kept->request.command->flags & COMMAND_SCRIPT) != 0 &&
-             forward->consensus->now_ms < kept->arrived_ms + script_age_ms)) {
+        if (may || !kept->request.is_write || kept->request.is_step) {
             continue;
         }
         may = kept->call_size > LOCAL_READ_BYTES_MAX;
         if (!may) {
             struct request write = forward_kept_request_in(kept, &args);
-            may = share_a_key(&write, call, &steps_left);
+            bool is_young_twin = write.command == call->command &&
+                                 slice_equal(write.argv[1], call->argv[1]) &&
+                                 forward->consensus->now_ms < kept->arrived_ms + script_age_ms;
+            may = !is_young_twin && share_a_key(&write, call, &steps_left);
         }
     }
     mem_free(args.argv);

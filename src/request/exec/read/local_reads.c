@@ -276,8 +276,8 @@ static ALWAYS_INLINE bool answer(struct dispatch *dispatch, struct local_read *r
     return true;
 }
 
-/* No client has given up on a young script.  If those counted, the calls that spin on one lock
- * would send each other to the leader for ever. */
+/* Young calls of the same script do not count, or the clients that spin on one lock would send each
+ * other to the leader for ever. */
 bool local_reads_would_overtake(const struct dispatch *dispatch, const struct replica *replica,
                                 const struct call *call)
 {
