@@ -114,11 +114,10 @@ enum {
     GROUPS_FEW = 1 << 17, /* ... a power of two: */
     GROUPS_FEW_LEAST = 16,   /* at least so many, */
     GROUPS_FEW_PER_NODE = 2, /* and so many for each node */
-    /* The setting `groups on-demand`: one group until the data needs more nodes, or ... */
+    /* The setting `groups on-demand`: one group until the data needs more nodes; ... */
     GROUPS_ON_DEMAND = 1 << 18,
-    GROUPS_DEMAND_FACTORS = 3, /* ... they are so many times the replication factor; */
-    GROUPS_DEMAND_LEAST = 8,   /* then about one for each node, and at least so many */
-    REMOVALS_MAX = 1 << 16,    /* keys whose removal a node remembers for WATCH: 1.7 MiB */
+    GROUPS_DEMAND_LEAST = 8, /* ... then about one for each node, and at least so many */
+    REMOVALS_MAX = 1 << 16,  /* keys whose removal a node remembers for WATCH: 1.7 MiB */
 
     /* Log. */
     AOF_SEGMENT_BYTES = 64 << 20, /* one log file; the simulator and tests use smaller ones */

@@ -52,6 +52,21 @@ static uint32_t factor_of(const struct cluster *cluster)
     return fixed != 0 ? (uint32_t)fixed : cluster->config->replication_factor;
 }
 
+/* So many nodes split a cluster whatever its data.  The placement does not depend on this number,
+ * only on the layout that a split commits, so nodes may learn of a new version at different times. */
+static uint32_t nodes_to_split(const struct cluster *cluster)
+{
+    uint32_t formerly = 3 * factor_of(cluster);
+    bool is_late = feature_is_on(cluster->meta.cluster_version, FEATURE_LATE_SPLIT);
+    return is_late || formerly > MEMBERS_MESH_MAX ? MEMBERS_MESH_MAX + 1 : formerly;
+}
+
+static bool has_enough_nodes(const struct cluster *cluster)
+{
+    return members_are_many(&cluster->members) ||
+           members_active(&cluster->members) >= nodes_to_split(cluster);
+}
+
 static bool is_one_group(const struct cluster *cluster)
 {
     return cluster->members.count > 1 && cluster->members.layout.groups == 1;
@@ -96,7 +111,7 @@ static uint32_t spanning_percent(struct spanning_tally tally)
 
 bool demand_is_there(const struct cluster *cluster)
 {
-    return may_split(cluster) && reports_sum(cluster).percent >= 100;
+    return may_split(cluster) && (has_enough_nodes(cluster) || reports_sum(cluster).percent >= 100);
 }
 
 struct demand_figures demand_figures(const struct cluster *cluster)
@@ -117,7 +132,7 @@ static const char *due_reason(const struct cluster *cluster)
     if (members_have_slot_port(members)) {
         return "a node has a slot port";
     }
-    if (members_groups_wanted(members, cluster->meta.partitions, factor_of(cluster)) > 1) {
+    if (has_enough_nodes(cluster)) {
         return "it has enough nodes";
     }
     return demand_is_there(cluster) ? "its data fills half a node" : NULL;
@@ -133,7 +148,7 @@ static void explain_on_demand(const struct cluster *cluster, char *out, size_t s
                        "One group: every node holds all data. With more than %u nodes it splits "
                        "when its data fills half a node (%s is at %u%% of that), or at %u nodes. "
                        "About %u%% of this node's requests would then span groups.",
-                       factor, fullest, sum.percent, members_to_split(factor),
+                       factor, fullest, sum.percent, nodes_to_split(cluster),
                        spanning_percent(sum.tally));
     } else if (due_reason(cluster) != NULL) {
         (void)snprintf(out, size,
@@ -145,7 +160,7 @@ static void explain_on_demand(const struct cluster *cluster, char *out, size_t s
                        "when its data fills half a node (%s is at %u%% of that), or at %u nodes. "
                        "About %u%% of requests would then span groups. %s.",
                        factor, members_active(&cluster->members), fullest, sum.percent,
-                       members_to_split(factor), spanning_percent(sum.tally), split_now);
+                       nodes_to_split(cluster), spanning_percent(sum.tally), split_now);
     }
 }
 
@@ -176,7 +191,7 @@ static enum demand_stage stage_now(const struct cluster *cluster)
     enum demand_stage before = cluster->demand.stage;
     uint32_t near = before >= DEMAND_NEAR ? FAR_PERCENT : NEAR_PERCENT;
     bool is_near = reports_sum(cluster).percent >= near ||
-                   members_active(&cluster->members) + 1 >= members_to_split(factor_of(cluster));
+                   members_active(&cluster->members) + 1 >= nodes_to_split(cluster);
     if (due_reason(cluster) != NULL || (is_near && before == DEMAND_DUE)) {
         return DEMAND_DUE;
     }
@@ -192,7 +207,7 @@ static void note_stage(struct cluster *cluster)
     cluster->demand.stage = stage;
     struct demand_figures figures = demand_figures(cluster);
     uint32_t nodes = members_active(&cluster->members);
-    uint32_t enough = members_to_split(factor_of(cluster));
+    uint32_t enough = nodes_to_split(cluster);
     if (stage == DEMAND_FAR) {
         log_event(cluster->log, LOG_INFO, "one_group",
                   LOG_STR("reason", "the data fills less than half a node"),

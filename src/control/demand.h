@@ -56,7 +56,7 @@ void demand_step(struct cluster *cluster, uint64_t machine_bytes);
 /* True: the frame was for us. */
 bool demand_on_frame(struct cluster *cluster, const struct peer_event *event);
 
-/* Some node's data asks for a split. */
+/* Some node's data, or the number of nodes, asks for a split. */
 bool demand_is_there(const struct cluster *cluster);
 
 /* Both 0 unless the cluster is one group that could split on demand with the nodes that it has. */

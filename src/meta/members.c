@@ -775,12 +775,6 @@ static uint32_t few_groups(const struct members *members, uint32_t partitions)
     return groups_kept(members, partitions, needed);
 }
 
-uint32_t members_to_split(uint32_t replication_factor)
-{
-    uint32_t count = GROUPS_DEMAND_FACTORS * replication_factor;
-    return count <= MEMBERS_MESH_MAX ? count : MEMBERS_MESH_MAX + 1;
-}
-
 bool members_have_slot_port(const struct members *members)
 {
     bool has = false;
@@ -812,8 +806,7 @@ uint32_t members_groups_wanted(const struct members *members, uint32_t partition
     }
     if (setting == GROUPS_ON_DEMAND) {
         bool is_split = members->layout.groups != 1 || members_have_slot_port(members) ||
-                        members_are_many(members) ||
-                        members_active(members) >= members_to_split(replication_factor);
+                        members_are_many(members);
         return is_split ? members_groups_on_demand(members, partitions) : 1;
     }
     setting = setting == GROUPS_FEW ? few_groups(members, partitions) : setting;

@@ -143,9 +143,8 @@ void members_upgrade_encode(uint8_t version, struct buffer *out);
 /* The body of a META entry that is a step towards another layout. */
 void members_layout_encode(const struct layout_step *step, struct buffer *out);
 
-/* With `groups on-demand`: so many members split a cluster, whatever its data; so does a slot port,
- * whose clients go to each group's leader; and how many groups it then has. */
-uint32_t members_to_split(uint32_t replication_factor);
+/* With `groups on-demand` a slot port splits a cluster whatever its data, since its clients go to
+ * each group's leader.  The second function says how many groups a split cluster has. */
 bool members_have_slot_port(const struct members *members);
 uint32_t members_groups_on_demand(const struct members *members, uint32_t partitions);
 /* How many groups the setting asks for, with these members.  The data may ask for a split on

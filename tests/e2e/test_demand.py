@@ -65,8 +65,8 @@ class Spares(harness.TestCase):
         spare.await_dispensable()
         for text in (spare.asked("SHARDS")[0]["split"], cli(spare, "--no-raw", "SHARDS"),
                      json.loads(self.get("status.json"))["data"]["split"]):
-            self.assertRegex(text, "(?s)3 of 5 nodes hold it.* 0% of that.*at 9 nodes.*groups auto")
-        await_event(spare, "one_group .*splits_at_nodes=9 .*groups auto")
+            self.assertRegex(text, "(?s)3 of 5 nodes hold it.* 0% of that.*at 17 nodes.*groups auto")
+        await_event(spare, "one_group .*splits_at_nodes=17 .*groups auto")
         self.assertNotIn("split_near", spare.log())
 
     def test_make_run_says_so_once(self):

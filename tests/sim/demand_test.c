@@ -177,15 +177,15 @@ TEST(the_fullest_holder_decides_whichever_it_is)
     }
 }
 
-TEST(the_ninth_node_splits_and_the_cluster_needs_no_spare_before)
+TEST(the_17th_node_splits_and_the_cluster_needs_no_spare_before)
 {
     struct many *many = nodes_new(3, 3);
-    while (many->count < 8) {
+    while (many->count < 16) {
         option(many_add(many), "groups", "16"); /* only the founder's counts */
     }
     keys_write(connected(many->machines[0]), 0, FEW_KEYS - 1);
     CHECK_EQ(settles_in(many, 1), 7);
-    for (uint32_t i = 2; i < 8; i++) {
+    for (uint32_t i = 2; i < 16; i++) {
         many_crash(many, i, /* power_loss= */ true);
     }
     many_wait(many, 5000);
@@ -193,12 +193,31 @@ TEST(the_ninth_node_splits_and_the_cluster_needs_no_spare_before)
     CHECK(
         begins(ASK(many->machines[0], "EVAL", "return redis.call('PUBLISH','c','m')", "0"), ":0"));
     set_groups(many->machines[0], "on-demand");
-    for (uint32_t i = 2; i < 8; i++) {
+    for (uint32_t i = 2; i < 16; i++) {
         many_boot(many, i);
     }
     (void)many_add(many);
-    CHECK_EQ(settles_in(many, 8), 0x1ff);
-    keys_check(many->machines[8], FEW_KEYS);
+    CHECK_EQ(settles_in(many, 16), 0x1ffff);
+    keys_check(many->machines[16], FEW_KEYS);
+    many_free(many);
+}
+
+TEST(the_ninth_node_splits_only_up_to_version_0_6)
+{
+    static const char *const options[] = {
+        "partitions", "16", "groups", "on-demand", "initial-cluster-version", "0.6", NULL
+    };
+    struct many *many = many_new(3, 8, options);
+    struct machine *first = many->machines[0];
+    (void)settles_in(many, 1);
+    (void)many_add(many);
+    (void)settles_in(many, 8);
+    CHECK(begins(ASK(connected(first), "CLUSTER", "UPGRADE"), "+OK"));
+    (void)settles_in(many, 8);
+    set_groups(first, "1");
+    (void)settles_in(many, 1);
+    set_groups(first, "on-demand");
+    (void)settles_in(many, 1);
     many_free(many);
 }
 

@@ -1,5 +1,5 @@
 # Nodes: 1, or 3 to 256.  Change it with `helm upgrade`, which drains those that go.
-# Three hold the data until it fills half a node, or there are nine.  To survive the loss of two
+# Three hold the data until it fills half a node, or there are 17.  To survive the loss of two
 # at once, install five with the option replication-factor: 5.
 replicas: 3
 

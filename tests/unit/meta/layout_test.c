@@ -337,13 +337,13 @@ static struct members on_demand_of(uint32_t nodes, uint32_t name)
     return members;
 }
 
-TEST(on_demand_splits_for_nodes_or_a_slot_port_and_stays_split)
+TEST(on_demand_splits_for_a_slot_port_and_stays_split)
 {
     static const struct {
         uint32_t nodes, factor, wanted, with_slot_port, once_split;
-    } rows[] = { { 3, 3, 1, 1, 1 },    { 4, 3, 1, 16, 8 },    { 8, 3, 1, 16, 8 },
-                 { 9, 3, 8, 32, 8 },   { 10, 3, 16, 32, 16 }, { 5, 5, 1, 1, 1 },
-                 { 14, 5, 1, 32, 16 }, { 15, 5, 16, 32, 16 }, { 3, 1, 8, 16, 8 } };
+    } rows[] = { { 3, 3, 1, 1, 1 },    { 4, 3, 1, 16, 8 },   { 8, 3, 1, 16, 8 },
+                 { 9, 3, 1, 32, 8 },   { 10, 3, 1, 32, 16 }, { 5, 5, 1, 1, 1 },
+                 { 14, 5, 1, 32, 16 }, { 16, 3, 1, 32, 16 }, { 3, 1, 1, 16, 8 } };
     CHECK_EQ(setting_groups_to_store(GROUPS_ON_DEMAND, VERSION_0_3), GROUPS_AUTO);
     CHECK_EQ(setting_groups_to_store(GROUPS_ON_DEMAND, VERSION_0_4), GROUPS_FEW);
     CHECK_EQ(setting_groups_to_store(GROUPS_ON_DEMAND, VERSION_0_5), GROUPS_ON_DEMAND);
