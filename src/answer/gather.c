@@ -16,6 +16,7 @@
 #include "base/text.h"
 #include "network/protocol/reply_check.h"
 #include "network/server/server.h"
+#include "services/acl/acl.h"
 #include "services/table.h"
 #include "types/common/scan_request.h"
 
@@ -44,7 +45,8 @@ struct gather {
     uint32_t keys_made;
     uint32_t *order;                  /* owned; BY_KEY */
     uint64_t *cursors;                /* owned; SCAN */
-    uint64_t wanted;                  /* SCAN */
+    uint64_t wanted;                  /* SCAN, KEYS */
+    const struct acl *acl;            /* borrowed; KEYS; NULL: all keys are shown */
     char (*names)[GATHER_NAME_BYTES]; /* owned; NODES */
     bool is_joined;                   /* NODES: one list of clients, and no map */
     struct prng prng;                 /* RANDOMKEY */
@@ -102,7 +104,16 @@ struct gather *gather_new(const struct asker *asker, const struct command *comma
 struct gather *gather_keys_new(const struct asker *asker, const struct command *command,
                                uint32_t parts)
 {
-    return gather_make(GATHER_KEYS, asker, command, parts);
+    return gather_some_keys_new(asker, command, parts, UINT64_MAX, /* acl= */ NULL);
+}
+
+struct gather *gather_some_keys_new(const struct asker *asker, const struct command *command,
+                                    uint32_t parts, uint64_t wanted, const struct acl *acl)
+{
+    struct gather *gather = gather_make(GATHER_KEYS, asker, command, parts);
+    gather->wanted = wanted;
+    gather->acl = acl;
+    return gather;
 }
 
 struct gather *gather_randomkey_new(const struct asker *asker, const struct command *command,
@@ -276,14 +287,33 @@ static bool are_bulks(struct slice left, uint64_t count)
     return count == 0 && left.size == 0;
 }
 
+/* The connection may have lost its user since it asked. */
+static bool is_shown(const struct gather *gather, struct slice bare)
+{
+    if (gather->acl == NULL) {
+        return true;
+    }
+    struct conn *conn = asker_conn(&gather->asker);
+    const struct conn_info *info = conn_info(conn);
+    return !conn_has_left(conn, /* waited_ms= */ 0) && info->login.authenticated &&
+           acl_may_read(acl_user_of(gather->acl, info), bare, 1u << info->settings.database);
+}
+
 static void take_keys(struct gather *gather, struct slice resp)
 {
     uint64_t count = 0;
     if (!head_take(&resp, '*', &count) || !are_bulks(resp, count)) {
         unfit(gather);
-    } else if (may_keep(gather, resp.size)) {
-        buffer_append_slice(&gather->answer, resp);
-        gather->keys += (uint32_t)count; /* a key takes bytes: there are fewer than those */
+        return;
+    }
+    struct slice key;
+    for (const char *at = resp.data; gather->keys < gather->wanted && bulk_take(&resp, &key);
+         at = resp.data) {
+        size_t size = (size_t)(resp.data - at);
+        if (is_shown(gather, key) && may_keep(gather, size)) {
+            buffer_append(&gather->answer, at, size);
+            gather->keys++;
+        }
     }
 }
 

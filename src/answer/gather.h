@@ -35,6 +35,10 @@ struct gather *gather_new(const struct asker *asker, const struct command *comma
                           uint32_t *order, uint32_t keys);
 struct gather *gather_keys_new(const struct asker *asker, const struct command *command,
                                uint32_t parts);
+/* Like KEYS, but for at most `wanted` keys.  With `acl` they are those that the client may read. */
+struct acl;
+struct gather *gather_some_keys_new(const struct asker *asker, const struct command *command,
+                                    uint32_t parts, uint64_t wanted, const struct acl *acl);
 struct gather *gather_randomkey_new(const struct asker *asker, const struct command *command,
                                     uint32_t parts, uint64_t seed);
 /* SCAN: enough when `wanted` keys were found.  cursors[i]: where part i begins; cursors[parts]:

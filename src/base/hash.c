@@ -78,7 +78,7 @@ uint16_t hash_crc16(const char *data, size_t size)
     return crc16(data, size);
 }
 
-uint16_t hash_slot(struct slice key)
+static ALWAYS_INLINE struct slice slot_part(struct slice key)
 {
     key = database_bare(key);
     /* Only what is between the first '{' and the first '}' behind it counts, unless that is empty.
@@ -91,7 +91,18 @@ uint16_t hash_slot(struct slice key)
             key = (struct slice){ tag, (size_t)(close - tag) };
         }
     }
-    return crc16(key.data, key.size) & (HASH_SLOTS - 1);
+    return key;
+}
+
+struct slice hash_slot_part(struct slice key)
+{
+    return slot_part(key);
+}
+
+uint16_t hash_slot(struct slice key)
+{
+    struct slice part = slot_part(key);
+    return crc16(part.data, part.size) & (HASH_SLOTS - 1);
 }
 
 /* The shift register of the CRC, run backwards. */

@@ -108,6 +108,9 @@ enum {
     PARTITIONS_DEFAULT = 256,
     PARTITIONS_MIN = 16,
     PARTITIONS_MAX = 4096,
+    /* The rules of `together` have at most so many names, and so long a text. */
+    FAMILY_NAMES_MAX = 32,
+    FAMILIES_TEXT_BYTES_MAX = 1024,
     /* The setting `groups auto`: one group while each node holds everything anyway, and else ... */
     GROUPS_AUTO =
         1 << 16,          /* ... one for each partition; from cluster version 0.4 on it is set as */

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/hash.h"
+#include "base/mutant.h"
 
 bool command_may_store(const struct command *command)
 {
@@ -77,17 +78,15 @@ bool stored_key_run(const struct command *command, uint32_t argc, const struct s
 
 /* ── patterns ────────────────────────────────────────────────────────────────────────────────── */
 
-/* True when every key that comes of the pattern lies in this slot.  Only a tag that is whole before
- * the star is sure to be the key's tag. */
-static bool stays_in_slot(struct slice pattern, const char *star, uint16_t slot)
+/* True when every key that comes of the pattern lies with `key`, whatever families there are.  Only
+ * a tag that is whole before the star is sure to be such a key's tag. */
+static bool stays_with_key(struct slice pattern, const char *star, struct slice key)
 {
     struct slice front = slice_make(pattern.data, (size_t)(star - pattern.data));
-    const char *open = front.size == 0 ? NULL : memchr(front.data, '{', front.size);
-    if (open == NULL) {
-        return false;
-    }
-    const char *close = memchr(open, '}', (size_t)(star - open));
-    return close != NULL && close > open + 1 && hash_slot(front) == slot;
+    struct slice tag = hash_slot_part(front);
+    return tag.size < database_bare(front).size &&
+           (MUTANT(MUT_SORT_TRUSTS_SLOT) ? hash_slot(front) == hash_slot(key)
+                                         : slice_equal(tag, hash_slot_part(key)));
 }
 
 enum sort_reach sort_reach(const struct command *command, uint32_t argc, const struct slice *argv)
@@ -100,7 +99,7 @@ enum sort_reach sort_reach(const struct command *command, uint32_t argc, const s
         if (slice_equal_nocase(argv[at], "by") || slice_equal_nocase(argv[at], "get")) {
             struct slice pattern = argv[at + 1];
             const char *star = pattern.size == 0 ? NULL : memchr(pattern.data, '*', pattern.size);
-            if (star != NULL && !stays_in_slot(pattern, star, hash_slot(argv[1]))) {
+            if (star != NULL && !stays_with_key(pattern, star, argv[1])) {
                 return SORT_ANY_SLOT;
             }
             reach = star != NULL ? SORT_OWN_SLOT : reach;

@@ -110,6 +110,7 @@ struct config {
     struct config_addresses host;
     uint16_t port;
     uint32_t partitions;
+    char *together;
     enum consistency consistency;
     bool ordered_pipelines;
     /* cluster */

@@ -6,6 +6,8 @@
  */
 #include "config/config.h"
 
+#include "base/families.h"
+#include "base/features.h"
 #include "base/text.h"
 #include "config/config_tls.h"
 
@@ -262,6 +264,23 @@ static const char *cluster_trouble(const struct config *config)
     return NULL;
 }
 
+static bool together_ok(const struct config *config, struct buffer *error)
+{
+    struct families families;
+    const char *wrong = families_parse(slice_from(config->together), &families);
+    if (wrong != NULL) {
+        buffer_printf(error, "together: %s; correct rules are \"bull:* queue:*,queues\"", wrong);
+        return false;
+    }
+    bool is_adopted = config->source[CONFIG_ID_together] == SOURCE_DEFAULT;
+    if (families.count > 0 && !is_adopted &&
+        !feature_is_on(config->initial_cluster_version, FEATURE_FAMILIES)) {
+        buffer_append_text(error, "together: needs initial-cluster-version 0.7 or later");
+        return false;
+    }
+    return true;
+}
+
 bool config_cluster_ok(const struct config *config, struct buffer *error)
 {
     const char *trouble = announce_trouble(config);
@@ -269,5 +288,5 @@ bool config_cluster_ok(const struct config *config, struct buffer *error)
     if (trouble != NULL) {
         buffer_append_text(error, trouble);
     }
-    return trouble == NULL;
+    return trouble == NULL && together_ok(config, error);
 }

@@ -53,7 +53,7 @@ static uint32_t factor_of(const struct cluster *cluster)
 }
 
 /* So many nodes split a cluster whatever its data.  The placement does not depend on this number,
- * only on the layout that a split commits, so nodes may learn of a new version at different times. */
+ * only on the layout that a split commits, so nodes may differ in it during an upgrade. */
 static uint32_t nodes_to_split(const struct cluster *cluster)
 {
     uint32_t formerly = 3 * factor_of(cluster);
@@ -281,18 +281,45 @@ static void follow_overhead(struct cluster *cluster)
     demand->stepped_ms = now_ms;
 }
 
+static uint64_t own_threshold(const struct cluster *cluster, uint64_t machine_bytes)
+{
+    uint64_t limit = cluster->dispatch->evict->budget.limit;
+    if (cluster->demand.test_bytes != 0) {
+        return cluster->demand.test_bytes;
+    }
+    return limit != 0 ? demand_threshold(limit, cluster->demand.overhead)
+                      : demand_threshold(machine_bytes, /* overhead= */ 0);
+}
+
+/* The event gives the family's number, because the status page shows events without a login. */
+static void watch_family(struct cluster *cluster, uint32_t family, uint64_t large_bytes)
+{
+    const struct keyspace *keyspace = &cluster->shard->keyspace;
+    uint32_t place = cluster->meta.families.first_places[family];
+    uint32_t last = (place + FAMILY_PLACES - 1) >> keyspace->slot_shift;
+    uint64_t bytes = 0;
+    for (uint32_t p = place >> keyspace->slot_shift; p <= last; p++) {
+        bytes += kv_stats(keyspace->partitions[p])->data_bytes;
+    }
+    bool was_large = cluster->demand.is_family_large[family];
+    bool is_large = bytes > (was_large ? large_bytes / 4 * 3 : large_bytes);
+    cluster->demand.is_family_large[family] = is_large;
+    if (is_large && !was_large) {
+        log_event(cluster->log, LOG_WARN, "family_large", LOG_U64("family", family + 1),
+                  LOG_U64("bytes", bytes),
+                  LOG_STR("advice", "a family of together has to fit one node: remove finished "
+                                    "jobs, or give its queues different {tags}"));
+    }
+}
+
 /* A node that leaves asks for nothing: it may be making way for a larger one. */
-static uint32_t own_percent(const struct cluster *cluster, uint64_t machine_bytes)
+static uint32_t own_percent(const struct cluster *cluster, uint64_t threshold)
 {
     const struct budget *budget = &cluster->dispatch->evict->budget;
     const struct member *self = members_find(&cluster->members, cluster->consensus->options.node);
     if (self == NULL || self->state != MEMBER_ACTIVE) {
         return 0;
     }
-    uint64_t threshold = budget->limit != 0
-                             ? demand_threshold(budget->limit, cluster->demand.overhead)
-                             : demand_threshold(machine_bytes, /* overhead= */ 0);
-    threshold = cluster->demand.test_bytes != 0 ? cluster->demand.test_bytes : threshold;
     uint64_t data = budget->is_tiered ? budget_used(budget) : budget->held.data_bytes;
     uint64_t percent = data * 100 / threshold;
     return percent < PERCENT_MAX ? (uint32_t)percent : PERCENT_MAX;
@@ -304,7 +331,11 @@ void demand_step(struct cluster *cluster, uint64_t machine_bytes)
     uint64_t now_ms = cluster->consensus->now_ms;
     uint32_t before = demand->percent;
     follow_overhead(cluster);
-    demand->percent = own_percent(cluster, machine_bytes);
+    uint64_t threshold = own_threshold(cluster, machine_bytes);
+    demand->percent = own_percent(cluster, threshold);
+    for (uint32_t family = 0; family < cluster->meta.families.count; family++) {
+        watch_family(cluster, family, threshold / 2);
+    }
     if (now_ms >= demand->age_ms) {
         demand->age_ms = now_ms + HALF_LIFE_MS;
         spanning_age(&cluster->dispatch->front->spanning);

@@ -7,6 +7,8 @@
  * (regrouping.h).  The layout that this commits is the record of the decision: members.h keeps a
  * cluster split, whatever becomes of its data.  So nothing here has to survive a restart.
  *
+ * No split spreads a family of keys (base/families.h), so a node warns of one that grows large.
+ *
  *   DEMAND   u32 percent, u64 requests, u64 those that would span groups       on the RAFT channel
  */
 #pragma once
@@ -42,6 +44,8 @@ struct demand {
     uint64_t overhead; /* of this node's memory, smoothed */
     uint64_t stepped_ms, tell_ms, age_ms;
     enum demand_stage stage;
+    /* The log has said that these families are large. */
+    bool is_family_large[FAMILY_NAMES_MAX];
     uint64_t test_bytes; /* for tests: the size that asks for a split, unless 0 */
 };
 

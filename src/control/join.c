@@ -6,6 +6,9 @@
  *             members with the users (user_list.h)
  *   REDIRECT  u16 cluster port, the host
  *   LATER, REFUSED, TAKEN   why, for people
+ *
+ * ASK and WELCOME have format 2 if they name families.  Then a u16 size and the text of the rules
+ * follow the partitions.
  */
 #include "control/join.h"
 
@@ -13,6 +16,7 @@
 #include "base/endian.h"
 #include "base/features.h"
 #include "base/mem.h"
+#include "base/wire.h"
 #include "config/config.h"
 #include "control/cluster.h"
 #include "control/coordinator.h"
@@ -29,7 +33,8 @@
 
 enum {
     JOIN_FORMAT = 1,
-    ASK_HEADER_BYTES = 1 + 4 + 2,
+    JOIN_FORMAT_WITH_FAMILIES = 2,
+    ASK_HEADER_BYTES = 1 + 4,
     WELCOME_HEADER_BYTES = 1 + 16 + 8 + 4,
     REASON_BYTES_MAX = 384,
     NS_PER_MS = 1000000,
@@ -93,49 +98,77 @@ void join_free(struct join *join)
 
 /* ── bytes ───────────────────────────────────────────────────────────────────────────────────── */
 
+static void text_write(struct slice text, struct buffer *out)
+{
+    char size[2];
+    ASSERT(text.size <= UINT16_MAX);
+    store_u16(size, (uint16_t)text.size);
+    buffer_append(out, size, sizeof(size));
+    buffer_append_slice(out, text);
+}
+
+static struct slice text_read(struct wire *wire)
+{
+    return wire_bytes(wire, wire_fixed(wire, 2));
+}
+
+/* Fills in the format, which is the header's first byte. */
+static void header_write(char *header, size_t size, struct slice families, struct buffer *out)
+{
+    header[0] = families.size > 0 ? JOIN_FORMAT_WITH_FAMILIES : JOIN_FORMAT;
+    buffer_append(out, header, size);
+    if (families.size > 0) {
+        text_write(families, out);
+    }
+}
+
+static bool header_skip(struct wire *wire, size_t size, struct slice *out_families)
+{
+    uint64_t format = wire_fixed(wire, 1);
+    (void)wire_bytes(wire, size - 1);
+    *out_families = format == JOIN_FORMAT_WITH_FAMILIES ? text_read(wire) : slice_from("");
+    return !wire->has_failed && (format == JOIN_FORMAT || out_families->size > 0);
+}
+
 void join_ask_encode(const struct join_question *question, struct buffer *out)
 {
-    char head[ASK_HEADER_BYTES] = { JOIN_FORMAT };
-    ASSERT(question->password.size <= UINT16_MAX);
-    store_u32(head + 1, question->partitions);
-    store_u16(head + 5, (uint16_t)question->password.size);
-    buffer_append(out, head, sizeof(head));
-    buffer_append_slice(out, question->password);
+    char header[ASK_HEADER_BYTES];
+    store_u32(header + 1, question->partitions);
+    header_write(header, sizeof(header), question->together, out);
+    text_write(question->password, out);
     members_change_encode(MEMBER_ADD, &question->member, out);
 }
 
 bool join_ask_decode(struct slice body, struct join_question *out_question)
 {
-    if (body.size < ASK_HEADER_BYTES || body.data[0] != JOIN_FORMAT) {
-        return false;
-    }
-    size_t size = load_u16(body.data + 5);
-    struct slice rest = slice_make(body.data + ASK_HEADER_BYTES, body.size - ASK_HEADER_BYTES);
-    if (rest.size < size) {
+    struct wire wire = wire_of(body);
+    if (!header_skip(&wire, ASK_HEADER_BYTES, &out_question->together)) {
         return false;
     }
     enum member_change change;
     out_question->partitions = load_u32(body.data + 1);
-    out_question->password = slice_make(rest.data, size);
-    rest = slice_make(rest.data + size, rest.size - size);
-    return members_change_decode(rest, &change, &out_question->member) && change == MEMBER_ADD;
+    out_question->password = text_read(&wire);
+    return !wire.has_failed && members_change_decode(wire.left, &change, &out_question->member) &&
+           change == MEMBER_ADD;
 }
 
 void join_welcome_encode(const struct join_welcome *welcome, struct buffer *out)
 {
-    char *to = buffer_reserve(out, WELCOME_HEADER_BYTES);
-    to[0] = JOIN_FORMAT;
-    memcpy(to + 1, welcome->cluster_id, 16);
-    store_u64(to + 17, welcome->hash_seed);
-    store_u32(to + 25, welcome->partitions);
-    out->size += WELCOME_HEADER_BYTES;
+    char header[WELCOME_HEADER_BYTES];
+    memcpy(header + 1, welcome->cluster_id, 16);
+    store_u64(header + 17, welcome->hash_seed);
+    store_u32(header + 25, welcome->partitions);
+    header_write(header, sizeof(header), slice_from(welcome->families.text), out);
     meta_state_encode(&welcome->members, welcome->users, out);
 }
 
 bool join_welcome_decode(struct slice body, struct join_welcome *out_welcome)
 {
     static const uint8_t none[16];
-    if (body.size < WELCOME_HEADER_BYTES || body.data[0] != JOIN_FORMAT) {
+    struct wire wire = wire_of(body);
+    struct slice families;
+    if (!header_skip(&wire, WELCOME_HEADER_BYTES, &families) ||
+        families_parse(families, &out_welcome->families) != NULL) {
         return false;
     }
     memcpy(out_welcome->cluster_id, body.data + 1, 16);
@@ -144,10 +177,8 @@ bool join_welcome_decode(struct slice body, struct join_welcome *out_welcome)
     uint32_t partitions = out_welcome->partitions;
     bool is_count = partitions >= PARTITIONS_MIN && partitions <= PARTITIONS_MAX &&
                     (partitions & (partitions - 1)) == 0;
-    struct slice rest =
-        slice_make(body.data + WELCOME_HEADER_BYTES, body.size - WELCOME_HEADER_BYTES);
     return is_count && memcmp(out_welcome->cluster_id, none, sizeof(none)) != 0 &&
-           meta_state_decode(rest, &out_welcome->members, &out_welcome->users);
+           meta_state_decode(wire.left, &out_welcome->members, &out_welcome->users);
 }
 
 /* ── taking in ───────────────────────────────────────────────────────────────────────────────── */
@@ -269,6 +300,11 @@ static void ask_take(struct cluster *cluster, uint64_t link, struct slice body)
     } else if (!password_is_good(cluster->config, question.password)) {
         (void)refuse(cluster, &ask,
                      "requirepass differs: all nodes of a cluster have the same one");
+    } else if (!families_satisfy(&cluster->meta.families, question.together)) {
+        (void)snprintf(text, sizeof(text),
+                       "--together differs: the cluster was founded with '%.300s'",
+                       cluster->meta.families.text);
+        (void)refuse(cluster, &ask, text);
     } else if (cluster->is_stopping || join->asks_count == PEER_JOINS_MAX) {
         (void)later(cluster, &ask,
                     cluster->is_stopping ? "stopping" : "others are joining right now");
@@ -347,6 +383,7 @@ static bool welcome(struct cluster *cluster, const struct join_ask *ask)
     struct join_welcome welcome = {
         .hash_seed = cluster->meta.hash_seed,
         .partitions = cluster->meta.partitions,
+        .families = cluster->meta.families,
         .users = buffer_slice(&cluster->users),
         .members = cluster->members,
     };
@@ -669,6 +706,7 @@ static void ask_send(struct cluster *cluster)
     bool is_asked = config->source[CONFIG_ID_partitions] != SOURCE_DEFAULT;
     struct join_question question = {
         .partitions = is_asked ? config->partitions : 0,
+        .together = slice_from(config->together),
         .password = slice_from(config->requirepass),
     };
     struct buffer body = { 0 };
@@ -709,7 +747,9 @@ static void welcomed(struct cluster *cluster, struct slice body)
     const struct peer_hello *hello = peers_hello(cluster->peers, join->link);
     join->welcome.cluster_version = hello != NULL ? (uint8_t)hello->cluster_version : 0;
     if (listed == NULL || listed->incarnation != self.incarnation ||
-        join->welcome.cluster_version < VERSION_OLDEST) {
+        join->welcome.cluster_version < VERSION_OLDEST ||
+        (join->welcome.families.count > 0 &&
+         !feature_is_on(join->welcome.cluster_version, FEATURE_FAMILIES))) {
         join->is_welcomed = false;
         waits(cluster, "malformed reply to the join request; check the versions of both nodes");
     } else if (cluster->meta.is_outside && cluster_admitted(cluster, &join->welcome) < 0) {

@@ -6,7 +6,7 @@
  *   newcomer                         any member
  *   JOIN_ASK      ───────────────>   leads the meta group: proposes MEMBER_ADD
  *   JOIN_WELCOME  <───────────────   when that is applied: cluster id, hash seed, partitions,
- *                                    members
+ *                                    families, members
  *   JOIN_REDIRECT <───────────────   another node leads the meta group: ask there
  *   JOIN_LATER    <───────────────   there is no leader right now, or something is in the way
  *   JOIN_REFUSED  <───────────────   never like this: an operator must change something
@@ -34,6 +34,7 @@
 #pragma once
 
 #include "base/compiler.h"
+#include "base/families.h"
 #include "meta/members.h"
 
 struct join;
@@ -54,6 +55,7 @@ enum { /* kinds 30-39: JOIN channel */
 struct join_question {
     struct member member;
     uint32_t partitions;   /* its operator asks for; 0: as the cluster has them */
+    struct slice together; /* borrowed: the option; empty: as the cluster has it */
     struct slice password; /* borrowed */
 };
 
@@ -62,6 +64,7 @@ struct join_welcome {
     uint8_t cluster_id[16];
     uint64_t hash_seed;
     uint32_t partitions;
+    struct families families;
     uint8_t cluster_version; /* not among its bytes: the link has said it */
     struct slice users;      /* borrowed */
     struct members members;  /* with the newcomer in it */

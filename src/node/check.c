@@ -157,6 +157,7 @@ static void identity_report(struct check *check)
     (void)snprintf(text, sizeof(text), "%016" PRIx64, meta->identity);
     (void)json_object_set_new(check->report, "identity", json_string(text));
     (void)json_object_set_new(check->report, "partitions", number(meta->partitions));
+    (void)json_object_set_new(check->report, "together", json_string(meta->families.text));
     (void)json_object_set_new(check->report, "cluster_version",
                               json_string(version_name(meta->cluster_version).text));
     (void)json_object_set_new(check->report, "boots", number(meta->boots));
@@ -947,6 +948,9 @@ static void print_text(struct check *check)
             get_text(report, "node"), get_text(report, "identity"), get(report, "partitions"),
             get(report, "boots"), check->meta.clean ? "clean" : "not clean");
         buffer_printf(out, "cluster version %s\n", get_text(report, "cluster_version"));
+        if (check->meta.families.count > 0) {
+            buffer_printf(out, "together %s\n", check->meta.families.text);
+        }
     }
     print_members(check);
     print_snapshots(check);

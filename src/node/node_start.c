@@ -12,6 +12,8 @@
  */
 #include "node/node.h"
 
+#include "base/mem.h"
+#include "base/mutant.h"
 #include "base/version.h"
 #include "changes/changes.h"
 #include "changes/restart.h"
@@ -36,7 +38,7 @@
 #include <errno.h>
 #include <stdio.h>
 
-/* is_newcomer: the cluster's id, hash seed and partitions are learned when it is joined. */
+/* is_newcomer: the cluster's id, hash seed, partitions and families are learned later. */
 static void make_identity(struct node *node, bool is_newcomer)
 {
     struct data_dir_meta *meta = &node->cluster.meta;
@@ -47,6 +49,9 @@ static void make_identity(struct node *node, bool is_newcomer)
         .cluster_version =
             is_newcomer ? VERSION_OLDEST : (uint8_t)node->config->initial_cluster_version,
     };
+    const char *wrong =
+        families_parse(slice_from(is_newcomer ? "" : node->config->together), &meta->families);
+    ASSERT(wrong == NULL); /* config_check has seen the option. */
     meta->incarnation = meta->identity;
     (void)snprintf(meta->node_id, sizeof(meta->node_id), "%s", node->config->node_id);
     for (size_t i = 0; !is_newcomer && i < sizeof(meta->cluster_id); i += sizeof(uint64_t)) {
@@ -80,6 +85,12 @@ static int check_data_dir(const struct node *node, char *error, size_t error_siz
         (void)snprintf(error, error_size,
                        "%s: was made with %u partitions, not %u (see --partitions)",
                        config->data_dir, meta->partitions, config->partitions);
+    } else if (!is_newcomer(node) &&
+               !families_satisfy(&meta->families, slice_from(config->together))) {
+        (void)snprintf(error, error_size,
+                       "%s: --together can change only by a move into a new cluster, and this "
+                       "directory was made with '%s'",
+                       config->data_dir, meta->families.text);
     } else if (!is_newcomer(node) && has_seed && !meta->is_clustered) {
         (void)snprintf(error, error_size,
                        "%s: belongs to a standalone node and cannot join a cluster: start without "
@@ -480,6 +491,15 @@ static int fit_maxclients(struct node *node, char *error, size_t error_size)
     return 0;
 }
 
+/* The option shows the cluster's rules, also on a node that was started without them. */
+static void adopt_families(struct node *node)
+{
+    const struct families *families = &node->cluster.meta.families;
+    keyspace_set_families(&node->shard.keyspace, families);
+    mem_free(node->config->together);
+    node->config->together = mem_string(slice_from(families->text));
+}
+
 /* Recovers, starts what a member needs, and listens for clients. */
 static int node_serve(struct node *node, char *error, size_t error_size)
 {
@@ -499,6 +519,7 @@ static int node_serve(struct node *node, char *error, size_t error_size)
     node->cluster.consensus = node->shard.consensus;
     node->cluster.role = &lone_role;
     node_tell_keyspace(config, &node->shard.keyspace);
+    adopt_families(node);
     node->shard.keyspace.cluster_version = node->cluster.meta.cluster_version;
     node->has_shard = true;
     node_tier_init(node);
@@ -528,6 +549,9 @@ int node_joined(struct node *node, const struct join_welcome *welcome)
     memcpy(cluster->meta.cluster_id, welcome->cluster_id, sizeof(cluster->meta.cluster_id));
     cluster->meta.hash_seed = welcome->hash_seed;
     cluster->meta.partitions = welcome->partitions;
+    if (!MUTANT(MUT_JOINER_LACKS_FAMILIES)) {
+        cluster->meta.families = welcome->families;
+    }
     cluster->meta.cluster_version = welcome->cluster_version;
     cluster->meta.is_clustered = true;
     cluster->meta.clustered_sequence = 0; /* never was alone */

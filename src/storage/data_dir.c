@@ -11,13 +11,15 @@
  *    56 u64 newest AOF segment   64 16 bytes cluster id   80 64 bytes node id, NUL-padded
  *   144 u64 clustered sequence   152 40 bytes machine boot, NUL-padded   192 u64 incarnation
  *   200 u64 refounded sequence   208 u64 birth of this very file (IO_FILE_BIRTH; 0: unknown)
- *   216 u8 cluster version   220 u32 size and 224 u32 CRC-32C of the users
+ *   216 u8 cluster version   218 u16 size of the families
+ *   220 u32 size and 224 u32 CRC-32C of the users
  *   228 u64 digest and 236 u32 revision of the ACL file   240 u32 milliseconds promised
- *   244 u32 size and 248 u32 CRC-32C of the members   252 u32 CRC-32C of bytes 0..251
- *   256 the members, then the users
+ *   244 u32 size of the members   248 u32 CRC-32C of the members and the families
+ *   252 u32 CRC-32C of bytes 0..251   256 the members, the text of the families, the users
  *
  * Format 3, that of the first release, has zeros from 192 on; its incarnation is the identity.
  * Format 4 has no cluster version: it is what a directory at version 0.2 is written in.
+ * Format 5 has no families, and format 6 is written only where there are some.
  *
  * Invariant: after data_dir_write has returned 0 both copies are valid (the first time, and after
  * one was found damaged, both are written).
@@ -43,9 +45,11 @@
 enum {
     FORMAT_FIRST = 3,
     FORMAT_WITH_VERSION = 5,
+    FORMAT_WITH_FAMILIES = 6,
     HEAD_BYTES = 256,
     HEAD_CRC_AT = HEAD_BYTES - 4,
-    COPY_BYTES_MAX = HEAD_BYTES + DATA_DIR_MEMBERS_BYTES_MAX + USERS_STORED_BYTES_MAX,
+    COPY_BYTES_MAX =
+        HEAD_BYTES + DATA_DIR_MEMBERS_BYTES_MAX + FAMILIES_TEXT_BYTES_MAX + USERS_STORED_BYTES_MAX,
     FIRST_READ_BYTES = 256 << 10, /* only a copy with many users is longer */
     COPY_CLEAN = 1 << 0,
     COPY_CLUSTERED = 1 << 1,
@@ -271,11 +275,14 @@ static bool cluster_decode(struct data_dir_meta *meta, const char *from, uint64_
 {
     uint32_t members_size = load_u32(from + 244);
     uint32_t users_size = load_u32(from + 220);
+    uint32_t families_size = meta->format >= FORMAT_WITH_FAMILIES ? load_u16(from + 218) : 0;
     if (members_size > DATA_DIR_MEMBERS_BYTES_MAX || users_size > USERS_STORED_BYTES_MAX ||
-        size != HEAD_BYTES + members_size + users_size ||
+        size != HEAD_BYTES + members_size + families_size + users_size ||
         load_u32(from + 224) != crc32c(0, from + size - users_size, users_size) ||
         load_u32(from + 12) != size || from[152 + DATA_DIR_BOOT_MAX - 1] != '\0' ||
-        load_u32(from + 248) != crc32c(0, from + HEAD_BYTES, members_size)) {
+        load_u32(from + 248) != crc32c(0, from + HEAD_BYTES, members_size + families_size) ||
+        families_parse(slice_make(from + HEAD_BYTES + members_size, families_size),
+                       &meta->families) != NULL) {
         return false;
     }
     meta->is_clustered = (load_u32(from + 44) & COPY_CLUSTERED) != 0;
@@ -494,6 +501,14 @@ void data_dir_copy_distrust(struct data_dir *dir, unsigned i)
 
 /* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
 
+static uint32_t format_of(const struct data_dir_meta *meta)
+{
+    uint32_t newest = version_format(meta->cluster_version, KIND_DIRECTORY);
+    ASSERT(meta->families.count == 0 || newest >= FORMAT_WITH_FAMILIES);
+    return newest == FORMAT_WITH_FAMILIES && meta->families.count == 0 ? FORMAT_WITH_VERSION
+                                                                       : newest;
+}
+
 static void copy_encode(const struct copy *copy, struct slice users, uint64_t birth,
                         struct buffer *out)
 {
@@ -504,9 +519,10 @@ static void copy_encode(const struct copy *copy, struct slice users, uint64_t bi
                      (meta->has_refounded ? COPY_REFOUNDED : 0u);
     memset(to, 0, HEAD_BYTES);
     store_u64(to, COPY_MAGIC);
-    uint32_t format = version_format(meta->cluster_version, KIND_DIRECTORY);
+    uint32_t format = format_of(meta);
+    struct slice families = slice_from(meta->families.text);
     store_u32(to + 8, format);
-    store_u32(to + 12, HEAD_BYTES + meta->members_size + (uint32_t)users.size);
+    store_u32(to + 12, HEAD_BYTES + meta->members_size + (uint32_t)(families.size + users.size));
     store_u64(to + 16, copy->generation);
     store_u64(to + 24, meta->identity);
     store_u64(to + 32, meta->hash_seed);
@@ -522,6 +538,7 @@ static void copy_encode(const struct copy *copy, struct slice users, uint64_t bi
     store_u64(to + 200, meta->refounded_sequence);
     store_u64(to + 208, birth);
     to[216] = (char)(format >= FORMAT_WITH_VERSION ? meta->cluster_version : 0);
+    store_u16(to + 218, (uint16_t)families.size);
     ASSERT(users.size == 0 || feature_is_on(meta->cluster_version, FEATURE_USERS));
     store_u32(to + 220, (uint32_t)users.size);
     store_u32(to + 224, crc32c(0, users.data, users.size));
@@ -529,10 +546,12 @@ static void copy_encode(const struct copy *copy, struct slice users, uint64_t bi
     store_u32(to + 236, meta->users_file_revision);
     store_u32(to + 240, meta->promised_ms);
     store_u32(to + 244, meta->members_size);
-    store_u32(to + 248, crc32c(0, meta->members, meta->members_size));
+    store_u32(to + 248,
+              crc32c(crc32c(0, meta->members, meta->members_size), families.data, families.size));
     store_u32(to + HEAD_CRC_AT, crc32c(0, to, HEAD_CRC_AT));
     buffer_append(out, to, HEAD_BYTES);
     buffer_append(out, meta->members, meta->members_size);
+    buffer_append_slice(out, families);
     buffer_append_slice(out, users);
 }
 

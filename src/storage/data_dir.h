@@ -17,6 +17,7 @@
 #pragma once
 
 #include "base/compiler.h"
+#include "base/families.h"
 #include "base/slice.h"
 
 #include <stdbool.h>
@@ -38,6 +39,7 @@ struct data_dir_meta {
     uint64_t identity;  /* random, made with the directory: ties its files together */
     uint64_t hash_seed; /* of the keyspace */
     uint32_t partitions;
+    struct families families;
     uint8_t cluster_version;      /* base/features.h; it decides the format */
     uint32_t format;              /* in which it was found */
     uint64_t boots;               /* times opened for serving */

@@ -13,6 +13,7 @@ import concurrent.futures
 import contextlib
 import importlib.util
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -209,6 +210,27 @@ class WhileGrowingAndShrinking(OnOtherNodes):
         for node in nodes.nodes[3:]:
             shares.drain(nodes, node)
         await_groups(nodes, 1)
+
+
+class KeptTogether(Applications, harness.TestCase):
+    """Without the manual's rules, each of these takes about three rounds or more for a job."""
+    libraries = ("bullmq", "celery", "rq", "sidekiq")
+
+    def test_jobs_need_no_transactions_across_groups(self):
+        with open(os.path.join(harness.ROOT, "docs/applications/QUEUES.md"), "rb") as page:
+            rules = re.search(rb"(?m)^together '(.*)'$", page.read())[1].decode()
+        nodes = self.enterContext(cluster.Cluster(3, "--together", rules, groups=8))
+
+        def rounds_after(jobs):
+            self.give(jobs)
+            self.await_done(self.given)
+            return sum(int(re.search(r"txn_rounds:(\d+)", node.command("INFO", "transactions"))[1])
+                       for node in nodes.nodes)
+        self.start([nodes[0].port], [nodes[1].port])
+        at_start = rounds_after(1)
+        self.assertLess(rounds_after(JOBS) - at_start, JOBS)    # Sidekiq's heartbeats take some.
+        for library in self.libraries:
+            self.judge(library)
 
 
 class BySentinel(Applications, harness.TestCase):

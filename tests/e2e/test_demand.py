@@ -65,7 +65,7 @@ class Spares(harness.TestCase):
         spare.await_dispensable()
         for text in (spare.asked("SHARDS")[0]["split"], cli(spare, "--no-raw", "SHARDS"),
                      json.loads(self.get("status.json"))["data"]["split"]):
-            self.assertRegex(text, "(?s)3 of 5 nodes hold it.* 0% of that.*at 17 nodes.*groups auto")
+            self.assertRegex(text, "(?s)3 of 5 nodes hold it.* 0% of that.* 17 nodes.*groups auto")
         await_event(spare, "one_group .*splits_at_nodes=17 .*groups auto")
         self.assertNotIn("split_near", spare.log())
 

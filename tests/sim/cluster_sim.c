@@ -624,6 +624,12 @@ static void plan_extras(struct sim_plan *plan, uint64_t seed, const struct sim_k
     }
     plan->has_consumer = may && consumer_is_drawn(seed);
     plan->has_search = may && plan->upgrade_ms == 0 && sim_search_is_drawn(seed);
+    if (may && plan->upgrade_ms == 0 && (seed % 13 == 3 || seed % 13 == 8 || seed % 13 == 10)) {
+        /* These are some keys of each class, of the bank, and of the documents. */
+        const char *wrong =
+            families_parse(slice_from("r0*,c*,a1,l1 t2*,b3*,s1* a2,r4*"), &plan->families);
+        ASSERT(wrong == NULL);
+    }
     thresholds.contended_waits = may && seed / 10 % 2 == 1 ? 0 : 2; /* 0: all is delegated */
     thresholds.skipping_requests = may && seed / 20 % 2 == 1 ? 0 : 64;
     thresholds.script_rest_calls = seed % 3 == 2 ? 0 : 255;

@@ -197,8 +197,10 @@ TEST(the_17th_node_splits_and_the_cluster_needs_no_spare_before)
         many_boot(many, i);
     }
     (void)many_add(many);
+    (void)settles_in(many, 16);
+    keys_write(connected(many->machines[16]), FEW_KEYS, 2 * ALL_KEYS);
     CHECK_EQ(settles_in(many, 16), 0x1ffff);
-    keys_check(many->machines[16], FEW_KEYS);
+    keys_check(many->machines[16], 2 * ALL_KEYS);
     many_free(many);
 }
 

@@ -92,6 +92,7 @@ struct sim_plan {
     uint32_t replication;
     uint32_t groups;      /* the option; 0: auto, or on-demand with split_bytes */
     uint32_t split_bytes; /* the data that fills half a node */
+    struct families families;
     uint32_t members_max;
     uint32_t down_replace_s; /* until others take the place of a dead node; 0: never in a life */
     uint32_t bad_disk;       /* number of the machine whose disk is not sound; UINT32_MAX: none */

@@ -51,6 +51,7 @@ void sim_machine_configure(const struct sim *sim, struct sim_machine *machine, c
     option_set(config, "data-dir", "/data");
     option_set(config, "activedefrag", "no"); /* the allocator has no seed */
     option_set_number(config, "partitions", SIM_PARTITIONS);
+    option_set(config, "together", machine->number % 2 == 0 ? sim->plan.families.text : "");
     option_set(config, "appendfsync", syncs[sim->plan.sync]);
     option_set_number(config, "aof-segment-size", sim->plan.segment_bytes);
     option_set_number(config, "snapshot-log-size", sim->plan.snapshot_log_bytes);

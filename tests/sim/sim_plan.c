@@ -289,7 +289,8 @@ void sim_plan_print(const struct sim_plan *plan, struct buffer *out)
     for (uint32_t i = 0; i < FAULT_KINDS; i++) {
         buffer_printf(out, i > 0 ? " %u" : "%u", plan->weights[i]);
     }
-    buffer_printf(out, "] restart %u ms safety %u ms secret %d own paces %d\n    ",
-                  plan->restart_mean_ms, plan->safety_ms, plan->has_secret, plan->has_own_paces);
+    buffer_printf(out, "] restart %u ms safety %u ms secret %d own paces %d together '%s'\n    ",
+                  plan->restart_mean_ms, plan->safety_ms, plan->has_secret, plan->has_own_paces,
+                  plan->families.text);
     sim_options_print(&plan->machine, out);
 }

@@ -439,6 +439,14 @@ bool sources_open(struct sources *sources, struct import *import)
         return cli_fail(&import->error, "%s: not an address; write HOST:PORT", import->from);
     }
     bool is_good = source_open(&named, import, &node);
+    /* There a node lists a family's keys, but answers MOVED when it is asked for them. */
+    if (is_good && is_clustered(&named) && source_field(&named, "families").size > 0 &&
+        !field_is(&named, "families", "0")) {
+        is_good =
+            cli_fail(&import->error,
+                     "%s: this is the slot port of a cluster with --together; name its plain port",
+                     named.name);
+    }
     if (is_good && is_clustered(&named) && !import->options->is_one_node) {
         is_good = masters_open(sources, &named, &node);
         source_free(&named);

@@ -21,7 +21,7 @@ enum {
     WHOLE_OTHER_BYTES_MAX = 7 << 20, /* of other types, commands may not bring everything over */
     SURE_BYTES_MAX = 4 << 10,        /* whatever a value of less becomes, RESTORE takes it */
     PIPELINE_BYTES = 256 << 10,
-    NAME_BYTES = 48,
+    NAME_BYTES = 1024,
     PAUSE_MS = 200,
 };
 
@@ -124,13 +124,17 @@ static void on_command(struct emitter *emitter)
     emitter->is_lost = emitter->out->size >= PIPELINE_BYTES && !answers_take(large);
 }
 
-/* A name of the same slot. */
+/* The name lies with the key if that can be its tag.  Otherwise it has the same slot, and for a key
+ * of a family RENAME may span groups. */
 static void name_make(struct large *large)
 {
-    uint32_t number = 0;
-    do {
-        (void)snprintf(large->name, sizeof(large->name), "minidb-cli:unfinished:%u", number++);
-    } while (hash_slot(slice_from(large->name)) != hash_slot(large->key));
+    struct slice part = hash_slot_part(large->key);
+    (void)snprintf(large->name, sizeof(large->name), "minidb-cli:unfinished:{%.*s}", (int)part.size,
+                   part.size > 0 ? part.data : "");
+    for (uint32_t number = 0; hash_slot(slice_from(large->name)) != hash_slot(large->key);
+         number++) {
+        (void)snprintf(large->name, sizeof(large->name), "minidb-cli:unfinished:%u", number);
+    }
 }
 
 static bool conn_ready(struct cli_load *load, uint32_t database)

@@ -52,6 +52,7 @@ struct recovery *recovery_begin(struct io *io, struct log *log,
         .is_clustered = options->meta->is_clustered,
         .start_ns = io_clock_ns(io),
     };
+    keyspace_set_families(&shard->keyspace, &options->meta->families);
     shard->replay = (struct replay){
         .end = shard->keyspace.count,
         .share_bytes = options->memory_limit != 0 ? options->memory_limit : UINT64_MAX,

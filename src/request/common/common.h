@@ -206,6 +206,8 @@ static inline bool request_may_leave_group(const struct shard *shard, const stru
 
 /* The one partition that the request is about; else its group; SCOPE_NONE: there are several. */
 uint32_t request_scope(const struct shard *shard, const struct request *request);
+/* Whether families put the keys of a request into several groups, although they have one slot. */
+bool request_is_parted_by_families(const struct shard *shard, const struct request *request);
 /* False when some key is outside the scope: what is run there may touch nothing else. */
 bool scope_has_keys(const struct shard *shard, const struct command *command, uint32_t argc,
                     const struct slice *argv, uint32_t scope);

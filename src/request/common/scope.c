@@ -3,6 +3,8 @@
  */
 #include "request/common/common.h"
 
+#include "base/mutant.h"
+
 /* Whether a command that can be split fits into one append all the same. */
 static bool fits_whole(const struct shard *shard, const struct request *request)
 {
@@ -42,6 +44,24 @@ uint32_t request_scope(const struct shard *shard, const struct request *request)
                          ((effect & COMMAND_WRITE) != 0 && request_is_oversized(shard, request)))
                ? group_number(first / width * width, width)
                : SCOPE_NONE;
+}
+
+bool request_is_parted_by_families(const struct shard *shard, const struct request *request)
+{
+    if (shard->keyspace.families == NULL || MUTANT(MUT_SLOT_IS_ONE_GROUP)) {
+        return false;
+    }
+    uint32_t first = UINT32_MAX;
+    for (struct key_walk walk = { 0 };
+         command_key_next(request->command, request->argc, request->argv, &walk);) {
+        uint32_t group =
+            keyspace_partition(&shard->keyspace, request->argv[walk.at]) >> shard->consensus->shift;
+        if (first != UINT32_MAX && group != first) {
+            return true;
+        }
+        first = group;
+    }
+    return false;
 }
 
 bool scope_has_keys(const struct shard *shard, const struct command *command, uint32_t argc,

@@ -157,6 +157,10 @@ static bool has_under_way(const struct dispatch *dispatch, const struct request 
     uint32_t earlier = (info->owed > info->order.publishing ? AFTER_PLAIN : 0) |
                        (info->order.publishing > 0 ? AFTER_PUBLISH : 0);
     if (UNLIKELY(info->spanning.last != NULL) && !MUTANT(MUT_SPANNING_OVERTAKEN)) {
+        /* Requests of the slot port do not queue up at the coordinator. */
+        if (request->by_slots && !MUTANT(MUT_SLOT_OVERTAKES)) {
+            return true;
+        }
         earlier |= txns_keep_order(request->conn) ? AFTER_ORDERED : AFTER_SPANNING;
     }
     if (UNLIKELY(info->transaction != NULL) && info->transaction->awaited > 0) {

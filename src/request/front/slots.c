@@ -11,6 +11,8 @@
  *   no leader known            waits for one, as on the plain port: while leadership is handed over
  *                              clients see no error
  *   a leader without slot port passed on, as on the plain port
+ *   a key of a family          goes to the leader of its slot, which passes it on: a MOVED to the
+ *                              family's leader would spoil the client's map of the slots
  *   KEYS, SCAN, DBSIZE ...     what this node leads: such clients ask all nodes and add up
  *                              (with slot-port-per-node a replica answers for its master)
  *
@@ -48,6 +50,17 @@ static int32_t slot_of_keys(const struct request *request, const struct slice *f
     return slot;
 }
 
+/* A key of a family may lie in another group than its slot. */
+static bool key_lacks_leader(const struct dispatch *dispatch, const struct request *request)
+{
+    const struct shard *shard = dispatch->shard;
+    const struct slice *key = command_first_key(request->command, request->argc, request->argv);
+    ASSERT(key != NULL);
+    const struct replica *replica =
+        consensus_replica(shard->consensus, keyspace_partition(&shard->keyspace, *key));
+    return !replica->is_vacant && local_reads_lack_leader(dispatch, replica);
+}
+
 /* True when this node's replica may answer, whoever leads. */
 static bool may_read_replica(const struct dispatch *dispatch, struct request *request,
                              const struct replica *replica)
@@ -60,7 +73,7 @@ static bool may_read_replica(const struct dispatch *dispatch, struct request *re
     bool is_readonly =
         conn_info(request->conn)->settings.read_only && request->consistency == CONSISTENCY_DEFAULT;
     if (is_readonly &&
-        (dispatch->config->readonly_stale_reads || local_reads_lack_leader(dispatch, replica))) {
+        (dispatch->config->readonly_stale_reads || key_lacks_leader(dispatch, request))) {
         request->consistency = CONSISTENCY_ANY;
     }
     return is_readonly || request_level(dispatch, request) == CONSISTENCY_ANY;
@@ -122,6 +135,18 @@ static int32_t slot_to_look_at(const struct request *request)
     return slot >= 0 && slot < SLOTS_COUNT ? (int32_t)slot : -1;
 }
 
+/* False: the command runs here, where it finds all keys of the slot, or refuses its arguments. */
+static bool asks_families(struct dispatch *dispatch, struct request *request, uint16_t slot)
+{
+    int64_t wanted = INT64_MAX;
+    if (dispatch->shard->keyspace.families == NULL || shard_is_one_group(dispatch->shard) ||
+        (request->argc > 3 && !text_to_i64(request->argv[3], &wanted)) || wanted < 0) {
+        return false;
+    }
+    route_keys_in_slot(dispatch, request, slot, (uint64_t)wanted);
+    return true;
+}
+
 bool slots_admit(struct dispatch *dispatch, struct request *request)
 {
     ASSERT(request->command != NULL);
@@ -137,5 +162,6 @@ bool slots_admit(struct dispatch *dispatch, struct request *request)
     if (slot < 0) {
         return key != NULL ? refuse(dispatch, request, route_crossslot) : true;
     }
-    return is_served_here(dispatch, request, (uint32_t)slot);
+    return is_served_here(dispatch, request, (uint32_t)slot) &&
+           (key != NULL || !asks_families(dispatch, request, (uint16_t)slot));
 }

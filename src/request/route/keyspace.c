@@ -25,6 +25,7 @@
 #include "partition/snapshot/snapshots.h"
 #include "request/route/plan.h"
 #include "request/route/route.h"
+#include "services/host/host.h"
 #include "services/table.h"
 #include "types/common/scan_request.h"
 
@@ -95,6 +96,36 @@ static void route_over(struct dispatch *dispatch, struct request *request,
     struct gather *gather = gather_for(dispatch, request, range->count);
     for (uint32_t i = 0; i < range->count; i++) {
         part_route(dispatch, request, range->partitions[i], gather_part(gather, i, 0));
+    }
+}
+
+void route_keys_in_slot(struct dispatch *dispatch, struct request *request, uint16_t slot,
+                        uint64_t wanted)
+{
+    const struct conn_info *info = conn_info(request->conn);
+    const struct acl *acl = info->login.is_checked ? dispatch->host->acl : NULL;
+    struct slot_filter filter = { .is_set = true,
+                                  .slot = slot,
+                                  .wanted = acl != NULL ? UINT64_MAX : wanted };
+    char room[SLOT_FILTER_BYTES];
+    struct slice scope = slot_filter_write(filter, info->settings.database, room);
+    const struct slice dbsize[] = { slice_from("dbsize"), scope };
+    const struct slice keys[] = { slice_from("keys"), slice_from("*"), scope };
+    bool counts = request->command->run == cluster_countkeysinslot_command;
+
+    request_open(dispatch, request, /* is_write= */ false);
+    conn_await_answers(request->conn);
+    struct request whole = *request;
+    whole.command = command_at(counts ? COMMAND_ID_dbsize : COMMAND_ID_keys);
+    whole.argv = counts ? dbsize : keys;
+    whole.argc = counts ? ARRAY_COUNT(dbsize) : ARRAY_COUNT(keys);
+    struct slot_partitions parts = keyspace_slot_partitions(&dispatch->shard->keyspace, slot);
+    struct gather *gather =
+        counts ? gather_new(&whole.asker, request->command, parts.count, /* order= */ NULL, 0)
+               : gather_some_keys_new(&whole.asker, request->command, parts.count, wanted, acl);
+    meter_share(dispatch->shard->meter, request->command, /* took_ns= */ 0, /* count= */ 1);
+    for (uint32_t i = 0; i < parts.count; i++) {
+        part_route(dispatch, &whole, parts.items[i], gather_part(gather, i, 0));
     }
 }
 

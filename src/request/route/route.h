@@ -70,6 +70,9 @@ bool route_in_order(struct dispatch *dispatch, const struct request *request, bo
 
 /* `shown`: of each partition, whether it is looked at; NULL: all are. */
 void route_keyspace(struct dispatch *dispatch, struct request *request, const bool *shown);
+/* CLUSTER COUNTKEYSINSLOT, or GETKEYSINSLOT for `wanted` keys, of a slot that families spread. */
+void route_keys_in_slot(struct dispatch *dispatch, struct request *request, uint16_t slot,
+                        uint64_t wanted);
 /* An open write of one group, whose row has is_noop.  False: it has to be routed as a write. */
 bool route_as_read(struct dispatch *dispatch, struct request *request);
 /* An open request whose scope lies in one group. */

@@ -312,9 +312,10 @@ void cluster_myid_command(struct command_ctx *ctx)
 
 /* ── keys of a slot ──────────────────────────────────────────────────────────────────────────── */
 
-/* A walk over the partition of one slot, as this node holds it. */
+/* A walk over the partitions with keys of one slot, as this node holds them. */
 struct slot_walk {
-    const struct kv *kv;
+    const struct keyspace *keyspace;
+    struct slot_partitions left;
     uint32_t slot, database;
     uint64_t now_ms;
     uint64_t position;
@@ -335,20 +336,22 @@ static bool walk_wants(const struct slot_walk *walk, const struct kv_entry *entr
 static void walk_step(struct slot_walk *walk)
 {
     const struct kv_entry *batch[WALK_STEP + KV_SCAN_SLACK];
-    uint32_t got = kv_scan(walk->kv, &walk->position, WALK_STEP, batch, ARRAY_COUNT(batch));
+    const struct kv *kv = walk->keyspace->partitions[walk->left.items[walk->left.count - 1]];
+    uint32_t got = kv_scan(kv, &walk->position, WALK_STEP, batch, ARRAY_COUNT(batch));
     walk->found_count = 0;
     for (uint32_t i = 0; i < got; i++) {
         if (walk_wants(walk, batch[i])) {
             walk->found[walk->found_count++] = batch[i];
         }
     }
-    walk->is_over = walk->position == 0;
+    walk->left.count -= walk->position == 0;
+    walk->is_over = walk->left.count == 0;
 }
 
 static void walk_begin(struct slot_walk *walk, const struct command_ctx *ctx, uint32_t slot)
 {
-    const struct keyspace *keyspace = ctx->host->keyspace;
-    walk->kv = keyspace->partitions[slot >> keyspace->slot_shift];
+    walk->keyspace = ctx->host->keyspace;
+    walk->left = keyspace_slot_partitions(walk->keyspace, slot);
     walk->slot = slot;
     walk->database = conn_info(ctx->conn)->settings.database;
     walk->now_ms = ctx->now_ms;

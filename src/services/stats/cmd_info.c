@@ -911,7 +911,9 @@ static void lines_of_share(struct info *info)
 
 static void info_partitions(struct info *info)
 {
-    line_number(info, "partitions", info->ctx->host->keyspace->count);
+    const struct keyspace *keyspace = info->ctx->host->keyspace;
+    line_number(info, "partitions", keyspace->count);
+    line_number(info, "families", keyspace->families != NULL ? keyspace->families->count : 0);
     line_number(info, "groups", info->facts.groups);
     line_number(info, "split_data_percent", info->facts.split_data_percent);
     line_number(info, "split_spanning_percent", info->facts.split_spanning_percent);

@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/database.h"
 #include "base/mem.h"
+#include "base/mutant.h"
 #include "storage/kv/removals.h"
 
 void keyspace_init(struct keyspace *keyspace, uint32_t count, uint64_t hash_seed)
@@ -43,6 +44,28 @@ void keyspace_deinit(struct keyspace *keyspace)
     mem_free(keyspace->replaced_at);
     keyspace->replaced_at = NULL;
     removals_free(keyspace);
+}
+
+void keyspace_set_families(struct keyspace *keyspace, const struct families *families)
+{
+    keyspace->families = families->count > 0 ? families : NULL;
+}
+
+struct slot_partitions keyspace_slot_partitions(const struct keyspace *keyspace, uint32_t slot)
+{
+    const struct families *families = keyspace->families;
+    struct slot_partitions found = { .count = 1, .items = { slot >> keyspace->slot_shift } };
+    for (uint32_t family = 0; families != NULL && family < families->count; family++) {
+        uint32_t partition = (uint32_t)family_place(families, family, slot) >> keyspace->slot_shift;
+        bool is_new = !MUTANT(MUT_SLOT_LACKS_FAMILIES);
+        for (uint32_t i = 0; i < found.count; i++) {
+            is_new &= found.items[i] != partition;
+        }
+        if (is_new) {
+            found.items[found.count++] = partition;
+        }
+    }
+    return found;
 }
 
 void keyspace_count_uses(struct keyspace *keyspace, bool is_lru, bool is_lfu)

@@ -1,11 +1,12 @@
 /*
  * keyspace.h — the partitions of a node and the way from a key to its partition.
  *
- * slot = hash_slot(key); partition = slot >> (14 - log2 count).  The count is fixed when the
- * cluster is created.
+ * partition = place >> (14 - log2 count).  A key's place is its slot, unless it is in a family
+ * (base/families.h).  The count and the families are fixed when the cluster is created.
  */
 #pragma once
 
+#include "base/families.h"
 #include "base/features.h"
 #include "base/hash.h"
 #include "base/limits.h"
@@ -35,6 +36,7 @@ struct keyspace {
     struct kv *partitions[PARTITIONS_MAX]; /* owned; [0, count) */
     uint32_t count;                        /* power of two, PARTITIONS_MIN..PARTITIONS_MAX */
     uint32_t slot_shift;                   /* 14 - log2 count */
+    const struct families *families;       /* borrowed; NULL: there are none */
     uint64_t hash_seed;
     uint64_t maxmemory;         /* of this node, without the room for a copy; 0: no limit */
     uint8_t cluster_version;    /* base/features.h */
@@ -92,10 +94,22 @@ static inline void cold_keys_add(struct buffer *keys, uint32_t partition, uint64
 void keyspace_init(struct keyspace *keyspace, uint32_t count, uint64_t hash_seed);
 void keyspace_deinit(struct keyspace *keyspace);
 
+/* The keyspace must still be empty.  It borrows the rules. */
+void keyspace_set_families(struct keyspace *keyspace, const struct families *families);
+
 static inline uint32_t keyspace_partition(const struct keyspace *keyspace, struct slice key)
 {
-    return (uint32_t)hash_slot(key) >> keyspace->slot_shift;
+    uint32_t place = LIKELY(keyspace->families == NULL) ? hash_slot(key)
+                                                        : families_place(keyspace->families, key);
+    return place >> keyspace->slot_shift;
 }
+
+/* Keys of one slot may lie in these partitions, which all differ. */
+struct slot_partitions {
+    uint32_t count;
+    uint32_t items[1 + FAMILY_NAMES_MAX];
+};
+struct slot_partitions keyspace_slot_partitions(const struct keyspace *keyspace, uint32_t slot);
 
 /* kv_hash of the key in whichever partition. */
 static inline uint64_t keyspace_hash(const struct keyspace *keyspace, struct slice key)

@@ -9,6 +9,7 @@
  */
 #pragma once
 
+#include "base/database.h"
 #include "base/limits.h"
 #include "base/slice.h"
 #include "storage/kv/kv_store.h"
@@ -31,6 +32,18 @@ const char *scan_request_read(uint32_t argc, const struct slice *argv, struct sc
  * `only_names`: the word that asks for those alone; NULL: there is none. */
 const char *scan_items_request_read(uint32_t argc, const struct slice *argv, const char *only_names,
                                     struct scan_request *out);
+
+/* A node may narrow a part of KEYS or DBSIZE to one slot.  The argument that names the database
+ * (command_scope) then goes on with an 's', the u16 slot, and the u64 number of keys wanted. */
+struct slot_filter {
+    bool is_set;
+    uint16_t slot;
+    uint64_t wanted;
+};
+enum { SLOT_FILTER_BYTES = DATABASE_MARK_BYTES + 1 + 2 + 8 };
+struct slice slot_filter_write(struct slot_filter filter, uint32_t database,
+                               char to[SLOT_FILTER_BYTES]);
+struct slot_filter slot_filter_read(uint32_t argc, const struct slice *argv);
 
 /* What both return for a cursor that is none. */
 extern const char scan_bad_cursor[];

@@ -36,6 +36,8 @@ struct walk {
     uint32_t database;
     struct slice pattern;
     bool has_pattern;
+    struct slot_filter filter;
+    bool only_counts;
     struct slice type;  /* SCAN ... TYPE; data NULL: any */
     bool is_undecided;  /* a key would have cost too much to compare */
     uint32_t partition; /* the next place to look at */
@@ -84,6 +86,10 @@ static bool walk_wants(struct walk *walk, const struct kv_entry *entry)
     if (kv_entry_is_gone(entry, walk->ctx->now_ms)) {
         return false;
     }
+    if (walk->filter.is_set && (walk->found_count >= walk->filter.wanted ||
+                                hash_slot(kv_entry_key(entry)) != walk->filter.slot)) {
+        return false;
+    }
     if (walk->type.data != NULL &&
         !slice_equal_nocase(walk->type, type_rows[kv_entry_type(entry)].name)) {
         return false;
@@ -99,6 +105,10 @@ static bool walk_wants(struct walk *walk, const struct kv_entry *entry)
 
 static void walk_keep(struct walk *walk, const struct kv_entry *entry)
 {
+    if (walk->only_counts) {
+        walk->found_count++;
+        return;
+    }
     ARRAY_RESERVE(walk->found, walk->found_count, walk->found_capacity, 64);
     walk->found[walk->found_count++] = entry;
     walk->found_bytes += kv_entry_key(entry).size + KEY_FRAME_BYTES;
@@ -163,6 +173,7 @@ void keys_command(struct command_ctx *ctx)
         .ctx = ctx,
         .pattern = pattern,
         .has_pattern = !slice_equal(pattern, slice_from("*")),
+        .filter = slot_filter_read(ctx->argc, ctx->argv),
         .partition = range_begin(ctx),
     };
     (void)command_scope(ctx->argc, ctx->argv, &walk.database);
@@ -249,9 +260,19 @@ void randomkey_command(struct command_ctx *ctx)
 
 void dbsize_command(struct command_ctx *ctx)
 {
-    uint32_t database = 0;
-    (void)command_scope(ctx->argc, ctx->argv, &database);
-    reply_integer(ctx->reply, (int64_t)keys_in_range(ctx, database));
+    struct walk walk = {
+        .ctx = ctx,
+        .filter = slot_filter_read(ctx->argc, ctx->argv),
+        .only_counts = true,
+        .partition = range_begin(ctx),
+    };
+    (void)command_scope(ctx->argc, ctx->argv, &walk.database);
+    if (walk.filter.is_set) {
+        walk_on(&walk, UINT64_MAX);
+        reply_integer(ctx->reply, walk.found_count);
+    } else {
+        reply_integer(ctx->reply, (int64_t)keys_in_range(ctx, walk.database));
+    }
 }
 
 bool command_flush_part(uint32_t argc, const struct slice *argv, struct flush_part *out)

@@ -133,14 +133,14 @@ static void check_any(struct sim *sim, const struct check_chain *chain, const st
     }
 }
 
-static uint32_t partition_of(const char *name)
+static uint32_t partition_of(const struct sim *sim, const char *name)
 {
-    return hash_slot(slice_from(name)) / (16384 / SIM_PARTITIONS);
+    return families_place(&sim->plan.families, slice_from(name)) / (16384 / SIM_PARTITIONS);
 }
 
 static uint32_t key_partition(const struct sim *sim, const struct sim_op *op)
 {
-    return partition_of(sim->history.keys[op->key].name);
+    return partition_of(sim, sim->history.keys[op->key].name);
 }
 
 /* Its keys lay in two groups when it was sent, and still when it took effect. */
@@ -151,7 +151,7 @@ static bool is_across(const struct sim *sim, const struct check_chain *chain,
     uint32_t width = check_chain_find(chain, op->number)->width;
     width = op->group_width > width ? op->group_width : width;
     return key->is_spread &&
-           key_partition(sim, op) / width != partition_of(sim_twin_of(key).name) / width;
+           key_partition(sim, op) / width != partition_of(sim, sim_twin_of(key).name) / width;
 }
 
 /* Their keys lay in one group when each was sent, and still when the later one took effect. */

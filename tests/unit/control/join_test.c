@@ -43,6 +43,7 @@ TEST(questions_round_trip)
         struct join_question asked = {
             .member = make_member(&prng, "node"),
             .partitions = (uint32_t)prng_next(&prng),
+            .together = slice_from(round % 2 == 0 ? "" : "bull:*"),
             .password = slice_make(password, (size_t)prng_below(&prng, sizeof(password))),
         };
         for (size_t i = 0; i < asked.password.size; i++) {
@@ -53,6 +54,8 @@ TEST(questions_round_trip)
         join_ask_encode(&asked, &bytes);
         CHECK(join_ask_decode(buffer_slice(&bytes), &read));
         CHECK(member_equal(&asked.member, &read.member));
+        CHECK_EQ(bytes.data[0], 1 + round % 2);
+        CHECK(slice_equal(asked.together, read.together));
         CHECK_EQ(asked.partitions, read.partitions);
         CHECK(slice_equal(asked.password, read.password));
         for (size_t cut = 0; cut < bytes.size; cut++) {
@@ -90,6 +93,8 @@ static struct join_welcome make_welcome(struct prng *prng)
     struct member founder = make_member(prng, "founder");
     memcpy(welcome.cluster_id, "0123456789abcdef", 16);
     members_found(&welcome.members, &founder);
+    CHECK(families_parse(slice_from(welcome.hash_seed % 2 == 0 ? "" : "a,b* c"),
+                         &welcome.families) == NULL);
     return welcome;
 }
 
@@ -106,6 +111,8 @@ TEST(welcomes_round_trip)
         CHECK(join_welcome_decode(buffer_slice(&bytes), &read));
         join_welcome_encode(&read, &again);
         CHECK(slice_equal(buffer_slice(&bytes), buffer_slice(&again)));
+        CHECK_EQ(bytes.data[0], welcome.families.count > 0 ? 2 : 1);
+        CHECK_EQ(read.families.count, welcome.families.count);
         CHECK_EQ(read.hash_seed, welcome.hash_seed);
         CHECK_EQ(read.partitions, welcome.partitions);
         CHECK(member_equal(&read.members.items[0], &welcome.members.items[0]));

@@ -42,12 +42,13 @@ static struct data_dir_meta meta_make(uint64_t boots)
     for (uint32_t i = 0; i < meta.members_size; i++) {
         meta.members[i] = (char)(boots + i);
     }
+    CHECK(families_parse(slice_from(boots % 4 < 2 ? "" : "bull:* a,b"), &meta.families) == NULL);
     return meta;
 }
 
 static bool meta_equal(const struct data_dir_meta *a, const struct data_dir_meta *b)
 {
-    return strcmp(a->node_id, b->node_id) == 0 &&
+    return strcmp(a->node_id, b->node_id) == 0 && strcmp(a->families.text, b->families.text) == 0 &&
            memcmp(a->cluster_id, b->cluster_id, sizeof(a->cluster_id)) == 0 &&
            a->identity == b->identity && a->hash_seed == b->hash_seed &&
            a->partitions == b->partitions && a->boots == b->boots && a->clean == b->clean &&
@@ -87,6 +88,20 @@ TEST(new_then_existing)
     data_dir_close(dir);
     CHECK_EQ(disk_open_handles(disk), 0);
     disk_free(disk);
+}
+
+TEST(only_families_need_format_6)
+{
+    for (unsigned writes = 1; writes <= 2; writes++) {
+        struct disk *disk = prepared(writes);
+        struct data_dir_meta meta;
+        struct data_dir *dir = NULL;
+        CHECK_EQ(open_dir(disk, true, &meta, &dir), DATA_DIR_EXISTING);
+        CHECK_EQ(meta.families.count, writes == 1 ? 0 : 2);
+        CHECK_EQ(meta.format, writes == 1 ? 5 : 6);
+        data_dir_close(dir);
+        disk_free(disk);
+    }
 }
 
 /* The largest list of members, and none. */
@@ -131,7 +146,7 @@ TEST(every_other_size)
 /* Refused, and not taken for damage. */
 TEST(formats_of_no_release)
 {
-    static const uint32_t formats[] = { 1, 2, 6 };
+    static const uint32_t formats[] = { 1, 2, 7 };
     for (unsigned i = 0; i < 3; i++) {
         struct disk *disk = disk_new();
         char bytes[256] = "MinMETA\n";

@@ -120,7 +120,10 @@ struct span_plan span_plan(const struct dispatch *dispatch, const struct request
     struct request copy;
     request = without_unowed(request, &copy);
     bool is_behind = span_holds(request->conn);
-    if (!span_is_on(dispatch) || request->by_slots || (goes_in_parts(request) && !is_behind)) {
+    if (!span_is_on(dispatch) ||
+        (request->by_slots && (request->scope != SCOPE_NONE ||
+                               !request_is_parted_by_families(dispatch->shard, request))) ||
+        (goes_in_parts(request) && !is_behind)) {
         return (struct span_plan){ 0 };
     }
     bool spans =
@@ -156,7 +159,9 @@ bool span_is_possible(const struct dispatch *dispatch, const struct request *req
     const struct conn *conn = asker_conn(&request->asker);
     return span_is_on(dispatch) && request->asker.kind != ASKER_REMOTE &&
            request_bundle_kind(request) == BUNDLE_NONE &&
-           request->command->id != COMMAND_ID_watch && (conn == NULL || !conn_by_slots(conn));
+           request->command->id != COMMAND_ID_watch &&
+           (conn == NULL || !conn_by_slots(conn) ||
+            request_is_parted_by_families(dispatch->shard, request));
 }
 
 void span_strayed(struct dispatch *dispatch, const struct request *request)

@@ -65,6 +65,7 @@ static void keyspace_fill(struct keyspace *keyspace, const struct workspace *wor
     }
     keyspace->count = real->count;
     keyspace->slot_shift = real->slot_shift;
+    keyspace->families = real->families;
     keyspace->hash_seed = real->hash_seed;
     keyspace->cluster_version = real->cluster_version;
     keyspace->upgrade_advice = real->upgrade_advice;
