@@ -27,7 +27,7 @@ OWN_COMMANDS = [
     ("Consistency", "CONSISTENCY.md", "consistency, once"),
     ("Search", "SEARCH.md", "ft._dump"),
     ("Inspect the cluster", "CLUSTER.md#inspect-the-cluster",
-     "nodes, shards, ring, leader, route, replicas, migrate, cluster report"),
+     "nodes, shards, ring, leader, route, replicas, migrate, cluster report, cluster spanning"),
     ("Change the cluster", "CLUSTER.md",
      "cluster meet, cluster drain, cluster forget, cluster upgrade, failover, rebalance"),
     ("Monitor", "MONITORING.md", "stats, slowlog parts, topkeys"),

@@ -250,7 +250,8 @@ enum {
     /* A deposed leader waits so long for its successor's entries (replication/orphans.h). */
     ORPHANS_WAIT_MS = 2000,
     /* Pops that are taken back unless they arrive (request/common/deliveries.h). */
-    REDELIVER_PATTERNS_BYTES_MAX = 1024,
+    KEY_PATTERNS_BYTES_MAX = 1024, /* of the setting independent */
+    REDELIVER_PATTERNS_BYTES_MAX = KEY_PATTERNS_BYTES_MAX,
     REDELIVER_ARGS_MAX = 1 << 14, /* of such a pop */
     REDELIVER_SETTLE_MS = 100,    /* between two looks at what the clients have acknowledged */
     REDELIVER_GRACE_MS = 300,     /* from then until the pop is settled */

@@ -219,7 +219,8 @@ static void note_stage(struct cluster *cluster)
                   LOG_U64("splits_at_nodes", enough),
                   LOG_U64("spanning_percent", figures.spanning_percent),
                   LOG_STR("advice", "CONFIG SET CLUSTER groups auto splits the cluster now, and "
-                                    "groups 1 keeps it one group"));
+                                    "groups 1 keeps it one group; CLUSTER SPANNING names the keys "
+                                    "that need CONFIG SET CLUSTER independent or --together"));
     } else if (stage == DEMAND_DUE) {
         log_event(cluster->log, LOG_INFO, "split_due", LOG_STR("reason", due_reason(cluster)),
                   LOG_U64("spanning_percent", figures.spanning_percent));
@@ -338,7 +339,7 @@ void demand_step(struct cluster *cluster, uint64_t machine_bytes)
     }
     if (now_ms >= demand->age_ms) {
         demand->age_ms = now_ms + HALF_LIFE_MS;
-        spanning_age(&cluster->dispatch->front->spanning);
+        spanning_age(cluster->dispatch);
     }
     if (may_split(cluster) && !members_are_many(&cluster->members) &&
         feature_is_on(cluster->shard->keyspace.cluster_version, FEATURE_ON_DEMAND)) {

@@ -54,7 +54,7 @@ static void facts_gather(const struct cluster *cluster, struct roster_fact *fact
 bool roster_propose(struct cluster *cluster, const struct roster_change *change)
 {
     struct buffer body = { 0 };
-    members_redeliver_encode(&change->redeliver, &body);
+    members_texts_encode(&change->texts, &body);
     if (change->change != MEMBER_SETTING) {
         members_change_encode(change->change, &change->member, &body);
     } else if (change->settings_count > 0) {
@@ -82,13 +82,13 @@ static void note(struct cluster *cluster, const struct roster_change *change)
 static bool redeliver_next(const struct cluster *cluster, struct roster_change *out_change)
 {
     const char *own = cluster->config->redeliver;
-    if (own[0] == '\0' || cluster->members.settings.redeliver.is_set ||
+    if (own[0] == '\0' || cluster->members.settings.texts.redeliver.is_set ||
         !cluster_decides_here(cluster) ||
         !feature_is_on(cluster->meta.cluster_version, FEATURE_REDELIVER_SETTING)) {
         return false;
     }
     *out_change = (struct roster_change){ .change = MEMBER_SETTING };
-    return setting_redeliver_from(slice_from(own), &out_change->redeliver);
+    return setting_text_from(slice_from(own), &out_change->texts.redeliver);
 }
 
 void roster_step(struct cluster *cluster)

@@ -134,6 +134,8 @@ struct effects {
     bool may_draft, fills_versions;
     /* A script is to end as soon as it does more than read (partition/script_trials.h). */
     bool is_trial;
+    /* A script that publishes sets is_outside instead (request/common/independent.h). */
+    bool is_independent;
     bool is_overlay_kept;   /* likewise, for unapplied_add_effects; effects_finish may clear it */
     struct drafts *drafts;  /* owned; after effects_finish.  NULL: none */
     struct buffer versions; /* owned: a struct effects_version for each one that was answered */

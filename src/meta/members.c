@@ -17,8 +17,9 @@
  * WAS_ON_DEMAND added, which needs cluster version 0.5 as on-demand does.
  * A step of an attempt is u8 format (5) and the step.
  *
- * Then, once it is set: u8 format (8), u16 size, and the patterns of the setting redeliver.  The
- * change that sets them is the same, and a change of other settings may follow in its entry.
+ * Then, once it is set: u8 format (8), u16 size, and the patterns of the setting redeliver.  Those
+ * of the setting independent follow likewise, with format 9.  The change that sets either or both
+ * is the same, and a change of other settings may follow in its entry.
  *
  * Last, if there is an assignment: u8 format (6), u16 partitions, u16 groups, u8 replicas of each,
  * and their places in the list, a byte each.  A count of 0 members then means 256.
@@ -41,7 +42,9 @@ enum {
     LAYOUT_FORMAT = 5,
     MANY_FORMAT = 6,
     REDELIVER_FORMAT = 8, /* 4 and 7 are of the users (user_list.c) */
-    REDELIVER_HEADER_BYTES = 1 + 2,
+    INDEPENDENT_FORMAT = 9,
+    TEXT_HEADER_BYTES = 1 + 2,
+    TEXTS_BYTES_MAX = 2 * (TEXT_HEADER_BYTES + KEY_PATTERNS_BYTES_MAX),
     WAS_ON_DEMAND = 1 << 30,
     HAS_CLIENT_HOST = 1 << 7,
     MANY_ADD_HEADER_BYTES = 1 + 2,
@@ -55,8 +58,7 @@ enum {
     SETTING_UPGRADE = 255, /* the form of a setting, which release 0.2.0 passes over */
     MEMBERS_HEADER_BYTES = 1 + 3 * 8 + 2,
     MEMBERS_TAIL_BYTES_MAX = 1 + FIRST_SETTINGS * 8 + 1 + MEMBERS_GONE_MAX * 16 +
-                             LAYOUT_PART_BYTES + REDELIVER_HEADER_BYTES +
-                             REDELIVER_PATTERNS_BYTES_MAX + ASSIGNMENT_HEADER_BYTES +
+                             LAYOUT_PART_BYTES + TEXTS_BYTES_MAX + ASSIGNMENT_HEADER_BYTES +
                              PARTITIONS_MAX * RAFT_VOTERS_MAX,
 };
 
@@ -241,33 +243,45 @@ void members_settings_encode(const struct setting_value *values, uint32_t count,
     }
 }
 
-static char *redeliver_write(const struct redeliver_setting *setting, char *to)
+static char *patterns_write(char format, const struct text_setting *setting, char *to)
 {
     if (!setting->is_set) {
         return to;
     }
     struct slice patterns = slice_from(setting->patterns);
-    to[0] = REDELIVER_FORMAT;
+    to[0] = format;
     store_u16(to + 1, (uint16_t)patterns.size);
-    slice_copy(to + REDELIVER_HEADER_BYTES, patterns);
-    return to + REDELIVER_HEADER_BYTES + patterns.size;
+    slice_copy(to + TEXT_HEADER_BYTES, patterns);
+    return to + TEXT_HEADER_BYTES + patterns.size;
 }
 
-/* Takes it if it is next. */
-static bool redeliver_read(struct slice *left, struct redeliver_setting *out)
+/* Takes them if they are next. */
+static bool patterns_read(char format, struct slice *left, struct text_setting *out)
 {
-    if (left->size == 0 || left->data[0] != REDELIVER_FORMAT) {
+    if (left->size == 0 || left->data[0] != format) {
         return true;
     }
-    const char *head = take(left, REDELIVER_HEADER_BYTES);
+    const char *head = take(left, TEXT_HEADER_BYTES);
     const char *text = head != NULL ? take(left, load_u16(head + 1)) : NULL;
-    return text != NULL && setting_redeliver_from(slice_make(text, load_u16(head + 1)), out);
+    return text != NULL && setting_text_from(slice_make(text, load_u16(head + 1)), out);
 }
 
-void members_redeliver_encode(const struct redeliver_setting *setting, struct buffer *out)
+static char *texts_write(const struct text_settings *texts, char *to)
 {
-    char *to = buffer_reserve(out, REDELIVER_HEADER_BYTES + REDELIVER_PATTERNS_BYTES_MAX);
-    out->size += (size_t)(redeliver_write(setting, to) - to);
+    to = patterns_write(REDELIVER_FORMAT, &texts->redeliver, to);
+    return patterns_write(INDEPENDENT_FORMAT, &texts->independent, to);
+}
+
+static bool texts_read(struct slice *left, struct text_settings *out)
+{
+    return patterns_read(REDELIVER_FORMAT, left, &out->redeliver) &&
+           patterns_read(INDEPENDENT_FORMAT, left, &out->independent);
+}
+
+void members_texts_encode(const struct text_settings *texts, struct buffer *out)
+{
+    char *to = buffer_reserve(out, TEXTS_BYTES_MAX);
+    out->size += (size_t)(texts_write(texts, to) - to);
 }
 
 void members_upgrade_encode(uint8_t version, struct buffer *out)
@@ -313,17 +327,18 @@ static void settings_change(struct members *members, struct slice body)
 }
 
 /* False: it is none. */
-static bool redeliver_change(struct members *members, struct slice body)
+static bool texts_change(struct members *members, struct slice body)
 {
-    struct redeliver_setting setting = { .is_set = false };
-    if (!redeliver_read(&body, &setting) || !setting.is_set ||
-        (body.size > 0 && !is_settings_change(body))) {
+    struct text_settings texts = members->settings.texts;
+    struct slice rest = body;
+    if (!texts_read(&rest, &texts) || rest.size == body.size ||
+        (rest.size > 0 && !is_settings_change(rest))) {
         return false;
     }
     uint64_t epoch = members->epoch;
-    settings_change(members, body);
-    if (memcmp(&setting, &members->settings.redeliver, sizeof(setting)) != 0) {
-        members->settings.redeliver = setting;
+    settings_change(members, rest);
+    if (memcmp(&texts, &members->settings.texts, sizeof(texts)) != 0) {
+        members->settings.texts = texts;
         members->epoch = epoch + 1;
     }
     return true;
@@ -347,7 +362,7 @@ bool members_apply(struct members *members, struct slice body, uint64_t index, u
     } else if (body.size > 0 && body.data[0] == LAYOUT_FORMAT &&
                layout_step_read(slice_make(body.data + 1, body.size - 1), &step)) {
         members->epoch += layout_step_apply(&step, epoch, &members->layout, &members->attempt);
-    } else if (!redeliver_change(members, body)) {
+    } else if (!texts_change(members, body)) {
         return false;
     }
     if (members->epoch != epoch) { /* an attempt counts on who holds what */
@@ -685,8 +700,7 @@ static bool tail_read(struct slice *left, struct members *out)
         out->gone[i] = (struct member_gone){ load_u64(gone), load_u64(gone + 8) };
     }
     bool has_layout = left->size > 0 && left->data[0] == LAYOUT_FORMAT;
-    return (!has_layout || layout_part_read(left, out)) &&
-           redeliver_read(left, &out->settings.redeliver) &&
+    return (!has_layout || layout_part_read(left, out)) && texts_read(left, &out->settings.texts) &&
            (left->size == 0 || assignment_read(left, out)) && settings_are_sane(&out->settings);
 }
 
@@ -710,7 +724,7 @@ void members_encode(const struct members *members, struct buffer *out)
     for (uint32_t i = 0; i < members->count; i++) {
         to = member_write(&members->items[i], to);
     }
-    to = redeliver_write(&members->settings.redeliver, tail_write(members, to));
+    to = texts_write(&members->settings.texts, tail_write(members, to));
     to = assignment_write(members, to);
     ASSERT((size_t)(to - start) <= most);
     out->size += (size_t)(to - start);

@@ -136,8 +136,8 @@ void members_add_encode(const struct member *member, uint32_t partitions, struct
 /* The body of a META entry that changes settings: one or more, together. */
 void members_settings_encode(const struct setting_value *values, uint32_t count,
                              struct buffer *out);
-/* Nothing if it is not set.  Else such a body by itself, or the beginning of one. */
-void members_redeliver_encode(const struct redeliver_setting *setting, struct buffer *out);
+/* Nothing if none is set.  Else such a body by itself, or the beginning of one. */
+void members_texts_encode(const struct text_settings *texts, struct buffer *out);
 /* The body of a META entry that raises the cluster version. */
 void members_upgrade_encode(uint8_t version, struct buffer *out);
 /* The body of a META entry that is a step towards another layout. */

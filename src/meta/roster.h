@@ -55,9 +55,9 @@ struct roster {
 struct roster_change {
     enum member_change change;
     struct member member;    /* with the state it should have */
-    uint32_t settings_count; /* MEMBER_SETTING: each once; at least one, or `redeliver` is set */
+    uint32_t settings_count; /* MEMBER_SETTING: each once; at least one, or a text is set */
     struct setting_value settings[SETTINGS_COUNT];
-    struct redeliver_setting redeliver;
+    struct text_settings texts;
 };
 
 /* Others of the list that must be ACTIVE and alive before one becomes DOWN. */

@@ -29,7 +29,7 @@ void settings_default(struct settings *settings)
     for (uint32_t i = 0; i < SETTINGS_COUNT; i++) {
         settings->values[i] = rows[i].initial;
     }
-    settings->redeliver = (struct redeliver_setting){ .is_set = false };
+    settings->texts = (struct text_settings){ 0 };
 }
 
 const char *setting_name(enum setting setting)
@@ -80,10 +80,10 @@ void setting_range(enum setting setting, uint64_t *out_least, uint64_t *out_most
     *out_most = rows[setting].most;
 }
 
-bool setting_redeliver_from(struct slice patterns, struct redeliver_setting *out)
+bool setting_text_from(struct slice patterns, struct text_setting *out)
 {
-    *out = (struct redeliver_setting){ .is_set = true };
-    if (patterns.size > REDELIVER_PATTERNS_BYTES_MAX) {
+    *out = (struct text_setting){ .is_set = true };
+    if (patterns.size > KEY_PATTERNS_BYTES_MAX) {
         return false;
     }
     slice_copy(out->patterns, patterns);

@@ -26,15 +26,20 @@ enum setting {
 
 enum { SETTING_IS_SET = 1 << 30 };
 
-/* The one setting that is a text. */
-struct redeliver_setting {
-    bool is_set;                                     /* else each node goes by its own option */
-    char patterns[REDELIVER_PATTERNS_BYTES_MAX + 1]; /* filled up with zeros */
+/* A setting that is a list of key patterns. */
+struct text_setting {
+    /* Until `redeliver` is set, each node goes by its own option. */
+    bool is_set;
+    char patterns[KEY_PATTERNS_BYTES_MAX + 1]; /* filled up with zeros */
+};
+
+struct text_settings {
+    struct text_setting redeliver, independent;
 };
 
 struct settings {
     uint64_t values[SETTINGS_COUNT];
-    struct redeliver_setting redeliver;
+    struct text_settings texts;
 };
 
 /* What one is set to. */
@@ -56,6 +61,6 @@ uint64_t setting_groups_to_store(uint64_t asked, uint8_t cluster_version);
 bool setting_takes(enum setting setting, uint64_t value);
 void setting_range(enum setting setting, uint64_t *out_least, uint64_t *out_most);
 /* False: the text is too long, or has a zero byte. */
-MUST_USE bool setting_redeliver_from(struct slice patterns, struct redeliver_setting *out);
+MUST_USE bool setting_text_from(struct slice patterns, struct text_setting *out);
 /* False when a value could never have been set. */
 bool settings_are_sane(const struct settings *settings);

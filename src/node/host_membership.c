@@ -20,6 +20,7 @@
 #include "node/node.h"
 #include "replication/consensus.h"
 #include "replication/replica.h"
+#include "request/common/independent.h"
 #include "services/catalog/catalog_tables.h"
 
 #include <inttypes.h>
@@ -258,20 +259,24 @@ static enum host_failover host_failover(struct cluster *cluster, uint32_t partit
 /* ── settings ────────────────────────────────────────────────────────────────────────────────── */
 
 static const char redeliver_name[] = "redeliver";
+static const char independent_name[] = "independent";
+enum { REDELIVER_AT = SETTINGS_BY_NAME, INDEPENDENT_AT };
 
 static const char *host_setting_name(uint32_t at)
 {
-    return at < SETTINGS_BY_NAME    ? setting_name((enum setting)at)
-           : at == SETTINGS_BY_NAME ? redeliver_name
-                                    : NULL;
+    return at < SETTINGS_BY_NAME  ? setting_name((enum setting)at)
+           : at == REDELIVER_AT   ? redeliver_name
+           : at == INDEPENDENT_AT ? independent_name
+                                  : NULL;
 }
 
 static void host_setting_get(struct cluster *cluster, uint32_t at, struct buffer *out)
 {
-    const struct redeliver_setting *redeliver = &cluster->members.settings.redeliver;
-    ASSERT(at <= SETTINGS_BY_NAME);
-    if (at == SETTINGS_BY_NAME) {
-        buffer_append_text(out, redeliver->patterns);
+    const struct text_settings *texts = &cluster->members.settings.texts;
+    ASSERT(at <= INDEPENDENT_AT);
+    if (at >= SETTINGS_BY_NAME) {
+        buffer_append_text(out, at == REDELIVER_AT ? texts->redeliver.patterns
+                                                   : texts->independent.patterns);
         return;
     }
     uint64_t value = cluster->members.settings.values[at];
@@ -304,19 +309,28 @@ static bool groups_parse(struct slice text, uint32_t partitions, uint64_t *out,
     return false;
 }
 
-static bool redeliver_parse(struct slice text, struct redeliver_setting *out, struct buffer *error)
+static bool text_parse(const char *name, struct slice text, struct text_setting *out,
+                       struct buffer *error)
 {
-    const char *failed = "ERR CONFIG SET failed (possibly related to argument 'redeliver')";
+    const char *failed = "ERR CONFIG SET failed (possibly related to argument";
+    const char *trouble = NULL;
     if (out->is_set) {
-        buffer_printf(error, "%s - duplicate parameter", failed);
+        buffer_printf(error, "%s '%s') - duplicate parameter", failed, name);
         return false;
     }
-    if (!setting_redeliver_from(text, out)) {
-        buffer_printf(error, "%s - argument must have at most %d characters, and no zero byte",
-                      failed, REDELIVER_PATTERNS_BYTES_MAX);
-        return false;
+    if (!setting_text_from(text, out)) {
+        buffer_printf(error,
+                      "%s '%s') - argument must have at most %d characters, and no zero byte",
+                      failed, name, KEY_PATTERNS_BYTES_MAX);
+    } else if (name == independent_name && (trouble = key_patterns_trouble(text)) != NULL) {
+        buffer_printf(error, "%s '%s') - %s", failed, name, trouble);
+    } else {
+        return true;
     }
-    return true;
+    if (name == independent_name) {
+        buffer_append_text(error, "; for example: independent \"cache:* limit:*\"");
+    }
+    return false;
 }
 
 /* Adds a pair to the change; false: `error` says what is wrong. */
@@ -328,7 +342,10 @@ static bool setting_parse(const struct slice *pair, uint32_t partitions,
     uint64_t least = 0;
     uint64_t most = 0;
     if (slice_equal_nocase(pair[0], redeliver_name)) {
-        return redeliver_parse(pair[1], &change->redeliver, error);
+        return text_parse(redeliver_name, pair[1], &change->texts.redeliver, error);
+    }
+    if (slice_equal_nocase(pair[0], independent_name)) {
+        return text_parse(independent_name, pair[1], &change->texts.independent, error);
     }
     if (!setting_find(pair[0], &set.setting)) {
         buffer_printf(error, "ERR Unknown option of the cluster - '%.*s'", name_size, pair[0].data);
@@ -389,7 +406,13 @@ static enum host_change host_settings_set(struct cluster *cluster, const struct 
             return HOST_CHANGE_REFUSED;
         }
     }
-    if (change.redeliver.is_set &&
+    if (change.texts.independent.is_set &&
+        !feature_is_on(cluster->meta.cluster_version, FEATURE_INDEPENDENT)) {
+        buffer_printf(error, "ERR independent needs cluster version 0.7: %s",
+                      cluster->upgrade.advice);
+        return HOST_CHANGE_REFUSED;
+    }
+    if (change.texts.redeliver.is_set &&
         !feature_is_on(cluster->meta.cluster_version, FEATURE_REDELIVER_SETTING)) {
         buffer_printf(error, "ERR redeliver needs cluster version 0.6: %s",
                       cluster->upgrade.advice);
@@ -398,16 +421,18 @@ static enum host_change host_settings_set(struct cluster *cluster, const struct 
     if (cluster->consensus->is_lone) {
         return refused(
             error,
-            change.settings_count == 0
+            change.settings_count == 0 && !change.texts.independent.is_set
                 ? "ERR this node is standalone; use CONFIG SET redeliver"
                 : "ERR this node is standalone; set cluster options after another node has joined");
     }
     return roster_propose(cluster, &change) ? HOST_CHANGE_OK : HOST_CHANGE_BUSY;
 }
 
-void host_redeliver_follow(struct node *node)
+void host_patterns_follow(struct node *node)
 {
-    const struct redeliver_setting *setting = &node->cluster.members.settings.redeliver;
+    const struct text_settings *texts = &node->cluster.members.settings.texts;
+    independent_set(&node->dispatch, slice_from(texts->independent.patterns));
+    const struct text_setting *setting = &texts->redeliver;
     struct buffer error = { 0 };
     bool is_taken = !setting->is_set || config_value_set(node->config, CONFIG_ID_redeliver,
                                                          slice_from(setting->patterns), &error);

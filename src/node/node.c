@@ -112,7 +112,7 @@ static void follow_members(struct node *node)
         node->settings_epoch = node->cluster.members.epoch;
         aof_set_off_loop(node->shard.aof, node->cluster.members.count > 1);
         host_notify_follow(node);
-        host_redeliver_follow(node);
+        host_patterns_follow(node);
     }
 }
 

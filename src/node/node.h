@@ -141,8 +141,8 @@ void node_sample_memory(struct node *node);
 void node_tell_files(struct node *node);
 /* host_notify.c: after the option or the cluster's settings have changed. */
 void host_notify_follow(struct node *node);
-/* Likewise for `redeliver`: once the cluster has that setting, it takes the option's place. */
-void host_redeliver_follow(struct node *node);
+/* Likewise for `independent`, and for `redeliver`, which replaces the option once it is set. */
+void host_patterns_follow(struct node *node);
 /* Logs that a gap in the events has disconnected subscribers. */
 void host_notify_report(struct node *node);
 void node_tell_keyspace(const struct config *config, struct keyspace *keyspace);

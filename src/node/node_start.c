@@ -381,7 +381,7 @@ void node_open_pipeline(struct node *node)
     }
     host_users_follow(node);
     host_notify_follow(node);
-    host_redeliver_follow(node);
+    host_patterns_follow(node);
     dispatch->forward = node->cluster.forward;
     dispatch->txns = node->cluster.txns;
     dispatch->txn_stats = txns_stats(node->cluster.txns);

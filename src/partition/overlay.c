@@ -125,11 +125,49 @@ static struct changed_keys *changed_keys_for(const struct shard *shard,
     return &request->changed;
 }
 
+struct independent_guard {
+    struct effects_guard guard;
+    struct lock_guard *locks;
+    const struct overlay_request *request;
+};
+
+static bool declares(const struct call *call, struct slice key)
+{
+    for (struct key_walk walk = { 0 };
+         command_key_next(call->command, call->argc, call->argv, &walk);) {
+        if (slice_equal(call->argv[walk.at], key)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* While the setting changes, the client's node may go by other patterns than this one. */
+static bool is_ordered_or_locked(struct effects_guard *base, uint32_t partition,
+                                 const struct effects_key *key, bool may_change)
+{
+    struct independent_guard *guard = OWNER_OF(base, struct independent_guard, guard);
+    const struct shard *shard = guard->locks->shard;
+    bool has_same_patterns = shard->independent.fingerprint == guard->request->independent_by ||
+                             MUTANT(MUT_LEADERS_PATTERNS_COUNT);
+    bool may_use =
+        key != NULL && (database_is_catalog(key->name) ||
+                        (has_same_patterns ? key_patterns_match(&shard->independent, key->name)
+                                           : declares(&guard->request->sent, key->name)));
+    return (!may_use && !MUTANT(MUT_INDEPENDENT_USES_ANY_KEY)) ||
+           (locks_may_be(shard) &&
+            guard->locks->guard.is_locked(&guard->locks->guard, partition, key, may_change));
+}
+
 static void run_guarded(struct shard *shard, struct overlay_request *request,
                         struct command_ctx *ctx)
 {
     struct lock_guard guard = lock_guard_of(shard, request->is_write);
-    shard->effects.guard = locks_may_be(shard) ? &guard.guard : NULL;
+    struct independent_guard independent = { { is_ordered_or_locked }, &guard, request };
+    shard->effects.is_independent = request->independent_by != 0;
+    shard->effects.guard = shard->effects.is_independent ? &independent.guard
+                           : locks_may_be(shard)         ? &guard.guard
+                                                         : NULL;
     shard->effects.preparsed = request->preparsed;
     struct buffer cold = { 0 };
     shard->effects.cold = request->may_wait_for_disk && shard->tier != NULL ? &cold : NULL;

@@ -41,6 +41,9 @@ struct overlay_request {
     struct spool *spool;               /* where large arguments lie; may be NULL */
     const struct preparsed *preparsed; /* of those; may be NULL */
     uint32_t voided;                   /* how often its pieces have been void */
+    /* Unless this is 0, the request may not publish, and may use only the keys that it declares and
+     * those that match the independent patterns with this fingerprint. */
+    uint32_t independent_by;
     bool is_write, is_logged_read, is_shadow;
     bool is_guest; /* it could run without an overlay, and is postponed if it cannot be logged */
     bool may_wait_for_disk;
@@ -59,7 +62,7 @@ struct overlay_request {
     struct changed_keys changed;
 };
 
-/* The answer of one that has reached for a key of another group.  Nothing was done. */
+/* The answer of one that has reached for a key that it may not use here.  Nothing was done. */
 extern const char overlay_outside[];
 
 /* The partition that remembers a command over several: the first key's.  A watched one's only if

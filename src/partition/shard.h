@@ -28,6 +28,7 @@
 
 #include "answer/answers.h"
 #include "answer/pending.h"
+#include "base/key_patterns.h"
 #include "base/prng.h"
 #include "base/stamp.h"
 #include "cluster/raft/quorum.h"
@@ -117,6 +118,8 @@ struct shard {
     /* Of the command that runs.  Most fields stay zero: clearing them takes 3 % of a GET. */
     struct command_ctx reading;
     struct shard_apply apply;
+    /* These keys keep their order only key by key (request/common/independent.h). */
+    struct key_patterns independent;
 };
 
 /* Allocates the partitions; the AOF is attached after recovery. */

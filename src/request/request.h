@@ -62,6 +62,10 @@ struct request {
     bool is_again;      /* it was being forwarded when the groups changed, and is so again */
     bool may_not_fit;   /* into memory, so it runs over an overlay, where it can be refused */
     bool lacks_room;    /* with OUTCOME_REPLAN from the leader: it leads, but takes no more now */
+    /* Later requests of its connection, which are independent, have left before it. */
+    bool is_overtaken;
+    /* Unless this is 0, the patterns with this fingerprint make it independent (independent.h). */
+    uint32_t independent_by;
 
     /* For forwarding (exec/forward/forward.h). */
     bool is_pop;      /* a write whose reply must not be given up */

@@ -76,25 +76,25 @@ size_t forward_wire_request_write(const struct forward_wire_request *request, st
                                   char *to)
 {
     bool has_origin = request->origin.node != 0;
+    uint64_t source = (uint64_t)request->independent_by << 16 | request->source;
     ASSERT(call.size > 0);
     ASSERT(!has_origin || request->origin.floor <= request->origin.seq);
     store_u64(to, request->id);
     char *at = varint_write(to + 8, request->group);
     at = varint_write(at, request->term);
-    *at++ =
-        (char)((request->is_write && !request->is_shadow ? FLAG_WRITE : 0) |
-               (request->is_step ? FLAG_STEP : 0) |
-               (request->follows_writes ? FLAG_FOLLOWS_WRITES : 0) |
-               (request->is_renewed ? FLAG_RENEWED : 0) | (has_origin ? FLAG_HAS_ORIGIN : 0) |
-               (request->source != 0 ? FLAG_HAS_SOURCE : 0) | (request->is_resp ? FLAG_RESP : 0) |
-               (request->precedes_overlay ? FLAG_GUEST : 0));
+    *at++ = (char)((request->is_write && !request->is_shadow ? FLAG_WRITE : 0) |
+                   (request->is_step ? FLAG_STEP : 0) |
+                   (request->follows_writes ? FLAG_FOLLOWS_WRITES : 0) |
+                   (request->is_renewed ? FLAG_RENEWED : 0) | (has_origin ? FLAG_HAS_ORIGIN : 0) |
+                   (source != 0 ? FLAG_HAS_SOURCE : 0) | (request->is_resp ? FLAG_RESP : 0) |
+                   (request->precedes_overlay ? FLAG_GUEST : 0));
     if (has_origin) {
         store_u64(at, request->origin.node);
         at = varint_write(at + 8, request->origin.boot);
         at = varint_write(at, request->origin.seq);
         at = varint_write(at, request->origin.floor);
     }
-    at = request->source != 0 ? varint_write(at, request->source) : at;
+    at = source != 0 ? varint_write(at, source) : at;
     ASSERT(at - to <= FORWARD_WIRE_HEAD_BYTES_MAX);
     memcpy(at, call.data, call.size);
     return (size_t)(at - to) + call.size;
@@ -142,7 +142,9 @@ bool forward_wire_request_read(struct slice *left, struct forward_wire_request *
         out->is_shadow = !out->is_write;
         out->is_write = true;
     }
-    out->source = (flags & FLAG_HAS_SOURCE) != 0 ? (uint16_t)wire_number(&wire) : 0;
+    uint64_t source = (flags & FLAG_HAS_SOURCE) != 0 ? wire_number(&wire) : 0;
+    out->source = (uint16_t)source;
+    out->independent_by = (uint32_t)(source >> 16);
     if (wire.has_failed || group > UINT32_MAX) {
         return false;
     }

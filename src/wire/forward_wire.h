@@ -23,7 +23,9 @@
  * From cluster version 0.7 on, a sender may set FORWARD_TAKES_REPEATED.  Then each answer from the
  * sessions is preceded by one of the kind FORWARD_ANSWER_REPEATED.  For a reply, that one has the
  * keys that the write has changed (db/changed_keys.h), or nothing.  And a read with an origin that
- * is not marked as a write is a shadow (request/exec/forward/forward_pairs.c).
+ * is not marked as a write is a shadow (request/exec/forward/forward_pairs.c).  The 32 bits
+ * of `source` above its lowest 16 may hold the fingerprint of the patterns by which the request is
+ * independent (request/common/independent.h).
  *
  * The reply may have marks of gaps (loans.h) when the id has the bit REQUEST_TAKES_GAPS.
  *
@@ -45,6 +47,7 @@ struct forward_wire_request {
     bool is_resp;                 /* request.is_resp; from cluster version 0.4 on */
     bool precedes_overlay;        /* likewise; from 0.5 on */
     uint16_t source;              /* request.source */
+    uint32_t independent_by;      /* request.independent_by; from 0.7 on */
     bool is_renewed;              /* the first of its group since one was refused or sent again */
     bool is_step;                 /* its call is EXEC with one argument, a step (wire/step.h) */
     struct request_origin origin; /* node 0: none; else floor <= seq */
@@ -58,7 +61,7 @@ struct forward_wire_call {
     struct spool *spool; /* where large arguments lie; may be NULL */
 };
 
-enum { FORWARD_WIRE_HEAD_BYTES_MAX = 8 + 10 + 10 + 1 + 8 + 3 * 10 + 3 };
+enum { FORWARD_WIRE_HEAD_BYTES_MAX = 8 + 10 + 10 + 1 + 8 + 3 * 10 + 7 };
 
 size_t forward_wire_call_size(const struct command *command, uint32_t argc,
                               const struct slice *argv);

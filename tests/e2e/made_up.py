@@ -64,8 +64,10 @@ def document(count, trouble=False, asked=0, partitions=256, seed=1):
         "slow": [{"command": name, "microseconds": took, "part": part, "time": now_ms // 1000 - ago}
                  for name, took, part, ago in (("keys", 184_000, "run", 40),
                                                ("mget", 31_000, "forward", 700))],
+        "spanning": [{"prefix": "cache:*", "requests": 81000, "setting": "independent"}],
         "contended": [{"key": "stock:4711", "waits": 5200}, {"key": "bull:mail:id", "waits": 90}],
         "figures": {
+            "txn_pipelined": calls // 10,
             "txn_writes": calls // 40, "txn_reads": calls // 25, "txn_groups": calls // 5,
             "txn_microseconds": calls * 110, "txn_repeats": 4 * asked, "txn_lock_waits": 70 * asked,
             "commands_processed": calls, "bytes_in": calls * 52, "bytes_out": calls * 130,

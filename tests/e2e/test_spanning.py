@@ -54,6 +54,21 @@ class Cost(harness.TestCase):
         self.assertEqual(self.metrics(node)["minidb_txn_groups_total"], 5)
         self.assertEqual(self.status(node)["figures"]["txn_writes"], 1)
 
+    def test_the_page_names_prefixes_only_if_it_may(self):
+        node = self.nodes[2]
+        self.addCleanup(node.command, "CONFIG", "SET", "metrics-name-keys", "no")
+        node.command("CONFIG", "SET", "metrics-name-keys", "no")
+        with cluster.Connection(node) as connection:
+            for _ in range(600):    # more than lie between two samples
+                connection.send("MGET", *(f"page:{i}" for i in range(8)))
+            for _ in range(600):
+                connection.reply()
+        self.assertIn("page:*", repr(self.nodes[0].command("CLUSTER", "SPANNING", "ON", "ALL")))
+        self.assertNotIn("page:", repr(self.status(node)))
+        node.command("CONFIG", "SET", "metrics-name-keys", "yes")
+        [found] = self.status(node)["spanning"]
+        self.assertEqual((found["prefix"], found["setting"]), ("page:*", "independent"))
+
     def test_the_slow_log_has_the_groups(self):
         node = self.nodes[1]
         node.command("CONFIG", "SET", "slowlog-log-slower-than", 0)

@@ -143,11 +143,13 @@ static bool live(uint64_t seed, bool is_traced, struct totals *totals)
     if (seed >= DRILL_SEEDS) {
         drill_plan(&life.plan);
     }
+    independent_draw(&life.plan, seed);
     life.model = model_new(&life);
     life.observer = observer_new();
     life.plan.thresholds.script_rest_calls = seed % 3 == 0 ? 255 : 0; /* 0: every call is tried */
     thresholds = life.plan.thresholds;
     life.nodes = nodes_new(&life);
+    independent_declare(&life);
     if (life.plan.is_drill) {
         drill_run(&life);
     }

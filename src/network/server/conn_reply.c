@@ -366,6 +366,17 @@ bool conn_awaits(const struct conn *conn, uint64_t tickets)
     return conn->slots_head < tickets;
 }
 
+bool conn_awaits_between(const struct conn *conn, uint64_t first, uint64_t end)
+{
+    ASSERT(end <= conn->slots_tail);
+    while (end > first && end > conn->slots_head) {
+        if (!slot_at(conn, --end)->is_answered) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void conn_note_write(struct conn *conn)
 {
     conn->info.writing = conn->slots_tail;

@@ -267,6 +267,8 @@ bool conn_is_next(const struct conn *conn, uint64_t ticket);
 uint64_t conn_tickets(const struct conn *conn);
 /* True while an answer with a ticket below `tickets` is missing. */
 bool conn_awaits(const struct conn *conn, uint64_t tickets);
+/* The same of the tickets from `first` to below `end`, whatever earlier ones are missing. */
+bool conn_awaits_between(const struct conn *conn, uint64_t first, uint64_t end);
 /* The request that was answered or deferred last is a write. */
 void conn_note_write(struct conn *conn);
 /* Whether a write is unanswered, also of a client that has left.  A blocked one does not count. */
@@ -373,6 +375,8 @@ struct conn_settings {
 struct conn_order {
     uint64_t subscribing; /* the tickets up to its last SUBSCRIBE, which others must know of */
     uint64_t of_keys;     /* and up to its last read or write that is no PUBLISH */
+    /* No request counts as independent while an answer below this ticket is missing. */
+    uint64_t fenced;
     uint64_t stopped_ms;  /* since when its next request waits; or 0 */
     uint32_t selecting;   /* open EXECs that change the connection */
     uint32_t lookups;     /* requests that wait for the code of a script */
@@ -393,6 +397,22 @@ struct conn_spanning {
     uint64_t apart_until_ms;  /* until then it shares no transaction with others */
     uint64_t direct_tickets;  /* what is under way below these ... */
     uint32_t direct_group;    /* ... has gone straight to this group */
+    /* Its latest sampled request was for this group, plus one (request/front/spanning.h). */
+    uint32_t sampled_group;
+    /* In this pass of remote_unpark, its parked requests have gone on up to this ticket. */
+    uint64_t unparked_ticket;
+    /* That pass has left one of them parked. */
+    bool has_stayed_parked;
+};
+
+/* Its requests for independent keys (request/common/independent.h). */
+struct conn_independent {
+    /* It goes by the patterns with this fingerprint, or by none if that is 0. */
+    uint32_t fingerprint;
+    /* Its last fence has come soon after the one before. */
+    bool has_dense_fences;
+    /* These count the tickets up to its last independent request, and up to its last fence. */
+    uint64_t tickets, fence_tickets;
 };
 
 struct conn_info {
@@ -433,6 +453,7 @@ struct conn_info {
     struct conn_seen *seen;          /* owned; CONN_SEEN of them, or NULL: nothing yet */
     struct rate_limiter *rate;       /* owned (request/front/rates.h); NULL: no limit so far */
     struct conn_settings settings;
+    struct conn_independent independent;
     struct conn_spanning spanning;
     struct conn_handshake handshake;
     uint64_t census_round; /* that its INFO waits for (control/census.h); 0: none */

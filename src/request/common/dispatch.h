@@ -148,6 +148,8 @@ struct dispatch {
     struct flushing *flushings;     /* owned list (flush.c) */
     struct deliveries *deliveries;  /* owned (deliveries.h); NULL until a pop needs them */
     struct redelivery redelivery;
+    /* A bit is set for each script that has strayed (independent.h).  Owned, or NULL. */
+    uint64_t *strayed_scripts;
     struct buffer captured; /* scratch: a reply in RESP3 that may not be the final one */
     struct arena arena;     /* scratch: prepared arguments */
     uint64_t commands_processed;

@@ -186,7 +186,8 @@ void request_open(const struct dispatch *dispatch, struct request *request, bool
         request->origin = (struct request_origin){ request->origin_node, SESSION_CLIENT_BOOT,
                                                    request->origin_seq, request->origin_seq, 0 };
     }
-    request->is_partial = request->is_again = request->may_not_fit = false;
+    request->is_partial = request->is_again = request->may_not_fit = request->is_overtaken = false;
+    request->independent_by = 0;
     request->is_logged_read = request->is_shadow = false;
     request->is_pop = request->is_resp = request->is_step = request->frees_locks = false;
     request->source = 0;

@@ -150,7 +150,7 @@ static ALWAYS_INLINE void run(struct dispatch *dispatch, struct request *request
         (version_is_behind(dispatch) && version_refuses(dispatch, request))) {
         return;
     }
-    spanning_sample(&dispatch->front->spanning, dispatch->shard, request);
+    spanning_sample(&dispatch->front->spanning, dispatch, request);
     if (pubsub_takes(dispatch, request) ||
         (block_is_for(command) && block_takes(dispatch->block, request)) ||
         search_takes(dispatch, request) || catalog_runs(dispatch, request)) {

@@ -16,6 +16,7 @@
 #include "command/fetch.h"
 #include "io/io.h"
 #include "network/server/transaction.h"
+#include "request/common/independent.h"
 #include "request/exec/block/block.h"
 #include "request/front/barring.h"
 #include "request/front/order.h"
@@ -240,6 +241,7 @@ static uint32_t batch_run(struct dispatch *dispatch, struct request *batch, uint
     }
     uint32_t traced = trace_pick(tracer, &tracer->clients, count);
     struct conn_info *info = conn_info(conn);
+    independent_follow(dispatch, conn);
     bool is_parting = (dispatch->front->bars | info->close) != 0 || info->moving >= CONN_MOVING_DUE;
     for (uint32_t i = 0; i < count; i++) {
         enum order_verdict verdict = UNLIKELY(is_parting) ? decide_parting(dispatch, &batch[i])

@@ -9,6 +9,7 @@
 #include "network/server/transaction.h"
 #include "partition/memory/evict.h"
 #include "replication/wait_replicas.h"
+#include "request/common/independent.h"
 #include "request/exec/block/block.h"
 #include "request/exec/query/queries.h"
 #include "request/exec/read/quorum.h"
@@ -181,7 +182,7 @@ static bool surely_follows(const struct dispatch *dispatch, const struct request
 {
     const struct command *command = request->command;
     return (info->order.publishing | info->order.selecting | info->order.subscribing |
-            info->order.lookups | info->order.queries) == 0 &&
+            info->order.lookups | info->order.queries | info->order.fenced) == 0 &&
            info->spanning.last == NULL && info->transaction == NULL && info->seen == NULL &&
            command != NULL && !pubsub_is_for(command) && !block_is_for(command) &&
            !must_be_alone(dispatch, request);
@@ -205,6 +206,10 @@ static bool waits_for_connection(struct dispatch *dispatch, const struct request
     if (UNLIKELY(info->order.lookups >
                  0)) { /* an earlier script has not been routed yet (catalog.c) */
         conn_suspend(request->conn);
+        return true;
+    }
+    if (UNLIKELY(info->order.fenced != 0) && independent_must_drain(request->conn)) {
+        conn_await_answers(request->conn);
         return true;
     }
     if (UNLIKELY(info->order.queries > 0) && !MUTANT(MUT_QUERY_OVERTAKEN)

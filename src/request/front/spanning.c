@@ -3,30 +3,77 @@
  */
 #include "request/front/spanning.h"
 
-#include "request/common/common.h"
+#include "request/common/independent.h"
+#include "request/front/front.h"
 
 enum {
     SKIP_MAX = 512, /* between two samples; fewer while there are few samples */
-    NO_GROUP = GROUPS_DEMAND_LEAST,
+    NO_GROUP = PARTITIONS_MAX,
     SEVERAL_GROUPS,
+    ALL_GROUPS,
 };
 
-static uint32_t group_after_split(const struct keyspace *keyspace, const struct request *request)
+struct reach {
+    uint32_t group;
+    /* These are the first key, and one of another group if there is any. */
+    struct slice keys[2];
+};
+
+static struct reach reach_after_split(const struct shard *shard, const struct request *request)
 {
     if ((command_effect(request->command, request->argc, request->argv) & COMMAND_KEYSPACE) != 0) {
-        return SEVERAL_GROUPS;
+        return (struct reach){ .group = ALL_GROUPS };
     }
-    uint32_t group = NO_GROUP;
+    uint32_t width = shard_is_one_group(shard) ? shard->keyspace.count / GROUPS_DEMAND_LEAST
+                                               : 1u << shard->consensus->shift;
+    struct reach reach = { .group = NO_GROUP };
     for (struct key_walk walk = { 0 };
+         reach.group != SEVERAL_GROUPS &&
          command_key_next(request->command, request->argc, request->argv, &walk);) {
-        uint32_t own = keyspace_partition(keyspace, request->argv[walk.at]) /
-                       (keyspace->count / GROUPS_DEMAND_LEAST);
-        if (group != NO_GROUP && own != group) {
-            return SEVERAL_GROUPS;
+        struct slice key = request->argv[walk.at];
+        uint32_t own = keyspace_partition(&shard->keyspace, key) / width;
+        if (reach.group == NO_GROUP) {
+            reach = (struct reach){ own, { key, key } };
+        } else if (own != reach.group) {
+            reach.group = SEVERAL_GROUPS;
+            reach.keys[1] = key;
         }
-        group = own;
     }
-    return group;
+    return reach;
+}
+
+static bool is_for_queue(const struct command *command)
+{
+    const char *group = command_container(command)->group;
+    return strcmp(group, "list") == 0 || strcmp(group, "stream") == 0;
+}
+
+/* A library that shares a connection sends each request by itself, while earlier ones are
+ * unanswered.  The connection's latest sample stands for those. */
+static bool follows_other_group(const struct spanning *spanning, const struct request *request,
+                                uint32_t group)
+{
+    const struct conn_info *info = conn_state(request->conn);
+    return (spanning->pipeline == (uintptr_t)request->conn ||
+            info->owed > (request->has_asker ? 1 : 0)) &&
+           info->spanning.sampled_group != group + 1 && !request->by_slots;
+}
+
+static void judge(struct spanning *spanning, const struct dispatch *dispatch,
+                  const struct request *request, const struct reach *reach)
+{
+    bool is_wide = reach->group >= SEVERAL_GROUPS;
+    bool is_atomic = is_wide && request->command->spread != SPREAD_SPLIT;
+    bool spans = (is_wide || follows_other_group(spanning, request, reach->group)) &&
+                 (is_atomic || independence_of(dispatch, request) != INDEPENDENCE_FULL);
+    spanning->tally.requests += spanning->weight;
+    spanning->tally.spanning += spans ? spanning->weight : 0;
+    if (spans && reach->group != ALL_GROUPS) {
+        span_prefixes_note(&dispatch->shard->meter->spanning, reach->keys,
+                           is_atomic || is_for_queue(request->command) ? REMEDY_TOGETHER
+                                                                       : REMEDY_INDEPENDENT,
+                           spanning->weight);
+    }
 }
 
 /* A generator of its own: the node's decides what is logged. */
@@ -37,31 +84,32 @@ static uint32_t skip_draw(struct spanning *spanning)
     return (uint32_t)((spanning->random >> 32) * spanning->samples >> 32);
 }
 
-void spanning_look(struct spanning *spanning, const struct shard *shard,
+void spanning_look(struct spanning *spanning, const struct dispatch *dispatch,
                    const struct request *request)
 {
-    uint32_t group = group_after_split(&shard->keyspace, request);
+    struct reach reach = reach_after_split(dispatch->shard, request);
     if (spanning->weight == 0) {
-        bool is_followed = group != NO_GROUP && !request->has_asker &&
+        bool is_followed = reach.group != NO_GROUP && !request->has_asker &&
                            (request->is_followed || conn_has_input(request->conn));
         spanning->pipeline = is_followed ? (uintptr_t)request->conn : 0;
-        spanning->group = group;
         spanning->weight = 2 + spanning->samples / 2;
         spanning->skip = 0;
-        return;
+    } else {
+        if (reach.group != NO_GROUP) {
+            judge(spanning, dispatch, request, &reach);
+        }
+        spanning->weight = 0;
+        spanning->skip = (int32_t)skip_draw(spanning);
     }
-    if (group != NO_GROUP) {
-        bool spans = group == SEVERAL_GROUPS ||
-                     (spanning->pipeline == (uintptr_t)request->conn && group != spanning->group);
-        spanning->tally.requests += spanning->weight;
-        spanning->tally.spanning += spans ? spanning->weight : 0;
+    if (reach.group != NO_GROUP) {
+        conn_info(request->conn)->spanning.sampled_group = reach.group + 1;
     }
-    spanning->weight = 0;
-    spanning->skip = (int32_t)skip_draw(spanning);
 }
 
-void spanning_age(struct spanning *spanning)
+void spanning_age(struct dispatch *dispatch)
 {
+    struct spanning *spanning = &dispatch->front->spanning;
+    span_prefixes_age(&dispatch->shard->meter->spanning);
     spanning->tally.requests /= 2;
     spanning->tally.spanning /= 2;
     spanning->samples /= 2;

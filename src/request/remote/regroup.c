@@ -11,6 +11,9 @@
  *
  * In an ordered pipeline all requests but the first are parked.  One that may have been carried out
  * is sent again alone, when its turn has come.  The others go to the coordinator together.
+ *
+ * An independent request parks nothing, unless its keys have come apart.  It may have passed others
+ * of its connection, so those are not always kept in their order.
  */
 #include "request/remote/remote.h"
 
@@ -76,6 +79,12 @@ bool kept_has_strayed(struct forward *forward, struct kept *kept, struct slice r
     struct request request = kept_as_given(forward, kept);
     if (!span_is_possible(forward->dispatch, &request)) {
         return false;
+    }
+    if (independent_has_script(&request) &&
+        !independent_note_strayed(forward->dispatch, &request)) {
+        kept->doubts = 0;
+        kept_fail(forward, kept, independent_strayed_error);
+        return true;
     }
     if (kept->is_judged) { /* the coordinator would run it after the later writes */
         kept_fail(forward, kept, READ_LOST_ITS_PLACE);
@@ -198,6 +207,7 @@ static void note_asked(struct forward *forward)
         struct conn *conn = asker_conn(&kept->request.asker);
         if (conn != NULL) {
             conn_info(conn)->order.parking = CONN_PARKS_NOTHING;
+            conn_info(conn)->spanning.has_stayed_parked = false;
         }
         if (conn != NULL && kept->request.scope != GROUP_META && kept->group != &forward->parked) {
             seen_ask(conn, group_first(kept->group->number));
@@ -235,6 +245,16 @@ static void unplaced_end(struct forward *forward, struct kept *kept)
     forward_settle(forward, kept);
 }
 
+/* Whether the request comes right after those of its connection that have gone on in this pass. */
+static bool is_next_to_unpark(const struct conn *conn, const struct kept *kept)
+{
+    const struct conn_spanning *spanning = &conn_state(conn)->spanning;
+    uint64_t ticket = asker_ticket(&kept->request.asker);
+    return !independent_is_under_way(conn) || MUTANT(MUT_UNPARKS_OUT_OF_TURN) ||
+           (!spanning->has_stayed_parked && ticket >= spanning->unparked_ticket &&
+            !conn_awaits_between(conn, spanning->unparked_ticket + 1, ticket));
+}
+
 void remote_unpark(struct forward *forward)
 {
     struct list *parked = &forward->parked.requests;
@@ -246,6 +266,10 @@ void remote_unpark(struct forward *forward)
         struct kept *kept = OWNER_OF(at, struct kept, in_group);
         struct conn *conn = asker_conn(&kept->request.asker);
         next = at->next;
+        if (!is_next_to_unpark(conn, kept)) {
+            conn_info(conn)->order.parking = CONN_PARKS;
+        }
+        conn_info(conn)->spanning.unparked_ticket = asker_ticket(&kept->request.asker);
         if (UNLIKELY(kept->is_unplaced)) {
             conn_info(conn)->order.parking = CONN_PARKS;
             if (asker_has_its_turn(&kept->request.asker) && !read_awaits_answer(forward, kept)) {
@@ -262,6 +286,8 @@ void remote_unpark(struct forward *forward)
             forward_enqueue(forward, kept);
             conn_info(conn)->order.parking =
                 may_stray(forward, kept, conn) ? CONN_PARKS : CONN_UNPARKS;
+        } else {
+            conn_info(conn)->spanning.has_stayed_parked = true;
         }
     }
     note_asked(forward);

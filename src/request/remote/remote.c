@@ -101,6 +101,7 @@ static bool request_run(struct forward *forward, uint64_t link,
         .is_resp = request->is_resp,
         .precedes_overlay = request->precedes_overlay,
         .source = request->source,
+        .independent_by = request->independent_by,
         .is_step = request->is_step,
         .origin = request->origin,
     };

@@ -59,10 +59,14 @@ enum read_plan plan_any_read(const struct dispatch *dispatch, const struct reque
 /* What runs here by way of forward.c.  A read that will wait for its confirmation: what its
  * connection sends next stays behind it.  A write that a late successor may overwrite: it is then
  * sent there.  A pop: if this node is cut off, the next leader is asked what became of it;
- * and a read after such a pop, which has to follow it there. */
+ * and a read after such a pop, which has to follow it there.  A request that was overtaken: a
+ * deposed leader takes all kept requests after its own for undone (remote/deposed.c). */
 static bool is_to_be_kept(const struct dispatch *dispatch, struct replica *replica,
                           const struct request *request)
 {
+    if (UNLIKELY(request->is_overtaken)) {
+        return true;
+    }
     if (request->is_write) {
         return (replica->has_invited && !MUTANT(MUT_LATE_SUCCESSOR_FORGOTTEN)) ||
                (request_is_pop(request) && !replica_is_sole(replica));

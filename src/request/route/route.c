@@ -6,6 +6,7 @@
 #include "answer/gather.h"
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "base/order.h"
 #include "partition/overlay.h"
 #include "request/exec/txn/span.h"
 #include "request/exec/txn/txn.h"
@@ -14,7 +15,7 @@
 
 const char route_crossslot[] = "CROSSSLOT Keys in request don't hash to the same slot";
 
-bool route_to_coordinator(struct dispatch *dispatch, const struct request *request)
+bool route_to_coordinator(struct dispatch *dispatch, struct request *request)
 {
     return span_run(dispatch, request, span_plan(dispatch, request)) != OUTCOME_REPLAN;
 }
@@ -47,6 +48,7 @@ static void route_split(struct dispatch *dispatch, struct request *request)
         struct request part = *request;
         part.argv = argv;
         part.argc = size + 1;
+        part.wire_bytes = min_u64(request->wire_bytes, command_encode_max(part.argc, argv));
         part.place = (struct key_place){ 0 };
         part.has_asker = true;
         part.asker = gather_part(gather, i, size / key_step);
@@ -146,7 +148,7 @@ bool route_may_stray(const struct dispatch *dispatch, const struct request *requ
     /* SWAPDB has no parts: it is whole even when it goes to the partition that remembers it. */
     bool is_whole = request->scope >= GROUP_WIDE || request->command->id == COMMAND_ID_swapdb;
     return span_is_possible(dispatch, request) && !shard_is_one_group(dispatch->shard) &&
-           (request_may_leave_group(dispatch->shard, request) ||
+           ((request_may_leave_group(dispatch->shard, request) && request->independent_by == 0) ||
             (span_keeps_order(dispatch, request) && !MUTANT(MUT_SPLIT_LOSES_ORDER)) ||
             ((request->command->flags & COMMAND_KEYSPACE) != 0
                  ? request->is_write && is_whole
@@ -161,9 +163,10 @@ bool route_in_order(struct dispatch *dispatch, const struct request *request, bo
     }
     struct request whole = *request;
     whole.scope = request_scope(dispatch->shard, request);
-    whole.follows_writes = true;
+    whole.follows_writes = whole.is_again = true; /* It has left in order, and stays so. */
+    struct span_plan plan = span_plan(dispatch, &whole);
     whole.is_again = false;
-    return route_to_coordinator(dispatch, &whole);
+    return span_run(dispatch, &whole, plan) != OUTCOME_REPLAN;
 }
 
 uint32_t route_scope_again(const struct dispatch *dispatch, const struct request *request)

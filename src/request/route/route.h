@@ -52,7 +52,7 @@ extern const char route_crossslot[];
 void route_read(struct dispatch *dispatch, struct request *request);
 void route_keys(struct dispatch *dispatch, struct request *request, bool is_write);
 /* These take a request that is open.  False: it is none for the coordinator. */
-bool route_to_coordinator(struct dispatch *dispatch, const struct request *request);
+bool route_to_coordinator(struct dispatch *dispatch, struct request *request);
 void route_each_partition(struct dispatch *dispatch, struct request *whole);
 
 /* For remote_regroup.  The request's scope under the new layout; SCOPE_NONE: it has to be split,

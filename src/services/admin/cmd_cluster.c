@@ -1,6 +1,6 @@
 /*
  * cmd_cluster.c — the cluster as this node sees it: NODES, LEADER, ROUTE, REPLICAS, SHARDS, RING;
- * CLUSTER REPORT; and FAILOVER.
+ * CLUSTER REPORT and SPANNING; and FAILOVER.
  *
  * All of it is read through host.h, where a lone node is a cluster of one.  Who belongs to it is
  * changed in cmd_membership.c; the rest of CLUSTER is for cluster-aware clients: cmd_slots.c.
@@ -62,6 +62,12 @@ void cluster_report_command(struct command_ctx *ctx)
     ctx->host->view->report(ctx->host->cluster, &report);
     reply_bulk(ctx->reply, buffer_slice(&report));
     buffer_free(&report);
+}
+
+/* CLUSTER SPANNING */
+void cluster_spanning_command(struct command_ctx *ctx)
+{
+    span_prefixes_write(&ctx->host->meter->spanning, ctx->reply);
 }
 
 /* LEADER [key]: of the cluster (the meta group), or of the key's partition. */

@@ -12,6 +12,7 @@
 #include "command/command.h"
 #include "services/meter/latency.h"
 #include "services/meter/slowlog.h"
+#include "services/meter/span_prefixes.h"
 #include "services/meter/stats.h"
 
 struct conn;
@@ -22,6 +23,7 @@ struct meter {
     struct slowlog slowlog;
     struct latency latency;
     bool is_timing_each;
+    struct span_prefixes spanning;
 };
 
 void meter_init(struct meter *meter, int64_t slower_than_us, uint32_t slowlog_length,

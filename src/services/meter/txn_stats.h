@@ -19,6 +19,8 @@ struct contended_key {
 struct txn_stats {
     /* Requests of this node's clients. */
     uint64_t writes, reads, failures;
+    /* So many further writes were in transactions only to keep the order of their pipelines. */
+    uint64_t pipelined;
     uint64_t groups;       /* that those writes and reads have spanned, added up */
     uint64_t time_us;      /* from their arrival to their answer, added up */
     uint64_t rounds;       /* of messages */

@@ -9,6 +9,7 @@
  */
 #include "services/script/api.h"
 
+#include "base/mutant.h"
 #include "base/seal.h"
 #include "base/text.h"
 #include "db/effect.h"
@@ -414,6 +415,19 @@ static bool suits_trial(const struct command *command)
            (is_data(command) && (command->flags & (COMMAND_PUBSUB | COMMAND_KEYSPACE)) == 0);
 }
 
+/* True: the call would publish out of its connection's order, and the run is void. */
+static bool bars_message(struct effects *effects, const struct command *command,
+                         struct reply *reply)
+{
+    if (LIKELY((command->flags & COMMAND_PUBSUB) == 0) || effects == NULL ||
+        !effects->is_independent || MUTANT(MUT_INDEPENDENT_PUBLISHES)) {
+        return false;
+    }
+    effects->is_outside = true;
+    reply_error(reply, "TRYAGAIN");
+    return true;
+}
+
 /* Pushes the reply; true when it is an error. */
 static bool call_command(lua_State *lua)
 {
@@ -448,7 +462,7 @@ static bool call_command(lua_State *lua)
     bool is_trial = ctx->effects != NULL && UNLIKELY(ctx->effects->is_trial);
     if (is_admitted && is_trial && (!suits_trial(call.command) || ctx->effects->is_outside)) {
         reply_error(&reply, "TRYAGAIN");
-    } else if (is_admitted) {
+    } else if (is_admitted && !bars_message(ctx->effects, call.command, &reply)) {
         run_call(lua, &call, &reply);
     }
     reply_end(&reply);

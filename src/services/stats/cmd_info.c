@@ -825,6 +825,7 @@ static void info_transactions(struct info *info)
     const struct txn_stats *txn = &info->facts.txn;
     line_number(info, "txn_writes", txn->writes);
     line_number(info, "txn_reads", txn->reads);
+    line_number(info, "txn_pipelined", txn->pipelined);
     line_number(info, "txn_failed", txn->failures);
     line_number(info, "txn_running", txn->running);
     line_number(info, "txn_groups", txn->groups);

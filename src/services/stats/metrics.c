@@ -191,6 +191,8 @@ static const struct row rows[] = {
     FACT(txn.running, "txn_running", "gauge", 1, "Those that are not answered yet."),
     FACT(txn.groups, "txn_groups_total", "counter", 1, "Groups that they have spanned."),
     FACT(txn.time_us, "txn_seconds_total", "counter", 1000000, "Time that they have taken."),
+    FACT(txn.pipelined, "txn_pipelined_total", "counter", 1,
+         "Writes that were in transactions only to keep the order of their pipelines."),
     FACT(txn.rounds, "txn_rounds_total", "counter", 1, "Their rounds of messages."),
     FACT(txn.repeats, "txn_repeats_total", "counter", 1, "Attempts that had to begin again."),
     FACT(txn.waits, "txn_lock_waits_total", "counter", 1,

@@ -190,6 +190,7 @@ static void figures_write(struct reply *reply, struct host *host, const struct h
         { "snapshot_time", facts->snapshot_last_ms / 1000 },
         { "groups", facts->groups },
         { "txn_writes", facts->txn.writes },
+        { "txn_pipelined", facts->txn.pipelined },
         { "txn_reads", facts->txn.reads },
         { "txn_groups", facts->txn.groups },
         { "txn_microseconds", facts->txn.time_us },
@@ -212,7 +213,7 @@ void status_write(struct host *host, const char *trouble, struct buffer *out)
     struct host_facts facts = host_facts(host, FACTS_ALL);
     struct reply reply;
     reply_begin(&reply, PROTOCOL_JSON, out, slice_make(NULL, 0));
-    reply_map(&reply, 17);
+    reply_map(&reply, 18);
     reply_field_text(&reply, "node", facts.node_id);
     reply_field_text(&reply, "version", facts.version);
     reply_field_text(&reply, "cluster_version", version_name(host->keyspace->cluster_version).text);
@@ -230,6 +231,12 @@ void status_write(struct host *host, const char *trouble, struct buffer *out)
     moves_write(&reply, host);
     slow_write(&reply, &host->meter->slowlog);
     contended_write(&reply, &facts);
+    reply_text(&reply, "spanning");
+    if (facts.metrics_name_keys) {
+        span_prefixes_write(&host->meter->spanning, &reply);
+    } else {
+        reply_null(&reply);
+    }
     reply_text(&reply, "indexes");
     index_stats_status(host->keyspace->indexes, &reply);
     figures_write(&reply, host, &facts);

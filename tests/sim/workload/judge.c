@@ -119,6 +119,7 @@ bool order_is_promised(const struct round *round, bool orders_pipelines,
 {
     /* A read that meets a change of leader is sent again, and may be newer than other keys. */
     if (earlier->client != later->client || earlier >= later || earlier->fate != FATE_DONE ||
+        independent_may_pass(round, earlier, later) ||
         (!round_keeps_leaders(round) && runs_as_read(earlier) &&
          !have_key_in_common(earlier, later))) {
         return false;
@@ -319,7 +320,7 @@ static bool has_reason(const struct round *round, const struct query *query)
     if (query->error.type != 0 || query->reply.type == 0) {
         bool is_at_all = has_level(query) && step_has_word(&query->steps[0], "ALL");
         return round_may_hurt(round, query->node) || is_overwritten(round, query) ||
-               (is_at_all && !round_is_healthy(round)) ||
+               independent_has_strayed(round, query) || (is_at_all && !round_is_healthy(round)) ||
                (round->event == EVENT_REGROUP &&
                 (is_at_all || step_is_among(&query->steps[0], " flushall flushdb ")));
     }
@@ -417,6 +418,7 @@ bool judge_round(struct round *round)
     if (!all_have_reasons(round)) {
         return false;
     }
+    independent_split(round);
     size_t most = 4 * (size_t)round->count;
     struct search search = {
         .round = round,

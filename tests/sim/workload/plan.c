@@ -107,10 +107,10 @@ const char *plan_type(const struct plan *plan, uint32_t name)
 void plan_print(const struct plan *plan)
 {
     printf("  plan: %u nodes, %u groups, ordered-pipelines %s, %s, %s, padding %u, latency %u us,"
-           " thresholds",
+           " independent %x, thresholds",
            plan->nodes, plan->groups, plan->orders_pipelines ? "yes" : "no",
            plan->has_leases ? "lease" : "readindex", plan->has_events ? "events" : "no events",
-           plan->padding_bytes, plan->latency_us);
+           plan->padding_bytes, plan->latency_us, plan->independent);
     uint32_t numbers[sizeof(plan->thresholds) / sizeof(uint32_t)];
     memcpy(numbers, &plan->thresholds, sizeof(numbers));
     for (uint32_t i = 0; i < ARRAY_COUNT(numbers); i++) {

@@ -104,6 +104,10 @@ static void random_draw(struct round *round, struct query *out)
     if (round->mix != MIX_TURNS && prng_chance(prng, 2, 3)) {
         out->declared &= prng_chance(prng, 1, 3) ? 0 : (uint32_t)prng_next(prng);
     }
+    /* A long pipeline is judged without a search, so no independent request may pass a script. */
+    if (round->mix == MIX_LONG && (out->declared & plan->independent) == 0) {
+        out->declared |= plan->independent & -plan->independent;
+    }
 }
 
 void query_draw(struct round *round, struct query *out)

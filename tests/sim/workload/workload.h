@@ -9,6 +9,7 @@
  *   observer.c  a client that subscribes and caches, and reads all keys after each round
  *   model.c     one keyspace that runs one call after the other
  *   judge.c     the search for an order of a round in which the model gives the same replies
+ *   independent.c  what the judge may not demand of independent keys
  *
  * Only nodes.c looks into a node.  All else goes by the bytes that clients get.
  */
@@ -54,6 +55,8 @@ struct plan {
     uint32_t names_count;
     char names[NAMES_MAX][NAME_BYTES];
     const char *types[NAMES_MAX]; /* the group of commands that a name is meant for */
+    /* This set of names is in the setting `independent`. */
+    uint32_t independent;
 };
 
 /* What a run adds up over its lives. */
@@ -327,6 +330,17 @@ void model_save(struct model *model, uint32_t slot);
 void model_restore(struct model *model, uint32_t slot);
 /* The reply of DUMP for a key of the model; empty if there is no such key. */
 struct slice model_dump(struct model *model, const char *key, struct arena *arena);
+
+/* independent.c */
+void independent_draw(struct plan *plan, uint64_t seed);
+void independent_declare(struct life *life);
+/* Whether `later` is independent, and need not wait for `earlier`. */
+bool independent_may_pass(const struct round *round, const struct query *earlier,
+                          const struct query *later);
+/* Whether the request is an independent script that was refused, and can have strayed. */
+bool independent_has_strayed(const struct round *round, const struct query *query);
+/* Replaces each request that need not be atomic by one for each of its keys. */
+void independent_split(struct round *round);
 
 /* Whether the manual promises that a connection's request takes effect before a later one. */
 bool order_is_promised(const struct round *round, bool orders_pipelines,

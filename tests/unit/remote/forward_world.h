@@ -648,6 +648,20 @@ bool route_in_order(struct dispatch *dispatch, const struct request *request, bo
     return false;
 }
 
+const char independent_strayed_error[] = "TRYAGAIN";
+
+bool independent_note_strayed(struct dispatch *dispatch, const struct request *request)
+{
+    (void)dispatch, (void)request;
+    UNREACHABLE();
+}
+
+uint64_t asker_ticket(const struct asker *asker)
+{
+    (void)asker;
+    UNREACHABLE();
+}
+
 void span_strayed(struct dispatch *dispatch, const struct request *request)
 {
     (void)dispatch, (void)request;

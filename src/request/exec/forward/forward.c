@@ -689,6 +689,7 @@ static size_t kept_write(struct forward *forward, struct kept *kept, char *to)
         .is_resp = kept->request.is_resp,
         .precedes_overlay = kept->request.precedes_overlay,
         .source = kept->request.source,
+        .independent_by = has_one_key(kept->request.command) ? 0 : kept->request.independent_by,
         .is_step = kept->request.is_step,
         .is_renewed = is_renewed,
         .origin = kept_origin(forward, kept),

@@ -98,6 +98,7 @@ struct kept *forward_kept_new(struct forward *forward, const struct request *req
                      .is_step = request->is_step,
                      .frees_locks = request->frees_locks,
                      .source = request->source,
+                     .independent_by = request->independent_by,
                      .home = request->home < partitions ? request->home : partitions },
     };
     kept->home_writes_before = home_writes(forward, kept);

@@ -31,8 +31,8 @@ static ALWAYS_INLINE bool leader_needs_overlay(const struct shard *shard,
     if (request->is_write && request->scope >= GROUP_WIDE) {
         return true;
     }
-    /* Nothing else keeps it from looking at the keys of other groups. */
-    return group_width(request->scope) < shard->keyspace.count &&
+    /* Nothing else keeps it from looking at the keys of other groups, or at ordered ones. */
+    return (group_width(request->scope) < shard->keyspace.count || request->independent_by != 0) &&
            (command_effect(request->command, request->argc, request->argv) & COMMAND_OTHER_KEYS) !=
                0;
 }

@@ -12,6 +12,7 @@
 #include "partition/overlay.h"
 #include "partition/speculation.h"
 #include "partition/tier/tier.h"
+#include "request/common/independent.h"
 #include "request/exec/forward/forward.h"
 #include "request/exec/leader/handoff.h"
 #include "types/generic/growth.h"
@@ -154,6 +155,7 @@ static bool request_make(struct dispatch *dispatch, struct queued *item,
         .is_write = request->is_write,
         .is_logged_read = request->is_logged_read,
         .is_shadow = request->is_shadow,
+        .independent_by = independent_has_script(request) ? request->independent_by : 0,
         .may_wait_for_disk =
             item->cold_runs < COLD_RUNS_MAX && !MUTANT(MUT_SCRIPT_READS_ON_THE_SPOT),
         .voided = item->voided

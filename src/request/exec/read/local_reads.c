@@ -31,7 +31,7 @@ struct local_read {
     struct key_place place;
     uint64_t read_id, until_ms;
     uint32_t scope;
-    uint32_t wire_bytes;
+    uint32_t wire_bytes, independent_by;
     bool is_write, follows_others, precedes_overlay;
     /* Its client has sent READONLY, and prefers an old value to none. */
     bool may_be_stale;
@@ -63,6 +63,7 @@ static void pass_on(struct dispatch *dispatch, struct local_read *read)
         .asker = late->asker,
         .scope = read->scope,
         .is_write = read->is_write,
+        .independent_by = MUTANT(MUT_TRIAL_LOSES_INDEPENDENCE) ? 0 : read->independent_by,
         .follows_writes = read->follows_others,
         .precedes_overlay = read->precedes_overlay,
     };
@@ -182,6 +183,7 @@ enum outcome local_reads_take(struct dispatch *dispatch, struct replica *replica
         .scope = request->scope,
         .wire_bytes = (uint32_t)request->wire_bytes,
         .is_write = request->is_write,
+        .independent_by = request->independent_by,
         .follows_others = request->follows_writes,
         .precedes_overlay = request->precedes_overlay,
         .may_be_stale = may_be_stale(replica, request),

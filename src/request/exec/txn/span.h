@@ -3,7 +3,7 @@
  */
 #pragma once
 
-#include "request/common/common.h"
+#include "request/common/independent.h"
 
 static inline bool span_is_on(const struct dispatch *dispatch)
 {
@@ -28,11 +28,14 @@ struct span_plan {
     bool is_coordinated; /* else it goes to its group, or in parts */
     bool is_direct;      /* then: span_note_direct has to be called */
     uint32_t flags;      /* enum txn_flag */
+    /* It goes to its group, or in parts, whatever is under way (common/independent.h). */
+    bool is_independent;
+    /* If it is coordinated, no independent request may pass it unless this is INDEPENDENCE_NONE. */
+    enum independence independence;
 };
 struct span_plan span_plan(const struct dispatch *dispatch, const struct request *request);
-/* OUTCOME_REPLAN unless the plan is coordinated. */
-enum outcome span_run(struct dispatch *dispatch, const struct request *request,
-                      struct span_plan plan);
+/* OUTCOME_REPLAN unless the plan is coordinated.  It marks a request that is independent. */
+enum outcome span_run(struct dispatch *dispatch, struct request *request, struct span_plan plan);
 
 /* Whether a request that went to one group can become a transaction; and then it does. */
 bool span_is_possible(const struct dispatch *dispatch, const struct request *request);

@@ -34,6 +34,10 @@ struct txn_request {
     struct batch *batch;
     uint64_t arrived_ns, seed;
     enum request_state state;
+    /* This is its place among the requests of its connection, if it has one. */
+    uint64_t ticket;
+    /* Independent requests may stand between `previous` and this one. */
+    bool follows_independent;
 
     /* What it is. */
     bool spans, keeps_order;     /* enum txn_flag */
@@ -83,6 +87,12 @@ static inline bool request_is_stopped(const struct txn_request *request)
     return request->state != REQUEST_OPEN;
 }
 
+/* It is a write of one group, and is in a transaction only to keep its pipeline's order. */
+static inline bool request_is_pipelined_write(const struct txn_request *request)
+{
+    return request->keeps_order && !request->spans && request->record->is_write;
+}
+
 /* A failure stands. */
 static inline void request_stop(struct txn_request *request, enum request_state state)
 {
@@ -108,5 +118,8 @@ static inline void requests_prefetch(const struct list *requests, const struct t
 /* In a batch behind another request of its connection.  request may be NULL. */
 static inline bool request_may_follow(const struct txn_request *request)
 {
-    return request != NULL && !request->is_alone && !request->is_first;
+    return request != NULL && !request->is_alone && !request->is_first &&
+           !(UNLIKELY(request->follows_independent) && request->previous != NULL &&
+             conn_awaits_between(request->record->conn, request->previous->ticket + 1,
+                                 request->ticket));
 }

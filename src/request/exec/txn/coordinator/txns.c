@@ -61,23 +61,30 @@ static void touch_all(struct txns *txns)
     }
 }
 
+static uint64_t writes_of(const struct txns *txns)
+{
+    return txns->stats.writes + txns->stats.pipelined;
+}
+
 /* An operator who has added a node is to learn why the application has become slower. */
 static void report_cost(struct txns *txns)
 {
     uint64_t now_ms = txns->shard->timer_ms;
-    bool is_many = txns->stats.writes - txns->writes_before >= REPORT_WRITES_LEAST;
+    bool is_many = writes_of(txns) - txns->writes_before >= REPORT_WRITES_LEAST;
     if (!is_many && now_ms - txns->report_ms < REPORT_MS) {
         return;
     }
     if (is_many && now_ms >= txns->quiet_until_ms) {
-        log_event(txns->shard->consensus->log, LOG_WARN, "transactions_span_groups",
-                  LOG_U64("writes", txns->stats.writes - txns->writes_before),
-                  LOG_U64("groups", txns->shard->consensus->count - 1),
-                  LOG_STR("advice", "give keys that are used together one {tag}, or CONFIG SET "
-                                    "CLUSTER groups 1"));
+        log_event(
+            txns->shard->consensus->log, LOG_WARN, "transactions_span_groups",
+            LOG_U64("writes", writes_of(txns) - txns->writes_before),
+            LOG_U64("groups", txns->shard->consensus->count - 1),
+            LOG_STR("advice",
+                    "CLUSTER SPANNING names the keys; use CONFIG SET CLUSTER independent for "
+                    "caches, a {tag} or --together for queues, or CONFIG SET CLUSTER groups 1"));
         txns->quiet_until_ms = now_ms + REPORT_QUIET_MS;
     }
-    txns->writes_before = txns->stats.writes;
+    txns->writes_before = writes_of(txns);
     txns->report_ms = now_ms;
 }
 
@@ -103,7 +110,7 @@ struct request *txns_next_direct(struct txns *txns)
     if (direct != NULL) {
         return direct;
     }
-    if (UNLIKELY(txns->stats.writes != txns->writes_before)) {
+    if (UNLIKELY(writes_of(txns) != txns->writes_before)) {
         report_cost(txns);
     }
     if (UNLIKELY(txns->touch_ms <= txns->shard->timer_ms)) {

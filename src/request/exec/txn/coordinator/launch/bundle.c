@@ -269,6 +269,8 @@ static void answer_each(struct bundle *bundle, struct slice replies)
             meter_share(bundle->txns->shard->meter, request->record->command, 0, 1);
         }
         bundle->txns->stats.delegated += bundle->kind != BUNDLE_OF_GROUP;
+        bundle->txns->stats.pipelined +=
+            bundle->kind != BUNDLE_OF_GROUP && request_is_pipelined_write(request);
         request_end(bundle->txns, request, /* is_done= */ true);
     }
 }

@@ -43,6 +43,16 @@ static size_t request_bytes(const struct txn_request *request)
            (bytes < REQUEST_COUNTED_BYTES_MAX ? bytes : REQUEST_COUNTED_BYTES_MAX);
 }
 
+static uint64_t ticket_of(const struct request *record)
+{
+    if (LIKELY(record->asker.kind == ASKER_CLIENT)) {
+        return record->asker.client.ticket;
+    }
+    return record->conn == NULL                 ? 0
+           : asker_conn(&record->asker) != NULL ? asker_ticket(&record->asker)
+                                                : conn_tickets(record->conn) - 1;
+}
+
 /* Takes the record. */
 static struct txn_request *txn_request_new(struct txns *txns, struct request *record, bool spans)
 {
@@ -56,6 +66,7 @@ static struct txn_request *txn_request_new(struct txns *txns, struct request *re
     *request = (struct txn_request){
         .record = record,
         .arrived_ns = txns->shard->now_sampled_ns,
+        .ticket = ticket_of(record),
         .spans = spans,
         .is_alone = record->origin.node != 0 || answers_versions || promotes || is_wide(record),
         .lane = !is_wide(record)                ? LANE_KEYS
@@ -92,6 +103,8 @@ void txns_add(struct txns *txns, const struct request *record, uint32_t flags)
         /* A pop's decision may stay in doubt long after `request-timeout`. */
         request->is_apart =
             txns->shard->timer_ms < info->spanning.apart_until_ms || request_is_pop(record);
+        request->follows_independent =
+            independent_is_under_way(record->conn) && !MUTANT(MUT_BATCH_PASSES_INDEPENDENT);
         request->previous = info->spanning.last;
         info->spanning.last = request;
     }
@@ -106,7 +119,7 @@ bool txns_keep_order(struct conn *conn)
     return last != NULL && last->keeps_order;
 }
 
-/* Those of its connection that wait here are later ones, and wait for its answer. */
+/* It waits for its turn, and the later ones of its connection that are here wait for its answer. */
 void txns_add_strayed(struct txns *txns, const struct request *record)
 {
     struct txn_request *request = txn_request_new(txns, request_copy(record), /* spans= */ true);
@@ -195,6 +208,7 @@ void request_end(struct txns *txns, struct txn_request *request, bool is_done)
     if (done_in != NULL && !done_in->is_plain) { /* else its leader has counted it */
         count_done(txns, request);
     }
+    txns->stats.pipelined += done_in != NULL && request_is_pipelined_write(request);
     if (UNLIKELY(request->is_delegated)) {
         delegate_end(txns, request, is_done);
         request_leave(txns, request);
@@ -221,6 +235,9 @@ struct request *request_release(struct txns *txns, struct txn_request *request)
     lane_moves(txns, request);
     request_leave(txns, request);
     span_note_direct(txns->dispatch, request->record);
+    const struct conn *conn = request->record->conn;
+    request->record->is_overtaken =
+        conn != NULL && conn_state(conn)->independent.tickets > request->ticket;
     if (!request->has_waited) {
         request->record->since_ms = 0; /* its turn has come */
     }

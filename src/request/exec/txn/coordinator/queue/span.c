@@ -12,6 +12,8 @@
  * A script whose declared keys lie in one group goes to that group's leader, who turns it away if
  * it reaches for others.  So nothing can follow it there, and a pipeline with scripts is ordered
  * whatever the option says.  The coordinator sends it there in one piece (bundle.c).
+ *
+ * Requests for independent keys are exempt from all this (request/common/independent.h).
  */
 #include "request/exec/txn/span.h"
 
@@ -67,8 +69,13 @@ bool span_may_follow(const struct dispatch *dispatch, const struct request *requ
         return false;
     }
     const struct conn_info *info = conn_info(request->conn);
-    return info->spanning.direct_tickets == request->asker.client.ticket &&
-           info->spanning.direct_group != SCOPE_NONE &&
+    uint64_t direct = info->spanning.direct_tickets;
+    uint64_t ticket = request->asker.client.ticket;
+    bool is_next =
+        direct == ticket || (UNLIKELY(direct < info->independent.tickets) && direct < ticket &&
+                             (!conn_awaits_between(request->conn, direct, ticket) ||
+                              MUTANT(MUT_FOLLOWS_PAST_INDEPENDENT)));
+    return is_next && info->spanning.direct_group != SCOPE_NONE &&
            (info->spanning.direct_group == span_group_of(dispatch, request) ||
             MUTANT(MUT_FOLLOWS_ANY_GROUP));
 }
@@ -91,6 +98,7 @@ void span_note_direct(const struct dispatch *dispatch, const struct request *req
 bool span_keeps_order(const struct dispatch *dispatch, const struct request *request)
 {
     return request->conn != NULL && !shard_is_one_group(dispatch->shard) &&
+           (request->independent_by == 0 || MUTANT(MUT_SPLIT_ORDERS_INDEPENDENT)) &&
            (dispatch->config->ordered_pipelines || may_stray(request) ||
             txns_keep_order(request->conn)) &&
            (request->is_write || request->level == CONSISTENCY_STRONG || span_holds(request->conn));
@@ -115,6 +123,24 @@ static const struct request *without_unowed(const struct request *request, struc
     return copy;
 }
 
+/* A read that asks the replicas would draw its connection's earlier reads there after it.  And the
+ * patterns may have changed while a script has waited for its code. */
+static enum independence independence_now(const struct dispatch *dispatch,
+                                          const struct request *request)
+{
+    const struct conn_info *info = conn_state(request->conn);
+    if (info->independent.fingerprint != dispatch->shard->independent.fingerprint) {
+        return INDEPENDENCE_FENCE;
+    }
+    enum independence independence = independence_of(dispatch, request);
+    bool has_a_way = request->asker.kind == ASKER_CLIENT && info->transaction == NULL &&
+                     !request->by_slots && request->level != CONSISTENCY_QUORUM &&
+                     request->level != CONSISTENCY_ALL &&
+                     (request->scope != SCOPE_NONE || request->command->spread == SPREAD_SPLIT) &&
+                     !shard_is_one_group(dispatch->shard);
+    return independence == INDEPENDENCE_FULL && !has_a_way ? INDEPENDENCE_FENCE : independence;
+}
+
 struct span_plan span_plan(const struct dispatch *dispatch, const struct request *request)
 {
     struct request copy;
@@ -126,6 +152,15 @@ struct span_plan span_plan(const struct dispatch *dispatch, const struct request
         (goes_in_parts(request) && !is_behind)) {
         return (struct span_plan){ 0 };
     }
+    enum independence independence = INDEPENDENCE_NONE;
+    if (request->conn != NULL &&
+        UNLIKELY(conn_state(request->conn)->independent.fingerprint != 0) && !request->is_again) {
+        independence = independence_now(dispatch, request);
+    }
+    if (independence == INDEPENDENCE_FULL &&
+        !conn_awaits(request->conn, conn_state(request->conn)->order.fenced)) {
+        return (struct span_plan){ .is_independent = true };
+    }
     bool spans =
         request->scope == SCOPE_NONE || (!shard_is_one_group(dispatch->shard) && strays(request));
     bool is_ordered = span_keeps_order(dispatch, request);
@@ -134,19 +169,27 @@ struct span_plan span_plan(const struct dispatch *dispatch, const struct request
     }
     return (struct span_plan){
         .is_coordinated = true,
+        .independence = independence,
         .flags = (spans ? TXN_SPANS : 0) | (is_ordered ? TXN_KEEPS_ORDER : 0) |
                  (is_ordered && !spans && !request_may_share(request) ? TXN_IS_ALONE : 0),
     };
 }
 
-enum outcome span_run(struct dispatch *dispatch, const struct request *request,
-                      struct span_plan plan)
+enum outcome span_run(struct dispatch *dispatch, struct request *request, struct span_plan plan)
 {
     if (plan.is_direct) {
         span_note_direct(dispatch, request);
     }
+    if (plan.is_independent) {
+        struct conn_independent *independent = &conn_info(request->conn)->independent;
+        independent->tickets = request->asker.client.ticket + 1;
+        request->independent_by = independent->fingerprint;
+    }
     if (!plan.is_coordinated) {
         return OUTCOME_REPLAN;
+    }
+    if (plan.independence != INDEPENDENCE_NONE) {
+        independent_note_held(request->conn, plan.independence == INDEPENDENCE_FENCE);
     }
     struct request copy;
     trace_enter(dispatch->shard->answers.tracer, &request->asker, PART_FORWARD);
