@@ -2,7 +2,7 @@
 """A model of capacity: the requests a second of clusters in which each node has a core of its own.
 
 The simulator runs the nodes' real code, and charges the costs of model_costs.json for their work
-(tests/sim/capacity.h).  Clusters have default groups; at the plain port they have no slot port.
+(tests/sim/capacity.h).  Clusters of nine nodes or more, or with a slot port, are split.
 """
 import argparse
 import concurrent.futures
@@ -22,6 +22,8 @@ from model_fit import COUNTS, LOADS
 PROGRAM = os.path.join(servers.ROOT, "build/release/bench/model_run")
 COSTS = pathlib.Path(servers.ROOT, "bench/model_costs.json")
 ORDERS = ["uniform", "Zipf", "in turn"]     # enum key_order
+MIXES = ["plain", "cache", "limiter", "queue"]      # enum load_mix
+SPLIT = ["groups", "auto"]
 PORTS = ["plain", "slot"]
 CLIENTS_BY_PIPELINE = {1: 400, 16: 100}     # of each node
 READ_KEYS = 100_000                         # they have to be written first
@@ -35,6 +37,7 @@ class Found(NamedTuple):
     busiest: float
     mean: float
     errors: float
+    median_ms: float
 
 
 def title(test: str, pipeline: int) -> str:
@@ -45,13 +48,14 @@ def trial(nodes: int, test: str, pipeline: int, clients: int, is_aware: bool, or
     rounds = 8 if is_aware else 4           # queues take longer to form at leaders
     return {"is_read": test == "get", "is_aware": is_aware, "order": ORDERS.index(order),
             "keys": READ_KEYS if test == "get" else servers.KEYS, "pipeline": pipeline,
+            "mix": 0, "rate": 0,
             "clients": clients, "requests": max(REQUESTS_MIN, rounds * nodes * clients * pipeline)}
 
 
 def simulate(nodes: int, has_slot_port: bool, options: list[str], hardware: Fields,
              trials: list[Fields]) -> list[Found]:
     costs = json.loads(COSTS.read_text(encoding="utf-8"))
-    hardware = hardware | {"costs_ns": [costs[name] for name in COUNTS]}
+    hardware = {"costs_ns": [costs[name] for name in COUNTS]} | hardware
     fill = trial(nodes, "set", 64, 4, True, "in turn") | {"keys": READ_KEYS, "requests": READ_KEYS}
     done = subprocess.run([PROGRAM, str(nodes), "zone", "", "aof-segment-size", "4mb", "maxclients",
                            "1000000", *["slot-port", "7101"] * has_slot_port, *options],
@@ -82,13 +86,42 @@ def calibrate() -> None:
                   f"| {us:.2f} ÷ {one.busiest_us:.2f} = {us / one.busiest_us:.2f} |")
 
 
-def predict(asked: argparse.Namespace) -> None:
-    hardware: Fields = {"sync_ns": asked.sync_us * 1000, "trip_ns": asked.trip_us * 1000,
-                        "shares_core": False}
+def application_trials(nodes: int) -> list[Fields]:
+    """The last two measure only waiting, so their work costs nothing."""
+    cache = trial(nodes, "get", 16, CLIENTS_BY_PIPELINE[16], False, "Zipf")
+    single = cache | {"pipeline": 1, "costs_ns": [0] * len(COUNTS)}
+    return [cache | {"mix": MIXES.index("cache")}, cache | {"mix": MIXES.index("limiter")},
+            single | {"mix": MIXES.index("limiter"), "clients": 1, "rate": 20_000,
+                      "requests": 8000},
+            single | {"mix": MIXES.index("queue"), "clients": 63 // nodes, "requests": 3000}]
+
+
+def compare_applications(options: list[str], hardware: Fields) -> None:
+    independent: Fields = {"independent": "key:* limit:*"}
+    with concurrent.futures.ThreadPoolExecutor(min(os.cpu_count() or 1, 4)) as pool:
+        runs = [pool.submit(simulate, nodes, False, more + options, hardware | setting,
+                            application_trials(nodes))
+                for nodes, more, setting in (
+                    (3, [], {}), (9, ["groups", "1"], {}), (9, SPLIT, {}),
+                    (9, SPLIT + ["together", "bull:*"], independent))]
+    print("| model (against three nodes) | 3 nodes | 9 nodes, one group | 9 nodes, split "
+          "| split, with `independent` and `together` |\n" + "|---" * 5 + "|")
+    for at, (name, unit) in enumerate((("cache ×16: thousands a second", 1000),
+                                       ("with a limiter: thousands a second", 1000),
+                                       ("the same on shared connections: median ms", 0),
+                                       ("queue: thousands of jobs a second", 3000))):
+        row = [run.result()[at] for run in runs]
+        figures = [one.per_second / unit if unit else one.median_ms for one in row]
+        print(f"| {name} |", *(f"{figure:,.1f} ({figure / figures[0]:.2f})"
+                               + f", {one.errors:.0f} errors" * (one.errors > 0) + " |"
+                               for figure, one in zip(figures, row)))
+
+
+def predict(asked: argparse.Namespace, hardware: Fields) -> None:
     cases = [(test, pipeline, order) for test, pipeline in LOADS for order in ORDERS[:2]]
     with concurrent.futures.ThreadPoolExecutor(min(os.cpu_count() or 1, 4)) as pool:
         runs = {(count, port): pool.submit(
-            simulate, count, port == "slot", asked.option, hardware,
+            simulate, count, port == "slot", SPLIT * (count >= 9) + asked.option, hardware,
             [trial(count, test, pipeline, CLIENTS_BY_PIPELINE[pipeline], port == "slot", order)
              for test, pipeline, order in cases])
             for count in sorted(asked.nodes, reverse=True) for port in PORTS}
@@ -114,6 +147,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--fit", action="store_true", help="instead, measures the costs on real "
                         "nodes, writes them, and compares the model with those nodes")
+    parser.add_argument("--only", choices=["commands", "applications"], help="one of the tables")
     parser.add_argument("--nodes", nargs="+", type=int, default=[3, 5, 9, 27], metavar="N")
     parser.add_argument("--sync-us", type=int, default=1000)
     parser.add_argument("--trip-us", type=int, default=1000)
@@ -127,8 +161,13 @@ def main() -> None:
     asked.nodes = sorted(set(asked.nodes))
     if asked.fit:
         calibrate()
-    else:
-        predict(asked)
+        return
+    hardware: Fields = {"sync_ns": asked.sync_us * 1000, "trip_ns": asked.trip_us * 1000,
+                        "shares_core": False}
+    if asked.only != "applications":
+        predict(asked, hardware)
+    if asked.only != "commands":
+        compare_applications(asked.option, hardware)
 
 
 if __name__ == "__main__":

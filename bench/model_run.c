@@ -3,9 +3,9 @@
  *
  *     model_run NODES [OPTION VALUE ...]
  *
- * Reads a JSON array of trials, each with the fields of struct hardware and struct load.  Prints a
- * line for each: requests a second, the shares of time that the busiest and the mean node work,
- * and errors.
+ * Reads a JSON array of trials, each with the fields of struct hardware and struct load, and
+ * perhaps the setting `independent`.  Prints a line for each: requests a second, the shares of time
+ * that the busiest and the mean node work, errors, and the median latency.
  */
 #include "capacity.h"
 
@@ -34,6 +34,8 @@ static void run(struct many *many, const json_t *trial)
         hardware.costs_ns[i] = json_number_value(json_array_get(costs, i));
     }
     struct load load = {
+        .mix = (enum load_mix)field(trial, "mix"),
+        .rate = field(trial, "rate"),
         .is_read = field(trial, "is_read"),
         .is_aware = field(trial, "is_aware"),
         .order = (enum key_order)field(trial, "order"),
@@ -42,9 +44,15 @@ static void run(struct many *many, const json_t *trial)
         .clients = field(trial, "clients"),
         .requests = field(trial, "requests"),
     };
+    const char *patterns = json_string_value(json_object_get(trial, "independent"));
+    if (patterns != NULL) {
+        CHECK(begins(
+            ASK(connected(many->machines[0]), "CONFIG", "SET", "CLUSTER", "independent", patterns),
+            "+OK"));
+    }
     struct capacity found = capacity_of(many, hardware, load);
-    printf("%.0f %.3f %.3f %" PRIu64 "\n", found.per_second, found.busiest, found.mean,
-           found.errors);
+    printf("%.0f %.3f %.3f %" PRIu64 " %.2f\n", found.per_second, found.busiest, found.mean,
+           found.errors, found.median_ms);
 }
 
 int main(int argc, const char **argv)

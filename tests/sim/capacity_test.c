@@ -23,6 +23,12 @@ TEST(requests_take_the_time_of_their_waits_and_their_work)
     /* To the leader and back, and from there to a follower and back. */
     check_rate(capacity_of(many, (struct hardware){ .trip_ns = MS }, load), 3 / 0.002);
 
+    load.rate = 5000;
+    struct capacity paced = capacity_of(many, (struct hardware){ .trip_ns = MS }, load);
+    check_rate(paced, load.rate);
+    CHECK(fabs(paced.median_ms - 2) < 0.5);
+    load.rate = 0;
+
     /* A write waits for its sync, and perhaps for one that is under way. */
     struct capacity found =
         capacity_of(many, (struct hardware){ .sync_ns = MS, .trip_ns = MS / 100 }, load);
