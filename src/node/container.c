@@ -4,12 +4,14 @@
 #include "node/container.h"
 
 #include "base/mem.h"
+#include "base/mutant.h"
 #include "base/order.h"
 #include "changes/changes.h"
 #include "io/linux/io_usage.h"
 #include "io/log.h"
 #include "network/peer/peer_memory.h"
 #include "node/node.h"
+#include "partition/snapshot/snapshot_transfer.h"
 #include "request/exec/query/queries.h"
 #include "request/route/route.h"
 
@@ -122,6 +124,20 @@ void container_start(struct node *node)
     }
 }
 
+/* If arriving partitions counted towards maxmemory, the whole cluster would evict or refuse writes
+ * until they are complete.  They count only as far as a container has no room for them. */
+static uint64_t arriving_bytes(const struct node *node)
+{
+    if (node->cluster.transfers == NULL || MUTANT(MUT_ARRIVING_COPY_COUNTS)) {
+        return 0;
+    }
+    uint64_t bytes = snapshot_transfers_stats(node->cluster.transfers).arriving_bytes;
+    uint64_t memory = node->container.quota.memory_bytes;
+    uint64_t spare =
+        minus(ceiling_of(&node->container) - memory / LAST_SHARE, container_maxmemory(node));
+    return memory != 0 ? min_u64(bytes, spare) : bytes;
+}
+
 void container_sample_budget(struct node *node)
 {
     struct container *container = &node->container;
@@ -137,7 +153,9 @@ void container_sample_budget(struct node *node)
     if (node->dispatch.changes != NULL) {
         container->transit_bytes += changes_bytes(node->dispatch.changes);
     }
-    budget_sample(&node->evict.budget, minus(node->memory_used, container->transit_bytes),
+    container->arriving_bytes = arriving_bytes(node);
+    uint64_t uncounted = container->transit_bytes + container->arriving_bytes;
+    budget_sample(&node->evict.budget, minus(node->memory_used, uncounted),
                   clients.request_bytes + dispatch_held_bytes(&node->dispatch) +
                       queries_held_bytes(node->front.queries));
 }
@@ -256,7 +274,8 @@ static uint64_t clients_most(const struct node *node)
     if (memory == 0) {
         return wanted;
     }
-    uint64_t left = minus(ceiling_of(container), budget_memory(&node->evict.budget));
+    uint64_t left = minus(ceiling_of(container),
+                          budget_memory(&node->evict.budget) + container->arriving_bytes);
     return min_u64(wanted, max_u64(left, memory / CLIENTS_SHARE_LAST));
 }
 

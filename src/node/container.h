@@ -25,6 +25,8 @@ struct container {
     uint64_t machine_bytes;  /* the machine's memory or the address space, whichever is less */
     uint64_t client_bytes;   /* in the buffers of connections at the last sample */
     uint64_t transit_bytes;  /* the same with those of log and links */
+    /* So much of the partitions that are arriving does not count towards maxmemory. */
+    uint64_t arriving_bytes;
 };
 
 /* Before the log is opened: fits the defaults of options to the container. */

@@ -572,7 +572,7 @@ static struct stage stage_copying(bool has_log)
     struct stage stage = stage_of(3, 2, "max-data", "1gb");
     cluster_on(stage.leader)->consensus->only_copies = !has_log;
     cluster_on(stage.leader)->consensus->copy_window_bytes = 3 * MIB / 2;
-    write_values(&stage, 4 * PER_MIB);
+    write_values(&stage, (has_log ? 5 : 4) * PER_MIB);
     set_rate(&stage, MIB / 2);
     boot(&stage, stage.away);
     AWAIT(&stage, got(&stage).bytes_in > VALUE_BYTES);
@@ -604,7 +604,7 @@ static void leave_free(struct stage *stage, uint64_t bytes)
 static struct stage stage_pinning(uint64_t room_bytes)
 {
     struct stage stage = stage_new(2);
-    write_values(&stage, 3 * PER_MIB);
+    write_values(&stage, 5 * PER_MIB);
     leave_free(&stage, PIN_FREE_BYTES_MIN + room_bytes);
     set_rate(&stage, MIB / 8);
     boot(&stage, stage.away);
@@ -727,7 +727,8 @@ TEST(scripts_and_transactions_across_groups_are_slowed_too)
     many_free(stage.many);
 }
 
-TEST(a_delta_frees_the_large_value_that_it_replaces)
+/* The follower has a stream of 2 MB, and has missed its last entry. */
+static struct stage stage_with_stream(void)
 {
     struct stage stage = stage_new(1);
     const char *fill =
@@ -739,6 +740,33 @@ TEST(a_delta_frees_the_large_value_that_it_replaces)
     crash(&stage, stage.away);
     CHECK(begins(ASK(stage.leader, "XADD", "events", "*", "f", "x"), "$"));
     write_values(&stage, 10);
+    return stage;
+}
+
+TEST(a_long_log_is_better_than_a_copy_of_one_large_value)
+{
+    struct stage stage = stage_with_stream();
+    write_values(&stage, 5 * PER_MIB);
+    end_with_copies(&stage, 0);
+}
+
+TEST(an_arriving_copy_does_not_count_towards_maxmemory)
+{
+    struct stage stage = stage_with_stream();
+    cluster_on(stage.leader)->consensus->only_copies = true;
+    set_rate(&stage, MIB / 2);
+    boot(&stage, stage.away);
+    AWAIT(&stage, got(&stage).bytes_in > 3 * MIB / 2);
+    struct node *node = stage.away->minidb;
+    node->memory_used = 20 * MIB; /* The simulator's nodes share one allocator. */
+    container_sample_budget(node);
+    CHECK(budget_used(&node->evict.budget) + node->container.transit_bytes < 19 * MIB);
+    end_with_copies(&stage, 1);
+}
+
+TEST(a_delta_frees_the_large_value_that_it_replaces)
+{
+    struct stage stage = stage_with_stream();
     cluster_on(stage.leader)->consensus->only_copies = true;
     set_rate(&stage, MIB / 2);
     boot(&stage, stage.away);

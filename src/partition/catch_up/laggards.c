@@ -26,6 +26,8 @@ enum {
     KEEP_MS = TRANSFER_STALL_MS + 20000,
     /* A log that exceeds the data by no more than this is still cheaper than new files. */
     SHORT_LOG_BYTES = 1 << 20,
+    /* A copy holds a partition in memory twice, so the largest counts so many times more. */
+    LARGEST_PARTITION_WEIGHT = 3,
     SLOW_FROM_COPIES = 2,
     /* A follower that begins so many copies without completing one has trouble of its own. */
     FAILING_FROM_ATTEMPTS = 3,
@@ -128,9 +130,13 @@ static uint64_t data_bytes(const struct catch_up *catch_up, const struct replica
 static bool log_is_too_long(const struct catch_up *catch_up, const struct replica *replica,
                             uint64_t index)
 {
-    return log_map_bytes_after(&replica->map, index) >
-               data_bytes(catch_up, replica) + SHORT_LOG_BYTES &&
-           !MUTANT(MUT_LONG_LOG_SENT);
+    uint64_t largest = 0;
+    for (uint32_t p = replica->first; p < replica->first + replica->width; p++) {
+        largest = max_u64(largest, kv_stats(catch_up->shard->keyspace.partitions[p])->memory_bytes);
+    }
+    uint64_t cost_of_copy =
+        data_bytes(catch_up, replica) + LARGEST_PARTITION_WEIGHT * largest + SHORT_LOG_BYTES;
+    return log_map_bytes_after(&replica->map, index) > cost_of_copy && !MUTANT(MUT_LONG_LOG_SENT);
 }
 
 /* ── what followers ask for ──────────────────────────────────────────────────────────────────── */

@@ -761,6 +761,10 @@ struct transfer_stats snapshot_transfers_stats(const struct snapshot_transfers *
 {
     struct transfer_stats stats = transfers->stats;
     stats.log_bytes_in = transfers->catch_up.fetched_bytes;
+    for (uint32_t i = 0; stats.fetching > 0 && i < TRANSFERS_MAX; i++) {
+        const struct kv *kv = transfers->fetches[i].kv;
+        stats.arriving_bytes += kv != NULL ? kv_stats(kv)->memory_bytes : 0;
+    }
     return stats;
 }
 

@@ -70,6 +70,8 @@ struct transfer_stats {
     struct delta_stats deltas; /* they count above as well */
     /* So many bytes of entries came from the disks of leaders. */
     uint64_t log_bytes_in;
+    /* The partitions that are arriving take so much memory beside those that they will replace. */
+    uint64_t arriving_bytes;
 };
 
 /* dir: where snapshot files go; NULL without persistence (then nothing is written).  identity: of

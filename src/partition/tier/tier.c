@@ -131,7 +131,7 @@ void tier_started(struct tier *tier)
     show(tier);
 }
 
-/* Until they are whole they count as overhead, so with all of the room the node would be full. */
+/* Their values cannot leave until they are whole, so they get only a share of the room. */
 uint64_t tier_spare_bytes(const struct tier *tier)
 {
     return minus(tier->room_bytes, tier->counts.values.movable_bytes) / ARRIVING_SHARE /
