@@ -75,6 +75,14 @@ bool script_trial_is_due(struct shard *shard, const struct replica *replica,
     return false;
 }
 
+void script_trial_give_up(struct shard *shard, const struct call *call)
+{
+    struct script_record *record = record_of(shard, call);
+    if (record->rest == 0) {
+        rest_for(record, 2u * record->backoff + 1);
+    }
+}
+
 struct trial_guard {
     struct effects_guard guard;
     struct lock_guard locks;
@@ -164,7 +172,7 @@ bool script_trial_answer(struct shard *shard, const struct replica *replica,
     if (is_good && took_ns <= QUICK_NS) {
         record->backoff /= 2;
     } else {
-        rest_for(record, 2u * record->backoff + 1);
+        script_trial_give_up(shard, call);
     }
     if (is_good) {
         reply_end(&reply);

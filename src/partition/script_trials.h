@@ -28,3 +28,6 @@ bool script_trial_is_due(struct shard *shard, const struct replica *replica,
 /* Runs the trial and answers the client.  False: it is void, and nothing was answered. */
 MUST_USE bool script_trial_answer(struct shard *shard, const struct replica *replica,
                                   const struct noop_write *script, const struct asker *client);
+
+/* A trial has cost a wait in vain, so the script's next calls go straight to the leader. */
+void script_trial_give_up(struct shard *shard, const struct call *call);

@@ -500,7 +500,10 @@ static void unlock_behind(const char *locking)
     sim_world_options(nodes.world)->hop_ns = 5 * (uint64_t)MS;
     CHECK_EQ(sim_client_send(other, slice_from(locking)), strlen(locking));
     wait_ms(&nodes, 2);
-    CHECK(says(nodes.first, line, ":1"));
+    send_text(nodes.first, SCRIPT "1 mine DEL mine\r\n");
+    wait_ms(&nodes, 2);
+    CHECK_EQ(nodes.first->minidb->dispatch.local_reads.count, 0); /* It asks for no read index. */
+    CHECK(begins(answers(nodes.first, 2000), ":1"));
     sim_client_close(other);
     several_free(&nodes);
 }

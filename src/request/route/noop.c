@@ -52,7 +52,8 @@ static bool may_change_nothing(const struct dispatch *dispatch, const struct rep
 {
     if (request->command->is_noop == NULL) {
         return conn_state(request->conn)->subscriber == NULL && request->since_ms == 0 &&
-               script_trial_is_due(dispatch->shard, replica, &write->call);
+               script_trial_is_due(dispatch->shard, replica, &write->call) &&
+               !local_reads_would_overtake(dispatch, replica, &write->call);
     }
     return !(command_is_deletion(request->command) && has_unlogged_writes(dispatch, replica)) &&
            noop_write_holds(dispatch->shard, replica, write);
@@ -83,8 +84,7 @@ bool route_as_read(struct dispatch *dispatch, struct request *request)
     if (is_now) {
         return request->command->is_noop != NULL
                    ? noop_write_answer(shard, &write, &request->asker)
-                   : !local_reads_would_overtake(dispatch, replica, &write.call) &&
-                         script_trial_answer(shard, replica, &write, &request->asker);
+                   : script_trial_answer(shard, replica, &write, &request->asker);
     }
     return local_reads_take(dispatch, replica, request) == OUTCOME_WAITING;
 }

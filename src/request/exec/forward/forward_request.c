@@ -70,7 +70,7 @@ bool forward_may_write_keys(const struct forward *forward, uint32_t group, const
     const struct list *requests = &forward_group(forward, group)->requests;
     struct command_args args = { 0 };
     uint32_t steps_left = STEPS_MAX;
-    bool may = false;
+    bool may = !list_is_empty(&forward->parked.requests); /* Those belong to no group yet. */
     for (struct list *at = requests->next; !may && at != requests; at = at->next) {
         const struct kept *kept = OWNER_OF(at, struct kept, in_group);
         may = --steps_left == 0;
@@ -80,7 +80,7 @@ bool forward_may_write_keys(const struct forward *forward, uint32_t group, const
         may = kept->call_size > LOCAL_READ_BYTES_MAX;
         if (!may) {
             struct request write = forward_kept_request_in(kept, &args);
-            bool is_young_twin = write.command == call->command &&
+            bool is_young_twin = write.command == call->command && write.argc == call->argc &&
                                  slice_equal(write.argv[1], call->argv[1]) &&
                                  forward->consensus->now_ms < kept->arrived_ms + script_age_ms;
             may = !is_young_twin && share_a_key(&write, call, &steps_left);

@@ -311,6 +311,9 @@ static bool answer_noop(struct dispatch *dispatch, struct local_read *read)
         return false;
     }
     if (local_reads_would_overtake(dispatch, read->replica, &write.call)) {
+        if (is_script) {
+            script_trial_give_up(shard, &write.call);
+        }
         return false;
     }
     read->seen->local--; /* first: the connection may go with its answer */
