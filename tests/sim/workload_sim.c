@@ -215,6 +215,7 @@ int main(int argc, char **argv)
     }
     if (numbers[0] >= DRILL_SEEDS) {
         printf("%" PRIu64 " reads lost their answers to later writes\n", totals.reads_overwritten);
+        printf("%" PRIu64 " long replies were cut short\n", totals.replies_cut_short);
     }
     failed += !tiering_report(&totals.tiering);
     printf("%" PRIu64 " calls in %" PRIu64 " requests and %" PRIu64 " rounds, of which %" PRIu64

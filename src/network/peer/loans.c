@@ -217,6 +217,7 @@ static enum gap_result borrowed_fill(struct gap *gap, struct buffer *out)
         log_event(loan->loans->log, LOG_WARN, "reply_cut_short", LOG_SELDOM,
                   LOG_STR("meaning", "the node that had the rest of a long reply is out of reach; "
                                      "the client's connection is closed"));
+        loan->loans->lost++;
         return GAP_LOST;
     }
     if (loan->taken == loan->come) {

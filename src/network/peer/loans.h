@@ -40,6 +40,8 @@ struct loans {
     uint64_t now_ms;
     uint64_t look_ms; /* when links and silence are looked at next */
     bool has_work;    /* for loans_step, right now */
+    /* So many clients have lost their connections with a borrowed gap. */
+    uint64_t lost;
 };
 
 /* What was borrowed has been released before. */

@@ -287,6 +287,11 @@ static bool is_plain_command(const struct query *query)
            !step_is_among(step, " move copy sort sort_ro ");
 }
 
+static bool has_sudden_failure(const struct round *round)
+{
+    return !round_is_healthy(round) && round->event != EVENT_STOP && round->event != EVENT_DRAIN;
+}
+
 /* A later write of the connection may have overwritten what a lost answer said, and the read is of
  * a kind that is not logged with that write (docs/internals/PIPELINES.md).  A read of one key is
  * logged if the write names that key. */
@@ -297,7 +302,7 @@ static bool is_overwritten(const struct round *round, const struct query *read)
                      (step->command->flags & (COMMAND_WRITE | COMMAND_MOVABLE_KEYS)) == 0 &&
                      step->command->parent == NULL && !has_level(read) && !step_is(step, "getv") &&
                      round->life->plan.padding_bytes < LOGGED_READ_BYTES_MAX / 8;
-    if (round_is_healthy(round) || round->event == EVENT_STOP || round->event == EVENT_DRAIN ||
+    if (!has_sudden_failure(round) ||
         !value_is_error(&read->error, "UNKNOWN the answer to the read was lost")) {
         return false;
     }
@@ -314,13 +319,22 @@ static bool is_overwritten(const struct round *round, const struct query *read)
     return false;
 }
 
+/* The failed node had the rest of a long reply.  No node holds such a reply whole, since it may
+ * have any size, and no protocol can take back its beginning.  A node that stops waits for it. */
+static bool is_cut_short(const struct round *round, const struct query *query)
+{
+    return query->error.type == 0 && has_sudden_failure(round) &&
+           round->is_cut_short[query->client];
+}
+
 /* A request that did not run has a reason that the manual names. */
 static bool has_reason(const struct round *round, const struct query *query)
 {
     if (query->error.type != 0 || query->reply.type == 0) {
         bool is_at_all = has_level(query) && step_has_word(&query->steps[0], "ALL");
         return round_may_hurt(round, query->node) || is_overwritten(round, query) ||
-               independent_has_strayed(round, query) || (is_at_all && !round_is_healthy(round)) ||
+               is_cut_short(round, query) || independent_has_strayed(round, query) ||
+               (is_at_all && !round_is_healthy(round)) ||
                (round->event == EVENT_REGROUP &&
                 (is_at_all || step_is_among(&query->steps[0], " flushall flushdb ")));
     }

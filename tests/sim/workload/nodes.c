@@ -5,6 +5,7 @@
 
 #include "consumer/consumer.h"
 #include "many.h"
+#include "request/exec/forward/forward_internal.h"
 
 enum { NODES_MAX = 5, PATIENCE_MS = 10000, STANDSTILL_MS_MAX = 7000 };
 
@@ -387,6 +388,18 @@ void nodes_audit(struct nodes *nodes, enum event event)
         life_fail(nodes->life, "I54 TOOOLD has a cause", "event %u is none", event);
     }
     nodes->losses = report->losses;
+}
+
+uint64_t nodes_take_lost_loans(struct nodes *nodes, uint32_t node)
+{
+    const struct node *minidb =
+        nodes->many->is_down[node] ? NULL : nodes->many->machines[node]->minidb;
+    if (minidb == NULL || minidb->dispatch.forward == NULL) {
+        return 0;
+    }
+    uint64_t lost = minidb->dispatch.forward->loans.lost;
+    minidb->dispatch.forward->loans.lost = 0;
+    return lost;
 }
 
 struct nodes *nodes_new(struct life *life)

@@ -235,6 +235,23 @@ static void round_count(struct round *round)
     }
 }
 
+/* Each long reply that a node has cut short explains one closed connection. */
+static void note_cut_replies(struct round *round, const struct client *clients)
+{
+    for (uint32_t node = 0; node < nodes_count(round->life->nodes); node++) {
+        uint64_t left = nodes_take_lost_loans(round->life->nodes, node);
+        for (uint32_t i = 0; left > 0 && i < round->count; i++) {
+            uint32_t client = round->queries[i].client;
+            if (round->queries[i].node == node && !round->is_cut_short[client] &&
+                connection_is_broken(&clients[client].connection)) {
+                round->is_cut_short[client] = true;
+                round->life->totals->replies_cut_short += !round_may_hurt(round, node);
+                left--;
+            }
+        }
+    }
+}
+
 void round_run(struct life *life, enum event event, enum mix mix)
 {
     struct round round = {
@@ -250,6 +267,7 @@ void round_run(struct life *life, enum event event, enum mix mix)
     observer_prepare(&round);
     round_draw(&round, clients);
     converse(&round, clients);
+    note_cut_replies(&round, clients);
     for (uint32_t i = 0; i < round.clients; i++) {
         connection_close(&clients[i].connection);
     }

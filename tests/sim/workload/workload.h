@@ -63,7 +63,7 @@ struct plan {
 struct totals {
     uint64_t rounds, rounds_given_up, queries, calls;
     /* So many reads at healthy nodes have failed in drills, for a reason that judge.c accepts. */
-    uint64_t reads_overwritten;
+    uint64_t reads_overwritten, replies_cut_short;
     uint64_t succeeded[ROWS_MAX]; /* by row: replies that were no error */
     struct tiering_counts tiering;
 };
@@ -203,6 +203,8 @@ struct round {
     enum mix mix;
     uint32_t clients;
     uint32_t groups_before;
+    /* These clients have lost their connections in the middle of a long reply. */
+    bool is_cut_short[CLIENTS_MAX];
     const char *focus[2]; /* most calls are of these groups of commands */
     uint32_t count;
     struct query *queries; /* client by client, in their order */
@@ -286,6 +288,8 @@ bool nodes_step(struct nodes *nodes, uint64_t until_ns);
 void nodes_wait(struct nodes *nodes, uint64_t ms);
 void nodes_tick(struct nodes *nodes);
 void nodes_begin(struct nodes *nodes, enum event event);
+/* Returns how many long replies the node has cut short since the last call. */
+uint64_t nodes_take_lost_loans(struct nodes *nodes, uint32_t node);
 void nodes_heal(struct nodes *nodes);
 /* Heals, and waits until all that it has begun is over. */
 void nodes_end(struct nodes *nodes, enum event event);
