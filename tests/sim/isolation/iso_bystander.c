@@ -16,6 +16,7 @@ enum {
     STORED_SHIFT = 2,
     PAUSE_MS_MAX = 200,
     FAILOVER_MS = 1500, /* more, for a group whose leader has the fault */
+    STALLED_MS = 1500,
     LAST_BATCH_WITHIN_MS = 30000,
 };
 
@@ -302,11 +303,16 @@ static void reply_judge(struct iso *iso, struct iso_bystander *bystander, struct
     bystander->is_in_doubt = true;
 }
 
+/* A leader whose disk is slow but has not stalled stays, and each step may need a cold value. */
 static uint64_t patience_ms(const struct iso *iso, const struct iso_bystander *bystander)
 {
+    bool reads_slowly = iso->tiering.is_on && iso->plan.trouble->fault == ISO_SLOW_DISK &&
+                        iso->plan.disk_delay_ms < STALLED_MS;
+    uint64_t reads_ms =
+        reads_slowly ? (uint64_t)bystander->step_count * iso->plan.disk_delay_ms : 0;
     for (uint32_t tag = 0; tag < ISO_TAGS; tag++) {
         if (iso_has(bystander->used, tag) && iso_has(iso->faulty, iso->tags[tag].leader)) {
-            return ISO_ANSWER_WITHIN_MS + FAILOVER_MS;
+            return ISO_ANSWER_WITHIN_MS + (reads_ms > FAILOVER_MS ? reads_ms : FAILOVER_MS);
         }
     }
     return ISO_ANSWER_WITHIN_MS;
