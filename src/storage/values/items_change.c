@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/endian.h"
+#include "base/order.h"
 #include "base/varint.h"
 #include "storage/btree/tree_diff.h"
 #include "storage/kv/kv_block.h"
@@ -13,6 +14,9 @@
 #include <math.h>
 
 enum { ROW_IS_MEMBER = 1, ROW_GOES = 2, ROW_FLAGS = 4 };
+
+/* The search for shifted elements looks so far, and compares so many candidates. */
+enum { SHIFT_MAX = 64, SHIFT_TRIES_MAX = 4 };
 
 static const uint64_t LENT_FIRST = UINT64_C(1) << 32;
 
@@ -89,26 +93,83 @@ struct hunk {
     uint64_t kept; /* elements before it, from the last one on */
 };
 
-/* Afterwards it stands behind them. */
+static void hunk_advance(struct hunk *hunk, uint64_t old_count, uint64_t new_count)
+{
+    ASSERT(old_count <= hunk->gone && new_count <= hunk->come);
+    hunk->old_rank += old_count;
+    hunk->gone -= old_count;
+    hunk->new_rank += new_count;
+    hunk->come -= new_count;
+}
+
+/* Writes the hunk's first elements, and moves it behind them and `same` more. */
+static void write_part(const struct writing *writing, const struct tree *to, struct hunk *hunk,
+                       uint64_t gone, uint64_t come, uint64_t same)
+{
+    struct tree_walk walk;
+    struct tree_item item;
+    buffer_append_varint(writing->out, hunk->kept);
+    buffer_append_varint(writing->out, gone);
+    buffer_append_varint(writing->out, come);
+    tree_walk_begin(&walk, to, hunk->new_rank);
+    walk.is_lazy = true;
+    for (uint64_t i = 0;
+         i < come && writing->out->size <= writing->size_max && tree_next(&walk, &item); i++) {
+        put_text(writing, item.key);
+    }
+    hunk_advance(hunk, gone + same, come + same);
+    hunk->kept = same;
+}
+
+/* A short queue has both ends in one hunk, and the elements between them have only shifted.  If
+ * that holds for half of the hunk, this writes what comes before them. */
+static void write_shift(const struct writing *writing, const struct tree *from,
+                        const struct tree *to, struct hunk *hunk, uint64_t least)
+{
+    struct tree_walk walks[2];
+    struct tree_item first[2], item;
+    tree_walk_begin(&walks[0], from, hunk->old_rank);
+    tree_walk_begin(&walks[1], to, hunk->new_rank);
+    walks[0].is_lazy = walks[1].is_lazy = true;
+    if (!tree_next(&walks[0], &first[0]) || !tree_next(&walks[1], &first[1])) {
+        return;
+    }
+    uint32_t tries = 0;
+    for (uint64_t shift = 1; shift <= min_u64(least / 2, SHIFT_MAX); shift++) {
+        for (uint32_t side = 0; side < 2 && tries < SHIFT_TRIES_MAX; side++) {
+            if (!tree_next(&walks[side], &item) ||
+                !tree_text_is_same(item.key, first[1 - side].key)) {
+                continue;
+            }
+            uint64_t gone = side == 0 ? shift : 0, come = shift - gone;
+            uint64_t same = tree_count_same(from, hunk->old_rank + gone, to, hunk->new_rank + come,
+                                            min_u64(hunk->gone - gone, hunk->come - come), true);
+            if (same >= least / 2) {
+                write_part(writing, to, hunk, gone, come, same);
+                return;
+            }
+            tries++;
+        }
+    }
+}
+
+/* Afterwards the hunk stands behind its elements. */
 static void write_hunk(const struct writing *writing, const struct tree *from,
                        const struct tree *to, struct hunk *hunk)
 {
-    uint64_t least = hunk->gone < hunk->come ? hunk->gone : hunk->come;
+    uint64_t least = min_u64(hunk->gone, hunk->come);
     uint64_t old_end = hunk->old_rank + hunk->gone;
     uint64_t new_end = hunk->new_rank + hunk->come;
     uint64_t before = tree_count_same(from, hunk->old_rank, to, hunk->new_rank, least, true);
     uint64_t behind = tree_count_same(from, old_end, to, new_end, least - before, false);
-    uint64_t come = hunk->come - before - behind;
-    struct tree_walk walk;
-    struct tree_item item;
-    buffer_append_varint(writing->out, hunk->kept + before);
-    buffer_append_varint(writing->out, hunk->gone - before - behind);
-    buffer_append_varint(writing->out, come);
-    tree_walk_begin(&walk, to, hunk->new_rank + before);
-    walk.is_lazy = true;
-    while (come-- > 0 && writing->out->size <= writing->size_max && tree_next(&walk, &item)) {
-        put_text(writing, item.key);
+    hunk_advance(hunk, before, before);
+    hunk->kept += before;
+    hunk->gone -= behind;
+    hunk->come -= behind;
+    if (least - before - behind > 1) {
+        write_shift(writing, from, to, hunk, least - before - behind);
     }
+    write_part(writing, to, hunk, hunk->gone, hunk->come, /* same= */ 0);
     *hunk = (struct hunk){ .old_rank = old_end, .new_rank = new_end, .kept = behind };
 }
 

@@ -246,6 +246,39 @@ TEST(ends_of_a_list)
     }
 }
 
+TEST(a_short_queue_logs_only_its_ends)
+{
+    enum { LENGTH = 200 };
+    uint64_t memory_bytes = 0;
+    struct tree_heap heap = { .memory_bytes = &memory_bytes };
+    for (uint32_t round = 0; round < 50; round++) {
+        bool pops_head = round % 2 == 0;
+        uint32_t pops = 1 + round / 2 % 5, pushes = 1 + round / 10;
+        struct buffer text = { 0 };
+        struct items list;
+        items_init(&list, KV_LIST, &heap);
+        for (uint32_t i = 0; i < LENGTH; i++) {
+            items_insert(&list, i, slice_make(&i, sizeof(i)));
+        }
+        struct items_large *old = items_large_copy(list.large, &heap);
+        items_remove_range(&list, pops_head ? 0 : LENGTH - pops, pops);
+        for (uint32_t i = LENGTH; i < LENGTH + pushes; i++) {
+            items_insert(&list, pops_head ? items_count(&list) : 0, slice_make(&i, sizeof(i)));
+        }
+        CHECK(items_diff(old, list.large, /* size_max= */ 40, NULL, &text));
+        CHECK(items_change_apply(old, buffer_slice(&text), NULL));
+        CHECK_EQ(items_large_count(old), items_count(&list));
+        for (uint32_t i = 0; i < items_count(&list); i++) {
+            CHECK(are_same_at(&old->ranked, i, &list.large->ranked, i));
+        }
+        items_large_unref(old);
+        items_drop(&list);
+        buffer_free(&text);
+    }
+    while (tree_reclaim(&heap, UINT32_MAX)) {
+    }
+}
+
 TEST(malformed_changes_are_refused)
 {
     static const struct {
