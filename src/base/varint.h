@@ -65,7 +65,7 @@ static inline const char *varint_read(const char *from, const char *end, uint64_
 static inline const char *varint_read_only(const char *from, const char *end, uint64_t *out)
 {
     const char *after = from != NULL ? varint_read(from, end, out) : NULL;
-    return after != NULL && (size_t)(after - from) == varint_size(*out) ? after : NULL;
+    return after != NULL && (after == from + 1 || after[-1] != 0) ? after : NULL;
 }
 
 /* Likewise a size and so many bytes. */

@@ -151,6 +151,8 @@ static void queue(struct dispatch *dispatch, struct request *request)
 struct exec {
     struct words words;
     struct selecting *selecting; /* owned; NULL: none has run on this node */
+    /* These are the flags of all calls that go to the leader. */
+    uint32_t flags;
 };
 
 /* Runs what looks at this node, now. */
@@ -206,6 +208,7 @@ static bool add_call(struct dispatch *dispatch, const struct request *request,
     if (audit_may_cover(command)) {
         audit_request(dispatch->host, request->conn, call, "multi");
     }
+    exec->flags |= command->flags;
     words_add_number(&exec->words, call->argc);
     for (uint32_t i = 0; i < call->argc; i++) {
         words_add(&exec->words, call->argv[i]);
@@ -225,16 +228,18 @@ static const char *exec_trouble(const struct dispatch *dispatch, const struct ex
     return NULL;
 }
 
-/* Runs what was put together, and takes `selecting`. */
-static void exec_send(struct dispatch *dispatch, struct request *whole, struct selecting *selecting)
+/* Runs what was put together, and takes its `selecting`. */
+static void exec_send(struct dispatch *dispatch, struct request *whole, const struct exec *exec)
 {
+    struct selecting *selecting = exec->selecting;
     if (selecting != NULL && selecting_has_changed(selecting)) {
         whole->asker = selecting_asker(selecting, request_defer(dispatch, whole)->client.ticket);
     } else if (selecting != NULL) {
         selecting_drop(selecting);
     }
     bool is_busy = UNLIKELY(dispatch->front->busy.number != 0) && busy_takes(dispatch, whole);
-    if (!is_busy && !catalog_takes_any(dispatch, whole)) {
+    bool may_use_catalog = (exec->flags & COMMAND_NOSCRIPT) != 0;
+    if (!is_busy && !(may_use_catalog && catalog_takes_any(dispatch, whole))) {
         front_run(dispatch, whole);
     }
 }
@@ -270,7 +275,7 @@ static void exec_run(struct dispatch *dispatch, struct request *request, uint32_
         selecting_undo(exec.selecting);
         request_reject(dispatch, request, trouble);
     } else {
-        exec_send(dispatch, &whole, exec.selecting);
+        exec_send(dispatch, &whole, &exec);
     }
 }
 
