@@ -100,6 +100,7 @@ static void feed(struct slice input, const struct parse_limits *limits, size_t p
         arena_reset(&arena);
     }
     buffer_append_text(out, result == PARSE_FATAL ? parser.error : "more");
+    json_parser_deinit(&parser);
     arena_free(&arena);
 }
 

@@ -15,6 +15,7 @@
 #include "base/buffer.h"
 #include "base/database.h"
 #include "base/limits.h"
+#include "base/mem.h"
 #include "base/text.h"
 #include "network/protocol/protocol_resp.h"
 
@@ -39,12 +40,20 @@ void json_parser_init(struct json_parser *parser)
     *parser = (struct json_parser){ 0 };
 }
 
+void json_parser_deinit(struct json_parser *parser)
+{
+    mem_free(parser->error);
+    json_parser_init(parser);
+}
+
 PRINTF(2, 3) static bool json_fail(struct json_parser *parser, const char *format, ...)
 {
-    int size = snprintf(parser->error, sizeof(parser->error), "Protocol error: ");
+    enum { ERROR_BYTES = 160 };
+    parser->error = mem_realloc(parser->error, ERROR_BYTES);
+    int size = snprintf(parser->error, ERROR_BYTES, "Protocol error: ");
     va_list args;
     va_start(args, format);
-    (void)vsnprintf(parser->error + size, sizeof(parser->error) - (size_t)size, format, args);
+    (void)vsnprintf(parser->error + size, ERROR_BYTES - (size_t)size, format, args);
     va_end(args);
     return false;
 }

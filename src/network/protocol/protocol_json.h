@@ -21,10 +21,12 @@
 struct json_parser {
     size_t scanned;   /* bytes already searched for the newline */
     bool is_skipping; /* the rest of a line that is too long */
-    char error[160];  /* what is wrong and where, after PARSE_ERROR and PARSE_FATAL */
+    /* This owned text says what is wrong and where, after PARSE_ERROR and PARSE_FATAL. */
+    char *error;
 };
 
 void json_parser_init(struct json_parser *parser);
+void json_parser_deinit(struct json_parser *parser);
 /* Parses one line from the start of `input`; as resp_parse.  Everything in the request lies in the
  * arena.  After PARSE_ERROR the request holds the "id" if that could be read. */
 enum parse_result json_parse(struct json_parser *parser, struct slice input,

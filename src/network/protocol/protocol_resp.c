@@ -36,6 +36,8 @@ static enum parse_result parse_inline(struct resp_parser *parser, struct slice i
 static enum parse_result skip(struct resp_parser *parser, struct slice input,
                               struct parsed_request *out_request, size_t *out_consumed);
 
+enum { ERROR_BYTES = 96 };
+
 void resp_parser_init(struct resp_parser *parser)
 {
     *parser = (struct resp_parser){ 0 };
@@ -44,6 +46,7 @@ void resp_parser_init(struct resp_parser *parser)
 void resp_parser_deinit(struct resp_parser *parser)
 {
     mem_free(parser->argv);
+    mem_free(parser->error);
     *parser = (struct resp_parser){ 0 };
 }
 
@@ -66,7 +69,8 @@ enum parse_result resp_parse(struct resp_parser *parser, struct slice input,
 
 COLD static enum parse_result parse_fail(struct resp_parser *parser, const char *text)
 {
-    (void)snprintf(parser->error, sizeof(parser->error), "Protocol error: %s", text);
+    parser->error = mem_realloc(parser->error, ERROR_BYTES);
+    (void)snprintf(parser->error, ERROR_BYTES, "Protocol error: %s", text);
     return PARSE_FATAL;
 }
 
@@ -328,8 +332,9 @@ COLD static enum parse_result skip_begin(struct resp_parser *parser, const struc
     resp_parser_deinit(parser);
     parser->is_skipping = true;
     parser->skip_args = left;
+    parser->error = mem_alloc(ERROR_BYTES);
     (void)snprintf(
-        parser->error, sizeof(parser->error),
+        parser->error, ERROR_BYTES,
         "the request was skipped: proto-max-bulk-len is %u, client-query-buffer-limit %u",
         cursor->limits->arg_bytes_max, cursor->limits->bytes_max);
     size_t used = (size_t)(cursor->at - cursor->begin);

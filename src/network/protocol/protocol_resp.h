@@ -25,7 +25,8 @@ struct resp_parser {
     bool is_skipping;    /* the rest of a request that is too large: */
     uint32_t skip_args;  /* arguments still to come */
     uint64_t skip_bytes; /* of the current one, with its line's end */
-    char error[96];      /* after PARSE_FATAL: "Protocol error: ...", and after PARSE_ERROR */
+    /* This owned text says what is wrong, after PARSE_ERROR and PARSE_FATAL. */
+    char *error;
 };
 
 void resp_parser_init(struct resp_parser *parser);

@@ -103,6 +103,9 @@ static void input_free(struct conn *conn)
 void conn_free(struct conn *conn)
 {
     input_free(conn);
+    if (conn->is_json) {
+        json_parser_deinit(&conn->json);
+    }
     conn_reply_free(conn);
     if (UNLIKELY(conn->receipts != NULL)) {
         receipts_free(conn);
@@ -718,7 +721,7 @@ void conn_untake(struct conn *conn, uint32_t count)
     conn->malformed = MALFORMED_NOT;
     conn->may_have_more = true;
     if (conn->is_json) {
-        json_parser_init(&conn->json);
+        json_parser_deinit(&conn->json);
     } else {
         resp_parser_deinit(&conn->resp);
     }

@@ -67,6 +67,7 @@ static void transcript(struct slice input, const struct parse_limits *limits, si
             break;
         }
     }
+    json_parser_deinit(&parser);
     arena_free(&arena);
 }
 
@@ -190,7 +191,10 @@ static enum parse_result parse_text(const char *text, struct arena *arena,
     struct json_parser parser;
     json_parser_init(&parser);
     size_t consumed = 0;
-    return json_parse(&parser, slice_from(text), &open_limits, arena, request, &consumed);
+    enum parse_result result =
+        json_parse(&parser, slice_from(text), &open_limits, arena, request, &consumed);
+    json_parser_deinit(&parser);
+    return result;
 }
 
 TEST(binary_arguments)
@@ -306,8 +310,10 @@ TEST(agrees_with_jansson)
                                               &open_limits, &arena, &request, &consumed);
         bool is_json = result != PARSE_ERROR || strstr(parser.error, "invalid JSON") == NULL;
         if (is_json != (root != NULL)) {
-            printf("  %.*s: %s, %s\n", (int)sizeof(seed_text) - 1, text, parser.error, error.text);
+            printf("  %.*s: %s, %s\n", (int)sizeof(seed_text) - 1, text,
+                   is_json ? "valid" : parser.error, error.text);
         }
+        json_parser_deinit(&parser);
         CHECK_EQ(is_json, root != NULL);
         const json_t *args = json_object_get(root, "args");
         for (uint32_t i = 0; result == PARSE_REQUEST && i < request.argc && args != NULL; i++) {
