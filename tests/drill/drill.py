@@ -40,7 +40,8 @@ def main():
         os.execv(sys.executable, [sys.executable, large, *sys.argv[1:]])
     options = parse()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    minidb = functools.partial(systems.Minidb, options.nodes, "celery" in options.libraries)
+    minidb = functools.partial(systems.Minidb, options.nodes, "celery" in options.libraries,
+                               options.key_rules)
     plans = [(minidb, options.times)] if options.times else []
     if options.valkey and (valkey := find_valkey()):
         plans.append((valkey, options.valkey))
@@ -65,6 +66,8 @@ def parse():
     parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
     add, libraries = parser.add_argument, [*LIBRARIES, imitated.NAME]
     add("--nodes", type=int, choices=(3, 5), default=3, help="three in one group, or five in eight")
+    add("--key-rules", action="store_true",
+        help="keep the queues together, and make caches and rate limiters independent")
     add("--times", type=int, default=1, help="rounds of minidb (default 1)")
     add("--valkey", type=int, default=1, metavar="TIMES", help="rounds of Valkey (default 1)")
     add("--only", nargs="+", choices=EVENTS, default=[*EVENTS], metavar="EVENT",

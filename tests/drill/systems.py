@@ -43,9 +43,12 @@ class Minidb(System, cluster.Quick):
     name = "minidb"
     serves_at_every_node = True
 
-    def __init__(self, count, has_celery):
+    def __init__(self, count, has_celery, has_key_rules):
+        families = "bull:* queue:*,queues,unacked* rq:*"
+        self.has_key_rules = has_key_rules
         super().__init__(count, "--chaos", "yes", "--notify-keyspace-events", "K$x",
                          "--close-on-timeout", "yes" if has_celery else "no",
+                         *(["--together", families] if has_key_rules else []),
                          "--redeliver", "*queue:*", spare=1, groups=1 if count == 3 else 8)
         for node in self.nodes:
             node.name = f"n{node.number}"
@@ -53,6 +56,12 @@ class Minidb(System, cluster.Quick):
             node.sentinel_port = harness.free_port()
             node.options = ["--replica-port", str(node.data_ports[1]),
                             "--sentinel-port", str(node.sentinel_port)]
+
+    def start(self):
+        super().start()
+        if self.has_key_rules:
+            demand(self.nodes[0], "CONFIG", "SET", "CLUSTER", "independent",
+                   "*:page *:views *:limit *:token")
 
     def await_whole(self):
         """Leaders may still move: after a FAILOVER, a node shuns its groups for a minute."""
