@@ -151,6 +151,28 @@ bool families_satisfy(const struct families *families, struct slice text)
 
 /* ── placing ─────────────────────────────────────────────────────────────────────────────────── */
 
+static bool matches(const struct families *families, const struct family_name *name,
+                    struct slice part)
+{
+    bool fits = name->is_prefix ? part.size >= name->size : part.size == name->size;
+    return fits && memcmp(part.data, families->bytes + name->at, name->size) == 0;
+}
+
+uint32_t families_find_shadowed(const struct families *families)
+{
+    for (uint32_t i = 0; i < families->names_count; i++) {
+        const struct family_name *name = &families->names[i];
+        for (const struct family_name *earlier = families->names; earlier->family < name->family;
+             earlier++) {
+            if ((earlier->is_prefix || !name->is_prefix) &&
+                matches(families, earlier, slice_make(families->bytes + name->at, name->size))) {
+                return i + 1;
+            }
+        }
+    }
+    return 0;
+}
+
 uint16_t families_place(const struct families *families, struct slice key)
 {
     struct slice part = hash_slot_part(key);
@@ -161,8 +183,7 @@ uint16_t families_place(const struct families *families, struct slice key)
     }
     for (uint32_t i = 0; i < families->names_count; i++) {
         const struct family_name *name = &families->names[i];
-        bool fits = name->is_prefix ? part.size >= name->size : part.size == name->size;
-        if (fits && memcmp(part.data, families->bytes + name->at, name->size) == 0) {
+        if (matches(families, name, part)) {
             return family_place(families, name->family, slot);
         }
     }

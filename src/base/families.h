@@ -49,6 +49,8 @@ struct families {
 MUST_USE const char *families_parse(struct slice text, struct families *out);
 /* Whether the text is empty, or has these rules in any spelling. */
 bool families_satisfy(const struct families *families, struct slice text);
+/* Returns the position, from 1 on, of a name whose keys all go to an earlier family, or else 0. */
+uint32_t families_find_shadowed(const struct families *families);
 
 uint16_t families_place(const struct families *families, struct slice key);
 

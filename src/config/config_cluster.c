@@ -269,7 +269,16 @@ static bool together_ok(const struct config *config, struct buffer *error)
     struct families families;
     const char *wrong = families_parse(slice_from(config->together), &families);
     if (wrong != NULL) {
-        buffer_printf(error, "together: %s; correct rules are \"bull:* queue:*,queues\"", wrong);
+        buffer_printf(error, "together: %s; for example: together \"bull:* queue:*,queues\"",
+                      wrong);
+        return false;
+    }
+    uint32_t shadowed = families_find_shadowed(&families);
+    if (shadowed != 0) {
+        buffer_printf(error,
+                      "together: an earlier family takes all keys of name %u; put the longer name "
+                      "first, as in \"bull:mail:* bull:*\"",
+                      shadowed);
         return false;
     }
     bool is_adopted = config->source[CONFIG_ID_together] == SOURCE_DEFAULT;

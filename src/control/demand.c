@@ -191,6 +191,7 @@ static enum demand_stage stage_now(const struct cluster *cluster)
     enum demand_stage before = cluster->demand.stage;
     uint32_t near = before >= DEMAND_NEAR ? FAR_PERCENT : NEAR_PERCENT;
     bool is_near = reports_sum(cluster).percent >= near ||
+                   cluster->members.count >= MEMBERS_MESH_MAX ||
                    members_active(&cluster->members) + 1 >= nodes_to_split(cluster);
     if (due_reason(cluster) != NULL || (is_near && before == DEMAND_DUE)) {
         return DEMAND_DUE;
@@ -308,8 +309,9 @@ static void watch_family(struct cluster *cluster, uint32_t family, uint64_t larg
     if (is_large && !was_large) {
         log_event(cluster->log, LOG_WARN, "family_large", LOG_U64("family", family + 1),
                   LOG_U64("bytes", bytes),
-                  LOG_STR("advice", "a family of together has to fit one node: remove finished "
-                                    "jobs, or give its queues different {tags}"));
+                  LOG_STR("advice",
+                          "a family of together has to fit one node: remove finished "
+                          "jobs, or give its queues different {tags} that match no family"));
     }
 }
 

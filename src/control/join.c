@@ -700,13 +700,23 @@ static void try_again_later(struct cluster *cluster)
     join->due_ns = io_clock_ns(cluster->io) + (uint64_t)ASK_EVERY_MS * NS_PER_MS;
 }
 
-static void ask_send(struct cluster *cluster)
+static void ask_send(struct cluster *cluster, const struct peer_hello *seed)
 {
     const struct config *config = cluster->config;
+    struct families families = { 0 };
+    const char *fault = families_parse(slice_from(config->together), &families);
+    ASSERT(fault == NULL);
+    if (families.count > 0 && seed->cluster_version != 0 &&
+        !feature_is_on(seed->cluster_version, FEATURE_FAMILIES)) {
+        waits(cluster, "--together differs: the cluster was founded without it");
+        peers_close(cluster->peers, cluster->join->link);
+        try_again_later(cluster);
+        return;
+    }
     bool is_asked = config->source[CONFIG_ID_partitions] != SOURCE_DEFAULT;
     struct join_question question = {
         .partitions = is_asked ? config->partitions : 0,
-        .together = slice_from(config->together),
+        .together = slice_from(families.text),
         .password = slice_from(config->requirepass),
     };
     struct buffer body = { 0 };
@@ -793,7 +803,7 @@ static void joiner_on_event(struct cluster *cluster, const struct peer_event *ev
     }
     switch (event->kind) {
     case PEER_EVENT_UP:
-        ask_send(cluster);
+        ask_send(cluster, event->hello);
         break;
     case PEER_EVENT_FRAME:
         joiner_on_frame(cluster, event);

@@ -347,6 +347,11 @@ static bool setting_parse(const struct slice *pair, uint32_t partitions,
     if (slice_equal_nocase(pair[0], independent_name)) {
         return text_parse(independent_name, pair[1], &change->texts.independent, error);
     }
+    if (slice_equal_nocase(pair[0], "together")) {
+        buffer_append_text(error, "ERR together is fixed when a cluster is founded; to change it, "
+                                  "move to a new cluster by a restore or a standby");
+        return false;
+    }
     if (!setting_find(pair[0], &set.setting)) {
         buffer_printf(error, "ERR Unknown option of the cluster - '%.*s'", name_size, pair[0].data);
         return false;

@@ -38,6 +38,7 @@ class Directory(harness.TestCase):
     def test_wrong_options_are_explained(self) -> None:
         directory = self.enterContext(tempfile.TemporaryDirectory())
         self.refused(directory, RULES, "--together", "*queue:*")
+        self.refused(directory, "name 2", "--together", "a* ab*")
         self.refused(directory, "0.7", "--together", RULES, "--initial-cluster-version", "0.6")
 
     def test_it_keeps_its_rules(self) -> None:

@@ -18,7 +18,7 @@
 static void declare(const struct scene *scene, const char *patterns)
 {
     CHECK(begins(ASK(scene->witness, "CONFIG", "SET", "CLUSTER", "independent", patterns), "+OK"));
-    wait_ms(&scene->nodes, 200);
+    wait_ms(&scene->nodes, 1200);
 }
 
 /* A pipeline arrives in one piece. */
@@ -240,6 +240,18 @@ TEST(a_script_that_strays_after_it_was_passed_fails_once_and_writes_nothing)
     several_free(&scene.nodes);
 }
 
+TEST(a_leader_that_hears_late_of_new_patterns_marks_no_script_for_good)
+{
+    struct scene scene = scene_independent(14);
+    independent_set(&scene.coordinator->minidb->dispatch, slice_from("c:*"));
+    CHECK(begins(replies(&scene, STRAY CH " " CH "2\r\nINCR " CP), REFUSED));
+    declare(&scene, "c:*");
+    uint64_t rounds = stats_of(&scene)->rounds;
+    CHECK(begins(replies(&scene, STRAY CH " " CH "2\r\nINCR " CP), ":1\r\n:2\r\n"));
+    CHECK_EQ(stats_of(&scene)->rounds, rounds);
+    several_free(&scene.nodes);
+}
+
 TEST(a_script_that_strays_as_the_last_request_keeps_its_place)
 {
     struct scene scene = scene_independent(8);
@@ -330,8 +342,16 @@ TEST(pipelined_writes_across_groups_are_counted_and_their_prefixes_named)
     (void)heard(scene.coordinator, 400);
     const char *answer = replies(&scene, "CLUSTER SPANNING");
     CHECK(begins(answer, "*2\r\n*6\r\n$6\r\nprefix\r\n$6\r\npage:*\r\n") &&
-          ends(answer, "together\r\n"));
+          ends(answer, "tag\r\n"));
     CHECK(strstr(answer, "independent\r\n*6\r\n$6\r\nprefix\r\n$4\r\njob*\r\n") != NULL);
+    static const char *const advice[][2] = { { "MSETNX q:a 1 q:b 1 q:c 1", "together\r\n" },
+                                             { "MSET 1a 1 2b 1 3c 1", "tag\r\n" } };
+    for (size_t i = 0; i < ARRAY_COUNT(advice); i++) {
+        scene.coordinator->minidb->shard.meter->spanning = (struct span_prefixes){ 0 };
+        send_repeated(&scene, advice[i][0], 100);
+        (void)heard(scene.coordinator, 400);
+        CHECK(ends(replies(&scene, "CLUSTER SPANNING"), advice[i][1]));
+    }
     several_free(&scene.nodes);
 }
 

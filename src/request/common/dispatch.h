@@ -148,8 +148,10 @@ struct dispatch {
     struct flushing *flushings;     /* owned list (flush.c) */
     struct deliveries *deliveries;  /* owned (deliveries.h); NULL until a pop needs them */
     struct redelivery redelivery;
-    /* A bit is set for each script that has strayed (independent.h).  Owned, or NULL. */
+    /* This owned table has the scripts that are not independent (independent.h), or is NULL. */
     uint64_t *strayed_scripts;
+    /* Until this time, other nodes may still go by the former patterns. */
+    uint64_t patterns_settle_ms;
     struct buffer captured; /* scratch: a reply in RESP3 that may not be the final one */
     struct arena arena;     /* scratch: prepared arguments */
     uint64_t commands_processed;

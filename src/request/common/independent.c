@@ -13,8 +13,11 @@
 #include "services/common/script_sha.h"
 
 enum {
-    /* A script that shares its bit with one that has strayed is ordered too, which is safe. */
-    STRAYED_BITS = 1 << 16,
+    /* The hashes of scripts that have strayed lie in sets, each with the latest used first. */
+    STRAYED_SETS = 256,
+    STRAYED_WAYS = 8,
+    /* All leaders have heard of new patterns after this time. */
+    SETTLE_MS = 1000,
     NAME_BYTES_MAX = 128,
     /* Fences are dense if they are at most so many requests apart. */
     DENSE_TICKETS = 64,
@@ -31,6 +34,8 @@ void independent_set(struct dispatch *dispatch, struct slice patterns)
     if (dispatch->shard->independent.fingerprint != before) {
         mem_free(dispatch->strayed_scripts);
         dispatch->strayed_scripts = NULL;
+        dispatch->patterns_settle_ms = dispatch->shard->timer_ms + SETTLE_MS;
+        dispatch->shard->meter->spanning = (struct span_prefixes){ 0 }; /* Its advice is stale. */
     }
 }
 
@@ -64,12 +69,24 @@ static uint64_t revision_of(const struct call *call)
     return has_one ? revision : 0;
 }
 
-/* A function also strays, to the catalog, if the libraries change under it.  So it is remembered
- * only for that revision. */
-static uint32_t bit_of(const struct call *call)
+/* A function is remembered for one revision of the libraries.  A leader with other patterns turns
+ * good scripts away too, so what was learnt just after a change does not count later. */
+static uint64_t hash_of(const struct dispatch *dispatch, const struct call *call)
 {
     char room[NAME_BYTES_MAX];
-    return (uint32_t)(hash_key(script_name(call, room), revision_of(call)) % STRAYED_BITS);
+    bool is_settled = dispatch->shard->timer_ms >= dispatch->patterns_settle_ms;
+    return hash_key(script_name(call, room), 2 * revision_of(call) + is_settled);
+}
+
+static uint64_t *set_of(const struct dispatch *dispatch, uint64_t hash)
+{
+    return &dispatch->strayed_scripts[hash % STRAYED_SETS * STRAYED_WAYS];
+}
+
+static void put_first(uint64_t *set, uint32_t replaced_way, uint64_t hash)
+{
+    memmove(set + 1, set, replaced_way * sizeof(*set));
+    set[0] = hash;
 }
 
 static bool is_remembered(const struct dispatch *dispatch, const struct call *call)
@@ -77,17 +94,30 @@ static bool is_remembered(const struct dispatch *dispatch, const struct call *ca
     if (LIKELY(dispatch->strayed_scripts == NULL) || MUTANT(MUT_STRAY_FORGOTTEN)) {
         return false;
     }
-    uint32_t bit = bit_of(call);
-    return (dispatch->strayed_scripts[bit / 64] >> bit % 64 & 1) != 0;
+    uint64_t hash = hash_of(dispatch, call);
+    uint64_t *set = set_of(dispatch, hash);
+    for (uint32_t way = 0; way < STRAYED_WAYS; way++) {
+        if (set[way] == hash) {
+            put_first(set, way, hash);
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A function is also turned away if the catalog has changed under it. */
+static bool is_outdated(const struct dispatch *dispatch, const struct call *call)
+{
+    return revision_of(call) != 0 && revision_of(call) < dispatch->shard->keyspace.catalog_revision;
 }
 
 static void remember(struct dispatch *dispatch, const struct call *call)
 {
     if (dispatch->strayed_scripts == NULL) {
-        dispatch->strayed_scripts = mem_zalloc(STRAYED_BITS / 8);
+        dispatch->strayed_scripts = mem_zalloc(sizeof(uint64_t) * STRAYED_SETS * STRAYED_WAYS);
     }
-    uint32_t bit = bit_of(call);
-    dispatch->strayed_scripts[bit / 64] |= UINT64_C(1) << bit % 64;
+    uint64_t hash = hash_of(dispatch, call);
+    put_first(set_of(dispatch, hash), STRAYED_WAYS - 1, hash);
     char name[NAME_BYTES_MAX + 1];
     name[script_name(call, name).size] = '\0';
     log_event(dispatch->log, LOG_WARN, "script_not_independent", LOG_SELDOM,
@@ -101,7 +131,7 @@ bool independent_note_strayed(struct dispatch *dispatch, const struct request *r
                         request_scope(dispatch->shard, request) != SCOPE_NONE;
     struct call call;
     for (uint32_t at = 0; is_its_fault && request_call_next(request, &at, &call);) {
-        if (is_script(&call) && !is_remembered(dispatch, &call)) {
+        if (is_script(&call) && !is_remembered(dispatch, &call) && !is_outdated(dispatch, &call)) {
             remember(dispatch, &call);
         }
     }

@@ -3,6 +3,7 @@
  */
 #include "request/front/spanning.h"
 
+#include "config/config.h"
 #include "request/common/independent.h"
 #include "request/front/front.h"
 
@@ -56,7 +57,8 @@ static bool follows_other_group(const struct spanning *spanning, const struct re
     const struct conn_info *info = conn_state(request->conn);
     return (spanning->pipeline == (uintptr_t)request->conn ||
             info->owed > (request->has_asker ? 1 : 0)) &&
-           info->spanning.sampled_group != group + 1 && !request->by_slots;
+           info->spanning.sampled_group != 0 && info->spanning.sampled_group != group + 1 &&
+           !request->by_slots;
 }
 
 static void judge(struct spanning *spanning, const struct dispatch *dispatch,
@@ -64,8 +66,12 @@ static void judge(struct spanning *spanning, const struct dispatch *dispatch,
 {
     bool is_wide = reach->group >= SEVERAL_GROUPS;
     bool is_atomic = is_wide && request->command->spread != SPREAD_SPLIT;
-    bool spans = (is_wide || follows_other_group(spanning, request, reach->group)) &&
-                 (is_atomic || independence_of(dispatch, request) != INDEPENDENCE_FULL);
+    bool is_ordered =
+        dispatch->config->ordered_pipelines ||
+        (command_effect(request->command, request->argc, request->argv) & COMMAND_SCRIPT) != 0;
+    bool spans =
+        (is_wide || (is_ordered && follows_other_group(spanning, request, reach->group))) &&
+        (is_atomic || independence_of(dispatch, request) != INDEPENDENCE_FULL);
     spanning->tally.requests += spanning->weight;
     spanning->tally.spanning += spans ? spanning->weight : 0;
     if (spans && reach->group != ALL_GROUPS) {

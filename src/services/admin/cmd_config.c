@@ -157,6 +157,12 @@ void config_set_command(struct command_ctx *ctx)
         admin_settings_set(ctx);
         return;
     }
+    if (args_is(ctx, 2, "cluster") && args_is(ctx, 3, "independent")) {
+        reply_error(
+            ctx->reply,
+            "ERR the patterns are one argument, for example: independent \"cache:* limit:*\"");
+        return;
+    }
     bool has_one_password = command_has(ctx, FEATURE_ONE_PASSWORD);
     bool is_for_leader = ctx->conn == NULL && ctx->caller == NULL;
     if (has_one_password && is_for_leader && ctx->argc == 4 && args_is(ctx, 2, default_hashes)) {

@@ -4,6 +4,7 @@
 #include "services/meter/span_prefixes.h"
 
 #include "base/database.h"
+#include "base/hash.h"
 #include "services/common/admin_args.h"
 
 #include <stdlib.h>
@@ -49,11 +50,20 @@ static void count(struct span_prefixes *prefixes, struct span_prefix prefix,
     *place = prefix;
 }
 
+static bool has_tag(struct slice key)
+{
+    struct slice bare = database_bare(key);
+    return hash_slot_part(key).size < bare.size;
+}
+
 void span_prefixes_note(struct span_prefixes *prefixes, const struct slice keys[2],
                         enum span_remedy remedy, uint64_t requests)
 {
     struct span_prefix first = prefix_of(keys[0]);
     struct span_prefix second = prefix_of(keys[1]);
+    if (remedy == REMEDY_TOGETHER && (has_tag(keys[0]) || has_tag(keys[1]))) {
+        remedy = REMEDY_TAG; /* A tag wins over the prefix. */
+    }
     count(prefixes, first, remedy, requests);
     if (strcmp(first.name, second.name) != 0) {
         count(prefixes, second, remedy, requests);
@@ -64,14 +74,27 @@ void span_prefixes_age(struct span_prefixes *prefixes)
 {
     for (struct span_prefix *at = prefixes->items; at < prefixes->items + SPAN_PREFIXES; at++) {
         at->rank /= 2;
-        at->requests[REMEDY_INDEPENDENT] /= 2;
-        at->requests[REMEDY_TOGETHER] /= 2;
+        for (uint32_t remedy = 0; remedy < REMEDIES; remedy++) {
+            at->requests[remedy] /= 2;
+        }
     }
 }
 
 static uint64_t requests_of(const struct span_prefix *prefix)
 {
-    return prefix->requests[REMEDY_INDEPENDENT] + prefix->requests[REMEDY_TOGETHER];
+    return prefix->requests[REMEDY_INDEPENDENT] + prefix->requests[REMEDY_TOGETHER] +
+           prefix->requests[REMEDY_TAG];
+}
+
+/* A queue has plain requests as well, and only `independent` gives up a guarantee.  No setting is
+ * named for a prefix that matches every key. */
+static const char *advice_for(const struct span_prefix *prefix)
+{
+    if (prefix->name[0] == '*' || prefix->requests[REMEDY_TAG] * 4 >= requests_of(prefix)) {
+        return "tag";
+    }
+    return prefix->requests[REMEDY_TOGETHER] * 4 >= requests_of(prefix) ? "together"
+                                                                        : "independent";
 }
 
 static int most_first(const void *one, const void *other)
@@ -89,11 +112,9 @@ void span_prefixes_write(const struct span_prefixes *prefixes, struct reply *rep
     }
     reply_array(reply, used);
     for (const struct span_prefix *at = sorted.items; at < sorted.items + used; at++) {
-        /* A queue has plain requests as well, and `together` gives up no guarantee. */
-        bool is_family = at->requests[REMEDY_TOGETHER] * 4 >= requests_of(at);
         reply_map(reply, 3);
         reply_field_text(reply, "prefix", at->name);
         reply_field_integer(reply, "requests", requests_of(at));
-        reply_field_text(reply, "setting", is_family ? "together" : "independent");
+        reply_field_text(reply, "setting", advice_for(at));
     }
 }

@@ -12,8 +12,8 @@ struct reply;
 
 enum { SPAN_PREFIXES = 16, SPAN_PREFIX_BYTES = 48 };
 
-/* The setting that would keep a request out of transactions. */
-enum span_remedy { REMEDY_INDEPENDENT, REMEDY_TOGETHER, REMEDIES };
+/* What would keep a request out of transactions: a setting, or only a common {tag}. */
+enum span_remedy { REMEDY_INDEPENDENT, REMEDY_TOGETHER, REMEDY_TAG, REMEDIES };
 
 struct span_prefix {
     /* The name is a pattern of printable characters, and is empty while the place is free. */

@@ -59,6 +59,19 @@ TEST(hidden_keys_are_in_no_family)
     }
 }
 
+TEST(a_name_that_cannot_match_is_found)
+{
+    static const struct {
+        const char *text;
+        uint32_t position;
+    } rows[] = { { "a* z,ab*", 3 }, { "a a", 2 },    { "a* a", 2 },
+                 { "a a*", 0 },     { "ab* a*", 0 }, { "a*,ab", 0 } };
+    for (size_t i = 0; i < ARRAY_COUNT(rows); i++) {
+        struct families families = parsed(rows[i].text);
+        CHECK_EQ(families_find_shadowed(&families), rows[i].position);
+    }
+}
+
 TEST(malformed_rules_are_refused)
 {
     static const char *const texts[] = { "*",    "a,",  ",a",  "a,,b", "a, b", "*a",    "a*b",
