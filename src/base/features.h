@@ -3,7 +3,7 @@
  *
  * Nodes of two releases run in one cluster during an upgrade.  All of them behave as the cluster
  * version says, which is never above what the oldest member's program can do.  It only rises
- * (control/upgrade.h).  features.def gives each command, option, kind of record, frame and file
+ * (upgrade.h).  features.def gives each command, option, kind of record, frame and file
  * format its version.
  *
  * What a logged command does is a format as well: recovery and other nodes run it again.  So an

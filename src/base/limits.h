@@ -261,7 +261,7 @@ enum {
     /* A stopping node serves on for so long at most, for each of two reasons (node/stop.h). */
     STOP_JOBS_MS_MAX = 1500,
     STOP_TRANSACTIONS_MS_MAX = 1000,
-    /* A planned change of Sentinel's master holds clients for so long (control/switchover.h). */
+    /* A planned change of Sentinel's master holds clients for so long (switchover.h). */
     SWITCHOVER_MS_MAX = 1000,
     /* After a longer standstill, clients that have closed are taken to have given up. */
     STANDSTILL_MS = 1000,

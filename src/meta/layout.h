@@ -13,7 +13,7 @@
  *
  * So terms and indexes of a partition only grow, whichever group owns it.
  *
- * Read next: control/regrouping.h (who decides), replication/regroup.h (what a node does then).
+ * Read next: regrouping.h (who decides), replication/regroup.h (what a node does then).
  */
 #pragma once
 

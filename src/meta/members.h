@@ -82,7 +82,7 @@ struct members {
     uint32_t gone_count;
     struct member_gone gone[MEMBERS_GONE_MAX]; /* the latest last */
     uint8_t upgraded_to; /* the cluster version that an entry has decided; 0: none has.  It is no
-                            part of the list's bytes: the meta file keeps it (control/upgrade.h) */
+                            part of the list's bytes: the meta file keeps it (upgrade.h) */
     /* Where in the meta group's log this stands. */
     uint64_t index, term;
     struct raft_config config; /* of the meta group, as applied */
@@ -96,7 +96,7 @@ const struct member *members_find(const struct members *members, uint64_t number
 /* For logs: its id; "?" when it is no member (any more), "" for 0. */
 const char *members_id(const struct members *members, uint64_t number);
 uint32_t members_active(const struct members *members);
-/* A large cluster: not all are linked, nor follow the meta group (control/reports.h). */
+/* A large cluster: not all are linked, nor follow the meta group (control/health/reports.h). */
 static inline bool members_are_many(const struct members *members)
 {
     return members->count > MEMBERS_MESH_MAX;
@@ -148,7 +148,7 @@ void members_layout_encode(const struct layout_step *step, struct buffer *out);
 bool members_have_slot_port(const struct members *members);
 uint32_t members_groups_on_demand(const struct members *members, uint32_t partitions);
 /* How many groups the setting asks for, with these members.  The data may ask for a split on
- * demand, too (control/demand.h); once it is in the layout, this keeps it. */
+ * demand, too (control/status/demand.h); once it is in the layout, this keeps it. */
 uint32_t members_groups_wanted(const struct members *members, uint32_t partitions,
                                uint32_t replication_factor);
 

@@ -4,7 +4,7 @@
  *
  *   /metrics       for Prometheus (services/stats/metrics.h)
  *   /healthz       200: the loop turns, or a script runs that can be killed
- *   /readyz        200: the node is ready (control/readiness.h); 503: the body says why not
+ *   /readyz        200: the node is ready (control/status/readiness.h); 503: the body says why not
  *   /              page.html, which reads
  *   /status.json   (services/stats/status.h), /recent.json and /history.json (monitor_history.c)
  *                  and /survey.json (monitor_survey.c)

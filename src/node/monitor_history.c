@@ -1,6 +1,6 @@
 /*
  * monitor_history.c — what the page reads beside status.json: what nodes have reported of
- * themselves (control/vitals.h), and this node's latest events (io/log_recent.h).
+ * themselves (control/status/vitals.h), and this node's latest events (io/log_recent.h).
  *
  *   /recent.json    nodes   {id: {age_ms, requests, errors, memory, median, p99, queue ...}}
  *                   events  [{time_ms, times, level, name, meaning, details}], newest first
@@ -9,7 +9,7 @@
  */
 #include "node/monitor.h"
 
-#include "control/vitals.h"
+#include "control/status/vitals.h"
 #include "io/io.h"
 #include "io/log_recent.h"
 #include "node/node.h"

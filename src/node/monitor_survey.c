@@ -11,7 +11,7 @@
 
 #include "answer/ask.h"
 #include "base/mem.h"
-#include "control/self_report.h"
+#include "control/status/self_report.h"
 #include "io/io.h"
 #include "node/node.h"
 #include "replication/consensus.h"

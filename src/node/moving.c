@@ -4,7 +4,7 @@
 #include "node/moving.h"
 
 #include "base/hash.h"
-#include "control/coordinator.h"
+#include "control/loop/coordinator.h"
 #include "network/peer/peers.h"
 #include "node/node.h"
 #include "services/admin/admin.h"

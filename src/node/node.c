@@ -12,11 +12,11 @@
 #include "changes/changes.h"
 #include "changes/restart.h"
 #include "chaos/faults.h"
-#include "control/gossip.h"
-#include "control/join.h"
-#include "control/rebalance.h"
-#include "control/removal.h"
-#include "control/vitals.h"
+#include "control/health/gossip.h"
+#include "control/membership/join.h"
+#include "control/moves/rebalance.h"
+#include "control/moves/removal.h"
+#include "control/status/vitals.h"
 #include "io/io.h"
 #include "io/log.h"
 #include "network/http/http.h"
@@ -536,7 +536,7 @@ static bool may_expire(const struct node *node)
            dispatch_lets_log(&node->dispatch);
 }
 
-/* A round deletes files that a copy needs (control/forks.h). */
+/* A round deletes files that a copy needs (control/moves/forks.h). */
 static bool may_snapshot(const struct node *node)
 {
     return node->cluster.forks.copy == NULL;

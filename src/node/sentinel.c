@@ -4,7 +4,7 @@
 #include "node/sentinel.h"
 
 #include "base/features.h"
-#include "control/coordinator.h"
+#include "control/loop/coordinator.h"
 #include "network/peer/peers.h"
 #include "node/node.h"
 #include "replication/consensus.h"

@@ -33,5 +33,5 @@ struct sentinel {
 
 void sentinel_tick(struct node *node);
 /* Once per iteration.  A new master is announced at once, since the old one holds its clients only
- * briefly (control/switchover.h). */
+ * briefly (control/leaders/switchover.h). */
 void sentinel_step(struct node *node);

@@ -5,7 +5,7 @@
 
 #include "base/mutant.h"
 #include "changes/restart.h"
-#include "control/coordinator.h"
+#include "control/loop/coordinator.h"
 #include "io/io.h"
 #include "io/log.h"
 #include "network/server/receipt.h"

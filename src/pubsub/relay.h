@@ -23,7 +23,7 @@
  * has restarted, it disconnects its subscribers (relay_lease.c).
  *
  * In a large cluster only a node that has subscribers dials all others; its first SUBSCRIBE waits
- * for that.  Reports (control/reports.h) say which nodes have some, and which are alive.
+ * for that.  Reports (control/health/reports.h) say which nodes have some, and which are alive.
  *
  * Read next: relay_wire.h, relay_internal.h.
  */

@@ -528,7 +528,7 @@ void consensus_tick(struct consensus *consensus)
                    whole != NULL ? whole->next_read_id : 0, now_ns);
     if (consensus->now_ms >= consensus->next_sweep_ms) {
         refuse_late(consensus);
-        /* After a crash, only what is hinted can be seen to be contradicted (control/forks.h). */
+        /* After a crash, only what is hinted can be seen to be contradicted (forks.h). */
         consensus_hint_all(consensus);
     }
     if (consensus->now_ms < consensus->deadline_ms) {

@@ -133,7 +133,7 @@ struct consensus {
     bool is_held;           /* no timer fires: a replica that votes alone would elect itself */
     bool has_clock_terms;   /* the cluster version has FEATURE_CLOCK_TERMS */
     bool has_orphans;       /* Some replica may have them (orphans.h). */
-    bool awaits_recover;    /* Errors name CLUSTER RECOVER (control/power_loss.h). */
+    bool awaits_recover;    /* Errors name CLUSTER RECOVER (control/recovery/power_loss.h). */
     bool keeps_reads;       /* followers are told no time with a read index: they pass reads on */
     uint64_t next_sweep_ms; /* all replicas: what waited too long, what may be forgotten */
     uint32_t leaders_count; /* partitions this node leads, and the meta group */

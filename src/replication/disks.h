@@ -12,7 +12,7 @@
  * A hand-over can fail, so the wait ends after half of the request timeout.  What is known of other
  * nodes may be stale: it only decides when a write is refused, and no guarantee rests on it.
  *
- * Read next: control/disk_watch.h, which fills this in and has the leadership handed over.
+ * Read next: control/health/disk_watch.h, which fills this in and has the leadership handed over.
  */
 #pragma once
 

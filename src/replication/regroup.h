@@ -9,7 +9,7 @@
  *
  * One batch of records says all that, so that recovery finds the old replicas or the new ones.
  *
- * Read next: log_begin.h, control/regrouping.h.
+ * Read next: log_begin.h, control/moves/regrouping.h.
  */
 #pragma once
 

@@ -121,7 +121,7 @@ struct replica {
     struct {
         uint64_t index, term;
         bool is_complete;
-    } aside; /* where its log ended when the node began to copy its files (control/forks.h) */
+    } aside; /* where its log ended when the node began to copy its files (control/moves/forks.h) */
     struct log_end end, applied_end;      /* the newest that was in its log; that was applied */
     uint64_t keeps_until_ms, keeps_bytes; /* of its log, for a peer that is being sent a snapshot */
     bool is_purging;            /* vacated: its files are still to be deleted (removal.h) */
@@ -217,7 +217,7 @@ static inline bool replica_is_sole(const struct replica *replica)
 {
     return !replica->has_others && replica_is_leader(replica);
 }
-/* Of the meta group, without being in it: others tell it all (control/reports.h). */
+/* Of the meta group, without being in it: others tell it all (control/health/reports.h). */
 static inline bool replica_is_bystander(const struct replica *replica)
 {
     return replica->width == 0 && !raft_self_is_member(replica->raft);

@@ -16,7 +16,7 @@
  *   - A node is never added that does not answer: it would use up the budget and gain nothing.
  *   - Learners on their way to one node hold at most MIGRATION_NODE_BYTES of groups together, or
  *     there is only one; those of one leader at most MIGRATION_LEADER_BYTES, or there is only one.
- *     The list of members is moved with a budget of its own (control/rebalance.c).
+ *     The list of members is moved with a budget of its own (control/moves/rebalance.c).
  *
  * Read next: placement.h, which says who should hold a group.
  */
@@ -74,7 +74,7 @@ enum migration_phase {
     MIGRATION_LEAVING,  /* nodes that should not hold it go */
     MIGRATION_ABSENT,   /* a node that should hold it does not answer */
     MIGRATION_UNSAFE,   /* of those who should vote too few live and have caught up */
-    MIGRATION_INDEXING, /* they build their search indexes (control/index_wait.h) */
+    MIGRATION_INDEXING, /* they build their search indexes (control/moves/index_wait.h) */
     MIGRATION_PHASES,
 };
 

@@ -7,7 +7,7 @@
  * name the move is under way, and a start finishes it.  What was set aside is a data directory that
  * only people read.
  *
- * A folder with writes that the cluster has lost (control/forks.h) is `aside-<number>-fork`.  A
+ * A folder with writes that the cluster has lost (forks.h) is `aside-<number>-fork`.  A
  * running node makes such folders too, as copies (data_copy.h).
  */
 #pragma once

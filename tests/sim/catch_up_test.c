@@ -5,7 +5,7 @@
 #include "bad_files.h"
 #include "many.h"
 
-#include "control/trouble.h"
+#include "control/health/trouble.h"
 #include "partition/snapshot/snapshot_transfer_internal.h"
 #include "services/stats/metrics.h"
 #include "services/stats/status.h"

@@ -4,7 +4,7 @@
  */
 #include "several.h"
 
-#include "control/readiness.h"
+#include "control/status/readiness.h"
 
 static bool is_ready(const struct machine *machine)
 {

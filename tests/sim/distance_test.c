@@ -3,7 +3,7 @@
  */
 #include "several.h"
 
-#include "control/coordinator.h"
+#include "control/loop/coordinator.h"
 
 static struct several three(uint64_t seed, const char *name, const char *value)
 {

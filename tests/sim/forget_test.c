@@ -5,7 +5,7 @@
  */
 #include "several.h"
 
-#include "control/self_report.h"
+#include "control/status/self_report.h"
 #include "services/admin/stop_rule.h"
 
 enum { KEYS = 100 };

@@ -6,7 +6,7 @@
  */
 #include "many.h"
 
-#include "control/gossip.h"
+#include "control/health/gossip.h"
 
 enum { SECONDS = 10, PROBES_PER_SECOND = 5 };
 

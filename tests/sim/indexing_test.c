@@ -3,7 +3,7 @@
  */
 #include "searching.h"
 
-#include "control/self_report.h"
+#include "control/status/self_report.h"
 #include "services/admin/stop_rule.h"
 
 #include <inttypes.h>

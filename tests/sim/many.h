@@ -5,9 +5,9 @@
 
 #include "several.h"
 
-#include "control/coordinator.h"
-#include "control/rebalance.h"
-#include "control/regrouping.h"
+#include "control/loop/coordinator.h"
+#include "control/moves/rebalance.h"
+#include "control/moves/regrouping.h"
 #include "network/peer/peers.h"
 
 enum { MANY_MAX = 250, ZONES = 3 };

@@ -5,7 +5,7 @@
  */
 #include "filled.h"
 
-#include "control/rebalance.h"
+#include "control/moves/rebalance.h"
 
 TEST(quorum_outvotes_the_node_that_is_asked)
 {

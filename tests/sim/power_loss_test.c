@@ -1,14 +1,14 @@
 /*
  * power_loss_test.c — most nodes lose power with a relaxed appendfsync.  The cluster returns by
- * itself where that is safe, and otherwise waits for CLUSTER RECOVER (control/power_loss.h).
+ * itself where that is safe, and otherwise waits for CLUSTER RECOVER (power_loss.h).
  */
 #include "bad_files.h"
 #include "scene.h"
 
 #include "base/position.h"
 #include "cluster/raft/confchange.h"
-#include "control/power_loss.h"
-#include "control/quorum_loss.h"
+#include "control/recovery/power_loss.h"
+#include "control/recovery/quorum_loss.h"
 #include "db/effect.h"
 #include "services/standby/standby.h"
 #include "storage/wal/aof_format.h"

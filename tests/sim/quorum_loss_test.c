@@ -4,7 +4,7 @@
  */
 #include "several.h"
 
-#include "control/rebalance.h"
+#include "control/moves/rebalance.h"
 #include "meta/roster.h"
 
 enum { KEYS = 100 };

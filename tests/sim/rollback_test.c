@@ -1,6 +1,6 @@
 /*
  * rollback_test.c — a volume is rolled back while the only member with the newer log is away
- * (control/forks.h).  Two members begin another history, and then the third one returns.
+ * (control/moves/forks.h).  Two members begin another history, and then the third one returns.
  *
  * The judge: all nodes read what was written last, and the files that were set aside have the rest.
  */

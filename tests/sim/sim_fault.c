@@ -6,7 +6,7 @@
  */
 #include "sim.h"
 
-#include "control/coordinator.h"
+#include "control/loop/coordinator.h"
 #include "sim_chaos.h"
 #include "sim_probe.h"
 

@@ -19,7 +19,7 @@
  */
 #include "base/compiler.h"
 #include "cluster/raft/confchange.h"
-#include "control/coordinator.h"
+#include "control/loop/coordinator.h"
 #include "invariants/checks.h"
 #include "replication/replica.h"
 #include "sim.h"

@@ -8,7 +8,7 @@
 
 #include "base/compiler.h"
 #include "cluster/raft/raft.h"
-#include "control/gossip.h"
+#include "control/health/gossip.h"
 #include "meta/members.h"
 #include "sim.h"
 

@@ -3,7 +3,7 @@
  */
 #include "several.h"
 
-#include "control/coordinator.h"
+#include "control/loop/coordinator.h"
 
 enum { PERIOD_MS = 25, SEEDS = 3 };
 

@@ -5,7 +5,7 @@
  * if *all* members vote for the best log: no entry that has survived anywhere as committed is left
  * out, and no earlier term can commit anything more.  Entries that every log has lost stay lost, so
  * this is outside of Raft's guarantees.  The driver decides when to do it, compares the logs, and
- * carries the votes (control/power_loss.h).
+ * carries the votes (control/recovery/power_loss.h).
  *
  *   VOTE     Each member takes a new term, and votes for the candidate.
  *   LEAD     All votes are durable.  The candidate leads, but cannot commit, since suspects do not

@@ -23,7 +23,7 @@
  *
  * The term rises to L's: a leader deposed before K was committed cannot cure it.
  *
- * Read next: README.md (suspects), control/removal.h (who asks, and in which order files go).
+ * Read next: README.md (suspects), control/moves/removal.h (who asks, and in which order files go).
  */
 #include "cluster/raft/raft_internal.h"
 

@@ -6,7 +6,7 @@
  * is gone, the one behind it is a neighbour too, and so on: the living stay connected, and every
  * death has a witness.  Two members that agree on who is gone are each other's neighbours.
  *
- * Pure.  Read next: control/reports.h.
+ * Pure.  Read next: control/health/reports.h.
  */
 #pragma once
 

@@ -6,7 +6,7 @@
  * rises, a frame says so on each link ahead of all else.  So nothing that needs a version reaches a
  * node before the news of it.
  *
- * Read next: control/upgrade.h.
+ * Read next: control/membership/upgrade.h.
  */
 #include "network/peer/peer_link.h"
 

@@ -456,7 +456,7 @@ struct conn_info {
     struct conn_independent independent;
     struct conn_spanning spanning;
     struct conn_handshake handshake;
-    uint64_t census_round; /* that its INFO waits for (control/census.h); 0: none */
+    uint64_t census_round; /* that its INFO waits for (control/clients/census.h); 0: none */
 };
 
 /* It is the first member of struct conn, since each request looks at it several times. */

@@ -1,7 +1,7 @@
 /*
  * barring.h — keeps back new work of clients that are about to lose their connections.
  *
- * A stop (node/stop.h) and a planned change of Sentinel's master (control/switchover.h) end
+ * A stop (node/stop.h) and a planned change of Sentinel's master (control/leaders/switchover.h) end
  * connections, and libraries send unanswered requests again elsewhere.  That is harmless for a
  * request that has not begun, unless it belongs to a transaction: the new connection watches
  * nothing.  So a barred request waits in its connection's input, while transactions are finished.

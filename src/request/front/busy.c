@@ -10,7 +10,7 @@
  *
  * A subscription waits for the script's end on every node, because no library would repeat it.
  *
- * Read next: network/server/server_aside.c, control/busy_script.h.
+ * Read next: network/server/server_aside.c, control/clients/busy_script.h.
  */
 #include "request/front/front_internal.h"
 #include "services/admin/on_nodes.h"

@@ -17,7 +17,7 @@
 #include "request/front/spanning.h"
 #include "request/front/standstill.h"
 
-/* A script runs long on another node (control/busy_script.h). */
+/* A script runs long on another node (control/clients/busy_script.h). */
 struct busy_elsewhere {
     uint64_t number; /* of the run; 0: none does */
     uint64_t node, until_ms;

@@ -7,7 +7,7 @@
  *
  * The samples also name prefixes (services/meter/span_prefixes.h), before a split and after it.
  *
- * Read next: control/demand.h, which adds up what the nodes have found.
+ * Read next: control/status/demand.h, which adds up what the nodes have found.
  */
 #pragma once
 

@@ -23,7 +23,7 @@
  *
  * An objection continues a sentence that begins with the node's name.
  *
- * Read next: control/self_report.h.
+ * Read next: control/status/self_report.h.
  */
 #pragma once
 

@@ -109,11 +109,11 @@ struct host_facts {
     char not_ready_reason[128];
     /* Replication; of a lone node: the term, and all groups led. */
     uint32_t groups;                                     /* that share the partitions */
-    uint32_t split_data_percent, split_spanning_percent; /* control/demand.h */
+    uint32_t split_data_percent, split_spanning_percent; /* control/status/demand.h */
     char split[384];                                     /* why it is one group; may be "" */
     uint32_t raft_groups, raft_groups_led, raft_suspects;
-    uint32_t raft_contradicted, forks_aside; /* control/forks.h */
-    uint64_t power_loss_recovered_s;         /* control/power_loss.h */
+    uint32_t raft_contradicted, forks_aside; /* control/moves/forks.h */
+    uint64_t power_loss_recovered_s;         /* control/recovery/power_loss.h */
     uint32_t raft_no_majority;               /* groups without one */
     char raft_no_majority_since[32];         /* a time; "": all have one */
     uint32_t raft_leaderless;                /* held here, and nobody leads them with a majority */

@@ -114,7 +114,7 @@ struct host_view {
     uint32_t (*member_count)(struct cluster *cluster);
     void (*member)(struct cluster *cluster, uint32_t at, struct host_member *out);
     void (*partition)(struct cluster *cluster, uint32_t partition, struct host_partition *out);
-    /* The keys of any partition, held here or not: see control/census.h. */
+    /* The keys of any partition, held here or not: see control/clients/census.h. */
     bool (*census_awaits)(struct cluster *cluster, struct conn *conn);
     void (*census_add)(const struct cluster *cluster, uint32_t partition, struct kv_database *sums);
     /* Appends this node's report (stop_rule.h). */

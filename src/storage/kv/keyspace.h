@@ -74,7 +74,7 @@ struct keyspace {
     struct script_engine *scripts; /* borrowed: services/script/engine.h; NULL: none run here */
     struct indexes *indexes;       /* borrowed: search/indexes.h; NULL: there are no clients */
     struct cold_reads *cold_reads; /* borrowed: snapshot/cold_reads.h; NULL: no value is cold */
-    /* This node has answered a WATCH of a missing key (control/watch_notice.h). */
+    /* This node has answered a WATCH of a missing key (control/clients/watch_notice.h). */
     bool has_watched_missing;
     /* This owned array has the value of `replacements` after each partition's last replacement. */
     uint64_t *replaced_at;

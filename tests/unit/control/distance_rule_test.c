@@ -1,7 +1,7 @@
 /*
  * distance_rule_test.c — distances against counting, the margins, and patience.
  */
-#include "control/distance_rule.h"
+#include "control/leaders/distance_rule.h"
 
 #include "base/compiler.h"
 #include "base/prng.h"

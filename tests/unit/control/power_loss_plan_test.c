@@ -1,7 +1,7 @@
 /*
  * power_loss_plan_test.c — reports as bytes, and the cases of the plan that scenes hardly reach.
  */
-#include "control/power_loss_plan.h"
+#include "control/recovery/power_loss_plan.h"
 
 #include "cluster/raft/confchange.h"
 

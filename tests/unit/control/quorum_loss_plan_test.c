@@ -2,7 +2,7 @@
  * quorum_loss_plan_test.c — what is said of a group whose voters were the nodes 1 and 2, when 1 is
  * lost.  Node 3 never held it.
  */
-#include "control/quorum_loss_plan.h"
+#include "control/recovery/quorum_loss_plan.h"
 
 #include "cluster/raft/confchange.h"
 #include "test.h"

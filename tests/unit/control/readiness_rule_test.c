@@ -1,7 +1,7 @@
 /*
  * readiness_rule_test.c — which replicas keep a node from being ready, and which do not.
  */
-#include "control/readiness_rule.h"
+#include "control/status/readiness_rule.h"
 
 #include "test.h"
 

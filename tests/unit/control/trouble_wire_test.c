@@ -2,7 +2,7 @@
  * trouble_wire_test.c — what a node says of replicas that stand still, as bytes: what is written is
  * read, and what was cut or altered is refused or says something that can be true.
  */
-#include "control/trouble_wire.h"
+#include "control/health/trouble_wire.h"
 
 #include "base/prng.h"
 #include "test.h"

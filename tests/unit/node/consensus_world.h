@@ -20,7 +20,7 @@
 #include "base/mem.h"
 #include "base/prng.h"
 #include "cluster/raft/confchange.h"
-#include "control/removal.h"
+#include "control/moves/removal.h"
 #include "io/io.h"
 #include "machine/io_sim.h"
 #include "node/node.h"

@@ -4,7 +4,7 @@
  *
  * Read next: consensus_world.h.
  */
-#include "control/removal.h"
+#include "control/moves/removal.h"
 
 #pragma GCC diagnostic push
 #pragma GCC diagnostic ignored "-Wunused-function" /* of a world made for other tests */

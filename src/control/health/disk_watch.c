@@ -1,0 +1,101 @@
+/*
+ * disk_watch.c — see disk_watch.h.
+ */
+#include "control/health/disk_watch.h"
+
+#include "base/assert.h"
+#include "config/config.h"
+#include "control/cluster.h"
+#include "control/health/trouble.h"
+#include "control/loop/coordinator.h"
+#include "io/log.h"
+#include "partition/shard.h"
+#include "partition/tier/tier.h"
+#include "replication/consensus.h"
+
+enum {
+    STALL_TIMEOUTS = 6,  /* election timeouts: the slowest of a healthy disk's syncs are shorter */
+    STALL_MS_MIN = 1000, /* with very short ones */
+    EVERYSEC_MS = 1000,  /* a log that is synced each second may be so much behind */
+    WELL_FULL_MS = 2000, /* there has been room for so long */
+    WELL_STALLED_MS = 10000, /* a disk that stood still is likely to do so again */
+};
+
+const char *disk_state_name(enum disk_state state)
+{
+    static const char *const names[DISK_STATES] = { "OK", "FULL", "STALLED" };
+    return names[state];
+}
+
+static uint64_t stall_ms(const struct cluster *cluster)
+{
+    uint64_t limit_ms = STALL_TIMEOUTS * (uint64_t)cluster->consensus->options.election_timeout_ms;
+    limit_ms = limit_ms < STALL_MS_MIN ? STALL_MS_MIN : limit_ms;
+    return cluster->config->appendfsync == AOF_SYNC_EVERYSEC ? limit_ms + EVERYSEC_MS : limit_ms;
+}
+
+/* How long the log has waited for the disk, and not for a long command. */
+static uint64_t waited_ms(struct cluster *cluster)
+{
+    struct disk_watch *disk = &cluster->disk;
+    struct aof_stats stats = aof_stats(cluster->shard->aof);
+    bool may_lag = cluster->config->appendfsync == AOF_SYNC_NO;
+    uint64_t durable = may_lag ? stats.written_sequence : stats.synced_sequence;
+    uint64_t now_ms = cluster->consensus->now_ms - cluster->consensus->timing.busy_ms;
+    if (durable != disk->durable || durable >= stats.next_sequence) {
+        disk->durable = durable;
+        disk->moved_ms = now_ms;
+    }
+    return now_ms > disk->moved_ms ? now_ms - disk->moved_ms : 0;
+}
+
+static void state_log(const struct cluster *cluster, enum disk_state before, uint64_t for_ms)
+{
+    enum disk_state state = cluster->disk.state;
+    if (state == DISK_STALLED) {
+        log_event(cluster->log, LOG_ERROR, "disk_stalled", LOG_U64("ms", for_ms),
+                  LOG_STR("meaning", "writes to the log do not come back: others lead instead"));
+    } else if (before == DISK_STALLED) {
+        log_event(cluster->log, LOG_INFO, "disk_moves");
+    } /* that it is full the node says by itself */
+}
+
+/* Leaders judge writes by this list (replication/disks.h). */
+static void note_unfit_members(struct cluster *cluster)
+{
+    struct disks *disks = &cluster->consensus->disks;
+    disks->is_own_full = cluster->disk.state == DISK_FULL;
+    disks->unfit_count = 0;
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        uint64_t node = cluster->members.items[i].number;
+        enum disk_state state = trouble_disk(cluster, node);
+        if (node != cluster->consensus->options.node &&
+            (state != DISK_OK || coordinator_state(cluster, node) != NODE_ALIVE)) {
+            ASSERT(disks->unfit_count < MEMBERS_MAX);
+            disks->unfit[disks->unfit_count++] = (struct unfit_member){ node, state == DISK_FULL };
+        }
+    }
+}
+
+void disk_watch_step(struct cluster *cluster)
+{
+    struct disk_watch *disk = &cluster->disk;
+    uint64_t now_ms = cluster->consensus->now_ms;
+    uint64_t for_ms = waited_ms(cluster);
+    enum disk_state before = disk->state;
+    if (for_ms >= stall_ms(cluster)) {
+        disk->state = DISK_STALLED;
+        disk->well_ms = now_ms + WELL_STALLED_MS;
+    } else if (aof_is_full(cluster->shard->aof) || tier_refuses_writes(cluster->shard->tier)) {
+        disk->state = DISK_FULL;
+        disk->well_ms = now_ms + WELL_FULL_MS;
+    } else if (now_ms >= disk->well_ms) {
+        disk->state = DISK_OK;
+        cluster->consensus->disks.wait_until_ms = 0;
+    }
+    note_unfit_members(cluster);
+    if (disk->state != before) {
+        state_log(cluster, before, for_ms);
+        trouble_hurry(cluster);
+    }
+}

@@ -1,0 +1,566 @@
+/*
+ * trouble.c — see trouble.h.  Order: life, followers that stand still, groups without a majority,
+ * what is told and heard, the log.
+ *
+ * Times are raft's (consensus->now_ms).
+ */
+#include "control/health/trouble.h"
+
+#include "base/mem.h"
+#include "chaos/faults.h"
+#include "cluster/raft/progress.h"
+#include "control/cluster.h"
+#include "control/loop/coordinator.h"
+#include "control/membership/join.h"
+#include "control/moves/rebalance.h"
+#include "io/io.h"
+#include "io/io_chaos.h"
+#include "io/log.h"
+#include "network/peer/peers.h"
+#include "partition/catch_up/laggards.h"
+#include "partition/snapshot/snapshot_transfer.h"
+#include "replication/consensus.h"
+
+#include <stdio.h>
+
+enum {
+    LOOK_MS = 1000,
+    STUCK_MS = 10000,     /* a replica that has not moved for so long stands still */
+    LEADERLESS_MS = 3000, /* an election is over by then, if a majority is there */
+    LOADING_MS = 10000,   /* a node that got some of a snapshot so lately is taking them in */
+    TELL_MS = 5000,       /* what stays the same is told again */
+    NAMES_BYTES = 256,
+    WORD_MS = 15000, /* what a node said counts so long */
+};
+
+/* How far a follower had come when it was seen to move last.  32 bits of each are enough. */
+struct follower {
+    uint32_t match;
+    uint32_t moved_ms;
+};
+
+struct group_watch {
+    uint64_t term, config_index;               /* of what stands in `followers` */
+    uint64_t leaderless_ms;                    /* since when it has had no leader; 0: it has one */
+    struct follower followers[RAFT_PEERS_MAX]; /* by place in the configuration */
+};
+
+struct heard_word {
+    uint64_t from;
+    uint64_t heard_ms;
+    struct trouble_word word;
+};
+
+/* Something that is logged when it begins, when it has become twice as much, and when it ends; not
+ * while it still changes. */
+struct notice {
+    uint64_t node;
+    uint32_t seen, logged;
+};
+
+struct trouble {
+    struct group_watch *groups; /* owned, by slot */
+    uint64_t look_ms, tell_ms;  /* not before */
+    uint64_t loaded_bytes;      /* of snapshots, so far */
+    uint64_t loaded_ms;         /* when there were more; 0: not yet */
+    struct trouble_word own;
+    char told[TROUBLE_BYTES_MAX]; /* the same, as told last */
+    size_t told_size;
+    struct heard_word heard[MEMBERS_MAX];
+    uint32_t heard_count; /* of nodes that have trouble */
+    bool has_stuck;       /* as last logged, or seen */
+    struct notice stuck[MEMBERS_MAX], not_gaining[MEMBERS_MAX];
+    struct notice leaderless, lost_disks, copies;
+    uint64_t leaderless_ms; /* as last logged */
+};
+
+/* ── life ────────────────────────────────────────────────────────────────────────────────────── */
+
+struct trouble *trouble_new(uint32_t replicas)
+{
+    struct trouble *trouble = mem_zalloc(sizeof(*trouble));
+    trouble->groups = mem_zalloc(replicas * sizeof(*trouble->groups));
+    return trouble;
+}
+
+void trouble_regroup(struct cluster *cluster)
+{
+    memset(cluster->trouble->groups, 0, cluster->consensus->count * sizeof(struct group_watch));
+}
+
+void trouble_free(struct trouble *trouble)
+{
+    if (trouble != NULL) {
+        mem_free(trouble->groups);
+        mem_free(trouble);
+    }
+}
+
+/* ── followers that stand still ──────────────────────────────────────────────────────────────── */
+
+/* A report is not repeated: it counts until the next one. */
+static bool word_counts(const struct cluster *cluster, const struct heard_word *heard)
+{
+    return members_are_many(&cluster->members)
+               ? coordinator_state(cluster, heard->from) < NODE_DEAD &&
+                     members_find(&cluster->members, heard->from) != NULL
+               : cluster->consensus->now_ms < heard->heard_ms + WORD_MS;
+}
+
+/* What the node has said lately; NULL: nothing. */
+static const struct trouble_word *word_of(const struct cluster *cluster, uint64_t node)
+{
+    for (uint32_t i = 0; i < cluster->trouble->heard_count; i++) {
+        const struct heard_word *heard = &cluster->trouble->heard[i];
+        if (heard->from == node) {
+            return word_counts(cluster, heard) ? &heard->word : NULL;
+        }
+    }
+    return NULL;
+}
+
+static bool has_trouble(const struct trouble_word *word)
+{
+    return word->is_loading || word->count > 0 || word->has_faults || word->disk != DISK_OK;
+}
+
+static bool is_loading(const struct cluster *cluster, uint64_t node)
+{
+    const struct trouble_word *word = word_of(cluster, node);
+    return word != NULL && word->is_loading;
+}
+
+static void item_add(struct trouble_item *sum, const struct trouble_item *item)
+{
+    sum->replicas += item->replicas;
+    sum->behind_bytes += item->behind_bytes;
+    sum->is_not_gaining |= item->is_not_gaining;
+}
+
+static void word_add(struct trouble_word *word, const struct trouble_item *item)
+{
+    uint32_t at = 0;
+    while (at < word->count && word->stuck[at].node != item->node) {
+        at++;
+    }
+    if (at == TROUBLE_STUCK_MAX) {
+        return;
+    }
+    if (at == word->count) {
+        word->stuck[word->count++] = (struct trouble_item){ .node = item->node };
+    }
+    item_add(&word->stuck[at], item);
+}
+
+/* Whether the follower is well, or not to be judged: then the time begins anew. */
+static bool is_excused(const struct cluster *cluster, const struct replica *replica, uint64_t node,
+                       const struct raft_peer_view *view)
+{
+    bool has_all = view->match >= raft_last_index(replica->raft) && !view->is_suspect;
+    return has_all || coordinator_state(cluster, node) != NODE_ALIVE ||
+           (view->state == RAFT_PROGRESS_SNAPSHOT && is_loading(cluster, node));
+}
+
+static void followers_look(struct cluster *cluster, uint32_t slot)
+{
+    struct trouble *trouble = cluster->trouble;
+    struct group_watch *group = &trouble->groups[slot];
+    const struct replica *replica = cluster->consensus->replicas[slot];
+    uint32_t now_ms = (uint32_t)cluster->consensus->now_ms;
+    uint64_t config_index = 0;
+    const struct raft_config *config = raft_config(replica->raft, &config_index);
+    bool is_new = group->term != replica->term || group->config_index != config_index;
+    group->term = replica->term;
+    group->config_index = config_index;
+    for (uint32_t i = 0; i < config->members_count; i++) {
+        struct follower *follower = &group->followers[i];
+        struct raft_peer_view view;
+        uint64_t node = config->members[i].node;
+        if (node == cluster->consensus->options.node || !raft_peer(replica->raft, node, &view)) {
+            continue;
+        }
+        struct laggard_view lag = laggard_view(replica, node);
+        struct trouble_item item = { node, 0, lag.behind_bytes, lag.is_not_gaining };
+        if (is_new || follower->match != (uint32_t)view.match ||
+            is_excused(cluster, replica, node, &view)) {
+            *follower = (struct follower){ (uint32_t)view.match, now_ms };
+        } else if (now_ms - follower->moved_ms >= STUCK_MS) {
+            item.replicas = replica->width + (replica->width == 0);
+        }
+        bool lags = lag.behind_bytes > 0 || lag.is_not_gaining;
+        if (item.replicas > 0 || (lags && coordinator_state(cluster, node) == NODE_ALIVE)) {
+            word_add(&trouble->own, &item);
+        }
+    }
+}
+
+struct trouble_item trouble_of(const struct cluster *cluster, uint64_t node)
+{
+    const struct trouble *trouble = cluster->trouble;
+    struct trouble_item sum = { .node = node };
+    for (uint32_t i = 0; trouble != NULL && i <= trouble->heard_count; i++) {
+        const struct heard_word *heard = i < trouble->heard_count ? &trouble->heard[i] : NULL;
+        const struct trouble_word *word = heard != NULL ? &heard->word : &trouble->own;
+        bool counts = heard == NULL || (word->count > 0 && word_counts(cluster, heard));
+        for (uint32_t s = 0; counts && s < word->count; s++) {
+            if (word->stuck[s].node == node) {
+                item_add(&sum, &word->stuck[s]);
+            }
+        }
+    }
+    return sum;
+}
+
+/* ── what a node says of itself ──────────────────────────────────────────────────────────────── */
+
+static bool has_own_faults(const struct cluster *cluster)
+{
+    const struct faults *faults = io_faults(cluster->io);
+    return faults != NULL && faults_active(faults) > 0;
+}
+
+enum disk_state trouble_disk(const struct cluster *cluster, uint64_t node)
+{
+    if (cluster->trouble == NULL || node == cluster->consensus->options.node) {
+        return cluster->disk.state;
+    }
+    const struct trouble_word *word = word_of(cluster, node);
+    return word != NULL ? word->disk : DISK_OK;
+}
+
+bool trouble_has_faults(const struct cluster *cluster, uint64_t node)
+{
+    if (cluster->trouble == NULL || node == cluster->consensus->options.node) {
+        return has_own_faults(cluster);
+    }
+    const struct trouble_word *word = word_of(cluster, node);
+    return word != NULL && word->has_faults;
+}
+
+void trouble_hurry(struct cluster *cluster)
+{
+    cluster->trouble->look_ms = 0;
+}
+
+/* ── groups without a majority ───────────────────────────────────────────────────────────────── */
+
+bool trouble_has_leader(const struct cluster *cluster, const struct replica *replica)
+{
+    return replica->leader != 0 && coordinator_state(cluster, replica->leader) != NODE_DEAD;
+}
+
+static void leader_look(struct cluster *cluster, uint32_t slot)
+{
+    uint64_t *since_ms = &cluster->trouble->groups[slot].leaderless_ms;
+    if (trouble_has_leader(cluster, cluster->consensus->replicas[slot])) {
+        *since_ms = 0;
+    } else if (*since_ms == 0) {
+        *since_ms = cluster->consensus->now_ms;
+    }
+}
+
+struct trouble_quorum trouble_quorum(const struct cluster *cluster, uint64_t node)
+{
+    const struct trouble *trouble = cluster->trouble;
+    struct trouble_quorum quorum = { .since_ms = 0 };
+    for (uint32_t i = 0; trouble != NULL && i < cluster->consensus->count; i++) {
+        const struct replica *replica = cluster->consensus->replicas[i];
+        uint64_t since_ms = trouble->groups[i].leaderless_ms;
+        if (since_ms == 0 || cluster->consensus->now_ms < since_ms + LEADERLESS_MS) {
+            continue;
+        }
+        const struct raft_config *config = node != 0 ? rebalance_config(cluster, replica) : NULL;
+        if (node != 0 && (config == NULL || raft_config_find(config, node) < 0)) {
+            continue;
+        }
+        quorum.is_meta = quorum.is_meta || replica->group == GROUP_META;
+        quorum.groups++;
+        quorum.partitions += replica->width;
+        bool is_first = quorum.since_ms == 0 || since_ms < quorum.since_ms;
+        quorum.since_ms = is_first ? since_ms : quorum.since_ms;
+    }
+    return quorum;
+}
+
+/* ── what is told and heard ──────────────────────────────────────────────────────────────────── */
+
+static void tell(const struct cluster *cluster, uint64_t node)
+{
+    const struct trouble *trouble = cluster->trouble;
+    uint64_t link = peers_link(cluster->peers, node, PEER_RAFT);
+    (void)peers_frame_send(cluster->peers, link, PEER_FRAME_TROUBLE,
+                           slice_make(trouble->told, trouble->told_size));
+}
+
+/* What has changed at once; trouble that stays the same now and then. */
+static void tell_all(struct cluster *cluster)
+{
+    struct trouble *trouble = cluster->trouble;
+    uint64_t now_ms = cluster->consensus->now_ms;
+    char bytes[TROUBLE_BYTES_MAX];
+    size_t size = trouble_word_write(&trouble->own, bytes);
+    bool is_same = size == trouble->told_size && memcmp(bytes, trouble->told, size) == 0;
+    if (is_same && (!has_trouble(&trouble->own) || now_ms < trouble->tell_ms)) {
+        return;
+    }
+    memcpy(trouble->told, bytes, size);
+    trouble->told_size = size;
+    trouble->tell_ms = now_ms + TELL_MS;
+    for (uint32_t i = 0; !members_are_many(&cluster->members) && i < cluster->members.count; i++) {
+        if (cluster->members.items[i].number != cluster->consensus->options.node) {
+            tell(cluster, cluster->members.items[i].number);
+        }
+    }
+}
+
+struct slice trouble_own(const struct cluster *cluster)
+{
+    return slice_make(cluster->trouble->told, cluster->trouble->told_size);
+}
+
+bool trouble_take(struct cluster *cluster, uint64_t from, struct slice bytes)
+{
+    struct trouble *trouble = cluster->trouble;
+    struct trouble_word word = { .disk = DISK_OK };
+    if (bytes.size > 0 && !trouble_word_read(bytes, &word)) {
+        return false;
+    }
+    for (uint32_t i = trouble->heard_count; i-- > 0;) {
+        if (trouble->heard[i].from == from ||
+            members_find(&cluster->members, trouble->heard[i].from) == NULL) {
+            trouble->heard[i] = trouble->heard[--trouble->heard_count];
+        }
+    }
+    if (has_trouble(&word) && trouble->heard_count < MEMBERS_MAX) {
+        trouble->heard[trouble->heard_count++] =
+            (struct heard_word){ from, cluster->consensus->now_ms, word };
+    }
+    return true;
+}
+
+bool trouble_on_frame(struct cluster *cluster, const struct peer_event *event)
+{
+    if (event->frame_kind != PEER_FRAME_TROUBLE) {
+        return false;
+    }
+    if (event->number == 0 || event->body.size == 0 ||
+        !trouble_take(cluster, event->number, event->body)) {
+        peers_close(cluster->peers, event->link);
+    }
+    return true;
+}
+
+/* ── the log ─────────────────────────────────────────────────────────────────────────────────── */
+
+static bool notice_is_due(struct notice *notice, uint32_t now)
+{
+    bool is_settled = notice->seen == now;
+    bool is_news = (now == 0) != (notice->logged == 0) || now / 2 > notice->logged;
+    notice->seen = now;
+    if (is_settled && is_news) {
+        notice->logged = now;
+        return true;
+    }
+    return false;
+}
+
+static void stuck_log(struct cluster *cluster)
+{
+    struct trouble *trouble = cluster->trouble;
+    if (!trouble->has_stuck && trouble->own.count + trouble->heard_count == 0) {
+        return;
+    }
+    trouble->has_stuck = false;
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        const struct member *member = &cluster->members.items[i];
+        struct notice *notice = &cluster->trouble->stuck[i];
+        if (notice->node != member->number) { /* the list has changed */
+            *notice = (struct notice){ .node = member->number };
+            trouble->not_gaining[i] = *notice;
+        }
+        struct trouble_item item = trouble_of(cluster, member->number);
+        uint32_t replicas = item.replicas;
+        if (notice_is_due(&trouble->not_gaining[i], item.is_not_gaining) && item.is_not_gaining) {
+            log_event(cluster->log, LOG_WARN, "node_not_gaining", LOG_STR("node", member->id),
+                      LOG_U64("behind_bytes", item.behind_bytes));
+        }
+        trouble->has_stuck |= replicas + notice->logged + trouble->not_gaining[i].logged > 0;
+        if (!notice_is_due(notice, replicas)) {
+            continue;
+        }
+        if (replicas > 0) {
+            log_event(cluster->log, LOG_WARN, "replicas_stuck", LOG_STR("node", member->id),
+                      LOG_U64("replicas", replicas),
+                      LOG_STR("meaning",
+                              "they have taken nothing for ten seconds though their leaders have "
+                              "more for them: until they do, this node is no spare for another"));
+        } else {
+            log_event(cluster->log, LOG_INFO, "replicas_move", LOG_STR("node", member->id));
+        }
+    }
+}
+
+typedef bool member_test(const struct cluster *cluster, const struct member *member);
+
+/* "n2, n3"; returns how many. */
+static uint32_t names_write(const struct cluster *cluster, member_test *is_meant,
+                            char out[NAMES_BYTES])
+{
+    size_t used = 0;
+    uint32_t count = 0;
+    out[0] = '\0';
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        const struct member *member = &cluster->members.items[i];
+        if (is_meant(cluster, member) && used + MEMBER_TEXT_MAX + 2 < NAMES_BYTES) {
+            used += (size_t)snprintf(out + used, NAMES_BYTES - used, "%s%s", used > 0 ? ", " : "",
+                                     member->id);
+            count++;
+        }
+    }
+    return count;
+}
+
+static bool is_silent(const struct cluster *cluster, const struct member *member)
+{
+    return coordinator_state(cluster, member->number) != NODE_ALIVE &&
+           join_claimant(cluster, member) == CLAIMANT_NONE;
+}
+
+static bool is_copy(const struct cluster *cluster, const struct member *member)
+{
+    return join_claimant(cluster, member) == CLAIMANT_COPY;
+}
+
+/* Its node is back with another disk, and a group has had no leader since it lost the old one. */
+static bool is_lost_disk(const struct cluster *cluster, const struct member *member)
+{
+    bool is_claimed = join_claimant(cluster, member) == CLAIMANT_EMPTY;
+    for (uint32_t i = 0; i < cluster->consensus->count; i++) {
+        uint64_t since_ms = cluster->trouble->groups[i].leaderless_ms;
+        const struct raft_config *config =
+            since_ms != 0 && cluster->consensus->now_ms >= since_ms + LEADERLESS_MS
+                ? rebalance_config(cluster, cluster->consensus->replicas[i])
+                : NULL;
+        int at = config != NULL ? raft_config_find(config, member->number) : -1;
+        if (at >= 0 && raft_member_votes(&config->members[at]) &&
+            (is_claimed || config->members[at].incarnation != member->incarnation)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void lost_disks_log(struct cluster *cluster)
+{
+    char names[NAMES_BYTES];
+    bool is_led = trouble_quorum(cluster, /* node= */ 0).groups == 0;
+    uint32_t count = is_led ? 0 : names_write(cluster, is_lost_disk, names);
+    if (notice_is_due(&cluster->trouble->lost_disks, count) && count > 0) {
+        log_event(cluster->log, LOG_ERROR, "disks_lost", LOG_STR("nodes", names),
+                  LOG_STR("meaning", "they are back without their data, and partitions that needed "
+                                     "it have no majority. Unless other nodes are only away, send "
+                                     "CLUSTER RECOVER with these names to a node that has data"));
+    }
+}
+
+/* So many voters of the meta group are copies that the rest can admit none of them. */
+static void copies_log(struct cluster *cluster)
+{
+    uint64_t at = 0;
+    const struct raft_config *config =
+        raft_config(consensus_replica(cluster->consensus, GROUP_META)->raft, &at);
+    uint64_t may_vote[RAFT_PEERS_MAX] = { 0 };
+    for (uint32_t i = 0; i < config->members_count; i++) {
+        const struct member *member = members_find(&cluster->members, config->members[i].node);
+        may_vote[i] = member == NULL || !is_copy(cluster, member);
+    }
+    char names[NAMES_BYTES];
+    uint32_t count =
+        quorum_reached(config, may_vote) == 0 ? names_write(cluster, is_copy, names) : 0;
+    if (notice_is_due(&cluster->trouble->copies, count) && count > 0) {
+        log_event(cluster->log, LOG_ERROR, "copies_wait", LOG_STR("nodes", names),
+                  LOG_STR("meaning", "their data directories are copies, and no majority is left "
+                                     "to admit them. If the originals are gone for good, first "
+                                     "restart the nodes that are no copies, then start "
+                                     "each of them once with --data-moved yes; what was written "
+                                     "after the copies were made may be lost"));
+    }
+}
+
+/* The slowest of those who answer. */
+static uint32_t round_trip_ms(const struct cluster *cluster)
+{
+    uint32_t most_ms = 0;
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        uint32_t ms = timing_round_trip_ms(cluster->consensus, cluster->members.items[i].number);
+        most_ms = ms > most_ms ? ms : most_ms;
+    }
+    return most_ms;
+}
+
+static void quorum_log(struct cluster *cluster)
+{
+    struct trouble *trouble = cluster->trouble;
+    struct trouble_quorum quorum = trouble_quorum(cluster, /* node= */ 0);
+    if (!notice_is_due(&trouble->leaderless, quorum.partitions + quorum.is_meta)) {
+        return;
+    }
+    uint64_t now_ms = cluster->consensus->now_ms;
+    if (quorum.since_ms == 0) {
+        log_event(cluster->log, LOG_INFO, "majority_back",
+                  LOG_U64("after_s", (now_ms - trouble->leaderless_ms) / 1000));
+        return;
+    }
+    char absent[NAMES_BYTES];
+    char since[LOG_TIME_BYTES];
+    (void)names_write(cluster, is_silent, absent);
+    log_time_write(io_wall_ms(cluster->io) - (now_ms - quorum.since_ms), since);
+    trouble->leaderless_ms = quorum.since_ms;
+    log_event(cluster->log, LOG_ERROR, "no_majority", LOG_STR("since", since),
+              LOG_U64("partitions", quorum.partitions),
+              LOG_U64("of", cluster->consensus->partitions), LOG_STR("no_answer_from", absent),
+              LOG_U64("round_trip_ms", round_trip_ms(cluster)),
+              LOG_STR("meaning",
+                      "too few of their replicas answer in time: their writes and STRONG reads "
+                      "fail until more do. If disks are lost for good, see CLUSTER RECOVER"));
+}
+
+/* ── the step ────────────────────────────────────────────────────────────────────────────────── */
+
+/* Some of a snapshot, or of a log on disk, has come lately. */
+static bool loads(struct cluster *cluster)
+{
+    struct trouble *trouble = cluster->trouble;
+    struct transfer_stats stats = snapshot_transfers_stats(cluster->transfers);
+    uint64_t bytes = stats.bytes_in + stats.log_bytes_in;
+    uint64_t now_ms = cluster->consensus->now_ms;
+    trouble->loaded_ms = bytes != trouble->loaded_bytes ? now_ms : trouble->loaded_ms;
+    trouble->loaded_bytes = bytes;
+    return trouble->loaded_ms != 0 && now_ms < trouble->loaded_ms + LOADING_MS;
+}
+
+void trouble_step(struct cluster *cluster)
+{
+    struct trouble *trouble = cluster->trouble;
+    if (cluster->consensus->now_ms < trouble->look_ms) {
+        return;
+    }
+    trouble->look_ms = cluster->consensus->now_ms + LOOK_MS;
+    trouble->own = (struct trouble_word){ .is_loading = loads(cluster),
+                                          .has_faults = has_own_faults(cluster),
+                                          .disk = cluster->disk.state };
+    trouble->own.tells_lag = feature_is_on(cluster->meta.cluster_version, FEATURE_LAG_REPORTS);
+    for (uint32_t i = 0; i < cluster->consensus->count; i++) {
+        leader_look(cluster, i);
+        if (replica_is_leader(cluster->consensus->replicas[i])) {
+            followers_look(cluster, i);
+        }
+    }
+    tell_all(cluster);
+    stuck_log(cluster);
+    if (!cluster->meta.is_outside) { /* else it waits to be let in, and says so (identity.c) */
+        quorum_log(cluster);
+        lost_disks_log(cluster);
+    }
+    copies_log(cluster);
+}

@@ -1,0 +1,240 @@
+/*
+ * switchover.c — see switchover.h.
+ */
+#include "control/leaders/switchover.h"
+
+#include "base/mutant.h"
+#include "base/text.h"
+#include "config/config.h"
+#include "control/cluster.h"
+#include "network/peer/peers.h"
+#include "replication/consensus.h"
+#include "request/common/dispatch.h"
+#include "request/front/barring.h"
+#include "services/push/push.h"
+
+enum {
+    STEP_MS = 5,
+    IDLE_STEP_MS = 50,
+    /* The last replies get this start on the event, which takes another way to their clients. */
+    REPLIES_MS = 20,
+    /* Clients have so long to act on the event.  Some connect to a Sentinel and ask it first. */
+    CLOSING_MS = 500,
+    TELL_MS = 1000,
+    HEARD_MS = 3 * TELL_MS,
+};
+
+static struct replica *first_replica(const struct cluster *cluster)
+{
+    return cluster->consensus->replicas[0];
+}
+
+/* ── who listens ─────────────────────────────────────────────────────────────────────────────── */
+
+static bool has_topic(const struct cluster *cluster, const char *name, enum topic_kind channels,
+                      enum topic_kind patterns)
+{
+    const struct topics *topics = &cluster->dispatch->push->topics;
+    struct slice event = slice_from(name);
+    for (const struct topic *at = NULL; (at = topics_next(topics, patterns, at)) != NULL;) {
+        if (text_glob(topic_name(at), event, /* ignore_case= */ false)) {
+            return true;
+        }
+    }
+    return topics_find(topics, channels, event) != NULL;
+}
+
+static bool has_sentinel_listeners(const struct cluster *cluster)
+{
+    return has_topic(cluster, "+switch-master", TOPIC_SENTINEL_CHANNEL, TOPIC_SENTINEL_PATTERN) ||
+           has_topic(cluster, "+slave", TOPIC_SENTINEL_CHANNEL, TOPIC_SENTINEL_PATTERN);
+}
+
+static bool may_tell(const struct cluster *cluster)
+{
+    return feature_is_on(cluster->shard->keyspace.cluster_version, FEATURE_LISTENERS_FRAME);
+}
+
+/* Every node knows the subscriptions of all others, except those at their Sentinel ports. */
+static bool has_listeners(const struct cluster *cluster)
+{
+    return has_topic(cluster, "+switch-master", TOPIC_CHANNEL, TOPIC_PATTERN) ||
+           has_sentinel_listeners(cluster) ||
+           (may_tell(cluster) ? cluster->consensus->now_ms < cluster->switchover.heard_until_ms
+                              : cluster->config->sentinel_port != 0);
+}
+
+/* Any pattern counts here, since matching them all so often would let a client slow the node. */
+static void tell_master(struct cluster *cluster)
+{
+    struct switchover *switchover = &cluster->switchover;
+    const struct topics *topics = &cluster->dispatch->push->topics;
+    uint64_t now_ms = cluster->consensus->now_ms;
+    uint64_t master = first_replica(cluster)->leader;
+    bool is_due = master != 0 && master != cluster->consensus->options.node && may_tell(cluster) &&
+                  (master != switchover->told_node || now_ms >= switchover->told_ms + TELL_MS);
+    if (is_due &&
+        (topics->counts[TOPIC_SENTINEL_PATTERN].topics > 0 || has_sentinel_listeners(cluster)) &&
+        peers_frame_send(cluster->peers, peers_link(cluster->peers, master, PEER_RAFT),
+                         PEER_FRAME_LISTENERS, slice_from(""))) {
+        switchover->told_node = master;
+        switchover->told_ms = now_ms;
+    }
+}
+
+bool switchover_on_frame(struct cluster *cluster, const struct peer_event *event)
+{
+    if (event->frame_kind != PEER_FRAME_LISTENERS) {
+        return false;
+    }
+    cluster->switchover.heard_until_ms = cluster->consensus->now_ms + HEARD_MS;
+    return true;
+}
+
+/* ── the clients ─────────────────────────────────────────────────────────────────────────────── */
+
+static bool has_unfinished(struct server *server)
+{
+    for (struct conn *conn = NULL; (conn = server_next_conn(server, conn)) != NULL;) {
+        const struct conn_info *info = conn_state(conn);
+        bool is_writing =
+            conn_awaits(conn, info->writing) && (info->waiter == NULL || info->waiter->is_trying);
+        bool is_in_transaction = info->transaction != NULL && !server_is_stopping(server);
+        if (barring_may_switch(conn) && info->reply_mode == CONN_REPLY_ON && !conn_is_gone(conn) &&
+            (is_writing || is_in_transaction)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void judge_closes(struct server *server, enum conn_close meaning)
+{
+    for (struct conn *conn = NULL; (conn = server_next_conn(server, conn)) != NULL;) {
+        if (barring_may_switch(conn)) {
+            conn_judge_close(conn, meaning);
+        }
+    }
+}
+
+/* Without the event, a client has given up only if it was held for a while before it closed. */
+static void judge_held(const struct cluster *cluster)
+{
+    for (struct conn *conn = NULL; (conn = server_next_conn(cluster->server, conn)) != NULL;) {
+        uint64_t since_ms = conn_state(conn)->order.stopped_ms;
+        if (since_ms != 0 && conn_is_gone(conn) && barring_may_switch(conn)) {
+            bool has_left = conn_has_left(conn, cluster->shard->timer_ms - since_ms) &&
+                            !MUTANT(MUT_HELD_CLOSE_ORDINARY);
+            conn_judge_close(conn, has_left ? CONN_CLOSE_ABANDONS : CONN_CLOSE_ORDINARY);
+        }
+    }
+}
+
+/* ── the handover ────────────────────────────────────────────────────────────────────────────── */
+
+static void end(struct cluster *cluster)
+{
+    /* Other nodes may have announced a new master of which this one has not heard yet. */
+    bool has_switched = cluster->switchover.state == SWITCHOVER_ANNOUNCED ||
+                        !replica_is_leader(first_replica(cluster));
+    if (!has_switched) {
+        judge_held(cluster);
+    } else if (!MUTANT(MUT_SWITCH_KEEPS_INPUT)) {
+        judge_closes(cluster->server, CONN_CLOSE_ABANDONS);
+    }
+    cluster->switchover.state = SWITCHOVER_NONE;
+    barring_lift(cluster->dispatch, BAR_SWITCHING | BAR_SWITCHED);
+}
+
+bool switchover_transfer(struct cluster *cluster, struct replica *replica, uint64_t target)
+{
+    struct switchover *switchover = &cluster->switchover;
+    if (switchover_is_pending(cluster, replica)) {
+        return target == switchover->target;
+    }
+    if (replica != first_replica(cluster) || raft_has_transfer(replica->raft) ||
+        !has_listeners(cluster)) {
+        return consensus_transfer(cluster->consensus, replica, target) == RAFT_OK;
+    }
+    if (switchover->state != SWITCHOVER_NONE) {
+        end(cluster);
+    }
+    switchover->state = SWITCHOVER_FINISHING;
+    switchover->target = target;
+    switchover->began_ms = switchover->step_ms = cluster->consensus->now_ms;
+    switchover->until_ms = switchover->began_ms + REPLIES_MS;
+    judge_closes(cluster->server, CONN_CLOSE_ORDINARY); /* Nothing has held these clients yet. */
+    barring_set(cluster->dispatch, BAR_SWITCHING);
+    return true;
+}
+
+bool switchover_is_pending(const struct cluster *cluster, const struct replica *replica)
+{
+    return cluster->switchover.state == SWITCHOVER_FINISHING && replica == first_replica(cluster);
+}
+
+static void finishing_step(struct cluster *cluster, uint64_t now_ms)
+{
+    struct switchover *switchover = &cluster->switchover;
+    judge_held(cluster);
+    if (has_unfinished(cluster->server) && !MUTANT(MUT_SWITCH_UNFINISHED)) {
+        switchover->until_ms = now_ms + REPLIES_MS;
+    }
+    if (now_ms < switchover->until_ms && now_ms < switchover->began_ms + SWITCHOVER_MS_MAX / 2) {
+        return;
+    }
+    judge_closes(cluster->server, CONN_CLOSE_ORDINARY); /* the event is not their reason */
+    barring_set(cluster->dispatch, BAR_SWITCHED);
+    switchover->state = SWITCHOVER_TRANSFERRING;
+    if (consensus_transfer(cluster->consensus, first_replica(cluster), switchover->target) !=
+        RAFT_OK) {
+        end(cluster);
+    }
+}
+
+static void transferring_step(struct cluster *cluster, uint64_t now_ms)
+{
+    const struct replica *replica = first_replica(cluster);
+    if (!replica_is_leader(replica) && replica->leader != 0) {
+        cluster->switchover.state = SWITCHOVER_ANNOUNCED;
+        cluster->switchover.until_ms = now_ms + CLOSING_MS + cluster->consensus->timing.slack_ms;
+    } else if (replica_is_leader(replica) && !raft_has_transfer(replica->raft)) {
+        end(cluster); /* the target has not taken over */
+    }
+}
+
+void switchover_step(struct cluster *cluster)
+{
+    struct switchover *switchover = &cluster->switchover;
+    uint64_t now_ms = cluster->consensus->now_ms;
+    if (LIKELY(now_ms < switchover->step_ms)) {
+        return;
+    }
+    tell_master(cluster);
+    bool is_overdue = now_ms >= switchover->began_ms + SWITCHOVER_MS_MAX;
+    switch (switchover->state) {
+    case SWITCHOVER_NONE:
+        break;
+    case SWITCHOVER_FINISHING:
+        finishing_step(cluster, now_ms);
+        break;
+    case SWITCHOVER_TRANSFERRING:
+        if (is_overdue) {
+            end(cluster);
+        } else {
+            transferring_step(cluster, now_ms);
+        }
+        break;
+    case SWITCHOVER_ANNOUNCED:
+        if (is_overdue || now_ms >= switchover->until_ms) {
+            end(cluster);
+        }
+        break;
+    }
+    switchover->step_ms = now_ms + (switchover->state == SWITCHOVER_NONE ? IDLE_STEP_MS : STEP_MS);
+}
+
+uint64_t switchover_deadline_ms(const struct switchover *switchover)
+{
+    return switchover->state != SWITCHOVER_NONE ? switchover->step_ms : UINT64_MAX;
+}

@@ -1,0 +1,357 @@
+/*
+ * member.c — one iteration of the loop, as far as other nodes are concerned.
+ *
+ *   events     frames of the RAFT links step replicas (or are gossip), those of the CLIENT links
+ *              run requests of other nodes' clients or answer ours, BULK carries snapshots, JOIN
+ *              newcomers
+ *   step       timers; what was proposed goes to raft; what is committed is applied
+ *   send       messages, requests and answers leave in one frame each a link
+ *
+ * Read next: consensus.h, forward.h, snapshot_transfer.h, join.h.
+ */
+#include "base/order.h"
+#include "control/cluster.h"
+
+#include "answer/ask.h"
+#include "answer/trace.h"
+#include "changes/changes.h"
+#include "control/clients/census.h"
+#include "control/clients/watch_notice.h"
+#include "control/health/gossip.h"
+#include "control/health/reports.h"
+#include "control/loop/coordinator.h"
+#include "control/membership/join.h"
+#include "control/moves/removal.h"
+#include "control/recovery/power_loss.h"
+#include "control/recovery/quorum_loss.h"
+#include "io/io.h"
+#include "io/log.h"
+#include "network/peer/peers.h"
+#include "partition/shard.h"
+#include "partition/snapshot/snapshot_transfer.h"
+#include "partition/tier/log_ahead.h"
+#include "pubsub/relay.h"
+#include "repair/anti_entropy/verify.h"
+#include "replication/consensus.h"
+#include "replication/wait_replicas.h"
+#include "request/exec/admin/admin.h"
+#include "request/exec/block/block.h"
+#include "request/exec/forward/forward.h"
+#include "request/exec/forward/poison.h"
+#include "request/exec/query/queries.h"
+#include "request/exec/read/local_reads.h"
+#include "request/exec/read/quorum.h"
+#include "request/exec/txn/txn.h"
+#include "request/front/front.h"
+#include "request/remote/remote.h"
+
+enum { NS_PER_MS = 1000000 };
+
+/* ── events ──────────────────────────────────────────────────────────────────────────────────── */
+
+static void relay_log(const struct cluster *cluster, const struct peer_event *event)
+{
+    uint64_t relay = peers_relay(cluster->peers, event->number);
+    if (relay != 0) {
+        log_event(cluster->log, LOG_WARN, "link_relayed", LOG_STR("node", event->hello->node),
+                  LOG_STR("by", members_id(&cluster->members, relay)));
+    }
+}
+
+static void on_raft_event(struct cluster *cluster, const struct peer_event *event)
+{
+    if (watch_notice_on_event(cluster, event) || gossip_on_peer_event(cluster, event) ||
+        reports_on_peer_event(cluster, event) || coordinator_on_peer_event(cluster, event)) {
+        return;
+    }
+    if (event->is_outgoing) {
+        bool are_many = members_are_many(&cluster->members); /* then links come and go */
+        if (event->kind == PEER_EVENT_UP) {
+            log_event(cluster->log, are_many ? LOG_DEBUG : LOG_INFO, "peer_connected",
+                      LOG_STR("node", event->hello->node));
+            relay_log(cluster, event);
+        } else if (event->kind == PEER_EVENT_DOWN) {
+            bool was_idle = strcmp(event->reason, PEER_REASON_IDLE) == 0;
+            log_event(cluster->log, was_idle ? LOG_DEBUG : LOG_INFO, "peer_lost",
+                      LOG_STR("node", members_id(&cluster->members, event->number)),
+                      LOG_STR("reason", event->reason));
+        }
+        return;
+    }
+    switch (event->kind) {
+    case PEER_EVENT_UP:
+        consensus_on_up(cluster->consensus, event->link, event->hello);
+        break;
+    case PEER_EVENT_DOWN:
+        consensus_on_down(cluster->consensus, event->link);
+        break;
+    case PEER_EVENT_FRAME:
+        if (UNLIKELY(!cluster->has_asked_around) && !cluster_has_asked_around(cluster)) {
+            break; /* as if it had come before the link was up: it is said again */
+        }
+        if (uphold_on_frame(cluster->consensus, event) ||
+            timing_on_frame(cluster->consensus, event) || quorum_loss_on_frame(cluster, event) ||
+            regrouping_on_frame(cluster, event) || busy_script_on_frame(cluster, event) ||
+            power_loss_on_frame(cluster, event)) {
+            break;
+        }
+        if (event->frame_kind != PEER_FRAME_RAFT ||
+            !consensus_on_frame(cluster->consensus, event->link, event->body)) {
+            log_event(cluster->log, LOG_WARN, "bad_raft_frame", LOG_SELDOM,
+                      LOG_STR("node", members_id(&cluster->members, event->number)));
+            peers_close(cluster->peers, event->link);
+        }
+        break;
+    }
+}
+
+static void on_client_event(struct cluster *cluster, const struct peer_event *event)
+{
+    if (block_on_peer_event(cluster->dispatch->block, event) ||
+        relay_on_event(cluster->relay, event)) {
+        return;
+    }
+    switch (event->kind) {
+    case PEER_EVENT_UP:
+        if (event->is_outgoing) {
+            forward_on_up(cluster->forward, event->number);
+        }
+        break;
+    case PEER_EVENT_DOWN:
+        if (event->is_outgoing) {
+            forward_on_down(cluster->forward, event->number);
+            asks_on_down(cluster->asks, event->link);
+        }
+        break;
+    case PEER_EVENT_FRAME:
+        /* A lease is looked up at a time after the request arrived. */
+        consensus_set_clock(cluster->consensus, io_clock_ns(cluster->io));
+        if (event->frame_kind == PEER_FRAME_CATALOG) {
+            catalog_peers_on_frame(&cluster->dispatch->front->catalog, event);
+        } else if (!census_on_frame(cluster, event) &&
+                   !asks_on_frame(cluster->asks, event, admin_run_asked, cluster->dispatch) &&
+                   !quorum_on_frame(cluster->quorum, event, cluster_has_asked_around(cluster))) {
+            remote_on_frame(cluster->forward, event, cluster->consensus->now_ms);
+        }
+        break;
+    }
+}
+
+static void on_peer_event(struct cluster *cluster, const struct peer_event *event)
+{
+    if (event->kind == PEER_EVENT_UP) {
+        coordinator_on_hello(cluster, event);
+        cluster_look_at_epoch(cluster, event->hello->epoch);
+    }
+    if (event->channel == PEER_BULK && seek_on_event(cluster, event)) {
+        return;
+    }
+    if (queries_on_peer_event(cluster->dispatch->front->queries, event) ||
+        poison_on_peer_event(cluster->dispatch, event) ||
+        changes_on_event(cluster->dispatch->changes, event)) {
+        return;
+    }
+    if (event->channel == PEER_RAFT) {
+        on_raft_event(cluster, event);
+    } else if (event->channel == PEER_CLIENT) {
+        on_client_event(cluster, event);
+    } else {
+        snapshot_transfers_on_peer_event(cluster->transfers, event);
+    }
+}
+
+void member_on_peer_events(struct cluster *cluster)
+{
+    struct peer_event event;
+    while (peers_next(cluster->peers, &event)) {
+        if (UNLIKELY(!upgrade_follow(cluster)) && event.kind == PEER_EVENT_FRAME) {
+            peers_close(cluster->peers, event.link); /* it may need the new version */
+            continue;
+        }
+        if (event.channel == PEER_JOIN) {
+            join_on_peer_event(cluster, &event);
+            continue;
+        }
+        cluster->role->on_peer_event(cluster, &event);
+    }
+    if (UNLIKELY(peers_verdict(cluster->peers, NULL) != PEER_VERDICT_NONE)) {
+        cluster->role->on_verdict(cluster);
+    }
+    const char *complaint = peers_complaint(cluster->peers);
+    if (complaint != NULL) {
+        /* A node is dialed as soon as it is on the list, which is before it knows that. */
+        bool is_early = strstr(complaint, "belongs to no cluster yet") != NULL;
+        log_event(cluster->log, is_early ? LOG_INFO : LOG_WARN, "peer_refused", LOG_SELDOM,
+                  LOG_STR("reason", complaint));
+    }
+}
+
+/* ── step and send ───────────────────────────────────────────────────────────────────────────── */
+
+/* Reads have found replicas that contradict each other. */
+static void compare_doubted(struct cluster *cluster)
+{
+    struct quorum_doubt doubt;
+    while (cluster->verify != NULL && quorum_next_doubt(cluster->quorum, &doubt)) {
+        verify_suspect(cluster->verify, doubt.partition);
+    }
+}
+
+static void step(struct cluster *cluster)
+{
+    struct consensus *consensus = cluster->consensus;
+    timing_excuse(consensus);
+    consensus->is_held = UNLIKELY(!cluster->has_asked_around) && !cluster_has_asked_around(cluster);
+    consensus->has_clock_terms = feature_is_on(cluster->meta.cluster_version, FEATURE_CLOCK_TERMS);
+    consensus_tick(consensus);
+    compare_doubted(cluster);
+    consensus_flush(consensus);
+    reports_take_list(cluster);
+    txns_follow_leaders(cluster->txns);
+    shard_apply_committed(cluster->shard);
+    remote_orphans_step(cluster->forward);
+    (void)upgrade_follow(cluster);
+    regrouping_follow(cluster);
+    if (cluster->members.epoch != cluster->members_seen) {
+        cluster_members_changed(cluster);
+    }
+    snapshot_transfers_step(cluster->transfers);
+    if (LIKELY(!cluster->meta.is_outside)) {
+        gossip_step(cluster);
+    }
+    coordinator_step(cluster); /* writes a list of members that was received before the log does */
+    switchover_step(cluster);
+    reports_step(cluster);
+    quorum_loss_step(cluster);
+    power_loss_step(cluster);
+    regrouping_step(cluster);
+    discards_reclaim(&cluster->shard->discards);
+    consensus_flush(consensus); /* what the steps above proposed */
+}
+
+void member_step(struct cluster *cluster)
+{
+    if (cluster->peers != NULL) {
+        member_on_peer_events(cluster); /* of links that ended at the last tick or flush */
+        join_step(cluster);             /* it may begin a cluster */
+    }
+    cluster->role->step(cluster);
+}
+
+static void flush(struct cluster *cluster)
+{
+    consensus_flush(cluster->consensus);
+    trace_logged(cluster->shard->answers.tracer, aof_stats(cluster->shard->aof).next_sequence - 1);
+}
+
+static void send_all(struct cluster *cluster)
+{
+    peers_set_synced(cluster->peers, aof_synced(cluster->shard->aof));
+    txns_follow_leaders(cluster->txns);
+    shard_apply_committed(cluster->shard);
+    remote_orphans_step(cluster->forward);
+    (void)upgrade_follow(cluster); /* before CLUSTER UPGRADE is answered */
+    regrouping_follow(cluster);
+    struct replica *changed = NULL;
+    while ((changed = consensus_next_changed(cluster->consensus)) != NULL) {
+        forward_leader_changed(cluster->forward, changed->group);
+        relay_on_leader_changed(cluster->relay, changed);
+    }
+    busy_script_ended(cluster); /* one that has paused for a key */
+    poison_step(cluster->dispatch);
+    relay_flush(cluster->relay); /* word of a commit goes before its answer */
+    local_reads_flush(cluster->dispatch);
+    quorum_flush(cluster->quorum, cluster_has_asked_around(cluster));
+    remote_flush(cluster->forward, cluster->consensus->now_ms);
+    census_step(cluster);
+    asks_step(cluster->asks, cluster->consensus->now_ms);
+    consensus_flush(cluster->consensus); /* requests that waited for this node to lead */
+    if (UNLIKELY(cluster->shard->keyspace.removals != NULL)) {
+        watch_notice_step(cluster);
+    }
+    consensus_send(cluster->consensus);
+    if (UNLIKELY(cluster->shard->tier != NULL)) {
+        log_ahead_look(cluster->shard);
+    }
+}
+
+void member_send(struct cluster *cluster, uint64_t now_ns)
+{
+    cluster->role->send(cluster);
+    if (cluster->peers != NULL) {
+        peers_tick(cluster->peers, now_ns);
+        peers_flush(cluster->peers);
+    }
+}
+
+void member_stand_in(void *context)
+{
+    const struct cluster *cluster = context;
+    standstill_note_running(&cluster->dispatch->front->standstill,
+                            io_clock_ns(cluster->consensus->io));
+    timing_say_busy(cluster->consensus, cluster->shard->now_sampled_ns,
+                    cluster->shard->keyspace.cluster_version);
+    poison_watch(cluster->dispatch);
+    relay_stand_in(cluster->relay);
+}
+
+static bool has_work(const struct cluster *cluster)
+{
+    return consensus_has_work(cluster->consensus) || relay_has_work(cluster->relay) ||
+           snapshot_transfers_has_work(cluster->transfers) ||
+           discards_have_work(&cluster->shard->discards) || removal_has_work(cluster);
+}
+
+static uint64_t next_deadline_ns(const struct cluster *cluster)
+{
+    if (has_work(cluster)) {
+        return 0;
+    }
+    uint64_t deadline_ns = UINT64_MAX;
+    uint64_t forward_ms =
+        min_u64(forward_deadline_ms(cluster->forward), asks_deadline_ms(cluster->asks));
+    forward_ms = min_u64(forward_ms, coordinator_deadline_ms(cluster->coordinator));
+    forward_ms = min_u64(forward_ms, regrouping_deadline_ms(cluster));
+    forward_ms = min_u64(forward_ms, switchover_deadline_ms(&cluster->switchover));
+    forward_ms = min_u64(forward_ms, wait_replicas_deadline_ms(cluster->acks));
+    forward_ms = min_u64(forward_ms, census_deadline_ms(cluster->census));
+    forward_ms = min_u64(forward_ms, reports_deadline_ms(cluster));
+    forward_ms = min_u64(forward_ms, local_reads_deadline_ms(&cluster->dispatch->local_reads));
+    forward_ms = min_u64(forward_ms, quorum_deadline_ms(cluster->quorum));
+    deadline_ns = min_u64(deadline_ns, consensus_deadline_ns(cluster->consensus));
+    deadline_ns = min_u64(deadline_ns, snapshot_transfers_deadline_ns(cluster->transfers));
+    if (LIKELY(!cluster->meta.is_outside)) {
+        deadline_ns = min_u64(deadline_ns, gossip_deadline_ns(cluster->gossip));
+    }
+    if (forward_ms < UINT64_MAX / NS_PER_MS) {
+        deadline_ns = min_u64(deadline_ns, forward_ms * NS_PER_MS);
+    }
+    return deadline_ns;
+}
+
+uint64_t member_deadline_ns(const struct cluster *cluster)
+{
+    if (cluster->peers == NULL) {
+        return UINT64_MAX;
+    }
+    return peers_has_work(cluster->peers)
+               ? 0
+               : min_u64(peers_deadline_ns(cluster->peers), cluster->role->deadline_ns(cluster));
+}
+
+static bool may_stop(struct cluster *cluster)
+{
+    return cluster->dispatch->queues.count == 0 && coordinator_may_stop(cluster) &&
+           !forward_has_lent(cluster->forward);
+}
+
+const struct role member_role = {
+    .on_peer_event = on_peer_event,
+    .on_verdict = cluster_hear_verdict,
+    .step = step,
+    .flush = flush,
+    .send = send_all,
+    .deadline_ns = next_deadline_ns,
+    .may_stop = may_stop,
+    .end = cluster_end,
+};

@@ -1,0 +1,112 @@
+/*
+ * roster_step.c — what this node knows of the members, for roster.h; and its proposals.
+ */
+#include "meta/roster.h"
+
+#include "config/config.h"
+#include "control/cluster.h"
+#include "control/loop/coordinator.h"
+#include "control/moves/rebalance.h"
+#include "io/log.h"
+#include "partition/shard.h"
+#include "replication/consensus.h"
+#include "replication/leader_hints.h"
+#include "replication/replica.h"
+
+/* A group's configuration, as far as this node follows its log, names the member, or is not
+ * committed yet, or the member still leads it.  Everybody follows the meta group: there only a vote
+ * counts. */
+static bool is_named(const struct cluster *cluster, uint64_t number)
+{
+    for (uint32_t i = 0; i < cluster->consensus->count; i++) {
+        const struct replica *replica = cluster->consensus->replicas[i];
+        uint64_t at = 0;
+        const struct raft_config *config = rebalance_config(cluster, replica);
+        (void)raft_config(replica->raft, &at);
+        int place = config != NULL ? raft_config_find(config, number) : -1;
+        bool counts = place >= 0 &&
+                      (replica->group != GROUP_META || raft_member_votes(&config->members[place]));
+        if (config == NULL || counts || at > replica->commit_index || replica->leader == number) {
+            return true; /* what nobody has told us may name it */
+        }
+    }
+    return false;
+}
+
+static void facts_gather(const struct cluster *cluster, struct roster_fact *facts)
+{
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        const struct member *member = &cluster->members.items[i];
+        enum node_state state = coordinator_state(cluster, member->number);
+        bool is_free =
+            member->state == MEMBER_DRAINING &&
+            leader_hints_holds_nothing(cluster->hints, member->number, cluster->members.epoch) &&
+            !is_named(cluster, member->number);
+        facts[i] = (struct roster_fact){
+            .is_alive = state == NODE_ALIVE,
+            .is_dead = state == NODE_DEAD,
+            .is_free = is_free,
+        };
+        facts[i].has_said = coordinator_heard_at(cluster, member, &facts[i].now);
+    }
+}
+
+bool roster_propose(struct cluster *cluster, const struct roster_change *change)
+{
+    struct buffer body = { 0 };
+    members_texts_encode(&change->texts, &body);
+    if (change->change != MEMBER_SETTING) {
+        members_change_encode(change->change, &change->member, &body);
+    } else if (change->settings_count > 0) {
+        members_settings_encode(change->settings, change->settings_count, &body);
+    }
+    bool is_proposed =
+        shard_propose_entry(cluster->shard, GROUP_META, ENTRY_META, buffer_slice(&body));
+    buffer_free(&body);
+    return is_proposed;
+}
+
+/* What people should read of. */
+static void note(struct cluster *cluster, const struct roster_change *change)
+{
+    if (change->change == MEMBER_STATE) {
+        log_event(cluster->log, LOG_INFO, "member_state", LOG_STR("node", change->member.id),
+                  LOG_STR("state", member_state_name(change->member.state)));
+    } else if (change->change == MEMBER_REMOVE) {
+        log_event(cluster->log, LOG_INFO, "member_removed", LOG_STR("node", change->member.id));
+    }
+}
+
+/* Until the cluster has the setting, the option of whoever leads becomes it: a standalone node that
+ * others join must not be the only one that redelivers. */
+static bool redeliver_next(const struct cluster *cluster, struct roster_change *out_change)
+{
+    const char *own = cluster->config->redeliver;
+    if (own[0] == '\0' || cluster->members.settings.texts.redeliver.is_set ||
+        !cluster_decides_here(cluster) ||
+        !feature_is_on(cluster->meta.cluster_version, FEATURE_REDELIVER_SETTING)) {
+        return false;
+    }
+    *out_change = (struct roster_change){ .change = MEMBER_SETTING };
+    return setting_text_from(slice_from(own), &out_change->texts.redeliver);
+}
+
+void roster_step(struct cluster *cluster)
+{
+    const struct replica *meta = consensus_replica(cluster->consensus, GROUP_META);
+    if (!replica_is_leader(meta)) {
+        cluster->roster.term = 0;
+        return;
+    }
+    struct roster_fact facts[MEMBERS_MAX];
+    struct roster_change change;
+    uint64_t now_ms = cluster->consensus->now_ms;
+    facts_gather(cluster, facts);
+    roster_look(&cluster->roster, &cluster->members, facts, meta->term, now_ms);
+    if ((roster_next(&cluster->roster, &cluster->members, facts,
+                     cluster->config->replication_factor, now_ms, &change) ||
+         redeliver_next(cluster, &change)) &&
+        roster_propose(cluster, &change)) {
+        note(cluster, &change);
+    }
+}

@@ -1,0 +1,167 @@
+/*
+ * forks.c — see forks.h.  Order: the copy, the meta group, looking.
+ */
+#include "control/moves/forks.h"
+
+#include "base/mutant.h"
+#include "config/config.h"
+#include "control/cluster.h"
+#include "control/moves/removal.h"
+#include "io/io.h"
+#include "io/log.h"
+#include "partition/shard.h"
+#include "replication/consensus.h"
+#include "storage/data_copy.h"
+
+#include <stdio.h>
+
+enum { RETRY_MS = 2000, COUNT_MS = 5000 };
+
+static void count_aside(struct cluster *cluster)
+{
+    uint32_t count = data_aside_forks(cluster->io, cluster->config->data_dir);
+    for (uint32_t i = 0; count < cluster->forks.aside && i < cluster->consensus->count; i++) {
+        cluster->consensus->replicas[i]->aside.is_complete = false; /* it may be that copy */
+    }
+    cluster->forks.aside = count;
+    cluster->forks.count_ms = cluster->consensus->now_ms + COUNT_MS;
+}
+
+void forks_start(struct cluster *cluster)
+{
+    if (cluster->data_dir != NULL) {
+        data_aside_drop_unfinished(cluster->io, cluster->config->data_dir);
+        count_aside(cluster);
+    }
+}
+
+void forks_deinit(struct forks *forks)
+{
+    data_copy_free(forks->copy);
+    forks->copy = NULL;
+}
+
+/* ── the copy ────────────────────────────────────────────────────────────────────────────────── */
+
+/* One copy serves all groups whose logs have not changed since it began. */
+static bool is_copied(const struct replica *replica)
+{
+    return replica->aside.is_complete && replica->aside.index == raft_last_index(replica->raft) &&
+           replica->aside.term == raft_last_term(replica->raft);
+}
+
+static void copy_begin(struct cluster *cluster)
+{
+    struct forks *forks = &cluster->forks;
+    for (uint32_t i = 0; i < cluster->consensus->count; i++) {
+        struct replica *replica = cluster->consensus->replicas[i];
+        if (!is_copied(replica)) {
+            replica->aside.index = raft_last_index(replica->raft);
+            replica->aside.term = raft_last_term(replica->raft);
+            replica->aside.is_complete = false;
+        }
+    }
+    data_aside_name(io_random(cluster->io), /* is_fork= */ true, forks->name);
+    forks->copy =
+        data_copy_new(cluster->io, cluster->config->data_dir, cluster->shard->aof, forks->name);
+    forks_step(cluster);
+}
+
+void forks_step(struct cluster *cluster)
+{
+    struct forks *forks = &cluster->forks;
+    int status = LIKELY(forks->copy == NULL) ? 1 : data_copy_step(forks->copy);
+    if (status > 0) {
+        return;
+    }
+    if (status == 0) {
+        count_aside(cluster);
+        for (uint32_t i = 0; i < cluster->consensus->count; i++) {
+            cluster->consensus->replicas[i]->aside.is_complete = true;
+        }
+        log_event(cluster->log, LOG_ERROR, "fork_set_aside", LOG_STR("aside", forks->name));
+    } else {
+        log_event(cluster->log, LOG_ERROR, "fork_waits", LOG_SELDOM, LOG_ERRNO("error", status),
+                  LOG_U64("free_bytes_needed", data_copy_room_bytes(forks->copy)),
+                  LOG_STR("meaning", "the files cannot be copied, so contradicted replicas keep "
+                                     "their data and do not count"));
+    }
+    forks->retry_ms = status == 0 ? 0 : cluster->consensus->now_ms + RETRY_MS;
+    forks_deinit(forks);
+}
+
+/* leader: NULL if none is known, as to a replica that was removed.  That one asks (removal.h). */
+static void give_up_data(struct cluster *cluster, struct replica *replica,
+                         const struct member *leader)
+{
+    if (cluster->data_dir == NULL || is_copied(replica) || MUTANT(MUT_FORK_DISCARDED)) {
+        if (leader != NULL) {
+            removal_forget(cluster, replica, leader);
+        }
+    } else if (cluster->forks.copy == NULL &&
+               cluster->consensus->now_ms >= cluster->forks.retry_ms) {
+        copy_begin(cluster);
+    }
+}
+
+bool forks_hold_data(const struct cluster *cluster)
+{
+    bool do_hold = false;
+    for (uint32_t i = 0; i + 1 < cluster->consensus->count; i++) {
+        const struct replica *replica = cluster->consensus->replicas[i];
+        do_hold |= replica->is_contradicted && cluster->data_dir != NULL && !is_copied(replica);
+    }
+    return do_hold;
+}
+
+/* ── the meta group ──────────────────────────────────────────────────────────────────────────── */
+
+/* All members hold all groups, so those who have elected the leader are a majority of each. */
+static bool is_dispensable(struct cluster *cluster)
+{
+    return cluster->members.count <= MEMBERS_SAFE &&
+           (cluster->members.count < MEMBERS_SAFE ||
+            cluster_targets(cluster)->replication_factor >= MEMBERS_SAFE);
+}
+
+static void give_up_members(struct cluster *cluster, const struct member *leader)
+{
+    if (is_dispensable(cluster) || MUTANT(MUT_FORKED_ALL_BEGIN_ANEW)) {
+        bool is_v6 = strchr(leader->host, ':') != NULL;
+        (void)snprintf(cluster->anew_seed, sizeof(cluster->anew_seed), is_v6 ? "[%s]:%u" : "%s:%u",
+                       leader->host, leader->cluster_port);
+        cluster->begins_again = true;
+    } else if (!cluster->forks.awaits_replacement) {
+        cluster->forks.awaits_replacement = true;
+        log_event(cluster->log, LOG_ERROR, "fork_waits",
+                  LOG_STR("meaning", "this node's list of members is of another history: move its "
+                                     "data directory away and replace it, one node at a time"));
+    }
+}
+
+/* ── looking ─────────────────────────────────────────────────────────────────────────────────── */
+
+void forks_look(struct cluster *cluster)
+{
+    struct consensus *consensus = cluster->consensus;
+    if (UNLIKELY(cluster->forks.aside > 0) && consensus->now_ms >= cluster->forks.count_ms) {
+        count_aside(cluster);
+    }
+    for (uint32_t i = consensus->count; i-- > 0 && !cluster->begins_again;) { /* meta comes first */
+        struct replica *replica = consensus->replicas[i];
+        if (LIKELY(!replica->is_contradicted) || replica_is_leader(replica)) {
+            continue;
+        }
+        const struct member *leader = members_find(&cluster->members, replica->leader);
+        if (leader == NULL && replica->group == GROUP_META) {
+            continue;
+        }
+        /* Raft does not know yet if it was an entry that showed it, when it was applied. */
+        consensus_step(consensus, replica, (struct raft_input){ .kind = RAFT_INPUT_DISTRUST });
+        if (replica->group == GROUP_META) {
+            give_up_members(cluster, leader);
+        } else {
+            give_up_data(cluster, replica, leader);
+        }
+    }
+}

@@ -1,0 +1,26 @@
+/*
+ * lost_entries.c — see lost_entries.h.
+ */
+#include "control/recovery/lost_entries.h"
+
+#include "base/mutant.h"
+#include "base/order.h"
+#include "changes/changes.h"
+#include "control/cluster.h"
+#include "pubsub/relay.h"
+#include "replication/consensus.h"
+#include "request/common/dispatch.h"
+
+void lost_entries_forget(const struct cluster *cluster, struct replica *replica, uint64_t term,
+                         uint64_t last_index)
+{
+    /* The new leader's entries may have overtaken the news. */
+    uint64_t kept_index = replica->applied_term >= term ? replica->applied : last_index;
+    if (!replica->is_contradicted && !MUTANT(MUT_POWER_AWAITS_LOST_ENTRIES)) {
+        replica->any_floor = min_u64(replica->any_floor, max_u64(kept_index, replica->whole_index));
+    }
+    if (replica->group != GROUP_META && !MUTANT(MUT_POWER_KEEPS_STREAMS)) {
+        changes_break(cluster->dispatch->changes);
+        relay_forget_commits(cluster->relay, replica->group, kept_index);
+    }
+}

@@ -1,0 +1,651 @@
+/*
+ * quorum_loss.c — see quorum_loss.h.  Order: life, every node's part, the part of the node that was
+ * asked, frames.
+ *
+ * Times are raft's (consensus->now_ms).
+ */
+#include "control/recovery/quorum_loss.h"
+
+#include "base/endian.h"
+#include "base/features.h"
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "changes/changes.h"
+#include "control/cluster.h"
+#include "control/loop/coordinator.h"
+#include "control/recovery/lost_entries.h"
+#include "control/recovery/power_loss.h"
+#include "control/recovery/quorum_loss_plan.h"
+#include "io/io.h"
+#include "io/log.h"
+#include "network/protocol/reply.h"
+#include "partition/shard.h"
+#include "replication/consensus.h"
+#include "request/common/dispatch.h"
+
+enum {
+    REPORTS_MS = 5000,  /* the others have answered by then */
+    ORDERS_MS = 15000,  /* and done what they were told */
+    ASK_AGAIN_MS = 250, /* a link may have had to be made first */
+    /* The automatic recovery rests so long after a report, which outlasts all other reports. */
+    YIELD_MS = 2 * REPORTS_MS,
+    ID_BYTES = 8,
+    REPORT_HEAD_BYTES = 16,
+    LOST_BYTES = 16,
+    NUMBER_BYTES_MAX = 5, /* a partition in a log line, with its comma */
+};
+
+struct lost_disks {
+    uint32_t count;
+    struct member_gone items[MEMBERS_MAX];
+};
+
+struct witness {
+    uint64_t node, incarnation;
+    struct buffer report; /* its replicas; size 0: not yet */
+};
+
+struct planned {
+    enum loss_outcome outcome;
+    uint64_t term; /* in which it has a leader again */
+};
+
+struct quorum_loss {
+    /* What this node was told. */
+    struct buffer orders;
+    struct lost_disks fenced;
+    uint64_t orders_until_ms; /* 0: there are none */
+
+    /* The command that it was asked. */
+    enum { LOSS_IDLE, LOSS_ASKING, LOSS_ORDERED } state;
+    uint64_t id, until_ms, ask_ms;
+    struct lost_disks lost;
+    struct witness witnesses[MEMBERS_MAX];
+    uint32_t witnesses_count;
+    struct planned *plan; /* owned, by slot */
+    struct buffer error;  /* NUL-terminated; size 0: none */
+};
+
+/* ── life ────────────────────────────────────────────────────────────────────────────────────── */
+
+struct quorum_loss *quorum_loss_new(void)
+{
+    return mem_zalloc(sizeof(struct quorum_loss));
+}
+
+static void command_end(struct quorum_loss *loss)
+{
+    for (uint32_t i = 0; i < loss->witnesses_count; i++) {
+        buffer_free(&loss->witnesses[i].report);
+    }
+    loss->witnesses_count = 0;
+    loss->state = LOSS_IDLE;
+}
+
+void quorum_loss_free(struct quorum_loss *loss)
+{
+    if (loss != NULL) {
+        command_end(loss);
+        buffer_free(&loss->orders);
+        buffer_free(&loss->error);
+        mem_free(loss->plan);
+        mem_free(loss);
+    }
+}
+
+static void frame_send(const struct cluster *cluster, uint64_t node, uint8_t kind,
+                       struct slice body)
+{
+    uint64_t link = peers_link(cluster->peers, node, PEER_RAFT);
+    (void)peers_frame_send(cluster->peers, link, kind, body);
+}
+
+/* ── every node ──────────────────────────────────────────────────────────────────────────────── */
+
+static void replicas_report(const struct cluster *cluster, struct buffer *out)
+{
+    power_loss_yield(cluster, cluster->consensus->now_ms + YIELD_MS);
+    for (uint32_t i = 0; i < cluster->consensus->count; i++) {
+        const struct replica *replica = cluster->consensus->replicas[i];
+        uint64_t term = raft_term(replica->raft);
+        uint64_t at = 0;
+        struct loss_replica report = {
+            .slot = i,
+            .leads = replica_is_leader(replica),
+            .is_suspect = raft_is_suspect_on_disk(replica->raft),
+            .is_unfit = replica->is_contradicted || replica->is_fetching ||
+                        !replica_is_whole(replica) ||
+                        (replica->width == 1 && shard_lacks_partition(cluster->shard, replica)),
+            .term = replica->hint_term > term ? replica->hint_term : term,
+            .last_term = raft_last_term(replica->raft),
+            .last_index = raft_last_index(replica->raft),
+            .config = *raft_config(replica->raft, &at),
+        };
+        loss_replica_write(&report, out);
+    }
+}
+
+static void report_send(const struct cluster *cluster, uint64_t to, uint64_t id)
+{
+    struct buffer body = { 0 };
+    char *head = buffer_reserve(&body, REPORT_HEAD_BYTES);
+    store_u64(head, id);
+    store_u64(head + 8, cluster->members.epoch);
+    body.size = REPORT_HEAD_BYTES;
+    replicas_report(cluster, &body);
+    frame_send(cluster, to, PEER_FRAME_LOSS_REPORT, buffer_slice(&body));
+    buffer_free(&body);
+}
+
+static bool losses_take(const struct cluster *cluster, struct slice body)
+{
+    for (struct loss_replica order; body.size > 0;) {
+        if (!loss_replica_read(&body, &order) || order.slot >= cluster->consensus->count) {
+            return false;
+        }
+        lost_entries_forget(cluster, cluster->consensus->replicas[order.slot], order.term,
+                            order.last_index);
+    }
+    return true;
+}
+
+static bool orders_take(struct cluster *cluster, struct slice body)
+{
+    struct quorum_loss *loss = cluster->loss;
+    uint32_t count = body.size > 0 ? (unsigned char)body.data[0] : UINT32_MAX;
+    if (count > MEMBERS_MAX || body.size < 1 + (size_t)count * LOST_BYTES) {
+        return false;
+    }
+    const char *at = body.data + 1;
+    loss->fenced.count = count;
+    for (uint32_t i = 0; i < count; i++, at += LOST_BYTES) {
+        loss->fenced.items[i] = (struct member_gone){ load_u64(at), load_u64(at + 8) };
+    }
+    changes_break(cluster->dispatch->changes);
+    loss->orders.size = 0;
+    buffer_append(&loss->orders, at, body.size - (size_t)(at - body.data));
+    loss->orders_until_ms = cluster->consensus->now_ms + ORDERS_MS;
+    return true;
+}
+
+/* An order is for the log that was reported.  True: it has to be given again in a moment. */
+static bool order_follow(struct cluster *cluster, const struct loss_replica *order)
+{
+    struct consensus *consensus = cluster->consensus;
+    struct replica *replica = consensus->replicas[order->slot];
+    if (raft_last_index(replica->raft) != order->last_index ||
+        raft_last_term(replica->raft) != order->last_term ||
+        (!power_loss_has_yielded(cluster->power) && !MUTANT(MUT_ORDER_OUTLIVES_VOTE))) {
+        return false;
+    }
+    if (replica->is_frozen) {
+        return true; /* until the meta group goes on, and says what has become of its attempt */
+    }
+    consensus_step(
+        consensus, replica,
+        (struct raft_input){ .kind = RAFT_INPUT_FORCE, .force = { order->term, &order->config } });
+    if (consensus->output->result == RAFT_OK) {
+        log_event(cluster->log, LOG_DEBUG, "leadership_forced", LOG_GROUP(replica->group),
+                  LOG_U64("term", order->term), LOG_U64("index", order->last_index));
+        return false;
+    }
+    return consensus->output->result == RAFT_CONFIG_PENDING;
+}
+
+static void orders_follow(struct cluster *cluster)
+{
+    struct buffer *orders = &cluster->loss->orders;
+    struct buffer again = { 0 };
+    struct slice left = buffer_slice(orders);
+    struct loss_replica order;
+    while (loss_replica_read(&left, &order) && order.slot < cluster->consensus->count) {
+        if (order_follow(cluster, &order)) {
+            loss_replica_write(&order, &again);
+        }
+    }
+    buffer_free(orders);
+    *orders = again;
+}
+
+/* The first of them that the list still names; NULL: none. */
+static const struct member *still_listed(const struct cluster *cluster,
+                                         const struct lost_disks *lost)
+{
+    for (uint32_t i = 0; i < lost->count; i++) {
+        const struct member *member = members_find(&cluster->members, lost->items[i].number);
+        if (member != NULL && member->incarnation == lost->items[i].incarnation) {
+            return member;
+        }
+    }
+    return NULL;
+}
+
+/* One of three or fewer keeps its place on the list, under an incarnation that no disk has, until
+ * an empty node takes it. */
+static void fence(struct cluster *cluster)
+{
+    const struct replica *meta = consensus_replica(cluster->consensus, GROUP_META);
+    const struct member *member = still_listed(cluster, &cluster->loss->fenced);
+    if (member == NULL || !replica_is_leader(meta) || meta->applied != meta->window_last) {
+        return;
+    }
+    struct roster_change change = { .change = MEMBER_REMOVE, .member = *member };
+    if (member->state == MEMBER_ACTIVE && members_active(&cluster->members) <= MEMBERS_SAFE) {
+        change.change = MEMBER_REPLACE;
+        change.member.predecessor = member->incarnation;
+        change.member.incarnation = io_random(cluster->io) | 1;
+    }
+    if (roster_propose(cluster, &change)) {
+        log_event(cluster->log, LOG_WARN, "disk_given_up", LOG_STR("node", member->id));
+    }
+}
+
+/* ── the node that was asked ─────────────────────────────────────────────────────────────────── */
+
+/* Says of each member whether it is lost or has to report. */
+static bool members_sort(struct cluster *cluster, const struct node_set *named,
+                         struct buffer *error)
+{
+    struct quorum_loss *loss = cluster->loss;
+    loss->lost.count = 0;
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        const struct member *member = &cluster->members.items[i];
+        enum node_state state = coordinator_state(cluster, member->number);
+        bool is_there = member->number == cluster->consensus->options.node ||
+                        peers_is_there(cluster->peers, member->number);
+        bool is_named = node_set_has(named, i);
+        if (is_there) {
+            loss->witnesses[loss->witnesses_count++] =
+                (struct witness){ .node = member->number, .incarnation = member->incarnation };
+        } else if (is_named && (state == NODE_DEAD || state == NODE_LEFT)) {
+            loss->lost.items[loss->lost.count++] =
+                (struct member_gone){ member->number, member->incarnation };
+        } else if (is_named) {
+            buffer_printf(error, "TRYAGAIN it is not certain yet that %s is gone", member->id);
+            return false;
+        } else if (member->state != MEMBER_LEFT) {
+            buffer_printf(error,
+                          "ERR %s does not answer, and may have the best copies: bring it back, or "
+                          "name it if its disk is lost for good",
+                          member->id);
+            return false;
+        }
+    }
+    return true;
+}
+
+bool quorum_loss_begin(struct cluster *cluster, const struct node_set *named, struct buffer *error)
+{
+    struct quorum_loss *loss = cluster->loss;
+    if (!feature_is_on(cluster->shard->keyspace.cluster_version, FEATURE_LOSS_FRAMES)) {
+        buffer_printf(error, "ERR CLUSTER RECOVER needs cluster version " VERSION_FORMAT,
+                      feature_rows[FEATURE_LOSS_FRAMES].version);
+        return false;
+    }
+    if (loss->state != LOSS_IDLE || cluster->meta.is_outside) {
+        buffer_append_text(error, cluster->meta.is_outside
+                                      ? "ERR this node has not joined yet; ask another node"
+                                      : "TRYAGAIN another CLUSTER RECOVER is under way");
+        return false;
+    }
+    if (!members_sort(cluster, named, error)) {
+        command_end(loss);
+        return false;
+    }
+    loss->id = io_random(cluster->io);
+    loss->state = LOSS_ASKING;
+    loss->until_ms = cluster->consensus->now_ms + REPORTS_MS;
+    loss->error.size = 0;
+    loss->ask_ms = 0;
+    for (uint32_t i = 0; i < loss->witnesses_count; i++) {
+        if (loss->witnesses[i].node == cluster->consensus->options.node) {
+            replicas_report(cluster, &loss->witnesses[i].report);
+        }
+    }
+    return true;
+}
+
+/* `id`: of a node that the text goes on with; or "". */
+static void fail(struct quorum_loss *loss, const char *text, const char *id)
+{
+    buffer_printf(&loss->error, "%s%s", text, id);
+    buffer_append_byte(&loss->error, '\0');
+    command_end(loss);
+}
+
+static bool report_take(struct cluster *cluster, uint64_t from, struct slice body)
+{
+    struct quorum_loss *loss = cluster->loss;
+    if (body.size <= REPORT_HEAD_BYTES) {
+        return false;
+    }
+    if (loss->state != LOSS_ASKING || load_u64(body.data) != loss->id ||
+        cluster->consensus->now_ms >= loss->until_ms) {
+        return true;
+    }
+    if (load_u64(body.data + 8) > cluster->members.epoch) {
+        fail(loss, "TRYAGAIN this node's list of members is not the latest: ask ",
+             members_id(&cluster->members, from));
+    }
+    for (uint32_t i = 0; i < loss->witnesses_count; i++) {
+        struct buffer *report = &loss->witnesses[i].report;
+        if (loss->witnesses[i].node == from && report->size == 0) {
+            buffer_append(report, body.data + REPORT_HEAD_BYTES, body.size - REPORT_HEAD_BYTES);
+        }
+    }
+    return true;
+}
+
+static bool is_forced(enum loss_outcome outcome)
+{
+    return outcome != LOSS_NONE && outcome != LOSS_STUCK;
+}
+
+/* Fills in the plan, and adds to each witness's orders.  Those that may lose entries are added to
+ * `losses` too.  False: a report is malformed. */
+static bool plan_make(struct cluster *cluster, struct buffer *orders, struct buffer *losses)
+{
+    struct quorum_loss *loss = cluster->loss;
+    struct loss_survivor survivors[MEMBERS_MAX];
+    struct slice reports[MEMBERS_MAX];
+    const struct placement *placement = &cluster_targets(cluster)->placement;
+    uint32_t voters = placement->members_count < MEMBERS_SAFE ? 1 : placement->replicas_count;
+    mem_free(loss->plan);
+    loss->plan = mem_zalloc((cluster->consensus->partitions + 1) * sizeof(*loss->plan));
+    for (uint32_t i = 0; i < loss->witnesses_count; i++) {
+        survivors[i].node = loss->witnesses[i].node;
+        survivors[i].incarnation = loss->witnesses[i].incarnation;
+        reports[i] = buffer_slice(&loss->witnesses[i].report);
+    }
+    for (uint32_t slot = 0; slot < cluster->consensus->count; slot++) {
+        for (uint32_t i = 0; i < loss->witnesses_count; i++) {
+            if (!loss_replica_read(&reports[i], &survivors[i].replica) ||
+                survivors[i].replica.slot != slot) {
+                return false;
+            }
+        }
+        struct loss_replica order;
+        uint32_t best = 0;
+        loss->plan[slot].outcome =
+            loss_plan(survivors, loss->witnesses_count, voters, &best, &order);
+        if (is_forced(loss->plan[slot].outcome)) {
+            uint64_t floor =
+                consensus_term_floor(cluster->consensus); /* the lost ones had it too */
+            order.term = order.term > floor ? order.term : floor;
+            loss->plan[slot].term = order.term;
+            loss_replica_write(&order, &orders[best]);
+            if (loss->plan[slot].outcome != LOSS_COMPLETE) {
+                loss_replica_write(&order, losses);
+            }
+        }
+    }
+    for (uint32_t i = 0; i < loss->witnesses_count; i++) {
+        if (reports[i].size > 0) {
+            return false; /* its groups are others */
+        }
+    }
+    return true;
+}
+
+/* Of the first so many slots. */
+static uint32_t plan_count(const struct quorum_loss *loss, uint32_t slots,
+                           enum loss_outcome outcome)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < slots; i++) {
+        count += loss->plan[i].outcome == outcome;
+    }
+    return count;
+}
+
+static uint32_t partitions_count(const struct cluster *cluster, enum loss_outcome outcome)
+{
+    const struct consensus *consensus = cluster->consensus;
+    return plan_count(cluster->loss, consensus->count - 1, outcome) << consensus->shift;
+}
+
+/* The reply may never come.  As many lines as it takes. */
+static void partitions_log(const struct cluster *cluster, enum loss_outcome outcome,
+                           const char *name)
+{
+    uint32_t partitions = cluster->consensus->partitions;
+    struct buffer list = { 0 };
+    for (uint32_t i = 0; i < partitions; i++) {
+        if (cluster->loss->plan[i >> cluster->consensus->shift].outcome == outcome) {
+            buffer_printf(&list, "%s%u", list.size > 0 ? "," : "", i);
+        }
+        bool is_full = list.size + NUMBER_BYTES_MAX >= LOG_TEXT_BYTES_MAX;
+        if (is_full || (list.size > 0 && i + 1 == partitions)) {
+            log_event(cluster->log, LOG_WARN, "loss_partitions", LOG_STR("outcome", name),
+                      LOG_SLICE("partitions", buffer_slice(&list)));
+            list.size = 0;
+        }
+    }
+    buffer_free(&list);
+}
+
+static void losses_send(const struct cluster *cluster, struct slice losses)
+{
+    const struct quorum_loss *loss = cluster->loss;
+    bool is_known = feature_is_on(cluster->meta.cluster_version, FEATURE_POWER_FRAMES);
+    for (uint32_t i = 0; i < loss->witnesses_count && losses.size > 0; i++) {
+        if (loss->witnesses[i].node == cluster->consensus->options.node) {
+            (void)losses_take(cluster, losses);
+        } else if (is_known && !MUTANT(MUT_LOSSES_UNTOLD)) {
+            frame_send(cluster, loss->witnesses[i].node, PEER_FRAME_LOSS_FORGET, losses);
+        }
+    }
+}
+
+static void orders_send(struct cluster *cluster, const struct buffer *orders)
+{
+    struct quorum_loss *loss = cluster->loss;
+    struct buffer body = { 0 };
+    for (uint32_t i = 0; i < loss->witnesses_count; i++) {
+        body.size = 0;
+        buffer_append_byte(&body, (char)loss->lost.count);
+        for (uint32_t l = 0; l < loss->lost.count; l++) {
+            char *to = buffer_reserve(&body, LOST_BYTES);
+            store_u64(to, loss->lost.items[l].number);
+            store_u64(to + 8, loss->lost.items[l].incarnation);
+            body.size += LOST_BYTES;
+        }
+        buffer_append_slice(&body, buffer_slice(&orders[i]));
+        if (loss->witnesses[i].node == cluster->consensus->options.node) {
+            (void)orders_take(cluster, buffer_slice(&body));
+        } else {
+            frame_send(cluster, loss->witnesses[i].node, PEER_FRAME_LOSS_ORDER,
+                       buffer_slice(&body));
+        }
+    }
+    buffer_free(&body);
+    log_event(cluster->log, LOG_WARN, "loss_accepted", LOG_U64("disks", loss->lost.count),
+              LOG_U64("complete", partitions_count(cluster, LOSS_COMPLETE)),
+              LOG_U64("incomplete", partitions_count(cluster, LOSS_INCOMPLETE)),
+              LOG_U64("empty", partitions_count(cluster, LOSS_EMPTY)));
+    partitions_log(cluster, LOSS_INCOMPLETE, "incomplete");
+    partitions_log(cluster, LOSS_EMPTY, "empty");
+    loss->state = LOSS_ORDERED;
+    loss->until_ms = cluster->consensus->now_ms + ORDERS_MS;
+}
+
+/* Partitions have gone on without a disk that is named again, and the list still has it. */
+static bool is_fence_owed(const struct quorum_loss *loss)
+{
+    for (uint32_t i = 0; i < loss->lost.count; i++) {
+        for (uint32_t f = 0; f < loss->fenced.count; f++) {
+            if (loss->lost.items[i].number == loss->fenced.items[f].number &&
+                loss->lost.items[i].incarnation == loss->fenced.items[f].incarnation) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+static void decide(struct cluster *cluster)
+{
+    struct quorum_loss *loss = cluster->loss;
+    struct buffer orders[MEMBERS_MAX] = { 0 };
+    uint32_t slots = cluster->consensus->count;
+    struct buffer losses = { 0 };
+    if (!plan_make(cluster, orders, &losses)) {
+        fail(loss, "ERR a node sent a malformed report; nothing was changed", "");
+    } else if (plan_count(loss, slots, LOSS_STUCK) > 0) {
+        fail(loss,
+             "ERR all remaining replicas of a partition are damaged or still being fetched; "
+             "nothing was changed",
+             "");
+    } else if (plan_count(loss, slots, LOSS_NONE) == slots && !is_fence_owed(loss)) {
+        fail(loss, "ERR every partition has a majority; nothing was changed", "");
+    } else {
+        losses_send(cluster, buffer_slice(&losses));
+        orders_send(cluster, orders);
+    }
+    buffer_free(&losses);
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
+        buffer_free(&orders[i]);
+    }
+}
+
+static void witnesses_ask(struct cluster *cluster)
+{
+    struct quorum_loss *loss = cluster->loss;
+    char id[ID_BYTES];
+    store_u64(id, loss->id);
+    loss->ask_ms = cluster->consensus->now_ms + ASK_AGAIN_MS;
+    for (uint32_t i = 0; i < loss->witnesses_count; i++) {
+        if (loss->witnesses[i].report.size == 0) {
+            frame_send(cluster, loss->witnesses[i].node, PEER_FRAME_LOSS_ASK,
+                       slice_make(id, sizeof(id)));
+        }
+    }
+}
+
+static void asking_step(struct cluster *cluster)
+{
+    struct quorum_loss *loss = cluster->loss;
+    if (cluster->consensus->now_ms >= loss->ask_ms) {
+        witnesses_ask(cluster);
+    }
+    for (uint32_t i = 0; i < loss->witnesses_count; i++) {
+        if (loss->witnesses[i].report.size > 0) {
+            continue;
+        }
+        if (cluster->consensus->now_ms >= loss->until_ms) {
+            fail(loss, "TRYAGAIN nothing was changed: there is no answer from ",
+                 members_id(&cluster->members, loss->witnesses[i].node));
+        }
+        return;
+    }
+    decide(cluster);
+}
+
+static void ordered_step(struct cluster *cluster)
+{
+    struct quorum_loss *loss = cluster->loss;
+    bool is_done = still_listed(cluster, &loss->lost) == NULL;
+    for (uint32_t i = 0; is_done && i < cluster->consensus->count; i++) {
+        const struct replica *replica = cluster->consensus->replicas[i];
+        is_done = !is_forced(loss->plan[i].outcome) ||
+                  (replica->term >= loss->plan[i].term && replica->leader != 0);
+    }
+    if (is_done) {
+        command_end(loss);
+    } else if (cluster->consensus->now_ms >= loss->until_ms) {
+        fail(loss,
+             "UNKNOWN not all nodes have done their part in time: send it again. This "
+             "node's log names the incomplete and empty partitions (event=loss_partitions)",
+             "");
+    }
+}
+
+void quorum_loss_step(struct cluster *cluster)
+{
+    struct quorum_loss *loss = cluster->loss;
+    if (UNLIKELY(loss->state == LOSS_ASKING)) {
+        asking_step(cluster);
+    }
+    if (UNLIKELY(cluster->consensus->now_ms < loss->orders_until_ms)) {
+        orders_follow(cluster);
+        fence(cluster);
+    }
+    if (UNLIKELY(loss->state == LOSS_ORDERED)) {
+        ordered_step(cluster);
+    }
+}
+
+bool quorum_loss_is_over(const struct cluster *cluster)
+{
+    return cluster->loss->state == LOSS_IDLE;
+}
+
+static void partitions_answer(const struct cluster *cluster, enum loss_outcome outcome,
+                              const char *name, struct reply *reply)
+{
+    uint32_t partitions = cluster->consensus->partitions;
+    reply_text(reply, name);
+    reply_array(reply, partitions_count(cluster, outcome));
+    for (uint32_t i = 0; i < partitions; i++) {
+        if (cluster->loss->plan[i >> cluster->consensus->shift].outcome == outcome) {
+            reply_integer(reply, i);
+        }
+    }
+}
+
+void quorum_loss_answer(const struct cluster *cluster, struct reply *reply)
+{
+    const struct quorum_loss *loss = cluster->loss;
+    if (loss->error.size > 0) {
+        reply_error(reply, loss->error.data);
+        return;
+    }
+    reply_map(reply, 3);
+    reply_text(reply, "complete");
+    reply_integer(reply, partitions_count(cluster, LOSS_COMPLETE));
+    partitions_answer(cluster, LOSS_INCOMPLETE, "incomplete", reply);
+    partitions_answer(cluster, LOSS_EMPTY, "empty", reply);
+}
+
+/* ── frames ──────────────────────────────────────────────────────────────────────────────────── */
+
+/* A group may go on before this node has its orders, which may also get lost.  A healthy cluster
+ * refuses the command, and keeps its stream. */
+static void changes_break_if_leaderless(const struct cluster *cluster)
+{
+    for (uint32_t slot = 0; slot < cluster->consensus->count; slot++) {
+        const struct replica *replica = cluster->consensus->replicas[slot];
+        if (!replica->is_vacant && replica->leader == 0) {
+            changes_break(cluster->dispatch->changes);
+            return;
+        }
+    }
+}
+
+/* False: malformed. */
+static bool frame_take(struct cluster *cluster, uint64_t from, uint8_t kind, struct slice body)
+{
+    if (kind == PEER_FRAME_LOSS_ASK && body.size == ID_BYTES) {
+        changes_break_if_leaderless(cluster);
+        report_send(cluster, from, load_u64(body.data));
+        return true;
+    }
+    if (kind == PEER_FRAME_LOSS_FORGET) {
+        return losses_take(cluster, body);
+    }
+    return kind == PEER_FRAME_LOSS_REPORT
+               ? report_take(cluster, from, body)
+               : kind == PEER_FRAME_LOSS_ORDER && orders_take(cluster, body);
+}
+
+bool quorum_loss_on_frame(struct cluster *cluster, const struct peer_event *event)
+{
+    if ((event->frame_kind < PEER_FRAME_LOSS_ASK || event->frame_kind > PEER_FRAME_LOSS_ORDER) &&
+        event->frame_kind != PEER_FRAME_LOSS_FORGET) {
+        return false;
+    }
+    if (!frame_take(cluster, event->number, event->frame_kind, event->body)) {
+        peers_close(cluster->peers, event->link);
+    }
+    return true;
+}
