@@ -55,6 +55,8 @@ deps_judge       := base
 deps_cli         := client judge $(COMMANDS) rdb storage network io tls base
 # The folders of the layer `services`: each may use those to its right, and the table of commands.
 SERVICES  := stats transaction script admin audit push acl backup standby search propagate catalog host meter common
+# The same for `control`, where the dot stands for the files outside its folders.
+CONTROL   := loop recovery membership moves leaders clients status health .
 EXECUTORS := coordinator participant leader block read admin query forward
 LAYERS := cli node control front remote route $(EXECUTORS) common \
           wire changes pubsub repair partition replication answer \

@@ -125,6 +125,7 @@ direction: $(LAYERS:%=$(B)/lib%.a)
 	@! $(call calls,$^) | sed -E 's|$(B)/lib(\w+)\.a|\1|g; s/ /:/' | sort -u \
 	  | grep -vxF $(foreach l,$(LAYERS),$(addprefix -e$l:,$l $(call need,$l))) | sed 's/:/ may not call /' | grep .
 	@$(PYTHON) tools/order.py $(B) src/services $(SERVICES)
+	@$(PYTHON) tools/order.py $(B) src/control $(CONTROL)
 	@$(PYTHON) tools/order.py $(B) src/$(lastword $(dir_coordinator)) launch commit queue run
 	@$(call calls,$(objs_remote) $(objs_route) $(objs_leader) $(objs_participant)) | sort -u | tsort >/dev/null
 	@! nm -u $(B)/src/request/route/plan.o | awk '/ U /{print $$2}' | grep -vxE '$(PLAN_OK)|$(LIBC_OK)' \

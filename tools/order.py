@@ -5,6 +5,9 @@
 
 It judges includes, and the symbols of the objects.  The functions of commands are exempt: the table
 of commands declares them for everybody, and their addresses tell subcommands apart.
+
+A dot stands for the layer's own files, and then all its folders must be named.  Its own headers may
+include any other, since the state that the folders share embeds their structs.
 """
 
 import pathlib
@@ -23,11 +26,14 @@ def symbols(build: str, source: pathlib.Path, kind: str) -> list[str]:
 def faults(build: str, layer: pathlib.Path, folders: list[str]) -> Iterator[str]:
     prefix = layer.relative_to("src")
     above: dict[str, pathlib.Path] = {}     # the symbols of the folders so far
+    for path in sorted(layer.iterdir()):
+        if "." in folders and path.is_dir() and path.name not in folders:
+            yield f"{path} has no place in the order"
     for at, folder in enumerate(folders):
         sources = sorted((layer / folder).glob("*.c"))
         if not sources and not list((layer / folder).glob("*.h")):
             yield f"{layer / folder} has no source"
-        for path in sorted((layer / folder).glob("*.[ch]")):
+        for path in sorted((layer / folder).glob("*.c" if folder == "." else "*.[ch]")):
             for other in re.findall(rf'#include "{prefix}/(\w+)/', path.read_text("utf-8")):
                 if other in folders[:at]:
                     yield f"{path} may not include from {other}/"

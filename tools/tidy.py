@@ -60,7 +60,7 @@ SEAM = {
     "src/partition/shard_apply.c": 1,
     "src/partition/shard.c": 3,
     "src/partition/snapshot/snapshots.c": 1,
-    "src/control/membership/join.c": 1,
+    "src/control/membership/admission.c": 1,
     "src/control/membership/upgrade.c": 1,
     "src/node/host_cluster.c": 2,
     "src/node/host_membership.c": 3,

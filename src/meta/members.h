@@ -19,7 +19,7 @@
  * should lead it (members_home); the group's leader takes one step at a time towards it
  * (rebalance.h).
  *
- * Read next: join.h, consensus.h.
+ * Read next: joiner.h, consensus.h.
  */
 #pragma once
 

@@ -1,7 +1,7 @@
 /*
  * roster.h — what becomes of the members: decided by the meta group's leader, through its log.
  *
- * Pure, but for roster_step.  The leader of the meta group looks at the list a few times a second
+ * Pure.  The leader of the meta group looks at the list a few times a second
  * and proposes at most one change:
  *
  *   fix       the replication factor of a list that is older than the setting
@@ -16,13 +16,11 @@
  * Times count from when this node began to lead the meta group: what a leader before it saw, it
  * does not know.  Nothing here is needed for safety: data moves by the groups' own logs.
  *
- * Read next: members.h, coordinator.h.
+ * Read next: members.h, control/membership/roster_step.h.
  */
 #pragma once
 
 #include "meta/members.h"
-
-struct cluster;
 
 enum {
     ROSTER_BACK_MS = 5000,  /* a DOWN member has to be alive for so long: no flapping */
@@ -70,8 +68,3 @@ void roster_look(struct roster *roster, const struct members *members,
 MUST_USE bool roster_next(const struct roster *roster, const struct members *members,
                           const struct roster_fact *facts, uint32_t own_factor, uint64_t now_ms,
                           struct roster_change *out_change);
-
-/* roster_step.c.  Looks, and proposes what follows, when this node leads the meta group. */
-void roster_step(struct cluster *cluster);
-/* Proposes a change; false: not now. */
-MUST_USE bool roster_propose(struct cluster *cluster, const struct roster_change *change);

@@ -9,6 +9,7 @@
 #include "changes/feed.h"
 #include "changes/psync/psync.h"
 #include "chaos/faults.h"
+#include "control/loop/lifecycle.h"
 #include "io/io.h"
 #include "io/io_chaos.h"
 #include "io/linux/io_usage.h"

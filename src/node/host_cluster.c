@@ -4,15 +4,16 @@
  * Of groups it leads this node knows everything; of the others what their leaders tell it: who
  * leads, and up to where they are committed.
  *
- * Read next: host.c, coordinator.h.
+ * Read next: host.c, liveness.h.
  */
 #include "base/assert.h"
 #include "base/list.h"
 #include "base/version.h"
 #include "control/clients/census.h"
 #include "control/health/gossip.h"
+#include "control/health/liveness.h"
 #include "control/health/trouble.h"
-#include "control/loop/coordinator.h"
+#include "control/leaders/leadership.h"
 #include "control/recovery/power_loss.h"
 #include "control/status/self_report.h"
 #include "io/io.h"
@@ -132,20 +133,20 @@ static void view_member(struct cluster *cluster, uint32_t at, struct host_member
     const struct member *member = &cluster->members.items[at];
     bool has_left = member->state == MEMBER_LEFT;
     uint64_t leader = consensus_replica(cluster->consensus, GROUP_META)->leader;
-    struct peer_ports ports = coordinator_ports(cluster, member->number);
-    enum node_state state = coordinator_state(cluster, member->number);
+    struct peer_ports ports = cluster_ports(cluster, member->number);
+    enum node_state state = liveness_of(cluster, member->number);
     /* A group without a majority has no later leader to take the place of a dead one. */
     uint32_t led =
         state == NODE_DEAD || state == NODE_LEFT ? 0 : partitions_led_by(cluster, member->number);
     *out = (struct host_member){
         .role = led > 0 ? "leader" : "follower",
-        .will_lead = led == 0 && coordinator_will_lead(cluster, member->number),
+        .will_lead = led == 0 && leadership_will_lead(cluster, member->number),
         .leads_cluster = member->number == leader,
-        .state = has_left ? "LEFT" : coordinator_state_name(state),
+        .state = has_left ? "LEFT" : node_state_name(state),
         .membership = member_state_name(member->state),
         .is_linked = cluster->peers != NULL && peers_is_there(cluster->peers, member->number),
         .weight = member->weight,
-        .version = coordinator_version(cluster, member->number),
+        .version = liveness_version(cluster, member->number),
         .number = member->number,
         .port = member->port,
         .slot_port = member->slot_port,
@@ -157,7 +158,7 @@ static void view_member(struct cluster *cluster, uint32_t at, struct host_member
         .partitions_held = partitions_held_by(cluster, member->number),
         .memory_percent = leader_hints_held(cluster->hints, member->number).memory_percent,
         .virtual_nodes = cluster_targets(cluster)->virtual_nodes[at],
-        .uptime_s = coordinator_uptime_ms(cluster, member->number) / 1000,
+        .uptime_s = liveness_uptime_ms(cluster, member->number) / 1000,
     };
     memcpy(out->id, member->id, sizeof(out->id));
     memcpy(out->zone, member->zone, sizeof(out->zone));

@@ -12,7 +12,9 @@
 #include "base/duration.h"
 #include "base/list.h"
 #include "base/text.h"
-#include "control/loop/coordinator.h"
+#include "control/health/liveness.h"
+#include "control/leaders/leadership.h"
+#include "control/membership/roster_step.h"
 #include "control/moves/move_wait.h"
 #include "control/moves/rebalance.h"
 #include "control/recovery/quorum_loss.h"
@@ -59,7 +61,7 @@ static bool half_lives(const struct cluster *cluster, const struct raft_config *
         bool is_replaced = listed == NULL || listed->incarnation != member->incarnation;
         voters += votes;
         alive += votes && member->node != but && !is_replaced &&
-                 coordinator_state(cluster, member->node) == NODE_ALIVE;
+                 liveness_of(cluster, member->node) == NODE_ALIVE;
     }
     return voters == 0 || alive > voters / 2;
 }
@@ -70,7 +72,7 @@ static const struct replica *group_that_needs(const struct cluster *cluster, uin
 {
     for (uint32_t i = 0; i < cluster->consensus->count; i++) {
         const struct replica *replica = cluster->consensus->replicas[i];
-        const struct raft_config *config = rebalance_config(cluster, replica);
+        const struct raft_config *config = cluster_group_config(cluster, replica);
         if (config == NULL || config->members_count == 0) {
             return replica; /* no leader has told of it since this node started */
         }
@@ -87,7 +89,7 @@ static enum host_change host_forget(struct cluster *cluster, uint32_t at, struct
 {
     ASSERT(at < cluster->members.count);
     const struct member *member = &cluster->members.items[at];
-    if (member->state != MEMBER_LEFT && coordinator_state(cluster, member->number) == NODE_ALIVE) {
+    if (member->state != MEMBER_LEFT && liveness_of(cluster, member->number) == NODE_ALIVE) {
         buffer_printf(error,
                       "ERR node %s is alive: stop it first, or let it leave with CLUSTER DRAIN %s",
                       member->id, member->id);
@@ -253,7 +255,7 @@ static enum host_failover host_failover(struct cluster *cluster, uint32_t partit
                      : partition == HOST_ALL ? UINT32_MAX
                                              : partition;
     uint64_t target = member < 0 ? 0 : cluster->members.items[member].number;
-    return coordinator_failover(cluster, group, target);
+    return leadership_failover(cluster, group, target);
 }
 
 /* ── settings ────────────────────────────────────────────────────────────────────────────────── */
@@ -471,7 +473,7 @@ const struct host_control host_control = {
     .upgrade = host_upgrade,
     .move_next = host_move_next,
     .moves = host_moves,
-    .rebalance = coordinator_rebalance,
+    .rebalance = leadership_rebalance,
     .setting_name = host_setting_name,
     .setting_get = host_setting_get,
     .settings_set = host_settings_set,

@@ -4,7 +4,7 @@
 #include "node/moving.h"
 
 #include "base/hash.h"
-#include "control/loop/coordinator.h"
+#include "control/health/liveness.h"
 #include "network/peer/peers.h"
 #include "node/node.h"
 #include "services/admin/admin.h"
@@ -33,10 +33,10 @@ static void destinations_find(const struct cluster *cluster, struct destinations
         const struct member *member = &cluster->members.items[i];
         if (strcmp(member->id, cluster->meta.node_id) == 0 ||
             !peers_is_there(cluster->peers, member->number) ||
-            coordinator_state(cluster, member->number) > NODE_SUSPECT) {
+            liveness_of(cluster, member->number) > NODE_SUSPECT) {
             continue;
         }
-        if (coordinator_is_stopping(cluster, member->number)) {
+        if (hellos_is_stopping(cluster, member->number)) {
             out->count = 0;
             return;
         }
@@ -74,7 +74,7 @@ static bool is_direct(const struct config *config, const struct conn *conn)
 /* 0: the member has no such port.  Without a plain port, the list has its TLS port. */
 static uint32_t port_of(const struct node *node, const struct member *member, enum port_kind kind)
 {
-    uint32_t tls = coordinator_ports(&node->cluster, member->number).tls;
+    uint32_t tls = cluster_ports(&node->cluster, member->number).tls;
     if (kind == PORT_TLS) {
         return tls;
     }

@@ -13,7 +13,9 @@
 #include "changes/restart.h"
 #include "chaos/faults.h"
 #include "control/health/gossip.h"
-#include "control/membership/join.h"
+#include "control/loop/lifecycle.h"
+#include "control/loop/member.h"
+#include "control/membership/joiner.h"
 #include "control/moves/rebalance.h"
 #include "control/moves/removal.h"
 #include "control/status/vitals.h"
@@ -81,7 +83,7 @@ static void forget_boot(struct node *node)
     }
 }
 
-/* No member yet: nothing but `join` runs. */
+/* No member yet: nothing but the joiner runs. */
 static int run_newcomer(struct node *node)
 {
     struct io_event event;
@@ -89,14 +91,14 @@ static int run_newcomer(struct node *node)
         if (event.kind != IO_EVENT_WAKE && monitor_owns(node, &event)) {
             monitor_on_event(node, &event);
         } else {
-            join_on_event(&node->cluster, &event);
+            joiner_on_io_event(&node->cluster, &event);
         }
     }
     if (node->http != NULL) {
         http_tick(node->http, io_clock_ns(node->io));
     }
-    int status = join_run_once(&node->cluster);
-    const struct join_welcome *welcome = join_welcomed(node->cluster.join);
+    int status = joiner_run_once(&node->cluster);
+    const struct join_welcome *welcome = joiner_welcome(node->cluster.joiner);
     if (status == 1 && welcome != NULL) {
         status = node_joined(node, welcome) < 0 ? -EINVAL : 1;
     }
@@ -714,10 +716,7 @@ void node_deinit(struct node *node)
     redeliver_free(&node->dispatch);
     vitals_free(node->cluster.vitals);
     targets_deinit(&node->cluster.targets);
-    join_free(node->cluster.join);
-    if (node->cluster.peers != NULL) {
-        peers_free(node->cluster.peers);
-    }
+    cluster_close_port(&node->cluster);
     http_free(node->http);
     monitor_survey_free(node->survey);
     if (node->server != NULL) {

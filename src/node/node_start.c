@@ -2,13 +2,13 @@
  * node_start.c — how a node begins: data directory, recovery, joining a cluster, listening.
  *
  *   data directory   locked and read, or made; with --seed and nothing in it: made without a
- *                    cluster id, and the rest follows when the node is welcomed (join.h)
+ *                    cluster id, and the rest follows when the node is welcomed (joiner.h)
  *   recovery         snapshots and log; what Raft needs of each group
  *   cluster          a member: cluster port, Raft, links.  A lone node: the cluster port
  *   clients          first, where there are threads: they are answered while the data is loaded
  *                    (node_load.h); else last
  *
- * Read next: recovery.h, node_cluster.c, join.h.
+ * Read next: recovery.h, lifecycle.h, joiner.h.
  */
 #include "node/node.h"
 
@@ -18,7 +18,9 @@
 #include "changes/changes.h"
 #include "changes/restart.h"
 #include "config/config_tls.h"
-#include "control/membership/join.h"
+#include "control/loop/lifecycle.h"
+#include "control/membership/identity.h"
+#include "control/membership/join_wire.h"
 #include "control/recovery/power_loss.h"
 #include "control/status/vitals.h"
 #include "io/io.h"

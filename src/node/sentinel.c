@@ -4,7 +4,6 @@
 #include "node/sentinel.h"
 
 #include "base/features.h"
-#include "control/loop/coordinator.h"
 #include "network/peer/peers.h"
 #include "node/node.h"
 #include "replication/consensus.h"
@@ -14,7 +13,7 @@
 static struct sentinel_address address_of(const struct node *node, const struct member *member,
                                           bool as_replica)
 {
-    struct peer_ports more = coordinator_ports(&node->cluster, member->number);
+    struct peer_ports more = cluster_ports(&node->cluster, member->number);
     struct sentinel_address address = { .ports = { member->port,
                                                    more.tls != 0 ? more.tls : member->port } };
     bool has_one = feature_is_on(node->shard.keyspace.cluster_version, FEATURE_ONE_ADDRESS);

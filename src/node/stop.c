@@ -5,7 +5,7 @@
 
 #include "base/mutant.h"
 #include "changes/restart.h"
-#include "control/loop/coordinator.h"
+#include "control/leaders/leadership.h"
 #include "io/io.h"
 #include "io/log.h"
 #include "network/server/receipt.h"
@@ -44,7 +44,7 @@ static bool has_transactions(struct server *server)
 static bool another_stops(const struct cluster *cluster)
 {
     for (uint32_t i = 0; cluster->members.count > 1 && i < cluster->members.count; i++) {
-        if (coordinator_is_stopping(cluster, cluster->members.items[i].number)) {
+        if (hellos_is_stopping(cluster, cluster->members.items[i].number)) {
             return true;
         }
     }
@@ -137,7 +137,7 @@ void node_stop(struct node *node)
     /* After CLUSTER MEET the process goes on as one that joins, and has to stay empty. */
     bool meets = node->meet_seed[0] != '\0';
     if (serves && node->cluster.members.count > 1) {
-        coordinator_announce_stop(&node->cluster);
+        leadership_announce_stop(&node->cluster);
     }
     stage_begin(node, serves && !meets ? stage_after(node, STOP_NONE) : STOP_ANSWERING);
     log_event(node->log, LOG_INFO, "stopping");

@@ -3,7 +3,7 @@
  */
 #include "several.h"
 
-#include "control/loop/coordinator.h"
+#include "control/leaders/leadership.h"
 
 static struct several three(uint64_t seed, const char *name, const char *value)
 {
@@ -163,7 +163,7 @@ TEST(a_leader_that_names_no_successor_takes_a_near_one)
         if (i < 2) {
             CHECK(begins(ASK(nodes.leader, "FAILOVER"), "+OK"));
         } else {
-            (void)coordinator_may_stop(&nodes.leader->minidb->cluster);
+            (void)leadership_may_stop(&nodes.leader->minidb->cluster);
         }
         wait_ms(&nodes, 1000);
         CHECK(replica_is_leader(replica_on(&nodes, near)));

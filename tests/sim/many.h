@@ -5,7 +5,7 @@
 
 #include "several.h"
 
-#include "control/loop/coordinator.h"
+#include "control/health/liveness.h"
 #include "control/moves/rebalance.h"
 #include "control/moves/regrouping.h"
 #include "network/peer/peers.h"
@@ -177,8 +177,7 @@ static inline bool all_know_who_is_down(const struct many *many)
 {
     for (uint32_t i = 0; i < many->count; i++) {
         for (uint32_t other = 0; !many->is_down[i] && other < many->count; other++) {
-            if (coordinator_state(cluster_on(many->machines[i]),
-                                  number_on(many->machines[other])) !=
+            if (liveness_of(cluster_on(many->machines[i]), number_on(many->machines[other])) !=
                 (many->is_down[other] ? NODE_DEAD : NODE_ALIVE)) {
                 return false;
             }

@@ -4,6 +4,8 @@
  */
 #include "many.h"
 
+#include "control/health/liveness.h"
+
 enum { PARTITIONS = 16, NODES = 24 };
 
 static const char *const small[] = { "partitions", "16", NULL };
@@ -212,7 +214,7 @@ TEST(both_sides_of_a_cut_miss_the_other_until_it_heals)
     for (uint32_t i = 0; i < NODES; i++) {
         for (uint32_t other = 0; other < NODES; other++) {
             enum node_state state =
-                coordinator_state(cluster_on(many->machines[i]), number_on(many->machines[other]));
+                liveness_of(cluster_on(many->machines[i]), number_on(many->machines[other]));
             CHECK_EQ(state == NODE_ALIVE, (i < ISLAND) == (other < ISLAND));
             CHECK(i < ISLAND || other >= ISLAND || state == NODE_DEAD);
         }

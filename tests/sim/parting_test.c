@@ -4,6 +4,7 @@
  */
 #include "several.h"
 
+#include "control/loop/member.h"
 #include "request/exec/txn/coordinator/commit/commit.h"
 #include "services/push/push.h"
 

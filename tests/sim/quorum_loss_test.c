@@ -4,6 +4,7 @@
  */
 #include "several.h"
 
+#include "control/membership/roster_step.h"
 #include "control/moves/rebalance.h"
 #include "meta/roster.h"
 

@@ -6,7 +6,7 @@
  */
 #include "sim.h"
 
-#include "control/loop/coordinator.h"
+#include "control/leaders/leadership.h"
 #include "sim_chaos.h"
 #include "sim_probe.h"
 
@@ -121,8 +121,8 @@ static void failover(struct sim *sim, struct sim_machine *machine, bool all)
 {
     if (machine->is_serving && machine->node->cluster.role == &member_role) {
         uint32_t group = (uint32_t)prng_below(&sim->prng, SIM_PARTITIONS);
-        (void)coordinator_failover(&machine->node->cluster, all ? UINT32_MAX : group,
-                                   /* target= */ 0);
+        (void)leadership_failover(&machine->node->cluster, all ? UINT32_MAX : group,
+                                  /* target= */ 0);
     }
 }
 

@@ -19,7 +19,7 @@
  */
 #include "base/compiler.h"
 #include "cluster/raft/confchange.h"
-#include "control/loop/coordinator.h"
+#include "control/leaders/leadership.h"
 #include "invariants/checks.h"
 #include "replication/replica.h"
 #include "sim.h"
@@ -289,7 +289,7 @@ static void ask_to_forget(struct sim_machine *coordinator, const struct sim_mach
 {
     struct node *node = coordinator->node;
     if (coordinator == machine) {
-        (void)coordinator_failover(&node->cluster, GROUP_META, /* target= */ 0);
+        (void)leadership_failover(&node->cluster, GROUP_META, /* target= */ 0);
         return;
     }
     for (uint32_t i = 0; i < node->cluster.members.count; i++) {

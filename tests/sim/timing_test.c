@@ -3,7 +3,8 @@
  */
 #include "several.h"
 
-#include "control/loop/coordinator.h"
+#include "control/health/liveness.h"
+#include "control/loop/member.h"
 
 enum { PERIOD_MS = 25, SEEDS = 3 };
 
@@ -45,7 +46,7 @@ static uint64_t changes(const struct several *nodes)
 
 static bool is_alive_to(const struct machine *watcher, const struct machine *machine)
 {
-    return coordinator_state(&watcher->minidb->cluster, consensus_on(machine)->options.node) ==
+    return liveness_of(&watcher->minidb->cluster, consensus_on(machine)->options.node) ==
            NODE_ALIVE;
 }
 

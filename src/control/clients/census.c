@@ -8,7 +8,7 @@
 #include "base/mem.h"
 #include "base/node_set.h"
 #include "control/cluster.h"
-#include "control/loop/coordinator.h"
+#include "control/health/liveness.h"
 #include "network/peer/peers.h"
 #include "network/server/server.h"
 #include "partition/shard.h"
@@ -88,7 +88,7 @@ static bool round_ask(struct cluster *cluster)
     for (uint32_t i = 0; i < cluster->members.count; i++) {
         uint64_t node = cluster->members.items[i].number;
         if (!node_set_has(&census->awaited, i) || !peers_is_there(cluster->peers, node) ||
-            coordinator_state(cluster, node) != NODE_ALIVE) {
+            liveness_of(cluster, node) != NODE_ALIVE) {
             continue;
         }
         is_open = true;

@@ -6,8 +6,8 @@
 #include "base/assert.h"
 #include "config/config.h"
 #include "control/cluster.h"
+#include "control/health/liveness.h"
 #include "control/health/trouble.h"
-#include "control/loop/coordinator.h"
 #include "io/log.h"
 #include "partition/shard.h"
 #include "partition/tier/tier.h"
@@ -70,7 +70,7 @@ static void note_unfit_members(struct cluster *cluster)
         uint64_t node = cluster->members.items[i].number;
         enum disk_state state = trouble_disk(cluster, node);
         if (node != cluster->consensus->options.node &&
-            (state != DISK_OK || coordinator_state(cluster, node) != NODE_ALIVE)) {
+            (state != DISK_OK || liveness_of(cluster, node) != NODE_ALIVE)) {
             ASSERT(disks->unfit_count < MEMBERS_MAX);
             disks->unfit[disks->unfit_count++] = (struct unfit_member){ node, state == DISK_FULL };
         }

@@ -4,14 +4,14 @@
  * What a leader writes waits for its own disk as well as for others: one whose disk is full cannot
  * log what others could, and one whose disk stands still answers nobody.  So such a node leads
  * nothing as long as somebody else can.  It goes on as a follower, and the leaders come back by
- * themselves when its disk has been well for a while (coordinator.c).  Writes that meet a full
+ * themselves when its disk has been well for a while (leadership.h).  Writes that meet a full
  * leader wait for its successor (replication/disks.h).
  *
  * Every node tells the others (trouble.h), so that nobody gives it leadership meanwhile.  When all
  * disks are alike nothing moves.  Behind this stands raft's own watchdog, which gives up leadership
  * whoever takes it (raft_options.disk_stall_ms).
  *
- * Read next: trouble.h, coordinator.c (leadership_step).
+ * Read next: trouble.h, leadership.h.
  */
 #pragma once
 

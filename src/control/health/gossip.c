@@ -14,6 +14,7 @@
 #include "config/config_tls.h"
 #include "control/cluster.h"
 #include "control/gossip_seal.h"
+#include "control/health/liveness.h"
 #include "control/health/reports.h"
 #include "io/io.h"
 #include "io/io_chaos.h"
@@ -140,7 +141,7 @@ void gossip_free(struct gossip *gossip)
 void gossip_address(const struct cluster *cluster, const struct member *listed, struct member *out)
 {
     struct membership_view view;
-    if (coordinator_heard_at(cluster, listed, out)) {
+    if (cluster_heard_at(cluster, listed, out)) {
         return;
     }
     *out = *listed;

@@ -9,13 +9,13 @@
  *
  * In a large cluster it watches this node's neighbours, and the states of all are reports.h's.
  *
- * Read next: gossip_seal.h, coordinator.h.
+ * Read next: gossip_seal.h, liveness.h.
  */
 #pragma once
 
 #include "base/compiler.h"
 #include "cluster/swim/membership.h"
-#include "control/loop/coordinator.h"
+#include "control/health/liveness.h"
 
 struct gossip;
 struct io_event;

@@ -191,7 +191,7 @@ static void report_take(struct cluster *cluster, uint32_t place)
     if (member->is.started_ms != report.started_ms) {
         member->is.since_ms = cluster->consensus->now_ms;
     } else if (member->rebalances != report.rebalances) {
-        coordinator_end_stay(cluster->coordinator);
+        cluster->stay_until_ms = 0;
     }
     member->rebalances = report.rebalances;
     member->is.started_ms = report.started_ms;

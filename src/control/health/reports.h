@@ -19,7 +19,7 @@
  */
 #pragma once
 
-#include "control/loop/coordinator.h"
+#include "control/health/liveness.h"
 
 struct cluster;
 struct node_set;

@@ -6,6 +6,7 @@
 #include "cluster/swim/neighbours.h"
 #include "control/cluster.h"
 #include "control/health/gossip.h"
+#include "control/health/liveness.h"
 #include "network/peer/peers.h"
 #include "pubsub/relay.h"
 #include "replication/consensus.h"

@@ -10,9 +10,7 @@
 #include "chaos/faults.h"
 #include "cluster/raft/progress.h"
 #include "control/cluster.h"
-#include "control/loop/coordinator.h"
-#include "control/membership/join.h"
-#include "control/moves/rebalance.h"
+#include "control/health/liveness.h"
 #include "io/io.h"
 #include "io/io_chaos.h"
 #include "io/log.h"
@@ -102,7 +100,7 @@ void trouble_free(struct trouble *trouble)
 static bool word_counts(const struct cluster *cluster, const struct heard_word *heard)
 {
     return members_are_many(&cluster->members)
-               ? coordinator_state(cluster, heard->from) < NODE_DEAD &&
+               ? liveness_of(cluster, heard->from) < NODE_DEAD &&
                      members_find(&cluster->members, heard->from) != NULL
                : cluster->consensus->now_ms < heard->heard_ms + WORD_MS;
 }
@@ -157,7 +155,7 @@ static bool is_excused(const struct cluster *cluster, const struct replica *repl
                        const struct raft_peer_view *view)
 {
     bool has_all = view->match >= raft_last_index(replica->raft) && !view->is_suspect;
-    return has_all || coordinator_state(cluster, node) != NODE_ALIVE ||
+    return has_all || liveness_of(cluster, node) != NODE_ALIVE ||
            (view->state == RAFT_PROGRESS_SNAPSHOT && is_loading(cluster, node));
 }
 
@@ -188,7 +186,7 @@ static void followers_look(struct cluster *cluster, uint32_t slot)
             item.replicas = replica->width + (replica->width == 0);
         }
         bool lags = lag.behind_bytes > 0 || lag.is_not_gaining;
-        if (item.replicas > 0 || (lags && coordinator_state(cluster, node) == NODE_ALIVE)) {
+        if (item.replicas > 0 || (lags && liveness_of(cluster, node) == NODE_ALIVE)) {
             word_add(&trouble->own, &item);
         }
     }
@@ -246,7 +244,7 @@ void trouble_hurry(struct cluster *cluster)
 
 bool trouble_has_leader(const struct cluster *cluster, const struct replica *replica)
 {
-    return replica->leader != 0 && coordinator_state(cluster, replica->leader) != NODE_DEAD;
+    return replica->leader != 0 && liveness_of(cluster, replica->leader) != NODE_DEAD;
 }
 
 static void leader_look(struct cluster *cluster, uint32_t slot)
@@ -269,7 +267,8 @@ struct trouble_quorum trouble_quorum(const struct cluster *cluster, uint64_t nod
         if (since_ms == 0 || cluster->consensus->now_ms < since_ms + LEADERLESS_MS) {
             continue;
         }
-        const struct raft_config *config = node != 0 ? rebalance_config(cluster, replica) : NULL;
+        const struct raft_config *config =
+            node != 0 ? cluster_group_config(cluster, replica) : NULL;
         if (node != 0 && (config == NULL || raft_config_find(config, node) < 0)) {
             continue;
         }
@@ -422,24 +421,24 @@ static uint32_t names_write(const struct cluster *cluster, member_test *is_meant
 
 static bool is_silent(const struct cluster *cluster, const struct member *member)
 {
-    return coordinator_state(cluster, member->number) != NODE_ALIVE &&
-           join_claimant(cluster, member) == CLAIMANT_NONE;
+    return liveness_of(cluster, member->number) != NODE_ALIVE &&
+           claimant_of(cluster, member) == CLAIMANT_NONE;
 }
 
 static bool is_copy(const struct cluster *cluster, const struct member *member)
 {
-    return join_claimant(cluster, member) == CLAIMANT_COPY;
+    return claimant_of(cluster, member) == CLAIMANT_COPY;
 }
 
 /* Its node is back with another disk, and a group has had no leader since it lost the old one. */
 static bool is_lost_disk(const struct cluster *cluster, const struct member *member)
 {
-    bool is_claimed = join_claimant(cluster, member) == CLAIMANT_EMPTY;
+    bool is_claimed = claimant_of(cluster, member) == CLAIMANT_EMPTY;
     for (uint32_t i = 0; i < cluster->consensus->count; i++) {
         uint64_t since_ms = cluster->trouble->groups[i].leaderless_ms;
         const struct raft_config *config =
             since_ms != 0 && cluster->consensus->now_ms >= since_ms + LEADERLESS_MS
-                ? rebalance_config(cluster, cluster->consensus->replicas[i])
+                ? cluster_group_config(cluster, cluster->consensus->replicas[i])
                 : NULL;
         int at = config != NULL ? raft_config_find(config, member->number) : -1;
         if (at >= 0 && raft_member_votes(&config->members[at]) &&

@@ -9,7 +9,7 @@
  * A node that is not ALIVE is not counted: its state says enough.  Neither is one that waits for
  * snapshots while some arrive.
  *
- * Read next: trouble_wire.h, coordinator.h.
+ * Read next: trouble_wire.h, liveness.h.
  */
 #pragma once
 

@@ -5,7 +5,7 @@
  * them is slow it tells them all to the nodes that it is linked to, so a quick cluster sends
  * nothing.  Only the choice of leaders rests on this.
  *
- * Read next: coordinator.c (who hands over), replication/timing.h (who measures).
+ * Read next: leadership.h (who hands over), replication/timing.h (who measures).
  */
 #pragma once
 

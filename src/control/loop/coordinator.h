@@ -1,39 +1,21 @@
 /*
- * coordinator.h — makes of the list of members what the groups should be, one small step at a time.
+ * coordinator.h — the control plane's tick: four times a second, each module takes one small step.
  *
- * A few times a second, for each group this node leads:
+ * Every member runs it, and there is no central scheduler.  The meta group agrees on the list of
+ * members, each node computes the same placement from that, and each leader reconciles its own
+ * groups with the placement.  A tick measures first, then moves replicas, then leaders, and at last
+ * proposes changes of the list.  Links and the meta file follow the list here, too.
  *
- *   configuration   one step towards members_target (rebalance.h)
- *   leadership      members_home leads, if it answers and has nearly all of the log.  Few at a
- *                   time; none for a minute after an operator has moved leadership (FAILOVER).
- *                   But no node leads that is much farther from a majority than another
- *                   (distance_rule.h).
- *
- * Only leaders act and every step goes through the group's own log, so nothing has to be agreed on
- * beyond the list of members.
- *
- * Whether another node is there, gossip says (gossip.h); whether it is to be reached elsewhere than
- * the list says, the links.
- *
- * Read next: members.h, consensus.h.
+ * Read next: moves/rebalance.h, leaders/leadership.h, meta/roster.h.
  */
 #pragma once
 
-#include "base/compiler.h"
-#include "meta/members.h"
-#include "network/peer/protocol_peer.h"
-#include "services/host/host_cluster.h"
+#include <stdbool.h>
+#include <stdint.h>
 
 struct coordinator;
 struct cluster;
 struct peer_event;
-struct replica;
-
-/* RAFT channel: leadership is being moved by hand, leave it where it is put.  Body: u32 for how
- * many ms, u8 1: the sender is about to stop, give it none. */
-enum { PEER_FRAME_STAY = 2, STAY_BYTES = 5 };
-
-enum node_state { NODE_ALIVE, NODE_SUSPECT, NODE_DEAD, NODE_LEFT };
 
 /* written_index: of the list of members that the meta file holds.  is_settled: no replica of this
  * node is suspect. */
@@ -42,55 +24,11 @@ void coordinator_free(struct coordinator *coordinator); /* NULL is allowed */
 
 /* Once per iteration of a member's loop. */
 void coordinator_step(struct cluster *cluster);
-uint64_t coordinator_deadline_ms(const struct coordinator *coordinator);
-/* The list of members has changed: the next step is due. */
-void coordinator_hurry(struct coordinator *coordinator);
-/* What FAILOVER has asked for is over. */
-void coordinator_end_stay(struct coordinator *coordinator);
-/* A link to or from a member is up: what it says of itself, its address above all, is the latest.
- */
-void coordinator_on_hello(struct cluster *cluster, const struct peer_event *event);
-/* Events of the RAFT links.  True: the frame was for the coordinator. */
+uint64_t coordinator_deadline_ms(const struct cluster *cluster);
+/* Events of the RAFT links.  True: the frame was for a module of the tick. */
 bool coordinator_on_peer_event(struct cluster *cluster, const struct peer_event *event);
 
-enum node_state coordinator_state(const struct cluster *cluster, uint64_t number);
-const char *coordinator_state_name(enum node_state state);
-/* Since when it has been alive without a break, as far as this node knows; 0: it is not. */
-uint64_t coordinator_alive_ms(const struct cluster *cluster, uint64_t number);
-/* How long its process runs, by its own word; as coordinator_alive_ms before it has said any.
- * 0: it is not alive. */
-uint64_t coordinator_uptime_ms(const struct cluster *cluster, uint64_t number);
-/* What a member said of itself in its last HELLO; "" when it has said nothing yet. */
-const char *coordinator_version(const struct cluster *cluster, uint64_t number);
-/* From the member's last HELLO, or this node's options.  All 0 if it has never been linked. */
-struct peer_ports coordinator_ports(const struct cluster *cluster, uint64_t number);
-
-/* A member as its last HELLO showed it; false: it has said nothing yet. */
-bool coordinator_heard_at(const struct cluster *cluster, const struct member *listed,
-                          struct member *out_now);
-
-enum { COORDINATOR_READY_ENTRIES = 1000 }; /* who lacks no more than that has caught up */
-/* Of a group this node leads: the peer answered lately and lacks no more entries than that. */
-bool coordinator_peer_is_close(const struct cluster *cluster, const struct replica *replica,
-                               uint64_t number, uint64_t entries);
-/* Hands over leadership of a group, unless that was tried just now. */
-void coordinator_hand_over(struct cluster *cluster, struct replica *replica, uint64_t target);
-
-/* An operator moves leadership away from this node: of one group, or of all (group UINT32_MAX).
- * target: who shall lead; 0: whoever is best placed. */
-enum host_failover coordinator_failover(struct cluster *cluster, uint32_t group, uint64_t target);
-
-/* What an operator has asked for before (FAILOVER) is over: leaders go home, here and elsewhere.
- * Returns how many partitions are led by another node than they should, as far as this one knows.
- */
-uint32_t coordinator_rebalance(struct cluster *cluster);
-
-/* Whether the member is going to be given a group to lead, as soon as it has caught up. */
-bool coordinator_will_lead(struct cluster *cluster, uint64_t number);
-
-/* Tells the linked members that a clean stop has begun. */
-void coordinator_announce_stop(struct cluster *cluster);
-bool coordinator_is_stopping(const struct cluster *cluster, uint64_t number);
-/* A clean stop: leadership goes to others first.  True when there is nothing left to hand over, or
- * nobody to take it, or it took too long. */
-bool coordinator_may_stop(struct cluster *cluster);
+/* Links to all members, at the addresses they gave last; else at those of the list. */
+void coordinator_dial(struct cluster *cluster);
+/* The list has changed: links follow; a node that is no member any more stops. */
+void coordinator_members_changed(struct cluster *cluster);

@@ -7,20 +7,25 @@
  *   step       timers; what was proposed goes to raft; what is committed is applied
  *   send       messages, requests and answers leave in one frame each a link
  *
- * Read next: consensus.h, forward.h, snapshot_transfer.h, join.h.
+ * Read next: consensus.h, forward.h, snapshot_transfer.h, coordinator.h.
  */
-#include "base/order.h"
-#include "control/cluster.h"
+#include "control/loop/member.h"
 
 #include "answer/ask.h"
 #include "answer/trace.h"
+#include "base/order.h"
 #include "changes/changes.h"
 #include "control/clients/census.h"
 #include "control/clients/watch_notice.h"
+#include "control/cluster.h"
 #include "control/health/gossip.h"
 #include "control/health/reports.h"
+#include "control/leaders/leadership.h"
 #include "control/loop/coordinator.h"
-#include "control/membership/join.h"
+#include "control/loop/lifecycle.h"
+#include "control/membership/admission.h"
+#include "control/membership/identity.h"
+#include "control/membership/joiner.h"
 #include "control/moves/removal.h"
 #include "control/recovery/power_loss.h"
 #include "control/recovery/quorum_loss.h"
@@ -140,7 +145,7 @@ static void on_client_event(struct cluster *cluster, const struct peer_event *ev
 static void on_peer_event(struct cluster *cluster, const struct peer_event *event)
 {
     if (event->kind == PEER_EVENT_UP) {
-        coordinator_on_hello(cluster, event);
+        hellos_on_link(cluster, event);
         cluster_look_at_epoch(cluster, event->hello->epoch);
     }
     if (event->channel == PEER_BULK && seek_on_event(cluster, event)) {
@@ -168,11 +173,13 @@ void member_on_peer_events(struct cluster *cluster)
             peers_close(cluster->peers, event.link); /* it may need the new version */
             continue;
         }
-        if (event.channel == PEER_JOIN) {
-            join_on_peer_event(cluster, &event);
-            continue;
+        if (event.channel != PEER_JOIN) {
+            cluster->role->on_peer_event(cluster, &event);
+        } else if (event.is_outgoing) {
+            joiner_on_event(cluster, &event);
+        } else {
+            admission_on_event(cluster, &event);
         }
-        cluster->role->on_peer_event(cluster, &event);
     }
     if (UNLIKELY(peers_verdict(cluster->peers, NULL) != PEER_VERDICT_NONE)) {
         cluster->role->on_verdict(cluster);
@@ -213,7 +220,7 @@ static void step(struct cluster *cluster)
     (void)upgrade_follow(cluster);
     regrouping_follow(cluster);
     if (cluster->members.epoch != cluster->members_seen) {
-        cluster_members_changed(cluster);
+        coordinator_members_changed(cluster);
     }
     snapshot_transfers_step(cluster->transfers);
     if (LIKELY(!cluster->meta.is_outside)) {
@@ -227,6 +234,16 @@ static void step(struct cluster *cluster)
     regrouping_step(cluster);
     discards_reclaim(&cluster->shard->discards);
     consensus_flush(consensus); /* what the steps above proposed */
+}
+
+static void join_step(struct cluster *cluster)
+{
+    if (UNLIKELY(cluster->meta.is_outside)) {
+        joiner_step(cluster, io_clock_ns(cluster->io));
+    }
+    for (uint32_t at = UINT32_MAX; admission_step(cluster, &at);) {
+        admission_founded(cluster, at, cluster_begin(cluster));
+    }
 }
 
 void member_step(struct cluster *cluster)
@@ -310,7 +327,7 @@ static uint64_t next_deadline_ns(const struct cluster *cluster)
     uint64_t deadline_ns = UINT64_MAX;
     uint64_t forward_ms =
         min_u64(forward_deadline_ms(cluster->forward), asks_deadline_ms(cluster->asks));
-    forward_ms = min_u64(forward_ms, coordinator_deadline_ms(cluster->coordinator));
+    forward_ms = min_u64(forward_ms, coordinator_deadline_ms(cluster));
     forward_ms = min_u64(forward_ms, regrouping_deadline_ms(cluster));
     forward_ms = min_u64(forward_ms, switchover_deadline_ms(&cluster->switchover));
     forward_ms = min_u64(forward_ms, wait_replicas_deadline_ms(cluster->acks));
@@ -341,7 +358,7 @@ uint64_t member_deadline_ns(const struct cluster *cluster)
 
 static bool may_stop(struct cluster *cluster)
 {
-    return cluster->dispatch->queues.count == 0 && coordinator_may_stop(cluster) &&
+    return cluster->dispatch->queues.count == 0 && leadership_may_stop(cluster) &&
            !forward_has_lent(cluster->forward);
 }
 

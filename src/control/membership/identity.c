@@ -1,20 +1,11 @@
 /*
- * identity.c — whose log this is: copies, logs that went back, names that are taken, and a new
- * cluster out of what is left of an old one.
- *
- * What votes and acknowledges is a log, not a name at an address.  A log of which there may be two,
- * or a later one, is renounced: the node goes on with the same files under another incarnation,
- * which stays outside until a majority of the others has put it in the place of the old one.
- *
- * A log that votes alone has no majority to ask.  It elects itself only when the other members have
- * had their say: after a moment, or, if it is known to be a copy, however long that takes.
- *
- * Read next: storage/data_dir.h, network/peer/peer_witness.c, docs/applications/CONSISTENCY.md.
+ * identity.c — see identity.h.
  */
-#include "control/cluster.h"
+#include "control/membership/identity.h"
 
 #include "config/config.h"
-#include "control/membership/join.h"
+#include "control/cluster.h"
+#include "control/membership/join_wire.h"
 #include "io/io.h"
 #include "io/log.h"
 #include "meta/user_list.h"

@@ -1,12 +1,11 @@
 /*
- * roster_step.c — what this node knows of the members, for roster.h; and its proposals.
+ * roster_step.c — see roster_step.h.
  */
-#include "meta/roster.h"
+#include "control/membership/roster_step.h"
 
 #include "config/config.h"
 #include "control/cluster.h"
-#include "control/loop/coordinator.h"
-#include "control/moves/rebalance.h"
+#include "control/health/liveness.h"
 #include "io/log.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
@@ -21,7 +20,7 @@ static bool is_named(const struct cluster *cluster, uint64_t number)
     for (uint32_t i = 0; i < cluster->consensus->count; i++) {
         const struct replica *replica = cluster->consensus->replicas[i];
         uint64_t at = 0;
-        const struct raft_config *config = rebalance_config(cluster, replica);
+        const struct raft_config *config = cluster_group_config(cluster, replica);
         (void)raft_config(replica->raft, &at);
         int place = config != NULL ? raft_config_find(config, number) : -1;
         bool counts = place >= 0 &&
@@ -37,7 +36,7 @@ static void facts_gather(const struct cluster *cluster, struct roster_fact *fact
 {
     for (uint32_t i = 0; i < cluster->members.count; i++) {
         const struct member *member = &cluster->members.items[i];
-        enum node_state state = coordinator_state(cluster, member->number);
+        enum node_state state = liveness_of(cluster, member->number);
         bool is_free =
             member->state == MEMBER_DRAINING &&
             leader_hints_holds_nothing(cluster->hints, member->number, cluster->members.epoch) &&
@@ -47,7 +46,7 @@ static void facts_gather(const struct cluster *cluster, struct roster_fact *fact
             .is_dead = state == NODE_DEAD,
             .is_free = is_free,
         };
-        facts[i].has_said = coordinator_heard_at(cluster, member, &facts[i].now);
+        facts[i].has_said = cluster_heard_at(cluster, member, &facts[i].now);
     }
 }
 

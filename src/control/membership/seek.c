@@ -5,7 +5,6 @@
 
 #include "config/config.h"
 #include "control/cluster.h"
-#include "control/loop/coordinator.h"
 #include "io/log.h"
 #include "network/peer/peers.h"
 #include "replication/consensus.h"
@@ -47,7 +46,7 @@ void seek_step(struct cluster *cluster)
     struct seek *seek = &cluster->seek;
     uint64_t now_ms = cluster->consensus->now_ms;
     if (cluster->config->seed[0] == '\0' || now_ms < seek->due_ms || cluster->meta.is_outside) {
-        return; /* who is outside asks in join.c */
+        return; /* who is outside asks in joiner.c */
     }
     bool is_first = seek->due_ms == 0;
     bool is_lost = !is_first && !reaches_majority(cluster);

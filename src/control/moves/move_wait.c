@@ -4,8 +4,8 @@
 #include "control/moves/move_wait.h"
 
 #include "control/cluster.h"
+#include "control/health/liveness.h"
 #include "control/health/trouble.h"
-#include "control/loop/coordinator.h"
 #include "control/moves/rebalance.h"
 #include "replication/consensus.h"
 
@@ -15,7 +15,7 @@
 static bool node_blame(const struct cluster *cluster, uint64_t node, const char *who, char *out,
                        size_t size)
 {
-    const char *fault = coordinator_state(cluster, node) != NODE_ALIVE
+    const char *fault = liveness_of(cluster, node) != NODE_ALIVE
                             ? "which does not answer: bring it back, or CLUSTER FORGET it"
                         : trouble_disk(cluster, node) != DISK_OK ? "whose disk is full or stalled"
                         : trouble_of(cluster, node).replicas > 0 ? "whose replicas make no progress"
@@ -82,7 +82,7 @@ void move_wait_write(struct cluster *cluster, char *out, size_t size)
             (void)snprintf(out, size, "other groups move first");
         }
     }
-    if (!has_moves && regrouping_is_due(cluster)) {
+    if (!has_moves && demand_needs_regrouping(cluster)) {
         regrouping_blame(cluster, out, size);
     }
 }

@@ -9,7 +9,8 @@
 #include "cluster/raft/confchange.h"
 #include "config/config.h"
 #include "control/cluster.h"
-#include "control/loop/coordinator.h"
+#include "control/health/liveness.h"
+#include "control/leaders/leadership.h"
 #include "control/moves/index_wait.h"
 #include "io/log.h"
 #include "partition/shard.h"
@@ -120,19 +121,8 @@ static bool is_ready(const struct cluster *cluster, const struct replica *replic
 {
     struct raft_peer_view view;
     return number == cluster->consensus->options.node ||
-           (coordinator_peer_is_close(cluster, replica, number, COORDINATOR_READY_ENTRIES) &&
+           (liveness_keeps_up(cluster, replica, number, CAUGHT_UP_ENTRIES) &&
             raft_peer(replica->raft, number, &view) && view.match >= at);
-}
-
-const struct raft_config *rebalance_config(const struct cluster *cluster,
-                                           const struct replica *replica)
-{
-    uint64_t at = 0;
-    if (!replica->is_vacant || replica->group == GROUP_META) {
-        return raft_config(replica->raft, &at);
-    }
-    const struct leader_hint *hint = leader_hints_of(cluster->hints, replica->group);
-    return hint != NULL ? &hint->members : NULL;
 }
 
 static struct settled settled_now(struct cluster *cluster, const struct replica *replica)
@@ -157,7 +147,7 @@ static void drop_one_dead(const struct cluster *cluster, struct raft_config *tar
     struct raft_config rest = { .members_count = 0 };
     for (uint32_t i = 0; i < target->members_count; i++) {
         const struct raft_member *member = &target->members[i];
-        if (rest.members_count < i || coordinator_state(cluster, member->node) != NODE_DEAD) {
+        if (rest.members_count < i || liveness_of(cluster, member->node) != NODE_DEAD) {
             rest.members[rest.members_count++] = *member;
         }
     }
@@ -195,7 +185,7 @@ static bool migration_make(struct cluster *cluster, const struct replica *replic
                            struct migration *out)
 {
     uint64_t at = 0;
-    const struct raft_config *current = rebalance_config(cluster, replica);
+    const struct raft_config *current = cluster_group_config(cluster, replica);
     struct raft_config target;
     if (current == NULL || current->members_count == 0 ||
         is_settled(cluster, replica, current, &target)) {
@@ -217,7 +207,7 @@ static bool migration_make(struct cluster *cluster, const struct replica *replic
         wanted->should_vote = (target.members[i].roles & RAFT_VOTER) != 0;
     }
     for (uint32_t i = 0; i < out->count; i++) {
-        out->nodes[i].is_alive = coordinator_state(cluster, out->nodes[i].node) == NODE_ALIVE;
+        out->nodes[i].is_alive = liveness_of(cluster, out->nodes[i].node) == NODE_ALIVE;
     }
     return true;
 }
@@ -311,7 +301,7 @@ static void carry_out(struct cluster *cluster, struct replica *replica,
     case MIGRATION_LEAD:
         log_event(cluster->log, LOG_DEBUG, "move_hands_over", LOG_GROUP(replica->group),
                   LOG_STR("to", members_id(&cluster->members, step->leader)));
-        coordinator_hand_over(cluster, replica, step->leader);
+        leadership_hand_over(cluster, replica, step->leader);
         break;
     }
 }
@@ -603,7 +593,8 @@ void rebalance_sum(struct cluster *cluster, struct host_moves *out_sum)
         *(is_waiting(&move) ? &out_sum->waiting : &out_sum->running) += partitions;
         out_sum->bytes_left += move.bytes_left;
     }
-    if (out_sum->running + out_sum->waiting == 0 && moves != NULL && regrouping_is_due(cluster)) {
+    if (out_sum->running + out_sum->waiting == 0 && moves != NULL &&
+        demand_needs_regrouping(cluster)) {
         out_sum->waiting = cluster->meta.partitions; /* for their new groups */
     }
     if (moves != NULL && moves->samples > 1) {

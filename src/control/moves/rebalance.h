@@ -36,10 +36,6 @@ void rebalance_regroup(struct cluster *cluster);
 
 /* One step of each group this node leads. */
 void rebalance_step(struct cluster *cluster);
-/* A group's configuration, as far as this node knows: from its own log, or as the leader says
- * (leader_hints.h).  NULL: not at all. */
-const struct raft_config *rebalance_config(const struct cluster *cluster,
-                                           const struct replica *replica);
 /* The groups that are not where they should be, one after the other: *at is 0 to begin. */
 bool rebalance_next(struct cluster *cluster, uint32_t *at, struct move *out_move);
 void rebalance_sum(struct cluster *cluster, struct host_moves *out_sum);

@@ -10,8 +10,8 @@
 #include "base/mutant.h"
 #include "config/config.h"
 #include "control/cluster.h"
+#include "control/health/liveness.h"
 #include "control/health/trouble.h"
-#include "control/loop/coordinator.h"
 #include "control/moves/rebalance.h"
 #include "control/moves/removal.h"
 #include "io/log.h"
@@ -42,20 +42,6 @@ enum {
 static uint32_t groups_now(const struct cluster *cluster)
 {
     return layout_groups(&cluster->members.layout, cluster->meta.partitions);
-}
-
-static uint32_t groups_wanted(struct cluster *cluster)
-{
-    if (demand_is_there(cluster)) {
-        return members_groups_on_demand(&cluster->members, cluster->meta.partitions);
-    }
-    return members_groups_wanted(&cluster->members, cluster->meta.partitions,
-                                 cluster_targets(cluster)->replication_factor);
-}
-
-bool regrouping_is_due(struct cluster *cluster)
-{
-    return groups_wanted(cluster) != cluster->consensus->count - 1;
 }
 
 void regrouping_found(struct cluster *cluster)
@@ -165,7 +151,7 @@ static void take_layout(struct cluster *cluster)
     for (uint32_t i = 0; i + 1 < consensus->count && !consensus->is_held; i++) {
         campaign(cluster, consensus->replicas[i], i == 0 ? master : 0);
     }
-    coordinator_hurry(cluster->coordinator);
+    cluster_hurry(cluster);
     note_regrouped(cluster, before);
 }
 
@@ -198,7 +184,7 @@ static bool is_close(struct cluster *cluster, const struct replica *replica, uin
                      uint64_t entries)
 {
     return node == cluster->consensus->options.node ||
-           coordinator_peer_is_close(cluster, replica, node, entries);
+           liveness_keeps_up(cluster, replica, node, entries);
 }
 
 /* Its members are those who are to say READY, and will have the END in a moment. */
@@ -214,7 +200,7 @@ static bool may_end(struct cluster *cluster, const struct replica *replica)
         return false;
     }
     for (uint32_t i = 0; i < config->members_count; i++) {
-        if (!is_close(cluster, replica, config->members[i].node, COORDINATOR_READY_ENTRIES)) {
+        if (!is_close(cluster, replica, config->members[i].node, CAUGHT_UP_ENTRIES)) {
             return false;
         }
     }
@@ -407,7 +393,7 @@ static bool may_begin(struct cluster *cluster, uint32_t groups)
     struct node_set holders = regrouping_holders(cluster);
     NODE_SET_EACH (i, &holders) {
         const struct member *member = &cluster->members.items[i];
-        if (coordinator_state(cluster, member->number) != NODE_ALIVE) {
+        if (liveness_of(cluster, member->number) != NODE_ALIVE) {
             note_waiting(cluster, member,
                          "it does not answer: bring it back, or CLUSTER FORGET it");
             return false;
@@ -425,9 +411,9 @@ static bool may_begin(struct cluster *cluster, uint32_t groups)
     uint32_t width = consensus->partitions / groups;
     for (uint32_t i = 0; i + 1 < consensus->count; i++) {
         const struct replica *replica = consensus->replicas[i];
-        const struct raft_config *config = rebalance_config(cluster, replica);
-        const struct raft_config *first =
-            rebalance_config(cluster, consensus_replica(consensus, replica->first / width * width));
+        const struct raft_config *config = cluster_group_config(cluster, replica);
+        const struct raft_config *first = cluster_group_config(
+            cluster, consensus_replica(consensus, replica->first / width * width));
         if (config == NULL || first == NULL || replica->leader == 0 ||
             !raft_config_equal(config, first) || !is_as_placed(cluster, replica->group, config)) {
             return false;
@@ -454,7 +440,7 @@ static void begin(struct cluster *cluster)
     }
     step.attempt.number =
         (step.attempt.number > LAYOUT_FOUNDED ? step.attempt.number : LAYOUT_FOUNDED) + 1;
-    step.attempt.groups = groups_wanted(cluster);
+    step.attempt.groups = demand_groups(cluster);
     step.attempt.term = (step.attempt.term / LAYOUT_GAP + 2) * LAYOUT_GAP;
     if (step.attempt.groups != groups_now(cluster) && may_begin(cluster, step.attempt.groups)) {
         propose(cluster, &step);

@@ -54,9 +54,6 @@ uint64_t regrouping_deadline_ms(const struct cluster *cluster);
 /* True: the frame was for us. */
 bool regrouping_on_frame(struct cluster *cluster, const struct peer_event *event);
 
-/* Whether the groups are not as many as they should be. */
-bool regrouping_is_due(struct cluster *cluster);
-
 /* Those who should hold a group.  The others have nothing to end, and follow when they hear. */
 struct node_set regrouping_holders(struct cluster *cluster);
 

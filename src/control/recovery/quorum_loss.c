@@ -12,7 +12,8 @@
 #include "base/mutant.h"
 #include "changes/changes.h"
 #include "control/cluster.h"
-#include "control/loop/coordinator.h"
+#include "control/health/liveness.h"
+#include "control/membership/roster_step.h"
 #include "control/recovery/lost_entries.h"
 #include "control/recovery/power_loss.h"
 #include "control/recovery/quorum_loss_plan.h"
@@ -250,7 +251,7 @@ static bool members_sort(struct cluster *cluster, const struct node_set *named,
     loss->lost.count = 0;
     for (uint32_t i = 0; i < cluster->members.count; i++) {
         const struct member *member = &cluster->members.items[i];
-        enum node_state state = coordinator_state(cluster, member->number);
+        enum node_state state = liveness_of(cluster, member->number);
         bool is_there = member->number == cluster->consensus->options.node ||
                         peers_is_there(cluster->peers, member->number);
         bool is_named = node_set_has(named, i);

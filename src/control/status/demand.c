@@ -114,6 +114,20 @@ bool demand_is_there(const struct cluster *cluster)
     return may_split(cluster) && (has_enough_nodes(cluster) || reports_sum(cluster).percent >= 100);
 }
 
+uint32_t demand_groups(struct cluster *cluster)
+{
+    if (demand_is_there(cluster)) {
+        return members_groups_on_demand(&cluster->members, cluster->meta.partitions);
+    }
+    return members_groups_wanted(&cluster->members, cluster->meta.partitions,
+                                 cluster_targets(cluster)->replication_factor);
+}
+
+bool demand_needs_regrouping(struct cluster *cluster)
+{
+    return demand_groups(cluster) != cluster->consensus->count - 1;
+}
+
 struct demand_figures demand_figures(const struct cluster *cluster)
 {
     if (!may_split(cluster)) {

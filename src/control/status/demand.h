@@ -62,6 +62,10 @@ bool demand_on_frame(struct cluster *cluster, const struct peer_event *event);
 
 /* Some node's data, or the number of nodes, asks for a split. */
 bool demand_is_there(const struct cluster *cluster);
+/* Returns how many groups there should be, under any value of the setting `groups`. */
+uint32_t demand_groups(struct cluster *cluster);
+/* Returns whether this node has another number of groups than that. */
+bool demand_needs_regrouping(struct cluster *cluster);
 
 /* Both 0 unless the cluster is one group that could split on demand with the nodes that it has. */
 struct demand_figures {

@@ -7,7 +7,7 @@
 #include "base/grid.h"
 #include "base/mem.h"
 #include "control/cluster.h"
-#include "control/loop/coordinator.h"
+#include "control/health/liveness.h"
 #include "io/io.h"
 #include "io/log.h"
 #include "network/peer/peers.h"
@@ -109,7 +109,7 @@ static bool is_current(struct cluster *cluster, struct replica *replica,
 
 static bool is_alive(const struct cluster *cluster, uint64_t node)
 {
-    return node != 0 && coordinator_state(cluster, node) == NODE_ALIVE;
+    return node != 0 && liveness_of(cluster, node) == NODE_ALIVE;
 }
 
 /* 0: this node is no member.  Hints name no incarnations, so the roles may be a predecessor's. */
@@ -244,7 +244,8 @@ static struct readiness_tally tally_make(struct cluster *cluster)
         }
         holds_keys |= standing != STANDING_SPARE && replica->group != GROUP_META;
     }
-    tally.awaits_split = node.stage == STAGE_JOINED && !holds_keys && regrouping_is_due(cluster);
+    tally.awaits_split =
+        node.stage == STAGE_JOINED && !holds_keys && demand_needs_regrouping(cluster);
     return tally;
 }
 

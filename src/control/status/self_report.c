@@ -6,8 +6,8 @@
 #include "answer/ask.h"
 #include "config/config.h"
 #include "control/cluster.h"
+#include "control/health/liveness.h"
 #include "control/health/trouble.h"
-#include "control/loop/coordinator.h"
 #include "network/peer/peers.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
@@ -197,8 +197,7 @@ static void builds_write(const struct cluster *cluster, struct buffer *out)
 static bool is_far_behind(const struct replica *replica, uint64_t match)
 {
     if (match + 1 < replica->window_first ||
-        replica_log_exceeds(replica, match,
-                            (uint64_t)COORDINATOR_READY_ENTRIES * replica_scale(replica))) {
+        replica_log_exceeds(replica, match, (uint64_t)CAUGHT_UP_ENTRIES * replica_scale(replica))) {
         return true;
     }
     uint64_t bytes = 0;
@@ -219,7 +218,7 @@ static void objection_write(const struct cluster *cluster, const struct replica 
     if (is_far_behind(replica, view.match) || view.is_suspect || view.match < config_index) {
         buffer_printf(out, " is at entry %" PRIu64 " of %" PRIu64 " in group %s", view.match,
                       replica->window_last, group_name(replica->group).text);
-    } else if (!coordinator_peer_is_close(cluster, replica, node, COORDINATOR_READY_ENTRIES)) {
+    } else if (!liveness_keeps_up(cluster, replica, node, CAUGHT_UP_ENTRIES)) {
         buffer_printf(out, " does not answer its leader %s", cluster->meta.node_id);
     }
 }

@@ -3,7 +3,7 @@
  *
  * How nodes join is tested with whole nodes (tests/sim, tests/e2e).
  */
-#include "control/membership/join.h"
+#include "control/membership/join_wire.h"
 
 #include "base/prng.h"
 #include "cluster/raft/confchange.h"

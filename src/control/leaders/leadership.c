@@ -1,0 +1,432 @@
+/*
+ * leadership.c — see leadership.h.  Order: successors, balancing, by hand, stopping, the loop.
+ *
+ * Times are raft's (consensus->now_ms).
+ */
+#include "control/leaders/leadership.h"
+
+#include "base/endian.h"
+#include "base/mem.h"
+#include "control/cluster.h"
+#include "control/health/liveness.h"
+#include "control/health/reports.h"
+#include "control/health/trouble.h"
+#include "control/leaders/distance.h"
+#include "io/log.h"
+#include "network/peer/peers.h"
+#include "partition/shard.h"
+#include "replication/consensus.h"
+
+enum {
+    GONE_AFTER_MS = 5000,    /* who stops is seen to be gone by then */
+    SETTLED_MS = 3000,       /* a node that has just come back leads nothing yet */
+    HANDOVERS_PER_STEP = 16, /* each stops a group's writes for a round trip */
+    HANDOVER_AGAIN_MS = 5000,
+    CLOSE_ENTRIES = 100, /* who takes over should lack less than that */
+    STAY_MS = 60000,     /* after FAILOVER leadership stays where it was put */
+    STAY_MS_MAX = 600000,
+    LAST_MS = 1000,      /* the last partition that a node leads goes so much later (is_last) */
+    STOP_WAIT_MS = 1500, /* a clean stop waits so long for others to take over */
+};
+
+struct leadership {
+    uint64_t stop_began_ms;
+    /* The latest transfer began at this time. */
+    uint64_t handed_ms;
+    /* Unless it is 0, the group that FAILOVER has kept back (is_last) is handed over then. */
+    uint64_t last_ms;
+    /* That group goes to this node, or with 0 to any. */
+    uint64_t last_target;
+    /* Balancing goes on after the replica in this slot. */
+    uint32_t at;
+    /* The index is the replica's slot. */
+    struct distance_watch far[PARTITIONS_MAX + 1];
+};
+
+struct leadership *leadership_new(void)
+{
+    return mem_zalloc(sizeof(struct leadership));
+}
+
+void leadership_free(struct leadership *leadership)
+{
+    mem_free(leadership);
+}
+
+/* ── successors ──────────────────────────────────────────────────────────────────────────────── */
+
+static bool may_succeed(const struct cluster *cluster, const struct replica *replica,
+                        const struct raft_member *member, bool needs_disk)
+{
+    const struct last_hello *last = hellos_of(cluster, member->node);
+    const struct member *listed = members_find(&cluster->members, member->node);
+    bool is_placed = listed != NULL && listed->state == MEMBER_ACTIVE;
+    return (member->roles & RAFT_VOTER) != 0 && is_placed && last != NULL &&
+           (!needs_disk || trouble_disk(cluster, member->node) == DISK_OK) &&
+           liveness_of(cluster, member->node) == NODE_ALIVE && !last->is_stopping &&
+           liveness_keeps_up(cluster, replica, member->node, CAUGHT_UP_ENTRIES);
+}
+
+/* The voter that lacks least of the log, unless it is known to be much further from a majority than
+ * another; 0: nobody who answers.  wanted 0: anybody.  needs_disk: nobody whose own disk is full or
+ * stands still. */
+static uint64_t successor_of(const struct cluster *cluster, const struct replica *replica,
+                             uint64_t wanted, bool needs_disk)
+{
+    const struct distances *distances = cluster->distances;
+    uint64_t at = 0;
+    const struct raft_config *config = raft_config(replica->raft, &at);
+    uint64_t able[RAFT_PEERS_MAX];
+    uint32_t count = 0;
+    uint32_t nearest_ms = DISTANCE_UNKNOWN;
+    for (uint32_t i = 0; i < config->members_count; i++) {
+        const struct raft_member *member = &config->members[i];
+        if ((wanted == 0 || member->node == wanted) &&
+            may_succeed(cluster, replica, member, needs_disk)) {
+            uint32_t ms = distance_of(distances, config, member->node);
+            nearest_ms = ms < nearest_ms ? ms : nearest_ms;
+            able[count++] = member->node;
+        }
+    }
+    uint64_t best = 0;
+    uint64_t best_match = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        struct raft_peer_view view;
+        if (!distance_bars_home(nearest_ms, distance_of(distances, config, able[i])) &&
+            raft_peer(replica->raft, able[i], &view) && view.match >= best_match) {
+            best = able[i];
+            best_match = view.match;
+        }
+    }
+    return best;
+}
+
+/* ── balancing ───────────────────────────────────────────────────────────────────────────────── */
+
+static bool hand_over(struct cluster *cluster, struct replica *replica, uint64_t target)
+{
+    bool has_begun = switchover_transfer(cluster, replica, target);
+    if (has_begun) {
+        replica->transfer_until_ms = cluster->consensus->now_ms + HANDOVER_AGAIN_MS;
+        cluster->leadership->handed_ms = cluster->consensus->now_ms;
+    }
+    return has_begun;
+}
+
+/* A cluster-aware client looks for the new leaders when its first request is sent elsewhere, and
+ * some (node-redis) then close the connection to a node that leads nothing, with the requests on
+ * it.  So a node that gives up all it leads keeps one partition until clients have looked: then
+ * hardly any request comes to it.  True for this one, right now. */
+static bool is_last(const struct cluster *cluster, const struct replica *replica)
+{
+    const struct consensus *consensus = cluster->consensus;
+    bool is_alone = replica->group != GROUP_META && consensus->count > 2 &&
+                    consensus->now_ms < cluster->leadership->handed_ms + LAST_MS;
+    for (uint32_t i = 0; is_alone && i + 1 < consensus->count; i++) {
+        const struct replica *other = consensus->replicas[i];
+        is_alone = other == replica || !replica_is_leader(other) || other->has_transfer ||
+                   switchover_is_pending(cluster, other);
+    }
+    return is_alone;
+}
+
+void leadership_hand_over(struct cluster *cluster, struct replica *replica, uint64_t target)
+{
+    if (cluster->consensus->now_ms >= replica->transfer_until_ms && !is_last(cluster, replica)) {
+        (void)hand_over(cluster, replica, target);
+    }
+}
+
+/* 0: anybody.  One group has no load to be shared out, and is not worth a pause of its clients. */
+static uint64_t leader_wanted(struct cluster *cluster, const struct replica *replica,
+                              const struct raft_config *config)
+{
+    if (replica->width == cluster->consensus->partitions) {
+        return 0;
+    }
+    const struct distances *distances = cluster->distances;
+    uint64_t home = members_home(&cluster_targets(cluster)->placement, config, replica->group);
+    bool is_far = distance_bars_home(distance_of(distances, config, replica->leader),
+                                     distance_of(distances, config, home));
+    return is_far ? 0 : home;
+}
+
+/* Who should lead the group and could do so right now; 0: this node, or nobody better. */
+static uint64_t home_of(struct cluster *cluster, const struct replica *replica)
+{
+    uint64_t at = 0;
+    uint64_t now_ms = cluster->consensus->now_ms;
+    const struct raft_config *config = raft_config(replica->raft, &at);
+    bool may_move = replica_is_leader(replica) && now_ms >= replica->transfer_until_ms &&
+                    !raft_config_is_joint(config);
+    uint64_t home = may_move ? leader_wanted(cluster, replica, config) : 0;
+    bool is_settled = home != 0 && !hellos_is_stopping(cluster, home) &&
+                      liveness_alive_ms(cluster, home) >= SETTLED_MS &&
+                      trouble_disk(cluster, home) == DISK_OK;
+    return is_settled && liveness_keeps_up(cluster, replica, home, CLOSE_ENTRIES) ? home : 0;
+}
+
+/* The disk does not let this node lead, or has lost a partition: whoever has a better one takes
+ * over. */
+static void give_up(struct cluster *cluster)
+{
+    const struct consensus *consensus = cluster->consensus;
+    for (uint32_t i = 0; i < consensus->count; i++) {
+        struct replica *replica = consensus->replicas[i];
+        if (replica_is_leader(replica) && consensus->now_ms >= replica->transfer_until_ms &&
+            (cluster->disk.state != DISK_OK || shard_lacks_partition(cluster->shard, replica))) {
+            uint64_t successor = successor_of(cluster, replica, 0, /* needs_disk= */ true);
+            (void)(successor != 0 && hand_over(cluster, replica, successor));
+        }
+    }
+}
+
+/* A voter that could take over, and is much nearer to a majority than this node. */
+struct nearer {
+    uint64_t node; /* 0: there is none */
+    uint32_t its_ms, own_ms;
+};
+
+static struct nearer nearer_find(const struct cluster *cluster, const struct replica *replica)
+{
+    const struct distances *distances = cluster->distances;
+    uint64_t at = 0;
+    const struct raft_config *config = raft_config(replica->raft, &at);
+    struct nearer best = {
+        .its_ms = DISTANCE_UNKNOWN,
+        .own_ms = distance_of(distances, config, cluster->consensus->options.node),
+    };
+    for (uint32_t i = 0; i < config->members_count; i++) {
+        /* Groups begin at different voters, so that equals share them. */
+        uint64_t node = config->members[(replica->slot + i) % config->members_count].node;
+        uint32_t ms = distance_of(distances, config, node);
+        if (ms < best.its_ms && distance_is_far(best.own_ms, distances_late_ms(distances), ms) &&
+            successor_of(cluster, replica, node, /* needs_disk= */ true) != 0) {
+            best.node = node;
+            best.its_ms = ms;
+        }
+    }
+    return best;
+}
+
+/* Watches all groups, and hands over at most `budget`.  Returns how many. */
+static uint32_t leave_far_groups(struct cluster *cluster, uint32_t budget)
+{
+    const struct consensus *consensus = cluster->consensus;
+    uint32_t begun = 0;
+    for (uint32_t i = 0; i < consensus->count; i++) {
+        struct replica *replica = consensus->replicas[i];
+        struct distance_watch *watch = &cluster->leadership->far[i];
+        struct nearer nearer =
+            replica_is_leader(replica) ? nearer_find(cluster, replica) : (struct nearer){ 0 };
+        if (distance_watch_step(watch, nearer.node != 0, consensus->now_ms) && begun < budget &&
+            consensus->now_ms >= replica->transfer_until_ms && !is_last(cluster, replica) &&
+            hand_over(cluster, replica, nearer.node)) {
+            distance_watch_leave(watch, consensus->now_ms);
+            begun++;
+            log_event(cluster->log, LOG_WARN, "leader_far", LOG_SELDOM,
+                      LOG_U64("majority_ms", nearer.own_ms),
+                      LOG_STR("successor", members_id(&cluster->members, nearer.node)),
+                      LOG_U64("successor_ms", nearer.its_ms));
+        }
+    }
+    return begun;
+}
+
+static void balance(struct cluster *cluster)
+{
+    struct leadership *leadership = cluster->leadership;
+    const struct consensus *consensus = cluster->consensus;
+    if (cluster->disk.state != DISK_OK || cluster->shard->damaged_count > 0) {
+        give_up(cluster);
+        return;
+    }
+    uint32_t budget = consensus->now_ms < cluster->stay_until_ms ? 0 : HANDOVERS_PER_STEP;
+    budget -= leave_far_groups(cluster, budget);
+    for (uint32_t i = 0; i < consensus->count && budget > 0; i++) {
+        leadership->at = (leadership->at + 1) % consensus->count;
+        struct replica *replica = consensus->replicas[leadership->at];
+        uint64_t home = home_of(cluster, replica);
+        if (home != 0 && !is_last(cluster, replica) && hand_over(cluster, replica, home)) {
+            budget--;
+        }
+    }
+}
+
+/* ── by hand ─────────────────────────────────────────────────────────────────────────────────── */
+
+/* Asks the others to leave leadership where it is for a while, and does so itself. */
+static void stay(struct cluster *cluster, uint32_t ms)
+{
+    cluster->stay_until_ms = cluster->consensus->now_ms + ms;
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        uint64_t link = peers_linked(cluster->peers, cluster->members.items[i].number, PEER_RAFT);
+        char *to =
+            link != 0 ? peers_frame_begin(cluster->peers, link, PEER_FRAME_STAY, STAY_BYTES) : NULL;
+        if (to != NULL) {
+            store_u32(to, ms);
+            to[4] = cluster->is_stopping;
+            peers_frame_end(cluster->peers, link, STAY_BYTES);
+        }
+    }
+}
+
+enum host_failover leadership_failover(struct cluster *cluster, uint32_t group, uint64_t target)
+{
+    if (cluster->members.count < 2) {
+        return HOST_FAILOVER_LONE;
+    }
+    const struct consensus *consensus = cluster->consensus;
+    uint32_t led = 0;
+    uint32_t begun = 0;
+    stay(cluster, STAY_MS);
+    for (uint32_t i = 0; i < consensus->count; i++) {
+        struct replica *replica = consensus->replicas[i];
+        if (!replica_is_leader(replica) ||
+            (group != UINT32_MAX && replica != consensus_replica(consensus, group))) {
+            continue;
+        }
+        uint64_t successor = successor_of(cluster, replica, target, /* needs_disk= */ false);
+        led++;
+        if (group == UINT32_MAX && successor != 0 && is_last(cluster, replica)) {
+            cluster->leadership->last_ms = consensus->now_ms + LAST_MS;
+            cluster->leadership->last_target = target;
+            begun++;
+            continue;
+        }
+        begun += successor != 0 && hand_over(cluster, replica, successor);
+    }
+    log_event(cluster->log, LOG_INFO, "failover", LOG_U64("groups", begun), LOG_U64("of", led));
+    return led == 0     ? HOST_FAILOVER_NOT_LEADER
+           : begun == 0 ? HOST_FAILOVER_NO_TARGET
+                        : HOST_FAILOVER_OK;
+}
+
+/* What FAILOVER has kept back. */
+static void last_step(struct cluster *cluster)
+{
+    struct leadership *leadership = cluster->leadership;
+    const struct consensus *consensus = cluster->consensus;
+    if (leadership->last_ms == 0 || consensus->now_ms < leadership->last_ms) {
+        return;
+    }
+    leadership->last_ms = 0;
+    for (uint32_t i = 0; i + 1 < consensus->count; i++) {
+        struct replica *replica = consensus->replicas[i];
+        uint64_t successor =
+            replica_is_leader(replica)
+                ? successor_of(cluster, replica, leadership->last_target, /* needs_disk= */ false)
+                : 0;
+        if (successor != 0) {
+            (void)hand_over(cluster, replica, successor);
+        }
+    }
+}
+
+uint32_t leadership_rebalance(struct cluster *cluster)
+{
+    uint32_t away = 0;
+    if (cluster->members.count < 2) {
+        return 0;
+    }
+    cluster->leadership->last_ms = 0;
+    stay(cluster, 0);
+    reports_rebalance(cluster->reports);
+    cluster_hurry(cluster);
+    for (uint32_t i = 0; i < cluster->consensus->count; i++) {
+        const struct replica *replica = cluster->consensus->replicas[i];
+        const struct raft_config *config = cluster_group_config(cluster, replica);
+        uint64_t home = config != NULL ? leader_wanted(cluster, replica, config) : 0;
+        away += home != 0 && replica->leader != home ? replica->width + (replica->width == 0) : 0;
+    }
+    log_event(cluster->log, LOG_INFO, "rebalance", LOG_U64("leaders", away));
+    return away;
+}
+
+bool leadership_will_lead(struct cluster *cluster, uint64_t number)
+{
+    const struct consensus *consensus = cluster->consensus;
+    if (cluster->members.count < 2 || trouble_disk(cluster, number) != DISK_OK ||
+        cluster->stay_until_ms > consensus->now_ms + GONE_AFTER_MS) { /* FAILOVER */
+        return false;
+    }
+    const struct placement *placement = &cluster_targets(cluster)->placement;
+    for (uint32_t i = 0; i < consensus->count; i++) {
+        const struct replica *replica = consensus->replicas[i];
+        const struct raft_config *config = cluster_group_config(cluster, replica);
+        if (replica->group != GROUP_META && config != NULL &&
+            members_home(placement, config, replica->group) == number &&
+            leader_wanted(cluster, replica, config) == number) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ── stopping ────────────────────────────────────────────────────────────────────────────────── */
+
+void leadership_announce_stop(struct cluster *cluster)
+{
+    uint64_t now_ms = cluster->consensus->now_ms;
+    uint64_t until_ms = cluster->stay_until_ms;
+    stay(cluster, until_ms > now_ms ? (uint32_t)(until_ms - now_ms) : 0);
+}
+
+/* True when the group needs us no more, or cannot be helped.  Each is handed over once: what comes
+ * back comes from somebody who stops as well. */
+static bool handed_over(struct cluster *cluster, struct replica *replica)
+{
+    if (!replica_is_leader(replica)) {
+        return true;
+    }
+    if (replica->transfer_until_ms == UINT64_MAX) {
+        return !raft_has_transfer(replica->raft) && !switchover_is_pending(cluster, replica);
+    }
+    uint64_t successor = successor_of(cluster, replica, /* wanted= */ 0, /* needs_disk= */ false);
+    if (successor != 0 && !raft_has_transfer(replica->raft) &&
+        hand_over(cluster, replica, successor)) {
+        replica->transfer_until_ms = UINT64_MAX;
+    }
+    return successor == 0;
+}
+
+bool leadership_may_stop(struct cluster *cluster)
+{
+    struct leadership *leadership = cluster->leadership;
+    if (cluster->consensus->leaders_count == 0) {
+        return true;
+    }
+    uint64_t now_ms = cluster->consensus->now_ms;
+    if (leadership->stop_began_ms == 0) {
+        leadership->stop_began_ms = now_ms;
+        stay(cluster, GONE_AFTER_MS); /* until we are seen to be gone */
+    }
+    uint32_t left = 0;
+    for (uint32_t i = 0; i < cluster->consensus->count; i++) {
+        left += handed_over(cluster, cluster->consensus->replicas[i]) ? 0 : 1;
+    }
+    return left == 0 || now_ms >= leadership->stop_began_ms + STOP_WAIT_MS;
+}
+
+/* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
+
+void leadership_step(struct cluster *cluster)
+{
+    balance(cluster);
+    last_step(cluster);
+}
+
+bool leadership_on_frame(struct cluster *cluster, const struct peer_event *event)
+{
+    if (event->frame_kind != PEER_FRAME_STAY) {
+        return false;
+    }
+    struct last_hello *last = hellos_of(cluster, event->number);
+    if (event->body.size == STAY_BYTES && last != NULL) {
+        uint32_t ms = load_u32(event->body.data);
+        ms = ms < STAY_MS_MAX ? ms : STAY_MS_MAX;
+        cluster->stay_until_ms = cluster->consensus->now_ms + ms;
+        last->is_stopping = event->body.data[4] != 0;
+    }
+    return true;
+}

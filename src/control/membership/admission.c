@@ -1,0 +1,426 @@
+/*
+ * admission.c — see admission.h.  Order: states, answers, requests, deciding.
+ */
+#include "control/membership/admission.h"
+
+#include "base/assert.h"
+#include "base/endian.h"
+#include "base/features.h"
+#include "base/mem.h"
+#include "config/config.h"
+#include "control/cluster.h"
+#include "control/health/liveness.h"
+#include "control/membership/join_wire.h"
+#include "io/io.h"
+#include "io/log.h"
+#include "network/peer/peers.h"
+#include "partition/shard.h"
+#include "replication/consensus.h"
+#include "request/front/front.h"
+
+#include <stdio.h>
+
+enum {
+    /* A request that is not decided within this time is answered with LATER. */
+    PROPOSED_WAIT_MS = 4000,
+    /* A standalone node pauses writes for at most this long at a time. */
+    PAUSE_MS = 1000,
+};
+
+enum ask_state { ASK_WAITING, ASK_FOUNDING, ASK_PROPOSED, ASK_ANSWERED };
+
+/* A newcomer that waits for an answer. */
+struct join_ask {
+    enum ask_state state;
+    uint64_t link;
+    struct member member;
+    /* The request arrived at this time of io_clock_ns. */
+    uint64_t since_ns;
+    uint64_t until_ms;
+    /* A PROPOSED change was logged in this term of the meta group. */
+    uint64_t proposed_term;
+};
+
+struct admission {
+    struct join_ask asks[PEER_JOINS_MAX];
+    uint32_t asks_count;
+    /* This module has paused the clients' writes, and has to end that pause. */
+    bool is_pausing;
+};
+
+/* ── states ──────────────────────────────────────────────────────────────────────────────────── */
+
+struct admission *admission_new(void)
+{
+    return mem_zalloc(sizeof(struct admission));
+}
+
+void admission_free(struct admission *admission)
+{
+    mem_free(admission);
+}
+
+static void ask_move(struct join_ask *ask, enum ask_state state)
+{
+    enum { WAITS = 1 << ASK_WAITING, ENDS = 1 << ASK_ANSWERED };
+    static const uint32_t successors[] = {
+        [ASK_WAITING] = 1 << ASK_FOUNDING | 1 << ASK_PROPOSED | WAITS | ENDS,
+        [ASK_FOUNDING] = WAITS | ENDS,
+        [ASK_PROPOSED] = 1 << ASK_PROPOSED | WAITS | ENDS,
+        [ASK_ANSWERED] = 0,
+    };
+    ASSERT((successors[ask->state] >> state & 1) != 0);
+    ask->state = state;
+}
+
+/* ── answers ─────────────────────────────────────────────────────────────────────────────────── */
+
+static void answer(struct cluster *cluster, struct join_ask *ask, uint8_t kind, struct slice body)
+{
+    ask_move(ask, ASK_ANSWERED);
+    (void)peers_frame_send(cluster->peers, ask->link, kind, body);
+    peers_close_after_flush(cluster->peers, ask->link);
+}
+
+static void refuse(struct cluster *cluster, struct join_ask *ask, const char *text)
+{
+    log_event(cluster->log, LOG_WARN, "join_refused", LOG_SELDOM, LOG_STR("node", ask->member.id),
+              LOG_STR("reason", text));
+    answer(cluster, ask, PEER_FRAME_JOIN_REFUSED, slice_from(text));
+}
+
+static void later(struct cluster *cluster, struct join_ask *ask, const char *text)
+{
+    answer(cluster, ask, PEER_FRAME_JOIN_LATER, slice_from(text));
+}
+
+static void taken(struct cluster *cluster, struct join_ask *ask, const struct member *known)
+{
+    char text[JOIN_REASON_BYTES];
+    (void)snprintf(text, sizeof(text),
+                   "node '%s' is already running at %s port %u; each node needs its own id",
+                   known->id, known->host, known->cluster_port);
+    log_event(cluster->log, LOG_WARN, "join_refused", LOG_SELDOM, LOG_STR("node", ask->member.id),
+              LOG_STR("reason", text));
+    answer(cluster, ask, PEER_FRAME_JOIN_TAKEN, slice_from(text));
+}
+
+static void redirect(struct cluster *cluster, struct join_ask *ask, const struct member *leader)
+{
+    char body[2 + MEMBER_TEXT_MAX];
+    size_t size = strlen(leader->host);
+    store_u16(body, leader->cluster_port);
+    memcpy(body + 2, leader->host, size);
+    answer(cluster, ask, PEER_FRAME_JOIN_REDIRECT, slice_make(body, 2 + size));
+}
+
+static void welcome(struct cluster *cluster, struct join_ask *ask)
+{
+    struct join_welcome welcome = {
+        .hash_seed = cluster->meta.hash_seed,
+        .partitions = cluster->meta.partitions,
+        .families = cluster->meta.families,
+        .users = buffer_slice(&cluster->users),
+        .members = cluster->members,
+    };
+    struct buffer body = { 0 };
+    memcpy(welcome.cluster_id, cluster->meta.cluster_id, sizeof(welcome.cluster_id));
+    join_welcome_encode(&welcome, &body);
+    answer(cluster, ask, PEER_FRAME_JOIN_WELCOME, buffer_slice(&body));
+    buffer_free(&body);
+    log_event(cluster->log, LOG_DEBUG, "join_welcomed", LOG_STR("node", ask->member.id));
+}
+
+/* ── requests ────────────────────────────────────────────────────────────────────────────────── */
+
+static void ask_remove(struct admission *admission, uint32_t at)
+{
+    admission->asks[at] = admission->asks[--admission->asks_count];
+}
+
+/* The cluster's, or the one that it is being changed to or from. */
+static bool password_is_good(const struct config *config, struct slice password)
+{
+    bool has_second = config->requirepass_also[0] != '\0';
+    return slice_equal(password, slice_from(config->requirepass)) ||
+           (has_second && slice_equal(password, slice_from(config->requirepass_also)));
+}
+
+static void ask_take(struct cluster *cluster, uint64_t link, struct slice body)
+{
+    struct admission *admission = cluster->admission;
+    struct join_ask ask = { .link = link,
+                            .since_ns = io_clock_ns(cluster->io),
+                            .until_ms = cluster->shard->timer_ms + PROPOSED_WAIT_MS };
+    struct join_question question;
+    char text[JOIN_REASON_BYTES];
+    for (uint32_t i = 0; i < admission->asks_count; i++) {
+        if (admission->asks[i].link == link) {
+            return; /* said already */
+        }
+    }
+    if (!join_ask_decode(body, &question)) {
+        refuse(cluster, &ask, "malformed join request; check the versions of both nodes");
+        return;
+    }
+    ask.member = question.member;
+    const struct peer_hello *hello = peers_hello(cluster->peers, link);
+    cluster_client_host_set(cluster, &ask.member, hello != NULL ? hello->client_host : "");
+    if (question.partitions != 0 && question.partitions != cluster->meta.partitions) {
+        (void)snprintf(text, sizeof(text), "the cluster has %u partitions, not %u (--partitions)",
+                       cluster->meta.partitions, question.partitions);
+        refuse(cluster, &ask, text);
+    } else if (!password_is_good(cluster->config, question.password)) {
+        refuse(cluster, &ask, "requirepass differs: all nodes of a cluster have the same one");
+    } else if (!families_satisfy(&cluster->meta.families, question.together)) {
+        (void)snprintf(text, sizeof(text),
+                       "--together differs: the cluster was founded with '%.300s'",
+                       cluster->meta.families.text);
+        refuse(cluster, &ask, text);
+    } else if (cluster->is_stopping || admission->asks_count == PEER_JOINS_MAX) {
+        later(cluster, &ask, cluster->is_stopping ? "stopping" : "others are joining right now");
+    } else {
+        log_event(cluster->log, LOG_INFO, "join_asked", LOG_STR("node", ask.member.id),
+                  LOG_STR("host", ask.member.host), LOG_U64("port", ask.member.cluster_port));
+        claim_note(cluster, &ask.member, link);
+        admission->asks[admission->asks_count++] = ask;
+    }
+}
+
+void admission_on_event(struct cluster *cluster, const struct peer_event *event)
+{
+    struct admission *admission = cluster->admission;
+    switch (event->kind) {
+    case PEER_EVENT_UP:
+        break;
+    case PEER_EVENT_DOWN:
+        for (uint32_t i = admission->asks_count; i-- > 0;) {
+            if (admission->asks[i].link == event->link) {
+                ask_remove(admission, i);
+            }
+        }
+        break;
+    case PEER_EVENT_FRAME:
+        if (event->frame_kind == PEER_FRAME_JOIN_ASK) {
+            ask_take(cluster, event->link, event->body);
+        } else {
+            peers_close(cluster->peers, event->link);
+        }
+        break;
+    }
+}
+
+/* ── deciding ────────────────────────────────────────────────────────────────────────────────── */
+
+/* What is wrong with a newcomer, as the list of members stands; NULL: nothing. */
+static const char *member_trouble(const struct members *members, const struct member *member,
+                                  uint32_t cluster_version, char text[JOIN_REASON_BYTES])
+{
+    const struct member *known = members_find(members, member->number);
+    if (known != NULL && strcmp(known->id, member->id) != 0) {
+        (void)snprintf(text, JOIN_REASON_BYTES,
+                       "the ids '%s' and '%s' have the same hash: use another --node-id",
+                       member->id, known->id);
+        return text;
+    }
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct member *other = &members->items[i];
+        if (other->number != member->number && other->cluster_port == member->cluster_port &&
+            strcmp(other->host, member->host) == 0) {
+            (void)snprintf(text, JOIN_REASON_BYTES,
+                           "the address %s port %u is that of '%s': to take its place, start with "
+                           "--node-id %s; else each node needs an address of its own (--host or "
+                           "--announce-host, --cluster-port)",
+                           other->host, other->cluster_port, other->id, other->id);
+            return text;
+        }
+    }
+    if (members_is_gone(members, member->number, member->incarnation)) {
+        return "this node was removed from the cluster, or another copy of its log has taken its "
+               "place: start it with an empty data directory";
+    }
+    if (known == NULL && members->count == MEMBERS_MESH_MAX &&
+        !feature_is_on(cluster_version, FEATURE_MANY_MEMBERS)) {
+        return "the cluster is full: more than 16 nodes need cluster version 0.3 (CLUSTER UPGRADE)";
+    }
+    return known == NULL && members->count == MEMBERS_MAX ? "the cluster is full: it has 256 nodes"
+                                                          : NULL;
+}
+
+static bool is_listed(const struct members *members, const struct member *member)
+{
+    const struct member *known = members_find(members, member->number);
+    return known != NULL && known->incarnation == member->incarnation &&
+           known->cluster_port == member->cluster_port && known->port == member->port &&
+           known->slot_port == member->slot_port && strcmp(known->host, member->host) == 0 &&
+           strcmp(known->zone, member->zone) == 0;
+}
+
+/* Who would be needed and is not there, for people. */
+static const char *absent_text(const struct cluster *cluster, const struct member *asker,
+                               char text[JOIN_REASON_BYTES])
+{
+    int size = snprintf(text, JOIN_REASON_BYTES, "the cluster has no leader right now");
+    for (uint32_t i = 0; i < cluster->members.count && size < 200; i++) {
+        const struct member *member = &cluster->members.items[i];
+        bool waits = claimant_of(cluster, member) != CLAIMANT_NONE;
+        bool is_absent =
+            !cluster->meta.is_outside && liveness_of(cluster, member->number) != NODE_ALIVE;
+        if (member->number != asker->number && (waits || is_absent)) {
+            size += snprintf(text + size, JOIN_REASON_BYTES - (size_t)size,
+                             waits ? "; %s waits to be admitted, too" : "; no answer from %s",
+                             member->id);
+        }
+    }
+    return text;
+}
+
+enum holder { HOLDER_NONE, HOLDER_GONE, HOLDER_LIVES, HOLDER_IN_DOUBT };
+
+/* What has become of the log that the newcomer would take the place of. */
+static enum holder holder_look(struct cluster *cluster, const struct join_ask *ask,
+                               const struct member *known)
+{
+    if (known == NULL || known->incarnation == ask->member.incarnation) {
+        return HOLDER_NONE;
+    }
+    (void)peers_link(cluster->peers, known->number, PEER_RAFT);
+    if (peers_lives(cluster->peers, known->number, ask->since_ns)) {
+        return HOLDER_LIVES;
+    }
+    enum node_state state = liveness_of(cluster, known->number);
+    return state == NODE_DEAD || state == NODE_LEFT ? HOLDER_GONE : HOLDER_IN_DOUBT;
+}
+
+static bool ask_propose(struct cluster *cluster, const struct join_ask *ask,
+                        const struct member *known)
+{
+    struct buffer body = { 0 };
+    struct member member = ask->member;
+    bool replaces = known != NULL && known->incarnation != member.incarnation;
+    member.predecessor = replaces ? known->incarnation : 0;
+    if (!replaces && feature_is_on(cluster->meta.cluster_version, FEATURE_MANY_MEMBERS)) {
+        members_add_encode(&member, cluster->meta.partitions, &body);
+    } else {
+        members_change_encode(replaces ? MEMBER_REPLACE : MEMBER_ADD, &member, &body);
+    }
+    bool is_proposed =
+        shard_propose_entry(cluster->shard, GROUP_META, ENTRY_META, buffer_slice(&body));
+    buffer_free(&body);
+    log_event(cluster->log, replaces ? LOG_INFO : LOG_DEBUG,
+              replaces ? "member_replaced" : "join_proposed", LOG_STR("node", member.id));
+    return is_proposed;
+}
+
+static void leader_step(struct cluster *cluster, struct join_ask *ask, uint64_t term)
+{
+    if (is_listed(&cluster->members, &ask->member)) {
+        welcome(cluster, ask);
+        return;
+    }
+    const struct member *known = members_find(&cluster->members, ask->member.number);
+    enum holder holder = holder_look(cluster, ask, known);
+    if (holder == HOLDER_LIVES) {
+        taken(cluster, ask, known);
+        return;
+    }
+    const struct peer_hello *hello = peers_hello(cluster->peers, ask->link);
+    bool is_proposed = ask->state == ASK_PROPOSED && ask->proposed_term == term;
+    if (holder != HOLDER_IN_DOUBT && !is_proposed && hello != NULL &&
+        upgrade_admits(cluster, hello->version_max)) {
+        ask->proposed_term = term;
+        ask_move(ask, ask_propose(cluster, ask, known) ? ASK_PROPOSED : ASK_WAITING);
+    }
+    if (cluster->shard->timer_ms >= ask->until_ms) {
+        later(cluster, ask,
+              holder == HOLDER_IN_DOUBT ? "it is not certain that the node of that id is gone"
+                                        : "no majority has answered in time");
+    }
+}
+
+static void follower_step(struct cluster *cluster, struct join_ask *ask, uint64_t leader_number)
+{
+    const struct member *leader = members_find(&cluster->members, leader_number);
+    char text[JOIN_REASON_BYTES];
+    if (leader != NULL && leader->number != cluster->consensus->options.node) {
+        redirect(cluster, ask, leader);
+    } else if (cluster->shard->timer_ms >= ask->until_ms) {
+        later(cluster, ask, absent_text(cluster, &ask->member, text));
+    }
+}
+
+static void lone_step(struct cluster *cluster, struct join_ask *ask)
+{
+    if (cluster->data_dir == NULL) {
+        refuse(cluster, ask, "the node keeps nothing on disk (appendonly no) and is alone");
+    } else if (cluster->shard->damaged_count > 0) {
+        refuse(cluster, ask, "the node has damaged partitions; see its log");
+    } else if (cluster->shard->timer_ms >= ask->until_ms) {
+        later(cluster, ask, "the node could not begin a cluster; see its log");
+    } else if (!dispatch_is_busy(cluster->dispatch)) {
+        ask_move(ask, ASK_FOUNDING);
+    } else if (cluster->dispatch->pause_until_ms == 0) {
+        cluster->admission->is_pausing = true;
+        front_pause(cluster->dispatch, cluster->shard->timer_ms + PAUSE_MS,
+                    /* writes_only= */ true);
+    }
+}
+
+static void ask_step(struct cluster *cluster, struct join_ask *ask)
+{
+    ASSERT(ask->state == ASK_WAITING || ask->state == ASK_PROPOSED);
+    char text[JOIN_REASON_BYTES];
+    const char *trouble =
+        member_trouble(&cluster->members, &ask->member, cluster->meta.cluster_version, text);
+    const struct replica *meta = consensus_replica(cluster->consensus, GROUP_META);
+    if (trouble != NULL) {
+        refuse(cluster, ask, trouble);
+    } else if (cluster->consensus->is_lone) {
+        lone_step(cluster, ask);
+    } else if (replica_is_leader(meta)) {
+        leader_step(cluster, ask, meta->term);
+    } else {
+        follower_step(cluster, ask, meta->leader);
+    }
+}
+
+static void pause_end(struct cluster *cluster)
+{
+    if (cluster->admission->is_pausing) {
+        cluster->admission->is_pausing = false;
+        front_pause(cluster->dispatch, 0, false);
+    }
+}
+
+bool admission_step(struct cluster *cluster, uint32_t *at)
+{
+    struct admission *admission = cluster->admission;
+    *at = *at < admission->asks_count ? *at : admission->asks_count;
+    while (UNLIKELY(*at > 0)) {
+        struct join_ask *ask = &admission->asks[--*at];
+        ask_step(cluster, ask);
+        if (ask->state == ASK_FOUNDING) {
+            return true;
+        }
+        if (ask->state == ASK_ANSWERED) {
+            ask_remove(admission, *at);
+        }
+    }
+    if (admission->asks_count == 0) {
+        pause_end(cluster);
+    }
+    return false;
+}
+
+void admission_founded(struct cluster *cluster, uint32_t at, int status)
+{
+    struct join_ask *ask = &cluster->admission->asks[at];
+    ASSERT(ask->state == ASK_FOUNDING);
+    pause_end(cluster);
+    if (status < 0) {
+        later(cluster, ask, "the node's disk failed; see its log");
+        ask_remove(cluster->admission, at);
+    } else {
+        ask_move(ask, ASK_WAITING);
+    }
+}

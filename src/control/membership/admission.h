@@ -1,0 +1,38 @@
+/*
+ * admission.h — a member's side of a join (joiner.h has the protocol).
+ *
+ * Each request is a state machine in memory.  A crash may lose it, since the newcomer asks again.
+ *
+ *   FOUNDING  <──>  WAITING  <──>  PROPOSED          and from each of them to ANSWERED
+ *
+ *   WAITING    The request waits for a leader of the meta group, or for the verdict on a member
+ *              with the same id.  A standalone node pauses writes until its log has drained.
+ *   FOUNDING   That log has drained, and the loop makes the node the first member of a cluster.
+ *   PROPOSED   This node has logged the change of the list.  It does so again in a later term.
+ *   ANSWERED   The one answer is sent.  It is a WELCOME only if the applied list has the newcomer.
+ *
+ * A known id with a new incarnation means that the disk was wiped or copied.  Raft must not mistake
+ * that node for the voter that it was.  So MEMBER_REPLACE retires the old incarnation, and only
+ * when nobody answers under it.  That takes a majority without the newcomer.
+ */
+#pragma once
+
+#include "base/compiler.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct admission;
+struct cluster;
+struct peer_event;
+
+struct admission *admission_new(void);
+void admission_free(struct admission *admission);
+
+/* Takes the events of incoming JOIN links. */
+void admission_on_event(struct cluster *cluster, const struct peer_event *event);
+/* Steps the requests below position *at, which begins as UINT32_MAX.  Returns true if it has
+ * stopped at one that is FOUNDING.  The caller then passes the result of cluster_begin to
+ * admission_founded, and calls again. */
+MUST_USE bool admission_step(struct cluster *cluster, uint32_t *at);
+void admission_founded(struct cluster *cluster, uint32_t at, int status);

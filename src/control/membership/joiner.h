@@ -1,0 +1,53 @@
+/*
+ * joiner.h — how a node becomes a member of a cluster, and the newcomer's side of that.
+ *
+ * As with CockroachDB's --join, and unlike etcd's `member add`, the new node asks by itself.  It
+ * dials its seeds in turn, and the leader of the meta group commits it to the list of members.  It
+ * has no data and no vote then: each group adds it later, first as a learner (moves/rebalance.h).
+ *
+ *   newcomer                         any member (admission.h)
+ *   JOIN_ASK      ───────────────>   proposes MEMBER_ADD, if it leads the meta group
+ *   JOIN_WELCOME  <───────────────   that is applied: cluster id, hash seed, partitions, members
+ *   JOIN_REDIRECT <───────────────   another node leads the meta group: ask there
+ *   JOIN_LATER    <───────────────   there is no leader right now, or something is in the way
+ *   JOIN_REFUSED  <───────────────   an operator must change something, such as the password
+ *   JOIN_TAKEN    <───────────────   a running node has this id, so the newcomer exits
+ *
+ *                 dials                  a valid WELCOME
+ *   RESTING  ───────────────>  ASKING  ──────────────────>  WELCOMED
+ *            <───────────────
+ *            any other answer, a broken link, or a timeout
+ *
+ * The joiner rests for a second, except after a redirect or a timeout.  It logs why it waits
+ * whenever the reason changes.
+ *
+ * Joining is idempotent: the same id with the same incarnation is welcomed again.  The data
+ * directory gets both before the first request, so a newcomer may crash at any step.  It gets its
+ * cluster id only from the WELCOME, and serves nothing until then.
+ *
+ * A member whose data directory is a copy joins again under a new incarnation (identity.h).  It
+ * asks the members that it remembers first, and serves reads at ANY meanwhile.
+ *
+ * Read next: admission.h, join_wire.h, meta/members.h.
+ */
+#pragma once
+
+#include "control/membership/join_wire.h"
+
+struct cluster;
+struct io_event;
+struct joiner;
+struct peer_event;
+
+struct joiner *joiner_new(void);
+void joiner_free(struct joiner *joiner);
+
+/* These two drive a member that joins again.  The events are those of outgoing JOIN links. */
+void joiner_step(struct cluster *cluster, uint64_t now_ns);
+void joiner_on_event(struct cluster *cluster, const struct peer_event *event);
+
+/* These two are the whole loop of a newcomer.  The second returns 0 if it is to stop, else 1. */
+void joiner_on_io_event(struct cluster *cluster, const struct io_event *event);
+MUST_USE int joiner_run_once(struct cluster *cluster);
+/* Returns NULL until the node is welcomed. */
+const struct join_welcome *joiner_welcome(const struct joiner *joiner);

@@ -1,0 +1,13 @@
+/*
+ * roster_step.h — gives meta/roster.h the facts about the members, and proposes what it decides.
+ */
+#pragma once
+
+#include "meta/roster.h"
+
+struct cluster;
+
+/* Does nothing unless this node leads the meta group. */
+void roster_step(struct cluster *cluster);
+/* Returns false if the meta group takes no entry now. */
+MUST_USE bool roster_propose(struct cluster *cluster, const struct roster_change *change);
