@@ -12,6 +12,7 @@
 #include "control/health/liveness.h"
 #include "control/leaders/leadership.h"
 #include "control/moves/index_wait.h"
+#include "control/moves/move_states.h"
 #include "io/log.h"
 #include "partition/shard.h"
 #include "partition/snapshot/snapshot_transfer.h"
@@ -505,6 +506,7 @@ void rebalance_step(struct cluster *cluster)
         if (!swaps) {
             index_wait_end(cluster->index_waits, i);
         }
+        ASSERT(move_step_is_legal(&migration, &step));
         cluster->moves->phases[i] = (uint8_t)step.phase;
         carry_out(cluster, replica, &step);
     }

@@ -1,12 +1,26 @@
 /*
- * rebalance.h — the groups that are not where the list of members wants them, and their next steps.
+ * rebalance.h — moves the replicas of each group to the nodes that the placement names.
  *
- * Of each group that this node leads sharding/migration.h says what comes next; here is what it has
- * to know of the nodes, and what becomes of its answer: a change of the group's configuration, or
- * of its leader.  What every node can see of a move (who goes, who comes) follows from the group's
- * configuration and the list; how far it is, its leader knows.
+ * This is the counterpart of CockroachDB's replicate queue.  At each tick a group's leader compares
+ * its Raft configuration with the target (members_target), and takes one step:
  *
- * Read next: sharding/migration.h, members.h (members_target), coordinator.h.
+ *   SETTLED ──> QUEUED ──> COPYING ──> INDEXING ──> SWITCHING ──> SETTLED
+ *
+ *   QUEUED      Other groups use up the budget of bytes on their way.
+ *   COPYING     The new nodes are learners, and fetch snapshots and the log.
+ *   INDEXING    They build their search indexes (index_wait.h).
+ *   SWITCHING   A leader that is to lose its vote transfers leadership.  The replicas are compared,
+ *               and then one joint consensus promotes the learners and removes the old voters.
+ *   LEAVING     A learner that is no longer wanted is removed, or a voter whose disk was replaced.
+ *   ABSENT      The move waits for a new node that does not answer.
+ *   UNSAFE      It waits because the new voters lack a sound majority, or replicas disagree.
+ *
+ * The configuration is a move's only durable state, so any later leader continues it.  The phase is
+ * derived anew at each tick, and after a failure or a new target any phase may follow any other.
+ * The order that always holds is that of each replica's roles (move_states.h).  Other nodes learn
+ * the phase from the leader's hints, and a removed replica deletes its data itself (removal.h).
+ *
+ * Read next: move_states.h, sharding/migration.h.
  */
 #pragma once
 

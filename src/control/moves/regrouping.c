@@ -39,6 +39,18 @@ enum {
     COMPLAIN_MS = 60000,
 };
 
+static void regrouping_move(struct regrouping *regrouping, enum regrouping_state state)
+{
+    static const uint32_t successors[] = {
+        [REGROUPING_WATCHING] = 1 << REGROUPING_ENDING,
+        [REGROUPING_ENDING] = 1 << REGROUPING_SYNCING,
+        [REGROUPING_SYNCING] = 1 << REGROUPING_READY,
+        [REGROUPING_READY] = 1 << REGROUPING_READY,
+    };
+    ASSERT((successors[regrouping->state] >> state & 1) != 0);
+    regrouping->state = state;
+}
+
 static uint32_t groups_now(const struct cluster *cluster)
 {
     return layout_groups(&cluster->members.layout, cluster->meta.partitions);
@@ -209,6 +221,8 @@ static bool may_end(struct cluster *cluster, const struct replica *replica)
 
 static void end_groups(struct cluster *cluster)
 {
+    /* Only an attempt that is under way thaws the groups again. */
+    ASSERT(cluster->members.attempt.groups != 0);
     const struct consensus *consensus = cluster->consensus;
     struct log_end end = { cluster->members.attempt.number, cluster->members.attempt.term };
     char body[LOG_END_BYTES];
@@ -323,14 +337,16 @@ static void ready_step(struct cluster *cluster)
     if (index == 0) {
         return;
     }
-    if (regrouping->sequence == 0) {
+    if (regrouping->state == REGROUPING_ENDING) {
         for (uint32_t i = 0; i + 1 < consensus->count; i++) {
             consensus_hint_applied(consensus, consensus->replicas[i]);
         }
         regrouping->sequence = aof_recorded(aof) + 1;
+        regrouping_move(regrouping, REGROUPING_SYNCING);
         log_event(cluster->log, LOG_DEBUG, "groups_ready", LOG_U64("attempt", regrouping->attempt));
     }
     if (aof_stats(aof).synced_sequence >= regrouping->sequence || MUTANT(MUT_READY_UNSYNCED)) {
+        regrouping_move(regrouping, REGROUPING_READY);
         ready_tell(cluster, index);
     } else {
         aof_sync_soon(aof);
@@ -341,6 +357,10 @@ static void ready_step(struct cluster *cluster)
 
 static void propose(struct cluster *cluster, const struct layout_step *step)
 {
+    /* No earlier step is still unapplied, so this one follows from the true state. */
+    ASSERT(cluster_decides_here(cluster));
+    ASSERT(step->kind != LAYOUT_BEGIN || cluster->members.attempt.groups == 0);
+    ASSERT(step->kind != LAYOUT_COMMIT || cluster->members.attempt.groups != 0);
     static const char *const names[] = { "", "begun", "committed", "aborted" };
     struct buffer body = { 0 };
     members_layout_encode(step, &body);
@@ -475,6 +495,20 @@ static void decide(struct cluster *cluster)
 
 /* ── the step ────────────────────────────────────────────────────────────────────────────────── */
 
+static void attempt_enter(struct cluster *cluster)
+{
+    struct regrouping *regrouping = &cluster->regrouping;
+    *regrouping = (struct regrouping){ .attempt = cluster->members.attempt.number,
+                                       .state = REGROUPING_WATCHING,
+                                       .began_ms = cluster->consensus->now_ms,
+                                       .pause_ms = regrouping->pause_ms };
+    struct node_set holders = regrouping_holders(cluster);
+    const struct member *self = members_find(&cluster->members, cluster->consensus->options.node);
+    if (self != NULL && node_set_has(&holders, (uint32_t)(self - cluster->members.items))) {
+        regrouping_move(regrouping, REGROUPING_ENDING);
+    }
+}
+
 void regrouping_step(struct cluster *cluster)
 {
     struct regrouping *regrouping = &cluster->regrouping;
@@ -490,19 +524,12 @@ void regrouping_step(struct cluster *cluster)
         return;
     }
     if (regrouping->attempt != attempt->number) {
-        struct node_set holders = regrouping_holders(cluster);
-        const struct member *self = members_find(&cluster->members, consensus->options.node);
-        bool is_holder =
-            self != NULL && node_set_has(&holders, (uint32_t)(self - cluster->members.items));
-        *regrouping = (struct regrouping){ .attempt = attempt->number,
-                                           .is_holder = is_holder,
-                                           .began_ms = consensus->now_ms,
-                                           .pause_ms = regrouping->pause_ms };
+        attempt_enter(cluster);
     }
     if (is_level) {
         end_groups(cluster);
     }
-    if (is_level && regrouping->is_holder) {
+    if (is_level && regrouping->state != REGROUPING_WATCHING) {
         ready_step(cluster);
     }
     if (cluster_decides_here(cluster)) {
